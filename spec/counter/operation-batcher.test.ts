@@ -206,13 +206,13 @@ test('after a conflict, all operations wait for the retry, which goes first', (t
   t.deepEqual([origin.batch?.operations, origin.sent], [[CURRENT, DELETE], [3]]);
 });
 
-test('operations wait for a retry for at most `hedge` ticks', (t) => {
+test('operations wait for a retry for at most `reservation` ticks', (t) => {
   const origin = committing();
-  const { hedge } = origin.world;
+  const { reservation } = origin.world;
   origin.decide(0);
-  t.is(origin.counter.alarm, hedge);
-  t.deepEqual(origin.tickAt(hedge - 1), []);
-  t.deepEqual(origin.tickAt(hedge), ['submit']);
+  t.is(origin.counter.alarm, reservation);
+  t.deepEqual(origin.tickAt(reservation - 1), []);
+  t.deepEqual(origin.tickAt(reservation), ['submit']);
   t.deepEqual(origin.decide(0), ['reply 2: applied']);
   t.deepEqual([origin.counter.isBusy, origin.counter.alarm], [false, null]);
 });
@@ -252,6 +252,6 @@ test('operations that wait for a retry are rejected as soon as the majority is l
   origin.decide(0);
   origin.world.alive = new Set(['a']);
   t.deepEqual(origin.turn(), ['reply 2: operation rejected']);
-  origin.tickAt(origin.world.hedge);
+  origin.tickAt(origin.world.reservation);
   t.false(origin.counter.isPinned);
 });

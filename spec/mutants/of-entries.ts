@@ -120,7 +120,7 @@ const MECHANISM: readonly Rule[] = [
     name: 'expired rows are never purged',
     breaks: 'Entries, 7',
     file: 'sync/purge.ts',
-    from: 'if (!environment.isSynchronized) return 0;',
+    from: 'if (!environment.isSynchronized) return null;',
     to: 'return 0;',
   },
   {

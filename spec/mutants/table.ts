@@ -6,6 +6,7 @@ import { OPERATIONS_MUTANTS } from './of-operations.ts';
 import { PAXOS_MUTANTS } from './of-paxos.ts';
 import { RECOVERY_MUTANTS, SCRIPTED_RECOVERY_MUTANTS } from './of-recovery.ts';
 import { SCRIPTED_SCRIPTS_MUTANTS, SCRIPTS_MUTANTS } from './of-scripts.ts';
+import { SCRIPTED_SHORTCUT_MUTANTS, SHORTCUT_MUTANTS } from './of-shortcuts.ts';
 import { SCRIPTED_TERMS_MUTANTS, TERMS_MUTANTS } from './of-terms.ts';
 import { TIME_MUTANTS } from './of-time.ts';
 
@@ -19,6 +20,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...TIME_MUTANTS,
   ...ENTRIES_MUTANTS,
   ...RECOVERY_MUTANTS,
+  ...SHORTCUT_MUTANTS,
   ...SCRIPTS_MUTANTS,
 ];
 
@@ -26,5 +28,6 @@ export const SCRIPTED_MUTANTS: readonly TestedMutant[] = [
   ...SCRIPTED_TERMS_MUTANTS,
   ...SCRIPTED_ENTRIES_MUTANTS,
   ...SCRIPTED_RECOVERY_MUTANTS,
+  ...SCRIPTED_SHORTCUT_MUTANTS,
   ...SCRIPTED_SCRIPTS_MUTANTS,
 ];

@@ -150,6 +150,10 @@ export class Host {
       if (this.diskFault === 'unreadable') throw new Error('cannot read');
       return load(counter);
     };
+    const cache = this.#world.rng(`page cache ${store.incarnation} of ${this.node}`);
+    if (cache.chance(0.1))
+      store.readPages = (_keys, done) =>
+        this.#world.agenda.after(cache.between(0, 2), () => this.run(current(), done));
     const transport: Transport = { send: (...frame) => this.#send(current(), ...frame) };
     const tracing = this.#world.tracing?.(this.node, store);
     const clock = this.#world.hasWallClocks === true ? this.#clusterClock(current) : null;

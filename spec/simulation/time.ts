@@ -22,6 +22,7 @@ import { rng, type World } from './world.ts';
 
 /** Milliseconds. */
 const WINDOW = 2_000;
+const LEASE = 200;
 const FAULT_PHASE_MS = 12_000;
 const HOUR = 3_600_000;
 
@@ -137,19 +138,29 @@ class TimeWorkload {
     this.#write(host, 'lock', RENEW, () => 'renewed');
   }
 
-  read(host: Host): void {
-    const found = this.#reader();
+  /** A lock that is taken only once, and so briefly that it is purged during the run unless it is extended. */
+  lease(host: Host, counter: string): void {
+    const expiry = { ...TTL, time: LEASE };
+    this.#write(host, counter, { type: 'set', total: 1n, expiry, only: [] }, () => 'found');
+  }
+
+  extend(host: Host, counter: string): void {
+    this.#write(host, counter, { type: 'expire', expiry: { ...TTL, time: HOUR }, only: [] }, () => 'renewed');
+  }
+
+  read(host: Host, counter = 'lock'): void {
+    const found = this.#reader(counter);
     host.run(host.proc, ({ core }) =>
-      core.read('lock', false, (reply) => {
+      core.read(counter, false, (reply) => {
         if (reply.type === 'read')
           found(reply.vote ? valueAt(valueIn(reply.vote.state), reply.time) : NOTHING);
       }),
     );
   }
 
-  #reader(): (value: Value) => void {
+  #reader(counter: string): (value: Value) => void {
     const start = this.#agenda.now;
-    return (value) => this.#observe('lock', start, value.exists ? 'found' : 'missed', value);
+    return (value) => this.#observe(counter, start, value.exists ? 'found' : 'missed', value);
   }
 
   #write(
@@ -194,12 +205,14 @@ function neverEarly(observed: readonly Observed[], tolerance: number): void {
 
 /** A lock that a request has found expired never comes back. This holds without any tolerance. */
 function expiryIsFinal(observed: readonly Observed[]): void {
-  const held = observed.filter(({ counter, kind }) => counter === 'lock' && kind !== 'missed');
   for (const miss of observed.filter(({ kind }) => kind === 'missed')) {
+    const held = observed.filter(({ counter, kind }) => counter === miss.counter && kind !== 'missed');
     const former = new Set(held.filter(({ end }) => end < miss.start).map(({ holder }) => holder));
     const back = held.find(({ start, holder }) => start > miss.end && former.has(holder));
     if (back !== undefined)
-      throw new Error(`lock ${back.holder} had expired by ${miss.end}, but reappeared at ${back.start}`);
+      throw new Error(
+        `${miss.counter} of ${back.holder} had expired by ${miss.end}, but reappeared at ${back.start}`,
+      );
   }
 }
 
@@ -222,7 +235,11 @@ export function runTimeSeed(seed: number): Omit<RunReport, 'chosen' | 'slowestIn
     areBounded: true,
     hasWallClocks: true,
     agenda,
-    history: new History(nodes.length),
+    history: new History(
+      nodes.length,
+      // Even a node whose clock is behind must see a purged counter as expired.
+      ({ exists, period }) => !exists || (period?.ends ?? Infinity) + MAX_CLOCK_SKEW_MS <= EPOCH + agenda.now,
+    ),
     journal: null,
     faultRates: { loss: 0, duplication: 0, delay, flush: random.pick([1, 10, 60]) },
     rng: (purpose) => rng(seed, purpose),
@@ -243,6 +260,7 @@ export function runTimeSeed(seed: number): Omit<RunReport, 'chosen' | 'slowestIn
     const host = cluster.host(random.pick(nodes));
     agenda.after(at, () => clients.renew(host));
   }
+  scheduleLeases(rng(seed, 'leases'), agenda, [...cluster.hosts], clients);
   // This counter gets a TTL that never runs out. Its increments, even those with a 202, then depend on the clock.
   for (let at = 0; at < FAULT_PHASE_MS; at += random.between(20, 200)) {
     const [node, isRead] = [random.pick(nodes), random.chance(0.5)];
@@ -251,6 +269,7 @@ export function runTimeSeed(seed: number): Omit<RunReport, 'chosen' | 'slowestIn
     );
   }
   must('no exceptions', () => agenda.runUntil(FAULT_PHASE_MS));
+  const purged = [...cluster.hosts].reduce((sum, { proc }) => sum + (proc?.core.stats.purged ?? 0), 0);
   must('never early', () => neverEarly(clients.observed, tolerance));
   must('expiry is final', () => expiryIsFinal(clients.observed));
   must('recovers', () => recover(cluster, agenda));
@@ -261,10 +280,30 @@ export function runTimeSeed(seed: number): Omit<RunReport, 'chosen' | 'slowestIn
     seed,
     nodes: nodes.length,
     events: agenda.events,
-    counts: countByName([...steps, ...clients.observed].map(({ kind }) => kind)),
+    counts: countByName([
+      ...[...steps, ...clients.observed].map(({ kind }) => kind),
+      ...Array(purged).fill('purged'),
+    ]),
     convergedIn: agenda.now - FAULT_PHASE_MS,
     virtualMs: agenda.now,
   };
+}
+
+/** Extensions race with the expiry of each lease, and reads race with its purge. */
+function scheduleLeases(
+  random: SeededRandom,
+  agenda: EventQueue,
+  hosts: readonly Host[],
+  clients: TimeWorkload,
+): void {
+  for (let at = 500; at < FAULT_PHASE_MS - 5_000; at += random.between(200, 600)) {
+    const counter = `lease-${at}`;
+    agenda.after(at, () => clients.lease(random.pick(hosts), counter));
+    if (random.chance(0.6))
+      agenda.after(at + random.between(LEASE / 2, LEASE), () => clients.extend(random.pick(hosts), counter));
+    for (let after = random.between(2_000, 4_000); after < 5_000; after += random.between(300, 1_000))
+      agenda.after(at + after, () => clients.read(random.pick(hosts), counter));
+  }
 }
 
 /** Checks that after the faults stop, every node has the true time and serves rate-limited requests. */

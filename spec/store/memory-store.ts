@@ -23,6 +23,7 @@ import {
   INITIAL_SHARED_STATE,
   isAbove,
   MAX_ENTRY_KEY_BYTES,
+  type StoreKeys,
 } from '../../src/store/store.ts';
 
 /** The data that survives a power failure. Records are immutable, so they are not copied. */
@@ -67,6 +68,8 @@ export class MemoryStore implements Store {
   readonly identity: string;
   readonly incarnation: number;
   readonly membership: Membership | null;
+  /** Setting this makes the store cold. */
+  readPages: Store['prefetch'] | null = null;
   readonly #disk: MemoryDisk;
   readonly #complete: Complete;
   readonly #closing: (() => void)[] = [];
@@ -100,6 +103,19 @@ export class MemoryStore implements Store {
     const register = this.#disk.counters.get(counter) ?? EMPTY_REGISTER;
     const pending = this.#disk.allPending.get(counter) ?? null;
     return register === EMPTY_REGISTER && pending === null ? null : { register, pending };
+  }
+
+  isCold(): boolean {
+    return this.readPages !== null;
+  }
+
+  isRecent(): boolean {
+    return false;
+  }
+
+  prefetch(keys: StoreKeys, done: () => void): void {
+    if (this.readPages === null) queueMicrotask(done);
+    else this.readPages(keys, done);
   }
 
   above(id: VoteId | null, after: string | null, limit: number): RegisterPage {

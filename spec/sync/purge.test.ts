@@ -4,11 +4,11 @@ import { int64Add } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import {
   ABSENT_VOTER_TIMEOUT_MS,
-  MAX_PURGES_PER_TICK,
   MIN_PURGES_PER_BUSY_TICK,
   MIN_PURGES_PER_TICK,
   PURGE_DELAY_MS,
   PURGE_PAUSE_TICKS,
+  PURGES_PER_STEP,
 } from '../../src/limits.ts';
 import { accept, prepare } from '../engine/messages.ts';
 import { TestCluster, typeOf } from '../engine/test-cluster.ts';
@@ -56,7 +56,7 @@ test('a counter whose increments add up to zero still exists', (t) => {
   t.is(holders(cluster, 'x'), 'abc');
 });
 
-test('an expired counter is purged a minute after it expires, and only by a node that knows the time', (t) => {
+test('an idle cluster purges a counter a minute after it expires, and only on the nodes that know the time', (t) => {
   const cluster = TestCluster.led();
   apply(cluster, 'a', 'x', expiring(1_000));
   cluster.setTime(1_000 + PURGE_DELAY_MS - 1);
@@ -66,6 +66,63 @@ test('an expired counter is purged a minute after it expires, and only by a node
   cluster.setTime(1_000 + PURGE_DELAY_MS);
   purge(cluster);
   t.is(holders(cluster, 'x'), 'c');
+});
+
+/** Moves the time, and then writes another counter that depends on it. */
+function busyAt(cluster: TestCluster, time: number): void {
+  cluster.setTime(time);
+  apply(cluster, 'a', 'busy', expiring(PURGE_DELAY_MS));
+  purge(cluster);
+}
+
+test('a busy cluster purges a counter two seconds after it expires', (t) => {
+  const cluster = TestCluster.led();
+  apply(cluster, 'a', 'x', expiring(1_000));
+  busyAt(cluster, 2_999);
+  t.is(holders(cluster, 'x'), 'abc');
+  busyAt(cluster, 3_000);
+  t.is(holders(cluster, 'x'), '');
+});
+
+test('a clock that is ahead does not purge a counter early', (t) => {
+  for (const node of ['a', 'c']) {
+    const cluster = TestCluster.led();
+    apply(cluster, 'a', 'x', expiring(1_000));
+    cluster.testNode(node).time = 30_000;
+    apply(cluster, 'a', 'busy', expiring(PURGE_DELAY_MS));
+    purge(cluster);
+    // By the leader's own clock, the counter has expired for all writes anyway.
+    t.is(holders(cluster, 'x'), node === 'a' ? 'bc' : 'abc');
+  }
+});
+
+test('a renewal in flight keeps its counter from being purged early', (t) => {
+  const cluster = TestCluster.led();
+  apply(cluster, 'a', 'x', expiring(1_000));
+  cluster.settle();
+  const deliver = cluster.delay(
+    (_from, _to, message) => message.type === 'counter' && message.counter === 'x',
+  );
+  apply(cluster, 'a', 'x', { type: 'expire', expiry: { type: 'never' }, only: [] });
+  cluster.setTime(10_000);
+  apply(cluster, 'c', 'busy', expiring(PURGE_DELAY_MS));
+  purge(cluster);
+  // Otherwise a read of b and c would find the counter missing, and a later one would find it again.
+  t.is(holders(cluster, 'x'), 'abc');
+  deliver();
+  cluster.settle();
+  t.deepEqual(cluster.values('x'), [7, 7, 7]);
+});
+
+test('a ballot above the term keeps counters from being purged early', (t) => {
+  const cluster = TestCluster.led();
+  apply(cluster, 'a', 'x', expiring(1_000));
+  cluster.settle();
+  // The leader must not hear of the ballot, or it would reclaim the register.
+  cluster.isLost = (_from, to, message) => to === 'a' && ['heartbeat', 'promise'].includes(typeOf(message));
+  cluster.testNode('b').core.receive('a', [prepare('x', 't1r1.a')]);
+  busyAt(cluster, 10_000);
+  t.is(holders(cluster, 'x'), 'abc');
 });
 
 test('a record that holds only an abandoned promise or vote is purged once the commit point has passed it', (t) => {
@@ -194,7 +251,7 @@ test('a purge is written together with the purge point and the ack numbers that 
 test('many counters that expire together are purged a bounded number at a time', (t) => {
   const cluster = TestCluster.led(['a']);
   const { core } = cluster.testNode('a');
-  for (const counter of names(2 * MAX_PURGES_PER_TICK)) core.apply(counter, expiring(1), () => {});
+  for (const counter of names(8 * MIN_PURGES_PER_TICK)) core.apply(counter, expiring(1), () => {});
   purge(cluster);
   cluster.setTime(1 + PURGE_DELAY_MS);
   const steps: number[] = [];
@@ -205,14 +262,14 @@ test('many counters that expire together are purged a bounded number at a time',
   }
   // Purges are flushed lazily. A store that hasn't shrunk yet must not be mistaken for one that is growing.
   t.is(Math.max(...steps), MIN_PURGES_PER_TICK, `${steps}`);
-  t.is(core.stats.purged, 2 * MAX_PURGES_PER_TICK);
+  t.is(core.stats.purged, 8 * MIN_PURGES_PER_TICK);
 });
 
 test('a backlog of expired counters is purged slowly while clients are writing', (t) => {
   const cluster = TestCluster.led(['a']);
   const { core } = cluster.testNode('a');
   write(cluster, 'a', 'busy');
-  for (const counter of names(MAX_PURGES_PER_TICK)) core.apply(counter, expiring(1), () => {});
+  for (const counter of names(4 * MIN_PURGES_PER_TICK)) core.apply(counter, expiring(1), () => {});
   purge(cluster);
   cluster.setTime(1 + PURGE_DELAY_MS);
   const steps: number[] = [];
@@ -230,11 +287,26 @@ test('purging speeds up to keep pace with the creation of counters', (t) => {
   const { core, disk } = cluster.testNode('a');
   const perTick = 2 * MIN_PURGES_PER_TICK;
   const sizes: number[] = [];
-  for (let tick = 1; tick <= 2 * PURGE_PAUSE_TICKS; tick += 1) {
+  for (let tick = 1; tick <= PURGE_PAUSE_TICKS; tick += 1) {
     cluster.setTime(tick * PURGE_DELAY_MS);
     for (const counter of names(perTick, `${tick}/`)) core.apply(counter, expiring(1), () => {});
     cluster.tick(1);
     sizes.push(disk.counters.size);
   }
-  t.true((sizes.at(-1) ?? 0) < Math.max(...sizes) / 2, `${sizes}`);
+  t.true(Math.max(...sizes) <= 4 * perTick, `${sizes}`);
+});
+
+test('a tick stops purging when its time is up', (t) => {
+  const cluster = TestCluster.led(['a']);
+  const node = cluster.testNode('a');
+  for (const counter of names(MIN_PURGES_PER_TICK)) node.core.apply(counter, expiring(1), () => {});
+  purge(cluster);
+  cluster.setTime(1 + PURGE_DELAY_MS);
+  const load = node.store.load.bind(node.store);
+  node.store.load = (counter) => {
+    node.time += 1;
+    return load(counter);
+  };
+  for (let tick = 0; tick <= PURGE_PAUSE_TICKS && node.core.stats.purged === 0; tick += 1) cluster.tick(1);
+  t.is(node.core.stats.purged, PURGES_PER_STEP);
 });

@@ -4,7 +4,9 @@
  */
 import { admit, fitsNoWindow } from '../counter/bounds.ts';
 import { legacyDigest } from '../counter/digest.ts';
+import { GET } from '../counter/ops/get.ts';
 import type { PlaceHold } from '../counter/ops/hold.ts';
+import { isSameValue } from '../counter/value.ts';
 import { LATEST_VERSION, V1_1 } from '../counter/version.ts';
 import { Attempt, type Send } from './attempt.ts';
 import type { AllOrNothing, AllOrNothingResult, Execute, Part, PartResult, Unavailable } from './execute.ts';
@@ -45,12 +47,39 @@ class Coordinator {
   }
 
   start(): void {
+    const full = this.#request.isKeyGenerated ? this.#full : [];
+    if (full.length === 0) this.#attempt();
+    else this.#confirmRejection(full);
+  }
+
+  /** Rejects the request without a write if a linearizable read shows that these counters are full. */
+  #confirmRejection(names: readonly string[]): void {
+    const rejections = new Map<string, PartResult>();
+    let waiting = names.length;
+    for (const counter of names) {
+      this.#execute({ type: 'operations', counter, operations: [GET] }, (reply) => {
+        const read = reply.type === 'applied' ? reply.replies[0] : undefined;
+        if (read?.type === 'applied') {
+          const [part, { value }, { vote, time }] = [this.#partOf(counter), read.result, read];
+          const result = admit(value, part.amount, part, time, this.#view.clusterVersion);
+          if (result.type !== 'admitted' && isSameValue(value, result.value))
+            rejections.set(counter, { part, result, vote, time, isReplay: false });
+        }
+        waiting -= 1;
+        if (waiting > 0) return;
+        if (rejections.size < names.length) this.#attempt();
+        else this.#done({ type: 'none', cause: longestWait(this.#inOrder(rejections)) });
+      });
+    }
+  }
+
+  #attempt(): void {
     const isUpgraded = this.#view.clusterVersion >= V1_1;
     const digest = isUpgraded ? this.#digest : legacyDigest(this.#digest);
     const attempt = new Attempt(this.#send, this.#names, this.#request.key, digest);
     this.#prepare(attempt, () => {
       // The version may have risen since, and the entries may have the identity of this request.
-      if (!isUpgraded && attempt.hasOtherDigest && this.#view.clusterVersion >= V1_1) this.start();
+      if (!isUpgraded && attempt.hasOtherDigest && this.#view.clusterVersion >= V1_1) this.#attempt();
       else if (attempt.fallbackDigest === null) this.#finish(attempt);
       else {
         attempt.restart(attempt.fallbackDigest);
@@ -61,7 +90,7 @@ class Coordinator {
 
   /** The parts that look full go first. Otherwise a request that is bound to fail would take capacity from others. */
   #prepare(attempt: Attempt<PartResult>, done: () => void): void {
-    const first = this.#names.filter((name) => this.#looksFull(name));
+    const first = this.#full;
     const rest = this.#names.filter((name) => !first.includes(name));
     attempt.prepare(first, this.#holdOn, () => {
       const decisions = [...attempt.decisions.values()];
@@ -107,6 +136,10 @@ class Coordinator {
       request: { others: this.#names.filter((other) => other !== name), digest: this.#digest },
     };
   };
+
+  get #full(): string[] {
+    return this.#names.filter((name) => this.#looksFull(name));
+  }
 
   #looksFull(name: string): boolean {
     const [part, local] = [this.#partOf(name), this.#view.peek(name)];
@@ -171,7 +204,11 @@ function aborted(decisions: readonly PartResult[], aborts: readonly PartResult[]
     return { type: 'none', cause: { ...reused, result } };
   }
   const rejections = decisions.filter(({ result }) => result.hold?.status === 'rejected');
-  return { type: 'none', cause: rejections.reduce((a, b) => (endOfWait(b) > endOfWait(a) ? b : a)) };
+  return { type: 'none', cause: longestWait(rejections) };
+}
+
+function longestWait(rejections: readonly PartResult[]): PartResult {
+  return rejections.reduce((a, b) => (endOfWait(b) > endOfWait(a) ? b : a));
 }
 
 /** A bound that never resets has the longest wait. A hold that was only aborted has none. */

@@ -58,6 +58,8 @@ export interface AllOrNothing {
   readonly parts: readonly Part[];
   /** A `plainKey`, or a `holdKey` if `holdTtl` is set. */
   readonly key: KeyName;
+  /** Set if the client sent no key, so that there is no earlier attempt, and no retry to store a rejection for. */
+  readonly isKeyGenerated?: boolean;
   /** If set, the request only places holds with this TTL in milliseconds, and the client commits each one. */
   readonly holdTtl: number | null;
 }

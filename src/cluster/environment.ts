@@ -16,6 +16,7 @@ import {
   MAX_ADAPTIVE_TIMEOUT_TICKS,
   MIN_ADAPTIVE_TIMEOUT_TICKS,
   MIN_HEDGE_TICKS,
+  MIN_RESERVATION_TICKS,
   RETRIES_PER_TICK,
   SLOW_VOTER_COOLDOWN_TICKS,
 } from '../limits.ts';
@@ -152,6 +153,10 @@ export class NodeEnvironment implements OriginEnvironment {
 
   get hedge(): number {
     return this.#adaptiveTimeout.hedge;
+  }
+
+  get reservation(): number {
+    return Math.max(MIN_RESERVATION_TICKS, this.hedge);
   }
 
   observed(observation: Observation): void {

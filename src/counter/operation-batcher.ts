@@ -16,8 +16,10 @@ import {
   applyOperation,
   type BatchedOperation,
   createsNothing,
+  isPureRejection,
   isReadOnly,
   type KeyedOperation,
+  mayBeRejected,
   type Operation,
   setsExpiry,
 } from './operation.ts';
@@ -34,7 +36,8 @@ import {
   valueIn,
   zero,
 } from './state.ts';
-import { hasTimes } from './value.ts';
+import { hasTimes, isFromFuture, latestTime } from './value.ts';
+import type { ClusterVersion } from './version.ts';
 
 interface Applied {
   readonly type: 'applied';
@@ -112,7 +115,7 @@ export const OWN_READ = 0;
  * Queues this node's operations on one counter, and sends them one batch at a time. Unlike increments, operations are never
  * stored for later: without a majority, no node can know their results.
  *
- * Even a rejected operation is recorded in the chosen state, which would create the counter's record on every node. So a batch
+ * Even a rejected operation is recorded in the chosen state, which costs a flush, and a record on every node. So a batch
  * that probably changes nothing is first evaluated against a linearizable read, which writes nothing. Later operations wait
  * behind it to preserve their order.
  *
@@ -246,16 +249,19 @@ export class OperationBatcher {
     const { chosen } = this.#replica.register;
     for (let at = 0; at < size; at += 1) {
       const { operation, stage } = queue[at] as Request;
-      if (stage === 'read') return false;
-      if (!isReadOnly(operation) && !(chosen === null && createsNothing(operation, environment.time)))
+      // Don't decode the state for an unconditional write.
+      const isWrite = chosen !== null && !isReadOnly(operation) && !mayBeRejected(operation);
+      if (stage === 'read' || isWrite) return false;
+      if (!changesNothing(chosen?.state ?? zero, operation, environment.time, environment.version))
         return false;
     }
-    if (chosen !== null && isExpiring(chosen.state, environment.time)) return false;
     const requests = queue.slice(0, size);
     for (const request of requests) request.stage = 'reading';
     this.#isReading = true;
     const deadline = Math.max(...requests.map((request) => request.deadline));
-    this.#replica.read({ request: OWN_READ, all: false, deadline });
+    // A rejection needs only a majority, like the write that it stands for.
+    const isEager = !requests.some(({ operation }) => isReadOnly(operation));
+    this.#replica.read({ request: OWN_READ, all: false, isEager, deadline });
     return true;
   }
 
@@ -272,17 +278,16 @@ export class OperationBatcher {
     const state = vote?.state ?? zero;
     const requests = (this.#queue ?? []).filter(({ stage }) => stage === 'reading');
     const needsTime = dependsOnTime(state) || requests.some(({ operation }) => setsExpiry(operation));
-    const changesNothing =
-      state.exists || hasTimes(state)
-        ? !isExpiring(state, read.time) && requests.every(({ operation }) => isReadOnly(operation))
-        : requests.every(({ operation }) => createsNothing(operation, read.time));
-    if (!changesNothing || (needsTime && !read.isSynchronized)) {
+    const isRead = requests.every(({ operation }) =>
+      changesNothing(state, operation, read.time, environment.version),
+    );
+    if (!isRead || (needsTime && !read.isSynchronized)) {
       for (const request of requests) request.stage = 'read';
       return;
     }
     this.#keepQueued(({ stage }) => stage !== 'reading');
-    // The TTL may have been set after the round began.
-    const time = Math.max(read.time, state.period?.from ?? 0);
+    // The state may have been written after the round began.
+    const time = latestTime(state, read.time);
     for (const { request, operation } of requests) {
       const result = applyOperation(valueIn(state), operation, time, environment.version);
       effects.reply(request, { type: 'applied', result, vote, time, number: null, operation });
@@ -339,7 +344,7 @@ export class OperationBatcher {
       if (position < batch.timedOut) continue;
       effects.reply(request, { type: 'applied', result, vote, time, number, position });
       if (reserves(operation) && result.type === 'not met')
-        this.#reservedUntil = environment.now + environment.hedge;
+        this.#reservedUntil = environment.now + environment.reservation;
     }
     if (batch.keyed.length > 0) this.#settleKeyed(batch, outcome, vote);
   }
@@ -425,6 +430,18 @@ function nextBatchSize(queue: readonly Request[]): number {
   for (let at = 0; at < Math.min(queue.length, OPERATIONS_PER_BATCH); at += 1)
     if ((queue[at] as Request).isLast) size = at + 1;
   return size;
+}
+
+/** Whether `operation` can be evaluated against `state`, which was read at `time`, instead of being proposed. */
+function changesNothing(
+  state: CounterState,
+  operation: Operation,
+  time: number,
+  version: ClusterVersion,
+): boolean {
+  if (!state.exists && !hasTimes(state)) return createsNothing(operation, time);
+  if (isFromFuture(state, time) || isExpiring(state, latestTime(state, time))) return false;
+  return isReadOnly(operation) || isPureRejection(state, operation, latestTime(state, time), version);
 }
 
 /** Whether the counter has expired but `state` doesn't say so yet. That has to be committed before any client sees it. */

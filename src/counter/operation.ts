@@ -5,7 +5,7 @@
 import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
 import type { Key } from './entry.ts';
 import type { AnyKind, EntryInput, EntryKind, EntryOutcome, Kind } from './kind.ts';
-import { add } from './ops/add.ts';
+import { add, isInt64Add } from './ops/add.ts';
 import { commitHold } from './ops/commit-hold.ts';
 import { remove } from './ops/delete.ts';
 import { expire } from './ops/expire.ts';
@@ -20,7 +20,7 @@ import { restoreEntry } from './ops/restore-entry.ts';
 import { set } from './ops/set.ts';
 import { voidHold } from './ops/void-hold.ts';
 import type { OperationResult } from './result.ts';
-import { NOTHING, type Value, valueAt } from './value.ts';
+import { isSameValue, NOTHING, type Value, valueAt } from './value.ts';
 import { type ClusterVersion, LATEST_VERSION } from './version.ts';
 
 const KINDS = {
@@ -99,6 +99,30 @@ export function rightFor({ type }: AnyOperation): AnyKind<AnyOperation>['right']
 export function isReadOnly(operation: Operation): boolean {
   const kind = kindOf(operation);
   return kind.isReadOnly?.(operation) ?? kind.right === 'read';
+}
+
+/** Whether `operation` has a bound or a condition that a client can run into. */
+export function mayBeRejected(operation: Operation): boolean {
+  if (operation.type === 'add') return !isInt64Add(operation);
+  // A script's conflict must reach the proposer, which reserves a vote for its retry.
+  return 'only' in operation && operation.only.length > 0;
+}
+
+/**
+ * Whether `operation` is rejected, or saturates, and leaves `value` as it is at `now`. Other rejections start a TTL or
+ * raise a bucket's rate.
+ */
+export function isPureRejection(
+  value: Value,
+  operation: Operation,
+  now: number,
+  version: ClusterVersion = LATEST_VERSION,
+): boolean {
+  if (!mayBeRejected(operation)) return false;
+  const before = valueAt(value, now, version);
+  const result = kindOf(operation).apply(before, operation, now, version);
+  const isRejected = result.type !== 'counted' || (operation.type === 'add' && operation.saturates);
+  return isRejected && isSameValue(before, result.value);
 }
 
 /** Whether a missing counter is still missing, without holds or meters, after `operation`, as after a delete or a rejected addition. */

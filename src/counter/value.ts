@@ -4,7 +4,7 @@
  * All times are Unix times in milliseconds, taken from the cluster time of the proposer that applies an operation.
  */
 import type { ByteReader, ByteWriter } from '../bytes.ts';
-import { MAX_OPERATION_DIGITS, MAX_TIME_MS, MAX_WINDOWS } from '../limits.ts';
+import { MAX_CLOCK_SKEW_MS, MAX_OPERATION_DIGITS, MAX_TIME_MS, MAX_WINDOWS } from '../limits.ts';
 import {
   decodeHolds,
   encodeHolds,
@@ -111,9 +111,39 @@ function advanced(stored: Meter, holds: Holds | null, now: number): Meter {
  * an earlier time would move the TTL.
  */
 export function latestValue(value: Value, now: number): { readonly value: Value; readonly time: number } {
-  let time = Math.max(now, value.period?.from ?? 0);
-  for (const { type, from } of value.meters) if (type !== 'calendar') time = Math.max(time, from);
+  const time = latestTime(value, now);
   return { value: valueAt(value, time), time };
+}
+
+/** The time of `latestValue`. */
+export function latestTime({ period, meters }: Value, now: number): number {
+  let time = Math.max(now, period?.from ?? 0);
+  for (const { type, from } of meters) if (type !== 'calendar') time = Math.max(time, from);
+  return time;
+}
+
+/** Whether a TTL or a meter starts further ahead than clock skew explains. It takes a write to restart it. */
+export function isFromFuture({ period, meters }: Value, now: number): boolean {
+  const limit = now + MAX_CLOCK_SKEW_MS;
+  return (period?.from ?? 0) > limit || meters.some(({ from }) => from > limit);
+}
+
+/** Whether an operation that turned `before` into `after` changed nothing. */
+export function isSameValue(before: Value, after: Value): boolean {
+  if (before === after) return true;
+  return (
+    before.total === after.total &&
+    before.exists === after.exists &&
+    before.holds === after.holds &&
+    hasSameFields(before.period, after.period) &&
+    before.meters.length === after.meters.length &&
+    before.meters.every((meter) => after.meters.some((other) => hasSameFields(meter, other)))
+  );
+}
+
+function hasSameFields<T extends object>(a: T | null, b: T | null): boolean {
+  if (a === b || a === null || b === null) return a === b;
+  return (Object.keys({ ...a, ...b }) as (keyof T)[]).every((field) => a[field] === b[field]);
 }
 
 /**

@@ -3,7 +3,7 @@ import type { CounterEffect } from '../counter/counter.ts';
 import { LAZY_FLUSH_SIZE, LAZY_FLUSH_TICKS, SLOW_DISK_TICKS } from '../limits.ts';
 import { higherVote, type VoteId } from '../paxos/ballot.ts';
 import { EMPTY_REGISTER } from '../paxos/message.ts';
-import type { PendingWrite, RegisterWrite, SharedState, Store, StoreWrite } from '../store/store.ts';
+import type { Chosen, PendingWrite, RegisterWrite, SharedState, Store, StoreWrite } from '../store/store.ts';
 import type { EntryRows } from './entry-rows.ts';
 import type { Row, Rows } from './rows.ts';
 
@@ -53,7 +53,7 @@ export interface GroupCommitOptions {
  */
 export class GroupCommit {
   /** The highest chosen vote that any register has learned since the node started, and the highest that is durable. */
-  highestChosen: VoteId | null = null;
+  highestChosen: Chosen = null;
   durableChosen: VoteId | null = null;
   /** How many records and entries have been added to the store since the node started. */
   readonly created = { records: 0, entries: 0 };

@@ -63,7 +63,13 @@ export async function serveAllOrNothing(
   ctx.state.isKeyed = canRetry;
   const client = authenticator.clientFrom(ctx.req);
   for (const { name } of parts) demand(client, 'add', name);
-  const request: AllOrNothingRequest = { type: 'all or nothing', parts, key, holdTtl };
+  const request: AllOrNothingRequest = {
+    type: 'all or nothing',
+    parts,
+    key,
+    holdTtl,
+    isKeyGenerated: !canRetry,
+  };
   const result = await new Promise<AllOrNothingResult>((done) => client.limit(api)(request, done));
   respond(ctx, toChange(answerOf(result, { id, canRetry }, service), canRetry));
 }

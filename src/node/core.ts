@@ -12,6 +12,7 @@ import { type ClusterVersion, LATEST_VERSION } from '../counter/version.ts';
 import { Engine, type Schedule } from '../engine/engine.ts';
 import type { GroupCommitOptions } from '../engine/group-commit.ts';
 import { Overload } from '../engine/overload.ts';
+import { Prefetcher } from '../engine/prefetcher.ts';
 import { type CoreReply, type Done, Requests } from '../engine/requests.ts';
 import { Resubmission } from '../engine/resubmission.ts';
 import type { Row, Rows } from '../engine/rows.ts';
@@ -92,6 +93,7 @@ export class Core implements LocalNode {
   readonly #environment: NodeEnvironment;
   readonly #engine: Engine;
   readonly #overload: Overload;
+  readonly #prefetcher: Prefetcher;
   readonly #members: Members;
   readonly #peers: Peers;
   readonly #upgrade: Upgrade;
@@ -138,12 +140,13 @@ export class Core implements LocalNode {
       },
       requests: this.#requests,
       failed: (error) => {
-        this.#snapshots.interrupt(error);
+        this.#interrupt(error);
         options.failed(error);
       },
     });
     const engine = this.#engine;
     this.#overload = new Overload(engine);
+    this.#prefetcher = new Prefetcher(engine);
     this.#members = new Members({
       ...options,
       engine,
@@ -236,6 +239,11 @@ export class Core implements LocalNode {
 
   get rows(): Pick<Rows, 'size' | 'chosen' | 'page' | 'inFlight'> {
     return this.#engine.rows;
+  }
+
+  /** Requests that go through it first don't block the event loop on the disk. */
+  get prefetcher(): Pick<Prefetcher, 'isActive' | 'request' | 'mayBlock'> {
+    return this.#prefetcher;
   }
 
   /** The latest expiry of any entry that was purged, as Unix time in milliseconds. */
@@ -351,7 +359,9 @@ export class Core implements LocalNode {
     if (this.#engine.failure !== null) return;
     if (acks !== NO_ACKS) this.#environment.receiveAcks(acks);
     const isKept = ({ type }: PeerMessage) => type !== 'counter' && type !== 'advance';
-    this.#engine.receive(from, this.#overload.isInboxFull ? messages.filter(isKept) : messages);
+    const kept = this.#overload.isInboxFull ? messages.filter(isKept) : messages;
+    if (this.#prefetcher.isActive) for (const message of kept) this.#prefetcher.receive(from, message);
+    else this.#engine.receive(from, kept);
   }
 
   #dispatch(from: NodeId, message: PeerMessage): void {
@@ -433,6 +443,7 @@ export class Core implements LocalNode {
     this.#environment.now += 1;
     this.#engine.attempt(() => {
       this.#engine.tick();
+      this.#prefetcher.tick();
       this.#members.tick();
       this.#peers.tick();
       this.#upgrade.review();
@@ -450,6 +461,7 @@ export class Core implements LocalNode {
   /** Flushes everything, and calls `done` once it is durable or the store has failed. */
   settle(done: () => void): void {
     const { groupCommit } = this.#engine;
+    this.#prefetcher.clear();
     while (this.#engine.backlog > 0 && !this.#members.isClosing) {
       this.#snapshots.resume();
       this.#engine.run();
@@ -545,6 +557,11 @@ export class Core implements LocalNode {
   /** Stops immediately, without sending or writing anything else. Requests in flight fail with `error`. */
   abandon(error: Error): void {
     this.#engine.abandon(error);
+    this.#interrupt(error);
+  }
+
+  #interrupt(error: Error): void {
     this.#snapshots.interrupt(error);
+    this.#prefetcher.clear();
   }
 }

@@ -144,7 +144,7 @@ export class Service implements NodeService {
 
   peek(counter: string, now?: number): ReturnType<NodeService['peek']> {
     const { core, clock } = this.node;
-    const state = clock.isSynchronized ? core?.peek(counter) : null;
+    const state = clock.isSynchronized && !core?.prefetcher.mayBlock(counter) ? core?.peek(counter) : null;
     return state ? latestValue(valueIn(state), now ?? clock.now) : null;
   }
 
@@ -289,6 +289,20 @@ export class Service implements NodeService {
 
 /** Passes a request to the core, and translates the reply into a result for the client. */
 export function submit(
+  core: Core,
+  request: CounterRequest,
+  reasons: Reasons,
+  done: (result: CounterResult) => void,
+): void {
+  const { prefetcher } = core;
+  if (prefetcher.isActive)
+    prefetcher.request(request.counter, request.type === 'operations' ? request.operations : [], (isReady) =>
+      isReady ? dispatch(core, request, reasons, done) : done(resultOf({ type: 'overloaded' }, reasons)),
+    );
+  else dispatch(core, request, reasons, done);
+}
+
+function dispatch(
   core: Core,
   request: CounterRequest,
   reasons: Reasons,

@@ -171,8 +171,8 @@ export class Proposer<T extends TypeConfig> {
   #complete(vote: VoteOf<T>): void {
     this.#phase = 'idle';
     this.#preemptions = 0;
-    const { now, hedge } = this.#context.environment;
-    if (this.#reservation !== null) this.#reservation.until = now + hedge;
+    const { now, reservation } = this.#context.environment;
+    if (this.#reservation !== null) this.#reservation.until = now + reservation;
     this.#announce(vote, this.#asked);
     // In a term ballot, the leader's next advance notifies the other nodes.
     if (!isTermBallot(vote.ballot)) this.#notifyAll(vote);

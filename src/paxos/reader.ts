@@ -42,6 +42,8 @@ export interface ReadRequest {
   readonly request: number;
   /** Whether the read needs a reply from every node. */
   readonly all: boolean;
+  /** Don't wait for more than a majority. The result may then lack increments that are pending at the other nodes. */
+  readonly isEager?: boolean;
   /** The tick at which the read fails. */
   readonly deadline: number;
 }
@@ -271,7 +273,8 @@ export class Reader<T extends TypeConfig> {
     if (round.stage !== 'asking') return false;
     const { machine, effects } = this.#context;
     const { self, nodes, now, epoch } = this.#environment;
-    const isAwaited = (node: NodeId) => round.all || (now < round.wakeAt && this.#environment.isLinked(node));
+    const isPatient = now < round.wakeAt && !round.requests.every(({ isEager }) => isEager);
+    const isAwaited = (node: NodeId) => round.all || (isPatient && this.#environment.isLinked(node));
     const awaited = nodes.some((node) => !round.answers.has(node) && isAwaited(node));
     if (awaited || round.answers.size < majority(nodes.length) || this.#unresponsive(round).some(isAwaited))
       return false;

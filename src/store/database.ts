@@ -37,6 +37,8 @@ export function openDatabase(file: string, durability: Durability, readOnlyLink:
       overlappingSync: false,
       // Otherwise a failed write also rejects a promise that no caller can catch.
       eventTurnBatching: false,
+      // Read-ahead turns each page fault into a read of 128 kB or more, and pushes useful pages out of the cache.
+      ...{ noReadAhead: readOnlyLink === null },
       ...FREE_LIST,
       noSync: durability === 'process',
       ...(isAddressSpaceLimited() ? {} : { mapSize: MAP_BYTES }),

@@ -85,6 +85,12 @@ export interface EntryPage {
   readonly until: string | null;
 }
 
+export interface StoreKeys {
+  readonly counters: readonly string[];
+  /** See `entryKey`. */
+  readonly entries: readonly string[];
+}
+
 /** One atomic write, with one fsync. Each counter or entry appears at most once per list. */
 export interface StoreWrite {
   /** EMPTY_REGISTER, compared by identity, deletes the record. */
@@ -124,6 +130,12 @@ export interface Store {
   position(): number;
   holdsCounters(): boolean;
   load(counter: string): StoredCounter | null;
+  /** Whether reads have lately had to wait for the disk. */
+  isCold(): boolean;
+  /** Whether the counter was written so recently that its register is still in memory. */
+  isRecent(counter: string): boolean;
+  /** Reads the pages of `keys` on another thread. It is only a hint: `done` is called asynchronously in any case. */
+  prefetch(keys: StoreKeys, done: () => void): void;
   /**
    * Returns a page of the registers that sort after `after` and whose vote or chosen vote is above `id`. It examines at
    * most `limit` records, so a page can be empty without being the last. If `id` is recent, the cost depends only on
@@ -222,6 +234,9 @@ export function wrapStore(
     size: () => store.size(),
     holdsCounters: around(() => store.holdsCounters()),
     load: around((counter: string) => store.load(counter)),
+    isCold: () => store.isCold(),
+    isRecent: (counter) => store.isRecent(counter),
+    prefetch: (keys, done) => store.prefetch(keys, done),
     above: around((id: VoteId | null, after: string | null, limit: number) => store.above(id, after, limit)),
     due: around((time: number, limit: number) => store.due(time, limit)),
     names: around((after: string | null, limit: number) => store.names(after, limit)),

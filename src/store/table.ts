@@ -9,6 +9,7 @@ import { type Decoder, decodeContent } from './codec.ts';
 import { CorruptStoreError, StoreError } from './errors.ts';
 import { contentOf, damaged, encodeRecord, nameKeys } from './lmdb-format.ts';
 import { EncodedKey, Memtable, type RecordAt } from './memtable.ts';
+import { PageFaults } from './page-faults.ts';
 import { assertValidName } from './store.ts';
 import type { Writes } from './writer.worker.ts';
 
@@ -54,6 +55,7 @@ export class Table {
   previous = new Memtable();
   /** The most tombstones that one range read had to skip in this generation. */
   skippedTombstones = 0;
+  readonly faults = new PageFaults();
   readonly #database: Database<Buffer, string>;
   readonly #maxKeyBytes: number | undefined;
   /** Whether LMDB has everything in `previous`. */
@@ -126,11 +128,23 @@ export class Table {
     return earlier === 0 ? undefined : this.#decodeRecent(key, previous, earlier, decoder);
   }
 
+  /** Whether reading `key` doesn't involve LMDB. */
+  isRecent(key: string): boolean {
+    const encoded = EncodedKey.ofText(key);
+    return this.#wasEmpty || this.current.find(encoded) !== 0 || this.previous.find(encoded) !== 0;
+  }
+
+  /** Reads the pages of `keys` into the page cache, on a thread of libuv's pool. */
+  async prefetch(keys: readonly string[]): Promise<void> {
+    await this.#database.prefetch(keys.filter((key) => !this.isRecent(key)));
+  }
+
   /** Reads only LMDB, so the memtables must not have `key`. */
   readStored<V>(key: string, decoder: Decoder<V>): V | null {
     if (this.#wasEmpty) return null;
     assertValidName(key, this.#maxKeyBytes);
     const record = this.#query(key, () => this.#database.get(key));
+    this.faults.read();
     return record === undefined ? null : this.#decode({ key, value: record }, decoder);
   }
 

@@ -1,16 +1,23 @@
 import { finalFloor } from '../counter/recent-entries.ts';
-import { isDead } from '../counter/state.ts';
+import { dependsOnTime, isDead } from '../counter/state.ts';
 import type { Engine } from '../engine/engine.ts';
 import {
   ABSENT_VOTER_TIMEOUT_MS,
+  EARLY_PURGE_DELAY_MS,
   LAZY_FLUSH_SIZE,
+  MAX_CLOCK_SKEW_MS,
   MAX_PURGES_PER_TICK,
   MIN_PURGES_PER_BUSY_TICK,
   MIN_PURGES_PER_TICK,
   PURGE_DELAY_MS,
   PURGE_PAUSE_TICKS,
+  PURGE_TIME_SHARE,
+  PURGES_PER_STEP,
+  TICK_MS,
+  UNSCALED_NODES,
 } from '../limits.ts';
-import { compareVotes, higherVote, type NodeId, type VoteId } from '../paxos/ballot.ts';
+import { compareBallots, compareVotes, higherVote, type NodeId, type VoteId } from '../paxos/ballot.ts';
+import { type Environment, isMajority } from '../paxos/environment.ts';
 import type { Horizon } from './horizon.ts';
 
 interface PurgeOptions {
@@ -28,19 +35,40 @@ interface Heard {
   readonly time: number;
 }
 
-/** Paces the purging of one table. A busy node misses ticks, so a fixed pace could fall behind the rate at which it grows. */
+/** Examines up to `budget` candidates. Returns how many it has purged, or null if there were none. */
+type Step = (budget: number) => number | null;
+
+/**
+ * Paces the purging of one table. A busy node misses ticks, so a fixed pace could fall behind the rate at which the table
+ * grows. A tick never makes up for earlier ones, which would stall requests.
+ */
 class Pace {
+  readonly #environment: Pick<Environment, 'now' | 'time'>;
+  readonly #purge: Step;
   #resumeAt = 0;
   #createdBefore = 0;
+  #ranAt = 0;
 
-  /**
-   * @param created The number of rows added to the table so far. Its size won't do, because purges are flushed lazily.
-   * @param purge Examines up to `budget` candidates, and returns how many it has purged.
-   */
-  run(now: number, created: number, minimum: number, purge: (budget: number) => number): void {
-    if (now < this.#resumeAt) return;
-    const purged = purge(Math.min(MAX_PURGES_PER_TICK, minimum + 2 * (created - this.#createdBefore)));
+  constructor(environment: Pick<Environment, 'now' | 'time'>, purge: Step) {
+    this.#environment = environment;
+    this.#purge = purge;
+  }
+
+  /** @param created The number of rows added to the table so far. Its size won't do, because purges are flushed lazily. */
+  run(created: number, isInUse: boolean): void {
+    const { now, time } = this.#environment;
+    const minimum = isInUse ? MIN_PURGES_PER_BUSY_TICK : MIN_PURGES_PER_TICK;
+    const budget = Math.min(MAX_PURGES_PER_TICK, minimum + 2 * (created - this.#createdBefore));
+    const until = time + (isInUse ? PURGE_TIME_SHARE * Math.max(TICK_MS, time - this.#ranAt) : TICK_MS);
     this.#createdBefore = created;
+    this.#ranAt = time;
+    if (now < this.#resumeAt && !isInUse) return;
+    let purged = 0;
+    for (let left = budget; left > 0 && this.#environment.time < until; left -= PURGES_PER_STEP) {
+      const count = this.#purge(Math.min(left, PURGES_PER_STEP));
+      if (count === null) break;
+      purged += count;
+    }
     if (purged === 0) this.#resumeAt = now + PURGE_PAUSE_TICKS;
   }
 }
@@ -58,13 +86,21 @@ export class Purge {
   readonly #isInUse: () => boolean;
   readonly #timeout: number;
   readonly #heard = new Map<NodeId, Heard>();
-  readonly #paces = { records: new Pace(), entries: new Pace() };
+  readonly #paces: { readonly records: Pace; readonly entries: Pace };
+  /** A recent chosen vote, and a time at or before its proposal. It becomes `#closedAt` once a majority has passed it. */
+  #witness: { readonly vote: VoteId; readonly time: number } | null = null;
+  /** The closed time (docs/protocol.md, "Purging"): no vote that was proposed before it can still be chosen. */
+  #closedAt = 0;
 
   constructor({ engine, horizon, isInUse, absentVoterTimeout = ABSENT_VOTER_TIMEOUT_MS }: PurgeOptions) {
     this.#engine = engine;
     this.#horizon = horizon;
     this.#isInUse = isInUse;
     this.#timeout = absentVoterTimeout;
+    this.#paces = {
+      records: new Pace(engine.environment, (budget) => this.#purgeRecords(budget)),
+      entries: new Pace(engine.environment, (budget) => this.#purgeEntries(budget)),
+    };
   }
 
   heard(node: NodeId, commitPoint: VoteId | null): void {
@@ -75,31 +111,67 @@ export class Purge {
   tick(): void {
     const { environment, groupCommit } = this.#engine;
     if (!environment.isVoter || groupCommit.backlog >= 2 * LAZY_FLUSH_SIZE) return;
-    const { now } = environment;
-    const { created } = groupCommit;
-    const minimum = this.#isInUse() ? MIN_PURGES_PER_BUSY_TICK : MIN_PURGES_PER_TICK;
-    this.#paces.records.run(now, created.records, minimum, (budget) => this.#purgeRecords(budget));
-    this.#paces.entries.run(now, created.entries, minimum, (budget) => this.#purgeEntries(budget));
+    this.#close();
+    this.#paces.records.run(groupCommit.created.records, this.#isInUse());
+    this.#paces.entries.run(groupCommit.created.entries, this.#isInUse());
   }
 
-  #purgeRecords(budget: number): number {
-    const { environment, store } = this.#engine;
-    const time = environment.isSynchronized ? environment.time : 0;
+  /** Moves the closed time forward. Compare CockroachDB's closed timestamps (Taft et al., 2020, section 3.5). */
+  #close(): void {
+    const { environment, groupCommit, shared } = this.#engine;
+    const { nodes, self, time } = environment;
+    const witness = this.#witness;
+    if (!environment.isSynchronized || time < Math.max(this.#closedAt, witness?.time ?? 0)) {
+      // Once the clocks are set back, new votes have earlier times.
+      [this.#witness, this.#closedAt] = [null, 0];
+      return;
+    }
+    if (witness !== null) {
+      const hasPassed = (node: NodeId) =>
+        compareVotes(
+          node === self ? shared.commitPoint : (this.#heard.get(node)?.commitPoint ?? null),
+          witness.vote,
+        ) >= 0;
+      if (!hasPassed(self) || !isMajority(nodes, nodes.filter(hasPassed))) return;
+      // The commit point says nothing about votes in a higher ballot, but one of these nodes would have reported it.
+      if (compareBallots(shared.highest, witness.vote.ballot) === 0) this.#closedAt = witness.time;
+    }
+    const vote = groupCommit.highestChosen;
+    // Only a synchronized proposer writes a state that depends on the time.
+    const batch = dependsOnTime(vote?.state) ? vote?.state.batches.at(-1) : undefined;
+    this.#witness =
+      vote && batch && batch.time <= time + MAX_CLOCK_SKEW_MS
+        ? { vote, time: Math.max(this.#closedAt, Math.min(time, batch.time)) }
+        : null;
+  }
+
+  /** The time to compare with `deadAt`, which includes the full PURGE_DELAY_MS because it is part of the stored format. */
+  get #time(): number {
+    const { isSynchronized, time, nodes } = this.#engine.environment;
+    if (!isSynchronized) return 0;
+    const delay = EARLY_PURGE_DELAY_MS * Math.max(1, nodes.length / UNSCALED_NODES);
+    return Math.max(time, Math.floor(this.#closedAt - delay) + PURGE_DELAY_MS);
+  }
+
+  #purgeRecords(budget: number): number | null {
+    const { store } = this.#engine;
+    const time = this.#time;
     const limit = this.#limit;
     const before = this.purged;
-    for (const { counter, register } of store.due(time, budget))
+    const due = store.due(time, budget);
+    for (const { counter, register } of due)
       if (compareVotes(register.chosen, limit) <= 0) this.#purge(counter, limit, time);
-    return this.purged - before;
+    return due.length === 0 ? null : this.purged - before;
   }
 
   /** The horizon makes a purged entry expire on every node, so this doesn't wait for the peers' commit points. */
-  #purgeEntries(budget: number): number {
+  #purgeEntries(budget: number): number | null {
     const { environment, store, entries } = this.#engine;
-    if (!environment.isSynchronized) return 0;
+    if (!environment.isSynchronized) return null;
     const due = store.dueEntries(environment.time - PURGE_DELAY_MS, budget);
     const { length } = due.filter((row) => this.#horizon.mayPurge(row) && entries.purge(row));
     this.purgedEntries += length;
-    return length;
+    return due.length === 0 ? null : length;
   }
 
   /**

@@ -228,10 +228,11 @@ export class Clients {
       (core, done) => core.apply(counter, operation, done),
       (reply: CoreReply) => {
         if (reply.type === 'key error') this.#ledger.count(reply.error);
-        if (reply.type === 'applied' && reply.number === null)
-          // A delete of a missing counter is only a read, whose response doesn't say who took part.
+        if (reply.type === 'applied' && reply.number === null) {
+          this.#ledger.checkUnwritten(counter, reply);
+          // The response to an operation doesn't say who took part in its read.
           checkRead(this.#ledger.upTo(counter, reply.vote), [...this.#world.nodes, ...this.#world.spares]);
-        else if (reply.type === 'applied' || reply.type === 'key error') {
+        } else if (reply.type === 'applied' || reply.type === 'key error') {
           const answer = answerOf(reply.type === 'applied' ? reply : reply.error);
           this.#checkCounted(counter, batchWrite(host.node, reply.number, reply.position), answer);
         }

@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { ackOf } from '../../../src/counter/acks.ts';
 import { decodeVerdicts } from '../../../src/counter/keys.ts';
 import type { AnyOperation } from '../../../src/counter/operation.ts';
+import type { OperationReply } from '../../../src/counter/operation-batcher.ts';
 import { type EntryRow, recentEntry, rowsAbove } from '../../../src/counter/recent-entries.ts';
 import {
   type BatchNumber,
@@ -33,7 +34,7 @@ import { type Answer, answerOf, Model } from './model.ts';
 import { summaryOf, Usage } from './usage.ts';
 
 /** The documented minimum age of what is purged, in milliseconds. Deliberately not the constants under test. */
-const EXPIRED_FOR_MS = 60_000;
+const [EXPIRED_FOR_MS, ENTRY_EXPIRED_FOR_MS] = [2_000, 60_000];
 /** The documented age from which proposers ignore an operation with a key. */
 const STALE_AFTER_MS = 60_000;
 const MIN_ENTRY_BYTES = 40;
@@ -116,6 +117,23 @@ export class Ledger extends History {
   /** The model after the highest vote that is chosen so far. */
   modelOf(counter: string): Model {
     return this.#chosenUpTo(counter, this.chosen.get(counter)?.at(-1) ?? null).model;
+  }
+
+  /** An operation that was served by a read must get the answer that a write would have, and that write must change nothing. */
+  checkUnwritten(counter: string, reply: Extract<OperationReply, { number: null }>): void {
+    const { operation, result, vote, time } = reply;
+    // A missing counter may have been purged, which the model doesn't follow.
+    if (operation.type !== 'add' || result.before === null) return;
+    const model = this.#chosenUpTo(counter, vote).model.copy();
+    model.usage.passTo(time);
+    const before = model.usage.summary;
+    const answer = model.apply(operation, time);
+    if (answer !== answerOf(reply) || model.usage.summary !== before)
+      throw new Violation(
+        'rejected by a read',
+        `${counter} at ${before} gets "${answerOf(reply)}", not "${answer}"`,
+      );
+    this.count('rejected by a read');
   }
 
   proposed(
@@ -249,7 +267,7 @@ export class Ledger extends History {
         this.count('live record deleted by a resync');
     }
     if (write.entries?.some(({ row }) => row === null)) this.count('row purged');
-    if (shared.acks.horizon + EXPIRED_FOR_MS > this.latestTime())
+    if (shared.acks.horizon + ENTRY_EXPIRED_FOR_MS > this.latestTime())
       throw new Violation('purged', `${node} stores a horizon that is less than a minute old`);
     super.stored(node, write, disk);
     // A peer that catches up from this node must either get each chosen vote, or be told to run a full resync.

@@ -1,7 +1,14 @@
 /** Rules for batches of operations: each result must follow from the chosen state that the response cites. */
 
 import { decodeVerdicts } from '../../../src/counter/keys.ts';
-import { applyOperation, createsNothing, isReadOnly } from '../../../src/counter/operation.ts';
+import {
+  applyOperation,
+  createsNothing,
+  isPureRejection,
+  isReadOnly,
+  mayBeRejected,
+  type Operation,
+} from '../../../src/counter/operation.ts';
 import type { OperationResult } from '../../../src/counter/result.ts';
 import {
   type AppliedBatch,
@@ -10,6 +17,8 @@ import {
   outcomeOf,
   valueIn,
 } from '../../../src/counter/state.ts';
+import type { Value } from '../../../src/counter/value.ts';
+import { V1_0 } from '../../../src/counter/version.ts';
 import type { NodeId } from '../../../src/paxos/ballot.ts';
 import { compareNumbers } from '../../../src/paxos/message.ts';
 import { holdText, numberText } from '../../../src/trace/events.ts';
@@ -64,7 +73,9 @@ export const operationRules: Rules<
     const { state } = lastRead;
     demand(
       operation.key === undefined &&
-        (isReadOnly(operation) || (state?.exists !== true && createsNothing(operation, line.at))),
+        (isReadOnly(operation) ||
+          (state?.exists !== true && createsNothing(operation, line.at)) ||
+          (state === null ? mayBeRejected(operation) : isRejectedIn(state, operation, line.at))),
       'an operation answered without a write changes nothing',
       () => `${line.operation} could change the counter`,
     );
@@ -183,4 +194,9 @@ export function operationsSealed(
     () => `${origin} never sealed batch ${numberText(number)}`,
   );
   return operationSeals.find(number) ?? null;
+}
+
+/** The line doesn't say which cluster version its node had. */
+function isRejectedIn(value: Value, operation: Operation, time: number): boolean {
+  return isPureRejection(value, operation, time) || isPureRejection(value, operation, time, V1_0);
 }

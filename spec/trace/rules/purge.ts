@@ -1,6 +1,7 @@
 /** Rules for deleting dead records (docs/protocol.md, "Purging"). */
 import { finalFloor, NO_ENTRIES } from '../../../src/counter/recent-entries.ts';
 import { isDead } from '../../../src/counter/state.ts';
+import { EARLY_PURGE_DELAY_MS, PURGE_DELAY_MS } from '../../../src/limits.ts';
 import { compareBallots, compareVotes } from '../../../src/paxos/ballot.ts';
 import { nameOf, votedOf } from '../names.ts';
 import { demand } from '../violation.ts';
@@ -20,7 +21,13 @@ export const purgeRules: Rules<'purged'> = {
     );
     const { state, source } = spec.chosenContent(chosen);
     demand(
-      state === null || isDead(state, line.at, spec.cluster.acknowledgedAt(host), chosen),
+      state === null ||
+        isDead(
+          state,
+          line.at + PURGE_DELAY_MS - EARLY_PURGE_DELAY_MS,
+          spec.cluster.acknowledgedAt(host),
+          chosen,
+        ),
       'a purged state is dead',
       () => `${nameOf(chosen)} has a value, a hold or an unacknowledged batch record`,
     );

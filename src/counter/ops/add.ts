@@ -99,6 +99,10 @@ function formOf({ min, max, saturates, limits, expiry, only }: Add): number {
   return isPlain && min === LOWEST && max === HIGHEST ? INT64 : BOUNDED;
 }
 
+export function isInt64Add(operation: Add): boolean {
+  return formOf(operation) === INT64;
+}
+
 function encode(to: ByteWriter, operation: Add): void {
   const form = formOf(operation);
   to.natural(form);
