@@ -226,6 +226,13 @@ test('the packaged node serves increments and scripts, and keeps its data across
   const client = await connectRaw(t, redis);
   client.write(command("EVAL return(redis.call('incr','a')) 1 a"));
   t.is(await client.received('\r\n'), ':6\r\n');
+  // Only a checkpoint loads the writer thread's bundle.
+  const hasCheckpointed = /^quorate_checkpoint_duration_seconds_count [1-9]/m;
+  for (let round = 0; !hasCheckpointed.test((await node.request('GET', '/metrics')).body); round += 1) {
+    const names = Array.from({ length: 200 }, (_, at) => `${round}-${at}`.padEnd(500, 'x'));
+    client.write([...names.map((name) => command(`INCR ${name}`)), command(`ECHO end${round}`)].join(''));
+    await client.received(`end${round}\r\n`);
+  }
   t.is(await node.stop('SIGTERM'), 0);
   await node.start();
   await node.ready();

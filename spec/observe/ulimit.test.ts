@@ -6,16 +6,18 @@ import test from 'ava';
 import { isAddressSpaceLimited } from '../../src/observe/ulimit.ts';
 import { temporaryDirectory } from '../store/temporary.ts';
 
-const OPEN = fileURLToPath(new URL('../store/programs/open.ts', import.meta.url));
+/** As in bin/quorate. */
+const WASM_LIMIT = '--wasm-max-mem-pages=4096';
+const WRITE = fileURLToPath(new URL('../store/programs/write.ts', import.meta.url));
 
 (process.platform === 'linux' ? test : test.skip)(
-  'a store opens even when ulimit -v limits the address space',
+  'a store opens and checkpoints even when ulimit -v limits the address space',
   async (t) => {
     t.false(isAddressSpaceLimited(), 'the test process itself is not limited');
     const directory = join(await temporaryDirectory(t), 'data');
     const script = 'ulimit -v 4000000 && exec "$@"';
-    const command = ['-c', script, 'sh', process.execPath, OPEN, directory];
+    const command = ['-c', script, 'sh', process.execPath, WASM_LIMIT, WRITE, directory, 'process', '1', '4'];
     const { stdout } = await promisify(execFile)('sh', command);
-    t.like(JSON.parse(stdout), { outcome: 'read', counters: 0 });
+    t.is(stdout, '1\n2\n3\n4\n');
   },
 );

@@ -1,4 +1,5 @@
 /** Checkpoints, and what reads cost. */
+import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { EMPTY_REGISTER } from '../../src/paxos/message.ts';
@@ -26,7 +27,7 @@ const T = 1_800_000_000_000;
 const untimed: Timed = (transaction) => transaction;
 
 async function opened(t: ExecutionContext) {
-  const database = openDatabase(join(await temporaryDirectory(t), 'data'), 'process');
+  const database = openDatabase(join(await temporaryDirectory(t), 'data.mdb'), 'process');
   t.teardown(() => database.writer.close().then(() => database.root.close()));
   const contents = new Contents(database);
   const index = database.root.openDB<Buffer, Buffer>('due', { encoding: 'binary', keyEncoding: 'binary' });
@@ -221,3 +222,78 @@ test.serial(
     t.true(contents.isCluttered);
   },
 );
+
+/** Runs a checkpoint, and counts its transactions and the bytes that they write. */
+async function costOf(contents: Contents) {
+  const cost = { transactions: 0, bytes: 0 };
+  contents.rotate();
+  await contents.checkpoint(1, async (transaction) => {
+    cost.transactions += 1;
+    cost.bytes += (await transaction).bytes;
+    return transaction;
+  });
+  return cost;
+}
+
+test.serial('counters that die within a generation cost neither range reads nor checkpoints', async (t) => {
+  const { database, contents, write } = await opened(t);
+  const names = many(2_000).map(({ counter }) => counter);
+  write(...names.map((name) => counterWrite(name, expiring(1, T))));
+  write(...names.map(deletion));
+  t.deepEqual(database.registers.keys({ after: null, limit: 1 }), []);
+  t.deepEqual([contents.isCluttered, database.registers.skippedTombstones], [false, 0]);
+  t.is((await costOf(contents)).transactions, 2, 'the totals and the generation');
+});
+
+test.serial('a stored counter that is deleted, created and deleted again stays deleted', async (t) => {
+  const { database, write, checkpoint } = await opened(t);
+  write(...many(1));
+  await checkpoint();
+  for (const one of [deletion('c0'), ...many(1), deletion('c0')]) write(one);
+  for (const _ of [1, 2]) {
+    t.deepEqual(database.registers.keys({ after: null, limit: 1 }), []);
+    await checkpoint();
+  }
+});
+
+test.serial('a read by prefix does not skip the tombstones of later names', async (t) => {
+  const { database, contents, write } = await opened(t);
+  write(...['a', 'b1', 'c', 'd'].map((name) => counterWrite(name, chosen(1))));
+  contents.rotate();
+  write(...['a', 'c', 'd'].map(deletion));
+  const range = { after: null, limit: 9, prefix: 'b' };
+  t.deepEqual([database.registers.keys(range), database.registers.skippedTombstones], [['b1'], 1]);
+});
+
+test.serial('a checkpoint writes the due index by time and then by name', async (t) => {
+  const { database, write, checkpoint, entries } = await opened(t);
+  database.writer.rowsPerTransaction = 1;
+  write(
+    ...Object.entries({ d: 2, a: 3, c: 1, b: 2 }).map(([name, at]) =>
+      counterWrite(name, expiring(1, T + at)),
+    ),
+  );
+  const order = new Set<string>();
+  await checkpoint(async (transaction) => {
+    await transaction;
+    for (const entry of entries()) order.add(entry);
+    return transaction;
+  });
+  t.deepEqual([...order], ['c at 1', 'b at 2', 'd at 2', 'a at 3']);
+});
+
+test.serial('a checkpoint reports its bytes, also on a new thread', async (t) => {
+  const { database, contents, write } = await opened(t);
+  await costOf(contents);
+  database.writer.freeMemory();
+  write(counterWrite('a', chosen(1, 1n << 800_000n)));
+  const { bytes } = await costOf(contents);
+  t.true(existsSync('/proc/thread-self/io') ? bytes > 100_000 && bytes < 300_000 : bytes === 0, `${bytes}`);
+});
+
+test.serial('a checkpoint fails instead of creating a data file that was deleted', async (t) => {
+  const { database, checkpoint } = await opened(t);
+  rmSync(database.meta.file);
+  await t.throwsAsync(checkpoint(), { message: /was deleted or replaced/ });
+  t.false(existsSync(database.meta.file));
+});

@@ -1,6 +1,8 @@
 import { deepStrictEqual } from 'node:assert';
+import { EventEmitter, once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { readFile, rm, stat } from 'node:fs/promises';
+import { mock } from 'node:test';
 import test from 'ava';
 import fc from 'fast-check';
 import { EMPTY_REGISTER } from '../../src/paxos/message.ts';
@@ -234,4 +236,22 @@ test('a restart replays only the end of a checkpointed generation, and still fin
     const { registers } = reopened.above(chosen(slot, 0n).chosen, null, 100);
     t.is(registers.length, 20 - slot, `above slot ${slot}`);
   }
+});
+
+test.serial('both generations end once a burst has been purged and the store is quiet', async (t) => {
+  mock.timers.enable({ apis: ['setInterval'] });
+  t.teardown(() => mock.timers.reset());
+  const events = new EventEmitter();
+  const store = await openLmdbStore({
+    directory: await temporaryDirectory(t),
+    durability: 'process',
+    journalBytes: JOURNAL_BYTES / 4,
+    checkpointed: () => events.emit('checkpoint'),
+  });
+  const names = Array.from({ length: 17_000 }, (_, at) => `c${at}`);
+  await persist(store, writeOf(counterWrite('kept', chosen(1)), ...names.map(deletion)));
+  mock.timers.tick(10_000);
+  for (const _ of [1, 2]) await once(events, 'checkpoint');
+  t.deepEqual(store.names(null, 9), ['kept']);
+  await store.close();
 });

@@ -77,3 +77,17 @@ test('a memtable that reuses the memory of another starts empty', (t) => {
   set(memtable, 'a', 'new');
   t.deepEqual([get(memtable, 'a'), keysFrom(memtable, null)], ['new', ['a']]);
 });
+
+test('a view shares the records, but survives overwrites and recycling', (t) => {
+  const memtable = new Memtable();
+  set(memtable, 'b', 'old');
+  memtable.pin();
+  const view = memtable.view();
+  t.is(view.bytes.buffer, memtable.bytes.buffer);
+  set(memtable, 'b', 'new');
+  set(memtable, 'a', 'new');
+  set(memtable.recycle(), 'c', 'new');
+  t.deepEqual([get(view, 'b'), get(view, 'a'), keysFrom(view, null)], ['old', null, ['b']]);
+  memtable.unpin();
+  t.is(memtable.recycle().bytes.buffer, memtable.bytes.buffer);
+});

@@ -192,3 +192,15 @@ function cutOf(events: ReturnType<typeof recorded>, draw: Draw): number {
   const risky = events.flatMap(({ type }, at) => (at < until && DURABLE.has(type) ? [at] : []));
   return draw(4) === 0 ? draw(until + 1) : (risky[draw(risky.length)] ?? until);
 }
+
+test.serial('the journal writes only whole pages, so the kernel never has to read one first', async (t) => {
+  const store = await openLmdbStore({ directory: await temporaryDirectory(t), durability: 'disk' });
+  recorded();
+  for (const bits of [1n, 40_000n, 1n])
+    await persist(store, writeOf(counterWrite('a', chosen(1, 1n << bits))));
+  await store.close();
+  const pages = recorded().flatMap((event) =>
+    event.type === 'written' ? `${event.write.bytes.length / 4_096} from ${event.write.at / 4_096}` : [],
+  );
+  t.deepEqual(pages, ['1 from 0', '3 from 0', '1 from 2']);
+});

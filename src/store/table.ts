@@ -217,6 +217,7 @@ export class Table {
     const page: T[] = [];
     let tombstones = 0;
     for (const found of overlay(this.#view, this.#wasEmpty ? [] : this.#stored(after), after)) {
+      if (!found.key.startsWith(prefix) && compareNames(found.key, prefix) > 0) break;
       if (isTombstone(found)) tombstones += 1;
       else if (!found.key.startsWith(prefix) || page.push(make(found)) >= limit) break;
     }

@@ -54,9 +54,9 @@ class Thread {
     Thread.#spares.set(this, setTimeout(() => this.stop(), SPARE_THREAD_MS).unref());
   }
 
-  stop(): void {
+  async stop(): Promise<void> {
     Thread.#spares.delete(this);
-    void this.#worker.terminate();
+    await this.#worker.terminate();
   }
 
   #receive(reply: Reply): void {
@@ -121,7 +121,7 @@ export class Writer {
     return this.#thread;
   }
 
-  #release(dispose: (thread: Thread) => void): void {
+  #release(dispose: (thread: Thread) => void | Promise<void>): void {
     if (this.#thread === null) return;
     this.#released = this.#thread
       .then((thread) =>

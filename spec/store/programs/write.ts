@@ -4,14 +4,14 @@ import { openLmdbStore } from '../../../src/store/lmdb-store.ts';
 import type { Durability } from '../../../src/store/store.ts';
 import { chosen, counterWrite, deletion, pending, persist, sharedAt } from '../samples.ts';
 
-const [directory = '', durability = 'disk', journalBytes = ''] = process.argv.slice(2);
+const [directory = '', durability = 'disk', journalBytes = '', last = 'Infinity'] = process.argv.slice(2);
 const store = await openLmdbStore({
   directory,
   durability: durability as Durability,
   journalBytes: Number(journalBytes),
 });
 
-for (let number = (store.load('a')?.register.vote?.slot ?? 0) + 1; ; number += 1) {
+for (let number = (store.load('a')?.register.vote?.slot ?? 0) + 1; number <= Number(last); number += 1) {
   const counters = ['a', 'b', 'c', `n${number}`].map((name) => counterWrite(name, chosen(number)));
   counters.push(deletion(`n${number - 1}`));
   await persist(store, {
@@ -22,3 +22,4 @@ for (let number = (store.load('a')?.register.vote?.slot ?? 0) + 1; ; number += 1
   });
   writeSync(1, `${number}\n`);
 }
+await store.close();
