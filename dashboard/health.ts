@@ -154,7 +154,7 @@ function nodeFindings(node: NodeView): (Finding | null)[] {
     [
       disk.free !== null && disk.free < LOW_DISK_BYTES,
       `${name} has ${bytes(disk.free)} of disk space left`,
-      'A node exits when its disk is full.',
+      'The cluster rejects new counters when a disk is full.',
       `Free up space or enlarge the volume. ${see('A full disk')}`,
     ],
     [

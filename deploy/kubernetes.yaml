@@ -101,6 +101,9 @@ spec:
             # Without this, a removed node exits at every start, so its volume could not be reused.
             - name: QUORATE_REMOVED_DATA
               value: archive
+            # A key takes about 300 bytes, so this many fit on the volume below. Raise both together.
+            - name: QUORATE_MAX_KEYS
+              value: "2000000"
           ports:
             - name: http
               containerPort: 7777

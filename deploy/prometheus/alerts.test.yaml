@@ -203,13 +203,16 @@ tests:
   - name: One disk is almost full, one is filling up, and one has space for days
     interval: 1m
     input_series:
-      - { series: 'quorate_disk_free_bytes{instance="a"}', values: "1e8x90" }
-      - { series: 'quorate_disk_free_bytes{instance="b"}', values: "1e10-2e7x90" }
-      - { series: 'quorate_disk_free_bytes{instance="c"}', values: "1e10-1e6x90" }
+      - { series: 'quorate_disk_available_bytes{instance="a"}', values: "1e8x90" }
+      - { series: 'quorate_disk_full{instance="a"}', values: "0x87 1 0 0" }
+      - { series: 'quorate_disk_full{instance="b"}', values: "0x90" }
+      - { series: 'quorate_disk_available_bytes{instance="b"}', values: "1e10-2e7x90" }
+      - { series: 'quorate_disk_available_bytes{instance="c"}', values: "1e10-1e6x90" }
     promql_expr_test:
       - eval_time: 90m
         expr: count by (alertname, instance) (ALERTS{alertname=~"QuorateDisk.*", alertstate="firing"})
         exp_samples:
+          - { labels: '{alertname="QuorateDiskFull", instance="a"}', value: 1 }
           - { labels: '{alertname="QuorateDiskAlmostFull", instance="a"}', value: 1 }
           - { labels: '{alertname="QuorateDiskFillingUp", instance="b"}', value: 1 }
 

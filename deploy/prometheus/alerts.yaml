@@ -94,15 +94,22 @@ groups:
         annotations:
           summary: "p99 flush latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}"
           description: Every write waits for a flush on a majority of the nodes.
+      # Purging lets a full node accept new rows for a moment, which must not resolve the alert.
+      - alert: QuorateDiskFull
+        expr: max_over_time(quorate_disk_full[5m]) == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} is down to its disk reserve"
+          description: The cluster rejects new counters, idempotency keys and holds. See "A full disk" in docs/operations.md.
       - alert: QuorateDiskAlmostFull
-        expr: quorate_disk_free_bytes < 256 * 1024 * 1024
+        expr: quorate_disk_available_bytes < 256 * 1024 * 1024
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk space left"
-          description: The node exits when its disk is full. See "A full disk" in docs/operations.md.
+          description: At its reserve, the cluster rejects new counters. See "A full disk" in docs/operations.md.
       - alert: QuorateDiskFillingUp
-        expr: predict_linear(quorate_disk_free_bytes[1h], 12 * 3600) < 0
+        expr: predict_linear(quorate_disk_available_bytes[1h], 12 * 3600) < 0
         for: 1h
         labels: { severity: warning }
         annotations:

@@ -132,14 +132,16 @@ type NodeMessage = TermMessage | CatchUpMessage | PageMessage;
 
 /** The fields of each message, other than its type. */
 export const nodeMessages: Table<NodeMessage> = {
-  heartbeat: fc.record({
-    epoch: natural,
-    commitPoint,
-    highest: nullable(ballot),
-    leader: nullable(termBallot),
-    isCandidate: fc.boolean(),
-    position: natural,
-  }),
+  heartbeat: fc
+    .record({
+      epoch: natural,
+      commitPoint,
+      highest: nullable(ballot),
+      leader: nullable(termBallot),
+      isCandidate: fc.boolean(),
+      position: natural,
+    })
+    .chain((fields) => fc.constantFrom(fields, { ...fields, isDiskFull: true as const })),
   advance: fc
     .tuple(ranges, fc.record({ ballot: termBallot, votes, entries }))
     .map(([slots, rest]) => ({ ...slots, ...rest })),

@@ -178,4 +178,6 @@ export interface Unavailable {
   readonly reason: string;
   /** Set if the cause is that this node is not part of a majority, so the client should fail over. */
   readonly isIsolated?: true;
+  /** Set if the request would have created a row while a node is low on disk space. */
+  readonly isDiskFull?: true;
 }

@@ -71,6 +71,8 @@ export class Metrics {
   checkpointBytes = 0;
   /** The size of the data directory and the free space on its disk, in bytes, as last measured. Null if unknown. */
   disk: { readonly used: number | null; readonly free: number | null } = { used: null, free: null };
+  /** The bytes that the store can still use, how many of them are its reserve, and whether it is down to those. */
+  space: { readonly available: number; readonly reserve: number; readonly isFull: boolean } | null = null;
 
   /** Ends an interval of `history` at `time`, which is Unix time in milliseconds. */
   sample(time: number): void {

@@ -17,8 +17,8 @@ import { NO_TIME } from './reasons.ts';
 import type { Api } from './service.ts';
 
 /** `reason` explains why the record must be retried. */
-export type Restored = RestoreResult & { readonly reason?: string };
-type Unsettled = Pick<Restored, 'outcome' | 'reason'>;
+export type Restored = RestoreResult & { readonly reason?: string; readonly isDiskFull?: true };
+type Unsettled = Pick<Restored, 'outcome' | 'reason' | 'isDiskFull'>;
 
 const LACKS_TIME: Unsettled = { outcome: 'unavailable', reason: NO_TIME };
 
@@ -66,7 +66,8 @@ async function apply(
 ): Promise<Extract<AppliedReply, { readonly type: 'applied' }> | Unsettled> {
   const request = { type: 'operations', counter, operations: [operation] } as const;
   const result = await new Promise<Result<'operations'>>((done) => execute(request, done));
-  if (result.type === 'unavailable') return { outcome: 'unavailable', reason: result.reason };
+  if (result.type === 'unavailable')
+    return { outcome: 'unavailable', reason: result.reason, ...(result.isDiskFull && { isDiskFull: true }) };
   const [reply] = result.type === 'applied' ? result.replies : [];
   if (reply?.type !== 'key error') return reply ?? { outcome: 'unknown' };
   return { outcome: 'unavailable', reason: 'the cluster stores as many keys and holds as --max-keys allows' };

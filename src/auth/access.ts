@@ -1,6 +1,7 @@
 /** Client permissions and quotas. Each protocol checks permissions before it calls `execute`. */
 
-import type { Execute, Request, Result, Unavailable, WriteRequest } from '../api/execute.ts';
+import { isWrite } from '../api/creations.ts';
+import type { Execute, Request, Result, Unavailable } from '../api/execute.ts';
 import { quote } from '../api/quote.ts';
 import { unavailable } from '../api/reasons.ts';
 import type { Api, NodeService, Watcher } from '../api/service.ts';
@@ -118,10 +119,6 @@ export class Client {
   #exceeded(limit: string): Unavailable {
     return unavailable(`token ${quote(this.name)} reached its limit of ${limit} on this node; retry later`);
   }
-}
-
-function isWrite(request: Request): request is WriteRequest {
-  return request.type === 'sum' || request.type === 'operations' || request.type === 'all or nothing';
 }
 
 function operationsIn(request: Request): number {

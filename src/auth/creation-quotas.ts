@@ -1,10 +1,9 @@
 /** Limits how many counters and keys a token creates per minute on this node, because each takes space on every node. */
 
+import { countersOf, endsHold, entriesOf, mayStoreRecord, withExistingKey } from '../api/creations.ts';
 import type { Execute, Result, Unavailable, WriteRequest } from '../api/execute.ts';
 import { lacksKey } from '../api/reasons.ts';
 import type { Api } from '../api/service.ts';
-import type { Key } from '../counter/entry.ts';
-import { type BatchedOperation, createsNothing } from '../counter/operation.ts';
 import { NOTHING, valueAt } from '../counter/value.ts';
 import { QUOTA_PERIOD_MS } from '../limits.ts';
 
@@ -88,10 +87,6 @@ class Charges {
   }
 }
 
-function countersOf(request: WriteRequest): readonly string[] {
-  return request.type === 'all or nothing' ? request.parts.map(({ name }) => name) : [request.counter];
-}
-
 /** Reports the counters that have neither a value nor holds, or that this node can't look up. */
 function findMissing(execute: Execute, counters: readonly string[], done: (missing: string[]) => void): void {
   const missing: string[] = [];
@@ -104,42 +99,4 @@ function findMissing(execute: Execute, counters: readonly string[], done: (missi
       if (waiting === 0) done(missing);
     });
   }
-}
-
-/** Whether `request` keeps a record for a counter that has none. An idempotency key stores even a rejection. */
-function mayStoreRecord(request: WriteRequest, now: number): boolean {
-  if (request.type !== 'operations') return true;
-  return request.operations.some((operation) =>
-    operation.key === undefined ? !createsNothing(operation, now) : mayStoreEntry(operation),
-  );
-}
-
-function mayStoreEntry({ type }: BatchedOperation): boolean {
-  return type !== 'get-hold' && type !== 'extend-hold';
-}
-
-/** Identifies each entry that `request` may create. */
-function entriesOf(request: WriteRequest): readonly string[] {
-  if (request.type === 'sum') return [];
-  if (request.type === 'all or nothing') return request.parts.map(({ name }) => request.key.id + name);
-  return request.operations.flatMap((operation) =>
-    operation.key !== undefined && mayStoreEntry(operation) ? [operation.key.id + request.counter] : [],
-  );
-}
-
-function endsHold(request: WriteRequest): boolean {
-  const type = request.type === 'operations' ? request.operations[0]?.type : undefined;
-  return type === 'commit-hold' || type === 'void-hold';
-}
-
-function withExistingKey(request: WriteRequest, flags: Pick<Key, 'mustBeRetry'> = {}): WriteRequest {
-  if (request.type === 'sum') return request;
-  if (request.type === 'all or nothing')
-    return { ...request, key: { ...request.key, ...flags, mustExist: true } };
-  const operations = request.operations.map((operation) =>
-    operation.key === undefined
-      ? operation
-      : { ...operation, key: { ...operation.key, ...flags, mustExist: true } },
-  );
-  return { ...request, operations };
 }

@@ -116,7 +116,9 @@ async function fromNode({ node, local, output }: ExportOptions): Promise<Exporte
       try {
         yield* response;
       } catch (error) {
-        throw new InterruptedError(`the export from ${node} was interrupted: ${explain(error)}`);
+        throw new InterruptedError(
+          `the export from ${node} was interrupted: ${explain(error)}; the node's log may have the cause`,
+        );
       }
     }
     const summary = await save(body(), output).finally(() => response.destroy());

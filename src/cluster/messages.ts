@@ -35,6 +35,8 @@ export interface Heartbeat {
   readonly leader: Ballot | null;
   /** Whether the sender could lead: it is a voter with links to a majority, a working clock and a responsive disk. */
   readonly isCandidate: boolean;
+  /** Set if the sender is down to its disk reserve. Cluster version 1.0 can't encode this. */
+  readonly isDiskFull?: true;
   /** The position of the sender's store. Peers remember it to detect an old copy of that store. */
   readonly position: number;
 }

@@ -19,14 +19,21 @@ import {
   encodeVoteId,
 } from './protocol.ts';
 
+const [IS_CANDIDATE, IS_DISK_FULL] = [1, 2];
+
+function heartbeatFlags(flags: number) {
+  const isCandidate = (flags & IS_CANDIDATE) !== 0;
+  return flags & IS_DISK_FULL ? { isCandidate, isDiskFull: true as const } : { isCandidate };
+}
+
 export const termCodecs: Codecs<TermMessage> = {
   heartbeat: {
-    encode(to, { epoch, commitPoint, highest, leader, isCandidate, position }, nodes) {
+    encode(to, { epoch, commitPoint, highest, leader, isCandidate, isDiskFull, position }, nodes) {
       to.natural(epoch);
       encodeOptionalId(to, commitPoint, nodes);
       encodeOptionalBallot(to, highest, nodes);
       encodeOptionalBallot(to, leader, nodes);
-      to.natural(isCandidate ? 1 : 0);
+      to.natural((isCandidate ? IS_CANDIDATE : 0) + (isDiskFull ? IS_DISK_FULL : 0));
       to.natural(position);
     },
     decode: (from, nodes) => ({
@@ -35,7 +42,7 @@ export const termCodecs: Codecs<TermMessage> = {
       commitPoint: decodeCommitPoint(from, nodes),
       highest: decodeOptionalBallot(from, nodes, 'highest ballot'),
       leader: from.optional('leader', () => decodeTermBallot(from, nodes, 'leader')),
-      isCandidate: from.choice(2, 'isCandidate') === 1,
+      ...heartbeatFlags(from.choice(2 * IS_DISK_FULL, 'heartbeat flags')),
       position: from.natural('store position'),
     }),
   },

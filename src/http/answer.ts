@@ -293,8 +293,11 @@ function valueAnswer(
   return { status: 200, headers, text, json };
 }
 
-export function unavailableAnswer({ reason, isIsolated }: Unavailable, headers: Headers): Answer {
-  const answer = problem('unavailable', reason, { 'Retry-After': RETRY_AFTER, ...headers });
+export function unavailableAnswer({ reason, isIsolated, isDiskFull }: Unavailable, headers: Headers): Answer {
+  const answer = problem(isDiskFull ? 'disk-full' : 'unavailable', reason, {
+    'Retry-After': RETRY_AFTER,
+    ...headers,
+  });
   return isIsolated ? { ...answer, closes: true } : answer;
 }
 

@@ -25,6 +25,7 @@ import {
   MAX_SNAPSHOT_AGE_MS,
   MAX_WINDOW_MS,
 } from '../limits.ts';
+import { SnapshotAbortedError } from '../store/errors.ts';
 import { type Answer, problem, respond, unavailableAnswer } from './answer.ts';
 import { demand } from './authenticator.ts';
 import { readBody, textOf } from './body.ts';
@@ -130,7 +131,7 @@ async function importRecords(api: Api, { counters, entries, horizon, overwrite }
   return failureOf(results, lists) ?? { status: 200, headers: {}, text, json: { ...lists, ...writes[0] } };
 }
 
-function withoutReason({ reason: _, ...result }: Restored) {
+function withoutReason({ reason: _, isDiskFull: __, ...result }: Restored) {
   return result;
 }
 
@@ -140,8 +141,9 @@ function failureOf(results: readonly Restored[], lists: Record<string, unknown>)
   if (failed.length === 0) return null;
   const reason =
     failed.find((result) => result.reason !== undefined)?.reason ?? 'timed out waiting for a majority';
+  const code = failed.every(({ isDiskFull }) => isDiskFull) ? 'disk-full' : 'unavailable';
   if (!results.some(({ outcome }) => ['created', 'overwritten', 'unknown'].includes(outcome)))
-    return problem('unavailable', reason, { 'Retry-After': '1' }, lists);
+    return problem(code, reason, { 'Retry-After': '1' }, lists);
   const detail = `${failed.length} of ${results.length} records may not have been restored, so retry the request: ${reason}`;
   return problem('outcome-unknown', detail, {}, lists);
 }
@@ -169,7 +171,7 @@ async function streamBackup(ctx: Context, backup: Export, file: AsyncIterable<st
   if (ctx.method === 'HEAD' || response.destroyed) return void response.end();
   const deadline = setTimeout(() => response.destroy(), MAX_SNAPSHOT_AGE_MS);
   await pipeline(file, response)
-    .catch((error: unknown) => ctx.app.emit('error', error))
+    .catch((error: unknown) => error instanceof SnapshotAbortedError || ctx.app.emit('error', error))
     .finally(() => clearTimeout(deadline));
 }
 

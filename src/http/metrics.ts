@@ -203,7 +203,10 @@ function replicationMetrics({ isLeader, term, commitLag, catchUps }: NodeStats):
   ];
 }
 
-function storeMetrics({ records, purged, keys, recovery }: NodeStats, { disk }: Metrics): readonly Metric[] {
+function storeMetrics(
+  { records, purged, keys, recovery }: NodeStats,
+  { disk, space }: Metrics,
+): readonly Metric[] {
   // An unknown amount has no sample, because 0 would trigger alerts.
   return [
     gauge(
@@ -231,6 +234,17 @@ function storeMetrics({ records, purged, keys, recovery }: NodeStats, { disk }: 
     ),
     gauge('quorate_store_size_bytes', 'Disk space used by the data directory.', disk.used ?? []),
     gauge('quorate_disk_free_bytes', "Free space on the data directory's file system.", disk.free ?? []),
+    gauge(
+      'quorate_disk_available_bytes',
+      'Free space, plus the free pages in the data file.',
+      space?.available ?? [],
+    ),
+    gauge(
+      'quorate_disk_reserve_bytes',
+      'Available space below which new counters, keys and holds are rejected.',
+      space?.reserve ?? [],
+    ),
+    gauge('quorate_disk_full', 'Whether the node is down to its disk reserve.', space?.isFull ? 1 : 0),
   ];
 }
 

@@ -40,6 +40,8 @@ const NO_CLUSTER_TIME =
 export interface ClusterNodeOptions {
   readonly settings: Settings;
   readonly store: NodeStore;
+  /** Whether the store is down to its disk reserve. */
+  readonly isDiskFull?: () => boolean;
   /** A random ID for this process. */
   readonly boot: string;
   readonly log: Log;
@@ -293,6 +295,7 @@ export class ClusterNode {
       commitTimeout: ticks(settings.commitTimeout),
       readTimeout: ticks(settings.readTimeout),
       maxEntries: settings.maxKeys,
+      isDiskFull: this.#options.isDiskFull,
       entered: (changed) => this.#entered(changed, false),
       left: () => this.#left(),
       failed: (error) => {

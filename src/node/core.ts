@@ -50,6 +50,8 @@ export interface CoreOptions
   readonly absentVoterTimeout?: number;
   /** The number of stored entries from which this node, as a proposer, rejects new keys. */
   readonly maxEntries?: number;
+  /** Whether this node is down to its disk reserve. */
+  readonly isDiskFull?: (() => boolean) | undefined;
   /** Tests lower this to make operations wait for evictions. The default is MAX_RECENT_ENTRIES_BYTES. */
   readonly maxRecentBytes?: number;
   /** Tests lower this to stand in for an older release. */
@@ -223,6 +225,11 @@ export class Core implements LocalNode {
     return this.#election.freshness;
   }
 
+  /** See `Election.fullNode`. */
+  get fullNode(): NodeId | null {
+    return this.#election.fullNode;
+  }
+
   instanceOf(node: NodeId): PeerMemory | null {
     return this.#peers.instanceOf(node);
   }
@@ -343,6 +350,11 @@ export class Core implements LocalNode {
     const rejection = this.#rejection();
     if (rejection === null) this.#horizon.raise(horizon, done);
     else done(rejection);
+  }
+
+  /** Whether this node has the row of an idempotency key or a hold, even if it has expired. */
+  hasEntry(counter: string, id: string): boolean {
+    return this.#engine.attempt(() => this.#engine.entries.get(counter, id)) !== null;
   }
 
   /** The latest state that this node knows to be chosen, even if it isn't durable yet. Null if the store has failed. */

@@ -1,6 +1,8 @@
 /** The node as its clients see it. */
 
 import { allOrNothing } from '../api/all-or-nothing.ts';
+import { isWrite } from '../api/creations.ts';
+import { executeUnlessCreating } from '../api/disk-full.ts';
 import type {
   AppliedReply,
   CounterRequest,
@@ -125,12 +127,20 @@ export class Service implements NodeService {
   }
 
   readonly execute: Execute = (request, done) => {
+    const { core } = this.node;
+    const full = core?.fullNode ?? null;
+    if (core === null || full === null || !isWrite(request)) return this.#execute(request, done);
+    const disk = { address: this.node.addressOf(full), rows: core, now: this.now };
+    executeUnlessCreating(this.#execute, request, disk, done as (result: Result) => void);
+  };
+
+  readonly #execute: Execute = (request, done) => {
     // The compiler can't see that each branch produces the result type of its own request.
     const respond = done as (result: Result) => void;
     const { core } = this.node;
     if (request.type === 'export') this.#export(request.isLocal, respond);
     else if (core === null) respond(isolated(this.#unavailableReason));
-    else if (request.type === 'all or nothing') allOrNothing(this.execute, request, respond, this);
+    else if (request.type === 'all or nothing') allOrNothing(this.#execute, request, respond, this);
     else if (request.type !== 'horizon') submit(core, request, this.#reasons, respond);
     else
       core.raiseHorizon(request.horizon, (reply) =>

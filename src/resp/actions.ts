@@ -248,7 +248,8 @@ export function failureOf(result: Unavailable | Unknown): ActionResult {
   switch (result.type) {
     case 'unavailable': {
       // On CLUSTERDOWN, cluster clients reload the topology and retry on another node.
-      const code = result.isIsolated ? 'CLUSTERDOWN' : 'NOREPLICAS';
+      // OOM is how Redis rejects the writes that need more space.
+      const code = result.isIsolated ? 'CLUSTERDOWN' : result.isDiskFull ? 'OOM' : 'NOREPLICAS';
       return { reply: error(`${code} ${result.reason}`), outcome: 'unavailable' };
     }
     case 'unknown': {

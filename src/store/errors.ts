@@ -8,6 +8,11 @@ export class FullDiskError extends StoreError {
   override readonly name = 'FullDiskError';
 }
 
+/** The store has closed a snapshot that pinned too much disk space. The store itself keeps working. */
+export class SnapshotAbortedError extends Error {
+  override readonly name = 'SnapshotAbortedError';
+}
+
 /** Without the manifest, there is no way to verify that the data file still has this node's promises. */
 export function withoutManifest(file: string): StoreError {
   return new StoreError(`${file}: quorate.sqlite is missing from its directory`);

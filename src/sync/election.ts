@@ -1,5 +1,6 @@
 import type { ClusterTime } from '../cluster/clocks.ts';
 import type { Heartbeat, TermMessage } from '../cluster/messages.ts';
+import { V1_1 } from '../counter/version.ts';
 import type { Engine } from '../engine/engine.ts';
 import {
   COUNTERS_PER_PAGE,
@@ -29,6 +30,7 @@ export type Freshness = 'current' | 'behind';
 interface ElectionOptions {
   readonly engine: Engine;
   readonly clock: Pick<ClusterTime, 'hasFailed'>;
+  readonly isDiskFull?: (() => boolean) | undefined;
   /** The maximum number of records to examine per page. */
   readonly pageSize?: number | undefined;
 }
@@ -63,6 +65,14 @@ export class Election {
   get freshness(): Freshness {
     this.#reviewFreshness();
     return this.#isCurrent ? 'current' : 'behind';
+  }
+
+  /** This node or a reachable voter that is down to its disk reserve, or null if there is none. */
+  get fullNode(): NodeId | null {
+    const { self, nodes } = this.#engine.environment;
+    if (this.#options.isDiskFull?.()) return self;
+    for (const node of nodes) if (this.heartbeats.get(node)?.isDiskFull) return node;
+    return null;
   }
 
   linkUp(node: NodeId): void {
@@ -137,8 +147,13 @@ export class Election {
       highest,
       leader,
       isCandidate: this.#isCandidate,
+      ...(this.#reportsFullDisk && { isDiskFull: true }),
       position: store.position(),
     };
+  }
+
+  get #reportsFullDisk(): boolean {
+    return this.#options.isDiskFull?.() === true && this.#engine.environment.version >= V1_1;
   }
 
   /** Whether something has changed that peers should hear about immediately. */
@@ -146,6 +161,7 @@ export class Election {
     const { environment, shared } = this.#engine;
     const sent = this.#sent;
     if (sent?.epoch !== environment.epoch || sent.leader !== shared.leader) return true;
+    if ((sent.isDiskFull === true) !== this.#reportsFullDisk) return true;
     if (sent.isCandidate !== this.#isCandidate || (sent.highest === null && shared.highest !== null))
       return true;
     return compareBallots(sent.commitPoint?.ballot ?? null, shared.durable.commitPoint?.ballot ?? null) !== 0;

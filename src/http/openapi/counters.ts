@@ -197,7 +197,8 @@ export const WRITE_ERRORS = {
     'unavailable',
     'The node cannot serve the request right now, and nothing was changed. With an Idempotency-Key the ' +
       'outcome is `unknown`, because an earlier attempt may have been applied, and the same goes for a hold. The code ' +
-      'is `too-many-keys` if the cluster cannot store another key or hold.',
+      'is `too-many-keys` if the cluster cannot store another key or hold, and `disk-full` if a node has no space for ' +
+      'a new counter, key or hold.',
     'cannot reach a majority of the nodes, and this operation requires one',
     { headers: ['Counter-Outcome', 'Counter-Node?', 'Retry-After'] },
   ),

@@ -1,0 +1,50 @@
+/** Which rows a write may create. Both a token's quotas and a full disk restrict that. */
+import type { Key } from '../counter/entry.ts';
+import { type BatchedOperation, createsNothing } from '../counter/operation.ts';
+import type { Request, WriteRequest } from './execute.ts';
+
+export function isWrite(request: Request): request is WriteRequest {
+  return request.type === 'sum' || request.type === 'operations' || request.type === 'all or nothing';
+}
+
+export function countersOf(request: WriteRequest): readonly string[] {
+  return request.type === 'all or nothing' ? request.parts.map(({ name }) => name) : [request.counter];
+}
+
+/** Whether `request` keeps a record for a counter that has none. An idempotency key stores even a rejection. */
+export function mayStoreRecord(request: WriteRequest, now: number): boolean {
+  if (request.type !== 'operations') return true;
+  return request.operations.some((operation) =>
+    operation.key === undefined ? !createsNothing(operation, now) : mayStoreEntry(operation),
+  );
+}
+
+function mayStoreEntry({ type }: BatchedOperation): boolean {
+  return type !== 'get-hold' && type !== 'extend-hold';
+}
+
+/** Identifies each entry that `request` may create. */
+export function entriesOf(request: WriteRequest): readonly string[] {
+  if (request.type === 'sum') return [];
+  if (request.type === 'all or nothing') return request.parts.map(({ name }) => request.key.id + name);
+  return request.operations.flatMap((operation) =>
+    operation.key !== undefined && mayStoreEntry(operation) ? [operation.key.id + request.counter] : [],
+  );
+}
+
+export function endsHold(request: WriteRequest): boolean {
+  const type = request.type === 'operations' ? request.operations[0]?.type : undefined;
+  return type === 'commit-hold' || type === 'void-hold';
+}
+
+export function withExistingKey(request: WriteRequest, flags: Pick<Key, 'mustBeRetry'> = {}): WriteRequest {
+  if (request.type === 'sum') return request;
+  if (request.type === 'all or nothing')
+    return { ...request, key: { ...request.key, ...flags, mustExist: true } };
+  const operations = request.operations.map((operation) =>
+    operation.key === undefined
+      ? operation
+      : { ...operation, key: { ...operation.key, ...flags, mustExist: true } },
+  );
+  return { ...request, operations };
+}

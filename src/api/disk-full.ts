@@ -1,0 +1,74 @@
+/**
+ * Admits writes while a node is down to its disk reserve (docs/operations.md, "A full disk"). Only the node that receives
+ * a request checks it. Whatever was admitted is then replicated, recovered and purged as usual, out of the reserve.
+ */
+import { applyOperation } from '../counter/operation.ts';
+import type { Value } from '../counter/value.ts';
+import { countersOf, endsHold, mayStoreRecord, withExistingKey } from './creations.ts';
+import type { Result, Unavailable, WriteRequest } from './execute.ts';
+import { lacksKey } from './reasons.ts';
+
+/** What a node knows to be chosen. Lookups are synchronous, so that no write overtakes another. */
+export interface LocalRows {
+  /** Null if the store has failed. */
+  peek(counter: string): Value | null;
+  hasEntry(counter: string, id: string): boolean;
+}
+
+export interface FullDisk {
+  /** The address of a node that is low on space. */
+  readonly address: string;
+  readonly rows: LocalRows;
+  /** Unix time in milliseconds. */
+  readonly now: number;
+}
+
+type Done = (result: Result) => void;
+
+/** Executes `request` unless it would create a counter, an idempotency key or a hold. */
+export function executeUnlessCreating(
+  execute: (request: WriteRequest, done: Done) => void,
+  request: WriteRequest,
+  disk: FullDisk,
+  done: Done,
+): void {
+  const admitted = restricted(request, disk);
+  if (admitted === null) done(diskFull(disk.address));
+  else execute(admitted, (result) => done(lacksKey(result) ? diskFull(disk.address) : result));
+}
+
+/** The form of `request` that cannot create rows, or null if there is none. */
+function restricted(request: WriteRequest, { rows, now }: FullDisk): WriteRequest | null {
+  if (!mayStoreRecord(request, now) || deletesCounter(request, rows, now)) return request;
+  const counters = countersOf(request);
+  const id = keyIdOf(request);
+  if (counters.every((counter) => takesSpace(rows.peek(counter))))
+    return id === undefined ? request : withExistingKey(request);
+  // A key outlives its counter. But the proposer can't be asked about every key, because even its verdict takes a record.
+  if (id === undefined || !counters.some((counter) => rows.hasEntry(counter, id))) return null;
+  return withExistingKey(request, endsHold(request) ? {} : { mustBeRetry: true });
+}
+
+/** An expired counter has its row until it is purged. If the store has failed, the core reports that. */
+function takesSpace(value: Value | null): boolean {
+  return value === null || value.exists || value.holds !== null || value.meters.length > 0;
+}
+
+/** A delete may store a new key, because clients that send one with every write must be able to free space too. */
+function deletesCounter(request: WriteRequest, rows: LocalRows, now: number): boolean {
+  if (request.type !== 'operations' || request.operations.length > 1) return false;
+  const [operation] = request.operations;
+  if (operation?.type !== 'delete') return false;
+  const value = rows.peek(request.counter);
+  return value !== null && takesSpace(value) && applyOperation(value, operation, now).type === 'counted';
+}
+
+function keyIdOf(request: WriteRequest): string | undefined {
+  if (request.type === 'sum') return undefined;
+  return request.type === 'operations' ? request.operations[0]?.key?.id : request.key.id;
+}
+
+function diskFull(address: string): Unavailable {
+  const reason = `the disk of ${address} is full, so new counters, idempotency keys and holds are rejected; this request changed nothing`;
+  return { type: 'unavailable', reason, isDiskFull: true };
+}
