@@ -1,11 +1,11 @@
 import { mkdir, open } from 'node:fs/promises';
 import { join } from 'node:path';
-import test from 'ava';
+import test, { type ExecutionContext } from 'ava';
 import { slowTest } from '../extent.ts';
 import { mountDisk, resizeDisk } from '../store/disk.ts';
 import { firstLine, start } from '../store/programs/child.ts';
 import { LONG_AMOUNT, rotateJournal } from './journal.ts';
-import { type NodeProcess, ProcessCluster } from './processes.ts';
+import { eventually, type NodeProcess, ProcessCluster } from './processes.ts';
 
 const AT_ONCE = 32;
 
@@ -27,7 +27,8 @@ async function fill(directory: string): Promise<void> {
   }
 }
 
-test('a node exits with a clear error when its disk is full, and recovers without data loss once space is freed', async (t) => {
+/** Three nodes, of which `victim` has a 24 MB disk. Null if this user cannot mount one. */
+async function withSmallDisk(t: ExecutionContext) {
   const cluster = await ProcessCluster.spawn(3, [], true);
   t.teardown(() => cluster.dispose());
   // Under concurrent load the lowest address leads new counters, so that node's disk gets the writes.
@@ -37,12 +38,47 @@ test('a node exits with a clear error when its disk is full, and recovers withou
   await cluster.lose(victim);
   const disk = cluster.home(victim);
   await mkdir(disk);
-  if (!(await mountDisk(t, disk, 'size=24m'))) return;
+  if (!(await mountDisk(t, disk, 'size=24m'))) return null;
+  t.teardown(async () => void (await victim.stop('SIGKILL')));
+  await victim.start();
+  await cluster.configure();
+  return { cluster, victim, other, disk };
+}
+
+test('all nodes reject new counters while one is down to its reserve, and accept them again afterward', async (t) => {
+  const small = await withSmallDisk(t);
+  if (small === null) return;
+  const { cluster, victim, disk } = small;
+  await victim.request('POST', '/counter/before', '1');
+  let created = 0;
+  const createUntil = (node: NodeProcess, status: number) =>
+    eventually(`a new counter gets a ${status}`, async () => {
+      created += 1;
+      const request = { method: 'POST', body: '1', headers: { accept: 'application/json' } };
+      const response = await fetch(`${node.url}/counter/new${created}`, request);
+      const json = await response.json();
+      return response.status === status ? { json, outcome: response.headers.get('counter-outcome') } : null;
+    });
+  await resizeDisk(disk, '12m');
+  for (const node of cluster.nodes) {
+    t.like(await createUntil(node, 503), { json: { code: 'disk-full' }, outcome: 'not-counted' });
+    t.is((await node.request('GET', `/counter/new${created}/consistent_value`)).body, '0');
+    t.is((await node.request('POST', '/counter/before', '1')).status, 200);
+  }
+  t.regex((await victim.request('GET', '/metrics')).body, /^quorate_disk_full 1$/m);
+  await resizeDisk(disk, '24m');
+  for (const node of cluster.nodes) await createUntil(node, 200);
+  t.regex(victim.log, /"disk is full".*"disk has space again"/s);
+});
+
+test('a node exits with a clear error when another program fills its disk, and recovers without data loss', async (t) => {
+  const small = await withSmallDisk(t);
+  if (small === null) return;
+  const { cluster, victim, other, disk } = small;
   try {
-    await victim.start();
-    for (const node of cluster.nodes) await node.request('POST', '/config', cluster.config);
-    await Promise.all(cluster.nodes.map((node) => node.ready()));
-    t.is((await victim.request('POST', '/counter/before', '1')).status, 200);
+    const counters = Array.from({ length: AT_ONCE }, (_, at) => `c${at}`);
+    for (const counter of ['before', ...counters])
+      t.is((await victim.request('POST', `/counter/${counter}`, '1')).status, 200);
     await fill(disk);
 
     const acknowledged: string[] = [];
@@ -54,9 +90,7 @@ test('a node exits with a clear error when its disk is full, and recovers withou
       (isAcknowledged ? acknowledged : uncertain).push(counter);
       if (!isAcknowledged && response !== null) reasons.push(response.body);
     };
-    for (let round = 0; uncertain.length === 0; round += 1) {
-      await Promise.all(Array.from({ length: AT_ONCE }, (_, at) => increment(`c${round}-${at}`)));
-    }
+    while (uncertain.length === 0) await Promise.all(counters.map(increment));
     t.is(await victim.exited(), 74);
     for (const reason of reasons) t.regex(reason, /this node's store has failed/);
     const { message, reason = '', advice = '' } = lastLine(victim);
@@ -69,8 +103,11 @@ test('a node exits with a clear error when its disk is full, and recovers withou
       (await other.request('GET', `/counter/${counter}/consistent_value`)).body;
     t.is(await read('before'), '1');
     t.true(acknowledged.length > 0);
-    t.deepEqual(new Set(await Promise.all(acknowledged.map(read))), new Set([LONG_AMOUNT]));
-    for (const total of await Promise.all(uncertain.map(read))) t.true(['0', LONG_AMOUNT].includes(total));
+    for (const counter of counters) {
+      const counted = Number(BigInt(await read(counter)) / BigInt(LONG_AMOUNT));
+      const extra = counted - acknowledged.filter((one) => one === counter).length;
+      t.true(extra === 0 || (extra === 1 && uncertain.includes(counter)), counter);
+    }
 
     await resizeDisk(disk, '64m');
     await victim.start();
@@ -79,8 +116,6 @@ test('a node exits with a clear error when its disk is full, and recovers withou
   } catch (error) {
     t.log(cluster.logs);
     throw error;
-  } finally {
-    await victim.stop('SIGKILL');
   }
 });
 

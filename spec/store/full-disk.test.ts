@@ -17,31 +17,26 @@ async function withDisk(
   if (await mountDisk(t, disk, options)) await body(disk);
 }
 
-for (const [full, journalBytes] of [
-  ['the journal', JOURNAL_BYTES],
-  ['LMDB', 1_048_576],
-] as const) {
-  test(`a full disk fails writes but not reads, and loses nothing acknowledged: ${full} cannot grow`, (t) =>
-    withDisk(t, 'size=24m', async (disk) => {
-      const directory = join(disk, 'data');
-      const filled = await run(t, 'fill', directory, String(journalBytes));
-      t.is(filled.end, 0, 'no unhandled rejection and no LMDB crash');
-      const report = JSON.parse(filled.lines.join());
-      t.true(report.acknowledged > 0);
-      t.regex(report.message, /accepts no more writes: (Input\/output error|No space left on device|ENOSPC)/);
-      t.true(report.sameErrorNext);
-      t.is(report.readSlot, report.acknowledged);
-      t.is(report.position, report.acknowledged);
+test('a full disk fails writes but not reads, and loses nothing acknowledged', (t) =>
+  withDisk(t, 'size=24m', async (disk) => {
+    const directory = join(disk, 'data');
+    const filled = await run(t, 'fill', directory, String(JOURNAL_BYTES));
+    t.is(filled.end, 0, 'no unhandled rejection and no LMDB crash');
+    const report = JSON.parse(filled.lines.join());
+    t.true(report.acknowledged > 0);
+    t.regex(report.message, /accepts no more writes: (Input\/output error|No space left on device|ENOSPC)/);
+    t.true(report.sameErrorNext);
+    t.is(report.readSlot, report.acknowledged);
+    t.is(report.position, report.acknowledged);
 
-      await resizeDisk(disk, '80m');
-      const { lines } = await run(t, 'open', directory);
-      const counters = 19 * report.acknowledged + 2;
-      t.like(JSON.parse(lines.join()), { outcome: 'read', counters, sum: String(report.acknowledged) });
-      const store = await openLmdbStore({ directory, durability: 'disk' });
-      t.is(store.names(null, Infinity).length, counters);
-      await store.close();
-    }));
-}
+    await resizeDisk(disk, '80m');
+    const { lines } = await run(t, 'open', directory);
+    const counters = 19 * report.acknowledged + 2;
+    t.like(JSON.parse(lines.join()), { outcome: 'read', counters, sum: String(report.acknowledged) });
+    const store = await openLmdbStore({ directory, durability: 'disk' });
+    t.is(store.names(null, Infinity).length, counters);
+    await store.close();
+  }));
 
 for (const [disk, needed] of [
   ['size=64k', '16777216 bytes of free space, found '],

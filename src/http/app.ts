@@ -9,6 +9,7 @@ import { NO_TOKENS } from '../auth/access.ts';
 import { ERRORS, isErrorCode, problemType } from '../error-codes.ts';
 import { REQUEST_TIMEOUT_MS } from '../limits.ts';
 import { OPEN } from '../net/security.ts';
+import { SnapshotAbortedError } from '../store/errors.ts';
 import { mountActivity } from './activity-routes.ts';
 import { type Respond, respond, toChange } from './answer.ts';
 import { Authenticator, admit } from './authenticator.ts';
@@ -93,7 +94,7 @@ export function createApp({
   });
   // Koa emits errors that occur after the middleware has run. Nearly all are client disconnects.
   app.on('error', (error: unknown) => {
-    if (!isDisconnect(error)) onError(error);
+    if (!isDisconnect(error) && !(error instanceof SnapshotAbortedError)) onError(error);
   });
   app.use(answerErrors(onError));
   app.use(guardAgainstPages({ service, origins, hosts, requiresToken: authenticator.requiresToken }));

@@ -25,7 +25,6 @@ import {
   MAX_SNAPSHOT_AGE_MS,
   MAX_WINDOW_MS,
 } from '../limits.ts';
-import { SnapshotAbortedError } from '../store/errors.ts';
 import { type Answer, problem, respond, unavailableAnswer } from './answer.ts';
 import { demand } from './authenticator.ts';
 import { readBody, textOf } from './body.ts';
@@ -171,7 +170,7 @@ async function streamBackup(ctx: Context, backup: Export, file: AsyncIterable<st
   if (ctx.method === 'HEAD' || response.destroyed) return void response.end();
   const deadline = setTimeout(() => response.destroy(), MAX_SNAPSHOT_AGE_MS);
   await pipeline(file, response)
-    .catch((error: unknown) => error instanceof SnapshotAbortedError || ctx.app.emit('error', error))
+    .catch((error: unknown) => ctx.app.emit('error', error))
     .finally(() => clearTimeout(deadline));
 }
 

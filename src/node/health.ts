@@ -1,11 +1,17 @@
+import type { Metrics } from '../api/metrics.ts';
 import type { Readiness } from '../api/service.ts';
 import { LOW_DISK_SPACE_BYTES, ticks } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
+import type { SpaceListener } from '../store/space-monitor.ts';
 
 const CHECK_INTERVAL_TICKS = ticks(1_000);
 /** Consecutive failed checks before a warning is logged. A restart or a brief partition needs no attention. */
 const CHECKS_BEFORE_WARNING = 3;
-const DISK_ADVICE = 'Free up space, or move the data to a larger disk. The node exits if the disk fills up.';
+const DISK_ADVICE =
+  'Free up space, or move the data to a larger disk. New counters are rejected if the disk fills up.';
+const FULL_ADVICE =
+  'New counters, idempotency keys and holds are rejected until enough have expired. Enlarge the volume, or delete counters.';
+const EXPORT_ADVICE = 'Download the backup faster, or at a time with fewer writes, or enlarge the volume.';
 
 /** Logs when this node becomes ready or stops being ready, and why. */
 export class HealthLog {
@@ -59,5 +65,20 @@ export function diskMonitor(log: Log, directory: string, free: () => Promise<num
       free: `${Math.round(bytes / 1e6)} MB`,
       advice: DISK_ADVICE,
     });
+  };
+}
+
+/** Publishes the store's space as metrics, and logs when it runs out and when it is back. */
+export function spaceReporter(log: Log, directory: string, metrics: Metrics): SpaceListener {
+  return {
+    measured(space) {
+      const wasFull = metrics.space?.isFull === true;
+      metrics.space = Number.isFinite(space.available) ? space : null;
+      if (space.isFull === wasFull) return;
+      const fields = { directory, available: `${Math.round(space.available / 1e6)} MB` };
+      if (space.isFull) log('error', 'disk is full', { ...fields, advice: FULL_ADVICE });
+      else log('info', 'disk has space again', fields);
+    },
+    aborted: (reason) => log('warn', 'export aborted', { reason, advice: EXPORT_ADVICE }),
   };
 }

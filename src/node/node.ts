@@ -40,7 +40,7 @@ import { TraceFile } from '../trace/file.ts';
 import { Links } from '../transport/links.ts';
 import { createPeerClient } from '../transport/peer-client.ts';
 import { ID_PATH } from '../transport/peer-routes.ts';
-import { diskMonitor } from './health.ts';
+import { diskMonitor, spaceReporter } from './health.ts';
 import { Service } from './service.ts';
 
 const BUG_ADVICE = 'The node keeps running. This is a bug: please report it and include this log line.';
@@ -94,6 +94,7 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
   const service: Service = new Service({
     settings: bound,
     store,
+    isDiskFull: () => metrics.space?.isFull === true,
     boot,
     log,
     listening: () => bound.listen,
@@ -346,9 +347,10 @@ async function openStore(
     metrics.checkpointTimes.add(milliseconds / 1_000);
     metrics.checkpointBytes += bytes;
   };
+  const space = spaceReporter(log, directory, metrics);
   for (let attempt = 1; ; attempt += 1) {
     try {
-      return await openLmdbStore({ endPhase: phases.end, directory, durability, wrote, checkpointed });
+      return await openLmdbStore({ endPhase: phases.end, directory, durability, wrote, checkpointed, space });
     } catch (error) {
       if (!(error instanceof StoreInUseError) || performance.now() > deadline) throw error;
       if (attempt === 1) log('warn', 'waiting for another process to exit', { reason: explain(error) });

@@ -167,6 +167,12 @@ export class Contents {
     );
   }
 
+  /** Whether a checkpoint of this generation would delete rows from LMDB. */
+  get hasTombstones(): boolean {
+    const { registers, allPending, entries } = this.database;
+    return [registers, allPending, entries].some(({ current }) => current.tombstones > 0);
+  }
+
   /** How many rows of both generations are tombstones of any kind. */
   get deletedRows(): number {
     const { registers, allPending, entries } = this.database;

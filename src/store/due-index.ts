@@ -194,6 +194,10 @@ export class DueIndex {
     return { kind: 'index', table: this.#name, image: memtable.image, times };
   }
 
+  stats(): object {
+    return this.#database.getStats();
+  }
+
   checkpointed(): void {
     this.#previous = null;
     this.#earliest = 0;

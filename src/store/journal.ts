@@ -11,7 +11,7 @@
  * transactions (see contents.ts), and their CRC-32 is seeded with the store's identity. Otherwise a client could choose
  * a counter name that looks like an entry, and recovery could find it among the leftovers of an older generation.
  */
-import { closeSync, fdatasync, fstatSync, openSync, readSync, writeSync } from 'node:fs';
+import { closeSync, fdatasync, fstatSync, ftruncate, openSync, readSync, writeSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
@@ -38,6 +38,7 @@ const HEADER_BYTES = 16;
 export const FIRST_GENERATION = 1;
 
 const flush = promisify(fdatasync);
+const truncate = promisify(ftruncate);
 
 const fileOf = (directory: string, generation: number) =>
   join(directory, `journal-${(generation - FIRST_GENERATION) % 2}`);
@@ -70,6 +71,8 @@ export class Journal {
   #generation: number;
   #next: number;
   #end: number;
+  /** The full size of a file, or less while the disk is short of space. */
+  #limit: number;
   /** Starts with what the last page of the file holds before `#end`. */
   #pages = Buffer.alloc(PAGE_BYTES);
 
@@ -79,6 +82,7 @@ export class Journal {
    */
   constructor(location: JournalLocation, { generation, entries, end }: Tail, flags: 'r+' | 'w' = 'r+') {
     this.#location = location;
+    this.#limit = location.bytes;
     this.#generation = generation;
     this.#next = entries;
     this.#end = end;
@@ -113,7 +117,7 @@ export class Journal {
 
   /** The used fraction of the file. It is 0 until the first transaction, however small the file is. */
   get fill(): number {
-    return this.#next > 1 ? this.#end / this.#file(0).size : 0;
+    return this.#next > 1 ? this.#end / Math.min(this.#limit, this.#file(0).size) : 0;
   }
 
   /** Resolves with the bytes written once the entry is durable. Only one append may be in flight. */
@@ -154,13 +158,31 @@ export class Journal {
 
   /** The size of the previous generation's file, as a fraction of the full size. */
   get otherGrowth(): number {
-    return this.#file(1).size / this.#location.bytes;
+    return this.#file(1).size / this.#limit;
   }
 
   /** Extends that file by one step toward its full size. This must finish before `beginNext`. */
   growOther(): Promise<void> {
     const file = this.#file(1);
-    return this.#grow(file, Math.min(this.#location.bytes, file.size + GROWTH_STEP_BYTES));
+    return this.#grow(file, Math.min(this.#limit, file.size + GROWTH_STEP_BYTES));
+  }
+
+  /** Truncates that file, which must be fully checkpointed, to the limit. This must finish before `beginNext`. */
+  async shrinkOther(): Promise<void> {
+    const file = this.#file(1);
+    if (file.size <= this.#limit) return;
+    file.size = this.#limit;
+    await truncate(file.descriptor, file.size);
+  }
+
+  /** The size of both files. */
+  get bytes(): number {
+    return this.#file(0).size + this.#file(1).size;
+  }
+
+  /** Limits generations to `bytes`, starting with the current one. */
+  limit(bytes: number): void {
+    this.#limit = Math.min(bytes, this.#location.bytes);
   }
 
   close(): void {
@@ -224,6 +246,35 @@ export async function recover(location: JournalLocation, generation: number): Pr
   if (newer.previousEntries === older.entries) return { current: newer, previous: older };
   const found = `expected ${newer.previousEntries} valid entries, found ${older.entries}`;
   throw damaged(location, generation, found);
+}
+
+/** From here up to JOURNAL_BYTES, all sizes have encodings of the same length. */
+const MIN_TRIMMED_BYTES = 2 ** 21;
+
+/**
+ * Releases the unused end of the current generation's file, before the journal is opened. The preamble gets the new size
+ * first, so that the file never looks truncated. It is overwritten within one sector, which disks write atomically.
+ */
+export async function trim(
+  location: JournalLocation,
+  { generation, end, previousEntries }: Generation,
+): Promise<void> {
+  const fileBytes = Math.max(MIN_TRIMMED_BYTES, PAGE_BYTES * (Math.ceil(end / PAGE_BYTES) + 1));
+  const to = new ByteWriter();
+  encodePreamble(to, { identity: location.identity, fileBytes, previousEntries });
+  const preamble = Buffer.alloc(HEADER_BYTES + to.length);
+  const file = await open(fileOf(location.directory, generation), 'r+');
+  try {
+    await file.read(preamble, 0, preamble.length, 0);
+    if ((await file.stat()).size <= fileBytes || preamble.readUInt32BE(0) !== to.length) return;
+    encodeEntry(preamble, location, generation, 0, to.written);
+    writeAll(file.fd, preamble, 0);
+    await file.datasync();
+    await file.truncate(fileBytes);
+    await file.sync();
+  } finally {
+    await file.close();
+  }
 }
 
 /** Replaying more of a checkpointed generation would delay a restart, and rarely spare a peer's catch-up a scan. */

@@ -6,8 +6,13 @@ import { type Contents, rowOf } from './contents.ts';
 import { StoreError, unlessDamaged } from './errors.ts';
 import type { CounterRegister, Pending, Snapshot, StoredCounter } from './store.ts';
 
+export interface AbortableSnapshot extends Snapshot {
+  /** Later reads throw `error`. */
+  close(error?: Error): void;
+}
+
 /** A damaged record is passed to `onDamage`, and skipped unless that throws. */
-export function takeSnapshot(contents: Contents, onDamage: (error: StoreError) => void): Snapshot {
+export function takeSnapshot(contents: Contents, onDamage: (error: StoreError) => void): AbortableSnapshot {
   const { root, registers, allPending, entries } = contents.database;
   const transaction = root.useReadTransaction();
   const pins = new DisposableStack();
@@ -17,15 +22,15 @@ export function takeSnapshot(contents: Contents, onDamage: (error: StoreError) =
     entries: entries.freeze(transaction, pins),
   };
   const cursors: Iterator<unknown>[] = [];
-  let isClosed = false;
+  let closed: Error | null = null;
   function* read<T>(records: IteratorObject<T>): Generator<T, void> {
     cursors.push(records);
-    if (!isClosed) yield* records;
+    if (closed === null) yield* records;
     // Ending normally would pass a part of the records off as all of them.
-    if (isClosed) throw new StoreError('the snapshot is closed');
+    if (closed !== null) throw closed;
   }
   function lookUp<V>(get: () => V | null): V | null {
-    if (isClosed) throw new StoreError('the snapshot is closed');
+    if (closed !== null) throw closed;
     return unlessDamaged(get, onDamage);
   }
   return {
@@ -51,9 +56,9 @@ export function takeSnapshot(contents: Contents, onDamage: (error: StoreError) =
       return record && rowOf(key, record);
     },
     unfinished: [...contents.unfinished.values()],
-    close() {
-      if (isClosed) return;
-      isClosed = true;
+    close(error = new StoreError('the snapshot is closed')) {
+      if (closed !== null) return;
+      closed = error;
       for (const cursor of cursors) cursor.return?.();
       transaction.done();
       pins.dispose();

@@ -98,8 +98,12 @@ export class Table {
   /** Call this once LMDB has everything in `previous`. */
   checkpointed(): void {
     this.#isCheckpointed = true;
-    const { entryCount }: { entryCount?: number } = this.#query(null, () => this.#database.getStats());
+    const { entryCount }: { entryCount?: number } = this.stats();
     this.#wasEmpty = entryCount === 0;
+  }
+
+  stats(): object {
+    return this.#query(null, () => this.#database.getStats());
   }
 
   read<V>(key: string, decoder: Decoder<V>): V | null {

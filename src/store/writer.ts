@@ -75,6 +75,8 @@ class Thread {
 export class Writer {
   /** The size of every transaction from the next one on. A smaller one needs less free space. */
   rowsPerTransaction = ROWS_PER_TRANSACTION;
+  /** The sum of `Committed.bytes`. */
+  written = 0;
   readonly target: Target;
   readonly #root: RootDatabase;
   /** Null until it is needed, because many stores never fill a journal file. */
@@ -99,6 +101,7 @@ export class Writer {
     const committed = await this.#start().then((thread) => thread.send(request));
     // lmdb-js would keep using a read transaction from before the commit.
     this.#root.resetReadTxn();
+    this.written += committed.bytes;
     return committed;
   }
 
