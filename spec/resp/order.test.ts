@@ -87,13 +87,20 @@ test('waiting commands count toward the pipeline limit', async (t) => {
   t.regex(replies(await client.received('+PONG')), / :1 \+PONG$/);
 });
 
-test.serial('a finished reply is written without waiting for a timer', async (t) => {
-  const { client } = await serveWithSlowKey(t);
-  mock.timers.enable({ apis: ['setTimeout'] });
-  t.teardown(() => mock.timers.reset());
-  client.write(pipeline(['INCR fast', 'INCR slow']));
-  t.is(await client.received('\r\n'), ':1\r\n');
-});
+for (const [what, together, later] of [
+  ['another kind of command', ['GET slow'], []],
+  ['increments once another caller has sent one', ['INCR slow'], ['INCR slow']],
+] as const) {
+  test.serial(`a finished reply does not wait for ${what}`, async (t) => {
+    const { client, reached } = await serveWithSlowKey(t);
+    mock.timers.enable({ apis: ['setTimeout'] });
+    t.teardown(() => mock.timers.reset());
+    client.write(pipeline(['INCR fast', ...together]));
+    await reached;
+    client.write(pipeline(later));
+    t.is(await client.received('\r\n'), ':1\r\n');
+  });
+}
 
 test('a pipeline gets the same replies as one command at a time, however the lanes are delayed', async (t) => {
   let delays: readonly number[] = [];

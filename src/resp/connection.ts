@@ -35,6 +35,8 @@ import { createSession, type Session } from './session.ts';
 
 /** Parsing, hashing or formatting this many bytes costs about one unit of work. */
 const BYTES_PER_UNIT = 128;
+/** How long the replies to a batch wait for its last one. A write costs about as much as an increment. */
+const MAX_BATCH_DELAY_MS = 10;
 /** Estimated bytes of one reply to a repeated increment, before the replies are joined. */
 const INTEGER_REPLY_BYTES = 64;
 
@@ -125,6 +127,12 @@ export class Connection implements Consumer {
   #replies = '';
   /** False while `#replies` only acknowledges queued commands, which no client needs before the reply to its EXEC. */
   #isReplyDue = false;
+  /**
+   * Whether all commands in flight are increments that arrived together, and nothing has arrived since. That suggests
+   * a single caller who needs all the replies. They take several rounds on contended counters, but share one write.
+   */
+  #isBatch = false;
+  #timer: NodeJS.Timeout | null = null;
   #isWriteScheduled = false;
   /** The client has half-closed the connection. The commands that it already sent still run. */
   #isHalfClosed = false;
@@ -142,6 +150,7 @@ export class Connection implements Consumer {
     socket.setNoDelay(true).setKeepAlive(true, TCP_KEEP_ALIVE_MS);
     receive(socket, (bytes) => {
       if (this.#hasEnded) return;
+      this.#isBatch = !this.isBusy;
       this.#reader.push(bytes.toString('latin1'));
       this.#serve();
     });
@@ -302,6 +311,8 @@ export class Connection implements Consumer {
     const { transaction } = this.#session;
     const prepared = prepare(args, this.#session, this.#options);
     const { actions } = prepared;
+    const isIncrement = actions[0]?.type === 'increment';
+    this.#isBatch &&= isIncrement;
     this.#quota.spend(actions.length >> 2);
     if (this.isBusy && prepared.work !== undefined) {
       // A waiting EXEC is prepared again later, and needs its transaction.
@@ -312,7 +323,6 @@ export class Connection implements Consumer {
     if (!this.isBusy) this.#scriptToken = null;
     if (prepared.lookUp !== undefined || !hasNoScript(actions))
       this.#scriptToken = (this.#session.client as Client).name;
-    const isIncrement = actions[0]?.type === 'increment';
     // An increment is submitted together with any identical ones that directly follow it.
     const waiting = this.#expect(isIncrement ? 1 + this.#reader.skipRepeats() : 1);
     // EXEC takes over the memory of its transaction.
@@ -465,7 +475,7 @@ export class Connection implements Consumer {
     this.#reply();
   };
 
-  /** Collects finished replies in order. A microtask writes them, so that those of one batch share a write. */
+  /** Collects finished replies in order. A microtask writes them, so that those of one round share a write. */
   #reply(): void {
     let next = this.#waiting[this.#collected];
     while (next !== undefined && next.reply !== null) {
@@ -475,13 +485,25 @@ export class Connection implements Consumer {
       next = this.#waiting[this.#collected];
     }
     if (!this.#isReplyDue || this.#isWriteScheduled) return;
+    if (this.#timer !== null && this.#isMidBatch) return;
     this.#isWriteScheduled = true;
-    queueMicrotask(this.#write);
+    queueMicrotask(this.#writeOrWait);
   }
+
+  get #isMidBatch(): boolean {
+    return this.#isBatch && this.#collected < this.#waiting.length;
+  }
+
+  readonly #writeOrWait = (): void => {
+    this.#isWriteScheduled = false;
+    if (this.#isMidBatch) this.#timer ??= setTimeout(this.#write, MAX_BATCH_DELAY_MS);
+    else this.#write();
+  };
 
   readonly #write = (): void => {
     const socket = this.#socket;
-    this.#isWriteScheduled = false;
+    if (this.#timer !== null) clearTimeout(this.#timer);
+    this.#timer = null;
     this.#isReplyDue = false;
     if (this.#replies !== '' && !socket.destroyed) this.#output.write(this.#replies);
     this.#replies = '';
