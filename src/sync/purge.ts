@@ -66,8 +66,9 @@ class Pace {
     let purged = 0;
     for (let left = budget; left > 0 && this.#environment.time < until; left -= PURGES_PER_STEP) {
       const count = this.#purge(Math.min(left, PURGES_PER_STEP));
-      if (count === null) break;
-      purged += count;
+      // A step also finds nothing while it skips stale index entries, and an idle node pauses after this tick.
+      if (count === null && isInUse) break;
+      purged += count ?? 0;
     }
     if (purged === 0) this.#resumeAt = now + PURGE_PAUSE_TICKS;
   }
