@@ -260,3 +260,16 @@ test('a node whose clock stepped while it was alone is confirmed by a starting n
   t.is(clocks.run(1_000), 0);
   t.deepEqual(clocks.errors, [0, 0, null]);
 });
+
+test('a node with a correct clock adds no error when it adopts the time over a slow link', (t) => {
+  const clocks = new Clocks([0, -HOUR, 0], { down: [1] });
+  clocks.run(1_000);
+  clocks.at(1).delay = 440;
+  clocks.start(1);
+  clocks.run(500);
+  for (const node of [0, 2]) clocks.stop(node);
+  [clocks.at(1).delay, clocks.at(2).delay] = [1, 440];
+  clocks.start(2);
+  clocks.run(1_000);
+  t.deepEqual(clocks.errors, [null, -220, -220]);
+});

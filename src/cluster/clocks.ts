@@ -269,7 +269,9 @@ export class ClusterClock {
     const samples = this.#samplesOf(round);
     const own = middle(round.ownWall);
     const candidates = samples.flatMap(({ time, isSuspect }) => {
-      return time === null || isSuspect ? [] : [distance(own, time) === 0 ? own : middle(time)];
+      if (time === null || isSuspect) return [];
+      // The middle can be off by half a round trip, which would add up as nodes adopt the time from one another.
+      return [distance(own, time) <= MAX_CLOCK_SKEW_MS ? clamp(own, time) : middle(time)];
     });
     // With the ends swapped, the bounds span only the disagreement that round trips can't explain.
     const swapped = samples.map(({ wall }) => ({ low: wall.high, high: wall.low }));
