@@ -92,17 +92,18 @@ test('a hung disk delays a bounded number of requests for a bounded time', (t) =
 });
 
 test('a store is cold while its reads come with page faults, and for a while after that', (t) => {
-  let count = 1_000;
-  const faults = new PageFaults(() => count);
+  let [count, now] = [1_000, 0];
+  const faults = new PageFaults(() => count, () => now);
   const isColdAfter = (reads: number, faultsPerRead: number) => {
     for (let left = reads; left > 0; left -= 1) {
       count += faultsPerRead;
+      now += 1;
       faults.read();
     }
     return faults.isCold;
   };
   t.deepEqual(
-    [isColdAfter(1_000, 0.01), isColdAfter(20, 1), isColdAfter(1_000, 0), isColdAfter(10_000, 0)],
+    [isColdAfter(1_000, 0.01), isColdAfter(200, 1), isColdAfter(1_000, 0), isColdAfter(10_000, 0)],
     [false, true, true, false],
   );
 });

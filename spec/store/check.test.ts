@@ -109,7 +109,7 @@ test('missing, half-written or old-format data is not reported as damage', async
 test("check counts the entries, and reports one whose content a node couldn't decode", async (t) => {
   const directory = await temporaryDirectory(t);
   const store = await openLmdbStore({ directory, durability: 'process' });
-  const entries = [encodeContent(rejectedHold(null)), '\x7f'].map((content, at) => {
+  const entries = [encodeContent(rejectedHold(null)), '\xff\x7f'].map((content, at) => {
     const row = { counter: 'a', id: `${at}`.repeat(ID_LENGTH), expiresAt: 1, content, stamp: idOf(1) };
     return { key: entryKey(row), row, replaces: null };
   });

@@ -158,6 +158,8 @@ export function hasNoScript(actions: readonly Action[]): actions is readonly Cou
 /** The indexes of the actions that make up each request: one read, or all writes to one counter. */
 function groupsOf(actions: readonly Action[]): Iterable<readonly number[]> {
   if (actions.length === 1) return [[0]];
+  const isOneWrite = actions.every(({ type, counter }) => type !== 'read' && counter === actions[0]?.counter);
+  if (isOneWrite && actions.length > 0) return [actions.map((_, index) => index)];
   return Map.groupBy(actions.keys(), (index) => {
     const { type, counter } = actions[index] as Action;
     return type === 'read' ? index : counter;

@@ -147,6 +147,7 @@ function checkBatchSize(actions: readonly Action[], code = 'ERR'): void {
 
 /** The commands on a script's key run together with it, so they are limited to those that a script can call. */
 function checkBesideScripts(actions: readonly Action[]): void {
+  if (!actions.some(({ type }) => type === 'script')) return;
   const scripted = new Set(actions.flatMap(({ type, counter }) => (type === 'script' ? [counter] : [])));
   for (const action of actions) {
     if (
@@ -272,7 +273,7 @@ const TRANSACTIONS: Readonly<Record<string, (session: Session, args: readonly st
     const { commands } = transaction;
     // The token may have lost permissions since the commands were queued.
     for (const command of commands) authorize(session, command);
-    const actions = commands.flatMap((command) => command.actions).map(asOperation);
+    const actions = operationsOf(commands);
     checkBatchSize(actions, 'EXECABORT');
     checkBesideScripts(actions);
     // Commands like SCAN and AUTH run after the actions have finished, and later commands must wait for them.
@@ -293,10 +294,17 @@ const TRANSACTIONS: Readonly<Record<string, (session: Session, args: readonly st
   },
 };
 
+/** Not `flatMap`, which is several times slower. */
+function operationsOf(commands: readonly Prepared[]): Action[] {
+  const all: Action[] = [];
+  for (const { actions } of commands) for (const action of actions) all.push(asOperation(action));
+  return all;
+}
+
 /** A transaction that runs alone. */
 function inOrder(queued: readonly Prepared[]): Prepared {
   const commands = queued.some(({ work }) => work !== undefined) ? queued.map(withProbes) : queued;
-  const actions = commands.flatMap((command) => command.actions).map(asOperation);
+  const actions = operationsOf(commands);
   return { actions, work: (results) => replyInOrder(commands, actions, safeToReport(results)) };
 }
 

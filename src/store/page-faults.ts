@@ -1,9 +1,9 @@
 /** Tells whether the data file has dropped out of the page cache. */
 
-/** The store counts as cold once this many reads have come with this many major page faults. */
-const [READS_PER_SAMPLE, FAULTS_PER_SAMPLE] = [16, 2];
-/** It counts as warm again after this many samples with fewer faults. */
-const WARM_SAMPLES = 256;
+/** A sample is a system call that visits every thread, so it waits for this many reads and milliseconds. */
+const SAMPLE = { reads: 8, ms: 100 };
+/** The store counts as cold from this many major page faults per read, and for this long afterwards. */
+const COLD = { faultsPerRead: 0.1, ms: 5_000 };
 
 /**
  * Counts faults instead of timing reads, which would mistake a garbage collection or a busy core for the disk. The count
@@ -11,26 +11,32 @@ const WARM_SAMPLES = 256;
  */
 export class PageFaults {
   readonly #count: () => number;
+  readonly #now: () => number;
   #faults: number;
   #reads = 0;
-  #samplesUntilWarm = 0;
+  #sampledAt = -Infinity;
+  /** 0 while the store is warm. */
+  #coldUntil = 0;
 
-  constructor(count = () => process.resourceUsage().majorPageFault) {
+  constructor(count = () => process.resourceUsage().majorPageFault, now = () => performance.now()) {
     this.#count = count;
+    this.#now = now;
     this.#faults = count();
   }
 
   get isCold(): boolean {
-    return this.#samplesUntilWarm > 0;
+    if (this.#coldUntil > 0 && this.#now() >= this.#coldUntil) this.#coldUntil = 0;
+    return this.#coldUntil > 0;
   }
 
   /** Call this after each read from the data file. */
   read(): void {
     this.#reads += 1;
-    if (this.#reads < READS_PER_SAMPLE) return;
+    if (this.#reads % SAMPLE.reads !== 0) return;
+    const now = this.#now();
+    if (now < this.#sampledAt + SAMPLE.ms) return;
     const faults = this.#count();
-    if (faults - this.#faults >= FAULTS_PER_SAMPLE) this.#samplesUntilWarm = WARM_SAMPLES;
-    else if (this.isCold) this.#samplesUntilWarm -= 1;
-    [this.#faults, this.#reads] = [faults, 0];
+    if (faults - this.#faults >= COLD.faultsPerRead * this.#reads) this.#coldUntil = now + COLD.ms;
+    [this.#faults, this.#reads, this.#sampledAt] = [faults, 0, now];
   }
 }

@@ -19,6 +19,7 @@ import {
 import { compareBallots, compareVotes, higherVote, type NodeId, type VoteId } from '../paxos/ballot.ts';
 import { type Environment, isMajority } from '../paxos/environment.ts';
 import type { Horizon } from './horizon.ts';
+import { BUSY_PURGE_PAUSE_TICKS } from '../limits.ts';
 
 interface PurgeOptions {
   readonly engine: Engine;
@@ -62,7 +63,7 @@ class Pace {
     const until = time + (isInUse ? PURGE_TIME_SHARE * Math.max(TICK_MS, time - this.#ranAt) : TICK_MS);
     this.#createdBefore = created;
     this.#ranAt = time;
-    if (now < this.#resumeAt && !isInUse) return;
+    if (now < this.#resumeAt) return;
     let purged = 0;
     for (let left = budget; left > 0 && this.#environment.time < until; left -= PURGES_PER_STEP) {
       const count = this.#purge(Math.min(left, PURGES_PER_STEP));
@@ -70,7 +71,7 @@ class Pace {
       if (count === null && isInUse) break;
       purged += count ?? 0;
     }
-    if (purged === 0) this.#resumeAt = now + PURGE_PAUSE_TICKS;
+    if (purged === 0) this.#resumeAt = now + (isInUse ? BUSY_PURGE_PAUSE_TICKS : PURGE_PAUSE_TICKS);
   }
 }
 
