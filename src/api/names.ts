@@ -36,7 +36,9 @@ export function nameFromBytes(text: string): string {
 
 /** Copies a string. V8 keeps the whole received text alive as long as a slice of it is in use. */
 export function ownString(text: string): string {
-  return Buffer.from(text, 'latin1').toString('latin1');
+  // V8 copies a slice of fewer than 13 characters anyway.
+  if (text.length < 13) return text;
+  return copyOfShortAscii(text) ?? Buffer.from(text, 'latin1').toString('latin1');
 }
 
 /** Null if `text` is long or not ASCII. For a typical name, this is several times as fast as going through a Buffer. */
