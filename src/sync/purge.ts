@@ -20,6 +20,7 @@ import { compareBallots, compareVotes, higherVote, type NodeId, type VoteId } fr
 import { type Environment, isMajority } from '../paxos/environment.ts';
 import type { Horizon } from './horizon.ts';
 import { BUSY_PURGE_PAUSE_TICKS } from '../limits.ts';
+import { PURGES_PER_NEW_RECORD } from '../limits.ts';
 
 interface PurgeOptions {
   readonly engine: Engine;
@@ -59,7 +60,8 @@ class Pace {
   run(created: number, isInUse: boolean): void {
     const { now, time } = this.#environment;
     const minimum = isInUse ? MIN_PURGES_PER_BUSY_TICK : MIN_PURGES_PER_TICK;
-    const budget = Math.min(MAX_PURGES_PER_TICK, minimum + 2 * (created - this.#createdBefore));
+    const needed = Math.ceil(PURGES_PER_NEW_RECORD * (created - this.#createdBefore));
+    const budget = Math.min(MAX_PURGES_PER_TICK, Math.max(minimum, needed));
     const until = time + (isInUse ? PURGE_TIME_SHARE * Math.max(TICK_MS, time - this.#ranAt) : TICK_MS);
     this.#createdBefore = created;
     this.#ranAt = time;
