@@ -93,7 +93,10 @@ test('a hung disk delays a bounded number of requests for a bounded time', (t) =
 
 test('a store is cold while its reads come with page faults, and for a while after that', (t) => {
   let [count, now] = [1_000, 0];
-  const faults = new PageFaults(() => count, () => now);
+  const faults = new PageFaults(
+    () => count,
+    () => now,
+  );
   const isColdAfter = (reads: number, faultsPerRead: number) => {
     for (let left = reads; left > 0; left -= 1) {
       count += faultsPerRead;

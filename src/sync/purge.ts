@@ -3,6 +3,7 @@ import { dependsOnTime, isDead } from '../counter/state.ts';
 import type { Engine } from '../engine/engine.ts';
 import {
   ABSENT_VOTER_TIMEOUT_MS,
+  BUSY_PURGE_PAUSE_TICKS,
   EARLY_PURGE_DELAY_MS,
   LAZY_FLUSH_SIZE,
   MAX_CLOCK_SKEW_MS,
@@ -12,6 +13,7 @@ import {
   PURGE_DELAY_MS,
   PURGE_PAUSE_TICKS,
   PURGE_TIME_SHARE,
+  PURGES_PER_NEW_RECORD,
   PURGES_PER_STEP,
   TICK_MS,
   UNSCALED_NODES,
@@ -19,8 +21,6 @@ import {
 import { compareBallots, compareVotes, higherVote, type NodeId, type VoteId } from '../paxos/ballot.ts';
 import { type Environment, isMajority } from '../paxos/environment.ts';
 import type { Horizon } from './horizon.ts';
-import { BUSY_PURGE_PAUSE_TICKS } from '../limits.ts';
-import { PURGES_PER_NEW_RECORD } from '../limits.ts';
 
 interface PurgeOptions {
   readonly engine: Engine;

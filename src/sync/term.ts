@@ -7,6 +7,7 @@ import type { Row } from '../engine/rows.ts';
 import {
   ADVANCE_INTERVAL_TICKS,
   BYTES_PER_PAGE,
+  DISTINCT_SLOTS_PER_ADVANCE,
   MAX_CONCURRENT_RECOVERIES,
   MAX_OPEN_SLOTS,
   SLOTS_PER_ADVANCE,
@@ -24,7 +25,6 @@ import {
 import { isCaughtUp, isMajority, type OwnTerm } from '../paxos/environment.ts';
 import { knows } from '../paxos/learner.ts';
 import type { CounterRegister } from '../store/store.ts';
-import { DISTINCT_SLOTS_PER_ADVANCE } from '../limits.ts';
 
 type Page = TermMessage & { readonly type: 'promiseAll' };
 
@@ -315,7 +315,8 @@ export class Term implements OwnTerm {
       const announced = this.#announced.get(node) ?? { slot: this.#base, dueAt: 0 };
       this.#announced.set(node, announced);
       announced.slot = Math.max(announced.slot, this.#base);
-      const isDue = quorum.includes(node) || (isTick && (now >= announced.dueAt || this.#areDistinct(announced.slot)));
+      const isDue =
+        quorum.includes(node) || (isTick && (now >= announced.dueAt || this.#areDistinct(announced.slot)));
       while (this.#committed - announced.slot >= (isDue ? 1 : SLOTS_PER_ADVANCE)) {
         announced.slot = this.#advance(node, announced.slot);
         announced.dueAt = now + ADVANCE_INTERVAL_TICKS;
@@ -329,7 +330,9 @@ export class Term implements OwnTerm {
 
   /** Whether many slots above `from` are committed, and the first, as a sample, hasn't been superseded. */
   #areDistinct(from: number): boolean {
-    return this.#committed - from >= DISTINCT_SLOTS_PER_ADVANCE && this.#slot(from + 1).next > this.#committed;
+    return (
+      this.#committed - from >= DISTINCT_SLOTS_PER_ADVANCE && this.#slot(from + 1).next > this.#committed
+    );
   }
 
   /** Sends `node` one advance that starts at the slot `from`. Returns the slot at which it ends. */
