@@ -5,7 +5,8 @@
  */
 
 import { deepStrictEqual } from 'node:assert';
-import { rm } from 'node:fs/promises';
+import fsPromises, { rm } from 'node:fs/promises';
+import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import test from 'ava';
 import type { Store, StoreWrite } from '../../src/store/store.ts';
@@ -34,6 +35,7 @@ import { temporaryDirectory } from './temporary.ts';
 
 recordEverything();
 const { openLmdbStore } = await import('../../src/store/lmdb-store.ts');
+const { GROWTH } = await import('../../src/store/journal.ts');
 
 const SEEDS = isFull ? 8 : 2;
 const RUNS = 40;
@@ -203,4 +205,60 @@ test.serial('the journal writes only whole pages, so the kernel never has to rea
     event.type === 'written' ? `${event.write.bytes.length / 4_096} from ${event.write.at / 4_096}` : [],
   );
   t.deepEqual(pages, ['1 from 0', '3 from 0', '1 from 2']);
+});
+
+test.serial('no acknowledged write is lost while a nearly full disk shrinks the journal', async (t) => {
+  t.timeout(60_000);
+  const MIB = 2 ** 20;
+  const parent = await temporaryDirectory(t);
+  const open = (name: string) =>
+    openLmdbStore({ directory: join(parent, name), durability: 'disk', journalBytes: 3 * MIB * GROWTH });
+  const names = Array.from({ length: 70 }, (_, at) => `c${at}`);
+  const halfMebibyte = (slot: number) =>
+    writeOf(...names.map((name) => counterWrite(name, chosen(slot, 1n << 64_000n))));
+  const roomy = await open('roomy');
+  await persist(roomy, halfMebibyte(1));
+  await roomy.close();
+
+  const { statfs } = fsPromises;
+  const useStatfs = (replacement: unknown) => {
+    Object.assign(fsPromises, { statfs: replacement });
+    syncBuiltinESMExports();
+  };
+  useStatfs(async (path: string) => ({ ...(await statfs(path)), bsize: MIB, bavail: 20, bfree: 20 }));
+  t.teardown(() => useStatfs(statfs));
+  await new SimulatedDisk(join(parent, 'roomy')).show(join(parent, 'tight'));
+  recorded();
+  const tight = await open('tight');
+  for (const slot of [2, 3]) {
+    await persist(tight, halfMebibyte(slot));
+    record({ type: 'acknowledged', number: slot });
+  }
+  await tight.close();
+  const events = recorded();
+  const truncations = events.flatMap((event, at) =>
+    event.type === 'written' && event.write.isTruncation ? [at] : [],
+  );
+  t.is(truncations.length, 3, 'both files at startup, and one after its checkpoint');
+
+  // The draws alternate, so either the new size or the page with the preamble reaches the disk without the other.
+  for (const cut of truncations.flatMap((at) => [at - 1, at + 1])) {
+    for (const parity of [false, true]) {
+      const past = events.slice(0, cut);
+      const disk = new SimulatedDisk(join(parent, 'roomy'));
+      disk.kill(past, null, () => 0);
+      let isKept = parity;
+      disk.cutPower((bound) => {
+        isKept = !isKept;
+        return isKept ? bound - 1 : 0;
+      });
+      const name = `${cut}-${parity}`;
+      await disk.show(join(parent, name));
+      const store = await open(name);
+      const slots = new Set(names.map((counter) => store.load(counter)?.register.vote?.slot ?? 0));
+      await store.close();
+      t.is(slots.size, 1, name);
+      t.true(Math.min(...slots) >= 1 + past.filter(({ type }) => type === 'acknowledged').length, name);
+    }
+  }
 });

@@ -20,6 +20,8 @@ interface File {
 interface Write {
   readonly at: number;
   readonly bytes: Buffer;
+  /** The file now ends at `at`. */
+  readonly isTruncation?: true;
 }
 
 type Event =
@@ -54,9 +56,13 @@ export function recorded(): Event[] {
   return all;
 }
 
+function recordTruncation(descriptor: number, at: number): void {
+  record({ type: 'written', descriptor, write: { at, bytes: Buffer.alloc(0), isTruncation: true } });
+}
+
 /** Call this before importing the store. */
 export function recordEverything(): void {
-  const { openSync, writeSync, closeSync } = fs;
+  const { openSync, writeSync, closeSync, ftruncate } = fs;
   const { open } = fsPromises;
   const written = new Set<number>();
   Object.assign(fs, {
@@ -80,6 +86,10 @@ export function recordEverything(): void {
         done(null);
       });
     },
+    ftruncate(descriptor: number, size: number, done: fs.NoParamCallback) {
+      if (written.has(descriptor)) recordTruncation(descriptor, size);
+      ftruncate(descriptor, size, done);
+    },
     closeSync(descriptor: number) {
       written.delete(descriptor);
       closeSync(descriptor);
@@ -97,6 +107,17 @@ export function recordEverything(): void {
       const descriptor = handle.fd;
       record({ type: 'found', name: basename(name), descriptor });
       handle.datasync = async () => record({ type: 'flushed', descriptor });
+      handle.sync = handle.datasync;
+      const { truncate, close } = handle;
+      written.add(descriptor);
+      handle.truncate = (size = 0) => {
+        recordTruncation(descriptor, size);
+        return truncate.call(handle, size);
+      };
+      handle.close = () => {
+        written.delete(descriptor);
+        return close.call(handle);
+      };
       return handle;
     },
   });
@@ -218,9 +239,11 @@ export class SimulatedDisk {
   }
 }
 
-/** The content after the first `count()` writes. `count` is called once per page. */
+/** The content after the first `count()` writes. `count` is called once per page, and once per truncation. */
 function after(before: Buffer, writes: readonly Write[], count: () => number): Buffer {
-  const length = Math.max(before.length, ...writes.map(({ at, bytes }) => at + bytes.length));
+  let { length } = before;
+  for (const [index, { at, bytes, isTruncation }] of writes.entries())
+    length = isTruncation && index < count() ? at : Math.max(length, at + bytes.length);
   const content = Buffer.alloc(length);
   before.copy(content);
   for (let page = 0; page < length; page += PAGE) {
