@@ -236,6 +236,21 @@ tests:
           - { labels: '{alertname="QuorateCommitLag", job="quorate", instance="b"}', value: 1 }
           - { labels: '{alertname="QuorateFrequentTerms", job="quorate"}', value: 1 }
 
+  - name: Checkpoints are slow on one node, fast on another, and absent on an idle one
+    interval: 2m
+    input_series:
+      - { series: 'quorate_checkpoint_duration_seconds_sum{instance="a"}', values: "0+90x15" }
+      - { series: 'quorate_checkpoint_duration_seconds_count{instance="a"}', values: "0+1x15" }
+      - { series: 'quorate_checkpoint_duration_seconds_sum{instance="b"}', values: "0+90x15" }
+      - { series: 'quorate_checkpoint_duration_seconds_count{instance="b"}', values: "0+9x15" }
+      - { series: 'quorate_checkpoint_duration_seconds_sum{instance="c"}', values: "0+0x15" }
+      - { series: 'quorate_checkpoint_duration_seconds_count{instance="c"}', values: "0+0x15" }
+    promql_expr_test:
+      - eval_time: 30m
+        expr: count by (instance) (ALERTS{alertname="QuorateSlowCheckpoints", alertstate="firing"})
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+
   - name: One event loop stalls twice a minute, and another only for a moment
     interval: 1m
     input_series:

@@ -94,6 +94,16 @@ groups:
         annotations:
           summary: "p99 flush latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}"
           description: Every write waits for a flush on a majority of the nodes.
+      # An average, because the histogram's buckets end at 10 s, which a large checkpoint can exceed with its pauses.
+      - alert: QuorateSlowCheckpoints
+        expr: |
+          rate(quorate_checkpoint_duration_seconds_sum[30m])
+            / rate(quorate_checkpoint_duration_seconds_count[30m]) > 60
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Checkpoints on {{ $labels.instance }} take {{ $value | humanizeDuration }} on average"
+          description: Writes are throttled if checkpoints fall behind. Check the disk's load, and whether the data fits in memory.
       # Purging lets a full node accept new rows for a moment, which must not resolve the alert.
       - alert: QuorateDiskFull
         expr: max_over_time(quorate_disk_full[5m]) == 1
