@@ -116,6 +116,14 @@ test('an all-or-nothing request without a key is rejected without a flush', (t) 
     cause: { part: { name: 'user' }, result: { type: 'out of bounds' } },
   });
   t.is(flushes(api.cluster), before);
+  api.cluster.isLost = (from) => from === 'c';
+  let outcome = 'no reply';
+  api.executeAt('a')({ ...request('hung'), type: 'all or nothing' }, ({ type }) => {
+    outcome = type;
+  });
+  api.cluster.quiet();
+  t.is(outcome, 'none');
+  api.cluster.isLost = () => false;
   api.run({ type: 'operations', counter: 'user', operations: [int64Add(-1n)] }, api.executeAt('a'));
   t.like(api.run(request('third'), api.executeAt('c')), { type: 'all' });
 });

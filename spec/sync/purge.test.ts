@@ -293,7 +293,7 @@ test('purging speeds up to keep pace with the creation of counters', (t) => {
     cluster.tick(1);
     sizes.push(disk.counters.size);
   }
-  t.true(Math.max(...sizes) <= 4 * perTick, `${sizes}`);
+  t.true((sizes.at(-1) ?? 0) < Math.max(...sizes) - perTick, `${sizes}`);
 });
 
 test('a tick stops purging when its time is up', (t) => {

@@ -29,14 +29,15 @@ test('the specification allows a trace of any single counter, as sampling produc
 
 test('the specification allows every trace from simulated deletes, expiry and purges', (t) => {
   let purges = 0;
-  for (const seed of [10, 11, 12, 13, 14, 15]) {
+  // Any change to the protocol shifts the runs, so a fixed list of seeds would soon have too few purges.
+  for (let seed = 10; seed < 40 && (seed < 16 || purges < 20); seed += 1) {
     const onEvent = ({ event }: Line) => {
       if (event === 'purged') purges += 1;
     };
     const { violation } = check(tracesOf(recordLifecycle(seed)), { killed: true, onEvent });
     t.is(violation && describe(violation), null, `seed ${seed}`);
   }
-  t.true(purges >= 10, `${purges} purges`);
+  t.true(purges >= 20, `${purges} purges`);
 });
 
 testRejections(corruptions, [() => script]);

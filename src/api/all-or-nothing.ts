@@ -4,7 +4,7 @@
  */
 import { admit, fitsNoWindow } from '../counter/bounds.ts';
 import { legacyDigest } from '../counter/digest.ts';
-import { GET } from '../counter/ops/get.ts';
+import { type Add, int64Add } from '../counter/ops/add.ts';
 import type { PlaceHold } from '../counter/ops/hold.ts';
 import { isSameValue } from '../counter/value.ts';
 import { LATEST_VERSION, V1_1 } from '../counter/version.ts';
@@ -18,6 +18,9 @@ import type { NodeService } from './service.ts';
 export type LocalView = Pick<NodeService, 'clusterVersion' | 'peek'>;
 
 const NO_VIEW: LocalView = { clusterVersion: LATEST_VERSION, peek: () => null };
+
+/** Always rejected, so it only reads. Unlike a get, it doesn't wait for the nodes beyond a majority. */
+const PROBE: Add = { ...int64Add(0n), only: ['new', 'existing'] };
 
 type Done = (result: AllOrNothingResult) => void;
 
@@ -57,7 +60,7 @@ class Coordinator {
     const rejections = new Map<string, PartResult>();
     let waiting = names.length;
     for (const counter of names) {
-      this.#execute({ type: 'operations', counter, operations: [GET] }, (reply) => {
+      this.#execute({ type: 'operations', counter, operations: [PROBE] }, (reply) => {
         const read = reply.type === 'applied' ? reply.replies[0] : undefined;
         if (read?.type === 'applied') {
           const [part, { value }, { vote, time }] = [this.#partOf(counter), read.result, read];
