@@ -255,3 +255,22 @@ test.serial('both generations end once a burst has been purged and the store is 
   t.deepEqual(store.names(null, 9), ['kept']);
   await store.close();
 });
+
+test('a prefetch ends whether or not its keys exist, and even if the store is closed', async (t) => {
+  const checkpoint = Promise.withResolvers<void>();
+  const store = await openLmdbStore({
+    directory: await temporaryDirectory(t),
+    durability: 'process',
+    journalBytes: 4_096,
+    checkpointed: () => checkpoint.resolve(),
+  });
+  for (let slot = 1; slot <= 300; slot += 1) await persist(store, writeOf(counterWrite(`c${slot}`, chosen(slot))));
+  await checkpoint.promise;
+  t.deepEqual([store.isRecent('c1'), store.isRecent('c300')], [false, true]);
+  const counters = ['c1', ...Array.from({ length: 100 }, (_, at) => `${'é'.repeat(250)}${at}`)];
+  const prefetch = () => new Promise<void>((done) => store.prefetch({ counters, entries: ['none'] }, done));
+  await prefetch();
+  t.is(store.load('c1')?.register.chosen?.state.total, 1n);
+  await Promise.all([prefetch(), store.close()]);
+  await prefetch();
+});

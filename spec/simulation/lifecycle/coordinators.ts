@@ -116,11 +116,8 @@ export class Coordinators {
   #coordinate(host: Host, request: Request, content: AllOrNothing = request): void {
     const { history } = this.#world;
     const parts = content.parts.map((part) => asOf(part, host.time));
-    const statuses = this.#statuses(request);
-    const isPartial = request.holdTtl === null && statuses.includes('committed') && statuses.includes('held');
     const done = (result: AllOrNothingResult) => {
       history.count(`coordinator: ${result.type}`);
-      if (isPartial && result.type === 'all') history.count('partial request completed');
       const isMismatch = result.type === 'none' && result.cause.result.type === 'hold mismatch';
       if (!(isMismatch && request.hasVariants)) request.results.add(result.type);
       request.isAnswered ||= result.type === 'all' || result.type === 'none' || result.type === 'ended';
