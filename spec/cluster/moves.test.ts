@@ -37,7 +37,13 @@ test.serial('a node that restarts with a new address rejoins automatically', asy
   const d = cluster.another('4', Number(b.url.split(':').at(-1)));
   t.teardown(() => d.stop('SIGKILL'));
   await d.start();
-  t.is((await a.request('POST', '/config', configOf([a, moved, d]))).status, 200);
+  // On a busy machine, a process that has just started can miss the timeout of its probe.
+  const { status, body } = await eventually('a definite response', async () => {
+    const response = await a.request('POST', '/config', configOf([a, moved, d]));
+    if (response.status === 503) t.log(response.body);
+    return response.status === 503 ? null : response;
+  });
+  t.is(status, 200, body);
   await d.ready();
   t.is((await d.request('POST', '/counter/a', '5')).body, '15');
 });

@@ -264,7 +264,8 @@ test('a prefetch ends whether or not its keys exist, and even if the store is cl
     journalBytes: 4_096,
     checkpointed: () => checkpoint.resolve(),
   });
-  for (let slot = 1; slot <= 300; slot += 1) await persist(store, writeOf(counterWrite(`c${slot}`, chosen(slot))));
+  for (let slot = 1; slot <= 300; slot += 1)
+    await persist(store, writeOf(counterWrite(`c${slot}`, chosen(slot))));
   await checkpoint.promise;
   t.deepEqual([store.isRecent('c1'), store.isRecent('c300')], [false, true]);
   const counters = ['c1', ...Array.from({ length: 100 }, (_, at) => `${'é'.repeat(250)}${at}`)];
