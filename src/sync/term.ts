@@ -328,11 +328,13 @@ export class Term implements OwnTerm {
     this.#base = lowest;
   }
 
-  /** Whether many slots above `from` are committed, and the first, as a sample, hasn't been superseded. */
+  /** Whether many slots above `from` are committed, and hardly any of the first ones have been superseded. */
   #areDistinct(from: number): boolean {
-    return (
-      this.#committed - from >= DISTINCT_SLOTS_PER_ADVANCE && this.#slot(from + 1).next > this.#committed
-    );
+    const to = from + DISTINCT_SLOTS_PER_ADVANCE;
+    if (this.#committed < to) return false;
+    let superseded = 0;
+    for (let at = from + 1; at <= to; at += 1) if (this.#slot(at).next <= this.#committed) superseded += 1;
+    return superseded <= 1;
   }
 
   /** Sends `node` one advance that starts at the slot `from`. Returns the slot at which it ends. */
