@@ -4,6 +4,7 @@ import { int64Add } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import {
   ABSENT_VOTER_TIMEOUT_MS,
+  LAZY_FLUSH_TICKS,
   MIN_PURGES_PER_BUSY_TICK,
   MIN_PURGES_PER_TICK,
   PURGE_DELAY_MS,
@@ -309,4 +310,27 @@ test('a tick stops purging when its time is up', (t) => {
   };
   for (let tick = 0; tick <= PURGE_PAUSE_TICKS && node.core.stats.purged === 0; tick += 1) cluster.tick(1);
   t.is(node.core.stats.purged, PURGES_PER_STEP);
+});
+
+test('purging keeps pace if new records arrive in bursts, as on a node that flushes lazily', (t) => {
+  const cluster = TestCluster.led(['a']);
+  const node = cluster.testNode('a');
+  const perBurst = 2 * MIN_PURGES_PER_BUSY_TICK * LAZY_FLUSH_TICKS;
+  for (const counter of names(6 * perBurst)) node.core.apply(counter, expiring(1), () => {});
+  purge(cluster);
+  cluster.setTime(1 + PURGE_DELAY_MS);
+  // A tick then has time for three steps, which is enough on average, but not for a whole burst.
+  const due = node.store.due.bind(node.store);
+  node.store.due = (time, limit) => {
+    node.time += 1;
+    return due(time, limit);
+  };
+  let before = 0;
+  for (let burst = 0; burst < 4; burst += 1) {
+    before = node.core.stats.purged;
+    write(cluster, 'a', ...names(perBurst, `${burst}/`));
+    cluster.tick(LAZY_FLUSH_TICKS);
+  }
+  const purged = node.core.stats.purged - before;
+  t.true(purged >= perBurst, `${purged} purged for ${perBurst} created`);
 });

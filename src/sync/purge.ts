@@ -6,6 +6,7 @@ import {
   BUSY_PURGE_PAUSE_TICKS,
   EARLY_PURGE_DELAY_MS,
   LAZY_FLUSH_SIZE,
+  LAZY_FLUSH_TICKS,
   MAX_CLOCK_SKEW_MS,
   MAX_PURGES_PER_TICK,
   MIN_PURGES_PER_BUSY_TICK,
@@ -49,6 +50,8 @@ class Pace {
   readonly #purge: Step;
   #resumeAt = 0;
   #createdBefore = 0;
+  /** The moving average of new rows per tick. They are counted when they are flushed, which can be many ticks apart. */
+  #growth = 0;
   #ranAt = 0;
 
   constructor(environment: Pick<Environment, 'now' | 'time'>, purge: Step) {
@@ -60,12 +63,14 @@ class Pace {
   run(created: number, isInUse: boolean): void {
     const { now, time } = this.#environment;
     const minimum = isInUse ? MIN_PURGES_PER_BUSY_TICK : MIN_PURGES_PER_TICK;
-    const needed = Math.ceil(PURGES_PER_NEW_RECORD * (created - this.#createdBefore));
+    this.#growth += (created - this.#createdBefore - this.#growth) / LAZY_FLUSH_TICKS;
+    const needed = Math.ceil(PURGES_PER_NEW_RECORD * this.#growth);
     const budget = Math.min(MAX_PURGES_PER_TICK, Math.max(minimum, needed));
     const until = time + (isInUse ? PURGE_TIME_SHARE * Math.max(TICK_MS, time - this.#ranAt) : TICK_MS);
     this.#createdBefore = created;
     this.#ranAt = time;
-    if (now < this.#resumeAt) return;
+    // A table that grows fast gets no pause: its new records are candidates until they are chosen, and can take up a whole tick.
+    if (now < this.#resumeAt && needed <= minimum) return;
     let purged = 0;
     for (let left = budget; left > 0 && this.#environment.time < until; left -= PURGES_PER_STEP) {
       const count = this.#purge(Math.min(left, PURGES_PER_STEP));
