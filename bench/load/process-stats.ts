@@ -1,5 +1,6 @@
 /** Resource usage of the servers (including their children) and of this process, the load generator. */
 import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { cpus } from 'node:os';
 import { join } from 'node:path';
 
 /** Microseconds of CPU. */
@@ -23,6 +24,12 @@ export function cpuOf(pids: readonly number[]): Cpu {
   const ended = ticks(statOf(process.pid), ENDED_CHILDREN) * US_PER_TICK;
   const servers = familyOf(pids).reduce((sum, pid) => sum + ticks(statOf(pid), ALL) * US_PER_TICK, 0);
   return { servers, generator: user + system + ended };
+}
+
+/** The seconds per core for which the hypervisor has run something else while this machine had work (steal time). */
+export function stolenSeconds(): number {
+  const steal = Number(readFileSync('/proc/stat', 'utf8').split(/\s+/)[8]);
+  return (steal * US_PER_TICK) / 1e6 / cpus().length;
 }
 
 /** The resident set size, in bytes. */

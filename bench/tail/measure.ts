@@ -4,7 +4,7 @@ import { SeededRandom } from '../../spec/history/random.ts';
 import type { Settings } from '../benches/bench.ts';
 import type { KeySpace } from '../load/key-space.ts';
 import { Meter } from '../load/measured.ts';
-import { anonymousOf, cpuOf, peakRssOf } from '../load/process-stats.ts';
+import { anonymousOf, cpuOf, peakRssOf, stolenSeconds } from '../load/process-stats.ts';
 import { WrongSum } from '../load/sums.ts';
 import { type Address, encode, type RunningResp } from '../peers/resp.ts';
 import type { LineOf } from '../report/line.ts';
@@ -39,7 +39,9 @@ export async function measure(subject: Subject, settings: Settings, report: Repo
     () => performance.now(),
   );
   const warm = Promise.withResolvers<void>();
+  let stolenBefore = 0;
   const onWarm = () => {
+    stolenBefore = stolenSeconds();
     meter.start();
     warm.resolve();
   };
@@ -61,6 +63,8 @@ export async function measure(subject: Subject, settings: Settings, report: Repo
     report.print(`first error: ${firstError}`);
   }
   if (lateness.count > 0) report.figure(`${name}: p99 of the generator's lag`, lateness.at(99), 'ms');
+  // A few percent are enough to set the p99, so rows that differ in this can't be compared.
+  report.figure(`${name}: CPU steal time`, (100 * (stolenSeconds() - stolenBefore)) / row.seconds, '%');
   const memory = Math.max(...server.pids.map(peakRssOf));
   report.figure(`${name}: peak memory per node`, memory / MB, 'MB');
   report.figure(`${name}: peak anonymous memory`, anonymous() / MB, 'MB');
