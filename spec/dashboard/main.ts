@@ -43,7 +43,7 @@ await new Command('dashboard')
     const directory = await mkdtemp(join(tmpdir(), 'quorate-dashboard-'));
     const tarball = join(directory, 'challenge.tar.gz');
     await buildChallenge(tarball);
-    const site = await Site.create(tarball, 3, false);
+    const site = await Site.create(tarball, 3, { isTraced: false });
     const browser = await chromium.launch({ executablePath: chromiumPath(), args: FLAGS });
     try {
       await checkTokens(browser, directory, TIMEOUT_MS);

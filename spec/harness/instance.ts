@@ -17,6 +17,8 @@ const TIMEOUT_MS = 30_000;
 export interface InstanceOptions {
   readonly id: number;
   readonly address: NodeId;
+  /** Its host name, and the file that it sees as /etc/resolv.conf. Null if the cluster lists it by address. */
+  readonly dns: { readonly name: string; readonly resolvConf: string } | null;
   /** The path of its network namespace. */
   readonly namespace: string;
   /** The directory that contains `challenge`. */
@@ -44,7 +46,7 @@ export class Instance implements Target {
   constructor(options: InstanceOptions) {
     this.#options = options;
     this.id = options.id;
-    this.node = options.address;
+    this.node = options.dns?.name ?? options.address;
     this.url = `http://${options.address}:${PORT}`;
     this.logFile = options.logFile;
   }
@@ -61,15 +63,21 @@ export class Instance implements Target {
 
   /** Each wrapper execs the next, so the spawned process becomes the node itself. */
   launch(): void {
-    const { id, namespace, folder, traceFile } = this.#options;
+    const { id, namespace, folder, traceFile, dns } = this.#options;
     const log = openSync(this.logFile, 'a');
     // --pdeathsig kills the instance when the harness exits, for any reason.
     const nobody = [`--reuid=${UID}`, `--regid=${UID}`, '--clear-groups', '--pdeathsig=KILL'];
     const command = ['setpriv', ...nobody, './challenge/bin/challenge-executable', String(id)];
-    const child = spawn('nsenter', [`--net=${namespace}`, ...command], {
+    const mount = 'mount --bind "$0" /etc/resolv.conf && exec "$@"';
+    const resolver = dns === null ? [] : ['unshare', '--mount', 'sh', '-c', mount, dns.resolvConf];
+    const child = spawn('nsenter', [`--net=${namespace}`, ...resolver, ...command], {
       cwd: folder,
       stdio: ['ignore', log, log],
-      env: { PATH: process.env.PATH, ...(traceFile === null ? {} : { QUORATE_TRACE: traceFile }) },
+      env: {
+        PATH: process.env.PATH,
+        ...(traceFile === null ? {} : { QUORATE_TRACE: traceFile }),
+        ...(dns === null ? {} : { QUORATE_ADVERTISE: dns.name }),
+      },
     });
     child.on('error', () => {});
     this.#child = child;

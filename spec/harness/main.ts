@@ -1,17 +1,13 @@
-import { appendFile, mkdir, mkdtemp, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { appendFile, mkdir } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { Command, Option } from 'commander';
-import { buildChallenge } from '../../scripts/challenge.ts';
 import { integer, named, number } from '../command-line.ts';
+import { build, cleanUpOnInterrupt, keep } from './command.ts';
 import type { Cut } from './network.ts';
 import { missing } from './network.ts';
 import { isPassed, missedExpectations, show, summarize } from './report.ts';
 import { type Report, runScenario } from './run.ts';
 import { scenarioNamed, scenarios } from './scenarios/index.ts';
-import { Site } from './site.ts';
-
-const INTERRUPTED = 130;
 
 interface Options {
   readonly nodes?: number;
@@ -22,9 +18,7 @@ interface Options {
   readonly tarball?: string;
 }
 
-for (const signal of ['SIGINT', 'SIGTERM'] as const) {
-  process.once(signal, () => void Site.removeAll().finally(() => process.exit(INTERRUPTED)));
-}
+cleanUpOnInterrupt();
 
 const known = scenarios.map(({ name }) => name);
 const list = scenarios.map(({ name, nodes, goal }) => `  ${name} (${nodes} nodes)\n      ${goal}`).join('\n');
@@ -68,17 +62,4 @@ async function main(names: readonly string[], options: Options): Promise<number>
   }
   console.log(`\n${summarize(reports)}\n\nJSON lines: ${options.results}`);
   return reports.every((report) => isPassed(report) && missedExpectations(report).length === 0) ? 0 : 1;
-}
-
-async function build(): Promise<string> {
-  const tarball = 'dist/challenge.tar.gz';
-  console.log(`building ${tarball}`);
-  await buildChallenge(tarball);
-  return tarball;
-}
-
-async function keep(logs: readonly string[]): Promise<string> {
-  const directory = await mkdtemp(join(tmpdir(), 'quorate-logs-'));
-  await Promise.all(logs.map((log, index) => writeFile(join(directory, `${index + 1}.log`), log)));
-  return directory;
 }

@@ -69,7 +69,7 @@ function longestGap(successes: readonly Operation[], { start, end }: Phase): num
     .reduce((longest, moment, i) => Math.max(longest, moment - (moments[i] ?? start)), 0);
 }
 
-function waits(operations: readonly Operation[]): Waits {
+export function waits(operations: readonly Pick<Operation, 'start' | 'end'>[]): Waits {
   const sorted = operations.map(({ start, end }) => end - start).sort((a, b) => a - b);
   const at = (share: number) => sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? 0;
   return { p50: at(0.5), p99: at(0.99), max: at(1) };

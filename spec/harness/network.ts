@@ -31,6 +31,9 @@ table inet cut {
   }
 }`;
 
+/** A token bucket that queues up to 400 ms of traffic, and drops the rest. */
+const bucket = (kbits: number) => `tbf rate ${kbits}kbit burst 4kb latency 400ms`;
+
 /** Returns the reason why this machine cannot create the network, or null if it can. */
 export function missing(): string | null {
   if (process.getuid?.() !== 0) return 'creating network namespaces requires root';
@@ -51,6 +54,8 @@ export class Network {
   /** This process's interface to the bridge. */
   readonly #outside = `q${process.pid}`;
   readonly #cuts = new Map<string, Cut>();
+  /** Each of these removes a limit on bandwidth or packet size. */
+  readonly #limits: (() => Promise<unknown>)[] = [];
 
   #creating: Promise<void> = Promise.resolve();
   #removed = false;
@@ -69,6 +74,11 @@ export class Network {
     return `${this.#subnet}.${n}`;
   }
 
+  /** The address at which the nodes reach this process. */
+  get ownAddress(): string {
+    return this.address(254);
+  }
+
   namespace(n: number): string {
     return `/run/netns/${this.#names.of(n)}`;
   }
@@ -77,6 +87,54 @@ export class Network {
   async cut(from: readonly number[], to: readonly number[], how: Cut): Promise<void> {
     for (const a of from) for (const b of to) if (a !== b) this.#cuts.set(`${a} ${b}`, how);
     await this.#apply(to);
+  }
+
+  /** The opposite of `cut`. */
+  async restore(from: readonly number[], to: readonly number[]): Promise<void> {
+    for (const a of from) for (const b of to) this.#cuts.delete(`${a} ${b}`);
+    await this.#apply(to);
+  }
+
+  /** Limits what the node sends to all of its peers together, in kbit/s. Its clients are not affected. */
+  async throttleEgress(n: number, kbits: number): Promise<void> {
+    const namespace = this.#names.of(n);
+    // HTB only separates the traffic: it passes a packet straight through unless its priority names a class.
+    await this.#rootQueue(namespace, 'eth0', 'handle 1: htb');
+    await tc(namespace, 'class add dev eth0 parent 1: classid 1:1 htb rate 1gbit');
+    await tc(namespace, `qdisc add dev eth0 parent 1:1 ${bucket(kbits)}`);
+    await this.#rule(n, 'output', `ip daddr != ${this.ownAddress} meta priority set 1:1`);
+  }
+
+  /** Limits everything that the node receives, in kbit/s. */
+  async throttleIngress(n: number, kbits: number): Promise<void> {
+    await this.#rootQueue(this.#names.hub, `node${n}`, bucket(kbits));
+  }
+
+  /** Silently drops larger packets between the node and its peers, like a path MTU black hole. */
+  async limitPacketSize(n: number, bytes: number): Promise<void> {
+    const source = (at: number) => (at === n ? `!= ${this.ownAddress}` : this.address(n));
+    await Promise.all(
+      this.#all.map((at) => this.#rule(at, 'input', `ip saddr ${source(at)} meta length > ${bytes} drop`)),
+    );
+  }
+
+  /** Removes all limits on bandwidth and packet size. */
+  async removeLimits(): Promise<void> {
+    await Promise.all(this.#limits.splice(0).map((remove) => remove()));
+  }
+
+  /** The bytes that the node's interface has received, including headers. */
+  async receivedBytes(n: number): Promise<number> {
+    const { stdout } = await run('ip', [
+      '-netns',
+      this.#names.of(n),
+      '-json',
+      '-stats',
+      'link',
+      'show',
+      'eth0',
+    ]);
+    return JSON.parse(stdout)[0].stats64.rx.bytes;
   }
 
   async heal(nodes?: readonly number[]): Promise<void> {
@@ -117,7 +175,7 @@ export class Network {
     await this.#ip(
       null,
       `link add ${this.#outside} type veth peer name outside netns ${hub}`,
-      `address add ${this.#subnet}.254/24 dev ${this.#outside}`,
+      `address add ${this.ownAddress}/24 dev ${this.#outside}`,
       `link set ${this.#outside} up`,
     );
     await this.#ip(hub, 'link set outside master bridge', 'link set outside up');
@@ -147,6 +205,20 @@ export class Network {
       .join('');
   }
 
+  async #rootQueue(namespace: string, device: string, discipline: string): Promise<void> {
+    await tc(namespace, `qdisc add dev ${device} root ${discipline}`);
+    this.#limits.push(() => tc(namespace, `qdisc delete dev ${device} root`));
+  }
+
+  async #rule(n: number, hook: 'input' | 'output', rule: string): Promise<void> {
+    const table = `table inet limit_${hook}`;
+    await feed(
+      this.#nft(n),
+      `${table} {\nchain rules {\ntype filter hook ${hook} priority 0;\n${rule}\n}\n}\n`,
+    );
+    this.#limits.push(() => feed(this.#nft(n), `delete ${table}\n`));
+  }
+
   #nft(n: number): string[] {
     return [`--net=${this.namespace(n)}`, 'nft', '-f', '-'];
   }
@@ -156,6 +228,10 @@ export class Network {
       await run('ip', [...(namespace === null ? [] : ['-netns', namespace]), ...command.split(' ')]);
     }
   }
+}
+
+async function tc(namespace: string, command: string): Promise<void> {
+  await run('tc', ['-netns', namespace, ...command.split(' ')]);
 }
 
 function feed(args: readonly string[], input: string): Promise<void> {

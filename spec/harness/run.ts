@@ -68,7 +68,7 @@ export async function runScenario(scenario: Scenario, options: RunOptions): Prom
   const random = new SeededRandom(seed);
   const { late = 0, spare = 0 } = scenario;
   // The trace specification does not model membership changes.
-  const site = await Site.create(tarball, nodes, spare === 0);
+  const site = await Site.create(tarball, nodes, { isTraced: spare === 0 });
   const members = site.instances.slice(0, nodes - spare);
   const load = new Load({
     targets: site.instances,

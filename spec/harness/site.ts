@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { chmod, cp, mkdir, mkdtemp, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
+import { chmod, cp, mkdir, mkdtemp, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -8,6 +8,7 @@ import type { Operation } from '../history/operation.ts';
 import { writeHistory } from '../trace/client.ts';
 import { examineTraces } from '../trace/examine.ts';
 import { Instance, UID } from './instance.ts';
+import { NameServer } from './name-server.ts';
 import { Network } from './network.ts';
 
 const run = promisify(execFile);
@@ -16,22 +17,30 @@ const PREFIX = 'quorate-harness-';
 /** The unit of `stat.blocks`, in bytes. */
 const BLOCK = 512;
 
+export interface SiteOptions {
+  /** Defaults to true. */
+  readonly isTraced?: boolean;
+  /** Whether the cluster lists its nodes by names, which `nameServer` resolves. Defaults to false. */
+  readonly usesNames?: boolean;
+}
+
 /** The environment for one scenario: a freshly extracted tarball, a network, and one instance per namespace. */
 export class Site {
   readonly network: Network;
   readonly instances: readonly Instance[];
+  readonly nameServer = new NameServer();
   readonly #directory: string;
   #removed: Promise<void> | null = null;
   static readonly #all = new Set<Site>();
 
   readonly #isTraced: boolean;
 
-  private constructor(size: number, directory: string, isTraced: boolean) {
+  private constructor(size: number, directory: string, options: Required<SiteOptions>) {
     this.#directory = directory;
-    this.#isTraced = isTraced;
+    this.#isTraced = options.isTraced;
     this.network = new Network(size);
     this.instances = Array.from({ length: size }, (_, index) =>
-      instanceOf(index + 1, this.network, directory, isTraced),
+      instanceOf(index + 1, this.network, directory, options),
     );
     Site.#all.add(this);
   }
@@ -41,11 +50,17 @@ export class Site {
     await Promise.all([...Site.#all].map((site) => site.remove()));
   }
 
-  static async create(tarball: string, size: number, isTraced = true): Promise<Site> {
+  static async create(
+    tarball: string,
+    size: number,
+    { isTraced = true, usesNames = false }: SiteOptions = {},
+  ): Promise<Site> {
     await removeLeftovers();
-    const site = new Site(size, await mkdtemp(join(tmpdir(), `${PREFIX}${process.pid}-`)), isTraced);
+    const directory = await mkdtemp(join(tmpdir(), `${PREFIX}${process.pid}-`));
+    const site = new Site(size, directory, { isTraced, usesNames });
     try {
       await site.#prepare(tarball);
+      if (usesNames) await site.#serveNames();
     } catch (error) {
       await site.remove();
       throw error;
@@ -139,8 +154,16 @@ export class Site {
     await this.network.create();
   }
 
+  async #serveNames(): Promise<void> {
+    const { network, instances } = this;
+    await writeFile(resolvConf(this.#directory), `nameserver ${network.ownAddress}\n`);
+    const records = new Map(instances.map(({ id, node }) => [node, network.address(id)]));
+    await this.nameServer.listen(network.ownAddress, records);
+  }
+
   async #remove(): Promise<void> {
     await Promise.all(this.instances.map((instance) => instance.stop('SIGKILL')));
+    this.nameServer.close();
     await this.network.remove();
     await rm(this.#directory, { recursive: true, force: true });
     Site.#all.delete(this);
@@ -160,10 +183,20 @@ function traceFile(directory: string, id: number): string {
   return join(directory, 'traces', `${id}.ndjson`);
 }
 
-function instanceOf(id: number, network: Network, directory: string, isTraced: boolean): Instance {
+function resolvConf(directory: string): string {
+  return join(directory, 'resolv.conf');
+}
+
+function instanceOf(
+  id: number,
+  network: Network,
+  directory: string,
+  { isTraced, usesNames }: Required<SiteOptions>,
+): Instance {
   return new Instance({
     id,
     address: network.address(id),
+    dns: usesNames ? { name: `node-${id}.quorate.test`, resolvConf: resolvConf(directory) } : null,
     namespace: network.namespace(id),
     folder: join(directory, 'site'),
     logFile: join(directory, `${id}.log`),
