@@ -5,7 +5,9 @@ import type { Site } from '../site.ts';
 import { rolesIn } from './trial.ts';
 
 /** A catch-up of this many counters takes about 2.7 MB. */
-const COUNTERS = 50_000;
+const COUNTERS = 20_000;
+/** With long names, a page takes about a second on the narrow link, so a timer that resends too early shows. */
+const NAME_LENGTH = 100;
 const BATCH = 1_000;
 const NARROW_KBITS = 2_000;
 const MAX_RATIO = 1.3;
@@ -41,7 +43,10 @@ export async function compareCatchUps(site: Site): Promise<{ isPassed: boolean; 
 async function fallBehind(follower: Instance, leader: Instance): Promise<void> {
   await follower.stop('SIGTERM');
   for (let first = 0; first < COUNTERS; first += BATCH) {
-    const lines = Array.from({ length: BATCH }, (_, index) => `customer-${first + index} 1\n`);
+    const lines = Array.from(
+      { length: BATCH },
+      (_, index) => `${String(first + index).padEnd(NAME_LENGTH, 'x')} 1\n`,
+    );
     const { status, body } = await leader.request('/counters', lines.join(''));
     if (status !== 200) throw new Error(`a batch got ${status}: ${body}`);
   }
