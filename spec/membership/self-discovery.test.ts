@@ -27,7 +27,12 @@ for (const [listen, node, isSelf] of MATCHES) {
 test('a node keeps its hostname even while that still resolves to its previous IP address', async (t) => {
   const membership = firstMembership('id', 'pod-1', ['127.0.0.2', 'pod-1']);
   const at = (listen: string) =>
-    locate(membership, { advertise: null, listen: parseListen(listen), findSelf: async () => [] });
+    locate(membership, {
+      advertise: null,
+      listen: parseListen(listen),
+      findSelf: async () => [],
+      resolve: async () => [],
+    });
   t.is(await at('0.0.0.0:7777'), 'pod-1');
   t.is(await at('0.0.0.0:7778'), '127.0.0.1:7778');
 });

@@ -7,6 +7,7 @@ import {
   HANDSHAKE_TIMEOUT_MS,
   HEARTBEAT_INTERVAL_MS,
   HEARTBEAT_TIMEOUT_MS,
+  SLOW_HANDSHAKE_TIMEOUT_MS,
   ticks,
 } from '../../src/limits.ts';
 import { linkTimings } from '../../src/transport/timings.ts';
@@ -152,12 +153,12 @@ test('a peer that accepts but never responds is redialed after HANDSHAKE_TIMEOUT
   tick(1, a);
   // Each delay is three quarters of the current backoff, because the injected RNG returns 0.5.
   for (const [tries, pause] of [2, 3, 6, 12, 15, 15].entries()) {
-    await until(() => calls === tries + 1 && open === 1);
+    await until(() => calls === tries + 1);
     tick(ticks(HANDSHAKE_TIMEOUT_MS) - 1, a);
     await waitTurns(20);
-    t.is(open, 1, 'still trying');
+    t.is(open, tries === 0 ? 1 : 2, 'still trying, and so is the first attempt');
     tick(1, a);
-    await until(() => open === 0);
+    await until(() => open === 1);
     tick(pause - 1, a);
     await waitTurns(20);
     t.is(calls, tries + 1, `pause of ${pause} ticks`);
@@ -179,7 +180,7 @@ test('a peer that never confirms the link is disconnected after the handshake ti
   void mute.closed.then(() => {
     isCut = true;
   });
-  tick(ticks(HANDSHAKE_TIMEOUT_MS) - 1, b);
+  tick(ticks(SLOW_HANDSHAKE_TIMEOUT_MS) - 1, b);
   await waitTurns(20);
   t.false(isCut);
   tick(1, b);

@@ -1,16 +1,16 @@
 /** `quorate cluster`: a local cluster for development and testing, with one process per node. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { count as formatCount } from '../../dashboard/format.ts';
 import { Model } from '../../dashboard/model.ts';
 import { DEFAULT_PORT } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { NODE_FLAGS } from '../limits.ts';
+import { nodeCommand } from '../net/node-command.ts';
 import {
   consecutivePorts,
   freePorts,
@@ -98,21 +98,10 @@ async function redisPorts({ nodes, redisPort }: LocalCluster): Promise<number[]>
   return redisPort === undefined ? ports.catch(() => []) : ports;
 }
 
-/**
- * The command that runs `script`. The release archive bundles Node.js and glibc, so there it goes through glibc's
- * loader.
- */
-function nodeCommand(script: string): readonly [string, ...string[]] {
-  const lib = dirname(script);
-  const loader = join(lib, 'ld-linux-x86-64.so.2');
-  if (!existsSync(loader)) return [process.execPath];
-  return [loader, '--inhibit-cache', '--library-path', lib, join(lib, 'node')];
-}
-
 function spawnMember(id: string, port: number, redisPort: number, data: string): Member {
   const address = `${LOOPBACK}:${port}`;
   const [, script = ''] = process.argv;
-  const [command, ...loaded] = nodeCommand(script);
+  const [command, ...loaded] = nodeCommand();
   const node = [...loaded, ...process.execArgv, ...NODE_FLAGS, script];
   const addresses = ['--listen', address, '--advertise', address, '--redis', `${LOOPBACK}:${redisPort}`];
   const flags = [...addresses, '--data', data, '--log-level', 'warn'];

@@ -37,6 +37,7 @@ export function reportOf(
   core: LocalNode | null,
   reachability: Reachability,
   rejectionOf: (peer: Address) => string | null,
+  lookupErrorOf: (peer: Address) => string | null,
 ): ConfigReport {
   if (membership === null) return { actors: [], epoch: 0, nodes: [], leavers: [] };
   const { voters, leavers } = membersOf(membership);
@@ -45,7 +46,13 @@ export function reportOf(
     actors: voters.map(({ address }) => address),
     epoch: configuration.epoch,
     nodes: voters.map(({ address, name: id }) => {
-      const node = { address, id, carriedOver: core?.members.carriedOver(id) ?? 0 };
+      const lookupError = lookupErrorOf(address);
+      const node = {
+        address,
+        id,
+        carriedOver: core?.members.carriedOver(id) ?? 0,
+        ...(lookupError === null ? {} : { lookupError }),
+      };
       const since = reachability.since(id).toISOString();
       const isReached = core?.alive.has(id) ?? false;
       const redis = reachability.redis(id);

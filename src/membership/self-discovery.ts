@@ -1,5 +1,4 @@
 import { createSocket } from 'node:dgram';
-import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import { isIP } from 'node:net';
 import { nodeEndpoint, normalizeNode } from '../cluster/addresses.ts';
@@ -21,6 +20,9 @@ interface IdentityOptions {
   /** Requests each node's process nonce, and returns the addresses that respond with this process's own. */
   readonly findSelf: (nodes: readonly Address[]) => Promise<readonly Address[]>;
 }
+
+/** The IP addresses of a host name, best first. Empty if it doesn't resolve. */
+type Resolve = (host: string) => Promise<readonly string[]>;
 
 /**
  * Determines which of `nodes` is this node. It tries the advertised address, then the addresses of the local
@@ -57,7 +59,7 @@ export function isHere(node: Address, listen: ListenAddress): boolean {
 /** Returns the current address of a configured node, which may have moved since its last run. */
 export async function locate(
   membership: Membership,
-  { advertise, listen, findSelf }: IdentityOptions,
+  { advertise, listen, findSelf, resolve }: IdentityOptions & { readonly resolve: Resolve },
 ): Promise<Address> {
   if (advertise !== null) return advertise;
   // Keep a hostname even if it doesn't resolve to this machine yet, because DNS may lag behind.
@@ -66,19 +68,21 @@ export async function locate(
   // Behind port forwarding, the address is still valid although it isn't local.
   const found = await findSelf([membership.address]);
   if (found.length > 0) return membership.address;
-  for (const peer of addressesOf(membership)) {
-    const host = peer === membership.address ? null : await localAddressFor(peer);
+  const peers = addressesOf(membership).filter((peer) => peer !== membership.address);
+  // All lookups start at once, so that their timeouts don't add up.
+  for (const route of peers.map((peer) => localAddressFor(peer, resolve))) {
+    const host = await route;
     if (host !== null) return normalizeNode({ host, port: listen.port });
   }
   return membership.address;
 }
 
 /** The local source address for packets to `peer`, or null if there is no route. Nothing is actually sent. */
-async function localAddressFor(peer: Address): Promise<string | null> {
+async function localAddressFor(peer: Address, resolve: Resolve): Promise<string | null> {
   const { host, port } = nodeEndpoint(peer);
-  const { address, family } = await lookup(host).catch(() => ({ address: null, family: 4 }));
-  if (address === null) return null;
-  const socket = createSocket(family === 6 ? 'udp6' : 'udp4');
+  const [address] = isIP(host) === 0 ? await resolve(host) : [host];
+  if (address === undefined) return null;
+  const socket = createSocket(isIP(address) === 6 ? 'udp6' : 'udp4');
   try {
     socket.connect(port, address);
     await once(socket, 'connect');

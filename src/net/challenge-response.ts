@@ -26,12 +26,17 @@ export class PeerAuthError extends Error {
 }
 
 /** The client's side. Rejects with a PeerAuthError unless both ends have the same secret. */
-export async function authenticateAsClient(socket: Socket, secret: Buffer): Promise<void> {
+export async function authenticateAsClient(
+  socket: Socket,
+  secret: Buffer,
+  challenged?: () => void,
+): Promise<void> {
   const nonce = randomBytes(LENGTH);
   socket.write(Buffer.concat([Buffer.of(CHALLENGE), nonce]));
   const [first] = await readExactly(socket, 1);
   if (first !== CHALLENGE) throw new PeerAuthError('it has no secret, or it requires TLS');
   const sign = signer(socket, secret, nonce, await readExactly(socket, LENGTH));
+  challenged?.();
   socket.write(sign('caller'));
   const response = await readExactly(socket, LENGTH);
   if (!timingSafeEqual(response, sign('called'))) throw new PeerAuthError('it has a different secret');

@@ -98,8 +98,9 @@ export class CredentialReloader extends FileReloader<LoadedFiles> {
     if (JSON.stringify(tls.pem) === JSON.stringify(current.tls.pem)) return;
     // A secret changes on all nodes at once, so it can't be tested against the peers.
     const candidate = { ...next, tls, secret: current.secret };
-    const before = await this.peers.accepting(new Security(current));
-    const after = await this.peers.accepting(new Security(candidate));
+    const { resolver } = this.security;
+    const before = await this.peers.accepting(new Security(current, { resolver }));
+    const after = await this.peers.accepting(new Security(candidate, { resolver }));
     const lost = before.filter((peer) => !after.includes(peer));
     if (lost.length > 0) {
       const advice = 'add a new CA to --tls-ca on every node first, and remove the old CA last';

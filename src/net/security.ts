@@ -1,7 +1,7 @@
 /** Peer authentication: by certificate, by shared secret, by both, or none. */
 import { once } from 'node:events';
 import { Agent, type ClientRequestArgs } from 'node:http';
-import { Socket, type TcpNetConnectOpts } from 'node:net';
+import { isIP, Socket, type TcpNetConnectOpts } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { connect as connectTls, TLSSocket } from 'node:tls';
 import { SECURE_CONNECT_TIMEOUT_MS } from '../limits.ts';
@@ -9,6 +9,8 @@ import type { Log } from '../observe/log.ts';
 import { throttled } from '../observe/throttle.ts';
 import { authenticateAsClient, PeerAuthError } from './challenge-response.ts';
 import { type Credentials, NO_CREDENTIALS } from './credentials.ts';
+import { openFirst, pinned } from './happy-eyeballs.ts';
+import type { Resolver } from './resolver.ts';
 import { connect } from './sockets.ts';
 
 export interface SecurityOptions {
@@ -17,13 +19,21 @@ export interface SecurityOptions {
   /** Limits `acceptsUnsecured`: a node still needs either a certificate or the secret. */
   readonly requiresPeerAuth?: boolean;
   readonly log?: Log;
+  /** Without it, each connection waits for its own lookup, which is good enough for the command line. */
+  readonly resolver?: Resolver | undefined;
 }
 
 export interface OpenOptions {
-  /** Called when TCP connects, and again after the TLS handshake and after the challenge-response. */
-  readonly connected?: () => void;
+  /** Called when TCP connects, after the TLS handshake, and after each round trip of the challenge-response. */
+  readonly connected?: (() => void) | undefined;
   /** Aborts the attempt. It has no effect once the connection is open. */
   readonly signal: AbortSignal;
+  /** See `Resolver.addresses`. */
+  readonly mayGuess?: boolean;
+}
+
+interface AgentOptions extends Pick<OpenOptions, 'connected'> {
+  readonly keepAlive: boolean;
 }
 
 const REJECTION_ADVICE =
@@ -33,15 +43,17 @@ export class Security {
   /** Replacing them affects only new connections. */
   credentials: Credentials;
   readonly acceptsUnsecured: boolean;
+  readonly resolver: Resolver | undefined;
   readonly #requiresPeerAuth: boolean;
   readonly #log: Log;
   readonly #authenticated = new WeakSet<Socket>();
 
   constructor(
     credentials: Credentials,
-    { acceptsUnsecured = false, requiresPeerAuth = false, log = () => {} }: SecurityOptions = {},
+    { acceptsUnsecured = false, requiresPeerAuth = false, log = () => {}, resolver }: SecurityOptions = {},
   ) {
     this.credentials = credentials;
+    this.resolver = resolver;
     this.acceptsUnsecured = acceptsUnsecured;
     this.#requiresPeerAuth = requiresPeerAuth;
     this.#log = throttled(log, { by: ['reason'] });
@@ -52,7 +64,19 @@ export class Security {
   }
 
   /** Opens a connection to a node. */
-  async open(to: TcpNetConnectOpts, { connected, signal }: OpenOptions): Promise<Socket> {
+  async open(to: TcpNetConnectOpts, options: OpenOptions): Promise<Socket> {
+    const { resolver } = this;
+    const { host = 'localhost' } = to;
+    if (resolver === undefined || isIP(host) !== 0) return this.#negotiate(to, options);
+    const addresses = await resolver.addresses(host, options.signal, options.mayGuess);
+    return openFirst(addresses, options.signal, async (address, signal) => {
+      const socket = await this.#negotiate(pinned(to, address), { ...options, signal });
+      resolver.promote(host, address);
+      return socket;
+    });
+  }
+
+  async #negotiate(to: TcpNetConnectOpts, { connected, signal }: OpenOptions): Promise<Socket> {
     const { tls, secret } = this.credentials;
     if (!this.acceptsUnsecured) return openWith({ tls, secret }, to, signal, connected);
     // During a rolling change, the peer may not have TLS or the secret yet, so fall back to weaker modes.
@@ -77,7 +101,7 @@ export class Security {
   }
 
   /** An agent for requests to nodes. URLs always start with `http:`, because the agent adds TLS itself. */
-  agent(options: { readonly keepAlive: boolean }): Agent {
+  agent(options: AgentOptions): Agent {
     return new NodeAgent(this, options);
   }
 
@@ -128,9 +152,12 @@ export const OPEN = new Security(NO_CREDENTIALS);
 
 class NodeAgent extends Agent {
   readonly #security: Security;
+  readonly #connected: () => void;
+  readonly #connecting = new Set<AbortController>();
 
-  constructor(security: Security, options: { readonly keepAlive: boolean }) {
-    super(options);
+  constructor(security: Security, { keepAlive, connected = () => {} }: AgentOptions) {
+    super({ keepAlive });
+    this.#connected = connected;
     this.#security = security;
   }
 
@@ -138,14 +165,30 @@ class NodeAgent extends Agent {
     options: ClientRequestArgs,
     done?: (error: Error | null, stream: Duplex) => void,
   ): Duplex | null | undefined {
-    if (!this.#security.isEnabled) return super.createConnection(options, done);
-    const to = { host: options.host ?? 'localhost', port: Number(options.port) };
-    this.#security.open(to, { signal: AbortSignal.timeout(SECURE_CONNECT_TIMEOUT_MS) }).then(
+    const { isEnabled, resolver } = this.#security;
+    const to = { host: options.host ?? 'localhost', port: Number(options.port), noDelay: true };
+    if (!isEnabled && (resolver === undefined || isIP(to.host) !== 0))
+      return super.createConnection(options, done)?.once('connect', this.#connected);
+    const attempt = new AbortController();
+    const timer = setTimeout(() => attempt.abort(), SECURE_CONNECT_TIMEOUT_MS);
+    this.#connecting.add(attempt);
+    const opened = this.#security
+      .open(to, { signal: attempt.signal, connected: this.#connected })
+      .finally(() => {
+        clearTimeout(timer);
+        this.#connecting.delete(attempt);
+      });
+    opened.then(
       (socket) => done?.(null, socket),
       // The socket is ignored when there is an error.
       (error: Error) => done?.(error, new Socket()),
     );
     return null;
+  }
+
+  override destroy(): void {
+    for (const attempt of this.#connecting) attempt.abort();
+    super.destroy();
   }
 }
 
@@ -180,7 +223,7 @@ async function openWith(
     await once(socket, tls === null ? 'connect' : 'secureConnect');
     if (tls !== null) connected?.();
     if (secret !== null) {
-      await authenticateAsClient(socket, secret);
+      await authenticateAsClient(socket, secret, connected);
       connected?.();
     }
     return socket;

@@ -206,6 +206,7 @@ export class ClusterNode {
       advertise,
       listen: listening(),
       findSelf: (nodes) => this.links.whoAmI(nodes),
+      resolve: this.links.resolve,
     });
     if (this.admission.rejection !== null || this.#isStopping) return;
     if (address !== membership.address) log('info', 'moved', { from: membership.address, to: address });

@@ -24,6 +24,7 @@ import {
 } from '../limits.ts';
 import { ConnectionLimits } from '../net/connection-limits.ts';
 import { CredentialReloader, type Peers } from '../net/credential-reload.ts';
+import { Resolver } from '../net/resolver.ts';
 import type { Security } from '../net/security.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
@@ -179,6 +180,7 @@ function loadCredentials(settings: Settings, log: Log): Promise<CredentialReload
     files: settings,
     acceptsUnsecured: settings.unsecured === 'accept',
     requiresPeerAuth: settings.tokens !== undefined,
+    resolver: new Resolver(log),
     log,
   });
 }

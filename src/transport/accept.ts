@@ -2,6 +2,9 @@
 
 import { type IncomingMessage, STATUS_CODES } from 'node:http';
 import type { Duplex } from 'node:stream';
+import { canonicalHost, nodeEndpoint } from '../cluster/addresses.ts';
+import type { Address } from '../cluster/configuration.ts';
+import { HEARTBEAT } from '../codec/frame.ts';
 import { ERROR_HEADER, PEER_REJECTED } from '../error-codes.ts';
 import type { Security } from '../net/security.ts';
 import { endWith } from '../net/sockets.ts';
@@ -17,16 +20,17 @@ import {
   hello,
   LINK_PROTOCOL,
   type LinkSettings,
+  PADDING,
   type PeerRegistry,
   type Rejection,
   UNCONFIGURED,
 } from './hello.ts';
+import type { LinkTimings } from './timings.ts';
 
 /** What the acceptor needs from a node that has a configuration. */
 export interface LinkHost {
   readonly settings: LinkSettings;
-  /** How many ticks the peer has to confirm the link after this node's hello. */
-  readonly handshakeTimeout: number;
+  readonly timings: LinkTimings;
   established(channel: Channel, hello: Hello): void;
 }
 
@@ -37,6 +41,7 @@ export type Verdict = { readonly ours: string | null } & (
 );
 
 interface PendingLink {
+  readonly from: Address;
   readonly channel: Channel;
   ticks: number;
 }
@@ -54,7 +59,7 @@ export class LinkAcceptor {
     this.#security = security;
   }
 
-  check({ headers }: IncomingMessage): Verdict {
+  check({ headers, socket }: IncomingMessage): Verdict {
     const host = this.#host();
     const theirs = decodeHello(headers[HELLO_HEADER]);
     if ('reason' in theirs) return { ours: null, rejection: host === null ? NO_CONFIG : theirs };
@@ -64,7 +69,11 @@ export class LinkAcceptor {
     const ours = encodeHello(hello(settings, theirs.from, known(theirs.from, theirs.id)));
     const rejection = checkHello(settings, theirs, admit);
     if (rejection !== null) return { ours, rejection };
-    if (settings.nodes.includes(theirs.from)) return { ours, rejection, host, hello: theirs };
+    if (settings.nodes.includes(theirs.from)) {
+      const source = canonicalHost(socket.remoteAddress ?? '');
+      if (source !== null) this.#security.resolver?.seen(nodeEndpoint(theirs.from).host, source);
+      return { ours, rejection, host, hello: theirs };
+    }
     const reason = `${theirs.from} is not in the configuration of ${settings.self}`;
     return { ours, rejection: { status: 403, reason } };
   }
@@ -91,11 +100,14 @@ export class LinkAcceptor {
       reject(socket, { status: 409, reason }, headers);
       return;
     }
-    socket.write(responseHead(101, { Connection: 'Upgrade', Upgrade: LINK_PROTOCOL, ...headers }));
+    socket.write(
+      responseHead(101, { Connection: 'Upgrade', Upgrade: LINK_PROTOCOL, ...headers, ...PADDING }),
+    );
     if (head.length > 0) socket.unshift(head);
     const channel = new Channel(socket, {
       // The first frame confirms that the peer admits this node.
       frame: (payload) => {
+        this.#closeEarlier(pending);
         this.#pending.delete(pending);
         // Check again, because this node may have seen a different store for that peer since the hello.
         const rejection = this.#registry.admit(theirs);
@@ -106,15 +118,26 @@ export class LinkAcceptor {
       drained: () => {},
       closed: () => this.#pending.delete(pending),
     });
-    const pending: PendingLink = { channel, ticks: 0 };
+    const pending: PendingLink = { from: theirs.from, channel, ticks: 0 };
     this.#pending.add(pending);
   }
 
   tick(): void {
-    const timeout = this.#host()?.handshakeTimeout ?? 0;
+    const { slowHandshakeTimeout = 0, heartbeatInterval = 1 } = this.#host()?.timings ?? {};
     for (const pending of this.#pending) {
       pending.ticks += 1;
-      if (pending.ticks >= timeout) pending.channel.close('the peer did not confirm the link in time');
+      if (pending.ticks >= slowHandshakeTimeout)
+        pending.channel.close('the peer did not confirm the link in time');
+      // The peer's side of the link is up a round trip before it hears from this side, which may exceed its heartbeat timeout.
+      else if (pending.ticks % heartbeatInterval === 0) pending.channel.write(HEARTBEAT);
+    }
+  }
+
+  /** A delayed confirmation of a connection that the peer has given up must not replace the one that it uses. */
+  #closeEarlier(confirmed: PendingLink): void {
+    for (const pending of this.#pending) {
+      if (pending === confirmed) return;
+      if (pending.from === confirmed.from) pending.channel.close('replaced by a new link');
     }
   }
 

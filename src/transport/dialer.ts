@@ -21,6 +21,7 @@ import {
   LINK_PROTOCOL,
   type LinkSettings,
   MAX_REASON_LENGTH,
+  PADDING,
   type PeerRegistry,
   type Rejection,
 } from './hello.ts';
@@ -31,6 +32,8 @@ export interface LinkFailure {
   /** The HTTP status of a rejection, or null if the connection failed or timed out. */
   readonly status: number | null;
   readonly reason: string;
+  /** Whether the connection opened, but the upgrade got no response even within the slow timeout. */
+  readonly isStalled?: boolean;
 }
 
 export interface DialerOptions {
@@ -51,11 +54,16 @@ type State =
   | { readonly kind: 'backoff' | 'connected' | 'stopped'; ticks: number }
   | { readonly kind: 'dialing'; ticks: number; readonly attempt: Attempt };
 
-/** Keeps the link to one peer open, and reconnects with exponential backoff. */
+/**
+ * Keeps the link to one peer open, and reconnects with exponential backoff. Short timeouts restore a link quickly after a
+ * partition, but a distant peer can never meet them. So one attempt that is late keeps running beside the following ones,
+ * and the first to succeed wins.
+ */
 export class Dialer {
   readonly #options: DialerOptions;
   #state: State = { kind: 'backoff', ticks: 0 };
   #backoff: number;
+  #late: { ticks: number; readonly attempt: Attempt } | null = null;
 
   constructor(options: DialerOptions) {
     this.#options = options;
@@ -63,6 +71,7 @@ export class Dialer {
   }
 
   tick(): void {
+    if (this.#late !== null && --this.#late.ticks <= 0) this.#late.attempt.expire();
     const state = this.#state;
     if (state.kind === 'stopped') return;
     if (state.kind === 'connected') {
@@ -74,8 +83,12 @@ export class Dialer {
     }
     state.ticks -= 1;
     if (state.ticks > 0) return;
-    if (state.kind === 'dialing') state.attempt.abort('timed out');
-    else this.#dial();
+    if (state.kind !== 'dialing') this.#dial();
+    else if (this.#late !== null) state.attempt.abort('timed out');
+    else {
+      this.#late = { ticks: this.#options.timings().slowHandshakeTimeout, attempt: state.attempt };
+      this.#backOff();
+    }
   }
 
   /** Call this when the established link goes down. */
@@ -84,26 +97,32 @@ export class Dialer {
   }
 
   stop(): void {
-    const state = this.#state;
-    this.#state = { kind: 'stopped', ticks: 0 };
-    if (state.kind === 'dialing') state.attempt.abort('stopped');
+    this.#finish('stopped');
+  }
+
+  #finish(kind: 'connected' | 'stopped'): void {
+    if (this.#state.kind === 'dialing') this.#state.attempt.cancel();
+    this.#late?.attempt.cancel();
+    this.#late = null;
+    this.#state = { kind, ticks: 0 };
   }
 
   #dial(): void {
     const timings = this.#options.timings();
-    const attempt = new Attempt({
+    const attempt: Attempt = new Attempt({
       ...this.#options,
       progressed: () => {
-        if (this.#state.kind === 'dialing') this.#state.ticks = timings.handshakeTimeout;
+        if (this.#late?.attempt === attempt) this.#late.ticks = timings.slowHandshakeTimeout;
+        else if (this.#state.kind === 'dialing') this.#state.ticks = timings.handshakeTimeout;
       },
       established: (channel, theirs) => {
-        this.#state = { kind: 'connected', ticks: 0 };
+        this.#finish('connected');
         this.#options.established(channel, theirs);
       },
       failed: (failure) => {
-        if (this.#state.kind !== 'dialing') return;
+        if (this.#late?.attempt === attempt) this.#late = null;
+        else this.#backOff();
         this.#options.failed(failure);
-        this.#backOff();
       },
     });
     this.#state = { kind: 'dialing', ticks: timings.connectTimeout, attempt };
@@ -118,32 +137,32 @@ export class Dialer {
 }
 
 interface AttemptOptions extends DialerOptions {
-  /** Called when TCP connects, and again after the TLS handshake and after the challenge-response. */
+  /** Called after each round trip that precedes the upgrade. */
   readonly progressed: () => void;
 }
 
-/** One attempt to open a link. It calls either `established` or `failed`, once, and never from the constructor. */
+/** One attempt to open a link. Unless canceled, it calls either `established` or `failed`, once, and never from the constructor. */
 class Attempt {
   readonly #options: AttemptOptions;
-  readonly #hello: Hello;
   readonly #connecting = new AbortController();
   #isSettled = false;
   #socket: Socket | null = null;
   #request: Request | null = null;
+  #address: string | undefined;
 
   constructor(options: AttemptOptions) {
     this.#options = options;
-    const { settings, peer, registry, security, progressed } = options;
-    this.#hello = hello(settings, peer, registry.known(peer, null));
+    const { settings, peer, security, progressed } = options;
     const { host, port } = nodeEndpoint(peer);
     // Dial from this node's own address, so that peers recognize it on a multihomed machine. Behind NAT, it isn't local.
     const { host: localAddress } = nodeEndpoint(settings.self);
     // Nagle's algorithm could hold a frame back until the peer's delayed ACK, about 40 ms later.
     const to = { host, port, noDelay: true, ...(isLocalHost(localAddress) ? { localAddress } : {}) };
     // Connect first: most attempts go to a peer that is down, and a failed connect is far cheaper than a failed request.
-    security.open(to, { connected: progressed, signal: this.#connecting.signal }).then(
+    security.open(to, { connected: progressed, signal: this.#connecting.signal, mayGuess: true }).then(
       (socket) => {
         this.#socket = socket;
+        this.#address = socket.remoteAddress;
         if (this.#isSettled) socket.destroy();
         else this.#request = this.#requestUpgrade(socket);
       },
@@ -156,24 +175,37 @@ class Attempt {
     this.#fail({ status: null, reason });
   }
 
-  #fail(failure: LinkFailure): void {
+  expire(): void {
+    this.#fail({ status: null, reason: 'timed out', isStalled: this.#request !== null });
+  }
+
+  cancel(): void {
     if (this.#isSettled) return;
     this.#isSettled = true;
     this.#connecting.abort();
     this.#request?.destroy();
     // Otherwise the HTTP agent would keep the connection for another request.
     this.#socket?.destroy();
+  }
+
+  #fail(failure: LinkFailure): void {
+    if (this.#isSettled) return;
+    this.cancel();
+    const { security, peer } = this.#options;
+    if (this.#address !== undefined) security.resolver?.demote(nodeEndpoint(peer).host, this.#address);
     this.#options.failed(failure);
   }
 
   #requestUpgrade(socket: Socket): Request {
-    const request = got.stream(peerUrl(this.#options.peer, LINK_PATH), {
+    const { settings, peer, registry } = this.#options;
+    const ours = encodeHello(hello(settings, peer, registry.known(peer, null)));
+    const request = got.stream(peerUrl(peer, LINK_PATH), {
       retry: { limit: 0 },
       decompress: false,
       followRedirect: false,
       throwHttpErrors: false,
       createConnection: () => socket,
-      headers: { connection: 'Upgrade', upgrade: LINK_PROTOCOL, [HELLO_HEADER]: encodeHello(this.#hello) },
+      headers: { connection: 'Upgrade', upgrade: LINK_PROTOCOL, [HELLO_HEADER]: ours, ...PADDING },
     });
     request.on('request', (sent: ClientRequest) => {
       // A broken connection can emit two errors, and got listens only for the first.

@@ -24,7 +24,11 @@ export interface PeerRequest {
   readonly hello?: string;
   readonly authorization?: string | undefined;
   readonly accept?: string;
-  readonly timeoutMs?: number;
+  /**
+   * A deadline for the whole request. Without it, the request first waits for a lookup of the node's name, because the
+   * caller may not retry, and then has PEER_REQUEST_TIMEOUT_MS for each round trip.
+   */
+  readonly timeoutMs?: number | undefined;
 }
 
 /**
@@ -44,44 +48,53 @@ export interface PeerClient {
 }
 
 export function createPeerClient(security: Security = OPEN): PeerClient {
-  const agent = security.agent({ keepAlive: false });
-  const closing = new AbortController();
-  const inFlight = new Set<Promise<unknown>>();
+  const inFlight = new Map<AbortController, Promise<unknown>>();
+  let isClosed = false;
 
-  async function send(node: Address, path: string, request: PeerRequest): Promise<PeerResponse | null> {
-    const {
-      json,
-      hello,
-      authorization,
-      accept = 'text/plain',
-      timeoutMs = PEER_REQUEST_TIMEOUT_MS,
-    } = request;
+  async function send(
+    node: Address,
+    path: string,
+    request: PeerRequest,
+    controller: AbortController,
+  ): Promise<PeerResponse | null> {
+    const { json, hello, authorization, accept = 'text/plain', timeoutMs } = request;
+    const { signal } = controller;
+    const hasDeadline = timeoutMs !== undefined;
+    let timer: NodeJS.Timeout | undefined;
+    const agent = security.agent({ keepAlive: false, connected: () => hasDeadline || timer?.refresh() });
     try {
+      if (!hasDeadline) await security.resolver?.refresh(nodeEndpoint(node).host, signal);
+      timer = setTimeout(() => controller.abort(), timeoutMs ?? PEER_REQUEST_TIMEOUT_MS);
       const { status, body, headers } = await httpRequest(peerUrl(node, path), {
         agent,
         json,
         headers: { [HELLO_HEADER]: hello, authorization, accept },
-        timeout: { request: timeoutMs },
         maxBytes: MAX_PEER_RESPONSE_BYTES,
-        signal: closing.signal,
+        signal,
       });
       return { status, body, hello: headers[HELLO_HEADER] };
     } catch (cause) {
       if (!(cause instanceof PeerAuthError)) return null;
       const body = `${node} failed peer authentication: ${cause.message}`;
       return { status: FORBIDDEN, body, hello: undefined };
+    } finally {
+      clearTimeout(timer);
+      agent.destroy();
     }
   }
 
   return {
     requestPeer(node, path, request = {}) {
-      const response = send(node, path, request).finally(() => inFlight.delete(response));
-      inFlight.add(response);
+      if (isClosed) return Promise.resolve(null);
+      const controller = new AbortController();
+      const response = send(node, path, request, controller).finally(() => inFlight.delete(controller));
+      inFlight.set(controller, response);
       return response;
     },
     async close() {
-      closing.abort();
-      await Promise.all(inFlight);
+      isClosed = true;
+      for (const controller of inFlight.keys()) controller.abort();
+      await Promise.all(inFlight.values());
     },
   };
 }

@@ -82,7 +82,7 @@ export async function queryPeer<T>(
   node: Address,
   query: PeerQuery,
   schema: z.ZodType<T>,
-  timeoutMs = PEER_REQUEST_TIMEOUT_MS,
+  timeoutMs?: number,
 ): Promise<T | null> {
   const response = await requestPeer(node, QUERY_PATH, { json: query, timeoutMs });
   return response?.status === 200 ? tryParseJson(schema, response.body) : null;

@@ -3,6 +3,7 @@
  * dials) and gossips: it sends a hello over plain HTTP, followed by the configuration if the peer lacks it or may have
  * an older one.
  */
+import { nodeEndpoint } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { type ClusterState, membersOf } from '../cluster/membership.ts';
 import type { Log } from '../observe/log.ts';
@@ -29,9 +30,15 @@ const AUTH_FAILURES = [400, FORBIDDEN];
 const AUTH_ADVICE =
   "Compare --tls-cert, --tls-ca, --secret and the clocks on both nodes. The peer's log may have more details.";
 
+/** How often in a row an upgrade must time out while hellos succeed. Once could be a peer that was paused. */
+const STALLS_BEFORE_WARNING = 2;
+const MTU_ADVICE =
+  'Small requests reach this peer, but full-size packets seem to be dropped. Check the MTU on both nodes and on the path between them.';
+
 export class Peer {
   readonly address: Address;
   readonly #options: PeerOptions;
+  readonly #host: string;
   /** Null if the peer is the side that dials. */
   readonly #dialer: Dialer | null;
   link: Link | null = null;
@@ -44,19 +51,31 @@ export class Peer {
   #ticksDown = 0;
   #ticksSinceGossip = Infinity;
   #isGossiping = false;
+  #ticksToLookup = 0;
+  /** Whether an upgrade has timed out since the last hello. */
+  #hasStalled = false;
+  #stalls = 0;
 
   constructor(options: PeerOptions) {
     this.address = options.peer;
     this.#options = options;
+    this.#host = nodeEndpoint(options.peer).host;
     this.#throttledLog = failureLog(options.log);
     const failed = (failure: LinkFailure) => {
       this.#logFailure(failure);
+      if (failure.isStalled) this.#hasStalled = true;
       if (failure.status === UNCONFIGURED) this.invite();
     };
     this.#dialer = dials(options.settings.self, options.peer) ? new Dialer({ ...options, failed }) : null;
   }
 
+  get lookupError(): string | null {
+    return this.#options.security.resolver?.errorOf(this.#host) ?? null;
+  }
+
   linkUp(link: Link): void {
+    this.#hasStalled = false;
+    this.#stalls = 0;
     this.link = link;
     this.rejection = null;
     this.#throttledLog = failureLog(this.#options.log);
@@ -81,6 +100,7 @@ export class Peer {
     const isLinked = this.link !== null;
     this.link?.tick();
     this.#dialer?.tick();
+    this.#refreshAddresses();
     if (isLinked) {
       this.#wasLinked = true;
       this.#ticksDown = 0;
@@ -96,11 +116,28 @@ export class Peer {
     void this.#gossip();
   }
 
+  #refreshAddresses(): void {
+    this.#ticksToLookup -= 1;
+    if (this.#ticksToLookup > 0) return;
+    this.#ticksToLookup = this.#options.timings().lookupInterval;
+    void this.#options.security.resolver?.refresh(this.#host);
+  }
+
+  /** An upgrade is padded and a hello is not, so if only hellos get through, the path probably drops large packets. */
+  #checkMtu(hello: HelloResult | null): void {
+    if (hello !== 'admitted') this.#stalls = 0;
+    else if (this.#hasStalled) this.#stalls += 1;
+    this.#hasStalled = false;
+    if (this.#stalls >= STALLS_BEFORE_WARNING)
+      this.#throttledLog('warn', 'link handshake stalls', { peer: this.address, advice: MTU_ADVICE });
+  }
+
   /** The hello goes first, so that a peer that lost its store finds out and doesn't join as if it were new. */
   async #gossip(): Promise<void> {
     const { sendHello, clusterState } = this.#options;
     this.#isGossiping = true;
     const result = await sendHello();
+    this.#checkMtu(result);
     this.rejection = this.link === null ? lastingRejection(result) : null;
     if (result === 'unconfigured') {
       // An empty node at the address of a removed one is not a member.

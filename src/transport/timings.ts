@@ -6,8 +6,10 @@ import {
   HANDSHAKE_TIMEOUT_MS,
   HEARTBEAT_INTERVAL_MS,
   HEARTBEAT_TIMEOUT_MS,
+  LOOKUP_INTERVAL_MS,
   MAX_DIAL_BACKOFF_MS,
   MIN_DIAL_BACKOFF_MS,
+  SLOW_HANDSHAKE_TIMEOUT_MS,
   ticks,
   UNSCALED_NODES,
 } from '../limits.ts';
@@ -23,6 +25,8 @@ export function linkTimings(nodes: number) {
     /** Not scaled, because the peer's kernel accepts connections even when its process is busy. */
     connectTimeout: ticks(CONNECT_TIMEOUT_MS),
     handshakeTimeout: ticks(HANDSHAKE_TIMEOUT_MS * factor),
+    slowHandshakeTimeout: ticks(SLOW_HANDSHAKE_TIMEOUT_MS * factor),
+    lookupInterval: ticks(LOOKUP_INTERVAL_MS * factor),
     minBackoff: ticks(MIN_DIAL_BACKOFF_MS * factor),
     maxBackoff: ticks(MAX_DIAL_BACKOFF_MS * factor),
     gossipDelay: ticks(GOSSIP_DELAY_MS * factor),

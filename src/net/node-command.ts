@@ -1,0 +1,10 @@
+import { existsSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+
+/** The command that starts this Node.js. The release archive bundles glibc, so there it goes through glibc's loader. */
+export function nodeCommand(): readonly [string, ...string[]] {
+  const lib = dirname(process.execPath);
+  const loader = join(lib, 'ld-linux-x86-64.so.2');
+  if (!existsSync(loader)) return [process.execPath];
+  return [loader, '--inhibit-cache', '--library-path', lib, join(lib, 'node')];
+}
