@@ -297,3 +297,21 @@ test.serial('a checkpoint fails instead of creating a data file that was deleted
   await t.throwsAsync(checkpoint(), { message: /was deleted or replaced/ });
   t.false(existsSync(database.meta.file));
 });
+
+test.serial('a search for due records prefetches the next ones, but only on a cold store', async (t) => {
+  const { database, write, checkpoint, due } = await opened(t);
+  write(...many(1_000).map(({ counter }, at) => counterWrite(counter, expiring(1, T + at))));
+  await checkpoint();
+  const prefetched = new Set<string>();
+  database.registers.prefetch = async (keys) => {
+    for (const key of keys) prefetched.add(key);
+  };
+  let isCold = false;
+  Object.defineProperty(database.registers.faults, 'isCold', { get: () => isCold });
+  for (const _ of [1, 2]) await due(T + 1_000);
+  t.is(prefetched.size, 0);
+  isCold = true;
+  await due(T + 1_000);
+  for (let left = 700; left > 0; left -= 100)
+    t.is((await due(T + 1_000)).filter((name) => prefetched.has(name)).length, 100);
+});

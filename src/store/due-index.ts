@@ -26,6 +26,9 @@ const NAMES_PER_CANDIDATE = 4;
 /** While entries keep coming due, this many searches follow them before the cycle returns to the older ones. */
 const SEARCHES_AT_THE_END = 100;
 
+/** On a cold store, the records of the next `entries` are prefetched each time the cycle has passed `every` more. */
+const PREFETCH = { entries: 512, every: 128 };
+
 const ROWS_PER_BLOCK = 256;
 
 /** One bounded search for records that are due. */
@@ -125,6 +128,9 @@ class Unindexed {
 }
 
 export class DueIndex {
+  /** All indexes share one prefetch, because flushes and requests need the other threads of the pool. */
+  static #isPrefetching = false;
+  #passedSincePrefetch = 0;
   readonly #name: string;
   readonly #table: Table;
   readonly #writer: Writer;
@@ -212,6 +218,7 @@ export class DueIndex {
       if (!isFinished) break;
       this.#source = (this.#source + 1) % 3;
     }
+    if (this.#passedSincePrefetch >= PREFETCH.every && this.#table.faults.isCold) this.#prefetch();
     if (this.#inFlight.size >= MAX_TRANSACTIONS_IN_FLIGHT) return;
     if (this.#moves.length < MAX_SUSPECTS)
       this.#judge(this.#suspects.splice(0, NAMES_PER_CANDIDATE * search.limit));
@@ -240,6 +247,7 @@ export class DueIndex {
       if (!isFinished) break;
       if (!search.examine(entry[1])) this.suspect([entry]);
       this.#last = entry;
+      this.#passedSincePrefetch += 1;
     }
     if (start === null) this.#earliest = Math.min(earliest, this.#earliestAdded);
     if (!isFinished || this.#last === null) return isFinished;
@@ -250,6 +258,18 @@ export class DueIndex {
     this.#last = null;
     this.#endsReached = 0;
     return !isStuck || this.#collect(search);
+  }
+
+  /** A search never waits for this, or purging could fall behind. It reads whatever is still missing, and reports any error. */
+  #prefetch(): void {
+    if (DueIndex.#isPrefetching) return;
+    const keys = Array.from(this.#entries().take(PREFETCH.entries), ([, key]) => key);
+    const finished = () => {
+      DueIndex.#isPrefetching = false;
+    };
+    DueIndex.#isPrefetching = true;
+    this.#passedSincePrefetch = 0;
+    this.#table.prefetch(keys).then(finished, finished);
   }
 
   /** The entries after `#last`. */
