@@ -36,7 +36,7 @@ export const SCRIPTED_SHORTCUT_MUTANTS: readonly TestedMutant[] = [
     name: 'the closed time ignores higher ballots',
     breaks: 'Purging, 5',
     file: 'sync/purge.ts',
-    from: 'compareBallots(shared.highest, witness.vote.ballot) === 0',
+    from: 'compareBallots(highest, ballot) === 0',
     to: 'true',
     test: [PURGE, 'a ballot above the term'],
   },

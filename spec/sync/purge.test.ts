@@ -126,6 +126,33 @@ test('a ballot above the term keeps counters from being purged early', (t) => {
   t.is(holders(cluster, 'x'), 'abc');
 });
 
+test('a higher ballot in a heartbeat from a later epoch keeps counters from being purged early', (t) => {
+  const cluster = TestCluster.led();
+  apply(cluster, 'a', 'x', expiring(1_000));
+  cluster.settle();
+  cluster.isLost = (_from, _to, message) => ['heartbeat', 'promise'].includes(typeOf(message));
+  cluster.testNode('b').core.receive('a', [prepare('x', 't1r1.a')]);
+  busyAt(cluster, 10_000);
+  for (const { from, message } of cluster.sent)
+    if (from === 'b' && message.type === 'heartbeat')
+      cluster.testNode('c').core.receive(from, [{ ...message, epoch: 2 }]);
+  purge(cluster);
+  t.is(holders(cluster, 'x'), 'abc');
+});
+
+test('the voters of a new epoch do not close a time of the previous one', (t) => {
+  const cluster = TestCluster.led(['a', 'b', 'c', 'd', 'e']);
+  apply(cluster, 'a', 'x', expiring(1_000));
+  cluster.settle();
+  // For all that b knows, c, d and e have renewed the counter in a higher ballot.
+  cluster.isLost = (from, _to, { type }) => from !== 'a' && type === 'heartbeat';
+  busyAt(cluster, 10_000);
+  cluster.isLost = (_from, _to, { type }) => type === 'heartbeat' || type === 'prepareAll';
+  cluster.change('a', ['a', 'b']);
+  purge(cluster);
+  t.true(holders(cluster, 'x').includes('b'));
+});
+
 test('a record that holds only an abandoned promise or vote is purged once the commit point has passed it', (t) => {
   const cluster = TestCluster.led();
   cluster.isLost = (from) => from === 'c';

@@ -397,7 +397,7 @@ export class Core implements LocalNode {
       case 'heartbeat': {
         const isNewLink = !this.#election.heartbeats.has(from);
         this.#peers.reported(from, message.position);
-        this.#purge.heard(from, message.commitPoint);
+        this.#purge.heard(from, message);
         this.#election.receive(from, message);
         this.#catchUp.review(isNewLink);
         break;

@@ -1,3 +1,4 @@
+import type { Heartbeat } from '../cluster/messages.ts';
 import { finalFloor } from '../counter/recent-entries.ts';
 import { dependsOnTime, isDead } from '../counter/state.ts';
 import type { Engine } from '../engine/engine.ts';
@@ -19,7 +20,15 @@ import {
   TICK_MS,
   UNSCALED_NODES,
 } from '../limits.ts';
-import { compareBallots, compareVotes, higherVote, type NodeId, type VoteId } from '../paxos/ballot.ts';
+import {
+  type Ballot,
+  compareBallots,
+  compareVotes,
+  higherBallot,
+  higherVote,
+  type NodeId,
+  type VoteId,
+} from '../paxos/ballot.ts';
 import { type Environment, isMajority } from '../paxos/environment.ts';
 import type { Horizon } from './horizon.ts';
 
@@ -95,6 +104,8 @@ export class Purge {
   readonly #isInUse: () => boolean;
   readonly #timeout: number;
   readonly #heard = new Map<NodeId, Heard>();
+  /** The highest ballot in any heartbeat. `shared.highest` leaves out those from a later epoch or over a closed link. */
+  #reported: Ballot | null = null;
   readonly #paces: { readonly records: Pace; readonly entries: Pace };
   /** A recent chosen vote, and a time at or before its proposal. It becomes `#closedAt` once a majority has passed it. */
   #witness: { readonly vote: VoteId; readonly time: number } | null = null;
@@ -112,7 +123,12 @@ export class Purge {
     };
   }
 
-  heard(node: NodeId, commitPoint: VoteId | null): void {
+  heard(node: NodeId, { commitPoint, highest }: Heartbeat): void {
+    this.#reported = higherBallot(this.#reported, highest);
+    this.#note(node, commitPoint);
+  }
+
+  #note(node: NodeId, commitPoint: VoteId | null): void {
     const highest = higherVote(commitPoint, this.#heard.get(node)?.commitPoint ?? null);
     this.#heard.set(node, { commitPoint: highest, time: this.#engine.environment.time });
   }
@@ -142,8 +158,12 @@ export class Purge {
           witness.vote,
         ) >= 0;
       if (!hasPassed(self) || !isMajority(nodes, nodes.filter(hasPassed))) return;
-      // The commit point says nothing about votes in a higher ballot, but one of these nodes would have reported it.
-      if (compareBallots(shared.highest, witness.vote.ballot) === 0) this.#closedAt = witness.time;
+      // The commit point says nothing about votes in a higher ballot, but one of these nodes would have reported it,
+      // provided that they are the voters of its epoch.
+      const { ballot } = witness.vote;
+      const highest = higherBallot(shared.highest, this.#reported);
+      if (ballot.epoch === environment.epoch && compareBallots(highest, ballot) === 0)
+        this.#closedAt = witness.time;
     }
     const vote = groupCommit.highestChosen;
     // Only a synchronized proposer writes a state that depends on the time.
@@ -195,7 +215,7 @@ export class Purge {
       if (node === self) continue;
       const heard = this.#heard.get(node);
       // A voter that is new, or was last heard from before a restart or a step of the clock, gets the full timeout.
-      if (heard === undefined || heard.time > time) this.heard(node, null);
+      if (heard === undefined || heard.time > time) this.#note(node, null);
       const { commitPoint, time: last } = this.#heard.get(node) as Heard;
       if (time - last < this.#timeout && compareVotes(commitPoint, limit) < 0) limit = commitPoint;
     }
