@@ -95,6 +95,10 @@ export const models = {
   'recovery/overlap': large(817, 10_291, 11),
   'recovery/upgrade': large(8_787, 125_718, 23),
   'recovery/upgrade-race': large(55_354, 874_112, 27),
+  'shortcuts/term': large(6_398, 39_528, 15),
+  'shortcuts/ballots': large(4_071, 34_728, 14),
+  'shortcuts/shrink': large(2_080, 14_889, 14),
+  'shortcuts/rejections': small(757, 1_722, 8),
 } as const satisfies Record<string, Model>;
 
 export type ModelName = keyof typeof models;
@@ -107,6 +111,8 @@ export function moduleOf(model: string): string {
   if (model.startsWith('entries/')) return 'entries/Entries';
   if (model.startsWith('scripts/')) return 'scripts/Scripts';
   if (model.startsWith('recovery/')) return 'recovery/Recovery';
+  if (model === 'shortcuts/rejections') return 'shortcuts/Rejections';
+  if (model.startsWith('shortcuts/')) return 'shortcuts/ClosedTime';
   if (!model.startsWith('terms/')) return 'Quorate';
   return model.includes('acks') ? 'terms/Acks' : 'terms/Scenarios';
 }

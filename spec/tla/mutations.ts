@@ -2,6 +2,7 @@ import { entryMutations } from './entries/mutations.ts';
 import type { ModelName } from './models.ts';
 import { recoveryMutations } from './recovery/mutations.ts';
 import { scriptMutations } from './scripts/mutations.ts';
+import { shortcutMutations } from './shortcuts/mutations.ts';
 import { termMutations } from './terms/mutations.ts';
 
 /** A deliberate bug in the specification, and the invariant or property that must catch it. */
@@ -296,4 +297,5 @@ export const mutations: readonly Mutation[] = [
   ...entryMutations,
   ...scriptMutations,
   ...recoveryMutations,
+  ...shortcutMutations,
 ];
