@@ -22,6 +22,7 @@ import {
   requiredPorts,
   savePorts,
 } from '../node/local-ports.ts';
+import { makeNonBlocking } from '../observe/stdio.ts';
 import { createPeerClient, type RequestPeer } from '../transport/peer-client.ts';
 import { onStop } from './run.ts';
 
@@ -59,8 +60,9 @@ export async function runCluster(options: LocalCluster): Promise<number> {
     void peers.close();
   };
   onStop(stop, () => kill(members, 'SIGKILL'));
-  // Ignore write errors: the members must be stopped even if the terminal is gone.
-  process.stdout.on('error', () => {});
+  // The members must be configured and stopped even if the terminal is paused or gone.
+  makeNonBlocking(process.stdout, (lines) => console.log(`\n${lines} lines of output were dropped.`));
+  makeNonBlocking(process.stderr);
   const directory = data ?? (await mkdtemp(join(tmpdir(), 'quorate-')));
   try {
     const redis = await redisPorts(options);

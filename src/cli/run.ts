@@ -7,6 +7,7 @@ import { V8_FLAGS } from '../limits.ts';
 import type { RunningNode } from '../node/node.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
+import { drainStdio } from '../observe/stdio.ts';
 import type { Settings } from '../settings.ts';
 import { FullDiskError, StoreError, StoreInUseError } from '../store/errors.ts';
 
@@ -70,6 +71,7 @@ function superviseNode(node: RunningNode, settings: Settings, log: Log, diskAdvi
       log('error', 'exiting after a failure', { reason: explain(failure), advice: diskAdvice });
     if (hasStopped) process.exit(failure === null ? 0 : 74);
     // process.exit() would block on the hung disk.
+    drainStdio();
     kill();
   };
   void node.left.then(() => {

@@ -1,5 +1,8 @@
 import winston from 'winston';
 import type { LogLevel } from './levels.ts';
+import { makeNonBlocking } from './stdio.ts';
+
+const DROPPED_ADVICE = 'Nothing was reading stderr. Check the terminal or the log collector.';
 
 /** Logs one line. Anything that can happen on every request must use `debug` or a throttled log. */
 export type Log = (level: LogLevel, event: string, fields?: Readonly<Record<string, unknown>>) => void;
@@ -7,8 +10,6 @@ export type Log = (level: LogLevel, event: string, fields?: Readonly<Record<stri
 /** Logs to stderr: JSON lines, or human-readable lines on a terminal. */
 export function createLog(level: LogLevel, context: Readonly<Record<string, unknown>>): Log {
   const { combine, timestamp, printf, colorize } = winston.format;
-  // If the reader of stderr exits, the node keeps running without a log.
-  process.stderr.on('error', () => {});
   const pretty = combine(
     colorize(),
     timestamp({ format: 'HH:mm:ss.SSS' }),
@@ -25,15 +26,11 @@ export function createLog(level: LogLevel, context: Readonly<Record<string, unkn
     level,
     format: process.stderr.isTTY ? pretty : combine(timestamp(), json),
     defaultMeta: context,
-    transports: [
-      new winston.transports.Console({
-        stderrLevels: Object.keys(winston.config.npm.levels),
-        // `console` ignores write errors, such as a full disk.
-        forceConsole: true,
-      }),
-    ],
+    transports: [new winston.transports.Stream({ stream: process.stderr })],
   });
-  return (at, event, fields = {}) => {
+  const log: Log = (at, event, fields = {}) => {
     logger.log({ level: at, message: event, ...fields });
   };
+  makeNonBlocking(process.stderr, (lines) => log('error', 'log lines dropped', { lines, advice: DROPPED_ADVICE }));
+  return log;
 }
