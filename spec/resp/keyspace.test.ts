@@ -184,7 +184,8 @@ test('DBSIZE and INFO keyspace count only live keys on a large node, and a plain
   const send = await serveRecords(t, new Set(names), new Set(names.slice(3)));
   t.is(await send('DBSIZE'), ':3');
   t.regex(await send('INFO keyspace'), /keys=3,/);
-  t.regex(await send('INFO'), new RegExp(`keys=${names.length},`));
+  t.regex(await send('INFO all'), /keys=3,/);
+  t.notRegex(await send('INFO'), /db0/);
 });
 
 test('KEYS fails if too many keys match, but can search any number of them', async (t) => {

@@ -1,6 +1,8 @@
-/** WAIT, WAITAOF and ROLE. */
+/** WAIT, WAITAOF, ROLE, and the health that INFO and CLUSTER INFO report. */
 import test, { type ExecutionContext } from 'ava';
+import { unavailable } from '../../src/api/execute.ts';
 import type { Isolation } from '../../src/api/service.ts';
+import { NOTHING } from '../../src/counter/value.ts';
 import type { Settings } from '../../src/settings.ts';
 import type { Handlers } from '../http/harness.ts';
 import { command, replies, serveResp } from './harness.ts';
@@ -60,4 +62,29 @@ test('WAIT and WAITAOF validate their arguments', async (t) => {
 
 test('ROLE reports this node as the primary, and the others as its replicas', async (t) => {
   t.is(await send(t, clusterOf(1, 1), ['ROLE']), '*3 $6 master :0 *1 *3 $8 10.0.0.2 $4 6379 $1 0');
+});
+
+test('INFO counts only the peers that are reachable', async (t) => {
+  const nodes = [{ reachableSince: '' }, { reachableSince: '' }, { unreachableSince: '' }].map(
+    (link, index) => ({ address: `10.0.0.${index + 1}`, id: `${index}`, carriedOver: 1, ...link }),
+  );
+  const configuration = () => ({ actors: [], epoch: 1, nodes, leavers: [] });
+  const reply = await send(t, { configuration }, ['INFO replication', 'CLUSTER INFO']);
+  t.regex(reply, /connected_slaves:1 .* cluster_known_nodes:3 /);
+});
+
+test('INFO reports the number of TTLs and their average', async (t) => {
+  const values = [null, 2_000, 4_000].map(
+    (ends) => [`${ends}`, { ...NOTHING, exists: true, period: ends === null ? null : { from: 0, ends } }] as const,
+  );
+  const list = () => ({ type: 'page', values, records: values.map(([name]) => name), next: null }) as const;
+  t.regex(await send(t, { now: 1_000, list }, ['INFO']), /db0:keys=3,expires=2,avg_ttl=2000\b/);
+});
+
+test('a node that is not ready reports no keys and no working slots', async (t) => {
+  const reason = 'no majority';
+  const handlers = { ...clusterOf(1, 1, 1), readiness: () => ({ ready: false, reason }), list: () => unavailable(reason) };
+  const reply = await send(t, handlers, ['INFO all', 'CLUSTER INFO']);
+  t.regex(reply, /redis_version.* cluster_slots_ok:0 cluster_slots_fail:16384 /);
+  t.notRegex(reply, /db0/);
 });

@@ -344,7 +344,7 @@ test('CLUSTER reports this node as the owner of all slots, and the others as its
   client.write(command('CLUSTER SLOTS') + command('CLUSTER NODES') + command('CLUSTER FLY'));
   const text = await client.received(/FLY.*\r\n$/);
   t.regex(text, /^\*1\r\n\*4\r\n:0\r\n:16383\r\n\*4\r\n\$8\r\n10\.0\.0\.2\r\n:6380\r\n/);
-  t.regex(text, / 10\.0\.0\.2:6380@6380 myself,master - .* 0-16383\n\w{40} 10\.0\.0\.1:6379@6379 slave /);
+  t.regex(text, / 10\.0\.0\.2:6380@7777 myself,master - .* 0-16383\n\w{40} 10\.0\.0\.1:6379@7777 slave /);
   t.false(text.includes('10.0.0.3'));
 });
 

@@ -15,6 +15,8 @@ interface Node {
   readonly id: string;
   readonly host: string;
   readonly port: number;
+  /** The port that other nodes connect to. */
+  readonly busPort: number;
 }
 
 /** The reachable nodes that serve the Redis protocol, starting with this one. */
@@ -23,10 +25,10 @@ export function nodesOf(service: NodeService): readonly Node[] {
   return service
     .configuration()
     .nodes.toSorted((a, b) => Number(b.address === self) - Number(a.address === self))
-    .flatMap(({ id, redis }) =>
+    .flatMap(({ id, address, redis }) =>
       redis === undefined
         ? []
-        : [{ id: createHash('sha1').update(id).digest('hex'), ...nodeEndpoint(redis) }],
+        : [{ id: createHash('sha1').update(id).digest('hex'), ...nodeEndpoint(redis), busPort: nodeEndpoint(address).port }],
     );
 }
 
@@ -83,20 +85,24 @@ export const CLUSTER_COMMANDS: Readonly<Record<string, Subcommand>> = {
   NODES(service, version) {
     const [own, ...others] = topologyOf(service);
     if (own === undefined) return verbatim('', version);
-    const line = ({ id, host, port }: Node, role: string, primary: string, slots: string) =>
-      `${id} ${host}:${port}@${port} ${role} ${primary} 0 0 1 connected${slots}\n`;
+    const { epoch } = service.configuration();
+    const line = ({ id, host, port, busPort }: Node, role: string, primary: string, slots: string) =>
+      `${id} ${host}:${port}@${busPort} ${role} ${primary} 0 0 ${epoch} connected${slots}\n`;
     const lines = others.map((node) => line(node, 'slave', own.id, ''));
     return verbatim(line(own, 'myself,master', '-', ` 0-${LAST_SLOT}`) + lines.join(''), version);
   },
   INFO(service, version) {
-    const nodes = nodesOf(service);
+    const { nodes, epoch } = service.configuration();
+    const { ready } = service.readiness();
+    const slots = nodes.length === 0 ? 0 : LAST_SLOT + 1;
     const fields = {
-      cluster_state: service.readiness().ready ? 'ok' : 'fail',
-      cluster_slots_assigned: LAST_SLOT + 1,
-      cluster_slots_ok: LAST_SLOT + 1,
+      cluster_state: ready ? 'ok' : 'fail',
+      cluster_slots_assigned: slots,
+      cluster_slots_ok: ready ? slots : 0,
+      cluster_slots_fail: ready ? 0 : slots,
       cluster_known_nodes: nodes.length,
-      cluster_size: 1,
-      cluster_current_epoch: service.configuration().epoch,
+      cluster_size: Math.min(1, nodes.length),
+      cluster_current_epoch: epoch,
     };
     return verbatim(
       Object.entries(fields)

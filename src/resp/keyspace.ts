@@ -159,35 +159,41 @@ function* positionOf(
 
 /** https://redis.io/docs/latest/commands/dbsize/ */
 export function* dbsize(_: readonly string[], keyspace: Keyspace): Work {
-  yield integer(yield* countKeys(keyspace));
+  yield integer((yield* countKeys(keyspace)).keys);
 }
 
 /**
- * The number of keys for INFO, whose client may read all of them. Clients send INFO whenever they connect, so it must be
- * fast and work on a node that can't list counters. Such a node reports its number of records instead, which includes
- * dead counters until they are purged. So does a large one, unless `isExact` is set.
+ * The `db0` field of INFO, whose client may read all keys. Null if that would take reading more than `maxRecords`, or if
+ * the node can't list its counters: INFO must work there too.
  */
-export function* keysForInfo(keyspace: Keyspace, isExact: boolean): Generator<number, number, void> {
-  const { service } = keyspace;
-  const createdLater = [...keyspace.rewind(keyspace.service.now).values()].filter(
-    (existed) => !existed,
-  ).length;
-  const records = Math.max(0, service.stats().records - createdLater);
+export function* keysForInfo(keyspace: Keyspace, maxRecords: number): Generator<number, string | null, void> {
   yield SEEK_COST;
-  const isCountable = (isExact || records < COUNTERS_PER_LIST) && service.list(null, 1).type === 'page';
-  return isCountable ? yield* countKeys(keyspace) : records;
+  if (keyspace.service.stats().records > maxRecords) return null;
+  try {
+    const { keys, expires, totalTtl } = yield* countKeys(keyspace);
+    return `keys=${keys},expires=${expires},avg_ttl=${Math.round(totalTtl / Math.max(1, expires))}`;
+  } catch (error) {
+    if (error instanceof CommandError) return null;
+    throw error;
+  }
 }
 
-/** The number of live counters that the client may read. Throws a CommandError. */
-function* countKeys(keyspace: Keyspace): Generator<number, number, void> {
+/** Counts the live counters that the client may read, those with a TTL, and their milliseconds left. Throws a CommandError. */
+function* countKeys(keyspace: Keyspace) {
   const rewound = keyspace.rewind(keyspace.service.now);
-  let count = 0;
+  const counts = { keys: 0, expires: 0, totalTtl: 0 };
   for (const page of pagesOf(keyspace, null, Infinity)) {
-    count += page.values.filter(([name]) => !rewound.has(name)).length;
-    count += page.records.filter((name) => rewound.get(name) === true).length;
+    const { now } = keyspace.service;
+    counts.keys += page.values.filter(([name]) => !rewound.has(name)).length;
+    counts.keys += page.records.filter((name) => rewound.get(name) === true).length;
+    for (const [name, { period }] of page.values) {
+      if (period === null || rewound.get(name) === false) continue;
+      counts.expires += 1;
+      counts.totalTtl += Math.max(0, period.ends - now);
+    }
     yield costOf(page);
   }
-  return count;
+  return counts;
 }
 
 /** The names behind recent SCAN cursors. A cached cursor belongs to no connection, and outlives the record of its name. */

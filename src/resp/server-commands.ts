@@ -2,6 +2,7 @@
 
 import type { Api } from '../api/service.ts';
 import type { Access } from '../auth/access.ts';
+import { COUNTERS_PER_LIST, MAX_COUNTED_RECORDS } from '../limits.ts';
 import type { Settings } from '../settings.ts';
 import { CommandError, excerpt, integerIn, Options, SYNTAX } from './arguments.ts';
 import { client, clientName } from './client-commands.ts';
@@ -112,6 +113,12 @@ function* config(
   yield map(Object.fromEntries(found.map(([name, value]) => [name, bulk(value)])), version);
 }
 
+/** Clients send a plain INFO whenever they connect, and monitoring tools send `INFO all` every few seconds. */
+function maxRecordsFor(sections: readonly string[]): number {
+  if (sections.includes('keyspace')) return Infinity;
+  return sections.includes('all') || sections.includes('everything') ? MAX_COUNTED_RECORDS : COUNTERS_PER_LIST;
+}
+
 function* info(
   [, ...sections]: readonly string[],
   keyspace: Keyspace,
@@ -122,8 +129,9 @@ function* info(
   const isAll = wanted.length === 0 || wanted.some((one) => ['all', 'default', 'everything'].includes(one));
   // Counting a token's own counters could take seconds, and clients send INFO whenever they connect.
   const showsKeys = (isAll || wanted.includes('keyspace')) && keyspace.client?.may('read', '');
-  const count = showsKeys ? yield* keysForInfo(keyspace, wanted.includes('keyspace')) : null;
+  const db0 = showsKeys ? yield* keysForInfo(keyspace, maxRecordsFor(wanted)) : null;
   const { nodes } = service.configuration();
+  const peers = nodes.filter((node) => node.address !== service.self && node.reachableSince !== undefined);
   const texts = {
     server: {
       redis_version: REDIS_VERSION,
@@ -140,9 +148,9 @@ function* info(
     },
     persistence: { loading: 0, aof_enabled: 1 },
     stats: { evicted_scripts: metrics.evicted },
-    replication: { role: 'master', connected_slaves: Math.max(0, nodes.length - 1) },
+    replication: { role: 'master', connected_slaves: peers.length },
     cluster: { cluster_enabled: 0 },
-    keyspace: count === null ? {} : { db0: `keys=${count},expires=0,avg_ttl=0` },
+    keyspace: db0 === null ? {} : { db0 },
   };
   const parts = Object.entries(texts)
     .filter(([name]) => isAll || wanted.includes(name))
