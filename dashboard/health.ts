@@ -1,6 +1,6 @@
 /** Diagnoses the cluster: what is wrong, how serious it is, and what to do. It doesn't use the DOM. */
 import { bytes, count, time } from './format.ts';
-import type { NodeView, View } from './model.ts';
+import type { LinkView, NodeView, View } from './model.ts';
 
 /** With a `warning`, the serving node still has a majority. `critical` means that it can't commit writes. */
 export type Severity = 'healthy' | 'warning' | 'critical';
@@ -19,6 +19,9 @@ const MAX_CLOCK_OFFSET_MS = 500;
 const MAX_KEY_USAGE = 0.8;
 const MAX_COMMIT_LAG_SECONDS = 60;
 
+/** A large cluster can have hundreds of broken links. */
+const MAX_NAMED_LINKS = 10;
+
 const AVAILABLE = 'A majority is available, and writes are being committed.';
 
 /** Everything that needs attention, the most serious first. If nothing does, the only finding says so. */
@@ -33,7 +36,9 @@ export function diagnose(view: View): readonly [Finding, ...Finding[]] {
   const [first, ...rest] = [
     outage(view) ?? unreachable(view),
     ...rejected(view),
-    brokenLinks(view),
+    ...slowNodes(view),
+    ...brokenLinks(view),
+    ...failingLookups(view),
     ...nodes.flatMap(nodeFindings),
     ...replaced(view),
   ].filter((finding) => finding !== null);
@@ -48,6 +53,7 @@ function warning(headline: string, detail: string, advice: string | null): Findi
 
 const majorityOf = (nodes: number) => Math.floor(nodes / 2) + 1;
 const sentence = (text: string) => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
+const see = (section: string) => `See “${section}” in docs/operations.md.`;
 const listOf = (nodes: readonly { readonly address: string }[]) =>
   new Intl.ListFormat('en').format(nodes.map(({ address }) => address));
 
@@ -122,18 +128,52 @@ function replaced({ cluster: { own } }: View): Finding[] {
     );
 }
 
-function brokenLinks({ cluster: { own }, nodes, links }: View): Finding | null {
+function slowNodes({ cluster: { own }, nodes }: View): Finding[] {
+  return nodes
+    .filter(({ state }) => state === 'slow')
+    .map(({ number, address }) =>
+      warning(
+        `Node ${number} is slow`,
+        own.ready ? 'Requests to the other nodes do not wait for it.' : sentence(own.reason),
+        `Check the CPU load and the network of ${address}. ${see('A partial network failure')}`,
+      ),
+    );
+}
+
+function brokenLinks({ cluster: { own }, nodes, links }: View): Finding[] {
   const isDown = (number: number) => nodes[number - 1]?.state === 'down';
-  const broken = links.filter(({ from, to, state }) => state === 'down' && !isDown(from) && !isDown(to));
-  const [link] = broken;
-  if (link === undefined) return null;
-  return warning(
-    broken.length === 1
-      ? `Nodes ${link.from} and ${link.to} cannot reach each other`
-      : `${broken.length} links are down`,
-    own.ready ? AVAILABLE : sentence(own.reason),
-    'The nodes are running, so check the network and the firewalls between them.',
-  );
+  const nameOf = ({ from, to, via }: LinkView) =>
+    `${nodes[from - 1]?.address} and ${nodes[to - 1]?.address}${via === null ? '' : ` (relayed through ${via})`}`;
+  const kinds = [
+    ['down', 'cannot reach each other', 'down'],
+    ['relayed', 'have a broken or slow link', 'broken or slow'],
+  ] as const;
+  return kinds.flatMap(([kind, one, many]) => {
+    const broken = links.filter(({ from, to, state }) => state === kind && !isDown(from) && !isDown(to));
+    const [link] = broken;
+    if (link === undefined) return [];
+    const names = broken.slice(0, MAX_NAMED_LINKS).map(nameOf);
+    if (broken.length > names.length) names.push(`and ${broken.length - names.length} more`);
+    return warning(
+      broken.length === 1 ? `Nodes ${link.from} and ${link.to} ${one}` : `${broken.length} links are ${many}`,
+      own.ready ? AVAILABLE : sentence(own.reason),
+      `The nodes are running, so check the network and the firewalls between ${names.join('; ')}.`,
+    );
+  });
+}
+
+function failingLookups({ nodes }: View): Finding[] {
+  return nodes.flatMap(({ address }) => {
+    const errorOn = ({ status }: NodeView) => status?.nodes.find((one) => one.address === address)?.lookupError;
+    const affected = nodes.filter((node) => errorOn(node) !== undefined);
+    const [first] = affected;
+    if (first === undefined) return [];
+    return warning(
+      `DNS lookups of ${address} are failing`,
+      'Nodes keep using its last known IP address, if they have one.',
+      `Check the DNS record, and the resolver on ${listOf(affected)}: ${errorOn(first)}.`,
+    );
+  });
 }
 
 function nodeFindings(node: NodeView): (Finding | null)[] {
@@ -148,7 +188,6 @@ function nodeFindings(node: NodeView): (Finding | null)[] {
   // A node without a majority is already covered by the findings about nodes and links.
   const hasMajority =
     nodes.filter((one) => one.reachableSince !== undefined).length >= majorityOf(nodes.length);
-  const see = (section: string) => `See “${section}” in docs/operations.md.`;
   const findings: readonly (readonly [boolean, ...Parameters<typeof warning>])[] = [
     [!ready && hasMajority, `${name} is not ready`, sentence(reason), 'If this lasts, check its log.'],
     [

@@ -15,8 +15,11 @@ export interface NodeView {
   readonly number: number;
   readonly address: string;
   readonly isOwn: boolean;
-  /** `cut off` means that other nodes can reach it, but the serving node can't. */
-  readonly state: 'up' | 'cut off' | 'down';
+  /**
+   * `slow` means that some node has stopped waiting for it, and `relayed` that the serving node reaches it through a peer.
+   * `cut off` means that other nodes can reach it, but the serving node can't.
+   */
+  readonly state: 'up' | 'slow' | 'relayed' | 'cut off' | 'down';
   /** Whether the serving node's link to it is up. */
   readonly isLinked: boolean;
   /** Why its links are down although it is running, according to any node. */
@@ -32,7 +35,9 @@ export interface NodeView {
 export interface LinkView {
   readonly from: number;
   readonly to: number;
-  readonly state: 'up' | 'down' | 'unknown';
+  readonly state: 'up' | 'relayed' | 'down' | 'unknown';
+  /** The address of the node that relays its messages. */
+  readonly via: string | null;
   readonly since: number | null;
 }
 
@@ -103,8 +108,7 @@ export class Model {
     const nodes = own.nodes.map((node, index): NodeView => {
       const { address, carriedOver, reachableSince, unreachableSince } = node;
       const status = statuses.get(address) ?? null;
-      const isReached = [...statuses.values()].some((one) => reaches(one, address) === true);
-      const state = status !== null ? 'up' : isReached ? 'cut off' : 'down';
+      const state = stateOf(node, statuses);
       return {
         number: index + 1,
         address,
@@ -143,10 +147,16 @@ export class Model {
   }
 }
 
-/** Whether a node can reach the address, or undefined if the address isn't in its configuration. */
-function reaches({ nodes }: Status, address: string): boolean | undefined {
-  const node = nodes.find((one) => one.address === address);
-  return node === undefined ? undefined : node.reachableSince !== undefined;
+/** The first argument is the serving node's report, and `statuses` are those of the nodes that responded. */
+function stateOf(
+  { address, reachableSince, via }: Status['nodes'][number],
+  statuses: ReadonlyMap<string, Status>,
+): NodeView['state'] {
+  const reports = [...statuses.values()].flatMap(({ nodes }) => nodes.filter((one) => one.address === address));
+  if (reachableSince !== undefined && reports.some(({ slow }) => slow)) return 'slow';
+  if (reachableSince !== undefined && via !== undefined) return 'relayed';
+  if (statuses.has(address)) return 'up';
+  return reports.some((one) => one.reachableSince !== undefined) ? 'cut off' : 'down';
 }
 
 function rejectionOf(statuses: readonly Status[], address: string): string | null {
@@ -162,10 +172,13 @@ function linksOf(nodes: readonly NodeView[]): LinkView[] {
       );
       const broken = views.find(({ unreachableSince }) => unreachableSince !== undefined);
       const since = (broken?.unreachableSince ?? views[0]?.reachableSince) || null;
+      const via = views.find((view) => view.via !== undefined)?.via ?? null;
+      const working = via === null ? 'up' : 'relayed';
       return {
         from: a.number,
         to: b.number,
-        state: broken !== undefined ? 'down' : views.length > 0 ? 'up' : 'unknown',
+        state: broken !== undefined ? 'down' : views.length > 0 ? working : 'unknown',
+        via,
         since: since === null ? null : Date.parse(since),
       };
     }),

@@ -2,9 +2,9 @@
 import { type Child, h } from './dom.ts';
 import { ago, bytes, count, plural, time } from './format.ts';
 import { type Finding, LOW_DISK_BYTES } from './health.ts';
-import { type NodeView, roleOf, type View } from './model.ts';
+import { type LinkView, type NodeView, roleOf, type View } from './model.ts';
 
-/** Above this many nodes, the diagram shows only the links that are down. */
+/** Above this many nodes, the diagram shows only the links that are down or relayed. */
 const MAX_DRAWN_NODES = 12;
 
 /** Large clusters can have the same finding for every node. */
@@ -94,7 +94,7 @@ export function diagram({ nodes, links }: View): Child {
   const size = nodes.length > MAX_DRAWN_NODES ? 7 : 17;
   const heights = nodes.map(({ number }) => position(number).y);
   const [top, bottom] = [Math.min(...heights) - size - 2, Math.max(...heights) + size + 2];
-  const shown = links.filter(({ state }) => nodes.length <= MAX_DRAWN_NODES || state === 'down');
+  const shown = links.filter(({ state }) => nodes.length <= MAX_DRAWN_NODES || state === 'down' || state === 'relayed');
   const isDown = (number: number) => nodes[number - 1]?.state === 'down';
   return h(
     'svg',
@@ -188,12 +188,16 @@ function reach({ number, state, since, rejection }: NodeView, { links, nodes }: 
   if (rejection !== null) return 'rejected';
   if (state === 'down') return `unreachable${since === null ? '' : ` for ${ago(since)}`}`;
   if (nodes.length === 1) return 'itself';
-  const down = links.filter((link) => link.state === 'down' && (link.from === number || link.to === number));
-  if (down.length === 0) return 'all';
-  const others = down.map(({ from, to }) => (from === number ? to : from));
+  const own = links.filter(({ from, to }) => from === number || to === number);
+  const peerOf = ({ from, to }: LinkView) => (from === number ? to : from);
+  const relayed = own.filter((link) => link.state === 'relayed').map(peerOf);
+  const notes = `${relayed.length === 0 ? '' : ` (${relayed.join(', ')} by relay)`}${state === 'slow' ? ', slowly' : ''}`;
+  const down = own.filter((link) => link.state === 'down');
+  if (down.length === 0) return `all${notes}`;
+  const others = down.map(peerOf);
   const brokenLinks = down.filter((_, index) => nodes[(others[index] ?? 0) - 1]?.state !== 'down');
   const latest = Math.max(...brokenLinks.map((link) => link.since ?? 0));
-  return `all but ${others.join(', ')}${brokenLinks.length === 0 ? '' : ` for ${ago(latest)}`}`;
+  return `all but ${others.join(', ')}${brokenLinks.length === 0 ? '' : ` for ${ago(latest)}`}${notes}`;
 }
 
 /** The progress of a membership change, or null if none is in progress. */

@@ -31,6 +31,38 @@ tests:
     promql_expr_test:
       - { eval_time: 20m, expr: 'ALERTS{severity="critical"}', exp_samples: [] }
 
+  - name: A partial network failure alerts even if it is intermittent, but not if it is brief
+    interval: 1m
+    input_series:
+      - { series: 'quorate_link_relayed{instance="a", peer="b"}', values: "1x3 0 1x3 0 1x3" }
+      - { series: 'quorate_link_relayed{instance="a", peer="c"}', values: "0x8 1 1 0" }
+      - { series: 'quorate_peer_slow{instance="a", peer="b"}', values: "1x3 0 1x3 0 1x3" }
+      - { series: 'quorate_peer_slow{instance="a", peer="c"}', values: "0x8 1 1 0" }
+      - { series: 'quorate_peer_lookup_failing{instance="a", peer="b"}', values: "1x3 0 1x3 0 1x3" }
+      - { series: 'quorate_peer_lookup_failing{instance="a", peer="c"}', values: "0x8 1 1 0" }
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: QuorateLinkRelayed
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: a, peer: b }
+            exp_annotations:
+              summary: a reaches b only through another node
+              description: The direct link is broken or slow. See "A partial network failure" in docs/operations.md.
+      - eval_time: 10m
+        alertname: QuoratePeerSlow
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: a, peer: b }
+            exp_annotations:
+              summary: b responds slowly to a
+              description: Check its CPU load and its network. See "A partial network failure" in docs/operations.md.
+      - eval_time: 10m
+        alertname: QuorateLookupFailing
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: a, peer: b }
+            exp_annotations:
+              summary: a cannot resolve b
+              description: Check the DNS record and the resolver. See "A partial network failure" in docs/operations.md.
+
   - name: A node without a majority has pending increments and unknown outcomes
     interval: 1m
     input_series:

@@ -74,6 +74,28 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot reach {{ $labels.peer }}"
           description: The peer is down, or the network between the two is partitioned.
+      # These faults tend to come and go, which would keep resetting an alert on the current value.
+      - alert: QuorateLinkRelayed
+        expr: avg_over_time(quorate_link_relayed[5m]) > 0.5
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} reaches {{ $labels.peer }} only through another node"
+          description: The direct link is broken or slow. See "A partial network failure" in docs/operations.md.
+      - alert: QuoratePeerSlow
+        expr: avg_over_time(quorate_peer_slow[5m]) > 0.5
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.peer }} responds slowly to {{ $labels.instance }}"
+          description: Check its CPU load and its network. See "A partial network failure" in docs/operations.md.
+      - alert: QuorateLookupFailing
+        expr: avg_over_time(quorate_peer_lookup_failing[5m]) > 0.5
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot resolve {{ $labels.peer }}"
+          description: Check the DNS record and the resolver. See "A partial network failure" in docs/operations.md.
       - alert: QuoratePendingIncrements
         expr: quorate_pending_counters > 0
         for: 5m

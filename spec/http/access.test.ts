@@ -42,6 +42,7 @@ const REQUESTS = [
   ['GET', '/status'],
   ['GET', '/metrics'],
   ['GET', '/dashboard/nodes'],
+  ['GET', '/dashboard/relay'],
   ['GET', '/dashboard/counters?prefix=shop/'],
   ['GET', '/dashboard/main.ts'],
 ] as const;

@@ -134,3 +134,39 @@ test.serial('a node forwards a limited number of dashboard queries to its peers 
   await Promise.all(queries);
   t.is((await ask(port, 'GET', '/dashboard/nodes')).status, 200);
 });
+
+test('a relayed peer is queried through its relay, which forwards nothing but dashboard queries to members', async (t) => {
+  const peer = createServer(({ url, headers: { authorization } }, response) => {
+    response.end(JSON.stringify({ url, authorization }));
+  }).listen(0, '127.0.0.1');
+  t.teardown(() => peer.close());
+  await once(peer, 'listening');
+  const address = `127.0.0.1:${(peer.address() as AddressInfo).port}`;
+  const node = { id: 'a', carriedOver: 1, address, reachableSince: '' };
+  const report = { actors: [], epoch: 1, nodes: [node], leavers: [] };
+  const configuration = mock.fn(() => report);
+  const relay = await serve(t, { configuration });
+  const nodes = [{ ...node, via: `127.0.0.1:${relay.port}` }];
+  const { port } = await serve(t, { configuration: () => ({ ...report, nodes }) });
+  configuration.mock.resetCalls();
+  for (const [name, url] of [
+    ['nodes', '/status'],
+    ['history', '/status/history'],
+    ['counters?prefix=a%26', '/counters?prefix=a%26&stale'],
+    ['details/a%2Fb', '/counter/a%2Fb/details'],
+  ]) {
+    const received = await eventually('the peer responds in time', async () => {
+      const { text } = await ask(port, 'GET', `/dashboard/${name}`, { headers: { Authorization: 'Bearer shop' } });
+      const json = JSON.parse(text);
+      return (json.others ?? json)[address];
+    });
+    t.deepEqual(received, { url, authorization: 'Bearer shop' });
+  }
+  t.true(configuration.mock.callCount() > 0, 'the relay was asked');
+  for (const query of [
+    { to: `127.0.0.1:${port}`, path: '/status' },
+    { to: address, path: '/peer/id' },
+    { to: address, path: '/counter/..\\peer\\id#/details' },
+  ])
+    t.is((await ask(relay.port, 'GET', `/dashboard/relay?${new URLSearchParams(query)}`)).status, 404);
+});

@@ -119,3 +119,15 @@ test('metrics count each outcome once and track requests in flight', (t) => {
   const count = ({ counts }: Histogram) => counts.reduce((sum, more) => sum + more, 0);
   t.deepEqual([count(metrics.changeTimes), count(metrics.readTimes)], [4, 1]);
 });
+
+test('metrics report relayed links, slow peers and failing lookups', (t) => {
+  const nodes = ([{ via: 'n1' }, { slow: true }, { lookupError: 'ENOTFOUND' }] as const).map(
+    (fault, at) => ({ address: `n${at}`, id: `${at}`, carriedOver: 1, ...fault }),
+  );
+  const service = stubService({ configuration: () => ({ actors: [], epoch: 1, nodes, leavers: [] }) });
+  t.deepEqual(exposition(metricsOf(service, new Metrics())).match(/^.*peer=.* 1$/gm), [
+    'quorate_link_relayed{peer="n0"} 1',
+    'quorate_peer_slow{peer="n1"} 1',
+    'quorate_peer_lookup_failing{peer="n2"} 1',
+  ]);
+});

@@ -29,6 +29,8 @@ import { decodeName, targetOf } from './target.ts';
 
 const DIRECTORY = '/dashboard/';
 const DETAILS = 'details/';
+/** The only paths that a node queries on another's behalf. Its connections are trusted with more, such as `/peer/`. */
+const RELAYED_PATH = /^\/(?:status|status\/history|top|counters\?.*|counter\/[\w%.!~*'()-]+\/details)$/;
 
 /** Allows only same-origin resources, and forbids framing. */
 const SECURITY: Headers = {
@@ -50,7 +52,7 @@ interface DashboardOptions {
 /** Serves `/` only to clients that accept HTML. All others get 404. */
 export function dashboard(options: DashboardOptions): Middleware {
   const { service, metrics, answerList, authenticator, agent } = options;
-  let inFlight = 0;
+  const { queryPeers, relay } = peerQueries(service, agent);
   return async (ctx, next) => {
     const { path, query } = targetOf(ctx.url);
     const isPage = path === '/' && ctx.req.headers.accept?.includes('text/html') === true;
@@ -85,30 +87,52 @@ export function dashboard(options: DashboardOptions): Middleware {
       demand(authenticator.clientFrom(ctx.req), 'read', counter);
       const others = await queryPeers(`/counter/${encodeURIComponent(counter)}/details`, authorization);
       respond(ctx, { status: 200, headers: {}, text: '', json: { ...others } }, 'json');
+    } else if (name === 'relay') {
+      const json = await relay(new URLSearchParams(query), authorization);
+      respond(ctx, { status: 200, headers: {}, text: '', json: { ...json } }, 'json');
     } else await next();
   };
+}
 
-  /**
-   * Sends a GET for `path` to all reachable peers. It forwards the browser's token, so the responses reveal
-   * no more than a direct request would.
-   */
-  async function queryPeers(path: string, authorization: string | undefined): Promise<object> {
+/** The queries forward the browser's token, so the responses reveal no more than a direct request would. */
+function peerQueries(service: NodeService, agent: Agent) {
+  let inFlight = 0;
+  const peers = () => service.configuration().nodes.filter(({ address }) => address !== service.self);
+
+  function fetchAll(urls: readonly (string | null)[], authorization: string | undefined): Promise<unknown[]> {
     if (inFlight >= MAX_CONCURRENT_DASHBOARD_QUERIES)
       throw new HttpProblem('unavailable', 'too many dashboard queries are in flight', {
         headers: { 'Retry-After': '1' },
       });
-    const others = service.configuration().nodes.filter(({ address }) => address !== service.self);
     inFlight += 1;
-    const answers = await Promise.all(
-      others.map(async ({ address, reachableSince }) => [
-        address,
-        reachableSince === undefined ? null : await fetchJson(agent, peerUrl(address, path), authorization),
-      ]),
-    ).finally(() => {
+    return Promise.all(urls.map((url) => (url === null ? null : fetchJson(agent, url, authorization)))).finally(() => {
       inFlight -= 1;
     });
-    return Object.fromEntries(answers);
   }
+
+  return {
+    /** Sends a GET for `path` to all reachable peers, by the same route as this node's other messages. */
+    async queryPeers(path: string, authorization: string | undefined): Promise<object> {
+      const others = peers();
+      const urls = others.map(({ address: to, reachableSince, via }) => {
+        if (reachableSince === undefined) return null;
+        if (via === undefined) return peerUrl(to, path);
+        return peerUrl(via, `${DIRECTORY}relay?${new URLSearchParams({ to, path })}`);
+      });
+      const answers = await fetchAll(urls, authorization);
+      return Object.fromEntries(others.map(({ address }, index) => [address, answers[index]]));
+    },
+
+    /** Queries one peer for a node whose direct link to it is broken. */
+    async relay(query: URLSearchParams, authorization: string | undefined): Promise<object> {
+      const [to, path] = [query.get('to') ?? '', query.get('path') ?? ''];
+      if (!RELAYED_PATH.test(path) || !peers().some(({ address }) => address === to))
+        throw new HttpProblem('not-found', 'only dashboard queries to other members are relayed');
+      const [answer] = await fetchAll([peerUrl(to, path)], authorization);
+      if (!answer) throw new HttpProblem('unavailable', `${to} did not respond`);
+      return answer;
+    },
+  };
 }
 
 /** The response of `GET /dashboard/top`: the sum over the nodes that responded. */

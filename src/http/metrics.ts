@@ -2,7 +2,7 @@
 import { readdirSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
 import type { Metrics, Outcomes, ProtocolMetrics, ScriptMetrics } from '../api/metrics.ts';
-import type { NodeService, NodeStats } from '../api/service.ts';
+import type { ConfigReport, NodeService, NodeStats } from '../api/service.ts';
 import { VERSION_NAMES } from '../counter/version.ts';
 import { BUILD } from '../observe/build.ts';
 import type { Histogram, Labels, Metric } from '../observe/prometheus.ts';
@@ -118,8 +118,6 @@ function nodeMetrics(service: NodeService, metrics: Metrics): readonly Metric[] 
   const { ready, claimedBy } = service.readiness();
   const { pending } = service.stats();
   const { isSynchronized, wallOffset } = service.clockStatus();
-  const peers = nodes.filter(({ address }) => address !== service.self);
-  const seconds = (time = '') => Date.parse(time) / 1_000;
   return [
     gauge('quorate_ready', 'Whether the node can serve writes and linearizable reads.', Number(ready)),
     gauge(
@@ -138,19 +136,7 @@ function nodeMetrics(service: NodeService, metrics: Metrics): readonly Metric[] 
       'Number of counters with increments recorded on this node but not yet committed.',
       pending,
     ),
-    gauge(
-      'quorate_link_up',
-      'Whether the link to the peer is up.',
-      peers.map(({ address, reachableSince }) => [{ peer: address }, Number(reachableSince !== undefined)]),
-    ),
-    gauge(
-      'quorate_link_changed_timestamp_seconds',
-      'Unix time at which the link to the peer last came up or went down.',
-      peers.map(({ address, reachableSince, unreachableSince }) => [
-        { peer: address },
-        seconds(reachableSince ?? unreachableSince),
-      ]),
-    ),
+    ...peerMetrics(nodes.filter(({ address }) => address !== service.self)),
     gauge('quorate_cluster_version_info', 'Always 1, labeled with the cluster version.', [
       [{ version: VERSION_NAMES[service.clusterVersion] }, 1],
     ]),
@@ -183,6 +169,25 @@ function nodeMetrics(service: NodeService, metrics: Metrics): readonly Metric[] 
     gauge('quorate_tzdata_info', 'Always 1, labeled with the version of the time zone data.', [
       [{ version: TZDATA }, 1],
     ]),
+  ];
+}
+
+function peerMetrics(peers: ConfigReport['nodes']): readonly Metric[] {
+  const has = (field: keyof (typeof peers)[number]) =>
+    peers.map((peer) => [{ peer: peer.address }, Number(peer[field] !== undefined)] as const);
+  return [
+    gauge('quorate_link_up', 'Whether the link to the peer is up, directly or through a relay.', has('reachableSince')),
+    gauge(
+      'quorate_link_changed_timestamp_seconds',
+      'Unix time at which the link to the peer last came up or went down.',
+      peers.map(({ address, reachableSince, unreachableSince }) => [
+        { peer: address },
+        Date.parse(reachableSince ?? unreachableSince ?? '') / 1_000,
+      ]),
+    ),
+    gauge('quorate_link_relayed', 'Whether messages to the peer go through another node.', has('via')),
+    gauge('quorate_peer_slow', 'Whether the peer responds much more slowly than a majority.', has('slow')),
+    gauge('quorate_peer_lookup_failing', "Whether DNS lookups of the peer's name are failing.", has('lookupError')),
   ];
 }
 
