@@ -164,7 +164,8 @@ function brokenLinks({ cluster: { own }, nodes, links }: View): Finding[] {
 
 function failingLookups({ nodes }: View): Finding[] {
   return nodes.flatMap(({ address }) => {
-    const errorOn = ({ status }: NodeView) => status?.nodes.find((one) => one.address === address)?.lookupError;
+    const errorOn = ({ status }: NodeView) =>
+      status?.nodes.find((one) => one.address === address)?.lookupError;
     const affected = nodes.filter((node) => errorOn(node) !== undefined);
     const [first] = affected;
     if (first === undefined) return [];

@@ -152,7 +152,9 @@ function stateOf(
   { address, reachableSince, via }: Status['nodes'][number],
   statuses: ReadonlyMap<string, Status>,
 ): NodeView['state'] {
-  const reports = [...statuses.values()].flatMap(({ nodes }) => nodes.filter((one) => one.address === address));
+  const reports = [...statuses.values()].flatMap(({ nodes }) =>
+    nodes.filter((one) => one.address === address),
+  );
   if (reachableSince !== undefined && reports.some(({ slow }) => slow)) return 'slow';
   if (reachableSince !== undefined && via !== undefined) return 'relayed';
   if (statuses.has(address)) return 'up';

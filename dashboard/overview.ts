@@ -94,7 +94,9 @@ export function diagram({ nodes, links }: View): Child {
   const size = nodes.length > MAX_DRAWN_NODES ? 7 : 17;
   const heights = nodes.map(({ number }) => position(number).y);
   const [top, bottom] = [Math.min(...heights) - size - 2, Math.max(...heights) + size + 2];
-  const shown = links.filter(({ state }) => nodes.length <= MAX_DRAWN_NODES || state === 'down' || state === 'relayed');
+  const shown = links.filter(
+    ({ state }) => nodes.length <= MAX_DRAWN_NODES || state === 'down' || state === 'relayed',
+  );
   const isDown = (number: number) => nodes[number - 1]?.state === 'down';
   return h(
     'svg',

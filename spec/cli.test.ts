@@ -26,6 +26,7 @@ test.serial('the shell launchers pass NODE_FLAGS to Node.js', async (t) => {
   for (const path of ['../bin/quorate', '../challenge-skel/challenge/bin/challenge-executable']) {
     const text = await readFile(new URL(path, import.meta.url), 'utf8');
     t.true(text.includes(` ${NODE_FLAGS.join(' ')} `), path);
+    t.regex(text, /ulimit -v.*\n +set -- --disable-wasm-trap-handler /, path);
   }
 });
 

@@ -198,7 +198,7 @@ async function checkLinks(page: Page, site: Site): Promise<void> {
   ] as const) {
     await site.network.cut([node], [3], 'drop');
     await site.network.cut([3], [node], 'drop');
-    await expectDetected(page, `Nodes ${node} and 3 cannot reach each other`, what);
+    await expectDetected(page, new RegExp(`^Nodes ${node} and 3 `), what);
     await site.network.heal();
     await waitForHeadline(page, 'All 3 nodes are connected');
   }

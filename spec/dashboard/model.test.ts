@@ -211,7 +211,10 @@ test('without a majority, the advice is never to restart or replace a rejected n
 function viewWith(fault: object, asked: NodeNumber, silent?: NodeNumber) {
   const of = (number: NodeNumber) => {
     const { nodes, ...rest } = status(number, []);
-    return { ...rest, nodes: nodes.map((node, at) => (number === 1 && at === 2 ? { ...node, ...fault } : node)) };
+    return {
+      ...rest,
+      nodes: nodes.map((node, at) => (number === 1 && at === 2 ? { ...node, ...fault } : node)),
+    };
   };
   const others = ([1, 2, 3] as const).map((one) => [ADDRESSES[one - 1], one === silent ? null : of(one)]);
   return new Model().update({ own: of(asked), others: Object.fromEntries(others) }, 0);
@@ -219,7 +222,10 @@ function viewWith(fault: object, asked: NodeNumber, silent?: NodeNumber) {
 
 test('every node names a relayed link, a slow node and a failing lookup', (t) => {
   for (const [fault, expected] of [
-    [{ via: '10.0.0.2' }, /^Nodes 1 and 3 have a broken .* 10.0.0.1 and 10.0.0.3 \(relayed through 10.0.0.2\)/],
+    [
+      { via: '10.0.0.2' },
+      /^Nodes 1 and 3 have a broken .* 10.0.0.1 and 10.0.0.3 \(relayed through 10.0.0.2\)/,
+    ],
     [{ slow: true }, /^Node 3 is slow: .* 10.0.0.3/],
     [{ lookupError: 'ENOTFOUND' }, /^DNS lookups of 10.0.0.3 are failing: .* on 10.0.0.1: ENOTFOUND/],
   ] as const) {

@@ -42,14 +42,18 @@ const REQUESTS = [
   ['GET', '/status'],
   ['GET', '/metrics'],
   ['GET', '/dashboard/nodes'],
-  ['GET', '/dashboard/relay'],
   ['GET', '/dashboard/counters?prefix=shop/'],
   ['GET', '/dashboard/main.ts'],
 ] as const;
 
 test('a request without a valid token gets 401 and has no effect', async (t) => {
   const { as, service } = await guarded(t);
-  for (const [method, path, body] of [...REQUESTS, ['GET', '/none'], ['PUT', '/none']] as const) {
+  for (const [method, path, body] of [
+    ...REQUESTS,
+    ['GET', '/dashboard/relay'],
+    ['GET', '/none'],
+    ['PUT', '/none'],
+  ] as const) {
     for (const authorization of [
       null,
       bearer('wrong'),

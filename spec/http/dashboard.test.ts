@@ -156,7 +156,9 @@ test('a relayed peer is queried through its relay, which forwards nothing but da
     ['details/a%2Fb', '/counter/a%2Fb/details'],
   ]) {
     const received = await eventually('the peer responds in time', async () => {
-      const { text } = await ask(port, 'GET', `/dashboard/${name}`, { headers: { Authorization: 'Bearer shop' } });
+      const { text } = await ask(port, 'GET', `/dashboard/${name}`, {
+        headers: { Authorization: 'Bearer shop' },
+      });
       const json = JSON.parse(text);
       return (json.others ?? json)[address];
     });

@@ -121,9 +121,12 @@ test('metrics count each outcome once and track requests in flight', (t) => {
 });
 
 test('metrics report relayed links, slow peers and failing lookups', (t) => {
-  const nodes = ([{ via: 'n1' }, { slow: true }, { lookupError: 'ENOTFOUND' }] as const).map(
-    (fault, at) => ({ address: `n${at}`, id: `${at}`, carriedOver: 1, ...fault }),
-  );
+  const nodes = ([{ via: 'n1' }, { slow: true }, { lookupError: 'ENOTFOUND' }] as const).map((fault, at) => ({
+    address: `n${at}`,
+    id: `${at}`,
+    carriedOver: 1,
+    ...fault,
+  }));
   const service = stubService({ configuration: () => ({ actors: [], epoch: 1, nodes, leavers: [] }) });
   t.deepEqual(exposition(metricsOf(service, new Metrics())).match(/^.*peer=.* 1$/gm), [
     'quorate_link_relayed{peer="n0"} 1',

@@ -72,8 +72,13 @@ async function flood(t: ExecutionContext, output: 'pipe' | 'terminal') {
   t.timeout(30_000);
   const command = `exec "${process.execPath}" --eval "$FLOOD" "${LOG}"`;
   const [program, ...args] =
-    output === 'pipe' ? (['sh', '-c', command] as const) : (['script', '-qec', command, '/dev/null'] as const);
-  const child = spawn(program, args, { env: { ...process.env, FLOOD }, stdio: ['pipe', 'pipe', 'pipe', 'pipe'] });
+    output === 'pipe'
+      ? (['sh', '-c', command] as const)
+      : (['script', '-qec', command, '/dev/null'] as const);
+  const child = spawn(program, args, {
+    env: { ...process.env, FLOOD },
+    stdio: ['pipe', 'pipe', 'pipe', 'pipe'],
+  });
   t.teardown(() => child.kill('SIGKILL'));
   const control = child.stdio[3] as Duplex;
   child.stdin.write('\x13\n');
@@ -88,7 +93,10 @@ async function flood(t: ExecutionContext, output: 'pipe' | 'terminal') {
 test('a full pipe keeps the latest lines up to a fatal error, and the log says how many were dropped', async (t) => {
   const { child, fail } = await flood(t, 'pipe');
   const [, output] = await Promise.all([fail(), text(child.stderr)]);
-  const lines = output.trim().split('\n').map((line) => JSON.parse(line));
+  const lines = output
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line));
   const of = (event: string) => lines.filter(({ message }) => message === event);
   t.is(of('event').at(-1).line, LINES - 1);
   t.is(of('event').length + of('log lines dropped')[0].lines, LINES);

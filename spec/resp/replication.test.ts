@@ -1,6 +1,6 @@
 /** WAIT, WAITAOF, ROLE, and the health that INFO and CLUSTER INFO report. */
 import test, { type ExecutionContext } from 'ava';
-import { unavailable } from '../../src/api/execute.ts';
+import { unavailable } from '../../src/api/reasons.ts';
 import type { Isolation } from '../../src/api/service.ts';
 import { NOTHING } from '../../src/counter/value.ts';
 import type { Settings } from '../../src/settings.ts';
@@ -75,7 +75,8 @@ test('INFO counts only the peers that are reachable', async (t) => {
 
 test('INFO reports the number of TTLs and their average', async (t) => {
   const values = [null, 2_000, 4_000].map(
-    (ends) => [`${ends}`, { ...NOTHING, exists: true, period: ends === null ? null : { from: 0, ends } }] as const,
+    (ends) =>
+      [`${ends}`, { ...NOTHING, exists: true, period: ends === null ? null : { from: 0, ends } }] as const,
   );
   const list = () => ({ type: 'page', values, records: values.map(([name]) => name), next: null }) as const;
   t.regex(await send(t, { now: 1_000, list }, ['INFO']), /db0:keys=3,expires=2,avg_ttl=2000\b/);
@@ -83,7 +84,11 @@ test('INFO reports the number of TTLs and their average', async (t) => {
 
 test('a node that is not ready reports no keys and no working slots', async (t) => {
   const reason = 'no majority';
-  const handlers = { ...clusterOf(1, 1, 1), readiness: () => ({ ready: false, reason }), list: () => unavailable(reason) };
+  const handlers = {
+    ...clusterOf(1, 1, 1),
+    readiness: () => ({ ready: false, reason }),
+    list: () => unavailable(reason),
+  };
   const reply = await send(t, handlers, ['INFO all', 'CLUSTER INFO']);
   t.regex(reply, /redis_version.* cluster_slots_ok:0 cluster_slots_fail:16384 /);
   t.notRegex(reply, /db0/);

@@ -4,7 +4,6 @@ import { ago, count, time } from '../../dashboard/format.ts';
 import { diagnose } from '../../dashboard/health.ts';
 import { type ClusterStatus, Model, type NodeView, roleOf, type View } from '../../dashboard/model.ts';
 import type { Address } from '../cluster/configuration.ts';
-import { MAX_COUNTED_RECORDS } from '../limits.ts';
 import { exitOnOutputError } from './exit.ts';
 import { table } from './output.ts';
 import { jsonOf, type NodeResponse, NoResponseError, requestNode, requestOk, urlOf } from './request.ts';
@@ -19,6 +18,8 @@ export interface StatusOptions {
 /** Rates are computed over one second, from the first and the last of three polls. */
 const POLL_INTERVAL_MS = 500;
 const POLLS = 3;
+/** The node has to read every record to count the live counters. */
+const MAX_COUNTED_RECORDS = 100_000;
 
 /** Resolves with the exit code, which is 1 if the node is not ready. */
 export async function showStatus({ node, json, watch }: StatusOptions): Promise<number> {

@@ -105,7 +105,9 @@ function peerQueries(service: NodeService, agent: Agent) {
         headers: { 'Retry-After': '1' },
       });
     inFlight += 1;
-    return Promise.all(urls.map((url) => (url === null ? null : fetchJson(agent, url, authorization)))).finally(() => {
+    return Promise.all(
+      urls.map((url) => (url === null ? null : fetchJson(agent, url, authorization))),
+    ).finally(() => {
       inFlight -= 1;
     });
   }

@@ -176,7 +176,11 @@ function peerMetrics(peers: ConfigReport['nodes']): readonly Metric[] {
   const has = (field: keyof (typeof peers)[number]) =>
     peers.map((peer) => [{ peer: peer.address }, Number(peer[field] !== undefined)] as const);
   return [
-    gauge('quorate_link_up', 'Whether the link to the peer is up, directly or through a relay.', has('reachableSince')),
+    gauge(
+      'quorate_link_up',
+      'Whether the link to the peer is up, directly or through a relay.',
+      has('reachableSince'),
+    ),
     gauge(
       'quorate_link_changed_timestamp_seconds',
       'Unix time at which the link to the peer last came up or went down.',
@@ -187,7 +191,11 @@ function peerMetrics(peers: ConfigReport['nodes']): readonly Metric[] {
     ),
     gauge('quorate_link_relayed', 'Whether messages to the peer go through another node.', has('via')),
     gauge('quorate_peer_slow', 'Whether the peer responds much more slowly than a majority.', has('slow')),
-    gauge('quorate_peer_lookup_failing', "Whether DNS lookups of the peer's name are failing.", has('lookupError')),
+    gauge(
+      'quorate_peer_lookup_failing',
+      "Whether DNS lookups of the peer's name are failing.",
+      has('lookupError'),
+    ),
   ];
 }
 

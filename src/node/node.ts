@@ -30,7 +30,7 @@ import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
 import { throttled } from '../observe/throttle.ts';
 import { Phases, recordingDelay } from '../observe/timing.ts';
-import { maxDescriptors } from '../observe/ulimit.ts';
+import { maxDescriptors, warnOfAddressSpace } from '../observe/ulimit.ts';
 import { ScriptCache } from '../resp/scripts/cache.ts';
 import { createRespServer, type RespServer } from '../resp/server.ts';
 import { checkPeerAuthentication, type ListenAddress, type Settings } from '../settings.ts';
@@ -73,6 +73,7 @@ export interface RunningNode {
 /** Assembles a node and starts it. Rejects with an error whose message is meant for the operator. */
 export async function startNode(settings: Settings, log: Log): Promise<RunningNode> {
   checkPeerAuthentication(settings);
+  warnOfAddressSpace(log);
   const phases = new Phases();
   const directory = join(settings.data, settings.id);
   const credentials = await loadCredentials(settings, log);

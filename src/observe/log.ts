@@ -31,6 +31,8 @@ export function createLog(level: LogLevel, context: Readonly<Record<string, unkn
   const log: Log = (at, event, fields = {}) => {
     logger.log({ level: at, message: event, ...fields });
   };
-  makeNonBlocking(process.stderr, (lines) => log('error', 'log lines dropped', { lines, advice: DROPPED_ADVICE }));
+  makeNonBlocking(process.stderr, (lines) =>
+    log('error', 'log lines dropped', { lines, advice: DROPPED_ADVICE }),
+  );
   return log;
 }

@@ -1,5 +1,7 @@
 /** The resource limits of this process (`ulimit`). They are read once, because a report waits for every thread. */
+import { readFileSync } from 'node:fs';
 import * as z from 'zod';
+import type { Log } from './log.ts';
 
 const report = z.object({
   userLimits: z.object({
@@ -16,10 +18,35 @@ function userLimits() {
   return found.success ? found.data.userLimits : null;
 }
 
-/** Whether the address space is limited (`ulimit -v`). */
+/** In bytes (`ulimit -v`). */
+function maxAddressSpace(): number {
+  const soft = userLimits()?.virtual_memory_bytes.soft;
+  return typeof soft === 'number' ? soft : Infinity;
+}
+
 export function isAddressSpaceLimited(): boolean {
-  const limits = userLimits();
-  return limits !== null && limits.virtual_memory_bytes.soft !== 'unlimited';
+  return maxAddressSpace() < Infinity;
+}
+
+/** The bytes that this process can still reserve, or Infinity if there is no limit or its usage is unknown. */
+export function freeAddressSpace(): number {
+  if (!isAddressSpaceLimited()) return Infinity;
+  try {
+    const [, kibibytes = 0] = /^VmSize:\s+(\d+)/m.exec(readFileSync('/proc/self/status', 'utf8')) ?? [];
+    return maxAddressSpace() - 1_024 * Number(kibibytes);
+  } catch {
+    return Infinity;
+  }
+}
+
+/** The errors that the limit can cause later don't name it. */
+export function warnOfAddressSpace(log: Log): void {
+  if (!isAddressSpaceLimited()) return;
+  log('warn', 'address space is limited', {
+    reason: `ulimit -v is ${Math.floor(maxAddressSpace() / 1_024)} KiB`,
+    advice:
+      'Lua scripts fail if it runs low, and the node exits if it runs out. See docs/operations.md#address-space',
+  });
 }
 
 /** How many files and connections may be open at once (`ulimit -n`). */

@@ -28,7 +28,13 @@ export function nodesOf(service: NodeService): readonly Node[] {
     .flatMap(({ id, address, redis }) =>
       redis === undefined
         ? []
-        : [{ id: createHash('sha1').update(id).digest('hex'), ...nodeEndpoint(redis), busPort: nodeEndpoint(address).port }],
+        : [
+            {
+              id: createHash('sha1').update(id).digest('hex'),
+              ...nodeEndpoint(redis),
+              busPort: nodeEndpoint(address).port,
+            },
+          ],
     );
 }
 

@@ -2,7 +2,7 @@
 
 import type { Api } from '../api/service.ts';
 import type { Access } from '../auth/access.ts';
-import { COUNTERS_PER_LIST, MAX_COUNTED_RECORDS } from '../limits.ts';
+import { COUNTERS_PER_LIST, MAX_INFO_RECORDS } from '../limits.ts';
 import type { Settings } from '../settings.ts';
 import { CommandError, excerpt, integerIn, Options, SYNTAX } from './arguments.ts';
 import { client, clientName } from './client-commands.ts';
@@ -116,7 +116,7 @@ function* config(
 /** Clients send a plain INFO whenever they connect, and monitoring tools send `INFO all` every few seconds. */
 function maxRecordsFor(sections: readonly string[]): number {
   if (sections.includes('keyspace')) return Infinity;
-  return sections.includes('all') || sections.includes('everything') ? MAX_COUNTED_RECORDS : COUNTERS_PER_LIST;
+  return sections.includes('all') || sections.includes('everything') ? MAX_INFO_RECORDS : COUNTERS_PER_LIST;
 }
 
 function* info(

@@ -276,9 +276,18 @@ export const CONFIG = {
           type: 'string',
           description: 'Why the link is down, if the node is running but the handshake with it is rejected.',
         },
-        via: { type: 'string', description: 'The peer that relays messages to the node, because the direct link is down or slow.' },
-        slow: { type: 'boolean', description: 'Present if the node responds much more slowly than a majority does.' },
-        lookupError: { type: 'string', description: "Why the latest DNS lookup of the node's name has failed or is overdue." },
+        via: {
+          type: 'string',
+          description: 'The peer that relays messages to the node, because the direct link is down or slow.',
+        },
+        slow: {
+          type: 'boolean',
+          description: 'Present if the node responds much more slowly than a majority does.',
+        },
+        lookupError: {
+          type: 'string',
+          description: "Why the latest DNS lookup of the node's name has failed or is overdue.",
+        },
         redis: { type: 'string', description: "The address of the node's Redis listener." },
       },
     ),

@@ -1,6 +1,11 @@
 /** The main thread's side of the threads that run Lua. It loads no Lua code itself. */
 import { Worker } from 'node:worker_threads';
-import { SCRIPT_QUEUE_TIMEOUT_MS, SCRIPT_THREAD_TIMEOUT_MS } from '../../limits.ts';
+import {
+  SCRIPT_QUEUE_TIMEOUT_MS,
+  SCRIPT_THREAD_ADDRESS_BYTES,
+  SCRIPT_THREAD_TIMEOUT_MS,
+} from '../../limits.ts';
+import { freeAddressSpace } from '../../observe/ulimit.ts';
 import { error } from '../reply.ts';
 import { type Message, MessageReader, type Request, RequestWriter, readOutcome } from './messages.ts';
 import type { Interpreter, Round, RoundOutcome, Script, Thread } from './round.ts';
@@ -11,10 +16,13 @@ const BUSY = error(
   `NOREPLICAS the script waited over ${SCRIPT_QUEUE_TIMEOUT_MS} ms for other scripts; nothing was changed`,
 );
 const STOPPED = error('ERR the thread that runs scripts has stopped; nothing was changed');
+const NO_ADDRESS_SPACE = error(
+  'ERR ulimit -v leaves too little address space to run scripts; nothing was changed',
+);
 
 /** Whether `reply` comes from a busy or failed thread rather than from the script. */
 export function isThreadFailure(reply: string): boolean {
-  return reply === BUSY || reply === STOPPED;
+  return reply === BUSY || reply === STOPPED || reply === NO_ADDRESS_SPACE;
 }
 
 /** Receives the outcome of a request, which it must read, or the error reply if there is none. */
@@ -34,8 +42,15 @@ class ScriptThread {
 
   constructor(file: URL, thread: Thread, onError: (error: unknown) => void) {
     this.#onError = onError;
+    // By default, V8 reserves hundreds of megabytes for code, which count toward `ulimit -v`.
+    const resourceLimits = { codeRangeSizeMb: 16 };
     // An embedding application's Node.js flags, such as --input-type or --import, could break the worker.
-    this.#worker = new Worker(file, { workerData: thread, name: `${thread} scripts`, execArgv: [] })
+    this.#worker = new Worker(file, {
+      workerData: thread,
+      name: `${thread} scripts`,
+      execArgv: [],
+      resourceLimits,
+    })
       .on('message', (message) => this.#receive(message))
       .on('error', (cause) => this.#fail(cause))
       .on('exit', (code) => this.#fail(new Error(`the ${thread} script thread exited with code ${code}`)));
@@ -100,6 +115,11 @@ export function createInterpreter(onError: (error: unknown) => void, worker = WO
     let thread = threads.get(name);
     try {
       if (!isClosed && thread?.isStopped !== false) {
+        // V8 aborts the process if it has no address space for a thread.
+        if (freeAddressSpace() < SCRIPT_THREAD_ADDRESS_BYTES) {
+          setImmediate(callback, NO_ADDRESS_SPACE);
+          return;
+        }
         thread = new ScriptThread(worker, name, onError);
         threads.set(name, thread);
       }
