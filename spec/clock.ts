@@ -9,3 +9,6 @@ export function synchronizedClock(now: () => number = () => 0) {
     hasFailed: false,
   };
 }
+
+/** With a clock that stands still, links send no probes and are never relayed. */
+export const STOPPED_GAUGES = { monotonic: () => 0, cpuTime: () => 0, flushTime: () => 0 };

@@ -6,6 +6,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import Router from '@koa/router';
 import Koa from 'koa';
+import { STOPPED_GAUGES } from '../../spec/clock.ts';
 import { normalizeNode } from '../../src/cluster/addresses.ts';
 import { firstConfiguration } from '../../src/cluster/configuration.ts';
 import type { PeerMessage } from '../../src/cluster/messages.ts';
@@ -29,6 +30,7 @@ export interface Linked {
 
 export async function linked({ up, receive }: LinkedOptions): Promise<Linked> {
   const links = new Links({
+    gauges: STOPPED_GAUGES,
     log: () => {},
     random: Math.random,
     nonce: randomUUID(),

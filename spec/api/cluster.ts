@@ -11,7 +11,7 @@ import type { Core } from '../../src/node/core.ts';
 import { submit } from '../../src/node/service.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 
-const REASONS = { addressOf: String, doubts: () => '', rejection: () => null };
+export const REASONS = { addressOf: String, doubts: () => '', rejection: () => null };
 const UNBOUNDED = { min: null, max: null, limits: [], expiry: null } as const;
 
 export class ApiCluster {

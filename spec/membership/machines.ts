@@ -16,6 +16,7 @@ import { type OpenOptions, Security } from '../../src/net/security.ts';
 import { Service } from '../../src/node/service.ts';
 import type { Settings } from '../../src/settings.ts';
 import { Links } from '../../src/transport/links.ts';
+import { STOPPED_GAUGES } from '../clock.ts';
 import { eventually } from '../cluster/processes.ts';
 import { MemoryDisk, MemoryStore } from '../store/memory-store.ts';
 
@@ -101,7 +102,15 @@ export class Machine {
       },
       listening: () => ({ host: '127.0.0.1', port }),
       createLinks: (listener) =>
-        new Links({ log, random: Math.random, nonce: boot, id: store.identity, listener, security }),
+        new Links({
+          gauges: STOPPED_GAUGES,
+          log,
+          random: Math.random,
+          nonce: boot,
+          id: store.identity,
+          listener,
+          security,
+        }),
     });
     this.service = service;
     const { addRoutes: peerRoutes, accept } = service.node.links;

@@ -49,6 +49,11 @@ export function worldOf(self: NodeId, ...nodes: NodeId[]): World {
     isLinked(node) {
       return this.alive.has(node);
     },
+    isResponsive(node) {
+      return this.isLinked(node);
+    },
+    lag: () => 0,
+    deputy: null,
     random() {
       return this.nextRandom;
     },

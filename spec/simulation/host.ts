@@ -6,6 +6,7 @@ import { GROUP_COMMIT_DELAY_MS, INPUTS_PER_TURN, TICK_MS, ticks } from '../../sr
 import { Core, type CoreOptions } from '../../src/node/core.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { StoreWrite } from '../../src/store/store.ts';
+import type { Mesh } from '../../src/transport/mesh.ts';
 import { synchronizedClock } from '../clock.ts';
 import type { Operation } from '../history/operation.ts';
 import type { SeededRandom } from '../history/random.ts';
@@ -42,6 +43,8 @@ export interface HostOptions extends Settings {
     proc: Process,
     ...message: Parameters<CoreOptions['transport']['send']>
   ) => void;
+  /** The mesh of the current process, if links are simulated in that much detail. */
+  readonly mesh?: () => Mesh;
   readonly sendClock: (host: Host, to: NodeId, message: ClockMessage) => void;
   /** Called when the process exits, with the client operations that were in flight. */
   readonly ended: (operations: Iterable<Operation>) => void;
@@ -161,6 +164,7 @@ export class Host {
       membership,
       store: tracing?.store(store) ?? store,
       transport: tracing?.transport(transport) ?? transport,
+      network: this.#options.mesh?.(),
       tracing,
       random: this.#rngs.core.next,
       clock: clock ?? synchronizedClock(() => this.time),
@@ -368,6 +372,7 @@ export class Host {
     this.#world.agenda.after(first, () => {
       if (this.proc !== null && !this.isPaused && this.#mailbox.length === 0) {
         this.proc.core.tick();
+        this.#options.mesh?.().tick();
         this.proc?.clock?.tick();
       }
       this.#clock(TICK_MS / this.clockRate);

@@ -1,6 +1,7 @@
 import { Command } from 'commander';
 import { integer } from '../command-line.ts';
 import { runEntriesSeed, runLifecycleSeed, runScriptsSeed } from './lifecycle/run.ts';
+import { runPartialSeed } from './partial/run.ts';
 import { drawChangingPlan, drawPlan } from './plan.ts';
 import { run } from './run.ts';
 import { shrink, transcribe } from './shrink.ts';
@@ -15,6 +16,7 @@ interface Options {
   readonly messages: boolean;
   readonly changes: boolean;
   readonly time: boolean;
+  readonly partial: boolean;
   readonly lifecycle: boolean;
   readonly entries: boolean;
   readonly scripts: boolean;
@@ -35,6 +37,7 @@ const { seed: only, ...options } = new Command('sim')
   .option('--from <number>', 'first seed', integer(0, MAX_SEED), 1)
   .option('--changes', 'add, remove and replace nodes', false)
   .option('--time', 'test windows and TTLs with faulty clocks (failures are not shrunk)', false)
+  .option('--partial', 'check progress while a partial failure lasts (failures are not shrunk)', false)
   .option('--lifecycle', 'delete, expire, purge and re-create counters (failures are not shrunk)', false)
   .option('--entries', 'the same with keys, holds, limits and all-or-nothing requests', false)
   .option('--scripts', 'the same with scripts, which must also be fair under contention', false)
@@ -49,7 +52,13 @@ const isLifecycle = options.lifecycle || options.entries || options.scripts;
 const runLifecycle = (seed: number) =>
   scenario(seed, { print: options.messages ? console.log : undefined, losesDisks: options.lostDisks });
 /** These scenarios have no plan that could be shrunk or transcribed. */
-const unplanned = options.time ? runTimeSeed : isLifecycle ? runLifecycle : null;
+const unplanned = options.partial
+  ? runPartialSeed
+  : options.time
+    ? runTimeSeed
+    : isLifecycle
+      ? runLifecycle
+      : null;
 const isOne = only !== undefined;
 const first = only ?? options.from;
 const most = isOne ? 1 : options.seconds === undefined ? options.seeds : Infinity;
@@ -89,4 +98,6 @@ console.log(
   `${runs} runs, ${events} events, ${hours.toFixed(2)} virtual hours in ${seconds.toFixed(1)} s:`,
   `${Math.round(events / seconds)} events/s, ${(hours / seconds).toFixed(4)} virtual hours/s, no violation`,
 );
-console.log(`Slowest recovery after the faults stopped: ${slowest} virtual ms.`);
+console.log(
+  `Slowest recovery after the faults ${options.partial ? 'began' : 'stopped'}: ${slowest} virtual ms.`,
+);

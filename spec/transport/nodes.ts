@@ -17,6 +17,7 @@ import type { NodeId } from '../../src/paxos/ballot.ts';
 import { GONE, type Hello, type LinkSettings } from '../../src/transport/hello.ts';
 import { Links } from '../../src/transport/links.ts';
 import type { Invitation } from '../../src/transport/peer-routes.ts';
+import { STOPPED_GAUGES } from '../clock.ts';
 
 export type LinkEvent =
   | { readonly kind: 'up'; readonly peer: NodeId; readonly hello: Hello }
@@ -71,6 +72,7 @@ export async function startNode(
   const links = new Links({
     log: (level, event, fields = {}) => void logged.push({ level, event, fields }),
     random: () => 0.5,
+    gauges: STOPPED_GAUGES,
     nonce,
     id: `id at ${host}`,
     security,

@@ -8,7 +8,7 @@
  * The offset moves forward only as far as a majority of the wall clocks is certainly ahead of it, and back only as far as a
  * majority is certainly behind. Every majority contains a correct clock, so a minority can't pull it away from the correct time.
  */
-import { CLOCK_PROBE_INTERVAL_MS, CLOCK_STEP_MS, MAX_CLOCK_SKEW_MS, UNSCALED_NODES } from '../limits.ts';
+import { CLOCK_PROBE_INTERVAL_MS, CLOCK_STEP_MS, MAX_CLOCK_SKEW_MS, scaleOf } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
 
@@ -222,7 +222,7 @@ export class ClusterClock {
       number: this.#rounds,
       startedAt,
       // Like the links' timeouts, it grows with the cluster, so that probes cost each node the same CPU.
-      timeout: CLOCK_PROBE_INTERVAL_MS * Math.max(1, all.length / UNSCALED_NODES),
+      timeout: CLOCK_PROBE_INTERVAL_MS * scaleOf(all.length),
       probed: reachable.length,
       quorum: majority(all.length),
       ownWall,

@@ -27,7 +27,29 @@ import { compareNumbers } from '../paxos/message.ts';
 import type { ClusterTime } from './clocks.ts';
 import type { View } from './configuration.ts';
 
+/** What the transport has measured (docs/protocol.md, "Partial failures"). It affects only timing and who leads. */
+export interface NetworkHealth {
+  /** Whether the peer responds to this node much more slowly than a majority does to the best-connected node. */
+  isSlow(node: NodeId): boolean;
+  /** Whether the node, which may be this one, lacks fast, direct links to a majority, although another node has them. */
+  isDegraded(node: NodeId): boolean;
+  /** The ticks that a round trip to the peer takes right now. A reply may be in flight for that long. */
+  lag(node: NodeId): number;
+  /** The same for the nearest majority, and its sustained value. Both are 0 without a majority. */
+  readonly majorityLag: number;
+  readonly majorityDelay: number;
+}
+
+const UNMEASURED: NetworkHealth = {
+  isSlow: () => false,
+  isDegraded: () => false,
+  lag: () => 0,
+  majorityLag: 0,
+  majorityDelay: 0,
+};
+
 export interface NodeEnvironmentOptions extends Minority {
+  readonly network?: NetworkHealth | undefined;
   readonly view: View;
   readonly incarnation: number;
   /** The last result of `nextSequence` in this incarnation, in case this node has left the cluster and rejoined. */
@@ -50,6 +72,7 @@ export class NodeEnvironment implements OriginEnvironment {
   readonly random: Random;
   readonly isTraced: boolean;
   readonly commitTimeout: number;
+  readonly network: NetworkHealth;
   readonly alive = new Set<NodeId>();
   now = 0;
   epoch = 1;
@@ -85,6 +108,7 @@ export class NodeEnvironment implements OriginEnvironment {
     this.incarnation = incarnation;
     this.#sequence = lastSequence;
     this.random = random;
+    this.network = options.network ?? UNMEASURED;
     this.isTraced = isTraced;
     this.commitTimeout = commitTimeout;
     this.#acks = options.acks;
@@ -124,6 +148,34 @@ export class NodeEnvironment implements OriginEnvironment {
     return node === this.self || this.#linked.has(node);
   }
 
+  isResponsive(node: NodeId): boolean {
+    return this.isLinked(node) && !this.network.isSlow(node);
+  }
+
+  lag(node: NodeId): number {
+    return this.network.lag(node);
+  }
+
+  get isDegraded(): boolean {
+    return this.network.isDegraded(this.self);
+  }
+
+  get deputy(): NodeId | null {
+    if (!this.isDegraded) return null;
+    return this.#others.find((node) => this.alive.has(node) && !this.network.isDegraded(node)) ?? null;
+  }
+
+  /** Whether a reply that was due from `node` at the tick `dueAt` is lost, rather than queued on a link that still delivers. */
+  isOverdue(node: NodeId, dueAt: number): boolean {
+    return this.now >= dueAt + this.lag(node);
+  }
+
+  tick(): void {
+    this.now += 1;
+    for (const node of this.#usualQuorum)
+      if (this.network.isSlow(node)) this.#lateUntil.set(node, this.now + 1);
+  }
+
   #updateAlive(): void {
     this.alive.clear();
     for (const node of this.nodes) if (this.isLinked(node)) this.alive.add(node);
@@ -145,10 +197,10 @@ export class NodeEnvironment implements OriginEnvironment {
     return this.#sequence;
   }
 
-  /** Grows with the backlog too: while nothing completes there are no samples, and retries would crowd out the work. */
+  /** Grows with the backlog here and on the links: while nothing completes there are no samples, and retries would crowd out the work. */
   get adaptiveTimeout(): number {
-    const paced = Math.min(MAX_ADAPTIVE_TIMEOUT_TICKS, Math.floor(this.inFlight / RETRIES_PER_TICK));
-    return Math.max(this.#adaptiveTimeout.ticks, paced);
+    const backlog = Math.max(Math.floor(this.inFlight / RETRIES_PER_TICK), 2 * this.network.majorityLag);
+    return Math.max(this.#adaptiveTimeout.ticks, Math.min(MAX_ADAPTIVE_TIMEOUT_TICKS, backlog));
   }
 
   get hedge(): number {
@@ -177,7 +229,8 @@ export class NodeEnvironment implements OriginEnvironment {
   }
 
   #quorumOf(late: ReadonlyMap<NodeId, number>): readonly NodeId[] {
-    const others = this.#others.toSorted((a, b) => Number(late.has(a)) - Number(late.has(b)));
+    const rank = (node: NodeId) => (late.size > 0 && this.network.isSlow(node) ? 2 : Number(late.has(node)));
+    const others = this.#others.toSorted((a, b) => rank(a) - rank(b));
     const count = majority(this.nodes.length) - (late.has(this.self) ? 0 : 1);
     return [this.self, ...others.slice(0, count)];
   }

@@ -5,8 +5,9 @@ import type { EntryRow } from '../counter/recent-entries.ts';
 import type { CounterState, CounterTypes } from '../counter/state.ts';
 import type { Ballot, NodeId, Vote, VoteId } from '../paxos/ballot.ts';
 import type { Message, RoundId } from '../paxos/message.ts';
-import type { Configuration, ConfigurationTypes } from './configuration.ts';
+import type { Address, Configuration, ConfigurationTypes } from './configuration.ts';
 import type { GossipState } from './membership.ts';
+import type { LinkState } from './topology.ts';
 
 export type CounterMessage = Message<CounterTypes>;
 
@@ -31,9 +32,9 @@ export interface Heartbeat {
   readonly commitPoint: VoteId | null;
   /** The highest ballot, for any register, that the sender holds or has heard of. */
   readonly highest: Ballot | null;
-  /** The term ballot of a leader that has links to the sender and to a majority. It may be the sender's own. */
+  /** The term ballot of a leader that has links to the sender and to a majority, unless the sender wants to replace it. */
   readonly leader: Ballot | null;
-  /** Whether the sender could lead: it is a voter with links to a majority, a working clock and a responsive disk. */
+  /** Whether the sender could lead: it is a voter with fast links to a majority, a working clock and a responsive disk. */
   readonly isCandidate: boolean;
   /** Set if the sender is down to its disk reserve. Cluster version 1.0 can't encode this. */
   readonly isDiskFull?: true;
@@ -160,6 +161,38 @@ export type ScriptMessage = {
   /** `source` is set only in reply to `fetchScript`, if the sender has that script. */
   | { readonly type: 'scriptReply'; readonly source: string | null }
 );
+
+export const NO_PAYLOAD: Buffer = Buffer.alloc(0);
+
+/** Measures a link. Times are whole milliseconds. */
+export interface Probe {
+  readonly type: 'linkProbe';
+  /** By the sender's monotonic clock. */
+  readonly sentAt: number;
+  /** The `sentAt` of one of the receiver's probes, plus the time since it arrived. Null if all have been answered. */
+  readonly echo: number | null;
+  /** The CPU time of the sender's longest turn of the event loop since its previous probe. */
+  readonly work: number;
+  /** Null if it hasn't changed. */
+  readonly state: LinkState | null;
+  /** Padding. */
+  readonly payload: Buffer;
+}
+
+/** One frame of a tunnel. */
+export interface Segment {
+  readonly type: 'segment';
+  /** False on the way to the relay, where `peer` is the destination. True from there on, where it is the source. */
+  readonly isForwarded: boolean;
+  readonly peer: Address;
+  readonly tunnel: number;
+  /** Counts from 0 in each direction. Null closes the tunnel. */
+  readonly sequence: number | null;
+  readonly payload: Buffer;
+}
+
+/** The messages between meshes, which bypass the core. Nodes of version 1.0 are never sent any. */
+export type MeshMessage = Probe | Segment;
 
 /** Any message that the core sends to a peer. */
 export type PeerMessage =

@@ -4,12 +4,19 @@
  */
 import { ByteReader, ByteWriter, MalformedError } from '../bytes.ts';
 import type { ClockMessage } from '../cluster/clocks.ts';
-import type { CounterMessage, MemberMessage, PeerMessage, ScriptMessage } from '../cluster/messages.ts';
+import type {
+  CounterMessage,
+  MemberMessage,
+  MeshMessage,
+  PeerMessage,
+  ScriptMessage,
+} from '../cluster/messages.ts';
 import type { Acks } from '../counter/acks.ts';
 import { FRAME_TARGET_BYTES, MAX_TIME_MS } from '../limits.ts';
 import { memberMessageSchema, parseJson } from './configuration.ts';
 import { counterCodecs } from './counter-messages.ts';
 import { fillHeader, HEADER_BYTES } from './frame.ts';
+import { probeCodec, segmentCodec } from './mesh-messages.ts';
 import { byName } from './node-table.ts';
 import { pageCodecs } from './page-messages.ts';
 import {
@@ -26,7 +33,12 @@ import { termCodecs } from './term-messages.ts';
 type NodeMessage = Exclude<PeerMessage, { readonly type: 'counter' }>;
 
 /** The messages that a link consumes itself. */
-type LinkMessageType = 'traceClock' | 'acks' | 'clockProbe' | 'clockReading' | ScriptMessage['type'];
+type LinkMessageType =
+  | 'traceClock'
+  | 'acks'
+  | 'clockProbe'
+  | 'clockReading'
+  | (ScriptMessage | MeshMessage)['type'];
 
 /** Every message code. Changing the meaning of one needs a new protocol version. */
 const CODES = {
@@ -74,6 +86,10 @@ const CODES = {
   fetchScript: 48,
   flushScripts: 49,
   scriptReply: 50,
+
+  // Each takes a whole frame, whose rest is its payload.
+  linkProbe: 51,
+  segment: 52,
 } as const satisfies Record<CounterMessage['type'] | NodeMessage['type'] | LinkMessageType, number>;
 
 /** For rare messages with many fields. */
@@ -192,6 +208,23 @@ export function scriptFrame(message: ScriptMessage): Buffer {
   to.natural(CODES[message.type]);
   (scriptCodecs[message.type] as Codec<ScriptMessage>).encode(to, message, byName);
   return fillHeader(to.copied());
+}
+
+export function meshFrame(message: MeshMessage): Buffer {
+  const to = writer.begin(HEADER_BYTES);
+  to.natural(CODES[message.type]);
+  if (message.type === 'segment') segmentCodec.encode(to, message, byName);
+  else probeCodec.encode(to, message, byName);
+  return fillHeader(Buffer.concat([to.written, message.payload]));
+}
+
+/** Null for any other kind of frame. The result shares memory with `payload`. Throws a MalformedError. */
+export function decodeMeshFrame(payload: Buffer): MeshMessage | null {
+  const code = payload[0];
+  if (code !== CODES.segment && code !== CODES.linkProbe) return null;
+  const from = new ByteReader(payload).seek(1);
+  const head = (code === CODES.segment ? segmentCodec : probeCodec).decode(from, byName);
+  return Object.assign(head, { payload: payload.subarray(from.position) });
 }
 
 /** Receives the parts of a frame that the link consumes itself. */

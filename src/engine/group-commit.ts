@@ -86,7 +86,14 @@ export class GroupCommit {
 
   /** Whether a flush is running, and either it or the previous one has taken at least SLOW_DISK_TICKS. */
   get isSlow(): boolean {
-    return this.#running !== null && Math.max(this.#lastTook, this.#now - this.#beganAt) >= SLOW_DISK_TICKS;
+    return this.#running !== null && this.flushTicks >= SLOW_DISK_TICKS;
+  }
+
+  /** The ticks that the running flush has taken so far, or that a recent one took. */
+  get flushTicks(): number {
+    const age = this.#now - this.#beganAt;
+    if (this.#running !== null) return Math.max(this.#lastTook, age);
+    return age - this.#lastTook <= LAZY_FLUSH_TICKS ? this.#lastTook : 0;
   }
 
   persist(row: Row, what: 'register' | 'records', when: 'now' | 'later'): void {

@@ -23,6 +23,8 @@ interface PendingRequest {
 
 /** The client requests that are in flight. */
 export class Requests {
+  /** Set whenever a request ends without a response from a majority. */
+  hasTimedOut = false;
   /**
    * Indexed by request ID modulo the length, which is a power of two and at least twice `#count`. A Map is slower
    * here, because the constant turnover makes it rehash again and again.
@@ -54,6 +56,9 @@ export class Requests {
     if (waiting?.request !== request) return;
     this.#waiting[index] = null;
     this.#count -= 1;
+    const { type } = reply;
+    if (type !== 'applied' && type !== 'counted' && type !== 'read' && type !== 'key error')
+      this.hasTimedOut = true;
     this.#resolved.push({ done: waiting.done, reply });
   }
 

@@ -37,6 +37,7 @@ export interface LocalNode {
   readonly alive: ReadonlySet<NodeId>;
   readonly hasMajority: boolean;
   readonly version: ClusterVersion;
+  readonly impairment: string | null;
   readonly freshness: Freshness;
   propose(change: NodeChange): void;
   receive(from: NodeId, messages: readonly MemberMessage[]): void;

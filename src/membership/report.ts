@@ -67,7 +67,10 @@ export function reportOf(
 
 const CATCHING_UP = 'this node is catching up on changes that it may have missed';
 
-export function readinessOf({ members, alive, freshness }: LocalNode, warnings: string): Readiness {
+export function readinessOf(
+  { members, alive, freshness, impairment }: LocalNode,
+  warnings: string,
+): Readiness {
   const { self } = members.membership;
   const { voters, before } = membersOf(members.membership);
   if (!voters.some(({ name }) => name === self)) {
@@ -80,6 +83,7 @@ export function readinessOf({ members, alive, freshness }: LocalNode, warnings: 
   const reached = `${alive.size} of ${voters.length} nodes can be reached`;
   if (alive.size < majority(voters.length))
     return { ready: false, reason: `no majority, ${reached}${warnings}; ${SEE_RECOVERY}` };
+  if (impairment !== null) return { ready: false, reason: `${impairment}; ${reached}` };
   if (members.isCaughtUp || before.some(({ name }) => name === self)) {
     if (freshness === 'behind') return { ready: false, reason: CATCHING_UP };
     // All nodes catch up after a membership change. If each reported that it isn't ready, load balancers would have

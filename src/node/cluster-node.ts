@@ -283,6 +283,7 @@ export class ClusterNode {
       membership,
       store: tracing?.store(store) ?? store,
       transport: tracing?.transport(this.links) ?? this.links,
+      network: this.links.mesh,
       tracing,
       lastSequence: this.#lastSequence,
       random: Math.random,

@@ -17,7 +17,7 @@ import { type CoreReply, type Done, Requests } from '../engine/requests.ts';
 import { Resubmission } from '../engine/resubmission.ts';
 import type { Row, Rows } from '../engine/rows.ts';
 import { Values } from '../engine/values.ts';
-import { IN_USE_TICKS, OPERATIONS_PER_BATCH, TICK_MS } from '../limits.ts';
+import { IN_USE_TICKS, OPERATIONS_PER_BATCH, TICK_MS, UNREADY_AFTER_TIMEOUT_TICKS } from '../limits.ts';
 import { type LocalNode, Members } from '../membership/members.ts';
 import { Peers } from '../membership/peers.ts';
 import { Upgrade } from '../membership/upgrade.ts';
@@ -111,6 +111,7 @@ export class Core implements LocalNode {
   readonly #requests = new Requests();
   /** The last tick in which this node saw a write, from a client or from the leader. */
   #usedAt = -Infinity;
+  #timedOutAt = -Infinity;
   /** Lets an import notice that clients are still writing. */
   #clientWrites = 0;
 
@@ -219,6 +220,27 @@ export class Core implements LocalNode {
   get hasMajority(): boolean {
     const { isVoter, alive, nodes } = this.#environment;
     return isVoter && alive.size >= majority(nodes.length);
+  }
+
+  /**
+   * Why this node can't serve although it reaches a majority, or null. Timeouts count only at a degraded node. Under
+   * overload they occur at all nodes, and load balancers would have nowhere to send clients.
+   */
+  get impairment(): string | null {
+    const { network, isDegraded, commitTimeout, now } = this.#environment;
+    const { leader, highestTerm } = this.#engine.shared;
+    // A degraded node doesn't lead, so each write also waits behind the previous batch's round trip to the leader.
+    if ((isDegraded ? 2 : 1) * network.majorityDelay >= commitTimeout)
+      return `a round trip to a majority takes ${network.majorityDelay * TICK_MS} ms`;
+    if (!isDegraded) return null;
+    if (leader === null && highestTerm !== null) return 'this node cannot reach the leader';
+    const hasTimeouts = this.#requests.hasTimedOut || now - this.#timedOutAt < UNREADY_AFTER_TIMEOUT_TICKS;
+    return hasTimeouts ? 'this node is slower than its peers, and its requests are timing out' : null;
+  }
+
+  /** How many milliseconds flushes currently take. */
+  get flushTime(): number {
+    return TICK_MS * this.#engine.groupCommit.flushTicks;
   }
 
   get freshness(): Freshness {
@@ -425,7 +447,7 @@ export class Core implements LocalNode {
 
   /** `initialAddress` is the address under which `node` first joined, and `supported` is its highest cluster version. */
   linkUp(node: NodeId, instance: Instance, initialAddress: Address, supported = LATEST_VERSION): void {
-    this.#options.tracing?.link('link up', node);
+    if (!this.#environment.isLinked(node)) this.#options.tracing?.link('link up', node);
     this.#environment.linkUp(node);
     this.#members.linkUp(node, initialAddress);
     this.#peers.linkUp(node, instance);
@@ -452,7 +474,9 @@ export class Core implements LocalNode {
   /** Advances the logical clock that drives all timeouts. Call this every TICK_MS. */
   tick(): void {
     if (this.#engine.failure !== null) return;
-    this.#environment.now += 1;
+    this.#environment.tick();
+    if (this.#requests.hasTimedOut || this.#options.clock.hasFailed) this.#timedOutAt = this.#environment.now;
+    this.#requests.hasTimedOut = false;
     this.#engine.attempt(() => {
       this.#engine.tick();
       this.#prefetcher.tick();

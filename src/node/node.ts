@@ -39,6 +39,7 @@ import { StoreInUseError } from '../store/errors.ts';
 import { openLmdbStore } from '../store/lmdb-store.ts';
 import { TraceFile } from '../trace/file.ts';
 import { Links } from '../transport/links.ts';
+import type { Gauges } from '../transport/mesh.ts';
 import { createPeerClient } from '../transport/peer-client.ts';
 import { ID_PATH } from '../transport/peer-routes.ts';
 import { diskMonitor, spaceReporter } from './health.ts';
@@ -106,7 +107,8 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
       hasLeft = true;
       left.resolve();
     },
-    createLinks: (listener) => new Links({ ...linkOptions, id: store.identity, listener }),
+    createLinks: (listener) =>
+      new Links({ ...linkOptions, id: store.identity, listener, gauges: gaugesOf(() => service) }),
   });
   credentials.peers = peersOf(service);
   const servers = createServers({ ...parts, settings, service, access, metrics });
@@ -168,10 +170,25 @@ async function listen({ server, redis }: Servers, { node }: Service, settings: B
   if (!isEphemeral) await listenForRedis();
 }
 
+function gaugesOf(service: () => Service): Gauges {
+  return {
+    monotonic: () => performance.now(),
+    cpuTime() {
+      const { user, system } = process.threadCpuUsage();
+      return (user + system) / 1_000;
+    },
+    flushTime: () => service().node.core?.flushTime ?? 0,
+  };
+}
+
 /** Even a node without `--redis` has one, so that scripts outlive the nodes that use them. */
 function createScriptCache(links: () => Links, metrics: Metrics): ScriptCache {
   return new ScriptCache(
-    { alive: () => links().alive(), send: (to, message) => links().sendScript(to, message) },
+    {
+      alive: () => links().alive(),
+      isSlow: (peer) => links().mesh.isSlow(peer),
+      send: (to, message) => links().sendScript(to, message),
+    },
     metrics.scripts,
   );
 }

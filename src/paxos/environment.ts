@@ -67,6 +67,12 @@ export interface Environment extends Acknowledged {
   /** The voters that are not suspected to be down, including this node if it is a voter. */
   readonly alive: ReadonlySet<NodeId>;
   isLinked(node: NodeId): boolean;
+  /** Whether the node is linked and not slow, so that it is worth waiting for. */
+  isResponsive(node: NodeId): boolean;
+  /** The ticks that a round trip to the node takes right now. */
+  lag(node: NodeId): number;
+  /** If this node lacks fast, direct links to a majority: a reachable voter that has them. Otherwise null. */
+  readonly deputy: NodeId | null;
   /** The nodes that get an accept first, including this one: either a responsive majority or all nodes. */
   readonly quorum: readonly NodeId[];
   /** Ticks to wait for a reply before retrying: a small multiple of the typical batch latency. */
@@ -132,6 +138,13 @@ export function isCaughtUp(commitPoint: VoteId | null, epoch: number): boolean {
 
 export function majorityAlive(environment: Environment): boolean {
   return environment.alive.size >= majority(environment.nodes.length);
+}
+
+/** Whether `node` is slow, and a majority of the voters isn't. Its messages may then be ignored, as if it were dead. */
+export function isDispensable(environment: Environment, node: NodeId): boolean {
+  if (!environment.isLinked(node) || environment.isResponsive(node)) return false;
+  const { nodes } = environment;
+  return nodes.filter((other) => environment.isResponsive(other)).length >= majority(nodes.length);
 }
 
 /** The earlier of two ticks. Null means never. */

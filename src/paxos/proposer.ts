@@ -256,8 +256,11 @@ export class Proposer<T extends TypeConfig> {
     } else if (term !== null) {
       // Otherwise `liveness` is called as soon as it is durable.
       if (term.isDurable) this.#prepare(term.ballot);
-    } else if (this.#phase === 'idle' || environment.now >= this.#wakeAt)
-      this.#prepare(nextRound(this.#local.highest, environment.epoch, environment.self));
+    } else if (this.#phase === 'idle' || environment.now >= this.#wakeAt) {
+      const deputy = this.#context.shared.highestTerm === null ? null : environment.deputy;
+      if (deputy !== null) this.#delegate(deputy);
+      else this.#prepare(nextRound(this.#local.highest, environment.epoch, environment.self));
+    }
   }
 
   /** Phase 1. The other nodes get `prepare` only after this node's own promise is durable, so no ballot is reused. */
@@ -339,7 +342,9 @@ export class Proposer<T extends TypeConfig> {
       else if (!machine.counts(state, command)) {
         if (machine.conflicts(state, command, time)) {
           if (this.#reservation !== null) continue;
-          this.#reservation = { conflict: command, until: environment.now };
+          // Other writers would wait in vain for a retry that can't arrive in time.
+          if (environment.lag(machine.origin(command)) < environment.reservation)
+            this.#reservation = { conflict: command, until: environment.now };
         }
         state = machine.apply(state, command, time, this.#local.name);
       }
@@ -393,11 +398,29 @@ export class Proposer<T extends TypeConfig> {
     this.#preemptions += 1;
   }
 
+  /**
+   * With a ballot of its own, a degraded node would slow down every writer of the register. Without a leader, it passes on
+   * only its own commands, which rules out loops. The senders of all other work resend it.
+   */
+  #delegate(deputy: NodeId): void {
+    const { machine, environment, effects } = this.#context;
+    const leader = this.#local.liveLeader;
+    if (leader !== null) return void this.#handOver(leader);
+    for (const command of this.#commands)
+      if (machine.origin(command) === environment.self)
+        effects.send(deputy, { type: 'submit', leader, command });
+    this.#clear();
+  }
+
   /** Forwards all queued commands and reads to another leader. */
   #handOver(leader: Ballot): void {
     const { effects } = this.#context;
     for (const command of this.#commands) effects.send(leader.node, { type: 'submit', leader, command });
     for (const read of this.#reads) effects.send(leader.node, { type: 'piggybackedRead', leader, ...read });
+    this.#clear();
+  }
+
+  #clear(): void {
     this.#phase = 'idle';
     this.#commands = NONE;
     this.#reads = NONE;

@@ -12,6 +12,7 @@ import {
   backoff,
   type Context,
   type Environment,
+  isDispensable,
   majority,
   majorityAlive,
   type SharedPromise,
@@ -173,6 +174,8 @@ export class Reader<T extends TypeConfig> {
   answered(from: NodeId, { incarnation, sequence }: RoundId, answer: ReadAnswer<T>): void {
     const round = this.#rounds.find(({ id }) => id.sequence === sequence && id.incarnation === incarnation);
     if (round === undefined || round.stage !== 'asking' || round.answers.has(from)) return;
+    // The read would have to wait until the slow node has delivered its pending increments.
+    if (answer.watermark !== null && !round.all && isDispensable(this.#environment, from)) return;
     // Departing nodes may have pending increments, but they don't vote.
     if (this.#environment.nodes.includes(from)) round.answers.set(from, answer);
     const { chosen, commitPoint, watermark } = answer;
@@ -266,7 +269,7 @@ export class Reader<T extends TypeConfig> {
   }
 
   /**
-   * A majority is sufficient, but until `wakeAt` the round also waits for the other connected nodes. Returns false if
+   * A majority is sufficient, but until `wakeAt` the round also waits for the other responsive nodes. Returns false if
    * the round still needs replies, or had them all before.
    */
   #evaluate(round: Round<T>): boolean {
@@ -274,7 +277,7 @@ export class Reader<T extends TypeConfig> {
     const { machine, effects } = this.#context;
     const { self, nodes, now, epoch } = this.#environment;
     const isPatient = now < round.wakeAt && !round.requests.every(({ isEager }) => isEager);
-    const isAwaited = (node: NodeId) => round.all || (isPatient && this.#environment.isLinked(node));
+    const isAwaited = (node: NodeId) => round.all || (isPatient && this.#environment.isResponsive(node));
     const awaited = nodes.some((node) => !round.answers.has(node) && isAwaited(node));
     if (awaited || round.answers.size < majority(nodes.length) || this.#unresponsive(round).some(isAwaited))
       return false;

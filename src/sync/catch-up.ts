@@ -114,11 +114,11 @@ export class CatchUp {
       id != null && compareVotes(shared.commitPoint, id) >= 0;
     if (hasReached(this.#behind?.commitPoint)) this.#behind = null;
     if (hasReached(this.#run?.target)) this.#run = null;
-    if (this.#run?.awaited != null && now >= this.#run.askAt) this.#run.silent = this.#run.awaited;
+    if (this.#run?.awaited != null && this.#isDue(this.#run)) this.#run.silent = this.#run.awaited;
     const source = environment.isVoter ? this.#source(this.#run?.silent ?? null) : null;
     if (source === null) {
       // No reachable peer can continue this catch-up, but one may be able to serve a lower target.
-      if (this.#run !== null && now >= this.#run.askAt) this.#run = null;
+      if (this.#run !== null && this.#isDue(this.#run)) this.#run = null;
       return;
     }
     const { commitPoint } = source;
@@ -143,8 +143,22 @@ export class CatchUp {
       };
     }
     const run = this.#run;
-    const isLost = run?.awaited != null && !environment.isLinked(run.awaited);
-    if (run !== null && (now >= run.askAt || isLost)) this.#request(run, source.node);
+    const isLost =
+      run?.awaited != null &&
+      (!environment.isLinked(run.awaited) || (this.#isPoor(run.awaited) && !this.#isPoor(source.node)));
+    if (run !== null && (this.#isDue(run) || isLost)) this.#request(run, source.node);
+  }
+
+  /** On a narrow link, a page can take much longer than the timeout. Asking again would only queue a copy behind it. */
+  #isDue({ awaited, askAt }: Run): boolean {
+    const { environment } = this.#engine;
+    return awaited === null ? environment.now >= askAt : environment.isOverdue(awaited, askAt);
+  }
+
+  /** Whether the peer itself is slow, and not just this node's link to it, which the pages may be filling. */
+  #isPoor(node: NodeId): boolean {
+    const { network } = this.#engine.environment;
+    return network.isSlow(node) && network.isDegraded(node);
   }
 
   /** A node that follows the leader is often slightly behind a peer, and the next advance fixes that. */
@@ -152,24 +166,29 @@ export class CatchUp {
     const { leader, commitPoint: own } = this.#engine.shared;
     const isFollowing = leader !== null && compareBallots(commitPoint.ballot, own?.ballot ?? null) === 0;
     const { follower, election } = this.#options;
-    return !isFollowing || election.term !== null || follower.hasGap || this.lag >= CATCH_UP_DELAY_TICKS;
+    if (!isFollowing || election.term !== null || follower.hasGap) return true;
+    return this.lag >= CATCH_UP_DELAY_TICKS + this.#engine.environment.lag(leader.node);
   }
 
   /**
    * The peer to ask: the leader, whose advances continue exactly where its pages end, or else the peer with the highest
-   * commit point. `silent` is the last resort. Null if no peer is ahead.
+   * commit point. Slow peers and `silent` are the last resort. Null if no peer is ahead.
    */
-  #source(silent: NodeId | null): { readonly node: NodeId; readonly commitPoint: VoteId } | null {
+  #source(
+    silent: NodeId | null,
+    isChoosy = true,
+  ): { readonly node: NodeId; readonly commitPoint: VoteId } | null {
     const { environment, shared } = this.#engine;
     let best: { readonly node: NodeId; readonly commitPoint: VoteId } | null = null;
     for (const [node, { commitPoint }] of this.#options.election.heartbeats) {
-      if (node === silent || commitPoint === null || commitPoint.ballot.epoch > environment.epoch) continue;
+      if (commitPoint === null || commitPoint.ballot.epoch > environment.epoch) continue;
       if (compareVotes(commitPoint, shared.commitPoint) <= 0) continue;
+      if (isChoosy && (node === silent || this.#isPoor(node))) continue;
       if (node === shared.leader?.node && compareBallots(commitPoint.ballot, shared.leader) === 0)
         return { node, commitPoint };
       if (compareVotes(commitPoint, best?.commitPoint ?? null) > 0) best = { node, commitPoint };
     }
-    return best === null && silent !== null ? this.#source(null) : best;
+    return best === null && isChoosy ? this.#source(null, silent !== null) : best;
   }
 
   #request(run: Run, node: NodeId): void {

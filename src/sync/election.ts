@@ -4,11 +4,15 @@ import { V1_1 } from '../counter/version.ts';
 import type { Engine } from '../engine/engine.ts';
 import {
   COUNTERS_PER_PAGE,
+  DEGRADED_LEADER_GRACE_TICKS,
   ELECTION_STAGGER_TICKS,
+  HEALTHY_LEADER_TICKS,
   IDLE_HEARTBEAT_FACTOR,
+  MAX_DEGRADED_LEADERS,
+  MIN_ADAPTIVE_TIMEOUT_TICKS,
   MIN_TERM_TICKS,
   PROGRESS_HEARTBEAT_TICKS,
-  UNSCALED_NODES,
+  scaleOf,
 } from '../limits.ts';
 import {
   type Ballot,
@@ -37,7 +41,7 @@ interface ElectionOptions {
 
 /**
  * Decides who leads (docs/protocol.md, "Terms"). Nodes exchange heartbeats, and one starts a term when both it and a
- * majority lack a leader that can reach a majority. Safety doesn't depend on any of this: a term is just a ballot.
+ * majority lack a leader that they trust. Safety doesn't depend on any of this: a term is just a ballot.
  */
 export class Election {
   /** The term that this node leads. */
@@ -56,6 +60,15 @@ export class Election {
   #isCurrent = false;
   /** The commit point that this node must reach to be current. Null until an established leader has been found. */
   #awaited: VoteId | null = null;
+  /** The degraded leaders since the last healthy one, latest first, each with the tick at which that was noticed. */
+  readonly #degradedLeaders: { readonly leader: NodeId; readonly since: number }[] = [];
+  /** The last tick in which the leader was degraded. */
+  #degradedAt = 0;
+  /** The leader that this node wants to have replaced. It keeps using that leader until a majority agrees. */
+  #distrusted: NodeId | null = null;
+  /** The degraded voters that `#planFence` has dealt with, and the tick of the term that it has planned. */
+  readonly #fenced = new Set<NodeId>();
+  #fenceAt = Infinity;
 
   constructor(options: ElectionOptions) {
     this.#options = options;
@@ -129,10 +142,51 @@ export class Election {
 
   tick(): void {
     this.#reviewFreshness();
+    this.#judgeLeader();
+    if (this.term !== null) this.#planFence();
     this.term?.tick();
     const { now, nodes } = this.#engine.environment;
-    const interval = PROGRESS_HEARTBEAT_TICKS * Math.max(1, nodes.length / UNSCALED_NODES);
+    const interval = PROGRESS_HEARTBEAT_TICKS * scaleOf(nodes.length);
     if (now - this.#sentAt >= (this.#hasProgress ? 1 : IDLE_HEARTBEAT_FACTOR) * interval) this.#broadcast();
+  }
+
+  #judgeLeader(): void {
+    const { environment, shared } = this.#engine;
+    const { now, self, network } = environment;
+    const leader = shared.leader?.node;
+    const recent = this.#degradedLeaders;
+    this.#distrusted = null;
+    if (leader === undefined || !network.isDegraded(leader)) {
+      if (recent.length > 0 && now - this.#degradedAt >= HEALTHY_LEADER_TICKS) recent.length = 0;
+      return;
+    }
+    this.#degradedAt = now;
+    if (recent[0]?.leader !== leader) recent.unshift({ leader, since: now });
+    recent.splice(MAX_DEGRADED_LEADERS + 1);
+    const isTolerated =
+      recent.length > MAX_DEGRADED_LEADERS && now - (recent[0]?.since ?? 0) < DEGRADED_LEADER_GRACE_TICKS;
+    if (leader !== self && !isTolerated && (this.#isCandidate || this.#hasOtherCandidate))
+      this.#distrusted = leader;
+  }
+
+  /**
+   * Before a node found that it is degraded, it may have started ballots, which can be queued on its links for a long time.
+   * One more term makes them obsolete before they arrive.
+   */
+  #planFence(): void {
+    const { alive, network, now } = this.#engine.environment;
+    for (const node of alive) {
+      if (!network.isDegraded(node)) this.#fenced.delete(node);
+      else if (!this.#fenced.has(node)) {
+        this.#fenced.add(node);
+        if (network.lag(node) >= MIN_ADAPTIVE_TIMEOUT_TICKS + 2 * network.majorityLag)
+          this.#fenceAt = now + MIN_TERM_TICKS;
+      }
+    }
+  }
+
+  #trusted(leader: Ballot | null): Ballot | null {
+    return leader?.node === this.#distrusted ? null : leader;
   }
 
   get #heartbeat(): Heartbeat {
@@ -145,7 +199,7 @@ export class Election {
       epoch,
       commitPoint,
       highest,
-      leader,
+      leader: this.#trusted(leader),
       isCandidate: this.#isCandidate,
       ...(this.#reportsFullDisk && { isDiskFull: true }),
       position: store.position(),
@@ -160,7 +214,7 @@ export class Election {
   get #hasNews(): boolean {
     const { environment, shared } = this.#engine;
     const sent = this.#sent;
-    if (sent?.epoch !== environment.epoch || sent.leader !== shared.leader) return true;
+    if (sent?.epoch !== environment.epoch || sent.leader !== this.#trusted(shared.leader)) return true;
     if ((sent.isDiskFull === true) !== this.#reportsFullDisk) return true;
     if (sent.isCandidate !== this.#isCandidate || (sent.highest === null && shared.highest !== null))
       return true;
@@ -188,8 +242,26 @@ export class Election {
     return environment.isVoter && majorityAlive(environment);
   }
 
-  get #isCandidate(): boolean {
+  get #isSound(): boolean {
     return this.#canLead && !this.#options.clock.hasFailed && !this.#engine.groupCommit.isSlow;
+  }
+
+  get #isCandidate(): boolean {
+    return this.#isSound && !this.#engine.environment.isDegraded;
+  }
+
+  /** A degraded node's heartbeat may be long out of date. */
+  #stands([node, { isCandidate }]: readonly [NodeId, Heartbeat]): boolean {
+    return isCandidate && !this.#engine.environment.network.isDegraded(node);
+  }
+
+  get #hasOtherCandidate(): boolean {
+    return this.#voters.some((voter) => this.#stands(voter));
+  }
+
+  /** A degraded node's new term would reach its peers late, and depose the leader that they have elected by then. */
+  get #shouldYield(): boolean {
+    return this.#engine.environment.isDegraded && this.#hasOtherCandidate;
   }
 
   /** The heartbeats of the reachable voters that are in this node's epoch. */
@@ -207,7 +279,7 @@ export class Election {
       this.#awaited = null;
     }
     if (this.term !== null) this.#reviewTerm(this.term);
-    if (this.#liveLeader !== null || !this.#isLeaderless) this.#leaderlessSince = null;
+    if (this.#trusted(this.#liveLeader) !== null || !this.#isLeaderless) this.#leaderlessSince = null;
     else {
       this.#leaderlessSince ??= engine.environment.now;
       if (engine.environment.now >= this.#leaderlessSince + this.#rank * ELECTION_STAGGER_TICKS)
@@ -228,12 +300,13 @@ export class Election {
       highest.term > ballot.term ||
       compareBallots(shared.highestTerm, ballot) > 0 ||
       !this.#canLead ||
-      (!this.#isCandidate && this.#voters.some(([, { isCandidate }]) => isCandidate));
+      (!this.#isSound && this.#hasOtherCandidate);
     // Some register has a ballot of its own, and only a higher term brings it back.
     const isPassed =
       term.isEstablished && highest.round > 0 && environment.now >= term.beganAt + MIN_TERM_TICKS;
-    if (isOver) this.#setTerm(null);
-    else if (isPassed || term.isStuck) this.#beginTerm();
+    const needsNext = isPassed || term.isStuck || environment.now >= this.#fenceAt;
+    if (isOver || (needsNext && this.#shouldYield)) this.#setTerm(null);
+    else if (needsNext) this.#beginTerm();
   }
 
   /** The owner of the highest term, unless it is unreachable or has reported that it no longer leads. */
@@ -255,6 +328,7 @@ export class Election {
   get #isLeaderless(): boolean {
     const { environment, shared } = this.#engine;
     if (!this.#canLead || (environment.epoch === 1 && shared.highest === null)) return false;
+    if (this.#shouldYield) return false;
     return (
       1 + this.#voters.filter(([, { leader }]) => leader === null).length >=
       majority(environment.nodes.length)
@@ -265,8 +339,9 @@ export class Election {
   get #rank(): number {
     const { environment, shared } = this.#engine;
     const { nodes, self } = environment;
-    const isBetter = ([node, { isCandidate, commitPoint }]: readonly [NodeId, Heartbeat]) => {
-      if (isCandidate !== this.#isCandidate) return isCandidate;
+    const isBetter = (voter: readonly [NodeId, Heartbeat]) => {
+      const [node, { commitPoint }] = voter;
+      if (this.#stands(voter) !== this.#isCandidate) return !this.#isCandidate;
       const order = compareVotes(commitPoint, shared.durable.commitPoint);
       return order === 0 ? nodes.indexOf(node) < nodes.indexOf(self) : order > 0;
     };
@@ -291,6 +366,8 @@ export class Election {
   #setTerm(term: Term | null): void {
     this.term?.end();
     this.term = term;
+    if (term === null) this.#fenced.clear();
+    if (term === null || this.#engine.environment.now >= this.#fenceAt) this.#fenceAt = Infinity;
     this.#engine.shared.ownTerm = term;
     this.#engine.livenessChanged();
   }

@@ -17,8 +17,8 @@ import {
   PURGE_TIME_SHARE,
   PURGES_PER_NEW_RECORD,
   PURGES_PER_STEP,
+  scaleOf,
   TICK_MS,
-  UNSCALED_NODES,
 } from '../limits.ts';
 import {
   type Ballot,
@@ -129,8 +129,12 @@ export class Purge {
   }
 
   #note(node: NodeId, commitPoint: VoteId | null): void {
-    const highest = higherVote(commitPoint, this.#heard.get(node)?.commitPoint ?? null);
-    this.#heard.set(node, { commitPoint: highest, time: this.#engine.environment.time });
+    const { network, time } = this.#engine.environment;
+    const last = this.#heard.get(node);
+    // A voter that is too slow to make progress counts as absent, or it would hold up purging forever.
+    if (last && last.time <= time && network.isSlow(node) && compareVotes(commitPoint, last.commitPoint) <= 0)
+      return;
+    this.#heard.set(node, { commitPoint: higherVote(commitPoint, last?.commitPoint ?? null), time });
   }
 
   tick(): void {
@@ -178,7 +182,7 @@ export class Purge {
   get #time(): number {
     const { isSynchronized, time, nodes } = this.#engine.environment;
     if (!isSynchronized) return 0;
-    const delay = EARLY_PURGE_DELAY_MS * Math.max(1, nodes.length / UNSCALED_NODES);
+    const delay = EARLY_PURGE_DELAY_MS * scaleOf(nodes.length);
     return Math.max(time, Math.floor(this.#closedAt - delay) + PURGE_DELAY_MS);
   }
 

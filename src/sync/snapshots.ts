@@ -16,7 +16,7 @@ import {
   type NodeId,
   type VoteId,
 } from '../paxos/ballot.ts';
-import { majority } from '../paxos/environment.ts';
+import { isDispensable, majority } from '../paxos/environment.ts';
 
 export type Failure = Exclude<CoreReply, { readonly type: 'read' }>;
 type Answer = PageMessage & { readonly type: 'readPageReply' };
@@ -51,7 +51,7 @@ interface Round {
   readonly epoch: number;
   /** The departing nodes that had drained when the round began. */
   readonly drained: readonly NodeId[];
-  /** Until this tick the round waits for all reachable nodes. After it, a majority is enough. */
+  /** Until this tick the round waits for all responsive nodes. After it, a majority is enough. */
   wakeAt: number;
   readonly answers: Map<NodeId, Answer>;
 }
@@ -170,6 +170,7 @@ export class Snapshots {
     const { incarnation, sequence } = message.round;
     const round = this.#rounds.get(sequence);
     if (round === undefined || incarnation !== environment.incarnation || round.answers.has(from)) return;
+    if (isDispensable(environment, from)) return;
     round.answers.set(from, message);
     this.#evaluate(sequence, round);
   }
@@ -300,7 +301,7 @@ export class Snapshots {
     const { environment } = this.#engine;
     const { self, nodes, now, epoch } = environment;
     const unresponsive = this.#unresponsive(round);
-    const isAwaited = now < round.wakeAt && unresponsive.some((node) => environment.isLinked(node));
+    const isAwaited = now < round.wakeAt && unresponsive.some((node) => environment.isResponsive(node));
     const isEnough = nodes.filter((node) => round.answers.has(node)).length >= majority(nodes.length);
     if (!round.answers.has(self) || isAwaited || !isEnough || round.epoch !== epoch) return;
     this.#rounds.delete(sequence);

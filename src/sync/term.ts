@@ -69,6 +69,8 @@ export class Term implements OwnTerm {
   isEstablished = false;
   readonly #engine: Engine;
   readonly #promises = new Map<NodeId, Promised>();
+  /** The tick at which each node was last asked for a page. */
+  readonly #askedAt = new Map<NodeId, number>();
   /** What the leader must reach before it is established. Null until enough nodes have promised. */
   #needs: { commitPoint: VoteId | null; readonly votes: NamedVote<VoteId>[] } | null = null;
   /** The nodes whose replies `#needs` comes from. */
@@ -226,9 +228,12 @@ export class Term implements OwnTerm {
 
   /** After a membership change, the previous voters are asked too. */
   #retry(): void {
-    const { nodes, before, now, adaptiveTimeout } = this.#engine.environment;
+    const { environment } = this.#engine;
+    const { nodes, before, now, adaptiveTimeout } = environment;
+    const isDue = (node: NodeId) => environment.isOverdue(node, this.#askedAt.get(node) ?? -Infinity);
     this.#retryAt = now + adaptiveTimeout;
-    if (this.#needs === null) for (const node of new Set([...nodes, ...before])) this.#prepare(node);
+    if (this.#needs === null)
+      for (const node of new Set([...nodes, ...before])) if (isDue(node)) this.#prepare(node);
     // A proposer gives up its slot when it is preempted, but the commit point still needs a chosen vote for it.
     const open = this.lag < adaptiveTimeout ? [] : this.#slots.slice(this.#committed - this.#base);
     for (const { row, vote } of [...this.#recovering, ...open.slice(0, MAX_CONCURRENT_RECOVERIES)])
@@ -244,6 +249,7 @@ export class Term implements OwnTerm {
       (environment.before.includes(node) && !isCaughtUp(shared.commitPoint, environment.epoch));
     if (after === null || !isAsked) return;
     this.#promises.set(node, promised);
+    this.#askedAt.set(node, environment.now);
     this.#engine.send(node, { type: 'prepareAll', ballot: this.ballot, after, above: shared.commitPoint });
   }
 

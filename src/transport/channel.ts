@@ -12,6 +12,9 @@ export interface ChannelHandler {
   closed(reason: string): void;
 }
 
+/** What a link runs on: a channel, or a tunnel through a peer. */
+export type Connection = Pick<Channel, keyof Channel>;
+
 export class Channel {
   readonly #socket: Duplex;
   handler: ChannelHandler;

@@ -97,11 +97,9 @@ export class Peer {
   }
 
   tick(): void {
-    const isLinked = this.link !== null;
-    this.link?.tick();
     this.#dialer?.tick();
     this.#refreshAddresses();
-    if (isLinked) {
+    if (this.link !== null) {
       this.#wasLinked = true;
       this.#ticksDown = 0;
       this.#ticksSinceGossip = 0;

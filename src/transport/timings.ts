@@ -10,15 +10,15 @@ import {
   MAX_DIAL_BACKOFF_MS,
   MIN_DIAL_BACKOFF_MS,
   SLOW_HANDSHAKE_TIMEOUT_MS,
+  scaleOf,
   ticks,
-  UNSCALED_NODES,
 } from '../limits.ts';
 
 export type LinkTimings = Readonly<ReturnType<typeof linkTimings>>;
 
 /** The timeouts and intervals of links in a cluster of this size, in ticks. limits.ts explains each one. */
 export function linkTimings(nodes: number) {
-  const factor = Math.max(1, nodes / UNSCALED_NODES);
+  const factor = scaleOf(nodes);
   return {
     heartbeatInterval: ticks(HEARTBEAT_INTERVAL_MS * factor),
     heartbeatTimeout: ticks(HEARTBEAT_TIMEOUT_MS * factor),

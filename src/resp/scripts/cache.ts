@@ -24,6 +24,7 @@ export function scriptOf(source: string): Script {
 export interface ScriptPeers {
   /** The nodes that have a link to this one. */
   alive(): ReadonlySet<NodeId>;
+  isSlow?(peer: NodeId): boolean;
   /** The message may be lost. */
   send(to: NodeId, message: ScriptMessage): void;
 }
@@ -188,7 +189,7 @@ export class ScriptCache {
     return true;
   }
 
-  /** Resolves when all reachable peers have replied, when one has sent the script `sha`, or after a timeout. */
+  /** Resolves when all but the slow peers have replied, when one has sent the script `sha`, or after a timeout. */
   #broadcast(message: (request: number) => ScriptMessage, sha: string | null = null) {
     return new Promise<Script | undefined>((resolve) => {
       const peers = this.#peers.alive();
@@ -201,7 +202,8 @@ export class ScriptCache {
         resolve(found);
       };
       const timer = setTimeout(end, SCRIPT_PEER_TIMEOUT_MS);
-      this.#broadcasts.set(request, { missing: new Set(peers), sha, end });
+      const fast = [...peers].filter((peer) => !this.#peers.isSlow?.(peer));
+      this.#broadcasts.set(request, { missing: new Set(fast.length > 0 ? fast : peers), sha, end });
       for (const peer of peers) this.#peers.send(peer, message(request));
     });
   }

@@ -1,0 +1,498 @@
+/**
+ * Masks partial network failures (docs/protocol.md, "Partial failures"; Alfatafta et al., Toward a Generic Fault Tolerance
+ * Technique for Partial Network Partitioning, OSDI 2020, section 6). It measures the direct links, and relays through a third
+ * node where one is down or slow. The rest of the node sees one link per reachable peer, and which peers are slow.
+ *
+ * It opens no sockets and reads no clock of its own, so the simulator runs it too.
+ */
+import type { ClockMessage } from '../cluster/clocks.ts';
+import type { Address } from '../cluster/configuration.ts';
+import type { NetworkHealth } from '../cluster/environment.ts';
+import type { PeerMessage, Probe, ScriptMessage, Segment } from '../cluster/messages.ts';
+import { type LinkState, Suspicion, Topology } from '../cluster/topology.ts';
+import type { Acks } from '../counter/acks.ts';
+import { V1_1 } from '../counter/version.ts';
+import {
+  BUSY_DISK_MS,
+  FLAPPING_LINK_MS,
+  LINK_PROBE_INTERVAL_MS,
+  RELAY_DELAY_MS,
+  SLOW_LINK_HOLD_DOWN_MS,
+  STABLE_LINK_MS,
+  scaleOf,
+  TICK_MS,
+} from '../limits.ts';
+import type { Log } from '../observe/log.ts';
+import type { NodeId } from '../paxos/ballot.ts';
+import type { Random } from '../paxos/environment.ts';
+import type { Connection } from './channel.ts';
+import {
+  checkHello,
+  decodeHello,
+  dials,
+  encodeHello,
+  type Hello,
+  hello,
+  type LinkSettings,
+  type PeerRegistry,
+} from './hello.ts';
+import { type Clock, Link } from './link.ts';
+import { DelayHistory, Prober } from './prober.ts';
+import type { LinkTimings } from './timings.ts';
+import { reset, Tunnel } from './tunnel.ts';
+
+/** What the mesh reports to the node. Peers are identified by ID; only hellos carry addresses. */
+export interface MeshListener extends PeerRegistry {
+  /** Called again, without a `down`, when one path to the peer has failed and another takes over. Messages may be lost. */
+  up(peer: NodeId, hello: Hello): void;
+  down(peer: NodeId, reason: string): void;
+  /** `acks` is everything that the peer has sent on this link. It is the same object until one of them changes. */
+  receive(from: NodeId, messages: readonly PeerMessage[], acks: Acks): void;
+  receiveClock(from: NodeId, message: ClockMessage): void;
+}
+
+/** Readings in milliseconds. */
+export interface Gauges {
+  readonly monotonic: () => number;
+  /** The CPU time that the event loop's thread has used. */
+  readonly cpuTime: () => number;
+  /** How long flushes currently take. */
+  readonly flushTime: () => number;
+}
+
+export interface MeshOptions {
+  readonly log: Log;
+  /** For events that can occur on every message. */
+  readonly throttledLog?: Log;
+  readonly clock?: Clock | undefined;
+  readonly random: Random;
+  readonly gauges: Gauges;
+  /** A function, because the timings change with the size of the cluster. */
+  readonly timings: () => LinkTimings;
+  readonly listener: MeshListener;
+  readonly scripts?: {
+    linkUp(peer: NodeId): void;
+    receive(from: NodeId, message: ScriptMessage): void;
+  };
+}
+
+/** Whoever reopens a direct link. */
+interface LinkOwner {
+  linkUp(link: Link): void;
+  linkDown(): void;
+}
+
+interface Path {
+  readonly link: Link;
+  /** Null if the peer runs version 1.0, which neither probes nor relays. */
+  readonly prober: Prober | null;
+  readonly since: number;
+}
+
+/** The paths to one peer. Messages are received on both, so changing from one to the other loses none. */
+class Route {
+  readonly address: Address;
+  /** The process at the other end of the paths, or the last one that was. */
+  hello: Hello | null = null;
+  direct: Path | null = null;
+  relayed: Path | null = null;
+  /** The path that this node sends on. */
+  active: Path | null = null;
+  /** The connection under `relayed`, or the latest attempt to open one. */
+  tunnel: Tunnel | null = null;
+  tunnelUsedAt = 0;
+  /** Since when a relay has been both needed and available. */
+  detourSince: number | null = null;
+  avoidsDirectUntil = 0;
+  /** When the peer sent its latest link state, by its own clock. */
+  stateSentAt = 0;
+  /** When it last became unreachable. */
+  lostAt = 0;
+  history = new DelayHistory();
+  slowness = new Suspicion();
+  readonly logged = { isRelayed: false, isDegraded: false };
+
+  constructor(address: Address) {
+    this.address = address;
+  }
+
+  get via(): Address | undefined {
+    return this.active !== null && this.active === this.relayed ? this.tunnel?.carrier.peer : undefined;
+  }
+}
+
+const REPLACED = 'replaced by a new link';
+const RELAY_ADVICE =
+  'The direct link is down or slow. Requests still succeed, but check the network between this node and that peer.';
+const SLOW_ADVICE =
+  "It lacks fast, direct links to a majority, so it doesn't lead. Check its network, CPU and disk.";
+
+export class Mesh implements NetworkHealth {
+  majorityLag = 0;
+  majorityDelay = 0;
+  readonly #options: MeshOptions;
+  readonly #topology = new Topology();
+  readonly #routes = new Map<Address, Route>();
+  readonly #reachable = new Map<NodeId, Route>();
+  /** Null while this node has no configuration. */
+  #settings: LinkSettings | null = null;
+  #scale = 1;
+  #state: LinkState = new Map();
+  /** Milliseconds since the start, and the reading that they are based on. */
+  #elapsed = 0;
+  #reading: number;
+  #reviewedAt = 0;
+  #cpuTime: number;
+  /** The most CPU time between two ticks since the last review. */
+  #work = 0;
+
+  constructor(options: MeshOptions) {
+    this.#options = options;
+    this.#reading = options.gauges.monotonic();
+    this.#cpuTime = options.gauges.cpuTime();
+  }
+
+  /** Disconnects from all nodes that are not in `settings`, for the given reason. */
+  configure(settings: LinkSettings | null, reason: string): void {
+    const others = settings?.nodes.filter((node) => node !== settings.self) ?? [];
+    const removed = [...this.#routes.values()].filter(({ address }) => !others.includes(address));
+    this.#settings = settings;
+    this.#scale = scaleOf(others.length + 1);
+    this.#topology.voters = settings ? [settings.self, ...others].filter(settings.isVoter ?? Boolean) : [];
+    if (settings === null) this.#topology.states.clear();
+    for (const address of others)
+      if (!this.#routes.has(address)) this.#routes.set(address, new Route(address));
+    for (const { address } of removed) {
+      this.#routes.delete(address);
+      this.#topology.forget(address);
+    }
+    // Links close last, because the listener may call back into this object.
+    for (const route of removed) this.#disconnect(route, reason);
+  }
+
+  /** Adds a direct connection to a configured peer. Both ends must have admitted each other. */
+  connect(channel: Connection, theirs: Hello, owner: LinkOwner): void {
+    const { log } = this.#options;
+    const { from: peer, id, incarnation } = theirs;
+    const route = this.#routes.get(peer) as Route;
+    const isReopened = route.hello?.boot === theirs.boot;
+    this.#meet(route, theirs);
+    route.direct?.link.close(REPLACED);
+    const path = this.#openPath(route, channel, theirs, (reason) => {
+      route.direct = null;
+      if (isReopened && this.#readClock() - path.since < FLAPPING_LINK_MS) {
+        route.history.flapped();
+        if (route.relayed === null) route.slowness.confirm();
+      }
+      log('info', 'link down', { peer, reason });
+      owner.linkDown();
+      this.#select(route, reason);
+      for (const { tunnel } of this.#routes.values()) if (tunnel?.carrier === path.link) tunnel.close(reason);
+    });
+    route.direct = path;
+    owner.linkUp(path.link);
+    log('info', 'link up', { peer, id, incarnation });
+    this.#select(route);
+  }
+
+  /** The link to send on, unless the peer is unreachable. */
+  linkTo(peer: NodeId): Link | undefined {
+    return this.#reachable.get(peer)?.active?.link;
+  }
+
+  alive(): ReadonlySet<NodeId> {
+    return new Set(this.#reachable.keys());
+  }
+
+  /** Closes all paths to a peer. It may reconnect. */
+  drop(peer: NodeId, reason: string): void {
+    const route = this.#reachable.get(peer);
+    if (route !== undefined) this.#disconnect(route, reason);
+  }
+
+  /** The node that relays this node's messages to `peer`, if any. */
+  relayOf(peer: NodeId): Address | undefined {
+    return this.#reachable.get(peer)?.via;
+  }
+
+  isSlow(node: NodeId): boolean {
+    return this.#reachable.get(node)?.slowness.isConfirmed === true;
+  }
+
+  isDegraded(node: NodeId): boolean {
+    const address = node === this.#settings?.id ? this.#settings.self : this.#reachable.get(node)?.address;
+    return address !== undefined && this.#topology.isDegraded(address);
+  }
+
+  /** The peer may respond on either path. */
+  lag(node: NodeId): number {
+    const route = this.#reachable.get(node);
+    return Math.floor(Math.max(this.#lagOf(route?.direct), this.#lagOf(route?.relayed)) / TICK_MS);
+  }
+
+  /** Call this every TICK_MS. Unlike timeouts, probes follow elapsed time, because a starved process misses most ticks. */
+  tick(): void {
+    const cpuTime = this.#options.gauges.cpuTime();
+    this.#work = Math.max(this.#work, Math.round(cpuTime - this.#cpuTime));
+    this.#cpuTime = cpuTime;
+    for (const route of this.#routes.values()) {
+      route.direct?.link.tick();
+      route.relayed?.link.tick();
+    }
+    const now = this.#readClock();
+    if (now - this.#reviewedAt < this.#interval) return;
+    if (this.#settings !== null) this.#review(this.#settings, now - this.#reviewedAt);
+    this.#reviewedAt = now;
+    this.#work = 0;
+  }
+
+  get #interval(): number {
+    return LINK_PROBE_INTERVAL_MS * this.#scale;
+  }
+
+  /** As of the last `#readClock`. */
+  get #now(): number {
+    return Math.floor(this.#elapsed);
+  }
+
+  /** A hypervisor or libfaketime can set even the monotonic clock back. */
+  #readClock(): number {
+    const reading = this.#options.gauges.monotonic();
+    this.#elapsed += Math.max(0, reading - this.#reading);
+    this.#reading = reading;
+    return this.#now;
+  }
+
+  #lagOf(path: Path | null | undefined): number {
+    return path?.prober?.lag(this.#now, this.#interval) ?? 0;
+  }
+
+  #review(settings: LinkSettings, elapsed: number): void {
+    const { self } = settings;
+    const topology = this.#topology;
+    this.#measure();
+    topology.states.set(self, this.#state);
+    // A starved node loses its links all the time, and needs its peers' last states to see that they are healthy.
+    for (const { address, active, lostAt } of this.#routes.values())
+      if (active === null && this.#now - lostAt > STABLE_LINK_MS) topology.states.delete(address);
+    topology.review(elapsed, (node) => this.#routes.get(node)?.active !== null);
+    const delayOf = ({ address, via }: Route) =>
+      via === undefined ? topology.delay(self, address) : topology.delayVia(self, via, address);
+    for (const route of this.#routes.values()) {
+      for (const path of [route.direct, route.relayed])
+        path?.prober?.send(this.#now, this.#work, this.#state);
+      this.#steer(settings, route);
+      if (route.active === null) continue;
+      route.slowness.review(delayOf(route), topology, elapsed);
+      this.#logChanges(route);
+    }
+    const ticksOfMajority = (of: (route: Route) => number) => {
+      const milliseconds = topology.ofMajority((voter) => {
+        const route = this.#routes.get(voter);
+        if (route === undefined) return 0;
+        return route.active === null ? Infinity : of(route);
+      });
+      return milliseconds === Infinity ? 0 : Math.floor(milliseconds / TICK_MS);
+    };
+    this.majorityLag = ticksOfMajority(({ active }) => this.#lagOf(active));
+    this.majorityDelay = ticksOfMajority(delayOf);
+  }
+
+  /** Updates this node's link state. A slow disk delays replies just as a slow network does, so it counts for every link. */
+  #measure(): void {
+    const disk = Math.max(0, this.#options.gauges.flushTime() - BUSY_DISK_MS);
+    const state = new Map<Address, number>();
+    let hasChanged = false;
+    for (const { address, direct, history } of this.#routes.values()) {
+      if (direct === null) continue;
+      const delay = history.add(disk + (direct.prober?.delay(this.#now, this.#interval, this.#work) ?? 0));
+      state.set(address, delay);
+      hasChanged ||= delay !== this.#state.get(address);
+    }
+    if (hasChanged || state.size !== this.#state.size) this.#state = state;
+  }
+
+  /** Chooses the path to a peer. Both ends do, but only the one that dials opens and closes the tunnel. */
+  #steer(settings: LinkSettings, route: Route): void {
+    const { self } = settings;
+    const { address, tunnel } = route;
+    const [now, topology] = [this.#now, this.#topology];
+    const relay = this.#detour(self, route);
+    route.detourSince = relay === null ? null : (route.detourSince ?? now);
+    this.#select(route);
+    if (!dials(self, address)) return;
+    if (tunnel?.open) {
+      if (route.via !== undefined) route.tunnelUsedAt = now;
+      const delay = topology.delayVia(self, tunnel.carrier.peer, address);
+      const isIdle = now - route.tunnelUsedAt > STABLE_LINK_MS * this.#scale + this.#lagOf(route.relayed);
+      if (isIdle || (relay !== null && topology.isWorse(delay, relay.delay))) tunnel.close('rerouted');
+    }
+    const carrier = relay && this.#routes.get(relay.via)?.direct?.link;
+    if (!carrier || tunnel?.open || now - (route.detourSince ?? now) < RELAY_DELAY_MS * this.#scale) return;
+    const { random, listener } = this.#options;
+    route.tunnel = this.#createTunnel(route, carrier, Math.floor(random() * 2 ** 48));
+    route.tunnelUsedAt = now;
+    route.tunnel.dial(encodeHello(hello(settings, address, listener.known(address, null))));
+  }
+
+  /** The best relay, or null if the direct link is preferable. */
+  #detour(self: Address, route: Route): ReturnType<Topology['bestRelay']> {
+    const { address, direct } = route;
+    const [now, topology] = [this.#now, this.#topology];
+    if (direct === null) return topology.bestRelay(self, address);
+    const delay = topology.delay(self, address);
+    const isUnproven = route.relayed !== null && now - direct.since < STABLE_LINK_MS;
+    if (delay <= topology.threshold && now >= route.avoidsDirectUntil && !isUnproven) return null;
+    const relay = topology.bestRelay(self, address);
+    if (relay === null || relay.delay > topology.threshold) {
+      route.avoidsDirectUntil = 0;
+      return null;
+    }
+    // The delay is infinite until the peer has reported a new link.
+    if (delay < Infinity && topology.isWorse(delay, relay.delay))
+      route.avoidsDirectUntil = now + SLOW_LINK_HOLD_DOWN_MS;
+    return isUnproven || now < route.avoidsDirectUntil ? relay : null;
+  }
+
+  /** Activates the preferred path, and tells the listener if the peer has come or gone. */
+  #select(route: Route, reason = ''): void {
+    const { listener, scripts } = this.#options;
+    const { direct, relayed, active: previous, hello: theirs } = route;
+    route.active = route.detourSince === null ? (direct ?? relayed) : (relayed ?? direct);
+    if (route.active === previous || theirs === null) return;
+    if (route.active === null) {
+      this.#reachable.delete(theirs.id);
+      route.lostAt = this.#now;
+      listener.down(theirs.id, reason);
+    } else if (previous === null || (previous !== direct && previous !== relayed)) {
+      this.#reachable.set(theirs.id, route);
+      listener.up(theirs.id, theirs);
+      scripts?.linkUp(theirs.id);
+    }
+  }
+
+  /** Both paths must lead to the same process, so a new one displaces the old one on both, and at its previous address. */
+  #meet(route: Route, theirs: Hello): void {
+    const elsewhere = this.#reachable.get(theirs.id);
+    if (elsewhere !== undefined && elsewhere !== route) this.#disconnect(elsewhere, REPLACED);
+    if (route.hello?.id !== theirs.id || route.hello.boot !== theirs.boot) {
+      this.#disconnect(route, REPLACED);
+      this.#topology.forget(route.address);
+      route.history = new DelayHistory();
+      route.slowness = new Suspicion();
+      route.avoidsDirectUntil = 0;
+    }
+    route.hello = theirs;
+  }
+
+  #disconnect(route: Route, reason: string): void {
+    const paths = [route.direct, route.relayed];
+    route.direct = route.relayed = null;
+    for (const path of paths) path?.link.close(reason);
+  }
+
+  #openPath(route: Route, channel: Connection, theirs: Hello, closed: (reason: string) => void): Path {
+    const { log, throttledLog = log, clock, timings, listener, scripts } = this.#options;
+    const { id } = theirs;
+    const since = this.#readClock();
+    const isTunnel = channel instanceof Tunnel;
+    const prober =
+      theirs.supportedVersion >= V1_1 ? new Prober(since, (probe) => link.sendMesh(probe)) : null;
+    const link: Link = new Link({
+      peer: route.address,
+      channel,
+      timings,
+      log: throttledLog,
+      clock,
+      receiveClock: (message) => listener.receiveClock(id, message),
+      receiveScript: (message) => scripts?.receive(id, message),
+      receive: (messages, acks) => {
+        if (isTunnel) route.tunnelUsedAt = this.#now;
+        listener.receive(id, messages, acks);
+      },
+      receiveMesh: (message) => {
+        if (message.type === 'linkProbe') {
+          prober?.receive(this.#readClock(), message);
+          this.#heard(route, message);
+        } else if (isTunnel) link.close('protocol error: a tunnel inside a tunnel');
+        else if (message.isForwarded) this.#receiveSegment(link, message);
+        else this.#forward(link, message);
+      },
+      closed,
+    });
+    return { link, prober, since };
+  }
+
+  /** The slower of two paths delivers outdated link states. */
+  #heard(route: Route, { sentAt, state }: Probe): void {
+    const { states } = this.#topology;
+    if (state === null || (states.has(route.address) && sentAt < route.stateSentAt)) return;
+    route.stateSentAt = sentAt;
+    states.set(route.address, state);
+  }
+
+  #forward(from: Link, segment: Segment): void {
+    const to = this.#routes.get(segment.peer)?.direct;
+    const isSent = to?.prober && to.link.sendMesh({ ...segment, isForwarded: true, peer: from.peer });
+    if (!isSent) reset(from, segment);
+  }
+
+  #receiveSegment(carrier: Link, segment: Segment): void {
+    const route = this.#routes.get(segment.peer);
+    const current = route?.tunnel;
+    if (current?.open && current.id === segment.tunnel && current.carrier === carrier)
+      current.receive(segment);
+    else if (route === undefined || !this.#acceptTunnel(route, carrier, segment)) reset(carrier, segment);
+  }
+
+  /** Returns false unless `segment` opens a tunnel. */
+  #acceptTunnel(route: Route, carrier: Link, { tunnel: id, sequence, payload }: Segment): boolean {
+    const { address } = route;
+    const settings = this.#settings as LinkSettings;
+    const theirs = sequence === 0 && dials(address, settings.self) ? decodeHello(payload) : null;
+    if (theirs === null || 'reason' in theirs) return false;
+    const tunnel = this.#createTunnel(route, carrier, id);
+    tunnel.accept(
+      theirs,
+      encodeHello(hello(settings, address, this.#options.listener.known(address, theirs.id))),
+    );
+    if (tunnel.open) {
+      route.tunnel?.close(REPLACED);
+      route.tunnel = tunnel;
+    }
+    return true;
+  }
+
+  #createTunnel(route: Route, carrier: Link, id: number): Tunnel {
+    const { address: peer } = route;
+    return new Tunnel({
+      id,
+      peer,
+      carrier,
+      admits: (theirs) =>
+        theirs.from === peer &&
+        checkHello(this.#settings as LinkSettings, theirs, this.#options.listener.admit) === null,
+      established: (tunnel, theirs) => {
+        this.#meet(route, theirs);
+        route.relayed = this.#openPath(route, tunnel, theirs, (reason) => {
+          route.relayed = null;
+          this.#select(route, reason);
+        });
+        this.#select(route);
+      },
+    });
+  }
+
+  /** A brief detour needs no attention. One is common while links come up. */
+  #logChanges({ address: peer, via, relayed, logged }: Route): void {
+    const { log, throttledLog = log } = this.#options;
+    const isLasting =
+      logged.isRelayed || this.#now - (relayed?.since ?? 0) > STABLE_LINK_MS + 8 * this.#interval;
+    const [isRelayed, isDegraded] = [via !== undefined && isLasting, this.#topology.isDegraded(peer)];
+    if (isRelayed && !logged.isRelayed) log('warn', 'link relayed', { peer, via, advice: RELAY_ADVICE });
+    if (!isRelayed && logged.isRelayed) log('info', 'link restored', { peer });
+    if (isDegraded && !logged.isDegraded) throttledLog('warn', 'node is slow', { peer, advice: SLOW_ADVICE });
+    if (!isDegraded && logged.isDegraded) throttledLog('info', 'node has recovered', { peer });
+    Object.assign(logged, { isRelayed, isDegraded });
+  }
+}

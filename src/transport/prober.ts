@@ -1,0 +1,85 @@
+/** Measures the round trip of a link. All times are in milliseconds. */
+import { NO_PAYLOAD, type Probe } from '../cluster/messages.ts';
+import type { LinkState } from '../cluster/topology.ts';
+import {
+  DELAY_RANK,
+  DELAY_SAMPLES,
+  FULL_PACKET_BYTES,
+  HEARTBEAT_TIMEOUT_MS,
+  PROBES_PER_PADDING,
+  WORK_ALLOWANCE,
+} from '../limits.ts';
+
+const PADDING = Buffer.alloc(FULL_PACKET_BYTES);
+
+/**
+ * Each probe answers one of the peer's, as in RTCP (RFC 3550, section 6.4.1), so probes take no more frames than heartbeats.
+ * They queue behind the link's other frames, and therefore measure progress rather than signs of life.
+ */
+export class Prober {
+  readonly #send: (probe: Probe) => boolean;
+  /** The peer's clock minus this node's, by the oldest unanswered probe. After a pause, that one has waited longest. */
+  #offset: number | null = null;
+  #roundTrip = 0;
+  /** The latest echo. What the peer sent in response to anything before this time has arrived. */
+  #confirmedAt: number;
+  #peerWork = 0;
+  #sent = 0;
+  #sentState: LinkState | null = null;
+
+  /** `send` returns false if it drops the probe. */
+  constructor(now: number, send: (probe: Probe) => boolean) {
+    this.#confirmedAt = now;
+    this.#send = send;
+  }
+
+  send(now: number, work: number, state: LinkState): void {
+    this.#sent += 1;
+    const isSent = this.#send({
+      type: 'linkProbe',
+      sentAt: now,
+      echo: this.#offset === null ? null : Math.min(now + this.#offset, Number.MAX_SAFE_INTEGER),
+      work,
+      state: state === this.#sentState ? null : state,
+      // Otherwise an idle link would look healthy on a path that drops full-size packets.
+      payload: this.#sent % PROBES_PER_PADDING === 0 ? PADDING : NO_PAYLOAD,
+    });
+    this.#offset = null;
+    if (isSent) this.#sentState = state;
+  }
+
+  receive(now: number, { sentAt, echo, work }: Probe): void {
+    this.#offset ??= sentAt - now;
+    this.#peerWork = work;
+    if (echo === null) return;
+    this.#confirmedAt = Math.min(now, echo);
+    this.#roundTrip = now - this.#confirmedAt;
+  }
+
+  /** The latest round trip, or more if the next echo is overdue. That can take an `interval` at each end. */
+  lag(now: number, interval: number): number {
+    return Math.max(this.#roundTrip, now - this.#confirmedAt - 2 * interval);
+  }
+
+  /** The part of the lag that work at either end doesn't explain. A busy leader's successor would be just as busy. */
+  delay(now: number, interval: number, work: number): number {
+    return Math.max(0, this.lag(now, interval) - WORK_ALLOWANCE * (work + this.#peerWork));
+  }
+}
+
+/** The recent delays to one peer. They outlive the connection, so that a link that flaps counts as slow. */
+export class DelayHistory {
+  readonly #samples: number[] = [];
+
+  flapped(): void {
+    for (let count = 0; count < DELAY_RANK; count += 1) this.add(HEARTBEAT_TIMEOUT_MS);
+  }
+
+  /** Returns the upper quartile, rounded down to two significant bits and to 8 ms, so that it rarely changes. */
+  add(sample: number): number {
+    if (this.#samples.push(sample) > DELAY_SAMPLES) this.#samples.shift();
+    const delay = this.#samples.toSorted((a, b) => b - a)[DELAY_RANK - 1] ?? 0;
+    const step = Math.max(8, 2 ** (Math.floor(Math.log2(delay)) - 1));
+    return step * Math.floor(delay / step);
+  }
+}
