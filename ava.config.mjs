@@ -22,7 +22,7 @@ const EXTENDED = [
   'spec/resp/{clients,limiters}/*.test.ts',
   'spec/resp/keyspace.test.ts',
   'spec/search/{model,search}.test.ts',
-  'spec/simulation/{changes,lifecycle,pages,time}.test.ts',
+  'spec/simulation/{changes,lifecycle,pages,partial,time}.test.ts',
   'spec/store/{check,crash,damage,exclusion,full-disk,power-cut}.test.ts',
   'spec/tla/tla.test.ts',
   'spec/trace/{changes,gaps}.test.ts',

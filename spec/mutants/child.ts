@@ -48,7 +48,9 @@ async function simulation({
   isOfLifecycle,
   isOfEntries,
   isOfScripts,
+  isPartial,
 }: Mutant): Promise<Simulation> {
+  if (isPartial === true) return { runSeed: (await import('../simulation/partial/run.ts')).runPartialSeed };
   if (isOfScripts === true)
     return { runSeed: (await import('../simulation/lifecycle/run.ts')).runScriptsSeed };
   if (isOfEntries === true)

@@ -21,6 +21,8 @@ export interface Mutant {
   readonly isOfEntries?: boolean;
   /** Whether to use the simulation of scripts. */
   readonly isOfScripts?: boolean;
+  /** Whether to use the simulation of lasting partial failures. */
+  readonly isPartial?: boolean;
 }
 
 /** A mutant that a particular test must catch, instead of a simulation. */

@@ -3,6 +3,7 @@ import { COUNTERS_MUTANTS } from './of-counters.ts';
 import { ENTRIES_MUTANTS, SCRIPTED_ENTRIES_MUTANTS } from './of-entries.ts';
 import { MEMBERS_MUTANTS } from './of-members.ts';
 import { OPERATIONS_MUTANTS } from './of-operations.ts';
+import { PARTIAL_MUTANTS, SCRIPTED_PARTIAL_MUTANTS } from './of-partial-failures.ts';
 import { PAXOS_MUTANTS } from './of-paxos.ts';
 import { RECOVERY_MUTANTS, SCRIPTED_RECOVERY_MUTANTS } from './of-recovery.ts';
 import { SCRIPTED_SCRIPTS_MUTANTS, SCRIPTS_MUTANTS } from './of-scripts.ts';
@@ -22,6 +23,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...RECOVERY_MUTANTS,
   ...SHORTCUT_MUTANTS,
   ...SCRIPTS_MUTANTS,
+  ...PARTIAL_MUTANTS,
 ];
 
 export const SCRIPTED_MUTANTS: readonly TestedMutant[] = [
@@ -30,4 +32,5 @@ export const SCRIPTED_MUTANTS: readonly TestedMutant[] = [
   ...SCRIPTED_RECOVERY_MUTANTS,
   ...SCRIPTED_SHORTCUT_MUTANTS,
   ...SCRIPTED_SCRIPTS_MUTANTS,
+  ...SCRIPTED_PARTIAL_MUTANTS,
 ];

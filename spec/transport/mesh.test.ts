@@ -1,0 +1,177 @@
+/** Relaying and the verdicts on slow nodes, in virtual time. spec/simulation/partial checks progress under random faults. */
+import test from 'ava';
+import fc from 'fast-check';
+import { MalformedError } from '../../src/bytes.ts';
+import { decodeMeshFrame } from '../../src/codec/messages.ts';
+import { SLOW_HOLD_DOWN_MS, SLOW_LINK_HOLD_DOWN_MS } from '../../src/limits.ts';
+import { GONE } from '../../src/transport/hello.ts';
+import type { Link } from '../../src/transport/link.ts';
+import { CUT, starve } from '../simulation/partial/faults.ts';
+import { INTACT, type Machine, Site } from '../simulation/partial/site.ts';
+
+function add(machine: Machine, counter: string): void {
+  machine.execute({ type: 'sum', counter, amount: 1n }, () => {});
+}
+
+function started() {
+  const site = new Site(1, 3);
+  add(site.machines[0] as Machine, 'first');
+  site.runFor(1_500);
+  const { leader } = site;
+  const [follower, relay] = site.machines.filter((machine) => machine !== leader) as [Machine, Machine];
+  return { site, leader, follower, relay, term: leader.core.stats.term };
+}
+
+test('a broken link is relayed and logged, and is used again once it has healed', (t) => {
+  const { site, leader, follower, relay, term } = started();
+  const relays = () => [leader.mesh.relayOf(follower.node), follower.mesh.relayOf(leader.node)];
+  site.shape(leader, follower, CUT);
+  site.runFor(6_000);
+  t.deepEqual(relays(), [relay.node, relay.node]);
+  site.shape(leader, follower, INTACT);
+  site.runFor(8_000);
+  t.deepEqual(relays(), [undefined, undefined]);
+  t.deepEqual(leader.logged.slice(2), ['link down', 'link relayed', 'link up', 'link restored']);
+  t.is(site.leader.core.stats.term, term);
+});
+
+test('a slow link is bypassed until its hold-down has ended, or until the relay fails', (t) => {
+  for (const ends of ['hold-down', 'relay']) {
+    const { site, leader, follower, relay } = started();
+    site.shape(leader, follower, { latency: 100 });
+    site.runFor(3_000);
+    site.shape(leader, follower, INTACT);
+    site.runFor(10_000);
+    t.is(leader.mesh.relayOf(follower.node), relay.node);
+    if (ends === 'relay') relay.crash();
+    site.runFor(ends === 'relay' ? 10 : SLOW_LINK_HOLD_DOWN_MS);
+    t.is(leader.mesh.relayOf(follower.node), undefined);
+    t.true(leader.core.alive.has(follower.node));
+  }
+});
+
+test('a relayed peer that crashes becomes unreachable', (t) => {
+  const { site, leader, follower } = started();
+  site.shape(leader, follower, CUT);
+  site.runFor(2_000);
+  t.true(follower.core.alive.has(leader.node));
+  leader.crash();
+  site.runFor(200);
+  t.false(follower.core.alive.has(leader.node));
+});
+
+test('a peer that either end rejects gets no relayed link', (t) => {
+  for (const end of ['leader', 'follower'] as const) {
+    const { site, ...nodes } = started();
+    nodes[end].admit = () => ({ status: GONE, reason: 'it has lost its store' });
+    site.shape(nodes.leader, nodes.follower, CUT);
+    site.runFor(3_000);
+    t.deepEqual([nodes.leader.core.alive.size, nodes.follower.core.alive.size], [2, 2]);
+  }
+});
+
+test('a tunnel that loses a segment delivers nothing after it, and is replaced', (t) => {
+  const { site, leader, follower, relay } = started();
+  site.shape(leader, follower, CUT);
+  site.runFor(2_000);
+  const before = follower.mesh.linkTo(leader.node);
+  const hop = relay.mesh.linkTo(follower.node) as Link;
+  const send = hop.sendMesh.bind(hop);
+  let segments = 0;
+  hop.sendMesh = (message) => (message.type === 'segment' && segments++ === 0) || send(message);
+  site.runFor(1_000);
+  t.true(follower.core.alive.has(leader.node));
+  t.false(follower.mesh.linkTo(leader.node) === before);
+});
+
+test('a short pause costs the leader nothing', (t) => {
+  const { site, leader, follower, term } = started();
+  leader.host.pause(true);
+  site.runFor(350);
+  leader.host.pause(false);
+  site.runFor(3_000);
+  t.false(follower.mesh.isSlow(leader.node));
+  t.is(site.leader.core.stats.term, term);
+});
+
+test('a leader whose turns are long because it is working stays, and a starved one is replaced', (t) => {
+  for (const isWorking of [true, false]) {
+    const { site, leader } = started();
+    starve(site, leader, 20, 200);
+    site.every(
+      () => 10,
+      () => {
+        if (isWorking || leader.host.isAwake) leader.cpuTime += 8;
+      },
+    );
+    site.runFor(4_000);
+    t.is(site.leader === leader, isWorking);
+  }
+});
+
+test('leadership stops moving if whichever node leads becomes slow', (t) => {
+  const { site } = started();
+  for (const machine of site.machines) starve(site, machine, 20, 150, () => machine.core.stats.isLeader);
+  site.runFor(8_000);
+  const { term } = site.leader.core.stats;
+  site.runFor(20_000);
+  t.is(site.leader.core.stats.term, term);
+});
+
+test('a distant node stays ready, and is waited for again after it has recovered', (t) => {
+  const { site, leader, follower, relay } = started();
+  for (const peer of [leader, relay]) site.shape(follower, peer, { latency: 100 });
+  site.runFor(3_000);
+  t.true(leader.mesh.isSlow(follower.node));
+  t.true(follower.readiness.ready);
+  for (const peer of [leader, relay]) site.shape(follower, peer, INTACT);
+  site.runFor(SLOW_HOLD_DOWN_MS + 3_000);
+  t.false(leader.mesh.isSlow(follower.node));
+  t.deepEqual(leader.logged.slice(2), ['node is slow', 'node has recovered']);
+});
+
+test('a slow node is still used when a majority needs it', (t) => {
+  const { site, leader, follower, relay } = started();
+  for (const peer of [leader, relay]) site.shape(follower, peer, { latency: 60 });
+  site.runFor(3_000);
+  leader.crash();
+  const results: string[] = [];
+  site.runFor(1_000);
+  for (const machine of [follower, relay]) {
+    machine.execute({ type: 'sum', counter: 'first', amount: 1n }, ({ type }) => results.push(type));
+    machine.core.awaitSnapshot(
+      () => ({ close() {} }),
+      ({ type }) => results.push(type),
+    );
+  }
+  site.runFor(2_000);
+  t.deepEqual(results.sort(), ['counted', 'counted', 'snapshot', 'snapshot']);
+});
+
+test('a catch-up over narrow links sends each page once', (t) => {
+  const [wide = 0, narrow = 0] = [Infinity, 50].map((bytesPerMs) => {
+    const { site, leader, follower, relay } = started();
+    follower.crash();
+    for (let number = 0; number < 300; number += 1) add(leader, `${number}`.padEnd(500, '.'));
+    site.runFor(1_000);
+    for (const peer of [leader, relay]) site.shape(follower, peer, { bytesPerMs });
+    follower.receivedBytes = 0;
+    follower.start();
+    site.runFor(6_000);
+    t.is(follower.host.disk.counters.size, 301);
+    return follower.receivedBytes;
+  });
+  t.true(narrow < 1.1 * wide, `${narrow} bytes instead of ${wide}`);
+});
+
+test('a malformed probe or segment throws nothing but a MalformedError', (t) => {
+  fc.assert(
+    fc.property(fc.constantFrom(51, 52), fc.uint8Array({ max: 3, maxLength: 12 }), (code, bytes) => {
+      try {
+        t.truthy(decodeMeshFrame(Buffer.from([code, ...bytes])));
+      } catch (error) {
+        t.true(error instanceof MalformedError);
+      }
+    }),
+  );
+});
