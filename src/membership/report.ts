@@ -5,6 +5,7 @@ import type { Address } from '../cluster/configuration.ts';
 import { type Membership, membersOf } from '../cluster/membership.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
+import type { Links } from '../transport/links.ts';
 import type { LocalNode } from './members.ts';
 
 /** Tracks when each node last became reachable or unreachable. */
@@ -36,8 +37,7 @@ export function reportOf(
   membership: Membership | null,
   core: LocalNode | null,
   reachability: Reachability,
-  rejectionOf: (peer: Address) => string | null,
-  lookupErrorOf: (peer: Address) => string | null,
+  { rejectionOf, lookupErrorOf, mesh }: Pick<Links, 'rejectionOf' | 'lookupErrorOf' | 'mesh'>,
 ): ConfigReport {
   if (membership === null) return { actors: [], epoch: 0, nodes: [], leavers: [] };
   const { voters, leavers } = membersOf(membership);
@@ -47,11 +47,14 @@ export function reportOf(
     epoch: configuration.epoch,
     nodes: voters.map(({ address, name: id }) => {
       const lookupError = lookupErrorOf(address);
+      const via = mesh.relayOf(id);
       const node = {
         address,
         id,
         carriedOver: core?.members.carriedOver(id) ?? 0,
         ...(lookupError === null ? {} : { lookupError }),
+        ...(via === undefined ? {} : { via }),
+        ...(mesh.isSlow(id) ? { slow: true as const } : {}),
       };
       const since = reachability.since(id).toISOString();
       const isReached = core?.alive.has(id) ?? false;

@@ -226,7 +226,7 @@ export class Service implements NodeService {
 
   configuration(): ConfigReport {
     const { membership, core, reachability, links } = this.node;
-    return reportOf(membership, core, reachability, links.rejectionOf, links.lookupErrorOf);
+    return reportOf(membership, core, reachability, links);
   }
 
   readiness(): Readiness {

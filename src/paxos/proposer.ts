@@ -340,11 +340,13 @@ export class Proposer<T extends TypeConfig> {
         (machine.needsTime(state, command) && !environment.isSynchronized);
       if (isDropped) this.#commands = this.#commands.filter((other) => other !== command);
       else if (!machine.counts(state, command)) {
-        if (machine.conflicts(state, command, time)) {
+        // Other writers would wait in vain for a retry that can't arrive in time.
+        if (
+          machine.conflicts(state, command, time) &&
+          environment.lag(machine.origin(command)) < environment.reservation
+        ) {
           if (this.#reservation !== null) continue;
-          // Other writers would wait in vain for a retry that can't arrive in time.
-          if (environment.lag(machine.origin(command)) < environment.reservation)
-            this.#reservation = { conflict: command, until: environment.now };
+          this.#reservation = { conflict: command, until: environment.now };
         }
         state = machine.apply(state, command, time, this.#local.name);
       }
