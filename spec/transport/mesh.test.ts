@@ -112,7 +112,7 @@ test('a leader whose turns are long because it is working stays, and a starved o
 test('leadership stops moving if whichever node leads becomes slow', (t) => {
   const { site } = started();
   for (const machine of site.machines) starve(site, machine, 20, 150, () => machine.core.stats.isLeader);
-  site.runFor(8_000);
+  site.runFor(15_000);
   const { term } = site.leader.core.stats;
   site.runFor(20_000);
   t.is(site.leader.core.stats.term, term);

@@ -348,8 +348,8 @@ export class Mesh implements NetworkHealth {
       route.avoidsDirectUntil = 0;
       return null;
     }
-    // The delay is infinite until the peer has reported a new link.
-    if (delay < Infinity && topology.isWorse(delay, relay.delay))
+    // The delay is infinite until the peer has reported a new link, and outlasts a fault by up to three seconds.
+    if (delay < Infinity && topology.isWorse(Math.min(delay, this.#lagOf(direct)), relay.delay))
       route.avoidsDirectUntil = now + SLOW_LINK_HOLD_DOWN_MS;
     return isUnproven || now < route.avoidsDirectUntil ? relay : null;
   }
