@@ -231,7 +231,7 @@ export class Core implements LocalNode {
     const { leader, highestTerm } = this.#engine.shared;
     // A degraded node doesn't lead, so each write also waits behind the previous batch's round trip to the leader.
     if ((isDegraded ? 2 : 1) * network.majorityDelay >= commitTimeout)
-      return `a round trip to a majority takes ${network.majorityDelay * TICK_MS} ms`;
+      return 'a round trip to a majority takes too long for the commit timeout';
     if (!isDegraded) return null;
     if (leader === null && highestTerm !== null) return 'this node cannot reach the leader';
     const hasTimeouts = this.#requests.hasTimedOut || now - this.#timedOutAt < UNREADY_AFTER_TIMEOUT_TICKS;

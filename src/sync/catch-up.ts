@@ -9,6 +9,7 @@ import {
   CATCH_UP_DELAY_TICKS,
   CATCH_UP_TIMEOUT_TICKS,
   COUNTERS_PER_PAGE,
+  COUNTERS_PER_SLOW_PAGE,
   LAZY_FLUSH_SIZE,
   UNPACED_PAGES,
 } from '../limits.ts';
@@ -202,16 +203,17 @@ export class CatchUp {
     this.#engine.send(node, { type, start: run.start, after: run.after });
   }
 
+  #pageSizeFor(node: NodeId): number {
+    const isSlow = this.#engine.environment.network.isSlow(node);
+    return this.#options.pageSize ?? (isSlow ? COUNTERS_PER_SLOW_PAGE : COUNTERS_PER_PAGE);
+  }
+
   /** The page is a snapshot of the durable state. */
   #respond(to: NodeId, { start, after }: CatchUpMessage): void {
     const { store, shared } = this.#engine;
     const { commitPoint, purgePoint } = shared.durable;
     const isFull = compareVotes(purgePoint, start) > 0;
-    const page = store.above(
-      isFull ? null : start,
-      after || null,
-      this.#options.pageSize ?? COUNTERS_PER_PAGE,
-    );
+    const page = store.above(isFull ? null : start, after || null, this.#pageSizeFor(to));
     const votes: NamedVote[] = [];
     const others: string[] = [];
     let { until } = page;
@@ -245,7 +247,7 @@ export class CatchUp {
 
   #respondWithEntries(to: NodeId, { start, after }: CatchUpMessage): void {
     const { store, shared } = this.#engine;
-    const page = store.entriesAbove(start, after || null, this.#options.pageSize ?? COUNTERS_PER_PAGE);
+    const page = store.entriesAbove(start, after || null, this.#pageSizeFor(to));
     let bytes = 0;
     const last = page.rows.find((row) => {
       bytes += sizeOfRow(row);

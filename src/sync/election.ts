@@ -6,12 +6,12 @@ import {
   COUNTERS_PER_PAGE,
   DEGRADED_LEADER_GRACE_TICKS,
   ELECTION_STAGGER_TICKS,
-  HEALTHY_LEADER_TICKS,
   IDLE_HEARTBEAT_FACTOR,
   MAX_DEGRADED_LEADERS,
   MIN_ADAPTIVE_TIMEOUT_TICKS,
   MIN_TERM_TICKS,
   PROGRESS_HEARTBEAT_TICKS,
+  RECOVERED_AFTER_TICKS,
   scaleOf,
 } from '../limits.ts';
 import {
@@ -66,8 +66,8 @@ export class Election {
   #degradedAt = 0;
   /** The leader that this node wants to have replaced. It keeps using that leader until a majority agrees. */
   #distrusted: NodeId | null = null;
-  /** The degraded voters that `#planFence` has dealt with, and the tick of the term that it has planned. */
-  readonly #fenced = new Set<NodeId>();
+  /** The last tick in which each voter was degraded or unreachable, and the tick of the term that `#planFence` wants. */
+  readonly #unwellAt = new Map<NodeId, number>();
   #fenceAt = Infinity;
 
   constructor(options: ElectionOptions) {
@@ -143,7 +143,7 @@ export class Election {
   tick(): void {
     this.#reviewFreshness();
     this.#judgeLeader();
-    if (this.term !== null) this.#planFence();
+    this.#planFence();
     this.term?.tick();
     const { now, nodes } = this.#engine.environment;
     const interval = PROGRESS_HEARTBEAT_TICKS * scaleOf(nodes.length);
@@ -157,7 +157,7 @@ export class Election {
     const recent = this.#degradedLeaders;
     this.#distrusted = null;
     if (leader === undefined || !network.isDegraded(leader)) {
-      if (recent.length > 0 && now - this.#degradedAt >= HEALTHY_LEADER_TICKS) recent.length = 0;
+      if (recent.length > 0 && now - this.#degradedAt >= RECOVERED_AFTER_TICKS) recent.length = 0;
       return;
     }
     this.#degradedAt = now;
@@ -174,15 +174,16 @@ export class Election {
    * One more term makes them obsolete before they arrive.
    */
   #planFence(): void {
-    const { alive, network, now } = this.#engine.environment;
-    for (const node of alive) {
-      if (!network.isDegraded(node)) this.#fenced.delete(node);
-      else if (!this.#fenced.has(node)) {
-        this.#fenced.add(node);
-        if (network.lag(node) >= MIN_ADAPTIVE_TIMEOUT_TICKS + 2 * network.majorityLag)
-          this.#fenceAt = now + MIN_TERM_TICKS;
-      }
+    const { nodes, alive, network, now } = this.#engine.environment;
+    for (const node of nodes) {
+      if (alive.has(node) && !network.isDegraded(node)) continue;
+      // A link that was down lately has nothing old in its queue.
+      const isNews = now - (this.#unwellAt.get(node) ?? -Infinity) > RECOVERED_AFTER_TICKS;
+      const isQueued = network.lag(node) >= MIN_ADAPTIVE_TIMEOUT_TICKS + 2 * network.majorityLag;
+      if (isNews && isQueued) this.#fenceAt = now + MIN_TERM_TICKS;
+      this.#unwellAt.set(node, now);
     }
+    if (this.term === null && now >= this.#fenceAt) this.#fenceAt = Infinity;
   }
 
   #trusted(leader: Ballot | null): Ballot | null {
@@ -366,8 +367,7 @@ export class Election {
   #setTerm(term: Term | null): void {
     this.term?.end();
     this.term = term;
-    if (term === null) this.#fenced.clear();
-    if (term === null || this.#engine.environment.now >= this.#fenceAt) this.#fenceAt = Infinity;
+    if (this.#engine.environment.now >= this.#fenceAt) this.#fenceAt = Infinity;
     this.#engine.shared.ownTerm = term;
     this.#engine.livenessChanged();
   }

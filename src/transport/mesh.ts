@@ -190,6 +190,7 @@ export class Mesh implements NetworkHealth {
       for (const { tunnel } of this.#routes.values()) if (tunnel?.carrier === path.link) tunnel.close(reason);
     });
     route.direct = path;
+    route.history.reopened();
     owner.linkUp(path.link);
     log('info', 'link up', { peer, id, incarnation });
     this.#select(route);
@@ -304,7 +305,7 @@ export class Mesh implements NetworkHealth {
     const state = new Map<Address, number>();
     let hasChanged = false;
     for (const { address, direct, history } of this.#routes.values()) {
-      if (direct === null) continue;
+      if (direct === null || direct.prober?.isProven === false) continue;
       const delay = history.add(disk + (direct.prober?.delay(this.#now, this.#interval, this.#work) ?? 0));
       state.set(address, delay);
       hasChanged ||= delay !== this.#state.get(address);

@@ -17,6 +17,8 @@ const PADDING = Buffer.alloc(FULL_PACKET_BYTES);
  * They queue behind the link's other frames, and therefore measure progress rather than signs of life.
  */
 export class Prober {
+  /** Whether a probe has come back. */
+  isProven = false;
   readonly #send: (probe: Probe) => boolean;
   /** The peer's clock minus this node's, by the oldest unanswered probe. After a pause, that one has waited longest. */
   #offset: number | null = null;
@@ -52,6 +54,7 @@ export class Prober {
     this.#offset ??= sentAt - now;
     this.#peerWork = work;
     if (echo === null) return;
+    this.isProven = true;
     this.#confirmedAt = Math.min(now, echo);
     this.#roundTrip = now - this.#confirmedAt;
   }
@@ -70,6 +73,12 @@ export class Prober {
 /** The recent delays to one peer. They outlive the connection, so that a link that flaps counts as slow. */
 export class DelayHistory {
   readonly #samples: number[] = [];
+  /** The lowest sample on the current connection, so that a link that comes back slow isn't taken for fast at first. */
+  #lowest = Infinity;
+
+  reopened(): void {
+    this.#lowest = Infinity;
+  }
 
   flapped(): void {
     for (let count = 0; count < DELAY_RANK; count += 1) this.add(HEARTBEAT_TIMEOUT_MS);
@@ -78,7 +87,8 @@ export class DelayHistory {
   /** Returns the upper quartile, rounded down to two significant bits and to 8 ms, so that it rarely changes. */
   add(sample: number): number {
     if (this.#samples.push(sample) > DELAY_SAMPLES) this.#samples.shift();
-    const delay = this.#samples.toSorted((a, b) => b - a)[DELAY_RANK - 1] ?? 0;
+    this.#lowest = Math.min(this.#lowest, sample);
+    const delay = Math.max(this.#lowest, this.#samples.toSorted((a, b) => b - a)[DELAY_RANK - 1] ?? 0);
     const step = Math.max(8, 2 ** (Math.floor(Math.log2(delay)) - 1));
     return step * Math.floor(delay / step);
   }
