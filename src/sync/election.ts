@@ -6,13 +6,15 @@ import {
   COUNTERS_PER_PAGE,
   DEGRADED_LEADER_GRACE_TICKS,
   ELECTION_STAGGER_TICKS,
+  FLAPPING_LINK_MS,
+  HEALTHY_LEADER_TICKS,
   IDLE_HEARTBEAT_FACTOR,
   MAX_DEGRADED_LEADERS,
   MIN_ADAPTIVE_TIMEOUT_TICKS,
   MIN_TERM_TICKS,
   PROGRESS_HEARTBEAT_TICKS,
-  RECOVERED_AFTER_TICKS,
   scaleOf,
+  ticks,
 } from '../limits.ts';
 import {
   type Ballot,
@@ -157,7 +159,7 @@ export class Election {
     const recent = this.#degradedLeaders;
     this.#distrusted = null;
     if (leader === undefined || !network.isDegraded(leader)) {
-      if (recent.length > 0 && now - this.#degradedAt >= RECOVERED_AFTER_TICKS) recent.length = 0;
+      if (recent.length > 0 && now - this.#degradedAt >= HEALTHY_LEADER_TICKS) recent.length = 0;
       return;
     }
     this.#degradedAt = now;
@@ -178,7 +180,7 @@ export class Election {
     for (const node of nodes) {
       if (alive.has(node) && !network.isDegraded(node)) continue;
       // A link that was down lately has nothing old in its queue.
-      const isNews = now - (this.#unwellAt.get(node) ?? -Infinity) > RECOVERED_AFTER_TICKS;
+      const isNews = now - (this.#unwellAt.get(node) ?? -Infinity) > ticks(FLAPPING_LINK_MS);
       const isQueued = network.lag(node) >= MIN_ADAPTIVE_TIMEOUT_TICKS + 2 * network.majorityLag;
       if (isNews && isQueued) this.#fenceAt = now + MIN_TERM_TICKS;
       this.#unwellAt.set(node, now);

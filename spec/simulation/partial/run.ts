@@ -81,7 +81,7 @@ export function runPartialSeed(seed: number): Omit<RunReport, 'chosen' | 'slowes
     let pace = 400;
     const clients = new Clients(site, () => random.between(0, pace));
     clients.call(random.pick(machines), 'add');
-    site.runFor(random.between(900, 1_200));
+    site.runFor(random.between(1_000, 1_300));
     const damage = new Damage(site, random);
     FAULTS[fault](damage);
     const { healthy, roundTrip } = damage;
