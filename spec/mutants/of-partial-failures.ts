@@ -115,7 +115,7 @@ export const SCRIPTED_PARTIAL_MUTANTS: readonly TestedMutant[] = [
     name: 'a page in flight is requested again',
     breaks: 'Partial failures, 8',
     file: 'cluster/environment.ts',
-    from: 'dueAt + this.lag(node)',
+    from: 'dueAt + this.network.echoAge(node)',
     to: 'dueAt',
     test: ['transport/mesh.test.ts', 'a catch-up over narrow links'],
   },

@@ -3,11 +3,13 @@ import test from 'ava';
 import fc from 'fast-check';
 import { MalformedError } from '../../src/bytes.ts';
 import { decodeMeshFrame } from '../../src/codec/messages.ts';
-import { SLOW_HOLD_DOWN_MS, SLOW_LINK_HOLD_DOWN_MS } from '../../src/limits.ts';
+import { NO_ACKS } from '../../src/counter/acks.ts';
+import { SLOW_HOLD_DOWN_MS, SLOW_LINK_HOLD_DOWN_MS, ticks } from '../../src/limits.ts';
 import { GONE } from '../../src/transport/hello.ts';
 import type { Link } from '../../src/transport/link.ts';
 import { CUT, starve } from '../simulation/partial/faults.ts';
 import { INTACT, type Machine, Site } from '../simulation/partial/site.ts';
+import { numbered } from './nodes.ts';
 
 function add(machine: Machine, counter: string): void {
   machine.execute({ type: 'sum', counter, amount: 1n }, () => {});
@@ -124,10 +126,38 @@ test('a distant node stays ready, and is waited for again after it has recovered
   site.runFor(3_000);
   t.true(leader.mesh.isSlow(follower.node));
   t.true(follower.readiness.ready);
+  for (const { mesh } of site.machines)
+    t.deepEqual(
+      site.world.nodes.filter((node) => mesh.isToBlame(node)),
+      [follower.node],
+    );
   for (const peer of [leader, relay]) site.shape(follower, peer, INTACT);
   site.runFor(SLOW_HOLD_DOWN_MS + 3_000);
   t.false(leader.mesh.isSlow(follower.node));
   t.deepEqual(leader.logged.slice(2), ['node is slow', 'node has recovered']);
+});
+
+test('a node whose links flapped before a long partition is waited for as soon as that heals', (t) => {
+  const { site, leader, follower, relay } = started();
+  for (const [change, lasts] of [
+    [CUT, 1_000],
+    [INTACT, 500],
+    [CUT, 15_000],
+    [INTACT, 1_500],
+  ] as const) {
+    for (const peer of [leader, relay]) site.shape(follower, peer, change);
+    site.runFor(lasts);
+  }
+  t.true(follower.readiness.ready);
+  t.false(leader.mesh.isSlow(follower.node));
+});
+
+test('no reply is overdue while a long frame is still arriving', (t) => {
+  const { site, leader, follower } = started();
+  site.shape(leader, follower, { bytesPerMs: 10 });
+  follower.mesh.linkTo(leader.node)?.send(Array(40).fill(numbered(1, 'x'.repeat(500))), NO_ACKS);
+  site.runFor(1_000);
+  t.true(leader.mesh.echoAge(follower.node) >= ticks(1_000));
 });
 
 test('a slow node is still used when a majority needs it', (t) => {

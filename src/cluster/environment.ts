@@ -33,9 +33,11 @@ export interface NetworkHealth {
   isSlow(node: NodeId): boolean;
   /** Whether the node, which may be this one, lacks fast, direct links to a majority, although another node has them. */
   isDegraded(node: NodeId): boolean;
-  /** The ticks that a round trip to the peer takes right now. A reply may be in flight for that long. */
+  /** The ticks that a round trip to the peer takes right now. */
   lag(node: NodeId): number;
-  /** The same for the nearest majority, and its sustained value. Both are 0 without a majority. */
+  /** What the peer has sent in response to messages that are at least this many ticks old has arrived. */
+  echoAge(node: NodeId): number;
+  /** The lag of the nearest majority, and its sustained value. Both are 0 without a majority. */
   readonly majorityLag: number;
   readonly majorityDelay: number;
 }
@@ -44,6 +46,7 @@ const UNMEASURED: NetworkHealth = {
   isSlow: () => false,
   isDegraded: () => false,
   lag: () => 0,
+  echoAge: () => 0,
   majorityLag: 0,
   majorityDelay: 0,
 };
@@ -167,7 +170,7 @@ export class NodeEnvironment implements OriginEnvironment {
 
   /** Whether a reply that was due from `node` at the tick `dueAt` is lost, rather than queued on a link that still delivers. */
   isOverdue(node: NodeId, dueAt: number): boolean {
-    return this.now >= dueAt + this.lag(node);
+    return this.now >= dueAt + this.network.echoAge(node);
   }
 
   tick(): void {

@@ -19,7 +19,7 @@ import {
 } from '../transport/peer-routes.ts';
 
 interface CloneDetectorOptions {
-  readonly links: () => Pick<Links, 'alive' | 'requestPeer' | 'drop'>;
+  readonly links: () => Pick<Links, 'alive' | 'requestPeer' | 'drop' | 'mesh'>;
   /** The last process of node `id` that was connected to this node. */
   readonly remembered: (id: NodeId) => PeerMemory | null;
   readonly addressOf: (id: NodeId) => Address;
@@ -117,7 +117,10 @@ export class CloneDetector {
     const { links, addressOf } = this.#options;
     const instance: Instance = { identity, incarnation, boot };
     const query = { type: 'cloneCheck', id, instance, isLinked } as const;
-    const peers = [...links().alive()].filter((peer) => peer !== id).slice(0, MAX_CLONE_CHECK_PEERS);
+    const peers = [...links().alive()]
+      .filter((peer) => peer !== id)
+      .sort(links().mesh.nearestFirst)
+      .slice(0, MAX_CLONE_CHECK_PEERS);
     const responses = await Promise.all(
       peers.map((peer) =>
         queryPeer(links().requestPeer, addressOf(peer), query, cloneReportSchema, CLONE_CHECK_TIMEOUT_MS),

@@ -32,7 +32,9 @@ import { checkVersion } from './admission.ts';
 import type { LocalNode } from './members.ts';
 
 interface ReconfigurationOptions {
-  readonly links: Pick<Links, 'identify' | 'helloResults' | 'requestPeer'>;
+  readonly links: Pick<Links, 'identify' | 'helloResults' | 'requestPeer'> & {
+    readonly mesh: Pick<Links['mesh'], 'nearestFirst' | 'isSlow'>;
+  };
   /** Sends a handshake to each address. The results appear in `links.helloResults`. */
   readonly greet: (addresses: readonly Address[]) => Promise<unknown>;
   /** Returns null if this node has left the cluster in the meantime. */
@@ -63,7 +65,9 @@ export class Reconfiguration {
     const isVoter = voters.some(({ name }) => name === membership.self);
     if (!isVoter || !core.members.isCaughtUp) {
       const reached = voters.filter(({ name }) => core.alive.has(name));
-      const to = caughtUpVoters(core)[0] ?? (isVoter ? undefined : reached[0]);
+      const { nearestFirst } = this.#options.links.mesh;
+      const nearest = (among: typeof voters) => among.toSorted((a, b) => nearestFirst(a.name, b.name))[0];
+      const to = nearest(caughtUpVoters(core)) ?? (isVoter ? undefined : nearest(reached));
       if (to !== undefined) return forward(this.#options.links.requestPeer, to.address, request);
       if (!isVoter)
         return unavailable(
@@ -100,7 +104,7 @@ export class Reconfiguration {
    */
   async #awaitTransfer(core: LocalNode, { awaited }: ProbeResult): Promise<boolean> {
     const missing = () => awaited.filter((address) => !isAlive(core, address));
-    const isDone = () => isTransferred(core) && missing().length === 0;
+    const isDone = () => isTransferred(core, this.#options) && missing().length === 0;
     for (let waited = 0; waited < TRANSFER_TIMEOUT_MS; waited += GOSSIP_INTERVAL_MS) {
       if (await until(isDone, GOSSIP_INTERVAL_MS)) return true;
       // A node that has moved may not have known its new address at the first handshake, and no other node dials it
@@ -190,12 +194,14 @@ function isAlive({ members, alive }: LocalNode, address: Address): boolean {
   return voter !== undefined && alive.has(voter.name);
 }
 
-/** Whether a majority of the voters is reachable, and all of those have finished the state transfer. */
-function isTransferred({ members, alive }: LocalNode): boolean {
+/** Whether a majority of the voters has finished the state transfer, including all that are reachable and not slow. */
+function isTransferred({ members, alive }: LocalNode, { links }: ReconfigurationOptions): boolean {
   const { voters } = membersOf(members.membership);
-  const reached = voters.filter(({ name }) => alive.has(name));
+  const isDone = (node: NodeId) => members.carriedOver(node) === 1;
+  const reached = voters.map(({ name }) => name).filter((node) => alive.has(node));
   return (
-    reached.length >= majority(voters.length) && reached.every(({ name }) => members.carriedOver(name) === 1)
+    reached.filter(isDone).length >= majority(voters.length) &&
+    reached.every((node) => isDone(node) || links.mesh.isSlow(node))
   );
 }
 
@@ -284,6 +290,7 @@ async function latestEpoch(
 ): Promise<number> {
   const { self } = members.membership;
   const linked = membersOf(members.membership).voters.filter(({ name }) => name !== self && alive.has(name));
+  linked.sort((a, b) => links.mesh.nearestFirst(a.name, b.name));
   const queried = [...new Set([...linked.map(({ address }) => address), ...awaited])].slice(
     0,
     MAX_CLONE_CHECK_PEERS,

@@ -54,7 +54,7 @@ export function reportOf(
         carriedOver: core?.members.carriedOver(id) ?? 0,
         ...(lookupError === null ? {} : { lookupError }),
         ...(via === undefined ? {} : { via }),
-        ...(mesh.isSlow(id) ? { slow: true as const } : {}),
+        ...(mesh.isToBlame(id) ? { slow: true as const } : {}),
       };
       const since = reachability.since(id).toISOString();
       const isReached = core?.alive.has(id) ?? false;

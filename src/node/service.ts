@@ -76,7 +76,7 @@ export class Service implements NodeService {
     if (isolation?.isLasting) done(isolated(isolation.reason));
     else this.execute({ type: 'local read', counter }, done);
   });
-  /** Consecutive ticks in which this node was not part of a majority. */
+  /** Consecutive ticks in which this node was not part of a majority, or was too slow to serve. */
   #isolatedFor = 0;
 
   /** The number of exports that are running. */
@@ -106,7 +106,7 @@ export class Service implements NodeService {
   /** Call this every TICK_MS. */
   tick(): void {
     this.node.core?.tick();
-    this.#isolatedFor = this.node.core?.hasMajority ? 0 : this.#isolatedFor + 1;
+    this.#isolatedFor = this.#isServing ? 0 : this.#isolatedFor + 1;
     this.#watches.tick();
     this.node.links.tick();
     this.node.clock.tick();
@@ -249,8 +249,15 @@ export class Service implements NodeService {
     return { isSynchronized, wallOffset };
   }
 
+  get #isServing(): boolean {
+    const { core } = this.node;
+    return core?.hasMajority === true && core.impairment === null;
+  }
+
   isolation(): Isolation | null {
-    if (this.node.core?.hasMajority) return null;
+    // An impaired node keeps trying until it disconnects its clients.
+    if (this.#isServing || (this.node.core?.hasMajority && this.#isolatedFor < ISOLATION_GRACE_TICKS))
+      return null;
     return { reason: this.readiness().reason, isLasting: this.#isolatedFor >= ISOLATION_GRACE_TICKS };
   }
 

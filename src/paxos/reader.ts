@@ -1,4 +1,4 @@
-import { MAX_BACKOFF_TICKS, WATERMARK_POLL_INTERVAL_TICKS } from '../limits.ts';
+import { MAX_BACKOFF_TICKS, SLOW_DELAY_MS, ticks, WATERMARK_POLL_INTERVAL_TICKS } from '../limits.ts';
 import {
   compareBallots,
   compareVotes,
@@ -175,7 +175,8 @@ export class Reader<T extends TypeConfig> {
     const round = this.#rounds.find(({ id }) => id.sequence === sequence && id.incarnation === incarnation);
     if (round === undefined || round.stage !== 'asking' || round.answers.has(from)) return;
     // The read would have to wait until the slow node has delivered its pending increments.
-    if (answer.watermark !== null && !round.all && isDispensable(this.#environment, from)) return;
+    const wouldWait = answer.watermark !== null && this.#environment.lag(from) >= ticks(SLOW_DELAY_MS);
+    if (wouldWait && !round.all && isDispensable(this.#environment, from)) return;
     // Departing nodes may have pending increments, but they don't vote.
     if (this.#environment.nodes.includes(from)) round.answers.set(from, answer);
     const { chosen, commitPoint, watermark } = answer;

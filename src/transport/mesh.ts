@@ -17,6 +17,7 @@ import {
   FLAPPING_LINK_MS,
   LINK_PROBE_INTERVAL_MS,
   RELAY_DELAY_MS,
+  SLOW_HOLD_DOWN_MS,
   SLOW_LINK_HOLD_DOWN_MS,
   STABLE_LINK_MS,
   scaleOf,
@@ -216,8 +217,22 @@ export class Mesh implements NetworkHealth {
     return this.#reachable.get(peer)?.via;
   }
 
+  /** Sorts peers by their chance to answer an HTTP request in time. Those are never relayed. */
+  readonly nearestFirst = (a: NodeId, b: NodeId): number => {
+    const distance = (peer: NodeId) => (this.relayOf(peer) === undefined ? Number(this.isSlow(peer)) : 2);
+    return distance(a) - distance(b);
+  };
+
   isSlow(node: NodeId): boolean {
     return this.#reachable.get(node)?.slowness.isConfirmed === true;
+  }
+
+  /** Whether an operator should look at `node`, which may be this one. To a slow node, all of its peers seem slow. */
+  isToBlame(node: NodeId): boolean {
+    const self = this.#settings?.id ?? '';
+    if (node === self)
+      return this.isDegraded(self) && [...this.#reachable.keys()].some((peer) => this.isSlow(peer));
+    return this.isSlow(node) && (this.isDegraded(node) || !this.isDegraded(self));
   }
 
   isDegraded(node: NodeId): boolean {
@@ -229,6 +244,12 @@ export class Mesh implements NetworkHealth {
   lag(node: NodeId): number {
     const route = this.#reachable.get(node);
     return Math.floor(Math.max(this.#lagOf(route?.direct), this.#lagOf(route?.relayed)) / TICK_MS);
+  }
+
+  echoAge(node: NodeId): number {
+    const route = this.#reachable.get(node);
+    const echoes = [route?.direct, route?.relayed].map((path) => path?.prober?.confirmedAt ?? this.#now);
+    return Math.floor((this.#now - Math.min(...echoes)) / TICK_MS);
   }
 
   /** Call this every TICK_MS. Unlike timeouts, probes follow elapsed time, because a starved process misses most ticks. */
@@ -376,7 +397,8 @@ export class Mesh implements NetworkHealth {
   #meet(route: Route, theirs: Hello): void {
     const elsewhere = this.#reachable.get(theirs.id);
     if (elsewhere !== undefined && elsewhere !== route) this.#disconnect(elsewhere, REPLACED);
-    if (route.hello?.id !== theirs.id || route.hello.boot !== theirs.boot) {
+    const isOutdated = route.active === null && this.#now - route.lostAt > SLOW_HOLD_DOWN_MS;
+    if (isOutdated || route.hello?.id !== theirs.id || route.hello.boot !== theirs.boot) {
       this.#disconnect(route, REPLACED);
       this.#topology.forget(route.address);
       route.history = new DelayHistory();
@@ -434,7 +456,11 @@ export class Mesh implements NetworkHealth {
 
   #forward(from: Link, segment: Segment): void {
     const to = this.#routes.get(segment.peer)?.direct;
-    const isSent = to?.prober && to.link.sendMesh({ ...segment, isForwarded: true, peer: from.peer });
+    // Segments bypass the outbox, and would starve this node's own messages in it.
+    const isSent =
+      to?.prober &&
+      !to.link.isCongested &&
+      to.link.sendMesh({ ...segment, isForwarded: true, peer: from.peer });
     if (!isSent) reset(from, segment);
   }
 

@@ -24,14 +24,14 @@ export class Prober {
   #offset: number | null = null;
   #roundTrip = 0;
   /** The latest echo. What the peer sent in response to anything before this time has arrived. */
-  #confirmedAt: number;
+  confirmedAt: number;
   #peerWork = 0;
   #sent = 0;
   #sentState: LinkState | null = null;
 
   /** `send` returns false if it drops the probe. */
   constructor(now: number, send: (probe: Probe) => boolean) {
-    this.#confirmedAt = now;
+    this.confirmedAt = now;
     this.#send = send;
   }
 
@@ -55,13 +55,13 @@ export class Prober {
     this.#peerWork = work;
     if (echo === null) return;
     this.isProven = true;
-    this.#confirmedAt = Math.min(now, echo);
-    this.#roundTrip = now - this.#confirmedAt;
+    this.confirmedAt = Math.min(now, echo);
+    this.#roundTrip = now - this.confirmedAt;
   }
 
   /** The latest round trip, or more if the next echo is overdue. That can take an `interval` at each end. */
   lag(now: number, interval: number): number {
-    return Math.max(this.#roundTrip, now - this.#confirmedAt - 2 * interval);
+    return Math.max(this.#roundTrip, now - this.confirmedAt - 2 * interval);
   }
 
   /** The part of the lag that work at either end doesn't explain. A busy leader's successor would be just as busy. */
