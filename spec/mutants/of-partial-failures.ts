@@ -29,14 +29,6 @@ export const PARTIAL_MUTANTS: readonly Mutant[] = [
     isPartial,
   },
   {
-    name: 'a link that flaps counts as healthy',
-    breaks: 'Partial failures, 1',
-    file: 'transport/mesh.ts',
-    from: 'if (isReopened && ',
-    to: 'if (false && ',
-    isPartial,
-  },
-  {
     name: 'reads wait for slow nodes',
     breaks: 'Partial failures, 5',
     file: 'paxos/reader.ts',
@@ -79,6 +71,14 @@ export const PARTIAL_MUTANTS: readonly Mutant[] = [
 ];
 
 export const SCRIPTED_PARTIAL_MUTANTS: readonly TestedMutant[] = [
+  {
+    name: 'a link that flaps counts as healthy',
+    breaks: 'Partial failures, 1',
+    file: 'transport/mesh.ts',
+    from: 'if (isReopened && ',
+    to: 'if (false && ',
+    test: ['transport/mesh.test.ts', 'a node counts as slow if'],
+  },
   {
     name: 'a tunnel continues after a lost segment',
     breaks: 'Partial failures, 4',

@@ -52,6 +52,29 @@ test('a slow link is bypassed until its hold-down has ended, or until the relay 
   }
 });
 
+test('a node counts as slow if its links are lost again soon after they have reopened', (t) => {
+  const { site, leader, follower, relay } = started();
+  for (const isSlow of [false, true]) {
+    for (const change of [CUT, INTACT]) {
+      for (const peer of [leader, relay]) site.shape(follower, peer, change);
+      site.runFor(1_000);
+    }
+    t.is(leader.mesh.isSlow(follower.node), isSlow);
+  }
+});
+
+test('a leader with a slow disk is replaced', (t) => {
+  const { site, leader, follower } = started();
+  leader.host.diskSlowness = 500;
+  site.every(
+    () => 50,
+    () => add(follower, 'first'),
+  );
+  site.runFor(5_000);
+  t.true(follower.mesh.isSlow(leader.node));
+  t.false(site.leader === leader);
+});
+
 test('a relayed peer that crashes becomes unreachable', (t) => {
   const { site, leader, follower } = started();
   site.shape(leader, follower, CUT);
