@@ -8,7 +8,7 @@ import { SLOW_HOLD_DOWN_MS, SLOW_LINK_HOLD_DOWN_MS, ticks } from '../../src/limi
 import { GONE } from '../../src/transport/hello.ts';
 import type { Link } from '../../src/transport/link.ts';
 import { CUT, starve } from '../simulation/partial/faults.ts';
-import { INTACT, type Machine, Site } from '../simulation/partial/site.ts';
+import { INTACT, type Machine, Site, type Wire } from '../simulation/partial/site.ts';
 import { numbered } from './nodes.ts';
 
 function add(machine: Machine, counter: string): void {
@@ -73,6 +73,27 @@ test('a leader with a slow disk is replaced', (t) => {
   site.runFor(5_000);
   t.true(follower.mesh.isSlow(leader.node));
   t.false(site.leader === leader);
+});
+
+test('a node that returns from a partition relays at once, and those that depend on it are ready', (t) => {
+  const site = new Site(1, 5);
+  const [hub, ...leaves] = site.machines as [Machine, ...Machine[]];
+  const shape = (ofHub: Partial<Wire>, ofOthers: Partial<Wire>) => {
+    for (const [a, b] of site.pairs) site.shape(a, b, a === hub || b === hub ? ofHub : ofOthers);
+  };
+  for (const leaf of leaves)
+    site.every(
+      () => 100,
+      () => add(leaf, 'first'),
+    );
+  site.runFor(1_500);
+  shape(CUT, INTACT);
+  site.runFor(2_000);
+  shape(INTACT, CUT);
+  site.runFor(1_500);
+  for (const { core } of leaves) t.is(core.alive.size, 5);
+  site.runFor(2_000);
+  for (const { readiness } of leaves) t.true(readiness.ready, readiness.reason);
 });
 
 test('a relayed peer that crashes becomes unreachable', (t) => {

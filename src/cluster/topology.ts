@@ -17,6 +17,11 @@ export class Topology {
   /** Longer delays are slow. Infinity while no node is known to have direct links to a majority. */
   threshold = Infinity;
   readonly #degraded = new Map<Address, Suspicion>();
+  readonly #isReachable: (node: Address) => boolean;
+
+  constructor(isReachable: (node: Address) => boolean) {
+    this.#isReachable = isReachable;
+  }
 
   /** The delay of a direct link, or Infinity if there is none. The worse end counts, because a slow node reports late. */
   delay(a: Address, b: Address): number {
@@ -30,7 +35,9 @@ export class Topology {
 
   /** The delay of the slower hop. */
   delayVia(from: Address, via: Address, to: Address): number {
-    return this.states.has(via) ? Math.max(this.delay(from, via), this.delay(via, to)) : Infinity;
+    const reported = this.states.get(via)?.get(to) ?? Infinity;
+    // The last state of an unreachable node may predate its link to the relay.
+    return Math.max(this.delay(from, via), reported, this.#isReachable(to) ? this.delay(via, to) : 0);
   }
 
   /** One relay is enough: two nodes that each have links to a majority have a neighbor in common. */
@@ -59,12 +66,12 @@ export class Topology {
   }
 
   /** Updates the verdicts. `elapsed` is the time since the last call, in milliseconds. */
-  review(elapsed: number, isReachable: (node: Address) => boolean): void {
+  review(elapsed: number): void {
     const known = this.voters.filter((node) => this.states.has(node));
     const delays = new Map(known.map((node) => [node, this.ofMajority((voter) => this.delay(node, voter))]));
     this.threshold = this.#thresholdOver(Math.min(...delays.values()));
     for (const [node, delay] of delays) {
-      if (!isReachable(node)) continue;
+      if (!this.#isReachable(node)) continue;
       const suspicion = this.#degraded.get(node) ?? new Suspicion();
       this.#degraded.set(node, suspicion);
       suspicion.review(delay, this, elapsed);

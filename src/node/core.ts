@@ -22,7 +22,7 @@ import { type LocalNode, Members } from '../membership/members.ts';
 import { Peers } from '../membership/peers.ts';
 import { Upgrade } from '../membership/upgrade.ts';
 import { isTermBallot, type NodeId } from '../paxos/ballot.ts';
-import { majority } from '../paxos/environment.ts';
+import { hasResponsiveMajority, majority } from '../paxos/environment.ts';
 import { withReadErrors } from '../store/store.ts';
 import { CatchUp } from '../sync/catch-up.ts';
 import { Election, type Freshness } from '../sync/election.ts';
@@ -234,6 +234,8 @@ export class Core implements LocalNode {
       return 'a round trip to a majority takes too long for the commit timeout';
     if (!isDegraded) return null;
     if (leader === null && highestTerm !== null) return 'this node cannot reach the leader';
+    // It only depends on relays, so any timeouts are from before they took over.
+    if (hasResponsiveMajority(this.#environment)) return null;
     const hasTimeouts = this.#requests.hasTimedOut || now - this.#timedOutAt < UNREADY_AFTER_TIMEOUT_TICKS;
     return hasTimeouts ? 'this node is slower than its peers, and its requests are timing out' : null;
   }

@@ -142,7 +142,10 @@ export function majorityAlive(environment: Environment): boolean {
 
 /** Whether `node` is slow, and a majority of the voters isn't. Its messages may then be ignored, as if it were dead. */
 export function isDispensable(environment: Environment, node: NodeId): boolean {
-  if (!environment.isLinked(node) || environment.isResponsive(node)) return false;
+  return environment.isLinked(node) && !environment.isResponsive(node) && hasResponsiveMajority(environment);
+}
+
+export function hasResponsiveMajority(environment: Environment): boolean {
   const { nodes } = environment;
   return nodes.filter((other) => environment.isResponsive(other)).length >= majority(nodes.length);
 }

@@ -132,7 +132,7 @@ export class Mesh implements NetworkHealth {
   majorityLag = 0;
   majorityDelay = 0;
   readonly #options: MeshOptions;
-  readonly #topology = new Topology();
+  readonly #topology = new Topology((node) => this.#routes.get(node)?.active !== null);
   readonly #routes = new Map<Address, Route>();
   readonly #reachable = new Map<NodeId, Route>();
   /** Null while this node has no configuration. */
@@ -297,7 +297,7 @@ export class Mesh implements NetworkHealth {
     // A starved node loses its links all the time, and needs its peers' last states to see that they are healthy.
     for (const { address, active, lostAt } of this.#routes.values())
       if (active === null && this.#now - lostAt > STABLE_LINK_MS) topology.states.delete(address);
-    topology.review(elapsed, (node) => this.#routes.get(node)?.active !== null);
+    topology.review(elapsed);
     const delayOf = ({ address, via }: Route) =>
       via === undefined ? topology.delay(self, address) : topology.delayVia(self, via, address);
     for (const route of this.#routes.values()) {
