@@ -30,7 +30,7 @@ export const tail: Bench = {
   description:
     "tail latency under a rate limiter's load, over several checkpoints, vs. Valkey and another commit",
   seconds: 200,
-  burnIn: 20,
+  burnIn: 30,
   rate: 3_000,
   limit: 3_000_000,
   nodes: 3,
