@@ -1,5 +1,5 @@
 /** `execute` on an in-process cluster, for tests that need real entries and holds. */
-import { allOrNothing, type LocalView } from '../../src/api/all-or-nothing.ts';
+import type { LocalView } from '../../src/api/all-or-nothing.ts';
 import type { Execute, Part, Request, Result } from '../../src/api/execute.ts';
 import { holdKey, type KeyName, plainKey, withKey } from '../../src/api/keys.ts';
 import { held } from '../../src/counter/hold-groups.ts';
@@ -8,8 +8,8 @@ import type { PlaceHold } from '../../src/counter/ops/hold.ts';
 import { latestValue, NOTHING, valueAt } from '../../src/counter/value.ts';
 import { MAX_RETENTION_MS } from '../../src/limits.ts';
 import type { Core } from '../../src/node/core.ts';
-import { submit } from '../../src/node/service.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
+import { type Intercept, TestService, type TestServiceOptions } from '../node/test-service.ts';
 
 export const REASONS = { addressOf: String, doubts: () => '', rejection: () => null };
 const UNBOUNDED = { min: null, max: null, limits: [], expiry: null } as const;
@@ -21,31 +21,18 @@ export class ApiCluster {
     this.cluster = cluster;
   }
 
-  /** Requests make progress only during `run`. */
+  /** The service of the node's current run. Time passes only during `run`, or when the test ticks. */
+  serviceAt(node: string, options: TestServiceOptions = {}): TestService {
+    return new TestService({ cluster: this.cluster, node, ticksManually: true, ...options });
+  }
+
   executeAt(node: string): Execute {
-    const execute: Execute = (request, done) => {
-      const respond = done as (result: Result) => void;
-      if (request.type === 'export' || request.type === 'horizon')
-        throw new TypeError('backups are not supported');
-      if (request.type === 'all or nothing') allOrNothing(execute, request, respond, this.viewAt(node));
-      else submit(this.cluster.testNode(node).core, request, REASONS, respond);
-    };
-    return execute;
+    return this.serviceAt(node).execute;
   }
 
-  viewAt(node: string): LocalView {
-    const testNode = this.cluster.testNode(node);
-    return viewOf(testNode.core, testNode);
-  }
-
-  /** Runs the cluster until `request` has its result. */
-  run<R extends Request>(request: R, execute = this.executeAt('a')): Result<R['type']> {
-    const results: Result<R['type']>[] = [];
-    execute(request, (result) => results.push(result));
-    this.cluster.quiet();
-    for (let ticks = 0; results.length === 0 && ticks < 1_000; ticks += 1) this.cluster.tick(1);
-    if (results.length !== 1) throw new Error(`expected one result, got ${results.length}`);
-    return results[0] as Result<R['type']>;
+  /** Runs the cluster until `request` has its result. By default, node a executes it. */
+  run<R extends Request>(request: R, execute?: Execute): Result<R['type']> {
+    return this.serviceAt('a').run(request, execute);
   }
 
   /** Each counter as `value+held`. */
@@ -72,18 +59,14 @@ type Fault = 'request lost' | 'reply lost' | 'unavailable';
 
 /** A coordinator on node b whose operations suffer `faults`, which are keyed by operation type and counter. It sends all parts at once. */
 export function faulty(api: ApiCluster, faults: Readonly<Record<string, Fault>>): Execute {
-  const execute = api.executeAt('b');
-  const lossy: Execute = (request, done) => {
-    const respond = done as (result: Result) => void;
-    if (request.type === 'all or nothing')
-      return allOrNothing(lossy, request, respond, { ...api.viewAt('b'), peek: () => null });
+  const intercept: Intercept = ({ request, proceed, respond }) => {
     const fault =
       request.type === 'operations' ? faults[`${request.operations[0]?.type} ${request.counter}`] : undefined;
     if (fault === 'unavailable') respond({ type: 'unavailable', reason: 'overloaded' });
     else if (fault === 'request lost') respond({ type: 'unknown' });
-    else execute(request, fault === undefined ? done : () => respond({ type: 'unknown' }));
+    else proceed(fault === undefined ? respond : () => respond({ type: 'unknown' }));
   };
-  return lossy;
+  return api.serviceAt('b', { intercept, peek: () => null }).execute;
 }
 
 export function part(name: string, amount: bigint, bounds: Partial<Part> = {}): Part {

@@ -3,7 +3,6 @@ import test from 'ava';
 import type { Request } from '../../src/api/execute.ts';
 import { type KeyName, parseKey, plainKey } from '../../src/api/keys.ts';
 import { metered, ProtocolMetrics } from '../../src/api/metrics.ts';
-import type { NodeService } from '../../src/api/service.ts';
 import type { Client } from '../../src/auth/access.ts';
 import type { Allowance } from '../../src/auth/creation-quotas.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
@@ -20,7 +19,7 @@ function setUp(allowance: Allowance) {
   const metrics = new ProtocolMetrics();
   const execute = client.limit({
     execute: metered(api.executeAt('b'), metrics),
-    service: { now: 0 } as NodeService,
+    service: api.serviceAt('b'),
   });
   const send = (request: Request) => {
     const result = api.run(request, execute);

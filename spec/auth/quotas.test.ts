@@ -1,13 +1,13 @@
 import test from 'ava';
-import type { Result } from '../../src/api/execute.ts';
+import type { Execute, Result } from '../../src/api/execute.ts';
 import { plainKey, withKey } from '../../src/api/keys.ts';
 import type { Client } from '../../src/auth/access.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
-import { zero } from '../../src/counter/state.ts';
 import { MAX_RETENTION_MS, MAX_WAITING_PER_TOKEN, MAX_WATCHERS_PER_TOKEN } from '../../src/limits.ts';
-import { apiOf, type StubService, stubService, voteAt } from '../http/harness.ts';
+import { TestCluster } from '../engine/test-cluster.ts';
+import { apiOf, responding, TestService } from '../node/test-service.ts';
 import { listOf, tokensOf } from './access.ts';
 
 const ALL = { add: ['*'], read: ['*'] };
@@ -15,24 +15,32 @@ const ALL = { add: ['*'], read: ['*'] };
 type Done = (result: Result) => void;
 
 /** The requests that a client can make, within its quotas. */
-function limited(found: Client | null, service: StubService) {
+function limited(found: Client | null, service: TestService) {
   const client = found as Client;
-  const execute = client.limit(apiOf(service));
+  const withinLimits = client.limit(apiOf(service));
+  const execute: Execute = (request, done) => {
+    withinLimits(request, done);
+    service.cluster.quiet();
+  };
   return {
     increment: (counter: string, amount: bigint, done: Done) =>
       execute({ type: 'sum', counter, amount }, done),
     apply: (counter: string, operations: BatchedOperation[], done: Done) =>
       execute({ type: 'operations', counter, operations }, done),
-    watch: (counter: string, done: Done) => client.watch(service, counter, done),
+    /** Reports only failures. */
+    watch: (counter: string, done: Done) =>
+      client.watch(service, counter, (result) => result.type === 'read' || done(result)),
   };
 }
 
 /** A service that holds increments until the test releases them, and two tokens that share it. */
 function shared() {
   const waiting: (() => void)[] = [];
-  const service = stubService({
-    increment: (_name, _amount, done) => waiting.push(() => done({ type: 'recorded' })),
-    watch: () => () => {},
+  const service = new TestService({
+    intercept({ request, proceed, respond }) {
+      if (request.type === 'sum') waiting.push(() => respond({ type: 'recorded' }));
+      else proceed();
+    },
   });
   const tokens = tokensOf({ greedy: ALL, other: ALL });
   const as = (name: string) => limited(tokens.authenticate(name, null), service);
@@ -73,7 +81,7 @@ test('a token has a limit on event streams, which does not affect other tokens',
 });
 
 test('a token that has used up its quota of new counters can still write to existing ones', (t) => {
-  const service = stubService();
+  const service = new TestService();
   const tokens = tokensOf({ greedy: { ...ALL, newCounters: 2 } });
   const client = limited(tokens.authenticate('greedy', null), service);
   const add = (name: string) => {
@@ -104,7 +112,7 @@ test("a token's quotas are shared by HTTP and Redis", (t) => {
   const { as, tokens, service } = shared();
   const results: Result[] = [];
   const collect = (result: Result) => results.push(result);
-  const [http, redis] = [as('greedy'), limited(tokens.authenticate('greedy', null), { ...service })];
+  const [http, redis] = [as('greedy'), limited(tokens.authenticate('greedy', null), service)];
   for (let count = 0; count < MAX_WATCHERS_PER_TOKEN; count += 1) http.watch('a', collect);
   redis.watch('a', collect);
   t.true(isRejected(results.pop()), 'streams');
@@ -130,7 +138,7 @@ test("a transaction that would exceed a token's limit is rejected as a whole", (
 test('only requests that can store a record use the quota of new counters', (t) => {
   const client = limited(
     tokensOf({ greedy: { ...ALL, newCounters: 1 } }).authenticate('greedy', null),
-    stubService(),
+    new TestService(),
   );
   const results: Result[] = [];
   const collect = (result: Result) => results.push(result);
@@ -143,10 +151,8 @@ test('only requests that can store a record use the quota of new counters', (t) 
 });
 
 test('a missing counter counts as new even though its read has a vote', (t) => {
-  const vote = { ...voteAt(7), state: zero };
-  const service = stubService({
-    value: (_, done) => done({ type: 'read', vote, time: 0, unresponsive: [] }),
-  });
+  const service = new TestService({ cluster: TestCluster.led(), node: 'a' });
+  t.like(service.run({ type: 'local read', counter: 'a' }), { vote: { state: { exists: false } } });
   const client = limited(
     tokensOf({ greedy: { ...ALL, newCounters: 1 } }).authenticate('greedy', null),
     service,
@@ -157,7 +163,11 @@ test('a missing counter counts as new even though its read has a vote', (t) => {
 });
 
 test('a counter that the node cannot look up counts as new', (t) => {
-  const service = stubService({ value: (_, done) => done({ type: 'unavailable', reason: 'no majority' }) });
+  const service = new TestService({
+    intercept: responding(({ request }) =>
+      request.type === 'local read' ? { type: 'unavailable', reason: 'no majority' } : null,
+    ),
+  });
   const client = limited(
     tokensOf({ greedy: { ...ALL, newCounters: 1 } }).authenticate('greedy', null),
     service,

@@ -62,6 +62,6 @@ installed('the counters add up to what redis-benchmark sent', async (t) => {
     'the warm-up is included in the sum, but not measured',
   );
   await load.close();
-  service.increment(keys.name(0), 1n, () => {});
+  service.run({ type: 'sum', counter: keys.name(0), amount: 1n });
   await t.throwsAsync(load.close(), { instanceOf: WrongSum });
 });

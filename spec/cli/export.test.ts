@@ -7,6 +7,7 @@ import { exportCounters } from '../../src/cli/export.ts';
 import { EXPORTED_PER_TURN } from '../../src/limits.ts';
 import { eventually, ProcessCluster } from '../cluster/processes.ts';
 import { exported, serve } from '../http/harness.ts';
+import { responding } from '../node/test-service.ts';
 import { countersIn, fileWith, HOLD, recordsIn } from './backups.ts';
 import { quorate } from './quorate.ts';
 
@@ -20,8 +21,8 @@ function* broken() {
 
 test('an interrupted export to a file starts over, and names the unreachable nodes', async (t) => {
   const { port, service } = await serve(t, {
-    export: (_, done) =>
-      done(
+    intercept: ({ respond }) =>
+      respond(
         service.calls.length === 1
           ? exported(broken())
           : exported([record('a', '1'), HOLD], { unresponsive: ['10.0.0.3'] }),
@@ -38,7 +39,7 @@ test('an interrupted export to a file starts over, and names the unreachable nod
 });
 
 test('an interrupted export to stdout fails, and has no trailer', async (t) => {
-  const { port } = await serve(t, { export: (_, done) => done(exported(broken())) });
+  const { port } = await serve(t, { intercept: ({ respond }) => respond(exported(broken())) });
   const { code, output, errors } = await quorate('export', '--node', `127.0.0.1:${port}`);
   t.is(code, 1);
   t.regex(errors, /was interrupted/);
@@ -57,10 +58,9 @@ test('an export waits for the state transfer after a membership change', async (
         leavers: [],
       };
     },
-    export(_, done) {
-      if (carriedOver < 1) done({ type: 'unavailable', reason: 'no majority' });
-      else done(exported([record('a', '1')]));
-    },
+    intercept: responding(() =>
+      carriedOver < 1 ? { type: 'unavailable', reason: 'no majority' } : exported([record('a', '1')]),
+    ),
   });
   const { output, errors } = await quorate('export', '--node', `127.0.0.1:${port}`);
   t.deepEqual(await recordsIn(output), [record('a', '1')], errors);
@@ -69,7 +69,7 @@ test('an export waits for the state transfer after a membership change', async (
 
 test('an export that fails halfway leaves the previous backup in place', async (t) => {
   const { port } = await serve(t, {
-    export: (_, done) => done(exported([record('b', '1'), record('a', '1')])),
+    intercept: ({ respond }) => respond(exported([record('b', '1'), record('a', '1')])),
   });
   const output = await fileWith(t, 'previous');
   await t.throwsAsync(exportCounters({ node: `127.0.0.1:${port}`, output }), { message: /out of order/ });

@@ -24,8 +24,9 @@ import {
 } from '../../src/limits.ts';
 import { LAUNCHER } from '../built.ts';
 import { eventually } from '../cluster/processes.ts';
-import { serve, stubService } from '../http/harness.ts';
+import { serve } from '../http/harness.ts';
 import { type Machine, machines } from '../membership/machines.ts';
+import { responding } from '../node/test-service.ts';
 import { backupOf, fileWith, HOLD, RESPONSE, recordsIn } from './backups.ts';
 
 const HOUR = 3_600_000;
@@ -438,10 +439,8 @@ const TWO = await backupOf([
 ]);
 
 test.serial('after a partial failure, only the counters without an outcome are sent again', async (t) => {
-  const stored = stubService();
   const { port, service } = await serve(t, {
-    apply: (name, step, key, done) =>
-      service.calls.length === 3 ? done({ type: 'unknown' }) : stored.apply(name, step, key, done),
+    intercept: responding((): Result | null => (service.calls.length === 3 ? { type: 'unknown' } : null)),
   });
   t.deepEqual(await restore(await fileWith(t, TWO), `127.0.0.1:${port}`), {
     ...NONE,
@@ -495,7 +494,7 @@ test.serial('a truncated backup is rejected before anything is written, from a f
   t.deepEqual(await restore(await fileWith(t, TWO), node, { check: true }), { counters: 2, entries: 0 });
   t.deepEqual(service.calls, []);
 
-  service.increment('b', 7n, () => {});
+  service.run({ type: 'sum', counter: 'b', amount: 7n });
   t.is((await piped(TWO)).stdout, '{"name":"b","value":"2","existing":{"name":"b","value":"7"}}\n');
   const listed = service.list(null, 10);
   t.deepEqual(listed.type === 'page' && listed.values.find(([name]) => name === 'a')?.[1].total, 1n);

@@ -1,13 +1,12 @@
-/** An in-process cluster: the real HTTP server and the real rules for operations and keys, on one shared state. */
+/** An in-process cluster: a real HTTP server and service on each node, with faults between them and the cores. */
 import type { ExecutionContext } from 'ava';
 import { NO_TOKENS } from '../../src/auth/access.ts';
 import type { Key } from '../../src/counter/entry.ts';
 import type { AnyOperation, BatchedOperation } from '../../src/counter/operation.ts';
-import { type CounterState, zero } from '../../src/counter/state.ts';
 import { Authenticator } from '../../src/http/authenticator.ts';
-import { FakeRows, type Replayed, runOn } from '../counter/batches.ts';
-import type { Outcome } from '../http/harness.ts';
-import { serve, voteAt } from '../http/harness.ts';
+import { TestCluster } from '../engine/test-cluster.ts';
+import { serve } from '../http/harness.ts';
+import type { Call } from '../node/test-service.ts';
 
 export interface Received {
   /** The index of the node that received the request. */
@@ -26,9 +25,7 @@ export type Fault = 'lost' | 'response lost' | 'rejected' | 'unconfirmed';
 export class FakeCluster {
   readonly urls: string[] = [];
   readonly received: Received[] = [];
-  readonly #counters = new Map<string, { state: CounterState; rows: FakeRows }>();
-  /** The latest expiry of a purged row, in Unix milliseconds. */
-  readonly #horizon: number;
+  readonly #cores: TestCluster;
   /** Picks the fault to inject for a request, or null for none. */
   fault: (received: Received) => Fault | null = () => null;
   /** Called for each request before the response is sent. */
@@ -37,8 +34,10 @@ export class FakeCluster {
   /** Freezes the cluster's clock at this time, in Unix milliseconds. */
   frozenAt: number | null = null;
 
-  constructor(horizon: number) {
-    this.#horizon = horizon;
+  constructor(size: number) {
+    const nodes = Array.from({ length: size }, (_, index) => `10.0.0.${index + 1}`);
+    this.#cores = new TestCluster(nodes, { clock: this });
+    this.#cores.connectAll();
   }
 
   get now(): number {
@@ -51,61 +50,40 @@ export class FakeCluster {
     authenticator = new Authenticator(NO_TOKENS),
     horizon = 0,
   ): Promise<FakeCluster> {
-    const cluster = new FakeCluster(horizon);
-    for (let node = 0; node < size; node += 1) {
-      const { port } = await serve(t, {
-        authenticator,
-        clock: cluster,
-        ...(horizon === 0 ? {} : { keyTime: horizon + 1 }),
-        apply: async (name, step, key, done) => {
-          const received = { node, name, step, key };
-          cluster.received.push(received);
-          const fault = cluster.fault(received);
-          await cluster.arrived(received);
-          if (fault === 'rejected') done({ type: 'unavailable', reason: 'no majority' });
-          if (fault === 'rejected' || fault === 'lost') return;
-          const outcome = cluster.#apply(received);
-          if (fault !== 'response lost') done(fault === null ? outcome : { type: 'unknown' });
-        },
-        value: (name, done) => done(cluster.#read(name)),
-        consistentValue: (name, _, done) => done(cluster.#read(name)),
-      });
+    const cluster = new FakeCluster(size);
+    for (const [index, node] of [...cluster.#cores.nodes.keys()].entries()) {
+      const intercept = (call: Call) => void cluster.#intercept(index, call);
+      const { port, service } = await serve(t, { authenticator, cluster: cluster.#cores, node, intercept });
+      if (horizon > 0) service.run({ type: 'horizon', horizon });
       cluster.urls.push(`http://127.0.0.1:${port}`);
     }
     return cluster;
   }
 
   value(name: string): bigint {
-    return this.#counters.get(name)?.state.total ?? 0n;
+    return this.#settledNode().core.peek(name)?.total ?? 0n;
   }
 
   /** The number of idempotency keys, sequences and holds that are stored for a counter. */
   rows(name: string): number {
-    return this.#counters.get(name)?.rows.rows.size ?? 0;
+    return [...this.#settledNode().disk.entries.values()].filter(({ counter }) => counter === name).length;
   }
 
-  #read(name: string): Outcome {
-    const state = this.#counters.get(name)?.state ?? zero;
-    return {
-      type: 'read',
-      vote: { ...voteAt(1), state },
-      time: this.now,
-      unresponsive: [],
-    };
+  #settledNode() {
+    this.#cores.settle();
+    return this.#cores.testNode('10.0.0.1');
   }
 
-  #apply({ name, step, key }: Received): Outcome {
-    const { state: before, rows } = this.#counters.get(name) ?? { state: zero, rows: new FakeRows() };
-    rows.horizon = this.#horizon;
-    const operation = (key === null ? step : { ...step, key }) as BatchedOperation;
-    const { state, results } = runOn(rows, before, this.now, operation);
-    this.#counters.set(name, { state, rows });
-    const result = results[0] as Replayed;
-    const number = state.batches[0]?.number ?? { incarnation: 1, sequence: 0 };
-    if (!('value' in result)) {
-      if (result.type === 'deferred') throw new TypeError('an operation has no reason to wait here');
-      return { type: 'key error', error: result.type, number, position: 0 };
-    }
-    return { type: 'applied', result, vote: voteAt(number.sequence), time: result.time, number, position: 0 };
+  async #intercept(node: number, { request, proceed, respond }: Call): Promise<void> {
+    if (request.type !== 'operations') return proceed();
+    const { key = null, ...step } = request.operations[0] as BatchedOperation;
+    const received = { node, name: request.counter, step, key };
+    this.received.push(received);
+    const fault = this.fault(received);
+    await this.arrived(received);
+    if (fault === null) proceed();
+    else if (fault === 'rejected') respond({ type: 'unavailable', reason: 'no majority' });
+    else if (fault === 'unconfirmed') proceed(() => respond({ type: 'unknown' }));
+    else if (fault === 'response lost') proceed(() => {});
   }
 }

@@ -5,7 +5,6 @@ import test from 'ava';
 import { Nodes } from '../../client/src/nodes.ts';
 import { NotCounted, OutOfBounds, Quorate } from '../../client/src/quorate.ts';
 import { freePorts } from '../cluster/processes.ts';
-import { tokenAt } from '../http/harness.ts';
 import { FakeCluster, type Received } from './fake-cluster.ts';
 import { counted, type Sent, scripted } from './scripted.ts';
 
@@ -20,10 +19,11 @@ test('concurrent increments share one request, and each call gets its own value'
   const amounts = Array.from({ length: 100 }, (_, index) => index);
   const responses = await Promise.all(amounts.map((amount) => quorate.add('seats', amount)));
   t.deepEqual(received.map(sumOf), [4_950n]);
+  t.regex(`${responses[0]?.slot}`, /^a1\w+-10\.0\.0\.\d-a\d$/);
   let sum = 0n;
   for (const [index, { value, applied, slot }] of responses.entries()) {
     sum += BigInt(index);
-    t.deepEqual([value, applied, slot], [sum, BigInt(index), tokenAt(1)]);
+    t.deepEqual([value, applied, slot], [sum, BigInt(index), responses[0]?.slot]);
   }
 });
 

@@ -7,6 +7,7 @@ import test, { type ExecutionContext } from 'ava';
 import { Authenticator } from '../../src/http/authenticator.ts';
 import { tokensOf } from '../auth/access.ts';
 import { ask, serve } from '../http/harness.ts';
+import { responding } from '../node/test-service.ts';
 import { eventually, type NodeProcess, ProcessCluster } from './processes.ts';
 import { isInstalled, PROXIES, type ProxyProgram, runProxy, snippetOf } from './proxies.ts';
 
@@ -104,7 +105,7 @@ for (const proxy of PROXIES.filter(({ name }) => name !== 'HAProxy')) {
 
   check(`${name} fails closed without a majority, or open with unavailable=allow`, async (t) => {
     const node = await serve(t, {
-      apply: (_name, _operation, _key, done) => done({ type: 'unavailable', reason: 'no majority' }),
+      intercept: responding(() => ({ type: 'unavailable', reason: 'no majority' })),
     });
     const closed = await startGateway(t, proxy, node.port);
     t.is((await ask(closed.port, 'GET', '/')).status, 503);

@@ -6,7 +6,7 @@ import { type ClusterStatus, Model, quantile } from '../../dashboard/model.ts';
 import { Metrics } from '../../src/api/metrics.ts';
 import { statusOf } from '../../src/http/status-routes.ts';
 import { LOW_DISK_SPACE_BYTES } from '../../src/limits.ts';
-import { stubService } from '../http/harness.ts';
+import { TestService } from '../node/test-service.ts';
 
 const ADDRESSES = ['10.0.0.1', '10.0.0.2', '10.0.0.3'] as const;
 type NodeNumber = 1 | 2 | 3;
@@ -24,7 +24,7 @@ function status(
     const since = isLost ? { unreachableSince: TIME } : { reachableSince: TIME };
     return { address, id: `${index}`, carriedOver: 1, ...since };
   });
-  const service = stubService({
+  const service = new TestService({
     self: ADDRESSES[number - 1] ?? null,
     configuration: () => ({ actors: ADDRESSES, epoch: 1, nodes, leavers: [] }),
   });

@@ -27,6 +27,8 @@ export interface TestNodeOptions {
   readonly membership?: Membership;
   /** The disk of a previous run. */
   readonly disk?: MemoryDisk;
+  /** Replaces `TestNode.time` as the source of cluster time. */
+  readonly clock?: { readonly now: number };
   readonly minority?: 'accept' | 'reject';
   /** In milliseconds. */
   readonly absentVoterTimeout?: number;
@@ -60,7 +62,7 @@ export class TestNode {
   frames: Frame[] = [];
   /** Cluster time at this node, in milliseconds since the Unix epoch. */
   time = 0;
-  readonly clock = synchronizedClock(() => this.time);
+  readonly clock: ReturnType<typeof synchronizedClock>;
   #scheduled: (() => void)[] = [];
   #delayed: (() => void)[] = [];
   #inFlight: InFlightWrite | null = null;
@@ -77,6 +79,7 @@ export class TestNode {
       maxEntries = DEFAULT_MAX_ENTRIES,
     } = options;
     this.supportedVersion = options.supportedVersion ?? LATEST_VERSION;
+    this.clock = synchronizedClock(() => options.clock?.now ?? this.time);
     this.disk = options.disk ?? new MemoryDisk(`disk of ${self}`);
     this.store = new MemoryStore(this.disk, {
       complete: (finish, fail) => {

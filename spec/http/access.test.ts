@@ -3,9 +3,10 @@ import { createServer } from 'node:http';
 import test, { type ExecutionContext } from 'ava';
 import { Metrics } from '../../src/api/metrics.ts';
 import { Authenticator } from '../../src/http/authenticator.ts';
+import { WATCH_POLL_INTERVAL_TICKS } from '../../src/limits.ts';
 import { ALL, listOf, tokensOf } from '../auth/access.ts';
 import { eventually } from '../cluster/processes.ts';
-import { ask, connectRaw, get, post, readOutcome, serve, TO_NODE_HTTP } from './harness.ts';
+import { ask, connectRaw, get, post, serve, TO_NODE_HTTP } from './harness.ts';
 
 const bearer = (name: string) => `Bearer ${name}`;
 const basic = (user: string, password: string) =>
@@ -267,18 +268,12 @@ test('a forbidden request with an idempotency key has outcome unknown, since an 
 });
 
 test('a watch ends when its token loses read permission', async (t) => {
-  let change = () => {};
-  const { port, tokens } = await guarded(t, {
-    watch(_name, watcher) {
-      let slot = 0;
-      change = () => {
-        slot += 1;
-        watcher(readOutcome(BigInt(slot), slot));
-      };
-      change();
-      return () => {};
-    },
-  });
+  const { port, tokens, service } = await guarded(t);
+  const change = () => {
+    service.run({ type: 'sum', counter: 'shop/a', amount: 1n });
+    for (let tick = 0; tick < WATCH_POLL_INTERVAL_TICKS; tick += 1) service.tick();
+  };
+  change();
   const stream = (name: string) =>
     get('/counter/shop%2Fa', 'Accept: text/event-stream', `Authorization: ${bearer(name)}`);
   const rejected = await connectRaw(t, port);

@@ -5,7 +5,8 @@ import { Authenticator } from '../../src/http/authenticator.ts';
 import { MAX_ALL_OR_NOTHING, MAX_ALL_OR_NOTHING_BODY } from '../../src/limits.ts';
 import { ALL, tokensOf } from '../auth/access.ts';
 import { uuidAt } from '../counter/uuids.ts';
-import { ask, serve, stubService } from './harness.ts';
+import { responding } from '../node/test-service.ts';
+import { ask, serve } from './harness.ts';
 
 const NOW = Date.parse('2026-03-10T12:00:00Z');
 const JSON_FORM = { Accept: 'application/json' };
@@ -104,13 +105,14 @@ test('a retry keeps the code of a rejection that has nothing to do with the amou
 });
 
 test('a rejection has the value even if only a counter that was aborted reports it', async (t) => {
-  const real = stubService();
   let dropsHold = false;
   const { post } = await setUp(t, {
-    apply: (name, operation, key, done) =>
-      dropsHold && name === 'full' && operation.type === 'hold'
-        ? done({ type: 'unavailable', reason: 'overloaded' })
-        : real.apply(name, operation, key, done),
+    intercept: responding(({ request, counter }) => {
+      const isHold = request.type === 'operations' && request.operations[0]?.type === 'hold';
+      return dropsHold && isHold && counter === 'full' ? { type: 'unavailable', reason: 'overloaded' } : null;
+    }),
+    // Otherwise the coordinator would see which counter is full, and try that one first.
+    peek: () => null,
   });
   const counters = ['free', 'full'].map((name) => ({ name, amount: 2, max: name === 'full' ? 1 : 5 }));
   t.like((await post(counters, KEY)).json, { name: 'full' });
@@ -170,14 +172,11 @@ test('a void that arrives before the holds makes the request place none', async 
 });
 
 test('a missing reply is a 520 that a retry with the key resolves', async (t) => {
-  const real = stubService();
   let isDown = true;
   const { post, values } = await setUp(t, {
-    consistentValue: real.consistentValue,
-    apply: (name, operation, key, done) =>
-      isDown && name === 'org'
-        ? done({ type: 'unavailable', reason: 'overloaded' })
-        : real.apply(name, operation, key, done),
+    intercept: responding(({ counter }) =>
+      isDown && counter === 'org' ? { type: 'unavailable', reason: 'overloaded' } : null,
+    ),
   });
   const { status, headers, json } = await post(TWO, KEY);
   t.deepEqual([status, headers['counter-outcome'], json.name], [520, 'unknown', 'org']);
@@ -191,10 +190,8 @@ test('a missing reply is a 520 that a retry with the key resolves', async (t) =>
 });
 
 test('a write that only a request in flight keeps out is contention, not a spent quota', async (t) => {
-  const real = stubService();
   const { post, send } = await setUp(t, {
-    apply: (name, operation, key, done) =>
-      name === 'down' ? done({ type: 'unknown' }) : real.apply(name, operation, key, done),
+    intercept: responding(({ counter }) => (counter === 'down' ? { type: 'unknown' } : null)),
   });
   const org = { name: 'org', amount: 6, limit: '10/5d', expire: '1m' };
   const add = (amount: string) => send('POST', '/counter/org?limit=10/5d', amount);
@@ -210,13 +207,9 @@ test('a write that only a request in flight keeps out is contention, not a spent
 });
 
 test('a request in flight does not change the TTL that details report', async (t) => {
-  const real = stubService();
   const { post, send } = await setUp(t, {
     metrics: new Metrics(),
-    value: real.value,
-    consistentValue: real.consistentValue,
-    apply: (name, operation, key, done) =>
-      name === 'down' ? done({ type: 'unknown' }) : real.apply(name, operation, key, done),
+    intercept: responding(({ counter }) => (counter === 'down' ? { type: 'unknown' } : null)),
   });
   await send('POST', '/counter/org?max=9&expire=1m', '1');
   await post(['org', 'down'].map((name) => ({ name, amount: 1, max: 9, expire: '1m' })));

@@ -87,7 +87,7 @@ test('/readyz returns 200 or 503 with a reason', async (t) => {
   const ready = await serve(t);
   const yes = await ask(ready.port, 'GET', '/readyz');
   t.is(yes.status, 200);
-  t.is(yes.text, 'a majority is reachable\n');
+  t.is(yes.text, 'ready, 1 of 1 nodes can be reached\n');
   const unready = await serve(t, { readiness: () => ({ ready: false, reason: 'no config' }) });
   const no = await ask(unready.port, 'GET', '/readyz');
   t.is(no.status, 503);
@@ -95,7 +95,7 @@ test('/readyz returns 200 or 503 with a reason', async (t) => {
   const headers = { Accept: 'application/json' };
   t.deepEqual(JSON.parse((await ask(ready.port, 'GET', '/readyz', { headers })).text), {
     ready: true,
-    reason: 'a majority is reachable',
+    reason: 'ready, 1 of 1 nodes can be reached',
   });
   t.is(JSON.parse((await ask(unready.port, 'GET', '/readyz', { headers })).text).detail, 'no config');
 });
@@ -134,9 +134,7 @@ test('an unexpected error goes to onError, and the client learns only whether an
     throw secret;
   };
   const { port, errors } = await serve(t, {
-    increment: fail,
-    value: fail,
-    consistentValue: fail,
+    intercept: fail,
     configure: fail,
     readiness: fail,
   });

@@ -1,7 +1,8 @@
 /** Runs a test twice: once on the fast path, and once through Koa. */
 import type { OutgoingHttpHeaders } from 'node:http';
 import test, { type ExecutionContext } from 'ava';
-import { ask, type Reply, type StubService, serve } from './harness.ts';
+import type { TestService } from '../node/test-service.ts';
+import { ask, type Reply, serve } from './harness.ts';
 
 export const START = Date.parse('2026-01-15T12:00:00Z');
 
@@ -13,7 +14,7 @@ type Send<R> = (request: string, body?: string, headers?: OutgoingHttpHeaders) =
 export interface Session {
   /** The node's clock. It starts at `START`, and moves only when the test sets it. */
   readonly clock: { now: number };
-  readonly service: StubService;
+  readonly service: TestService;
   readonly send: Send<Reply>;
   /** Like `send`, but asks for JSON and parses it. */
   readonly json: Send<Reply & { readonly json: Json }>;

@@ -2,7 +2,8 @@ import { mock } from 'node:test';
 import test from 'ava';
 import { MIN_IDLE_MS, maxClients, SPARE_CONNECTIONS } from '../../src/limits.ts';
 import { ConnectionLimits } from '../../src/net/connection-limits.ts';
-import { ask, connectRaw, counted, echo, heldIncrements, post, serve } from './harness.ts';
+import { delayedWrites } from '../node/test-service.ts';
+import { ask, connectRaw, echo, post, serve } from './harness.ts';
 
 /** A fake clock that the tests advance manually. */
 let now = 0;
@@ -38,10 +39,10 @@ test.serial('at the connection limit, the longest-idle connection is closed for 
 test.serial(
   'if no connection is idle, new clients are rejected, but peers and health checks get through',
   async (t) => {
-    const { increment, arrived, release } = heldIncrements();
+    const { intercept, arrived, release } = delayedWrites();
     let warnings = 0;
     const clients = new ConnectionLimits({ limit: 1, full: () => (warnings += 1) });
-    const { port } = await serve(t, { increment, upgrades: echo, clients });
+    const { port } = await serve(t, { intercept, upgrades: echo, clients });
     const busy = await connectRaw(t, port);
     busy.write(post('a', '1'));
     await arrived(1);
@@ -56,7 +57,7 @@ test.serial(
     peer.write(`${UPGRADE}hello`);
     await peer.received('hello');
 
-    release(counted(1n));
+    release();
     await busy.received(/1$/);
     now += MIN_IDLE_MS;
     t.is((await ask(port, 'GET', '/counter/a/value')).status, 200);

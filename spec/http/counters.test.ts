@@ -1,6 +1,8 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { ask, connectRaw, post, readOutcome, serve, tokenAt } from './harness.ts';
+import { TestCluster } from '../engine/test-cluster.ts';
+import { responding } from '../node/test-service.ts';
+import { ask, connectRaw, post, serve } from './harness.ts';
 
 test('a committed increment returns 200 with the new value', async (t) => {
   const { port, service } = await serve(t);
@@ -10,18 +12,19 @@ test('a committed increment returns 200 with the new value', async (t) => {
   t.is(first.headers['content-type'], 'text/plain; charset=utf-8');
   t.is(first.headers['content-length'], '1');
   t.is(first.headers['cache-control'], 'no-store');
-  t.is(first.headers['counter-slot'], tokenAt(1));
+  t.regex(`${first.headers['counter-slot']}`, /^a1\w+-10\.0\.0\.1-a\d$/);
   t.is(first.headers['counter-consistency'], 'linearizable');
   t.is(first.headers['counter-node'], '10.0.0.1');
   const second = await ask(port, 'POST', '/counter/visits', { body: '37' });
   t.is(second.text, '42');
-  t.is(second.headers['counter-slot'], tokenAt(2));
+  t.true(`${second.headers['counter-slot'] ?? ''}` > `${first.headers['counter-slot']}`);
   t.deepEqual(service.calls, ['increment visits 5', 'increment visits 37']);
 });
 
-test('value is local, consistent_value is linearizable, and an unknown counter reads as 0 in slot 0', async (t) => {
+test('value is local, consistent_value is linearizable, and an unknown counter reads as 0', async (t) => {
   const { port, service } = await serve(t);
-  await ask(port, 'POST', '/counter/c', { body: '7' });
+  t.is((await ask(port, 'GET', '/counter/c')).headers['counter-slot'], '0', 'nothing is committed yet');
+  const written = await ask(port, 'POST', '/counter/c', { body: '7' });
   for (const [path, consistency] of [
     ['', 'local'],
     ['/value', 'local'],
@@ -30,16 +33,15 @@ test('value is local, consistent_value is linearizable, and an unknown counter r
     const known = await ask(port, 'GET', `/counter/c${path}`);
     t.is(known.status, 200);
     t.is(known.text, '7');
-    t.is(known.headers['counter-slot'], tokenAt(1));
+    t.true(`${known.headers['counter-slot'] ?? ''}` >= `${written.headers['counter-slot']}`);
     t.is(known.headers['counter-consistency'], consistency);
     t.is(known.headers['counter-node'], '10.0.0.1');
     t.is(known.headers['counter-unreachable'], undefined);
     t.is(known.headers['cache-control'], 'no-store');
     const unknown = await ask(port, 'GET', `/counter/nobody${path}`);
     t.is(unknown.text, '0');
-    t.is(unknown.headers['counter-slot'], '0');
   }
-  t.deepEqual(service.calls.slice(1), [
+  t.deepEqual(service.calls.slice(2), [
     'value c',
     'value nobody',
     'value c',
@@ -51,9 +53,10 @@ test('value is local, consistent_value is linearizable, and an unknown counter r
 
 test('a consistent read lists the nodes that did not reply', async (t) => {
   const unreachable = ['10.0.0.3', '[::1]:7778'];
-  const { port } = await serve(t, {
-    consistentValue: (_name, _options, done) => done(readOutcome(1n, 1, unreachable)),
-  });
+  const cluster = new TestCluster(['10.0.0.1', '10.0.0.2', '10.0.0.4', ...unreachable]);
+  cluster.connectAll();
+  cluster.isolate(...unreachable);
+  const { port } = await serve(t, { cluster });
   const { headers } = await ask(port, 'GET', '/counter/c/consistent_value');
   t.is(headers['counter-unreachable'], '10.0.0.3, [::1]:7778');
 });
@@ -79,7 +82,7 @@ test('nodes=all requires every node, and reads ignore other parameters', async (
 });
 
 test('a recorded increment returns 202 with a body that cannot be mistaken for a number', async (t) => {
-  const { port } = await serve(t, { increment: (_name, _amount, done) => done({ type: 'recorded' }) });
+  const { port } = await serve(t, { cluster: new TestCluster(['10.0.0.1', '10.0.0.2', '10.0.0.3']) });
   const reply = await ask(port, 'POST', '/counter/c', { body: '1' });
   t.is(reply.status, 202);
   t.is(reply.text, 'recorded');
@@ -94,7 +97,7 @@ test('a recorded increment returns 202 with a body that cannot be mistaken for a
 });
 
 test('an increment with an unknown outcome returns 520', async (t) => {
-  const { port, errors } = await serve(t, { increment: (_name, _amount, done) => done({ type: 'unknown' }) });
+  const { port, errors } = await serve(t, { intercept: responding(() => ({ type: 'unknown' })) });
   const reply = await ask(port, 'POST', '/counter/c', { body: '1' });
   t.is(reply.status, 520);
   t.regex(reply.text, /^the commit was not confirmed; the write may or may not have been applied\n$/);
@@ -107,9 +110,7 @@ test('an unavailable node returns 503 with Retry-After', async (t) => {
   const outcome = { type: 'unavailable', reason: 'not configured' } as const;
   const { port, errors } = await serve(t, {
     self: null,
-    increment: (_name, _amount, done) => done(outcome),
-    value: (_name, done) => done(outcome),
-    consistentValue: (_name, _options, done) => done(outcome),
+    intercept: responding(() => outcome),
   });
   for (const [method, path, body] of [
     ['POST', '/counter/c', '1'],

@@ -5,7 +5,7 @@ import { Client } from '../../src/auth/access.ts';
 import { Authenticator } from '../../src/http/authenticator.ts';
 import { EXPORTED_PER_TURN, MAX_WINDOW_MS } from '../../src/limits.ts';
 import { HOLD, RESPONSE, recordsIn } from '../cli/backups.ts';
-import { ask, exported, serve, stubService } from './harness.ts';
+import { ask, exported, serve } from './harness.ts';
 
 const APPLES = { name: 'apples', value: '5' };
 
@@ -13,8 +13,10 @@ test('an export streams a backup file, and then releases its snapshot', async (t
   const records = [{ name: 'a "b"', value: '7' }, { name: 'ü', value: `${10n ** 30n}` }, HOLD];
   const closed = Promise.withResolvers<void>();
   const { port, service } = await serve(t, {
-    export: (_, done) =>
-      done(exported([null, ...records], { horizon: 9, unresponsive: ['10.0.0.3'], close: closed.resolve })),
+    intercept: ({ respond }) =>
+      respond(
+        exported([null, ...records], { horizon: 9, unresponsive: ['10.0.0.3'], close: closed.resolve }),
+      ),
   });
   const { status, text, headers } = await ask(port, 'GET', '/export');
   t.is(status, 200);
@@ -33,7 +35,7 @@ test('an export stops and releases its snapshot when the client disconnects, or 
   }
   let closed = Promise.withResolvers<void>();
   const { port, errors } = await serve(t, {
-    export: (_, done) => done(exported(endless(), { close: closed.resolve })),
+    intercept: ({ respond }) => respond(exported(endless(), { close: closed.resolve })),
   });
   const [response] = (await once(get(`http://127.0.0.1:${port}/export`), 'response')) as [IncomingMessage];
   response.destroy();
@@ -51,7 +53,10 @@ test('an export stops when its token is revoked', async (t) => {
     client.permissions = null;
     for (let at = 0; at < 3 * EXPORTED_PER_TURN; at += 1) yield APPLES;
   }
-  const { port } = await serve(t, { authenticator, export: (_, done) => done(exported(records())) });
+  const { port } = await serve(t, {
+    authenticator,
+    intercept: ({ respond }) => respond(exported(records())),
+  });
   await t.throwsAsync(fetch(`http://127.0.0.1:${port}/export`).then((response) => response.text()));
 });
 
@@ -71,12 +76,11 @@ test('an export with an invalid parameter returns 400 and says what is expected'
 
 test('a horizon in the future is rejected if the cluster has keys that it would expire', async (t) => {
   const now = 1_000_000;
-  const stats = stubService().stats();
   const statusOf = async (stored: number, body: object) => {
-    const { port } = await serve(t, {
-      clock: { now },
-      stats: () => ({ ...stats, keys: { ...stats.keys, stored } }),
-    });
+    const { port, service } = await serve(t, { clock: { now } });
+    for (let key = 0; key < stored; key += 1)
+      await ask(port, 'POST', '/counter/c', { body: '1', headers: { 'Idempotency-Key': `${key}` } });
+    service.cluster.settle();
     return (await ask(port, 'POST', '/import', { body: JSON.stringify(body) })).status;
   };
   const horizon = now + 3_600_000;

@@ -8,20 +8,8 @@ import { createHandler } from '../../src/http/app.ts';
 import { HttpConnections, type HttpConnectionsOptions } from '../../src/http/fast-path.ts';
 import { MAX_PIPELINED } from '../../src/limits.ts';
 import { adopt } from '../../src/net/sockets.ts';
-import {
-  apiOf,
-  ask,
-  connectRaw,
-  counted,
-  get,
-  heldIncrements,
-  post,
-  type RawClient,
-  serve,
-  stubService,
-  TO_NODE_HTTP,
-  tokenAt,
-} from './harness.ts';
+import { apiOf, delayedWrites, TestService } from '../node/test-service.ts';
+import { ask, connectRaw, get, post, type RawClient, serve, TO_NODE_HTTP, withoutSlots } from './harness.ts';
 
 const OPTIONS: HttpConnectionsOptions = {
   answer: (_, done) => done({ status: 200, headers: {}, text: '1', json: {} }),
@@ -45,7 +33,7 @@ async function answersTo(pieces: readonly string[]): Promise<string> {
   const [client, accepted] = duplexPair();
   let [text, left] = ['', ''];
   client.on('data', (bytes: Buffer) => (text += bytes));
-  const { answer } = createHandler({ ...apiOf(stubService()), onError: () => {} });
+  const { answer } = createHandler({ ...apiOf(new TestService()), onError: () => {} });
   const connections = new HttpConnections({
     ...OPTIONS,
     // Delay some responses, so that they complete out of order.
@@ -63,9 +51,10 @@ async function answersTo(pieces: readonly string[]): Promise<string> {
     client.write(Buffer.from(piece, 'latin1'));
     await setImmediate();
   }
-  for (let turn = 0; turn < 5; turn += 1) await setImmediate();
+  // A connection may pause for a turn between two requests.
+  for (let idle = 0; idle < 3; idle = connections.inFlight === 0 ? idle + 1 : 0) await setImmediate();
   client.destroy();
-  return text.replaceAll(/\r\nDate: [^\r]*/g, '') + left;
+  return withoutSlots(text).replaceAll(/\r\nDate: [^\r]*/g, '') + left;
 }
 
 const REQUESTS = [
@@ -152,44 +141,47 @@ test('the fast path sends the same bytes as node:http', async (t) => {
 });
 
 test('a request of any kind that follows one in flight is answered after it', async (t) => {
-  const { increment, arrived, release } = heldIncrements();
-  const { port, service } = await serve(t, { increment });
+  const { intercept, arrived, release } = delayedWrites();
+  const { port, service } = await serve(t, { intercept });
   const client = await connectRaw(t, port);
   client.write(post('c', '1'));
   await arrived(1);
   client.write(get('/counter/c/value'));
   // Once this round trip completes, the server has read the pipelined request.
   await ask(port, 'GET', '/livez');
-  release(counted(1n));
-  await client.received(/\r\n\r\n1HTTP\/1\.1 200 .*\r\n\r\n0$/s);
+  release();
+  await client.received(/\r\n\r\n1HTTP\/1\.1 200 .*\r\n\r\n1$/s);
   client.write(post('c', '2'));
   await arrived(2);
   client.write(get('/livez', 'X: y'));
   await ask(port, 'GET', '/livez');
-  release(counted(3n, 2));
+  release();
   await client.received(/\r\n\r\n3HTTP\/1\.1 200 .*\r\n\r\nok$/s);
   client.write(post('c', '3', 'Connection: close'));
   await arrived(3);
-  release(counted(6n, 3));
+  release();
   t.regex(await client.closed(), /\r\nConnection: close\r\n\r\n6$/);
   t.is(service.calls.length, 4);
 });
 
 test('requests beyond the pipelining limit wait for earlier responses', async (t) => {
-  const { increment, arrived, release } = heldIncrements();
-  const { port, service } = await serve(t, { increment });
+  const { intercept, arrived, release } = delayedWrites();
+  const { port, service } = await serve(t, { intercept });
   const client = await connectRaw(t, port);
   client.write(post('c', '1').repeat(MAX_PIPELINED + 1));
   await arrived(MAX_PIPELINED);
   // Once this round trip completes, the server would have started the remaining request.
   await ask(port, 'GET', '/livez');
   t.is(service.calls.length, MAX_PIPELINED);
-  for (let slot = 1; slot <= MAX_PIPELINED; slot += 1) release(counted(1n, slot));
+  for (let count = 0; count < MAX_PIPELINED; count += 1) release();
   await arrived(MAX_PIPELINED + 1);
-  release(counted(7n, 0));
-  const text = await client.received(/\r\n\r\n7$/);
-  const slots = [...text.matchAll(/Counter-Slot: (\S+)/g)].map(([, slot]) => slot);
-  t.deepEqual(slots, [...Array.from({ length: MAX_PIPELINED }, (_, index) => index + 1), 0].map(tokenAt));
+  release();
+  const text = await client.received((all) => all.endsWith(`\r\n\r\n${MAX_PIPELINED + 1}`));
+  const values = [...text.matchAll(/\r\n\r\n(\d+)/g)].map(([, value]) => Number(value));
+  t.deepEqual(
+    values,
+    Array.from({ length: MAX_PIPELINED + 1 }, (_, index) => index + 1),
+  );
 });
 
 test('half-closing in the middle of a request returns 400', async (t) => {
@@ -287,8 +279,8 @@ test('shutdown waits for a response that the client has not read yet', async (t)
 });
 
 test('shutdown does not wait for a client that has disconnected', async (t) => {
-  const { increment, arrived } = heldIncrements();
-  const { port, stop, errors } = await serve(t, { increment });
+  const { intercept, arrived } = delayedWrites();
+  const { port, stop, errors } = await serve(t, { intercept });
   const client = await connectRaw(t, port);
   client.write(post('c', '1'));
   await arrived(1);

@@ -4,6 +4,7 @@ import test, { type ExecutionContext } from 'ava';
 import { Authenticator } from '../../src/http/authenticator.ts';
 import { MAX_NAME_BYTES, MAX_URL_BYTES } from '../../src/limits.ts';
 import { ALL, tokensOf } from '../auth/access.ts';
+import { responding } from '../node/test-service.ts';
 import { ask, serve } from './harness.ts';
 
 async function start(t: ExecutionContext, options: Parameters<typeof serve>[1] = {}) {
@@ -154,7 +155,7 @@ for (const [failure, outcome] of [
   [{ type: 'unknown' }, 'unknown'],
 ] as const) {
   test(`an ${failure.type} result gets 503, or 200 with unavailable=allow`, async (t) => {
-    const { check } = await start(t, { apply: (_name, _operation, _key, done) => done(failure) });
+    const { check } = await start(t, { intercept: responding(() => failure) });
     const headers = { 'counter-outcome': outcome, 'counter-node': undefined, ratelimit: undefined };
     t.like(await check('limit=1/1m'), { status: 503, headers: { ...headers, 'retry-after': '1' } });
     t.like(await check('limit=1/1m&unavailable=allow'), { status: 200, headers });

@@ -1,7 +1,8 @@
 import type { OutgoingHttpHeaders } from 'node:http';
 import test from 'ava';
-import type { Handlers } from './harness.ts';
-import { ask, readOutcome, serve } from './harness.ts';
+import { TestCluster } from '../engine/test-cluster.ts';
+import type { TestServiceOptions } from '../node/test-service.ts';
+import { ask, serve } from './harness.ts';
 
 /** A sample of valid and invalid counter requests. */
 const REQUESTS: readonly (readonly [string, string, string?, OutgoingHttpHeaders?])[] = [
@@ -39,23 +40,15 @@ function unexpected(): never {
   throw new Error('unexpected');
 }
 
-const SERVICES: Readonly<Record<string, Partial<Handlers>>> = {
-  'is healthy': {},
-  'has no majority': {
-    increment: (_name, _amount, done) => done({ type: 'recorded' }),
-    value: (_name, done) => done(readOutcome(3n, 2)),
-    consistentValue: (_name, _options, done) => done({ type: 'unavailable', reason: 'no majority' }),
-  },
-  throws: {
-    increment: unexpected,
-    value: unexpected,
-    consistentValue: unexpected,
-  },
+const SERVICES: Readonly<Record<string, () => TestServiceOptions>> = {
+  'is healthy': () => ({}),
+  'has no majority': () => ({ cluster: new TestCluster(['10.0.0.1', '10.0.0.2', '10.0.0.3']) }),
+  throws: () => ({ intercept: unexpected }),
 };
 
-for (const [what, overrides] of Object.entries(SERVICES)) {
+for (const [what, options] of Object.entries(SERVICES)) {
   test(`the fast path and Koa give the same responses when the service ${what}`, async (t) => {
-    const [hot, koa] = [await serve(t, overrides), await serve(t, overrides)];
+    const [hot, koa] = [await serve(t, options()), await serve(t, options())];
     for (const [method, path, body, headers] of REQUESTS) {
       const sent = body === undefined ? {} : { body };
       const one = await ask(hot.port, method, path, { ...sent, headers });

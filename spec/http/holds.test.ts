@@ -1,3 +1,4 @@
+import { responding } from '../node/test-service.ts';
 import { START, testBothPaths } from './both-paths.ts';
 
 const HOLD = '/counter/c/holds/a';
@@ -261,8 +262,9 @@ testBothPaths(
     }
   },
   {
-    apply: (name, _operation, _key, done) =>
-      done(name === 'unknown' ? { type: 'unknown' } : { type: 'unavailable', reason: 'no majority' }),
+    intercept: responding(({ counter }) =>
+      counter === 'unknown' ? { type: 'unknown' } : { type: 'unavailable', reason: 'no majority' },
+    ),
   },
 );
 

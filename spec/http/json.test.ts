@@ -214,13 +214,20 @@ test('a full batch can have every field, and is parsed over many turns', async (
   });
   t.teardown(() => clearImmediate(immediate));
   const turns = new Set<number>();
+  let isParsing = true;
   const clock = {
     get now() {
-      turns.add(turn);
+      if (isParsing) turns.add(turn);
       return 1_800_000_000_000;
     },
   };
-  const { port } = await serve(t, { clock });
+  const { port } = await serve(t, {
+    clock,
+    intercept({ proceed }) {
+      isParsing = false;
+      proceed();
+    },
+  });
   const limits = {
     limit: ['9/1s', '9/week', '9/month'],
     anchor: [2, 'sun'],

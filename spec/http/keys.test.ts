@@ -3,8 +3,9 @@ import type { OutgoingHttpHeaders } from 'node:http';
 import test from 'ava';
 import { FakeCluster } from '../client/fake-cluster.ts';
 import { uuidAt } from '../counter/uuids.ts';
+import { responding } from '../node/test-service.ts';
 import { START, testBothPaths } from './both-paths.ts';
-import { ask, serve } from './harness.ts';
+import { ask, keyError, serve } from './harness.ts';
 
 const now = () => `${uuidAt(Date.now(), 7)}/1`;
 const keyed = (key: string | string[]) => ({ 'Idempotency-Key': key });
@@ -109,7 +110,17 @@ test('a retry at another node gets the same status, body and headers for 24 hour
     const port = Number(new URL(cluster.urls[node] ?? '').port);
     const sent = { body: '5', headers: { 'Idempotency-Key': key } };
     const { status, text, headers } = await ask(port, method, `/counter/c${query}`, sent);
-    return { status, text, headers: { ...headers, date: undefined, 'counter-slot': undefined } };
+    return {
+      status,
+      text,
+      headers: {
+        ...headers,
+        date: undefined,
+        'counter-slot': undefined,
+        'counter-node': undefined,
+        'idempotent-replayed': undefined,
+      },
+    };
   };
   const requests = [
     [
@@ -146,8 +157,7 @@ for (const [verdict, status, outcome, type] of [
 ] as const) {
   test(`a key with the verdict "${verdict}" returns ${status} and the cluster time`, async (t) => {
     const { port } = await serve(t, {
-      apply: (_name, _operation, _key, done) =>
-        done({ type: 'key error', error: verdict, number: { incarnation: 1, sequence: 1 }, position: 0 }),
+      intercept: responding(() => keyError(verdict)),
     });
     const headers = { 'Idempotency-Key': now(), Accept: 'application/json' };
     const answer = await ask(port, 'POST', '/counter/c', { body: '5', headers });
@@ -173,24 +183,22 @@ test('a sequence from the future returns 400 and the cluster time', async (t) =>
 });
 
 test('if the horizon is ahead of the clock, keys are checked against it, and key errors report it', async (t) => {
-  const keyTime = Date.now() + 3_600_000;
-  const { port } = await serve(t, {
-    keyTime,
-    apply: (_name, _operation, _key, done) =>
-      done({ type: 'key error', error: 'too old', number: { incarnation: 1, sequence: 1 }, position: 0 }),
-  });
+  const keyTime = Date.now() + 48 * 3_600_000;
+  const { port, service } = await serve(t);
+  service.run({ type: 'horizon', horizon: keyTime - 1 });
   const send = async (time: number) => {
     const headers = { 'Idempotency-Key': `${uuidAt(time, 7)}/1`, Accept: 'application/json' };
     return JSON.parse((await ask(port, 'POST', '/counter/c', { body: '5', headers })).text);
   };
   const time = new Date(keyTime).toISOString();
-  t.like(await send(keyTime), { code: 'key-too-old', time }, 'the key passes the check for key-ahead');
+  t.like(await send(keyTime), { value: '5' });
+  t.like(await send(service.now), { code: 'key-too-old', time });
   t.like(await send(keyTime + 60_000), { code: 'key-ahead', time });
 });
 
 test('a keyed request that was not attempted has outcome unknown, since an earlier attempt may have applied', async (t) => {
   const { port } = await serve(t, {
-    apply: (_name, _step, _key, done) => done({ type: 'unavailable', reason: 'no majority' }),
+    intercept: responding(() => ({ type: 'unavailable', reason: 'no majority' })),
   });
   const headers = { 'Idempotency-Key': now() };
   for (const method of ['POST', 'PUT', 'DELETE']) {

@@ -4,9 +4,11 @@ import { get } from 'node:http';
 import { connect } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
-import { MAX_CONCURRENT_LISTS } from '../../src/limits.ts';
+import { slotToken } from '../../src/http/slot.ts';
+import { MAX_CONCURRENT_LISTS, WATCH_POLL_INTERVAL_TICKS } from '../../src/limits.ts';
 import { uuidAt } from '../counter/uuids.ts';
-import { ask, counted, plain, readOutcome, serve, tokenAt } from './harness.ts';
+import { responding } from '../node/test-service.ts';
+import { ask, plain, serve } from './harness.ts';
 
 test('a batch increments many counters and returns one line per input line', async (t) => {
   const { port, service } = await serve(t);
@@ -19,14 +21,13 @@ test('a batch increments many counters and returns one line per input line', asy
 
 test('a failed line in a batch reports its error without affecting the others', async (t) => {
   const { port } = await serve(t, {
-    increment: (name, amount, done) =>
-      done(
-        name === 'a'
-          ? { type: 'unavailable', reason: 'no majority' }
-          : name === 'b'
-            ? { type: 'recorded' }
-            : counted(amount),
-      ),
+    intercept: responding(({ counter }) =>
+      counter === 'a'
+        ? { type: 'unavailable', reason: 'no majority' }
+        : counter === 'b'
+          ? { type: 'recorded' }
+          : null,
+    ),
   });
   const answer = await ask(port, 'POST', '/counters', { body: 'a 1\nb 1\nc 1' });
   t.is(answer.text, 'a not-counted unavailable no majority\nb recorded\nc 1\n');
@@ -86,7 +87,7 @@ const AS_TEXT = { headers: { Accept: 'text/plain' } };
 
 async function stocked(t: ExecutionContext, names: readonly string[]) {
   const served = await serve(t);
-  for (const name of names) served.service.increment(name, 2n, () => {});
+  for (const name of names) served.service.run({ type: 'sum', counter: name, amount: 2n });
   return served;
 }
 
@@ -144,44 +145,45 @@ test('paginating a prefix returns each matching counter once, in byte order', as
 });
 
 test('a watch sends the current value and then each change', async (t) => {
-  const shown: ((value: bigint, slot: number) => void)[] = [];
-  let end = () => {};
-  const { port } = await serve(t, {
-    watch(_name, watcher) {
-      shown.push((value, slot) => watcher(readOutcome(value, slot)));
-      end = () => watcher({ type: 'unavailable', reason: 'this node is stopping' });
-      shown[0]?.(5n, 1);
-      return () => {};
-    },
-  });
+  const { port, service } = await serve(t);
+  /** Returns the slot that a watch reads afterward. */
+  const add = (amount: bigint) => {
+    service.run({ type: 'sum', counter: 'c', amount });
+    service.cluster.settle();
+    for (let tick = 0; tick < WATCH_POLL_INTERVAL_TICKS; tick += 1) service.tick();
+    const read = service.run({ type: 'local read', counter: 'c' });
+    return read.type === 'read' && slotToken(read.vote);
+  };
+  const first = add(5n);
   const request = get({ port, path: '/counter/c/value', headers: { Accept: 'text/event-stream' } });
   const [response] = await once(request, 'response');
   t.is(response.headers['content-type'], 'text/event-stream');
-  t.is(String((await once(response, 'data'))[0]), `id: ${tokenAt(1)}\ndata: 5\n\n`);
-  shown[0]?.(5n, 2);
-  shown[0]?.(7n, 3);
+  t.is(String((await once(response, 'data'))[0]), `id: ${first}\ndata: 5\n\n`);
+  add(0n);
+  const last = add(2n);
   t.is(
     String((await once(response, 'data'))[0]),
-    `id: ${tokenAt(3)}\ndata: 7\n\n`,
+    `id: ${last}\ndata: 7\n\n`,
     'an unchanged value is not resent',
   );
-  end();
+  service.announceStop();
   await once(response, 'end');
 });
 
 test('a watch pipelined behind another never starts, even after the client disconnects', async (t) => {
   let watchers = 0;
   const isOver = Promise.withResolvers<void>();
-  const { port } = await serve(t, {
-    watch(_name, watcher) {
-      watchers += 1;
-      watcher(readOutcome(5n, 1));
-      return () => {
-        watchers -= 1;
-        isOver.resolve();
-      };
-    },
-  });
+  const { port, service } = await serve(t);
+  const watch = service.watch.bind(service);
+  service.watch = (name, watcher) => {
+    watchers += 1;
+    const cancel = watch(name, watcher);
+    return () => {
+      cancel();
+      watchers -= 1;
+      isOver.resolve();
+    };
+  };
   const socket = connect(port, '127.0.0.1');
   socket.write('GET /counter/c HTTP/1.1\r\nHost: a\r\nAccept: text/event-stream\r\n\r\n'.repeat(100));
   await once(socket, 'data');
@@ -196,10 +198,7 @@ test('a watch pipelined behind another never starts, even after the client disco
 test('a watch on an unavailable node returns 503, like a read', async (t) => {
   const reason = 'this node is not configured yet';
   const { port } = await serve(t, {
-    watch(_name, watcher) {
-      watcher({ type: 'unavailable', reason });
-      return () => {};
-    },
+    intercept: responding(() => ({ type: 'unavailable', reason })),
   });
   const answer = await ask(port, 'GET', '/counter/c', { headers: { Accept: 'text/event-stream' } });
   t.like(answer, { status: 503, text: `${reason}\n` });
@@ -250,8 +249,9 @@ test('a misspelled bound in a JSON line is rejected rather than ignored', async 
 
 test('Counter-Outcome summarizes all lines of a batch', async (t) => {
   const { port } = await serve(t, {
-    increment: (name, value, done) =>
-      done(name === 'a' ? counted(value) : { type: 'unavailable', reason: 'no majority' }),
+    intercept: responding(({ counter }) =>
+      counter === 'a' ? null : { type: 'unavailable', reason: 'no majority' },
+    ),
   });
   const outcomes = { 'a 1\na 2': 'counted', 'b 1': 'not-counted', 'a 1\nb 1': 'unknown', a: 'not-counted' };
   for (const [body, outcome] of Object.entries(outcomes))

@@ -2,6 +2,7 @@
 import { registerSchema, validate } from '@hyperjump/json-schema/openapi-3-1';
 import type Router from '@koa/router';
 import test, { type ExecutionContext } from 'ava';
+import type { Result } from '../../src/api/execute.ts';
 import { NO_TOKENS } from '../../src/auth/access.ts';
 import type { KeyError } from '../../src/counter/keys.ts';
 import { type Rejection, rejected } from '../../src/counter/result.ts';
@@ -12,18 +13,8 @@ import { DOCUMENT } from '../../src/http/openapi/document.ts';
 import { MAX_HEADER_BYTES, MAX_IMPORT_BODY, MAX_URL_BYTES } from '../../src/limits.ts';
 import { ALL, tokensOf } from '../auth/access.ts';
 import { RESPONSE } from '../cli/backups.ts';
-import type { Handlers, Outcome } from './harness.ts';
-import {
-  type Ask,
-  apiOf,
-  ask,
-  connectRaw,
-  exported,
-  plain,
-  type Reply,
-  serve,
-  stubService,
-} from './harness.ts';
+import { apiOf, responding, TestService, type TestServiceOptions } from '../node/test-service.ts';
+import { type Ask, ask, connectRaw, exported, keyError, plain, type Reply, serve } from './harness.ts';
 
 type Json = ReturnType<typeof JSON.parse>;
 
@@ -89,7 +80,7 @@ test('each example matches its schema', async (t) => {
 });
 
 test('the document lists exactly the routes of the app', (t) => {
-  const { middleware } = createApp({ ...apiOf(stubService()), onError: () => {} });
+  const { middleware } = createApp({ ...apiOf(new TestService()), onError: () => {} });
   const [router] = middleware.flatMap((one) => ('router' in one ? [one.router as Router] : []));
   const routes = (router?.stack ?? []).flatMap(({ methods, regexp }) =>
     methods.filter((method) => method !== 'HEAD').map((method) => ({ method, regexp })),
@@ -131,21 +122,15 @@ interface Sent extends Ask {
   /** Overrides the path from the document. */
   readonly path?: string;
   readonly query?: string;
-  readonly service?: Partial<Handlers>;
+  readonly service?: TestServiceOptions;
   readonly authenticator?: Authenticator;
   /** Requests to send first, each with a method, a path and a body. */
   readonly after?: readonly (readonly [string, string, string])[];
 }
 
-/** A service that responds to every counter request with `outcome`. */
-function answering(outcome: Outcome): Sent {
-  const service: Partial<Handlers> = {
-    increment: (_name, _amount, done) => done(outcome),
-    apply: (_name, _step, _key, done) => done(outcome),
-    value: (_name, done) => done(outcome),
-    consistentValue: (_name, _options, done) => done(outcome),
-  };
-  return { service };
+/** A service that responds to every request with `result`. */
+function answering(result: Result): Sent {
+  return { service: { intercept: responding(() => result) } };
 }
 
 const UNAVAILABLE = { type: 'unavailable', reason: 'no majority' } as const;
@@ -153,7 +138,7 @@ const KEY = { 'Idempotency-Key': 'order-1234' };
 
 function keyed(error: KeyError): Sent {
   return {
-    ...answering({ type: 'key error', error, number: { incarnation: 1, sequence: 1 }, position: 0 }),
+    ...answering(keyError(error)),
     headers: KEY,
   };
 }
@@ -170,15 +155,7 @@ const EVENTS: Sent = {
     },
   },
 };
-const NO_STREAM: Sent = {
-  ...EVENTS,
-  service: {
-    watch(_name, watcher) {
-      watcher(UNAVAILABLE);
-      return () => {};
-    },
-  },
-};
+const NO_STREAM: Sent = { ...EVENTS, ...answering(UNAVAILABLE) };
 const CHANGES = [
   { path: '/counter/%zz' },
   keyed('reused'),
@@ -223,9 +200,12 @@ const EXAMPLES: Readonly<Record<string, Sent>> = {
 
 const allOf = (bounds: object) => JSON.stringify({ counters: [{ name: 'a', amount: 1, ...bounds }] });
 
-function rejecting(type: Rejection): Outcome {
+function rejecting(type: Rejection): Result {
   const position = { number: { incarnation: 1, sequence: 1 }, position: 0 };
-  return { type: 'applied', result: rejected(type, plain(1n)), vote: null, time: 0, ...position };
+  return {
+    type: 'applied',
+    replies: [{ type: 'applied', result: rejected(type, plain(1n)), vote: null, time: 0, ...position }],
+  };
 }
 
 /** Requests to send in addition to the document's examples and the `DAMAGED` ones. */
@@ -291,7 +271,7 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
       headers: { 'Quorate-Limit': policy },
     })),
     { path: `/gateway/${'n'.repeat(MAX_URL_BYTES)}`, headers: { 'Quorate-Limit': 'limit=1/1m' } },
-    { service: { apply: () => fail() }, headers: { 'Quorate-Limit': 'limit=1/1m' } },
+    { service: { intercept: () => fail() }, headers: { 'Quorate-Limit': 'limit=1/1m' } },
   ],
   'GET /counters': [
     { query: 'limit=0' },
@@ -311,8 +291,8 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
   'GET /counters/sum': [{ query: 'limit=0' }, { service: { list: () => UNAVAILABLE } }],
   'GET /export': [
     { query: 'limit=0' },
-    { service: { export: (_, done) => done(UNAVAILABLE) } },
-    { service: { export: (_, done) => done(exported([], { unresponsive: ['10.0.0.2'] })) } },
+    answering(UNAVAILABLE),
+    answering(exported([], { unresponsive: ['10.0.0.2'] })),
   ],
   'POST /import': [
     { body: '{}' },
@@ -354,7 +334,12 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
 const fail = () => {
   throw new Error('a bug');
 };
-const BROKEN = Object.fromEntries(Object.keys(stubService()).map((name) => [name, fail]));
+const BROKEN = Object.fromEntries(
+  ['intercept', 'watch', 'list', 'configure', 'configuration', 'readiness', 'stats'].map((name) => [
+    name,
+    fail,
+  ]),
+);
 
 const authenticator = new Authenticator(tokensOf(ALL));
 

@@ -1,6 +1,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { operationsText } from '../../src/trace/events.ts';
+import { responding } from '../node/test-service.ts';
 import { ask, serve } from './harness.ts';
 
 test('an increment within bounds returns 200, and one beyond them returns 409 and changes nothing', async (t) => {
@@ -93,8 +94,9 @@ test('DELETE resets a counter to 0 and returns its previous value', async (t) =>
 
 test('an operation returns 503 without a majority, and 520 if its outcome is unknown', async (t) => {
   const { port } = await serve(t, {
-    apply: (name, _step, _key, done) =>
-      done(name === 'a' ? { type: 'unavailable', reason: 'no majority' } : { type: 'unknown' }),
+    intercept: responding(({ counter }) =>
+      counter === 'a' ? { type: 'unavailable', reason: 'no majority' } : { type: 'unknown' },
+    ),
   });
   const rejected = await ask(port, 'POST', '/counter/a?max=1', { body: '1' });
   t.like(rejected, { status: 503, text: 'no majority\n' });
@@ -113,8 +115,9 @@ test('the sign does not count toward the digit limit', async (t) => {
 test('each write error has a problem type that the node can describe', async (t) => {
   const { port } = await serve(t);
   const cut = await serve(t, {
-    increment: (name, _amount, done) =>
-      done(name === 'a' ? { type: 'unavailable', reason: 'no majority' } : { type: 'unknown' }),
+    intercept: responding(({ counter }) =>
+      counter === 'a' ? { type: 'unavailable', reason: 'no majority' } : { type: 'unknown' },
+    ),
   });
   await ask(port, 'POST', '/counter/huge', { body: '9'.repeat(31) });
   for (const [at, target, name] of [

@@ -12,19 +12,8 @@ import {
   MAX_HTTP_BUFFERED_BYTES,
   MAX_PIPELINED,
 } from '../../src/limits.ts';
-import type { Handlers } from './harness.ts';
-import {
-  ask,
-  connectRaw,
-  counted,
-  get,
-  heldIncrements,
-  post,
-  readOutcome,
-  serve,
-  stubService,
-  TO_NODE_HTTP,
-} from './harness.ts';
+import { type Call, delayedWrites, type TestServiceOptions } from '../node/test-service.ts';
+import { ask, connectRaw, get, post, serve, TO_NODE_HTTP, withoutSlots } from './harness.ts';
 
 const KEY = 'Idempotency-Key: order-';
 const CLOSE = get('/livez', 'Connection: close');
@@ -58,25 +47,27 @@ async function waitTurns(count: number): Promise<void> {
   for (let turn = 0; turn < count; turn += 1) await setImmediate();
 }
 
-/** A service that, like a real node, keeps the order within each kind of request but not across kinds. */
-function slowService([increments, steps, keyed, reads]: readonly number[]): Partial<Handlers> {
-  const real = stubService();
-  const later = (count = 0, run: () => void) => void waitTurns(count).then(run);
+/** Delays requests by some turns. Like a cluster, it keeps the order within each kind of request but not across kinds. */
+function slowService([increments, steps, keyed, reads]: readonly number[]): TestServiceOptions {
+  const turnsFor = ({ request }: Call) => {
+    if (request.type !== 'operations') return request.type === 'sum' ? increments : reads;
+    const [step] = request.operations;
+    if (step?.key === undefined) return steps;
+    return 'amount' in step && step.amount !== 1n ? keyed : 0;
+  };
   return {
-    increment: (name, amount, done) => later(increments, () => real.increment(name, amount, done)),
-    apply: (name, step, key, done) =>
-      later(key === null ? steps : 'amount' in step && step.amount !== 1n ? keyed : 0, () =>
-        real.apply(name, step, key, done),
-      ),
-    consistentValue: (name, options, done) => later(reads, () => real.consistentValue(name, options, done)),
-    value: real.value,
-    list: real.list,
+    intercept(call) {
+      if (call.request.type === 'local read') call.proceed();
+      else void waitTurns(turnsFor(call) ?? 0).then(() => call.proceed());
+    },
   };
 }
 
 /** The status and body of each response. */
 function responsesIn(text: string): string[] {
-  return text.split(/(?=HTTP\/1\.1 )/).map((response) => response.replace(/\r\n.*\r\n\r\n/s, ': '));
+  return withoutSlots(text)
+    .split(/(?=HTTP\/1\.1 )/)
+    .map((response) => response.replace(/\r\n.*\r\n\r\n/s, ': '));
 }
 
 test('pipelined requests of any kind get the same responses as requests sent one at a time', async (t) => {
@@ -84,7 +75,8 @@ test('pipelined requests of any kind get the same responses as requests sent one
   const delays = fc.array(fc.nat(4), { minLength: 4, maxLength: 4 });
   await fc.assert(
     fc.asyncProperty(pipelines, delays, async (requests, delay) => {
-      const [one, other] = [await serve(t), await serve(t, slowService(delay))];
+      const clock = { now: Date.now() };
+      const [one, other] = [await serve(t, { clock }), await serve(t, { clock, ...slowService(delay) })];
       const [sequential, pipelined] = [await connectRaw(t, one.port), await connectRaw(t, other.port)];
       for (const [index, request] of [...requests, CLOSE].entries()) {
         sequential.write(request);
@@ -99,21 +91,18 @@ test('pipelined requests of any kind get the same responses as requests sent one
 });
 
 test('a consistent read does not join the reads of an earlier turn, which could return a newer value', async (t) => {
-  const reads: (() => void)[] = [];
-  const { port } = await serve(t, {
-    consistentValue: (_name, _options, done) => reads.push(() => done(readOutcome(1n, 1))),
-  });
+  const { port, service } = await serve(t, { intercept() {} });
   const client = await connectRaw(t, port);
   client.write(get('/counter/c/consistent_value').repeat(2));
   await ask(port, 'GET', '/livez');
   client.write(get('/counter/c/consistent_value'));
   await ask(port, 'GET', '/livez');
-  t.is(reads.length, 2);
+  t.is(service.calls.length, 2);
 });
 
 test('plain increments are in flight together, even after a request that node:http served', async (t) => {
-  const { increment, arrived } = heldIncrements();
-  const { port } = await serve(t, { increment });
+  const { intercept, arrived } = delayedWrites();
+  const { port } = await serve(t, { intercept });
   const client = await connectRaw(t, port);
   client.write(get('/livez') + post('c', '1').repeat(MAX_PIPELINED));
   await t.notThrowsAsync(arrived(MAX_PIPELINED));
@@ -129,15 +118,15 @@ test('half-closing after a mixed pipeline still gets every response', async (t) 
 });
 
 test('a graceful shutdown waits for an increment that follows a request to node:http', async (t) => {
-  const { increment, arrived, release } = heldIncrements();
-  const { port, stop } = await serve(t, { increment });
+  const { intercept, arrived, release } = delayedWrites();
+  const { port, stop } = await serve(t, { intercept });
   const [client, idle] = [await connectRaw(t, port), await connectRaw(t, port)];
   client.write(get('/livez') + post('c', '1'));
   await arrived(1);
   const stopped = stop(60_000);
   await idle.closed();
-  release(counted(9n));
-  t.regex(await client.closed(), /Connection: close\r\n\r\n9$/);
+  release();
+  t.regex(await client.closed(), /Connection: close\r\n\r\n1$/);
   t.deepEqual(await stopped, { cut: 0 });
 });
 
@@ -170,20 +159,14 @@ test('a body in many one-byte chunks arrives intact', async (t) => {
 });
 
 test('a watch ends if its client half-closed the connection before the watch began', async (t) => {
-  const { increment, arrived, release } = heldIncrements();
-  const { port } = await serve(t, {
-    increment,
-    watch(_, watcher) {
-      queueMicrotask(() => watcher(readOutcome(1n, 1)));
-      return () => {};
-    },
-  });
+  const { intercept, arrived, release } = delayedWrites();
+  const { port } = await serve(t, { intercept });
   const client = await connectRaw(t, port);
   client.write(post('c', '1') + get('/counter/c', 'Accept: text/event-stream'));
   client.endWriting();
   await arrived(1);
   await ask(port, 'GET', '/livez');
-  release(counted(1n));
+  release();
   t.is(responsesIn(await client.closed()).length, 2);
 });
 
@@ -260,9 +243,9 @@ function perTurn() {
 test('a long pipeline on the fast path yields to the event loop', async (t) => {
   const { counts, note } = perTurn();
   const { port } = await serve(t, {
-    value(_, done) {
+    intercept({ proceed }) {
       note();
-      done(readOutcome(1n, 1));
+      proceed();
     },
   });
   const client = await connectRaw(t, port);
@@ -275,9 +258,9 @@ test('a long pipeline on the fast path yields to the event loop', async (t) => {
 test('many connections that pipeline at the same moment share one budget per turn', async (t) => {
   const { counts, note } = perTurn();
   const { port } = await serve(t, {
-    value(_, done) {
+    intercept({ proceed }) {
       note();
-      done(readOutcome(1n, 1));
+      proceed();
     },
   });
   const clients = await Promise.all(Array.from({ length: 32 }, () => connectRaw(t, port)));

@@ -4,7 +4,8 @@ import { type AddressInfo, Socket } from 'node:net';
 import test from 'ava';
 import { createHandler } from '../../src/http/app.ts';
 import { RoundRobin } from '../../src/http/round-robin.ts';
-import { apiOf, ask, stubService } from './harness.ts';
+import { apiOf, TestService } from '../node/test-service.ts';
+import { ask } from './harness.ts';
 
 test('a request leaves the queue as soon as its connection closes, and the others keep their order', async (t) => {
   const turns = new RoundRobin();
@@ -28,19 +29,7 @@ for (const [method, path, body] of [
   ['GET', '/export?consistency=local', ''],
 ] as const) {
   test(`${method} ${path} does no work for a connection that closed while it waited`, async (t) => {
-    let calls = 0;
-    const stub = stubService();
-    const counted =
-      <A extends unknown[]>(call: (...args: A) => void) =>
-      (...args: A) => {
-        calls += 1;
-        call(...args);
-      };
-    const service = stubService({
-      increment: counted(stub.increment),
-      apply: counted(stub.apply),
-      export: counted(stub.export),
-    });
+    const service = new TestService();
     const handler = createHandler({ ...apiOf(service), onError: (error) => t.fail(`${error}`) });
     const server = createServer((request, response) => {
       handler.serve(request, response);
@@ -53,6 +42,6 @@ for (const [method, path, body] of [
     const { port } = server.address() as AddressInfo;
     await t.throwsAsync(ask(port, method, path, { body, headers: { evict: '1' } }));
     t.is((await ask(port, method, path, { body })).status, 200);
-    t.is(calls, 1);
+    t.is(service.calls.length, 1);
   });
 }

@@ -1,18 +1,8 @@
 import test from 'ava';
 import { createHandler } from '../../src/http/app.ts';
 import { HttpServer } from '../../src/http/server.ts';
-import {
-  apiOf,
-  ask,
-  connectRaw,
-  counted,
-  head,
-  heldIncrements,
-  post,
-  serve,
-  stubService,
-  TO_NODE_HTTP,
-} from './harness.ts';
+import { apiOf, delayedWrites, TestService } from '../node/test-service.ts';
+import { ask, connectRaw, head, post, serve, TO_NODE_HTTP } from './harness.ts';
 
 /** The two ways to serve an increment, with the header that selects each. */
 const SERVERS = [[''], [' (via node:http)', TO_NODE_HTTP]] as const;
@@ -212,15 +202,15 @@ test('pipelined requests are answered in order, even if one of them is invalid',
 
 for (const [by, ...fields] of SERVERS) {
   test(`an increment in flight is still answered if malformed HTTP follows it${by}`, async (t) => {
-    const { increment, arrived, release } = heldIncrements();
-    const { port } = await serve(t, { increment });
+    const { intercept, arrived, release } = delayedWrites();
+    const { port } = await serve(t, { intercept });
     const client = await connectRaw(t, port);
     client.write(`${post('c', '1', ...fields)}${post('c', '2')}rubbish\r\n\r\nmore rubbish`);
     await arrived(1);
     client.write('and more');
-    release(counted(1n));
+    release();
     await arrived(2);
-    release(counted(3n, 2));
+    release();
     const text = await client.closed();
     t.regex(
       text,
@@ -231,16 +221,16 @@ for (const [by, ...fields] of SERVERS) {
 
 for (const [by, ...fields] of SERVERS) {
   test(`increments in flight are still answered if a CONNECT follows them${by}`, async (t) => {
-    const { increment, arrived, release } = heldIncrements();
-    const { port, stop } = await serve(t, { increment });
+    const { intercept, arrived, release } = delayedWrites();
+    const { port, stop } = await serve(t, { intercept });
     const client = await connectRaw(t, port);
     client.write(
       `${post('c', '1', ...fields)}${post('c', '2')}CONNECT a:80 HTTP/1.1\r\nHost: a:80\r\n\r\nmore`,
     );
     await arrived(1);
-    release(counted(1n));
+    release();
     await arrived(2);
-    release(counted(3n, 2));
+    release();
     t.regex(
       await client.closed(),
       /^HTTP\/1\.1 200 .*\r\n\r\n1HTTP\/1\.1 200 .*\r\n\r\n3HTTP\/1\.1 501 .*\r\n\r\nCONNECT is not supported.*\n$/s,
@@ -254,8 +244,8 @@ for (const [what, behind] of [
   [' and a CONNECT', 'CONNECT a:80 HTTP/1.1\r\nHost: a:80\r\n\r\n'],
 ] as const) {
   test(`a client that disconnects after pipelining increments${what} does not delay shutdown`, async (t) => {
-    const { increment, arrived } = heldIncrements();
-    const { port, errors, stop } = await serve(t, { increment });
+    const { intercept, arrived } = delayedWrites();
+    const { port, errors, stop } = await serve(t, { intercept });
     const client = await connectRaw(t, port);
     client.write(post('c', '1', TO_NODE_HTTP) + post('c', '2') + behind);
     await arrived(1);
@@ -266,15 +256,15 @@ for (const [what, behind] of [
 }
 
 test('a client that half-closes its connection still gets its response', async (t) => {
-  const { increment, arrived, release } = heldIncrements();
-  const { port } = await serve(t, { increment });
+  const { intercept, arrived, release } = delayedWrites();
+  const { port } = await serve(t, { intercept });
   const client = await connectRaw(t, port);
   client.write(post('c', '1'));
   client.endWriting();
   await arrived(1);
   // Once this round trip completes, the server has seen the half-close.
   await ask(port, 'GET', '/livez');
-  release(counted(1n));
+  release();
   t.regex(await client.closed(), /^HTTP\/1\.1 200 .*\r\n\r\n1$/s);
 });
 
@@ -294,13 +284,13 @@ for (const how of ['reset', 'endWriting'] as const) {
 }
 
 test('a client that disconnects before its response is not reported as an error', async (t) => {
-  const { increment, arrived, release } = heldIncrements();
-  const { port, errors, stop } = await serve(t, { increment });
+  const { intercept, arrived, release } = delayedWrites();
+  const { port, errors, stop } = await serve(t, { intercept });
   const client = await connectRaw(t, port);
   client.write(post('c', '1'));
   await arrived(1);
   client.reset();
-  release(counted(1n));
+  release();
   t.is((await ask(port, 'GET', '/livez')).text, 'ok');
   t.deepEqual(await stop(60_000), { cut: 0 });
   t.deepEqual(errors, []);
@@ -309,7 +299,7 @@ test('a client that disconnects before its response is not reported as an error'
 test('the error for a port that is in use names the address and port', async (t) => {
   const { port } = await serve(t);
   const onError = () => {};
-  const second = new HttpServer(createHandler({ ...apiOf(stubService()), onError }), { onError });
+  const second = new HttpServer(createHandler({ ...apiOf(new TestService()), onError }), { onError });
   const error = await t.throwsAsync(second.listen(port, '127.0.0.1'));
   t.regex(error?.message ?? '', new RegExp(`^cannot listen on 127.0.0.1, port ${port}: .*EADDRINUSE`));
   t.true(error?.cause instanceof Error);

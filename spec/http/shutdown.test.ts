@@ -1,9 +1,10 @@
 import test from 'ava';
-import { connectRaw, counted, echo, head, heldIncrements, post, serve } from './harness.ts';
+import { delayedWrites } from '../node/test-service.ts';
+import { connectRaw, echo, head, post, serve } from './harness.ts';
 
 test('shutdown lets requests in flight finish and closes idle connections', async (t) => {
-  const { increment, arrived, release } = heldIncrements();
-  const { port, service, stop } = await serve(t, { increment });
+  const { intercept, arrived, release } = delayedWrites();
+  const { port, service, stop } = await serve(t, { intercept });
   const [idle, fresh, partial, busy, uploading] = await Promise.all(
     Array.from({ length: 5 }, () => connectRaw(t, port)),
   );
@@ -26,17 +27,17 @@ test('shutdown lets requests in flight finish and closes idle connections', asyn
   await arrived(3);
   partial.write(otherHalf);
   await arrived(4);
-  release(counted(1n));
+  release();
   t.regex(
     await busy.received(/\r\n\r\n1/),
     /\r\nConnection: keep-alive\r\n/,
     'another response follows on this connection',
   );
-  release(counted(3n, 2));
+  release();
   t.regex(await busy.closed(), /\r\nConnection: close\r\n.*\r\n3$/s);
-  release(counted(43n, 3));
+  release();
   t.regex(await uploading.closed(), /\r\nConnection: close\r\n.*\r\n43$/s);
-  release(counted(44n, 4));
+  release();
   t.regex(await partial.closed(), /\r\nConnection: close\r\n.*\r\n44$/s);
   t.deepEqual(await stopped, { cut: 0 });
   t.is(service.calls.length, 4);
@@ -54,8 +55,8 @@ test('shutdown serves a request that was already in transit', async (t) => {
 });
 
 test('shutdown aborts the requests that are still in flight at its deadline', async (t) => {
-  const { increment, arrived } = heldIncrements();
-  const { port, errors, stop } = await serve(t, { increment });
+  const { intercept, arrived } = delayedWrites();
+  const { port, errors, stop } = await serve(t, { intercept });
   const client = await connectRaw(t, port);
   client.write(post('c', '1'));
   await arrived(1);
@@ -65,8 +66,8 @@ test('shutdown aborts the requests that are still in flight at its deadline', as
 });
 
 test('during shutdown, no request is served after the final response of a connection', async (t) => {
-  const { increment, arrived, release } = heldIncrements();
-  const { port, service, stop } = await serve(t, { increment });
+  const { intercept, arrived, release } = delayedWrites();
+  const { port, service, stop } = await serve(t, { intercept });
   const first = await connectRaw(t, port);
   const other = await connectRaw(t, port);
   first.write(post('c', '1'));
@@ -77,16 +78,16 @@ test('during shutdown, no request is served after the final response of a connec
   first.write(post('c', '2'));
   other.write('4');
   await arrived(2);
-  release(counted(1n));
+  release();
   t.regex(await first.closed(), /\r\nConnection: close\r\n.*\r\n1$/s);
-  release(counted(5n, 2));
+  release();
   await stopped;
   t.deepEqual(service.calls, ['increment c 1', 'increment c 4']);
 });
 
 test('shutdown does not wait for upgraded connections, and closes them last', async (t) => {
-  const { increment, arrived, release } = heldIncrements();
-  const { port, stop } = await serve(t, { increment, upgrades: echo });
+  const { intercept, arrived, release } = delayedWrites();
+  const { port, stop } = await serve(t, { intercept, upgrades: echo });
   const link = await connectRaw(t, port);
   link.write('GET /echo HTTP/1.1\r\nHost: quorate\r\nConnection: Upgrade\r\nUpgrade: echo\r\n\r\n');
   await link.received('101 Switching Protocols');
@@ -96,7 +97,7 @@ test('shutdown does not wait for upgraded connections, and closes them last', as
   const stopped = stop(60_000);
   link.write('frame');
   await link.received('frame');
-  release(counted(1n));
+  release();
   t.regex(await client.closed(), /\r\n\r\n1$/);
   await link.closed();
   t.deepEqual(await stopped, { cut: 0 });

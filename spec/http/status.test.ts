@@ -1,11 +1,12 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
+import type { Result } from '../../src/api/execute.ts';
 import { Metrics, metered } from '../../src/api/metrics.ts';
 import { metricsOf } from '../../src/http/metrics.ts';
 import { BOUNDS, exposition, Histogram } from '../../src/observe/prometheus.ts';
-import type { Outcome } from './harness.ts';
-import { ask, counted, readOutcome, serve, stubService } from './harness.ts';
+import { type Call, TestService } from '../node/test-service.ts';
+import { ask, serve } from './harness.ts';
 
 const reference = readFileSync(join(import.meta.dirname, '../../docs/reference.md'), 'utf8');
 
@@ -61,7 +62,7 @@ test('disk metrics have no sample until they are measured, because 0 would trigg
 });
 
 test('metric names follow the Prometheus conventions for _total and base units', (t) => {
-  for (const { name, type } of metricsOf(stubService(), new Metrics())) {
+  for (const { name, type } of metricsOf(new TestService(), new Metrics())) {
     t.is(name.endsWith('_total'), type === 'counter', name);
     t.notRegex(name, /_(?:ms|milliseconds|kilobytes|percent)\b/);
   }
@@ -84,23 +85,17 @@ test('histogram buckets are cumulative', (t) => {
 });
 
 test('metrics count each outcome once and track requests in flight', (t) => {
-  let answer: (outcome: Outcome) => void = () => {};
-  const hold = (_name: string, _what: unknown, done: (outcome: Outcome) => void) => {
-    answer = done;
-  };
+  const calls: Call[] = [];
+  const answer = (result: Result) => calls.shift()?.respond(result);
   const { http: metrics } = new Metrics();
-  const execute = metered(
-    stubService({ increment: hold, consistentValue: hold, value: (_, done) => done(readOutcome(1n, 1)) })
-      .execute,
-    metrics,
-  );
+  const execute = metered(new TestService({ intercept: (call) => calls.push(call) }).execute, metrics);
   const outcomes = [
-    counted(1n),
+    { type: 'counted', value: 1n, vote: null },
     { type: 'recorded' },
     { type: 'unknown' },
     { type: 'unavailable', reason: 'no majority' },
   ] as const;
-  const results: Outcome[] = [];
+  const results: Result[] = [];
   for (const outcome of outcomes) {
     execute({ type: 'sum', counter: 'a', amount: 1n }, (one) => results.push(one));
     t.is(metrics.waiting, 1);
@@ -112,6 +107,7 @@ test('metrics count each outcome once and track requests in flight', (t) => {
   execute({ type: 'linearizable read', counter: 'a', all: false }, () => {});
   answer({ type: 'unavailable', reason: 'no majority' });
   execute({ type: 'local read', counter: 'a' }, () => {});
+  calls.shift()?.proceed();
   t.deepEqual(metrics.reads, {
     local: { answered: 1, failed: 0 },
     linearizable: { answered: 0, failed: 1 },
@@ -127,7 +123,7 @@ test('metrics report relayed links, slow peers and failing lookups', (t) => {
     carriedOver: 1,
     ...fault,
   }));
-  const service = stubService({ configuration: () => ({ actors: [], epoch: 1, nodes, leavers: [] }) });
+  const service = new TestService({ configuration: () => ({ actors: [], epoch: 1, nodes, leavers: [] }) });
   t.deepEqual(exposition(metricsOf(service, new Metrics())).match(/^.*peer=.* 1$/gm), [
     'quorate_link_relayed{peer="n0"} 1',
     'quorate_peer_slow{peer="n1"} 1',

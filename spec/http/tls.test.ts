@@ -6,7 +6,8 @@ import { connect } from 'node:tls';
 import test, { type ExecutionContext } from 'ava';
 import { ConnectionLimits } from '../../src/net/connection-limits.ts';
 import { authority, identity, securityOf } from '../net/credentials.ts';
-import { connectRaw, counted, get, heldIncrements, post, rawClient, serve, TO_NODE_HTTP } from './harness.ts';
+import { delayedWrites } from '../node/test-service.ts';
+import { connectRaw, get, post, rawClient, serve, TO_NODE_HTTP } from './harness.ts';
 
 const ca = authority.certificate;
 const own = await identity();
@@ -31,14 +32,14 @@ test('both the fast path and node:http serve requests over TLS', async (t) => {
 });
 
 test('a TLS client that half-closes its connection still gets the response', async (t) => {
-  const { increment, arrived, release } = heldIncrements();
-  const { port } = await serve(t, { security: securityOf({ own }), increment });
+  const { intercept, arrived, release } = delayedWrites();
+  const { port } = await serve(t, { security: securityOf({ own }), intercept });
   const client = await connectTls(t, port);
   client.write(post('c', '1'));
   client.endWriting();
   await arrived(1);
-  release(counted(7n));
-  t.regex(await client.closed(), /\r\n\r\n7$/);
+  release();
+  t.regex(await client.closed(), /\r\n\r\n1$/);
 });
 
 test('a connection that is backed up does not pile up small TLS records', async (t) => {

@@ -1,5 +1,6 @@
 import test from 'ava';
-import { connectRaw, counted, echo, heldIncrements, post, serve, TO_NODE_HTTP } from './harness.ts';
+import { delayedWrites } from '../node/test-service.ts';
+import { connectRaw, echo, post, serve, TO_NODE_HTTP } from './harness.ts';
 
 test('an upgraded connection keeps the bytes sent with its head and has no timeout', async (t) => {
   const { port } = await serve(t, { upgrades: echo, headTimeoutMs: 50 });
@@ -31,15 +32,15 @@ for (const [what, upgrades] of [
 }
 
 test('a pipelined upgrade waits for the responses to the requests before it', async (t) => {
-  const { increment, arrived, release } = heldIncrements();
-  const { port, stop } = await serve(t, { upgrades: echo, increment });
+  const { intercept, arrived, release } = delayedWrites();
+  const { port, stop } = await serve(t, { upgrades: echo, intercept });
   const client = await connectRaw(t, port);
   const upgrade = 'GET /echo HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: echo\r\n\r\n';
   client.write(post('c', '1', TO_NODE_HTTP) + post('c', '2') + upgrade);
   await arrived(1);
-  release(counted(1n));
+  release();
   await arrived(2);
-  release(counted(3n, 2));
+  release();
   t.regex(
     await client.received('HTTP/1.1 101 '),
     /^HTTP\/1\.1 200 .*\r\n\r\n1HTTP\/1\.1 200 .*\r\n\r\n3HTTP\/1\.1 101 /s,

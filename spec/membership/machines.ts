@@ -13,7 +13,7 @@ import { Authenticator } from '../../src/http/authenticator.ts';
 import { DEFAULT_MAX_ENTRIES, MAX_RETENTION_MS, TICK_MS } from '../../src/limits.ts';
 import { NO_CREDENTIALS } from '../../src/net/credentials.ts';
 import { type OpenOptions, Security } from '../../src/net/security.ts';
-import { Service } from '../../src/node/service.ts';
+import { createService, type Service } from '../../src/node/service.ts';
 import type { Settings } from '../../src/settings.ts';
 import { Links } from '../../src/transport/links.ts';
 import { STOPPED_GAUGES } from '../clock.ts';
@@ -83,7 +83,7 @@ export class Machine {
     const log = (...line: unknown[]) => {
       this.log += `${JSON.stringify(line)}\n`;
     };
-    const service = new Service({
+    const service = createService({
       settings: {
         durability: 'disk',
         minority: 'accept',

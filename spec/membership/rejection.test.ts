@@ -2,7 +2,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { firstMembership } from '../../src/cluster/membership.ts';
 import { LATEST_VERSION } from '../../src/counter/version.ts';
-import { Service } from '../../src/node/service.ts';
+import { createService } from '../../src/node/service.ts';
 import type { Settings } from '../../src/settings.ts';
 import { clusterOf } from '../../src/transport/hello.ts';
 import type { Links, LinksListener } from '../../src/transport/links.ts';
@@ -41,7 +41,7 @@ function serviceOn(
     commitTimeout: 1,
     readTimeout: 1,
   };
-  const service = new Service({
+  const service = createService({
     settings: settings as Settings,
     store,
     boot: 'c',

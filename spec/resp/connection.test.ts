@@ -1,9 +1,9 @@
 import test, { type ExecutionContext } from 'ava';
 import { SEE_RECOVERY } from '../../src/api/reasons.ts';
+import { int64Add } from '../../src/counter/ops/add.ts';
 import { MAX_PIPELINED } from '../../src/limits.ts';
 import { uuidAt } from '../counter/uuids.ts';
-import type { Outcome } from '../http/harness.ts';
-import { counted, heldIncrements, readOutcome, stubService } from '../http/harness.ts';
+import { type Call, delayedWrites, responding } from '../node/test-service.ts';
 import { command, incrCall, replies, serveResp } from './harness.ts';
 
 test('pipelined commands get their replies in order, and identical increments are merged', async (t) => {
@@ -16,33 +16,33 @@ test('pipelined commands get their replies in order, and identical increments ar
 
 for (const value of [2n ** 53n + 3n, -(2n ** 53n) - 3n]) {
   test(`merged increments up to ${value} get exact totals`, async (t) => {
-    const { client } = await serveResp(t, {
-      increment: (_name, _amount, done) => done(counted(value)),
-    });
+    const { client, service } = await serveResp(t);
+    service.run({ type: 'operations', counter: 'a', operations: [int64Add(value - 3n)] });
     client.write(command('INCR a').repeat(3));
     t.is(replies(await client.received(`${value}\r\n`)), `:${value - 2n} :${value - 1n} :${value}`);
   });
 }
 
 test('replies stay in order even if a later increment commits first', async (t) => {
-  const waiting: ((outcome: Outcome) => void)[] = [];
+  const waiting: Call[] = [];
   const { client } = await serveResp(t, {
-    increment: (name, _amount, done) => {
-      if (name === 'slow') waiting.push(done);
-      else {
-        done(counted(2n));
-        waiting[0]?.(counted(1n));
-      }
+    intercept(call) {
+      if (call.counter === 'slow') waiting.push(call);
+      else
+        call.proceed((result) => {
+          call.respond(result);
+          waiting[0]?.proceed();
+        });
     },
   });
-  client.write(command('INCR slow') + command('INCR fast'));
+  client.write(command('INCR slow') + command('INCRBY fast 2'));
   t.is(replies(await client.received(':2\r\n')), ':1 :2');
 });
 
 test('a reply is sent even if a later command is still in flight', async (t) => {
   const { client } = await serveResp(t, {
-    increment: (name, _amount, done) => {
-      if (name === 'fast') done(counted(1n));
+    intercept({ counter, proceed }) {
+      if (counter === 'fast') proceed();
     },
   });
   client.write(command('INCR fast') + command('INCR stuck'));
@@ -52,10 +52,10 @@ test('a reply is sent even if a later command is still in flight', async (t) => 
 test('errors distinguish a write that was rejected from one whose outcome is unknown', async (t) => {
   const reason = 'cannot reach a majority of the nodes';
   const { client } = await serveResp(t, {
-    increment: (name, _amount, done) =>
-      done(name === 'a' ? { type: 'unavailable', reason } : { type: 'unknown' }),
-    consistentValue: (name, _options, done) =>
-      done(name === 'a' ? { type: 'unavailable', reason } : readOutcome(1n, 1)),
+    intercept: responding(({ request, counter }) => {
+      if (counter === 'a') return { type: 'unavailable', reason };
+      return request.type === 'operations' ? { type: 'unknown' } : null;
+    }),
   });
   client.write(['INCR a', 'INCR a', 'INCR b', 'MGET b a', 'MGET a'].map(command).join(''));
   const rejected = `-NOREPLICAS ${reason}`;
@@ -90,14 +90,10 @@ test('a protocol error is reported after the earlier replies, and closes the con
 });
 
 test('commands beyond the pipeline limit wait their turn, and all get replies', async (t) => {
-  const { client } = await serveResp(t, {
-    increment: (name, _amount, done) => {
-      setImmediate(() => done(counted(BigInt(name))));
-    },
-  });
+  const { client } = await serveResp(t);
   const count = 5 * MAX_PIPELINED;
   const names = Array.from({ length: count }, (_, index) => index);
-  client.write(names.map((name) => command(`INCR ${name}`)).join(''));
+  client.write(names.map((name) => command(`INCRBY ${name} ${name}`)).join(''));
   const text = await client.received(`:${count - 1}\r\n`);
   t.is(text, names.map((name) => `:${name}\r\n`).join(''));
 });
@@ -115,14 +111,14 @@ test('a client gets all its replies after QUIT or after half-closing the connect
 });
 
 test('shutdown waits for commands in flight, and closes the remaining connections at the deadline', async (t) => {
-  const { increment, arrived, release } = heldIncrements();
-  const { client, server, connect } = await serveResp(t, { increment });
+  const { intercept, arrived, release } = delayedWrites();
+  const { client, server, connect } = await serveResp(t, { intercept });
   const idle = await connect();
   client.write(command('INCR a'));
   await arrived(1);
   const stopped = server.stop(60_000);
   await idle.closed();
-  release(counted(1n));
+  release();
   await client.closed();
   t.is(replies(await client.received('')), ':1');
   idle.endWriting();
@@ -131,8 +127,8 @@ test('shutdown waits for commands in flight, and closes the remaining connection
 });
 
 test('a client over the connection limit gets an error', async (t) => {
-  const { increment, arrived } = heldIncrements();
-  const { client, connect } = await serveResp(t, { increment }, { limit: 1, full: () => {} });
+  const { intercept, arrived } = delayedWrites();
+  const { client, connect } = await serveResp(t, { intercept }, { limit: 1, full: () => {} });
   client.write(command('INCR a'));
   await arrived(1);
   const other = await connect();
@@ -140,16 +136,16 @@ test('a client over the connection limit gets an error', async (t) => {
   t.is(await other.received(''), '-ERR max number of clients reached\r\n');
 });
 
-/** Completes writes in a later turn, as a cluster does. `rounds` records how many were in flight together. */
+/** `rounds` records how many writes were in flight together. */
 async function serveInRounds(t: ExecutionContext) {
-  const { increment: _, transact: __, ...counters } = stubService();
   const rounds: number[] = [];
-  const held: (() => void)[] = [];
-  const release = () => rounds.push(held.splice(0).map((answer) => answer()).length);
-  const hold = (answer: () => void) => held.push(answer) === 1 && setImmediate(release);
+  const waiting: Call[] = [];
+  const release = () => rounds.push(waiting.splice(0).map((call) => call.proceed()).length);
   const { client } = await serveResp(t, {
-    ...counters,
-    apply: (...args) => hold(() => counters.apply(...args)),
+    intercept(call) {
+      if (call.request.type !== 'operations') call.proceed();
+      else if (waiting.push(call) === 1) setImmediate(release);
+    },
   });
   return { client, rounds };
 }

@@ -26,9 +26,9 @@ const THROTTLES = ['N 1 1', '1 N 1', '1 1 N', '1 1 1 N', 'N 1 315360000 N', 'N N
 test('peers and the store can decode the operations and states that extreme arguments produce', async (t) => {
   const operations: Operation[] = [];
   const { client } = await serveResp(t, {
-    apply(_name, operation, _key, done) {
-      operations.push(operation as Operation);
-      done({ type: 'unknown' });
+    intercept({ request, proceed }) {
+      if (request.type === 'operations') operations.push(...(request.operations as Operation[]));
+      proceed();
     },
   });
   const lines = COMMANDS.flatMap((line) => EDGES.map((edge) => `${line} ${edge}`));

@@ -1,11 +1,8 @@
-/** A Redis protocol server on a free loopback port, backed by an in-memory service. */
+/** A Redis protocol server on a free loopback port, backed by a `TestService`. */
 import type { ExecutionContext } from 'ava';
 import { ScriptMetrics } from '../../src/api/metrics.ts';
 import { type Access, NO_TOKENS } from '../../src/auth/access.ts';
-import { HIGHEST } from '../../src/counter/bounds.ts';
-import { applyOperation } from '../../src/counter/operation.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
-import { NOTHING } from '../../src/counter/value.ts';
 import {
   ConnectionLimits,
   type ConnectionLimitsOptions,
@@ -17,15 +14,15 @@ import { ScriptCache } from '../../src/resp/scripts/cache.ts';
 import { createRespServer, type RespServer } from '../../src/resp/server.ts';
 import type { Settings } from '../../src/settings.ts';
 import { operationsText } from '../../src/trace/events.ts';
-import type { Handlers } from '../http/harness.ts';
-import { apiOf, connectRaw, type RawClient, type StubService, stubService } from '../http/harness.ts';
+import { connectRaw, type RawClient } from '../http/harness.ts';
+import { apiOf, TestService, type TestServiceOptions } from '../node/test-service.ts';
 
 export const NO_PEERS = { alive: () => new Set<string>(), send: () => {} };
 
 export interface ServedResp {
   readonly server: RespServer;
   readonly port: number;
-  readonly service: StubService;
+  readonly service: TestService;
   readonly errors: unknown[];
   readonly evictions: Eviction[];
   readonly client: RawClient;
@@ -34,14 +31,14 @@ export interface ServedResp {
 
 export async function serveResp(
   t: ExecutionContext,
-  overrides: Partial<Handlers> = {},
+  options: TestServiceOptions = {},
   limits: ConnectionLimitsOptions = UNLIMITED,
   security: Security = OPEN,
   access: Access = NO_TOKENS,
   memoryLimit?: number,
   durability: Settings['durability'] = 'disk',
 ): Promise<ServedResp> {
-  const service = stubService({ ...overrides, ...interceptIncr(overrides) });
+  const service = new TestService(options);
   const errors: unknown[] = [];
   const evictions: Eviction[] = [];
   const onError = (error: unknown) => errors.push(error);
@@ -60,24 +57,6 @@ export async function serveResp(
   t.teardown(() => server.stop(0));
   const connect = () => connectRaw(t, port);
   return { server, port, service, errors, evictions, connect, client: await connect() };
-}
-
-/** INCR is a bounded operation. For brevity, a test can override `increment` to handle just those. */
-function interceptIncr({ increment, apply: other }: Partial<Handlers>): Partial<Handlers> {
-  if (increment === undefined) return {};
-  const fallback = other ?? stubService().apply;
-  return {
-    apply(name, operation, key, done) {
-      if (operation.type !== 'add' || operation.max !== HIGHEST || operation.expiry !== null || key !== null)
-        return fallback(name, operation, key, done);
-      const amount = operation.amount * BigInt(operation.times ?? 1);
-      increment(name, amount, (outcome) => {
-        if (outcome.type !== 'counted') return done(outcome);
-        const result = applyOperation({ ...NOTHING, total: outcome.value - amount }, operation, 0);
-        done({ type: 'applied', result, vote: outcome.vote, time: 0, number: null, operation });
-      });
-    },
-  };
 }
 
 /** How `calls` shows `times` pipelined INCRBYs. */

@@ -3,7 +3,7 @@ import { Client } from '../../src/auth/access.ts';
 import { HIGHEST } from '../../src/counter/bounds.ts';
 import { OVERFLOW } from '../../src/resp/actions.ts';
 import { type Caller, Increments } from '../../src/resp/increments.ts';
-import { apiOf, type StubService, stubService } from '../http/harness.ts';
+import { apiOf, TestService } from '../node/test-service.ts';
 import { command, incrCall, replies, serveResp } from './harness.ts';
 
 test('identical increments are merged across commands for other counters, but not across other writes to the same one', async (t) => {
@@ -21,7 +21,7 @@ test('identical increments are merged across commands for other counters, but no
 
 /** Merges `count` times INCRBY a 2 from each caller, and returns each caller's replies. */
 function merged(
-  service: StubService,
+  service: TestService,
   callers: readonly (readonly [client: Client, count: number])[],
 ): string[] {
   const increments = new Increments(apiOf(service), (error) => {
@@ -34,14 +34,15 @@ function merged(
     return caller;
   });
   increments.flush();
+  service.cluster.quiet();
   return waiting.map(({ reply }) => `${reply}`);
 }
 
 const clientNamed = (name: string) => new Client(name, { read: [], add: [''], admin: false });
 
 test('each client gets its own totals from a merged increment, and only the excess overflows', (t) => {
-  const service = stubService();
-  service.increment('a', HIGHEST - 7n, () => {});
+  const service = new TestService();
+  service.run({ type: 'sum', counter: 'a', amount: HIGHEST - 7n });
   const client = clientNamed('shop');
   t.deepEqual(
     merged(
@@ -50,11 +51,11 @@ test('each client gets its own totals from a merged increment, and only the exce
     ),
     [`:${HIGHEST - 5n}\r\n`, `:${HIGHEST - 3n}\r\n:${HIGHEST - 1n}\r\n${OVERFLOW}`, OVERFLOW],
   );
-  t.deepEqual(service.calls, [incrCall('a', 2n, 5)]);
+  t.deepEqual(service.calls.slice(1), [incrCall('a', 2n, 5)]);
 });
 
 test('increments of different tokens are not merged, because each token has its own limits', (t) => {
-  const service = stubService();
+  const service = new TestService();
   merged(
     service,
     ['shop', 'blog'].map((name) => [clientNamed(name), 1]),

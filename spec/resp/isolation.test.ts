@@ -2,8 +2,7 @@
 
 import test from 'ava';
 import { isolated } from '../../src/api/reasons.ts';
-import type { Outcome } from '../http/harness.ts';
-import { counted } from '../http/harness.ts';
+import { delayedWrites, responding } from '../node/test-service.ts';
 import { command, replies, serveResp } from './harness.ts';
 
 const reason = 'no majority';
@@ -12,8 +11,10 @@ const isolation = () => ({ reason, isLasting: true });
 test('commands get CLUSTERDOWN, except local reads and a transaction that may have partly run', async (t) => {
   const { client } = await serveResp(t, {
     isolation,
-    apply: (name, _operation, _key, done) =>
-      done(name === 'a' ? isolated(reason) : { type: 'unknown', reason: 'late' }),
+    intercept: responding(({ request, counter }) => {
+      if (request.type !== 'operations') return null;
+      return counter === 'a' ? isolated(reason) : { type: 'unknown', reason: 'late' };
+    }),
     list: () => isolated(reason),
   });
   const rejected = ['INCR a', 'GET a', 'CLUSTER SLOTS', 'CLUSTER SHARDS', 'CLUSTER NODES'];
@@ -39,11 +40,11 @@ test('commands get CLUSTERDOWN, except local reads and a transaction that may ha
 });
 
 test('a connection is closed after its outstanding replies, and later commands do not run', async (t) => {
-  const started = Promise.withResolvers<(outcome: Outcome) => void>();
+  const { intercept, arrived, release } = delayedWrites();
   let isLasting = false;
   const { client, server, service } = await serveResp(t, {
     isolation: () => ({ reason, isLasting }),
-    increment: (_name, _amount, done) => started.resolve(done),
+    intercept,
   });
   const dismissTwice = () => {
     server.dismiss();
@@ -51,11 +52,11 @@ test('a connection is closed after its outstanding replies, and later commands d
   };
   dismissTwice();
   client.write(command('INCR a'));
-  const finish = await started.promise;
+  await arrived(1);
   isLasting = true;
   dismissTwice();
   client.write(command('INCR b'));
-  finish(counted(1n));
+  release();
   t.is(replies(await client.closed()), ':1');
   t.is(service.calls.length, 1);
 });

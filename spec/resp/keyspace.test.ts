@@ -5,7 +5,8 @@ import { CACHED_CURSORS, COUNTERS_PER_LIST, MAX_KEYS_LISTED } from '../../src/li
 import { UNLIMITED } from '../../src/net/connection-limits.ts';
 import { OPEN } from '../../src/net/security.ts';
 import { tokensOf } from '../auth/access.ts';
-import { plain, type RawClient, stubService } from '../http/harness.ts';
+import { plain, type RawClient } from '../http/harness.ts';
+import { TestService } from '../node/test-service.ts';
 import { command, replies, serveResp } from './harness.ts';
 
 /** Returns a function that sends a pipeline and resolves with its replies. */
@@ -34,15 +35,16 @@ const TOKENS = {
 
 /** `read` collects the names of all records that the node has read. */
 async function serveCounters(t: ExecutionContext, names: readonly string[]) {
-  const counters = stubService();
-  for (const name of names) counters.increment(name, 1n, () => {});
+  const served = await serveResp(t, {}, UNLIMITED, OPEN, tokensOf(TOKENS));
+  const { service } = served;
+  for (const counter of names) service.run({ type: 'sum', counter, amount: 1n });
   const read: string[] = [];
-  const list: typeof counters.list = (...range) => {
-    const page = counters.list(...range);
+  const list = service.list.bind(service);
+  service.list = (...range) => {
+    const page = list(...range);
     if (page.type === 'page') read.push(...page.records);
     return page;
   };
-  const served = await serveResp(t, { ...counters, list }, UNLIMITED, OPEN, tokensOf(TOKENS));
   const as = async (token: string) => {
     const send = pipelines(await served.connect());
     await send(`AUTH ${token}`);
@@ -115,9 +117,7 @@ test('KEYS in a transaction sees neither a later expiry nor a later script', asy
 });
 
 test('commands after a transaction wait for the AUTH inside it', async (t) => {
-  const counters = stubService();
-  const transact: typeof counters.transact = (...args) => void setImmediate(() => counters.transact(...args));
-  const { client } = await serveResp(t, { transact }, UNLIMITED, OPEN, tokensOf(TOKENS));
+  const { client } = await serveResp(t, {}, UNLIMITED, OPEN, tokensOf(TOKENS));
   const text = await pipelines(client)('AUTH ops', 'MULTI', 'DEL a b', 'AUTH shop', 'EXEC', 'SET a 1');
   t.regex(text, /\*2 :0 \+OK -NOPERM/);
 });
@@ -158,7 +158,7 @@ async function serveRecords(
   dead: ReadonlySet<string> = new Set(),
 ) {
   const { client } = await serveResp(t, {
-    stats: () => ({ ...stubService().stats(), records: records.size }),
+    stats: () => ({ ...new TestService().stats(), records: records.size }),
     list(after, limit) {
       const page = [...records].filter((name) => name > (after ?? '')).slice(0, limit);
       const values = page.filter((name) => !dead.has(name)).map((name) => [name, plain(1n)] as const);

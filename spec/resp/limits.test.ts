@@ -16,8 +16,8 @@ import { UNLIMITED } from '../../src/net/connection-limits.ts';
 import { OPEN } from '../../src/net/security.ts';
 import { ALL, tokensOf } from '../auth/access.ts';
 import { eventually } from '../cluster/processes.ts';
-import type { Handlers } from '../http/harness.ts';
-import { plain, rawClient, readOutcome, stubService } from '../http/harness.ts';
+import { plain, rawClient } from '../http/harness.ts';
+import type { Intercept, TestService, TestServiceOptions } from '../node/test-service.ts';
 import { command, replies, serveResp } from './harness.ts';
 
 const names = (count: number, prefix = 'k') => Array.from({ length: count }, (_, index) => prefix + index);
@@ -44,7 +44,7 @@ function turnMeter(t: ExecutionContext) {
 async function serveMetered(t: ExecutionContext) {
   const meter = turnMeter(t);
   const all = names(900).sort();
-  const overrides: Partial<Handlers> = {
+  const overrides: TestServiceOptions = {
     list(after, limit) {
       const start = after === null ? 0 : all.indexOf(after) + 1;
       const records = all.slice(start, start + limit);
@@ -56,9 +56,9 @@ async function serveMetered(t: ExecutionContext) {
         next: records[limit - 1] ?? null,
       };
     },
-    value(_, done) {
+    intercept({ proceed }) {
       meter.add(1);
-      done(readOutcome(1n, 1));
+      proceed();
     },
   };
   return { meter, ...(await serveResp(t, overrides)) };
@@ -127,29 +127,27 @@ test('pipelined multi-key commands have a bounded number of operations in flight
     for (const answer of held.splice(0)) answer();
   };
   const { client } = await serveResp(t, {
-    consistentValue(_name, _options, done) {
-      const count = held.push(() => done(readOutcome(1n, 1)));
+    intercept({ proceed }) {
+      const count = held.push(proceed);
       peak = Math.max(peak, count);
       if (count === 1) void release();
     },
   });
   client.write(command(`EXISTS ${names(3_000).join(' ')}`).repeat(3));
-  await client.received(':3000\r\n'.repeat(3));
+  await client.received(':0\r\n'.repeat(3));
   t.is(peak, MAX_OPERATIONS_IN_FLIGHT);
 });
 
 test("a large transaction submits one counter's operations together, even if the client disconnects", async (t) => {
-  const counters = stubService();
   const sizes: number[] = [];
   const finished = Promise.withResolvers<void>();
   const keys = names(20 * OPERATIONS_PER_SLICE);
   const { client } = await serveResp(t, {
-    transact(request, done) {
-      const { counter: name, operations } = request;
-      if (name === 'a') client.reset();
-      if (name === 'a') sizes.push(operations.length);
-      if (name === keys.at(-1)) finished.resolve();
-      setImmediate(() => counters.transact(request, done));
+    intercept({ request, counter, proceed }) {
+      if (counter === 'a') client.reset();
+      if (counter === 'a' && request.type === 'operations') sizes.push(request.operations.length);
+      if (counter === keys.at(-1)) finished.resolve();
+      proceed();
     },
   });
   client.write(['MULTI', 'INCR a', `DEL ${keys.join(' ')}`, 'EXPIRE a 9', 'EXEC'].map(command).join(''));
@@ -223,7 +221,7 @@ test('at the memory limit of all connections, the token that holds the most lose
 test('the names that scans in progress have collected count toward the memory limit', async (t) => {
   const records = names(LISTED_PER_TURN, 'a'.repeat(500));
   const values = records.map((name) => [name, plain(1n)] as const);
-  const list: Handlers['list'] = () => ({ type: 'page', values, records, next: 'a' });
+  const list: TestService['list'] = () => ({ type: 'page', values, records, next: 'a' });
   const { client, evictions } = await serveResp(t, { list }, UNLIMITED, OPEN, undefined, 100_000);
   client.write(command('SCAN 0 COUNT 896'));
   t.is(await Promise.race([client.closed(), client.received('\r\n')]), '');
@@ -233,7 +231,7 @@ test('the names that scans in progress have collected count toward the memory li
 });
 
 test('script replies that wait for an earlier reply count toward the memory limit', async (t) => {
-  const neverReplies = { consistentValue() {}, transact() {}, peek: () => ({ value: plain(1n), time: 0 }) };
+  const neverReplies = { intercept() {} };
   const { client, evictions } = await serveResp(t, neverReplies, UNLIMITED, OPEN, undefined, 2_000_000);
   const large = "EVAL return('x'):rep(5e5) 1";
   // A script that isn't cached yet would wait for the earlier commands.
@@ -246,9 +244,8 @@ test('script replies that wait for an earlier reply count toward the memory limi
 for (const ending of ['reset', 'evicted'] as const)
   test(`a token can't queue more scripts while its ${ending} connections have left too many behind`, async (t) => {
     const commits: (() => void)[] = [];
-    const transact: Handlers['transact'] = (_, done) => void commits.push(() => done({ type: 'unknown' }));
-    const handlers = { transact, peek: () => ({ value: plain(1n), time: 0 }) };
-    const { port, connect } = await serveResp(t, handlers, UNLIMITED, OPEN, tokensOf(ALL), 300_000);
+    const intercept: Intercept = ({ proceed }) => commits.push(proceed);
+    const { port, connect } = await serveResp(t, { intercept }, UNLIMITED, OPEN, tokensOf(ALL), 300_000);
     const evaluate = async (token: string) => {
       const client = await connect();
       client.write([`AUTH ${token}`, 'EVAL return(7) 0', 'QUIT'].map(command).join(''));

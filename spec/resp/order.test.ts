@@ -2,7 +2,6 @@ import { mock } from 'node:test';
 import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
 import { MAX_PIPELINED } from '../../src/limits.ts';
-import { stubService } from '../http/harness.ts';
 import { command, replies, serveResp } from './harness.ts';
 
 const script = (key: string) => `EVAL return(redis.call('INCR',KEYS[1])) 1 ${key}`;
@@ -23,13 +22,12 @@ const KINDS: Readonly<Record<string, (key: string, id: number) => string[]>> = {
 
 /** Serves counters whose requests take effect when `schedule` runs them. */
 function serveScheduled(t: ExecutionContext, schedule: (key: string, lane: string, run: () => void) => void) {
-  const counters = stubService();
   return serveResp(t, {
-    transact(request, done) {
-      const lane = request.operations[0]?.key === undefined ? 'write' : 'keyed write';
-      schedule(request.counter, lane, () => counters.transact(request, done));
+    intercept({ request, counter, proceed }) {
+      if (request.type === 'local read') proceed();
+      else if (request.type !== 'operations') schedule(counter, 'read', proceed);
+      else schedule(counter, request.operations[0]?.key === undefined ? 'write' : 'keyed write', proceed);
     },
-    consistentValue: (key, ...rest) => schedule(key, 'read', () => counters.consistentValue(key, ...rest)),
   });
 }
 

@@ -2,13 +2,12 @@
 import test, { type ExecutionContext } from 'ava';
 import { unavailable } from '../../src/api/reasons.ts';
 import type { Isolation } from '../../src/api/service.ts';
-import { NOTHING } from '../../src/counter/value.ts';
 import type { Settings } from '../../src/settings.ts';
-import type { Handlers } from '../http/harness.ts';
+import type { Intercept, TestServiceOptions } from '../node/test-service.ts';
 import { command, replies, serveResp } from './harness.ts';
 
 /** A cluster whose nodes have made this progress with their state transfer. */
-function clusterOf(...progress: number[]): Partial<Handlers> {
+function clusterOf(...progress: number[]): TestServiceOptions {
   const nodes = progress.map((carriedOver, index) => {
     const address = `10.0.0.${index + 1}`;
     return { address, id: address, carriedOver, redis: `${address}:6379` };
@@ -18,11 +17,11 @@ function clusterOf(...progress: number[]): Partial<Handlers> {
 
 async function send(
   t: ExecutionContext,
-  handlers: Partial<Handlers>,
+  options: TestServiceOptions,
   lines: readonly string[],
   durability?: Settings['durability'],
 ): Promise<string> {
-  const { client } = await serveResp(t, handlers, undefined, undefined, undefined, undefined, durability);
+  const { client } = await serveResp(t, options, undefined, undefined, undefined, undefined, durability);
   client.write([...lines, 'QUIT'].map(command).join(''));
   return replies(await client.closed()).replace(/ \+OK$/, '');
 }
@@ -41,13 +40,13 @@ test('a node does not count before its state transfer has finished', async (t) =
 
 test('WAIT and WAITAOF count nothing if the majority is lost during an earlier write', async (t) => {
   let isolation: Isolation | null = null;
-  const transact: Handlers['transact'] = (_, done) =>
+  const intercept: Intercept = ({ respond }) =>
     void setImmediate(() => {
       isolation = { reason: 'no majority', isLasting: false };
-      done({ type: 'unknown' });
+      respond({ type: 'unknown' });
     });
-  const handlers = { ...clusterOf(1, 1, 1), isolation: () => isolation, transact };
-  t.regex(await send(t, handlers, ['SET a 1', ...WAITS]), /not at all :0 \*2 :0 :0$/);
+  const options = { ...clusterOf(1, 1, 1), isolation: () => isolation, intercept };
+  t.regex(await send(t, options, ['SET a 1', ...WAITS]), /not at all :0 \*2 :0 :0$/);
 });
 
 test('with --durability process, no write is reported as flushed', async (t) => {
@@ -74,22 +73,18 @@ test('INFO counts only the peers that are reachable', async (t) => {
 });
 
 test('INFO reports the number of TTLs and their average', async (t) => {
-  const values = [null, 2_000, 4_000].map(
-    (ends) =>
-      [`${ends}`, { ...NOTHING, exists: true, period: ends === null ? null : { from: 0, ends } }] as const,
-  );
-  const list = () => ({ type: 'page', values, records: values.map(([name]) => name), next: null }) as const;
-  t.regex(await send(t, { now: 1_000, list }, ['INFO']), /db0:keys=3,expires=2,avg_ttl=2000\b/);
+  const lines = ['SET a 1', 'SET b 1 EX 1', 'SET c 1 EX 3', 'INFO'];
+  t.regex(await send(t, {}, lines), /db0:keys=3,expires=2,avg_ttl=2000\b/);
 });
 
 test('a node that is not ready reports no keys and no working slots', async (t) => {
   const reason = 'no majority';
-  const handlers = {
+  const options = {
     ...clusterOf(1, 1, 1),
     readiness: () => ({ ready: false, reason }),
     list: () => unavailable(reason),
   };
-  const reply = await send(t, handlers, ['INFO all', 'CLUSTER INFO']);
+  const reply = await send(t, options, ['INFO all', 'CLUSTER INFO']);
   t.regex(reply, /redis_version.* cluster_slots_ok:0 cluster_slots_fail:16384 /);
   t.notRegex(reply, /db0/);
 });

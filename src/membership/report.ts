@@ -33,11 +33,15 @@ export class Reachability {
   }
 }
 
+interface LinkHealth extends Pick<Links, 'rejectionOf' | 'lookupErrorOf'> {
+  readonly mesh: Pick<Links['mesh'], 'relayOf' | 'isToBlame'>;
+}
+
 export function reportOf(
   membership: Membership | null,
   core: LocalNode | null,
   reachability: Reachability,
-  { rejectionOf, lookupErrorOf, mesh }: Pick<Links, 'rejectionOf' | 'lookupErrorOf' | 'mesh'>,
+  { rejectionOf, lookupErrorOf, mesh }: LinkHealth,
 ): ConfigReport {
   if (membership === null) return { actors: [], epoch: 0, nodes: [], leavers: [] };
   const { voters, leavers } = membersOf(membership);

@@ -1,7 +1,7 @@
 /** This node as a member of its cluster: its store, its links and, once it is configured, its core. */
 
 import { LIST_CHANGED } from '../api/reasons.ts';
-import type { Readiness } from '../api/service.ts';
+import type { ConfigReport, Readiness } from '../api/service.ts';
 import { ClusterClock } from '../cluster/clocks.ts';
 import type { Address } from '../cluster/configuration.ts';
 import type { Instance } from '../cluster/instance.ts';
@@ -18,7 +18,7 @@ import { GROUP_COMMIT_DELAY_MS, GROUP_COMMIT_SIZE, ticks } from '../limits.ts';
 import { Admission, admissionWarnings, logAbandoned } from '../membership/admission.ts';
 import { Bootstrap } from '../membership/bootstrap.ts';
 import { CloneDetector } from '../membership/clone-detection.ts';
-import { Reachability, readinessOf } from '../membership/report.ts';
+import { Reachability, readinessOf, reportOf } from '../membership/report.ts';
 import { isHere, linkSettingsOf, locate } from '../membership/self-discovery.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
@@ -167,6 +167,18 @@ export class ClusterNode {
   get readiness(): Readiness | null {
     if (this.#isStopping) return { ready: false, reason: 'this node is stopping' };
     return this.#core === null ? null : readinessOf(this.#core, this.admissionWarnings);
+  }
+
+  get report(): ConfigReport {
+    return reportOf(this.#membership, this.#core, this.reachability, this.links);
+  }
+
+  /** Call this every TICK_MS. */
+  tick(): void {
+    this.#core?.tick();
+    this.links.tick();
+    this.clock.tick();
+    this.admission.claims.tick();
   }
 
   /** Rejoins the cluster if the store holds a configuration. Rejects if another process is running as this node. */

@@ -43,7 +43,7 @@ import type { Gauges } from '../transport/mesh.ts';
 import { createPeerClient } from '../transport/peer-client.ts';
 import { ID_PATH } from '../transport/peer-routes.ts';
 import { diskMonitor, spaceReporter } from './health.ts';
-import { Service } from './service.ts';
+import { createService, type Service } from './service.ts';
 
 const BUG_ADVICE = 'The node keeps running. This is a bug: please report it and include this log line.';
 const EVICTED_ADVICE =
@@ -94,7 +94,7 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
   const scripts = createScriptCache(() => service.node.links, metrics);
   const parts = { security, scripts, throttledLog };
   const linkOptions = { ...parts, log, clock: trace ?? undefined, random: Math.random, nonce: boot };
-  const service: Service = new Service({
+  const service: Service = createService({
     settings: bound,
     store,
     isDiskFull: () => metrics.space?.isFull === true,

@@ -5,6 +5,7 @@ import { isWrite } from '../api/creations.ts';
 import { executeUnlessCreating } from '../api/disk-full.ts';
 import type {
   AppliedReply,
+  BackupRequest,
   CounterRequest,
   CounterResult,
   Execute,
@@ -33,6 +34,7 @@ import type {
   Readiness,
   Watcher,
 } from '../api/service.ts';
+import type { ClusterTime } from '../cluster/clocks.ts';
 import type { Address } from '../cluster/configuration.ts';
 import type { BatchedOperation, Operation } from '../counter/operation.ts';
 import { hasTtl, valueIn } from '../counter/state.ts';
@@ -40,9 +42,11 @@ import { latestValue, valueAt } from '../counter/value.ts';
 import type { ClusterVersion } from '../counter/version.ts';
 import type { CoreReply } from '../engine/requests.ts';
 import { ISOLATION_GRACE_TICKS, MAX_PENDING_SCAN, MAX_SNAPSHOTS, STATS_MAX_AGE_MS } from '../limits.ts';
-import { reportOf, stalenessOf } from '../membership/report.ts';
+import { stalenessOf } from '../membership/report.ts';
 import { explain } from '../observe/explain.ts';
+import type { Log } from '../observe/log.ts';
 import type { NodeId } from '../paxos/ballot.ts';
+import type { Settings } from '../settings.ts';
 import type { NodeStore } from '../store/store.ts';
 import { ClusterNode, type ClusterNodeOptions } from './cluster-node.ts';
 import type { Core } from './core.ts';
@@ -64,11 +68,33 @@ const NO_STATS = {
   unfinishedAge: 0,
 };
 
-export class Service implements NodeService {
-  readonly node: ClusterNode;
+/** What the service uses of a `ClusterNode`. None of it involves sockets or timers, so tests can supply it. */
+export interface ServedNode
+  extends Pick<ClusterNode, 'id' | 'core' | 'membership' | 'version' | 'addressOf' | 'tick' | 'announceStop'>,
+    Pick<ClusterNode, 'failure' | 'readiness' | 'report' | 'admissionWarnings'> {
+  readonly clock: ClusterTime & ClockStatus;
+  readonly bootstrap: Pick<ClusterNode['bootstrap'], 'configure' | 'inactiveReason'>;
+  readonly admission: {
+    readonly rejection: ClusterNode['admission']['rejection'];
+    readonly claims: { readonly claimant: Address | null };
+  };
+}
+
+interface ServiceOptions {
+  readonly settings: Pick<Settings, 'keyRetention' | 'maxKeys'>;
+  readonly store: Pick<NodeStore, 'snapshot' | 'size' | 'entryCount' | 'allPending'>;
+  readonly log: Log;
+}
+
+export function createService(options: ClusterNodeOptions): Service {
+  return new Service(new ClusterNode(options), options);
+}
+
+export class Service<Node extends ServedNode = ClusterNode> implements NodeService {
+  readonly node: Node;
   readonly keyRetention: number;
   readonly #maxKeys: number;
-  readonly #store: NodeStore;
+  readonly #store: ServiceOptions['store'];
   readonly #reasons: Reasons;
   readonly #watches = new Watches((counter, done) => {
     // A node without a majority receives no updates, so its watchers would wait forever.
@@ -86,14 +112,14 @@ export class Service implements NodeService {
   /** Null during shutdown. */
   #health: HealthLog | null;
 
-  constructor(options: ClusterNodeOptions) {
+  constructor(node: Node, options: ServiceOptions) {
     this.keyRetention = options.settings.keyRetention;
     this.#maxKeys = options.settings.maxKeys;
     this.#store = options.store;
-    this.node = new ClusterNode(options);
+    this.node = node;
     this.#health = new HealthLog(options.log, () => this.readiness());
     this.#reasons = {
-      addressOf: (node) => this.node.addressOf(node),
+      addressOf: (id) => this.node.addressOf(id),
       doubts: () => this.node.admissionWarnings,
       rejection: () => this.node.admission.rejection?.reason ?? null,
     };
@@ -105,12 +131,9 @@ export class Service implements NodeService {
 
   /** Call this every TICK_MS. */
   tick(): void {
-    this.node.core?.tick();
+    this.node.tick();
     this.#isolatedFor = this.#isServing ? 0 : this.#isolatedFor + 1;
     this.#watches.tick();
-    this.node.links.tick();
-    this.node.clock.tick();
-    this.node.admission.claims.tick();
     this.#health?.tick();
   }
 
@@ -137,10 +160,16 @@ export class Service implements NodeService {
   readonly #execute: Execute = (request, done) => {
     // The compiler can't see that each branch produces the result type of its own request.
     const respond = done as (result: Result) => void;
+    if (request.type !== 'all or nothing') this.perform(request, respond);
+    else if (this.node.core === null) respond(isolated(this.#unavailableReason));
+    else allOrNothing(this.#execute, request, respond, this);
+  };
+
+  /** Every request ends up here, and so does each step of an all-or-nothing request. Tests override it to inject faults. */
+  protected perform(request: CounterRequest | BackupRequest, respond: (result: Result) => void): void {
     const { core } = this.node;
     if (request.type === 'export') this.#export(request.isLocal, respond);
     else if (core === null) respond(isolated(this.#unavailableReason));
-    else if (request.type === 'all or nothing') allOrNothing(this.#execute, request, respond, this);
     else if (request.type !== 'horizon') submit(core, request, this.#reasons, respond);
     else
       core.raiseHorizon(request.horizon, (reply) =>
@@ -150,7 +179,7 @@ export class Service implements NodeService {
             : failureOf(reply, this.#reasons),
         ),
       );
-  };
+  }
 
   peek(counter: string, now?: number): ReturnType<NodeService['peek']> {
     const { core, clock } = this.node;
@@ -225,8 +254,7 @@ export class Service implements NodeService {
   }
 
   configuration(): ConfigReport {
-    const { membership, core, reachability, links } = this.node;
-    return reportOf(membership, core, reachability, links);
+    return this.node.report;
   }
 
   readiness(): Readiness {

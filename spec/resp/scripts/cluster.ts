@@ -1,18 +1,15 @@
 /** Three in-process nodes with real Lua. They tick only when a test says so, so a reservation that is never used hangs. */
 import type { ExecutionContext } from 'ava';
-import type { Execute } from '../../../src/api/execute.ts';
 import { Metrics, metered } from '../../../src/api/metrics.ts';
 import type { Access } from '../../../src/auth/access.ts';
-import { valueIn, zero } from '../../../src/counter/state.ts';
-import { latestValue } from '../../../src/counter/value.ts';
 import { ConnectionLimits, UNLIMITED } from '../../../src/net/connection-limits.ts';
 import { OPEN } from '../../../src/net/security.ts';
-import { submit } from '../../../src/node/service.ts';
 import type { Eviction } from '../../../src/resp/connection.ts';
 import { ScriptCache } from '../../../src/resp/scripts/cache.ts';
 import { createRespServer } from '../../../src/resp/server.ts';
 import { TestCluster } from '../../engine/test-cluster.ts';
-import { connectRaw, stubService } from '../../http/harness.ts';
+import { connectRaw } from '../../http/harness.ts';
+import { TestService } from '../../node/test-service.ts';
 import { NO_PEERS, replies } from '../harness.ts';
 
 /** Either words that are separated by spaces, or the arguments themselves. */
@@ -46,19 +43,12 @@ export async function connectTo(t: ExecutionContext, port: number) {
   return { raw, send };
 }
 
-const REASONS = { addressOf: String, doubts: () => '', rejection: () => null };
-
 async function serveNode(cluster: TestCluster, node: string, access: Access, memoryLimit: number) {
-  const { core, clock } = cluster.testNode(node);
-  const execute: Execute = (request, done) => {
-    setImmediate(() => cluster.quiet());
-    submit(core, request as Parameters<typeof submit>[1], REASONS, done as () => void);
-  };
-  const peek = (counter: string, now = clock.now) => latestValue(valueIn(core.peek(counter) ?? zero), now);
+  const service = new TestService({ cluster, node, ticksManually: true });
   const [metrics, evictions] = [new Metrics(), [] as Eviction[]];
   const server = createRespServer({
-    execute: metered(execute, metrics.redis),
-    service: stubService({ peek }, clock),
+    execute: metered(service.execute, metrics.redis),
+    service,
     access,
     clients: new ConnectionLimits(UNLIMITED),
     security: OPEN,

@@ -1,7 +1,7 @@
-/** The runner between a fake interpreter and a fake node, whose every step the test controls. */
+/** The runner between a fake interpreter and a node, whose every step the test controls. */
 import { setImmediate as turn } from 'node:timers/promises';
 import test from 'ava';
-import type { Execute, Result } from '../../../src/api/execute.ts';
+import type { Result } from '../../../src/api/execute.ts';
 import { metered, ProtocolMetrics, ScriptMetrics } from '../../../src/api/metrics.ts';
 import { isolated } from '../../../src/api/reasons.ts';
 import { Client } from '../../../src/auth/access.ts';
@@ -18,7 +18,8 @@ import {
 import { failure, LIMITS } from '../../../src/resp/scripts/executor.ts';
 import type { JobOutcome, Round, RoundOutcome, ScriptCall, Thread } from '../../../src/resp/scripts/round.ts';
 import { ScriptCaller, ScriptRunner } from '../../../src/resp/scripts/runner.ts';
-import { plain, stubService } from '../../http/harness.ts';
+import { plain } from '../../http/harness.ts';
+import { type Intercept, TestService } from '../../node/test-service.ts';
 
 const tokenNamed = (name: string) => new Client(name, { read: [''], add: [''], admin: false });
 const callerNumbered = (id: number) => new ScriptCaller(id, () => {});
@@ -33,14 +34,15 @@ function setUp() {
   const requests: { operation: IfUnchanged; done: (result: Result) => void }[] = [];
   const [ended, errors]: [string[], unknown[]] = [[], []];
   const [metrics, protocol] = [new ScriptMetrics(), new ProtocolMetrics()];
-  const execute: Execute = (request, done) => {
+  const intercept: Intercept = ({ request, respond }) => {
     if (request.type !== 'operations' || request.counter === 'broken') throw new Error('a bug');
-    requests.push({ operation: request.operations[0] as IfUnchanged, done: done as () => void });
+    requests.push({ operation: request.operations[0] as IfUnchanged, done: respond });
   };
+  const service = new TestService({ intercept, peek: () => ({ value: plain(state.known), time: 0 }) });
   const runner = new ScriptRunner(
     {
-      execute: metered(execute, protocol),
-      service: stubService({ peek: () => ({ value: plain(state.known), time: 0 }) }),
+      execute: metered(service.execute, protocol),
+      service,
       interpreter: {
         run: (round, thread, done) => void rounds.push({ round, thread, done }),
         compile: async () => null,
