@@ -11,7 +11,7 @@ import test, { type ExecutionContext } from 'ava';
 import { LAUNCHER } from './built.ts';
 import { eventually, freePorts } from './cluster/processes.ts';
 import { slowTest } from './extent.ts';
-import { connectRaw } from './http/harness.ts';
+import { connectRaw } from './net/raw-client.ts';
 import { npm } from './npm.ts';
 import { command } from './resp/harness.ts';
 import { temporaryDirectory } from './store/temporary.ts';

@@ -11,8 +11,8 @@ import { text } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
 import { LAUNCHER } from './built.ts';
 import { freePorts, ProcessCluster } from './cluster/processes.ts';
-import { connectRaw } from './http/harness.ts';
 import { blocksOf, sessionOf } from './markdown.ts';
+import { connectRaw } from './net/raw-client.ts';
 import { temporaryDirectory } from './store/temporary.ts';
 
 const root = join(import.meta.dirname, '..');

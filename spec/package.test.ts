@@ -11,7 +11,7 @@ import { componentsIn } from '../scripts/sbom.ts';
 import { BUILD } from '../src/observe/build.ts';
 import { bundle } from './built.ts';
 import { freePorts, NodeProcess } from './cluster/processes.ts';
-import { connectRaw } from './http/harness.ts';
+import { connectRaw } from './net/raw-client.ts';
 import { OLD_NODE, testOldNodeError, withOldNode } from './old-node.ts';
 import { command } from './resp/harness.ts';
 

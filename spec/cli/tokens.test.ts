@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { hashOf, parseTokens } from '../../src/auth/tokens.ts';
 import { freePorts, NodeProcess } from '../cluster/processes.ts';
-import { connectRaw } from '../http/harness.ts';
+import { connectRaw } from '../net/raw-client.ts';
 import { quorate } from './quorate.ts';
 
 async function fileOf(t: ExecutionContext) {

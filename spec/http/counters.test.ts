@@ -1,6 +1,7 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { TestCluster } from '../engine/test-cluster.ts';
+import { runs } from '../extent.ts';
 import { responding } from '../node/test-service.ts';
 import { ask, connectRaw, post, serve } from './harness.ts';
 
@@ -191,7 +192,7 @@ test('any valid amount reaches the service unchanged', async (t) => {
       await ask(port, 'POST', '/counter/c', { body: String(amount) });
       t.is(service.calls.at(-1), `increment c ${amount}`);
     }),
-    { numRuns: 50 },
+    { numRuns: runs(50) },
   );
 });
 

@@ -4,6 +4,7 @@ import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import fc from 'fast-check';
 import { FastParser } from '../../src/http/fast-parser.ts';
+import { runs } from '../extent.ts';
 import { get, post } from './harness.ts';
 
 const parse = (text: string, parser = new FastParser()) => parser.parse(text, 0);
@@ -283,7 +284,7 @@ test('the fast parser agrees with node:http on every mutated request that it acc
         if (there.join('\n') !== wanted.join('\n')) throw new Error(`${there} instead of ${wanted}`);
       },
     ),
-    { numRuns: 5_000 },
+    { numRuns: runs(5_000) },
   );
   t.true(understood > 200);
 });

@@ -8,7 +8,8 @@ import { createHandler } from '../../src/http/app.ts';
 import { HttpConnections, type HttpConnectionsOptions } from '../../src/http/fast-path.ts';
 import { MAX_PIPELINED } from '../../src/limits.ts';
 import { adopt } from '../../src/net/sockets.ts';
-import { apiOf, delayedWrites, TestService } from '../node/test-service.ts';
+import { runs } from '../extent.ts';
+import { delayedWrites, TestService } from '../node/test-service.ts';
 import { ask, connectRaw, get, post, type RawClient, serve, TO_NODE_HTTP, withoutSlots } from './harness.ts';
 
 const OPTIONS: HttpConnectionsOptions = {
@@ -28,12 +29,20 @@ function isComplete(answer: string): boolean {
 
 const undated = (text: string) => text.replace(/\r\nDate: [A-Z][a-z]{2}, [^\r]* GMT\r\n/, '\r\n');
 
+/** A handler takes milliseconds to create, so the serial tests share one, and replace the service behind it. */
+let current = new TestService();
+const { answer } = createHandler({
+  service: current,
+  execute: (request, done) => current.execute(request, done),
+  onError: () => {},
+});
+
 /** Sends `pieces` and returns the responses, followed by `left to node:http: …` for any remaining input. */
 async function answersTo(pieces: readonly string[]): Promise<string> {
   const [client, accepted] = duplexPair();
   let [text, left] = ['', ''];
   client.on('data', (bytes: Buffer) => (text += bytes));
-  const { answer } = createHandler({ ...apiOf(new TestService()), onError: () => {} });
+  current = new TestService();
   const connections = new HttpConnections({
     ...OPTIONS,
     // Delay some responses, so that they complete out of order.
@@ -80,7 +89,7 @@ const LAST = [
   'rubbish\r\n\r\n',
 ];
 
-test('a request gets the same response wherever it is split', async (t) => {
+test.serial('a request gets the same response wherever it is split', async (t) => {
   for (const request of [...REQUESTS, ...LAST]) {
     const whole = await answersTo([request]);
     t.regex(whole, /^(HTTP\/1\.1 [245]|left to)/);
@@ -91,23 +100,26 @@ test('a request gets the same response wherever it is split', async (t) => {
   }
 });
 
-test('pipelined requests get the same responses in the same order, however they are split', async (t) => {
-  const requests = fc.tuple(
-    fc.array(fc.constantFrom(...REQUESTS), { maxLength: 6 }),
-    fc.constantFrom(...LAST),
-  );
-  const cuts = fc.array(fc.double({ min: 0, max: 1, noNaN: true }), { maxLength: 6 });
-  await fc.assert(
-    fc.asyncProperty(requests, cuts, async ([before, last], fractions) => {
-      const all = [...before, last];
-      const text = all.join('');
-      const ends = fractions.map((fraction) => Math.floor(fraction * text.length)).sort((a, b) => a - b);
-      const pieces = [...ends, text.length].map((end, index) => text.slice(ends[index - 1] ?? 0, end));
-      t.is(await answersTo(pieces.filter((piece) => piece !== '')), await answersTo(all));
-    }),
-    { numRuns: 300 },
-  );
-});
+test.serial(
+  'pipelined requests get the same responses in the same order, however they are split',
+  async (t) => {
+    const requests = fc.tuple(
+      fc.array(fc.constantFrom(...REQUESTS), { maxLength: 6 }),
+      fc.constantFrom(...LAST),
+    );
+    const cuts = fc.array(fc.double({ min: 0, max: 1, noNaN: true }), { maxLength: 6 });
+    await fc.assert(
+      fc.asyncProperty(requests, cuts, async ([before, last], fractions) => {
+        const all = [...before, last];
+        const text = all.join('');
+        const ends = fractions.map((fraction) => Math.floor(fraction * text.length)).sort((a, b) => a - b);
+        const pieces = [...ends, text.length].map((end, index) => text.slice(ends[index - 1] ?? 0, end));
+        t.is(await answersTo(pieces.filter((piece) => piece !== '')), await answersTo(all));
+      }),
+      { numRuns: runs(300) },
+    );
+  },
+);
 
 test('the fast path sends the same bytes as node:http', async (t) => {
   const [one, other] = [await serve(t), await serve(t)];

@@ -1,23 +1,18 @@
 /** Test helpers: a server on a free loopback port, a `TestService` behind it, and raw clients. */
 import { once } from 'node:events';
 import { request as httpRequest, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http';
-import { connect, type Socket } from 'node:net';
 import type { ExecutionContext } from 'ava';
 import type { BackupRecord } from '../../src/api/backup.ts';
 import type { Export, Result } from '../../src/api/execute.ts';
 import { metered } from '../../src/api/metrics.ts';
 import type { KeyError } from '../../src/counter/keys.ts';
-import type { Value } from '../../src/counter/value.ts';
 import { LATEST_VERSION } from '../../src/counter/version.ts';
 import type { AppOptions } from '../../src/http/app.ts';
 import { createHandler } from '../../src/http/app.ts';
 import { HttpServer, type HttpServerOptions, type Upgrades } from '../../src/http/server.ts';
 import { apiOf, TestService, type TestServiceOptions } from '../node/test-service.ts';
 
-/** The value of a counter without a TTL or limit windows. */
-export function plain(total: bigint): Value {
-  return { total, exists: true, period: null, meters: [], holds: null };
-}
+export { connectRaw, type RawClient, rawClient } from '../net/raw-client.ts';
 
 /** The result of an operation that its idempotency key has stopped. */
 export function keyError(error: KeyError): Result {
@@ -143,79 +138,6 @@ export async function ask(
   const chunks: Buffer[] = [];
   for await (const chunk of response) chunks.push(chunk);
   return { status: response.statusCode, headers: response.headers, text: Buffer.concat(chunks).toString() };
-}
-
-export interface RawClient {
-  write(bytes: string): void;
-  /** Half-closes the connection: stops sending, but keeps receiving. */
-  endWriting(): void;
-  /** Aborts the connection with a TCP reset. */
-  reset(): void;
-  /** Resolves with all received text as soon as it matches. */
-  received(wanted: string | RegExp | ((text: string) => boolean)): Promise<string>;
-  /** Resolves with all received text when the server has closed the connection. */
-  closed(): Promise<string>;
-  /** Whether a reset ended the connection. A reset may discard bytes that were not read yet. */
-  wasReset(): boolean;
-}
-
-export async function connectRaw(t: ExecutionContext, port: number, host = '127.0.0.1'): Promise<RawClient> {
-  const socket = connect({ port, host, allowHalfOpen: true });
-  const client = rawClient(t, socket);
-  await once(socket, 'connect');
-  return client;
-}
-
-export function rawClient(t: ExecutionContext, socket: Socket): RawClient {
-  t.teardown(() => socket.destroy());
-  let text = '';
-  let ended = false;
-  const watchers = new Set<() => void>();
-  const changed = () => {
-    for (const watcher of watchers) watcher();
-  };
-  const whenever = (holds: () => boolean) =>
-    new Promise<string>((resolve) => {
-      const watcher = () => {
-        if (!holds()) return;
-        watchers.delete(watcher);
-        resolve(text);
-      };
-      watchers.add(watcher);
-      watcher();
-    });
-  const finished = () => {
-    ended = true;
-    changed();
-  };
-  socket.on('data', (chunk) => {
-    text += chunk.toString();
-    changed();
-  });
-  socket.on('end', finished).on('close', finished);
-  let wasReset = false;
-  socket.on('error', () => {
-    wasReset = true;
-    finished();
-  });
-  return {
-    write: (bytes) => {
-      socket.write(Buffer.from(bytes, 'latin1'));
-    },
-    endWriting: () => {
-      socket.end();
-    },
-    reset: () => {
-      socket.resetAndDestroy();
-    },
-    received: (wanted) =>
-      whenever(() => {
-        if (typeof wanted === 'function') return wanted(text);
-        return typeof wanted === 'string' ? text.includes(wanted) : wanted.test(text);
-      }),
-    closed: () => whenever(() => ended),
-    wasReset: () => wasReset,
-  };
 }
 
 export function post(name: string, body: string, ...headers: string[]): string {

@@ -7,8 +7,9 @@ import fc from 'fast-check';
 import { slotToken } from '../../src/http/slot.ts';
 import { MAX_CONCURRENT_LISTS, WATCH_POLL_INTERVAL_TICKS } from '../../src/limits.ts';
 import { uuidAt } from '../counter/uuids.ts';
-import { responding } from '../node/test-service.ts';
-import { ask, plain, serve } from './harness.ts';
+import { runs } from '../extent.ts';
+import { plain, responding } from '../node/test-service.ts';
+import { ask, serve } from './harness.ts';
 
 test('a batch increments many counters and returns one line per input line', async (t) => {
   const { port, service } = await serve(t);
@@ -140,7 +141,7 @@ test('paginating a prefix returns each matching counter once, in byte order', as
         );
       },
     ),
-    { numRuns: 40 },
+    { numRuns: runs(40) },
   );
 });
 

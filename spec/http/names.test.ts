@@ -2,6 +2,7 @@ import test from 'ava';
 import fc from 'fast-check';
 import { decodeName } from '../../src/http/target.ts';
 import { MAX_NAME_BYTES } from '../../src/limits.ts';
+import { runs } from '../extent.ts';
 import { ask, serve } from './harness.ts';
 
 test('a counter name is one raw path segment, decoded exactly once', async (t) => {
@@ -48,7 +49,7 @@ test('any percent-encoded name reaches the service unchanged', async (t) => {
       t.is(service.calls.at(-1), `value ${name}`);
       t.is(JSON.parse(reply.text).name, name);
     }),
-    { numRuns: 100 },
+    { numRuns: runs(100) },
   );
 });
 

@@ -13,8 +13,8 @@ import { DOCUMENT } from '../../src/http/openapi/document.ts';
 import { MAX_HEADER_BYTES, MAX_IMPORT_BODY, MAX_URL_BYTES } from '../../src/limits.ts';
 import { ALL, tokensOf } from '../auth/access.ts';
 import { RESPONSE } from '../cli/backups.ts';
-import { apiOf, responding, TestService, type TestServiceOptions } from '../node/test-service.ts';
-import { type Ask, ask, connectRaw, exported, keyError, plain, type Reply, serve } from './harness.ts';
+import { apiOf, plain, responding, TestService, type TestServiceOptions } from '../node/test-service.ts';
+import { type Ask, ask, connectRaw, exported, keyError, type Reply, serve } from './harness.ts';
 
 type Json = ReturnType<typeof JSON.parse>;
 

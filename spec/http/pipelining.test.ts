@@ -12,6 +12,7 @@ import {
   MAX_HTTP_BUFFERED_BYTES,
   MAX_PIPELINED,
 } from '../../src/limits.ts';
+import { runs } from '../extent.ts';
 import { type Call, delayedWrites, type TestServiceOptions } from '../node/test-service.ts';
 import { ask, connectRaw, get, post, serve, TO_NODE_HTTP, withoutSlots } from './harness.ts';
 
@@ -86,7 +87,7 @@ test('pipelined requests of any kind get the same responses as requests sent one
       const [actual, expected] = [await pipelined.closed(), await sequential.closed()];
       t.deepEqual(responsesIn(actual), responsesIn(expected), JSON.stringify({ requests, delay }));
     }),
-    { numRuns: 40 },
+    { numRuns: runs(40) },
   );
 });
 

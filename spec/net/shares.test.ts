@@ -7,8 +7,10 @@ import { MAX_CONCURRENT_LISTS, MIN_IDLE_MS, SPARE_CONNECTIONS } from '../../src/
 import { ConnectionLimits } from '../../src/net/connection-limits.ts';
 import { OPEN } from '../../src/net/security.ts';
 import { ALL, tokensOf } from '../auth/access.ts';
-import { ask, connectRaw, plain, post, serve, TO_NODE_HTTP } from '../http/harness.ts';
+import { ask, post, serve, TO_NODE_HTTP } from '../http/harness.ts';
+import { plain } from '../node/test-service.ts';
 import { serveResp } from '../resp/harness.ts';
+import { connectRaw } from './raw-client.ts';
 
 /** A fake clock that the tests advance. */
 let now = 0;

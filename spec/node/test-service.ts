@@ -5,6 +5,7 @@
 import type { BackupRequest, CounterRequest, Request, Result } from '../../src/api/execute.ts';
 import type { Api, NodeService } from '../../src/api/service.ts';
 import type { Operation } from '../../src/counter/operation.ts';
+import type { Value } from '../../src/counter/value.ts';
 import { DEFAULT_MAX_ENTRIES, MAX_RETENTION_MS } from '../../src/limits.ts';
 import { Reachability, readinessOf, reportOf } from '../../src/membership/report.ts';
 import { type ServedNode, Service } from '../../src/node/service.ts';
@@ -108,6 +109,11 @@ export class TestService extends Service<ServedNode> {
 
 export function apiOf(service: TestService): Api {
   return { service, execute: service.execute };
+}
+
+/** The value of a counter without a TTL or limit windows. */
+export function plain(total: bigint): Value {
+  return { total, exists: true, period: null, meters: [], holds: null };
 }
 
 /** Responds with the result that `choose` returns, or runs the request if that is null. */

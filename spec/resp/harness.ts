@@ -14,7 +14,7 @@ import { ScriptCache } from '../../src/resp/scripts/cache.ts';
 import { createRespServer, type RespServer } from '../../src/resp/server.ts';
 import type { Settings } from '../../src/settings.ts';
 import { operationsText } from '../../src/trace/events.ts';
-import { connectRaw, type RawClient } from '../http/harness.ts';
+import { connectRaw, type RawClient } from '../net/raw-client.ts';
 import { apiOf, TestService, type TestServiceOptions } from '../node/test-service.ts';
 
 export const NO_PEERS = { alive: () => new Set<string>(), send: () => {} };

@@ -5,8 +5,8 @@ import { CACHED_CURSORS, COUNTERS_PER_LIST, MAX_KEYS_LISTED } from '../../src/li
 import { UNLIMITED } from '../../src/net/connection-limits.ts';
 import { OPEN } from '../../src/net/security.ts';
 import { tokensOf } from '../auth/access.ts';
-import { plain, type RawClient } from '../http/harness.ts';
-import { TestService } from '../node/test-service.ts';
+import type { RawClient } from '../net/raw-client.ts';
+import { plain, TestService } from '../node/test-service.ts';
 import { command, replies, serveResp } from './harness.ts';
 
 /** Returns a function that sends a pipeline and resolves with its replies. */

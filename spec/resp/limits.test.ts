@@ -16,8 +16,9 @@ import { UNLIMITED } from '../../src/net/connection-limits.ts';
 import { OPEN } from '../../src/net/security.ts';
 import { ALL, tokensOf } from '../auth/access.ts';
 import { eventually } from '../cluster/processes.ts';
-import { plain, rawClient } from '../http/harness.ts';
+import { rawClient } from '../net/raw-client.ts';
 import type { Intercept, TestService, TestServiceOptions } from '../node/test-service.ts';
+import { plain } from '../node/test-service.ts';
 import { command, replies, serveResp } from './harness.ts';
 
 const names = (count: number, prefix = 'k') => Array.from({ length: count }, (_, index) => prefix + index);

@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { ProcessCluster } from '../cluster/processes.ts';
 import { uuidAt } from '../counter/uuids.ts';
-import { connectRaw } from '../http/harness.ts';
-import { command } from './harness.ts';
+import { connectRaw } from '../net/raw-client.ts';
+import { command, serveResp } from './harness.ts';
 
 const text = readFileSync(new URL('../../docs/redis.md', import.meta.url), 'utf8');
 const sessions = [...text.matchAll(/```redis\n(.*?)```/gs)].map(([, session = '']) => session);
@@ -33,9 +33,7 @@ function printed(reply: string, at: number): readonly [string, number] {
 
 test('every example command in the Redis guide gets the reply shown there', async (t) => {
   t.true(sessions.length >= 3);
-  const cluster = await ProcessCluster.start(1, (port) => ['--redis', `127.0.0.2:${port}`]);
-  t.teardown(() => cluster.dispose());
-  const client = await connectRaw(t, Number(new URL(cluster.nodes[0]?.url ?? '').port), '127.0.0.2');
+  const { client } = await serveResp(t);
   const uuid = uuidAt(Date.now(), 1);
   let seen = 0;
   for (const session of sessions) {

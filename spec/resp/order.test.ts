@@ -2,6 +2,7 @@ import { mock } from 'node:test';
 import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
 import { MAX_PIPELINED } from '../../src/limits.ts';
+import { runs } from '../extent.ts';
 import { command, replies, serveResp } from './harness.ts';
 
 const script = (key: string) => `EVAL return(redis.call('INCR',KEYS[1])) 1 ${key}`;
@@ -128,6 +129,6 @@ test('a pipeline gets the same replies as one command at a time, however the lan
     // Both reply with 0, but only WAIT runs alone.
     return (await repliesWith('WAIT 0 0')) === (await repliesWith('EXISTS missing'));
   });
-  await fc.assert(property, { numRuns: 25 });
+  await fc.assert(property, { numRuns: runs(25) });
   t.deepEqual(errors, []);
 });

@@ -2,6 +2,7 @@ import test from 'ava';
 import fc from 'fast-check';
 import { MAX_ARGUMENTS, MAX_COMMAND_BYTES } from '../../src/limits.ts';
 import { CommandReader } from '../../src/resp/parser.ts';
+import { runs } from '../extent.ts';
 
 /** Parses all commands in `packets`. */
 function parse(packets: readonly string[], isAuthenticated = true): string[][] {
@@ -45,7 +46,7 @@ test('commands are parsed as they were sent, however packets and parsing interle
       );
       t.like(reader, { consumed: text.length, bytes: 0 });
     }),
-    { numRuns: 300 },
+    { numRuns: runs(300) },
   );
 });
 

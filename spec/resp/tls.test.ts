@@ -2,8 +2,8 @@ import { once } from 'node:events';
 import { connect } from 'node:tls';
 import test from 'ava';
 import { UNLIMITED } from '../../src/net/connection-limits.ts';
-import { rawClient } from '../http/harness.ts';
 import { authority, identity, securityOf } from '../net/credentials.ts';
+import { rawClient } from '../net/raw-client.ts';
 import { command, replies, serveResp } from './harness.ts';
 
 const own = await identity();

@@ -10,7 +10,7 @@ import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { type LogEntry, type ServerOptions, startNode } from '../../src/server/index.ts';
 import { eventually, freePorts } from '../cluster/processes.ts';
-import { connectRaw } from '../http/harness.ts';
+import { connectRaw } from '../net/raw-client.ts';
 import { command } from '../resp/harness.ts';
 import { temporaryDirectory } from '../store/temporary.ts';
 

@@ -8,7 +8,7 @@ import type { Eviction } from '../../../src/resp/connection.ts';
 import { ScriptCache } from '../../../src/resp/scripts/cache.ts';
 import { createRespServer } from '../../../src/resp/server.ts';
 import { TestCluster } from '../../engine/test-cluster.ts';
-import { connectRaw } from '../../http/harness.ts';
+import { connectRaw } from '../../net/raw-client.ts';
 import { TestService } from '../../node/test-service.ts';
 import { NO_PEERS, replies } from '../harness.ts';
 

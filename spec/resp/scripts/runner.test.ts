@@ -18,8 +18,7 @@ import {
 import { failure, LIMITS } from '../../../src/resp/scripts/executor.ts';
 import type { JobOutcome, Round, RoundOutcome, ScriptCall, Thread } from '../../../src/resp/scripts/round.ts';
 import { ScriptCaller, ScriptRunner } from '../../../src/resp/scripts/runner.ts';
-import { plain } from '../../http/harness.ts';
-import { type Intercept, TestService } from '../../node/test-service.ts';
+import { type Intercept, plain, TestService } from '../../node/test-service.ts';
 
 const tokenNamed = (name: string) => new Client(name, { read: [''], add: [''], admin: false });
 const callerNumbered = (id: number) => new ScriptCaller(id, () => {});
