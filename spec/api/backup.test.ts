@@ -31,7 +31,7 @@ import {
   MAX_IMPORT_SUM_DIGITS,
   MAX_NAME_BYTES,
   MAX_TIME_MS,
-  MAX_WINDOWS,
+  MAX_METERS,
 } from '../../src/limits.ts';
 import { HOLD, RESPONSE } from '../cli/backups.ts';
 import { limit, PLAIN, rate } from '../counter/operations.ts';
@@ -204,7 +204,7 @@ test("releasing a hold that exceeds its group's totals creates no capacity", (t)
 
 test('the largest valid records fit in a line of a backup and in an entry', (t) => {
   const [sum, time] = ['9'.repeat(MAX_IMPORT_SUM_DIGITS), MAX_TIME_MS - 1];
-  const tags = Array.from({ length: MAX_WINDOWS }, (_, at) => Number.MAX_SAFE_INTEGER - at);
+  const tags = Array.from({ length: MAX_METERS }, (_, at) => Number.MAX_SAFE_INTEGER - at);
   const limits = tags.map((tag) => ({
     calendar: `day/1/${tag}`.padEnd(64, 'x'),
     used: sum,

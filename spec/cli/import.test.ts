@@ -20,7 +20,7 @@ import {
   MAX_SNAPSHOTS,
   MAX_TIME_MS,
   MAX_WINDOW_MS,
-  MAX_WINDOWS,
+  MAX_METERS,
 } from '../../src/limits.ts';
 import { LAUNCHER } from '../built.ts';
 import { eventually } from '../cluster/processes.ts';
@@ -130,7 +130,7 @@ function anyRecord(now: number): fc.Arbitrary<CounterRecord> {
       value: fc.oneof(fc.bigInt(-2n, 2n), fc.bigInt(-total, total)).map(String),
       expiresAt: fc.integer({ min: now + HOUR, max: MAX_TIME_MS - 1 }),
       limits: fc
-        .uniqueArray(limit, { minLength: 1, maxLength: MAX_WINDOWS, selector: ({ window }) => window })
+        .uniqueArray(limit, { minLength: 1, maxLength: MAX_METERS, selector: ({ window }) => window })
         .map((limits) => limits.sort((a, b) => a.window - b.window)),
     },
     { requiredKeys: ['name', 'value'], noNullPrototype: true },

@@ -9,7 +9,7 @@ import type { PlaceHold } from '../../src/counter/ops/hold.ts';
 import type { HoldStatus, OperationResult } from '../../src/counter/result.ts';
 import type { Expiry } from '../../src/counter/value.ts';
 import { type ClusterVersion, V1_0 } from '../../src/counter/version.ts';
-import { CLOCK_SET_BACK_MS, MAX_WINDOWS, MAX_WINDOWS_V1_0 } from '../../src/limits.ts';
+import { CLOCK_SET_BACK_MS, MAX_METERS, MAX_METERS_V1_0 } from '../../src/limits.ts';
 
 type Outcome = OperationResult['type'];
 
@@ -293,7 +293,7 @@ export class Ledger {
   #hasMetersFor({ limits }: Bounds): boolean {
     return (
       this.version !== V1_0 ||
-      new Set([...this.#meters.keys(), ...limits.map(nameOf)]).size <= MAX_WINDOWS_V1_0
+      new Set([...this.#meters.keys(), ...limits.map(nameOf)]).size <= MAX_METERS_V1_0
     );
   }
 
@@ -345,7 +345,7 @@ export class Ledger {
     });
     const unnamed = [...this.#meters.values()].filter((meter) => !meters.includes(meter));
     for (const meter of unnamed.sort((a, b) => endOf(a) - endOf(b))) {
-      if (this.#meters.size <= MAX_WINDOWS) break;
+      if (this.#meters.size <= MAX_METERS) break;
       this.hasDroppedShares ||= this.#held(meter) > 0n;
       this.#meters.delete(nameOf(meter.limit));
     }

@@ -94,7 +94,7 @@ test("once a read has reported an expiry, a leader whose clock is behind can't r
 
 test('an expiry is committed once, and not by an export', (t) => {
   const { cluster, at } = expiring();
-  const voteOf = () => cluster.testNode('a').core.rows.chosen('k');
+  const voteOf = () => cluster.testNode('a').core.counters.chosen('k');
   at(1_000);
   const before = voteOf();
   cluster.testNode('c').core.awaitSnapshot(
@@ -141,7 +141,7 @@ test("a proposer whose clock isn't synchronized leaves windows alone, but still 
   leader.core.clockSynchronized();
   cluster.quiet();
   t.deepEqual(replies.sort(), ['k: 8', 'new: 5']);
-  t.is(leader.core.rows.chosen('new')?.state.total, 5n);
+  t.is(leader.core.counters.chosen('new')?.state.total, 5n);
 });
 
 test("a local read doesn't evaluate a TTL with the wall clock of a node that has just started", (t) => {

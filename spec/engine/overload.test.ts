@@ -112,7 +112,7 @@ test('a slow disk sheds load early, costs no CPU while it lasts, and every 202 c
   cluster.quiet();
   cluster.tick(20);
   t.deepEqual(replyCounts(node), { recorded: MAX_IN_FLIGHT_SLOW_DISK });
-  const totals = all.map((name) => cluster.testNode('b').core.rows.chosen(name)?.state.total ?? 0n);
+  const totals = all.map((name) => cluster.testNode('b').core.counters.chosen(name)?.state.total ?? 0n);
   t.deepEqual(
     totals,
     all.map((_, at) => (at < all.length - 100 ? 1n : 0n)),
@@ -134,7 +134,7 @@ test('a node whose flush hangs stops accepting new counters from its peers, and 
   const command = { type: 'sum' as const, origin: 'b', number: { incarnation: 1, sequence: 1 }, amount: 1n };
   const more = [prepare('x', '1.b'), about('y', { type: 'submit', leader: null, command })];
   node.core.receive('b', more);
-  t.is(node.core.rows.size, MAX_UNFLUSHED + 1);
+  t.is(node.core.counters.size, MAX_UNFLUSHED + 1);
   node.quiet();
   node.frames = [];
   node.core.receive('b', more);
@@ -177,7 +177,7 @@ test('a partitioned node accepts increments for any number of counters in bounde
     node.quiet();
   }
   t.deepEqual(replyCounts(node), { recorded: 6_000 });
-  t.is(node.core.rows.size, 0);
+  t.is(node.core.counters.size, 0);
 });
 
 test('turns get shorter while the node is short of CPU', (t) => {

@@ -70,7 +70,7 @@ export const ADMISSION_MUTANTS: readonly AdmissionMutant[] = [
   {
     name: 'admission: a store with votes is treated as new',
     file: 'membership/bootstrap.ts',
-    from: 'return holdsVotes(this.#store) ?',
+    from: 'return hasVotes(this.#store) ?',
     to: 'return false ?',
     test: ['membership/changes.test.ts', 'a rejected node that has voted'],
   },

@@ -80,11 +80,11 @@ export const COUNTERS_MUTANTS: readonly Mutant[] = [
     to: 'return null;',
   },
   {
-    name: 'a follower drops a row from memory while it holds the first vote of a term',
+    name: 'a follower unloads a counter while it has the first vote of a term',
     breaks: 'Commit points',
     file: 'sync/follower.ts',
-    from: 'row.holds += 1;\n    if (order > 0) this.#forget(Infinity);',
-    to: 'if (order > 0) this.#forget(Infinity);\n    row.holds += 1;',
+    from: 'loaded.pins += 1;\n    if (order > 0) this.#forget(Infinity);',
+    to: 'if (order > 0) this.#forget(Infinity);\n    loaded.pins += 1;',
   },
   {
     name: 'a duplicate batch of operations is applied again',

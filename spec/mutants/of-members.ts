@@ -34,15 +34,15 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     name: 'a joining node returns 0 for a counter whose chosen vote it has not learned',
     breaks: 'Membership changes: transfer',
     file: 'engine/values.ts',
-    from: '!rows.chosen(counter)?.state.exists',
+    from: '!counters.chosen(counter)?.state.exists',
     to: 'false',
   },
   {
     name: 'a joining node returns a zero state that it learned from a lagging peer',
     breaks: 'Membership changes: transfer',
     file: 'engine/values.ts',
-    from: '!rows.chosen(counter)?.state.exists',
-    to: 'rows.chosen(counter) === null',
+    from: '!counters.chosen(counter)?.state.exists',
+    to: 'counters.chosen(counter) === null',
   },
   {
     name: 'a value fetched from peers is returned before it is durable',

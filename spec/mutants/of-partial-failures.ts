@@ -16,7 +16,7 @@ export const PARTIAL_MUTANTS: readonly Mutant[] = [
     name: 'a slow link is not bypassed',
     breaks: 'Partial failures, 3',
     file: 'transport/mesh.ts',
-    from: 'route.avoidsDirectUntil = now + SLOW_LINK_HOLD_DOWN_MS;',
+    from: 'route.avoidsDirectUntil = now + SLOW_LINK_COOLDOWN_MS;',
     to: 'route.avoidsDirectUntil = 0;',
     isPartial,
   },

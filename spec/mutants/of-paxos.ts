@@ -119,7 +119,7 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
     breaks: 'Phase 2, 6',
     file: 'sync/term.ts',
     from: 'slot.vote = chosen;',
-    to: 'slot.vote = row.counter.register.vote;',
+    to: 'slot.vote = loaded.counter.register.vote;',
   },
   {
     name: 'a chosen notice marks any local vote as chosen',
@@ -139,7 +139,7 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
     name: 'a read returns the highest vote even if it is not chosen',
     breaks: 'Linearizable reads, 2',
     file: 'paxos/reader.ts',
-    from: "type: isHeld ? 'chosen' : 'open'",
+    from: "type: hasMajority ? 'chosen' : 'open'",
     to: "type: 'chosen'",
   },
   {

@@ -476,7 +476,7 @@ export const SCRIPTED_TERMS_MUTANTS: readonly TestedMutant[] = [
     name: 'a full resync skips records that are not on disk yet',
     breaks: 'Catch-up, 3',
     file: 'sync/catch-up.ts',
-    from: 'engine.rows.unstored(after || null, until)',
+    from: 'engine.counters.unstored(after || null, until)',
     to: '[]',
     test: ['sync/catch-up.test.ts', 'a full resync also deletes a record'],
   },

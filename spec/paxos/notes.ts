@@ -2,7 +2,7 @@
 import type { Ballot, NodeId, Vote, VoteId } from '../../src/paxos/ballot.ts';
 import type { Effect } from '../../src/paxos/effects.ts';
 import type { Machine } from '../../src/paxos/environment.ts';
-import type { ReadAnswer } from '../../src/paxos/message.ts';
+import type { ReadReport } from '../../src/paxos/message.ts';
 import type { ReadReply } from '../../src/paxos/reader.ts';
 import { effectWords, readWords, type Words } from './words.ts';
 
@@ -79,7 +79,7 @@ export function vote(text: string): Vote<readonly Note[]> {
   return { ...id(name), state: written.map(note) };
 }
 
-export const nothing: ReadAnswer<Notes> = {
+export const nothing: ReadReport<Notes> = {
   promised: null,
   vote: null,
   chosen: null,

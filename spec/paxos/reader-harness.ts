@@ -1,7 +1,7 @@
 /** Drives a reader in isolation. Inputs are written as text, and effects are returned as lines. */
 import type { Ballot, VoteId } from '../../src/paxos/ballot.ts';
 import { effectiveVote, knows } from '../../src/paxos/learner.ts';
-import type { ReadAnswer, VoteOf } from '../../src/paxos/message.ts';
+import type { ReadReport, VoteOf } from '../../src/paxos/message.ts';
 import { Reader, type ReadReply } from '../../src/paxos/reader.ts';
 import { contextOf, type FakeContext, type World, worldOf } from './context.ts';
 import { ballot, id, lines, type Notes, notes, vote } from './notes.ts';
@@ -24,7 +24,7 @@ export function answer({
   commitPoint,
   standing,
   watermark,
-}: ReplyText): ReadAnswer<Notes> {
+}: ReplyText): ReadReport<Notes> {
   return {
     promised: promised === undefined ? null : ballot(promised),
     vote: maybeVote(own),

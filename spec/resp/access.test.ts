@@ -148,7 +148,7 @@ test('revoking a token also affects connections that are already authenticated',
   ]);
 });
 
-test('token quotas apply to Redis commands', async (t) => {
+test('token allowances apply to Redis commands', async (t) => {
   const { expect, tokens } = await guarded(t);
   tokens.replace(listOf({ shop: { add: ['*'], newCounters: 1 } }));
   await expect([

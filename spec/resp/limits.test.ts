@@ -85,7 +85,7 @@ for (const [kind, lines] of Object.entries(FLOODS)) {
 }
 
 test.serial(
-  'many busy connections share one quota per turn, and a light client overtakes them',
+  'many busy connections share one time slice per turn, and a light client overtakes them',
   async (t) => {
     const { client, connect, meter } = await serveMetered(t);
     const busy = await Promise.all(Array.from({ length: 40 }, connect));

@@ -1,6 +1,6 @@
 /** CL.THROTTLE on an in-process cluster. Replies are: limited, limit, remaining, retry after, reset after. */
 import test, { type ExecutionContext } from 'ava';
-import { MAX_WINDOWS } from '../../src/limits.ts';
+import { MAX_METERS } from '../../src/limits.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 import { clientOf, writesOf } from './in-process.ts';
 
@@ -90,7 +90,7 @@ test('invalid arguments are named in the error, and change nothing', async (t) =
 
 test('buckets with other periods never cause an error', async (t) => {
   const { throttle } = await setUp(t);
-  for (let period = 1; period <= MAX_WINDOWS + 1; period += 1)
+  for (let period = 1; period <= MAX_METERS + 1; period += 1)
     t.is(await throttle(`k 0 1 ${period}`), `0 1 0 -1 ${period}`);
 });
 

@@ -21,16 +21,16 @@ export interface Disk extends StoredCounter {
   readonly shared: SharedState;
 }
 
-/** The parts of the engine's `Row` that src/sync uses. */
-export interface Row {
+/** The parts of the engine's `LoadedCounter` that src/sync uses. */
+export interface LoadedCounter {
   readonly counter: Counter;
-  holds: number;
+  pins: number;
   slot: { next: number } | null;
 }
 
 /** What the engine reports to its node. */
 export interface Listener {
-  proposed(row: Row, vote: Vote<CounterState>, asked: readonly NodeId[]): void;
+  proposed(loaded: LoadedCounter, vote: Vote<CounterState>, asked: readonly NodeId[]): void;
   /** Returns true if the message is for this node, and should be handled in the same turn. */
   sent(to: NodeId, message: PeerMessage): boolean;
   replied(request: number, reply: CounterReply): void;
@@ -38,21 +38,21 @@ export interface Listener {
 }
 
 /** A callback can't be compared, so `cause` identifies it. */
-type Held = OutputEffect | { readonly type: 'run'; readonly cause: unknown; readonly run: () => void };
+type Deferred = OutputEffect | { readonly type: 'run'; readonly cause: unknown; readonly run: () => void };
 
 class Flush {
   /** Whether it has any change, and whether it has one of the counter. */
   isChanged = false;
-  hasRow = false;
+  hasCounter = false;
   hasRecords = false;
   /** Whether it has a change that `after flush` effects wait for. */
   isAwaited = false;
-  readonly held: Held[] = [];
+  readonly deferred: Deferred[] = [];
   /** Null until it starts. */
   write: Disk | null = null;
 
   snapshot() {
-    return { ...this, held: this.held.map((one) => (one.type === 'run' ? one.cause : one)) };
+    return { ...this, deferred: this.deferred.map((one) => (one.type === 'run' ? one.cause : one)) };
   }
 }
 
@@ -61,7 +61,7 @@ export class SearchedEngine {
   readonly shared: SharedRegisters;
   disk: Disk;
   /** Null while the counter is not in memory. */
-  row: Row | null = null;
+  loaded: LoadedCounter | null = null;
   next = new Flush();
   running: Flush | null = null;
   /** The messages of a term that this node has sent to itself. */
@@ -73,10 +73,10 @@ export class SearchedEngine {
   readonly groupCommit = { isSlow: false };
   /** The search has only sums, so there are no entries. */
   readonly entries = { floor: null, highestStamp: null, reported() {} };
-  readonly rows = {
-    register: () => (this.row?.counter ?? this.disk).register,
-    unhold: (row: Row) => {
-      row.holds -= 1;
+  readonly counters = {
+    register: () => (this.loaded?.counter ?? this.disk).register,
+    unpin: (loaded: LoadedCounter) => {
+      loaded.pins -= 1;
     },
   };
   readonly store = {
@@ -101,58 +101,58 @@ export class SearchedEngine {
   }
 
   snapshot() {
-    const { disk, row, next, running, shared } = this;
+    const { disk, loaded, next, running, shared } = this;
     return {
       disk,
-      row: row && { counter: row.counter.snapshot(), holds: row.holds, hasSlot: row.slot !== null },
+      loaded: loaded && { counter: loaded.counter.snapshot(), pins: loaded.pins, hasSlot: loaded.slot !== null },
       next: next.snapshot(),
       running: running?.snapshot() ?? null,
       shared: [shared.snapshot, shared.highestTerm, shared.leader],
     };
   }
 
-  load(): Row {
-    if (this.row !== null) return this.row;
+  load(): LoadedCounter {
+    if (this.loaded !== null) return this.loaded;
     const { Counter, counterMachine } = this.#sources;
     const { environment, shared, disk } = this;
     const context = { machine: counterMachine(NO_ROWS), environment, shared, effects: this.#effects };
-    const row = { counter: new Counter(context, COUNTER, disk.register, disk.pending), holds: 0, slot: null };
-    this.row = row;
-    if (disk.pending !== null) row.counter.liveness();
-    this.stepped(row);
-    return row;
+    const loaded = { counter: new Counter(context, COUNTER, disk.register, disk.pending), pins: 0, slot: null };
+    this.loaded = loaded;
+    if (disk.pending !== null) loaded.counter.liveness();
+    this.stepped(loaded);
+    return loaded;
   }
 
   /** Drops the counter from memory, unless something still needs it. */
   release(): void {
-    const isNeeded = (flush: Flush | null) => flush?.hasRow || flush?.held.some(({ type }) => type !== 'run');
-    if (this.row?.holds !== 0 || this.row.counter.isPinned) return;
-    if (!isNeeded(this.next) && !isNeeded(this.running)) this.row = null;
+    const isNeeded = (flush: Flush | null) => flush?.hasCounter || flush?.deferred.some(({ type }) => type !== 'run');
+    if (this.loaded?.pins !== 0 || this.loaded.counter.isPinned) return;
+    if (!isNeeded(this.next) && !isNeeded(this.running)) this.loaded = null;
   }
 
-  stepped(row: Row): void {
+  stepped(loaded: LoadedCounter): void {
     for (;;) {
-      for (const effect of this.#effects.take()) this.#execute(row, effect);
+      for (const effect of this.#effects.take()) this.#execute(loaded, effect);
       const message = this.#loopback.shift();
       if (message === undefined) return;
-      row.counter.receive(this.environment.self, message);
+      loaded.counter.receive(this.environment.self, message);
     }
   }
 
-  deliver(row: Row, from: NodeId, message: CounterMessage): void {
-    row.counter.receive(from, message);
-    this.stepped(row);
+  deliver(loaded: LoadedCounter, from: NodeId, message: CounterMessage): void {
+    loaded.counter.receive(from, message);
+    this.stepped(loaded);
   }
 
-  learn(row: Row, vote: Vote<CounterState>): void {
-    row.counter.learn(vote);
-    this.stepped(row);
+  learn(loaded: LoadedCounter, vote: Vote<CounterState>): void {
+    loaded.counter.learn(vote);
+    this.stepped(loaded);
   }
 
   endTurn(): void {
-    const { row } = this;
-    if (row === null) return;
-    for (row.counter.turn(); !this.#effects.isEmpty; row.counter.turn()) this.stepped(row);
+    const { loaded } = this;
+    if (loaded === null) return;
+    for (loaded.counter.turn(); !this.#effects.isEmpty; loaded.counter.turn()) this.stepped(loaded);
   }
 
   /** Heartbeats only decide when a term begins, which the search leaves to chance. */
@@ -172,33 +172,33 @@ export class SearchedEngine {
   whenDurable(run: () => void): void {
     const flush = this.next.isChanged ? this.next : this.running;
     if (flush === null) run();
-    else flush.held.push({ type: 'run', cause: [this.cause, this.shared.standing], run });
+    else flush.deferred.push({ type: 'run', cause: [this.cause, this.shared.standing], run });
   }
 
   /** Starts the next flush if none is running, and if something waits for it or `isForced`. */
   start(isForced: boolean): void {
     const { next, disk } = this;
-    const isDue = next.isAwaited || next.held.length > 0 || (isForced && next.isChanged);
+    const isDue = next.isAwaited || next.deferred.length > 0 || (isForced && next.isChanged);
     if (this.running !== null || !isDue) return;
-    const pending = next.hasRecords ? (this.row as Row).counter.pending : disk.pending;
-    next.write = { register: this.rows.register(), pending, shared: this.shared.snapshot };
+    const pending = next.hasRecords ? (this.loaded as LoadedCounter).counter.pending : disk.pending;
+    next.write = { register: this.counters.register(), pending, shared: this.shared.snapshot };
     this.running = next;
     this.next = new Flush();
   }
 
   /** Makes the flush in progress durable, and returns the effects that were waiting for it. */
-  write(): readonly Held[] {
-    const { write, held } = this.running ?? {};
-    if (!write || !held) throw new RangeError('no flush is in progress');
+  write(): readonly Deferred[] {
+    const { write, deferred } = this.running ?? {};
+    if (!write || !deferred) throw new RangeError('no flush is in progress');
     this.#listener.written(write);
     this.running = null;
     this.disk = write;
     this.shared.durable = write.shared;
-    if (this.row !== null) {
-      this.row.counter.durable = write.register;
-      this.row.counter.durablePending = write.pending;
+    if (this.loaded !== null) {
+      this.loaded.counter.durable = write.register;
+      this.loaded.counter.durablePending = write.pending;
     }
-    return held;
+    return deferred;
   }
 
   flushed(): void {
@@ -206,7 +206,7 @@ export class SearchedEngine {
       if (one.type === 'run') one.run();
       else {
         this.#output(one);
-        this.stepped(this.row as Row);
+        this.stepped(this.loaded as LoadedCounter);
       }
     }
   }
@@ -216,15 +216,15 @@ export class SearchedEngine {
     this.next.isAwaited ||= when === 'now';
   }
 
-  #execute(row: Row, effect: CounterEffect): void {
-    if (effect.type === 'proposed') this.#listener.proposed(row, effect.vote, effect.asked);
+  #execute(loaded: LoadedCounter, effect: CounterEffect): void {
+    if (effect.type === 'proposed') this.#listener.proposed(loaded, effect.vote, effect.asked);
     else if (effect.type === 'persist') {
       this.#changed(effect.when);
-      this.next.hasRow = true;
+      this.next.hasCounter = true;
       this.next.hasRecords ||= effect.what === 'records';
     } else if (effect.type === 'send' || effect.type === 'reply') {
       const flush = [this.next, this.running].find((one) => one?.isAwaited);
-      if (effect.release === 'after flush' && flush) flush.held.push(effect);
+      if (effect.release === 'after flush' && flush) flush.deferred.push(effect);
       else this.#output(effect);
     }
   }

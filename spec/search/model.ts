@@ -86,7 +86,7 @@ function wordsOf(message: object): string {
 function remembered(node: SearchedNode): string {
   const { environment, engine } = node.snapshot();
   const { register, pending } = engine.disk;
-  const { proposer, sums, register: latest } = engine.row?.counter ?? { register };
+  const { proposer, sums, register: latest } = engine.loaded?.counter ?? { register };
   const phase = proposer?.ballot ? [proposer.phase, proposer.ballot, proposer.vote] : null;
   const batches = [sums?.sealed, sums?.open].map((batch) => (batch ? [batch.number, batch.amount] : null));
   const { incarnation, sequence } = environment;

@@ -68,8 +68,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'a read treats any chosen vote as proof for the highest vote',
     change: {
       file: 'paxos/reader.ts',
-      from: "type: isHeld ? 'chosen' : 'open'",
-      to: "type: isHeld || known.at !== null ? 'chosen' : 'open'",
+      from: "type: hasMajority ? 'chosen' : 'open'",
+      to: "type: hasMajority || known.at !== null ? 'chosen' : 'open'",
     },
     configuration: configuration('a read during the second write', {
       operations: [increment('a'), increment('a'), read('c')],
@@ -205,7 +205,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'a new leader does not recover the listed votes',
     change: {
       file: 'sync/term.ts',
-      from: 'if (isRecovered(rows.register(counter), vote)) continue;',
+      from: 'if (isRecovered(counters.register(counter), vote)) continue;',
       to: 'continue;',
     },
     configuration: EARLY_WRITE,

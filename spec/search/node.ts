@@ -9,7 +9,7 @@ import type { Acks } from '../../src/counter/acks.ts';
 import type { CounterReply } from '../../src/counter/counter.ts';
 import type { CounterState } from '../../src/counter/state.ts';
 import type { Engine } from '../../src/engine/engine.ts';
-import type { Row as EngineRow } from '../../src/engine/rows.ts';
+import type { LoadedCounter as EngineCounter } from '../../src/engine/loaded-counters.ts';
 import {
   compareBallots,
   compareVotes,
@@ -129,8 +129,8 @@ export class SearchedNode {
   get alarm(): number | null {
     const { environment, engine, election } = this.process;
     const isWaiting =
-      election.term !== null && (!election.term.isEstablished || (engine.row?.holds ?? 0) > 0);
-    return engine.row?.counter.alarm ?? (isWaiting ? environment.now + environment.adaptiveTimeout : null);
+      election.term !== null && (!election.term.isEstablished || (engine.loaded?.pins ?? 0) > 0);
+    return engine.loaded?.counter.alarm ?? (isWaiting ? environment.now + environment.adaptiveTimeout : null);
   }
 
   take(input: NodeInput): Output {
@@ -172,8 +172,8 @@ export class SearchedNode {
       }
       case 'alarm':
         environment.now = Math.max(this.alarm ?? 0, environment.now + 1);
-        if (engine.row?.counter.alarm != null) engine.row.counter.tick();
-        if (engine.row !== null) engine.stepped(engine.row);
+        if (engine.loaded?.counter.alarm != null) engine.loaded.counter.tick();
+        if (engine.loaded !== null) engine.stepped(engine.loaded);
         election.tick();
         follower.tick();
         break;
@@ -218,10 +218,10 @@ export class SearchedNode {
       const { ballot, slot } = message;
       election.receive(from, { type: 'acceptedSlots', ballot, from: slot - 1, to: slot });
     } else {
-      const row = engine.load();
+      const loaded = engine.load();
       if (message.type === 'accept' && isTermBallot(message.vote.ballot))
-        follower.received(row as EngineRow, message.vote);
-      engine.deliver(row, from, message);
+        follower.received(loaded as EngineCounter, message.vote);
+      engine.deliver(loaded, from, message);
     }
   }
 
@@ -267,15 +267,15 @@ export class SearchedNode {
   /** Mirrors the engine's turns, until the node has nothing left to do. */
   #turn(isEnded: boolean): void {
     const { environment, engine, election } = this.process;
-    if (engine.row !== null) engine.stepped(engine.row);
+    if (engine.loaded !== null) engine.stepped(engine.loaded);
     // Loading the counter resubmits its pending increments.
     else if (engine.disk.pending !== null && majorityAlive(environment)) engine.load();
     do {
-      const { row, isUnaware } = engine;
+      const { loaded, isUnaware } = engine;
       engine.isUnaware = false;
-      if (isUnaware && row?.counter.isBusy) {
-        row.counter.liveness();
-        engine.stepped(row);
+      if (isUnaware && loaded?.counter.isBusy) {
+        loaded.counter.liveness();
+        engine.stepped(loaded);
       }
       for (const message of engine.inbox.splice(0)) this.#dispatch(this.#self, message as SearchedMessage);
       if (isEnded) engine.endTurn();
@@ -316,9 +316,9 @@ export class SearchedNode {
     for (const node of this.#peers) environment.linkUp(node);
     if (!this.#setting.isThrifty) Object.defineProperty(environment, 'quorum', { value: nodes });
     const engine = new SearchedEngine(this.#sources, environment, disk, {
-      proposed: (row, vote, asked) => {
+      proposed: (loaded, vote, asked) => {
         this.#output.proposed.push(vote);
-        if (isTermBallot(vote.ballot)) election.term?.proposed(row as EngineRow, vote, asked);
+        if (isTermBallot(vote.ballot)) election.term?.proposed(loaded as EngineCounter, vote, asked);
       },
       sent: (to, message) =>
         this.#sent(to, (message.type === 'counter' ? message.message : message) as never),

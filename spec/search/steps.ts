@@ -150,7 +150,7 @@ export class Steps {
         alive: new Set(environment.alive),
         recorded: (disk.pending?.sealed?.amount ?? 0n) | (disk.pending?.open?.amount ?? 0n),
         learned: [
-          { chosen: engine.rows.register().chosen, commitPoint: shared.commitPoint },
+          { chosen: engine.counters.register().chosen, commitPoint: shared.commitPoint },
           { chosen: disk.register.chosen, commitPoint: disk.shared.commitPoint },
         ],
       };

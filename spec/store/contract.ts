@@ -57,7 +57,7 @@ export function storeContract(name: string, createStorage: () => Promise<Storage
     t.is(store.membership, null);
     t.is(store.position(), 0);
     t.deepEqual(store.shared(), INITIAL_SHARED_STATE);
-    t.false(store.holdsCounters());
+    t.false(store.hasCounters());
     t.is(store.load('hits'), null);
     t.deepEqual(store.above(null, null, 10), { registers: [], until: null });
     t.deepEqual(store.due(1e15, 10), []);
@@ -82,7 +82,7 @@ export function storeContract(name: string, createStorage: () => Promise<Storage
     for (const [counter, register] of Object.entries(registers)) {
       t.deepEqual(store.load(counter), { register, pending: null });
     }
-    t.true(store.holdsCounters());
+    t.true(store.hasCounters());
   });
 
   contract('load returns the latest write of a counter', async (t, store) => {
@@ -214,14 +214,14 @@ export function storeContract(name: string, createStorage: () => Promise<Storage
     },
   );
 
-  contract('holdsCounters is true while there are only pending increments', async (t, store) => {
+  contract('hasCounters is true while there are only pending increments', async (t, store) => {
     await persist(store, allPendingOf({ counter: 'a', pending: pending(1) }));
-    t.true(store.holdsCounters());
+    t.true(store.hasCounters());
     await persist(
       store,
       allPendingOf({ counter: 'a', pending: null }, { counter: 'unknown', pending: null }),
     );
-    t.false(store.holdsCounters());
+    t.false(store.hasCounters());
     t.is(store.load('a'), null);
   });
 
@@ -231,7 +231,7 @@ export function storeContract(name: string, createStorage: () => Promise<Storage
       const [kept, replaced, deleted] = [row('a', 'k1', 1, T), row('a', 'k2', 2, T), row('b', 'k1', 4, T)];
       await persistRows(store, [kept, replaced, deleted]);
       t.deepEqual(
-        [store.position(), store.size(), store.load('a'), store.holdsCounters()],
+        [store.position(), store.size(), store.load('a'), store.hasCounters()],
         [1, 0, null, true],
       );
       const replacement = row('a', 'k2', 3, T + 1);

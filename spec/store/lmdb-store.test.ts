@@ -100,7 +100,7 @@ function registerOf(
 
 function readsOf(store: Store, { after, limit, behind, time }: Step['reads'], slot: number) {
   return {
-    totals: [store.size(), store.position(), store.holdsCounters(), store.shared()],
+    totals: [store.size(), store.position(), store.hasCounters(), store.shared()],
     registers: store.registers(null, 100),
     names: store.names(after, limit),
     allPending: store.allPending(after, limit).map((counter) => store.load(counter)),

@@ -95,7 +95,7 @@ export class MemoryStore implements Store {
     return this.#disk.position;
   }
 
-  holdsCounters(): boolean {
+  hasCounters(): boolean {
     return this.#disk.counters.size > 0 || this.#disk.entries.size > 0 || this.#disk.allPending.size > 0;
   }
 

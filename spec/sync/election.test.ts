@@ -143,7 +143,7 @@ test('a node that loses only its link to the leader starts no term, and stays up
   t.deepEqual(cluster.values('hits'), Array(3).fill(4 * MIN_TERM_TICKS));
 });
 
-test('behind a bridge, a node writes with its own ballots, and the leader reclaims them at most once per second', (t) => {
+test('a node that cannot reach the leader keeps writing, which causes at most one new term per second', (t) => {
   const cluster = TestCluster.led();
   cluster.disconnect('a', 'c');
   const ticks = 5 * MIN_TERM_TICKS;

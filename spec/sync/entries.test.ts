@@ -41,7 +41,7 @@ const rowCounts = (cluster: TestCluster) => [...cluster.nodes.values()].map(({ d
 
 /** The number of recent entries in the leader's chosen state. */
 function recentCount(cluster: TestCluster): number {
-  return rowsAbove(cluster.testNode('a').core.rows.chosen('x')?.state.entries ?? NO_ENTRIES, 'x', null)
+  return rowsAbove(cluster.testNode('a').core.counters.chosen('x')?.state.entries ?? NO_ENTRIES, 'x', null)
     .length;
 }
 
@@ -85,7 +85,7 @@ test('a node stores the entries of a chosen vote that arrives after a later one,
   cluster.isolate('c');
   const chosenAfter = (...keys: (string | null)[]) => {
     sendSlowly(cluster, ...keys);
-    return cluster.testNode('a').core.rows.chosen('x') ?? t.fail();
+    return cluster.testNode('a').core.counters.chosen('x') ?? t.fail();
   };
   const old = [chosenAfter('reused'), chosenAfter('evicted')];
   cluster.setTime(MAX_RETENTION_MS);

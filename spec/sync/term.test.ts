@@ -32,7 +32,7 @@ test('cold counters need no phase 1, and a frame of accepts gets one acknowledgm
   t.is(follower.writes.length, 1);
 });
 
-test('an advance names only the slots for a node that voted, and carries the latest states for the others', (t) => {
+test('the leader sends the latest states only to the nodes that did not vote on them', (t) => {
   const cluster = TestCluster.led();
   const from = cluster.testNode('a').disk.shared.commitPoint?.slot ?? 0;
   for (const counter of ['cold', 'hot', 'hot', 'hot']) write(cluster, 'a', counter);
@@ -289,7 +289,7 @@ test('a new leader recovers any number of open votes, a bounded number at a time
   release();
   cluster.settle();
   t.is(commitPoints(cluster)[2], `t2.b/${counters.length}`);
-  t.true(counters.every((counter) => cluster.testNode('c').core.rows.chosen(counter)?.state.total === 1n));
+  t.true(counters.every((counter) => cluster.testNode('c').core.counters.chosen(counter)?.state.total === 1n));
 });
 
 test('a register that had its own ballot needs no phase 1 again once the leader has reclaimed it', (t) => {

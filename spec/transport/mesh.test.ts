@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { MalformedError } from '../../src/bytes.ts';
 import { decodeMeshFrame } from '../../src/codec/messages.ts';
 import { NO_ACKS } from '../../src/counter/acks.ts';
-import { SLOW_HOLD_DOWN_MS, SLOW_LINK_HOLD_DOWN_MS, ticks } from '../../src/limits.ts';
+import { SLOW_COOLDOWN_MS, SLOW_LINK_COOLDOWN_MS, ticks } from '../../src/limits.ts';
 import { GONE } from '../../src/transport/hello.ts';
 import type { Link } from '../../src/transport/link.ts';
 import { CUT, starve } from '../simulation/partial/faults.ts';
@@ -37,8 +37,8 @@ test('a broken link is relayed and logged, and is used again once it has healed'
   t.is(site.leader.core.stats.term, term);
 });
 
-test('a slow link is bypassed until its hold-down has ended, or until the relay fails', (t) => {
-  for (const ends of ['hold-down', 'relay']) {
+test('a slow link is bypassed until its cooldown has ended, or until the relay fails', (t) => {
+  for (const ends of ['cooldown', 'relay']) {
     const { site, leader, follower, relay } = started();
     site.shape(leader, follower, { latency: 100 });
     site.runFor(3_000);
@@ -46,7 +46,7 @@ test('a slow link is bypassed until its hold-down has ended, or until the relay 
     site.runFor(10_000);
     t.is(leader.mesh.relayOf(follower.node), relay.node);
     if (ends === 'relay') relay.crash();
-    site.runFor(ends === 'relay' ? 10 : SLOW_LINK_HOLD_DOWN_MS);
+    site.runFor(ends === 'relay' ? 10 : SLOW_LINK_COOLDOWN_MS);
     t.is(leader.mesh.relayOf(follower.node), undefined);
     t.true(leader.core.alive.has(follower.node));
   }
@@ -176,7 +176,7 @@ test('a distant node stays ready, and is waited for again after it has recovered
       [follower.node],
     );
   for (const peer of [leader, relay]) site.shape(follower, peer, INTACT);
-  site.runFor(SLOW_HOLD_DOWN_MS + 3_000);
+  site.runFor(SLOW_COOLDOWN_MS + 3_000);
   t.false(leader.mesh.isSlow(follower.node));
   t.deepEqual(leader.logged.slice(2), ['node is slow', 'node has recovered']);
 });

@@ -31,8 +31,8 @@ import {
   MAX_OPERATION_DIGITS,
   MAX_TIME_MS,
   MAX_WINDOW_MS,
-  MAX_WINDOWS,
-  MAX_WINDOWS_V1_0,
+  MAX_METERS,
+  MAX_METERS_V1_0,
 } from '../limits.ts';
 import { quote } from './quote.ts';
 
@@ -132,7 +132,7 @@ const GroupRecord = z.strictObject({
   /** The totals of the positive and of the negative holds, without a sign. */
   up: Sum,
   down: Sum,
-  limits: arrayOfAtMost(2 * MAX_WINDOWS, ShareRecord)
+  limits: arrayOfAtMost(2 * MAX_METERS, ShareRecord)
     .refine(
       (limits) => areDistinct(limits.map(({ tag, prepaid }) => (prepaid ? -tag : tag))),
       'expected no duplicate tags',
@@ -147,7 +147,7 @@ const VALUE_FIELDS = {
   expiry: z.enum(['idle', 'bucket']).optional(),
   /** By how many milliseconds limits and holds have extended an `idle` TTL. */
   extension: Time.optional(),
-  limits: arrayOfAtMost(MAX_WINDOWS, MeterRecord)
+  limits: arrayOfAtMost(MAX_METERS, MeterRecord)
     .refine((limits) => areDistinct(limits.map(identityOf)), 'expected no duplicate windows')
     .refine((limits) => areDistinct(limits.flatMap(({ tag }) => tag ?? [])), 'expected no duplicate tags')
     .optional(),
@@ -270,7 +270,7 @@ export function versionFor(record: BackupRecord): ClusterVersion {
   const { limits = [], holds } = (isEntry(record) ? record.response?.after : record) ?? {};
   const isNew = (one: MeterRecord) => 'overflow' in one || isClosedRecord(one);
   const hasPrepaid = holds?.groups.some((group) => group.limits?.some(({ prepaid }) => prepaid));
-  return limits.length > MAX_WINDOWS_V1_0 || limits.some(isNew) || hasPrepaid ? V1_1 : V1_0;
+  return limits.length > MAX_METERS_V1_0 || limits.some(isNew) || hasPrepaid ? V1_1 : V1_0;
 }
 
 /** Describes the first validation issue on one line. */

@@ -1,4 +1,4 @@
-/** Which rows a write may create. Both a token's quotas and a full disk restrict that. */
+/** Which rows a write may create. Both a token's allowances and a full disk restrict that. */
 import type { Key } from '../counter/entry.ts';
 import { type BatchedOperation, createsNothing } from '../counter/operation.ts';
 import type { Request, WriteRequest } from './execute.ts';

@@ -1,6 +1,6 @@
 /**
  * The one path from a client protocol to the counters. HTTP and Redis each turn bytes into a `Request`, pass it to
- * `execute`, and turn the `Result` into bytes. Metrics and quotas wrap `execute`.
+ * `execute`, and turn the `Result` into bytes. Metrics and allowances wrap `execute`.
  */
 import type { Address } from '../cluster/configuration.ts';
 import type { Bounds } from '../counter/bounds.ts';
@@ -42,7 +42,7 @@ export type CounterWrite =
       readonly merged?: number;
     };
 
-/** Adds to several counters, or places a hold on each. Metrics and quotas see it as one request. */
+/** Adds to several counters, or places a hold on each. Metrics and allowances see it as one request. */
 export interface AllOrNothingRequest extends AllOrNothing {
   readonly type: 'all or nothing';
 }

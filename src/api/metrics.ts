@@ -110,7 +110,7 @@ export function metered(execute: Execute, metrics: ProtocolMetrics): Execute {
         reads.linearizable[result.type === 'read' || result.type === 'applied' ? 'answered' : 'failed'] +=
           count;
         readTimes.add(seconds, count);
-      } else if (!isOverQuota(request, result) && !isConflict(request, result)) {
+      } else if (!isOverAllowance(request, result) && !isConflict(request, result)) {
         const { counted, refused } = changes;
         countWrites(metrics, request, result, count);
         changeTimes.add(seconds, count);
@@ -135,8 +135,8 @@ function isLinearizableRead(request: Request): boolean {
   return first?.type === 'if-unchanged' ? first.writes.length === 0 : first?.type === 'get-hold';
 }
 
-/** Whether the request only found out that its token's quota of new keys applies to it. */
-function isOverQuota(request: Request, result: Result): boolean {
+/** Whether the request only found out that its token's allowance of new keys applies to it. */
+function isOverAllowance(request: Request, result: Result): boolean {
   if (request.type === 'all or nothing') return request.key.mustExist === true && lacksKey(result);
   return request.type === 'operations' && request.operations[0]?.key?.mustExist === true && lacksKey(result);
 }

@@ -1,4 +1,4 @@
-/** Client permissions and quotas. Each protocol checks permissions before it calls `execute`. */
+/** Client permissions and allowances. Each protocol checks permissions before it calls `execute`. */
 
 import { isWrite } from '../api/creations.ts';
 import type { Execute, Request, Result, Unavailable } from '../api/execute.ts';
@@ -7,7 +7,7 @@ import { unavailable } from '../api/reasons.ts';
 import type { Api, NodeService, Watcher } from '../api/service.ts';
 import { compareNames } from '../counter/name-order.ts';
 import { MAX_WAITING_PER_TOKEN, MAX_WATCHERS_PER_TOKEN } from '../limits.ts';
-import { type Allowance, CreationQuotas } from './creation-quotas.ts';
+import { type Allowance, CreationAllowances } from './allowances.ts';
 
 export interface Permissions extends Allowance {
   /** Prefixes of the counters that the client may read. The empty prefix matches all names. */
@@ -29,7 +29,7 @@ export class Client {
   /** This token's usage on this node, across protocols. */
   #requests = 0;
   #watches = 0;
-  readonly #creations = new CreationQuotas((limit) => this.#exceeded(limit));
+  readonly #creations = new CreationAllowances((limit) => this.#exceeded(limit));
 
   constructor(name: string, permissions: Permissions) {
     this.name = name;
@@ -77,7 +77,7 @@ export class Client {
     this.#requests -= count;
   }
 
-  /** Wraps `execute` in this token's quotas, so that its clients cannot exhaust the node. */
+  /** Wraps `execute` in this token's allowances, so that its clients cannot exhaust the node. */
   limit(api: Api): Execute {
     const { execute } = api;
     if (this === anonymous) return execute;
@@ -93,16 +93,16 @@ export class Client {
     };
   }
 
-  /** Executes a request that `acquire` has counted, within this token's quotas of new counters and keys. */
+  /** Executes a request that `acquire` has counted, within this token's allowances of new counters and keys. */
   executeAcquired<R extends Request>(api: Api, request: R, done: (result: Result<R['type']>) => void): void {
     const { permissions } = this;
-    const hasQuota = permissions?.newCounters !== undefined || permissions?.newKeys !== undefined;
-    if (hasQuota && isWrite(request))
+    const hasAllowance = permissions?.newCounters !== undefined || permissions?.newKeys !== undefined;
+    if (hasAllowance && isWrite(request))
       this.#creations.execute(api, permissions, request, done as (result: Result) => void);
     else api.execute(request, done);
   }
 
-  /** `service.watch` within this token's quota. */
+  /** `service.watch` within this token's allowance. */
   watch(service: NodeService, counter: string, watcher: Watcher): () => void {
     if (this !== anonymous && this.#watches >= MAX_WATCHERS_PER_TOKEN) {
       watcher(this.#exceeded(`${MAX_WATCHERS_PER_TOKEN} event streams`));

@@ -411,12 +411,12 @@ function addTokenCommands(program: Command): void {
     .option(
       '--new-counters <count>',
       'maximum number of counters the token can create per minute on each node',
-      parseQuota,
+      parseAllowance,
     )
     .option(
       '--new-keys <count>',
       'maximum number of idempotency keys and holds the token can create per minute on each node',
-      parseQuota,
+      parseAllowance,
     )
     .addOption(fileOption())
     .option(...JSON_FLAG)
@@ -440,7 +440,7 @@ function addTokenCommands(program: Command): void {
     );
 }
 
-function parseQuota(text: string): number {
+function parseAllowance(text: string): number {
   if (/^\d{1,7}$/.test(text)) return Number(text);
   throw new InvalidArgumentError('Expected a number from 0 to 9999999.');
 }

@@ -3,7 +3,7 @@
  * which peer can relay around a bad link, and which nodes are slow. Every verdict is relative to the best-connected node, so
  * that nothing changes when all nodes are equally slow. Safety depends on none of it.
  */
-import { SLOW_AFTER_MS, SLOW_DELAY_FACTOR, SLOW_DELAY_MS, SLOW_HOLD_DOWN_MS, scaleOf } from '../limits.ts';
+import { SLOW_AFTER_MS, SLOW_DELAY_FACTOR, SLOW_DELAY_MS, SLOW_COOLDOWN_MS, scaleOf } from '../limits.ts';
 import { majority } from '../paxos/environment.ts';
 import type { Address } from './configuration.ts';
 
@@ -93,14 +93,14 @@ export class Topology {
 export class Suspicion {
   isConfirmed = false;
   #slowFor = 0;
-  #holdDown = 0;
+  #cooldown = 0;
 
   review(delay: number, { threshold, voters }: Topology, elapsed: number): void {
     if (threshold === Infinity) return;
     if (delay <= threshold) {
       this.#slowFor = 0;
-      this.#holdDown -= elapsed;
-      if (this.#holdDown <= 0) this.isConfirmed = false;
+      this.#cooldown -= elapsed;
+      if (this.#cooldown <= 0) this.isConfirmed = false;
       return;
     }
     if (this.#slowFor >= SLOW_AFTER_MS * scaleOf(voters.length)) this.isConfirmed = true;
@@ -111,6 +111,6 @@ export class Suspicion {
 
   confirm(): void {
     this.isConfirmed = true;
-    this.#holdDown = SLOW_HOLD_DOWN_MS;
+    this.#cooldown = SLOW_COOLDOWN_MS;
   }
 }

@@ -1,6 +1,6 @@
 /** Admission: whether an amount fits within a request's bounds and rate limits. Additions and holds share this rule. */
 import type { ByteReader, ByteWriter } from '../bytes.ts';
-import { CONTENTION_RETRY_MS, MAX_LIMITS, MAX_WINDOWS, MAX_WINDOWS_V1_0 } from '../limits.ts';
+import { CONTENTION_RETRY_MS, MAX_LIMITS, MAX_METERS, MAX_METERS_V1_0 } from '../limits.ts';
 import { periodEnds } from './calendar.ts';
 import { type Holds, held, heldIn, heldOnlyIn } from './hold-groups.ts';
 import {
@@ -166,17 +166,17 @@ function check(
   }
   const others = value.meters.filter((meter) => !limits.some((limit) => isMeterOf(meter, limit)));
   const admitted: Admitted = { type: 'admitted', meters, others, holds: value.holds };
-  if (version >= V1_1) return withinMaxWindows(admitted);
-  if (others.length + meters.length <= MAX_WINDOWS_V1_0) return admitted;
+  if (version >= V1_1) return withinMaxMeters(admitted);
+  if (others.length + meters.length <= MAX_METERS_V1_0) return admitted;
   // Work that is already done must count, so it is charged to the meters that the counter has.
   if (force) return { ...admitted, meters: value.meters.filter((one) => !others.includes(one)) };
   return rejected('too many windows', value, Math.min(...others.map(({ ends }) => ends)));
 }
 
 /** Makes room for the request's meters, by dropping those of the others that end first. */
-function withinMaxWindows(admitted: Admitted): Admitted {
+function withinMaxMeters(admitted: Admitted): Admitted {
   const { meters, holds } = admitted;
-  const excess = admitted.others.length + meters.length - MAX_WINDOWS;
+  const excess = admitted.others.length + meters.length - MAX_METERS;
   if (excess <= 0) return admitted;
   const others = admitted.others.toSorted((a, b) => a.ends - b.ends).slice(excess);
   return { type: 'admitted', meters, others, holds: heldOnlyIn(holds, [...others, ...meters]) };

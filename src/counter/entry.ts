@@ -24,7 +24,7 @@ export interface Key {
   readonly sequence: { readonly createdAt: number; readonly number: number } | null;
   /** Dates the operation back to this Unix time in milliseconds, so that it times out earlier. Only its origin sees it. */
   readonly startedAt?: number;
-  /** Forbids creating the entry, as if the node were full. It is set when the client has used up its quota of new keys. */
+  /** Forbids creating the entry, as if the node were full. It is set when the client has used up its allowance of new keys. */
   readonly mustExist?: boolean;
   /** Also forbids replacing the entry with that of a new request, which could create the counter. Since version 1.1. */
   readonly mustBeRetry?: boolean;

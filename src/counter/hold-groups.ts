@@ -7,7 +7,7 @@ import {
   MAX_EXPIRING_GROUPS,
   MAX_HOLD_GROUPS,
   MAX_TIME_MS,
-  MAX_WINDOWS,
+  MAX_METERS,
   MIN_RETENTION_MS,
 } from '../limits.ts';
 
@@ -234,7 +234,7 @@ export function decodeHolds(from: ByteReader, meters: Tagged): Holds {
     const up = from.integer('held amount');
     const down = -from.integer('held amount');
     const metered: Metered[] = [];
-    for (let amounts = from.choice(2 * MAX_WINDOWS + 1, 'meters of a group'); amounts > 0; amounts -= 1) {
+    for (let amounts = from.choice(2 * MAX_METERS + 1, 'meters of a group'); amounts > 0; amounts -= 1) {
       const position = from.choice(2 * PREPAID, 'meter of a group');
       const { tag = 0 } = meters[position % PREPAID] ?? {};
       if (tag === 0) throw new MalformedError('meter of a group', 'a tag', null);

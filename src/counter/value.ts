@@ -4,7 +4,7 @@
  * All times are Unix times in milliseconds, taken from the cluster time of the proposer that applies an operation.
  */
 import type { ByteReader, ByteWriter } from '../bytes.ts';
-import { MAX_CLOCK_SKEW_MS, MAX_OPERATION_DIGITS, MAX_TIME_MS, MAX_WINDOWS } from '../limits.ts';
+import { MAX_CLOCK_SKEW_MS, MAX_OPERATION_DIGITS, MAX_TIME_MS, MAX_METERS } from '../limits.ts';
 import {
   decodeHolds,
   encodeHolds,
@@ -41,7 +41,7 @@ export interface Value {
   readonly exists: boolean;
   /** The counter expires at the end of this period. Null if it has no TTL. */
   readonly period: Period | null;
-  /** At most MAX_WINDOWS. */
+  /** At most MAX_METERS. */
   readonly meters: readonly Meter[];
   readonly holds: Holds | null;
 }
@@ -329,7 +329,7 @@ export function encodeMetadata(to: ByteWriter, { exists, period, meters, holds }
 
 /** Reads the metadata of a value whose total is already known. */
 export function decodeValue(from: ByteReader, total: bigint): Value {
-  const head = from.choice(ONE_METER * (MAX_WINDOWS + 1), 'flags of a value');
+  const head = from.choice(ONE_METER * (MAX_METERS + 1), 'flags of a value');
   const kind = PERIODS[(head % ONE_METER) >> 2] ?? null;
   const period = kind === null ? null : decodePeriod(from, kind);
   const length = Math.floor(head / ONE_METER);

@@ -25,10 +25,10 @@ import { Effects } from '../paxos/effects.ts';
 import type { ReadReply } from '../paxos/reader.ts';
 import { type Chosen, type EntryWrite, type Store, StoreReadError } from '../store/store.ts';
 import { EntryRows } from './entry-rows.ts';
-import { GroupCommit, type GroupCommitOptions, type Held, type OutputEffect } from './group-commit.ts';
+import { GroupCommit, type GroupCommitOptions, type Deferred, type OutputEffect } from './group-commit.ts';
 import { Outgoing } from './outgoing.ts';
 import type { Requests } from './requests.ts';
-import { type Row, Rows } from './rows.ts';
+import { type LoadedCounter, LoadedCounters } from './loaded-counters.ts';
 import { SharedRegisters } from './shared.ts';
 
 /** Calls `run` once, after all pending I/O events have been handled. The server uses `setImmediate`. */
@@ -40,9 +40,9 @@ export type CommitReason = 'leader' | 'advance' | 'catch-up';
 /** The hooks through which the engine reports to the trace recorder (src/trace). */
 export interface EngineTracer {
   /** A counter has handled an input. None of the resulting effects has been executed yet. */
-  stepped(row: Row): void;
+  stepped(loaded: LoadedCounter): void;
   /** An effect is about to be executed. For a message or a reply, that is when it is released. */
-  executed(row: Row, effect: CounterEffect): void;
+  executed(loaded: LoadedCounter, effect: CounterEffect): void;
   /** A message that covers all counters is about to be sent. */
   sent(to: NodeId, message: PeerMessage): void;
   /** An entry's row is about to be stored or purged. */
@@ -69,7 +69,7 @@ export interface Protocols {
   /** Whether messages must stay in the inbox for now. */
   isPaused(): boolean;
   /** This node has proposed `vote` in its term ballot, and is sending it to the nodes in `asked`. */
-  proposed(row: Row, vote: Vote<CounterState>, asked: readonly NodeId[]): void;
+  proposed(loaded: LoadedCounter, vote: Vote<CounterState>, asked: readonly NodeId[]): void;
   /** All counters have ended their turn, and no message has been sent yet. */
   turn(): void;
 }
@@ -99,13 +99,13 @@ interface Received {
  * The main loop: inbox → step → persist → send → reply. Inputs that arrive together are handled in one turn, which
  * produces one frame per peer and one write. A long inbox is spread over several turns.
  *
- * To give a counter input, `load` its row, call a method of the counter, and pass the row to `stepped`.
+ * To give a counter input, `load` it, call one of its methods, and pass it to `stepped`.
  */
 export class Engine {
   readonly environment: NodeEnvironment;
   readonly store: Store;
   readonly shared: SharedRegisters;
-  readonly rows: Rows;
+  readonly counters: LoadedCounters;
   readonly entries: EntryRows;
   readonly groupCommit: GroupCommit;
   readonly tracing: EngineTracer | undefined;
@@ -117,12 +117,12 @@ export class Engine {
   readonly #inbox: Received[] = [];
   #backlog = 0;
   /** The counters that have had input in the current turn. */
-  #touched: Row[] = [];
-  /** How many of them are busy but not in `rows.inFlight` yet. */
+  #touched: LoadedCounter[] = [];
+  /** How many of them are busy but not in `counters.inFlight` yet. */
   #admitted = 0;
   /** The counters in flight that haven't handled the latest change of a link or of the leader. */
-  #unaware: Row[] = [];
-  /** The position in `rows.inFlight` at which to continue checking timeouts. */
+  #unaware: LoadedCounter[] = [];
+  /** The position in `counters.inFlight` at which to continue checking timeouts. */
   #checked = 0;
   /** The number of inputs in the current turn, and the maximum. */
   #inputs = 0;
@@ -156,7 +156,7 @@ export class Engine {
         this.groupCommit.persistEntries();
       },
     });
-    this.rows = new Rows(store, {
+    this.counters = new LoadedCounters(store, {
       machine: counterMachine(this.entries),
       environment,
       shared,
@@ -164,10 +164,10 @@ export class Engine {
     });
     this.groupCommit = new GroupCommit({
       ...options,
-      rows: this.rows,
+      counters: this.counters,
       entries: this.entries,
       shared,
-      release: (held) => this.#release(held),
+      release: (deferred) => this.#release(deferred),
       failed: (error) => this.#fail(error),
     });
   }
@@ -184,7 +184,7 @@ export class Engine {
 
   /** The number of counters that have work in flight, or may have by the end of this turn. */
   get active(): number {
-    return this.rows.inFlight.length + this.#admitted;
+    return this.counters.inFlight.length + this.#admitted;
   }
 
   /** Calls `run` once all changes made so far are durable. This may cost a flush. */
@@ -207,52 +207,52 @@ export class Engine {
     else this.#outgoing.put(to, message, canWait);
   }
 
-  /** Returns the counter's row, loading it from the store if necessary. */
-  load(name: string): Row {
-    const { size } = this.rows;
-    const row = this.rows.load(name);
-    if (this.rows.size > size && row.counter.durablePending !== null) {
+  /** Returns the counter, loading it from the store if necessary. */
+  load(name: string): LoadedCounter {
+    const { size } = this.counters;
+    const loaded = this.counters.load(name);
+    if (this.counters.size > size && loaded.counter.durablePending !== null) {
       // Resubmit the pending increments.
-      row.counter.liveness();
-      this.stepped(row);
+      loaded.counter.liveness();
+      this.stepped(loaded);
     }
-    return row;
+    return loaded;
   }
 
-  /** Executes the effects of the input that the row's counter has just handled. Its turn ends with the engine's. */
-  stepped(row: Row): void {
+  /** Executes the effects of the input that the counter has just handled. Its turn ends with the engine's. */
+  stepped(loaded: LoadedCounter): void {
     this.#inputs += 1;
-    if (!row.isTouched) {
-      row.isTouched = true;
-      if (row.index < 0 && row.counter.isBusy) this.#admitted += 1;
-      this.#touched.push(row);
+    if (!loaded.isTouched) {
+      loaded.isTouched = true;
+      if (loaded.index < 0 && loaded.counter.isBusy) this.#admitted += 1;
+      this.#touched.push(loaded);
     }
-    this.#drain(row);
+    this.#drain(loaded);
   }
 
-  deliver(row: Row, from: NodeId, message: CounterMessage): void {
-    row.counter.receive(from, message);
-    this.stepped(row);
+  deliver(loaded: LoadedCounter, from: NodeId, message: CounterMessage): void {
+    loaded.counter.receive(from, message);
+    this.stepped(loaded);
   }
 
-  /** Records that `vote` is chosen for the row's counter. */
-  learn(row: Row, vote: Vote<CounterState>): void {
-    row.counter.learn(vote);
-    this.stepped(row);
+  /** Records that `vote` is chosen for the counter. */
+  learn(loaded: LoadedCounter, vote: Vote<CounterState>): void {
+    loaded.counter.learn(vote);
+    this.stepped(loaded);
   }
 
   /** Notifies the counters in flight that a link or the leader has changed. */
   livenessChanged(): void {
     // A counter that became busy in this turn isn't listed as in flight yet.
-    this.#unaware = [...this.rows.inFlight, ...this.#touched.filter(({ index }) => index < 0)].reverse();
+    this.#unaware = [...this.counters.inFlight, ...this.#touched.filter(({ index }) => index < 0)].reverse();
     this.schedule();
   }
 
   /** Notifies the counters in flight of a new epoch, ahead of any queued messages from the previous voters. */
   enterEpoch(): void {
-    for (const row of new Set([...this.rows.inFlight, ...this.#touched])) {
-      row.counter.enterEpoch();
-      this.stepped(row);
+    for (const loaded of new Set([...this.counters.inFlight, ...this.#touched])) {
+      loaded.counter.enterEpoch();
+      this.stepped(loaded);
     }
   }
 
@@ -268,7 +268,7 @@ export class Engine {
 
   /** Checks the counters in flight for timeouts, round-robin. That is cheaper than a timer for each. */
   tick(): void {
-    const { inFlight } = this.rows;
+    const { inFlight } = this.counters;
     const { now } = this.environment;
     this.groupCommit.tick(now);
     // Proposers can't evict entries until a majority has a commit point above them on disk.
@@ -281,10 +281,10 @@ export class Engine {
     const checks = Math.max(MIN_TIMEOUT_CHECKS, Math.ceil(inFlight.length / MAX_TIMEOUT_DELAY_TICKS));
     for (let left = Math.min(inFlight.length, checks); left > 0; left -= 1) {
       this.#checked = (this.#checked + 1) % inFlight.length;
-      const row = inFlight[this.#checked] as Row;
-      if ((row.counter.alarm ?? Infinity) > now) continue;
-      row.counter.tick();
-      this.stepped(row);
+      const loaded = inFlight[this.#checked] as LoadedCounter;
+      if ((loaded.counter.alarm ?? Infinity) > now) continue;
+      loaded.counter.tick();
+      this.stepped(loaded);
     }
   }
 
@@ -309,7 +309,7 @@ export class Engine {
       this.#isRunning = false;
     }
     if (this.#failure !== null) return;
-    environment.inFlight = this.rows.inFlight.length;
+    environment.inFlight = this.counters.inFlight.length;
     environment.acknowledge();
     tracing?.turn();
     this.#outgoing.send('urgent', environment.acks);
@@ -322,10 +322,10 @@ export class Engine {
     const { protocols } = this.#options;
     this.#inputs = 0;
     while (this.#unaware.length > 0 && this.#inputs < this.#budget) {
-      const row = this.#unaware.pop() as Row;
-      if (row.index < 0 && !row.isTouched) continue;
-      row.counter.liveness();
-      this.stepped(row);
+      const loaded = this.#unaware.pop() as LoadedCounter;
+      if (loaded.index < 0 && !loaded.isTouched) continue;
+      loaded.counter.liveness();
+      this.stepped(loaded);
     }
     this.#readInbox();
     this.#endTurns();
@@ -351,11 +351,11 @@ export class Engine {
     if (touched.length === 0) return;
     this.#touched = [];
     this.#admitted = 0;
-    for (const row of touched) {
-      const { counter } = row;
-      for (counter.turn(); !this.#effects.isEmpty; counter.turn()) this.#drain(row);
-      row.isTouched = false;
-      this.rows.update(row);
+    for (const loaded of touched) {
+      const { counter } = loaded;
+      for (counter.turn(); !this.#effects.isEmpty; counter.turn()) this.#drain(loaded);
+      loaded.isTouched = false;
+      this.counters.update(loaded);
     }
   }
 
@@ -366,38 +366,38 @@ export class Engine {
   }
 
   /** Executes the counter's effects, and gives it the messages that it sends to itself along the way. */
-  #drain(row: Row): void {
+  #drain(loaded: LoadedCounter): void {
     const effects = this.#effects;
     for (;;) {
-      this.tracing?.stepped(row);
+      this.tracing?.stepped(loaded);
       for (let effect = effects.shift(); effect !== null; effect = effects.shift())
-        this.#execute(row, effect);
+        this.#execute(loaded, effect);
       if (this.#loopback.length === 0) return;
-      row.counter.receive(this.environment.self, this.#loopback.shift() as CounterMessage);
+      loaded.counter.receive(this.environment.self, this.#loopback.shift() as CounterMessage);
     }
   }
 
-  #execute(row: Row, effect: CounterEffect): void {
+  #execute(loaded: LoadedCounter, effect: CounterEffect): void {
     if (effect.type === 'send' || effect.type === 'reply') {
-      if (effect.release !== 'after flush' || !this.groupCommit.hold(row, effect)) this.#output(row, effect);
+      if (effect.release !== 'after flush' || !this.groupCommit.defer(loaded, effect)) this.#output(loaded, effect);
       return;
     }
-    this.tracing?.executed(row, effect);
-    if (effect.type === 'persist') this.groupCommit.persist(row, effect.what, effect.when);
+    this.tracing?.executed(loaded, effect);
+    if (effect.type === 'persist') this.groupCommit.persist(loaded, effect.what, effect.when);
     else if (effect.type === 'observe') this.environment.observed(effect.observation);
     else if (effect.type === 'proposed' && isTermBallot(effect.vote.ballot))
-      this.#options.protocols.proposed(row, effect.vote, effect.asked);
+      this.#options.protocols.proposed(loaded, effect.vote, effect.asked);
     else if (effect.type === 'entries') {
       const above = higherVote(effect.above, this.shared.commitPoint);
-      for (const entry of rowsAbove(effect.vote.state.entries, row.name, above)) this.entries.learn(entry);
+      for (const entry of rowsAbove(effect.vote.state.entries, loaded.name, above)) this.entries.learn(entry);
     }
   }
 
-  #output(row: Row, effect: OutputEffect): void {
+  #output(loaded: LoadedCounter, effect: OutputEffect): void {
     if (this.#failure !== null) return;
-    this.tracing?.executed(row, effect);
+    this.tracing?.executed(loaded, effect);
     if (effect.type === 'reply') {
-      if (effect.request === OWN_READ) row.counter.readFinished(effect.reply as ReadReply<CounterTypes>);
+      if (effect.request === OWN_READ) loaded.counter.readFinished(effect.reply as ReadReply<CounterTypes>);
       else this.#options.requests.resolve(effect.request, effect.reply);
       return;
     }
@@ -408,19 +408,19 @@ export class Engine {
     else
       this.#outgoing.put(
         to,
-        { type: 'counter', counter: row.counter.name, message },
+        { type: 'counter', counter: loaded.counter.name, message },
         effect.release === 'lazily',
       );
   }
 
-  #release(held: readonly Held[]): void {
-    for (const one of held) {
-      if (one.row === null) one.run();
+  #release(deferred: readonly Deferred[]): void {
+    for (const one of deferred) {
+      if (one.loaded === null) one.run();
       else {
-        this.#output(one.row, one.effect);
+        this.#output(one.loaded, one.effect);
         // Most effects go to another node, and leave the counter nothing to do.
-        if (this.#loopback.length > 0) this.stepped(one.row);
-        this.rows.unhold(one.row);
+        if (this.#loopback.length > 0) this.stepped(one.loaded);
+        this.counters.unpin(one.loaded);
       }
     }
     this.run();

@@ -5,21 +5,21 @@ import { higherVote, type VoteId } from '../paxos/ballot.ts';
 import { EMPTY_REGISTER } from '../paxos/message.ts';
 import type { Chosen, PendingWrite, RegisterWrite, SharedState, Store, StoreWrite } from '../store/store.ts';
 import type { EntryRows } from './entry-rows.ts';
-import type { Row, Rows } from './rows.ts';
+import type { LoadedCounter, LoadedCounters } from './loaded-counters.ts';
 
 /** A message or a reply. */
 export type OutputEffect = Extract<CounterEffect, { type: 'send' | 'reply' }>;
 
-export type Held =
-  | { readonly row: Row; readonly effect: OutputEffect }
+export type Deferred =
+  | { readonly loaded: LoadedCounter; readonly effect: OutputEffect }
   /** `run` is called when the flush is durable. With `evenOnFailure`, it then sees the previous durable state. */
-  | { readonly row: null; readonly run: () => void; readonly evenOnFailure: boolean };
+  | { readonly loaded: null; readonly run: () => void; readonly evenOnFailure: boolean };
 
 interface Flush {
   readonly number: number;
-  readonly rows: Row[];
+  readonly counters: LoadedCounter[];
   /** The effects to execute, in order, once the flush is durable. */
-  readonly held: Held[];
+  readonly deferred: Deferred[];
   membership: Membership | null;
   /** The tick of its first change, or Infinity while it has none. */
   since: number;
@@ -30,19 +30,19 @@ interface Flush {
 }
 
 function emptyFlush(number: number): Flush {
-  return { number, rows: [], held: [], membership: null, since: Infinity, urgent: 0, gathering: 'not' };
+  return { number, counters: [], deferred: [], membership: null, since: Infinity, urgent: 0, gathering: 'not' };
 }
 
 export interface GroupCommitOptions {
   readonly store: Store;
-  readonly rows: Rows;
+  readonly counters: LoadedCounters;
   readonly entries: Pick<EntryRows, 'backlog' | 'take' | 'flushed'>;
   readonly shared: { readonly snapshot: SharedState; durable: SharedState };
   /** Calls `run` once, after GROUP_COMMIT_DELAY_MS. */
   readonly delay: (run: () => void) => void;
   /** The target number of urgent changes per flush. Infinity disables the delay. */
   readonly flushGroup: number;
-  readonly release: (held: readonly Held[]) => void;
+  readonly release: (deferred: readonly Deferred[]) => void;
   readonly failed: (error: Error) => void;
 }
 
@@ -81,7 +81,7 @@ export class GroupCommit {
 
   /** The number of counters and entries waiting for the next flush to start. */
   get backlog(): number {
-    return this.#next.rows.length + this.#options.entries.backlog;
+    return this.#next.counters.length + this.#options.entries.backlog;
   }
 
   /** Whether a flush is running, and either it or the previous one has taken at least SLOW_DISK_TICKS. */
@@ -96,17 +96,17 @@ export class GroupCommit {
     return age - this.#lastTook <= LAZY_FLUSH_TICKS ? this.#lastTook : 0;
   }
 
-  persist(row: Row, what: 'register' | 'records', when: 'now' | 'later'): void {
+  persist(loaded: LoadedCounter, what: 'register' | 'records', when: 'now' | 'later'): void {
     const next = this.#changed('later');
-    if (what === 'records') row.isPendingChanged = true;
-    else this.highestChosen = higherVote(this.highestChosen, row.counter.register.chosen);
-    if (when === 'now' && row.awaits !== next.number) {
-      row.awaits = next.number;
+    if (what === 'records') loaded.isPendingChanged = true;
+    else this.highestChosen = higherVote(this.highestChosen, loaded.counter.register.chosen);
+    if (when === 'now' && loaded.awaits !== next.number) {
+      loaded.awaits = next.number;
       next.urgent += 1;
     }
-    if (row.writtenBy === next.number) return;
-    row.writtenBy = next.number;
-    next.rows.push(row);
+    if (loaded.writtenBy === next.number) return;
+    loaded.writtenBy = next.number;
+    next.counters.push(loaded);
   }
 
   persistShared(when: 'now' | 'later'): void {
@@ -139,11 +139,11 @@ export class GroupCommit {
   }
 
   /** Queues `effect` behind the urgent changes that it may depend on. Returns false if they are all durable. */
-  hold(row: Row, effect: OutputEffect): boolean {
-    const number = Math.max(row.awaits, this.#awaits);
-    if (number <= this.#options.rows.flushed) return false;
-    row.holds += 1;
-    (number === this.#next.number ? this.#next : this.#running)?.held.push({ row, effect });
+  defer(loaded: LoadedCounter, effect: OutputEffect): boolean {
+    const number = Math.max(loaded.awaits, this.#awaits);
+    if (number <= this.#options.counters.flushed) return false;
+    loaded.pins += 1;
+    (number === this.#next.number ? this.#next : this.#running)?.deferred.push({ loaded, effect });
     return true;
   }
 
@@ -152,13 +152,13 @@ export class GroupCommit {
     this.flushNow();
     const flush = this.#next.since === Infinity ? this.#running : this.#next;
     if (flush === null || (this.#hasFailed && evenOnFailure)) run();
-    else flush.held.push({ row: null, run, evenOnFailure });
+    else flush.deferred.push({ loaded: null, run, evenOnFailure });
   }
 
   /** Stops permanently after a store failure. */
   abandon(): void {
     this.#hasFailed = true;
-    runAnyway(this.#next.held.splice(0));
+    runAnyway(this.#next.deferred.splice(0));
     this.#notifyIdle();
   }
 
@@ -187,19 +187,19 @@ export class GroupCommit {
   #write(flush: Flush): void {
     const counters: RegisterWrite[] = [];
     const allPending: PendingWrite[] = [];
-    const written: Row[] = [];
-    const recorded: Row[] = [];
-    for (const row of flush.rows) {
-      const { counter } = row;
+    const written: LoadedCounter[] = [];
+    const recorded: LoadedCounter[] = [];
+    for (const loaded of flush.counters) {
+      const { counter } = loaded;
       if (counter.register !== counter.durable) {
         counters.push({ counter: counter.name, register: counter.register, replaces: counter.durable });
-        written.push(row);
+        written.push(loaded);
         if (counter.durable === EMPTY_REGISTER) this.created.records += 1;
       }
-      if (!row.isPendingChanged) continue;
-      row.isPendingChanged = false;
+      if (!loaded.isPendingChanged) continue;
+      loaded.isPendingChanged = false;
       allPending.push({ counter: counter.name, pending: counter.pending });
-      recorded.push(row);
+      recorded.push(loaded);
     }
     const { store, shared, entries } = this.#options;
     const write = {
@@ -215,7 +215,7 @@ export class GroupCommit {
     store.write(write, (error) => {
       if (error === null) {
         for (let at = 0; at < written.length; at += 1)
-          (written[at] as Row).counter.durable = (counters[at] as RegisterWrite).register;
+          (written[at] as LoadedCounter).counter.durable = (counters[at] as RegisterWrite).register;
         for (const [at, { counter }] of recorded.entries())
           counter.durablePending = allPending[at]?.pending ?? null;
         shared.durable = write.shared;
@@ -227,17 +227,17 @@ export class GroupCommit {
   }
 
   #finish(flush: Flush, error: Error | null): void {
-    const { rows, release, failed } = this.#options;
+    const { counters, release, failed } = this.#options;
     this.#running = null;
     this.#lastTook = this.#now - this.#beganAt;
     if (error !== null) {
       failed(error);
-      runAnyway(flush.held);
+      runAnyway(flush.deferred);
       return;
     }
-    rows.flushed = flush.number;
-    for (const row of flush.rows) rows.release(row);
-    release(flush.held);
+    counters.flushed = flush.number;
+    for (const loaded of flush.counters) counters.release(loaded);
+    release(flush.deferred);
     if (this.isIdle) this.#notifyIdle();
   }
 
@@ -261,6 +261,6 @@ export class GroupCommit {
   }
 }
 
-function runAnyway(held: readonly Held[]): void {
-  for (const one of held) if (one.row === null && one.evenOnFailure) one.run();
+function runAnyway(deferred: readonly Deferred[]): void {
+  for (const one of deferred) if (one.loaded === null && one.evenOnFailure) one.run();
 }

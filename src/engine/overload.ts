@@ -19,10 +19,10 @@ export class Overload {
    * shed: pending increments aren't retried then, so their counters don't stay in memory.
    */
   rejects(counter: string): boolean {
-    const { rows, environment, groupCommit } = this.#engine;
+    const { counters, environment, groupCommit } = this.#engine;
     const limit = groupCommit.isSlow ? MAX_IN_FLIGHT_SLOW_DISK : MAX_IN_FLIGHT;
     if (this.#engine.active < limit && !this.isDiskBehind) return false;
-    return rows.peek(counter)?.counter.isBusy !== true && majorityAlive(environment);
+    return counters.peek(counter)?.counter.isBusy !== true && majorityAlive(environment);
   }
 
   /** Whether so many counters are waiting for a flush that no others may be written. */
@@ -43,6 +43,6 @@ export class Overload {
     if (type === 'submit') return this.rejects(counter);
     if (!this.isDiskBehind) return false;
     const writes = type === 'prepare' || type === 'accept' || type === 'chosen' || type === 'learn';
-    return writes && this.#engine.rows.peek(counter) === undefined;
+    return writes && this.#engine.counters.peek(counter) === undefined;
   }
 }

@@ -111,7 +111,7 @@ export class Prefetcher {
   }
 
   #isOnDisk(counter: string): boolean {
-    return this.#engine.rows.peek(counter) === undefined && !this.#engine.store.isRecent(counter);
+    return this.#engine.counters.peek(counter) === undefined && !this.#engine.store.isRecent(counter);
   }
 
   /** The entries that this node looks up when it learns `vote`. */

@@ -1,7 +1,7 @@
 import { MAX_CONCURRENT_RESUBMISSIONS, PENDING_SCAN_INTERVAL_TICKS } from '../limits.ts';
 import { majorityAlive } from '../paxos/environment.ts';
 import type { Engine } from './engine.ts';
-import type { Row } from './rows.ts';
+import type { LoadedCounter } from './loaded-counters.ts';
 
 /**
  * Scans the stored pending increments for as long as there are any. Loading a counter resubmits them, and the lowest
@@ -14,7 +14,7 @@ export class Resubmission {
   #beginAt = 0;
   /** The last counter that the current scan has loaded. */
   #after: string | null = null;
-  #inFlight: Row[] = [];
+  #inFlight: LoadedCounter[] = [];
 
   constructor(engine: Engine) {
     this.#engine = engine;
@@ -51,11 +51,11 @@ export class Resubmission {
     if (capacity <= 0) return;
     const names = store.allPending(this.#after, capacity);
     for (const name of names) {
-      const row = engine.load(name);
-      const { sealed, open } = row.counter.durablePending ?? {};
+      const loaded = engine.load(name);
+      const { sealed, open } = loaded.counter.durablePending ?? {};
       for (const batch of [sealed, open]) if (batch != null) environment.recordBatch(batch.number);
-      engine.stepped(row);
-      this.#inFlight.push(row);
+      engine.stepped(loaded);
+      this.#inFlight.push(loaded);
     }
     this.#after = names.at(-1) ?? null;
     if (names.length === capacity) return;

@@ -46,7 +46,7 @@ export class Values {
     // Read the clock before waiting for a flush, during which the TTL may be renewed.
     const { now: time, isSet } = this.#clock;
     const respond = () => {
-      const counter = engine.rows.peek(name)?.counter;
+      const counter = engine.counters.peek(name)?.counter;
       const register = counter?.durable ?? engine.attempt(() => (engine.store.load(name) ?? EMPTY).register);
       // If the store failed before the first value was written, returning 0 would be wrong.
       const isLost = () => !register?.chosen?.state.exists && counter?.register.chosen?.state.exists;
@@ -62,7 +62,7 @@ export class Values {
       engine.tracing?.shown(name, vote);
       done({ type: 'read', vote, time, isSynchronized: isSet, unresponsive: [], began: null });
     };
-    const counter = engine.rows.peek(name)?.counter;
+    const counter = engine.counters.peek(name)?.counter;
     if (counter === undefined || counter.register.chosen === counter.durable.chosen) respond();
     else {
       engine.groupCommit.after(respond, true);
@@ -72,7 +72,7 @@ export class Values {
 
   /** Whether this node knows no value although an earlier epoch may have chosen one. If so, it must ask its peers. */
   #isUnknown(counter: string): boolean {
-    const { rows, shared, environment } = this.#engine;
-    return !isCaughtUp(shared.durable.commitPoint, environment.epoch) && !rows.chosen(counter)?.state.exists;
+    const { counters, shared, environment } = this.#engine;
+    return !isCaughtUp(shared.durable.commitPoint, environment.epoch) && !counters.chosen(counter)?.state.exists;
   }
 }

@@ -6,7 +6,7 @@
  * - Order: a request starts once all earlier ones on its connection are answered, unless they share a `Lane`.
  * - Memory: a connection stops reading while its input or output is backed up, and all connections share one
  *   budget.
- * - CPU: a connection has a quota of bytes to parse per turn of the event loop (net/scheduler.ts).
+ * - CPU: a connection may parse a limited number of bytes per turn of the event loop (net/scheduler.ts).
  */
 import type { ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
@@ -22,7 +22,7 @@ import {
   MAX_PIPELINED,
   SEND_TIMEOUT_MS,
 } from '../limits.ts';
-import { Quota, Scheduler } from '../net/scheduler.ts';
+import { TimeSlice, Scheduler } from '../net/scheduler.ts';
 import { receive, stopReceiving } from '../net/sockets.ts';
 import { type Answer, bodyOf, contentType, type Form, type Respond, reasonPhrase } from './answer.ts';
 import { defaultFormOf } from './counter-routes.ts';
@@ -55,9 +55,9 @@ export interface HttpConnectionsOptions {
 
 /** The longest interval between checks for idle connections. */
 const TIMEOUT_CHECK_INTERVAL_MS = 1_000;
-/** The minimum quota charged for any request or piece of input. */
+/** The minimum that a time slice is charged for any request or piece of input. */
 const MIN_COST = 128;
-/** The shared quota that a request to node:http costs on top of its bytes. */
+/** The shared time slice that a request to node:http costs on top of its bytes. */
 const EXCHANGE_COST = ALL_HTTP_BYTES_PER_TURN / HTTP_CONNECTIONS_PER_TURN;
 /**
  * The number of reads that one request may span. Beyond that it goes to node:http, whose parser is
@@ -188,7 +188,7 @@ class HttpConnection {
   #pieces = 0;
   /** Whether `#input` holds an incomplete request. */
   #isCut = false;
-  readonly #quota: Quota;
+  readonly #timeSlice: TimeSlice;
   #isAdvanceScheduled = false;
   #bufferedBytes = 0;
   /** No further requests of this connection are served. */
@@ -210,7 +210,7 @@ class HttpConnection {
   constructor(socket: Socket, all: HttpConnections) {
     this.#socket = socket;
     this.#all = all;
-    this.#quota = new Quota(all.scheduler, this.#advance);
+    this.#timeSlice = new TimeSlice(all.scheduler, this.#advance);
     receive(socket, this.#receive);
     socket.on('end', this.#end).on('close', this.#close).on('drain', this.#advance).on('error', ignore);
   }
@@ -259,11 +259,11 @@ class HttpConnection {
     this.#advance();
   };
 
-  /** Starts as many requests as order, backpressure and the quota allow. Called whenever one of these changes. */
+  /** Starts as many requests as order, backpressure and the time slice allow. Called whenever one of these changes. */
   readonly #advance = (): void => {
     this.#isAdvanceScheduled = false;
     this.#isCut = false;
-    while (this.#isOpen() && this.#input !== '' && this.#quota.isAvailable()) {
+    while (this.#isOpen() && this.#input !== '' && this.#timeSlice.isAvailable()) {
       if (!(this.#exchange === null ? this.#startNext() : this.#feed(this.#exchange))) break;
     }
     if (this.#isGone) return;
@@ -305,7 +305,7 @@ class HttpConnection {
     const cost = Math.max(length, MIN_COST);
     this.#input = this.#input.slice(length);
     this.#pieces = 0;
-    this.#quota.spend(cost);
+    this.#timeSlice.spend(cost);
   }
 
   /** Starts the next request. False if it has to wait. */
@@ -396,7 +396,7 @@ class HttpConnection {
       // node:http resumes the socket after each request.
       this.#socket.on('resume', this.#throttle);
     }
-    const part = exchange.take(this.#input.slice(0, this.#quota.remaining));
+    const part = exchange.take(this.#input.slice(0, this.#timeSlice.remaining));
     this.#consume(part.length);
     this.#http.parse(Buffer.from(part, 'latin1'));
     this.#completeExchange();
@@ -431,7 +431,7 @@ class HttpConnection {
     if (this.#exchange?.isAnswered !== true || !this.#exchange.hasArrived) return;
     this.#exchange = null;
     // Such requests can be expensive, so a connection gets one per turn.
-    this.#quota.exhaust();
+    this.#timeSlice.exhaust();
     this.#silence = 0;
     this.#hasAnswered = true;
     // The keep-alive timer of node:http doesn't know about requests on the fast path.
@@ -489,7 +489,7 @@ class HttpConnection {
     this.#isOver = true;
     this.#isGone = true;
     this.#input = '';
-    this.#quota.cancel();
+    this.#timeSlice.cancel();
     this.#all.forget(this.#socket, this);
     const lost = this.#waiting.splice(0).length;
     if (lost > 0) this.#all.settle(lost);

@@ -10,7 +10,7 @@ import type { Rejected } from '../counter/result.ts';
 import { expiresAt, NOTHING, type Value, valueAt, withoutUnfinished } from '../counter/value.ts';
 import type { ClusterVersion } from '../counter/version.ts';
 import type { ErrorCode } from '../error-codes.ts';
-import { MAX_OPERATION_DIGITS, MAX_WINDOW_MS, MAX_WINDOWS_V1_0 } from '../limits.ts';
+import { MAX_OPERATION_DIGITS, MAX_WINDOW_MS, MAX_METERS_V1_0 } from '../limits.ts';
 import { type Answer, type Headers, heldOf, NO_HEADERS, problem, readAnswer } from './answer.ts';
 import { CALENDAR_MS, spanOf } from './parameters.ts';
 
@@ -214,7 +214,7 @@ export function admissionFailure({ type, value }: Rejected): readonly [ErrorCode
     case 'too many windows':
       return [
         'too-many-windows',
-        `this counter has ${value.meters.length} active limits with other windows, and the maximum is ${MAX_WINDOWS_V1_0} until all nodes run version 1.1`,
+        `this counter has ${value.meters.length} active limits with other windows, and the maximum is ${MAX_METERS_V1_0} until all nodes run version 1.1`,
       ];
     case 'too many holds':
       return ['too-many-holds', "this counter's holds have too many different expiry times"];

@@ -2,12 +2,15 @@
 import type { State } from './c-api.ts';
 import type { HostFunction, Machine } from './machine.ts';
 
-/** Adding this constant rounds to the nearest integer, and ties to even, as the original does. */
+/** Adding this constant rounds to the nearest integer, and ties to even, as LuaBitOp does. */
 const ROUNDER = 2 ** 52 + 2 ** 51;
 
 const scratch = new DataView(new ArrayBuffer(8));
 
-/** Like the original, it takes the low bits of the sum's representation, which matters beyond 2^51. */
+/**
+ * Converts an argument to a 32-bit integer as LuaBitOp does: adds ROUNDER, and takes the low 32 bits of that double.
+ * JavaScript's own conversion gives other results for fractions and beyond 2^51.
+ */
 function bitsAt({ c }: Machine, L: State, index: number): number {
   scratch.setFloat64(0, c.luaL_checknumber(L, index) + ROUNDER);
   return scratch.getInt32(4);

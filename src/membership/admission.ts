@@ -87,7 +87,7 @@ export class Admission {
     this.#addresses = addresses;
     const rejection = this.#rejection;
     if (rejection === null || addresses.includes(rejection.by)) return;
-    if (!rejection.isOldCopy && !holdsVotes(this.#options.store)) await this.clearRejection();
+    if (!rejection.isOldCopy && !hasVotes(this.#options.store)) await this.clearRejection();
   }
 
   /** Stops voting under the current node list, because `by` is about to add this node to its cluster. */
@@ -118,7 +118,7 @@ export class Admission {
     const current = membership();
     const isOther = current !== null && hello.cluster !== clusterOf(current.cluster);
     if (isOther) this.claims.note(hello);
-    if (isOther && holdsVotes(store)) {
+    if (isOther && hasVotes(store)) {
       const nodes = membersOf(current).voters.map(({ address }) => address);
       const reason = `${current.address} holds counters of another cluster (${nodes.join(', ')})`;
       return { status: FOREIGN, reason };
@@ -215,10 +215,10 @@ export function admissionWarnings(
 }
 
 /** Whether this store may have helped to commit an increment. Promises and pending increments don't count. */
-export function holdsVotes(store: Store): boolean {
+export function hasVotes(store: Store): boolean {
   // A commit point stands for the votes of purged counters too.
   if (store.shared().commitPoint !== null) return true;
-  if (!store.holdsCounters()) return false;
+  if (!store.hasCounters()) return false;
   for (let page = store.registers(null, COUNTERS_PER_PAGE); page.length > 0; ) {
     if (page.some(({ register }) => register.vote !== null || register.chosen !== null)) return true;
     page = store.registers(page.at(-1)?.counter ?? null, COUNTERS_PER_PAGE);

@@ -21,7 +21,7 @@ import type { NodeStore } from '../store/store.ts';
 import { FOREIGN, type Rejection } from '../transport/hello.ts';
 import type { Links } from '../transport/links.ts';
 import type { Invitation, JoinStatus } from '../transport/peer-routes.ts';
-import { type Admission, holdsVotes } from './admission.ts';
+import { type Admission, hasVotes } from './admission.ts';
 import type { LocalNode } from './members.ts';
 import { isSame, Reconfiguration, relay } from './reconfiguration.ts';
 import { identify } from './self-discovery.ts';
@@ -143,7 +143,7 @@ export class Bootstrap {
       const nodes = membersOf(core.members.membership).voters.map(({ address }) => address);
       return `belongs to another cluster (${nodes.join(', ')})`;
     }
-    return holdsVotes(this.#store) ? 'holds counters that were written outside this cluster' : null;
+    return hasVotes(this.#store) ? 'holds counters that were written outside this cluster' : null;
   }
 
   #enqueue<T>(act: () => Promise<T>): Promise<T> {
@@ -192,7 +192,7 @@ export class Bootstrap {
     const { core } = this.#node;
     if (core === null) return true;
     const { membership } = core.members;
-    return !isSame(membership.cluster, addresses) && neverHadMajority(membership) && !holdsVotes(this.#store);
+    return !isSame(membership.cluster, addresses) && neverHadMajority(membership) && !hasVotes(this.#store);
   }
 
   #change(request: ConfigRequest): Promise<ConfigResult> {

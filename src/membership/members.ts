@@ -202,8 +202,8 @@ export class Members {
    * purged until the next membership change.
    */
   #hasPending(): boolean {
-    const { environment, rows } = this.#engine;
-    return environment.mayHavePending || rows.inFlight.some(({ counter }) => counter.isCounting);
+    const { environment, counters } = this.#engine;
+    return environment.mayHavePending || counters.inFlight.some(({ counter }) => counter.isCounting);
   }
 
   #leave(): void {

@@ -1,8 +1,8 @@
 /**
  * Shares the event loop among the connections of one protocol, and between them and the rest of the node.
  *
- * A connection that has used up its quota, or finds the shared quota used up, joins a round-robin queue and continues
- * in a later turn. Quotas are refilled at the end of a turn, but only once some work has added up, so a lightly loaded
+ * A connection that has used up its time slice, or finds the shared time slice used up, joins a round-robin queue and continues
+ * in a later turn. Time slices are refilled at the end of a turn, but only once some work has added up, so a lightly loaded
  * node schedules almost nothing.
  */
 
@@ -19,7 +19,7 @@ export interface SchedulerLimits {
 
 export class Scheduler {
   readonly limits: SchedulerLimits;
-  /** Increases whenever quotas are refilled. */
+  /** Increases whenever time slices are refilled. */
   round = 0;
   /** Units that all connections have spent since then. */
   spent = 0;
@@ -57,7 +57,7 @@ export class Scheduler {
     this.spent = 0;
     const { perTurn, maxResumed = Infinity, maxMs = Infinity } = this.limits;
     const deadline = performance.now() + maxMs;
-    // A connection that uses up its quota again joins the end of the queue, and must not run twice.
+    // A connection that uses up its time slice again joins the end of the queue, and must not run twice.
     let left = Math.min(this.#queue.size, maxResumed);
     for (const resume of this.#queue) {
       this.#queue.delete(resume);
@@ -65,14 +65,14 @@ export class Scheduler {
       left -= 1;
       if (left === 0 || this.spent >= perTurn || performance.now() > deadline) break;
     }
-    // New requests get a shared quota of their own, so that they don't wait behind a long queue of busy connections.
+    // New requests get a shared time slice of their own, so that they don't wait behind a long queue of busy connections.
     this.spent = 0;
     if (this.#queue.size > 0) this.#schedule();
   };
 }
 
 /** One connection's share of the event loop. */
-export class Quota {
+export class TimeSlice {
   readonly #scheduler: Scheduler;
   readonly #resume: () => void;
   #round = 0;

@@ -15,7 +15,7 @@ import { Overload } from '../engine/overload.ts';
 import { Prefetcher } from '../engine/prefetcher.ts';
 import { type CoreReply, type Done, Requests } from '../engine/requests.ts';
 import { Resubmission } from '../engine/resubmission.ts';
-import type { Row, Rows } from '../engine/rows.ts';
+import type { LoadedCounter, LoadedCounters } from '../engine/loaded-counters.ts';
 import { Values } from '../engine/values.ts';
 import { IN_USE_TICKS, OPERATIONS_PER_BATCH, TICK_MS, UNREADY_AFTER_TIMEOUT_TICKS } from '../limits.ts';
 import { type LocalNode, Members } from '../membership/members.ts';
@@ -135,7 +135,7 @@ export class Core implements LocalNode {
         receive: (from, message) => this.#dispatch(from, message),
         // While an epoch is closing, the rest of the inbox may belong to the next one.
         isPaused: () => this.#members.isClosing || this.#snapshots.isPaused,
-        proposed: (row, vote, asked) => this.#election.term?.proposed(row, vote, asked),
+        proposed: (loaded, vote, asked) => this.#election.term?.proposed(loaded, vote, asked),
         turn: () => {
           this.#election.turn();
           this.#snapshots.review();
@@ -268,8 +268,8 @@ export class Core implements LocalNode {
     this.#engine.schedule();
   }
 
-  get rows(): Pick<Rows, 'size' | 'chosen' | 'page' | 'inFlight'> {
-    return this.#engine.rows;
+  get counters(): Pick<LoadedCounters, 'size' | 'chosen' | 'page' | 'inFlight'> {
+    return this.#engine.counters;
   }
 
   /** Requests that go through it first don't block the event loop on the disk. */
@@ -287,7 +287,7 @@ export class Core implements LocalNode {
   }
 
   get stats(): CoreStats {
-    const { shared, rows } = this.#engine;
+    const { shared, counters } = this.#engine;
     const { term } = this.#election;
     return {
       isLeader: term !== null,
@@ -301,16 +301,16 @@ export class Core implements LocalNode {
         0,
         this.#environment.time - (this.#engine.attempt(() => this.#horizon.oldestPlacement) ?? Infinity),
       ),
-      inFlight: rows.inFlight.length,
+      inFlight: counters.inFlight.length,
     };
   }
 
   increment(counter: string, amount: bigint, done: Done): void {
-    const row = this.#admit(counter, this.#writeRejection(counter), done);
-    if (row === null) return;
+    const loaded = this.#admit(counter, this.#writeRejection(counter), done);
+    if (loaded === null) return;
     this.#clientWrites += 1;
-    row.counter.increment(this.#requests.add(done), amount);
-    this.#engine.stepped(row);
+    loaded.counter.increment(this.#requests.add(done), amount);
+    this.#engine.stepped(loaded);
   }
 
   apply(counter: string, operation: BatchedOperation, done: Done): void {
@@ -321,10 +321,10 @@ export class Core implements LocalNode {
   }
 
   #enqueue(counter: string, operation: BatchedOperation, rejection: CoreReply | null, done: Done): void {
-    const row = this.#admit(counter, rejection, done);
-    if (row === null) return;
-    row.counter.enqueue(this.#requests.add(done), operation, true);
-    this.#engine.stepped(row);
+    const loaded = this.#admit(counter, rejection, done);
+    if (loaded === null) return;
+    loaded.counter.enqueue(this.#requests.add(done), operation, true);
+    this.#engine.stepped(loaded);
   }
 
   /**
@@ -342,8 +342,8 @@ export class Core implements LocalNode {
       );
     const lacksTime = this.#options.clock.hasFailed && this.#needsTime(counter, operations);
     const rejection = lacksTime ? NO_TIME : this.#writeRejection(counter, operations.length);
-    const row = this.#admit(counter, rejection, (reply) => done(operations.map(() => reply)));
-    if (row === null) return;
+    const loaded = this.#admit(counter, rejection, (reply) => done(operations.map(() => reply)));
+    if (loaded === null) return;
     if (operations.some((operation) => rightFor(operation) === 'add')) this.#clientWrites += 1;
     const replies = new Array<CoreReply>(operations.length);
     let missing = operations.length;
@@ -353,9 +353,9 @@ export class Core implements LocalNode {
         missing -= 1;
         if (missing === 0) done(replies);
       });
-      row.counter.enqueue(request, operation, at === operations.length - 1);
+      loaded.counter.enqueue(request, operation, at === operations.length - 1);
     }
-    this.#engine.stepped(row);
+    this.#engine.stepped(loaded);
   }
 
   read(counter: string, all: boolean, done: Done): void {
@@ -383,7 +383,7 @@ export class Core implements LocalNode {
 
   /** The latest state that this node knows to be chosen, even if it isn't durable yet. Null if the store has failed. */
   peek(counter: string): CounterState | null {
-    return this.#engine.attempt(() => this.rows.chosen(counter)?.state ?? zero);
+    return this.#engine.attempt(() => this.counters.chosen(counter)?.state ?? zero);
   }
 
   value(counter: string, done: Done): void {
@@ -406,11 +406,11 @@ export class Core implements LocalNode {
       case 'counter': {
         const { counter, message: inner } = message;
         if (this.#overload.drops(counter, inner)) break;
-        const row = engine.load(counter);
+        const loaded = engine.load(counter);
         if (inner.type === 'submit') this.#usedAt = this.#environment.now;
         else if (inner.type === 'accept' && isTermBallot(inner.vote.ballot))
-          this.#follower.received(row, inner.vote);
-        engine.deliver(row, from, inner);
+          this.#follower.received(loaded, inner.vote);
+        engine.deliver(loaded, from, inner);
         break;
       }
       case 'advance':
@@ -536,14 +536,14 @@ export class Core implements LocalNode {
   }
 
   #readRound(counter: string, all: boolean, deadline: number, done: Done): void {
-    const row = this.#admit(counter, this.#rejection(), done);
-    if (row === null) return;
-    row.counter.read({ request: this.#requests.add(done), all, deadline });
-    this.#engine.stepped(row);
+    const loaded = this.#admit(counter, this.#rejection(), done);
+    if (loaded === null) return;
+    loaded.counter.read({ request: this.#requests.add(done), all, deadline });
+    this.#engine.stepped(loaded);
   }
 
-  /** Loads the row for a request and schedules a turn. Returns null if it has rejected the request instead. */
-  #admit(counter: string, rejection: CoreReply | null, done: Done): Row | null {
+  /** Loads the counter for a request and schedules a turn. Returns null if it has rejected the request instead. */
+  #admit(counter: string, rejection: CoreReply | null, done: Done): LoadedCounter | null {
     const engine = this.#engine;
     if (rejection === null) {
       try {
@@ -559,7 +559,7 @@ export class Core implements LocalNode {
 
   /** Such operations are rejected once the clock has failed. During a short outage they wait for it instead. */
   #needsTime(counter: string, operations: readonly BatchedOperation[]): boolean {
-    const chosen = this.#engine.attempt(() => this.#engine.rows.chosen(counter));
+    const chosen = this.#engine.attempt(() => this.#engine.counters.chosen(counter));
     return operations.some(setsExpiry) || dependsOnTime(chosen?.state);
   }
 

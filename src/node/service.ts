@@ -197,7 +197,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     const staleness = allowsStale ? null : stalenessOf(core);
     if (staleness !== null) return core.hasMajority ? unavailable(staleness) : isolated(staleness);
     return scanned(() => {
-      const registers = core.rows.page(after, limit, prefix);
+      const registers = core.counters.page(after, limit, prefix);
       const { now, isSet } = this.node.clock;
       if (!isSet && !allowsStale && registers.some(({ register }) => hasTtl(register.chosen?.state)))
         return unavailable(NO_TIME);

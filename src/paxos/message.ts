@@ -86,7 +86,7 @@ export type Message<T extends TypeConfig> =
   | ({ readonly type: 'piggybackedRead'; readonly leader: Ballot | null } & PiggybackedRead)
   | { readonly type: 'piggybackedReply'; readonly round: RoundId; readonly vote: VoteOf<T> }
   | { readonly type: 'read'; readonly epoch: number; readonly round: RoundId }
-  | ({ readonly type: 'readReply'; readonly round: RoundId } & ReadAnswer<T>)
+  | ({ readonly type: 'readReply'; readonly round: RoundId } & ReadReport<T>)
   | { readonly type: 'flushPending'; readonly watermark: SequenceNumber }
   | { readonly type: 'transfer'; readonly epoch: number }
   | {
@@ -105,7 +105,7 @@ export interface PiggybackedRead {
 }
 
 /** One node's reply to a read round: a snapshot of its durable state. */
-export interface ReadAnswer<T extends TypeConfig> {
+export interface ReadReport<T extends TypeConfig> {
   /** The higher of the register's promise and the standing promise. */
   readonly promised: Ballot | null;
   /** Null unless it is above the effective chosen vote. */

@@ -18,7 +18,7 @@ import {
   type SharedPromise,
 } from './environment.ts';
 import { effectiveVote } from './learner.ts';
-import type { ReadAnswer, RoundId, SequenceNumber, TypeConfig, VoteOf } from './message.ts';
+import type { ReadReport, RoundId, SequenceNumber, TypeConfig, VoteOf } from './message.ts';
 import type { LocalRoles } from './proposer.ts';
 
 /** The result of a read. `vote` is an effective chosen vote, or null if there is none yet. */
@@ -68,7 +68,7 @@ interface Round<T extends TypeConfig> extends ClockReading {
   readonly all: boolean;
   readonly drained: readonly NodeId[];
   requests: ReadRequest[];
-  readonly answers: Map<NodeId, ReadAnswer<T>>;
+  readonly answers: Map<NodeId, ReadReport<T>>;
   /**
    * `settling` means the replies are in and the reader is waiting for a chosen vote at or above `highest`.
    */
@@ -115,8 +115,8 @@ export function judge<V extends VoteId>(
     ({ vote, standing }) =>
       compareVotes(vote, highest) === 0 && compareBallots(standing, highest.ballot) <= 0,
   );
-  const isHeld = highest.ballot.epoch === epoch && holders.length >= majority(nodes);
-  return { type: isHeld ? 'chosen' : 'open', vote: highest, at: highest };
+  const hasMajority = highest.ballot.epoch === epoch && holders.length >= majority(nodes);
+  return { type: hasMajority ? 'chosen' : 'open', vote: highest, at: highest };
 }
 
 /**
@@ -171,7 +171,7 @@ export class Reader<T extends TypeConfig> {
     this.#begin(true);
   }
 
-  answered(from: NodeId, { incarnation, sequence }: RoundId, answer: ReadAnswer<T>): void {
+  answered(from: NodeId, { incarnation, sequence }: RoundId, answer: ReadReport<T>): void {
     const round = this.#rounds.find(({ id }) => id.sequence === sequence && id.incarnation === incarnation);
     if (round === undefined || round.stage !== 'asking' || round.answers.has(from)) return;
     // The read would have to wait until the slow node has delivered its pending increments.

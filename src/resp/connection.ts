@@ -10,7 +10,7 @@ import {
   TCP_KEEP_ALIVE_MS,
   WORK_PER_INCREMENT,
 } from '../limits.ts';
-import { Quota, type Scheduler } from '../net/scheduler.ts';
+import { TimeSlice, type Scheduler } from '../net/scheduler.ts';
 import { receive } from '../net/sockets.ts';
 import {
   type Action,
@@ -99,7 +99,7 @@ export class Connection implements Consumer {
   readonly #session: Session;
   readonly #reader = new CommandReader();
   readonly #output: Output;
-  readonly #quota: Quota;
+  readonly #timeSlice: TimeSlice;
   readonly #caller: ScriptCaller;
   /** A command that starts once all earlier ones have finished. */
   #blocked: readonly string[] | null = null;
@@ -145,7 +145,7 @@ export class Connection implements Consumer {
     this.#session = createSession(options.access.anonymous, socket);
     this.#caller = new ScriptCaller(this.#session.id, () => this.#checkMemory());
     this.#output = new Output(socket, () => this.#checkMemory());
-    this.#quota = new Quota(options.scheduler, () => this.#serve());
+    this.#timeSlice = new TimeSlice(options.scheduler, () => this.#serve());
     options.memory.add(this);
     socket.setNoDelay(true).setKeepAlive(true, TCP_KEEP_ALIVE_MS);
     receive(socket, (bytes) => {
@@ -173,7 +173,7 @@ export class Connection implements Consumer {
     return isAuthenticated(this.#session) ? this.#session.client : null;
   }
 
-  /** The API with the quotas of `client`. */
+  /** The API with the allowances of `client`. */
   #target(client: Client): Target {
     const { service, runner } = this.#options;
     const runScripts: Target['runScripts'] = (counter, steps, done) => {
@@ -220,12 +220,12 @@ export class Connection implements Consumer {
   #dropJob(): void {
     this.#job = null;
     this.#isJobWaiting = false;
-    this.#quota.cancel();
+    this.#timeSlice.cancel();
   }
 
   /** Does as much work as the limits allow. Called whenever one of them may have been lifted. */
   #serve(): void {
-    while (this.#hasWork() && this.#quota.isAvailable()) {
+    while (this.#hasWork() && this.#timeSlice.isAvailable()) {
       try {
         this.#step();
       } catch (thrown) {
@@ -237,7 +237,7 @@ export class Connection implements Consumer {
     else if (this.#socket.isPaused()) this.#socket.resume();
     this.#reply();
     this.#checkMemory();
-    if (this.isBusy || this.#quota.isQueued || !(this.#hasEnded || this.#isHalfClosed)) return;
+    if (this.isBusy || this.#timeSlice.isQueued || !(this.#hasEnded || this.#isHalfClosed)) return;
     this.#stopReading();
     if (!this.#socket.destroyed) this.#output.end();
   }
@@ -303,7 +303,7 @@ export class Connection implements Consumer {
     const args = this.#blocked ?? reader.next(isAuthenticated(this.#session));
     this.#blocked = null;
     if (args === null) return;
-    this.#quota.spend(1 + (args.length >> 2) + Math.floor((reader.consumed - before) / BYTES_PER_UNIT));
+    this.#timeSlice.spend(1 + (args.length >> 2) + Math.floor((reader.consumed - before) / BYTES_PER_UNIT));
     if (args.length > 0) this.#accept(args);
   }
 
@@ -313,7 +313,7 @@ export class Connection implements Consumer {
     const { actions } = prepared;
     const isIncrement = actions[0]?.type === 'increment';
     this.#isBatch &&= isIncrement;
-    this.#quota.spend(actions.length >> 2);
+    this.#timeSlice.spend(actions.length >> 2);
     if (this.isBusy && prepared.work !== undefined) {
       // A waiting EXEC is prepared again later, and needs its transaction.
       this.#session.transaction = transaction;
@@ -327,8 +327,8 @@ export class Connection implements Consumer {
     const waiting = this.#expect(isIncrement ? 1 + this.#reader.skipRepeats() : 1);
     // EXEC takes over the memory of its transaction.
     const queued = this.#session.transaction === null ? transaction?.bytes : undefined;
-    if (isIncrement) this.#hold(waiting, INTEGER_REPLY_BYTES * waiting.count);
-    else this.#hold(waiting, queued ?? OVERHEAD_BYTES * actions.length + STRING_BYTES * args.length);
+    if (isIncrement) this.#charge(waiting, INTEGER_REPLY_BYTES * waiting.count);
+    else this.#charge(waiting, queued ?? OVERHEAD_BYTES * actions.length + STRING_BYTES * args.length);
     this.#dispatch(waiting, prepared);
     if (this.#session.isOver) this.#stopReading();
   }
@@ -350,8 +350,8 @@ export class Connection implements Consumer {
 
   #replyImmediately(waiting: Waiting, reply: string): void {
     waiting.reply = reply;
-    this.#hold(waiting, reply.length);
-    this.#quota.spend(1 + Math.floor(reply.length / BYTES_PER_UNIT));
+    this.#charge(waiting, reply.length);
+    this.#timeSlice.spend(1 + Math.floor(reply.length / BYTES_PER_UNIT));
   }
 
   #lookUp(waiting: Waiting, found: Promise<Prepared>): void {
@@ -373,7 +373,7 @@ export class Connection implements Consumer {
     waiting.prepared = null;
     if (first?.type === 'increment') {
       const isMerged = this.#options.increments.add(waiting.client, first, waiting);
-      this.#quota.spend((waiting.count >> 4) + (isMerged ? 0 : WORK_PER_INCREMENT));
+      this.#timeSlice.spend((waiting.count >> 4) + (isMerged ? 0 : WORK_PER_INCREMENT));
     } else this.#job = { waiting, steps: this.#execute(prepared, waiting) };
   }
 
@@ -392,7 +392,7 @@ export class Connection implements Consumer {
         for (const [at, result] of results.entries()) {
           const isUnwanted = this.#socket.destroyed && slice[at]?.type === 'script';
           all[indexes[at] as number] = isUnwanted ? { ...result, reply: '' } : result;
-          if (!isUnwanted) this.#hold(waiting, result.reply.length);
+          if (!isUnwanted) this.#charge(waiting, result.reply.length);
         }
         missing -= indexes.length;
         if (missing === 0 && work === undefined) {
@@ -420,13 +420,13 @@ export class Connection implements Consumer {
       this.#job = null;
       this.#workBytes = 0;
     } else if (value === null) this.#isJobWaiting = true;
-    else if (typeof value === 'number') this.#quota.spend(value);
-    else if (typeof value === 'object') this.#workBytes = value.holds;
+    else if (typeof value === 'number') this.#timeSlice.spend(value);
+    else if (typeof value === 'object') this.#workBytes = value.bytes;
     else {
       // A multi-turn command runs alone, so no earlier reply is outstanding.
       this.#replies += value;
       this.#isReplyDue = true;
-      this.#quota.spend(1 + Math.floor(value.length / BYTES_PER_UNIT));
+      this.#timeSlice.spend(1 + Math.floor(value.length / BYTES_PER_UNIT));
     }
   }
 
@@ -456,13 +456,13 @@ export class Connection implements Consumer {
       isQueued: transaction !== null,
     };
     const { consumed } = this.#reader;
-    this.#hold(waiting, OVERHEAD_BYTES + consumed - this.#position);
+    this.#charge(waiting, OVERHEAD_BYTES + consumed - this.#position);
     this.#position = consumed;
     if (this.#waiting.push(waiting) === 1) this.#options.busy(this.#socket);
     return waiting;
   }
 
-  #hold(waiting: Waiting, bytes: number): void {
+  #charge(waiting: Waiting, bytes: number): void {
     waiting.bytes += bytes;
     this.#inFlightBytes += bytes;
   }

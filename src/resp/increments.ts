@@ -24,7 +24,7 @@ export interface Caller {
 }
 
 interface Run extends Named<Run> {
-  /** Each token has its own quotas. */
+  /** Each token has its own allowances. */
   readonly client: Client;
   readonly action: Increment;
   times: number;

@@ -53,7 +53,7 @@ const costOf = ({ records }: Listing) => SEEK_COST + records.length;
 export function* scan(args: readonly string[], keyspace: Keyspace): Work {
   const { cursors } = keyspace;
   const { glob, limit, wantsStrings } = scanOptions(args);
-  yield { holds: glob.bytes };
+  yield { bytes: glob.bytes };
   yield glob.compileCost;
   const cursorOf = cursorFunction(keyspace.service);
   const after = yield* positionOf(args[1] ?? '', keyspace, cursorOf);
@@ -83,12 +83,12 @@ function* search(
 ): Generator<Progress, { readonly found: string[]; readonly read: number; readonly last: string }, void> {
   const rewound = keyspace.rewind(keyspace.service.now);
   const found: string[] = [];
-  let [read, last, holds] = [0, '', glob.bytes];
+  let [read, last, bytes] = [0, '', glob.bytes];
   for (const page of pages) {
     const existing = new Set(page.values.map(([name]) => name));
     read += page.records.length;
     last = page.records.at(-1) ?? last;
-    yield { holds: page.records.reduce((sum, name) => sum + memoryOf(name), holds) };
+    yield { bytes: page.records.reduce((sum, name) => sum + memoryOf(name), bytes) };
     yield costOf(page);
     for (const name of page.records) {
       if (!(rewound.get(name) ?? existing.has(name))) continue;
@@ -97,7 +97,7 @@ function* search(
           throw new CommandError(
             `ERR more than ${MAX_KEYS_LISTED} keys match this pattern; use SCAN instead`,
           );
-        holds += memoryOf(name);
+        bytes += memoryOf(name);
       }
       yield glob.matchCost(name);
     }

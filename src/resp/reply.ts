@@ -7,10 +7,10 @@ export type Version = 2 | 3;
 export type Work = Generator<Progress, void, void>;
 
 /**
- * The units of work just done, the next part of the reply, or the estimated bytes of memory that the work now holds. A
+ * The units of work just done, the next part of the reply, or the estimated bytes of memory that the work now uses. A
  * unit is roughly one operation on a counter.
  */
-export type Progress = number | string | { readonly holds: number };
+export type Progress = number | string | { readonly bytes: number };
 
 export const OK = '+OK\r\n';
 export const QUEUED = '+QUEUED\r\n';

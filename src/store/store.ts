@@ -128,7 +128,7 @@ export interface Store {
   shared(): SharedState;
   /** How many writes with registers, entries or pending increments the store has made in its lifetime. */
   position(): number;
-  holdsCounters(): boolean;
+  hasCounters(): boolean;
   load(counter: string): StoredCounter | null;
   /** Whether reads have lately had to wait for the disk. */
   isCold(): boolean;
@@ -232,7 +232,7 @@ export function wrapStore(
     shared: () => store.shared(),
     position: () => store.position(),
     size: () => store.size(),
-    holdsCounters: around(() => store.holdsCounters()),
+    hasCounters: around(() => store.hasCounters()),
     load: around((counter: string) => store.load(counter)),
     isCold: () => store.isCold(),
     isRecent: (counter) => store.isRecent(counter),

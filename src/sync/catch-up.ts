@@ -309,7 +309,7 @@ export class CatchUp {
     const limit = 2 * (this.#options.pageSize ?? COUNTERS_PER_PAGE);
     const stored = engine.store.names(after || null, limit);
     const until = earliest([end, stored[limit - 1] ?? null]);
-    const own = [...stored, ...engine.rows.unstored(after || null, until).map(({ counter }) => counter)];
+    const own = [...stored, ...engine.counters.unstored(after || null, until).map(({ counter }) => counter)];
     const listed = new Set([...votes.map(({ counter }) => counter), ...others]);
     const deleted = counterVote(target.ballot, target.slot, zero);
     for (const name of own)

@@ -2,12 +2,12 @@ import type { Advance } from '../cluster/messages.ts';
 import { upperBound } from '../counter/name-order.ts';
 import type { CounterState } from '../counter/state.ts';
 import type { Engine } from '../engine/engine.ts';
-import type { Row } from '../engine/rows.ts';
+import type { LoadedCounter } from '../engine/loaded-counters.ts';
 import { MAX_OPEN_SLOTS } from '../limits.ts';
 import { type Ballot, compareBallots, compareVotes, type Vote } from '../paxos/ballot.ts';
 
 interface Received {
-  readonly row: Row;
+  readonly loaded: LoadedCounter;
   readonly vote: Vote<CounterState>;
 }
 
@@ -42,19 +42,19 @@ export class Follower {
 
   /** See `Replica.snapshot`. */
   snapshot() {
-    const received = [...this.#received.values()].map(({ row, vote }) => ({
-      counter: row.counter.name,
+    const received = [...this.#received.values()].map(({ loaded, vote }) => ({
+      counter: loaded.counter.name,
       vote,
     }));
     return { ballot: this.#ballot, received, retained: this.#retained };
   }
 
   /** Keeps a vote in a term ballot, so that an advance needs to name only its slot. */
-  received(row: Row, vote: Vote<CounterState>): void {
+  received(loaded: LoadedCounter, vote: Vote<CounterState>): void {
     const order = compareBallots(vote.ballot, this.#ballot);
     if (order < 0) return;
-    // Forgetting the previous term's votes could otherwise drop this very row from memory.
-    row.holds += 1;
+    // Forgetting the previous term's votes could otherwise drop this very counter from memory.
+    loaded.pins += 1;
     if (order > 0) this.#forget(Infinity);
     this.#ballot = vote.ballot;
     const received = this.#received;
@@ -62,9 +62,9 @@ export class Follower {
     const isLatest = (received.at(-1)?.vote.slot ?? 0) < vote.slot;
     const at = isLatest ? received.length : this.#countUpTo(vote.slot);
     if (received.length >= MAX_OPEN_SLOTS || (at > 0 && received[at - 1]?.vote.slot === vote.slot))
-      row.holds -= 1;
-    else if (isLatest) received.push({ row, vote });
-    else received.splice(at, 0, { row, vote });
+      loaded.pins -= 1;
+    else if (isLatest) received.push({ loaded, vote });
+    else received.splice(at, 0, { loaded, vote });
   }
 
   advance({ ballot, from, to, asSent, votes, entries }: Advance): void {
@@ -79,7 +79,7 @@ export class Follower {
       const received = isSameTerm
         ? this.#received.slice(this.#countUpTo(range.from), this.#countUpTo(range.to))
         : [];
-      for (const { row, vote } of received) engine.learn(row, vote);
+      for (const { loaded, vote } of received) engine.learn(loaded, vote);
       isComplete &&= received.length === range.to - range.from;
     }
     if (isSameTerm) this.#forget(to);
@@ -124,7 +124,7 @@ export class Follower {
 
   #forget(upTo: number): void {
     const count = this.#countUpTo(upTo);
-    for (const { row } of this.#received.slice(0, count)) this.#engine.rows.unhold(row);
+    for (const { loaded } of this.#received.slice(0, count)) this.#engine.counters.unpin(loaded);
     this.#received = this.#received.slice(count);
   }
 }

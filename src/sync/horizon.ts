@@ -84,9 +84,9 @@ export class Horizon {
 
   /** A node that was away can have the row of a hold whose outcome its peers have purged since. */
   #isObsolete({ counter, content, expiresAt, stamp }: EntryRow): boolean {
-    const { environment, shared, rows } = this.#engine;
+    const { environment, shared, counters } = this.#engine;
     if (expiresAt > environment.horizon || compareVotes(stamp, shared.commitPoint) > 0) return false;
     const hold = unfinishedHold(content);
-    return hold === null || groupOf(rows.chosen(counter)?.state ?? zero, hold) === null;
+    return hold === null || groupOf(counters.chosen(counter)?.state ?? zero, hold) === null;
   }
 }

@@ -228,11 +228,11 @@ export class Purge {
 
   #purge(name: string, limit: VoteId | null, time: number): void {
     const engine = this.#engine;
-    const { environment, shared, rows, entries } = engine;
-    // A row is in memory because it is in use, or has changed since the store listed it.
-    if (rows.peek(name) !== undefined) return;
-    const row = engine.load(name);
-    const { counter } = row;
+    const { environment, shared, counters, entries } = engine;
+    // A counter is in memory because it is in use, or has changed since the store listed it.
+    if (counters.peek(name) !== undefined) return;
+    const loaded = engine.load(name);
+    const { counter } = loaded;
     const { chosen } = counter.register;
     const isGone =
       chosen === null ||
@@ -243,6 +243,6 @@ export class Purge {
       if (chosen !== null) environment.raiseFloor(finalFloor(chosen.state.entries));
       this.purged += 1;
     }
-    engine.stepped(row);
+    engine.stepped(loaded);
   }
 }

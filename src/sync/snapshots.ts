@@ -19,13 +19,13 @@ import {
 import { isDispensable, majority } from '../paxos/environment.ts';
 
 export type Failure = Exclude<CoreReply, { readonly type: 'read' }>;
-type Answer = PageMessage & { readonly type: 'readPageReply' };
+type PageReply = PageMessage & { readonly type: 'readPageReply' };
 
 /** `unresponsive` lists the nodes whose pending increments may be missing. */
 export type SnapshotReply = { readonly type: 'snapshot'; readonly unresponsive: readonly NodeId[] } | Failure;
 
 /** The combined replies of at least a majority of the voters. */
-export interface Survey extends Omit<Answer, 'type' | 'round'> {
+export interface Survey extends Omit<PageReply, 'type' | 'round'> {
   readonly type: 'survey';
   readonly unresponsive: readonly NodeId[];
 }
@@ -53,7 +53,7 @@ interface Round {
   readonly drained: readonly NodeId[];
   /** Until this tick the round waits for all responsive nodes. After it, a majority is enough. */
   wakeAt: number;
-  readonly answers: Map<NodeId, Answer>;
+  readonly answers: Map<NodeId, PageReply>;
 }
 
 /** What a caller has opened on the store. */

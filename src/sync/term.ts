@@ -3,7 +3,7 @@ import { type EntryRow, rowsAbove, sizeOfRow } from '../counter/recent-entries.t
 import type { CounterState } from '../counter/state.ts';
 import { hasEntries, sizeOf } from '../counter/vote.ts';
 import type { Engine } from '../engine/engine.ts';
-import type { Row } from '../engine/rows.ts';
+import type { LoadedCounter } from '../engine/loaded-counters.ts';
 import {
   ADVANCE_INTERVAL_TICKS,
   BYTES_PER_PAGE,
@@ -41,7 +41,7 @@ interface Promised {
 interface Slot {
   readonly counter: string;
   /** Null once the commit point has passed the slot. */
-  row: Row | null;
+  loaded: LoadedCounter | null;
   /** The vote that was proposed. Once the commit point has passed, the chosen vote that allowed it. */
   vote: Vote<CounterState>;
   /** The nodes that were sent `vote`. */
@@ -75,7 +75,7 @@ export class Term implements OwnTerm {
   #needs: { commitPoint: VoteId | null; readonly votes: NamedVote<VoteId>[] } | null = null;
   /** The nodes whose replies `#needs` comes from. */
   #promisers: readonly NodeId[] = [];
-  #recovering: { readonly row: Row; readonly vote: VoteId }[] = [];
+  #recovering: { readonly loaded: LoadedCounter; readonly vote: VoteId }[] = [];
   /** `#slots[0]` is the slot after `#base`. */
   #slots: Slot[] = [];
   #base = 0;
@@ -117,7 +117,7 @@ export class Term implements OwnTerm {
       ticks: [this.beganAt, this.#progressAt, this.#retryAt],
       promises: this.#promises,
       needs: this.isEstablished ? null : this.#needs,
-      recovering: this.#recovering.map(({ row, vote }) => ({ counter: row.counter.name, vote })),
+      recovering: this.#recovering.map(({ loaded, vote }) => ({ counter: loaded.counter.name, vote })),
       slots: this.#slots.map(({ counter, vote, asked, next }) => ({ counter, vote, asked, next })),
       announced: this.#announced,
     };
@@ -129,10 +129,10 @@ export class Term implements OwnTerm {
     this.#retry();
   }
 
-  /** Releases the rows that this term holds. */
+  /** Unpins the counters that this term keeps in memory. */
   end(): void {
-    const { rows } = this.#engine;
-    for (const { row } of [...this.#slots, ...this.#recovering]) if (row !== null) rows.unhold(row);
+    const { counters } = this.#engine;
+    for (const { loaded } of [...this.#slots, ...this.#recovering]) if (loaded !== null) counters.unpin(loaded);
     this.#slots = [];
     this.#recovering = [];
   }
@@ -148,11 +148,11 @@ export class Term implements OwnTerm {
   }
 
   /** Call this for each slot, in order. */
-  proposed(row: Row, vote: Vote<CounterState>, asked: readonly NodeId[]): void {
-    const slot = { counter: row.counter.name, row, vote, asked, next: Infinity };
-    if (row.slot !== null) row.slot.next = vote.slot;
-    row.slot = slot;
-    row.holds += 1;
+  proposed(loaded: LoadedCounter, vote: Vote<CounterState>, asked: readonly NodeId[]): void {
+    const slot = { counter: loaded.counter.name, loaded, vote, asked, next: Infinity };
+    if (loaded.slot !== null) loaded.slot.next = vote.slot;
+    loaded.slot = slot;
+    loaded.pins += 1;
     this.#slots.push(slot);
   }
 
@@ -163,7 +163,7 @@ export class Term implements OwnTerm {
       slot <= Math.min(range.to, this.#lastSlot);
       slot += 1
     )
-      this.#engine.deliver(this.#slot(slot).row as Row, from, { type: 'accepted', ballot, slot });
+      this.#engine.deliver(this.#slot(slot).loaded as LoadedCounter, from, { type: 'accepted', ballot, slot });
   }
 
   promised(from: NodeId, page: Page): void {
@@ -192,12 +192,12 @@ export class Term implements OwnTerm {
   turn(): void {
     if (!this.isEstablished) this.#establish();
     if (!this.isEstablished) return;
-    const { shared, rows } = this.#engine;
+    const { shared, counters } = this.#engine;
     const before = this.#committed;
     while (this.#committed < this.#lastSlot) {
       const slot = this.#slot(this.#committed + 1);
-      const row = slot.row as Row;
-      const { chosen } = row.counter.register;
+      const loaded = slot.loaded as LoadedCounter;
+      const { chosen } = loaded.counter.register;
       const order = compareVotes(chosen, slot.vote);
       if (chosen === null || order < 0) break;
       if (order > 0) {
@@ -206,8 +206,8 @@ export class Term implements OwnTerm {
         slot.asked = [];
       }
       slot.vote = chosen;
-      slot.row = null;
-      rows.unhold(row);
+      slot.loaded = null;
+      counters.unpin(loaded);
       this.#committed += 1;
     }
     if (this.#committed === before) return;
@@ -236,8 +236,8 @@ export class Term implements OwnTerm {
       for (const node of new Set([...nodes, ...before])) if (isDue(node)) this.#prepare(node);
     // A proposer gives up its slot when it is preempted, but the commit point still needs a chosen vote for it.
     const open = this.lag < adaptiveTimeout ? [] : this.#slots.slice(this.#committed - this.#base);
-    for (const { row, vote } of [...this.#recovering, ...open.slice(0, MAX_CONCURRENT_RECOVERIES)])
-      if (row !== null && !row.counter.isProposing) this.#recover(row, vote);
+    for (const { loaded, vote } of [...this.#recovering, ...open.slice(0, MAX_CONCURRENT_RECOVERIES)])
+      if (loaded !== null && !loaded.counter.isProposing) this.#recover(loaded, vote);
   }
 
   #prepare(node: NodeId): void {
@@ -271,7 +271,7 @@ export class Term implements OwnTerm {
   /** Waits for the catch-up to the highest commit point that was reported, recovers the listed votes, and waits again if their entry floors are higher. */
   #establish(): void {
     const engine = this.#engine;
-    const { shared, rows } = engine;
+    const { shared, counters } = engine;
     if (this.#needs === null || compareVotes(shared.commitPoint, this.#needs.commitPoint) < 0) return;
     const needs = this.#needs;
     const { votes } = needs;
@@ -281,17 +281,17 @@ export class Term implements OwnTerm {
       return true;
     };
     const remaining = this.#recovering.length + votes.length;
-    this.#recovering = this.#recovering.filter(({ row, vote }) => {
-      const isOpen = !isRecovered(row.counter.register, vote);
-      if (!isOpen) rows.unhold(row);
+    this.#recovering = this.#recovering.filter(({ loaded, vote }) => {
+      const isOpen = !isRecovered(loaded.counter.register, vote);
+      if (!isOpen) counters.unpin(loaded);
       return isOpen;
     });
     for (const { counter, vote } of votes.splice(0, MAX_CONCURRENT_RECOVERIES - this.#recovering.length)) {
-      if (isRecovered(rows.register(counter), vote)) continue;
-      const row = engine.load(counter);
-      row.holds += 1;
-      this.#recovering.push({ row, vote });
-      this.#recover(row, vote);
+      if (isRecovered(counters.register(counter), vote)) continue;
+      const loaded = engine.load(counter);
+      loaded.pins += 1;
+      this.#recovering.push({ loaded, vote });
+      this.#recover(loaded, vote);
     }
     if (this.#recovering.length + votes.length < remaining) this.progressed();
     if (this.#recovering.length < MAX_CONCURRENT_RECOVERIES && votes.length > 0) engine.schedule();
@@ -304,9 +304,9 @@ export class Term implements OwnTerm {
     engine.tracing?.committed('leader');
   }
 
-  #recover(row: Row, vote: VoteId): void {
-    row.counter.recover(voteId(vote));
-    this.#engine.stepped(row);
+  #recover(loaded: LoadedCounter, vote: VoteId): void {
+    loaded.counter.recover(voteId(vote));
+    this.#engine.stepped(loaded);
   }
 
   /**

@@ -6,7 +6,7 @@ import type { OperationReply } from '../counter/operation-batcher.ts';
 import type { EntryRow, RecentEntries } from '../counter/recent-entries.ts';
 import type { Command } from '../counter/state.ts';
 import type { CommitReason, Engine, EngineTracer } from '../engine/engine.ts';
-import type { Row } from '../engine/rows.ts';
+import type { LoadedCounter } from '../engine/loaded-counters.ts';
 import { MAX_RECENT_ENTRIES_BYTES } from '../limits.ts';
 import type { Ballot, NodeId, VoteId } from '../paxos/ballot.ts';
 import { EMPTY_REGISTER, type RoundId } from '../paxos/message.ts';
@@ -60,7 +60,7 @@ export class TraceRecorder implements EngineTracer {
   /** The most recently recorded state. Changes are found by comparing with it. */
   #shared = INITIAL_SHARED_STATE;
   #acks = NO_ACKS;
-  readonly #registers = new WeakMap<Row, CounterRegister>();
+  readonly #registers = new WeakMap<LoadedCounter, CounterRegister>();
   /** A read round is recorded once, not for each node that it asks. */
   #lastRound: RoundId | null = null;
   /** The rows that were looked up for the vote that is being built. */
@@ -180,18 +180,18 @@ export class TraceRecorder implements EngineTracer {
     }
   }
 
-  stepped(row: Row): void {
-    if (this.#registers.has(row)) return;
-    const { name, durable, durablePending } = row.counter;
-    this.#registers.set(row, durable);
+  stepped(loaded: LoadedCounter): void {
+    if (this.#registers.has(loaded)) return;
+    const { name, durable, durablePending } = loaded.counter;
+    this.#registers.set(loaded, durable);
     this.#tracer.note(name, { event: 'loaded', ...registerText(durable), ...recordsText(durablePending) });
   }
 
-  executed(row: Row, effect: CounterEffect): void {
-    const { name } = row.counter;
+  executed(loaded: LoadedCounter, effect: CounterEffect): void {
+    const { name } = loaded.counter;
     if (effect.type === 'send') this.#sent(name, effect);
     else if (effect.type === 'reply') this.#replied(name, effect);
-    else if (effect.type === 'persist' && effect.what === 'register') this.#changed(row, effect.when);
+    else if (effect.type === 'persist' && effect.what === 'register') this.#changed(loaded, effect.when);
     else if (effect.type === 'proposed') this.#proposed(name, effect);
     else if (effect.type === 'decided')
       this.#tracer.note(name, { event: 'chosen', vote: voteText(effect.vote), accepted: effect.accepted });
@@ -222,10 +222,10 @@ export class TraceRecorder implements EngineTracer {
    * The register already has all changes of the current step. Only the acceptor's are urgent, so waiting for an urgent
    * `persist` records a proposer's own vote after its accept.
    */
-  #changed(row: Row, when: 'now' | 'later'): void {
-    const { name, register } = row.counter;
+  #changed(loaded: LoadedCounter, when: 'now' | 'later'): void {
+    const { name, register } = loaded.counter;
     const { promise, vote, chosen } = register;
-    const known = this.#registers.get(row) ?? EMPTY_REGISTER;
+    const known = this.#registers.get(loaded) ?? EMPTY_REGISTER;
     if (register === EMPTY_REGISTER) {
       this.#noteAcks();
       this.#tracer.note(name, { event: 'purged', at: this.#engine?.environment.time ?? 0 });
@@ -237,7 +237,7 @@ export class TraceRecorder implements EngineTracer {
         promise: ballotText(promise),
         vote: nullable(vote, voteText),
       });
-    this.#registers.set(row, when === 'now' || register === EMPTY_REGISTER ? register : { ...known, chosen });
+    this.#registers.set(loaded, when === 'now' || register === EMPTY_REGISTER ? register : { ...known, chosen });
   }
 
   #sent(counter: string, { to, message, traceInfo }: Sent): void {

@@ -17,8 +17,8 @@ import {
   FLAPPING_LINK_MS,
   LINK_PROBE_INTERVAL_MS,
   RELAY_DELAY_MS,
-  SLOW_HOLD_DOWN_MS,
-  SLOW_LINK_HOLD_DOWN_MS,
+  SLOW_COOLDOWN_MS,
+  SLOW_LINK_COOLDOWN_MS,
   STABLE_LINK_MS,
   scaleOf,
   TICK_MS,
@@ -372,7 +372,7 @@ export class Mesh implements NetworkHealth {
     }
     // The delay is infinite until the peer has reported a new link, and outlasts a fault by up to three seconds.
     if (delay < Infinity && topology.isWorse(Math.min(delay, this.#lagOf(direct)), relay.delay))
-      route.avoidsDirectUntil = now + SLOW_LINK_HOLD_DOWN_MS;
+      route.avoidsDirectUntil = now + SLOW_LINK_COOLDOWN_MS;
     return isUnproven || now < route.avoidsDirectUntil ? relay : null;
   }
 
@@ -397,7 +397,7 @@ export class Mesh implements NetworkHealth {
   #meet(route: Route, theirs: Hello): void {
     const elsewhere = this.#reachable.get(theirs.id);
     if (elsewhere !== undefined && elsewhere !== route) this.#disconnect(elsewhere, REPLACED);
-    const isOutdated = route.active === null && this.#now - route.lostAt > SLOW_HOLD_DOWN_MS;
+    const isOutdated = route.active === null && this.#now - route.lostAt > SLOW_COOLDOWN_MS;
     if (isOutdated || route.hello?.id !== theirs.id || route.hello.boot !== theirs.boot) {
       this.#disconnect(route, REPLACED);
       this.#topology.forget(route.address);

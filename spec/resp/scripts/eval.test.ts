@@ -9,7 +9,7 @@ import { replies } from '../harness.ts';
 import { writesOf } from '../in-process.ts';
 import { bytesOf, type Command, evalOn, serveCluster } from './cluster.ts';
 
-const TOKENS = { ...ALL, quota: { add: ['*'], read: ['*'], newCounters: 1 } };
+const TOKENS = { ...ALL, allowance: { add: ['*'], read: ['*'], newCounters: 1 } };
 const tokens = tokensOf(TOKENS);
 const { cluster, a, b, c } = await serveCluster(tokens, 4_000_000);
 test.after.always(() => Promise.all([a, b, c].map(({ server }) => server.stop(0))));
@@ -292,14 +292,14 @@ test.serial('a token that loses a permission cannot use it for what it has queue
   await adder.raw.received('-NOAUTH');
 });
 
-test.serial("scripts count toward a token's quota of new counters only if they create one", async (t) => {
-  const { send } = await b.connect(t, 'quota');
-  t.is(await send(evalOn('quota/unused', READ), evalOn('quota/1', ADD)), '$-1 :1');
+test.serial("scripts count toward a token's allowance of new counters only if they create one", async (t) => {
+  const { send } = await b.connect(t, 'allowance');
+  t.is(await send(evalOn('allowance/unused', READ), evalOn('allowance/1', ADD)), '$-1 :1');
   t.regex(
-    await send(evalOn('quota/2', ADD), 'GET quota/2'),
+    await send(evalOn('allowance/2', ADD), 'GET allowance/2'),
     /^-NOREPLICAS .* 1 new counters per minute .* \$-1$/,
   );
-  t.is(await send(evalOn('quota/1', ADD), evalOn('quota/2', READ)), ':2 $-1');
+  t.is(await send(evalOn('allowance/1', ADD), evalOn('allowance/2', READ)), ':2 $-1');
 });
 
 const BIG = "return string.rep('x', 500000)";

@@ -5,7 +5,7 @@ import { describeVote } from '../journal.ts';
 
 /**
  * Without any help from clients, all voters must reach the same commit point, at or above every chosen vote, and drop
- * all rows from memory. By the commit point invariant, `value` is then current everywhere. Returns the first
+ * all counters from memory. By the commit point invariant, `value` is then current everywhere. Returns the first
  * violation, or null.
  */
 export function checkSettled(cluster: Cluster, { chosen }: History): string | null {
@@ -16,8 +16,8 @@ export function checkSettled(cluster: Cluster, { chosen }: History): string | nu
     const { commitPoint } = disk.shared;
     if (compareVotes(commitPoint, expected) !== 0)
       return `${node} is at commit point ${describeVote(commitPoint)}, another voter at ${describeVote(expected)}`;
-    const { rows, stats, freshness } = proc.core;
-    if (rows.size > 0) return `${node} keeps ${rows.size} rows in memory`;
+    const { counters, stats, freshness } = proc.core;
+    if (counters.size > 0) return `${node} keeps ${counters.size} counters in memory`;
     if (stats.commitLag > 0) return `${node} reports a commit lag of ${stats.commitLag} ms`;
     if (freshness !== 'current') return `${node} is not ready`;
   }

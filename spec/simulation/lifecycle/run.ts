@@ -3,7 +3,7 @@ import type { PeerMessage } from '../../../src/cluster/messages.ts';
 import type { CounterEffect } from '../../../src/counter/counter.ts';
 import { zero } from '../../../src/counter/state.ts';
 import { valueAt } from '../../../src/counter/value.ts';
-import type { Row } from '../../../src/engine/rows.ts';
+import type { LoadedCounter } from '../../../src/engine/loaded-counters.ts';
 import type { NodeId } from '../../../src/paxos/ballot.ts';
 import type { TraceRecorder } from '../../../src/trace/recorder.ts';
 import { EventQueue } from '../agenda.ts';
@@ -86,7 +86,7 @@ export function run(
     journal?.note(`> all clocks step by ${by} ms`);
   };
   const history = new Ledger(nodes, () => Math.max(latest, clusterTime()) + MAX_ERROR_MS);
-  const proposerAt = (node: NodeId, { counter }: Row): Proposer => {
+  const proposerAt = (node: NodeId, { counter }: LoadedCounter): Proposer => {
     const { proc, disk } = cluster.host(node);
     return {
       chosen: counter.register.chosen?.state ?? zero,
@@ -99,7 +99,7 @@ export function run(
     ...{ nodes, spares, faultRates, agenda, history, journal, clusterTime },
     knowsOnlyAddresses: false,
     areBounded: false,
-    tracing: (node, store) => proposalsTo(history, (row) => proposerAt(node, row), tracing?.(node, store)),
+    tracing: (node, store) => proposalsTo(history, (loaded) => proposerAt(node, loaded), tracing?.(node, store)),
     rng: (purpose) => rng(seed, purpose),
   };
   const cluster = new Cluster(world, { ...settings, late: new Set() });
@@ -222,15 +222,15 @@ function unpurged(cluster: Cluster, time: number): string | null {
 /** Taps or stands in for a node's trace recorder, because only that is told how a vote was derived. */
 function proposalsTo(
   ledger: Ledger,
-  proposerOf: (row: Row) => Proposer,
+  proposerOf: (loaded: LoadedCounter) => Proposer,
   recorder: TraceRecorder | undefined,
 ): TraceRecorder {
   const record = recorder?.executed.bind(recorder);
   const same = <T>(wrapped: T) => wrapped;
-  const executed = (row: Row, effect: CounterEffect) => {
-    record?.(row, effect);
+  const executed = (loaded: LoadedCounter, effect: CounterEffect) => {
+    record?.(loaded, effect);
     if (effect.type !== 'proposed' || effect.derivation === null) return;
-    ledger.proposed(row.name, effect.vote, effect.derivation, proposerOf(row));
+    ledger.proposed(loaded.name, effect.vote, effect.derivation, proposerOf(loaded));
   };
   if (recorder !== undefined) return Object.assign(recorder, { executed });
   return Object.setPrototypeOf({ store: same, transport: same, executed }, IGNORING);

@@ -53,7 +53,7 @@ export interface ScriptFaults {
   readonly stalls: number;
   /** The round runs out of time before its last jobs. */
   readonly postpones: number;
-  /** A quota rejects the round's operation, so a reservation may go unused. */
+  /** An allowance rejects the round's operation, so a reservation may go unused. */
   readonly rejects: number;
 }
 
@@ -82,7 +82,7 @@ export class ScriptHost {
       { counter, operations }: WriteRequest & { type: 'operations' },
       done: (result: Result) => void,
     ) => {
-      if (this.#happens('rejects')) done(unavailable('over quota'));
+      if (this.#happens('rejects')) done(unavailable('over allowance'));
       else
         clients.apply(host, counter, operations[0] as Operation, (reply) => done(resultOf(reply, REASONS)));
     };

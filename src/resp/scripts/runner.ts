@@ -182,7 +182,7 @@ export class ScriptRunner {
 
   /**
    * Removes the tasks of the next round from the queue, and moves slow ones to their own lane. No task overtakes an earlier
-   * one of its caller. A round is one request, so all of its tasks must have the same token, whose quotas apply to it.
+   * one of its caller. A round is one request, so all of its tasks must have the same token, whose allowances apply to it.
    */
   #take(lane: Lane): Task[] {
     const [taken, left]: [Task[], Task[]] = [[], []];
@@ -266,7 +266,7 @@ export class ScriptRunner {
         task.isSlow ||= outcome.type === 'slow';
         postponed.push(task);
       } else if (outcome.usedKey) {
-        hold(task, outcome.results);
+        setResults(task, outcome.results);
         finished.push(task);
       } else this.#end(lane, task, { type: 'done', results: outcome.results, time });
     }
@@ -327,7 +327,7 @@ export class ScriptRunner {
   #retry(lane: Lane, tasks: readonly Task[], found: Basis): void {
     const { metrics, service } = this.#options;
     metrics.conflicts += 1;
-    for (const task of tasks) hold(task, NO_RESULTS);
+    for (const task of tasks) setResults(task, NO_RESULTS);
     if (found.source === 'reserved') {
       // Tasks that have arrived since join this attempt, because it is certain to be committed.
       lane.queue = [...tasks, ...lane.queue];
@@ -348,7 +348,7 @@ export class ScriptRunner {
     if (thread === 'slow') task.caller.slowTasks -= 1;
     this.#waiting -= task.steps.length;
     task.client.release(task.steps.length);
-    hold(task, NO_RESULTS);
+    setResults(task, NO_RESULTS);
     this.#report(task, outcome);
   }
 
@@ -382,7 +382,7 @@ function outcomeOf(reply: string): keyof ScriptMetrics['outcomes'] {
 }
 
 /** Replaces the task's uncommitted results, which count toward the memory of its connection. */
-function hold(task: Task, results: Results): void {
+function setResults(task: Task, results: Results): void {
   const { caller } = task;
   const growth = sizeOf(results) - sizeOf(task.results);
   task.results = results;

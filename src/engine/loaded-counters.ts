@@ -4,13 +4,13 @@ import { type Chosen, type CounterRegister, EMPTY, type NamedRegister, type Stor
 import { type Named, NameTable } from './name-table.ts';
 
 /** A counter that is in memory, and its bookkeeping. Each group of fields is maintained by the class named above it. */
-export interface Row extends Named<Row> {
+export interface LoadedCounter extends Named<LoadedCounter> {
   readonly counter: Counter;
-  /** The number of open slots, held effects and recoveries that refer to this row. */
-  holds: number;
+  /** The number of open slots, deferred effects and recoveries that keep it in memory. */
+  pins: number;
 
-  // Rows
-  /** Its position in `Rows.inFlight`, or -1. */
+  // LoadedCounters
+  /** Its position in `LoadedCounters.inFlight`, or -1. */
   index: number;
 
   // Engine
@@ -32,42 +32,42 @@ export interface Row extends Named<Row> {
  * The counters that are in memory. A counter is loaded when it has input, and is dropped again as soon as nothing is in
  * flight for it and its changes are durable. All other counters are just rows in the store.
  */
-export class Rows {
+export class LoadedCounters {
   /** The counters that have a write, a read, a proposal or a transfer in flight, in no particular order. */
-  readonly inFlight: Row[] = [];
+  readonly inFlight: LoadedCounter[] = [];
   /** The number of the last flush that is durable. */
   flushed = 0;
   readonly #store: Store;
   readonly #context: CounterContext;
-  readonly #rows: NameTable<Row>;
+  readonly #counters: NameTable<LoadedCounter>;
 
   constructor(store: Store, context: CounterContext) {
     this.#store = store;
     this.#context = context;
-    this.#rows = new NameTable(context.environment.random() * 2 ** 32);
+    this.#counters = new NameTable(context.environment.random() * 2 ** 32);
   }
 
   get size(): number {
-    return this.#rows.size;
+    return this.#counters.size;
   }
 
-  peek(name: string): Row | undefined {
-    return this.#rows.get(name) ?? undefined;
+  peek(name: string): LoadedCounter | undefined {
+    return this.#counters.get(name) ?? undefined;
   }
 
-  /** Returns the counter's row, loading it from the store if necessary. The caller must eventually `release` it. */
-  load(name: string): Row {
-    const hash = this.#rows.hashOf(name);
-    const known = this.#rows.get(name, hash);
+  /** Returns the counter, loading it from the store if necessary. The caller must eventually `release` it. */
+  load(name: string): LoadedCounter {
+    const hash = this.#counters.hashOf(name);
+    const known = this.#counters.get(name, hash);
     if (known !== null) return known;
     const { register, pending } = this.#store.load(name) ?? EMPTY;
     const counter = new Counter(this.#context, name, register, pending);
-    const row: Row = {
+    const loaded: LoadedCounter = {
       name,
       hash,
       next: null,
       counter,
-      holds: 0,
+      pins: 0,
       index: -1,
       isTouched: false,
       writtenBy: 0,
@@ -75,39 +75,39 @@ export class Rows {
       isPendingChanged: false,
       slot: null,
     };
-    this.#rows.add(row);
-    return row;
+    this.#counters.add(loaded);
+    return loaded;
   }
 
   /** Updates `inFlight` after the counter has had input. */
-  update(row: Row): void {
-    if (!row.counter.isBusy) this.#land(row);
-    else if (row.index < 0) row.index = this.inFlight.push(row) - 1;
-    this.release(row);
+  update(loaded: LoadedCounter): void {
+    if (!loaded.counter.isBusy) this.#land(loaded);
+    else if (loaded.index < 0) loaded.index = this.inFlight.push(loaded) - 1;
+    this.release(loaded);
   }
 
-  /** Drops the row from memory, unless something still needs it. */
-  release(row: Row): void {
-    if (row.holds > 0 || row.isTouched || row.writtenBy > this.flushed) return;
-    if (row.index >= 0 && row.counter.isPinned) return;
-    this.#land(row);
-    this.#rows.delete(row);
+  /** Drops the counter from memory, unless something still needs it. */
+  release(loaded: LoadedCounter): void {
+    if (loaded.pins > 0 || loaded.isTouched || loaded.writtenBy > this.flushed) return;
+    if (loaded.index >= 0 && loaded.counter.isPinned) return;
+    this.#land(loaded);
+    this.#counters.delete(loaded);
   }
 
-  /** Gives up one of the row's `holds`. */
-  unhold(row: Row): void {
-    row.holds -= 1;
-    this.release(row);
+  /** Gives up one of the counter's `pins`. */
+  unpin(loaded: LoadedCounter): void {
+    loaded.pins -= 1;
+    this.release(loaded);
   }
 
-  #land(row: Row): void {
-    if (row.index < 0) return;
-    const last = this.inFlight.pop() as Row;
-    if (last !== row) {
-      this.inFlight[row.index] = last;
-      last.index = row.index;
+  #land(loaded: LoadedCounter): void {
+    if (loaded.index < 0) return;
+    const last = this.inFlight.pop() as LoadedCounter;
+    if (last !== loaded) {
+      this.inFlight[loaded.index] = last;
+      last.index = loaded.index;
     }
-    row.index = -1;
+    loaded.index = -1;
   }
 
   /** The latest register of a counter, whether it is in memory or not. */
@@ -122,7 +122,7 @@ export class Rows {
   /** The names above `after`, up to and including `until`, of the records that aren't in the store yet. */
   unstored(after: string | null, until: string | null): NamedRegister[] {
     const found: NamedRegister[] = [];
-    for (const { counter } of this.#rows.values()) {
+    for (const { counter } of this.#counters.values()) {
       const { name, register, durable } = counter;
       if (durable !== EMPTY.register || register === durable) continue;
       if (

@@ -14,7 +14,7 @@ const ALL = { add: ['*'], read: ['*'] };
 
 type Done = (result: Result) => void;
 
-/** The requests that a client can make, within its quotas. */
+/** The requests that a client can make, within its allowances. */
 function limited(found: Client | null, service: TestService) {
   const client = found as Client;
   const withinLimits = client.limit(apiOf(service));
@@ -80,7 +80,7 @@ test('a token has a limit on event streams, which does not affect other tokens',
   t.deepEqual(results, []);
 });
 
-test('a token that has used up its quota of new counters can still write to existing ones', (t) => {
+test('a token that has used up its allowance of new counters can still write to existing ones', (t) => {
   const service = new TestService();
   const tokens = tokensOf({ greedy: { ...ALL, newCounters: 2 } });
   const client = limited(tokens.authenticate('greedy', null), service);
@@ -96,19 +96,19 @@ test('a token that has used up its quota of new counters can still write to exis
   t.true(isRejected(add('c')));
   t.is(add('b')?.type, 'counted');
   t.false(service.calls.includes('increment c 1'));
-  // Reloading the token file lifts the quota.
+  // Reloading the token file lifts the allowance.
   tokens.replace(listOf({ greedy: ALL }));
   t.is(add('c')?.type, 'counted');
 });
 
-test('concurrent increments of one new counter are charged to the quota once', (t) => {
+test('concurrent increments of one new counter are charged to the allowance once', (t) => {
   const { as, tokens, waiting } = shared();
   tokens.replace(listOf({ greedy: { ...ALL, newCounters: 2 } }));
   for (const name of 'aaabac') as('greedy').increment(name, 1n, () => {});
   t.is(waiting.length, 5);
 });
 
-test("a token's quotas are shared by HTTP and Redis", (t) => {
+test("a token's allowances are shared by HTTP and Redis", (t) => {
   const { as, tokens, service } = shared();
   const results: Result[] = [];
   const collect = (result: Result) => results.push(result);
@@ -135,7 +135,7 @@ test("a transaction that would exceed a token's limit is rejected as a whole", (
   t.false(service.calls.some((call) => call.startsWith('transact')));
 });
 
-test('only requests that can store a record use the quota of new counters', (t) => {
+test('only requests that can store a record use the allowance of new counters', (t) => {
   const client = limited(
     tokensOf({ greedy: { ...ALL, newCounters: 1 } }).authenticate('greedy', null),
     new TestService(),

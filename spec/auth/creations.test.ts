@@ -1,10 +1,10 @@
-/** A token's quotas of new keys and counters, against real entries. */
+/** A token's allowances of new keys and counters, against real entries. */
 import test from 'ava';
 import type { Request } from '../../src/api/execute.ts';
 import { type KeyName, parseKey, plainKey } from '../../src/api/keys.ts';
 import { metered, ProtocolMetrics } from '../../src/api/metrics.ts';
 import type { Client } from '../../src/auth/access.ts';
-import type { Allowance } from '../../src/auth/creation-quotas.ts';
+import type { Allowance } from '../../src/auth/allowances.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { GET_HOLD } from '../../src/counter/ops/get-hold.ts';
@@ -32,7 +32,7 @@ function setUp(allowance: Allowance) {
 
 const add = (counter: string, key: string) => keyed(counter, int64Add(1n), keyOf(key));
 
-test('keys and holds share the quota of new keys, which leaves other writes alone', (t) => {
+test('keys and holds share the allowance of new keys, which leaves other writes alone', (t) => {
   const { api, send } = setUp({ newKeys: 2 });
   const requests = [add('x', 'k1'), add('x', 'k1'), onHold('x', 'h1', place(5n))];
   t.deepEqual(requests.map(send), ['counted', 'counted', 'counted']);
@@ -44,7 +44,7 @@ test('keys and holds share the quota of new keys, which leaves other writes alon
   t.deepEqual(api.counters('x'), ['3+5'], 'the rejected key was not stored');
 });
 
-test('a retry gets its response even if the quota of new keys is used up', (t) => {
+test('a retry gets its response even if the allowance of new keys is used up', (t) => {
   const { api, send } = setUp({ newKeys: 0 });
   const requests = [add('x', 'k'), onHold('x', 'h', place(5n)), all('a', part('x', 1n), part('y', 1n))];
   for (const request of requests) api.run(request);
@@ -52,7 +52,7 @@ test('a retry gets its response even if the quota of new keys is used up', (t) =
   t.deepEqual(api.counters('x', 'y'), ['2+5', '1+0']);
 });
 
-test('existing holds can be read, extended, committed and voided without any quota', (t) => {
+test('existing holds can be read, extended, committed and voided without any allowance', (t) => {
   const { api, send } = setUp({ newKeys: 0, newCounters: 0 });
   for (const counter of 'xy') api.run(onHold(counter, 'h', place(5n)));
   for (const operation of [GET_HOLD, EXTEND, COMMIT]) t.is(send(onHold('x', 'h', operation)), 'counted');
@@ -87,7 +87,7 @@ for (const [allowance, limit] of [
   [{ newKeys: 2 }, '2 new keys and holds'],
   [{ newCounters: 2 }, '2 new counters'],
 ] as const) {
-  test(`an all-or-nothing request that exceeds a quota of ${limit} holds nothing and uses none of it`, (t) => {
+  test(`an all-or-nothing request that exceeds an allowance of ${limit} holds nothing and uses none of it`, (t) => {
     const { api, send } = setUp(allowance);
     t.is(send(all('a', part('x', 1n), part('y', 1n), part('z', 1n))), limit);
     t.deepEqual(api.counters('x', 'y', 'z'), ['0+0', '0+0', '0+0']);
@@ -95,13 +95,13 @@ for (const [allowance, limit] of [
   });
 }
 
-test('metrics count a request once, although a quota makes the node execute it twice', (t) => {
+test('metrics count a request once, although an allowance makes the node execute it twice', (t) => {
   const { send, metrics } = setUp({ newKeys: 1 });
   send(onHold('x', 'h', VOID));
   t.deepEqual(metrics.changes, { counted: 1, recorded: 0, refused: 0, 'not-counted': 0, unknown: 0 });
 });
 
-test('a retry gets its response even if its counter is gone and the quota of new counters is used up', (t) => {
+test('a retry gets its response even if its counter is gone and the allowance of new counters is used up', (t) => {
   const { api, send } = setUp({ newCounters: 0 });
   const requests = [add('x', 'k'), all('a', part('x', 1n), part('y', 1n)), keyed('x', DELETE, keyOf('d'))];
   for (const request of requests) api.run(request);
@@ -111,7 +111,7 @@ test('a retry gets its response even if its counter is gone and the quota of new
   t.deepEqual(api.counters('x', 'y'), ['0+0', '1+0']);
 });
 
-test("neither a sequence's next number nor an expired key gets past the quota of new counters", (t) => {
+test("neither a sequence's next number nor an expired key gets past the allowance of new counters", (t) => {
   const { api, send } = setUp({ newCounters: 0 });
   const { time } = api.cluster.testNode('a');
   const numbered = (number: number) => parseKey(`${uuidAt(time, 1)}/${number}`, 0, time) as KeyName;

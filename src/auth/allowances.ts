@@ -5,7 +5,7 @@ import type { Execute, Result, Unavailable, WriteRequest } from '../api/execute.
 import { lacksKey } from '../api/reasons.ts';
 import type { Api } from '../api/service.ts';
 import { NOTHING, valueAt } from '../counter/value.ts';
-import { QUOTA_PERIOD_MS } from '../limits.ts';
+import { ALLOWANCE_PERIOD_MS } from '../limits.ts';
 
 /** Each is unlimited by default. */
 export interface Allowance {
@@ -16,7 +16,7 @@ export interface Allowance {
 
 type Done = (result: Result<WriteRequest['type']>) => void;
 
-export class CreationQuotas {
+export class CreationAllowances {
   readonly #counters = new Charges();
   readonly #keys = new Charges();
   /** Builds the result for a request that exceeds the given limit. */
@@ -59,29 +59,29 @@ export class CreationQuotas {
       );
   }
 
-  #chargeKeys(execute: Execute, quota: number | undefined, request: WriteRequest, done: Done): void {
-    if (quota === undefined || this.#keys.add(entriesOf(request), quota)) execute(request, done);
+  #chargeKeys(execute: Execute, allowance: number | undefined, request: WriteRequest, done: Done): void {
+    if (allowance === undefined || this.#keys.add(entriesOf(request), allowance)) execute(request, done);
     else {
-      // A retry must still get its response, or the quota would keep clients from resolving unknown outcomes.
+      // A retry must still get its response, or the allowance would keep clients from resolving unknown outcomes.
       execute(withExistingKey(request), (result) =>
-        done(lacksKey(result) ? this.#exceeded(`${quota} new keys and holds per minute`) : result),
+        done(lacksKey(result) ? this.#exceeded(`${allowance} new keys and holds per minute`) : result),
       );
     }
   }
 }
 
-/** The distinct things that were charged to one quota in the current period. */
+/** The distinct things that were charged to one allowance in the current period. */
 class Charges {
   #names = new Set<string>();
   /** By `performance.now()`. */
   #periodStart = -Infinity;
 
-  /** Charges all of `names`, each once per period. Returns false and charges none if that would exceed `quota`. */
-  add(names: readonly string[], quota: number): boolean {
+  /** Charges all of `names`, each once per period. Returns false and charges none if that would exceed `allowance`. */
+  add(names: readonly string[], allowance: number): boolean {
     const now = performance.now();
-    if (now - this.#periodStart >= QUOTA_PERIOD_MS) [this.#names, this.#periodStart] = [new Set(), now];
+    if (now - this.#periodStart >= ALLOWANCE_PERIOD_MS) [this.#names, this.#periodStart] = [new Set(), now];
     const fresh = names.filter((name) => !this.#names.has(name));
-    if (fresh.length > 0 && this.#names.size + fresh.length > quota) return false;
+    if (fresh.length > 0 && this.#names.size + fresh.length > allowance) return false;
     for (const name of fresh) this.#names.add(name);
     return true;
   }
