@@ -126,6 +126,21 @@ test('no files import each other in a cycle, not even for types', (t) => {
   t.deepEqual(cycles, []);
 });
 
+test("only the kinds and the protocol bindings compare an operation's type", (t) => {
+  const isKind = ({ path }: Source) => path.startsWith('counter/ops/');
+  const types = sources.filter(isKind).map(({ code }) => /\btype: '([\w-]+)'/.exec(code)?.[1]);
+  t.true(types.includes('if-unchanged') && !types.includes(undefined));
+  const type = `'(${types.join('|')})'`;
+  // A comparison, a case, a list of types, or a test for a field that only some kinds have.
+  const comparison = new RegExp(`([tT]ype [!=]== |case |(?<!\\w)\\[)${type}|' in operation\\b`, 'g');
+  // The content of an entry can have the type 'hold' too.
+  const ofContent = /\b(content|hold)\??\.type [!=]== 'hold'/g;
+  const offenders = sources
+    .filter((source) => !isKind(source) && !['http', 'resp'].includes(source.layer))
+    .flatMap(({ path, code }) => (code.replace(ofContent, '').match(comparison) ?? []).map((found) => `${path}: ${found}`));
+  t.deepEqual(offenders, []);
+});
+
 test('pure code imports only pure code', (t) => {
   for (const source of sources.filter(({ layer }) => PURE.includes(layer))) {
     for (const name of source.imports) {

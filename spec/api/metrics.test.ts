@@ -2,6 +2,8 @@ import test from 'ava';
 import { metered, ProtocolMetrics } from '../../src/api/metrics.ts';
 import { GET_HOLD } from '../../src/counter/ops/get-hold.ts';
 import { ApiCluster, all, COMMIT, EXTEND, onHold, part, place, VOID } from './cluster.ts';
+import { GET } from '../../src/counter/ops/get.ts';
+import { add } from '../counter/operations.ts';
 
 const NONE = { counted: 0, refused: 0, 'not-counted': 0, unknown: 0 };
 
@@ -34,4 +36,15 @@ test('operations on holds are counted by kind and outcome, and a lookup is a rea
   });
   t.deepEqual(metrics.changes, { ...NONE, counted: 3, refused: 2, recorded: 0 });
   t.deepEqual(metrics.reads.linearizable, { answered: 1, failed: 0 });
+});
+
+test('a read in a transaction counts as a read, and does not make its counter hot', (t) => {
+  const [api, metrics] = [new ApiCluster(), new ProtocolMetrics()];
+  const execute = metered(api.executeAt('a'), metrics);
+  api.run({ type: 'operations', counter: 'only read', operations: [GET] }, execute);
+  api.run({ type: 'operations', counter: 'mixed', operations: [GET, add(1n), GET, add(1n, 1n)] }, execute);
+  t.deepEqual(metrics.changes, { ...NONE, counted: 1, refused: 1, recorded: 0 });
+  t.deepEqual(metrics.reads.linearizable, { answered: 3, failed: 0 });
+  const hottest = JSON.stringify(metrics.activity.top(5, () => true).hottest);
+  t.deepEqual([hottest.includes('mixed'), hottest.includes('only read')], [true, false]);
 });

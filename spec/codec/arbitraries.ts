@@ -312,7 +312,7 @@ export const operations: Generators<Operation> = {
   restore: fc.record({ type: fc.constant('restore'), value, overwrite: fc.boolean() }),
 };
 const ttl = fc.nat(MAX_HOLD_TTL_MS);
-const entryOperations: Generators<EntryOperation> = {
+export const entryOperations: Generators<EntryOperation> = {
   hold: fc.oneof(
     fc.record({
       type: fc.constant('hold'),
@@ -351,7 +351,7 @@ const entryOperations: Generators<EntryOperation> = {
   }),
 };
 const operation: fc.Arbitrary<Operation> = fc.oneof(...Object.values(operations));
-const key: fc.Arbitrary<Key> = fc.record(
+export const key: fc.Arbitrary<Key> = fc.record(
   {
     id: entryId,
     digest,

@@ -1,4 +1,5 @@
 /** What the state machine does for scripts: their net effect, and the operation that commits it (docs/protocol.md, "Scripts"). */
+import { deepStrictEqual, throws } from 'node:assert/strict';
 import test from 'ava';
 import fc from 'fast-check';
 import { isSupported, NO_EFFECT, withOperation, writesOf } from '../../src/counter/net-effect.ts';
@@ -20,6 +21,7 @@ import {
 } from '../../src/counter/value.ts';
 import { at, opsBatch, resultsIn, run, sumBatch } from './batches.ts';
 import { add, hold, ifUnchanged, limit, PLAIN, rate, window } from './operations.ts';
+import { operations as generators } from '../codec/arbitraries.ts';
 
 const START = 10_000;
 const small = fc.bigInt(-3n, 4n);
@@ -107,6 +109,24 @@ test('the net effect of any commands leaves the same value as the commands do, i
     { numRuns: 3_000 },
   );
 });
+
+// The compiler demands a generator for every kind, so a new kind gets this test too.
+for (const [type, generator] of Object.entries<fc.Arbitrary<Operation>>(generators)) {
+  test(`${type} leaves the same value from a script as it does directly, unless scripts reject it`, (t) => {
+    const around = fc.array(command, { maxLength: 1 });
+    fc.assert(
+      fc.property(situation, around, generator, around, ({ value, now }, first, operation, last) => {
+        const inScript = () => runScript(value, [...first, operation, ...last], now);
+        if (!isSupported(operation)) return throws(inScript, /scripts cannot run/);
+        const { value: direct, writes } = inScript();
+        const committed = applyOperation(value, ifUnchanged(value, ...writes), now).value;
+        deepStrictEqual(comparable(valueAt(committed, now), value), comparable(direct, value));
+      }),
+      { numRuns: 300 },
+    );
+    t.pass();
+  });
+}
 
 test('scripts cannot tell two values apart unless the change between them is detected', (t) => {
   const seen = new Map<string, Value>();

@@ -147,7 +147,7 @@ export const SCRIPTED_SCRIPTS_MUTANTS: readonly TestedMutant[] = [
     name: 'the net effect of a SET is an addition, which keeps the meters',
     breaks: 'Scripts, 2',
     file: NET_EFFECT,
-    from: " || operation.type === 'set'",
+    from: " || own.total === 'replaced'",
     to: '',
     test: NET_EFFECT_TEST,
   },

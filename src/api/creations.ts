@@ -1,6 +1,6 @@
 /** Which rows a write may create. Both a token's allowances and a full disk restrict that. */
 import type { Key } from '../counter/entry.ts';
-import { type BatchedOperation, createsNothing } from '../counter/operation.ts';
+import { type BatchedOperation, createsNothing, entryKindOf } from '../counter/operation.ts';
 import type { Request, WriteRequest } from './execute.ts';
 
 export function isWrite(request: Request): request is WriteRequest {
@@ -19,8 +19,9 @@ export function mayStoreRecord(request: WriteRequest, now: number): boolean {
   );
 }
 
-function mayStoreEntry({ type }: BatchedOperation): boolean {
-  return type !== 'get-hold' && type !== 'extend-hold';
+/** `operation` has a key. Unless it manages its entry itself, its response is stored. */
+function mayStoreEntry(operation: BatchedOperation): boolean {
+  return entryKindOf(operation)?.mayCreateEntry ?? true;
 }
 
 /** Identifies each entry that `request` may create. */
@@ -33,8 +34,8 @@ export function entriesOf(request: WriteRequest): readonly string[] {
 }
 
 export function endsHold(request: WriteRequest): boolean {
-  const type = request.type === 'operations' ? request.operations[0]?.type : undefined;
-  return type === 'commit-hold' || type === 'void-hold';
+  const first = request.type === 'operations' ? request.operations[0] : undefined;
+  return first !== undefined && entryKindOf(first)?.endsHold === true;
 }
 
 export function withExistingKey(request: WriteRequest, flags: Pick<Key, 'mustBeRetry'> = {}): WriteRequest {

@@ -2,7 +2,7 @@
  * Admits writes while a node is down to its disk reserve (docs/operations.md, "A full disk"). Only the node that receives
  * a request checks it. Whatever was admitted is then replicated, recovered and purged as usual, out of the reserve.
  */
-import { applyOperation } from '../counter/operation.ts';
+import { applyOperation, isEntryOperation, kindOf } from '../counter/operation.ts';
 import type { Value } from '../counter/value.ts';
 import { countersOf, endsHold, mayStoreRecord, withExistingKey } from './creations.ts';
 import type { Result, Unavailable, WriteRequest } from './execute.ts';
@@ -58,7 +58,7 @@ function takesSpace(value: Value | null): boolean {
 function deletesCounter(request: WriteRequest, rows: LocalRows, now: number): boolean {
   if (request.type !== 'operations' || request.operations.length > 1) return false;
   const [operation] = request.operations;
-  if (operation?.type !== 'delete') return false;
+  if (operation === undefined || isEntryOperation(operation) || !kindOf(operation).freesSpace) return false;
   const value = rows.peek(request.counter);
   return value !== null && takesSpace(value) && applyOperation(value, operation, now).type === 'counted';
 }

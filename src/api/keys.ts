@@ -4,7 +4,7 @@ import { hash } from 'node:crypto';
 import { ByteWriter } from '../bytes.ts';
 import { digestFrom, HASH_LENGTH } from '../counter/digest.ts';
 import { ID_LENGTH, type Key, NAMESPACES } from '../counter/entry.ts';
-import { type AnyOperation, encodeOperation, type KeyedOperation } from '../counter/operation.ts';
+import { type AnyOperation, boundsIn, encodeOperation, identityOf, type KeyedOperation } from '../counter/operation.ts';
 import { int64Add } from '../counter/ops/add.ts';
 import type { PlaceHold } from '../counter/ops/hold.ts';
 import { MAX_KEY_BYTES, MAX_SEQUENCE_LEAD_MS, SEQUENCE_RETENTION_MS } from '../limits.ts';
@@ -51,7 +51,7 @@ const writer = new ByteWriter();
 /** The digest of a request for one counter. See src/counter/digest.ts. */
 export function digestOf(operation: AnyOperation): string {
   const legacy = hashOf([operation]);
-  const bare = withoutBounds(operation);
+  const bare = identityOf(operation);
   return bare === operation ? legacy : digestFrom(hashOf([bare]), legacy);
 }
 
@@ -59,25 +59,6 @@ export function digestOf(operation: AnyOperation): string {
 export function digestOfParts(holds: readonly PlaceHold[], names: readonly string[]): string {
   const amounts = holds.map(({ amount }) => int64Add(amount));
   return digestFrom(hashOf(amounts, names), hashOf(holds, names));
-}
-
-const UNBOUNDED = { min: null, max: null, limits: [], expiry: null } as const;
-
-/** Leaves out what may change between a request and its retry, for example because the customer's plan did. */
-function withoutBounds(operation: AnyOperation): AnyOperation {
-  switch (operation.type) {
-    case 'add': {
-      const { min, max, limits, expiry, saturates } = operation;
-      const isBare = min === null && max === null && limits.length === 0 && expiry === null && !saturates;
-      return isBare ? operation : { ...operation, ...UNBOUNDED, saturates: false };
-    }
-    case 'hold':
-      return { ...operation, ...UNBOUNDED, ttl: 0 };
-    case 'set':
-      return { ...operation, expiry: { type: 'never' } };
-    default:
-      return operation;
-  }
 }
 
 /** The periods of calendar limits are left out, or a retry after midnight would look like a different request. */
@@ -89,11 +70,13 @@ function hashOf(operations: readonly AnyOperation[], names: readonly string[] = 
 }
 
 function withoutPeriods(operation: AnyOperation): AnyOperation {
-  if (!('limits' in operation) || operation.limits.every(({ type }) => type !== 'calendar')) return operation;
-  const limits = operation.limits.map((one) =>
+  const bounded = boundsIn(operation);
+  if (bounded === null || bounded.limits.every(({ type }) => type !== 'calendar')) return operation;
+  const limits = bounded.limits.map((one) =>
     one.type === 'calendar' ? { ...one, ends: [0, 0] as const } : one,
   );
-  return { ...operation, limits };
+  const timeless = { ...bounded, limits };
+  return timeless;
 }
 
 export function withKey(

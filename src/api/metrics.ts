@@ -4,6 +4,7 @@ import { Activity } from './activity.ts';
 import type { AppliedReply, Execute, Request, Result } from './execute.ts';
 import { History } from './history.ts';
 import { lacksKey } from './reasons.ts';
+import { type BatchedOperation, boundsIn, entryKindOf, isOptimistic, isWriteOperation } from '../counter/operation.ts';
 
 /** The same names as in the `Counter-Outcome` header. Only a sum can be `recorded` instead. */
 const noOutcomes = () => ({ counted: 0, refused: 0, 'not-counted': 0, unknown: 0 });
@@ -106,19 +107,22 @@ export function metered(execute: Execute, metrics: ProtocolMetrics): Execute {
     execute(request, (result) => {
       const seconds = (performance.now() - start) / 1_000;
       metrics.waiting -= count;
-      if (isLinearizableRead(request)) {
+      const readCount = readsIn(request);
+      const writeCount = count - readCount;
+      if (readCount > 0) {
         reads.linearizable[result.type === 'read' || result.type === 'applied' ? 'answered' : 'failed'] +=
-          count;
-        readTimes.add(seconds, count);
-      } else if (!isOverAllowance(request, result) && !isConflict(request, result)) {
+          readCount;
+        readTimes.add(seconds, readCount);
+      }
+      if (writeCount > 0 && !isOverAllowance(request, result) && !isConflict(request, result)) {
         const { counted, refused } = changes;
-        countWrites(metrics, request, result, count);
-        changeTimes.add(seconds, count);
+        countWrites(metrics, request, result, writeCount);
+        changeTimes.add(seconds, writeCount);
         const rejected = changes.refused - refused;
         const decided = changes.counted - counted + rejected;
         metrics.decided += decided;
         metrics.decidedSeconds += seconds * decided;
-        recordActivity(activity, request, result, count, rejected);
+        recordActivity(activity, request, result, writeCount, rejected);
       }
       done(result);
     });
@@ -129,10 +133,12 @@ function commandsIn(request: Request): number {
   return request.type === 'operations' ? request.operations.length * (request.merged ?? 1) : 1;
 }
 
-function isLinearizableRead(request: Request): boolean {
-  if (request.type !== 'operations') return request.type === 'linearizable read';
-  const first = request.operations[0];
-  return first?.type === 'if-unchanged' ? first.writes.length === 0 : first?.type === 'get-hold';
+/** How many of those commands are linearizable reads. A transaction can have both reads and writes. */
+function readsIn(request: Request): number {
+  if (request.type !== 'operations') return request.type === 'linearizable read' ? 1 : 0;
+  let reads = 0;
+  for (const operation of request.operations) if (!isWriteOperation(operation)) reads += 1;
+  return reads * (request.merged ?? 1);
 }
 
 /** Whether the request only found out that its token's allowance of new keys applies to it. */
@@ -143,27 +149,25 @@ function isOverAllowance(request: Request, result: Result): boolean {
 
 /** Whether scripts ran against an outdated value. They are counted when they have run again. */
 function isConflict(request: Request, result: Result): boolean {
-  if (request.type !== 'operations' || request.operations[0]?.type !== 'if-unchanged') return false;
-  return result.type === 'applied' && outcomeOf(result) === 'refused';
+  if (request.type !== 'operations' || result.type !== 'applied') return false;
+  return outcomeOf(result) === 'refused' && request.operations.some(isOptimistic);
 }
-
-const HOLD_OPERATIONS = new Map<string | undefined, keyof ProtocolMetrics['holds']>([
-  ['hold', 'place'],
-  ['commit-hold', 'commit'],
-  ['void-hold', 'void'],
-  ['extend-hold', 'extend'],
-]);
 
 function countWrites(metrics: ProtocolMetrics, request: Request, result: Result, count: number): void {
   const { changes } = metrics;
   if (result.type === 'recorded') changes.recorded += count;
   else if (result.type !== 'applied') changes[outcomeOf(result)] += count;
-  else for (const reply of result.replies) changes[outcomeOfReply(reply)] += count / result.replies.length;
+  else if (request.type === 'operations') {
+    const { operations, merged = 1 } = request;
+    for (let at = 0; at < operations.length; at += 1)
+      if (isWriteOperation(operations[at] as BatchedOperation))
+        changes[outcomeOfReply(result.replies[at] as AppliedReply)] += merged;
+  }
 
   if (request.type === 'all or nothing') metrics.allOrNothing[outcomeOf(result)] += 1;
   else if (request.type === 'operations' && request.operations[0]?.key !== undefined) {
-    const operation = HOLD_OPERATIONS.get(request.operations[0].type);
-    if (operation !== undefined) metrics.holds[operation][outcomeOf(result)] += 1;
+    const label = entryKindOf(request.operations[0])?.holdMetric;
+    if (label) metrics.holds[label][outcomeOf(result)] += 1;
   }
 }
 
@@ -177,12 +181,12 @@ function recordActivity(
 ): void {
   if (request.type === 'sum') activity.record(request.counter, count, rejected, null);
   else if (request.type === 'operations') {
-    const last = request.operations.at(-1);
+    const last = request.operations.at(-1) as BatchedOperation;
     activity.record(
       request.counter,
       count,
       rejected,
-      last?.type === 'add' || last?.type === 'hold' ? last : null,
+      boundsIn(last),
     );
   } else if (request.type === 'all or nothing') {
     const cause = result.type === 'none' || result.type === 'ended' ? result.cause.part.name : null;

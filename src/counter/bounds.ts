@@ -38,6 +38,8 @@ export interface Bounds {
   readonly expiry: Expiry | null;
 }
 
+export const UNBOUNDED: Bounds = { min: null, max: null, limits: [], expiry: null };
+
 /** The same bounds, with the calendar periods of `now`. */
 export function boundsAt<B extends Bounds>(bounds: B, now: number): B {
   if (!bounds.limits.some(({ type }) => type === 'calendar')) return bounds;

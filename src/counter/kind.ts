@@ -1,8 +1,12 @@
-/** The contracts that the files in ops/ implement. */
+/**
+ * The contracts that the files in ops/ implement. A kind is the only source of facts about its operations, and no member
+ * has a default, so the compiler demands each of them from a new kind.
+ */
 import type { ByteReader, ByteWriter } from '../bytes.ts';
+import type { Bounds } from './bounds.ts';
 import type { Content, Key } from './entry.ts';
 import type { OperationResult } from './result.ts';
-import type { Value } from './value.ts';
+import type { Expiry, Value } from './value.ts';
 import type { ClusterVersion } from './version.ts';
 
 /** What all kinds of operations have. `O` is the operation's plain data type, tagged by `type`. */
@@ -11,6 +15,15 @@ export interface AnyKind<O extends { readonly type: string }> {
   readonly code: number;
   /** The permission that a client needs. A `read` operation must never change the value. */
   readonly right: 'read' | 'add' | 'admin';
+  /** Whether the operation can change the value or an entry. If not, metrics count it as a read. */
+  isWrite(operation: O): boolean;
+  /** The operation itself if it has bounds, which the dashboard shows, and otherwise null. */
+  bounds(operation: O): (O & Bounds) | null;
+  /**
+   * What a retry with the same key must repeat: the operation without its bounds and expiry, which may change between
+   * attempts, as when a customer's plan does. Stored digests depend on it, so it must never change within a major version.
+   */
+  identity(operation: O): O;
   /** Writes every field except `type`. Idempotency keys detect reuse by a hash of these bytes. */
   encode(to: ByteWriter, operation: O): void;
   /** Throws a MalformedError on invalid bytes. */
@@ -25,16 +38,56 @@ export interface Kind<O extends { readonly type: string }> extends AnyKind<O> {
    * behavior must depend on `version`.
    */
   apply(value: Value, operation: O, now: number, version: ClusterVersion): OperationResult;
-  /** Whether this operation leaves every value unchanged. By default, that is so if its `right` is `read`. */
-  isReadOnly?(operation: O): boolean;
   /** Whether the operation can set a TTL or start a rate limit window. If so, it needs a synchronized clock. */
   setsExpiry(operation: O): boolean;
+  /**
+   * What the operation does when it runs into its bounds or conditions, or null if it has none. One that probably will is
+   * first evaluated against a read, which writes nothing. Null is always safe.
+   */
+  whenBlocked(operation: O): 'rejects' | 'saturates' | null;
+  /** What a script commits in place of the operation if it succeeds. With null, scripts reject the operation. */
+  inScript(operation: O): ScriptEffect | null;
+  /** Whether a success deletes the counter. A node with a full disk then admits the operation even with a new key. */
+  readonly freesSpace: boolean;
+  /** Null unless the operation was computed from a guess of the value, so that its origin retries it after a rejection. */
+  readonly optimistic: Optimistic<O> | null;
 }
 
-/** A kind of operation that reads and writes an entry itself. It always has a key, and only the proposer runs it. */
+/**
+ * An operation has such an effect only if it doesn't depend on meters, and changes nothing when it is rejected.
+ * spec/counter/scripts.test.ts compares the declared effect of every kind with its `apply`.
+ */
+export interface ScriptEffect {
+  /** `added` keeps the meters, `replaced` clears them, and `deleted` also drops the holds. Amounts come from the result. */
+  readonly total: 'kept' | 'added' | 'replaced' | 'deleted';
+  readonly expiry: Expiry | null;
+}
+
+/** Null for the expiries of the HTTP API, which depend on meters or take effect even in a rejection. */
+export function scriptEffect(total: ScriptEffect['total'], expiry: Expiry | null): ScriptEffect | null {
+  return expiry?.type === 'window' || expiry?.type === 'idle' ? null : { total, expiry };
+}
+
+/** See docs/protocol.md, "Scripts". */
+export interface Optimistic<O> {
+  /** Whether the guess differs from `value`. */
+  isOutdated(value: Value, operation: O): boolean;
+  /** Whether the proposer must then reserve the counter's next vote for the retry. */
+  reserves(operation: O): boolean;
+}
+
+/** A kind of operation that reads and writes an entry itself. It always has a key, only the proposer runs it, and scripts can't. */
 export interface EntryKind<O extends { readonly type: string }> extends AnyKind<O> {
+  /** Whether `apply` can write an entry where there is none. A token's allowance and a full disk restrict that. */
+  readonly mayCreateEntry: boolean;
   /** Lets the operation create its entry even if the node is full. */
-  readonly ignoresMaxKeys?: true;
+  readonly ignoresMaxKeys: boolean;
+  /** Whether a success releases a hold. Neither an allowance nor a full disk may prevent that. */
+  readonly endsHold: boolean;
+  /** Its label in the metrics of holds, or null if they don't count it. */
+  readonly holdMetric: 'place' | 'commit' | 'void' | 'extend' | null;
+  /** The form in which to send the operation while the cluster version is 1.0. */
+  downgraded(operation: O): O;
   /** `value` has already been expired as of `input.now`. */
   apply(value: Value, operation: O, input: EntryInput): EntryOutcome;
 }

@@ -1,5 +1,5 @@
 /** Reduces any number of operations on a known value to a few writes that have the same effect on it. */
-import type { Operation } from './operation.ts';
+import { type AnyOperation, effectInScript, type Operation } from './operation.ts';
 import { DELETE } from './ops/delete.ts';
 import type { Write } from './ops/if-unchanged.ts';
 import type { OperationResult } from './result.ts';
@@ -26,13 +26,12 @@ export const NO_EFFECT: NetEffect = {
   expiry: null,
 };
 
-/** Whether `withOperation` can handle `operation`: it must neither read nor write meters, entries or holds. */
-export function isSupported(operation: Operation): boolean {
-  if (operation.type === 'add') return operation.limits.length === 0;
-  return operation.type !== 'restore' && operation.type !== 'if-unchanged';
+/** Whether scripts can run `operation`. */
+export function isSupported(operation: AnyOperation): boolean {
+  return effectInScript(operation) !== null;
 }
 
-/** Adds a supported operation from a Redis command, which was applied to `before` at `now` and had `result`. */
+/** Adds an operation that was applied to `before` at `now` and had `result`. Throws a TypeError unless it `isSupported`. */
 export function withOperation(
   effect: NetEffect,
   operation: Operation,
@@ -40,15 +39,17 @@ export function withOperation(
   result: OperationResult,
   now: number,
 ): NetEffect {
+  const own = effectInScript(operation);
+  if (own === null) throw new TypeError(`scripts cannot run this ${operation.type} operation`);
   if (result.type !== 'counted') return effect;
-  if (operation.type === 'delete') return { ...NO_EFFECT, deletes: true };
-  if (!('expiry' in operation)) return effect;
+  if (own.total === 'deleted') return { ...NO_EFFECT, deletes: true };
+  if (own.total === 'kept' && own.expiry === null) return effect;
   const { deletes, expires } = effect;
   const { total, period } = result.value;
   if (period !== null && period.ends <= now) return { ...NO_EFFECT, deletes, expires: true };
-  const replaces = effect.replaces || operation.type === 'set';
-  const added = operation.type === 'expire' ? effect.amount : (effect.amount ?? 0n) + result.applied;
-  const expiry = newExpiry(operation.expiry, valueAt(before, now), now) ?? effect.expiry;
+  const replaces = effect.replaces || own.total === 'replaced';
+  const added = own.total === 'kept' ? effect.amount : (effect.amount ?? 0n) + result.applied;
+  const expiry = newExpiry(own.expiry, valueAt(before, now), now) ?? effect.expiry;
   return { deletes, expires, amount: replaces ? total : added, replaces, expiry };
 }
 

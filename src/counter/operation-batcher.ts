@@ -21,6 +21,7 @@ import {
   type KeyedOperation,
   mayBeRejected,
   type Operation,
+  reserves,
   setsExpiry,
 } from './operation.ts';
 import type { OperationResult } from './result.ts';
@@ -418,10 +419,6 @@ export class OperationBatcher {
     const kept = this.#queue?.filter(isKept) ?? [];
     this.#queue = kept.length === 0 ? null : kept;
   }
-}
-
-function reserves(operation: Operation): boolean {
-  return operation.type === 'if-unchanged' && operation.reserves;
 }
 
 /** The longest prefix of `queue` that is within the batch limit and doesn't split a transaction. */

@@ -3,9 +3,10 @@
  * total stays at or below 300". Each kind has one file in ops/, and CONTRIBUTING.md describes how to add another.
  */
 import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
+import type { Bounds } from './bounds.ts';
 import type { Key } from './entry.ts';
-import type { AnyKind, EntryInput, EntryKind, EntryOutcome, Kind } from './kind.ts';
-import { add, isInt64Add } from './ops/add.ts';
+import type { AnyKind, EntryInput, EntryKind, EntryOutcome, Kind, ScriptEffect } from './kind.ts';
+import { add } from './ops/add.ts';
 import { commitHold } from './ops/commit-hold.ts';
 import { remove } from './ops/delete.ts';
 import { expire } from './ops/expire.ts';
@@ -59,7 +60,7 @@ const entryKindsByType: {
 const ALL_KINDS: Readonly<Record<AnyOperation['type'], AnyKind<AnyOperation>>> = { ...KINDS, ...ENTRY_KINDS };
 const byCode = new Map(Object.values(ALL_KINDS).map((kind) => [kind.code, kind]));
 
-function kindOf({ type }: Operation): Kind<Operation> {
+export function kindOf({ type }: Operation): Kind<Operation> {
   return byType[type];
 }
 
@@ -67,8 +68,20 @@ export function isEntryOperation(operation: AnyOperation): operation is EntryOpe
   return operation.type in ENTRY_KINDS;
 }
 
+/** Null if `operation` is not an entry operation. */
+export function entryKindOf(operation: AnyOperation): EntryKind<EntryOperation> | null {
+  return isEntryOperation(operation) ? entryKindsByType[operation.type] : null;
+}
+
 export function ignoresMaxKeys(operation: AnyOperation): boolean {
-  return isEntryOperation(operation) && entryKindsByType[operation.type].ignoresMaxKeys === true;
+  return entryKindOf(operation)?.ignoresMaxKeys ?? false;
+}
+
+/** See `EntryKind.downgraded`. */
+export function downgraded(operation: AnyOperation): AnyOperation {
+  if (!isEntryOperation(operation)) return operation;
+  const kind: EntryKind<EntryOperation> = entryKindsByType[operation.type];
+  return kind.downgraded(operation);
 }
 
 export function applyEntryOperation(
@@ -95,17 +108,43 @@ export function rightFor({ type }: AnyOperation): AnyKind<AnyOperation>['right']
   return ALL_KINDS[type].right;
 }
 
-/** Whether `operation` leaves every value unchanged. */
-export function isReadOnly(operation: Operation): boolean {
+export function isWriteOperation(operation: AnyOperation): boolean {
+  return ALL_KINDS[operation.type].isWrite(operation);
+}
+
+export function boundsIn(operation: AnyOperation): (AnyOperation & Bounds) | null {
+  return ALL_KINDS[operation.type].bounds(operation);
+}
+
+export function identityOf(operation: AnyOperation): AnyOperation {
+  return ALL_KINDS[operation.type].identity(operation);
+}
+
+/** Null if scripts can't run `operation`. They commit with the `add` permission, so they can't do what needs `admin`. */
+export function effectInScript(operation: AnyOperation): ScriptEffect | null {
+  if (isEntryOperation(operation)) return null;
   const kind = kindOf(operation);
-  return kind.isReadOnly?.(operation) ?? kind.right === 'read';
+  return kind.right === 'admin' ? null : kind.inScript(operation);
+}
+
+/** Whether a rejection of `operation` only makes its origin try again. */
+export function isOptimistic(operation: AnyOperation): boolean {
+  return !isEntryOperation(operation) && kindOf(operation).optimistic !== null;
+}
+
+/** Whether a rejection of `operation` reserves the counter's next vote for its retry. */
+export function reserves(operation: Operation): boolean {
+  return kindOf(operation).optimistic?.reserves(operation) ?? false;
+}
+
+/** Whether a read can always stand in for `operation`. */
+export function isReadOnly(operation: Operation): boolean {
+  return !isWriteOperation(operation) && !reserves(operation);
 }
 
 /** Whether `operation` has a bound or a condition that a client can run into. */
 export function mayBeRejected(operation: Operation): boolean {
-  if (operation.type === 'add') return !isInt64Add(operation);
-  // A script's conflict must reach the proposer, which reserves a vote for its retry.
-  return 'only' in operation && operation.only.length > 0;
+  return kindOf(operation).whenBlocked(operation) !== null;
 }
 
 /**
@@ -118,10 +157,11 @@ export function isPureRejection(
   now: number,
   version: ClusterVersion = LATEST_VERSION,
 ): boolean {
-  if (!mayBeRejected(operation)) return false;
+  const whenBlocked = kindOf(operation).whenBlocked(operation);
+  if (whenBlocked === null) return false;
   const before = valueAt(value, now, version);
   const result = kindOf(operation).apply(before, operation, now, version);
-  const isRejected = result.type !== 'counted' || (operation.type === 'add' && operation.saturates);
+  const isRejected = result.type !== 'counted' || whenBlocked === 'saturates';
   return isRejected && isSameValue(before, result.value);
 }
 

@@ -8,8 +8,9 @@ import {
   LOWEST,
   roomAbove,
   roomBelow,
+  UNBOUNDED,
 } from '../bounds.ts';
-import type { Kind } from '../kind.ts';
+import { type Kind, scriptEffect } from '../kind.ts';
 import { type OperationResult, rejected } from '../result.ts';
 import {
   type Condition,
@@ -56,11 +57,24 @@ export function int64Add(amount: bigint, times = 1): Add {
 export const add: Kind<Add> = {
   code: 0,
   right: 'add',
+  isWrite: () => true,
+  bounds: (operation) => operation,
+  identity,
+  whenBlocked: (operation) => operation.saturates ? 'saturates' : formOf(operation) === INT64 ? null : 'rejects',
+  inScript: ({ limits, expiry }) => (limits.length > 0 ? null : scriptEffect('added', expiry)),
+  freesSpace: false,
+  optimistic: null,
   apply,
   setsExpiry: ({ limits, expiry }) => limits.length > 0 || setsTtl(expiry),
   encode,
   decode,
 };
+
+function identity(operation: Add): Add {
+  const { min, max, limits, expiry, saturates } = operation;
+  const isBare = min === null && max === null && limits.length === 0 && expiry === null && !saturates;
+  return isBare ? operation : { ...operation, ...UNBOUNDED, saturates: false };
+}
 
 function apply(value: Value, operation: Add, now: number, version: ClusterVersion): OperationResult {
   const { only, expiry, saturates } = operation;
@@ -97,10 +111,6 @@ function formOf({ min, max, saturates, limits, expiry, only }: Add): number {
   if (saturates) return SATURATING;
   const isPlain = limits.length === 0 && expiry === null && only.length === 0;
   return isPlain && min === LOWEST && max === HIGHEST ? INT64 : BOUNDED;
-}
-
-export function isInt64Add(operation: Add): boolean {
-  return formOf(operation) === INT64;
 }
 
 function encode(to: ByteWriter, operation: Add): void {

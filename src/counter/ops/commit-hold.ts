@@ -26,6 +26,14 @@ const [IS_FORCED, HAS_PLACEMENT] = [1, 2];
 export const commitHold: EntryKind<CommitHold> = {
   code: 8,
   right: 'add',
+  isWrite: () => true,
+  bounds: () => null,
+  identity: (operation) => operation,
+  mayCreateEntry: true,
+  ignoresMaxKeys: false,
+  endsHold: true,
+  holdMetric: 'commit',
+  downgraded: (operation) => operation,
   apply,
   encode(to, { amount, force, placedAt }) {
     to.optional(amount, (one) => to.integer(one));

@@ -1,4 +1,4 @@
-import type { Kind } from '../kind.ts';
+import { type Kind, scriptEffect } from '../kind.ts';
 import { rejected, succeeded } from '../result.ts';
 import { type Condition, decodeConditions, encodeConditions, meets, NOTHING } from '../value.ts';
 
@@ -14,6 +14,13 @@ export const DELETE: Delete = { type: 'delete' };
 export const remove: Kind<Delete> = {
   code: 3,
   right: 'add',
+  isWrite: () => true,
+  bounds: () => null,
+  identity: (operation) => operation,
+  whenBlocked: ({ only = [] }) => (only.length > 0 ? 'rejects' : null),
+  inScript: () => scriptEffect('deleted', null),
+  freesSpace: true,
+  optimistic: null,
   apply: (value, { only = [] }) =>
     meets(value, only, null) ? succeeded(value, NOTHING) : rejected('not met', value),
   setsExpiry: () => false,

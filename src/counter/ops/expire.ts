@@ -1,4 +1,4 @@
-import type { Kind } from '../kind.ts';
+import { type Kind, scriptEffect } from '../kind.ts';
 import { rejected, succeeded } from '../result.ts';
 import {
   type Condition,
@@ -23,6 +23,13 @@ export interface Expire {
 export const expire: Kind<Expire> = {
   code: 2,
   right: 'add',
+  isWrite: () => true,
+  bounds: () => null,
+  identity: (operation) => operation,
+  whenBlocked: ({ only }) => (only.length > 0 ? 'rejects' : null),
+  inScript: ({ expiry }) => expiry && scriptEffect('kept', expiry),
+  freesSpace: false,
+  optimistic: null,
   apply(value, { expiry, only }, now) {
     const period = periodAfter(value.period, expiry, now);
     if (!value.exists || !meets(value, only, period)) return rejected('not met', value);

@@ -14,6 +14,14 @@ export interface ExtendHold {
 export const extendHold: EntryKind<ExtendHold> = {
   code: 10,
   right: 'add',
+  isWrite: () => true,
+  bounds: () => null,
+  identity: (operation) => operation,
+  mayCreateEntry: false,
+  ignoresMaxKeys: false,
+  endsHold: false,
+  holdMetric: 'extend',
+  downgraded: (operation) => operation,
   apply(value, { ttl }, { now, key, content: hold, tag }) {
     if (hold?.type !== 'hold') return noHold(value, hold);
     const current = groupOf(value, hold);

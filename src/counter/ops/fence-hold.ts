@@ -11,7 +11,14 @@ export const FENCE = { type: 'fence-hold' } as const;
 export const fenceHold: EntryKind<typeof FENCE> = {
   code: 15,
   right: 'admin',
+  isWrite: () => true,
+  bounds: () => null,
+  identity: (operation) => operation,
+  mayCreateEntry: true,
   ignoresMaxKeys: true,
+  endsHold: false,
+  holdMetric: null,
+  downgraded: (operation) => operation,
   apply(value, _, { key, content }) {
     const write = content ?? rejectedHold(key.digest);
     const isOwn = isOwnHold(write, key.digest, true);

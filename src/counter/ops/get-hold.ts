@@ -8,6 +8,14 @@ export const GET_HOLD = { type: 'get-hold' } as const;
 export const getHold: EntryKind<typeof GET_HOLD> = {
   code: 11,
   right: 'read',
+  isWrite: () => false,
+  bounds: () => null,
+  identity: (operation) => operation,
+  mayCreateEntry: false,
+  ignoresMaxKeys: false,
+  endsHold: false,
+  holdMetric: null,
+  downgraded: (operation) => operation,
   apply: (value, _, { content }) =>
     content?.type === 'hold'
       ? { result: reported(succeeded(value, value), content) }

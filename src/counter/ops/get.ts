@@ -1,4 +1,4 @@
-import type { Kind } from '../kind.ts';
+import { type Kind, scriptEffect } from '../kind.ts';
 import { succeeded } from '../result.ts';
 
 /** Reads the value in order with other operations, as a read inside a transaction must. */
@@ -7,6 +7,13 @@ export const GET = { type: 'get' } as const;
 export const get: Kind<typeof GET> = {
   code: 4,
   right: 'read',
+  isWrite: () => false,
+  bounds: () => null,
+  identity: (operation) => operation,
+  whenBlocked: () => null,
+  inScript: () => scriptEffect('kept', null),
+  freesSpace: false,
+  optimistic: null,
   apply: (value) => succeeded(value, value),
   setsExpiry: () => false,
   encode() {},

@@ -1,5 +1,5 @@
 import { MAX_HOLD_TTL_MS } from '../../limits.ts';
-import { admit, type Bounds, decodeBounds, encodeBounds, isContention, ttlAfter } from '../bounds.ts';
+import { admit, type Bounds, decodeBounds, encodeBounds, isContention, ttlAfter, UNBOUNDED } from '../bounds.ts';
 import { decodeRequest, encodeRequest, type Hold, type WholeRequest } from '../entry.ts';
 import { expiryOf, groupFor, moved, unfinishedExpiry } from '../hold-groups.ts';
 import { groupOf, isOwnHold, rejectedHold, reported, reservationOf } from '../holds.ts';
@@ -34,6 +34,14 @@ const WITH_REQUEST = SCOPES.length;
 export const hold: EntryKind<PlaceHold> = {
   code: 7,
   right: 'add',
+  isWrite: () => true,
+  bounds: (operation) => operation,
+  identity: (operation) => ({ ...operation, ...UNBOUNDED, ttl: 0 }),
+  mayCreateEntry: true,
+  ignoresMaxKeys: false,
+  endsHold: false,
+  holdMetric: 'place',
+  downgraded: (operation) => operation,
   apply,
   encode(to, operation) {
     to.integer(operation.amount);

@@ -72,6 +72,17 @@ function kindOf({ type }: Write): Kind<Write> {
 export const ifUnchanged: Kind<IfUnchanged> = {
   code: 14,
   right: 'add',
+  isWrite: ({ writes }) => writes.length > 0,
+  bounds: () => null,
+  identity: (operation) => operation,
+  // A conflict must reach the proposer, which reserves a vote for the retry.
+  whenBlocked: () => null,
+  inScript: () => null,
+  freesSpace: false,
+  optimistic: {
+ isOutdated: (value, { expected }) => !isUnchanged(value, expected),
+ reserves: ({ reserves }) => reserves,
+ },
   apply(before, { expected, writes }, now, version) {
     if (!isUnchanged(before, expected)) return rejected('not met', before);
     let value = before;
@@ -79,7 +90,6 @@ export const ifUnchanged: Kind<IfUnchanged> = {
       value = kindOf(write).apply(valueAt(value, now, version), write, now, version).value;
     return succeeded(before, value);
   },
-  isReadOnly: ({ writes, reserves }) => writes.length === 0 && !reserves,
   setsExpiry: ({ writes }) => writes.some((write) => kindOf(write).setsExpiry(write)),
   encode(to, { expected, writes, reserves }) {
     to.optional(expected.total, (total) => to.integer(total));

@@ -2,6 +2,7 @@ import { MAX_TIME_MS } from '../../limits.ts';
 import { type Content, encodeContent, readContent } from '../entry.ts';
 import type { EntryKind } from '../kind.ts';
 import { rejected, succeeded } from '../result.ts';
+import { legacyDigest } from '../digest.ts';
 
 /**
  * Restores an entry from a backup. If the entry exists, the result is `not met`, and only `overwrite` replaces it. Give its
@@ -18,6 +19,14 @@ export interface RestoreEntry {
 export const restoreEntry: EntryKind<RestoreEntry> = {
   code: 12,
   right: 'admin',
+  isWrite: () => true,
+  bounds: () => null,
+  identity: (operation) => operation,
+  mayCreateEntry: true,
+  ignoresMaxKeys: false,
+  endsHold: false,
+  holdMetric: null,
+  downgraded,
   apply: (value, { content, expiresAt, overwrite }, input) => ({
     result: input.content === null ? succeeded(value, value) : rejected('not met', value),
     write: input.content === null || overwrite ? content : undefined,
@@ -35,3 +44,9 @@ export const restoreEntry: EntryKind<RestoreEntry> = {
     overwrite: from.choice(2, 'overwrite flag') === 1,
   }),
 };
+
+function downgraded(operation: RestoreEntry): RestoreEntry {
+  const { content } = operation;
+  if (content.digest === null) return operation;
+  return { ...operation, content: { ...content, digest: legacyDigest(content.digest) } };
+}

@@ -12,6 +12,13 @@ export interface Restore {
 export const restore: Kind<Restore> = {
   code: 5,
   right: 'admin',
+  isWrite: () => true,
+  bounds: () => null,
+  identity: (operation) => operation,
+  whenBlocked: () => null,
+  inScript: () => null,
+  freesSpace: false,
+  optimistic: null,
   apply: (current, { value, overwrite }) =>
     (current.exists || current.holds !== null) && !overwrite
       ? rejected('not met', current)

@@ -1,5 +1,5 @@
 import { heldOnlyIn } from '../hold-groups.ts';
-import type { Kind } from '../kind.ts';
+import { type Kind, scriptEffect } from '../kind.ts';
 import { rejected, succeeded } from '../result.ts';
 import {
   type Condition,
@@ -26,6 +26,13 @@ export interface SetValue {
 export const set: Kind<SetValue> = {
   code: 1,
   right: 'add',
+  isWrite: () => true,
+  bounds: () => null,
+  identity: (operation) => ({ ...operation, expiry: { type: 'never' } }),
+  whenBlocked: ({ only }) => (only.length > 0 ? 'rejects' : null),
+  inScript: ({ expiry }) => scriptEffect('replaced', expiry),
+  freesSpace: false,
+  optimistic: null,
   apply(value, { total, expiry, only }, now) {
     const period = periodAfter(value.period, expiry, now);
     if (!meets(value, only, period)) return rejected('not met', value);

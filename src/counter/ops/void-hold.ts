@@ -17,6 +17,14 @@ export interface VoidHold {
 export const voidHold: EntryKind<VoidHold> = {
   code: 9,
   right: 'add',
+  isWrite: () => true,
+  bounds: () => null,
+  identity: (operation) => operation,
+  mayCreateEntry: true,
+  ignoresMaxKeys: false,
+  endsHold: true,
+  holdMetric: 'void',
+  downgraded: (operation) => operation,
   apply(value, { isAbort }, { key, content }) {
     const hold = content ?? rejectedHold(isAbort ? key.digest : null);
     // Renewing another request's entry keeps a delayed hold of this one from being admitted when that entry expires.

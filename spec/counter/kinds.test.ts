@@ -1,0 +1,45 @@
+/** Compares what each kind declares with what its `apply` does. scripts.test.ts does that for `inScript`. */
+import { ok } from 'node:assert/strict';
+import test from 'ava';
+import fc from 'fast-check';
+import { isSupported } from '../../src/counter/net-effect.ts';
+import { type AnyOperation, applyEntryOperation, applyOperation, boundsIn, type EntryOperation, entryKindOf, isWriteOperation, kindOf, type Operation, rightFor } from '../../src/counter/operation.ts';
+import { hasTimes, isSameValue, NOTHING, type Value } from '../../src/counter/value.ts';
+import { LATEST_VERSION } from '../../src/counter/version.ts';
+import { content, entryOperations, key, operations } from '../codec/arbitraries.ts';
+
+const NOW = 10_000;
+const values = fc.constantFrom<Value>(NOTHING, { ...NOTHING, total: 3n, exists: true });
+
+function checkCommon(operation: AnyOperation, hasChanged: boolean): void {
+  ok(isWriteOperation(operation) || !hasChanged, 'isWrite');
+  ok(rightFor(operation) !== 'read' || !isWriteOperation(operation), 'right');
+  ok(boundsIn(operation) === ('limits' in operation ? operation : null), 'bounds');
+}
+
+for (const [type, generator] of Object.entries<fc.Arbitrary<Operation>>(operations)) {
+  test(`${type} does what its kind declares`, (t) => {
+    const property = fc.property(values, generator, (before, operation) => {
+      const [kind, result] = [kindOf(operation), applyOperation(before, operation, NOW)];
+      checkCommon(operation, !isSameValue(before, result.value));
+      ok(kind.setsExpiry(operation) || !hasTimes(result.value), 'setsExpiry');
+      ok(!kind.freesSpace || result.type !== 'counted' || !result.value.exists, 'freesSpace');
+    });
+    t.notThrows(() => fc.assert(property));
+  });
+}
+
+for (const [type, generator] of Object.entries<fc.Arbitrary<EntryOperation>>(entryOperations)) {
+  test(`${type} does what its kind declares, and scripts reject it`, (t) => {
+    const entries = fc.record({ key, content: fc.option(content, { freq: 2 }) });
+    const property = fc.property(values, generator, entries, (before, operation, entry) => {
+      const input = { ...entry, now: NOW, keyTime: NOW, version: LATEST_VERSION, tag: 1 };
+      const { result, write } = applyEntryOperation(before, operation, input);
+      checkCommon(operation, write !== undefined || !isSameValue(before, result.value));
+      const createsEntry = entry.content === null && write !== undefined;
+      ok(entryKindOf(operation)?.mayCreateEntry || !createsEntry, 'mayCreateEntry');
+      ok(!isSupported(operation), 'scripts');
+    });
+    t.notThrows(() => fc.assert(property, { numRuns: 50 }));
+  });
+}
