@@ -2,7 +2,7 @@ import test from 'ava';
 import { apply, zero } from '../../src/counter/state.ts';
 import { asOperation } from '../../src/resp/actions.ts';
 import { COUNTER_COMMANDS } from '../../src/resp/counter-commands.ts';
-import type { CommandContext } from '../../src/resp/server-commands.ts';
+import type { CommandContext } from '../../src/resp/definition.ts';
 import { at, run, sumBatch } from '../counter/batches.ts';
 
 const LONG = 10n ** 40n + 7n;
@@ -10,7 +10,7 @@ const LONG = 10n ** 40n + 7n;
 /** The reply to `name` for a counter that HTTP increments have raised to LONG. */
 function replyTo(command: string): string | null {
   const [operation] =
-    COUNTER_COMMANDS[command]?.([command, 'a'], 2, { service: { now: 0 } } as CommandContext).actions.map(
+    COUNTER_COMMANDS[command]?.prepare([command, 'a'], { version: 2 }, { service: { now: 0 } } as CommandContext).actions.map(
       asOperation,
     ) ?? [];
   if (operation?.type !== 'operation') return null;

@@ -4,6 +4,7 @@ import { MAX_CLIENT_NAME } from '../limits.ts';
 import { CommandError, excerpt, SYNTAX } from './arguments.ts';
 import { bulk, integer, nil, OK, verbatim } from './reply.ts';
 import type { Session } from './session.ts';
+import { type Command, container, replying } from './definition.ts';
 
 /** Validates a field of CLIENT INFO, which are separated by spaces. `what` is used in the error message. */
 export function clientName(name: string, what = 'Client names'): string {
@@ -11,31 +12,42 @@ export function clientName(name: string, what = 'Client names'): string {
   throw new CommandError(`ERR ${what} cannot contain spaces, newlines or special characters.`);
 }
 
-export function client(args: readonly string[], session: Session): string {
-  const [, what = '', first = '', second = ''] = args;
-  const [subcommand, word] = [what.toUpperCase(), first.toUpperCase()];
-  switch (subcommand) {
-    case 'SETNAME':
-      session.name = clientName(first);
-      return OK;
-    case 'GETNAME':
-      return session.name === '' ? nil(session.version) : bulk(session.name);
-    case 'ID':
-      return integer(session.id);
-    case 'INFO':
-      return verbatim(describe(session), session.version);
-    case 'SETINFO':
-      if (word !== 'LIB-NAME' && word !== 'LIB-VER')
-        throw new CommandError(`ERR Unrecognized option '${excerpt(first)}'`);
-      session.library[word === 'LIB-NAME' ? 'name' : 'version'] = clientName(second, excerpt(first));
-      return OK;
-    default:
-      // TRACKING, NO-EVICT and NO-TOUCH. The last two make no difference here.
-      if (subcommand === 'TRACKING' && word === 'ON')
-        throw new CommandError('ERR client-side caching is not supported: it would serve stale values');
-      if ((word !== 'ON' && word !== 'OFF') || args.length > 3) throw new CommandError(SYNTAX);
-      return OK;
-  }
+export const CLIENT: Command = {
+  ...container({
+    SETNAME: { arity: 3, prepare: replying(setName) },
+    GETNAME: { arity: 2, prepare: replying((_, { name, version }) => (name === '' ? nil(version) : bulk(name))) },
+    ID: { arity: 2, prepare: replying((_, { id }) => integer(id)) },
+    INFO: { arity: 2, prepare: replying((_, session) => verbatim(describe(session), session.version)) },
+    SETINFO: { arity: 4, prepare: replying(setInfo) },
+    'NO-EVICT': { arity: 3, prepare: replying(ignoreSwitch) },
+    'NO-TOUCH': { arity: 3, prepare: replying(ignoreSwitch) },
+    TRACKING: { arity: -3, prepare: replying(tracking) },
+  }),
+  isHandshake: ([, word]) => word?.toUpperCase() === 'SETINFO',
+};
+
+function setName([, , name = '']: readonly string[], session: Session): string {
+  session.name = clientName(name);
+  return OK;
+}
+
+function setInfo([, , option = '', value = '']: readonly string[], { library }: Session): string {
+  const word = option.toUpperCase();
+  if (word !== 'LIB-NAME' && word !== 'LIB-VER') throw new CommandError(`ERR Unrecognized option '${excerpt(option)}'`);
+  library[word === 'LIB-NAME' ? 'name' : 'version'] = clientName(value, excerpt(option));
+  return OK;
+}
+
+/** Accepts ON or OFF for a setting that makes no difference here. */
+function ignoreSwitch([, , word = '', ...more]: readonly string[]): string {
+  if (!/^(?:on|off)$/i.test(word) || more.length > 0) throw new CommandError(SYNTAX);
+  return OK;
+}
+
+function tracking(args: readonly string[]): string {
+  if (args[2]?.toUpperCase() === 'ON')
+    throw new CommandError('ERR client-side caching is not supported: it would serve stale values');
+  return ignoreSwitch(args);
 }
 
 /** Client libraries parse these fields, but they describe Redis's buffers and features that Quorate doesn't have. */

@@ -7,6 +7,7 @@ import type { NodeService } from '../api/service.ts';
 import { nodeEndpoint } from '../cluster/addresses.ts';
 import { CommandError } from './arguments.ts';
 import { array, bulk, integer, map, type Version, verbatim } from './reply.ts';
+import { container, type Prepare, replying } from './definition.ts';
 
 const LAST_SLOT = 16_383;
 
@@ -62,15 +63,13 @@ function slotOf(key: string): number {
   return crc & LAST_SLOT;
 }
 
-type Subcommand = (service: NodeService, version: Version, args: readonly string[]) => string;
-
-export const CLUSTER_COMMANDS: Readonly<Record<string, Subcommand>> = {
-  SLOTS(service) {
+function clusterSlots(service: NodeService): string {
     const nodes = topologyOf(service);
     const owners = nodes.map(({ id, host, port }) => array([bulk(host), integer(port), bulk(id), array([])]));
     return array(nodes.length === 0 ? [] : [array([integer(0), integer(LAST_SLOT), ...owners])]);
-  },
-  SHARDS(service, version) {
+}
+
+function clusterShards(service: NodeService, version: Version): string {
     const nodes = topologyOf(service).map(({ id, host, port }, index) =>
       map(
         {
@@ -87,8 +86,9 @@ export const CLUSTER_COMMANDS: Readonly<Record<string, Subcommand>> = {
     );
     const slots = array([integer(0), integer(LAST_SLOT)]);
     return array([map({ slots, nodes: array(nodes) }, version)]);
-  },
-  NODES(service, version) {
+}
+
+function clusterNodes(service: NodeService, version: Version): string {
     const [own, ...others] = topologyOf(service);
     if (own === undefined) return verbatim('', version);
     const { epoch } = service.configuration();
@@ -96,8 +96,9 @@ export const CLUSTER_COMMANDS: Readonly<Record<string, Subcommand>> = {
       `${id} ${host}:${port}@${busPort} ${role} ${primary} 0 0 ${epoch} connected${slots}\n`;
     const lines = others.map((node) => line(node, 'slave', own.id, ''));
     return verbatim(line(own, 'myself,master', '-', ` 0-${LAST_SLOT}`) + lines.join(''), version);
-  },
-  INFO(service, version) {
+}
+
+function clusterInfo(service: NodeService, version: Version): string {
     const { nodes, epoch } = service.configuration();
     const { ready } = service.readiness();
     const slots = nodes.length === 0 ? 0 : LAST_SLOT + 1;
@@ -116,7 +117,17 @@ export const CLUSTER_COMMANDS: Readonly<Record<string, Subcommand>> = {
         .join(''),
       version,
     );
-  },
-  MYID: (service) => bulk(nodesOf(service)[0]?.id ?? ''),
-  KEYSLOT: (_, __, [, , key = '']) => integer(slotOf(key)),
-};
+}
+
+function reporting(report: (service: NodeService, version: Version) => string): Prepare {
+  return replying((_, { version }, { service }) => report(service, version));
+}
+
+export const CLUSTER = container({
+  SLOTS: { arity: 2, prepare: reporting(clusterSlots) },
+  SHARDS: { arity: 2, prepare: reporting(clusterShards) },
+  NODES: { arity: 2, prepare: reporting(clusterNodes) },
+  INFO: { arity: 2, prepare: reporting(clusterInfo) },
+  MYID: { arity: 2, prepare: reporting((service) => bulk(nodesOf(service)[0]?.id ?? '')) },
+  KEYSLOT: { arity: 3, prepare: replying(([, , key = '']) => integer(slotOf(key))) },
+});

@@ -2,42 +2,44 @@
 import { CommandError, SYNTAX } from './arguments.ts';
 import { array, bulk, bulkOfBytes, integer, map, nil, set, simple, type Version } from './reply.ts';
 import type { Session } from './session.ts';
-import { COMMANDS, type CommandInfo, fitsArity, SUBCOMMANDS } from './table.ts';
+import { type Command, container, fitsArity, replying } from './definition.ts';
 
-export function command([, what, ...args]: readonly string[], { version }: Session): string {
-  switch (what?.toUpperCase() ?? 'INFO') {
-    case 'COUNT':
-      return integer(COMMANDS.size);
-    case 'LIST':
-      if (args.length > 0) throw new CommandError(SYNTAX);
-      return array([...COMMANDS.keys()].map((name) => bulk(name.toLowerCase())));
-    case 'INFO': {
-      const names = args.length === 0 ? [...COMMANDS.keys()] : args;
-      return array(names.map((name) => DESCRIPTIONS[version].get(name.toUpperCase()) ?? nil(version)));
-    }
-    case 'GETKEYS':
-      return array(keysIn(args).map(bulkOfBytes));
-    default:
-      // COMMAND DOCS. There are no docs to return.
-      return map({}, version);
-  }
+type Table = ReadonlyMap<string, Command>;
+
+/** The record of COMMAND. `table` is a function, because the table includes that record. */
+export function describing(table: () => Table): Command {
+  // Formatted only once, because one COMMAND INFO can ask for thousands of them.
+  const descriptions: { [V in Version]?: ReadonlyMap<string, string> } = {};
+  const info = ([, , ...asked]: readonly string[], { version }: Session) => {
+    descriptions[version] ??= new Map([...table()].map(([name, one]) => [name, describe(name, one, version)]));
+    const names = asked.length === 0 ? [...table().keys()] : asked;
+    return array(names.map((name) => descriptions[version]?.get(name.toUpperCase()) ?? nil(version)));
+  };
+  const list = (args: readonly string[]) => {
+    if (args.length > 2) throw new CommandError(SYNTAX);
+    return array([...table().keys()].map((name) => bulk(name.toLowerCase())));
+  };
+  const getKeys = (args: readonly string[]) => array(keysIn(table(), args.slice(2)).map(bulkOfBytes));
+  return container({
+    COUNT: { arity: 2, prepare: replying(() => integer(table().size)) },
+    LIST: { arity: -2, prepare: replying(list) },
+    INFO: { arity: -2, prepare: replying(info) },
+    // There are no docs to return.
+    DOCS: { arity: -2, prepare: replying((_, { version }) => map({}, version)) },
+    GETKEYS: { arity: -3, prepare: replying(getKeys) },
+  }, 'INFO');
 }
 
 /** Where EVAL and its variants have the number of their keys. The keys follow it. */
 const KEY_COUNT = 2;
 
-const countsKeys = ({ flags }: CommandInfo) => flags.includes('movablekeys');
+const countsKeys = ({ flags }: Command) => flags.includes('movablekeys');
 
 /** https://redis.io/docs/latest/commands/command-getkeys/. The errors are those of Redis, because redis-py matches them. */
-function keysIn(args: readonly string[]): readonly string[] {
+function keysIn(table: Table, args: readonly string[]): readonly string[] {
   const [name = '', subcommand] = args.slice(0, 2).map((word) => word.toUpperCase());
-  const info = COMMANDS.get(name);
-  const hasSubcommands = Object.keys(SUBCOMMANDS).some((both) => both.startsWith(`${name}|`));
-  const isUnknownSubcommand =
-    hasSubcommands &&
-    subcommand !== undefined &&
-    subcommand !== 'HELP' &&
-    !(`${name}|${subcommand}` in SUBCOMMANDS);
+  const info = table.get(name);
+  const isUnknownSubcommand = info?.subcommands && subcommand !== undefined && !(subcommand in info.subcommands);
   if (info === undefined || isUnknownSubcommand) throw new CommandError('ERR Invalid command specified');
   const [first, last, step] = info.keys;
   if (first === 0 && !countsKeys(info)) throw new CommandError('ERR The command has no key arguments');
@@ -50,10 +52,10 @@ function keysIn(args: readonly string[]): readonly string[] {
 }
 
 /** https://redis.io/docs/latest/commands/command/ */
-function describe(info: CommandInfo, version: Version): string {
+function describe(name: string, info: Command, version: Version): string {
   const none = set([], version);
   return array([
-    bulk(info.name.toLowerCase()),
+    bulk(name.toLowerCase()),
     integer(info.arity),
     set(info.flags.map(simple), version),
     ...info.keys.map(integer),
@@ -67,7 +69,7 @@ function describe(info: CommandInfo, version: Version): string {
 }
 
 /** https://redis.io/docs/latest/develop/reference/key-specs/ */
-function keySpecOf(info: CommandInfo, version: Version): string {
+function keySpecOf(info: Command, version: Version): string {
   const method = (type: string, spec: Readonly<Record<string, number>>) => {
     const fields = Object.entries(spec).map(([name, value]) => [name, integer(value)]);
     return map({ type: bulk(type), spec: map(Object.fromEntries(fields), version) }, version);
@@ -83,9 +85,3 @@ function keySpecOf(info: CommandInfo, version: Version): string {
   };
   return map(spec, version);
 }
-
-const describeAll = (version: Version) =>
-  new Map([...COMMANDS].map(([name, info]) => [name, describe(info, version)]));
-
-/** Formatted in advance, because one COMMAND INFO can ask for thousands of them. */
-const DESCRIPTIONS = { 2: describeAll(2), 3: describeAll(3) };

@@ -30,7 +30,8 @@ import { Output } from './output.ts';
 import { CommandReader, ProtocolError } from './parser.ts';
 import { error, type Progress } from './reply.ts';
 import { ScriptCaller, type ScriptRunner } from './scripts/runner.ts';
-import { type CommandContext, isAuthenticated } from './server-commands.ts';
+import type { CommandContext } from './definition.ts';
+import { isAuthenticated } from './server-commands.ts';
 import { createSession, type Session } from './session.ts';
 
 /** Parsing, hashing or formatting this many bytes costs about one unit of work. */

@@ -2,9 +2,8 @@
 
 import { type KeyName, parseKey, withKey } from '../api/keys.ts';
 import { nameFromBytes } from '../api/names.ts';
-import type { NodeService } from '../api/service.ts';
 import { HIGHEST, LOWEST } from '../counter/bounds.ts';
-import type { BatchedOperation, Operation } from '../counter/operation.ts';
+import type { BatchedOperation } from '../counter/operation.ts';
 import { type Add, int64Add } from '../counter/ops/add.ts';
 import { DELETE } from '../counter/ops/delete.ts';
 import { GET } from '../counter/ops/get.ts';
@@ -27,15 +26,9 @@ import {
 } from './arguments.ts';
 import { array, bulk, integer, nil, OK, simple, type Version } from './reply.ts';
 import { throttle } from './throttle.ts';
+import { ALL_KEYS, type ByName, KEY_VALUE_PAIRS, READ, type ScriptableCommand, type ScriptContext, WRITE } from './definition.ts';
 
-/** All that the commands need from the node. They also run on script threads, which have no access to it. */
-type KeySettings = Pick<NodeService, 'keyRetention' | 'keyTime'>;
-
-type Prepare = (
-  args: readonly string[],
-  version: Version,
-  context: { readonly service: KeySettings },
-) => Prepared;
+type Prepare = ScriptableCommand['prepare'];
 
 function read(key: string, reply: CounterAction['reply']): CounterAction {
   return { type: 'read', counter: nameFromBytes(key), reply };
@@ -62,16 +55,16 @@ const sum = together((replies) => integer(replies.filter((reply) => reply === in
 const existed = ({ before }: OperationResult) => integer(before === null ? 0 : 1);
 const isDone = ({ type }: OperationResult) => integer(type === 'counted' ? 1 : 0);
 
+function reading(reply: CounterAction['reply']): Prepare {
+  return ([, key = '']) => ({ actions: [read(key, reply)] });
+}
+
 /** The TTL family of commands. `ends` is the expiry time in milliseconds since 1970. */
 function end(reply: (ends: number, now: number) => number): Prepare {
-  return ([, key = '']) => ({
-    actions: [
-      read(key, ({ value }, now) => {
+  return reading(({ value }, now) => {
         if (!value.exists) return integer(-2);
         const ends = expiresAt(value, now);
         return integer(ends === null ? -1 : reply(ends, now));
-      }),
-    ],
   });
 }
 
@@ -92,7 +85,7 @@ class Choice {
 
 const COMPARISONS = ['IFEQ', 'IFNE', 'IFDEQ', 'IFDNE'];
 
-const set: Prepare = (args, version, context) => {
+const set: Prepare = (args, { version }, context) => {
   const [, key = '', value] = args;
   const options = new Options(args, 3);
   const [ttl, condition] = [new Choice(), new Choice()];
@@ -162,7 +155,7 @@ const BAD_SEQUENCE =
  * Reads the arguments of IDMP: an idempotency key, or a UUIDv7 and a sequence number, like the producer ID and number of
  * XADD in Redis 8.6. The two can't be confused, because no option is a number.
  */
-function keyIn(options: Options, { keyRetention, keyTime }: KeySettings): KeyName {
+function keyIn(options: Options, { keyRetention, keyTime }: ScriptContext['service']): KeyName {
   const text = options.value();
   const isSequence = options.isNumberNext;
   const key = parseKey(isSequence ? `${text}/${options.value()}` : text, keyRetention, keyTime);
@@ -256,7 +249,7 @@ function expire(command: string, unit: string): Prepare {
 const persist: Prepare = ([, key = '']) =>
   write(key, { type: 'expire', expiry: NEVER, only: ['ending'] }, isDone);
 
-const getex: Prepare = (args, version) => {
+const getex: Prepare = (args, { version }) => {
   const options = new Options(args, 2);
   const ttl = new Choice();
   while (options.areLeft) {
@@ -289,53 +282,59 @@ const delex: Prepare = ([, key = '', ...condition]) => {
   return removeIf(key, word.toUpperCase(), text);
 };
 
-/** Keyed by command name. */
-export const COUNTER_COMMANDS: Readonly<Record<string, Prepare>> = {
-  INCR: ([, key = '']) => add(key, 1n),
-  INCRBY: ([, key = '', amount]) => add(key, integerIn(amount)),
-  DECR: ([, key = '']) => add(key, -1n),
-  DECRBY([, key = '', text]) {
-    const amount = integerIn(text);
-    if (amount === LOWEST) throw new CommandError('ERR decrement would overflow');
-    return add(key, -amount);
-  },
-  INCREX: increx,
-  'CL.THROTTLE': throttle,
-  GET: ([, key = ''], version) => ({ actions: [read(key, valueIn(version))] }),
-  MGET: ([, ...keys], version) => ({
-    actions: keys.map((key) => read(key, valueIn(version))),
-    join: list,
-  }),
-  EXISTS: ([, ...keys]) => ({ actions: keys.map((key) => read(key, existed)), join: sum }),
-  TYPE: ([, key = '']) => ({
-    actions: [read(key, ({ before }) => simple(before === null ? 'none' : 'string'))],
-  }),
-  STRLEN: ([, key = '']) => ({
-    actions: [read(key, ({ before }) => integer(before === null ? 0 : `${before}`.length))],
-  }),
-  SET: set,
-  MSET: mset,
-  SETNX: ([, key = '', value]) =>
-    write(key, { type: 'set', total: counterValue(value), expiry: NEVER, only: ['new'] }, isDone),
-  SETEX: setExpiring('setex', 'EX'),
-  PSETEX: setExpiring('psetex', 'PX'),
-  GETSET([, key = '', value], version) {
-    const operation: Operation = { type: 'set', total: counterValue(value), expiry: NEVER, only: [] };
-    return write(key, operation, valueIn(version));
-  },
-  GETEX: getex,
-  GETDEL: ([, key = ''], version) => write(key, DELETE, valueIn(version)),
-  DEL: remove,
-  UNLINK: remove,
-  DELEX: delex,
-  DELIFEQ: ([, key = '', text = '']) => removeIf(key, 'IFEQ', text),
-  EXPIRE: expire('expire', 'EX'),
-  PEXPIRE: expire('pexpire', 'PX'),
-  EXPIREAT: expire('expireat', 'EXAT'),
-  PEXPIREAT: expire('pexpireat', 'PXAT'),
-  PERSIST: persist,
-  TTL: end((ends, now) => Math.round((ends - now) / 1_000)),
-  PTTL: end((ends, now) => ends - now),
-  EXPIRETIME: end((ends) => Math.round(ends / 1_000)),
-  PEXPIRETIME: end((ends) => ends),
+const decrby: Prepare = ([, key = '', text]) => {
+  const amount = integerIn(text);
+  if (amount === LOWEST) throw new CommandError('ERR decrement would overflow');
+  return add(key, -amount);
+};
+
+const get: Prepare = ([, key = ''], { version }) => ({ actions: [read(key, valueIn(version))] });
+
+const mget: Prepare = ([, ...keys], { version }) => ({
+  actions: keys.map((key) => read(key, valueIn(version))),
+  join: list,
+});
+
+const exists: Prepare = ([, ...keys]) => ({ actions: keys.map((key) => read(key, existed)), join: sum });
+
+const setnx: Prepare = ([, key = '', value]) =>
+  write(key, { type: 'set', total: counterValue(value), expiry: NEVER, only: ['new'] }, isDone);
+
+const getset: Prepare = ([, key = '', value], { version }) =>
+  write(key, { type: 'set', total: counterValue(value), expiry: NEVER, only: [] }, valueIn(version));
+
+/** A script can call any of these, unless the kind of its operation says otherwise. */
+export const COUNTER_COMMANDS: ByName<ScriptableCommand> = {
+  INCR: { ...WRITE, arity: 2, prepare: ([, key = '']) => add(key, 1n) },
+  INCRBY: { ...WRITE, arity: 3, prepare: ([, key = '', amount]) => add(key, integerIn(amount)) },
+  DECR: { ...WRITE, arity: 2, prepare: ([, key = '']) => add(key, -1n) },
+  DECRBY: { ...WRITE, arity: 3, prepare: decrby },
+  INCREX: { ...WRITE, arity: -2, prepare: increx },
+  'CL.THROTTLE': { ...WRITE, arity: -5, prepare: throttle },
+  GET: { ...READ, arity: 2, prepare: get },
+  MGET: { ...READ, arity: -2, keys: ALL_KEYS, prepare: mget },
+  EXISTS: { ...READ, arity: -2, keys: ALL_KEYS, prepare: exists },
+  TYPE: { ...READ, arity: 2, prepare: reading(({ before }) => simple(before === null ? 'none' : 'string')) },
+  STRLEN: { ...READ, arity: 2, prepare: reading(({ before }) => integer(`${before ?? ''}`.length)) },
+  SET: { ...WRITE, arity: -3, prepare: set },
+  MSET: { ...WRITE, arity: -3, keys: KEY_VALUE_PAIRS, prepare: mset },
+  SETNX: { ...WRITE, arity: 3, prepare: setnx },
+  SETEX: { ...WRITE, arity: 4, prepare: setExpiring('setex', 'EX') },
+  PSETEX: { ...WRITE, arity: 4, prepare: setExpiring('psetex', 'PX') },
+  GETSET: { ...WRITE, arity: 3, prepare: getset },
+  GETEX: { ...WRITE, arity: -2, prepare: getex },
+  GETDEL: { ...WRITE, arity: 2, prepare: ([, key = ''], { version }) => write(key, DELETE, valueIn(version)) },
+  DEL: { ...WRITE, arity: -2, keys: ALL_KEYS, prepare: remove },
+  UNLINK: { ...WRITE, arity: -2, keys: ALL_KEYS, prepare: remove },
+  DELEX: { ...WRITE, arity: -2, prepare: delex },
+  DELIFEQ: { ...WRITE, arity: 3, prepare: ([, key = '', text = '']) => removeIf(key, 'IFEQ', text) },
+  EXPIRE: { ...WRITE, arity: -3, prepare: expire('expire', 'EX') },
+  PEXPIRE: { ...WRITE, arity: -3, prepare: expire('pexpire', 'PX') },
+  EXPIREAT: { ...WRITE, arity: -3, prepare: expire('expireat', 'EXAT') },
+  PEXPIREAT: { ...WRITE, arity: -3, prepare: expire('pexpireat', 'PXAT') },
+  PERSIST: { ...WRITE, arity: 2, prepare: persist },
+  TTL: { ...READ, arity: 2, prepare: end((ends, now) => Math.round((ends - now) / 1_000)) },
+  PTTL: { ...READ, arity: 2, prepare: end((ends, now) => ends - now) },
+  EXPIRETIME: { ...READ, arity: 2, prepare: end((ends) => Math.round(ends / 1_000)) },
+  PEXPIRETIME: { ...READ, arity: 2, prepare: end((ends) => ends) },
 };

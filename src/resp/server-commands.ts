@@ -1,35 +1,16 @@
 /** The commands that query the node or change the connection's state. */
 
-import type { Api } from '../api/service.ts';
 import type { Access } from '../auth/access.ts';
 import { COUNTERS_PER_LIST, MAX_INFO_RECORDS } from '../limits.ts';
-import type { Settings } from '../settings.ts';
 import { CommandError, excerpt, integerIn, Options, SYNTAX } from './arguments.ts';
-import { client, clientName } from './client-commands.ts';
-import { CLUSTER_COMMANDS } from './cluster-commands.ts';
-import { command } from './command-info.ts';
+import { clientName } from './client-commands.ts';
+import { type ByName, type Command, type CommandContext, container, errorReply, NO_KEYS, PLAIN, type Prepare, READ, REDIS_VERSION, replying } from './definition.ts';
 import { Glob } from './glob.ts';
-import { type Cursors, dbsize, type Keyspace, keys, keysForInfo, scan } from './keyspace.ts';
-import type { MemoryBudget } from './memory.ts';
+import { dbsize, type Keyspace, keys, keysForInfo, scan } from './keyspace.ts';
 import { role, wait, waitaof } from './replication-commands.ts';
-import { array, bulk, bulkOfBytes, integer, map, OK, simple, verbatim, type Work } from './reply.ts';
-import type { ScriptCache } from './scripts/cache.ts';
-import type { Interpreter } from './scripts/round.ts';
+import { array, bulk, integer, map, OK, simple, verbatim, type Work } from './reply.ts';
 import { DEFAULTS, type Session } from './session.ts';
-import { REDIS_VERSION } from './table.ts';
 
-export interface CommandContext extends Api {
-  readonly access: Access;
-  readonly cursors: Cursors;
-  readonly scripts: ScriptCache;
-  readonly interpreter: Interpreter;
-  readonly memory: MemoryBudget;
-  readonly port: number;
-  readonly durability: Settings['durability'];
-  readonly clients: () => number;
-}
-
-type Run = (args: readonly string[], session: Session, context: CommandContext) => string;
 type RunSlowly = (
   args: readonly string[],
   keyspace: Keyspace,
@@ -161,69 +142,62 @@ function* info(
   yield verbatim(parts.join('\r\n'), version);
 }
 
-function time(_: readonly string[], __: Session, { service: { now } }: CommandContext): string {
-  return array([bulk(`${Math.floor(now / 1_000)}`), bulk(`${(now % 1_000) * 1_000}`)]);
-}
-
-function pong([, text, ...more]: readonly string[]): string {
-  if (more.length > 0) throw new CommandError("ERR wrong number of arguments for 'ping' command");
-  return text === undefined ? simple('PONG') : bulkOfBytes(text);
-}
-
-function reading(readsLocally: boolean): Run {
-  return (_, session) => {
+function reading(readsLocally: boolean): Prepare {
+  return replying((_, session) => {
     session.readsLocally = readsLocally;
     return OK;
-  };
+  });
 }
 
-/** Keyed by command name. */
-export const SERVER_COMMANDS: Readonly<Record<string, Run>> = {
-  PING: pong,
-  ECHO: ([, text = '']) => bulkOfBytes(text),
-  HELLO: hello,
-  AUTH([, ...words], session, { access }) {
-    if (words.length > 2) throw new CommandError(SYNTAX);
-    const [user, password] = words.length > 1 ? words : ['default', words[0]];
-    authenticate(session, access, user ?? '', password ?? '');
-    return OK;
-  },
-  SELECT([, database]) {
-    const index = integerIn(database);
-    if (index === 0n) return OK;
-    if (index !== BigInt.asIntN(32, index))
-      throw new CommandError('ERR value is out of range, value must between -2147483648 and 2147483647');
-    throw new CommandError('ERR DB index is out of range');
-  },
-  QUIT(_, session) {
-    session.isOver = true;
-    return OK;
-  },
-  RESET(_, session, { access: { anonymous } }) {
-    Object.assign(session, { client: anonymous, ...DEFAULTS });
-    return simple('RESET');
-  },
-  CLIENT: client,
-  COMMAND: command,
-  CLUSTER: (args, { version }, { service }) =>
-    CLUSTER_COMMANDS[args[1]?.toUpperCase() ?? '']?.(service, version, args) ?? '',
-  READONLY: reading(true),
-  READWRITE: reading(false),
-  TIME: time,
-  ROLE: (_, __, { service }) => role(service),
-};
+function auth([, ...words]: readonly string[], session: Session, { access }: CommandContext): string {
+  if (words.length > 2) throw new CommandError(SYNTAX);
+  const [user, password] = words.length > 1 ? words : ['default', words[0]];
+  authenticate(session, access, user ?? '', password ?? '');
+  return OK;
+}
 
-/** The commands that can take several turns of the event loop or must wait for earlier commands, keyed by name. */
-export const SLOW_COMMANDS: Readonly<Record<string, RunSlowly>> = {
-  SCAN: scan,
-  KEYS: keys,
-  DBSIZE: dbsize,
-  INFO: info,
-  CONFIG: config,
-  *WAIT(args, { service }) {
+function quit(_: readonly string[], session: Session): string {
+  session.isOver = true;
+  return OK;
+}
+
+function reset(_: readonly string[], session: Session, { access }: CommandContext): string {
+  Object.assign(session, { client: access.anonymous, ...DEFAULTS });
+  return simple('RESET');
+}
+
+/** A handler that can take several turns of the event loop, or must wait for earlier commands. */
+function slowly(run: RunSlowly): Prepare {
+  return (args, session, context) => ({
+    actions: [],
+    *work(_, rewind = () => new Map()) {
+      const keyspace = { service: context.service, cursors: context.cursors, client: session.client, rewind };
+      try {
+        yield* run(args, keyspace, session, context);
+      } catch (thrown) {
+        yield errorReply(thrown);
+      }
+    },
+  });
+}
+
+export const SERVER_COMMANDS: ByName<Command> = {
+  HELLO: { ...PLAIN, arity: -1, isPublic: true, isHandshake: () => true, prepare: replying(hello) },
+  AUTH: { ...PLAIN, arity: -2, isPublic: true, prepare: replying(auth) },
+  QUIT: { ...PLAIN, arity: -1, isPublic: true, isQueued: false, prepare: replying(quit) },
+  RESET: { ...PLAIN, arity: 1, isPublic: true, isQueued: false, prepare: replying(reset) },
+  READONLY: { ...PLAIN, arity: 1, prepare: reading(true) },
+  READWRITE: { ...PLAIN, arity: 1, prepare: reading(false) },
+  ROLE: { ...PLAIN, arity: 1, prepare: replying((_, __, { service }) => role(service)) },
+  SCAN: { ...READ, arity: -2, keys: NO_KEYS, prepare: slowly(scan) },
+  KEYS: { ...READ, arity: 2, keys: NO_KEYS, prepare: slowly(keys) },
+  DBSIZE: { ...READ, arity: 1, keys: NO_KEYS, prepare: slowly(dbsize) },
+  INFO: { ...PLAIN, arity: -1, prepare: slowly(info) },
+  CONFIG: container({ GET: { arity: -3, prepare: slowly(config) } }),
+  WAIT: { ...PLAIN, arity: 3, prepare: slowly(function* (args, { service }) {
     yield wait(args, service);
-  },
-  *WAITAOF(args, { service }, _, { durability }) {
+  }) },
+  WAITAOF: { ...PLAIN, arity: 4, prepare: slowly(function* (args, { service }, _, { durability }) {
     yield waitaof(args, service, durability === 'disk');
-  },
+  }) },
 };

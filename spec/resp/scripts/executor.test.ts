@@ -1,8 +1,10 @@
 /** Runs rounds without threads. The replies of scripts that Redis can run are those of Redis 8.8. */
+import { deepStrictEqual } from 'node:assert/strict';
 import test from 'ava';
-import { NO_EFFECT } from '../../../src/counter/net-effect.ts';
+import fc from 'fast-check';
+import { NO_EFFECT, writesOf } from '../../../src/counter/net-effect.ts';
 import { int64Add } from '../../../src/counter/ops/add.ts';
-import { NOTHING } from '../../../src/counter/value.ts';
+import { NOTHING, type Value, valueAt } from '../../../src/counter/value.ts';
 import { FAST_SCRIPT_STEPS, SCRIPT_STEPS_PER_MS, SCRIPT_WALL_LIMIT_MS } from '../../../src/limits.ts';
 import { FastBudget, SlowBudget } from '../../../src/resp/scripts/budget.ts';
 import { scriptOf } from '../../../src/resp/scripts/cache.ts';
@@ -10,7 +12,12 @@ import { Executor } from '../../../src/resp/scripts/executor.ts';
 import type { JobOutcome, Round, ScriptCall } from '../../../src/resp/scripts/round.ts';
 import { ENGINE } from '../../lua/engine.ts';
 import { replies } from '../harness.ts';
-import { callOf, jobOf, roundOf } from './rounds.ts';
+import { callOf, jobOf, NOW, roundOf } from './rounds.ts';
+import { applyOperation, type Operation } from '../../../src/counter/operation.ts';
+import { type CounterAction, operationOf, replyTo } from '../../../src/resp/actions.ts';
+import { errorReply, type ScriptableCommand } from '../../../src/resp/definition.ts';
+import { SCRIPTABLE_COMMANDS } from '../../../src/resp/scriptable-commands.ts';
+import { ifUnchanged } from '../../counter/operations.ts';
 
 /** A clock that advances whenever it is read. */
 function ticking(ms: number): () => number {
@@ -172,6 +179,8 @@ test('a script that fails changes nothing, even if it catches an unsupported cal
     t.regex(failed ?? '', error, source);
     // Otherwise an endless script on a busy counter would run again and again.
     t.like(jobs[1], { usedKey: !error.source.includes('limit') }, source);
+    const code = /(time|memory) limit/.exec(error.source)?.[0].replace(' ', '-');
+    t.is<unknown, unknown>(jobs[1]?.type === 'done' && jobs[1].failures?.[0], code, source);
     // A round that has taken many steps postpones its other jobs.
     t.deepEqual(
       [first, last, effect.amount],
@@ -277,3 +286,39 @@ test('compiling is limited too', (t) => {
   t.regex(executor.compile(scriptOf('(')) as string, /^-ERR Error compiling script/);
   t.regex(executor.compile(scriptOf('#!js\n')) as string, /^-ERR Unexpected engine/);
 });
+
+/** The reply to a command outside a script, and the value that it leaves. */
+function directly({ prepare }: ScriptableCommand, args: readonly string[], before: Value): [string, Value] {
+  let value = before;
+  try {
+    const command = prepare(args, { version: 2 }, { service: { now: NOW, keyTime: NOW, keyRetention: 0 } });
+    const results = (command.actions as CounterAction[]).map((action) => {
+      const result = applyOperation(value, operationOf(action) as Operation, NOW);
+      value = valueAt(result.value, NOW);
+      return { reply: action.reply(result, NOW), outcome: 'answered' } as const;
+    });
+    return [replies(replyTo(command, results)), value];
+  } catch (thrown) {
+    return [replies(errorReply(thrown)), before];
+  }
+}
+
+for (const [name, command] of Object.entries(SCRIPTABLE_COMMANDS)) {
+  test(`${name} has the same reply and effect in a script, or stops the script`, (t) => {
+    const one = { ...NOTHING, exists: true, total: 1n };
+    const values = fc.constantFrom<Value>(NOTHING, one, { ...one, period: { from: NOW, ends: NOW + 9_000 } });
+    const count = Math.abs(command.arity);
+    const numbers = fc.array(fc.constantFrom('0', '1', '50', '-7'), { minLength: count, maxLength: count });
+    const options = fc.constantFrom([], [], ...(command.arity < 0 ? [['NX'], ['EX', '5'], ['PERSIST']] : []));
+    const property = fc.property(values, numbers, options, (value, required, optional) => {
+      const args = [...[name, 'k', ...required].slice(0, count), ...optional];
+      const call = callOf('return redis.pcall(unpack(ARGV))', { args });
+      const { jobs, effect } = slow.run(roundOf([jobOf(1, call)], { value }));
+      const text = shown(jobs[0] as JobOutcome);
+      const committed = applyOperation(value, ifUnchanged(value, ...writesOf(effect)), NOW).value;
+      const isStopped = /(not supported in scripts|may access only one key).*nothing was changed/.test(text);
+      deepStrictEqual([text, valueAt(committed, NOW)], isStopped ? [text, value] : directly(command, args, value));
+    });
+    t.notThrows(() => fc.assert(property, { numRuns: 30 }));
+  });
+}

@@ -15,7 +15,6 @@ import {
   SCRIPT_QUEUE_TIMEOUT_MS,
   SCRIPTS_PER_ROUND,
 } from '../../../src/limits.ts';
-import { failure, LIMITS } from '../../../src/resp/scripts/executor.ts';
 import type { JobOutcome, Round, RoundOutcome, ScriptCall, Thread } from '../../../src/resp/scripts/round.ts';
 import { ScriptCaller, ScriptRunner } from '../../../src/resp/scripts/runner.ts';
 import { type Intercept, plain, TestService } from '../../node/test-service.ts';
@@ -177,13 +176,12 @@ test('a script that does not use its key needs no request', async (t) => {
   t.deepEqual([ended, requests, metrics.outcomes.error], [['a -ERR'], [], 1]);
 });
 
-test('failures are counted by cause', async (t) => {
+test('failures are counted by their code, not by their text', async (t) => {
   const { submit, running, run, metrics } = setUp();
-  submit('time memory stack');
+  submit('time memory imitation');
   await running();
-  const exceeded = (reason: string) =>
-    ({ type: 'done', results: [failure(reason)], usedKey: false }) as const;
-  run({ time: exceeded(LIMITS.time), memory: exceeded(LIMITS.memory), stack: exceeded(LIMITS.stack) });
+  const imitation = { type: 'done', results: ['-ERR the script exceeded its time limit'], usedKey: false } as const;
+  run({ time: { ...imitation, failures: { 0: 'time-limit' } }, memory: { ...imitation, failures: { 0: 'memory-limit' } }, imitation });
   t.like(metrics.outcomes, { ok: 0, error: 1, 'time-limit': 1, 'memory-limit': 1 });
 });
 

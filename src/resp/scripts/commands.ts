@@ -4,14 +4,12 @@ import type { Client } from '../../auth/access.ts';
 import { failureOf, immediate, type Prepared, type Target } from '../actions.ts';
 import { CommandError, excerpt, integerIn } from '../arguments.ts';
 import { array, bulk, error, integer, OK } from '../reply.ts';
-import type { CommandContext } from '../server-commands.ts';
+import { type ByName, type Command, type CommandContext, container, PLAIN, type Prepare } from '../definition.ts';
 import type { Session } from '../session.ts';
 import { scriptOf } from './cache.ts';
 import type { Script, ScriptCall } from './round.ts';
 import type { ScriptOutcome } from './runner.ts';
 import { isThreadFailure } from './threads.ts';
-
-type Prepare = (args: readonly string[], session: Session, context: CommandContext) => Prepared;
 
 const NO_SCRIPT = error('NOSCRIPT No matching script. Please use EVAL.');
 const SHA = /^[0-9a-f]{40}$/;
@@ -111,7 +109,7 @@ async function findKey(call: ScriptCall, target: Target): Promise<Prepared> {
 }
 
 /** In a transaction, the script is cached while it is queued, so that a later EVALSHA in it finds the script. */
-function load(source: string, session: Session, context: CommandContext): Prepared {
+function load([, , source = '']: readonly string[], session: Session, context: CommandContext): Prepared {
   const token = tokenFor('script|load', session);
   checkBacklog(token, context);
   return withScript(bySource(source, context), (script) => ({
@@ -128,7 +126,7 @@ function load(source: string, session: Session, context: CommandContext): Prepar
   }));
 }
 
-function flush(options: readonly string[], session: Session, { scripts }: CommandContext): Prepared {
+function flush([, , ...options]: readonly string[], session: Session, { scripts }: CommandContext): Prepared {
   const client = session.client as Client;
   const denial = noPermission(client, 'script|flush');
   if (!client.may('admin', '')) throw new CommandError(denial);
@@ -152,30 +150,25 @@ function debug(mode: string): string {
   );
 }
 
-const script: Prepare = ([, subcommand = '', ...rest], session, context) => {
-  switch (subcommand.toUpperCase()) {
-    case 'LOAD':
-      return load(rest[0] as string, session, context);
-    case 'EXISTS': {
-      tokenFor('script|exists', session);
-      const exists = (sha: string) => integer(context.scripts.get(sha.toLowerCase()) === undefined ? 0 : 1);
-      return { actions: [], join: () => array(rest.map(exists)) };
-    }
-    case 'FLUSH':
-      return flush(rest, session, context);
-    case 'DEBUG':
-      return immediate(debug(rest[0] as string));
-    default:
-      // KILL. No script ever blocks the node, and each ends at its time limit.
-      return immediate(error('NOTBUSY No scripts in execution right now.'));
-  }
+const exists: Prepare = ([, , ...shas], session, { scripts }) => {
+  tokenFor('script|exists', session);
+  const isCached = (sha: string) => integer(scripts.get(sha.toLowerCase()) === undefined ? 0 : 1);
+  return { actions: [], join: () => array(shas.map(isCached)) };
 };
 
-/** Keyed by command name. */
-export const SCRIPT_COMMANDS: Readonly<Record<string, Prepare>> = {
-  EVAL: evaluate(false, false),
-  EVAL_RO: evaluate(false, true),
-  EVALSHA: evaluate(true, false),
-  EVALSHA_RO: evaluate(true, true),
-  SCRIPT: script,
+const FLAGS = ['noscript', 'stale', 'skip_monitor', 'no_mandatory_keys', 'movablekeys'];
+
+export const SCRIPT_COMMANDS: ByName<Command> = {
+  EVAL: { ...PLAIN, arity: -3, flags: FLAGS, prepare: evaluate(false, false) },
+  EVAL_RO: { ...PLAIN, arity: -3, flags: ['readonly', ...FLAGS], prepare: evaluate(false, true) },
+  EVALSHA: { ...PLAIN, arity: -3, flags: FLAGS, prepare: evaluate(true, false) },
+  EVALSHA_RO: { ...PLAIN, arity: -3, flags: ['readonly', ...FLAGS], prepare: evaluate(true, true) },
+  SCRIPT: container({
+    LOAD: { arity: 3, prepare: load },
+    EXISTS: { arity: -3, prepare: exists },
+    FLUSH: { arity: -2, prepare: flush },
+    // No script ever blocks the node, and each ends at its time limit.
+    KILL: { arity: 2, prepare: () => immediate(error('NOTBUSY No scripts in execution right now.')) },
+    DEBUG: { arity: 3, prepare: ([, , mode = '']) => immediate(debug(mode)) },
+  }),
 };

@@ -7,9 +7,9 @@ import type { OperationResult } from '../../counter/result.ts';
 import { type Value, valueAt } from '../../counter/value.ts';
 import { type CounterAction, operationOf, replyTo, rightOf } from '../actions.ts';
 import { CommandError, NotACounter } from '../arguments.ts';
-import { COUNTER_COMMANDS } from '../counter-commands.ts';
-import { array, bulk, bulkOfBytes, error, OK, simple, type Version } from '../reply.ts';
-import { COMMANDS, fitsArity } from '../table.ts';
+import { fitsArity } from '../definition.ts';
+import { error, type Version } from '../reply.ts';
+import { SCRIPTABLE_COMMANDS } from '../scriptable-commands.ts';
 import type { Round } from './round.ts';
 
 /**
@@ -20,20 +20,7 @@ export type Halt = { readonly reason: string } | { readonly needsKey: string };
 
 const UNSUPPORTED = 'is not supported, because scripts can use only one key with an integer value';
 
-/** IDMP is parsed only to be rejected, so these don't matter. */
-const CONTEXT = { service: { keyRetention: 0, keyTime: 0 } };
-
-/** The commands without keys that scripts can call. */
-const KEYLESS: Readonly<Record<string, (args: readonly string[], time: number) => string>> = {
-  TIME: (_, time) =>
-    array([bulk(`${Math.floor(time / 1_000)}`), bulk(`${Math.floor((time % 1_000) * 1_000)}`)]),
-  PING([, text, extra]) {
-    if (extra !== undefined) return error("ERR wrong number of arguments for 'ping' command");
-    return text === undefined ? simple('PONG') : bulkOfBytes(text);
-  },
-  ECHO: ([, text = '']) => bulkOfBytes(text),
-  SELECT: ([, index]) => (index === '0' ? OK : error('ERR DB index is out of range')),
-};
+const COMMANDS = new Map(Object.entries(SCRIPTABLE_COMMANDS));
 
 export class Draft {
   /** Both are immutable, so a rollback only has to put earlier ones back. */
@@ -60,21 +47,21 @@ export class Draft {
   /** Runs a command for a script, and returns its reply. */
   call(args: readonly string[], version: Version, isReadOnly: boolean): string | Halt {
     const given = args[0] as string;
-    const info = COMMANDS.get(given.toUpperCase());
-    const prepare = info && COUNTER_COMMANDS[info.name];
-    const keyless = info && KEYLESS[info.name];
-    if (info === undefined || (prepare ?? keyless) === undefined)
+    const name = given.toUpperCase();
+    const info = COMMANDS.get(name);
+    if (info === undefined)
       return { reason: `Unknown Redis command called from script: ${quote(given)} ${UNSUPPORTED}` };
     if (!fitsArity(info.arity, args.length))
       return error('ERR Wrong number of args calling Redis command from script');
-    if (prepare === undefined) return keyless?.(args, this.#round.time) as string;
     if (isReadOnly && info.flags.includes('write'))
       return error('ERR Write commands are not allowed from read-only scripts.');
     try {
-      const command = prepare(args, version, CONTEXT);
+      // IDMP is parsed only to be rejected, so the settings for keys don't matter.
+      const service = { keyRetention: 0, keyTime: 0, now: this.#round.time };
+      const command = info.prepare(args, { version }, { service });
       const actions = command.actions as readonly CounterAction[];
       for (const action of actions) {
-        const rejection = this.#check(action, info.name);
+        const rejection = this.#check(action, name);
         if (rejection !== null) return rejection;
       }
       const results = actions.map((action) => {

@@ -16,7 +16,7 @@ import type { Budget } from './budget.ts';
 import { errorOf, ReplyWriter } from './conversions.ts';
 import { Draft } from './draft.ts';
 import { type Execution, librariesFor } from './redis-library.ts';
-import type { Job, JobOutcome, Round, Script, ScriptCall, Thread } from './round.ts';
+import type { Failures, Job, JobOutcome, Round, Script, ScriptCall, Thread } from './round.ts';
 import { programOf } from './shebang.ts';
 
 export interface Executed {
@@ -27,7 +27,7 @@ export interface Executed {
 const SLOW = { type: 'slow' } as const;
 const POSTPONED = { type: 'postponed' } as const;
 
-export const LIMITS: Readonly<Record<LimitExceeded['limit'], string>> = {
+const LIMITS: Readonly<Record<LimitExceeded['limit'], string>> = {
   time: `the script exceeded its time limit of ${SCRIPT_CPU_LIMIT_MS} ms`,
   memory: `the script exceeded its memory limit of ${MAX_SCRIPT_HEAP_BYTES} bytes`,
   engine: 'the script made the Lua engine fail',
@@ -35,7 +35,7 @@ export const LIMITS: Readonly<Record<LimitExceeded['limit'], string>> = {
   size: `the script exceeded the size limit of ${MAX_SCRIPT_STRING_BYTES} bytes and ${MAX_SCRIPT_REPLY_DEPTH} levels for a reply or argument`,
 };
 
-export function failure(reason: string): string {
+function failure(reason: string): string {
   return error(`ERR ${reason}; nothing was changed`);
 }
 
@@ -104,13 +104,19 @@ export class Executor {
   #runJob({ caller, steps }: Job, draft: Draft): JobOutcome {
     const results: (string | OperationResult)[] = [];
     let outcome: JobOutcome | null = null;
+    let failures: Failures | undefined;
     draft.usedKey = false;
     this.#exceeded = null;
     this.#replyBytes = 0;
     this.#budget.begin(caller, steps.length);
     for (const step of steps) {
       const result = step.type === 'script' ? this.#runScript(step, draft) : draft.apply(step);
-      if (typeof result === 'string' || (result.type !== 'slow' && result.type !== 'needs key'))
+      if (result instanceof LimitExceeded) {
+        const { limit } = result;
+        failures ??= {};
+        if (limit === 'time' || limit === 'memory') failures[results.length] = `${limit}-limit`;
+        results.push(failure(LIMITS[limit]));
+      } else if (typeof result === 'string' || (result.type !== 'slow' && result.type !== 'needs key'))
         results.push(result);
       else {
         outcome = result;
@@ -118,11 +124,12 @@ export class Executor {
       }
     }
     this.#budget.end(this.#exceeded !== null);
-    return outcome ?? { type: 'done', results, usedKey: draft.usedKey };
+    const done = { type: 'done', results, usedKey: draft.usedKey } as const;
+    return outcome ?? (failures === undefined ? done : { ...done, failures });
   }
 
-  /** Returns the reply, or the reason why the job has to run again. */
-  #runScript(call: ScriptCall, draft: Draft): string | Extract<JobOutcome, { type: 'slow' | 'needs key' }> {
+  /** Returns the reply, the limit that ended the script, or the reason why the job has to run again. */
+  #runScript(call: ScriptCall, draft: Draft): string | LimitExceeded | Extract<JobOutcome, { type: 'slow' | 'needs key' }> {
     const program = programOf(call.script);
     if (typeof program === 'string') return errorOf(program);
     if (call.isReadOnly && program.declares === 'writes')
@@ -145,7 +152,7 @@ export class Executor {
     if (halt !== null)
       return 'reason' in halt ? failure(halt.reason) : { type: 'needs key', counter: halt.needsKey };
     if (outcome instanceof LimitExceeded)
-      return this.#thread === 'fast' ? SLOW : failure(LIMITS[outcome.limit]);
+      return this.#thread === 'fast' ? SLOW : outcome;
     if (outcome.type === 'invalid') return syntaxError(outcome.message);
     const { message, position } = outcome as Outcome<string> & { type: 'raised' };
     return errorOf(position === null ? message : `${message} script: ${program.id}, on ${position}.`);

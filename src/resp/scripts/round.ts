@@ -46,6 +46,9 @@ export interface Round {
   readonly jobs: readonly Job[];
 }
 
+/** Why the node ended a script, by the index of its step. Metrics count all other errors together. */
+export type Failures = Record<number, 'time-limit' | 'memory-limit' | 'queue-timeout'>;
+
 /** Once a job is `postponed` or `slow`, so are all later jobs of its caller in that round. */
 export type JobOutcome =
   /**
@@ -56,6 +59,7 @@ export type JobOutcome =
       readonly type: 'done';
       readonly results: readonly (string | OperationResult)[];
       readonly usedKey: boolean;
+      readonly failures?: Failures;
     }
   /** The round ran out of time before this job. A round always gets past its first job. */
   | { readonly type: 'postponed' }

@@ -17,7 +17,7 @@ import {
   SCRIPT_QUEUE_TIMEOUT_MS,
   SCRIPTS_PER_ROUND,
 } from '../../limits.ts';
-import type { Interpreter, Job, JobOutcome, RoundOutcome, Thread } from './round.ts';
+import type { Failures, Interpreter, Job, JobOutcome, RoundOutcome, Thread } from './round.ts';
 
 /** A connection that sends scripts. */
 export class ScriptCaller {
@@ -65,6 +65,7 @@ interface Task extends Submission {
   isSlow: boolean;
   /** The results of its last run, while they wait for their commit. */
   results: Results;
+  failures: Failures | undefined;
 }
 
 /** The tasks of one counter on one thread. It has one round in flight for as long as it exists. */
@@ -123,7 +124,7 @@ export class ScriptRunner {
 
   submit({ caller, client, counter, steps, done }: Submission): void {
     const deadline = this.#timing.now() + SCRIPT_QUEUE_TIMEOUT_MS;
-    const task = { caller, client, counter, steps, done, deadline, isSlow: false, results: NO_RESULTS };
+    const task = { caller, client, counter, steps, done, deadline, isSlow: false, results: NO_RESULTS, failures: undefined };
     const rejection = this.#waiting + steps.length > MAX_WAITING ? OVERLOADED : client.acquire(steps.length);
     if (rejection !== null) this.#report(task, rejection);
     else {
@@ -261,6 +262,7 @@ export class ScriptRunner {
     const [finished, postponed]: [Task[], Task[]] = [[], []];
     for (const [at, task] of tasks.entries()) {
       const outcome = outcomes[at] as JobOutcome;
+      if (outcome.type === 'done') task.failures = outcome.failures;
       if (outcome.type === 'needs key') this.#end(lane, task, outcome);
       else if (outcome.type !== 'done') {
         task.isSlow ||= outcome.type === 'slow';
@@ -352,12 +354,14 @@ export class ScriptRunner {
     this.#report(task, outcome);
   }
 
-  #report({ steps, done }: Task, outcome: ScriptOutcome): void {
+  #report({ steps, done, failures }: Task, outcome: ScriptOutcome): void {
     const { outcomes } = this.#options.metrics;
     for (const [at, { type }] of steps.entries()) {
       if (type !== 'script' || outcome.type === 'needs key') continue;
-      if (outcome.type === 'done') outcomes[outcomeOf(outcome.results[at] as string)] += 1;
-      else outcomes[outcome === TIMED_OUT ? 'queue-timeout' : outcome.type] += 1;
+      if (outcome.type === 'done') {
+ const isError = (outcome.results[at] as string).startsWith('-');
+ outcomes[failures?.[at] ?? (isError ? 'error' : 'ok')] += 1;
+ } else outcomes[outcome === TIMED_OUT ? 'queue-timeout' : outcome.type] += 1;
     }
     done(outcome);
   }
@@ -367,18 +371,6 @@ export class ScriptRunner {
 function shareOf(queue: readonly Task[]): number {
   if (queue.length <= SCRIPTS_PER_ROUND) return SCRIPTS_PER_ROUND;
   return Math.max(1, Math.floor(SCRIPTS_PER_ROUND / new Set(queue.map(({ caller }) => caller)).size));
-}
-
-/** How the errors of the script threads begin. A script that imitates one only mislabels itself. */
-const FAILURES = [
-  ['-ERR the script exceeded its time limit', 'time-limit'],
-  ['-ERR the script exceeded its memory limit', 'memory-limit'],
-  ['-NOREPLICAS the script waited', 'queue-timeout'],
-] as const;
-
-function outcomeOf(reply: string): keyof ScriptMetrics['outcomes'] {
-  if (!reply.startsWith('-')) return 'ok';
-  return FAILURES.find(([start]) => reply.startsWith(start))?.[1] ?? 'error';
 }
 
 /** Replaces the task's uncommitted results, which count toward the memory of its connection. */

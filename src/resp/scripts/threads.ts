@@ -8,7 +8,7 @@ import {
 import { freeAddressSpace } from '../../observe/ulimit.ts';
 import { error } from '../reply.ts';
 import { type Message, MessageReader, type Request, RequestWriter, readOutcome } from './messages.ts';
-import type { Interpreter, Round, RoundOutcome, Script, Thread } from './round.ts';
+import type { Interpreter, Job, JobOutcome, Round, RoundOutcome, Script, Thread } from './round.ts';
 
 const WORKER = new URL('./script.worker.ts', import.meta.url);
 
@@ -151,8 +151,11 @@ export function createInterpreter(onError: (error: unknown) => void, worker = WO
 }
 
 function failed({ jobs }: Round, reply: string): RoundOutcome {
-  return {
-    jobs: jobs.map(({ steps }) => ({ type: 'done', results: steps.map(() => reply), usedKey: false })),
-    writes: [],
-  };
+  const outcomeOf = ({ steps }: Job): JobOutcome => ({
+    type: 'done',
+    results: steps.map(() => reply),
+    usedKey: false,
+    ...(reply === BUSY && { failures: steps.map(() => 'queue-timeout' as const) }),
+  });
+  return { jobs: jobs.map(outcomeOf), writes: [] };
 }

@@ -1,0 +1,198 @@
+/** MULTI, EXEC and DISCARD, and the checks that a transaction shares with a single command. */
+import { isSupported } from '../counter/net-effect.ts';
+import { valueAt } from '../counter/value.ts';
+import {
+  MAX_TRANSACTION,
+  MAX_TRANSACTION_BYTES,
+  MAX_TRANSACTION_KEYS,
+  OPERATIONS_PER_BATCH,
+} from '../limits.ts';
+import {
+  type Action,
+  type ActionResult,
+  asOperation,
+  immediate,
+  type Prepared,
+  replyTo,
+  rightOf,
+  safeToReport,
+} from './actions.ts';
+import { CommandError } from './arguments.ts';
+import { type ByName, type Command, PLAIN } from './definition.ts';
+import { OVERHEAD_BYTES, STRING_BYTES } from './memory.ts';
+import { array, error, OK, type Work } from './reply.ts';
+import type { Session, Transaction } from './session.ts';
+
+export const TRANSACTION_COMMANDS: ByName<Command> = {
+  MULTI: { ...PLAIN, arity: 1, isQueued: false, prepare: multi },
+  DISCARD: { ...PLAIN, arity: 1, isQueued: false, prepare: discard },
+  // A malformed EXEC still ends the transaction.
+  EXEC: { ...PLAIN, arity: 1, isQueued: false, checksOwnArity: true, prepare: exec },
+};
+
+function multi(_: readonly string[], session: Session): Prepared {
+    // This error doesn't abort the transaction, as in Redis.
+    if (session.transaction !== null) return immediate(error('ERR MULTI calls can not be nested'));
+    session.transaction = { commands: [], keys: 0, size: 0, bytes: 0, isBroken: false };
+    return immediate(OK);
+}
+
+function discard(_: readonly string[], session: Session): Prepared {
+    if (session.transaction === null) throw new CommandError('ERR DISCARD without MULTI');
+    session.transaction = null;
+    return immediate(OK);
+}
+
+function exec(args: readonly string[], session: Session): Prepared {
+    const { transaction } = session;
+    session.transaction = null;
+    if (args.length > 1)
+      throw new CommandError(
+        "EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command",
+      );
+    if (transaction === null) throw new CommandError('ERR EXEC without MULTI');
+    if (transaction.isBroken)
+      throw new CommandError('EXECABORT Transaction discarded because of previous errors.');
+    const { commands } = transaction;
+    // The token may have lost permissions since the commands were queued.
+    for (const command of commands) authorize(session, command);
+    const actions = operationsOf(commands);
+    checkBatchSize(actions, 'EXECABORT');
+    checkBesideScripts(actions);
+    // Commands like SCAN and AUTH run after the actions have finished, and later commands must wait for them.
+    if (commands.some((command) => command.actions.length === 0)) return inOrder(commands);
+    return {
+      actions,
+      join(all) {
+        const results = safeToReport(all);
+        let next = 0;
+        const replies = commands.map((command) => {
+          const own = results.slice(next, next + command.actions.length);
+          next += own.length;
+          return replyTo(command, own);
+        });
+        return array(replies);
+      },
+    };
+}
+
+/** Not `flatMap`, which is several times slower. */
+function operationsOf(commands: readonly Prepared[]): Action[] {
+  const all: Action[] = [];
+  for (const { actions } of commands) for (const action of actions) all.push(asOperation(action));
+  return all;
+}
+
+/** A transaction that runs alone. */
+function inOrder(queued: readonly Prepared[]): Prepared {
+  const commands = queued.some(({ work }) => work !== undefined) ? queued.map(withProbes) : queued;
+  const actions = operationsOf(commands);
+  return { actions, work: (results) => replyInOrder(commands, actions, safeToReport(results)) };
+}
+
+/** Reads a script's key before and after it, because its reply doesn't show `existenceBefore` what it did. */
+function withProbes(command: Prepared): Prepared {
+  const [script] = command.actions;
+  if (script?.type !== 'script') return command;
+  const probe: Action = { type: 'read', counter: script.counter, reply: () => '' };
+  return { actions: [probe, script, probe], join: (results) => replyTo(command, results.slice(1, 2)) };
+}
+
+/** Produces the reply to EXEC. `actions` are those of all `commands`, and `results` has one entry for each. */
+function* replyInOrder(
+  commands: readonly Prepared[],
+  actions: readonly Action[],
+  results: readonly ActionResult[],
+): Work {
+  yield `*${commands.length}\r\n`;
+  let next = 0;
+  for (const command of commands) {
+    const own = results.slice(next, next + command.actions.length);
+    next += own.length;
+    if (command.work === undefined) yield replyTo(command, own);
+    else {
+      yield* command.work(own, (now) => existenceBefore(actions.slice(next), results.slice(next), now));
+      yield (actions.length - next) >> 2;
+    }
+  }
+}
+
+/** The counters that `actions` created or deleted, and whether each one existed before. */
+function existenceBefore(
+  actions: readonly Action[],
+  results: readonly ActionResult[],
+  now: number,
+): Map<string, boolean> {
+  const existed = new Map<string, boolean>();
+  const exists = new Map<string, boolean>();
+  for (const [index, { counter }] of actions.entries()) {
+    const result = results[index]?.result;
+    if (result === undefined) continue;
+    if (!existed.has(counter)) existed.set(counter, result.before !== null);
+    // An expiry in the past deletes a counter too.
+    exists.set(counter, valueAt(result.value, now).exists);
+  }
+  for (const [counter, before] of existed) if (exists.get(counter) === before) existed.delete(counter);
+  return existed;
+}
+
+/** The minimum framing of an argument: `$0` and two CRLFs. */
+const FRAMING_BYTES = 6;
+
+export function enqueue(transaction: Transaction, command: Prepared, args: readonly string[]): void {
+  const { actions } = command;
+  if (actions.some((action) => action.type === 'operation' && action.operation.key !== undefined))
+    throw new CommandError('ERR IDMP is not allowed in transactions');
+  if (transaction.commands.length >= MAX_TRANSACTION)
+    throw new CommandError(`ERR a transaction may have at most ${MAX_TRANSACTION} commands`);
+  if (transaction.keys + actions.length > MAX_TRANSACTION_KEYS)
+    throw new CommandError(`ERR a transaction may have at most ${MAX_TRANSACTION_KEYS} keys`);
+  // Count the framing too, or empty arguments would be free.
+  const size = args.reduce((sum, { length }) => sum + length + FRAMING_BYTES, 0);
+  if (transaction.size + size > MAX_TRANSACTION_BYTES)
+    throw new CommandError(`ERR a transaction may have at most ${MAX_TRANSACTION_BYTES} bytes`);
+  transaction.commands.push(command);
+  transaction.keys += actions.length;
+  transaction.size += size;
+  // Names are stored twice: as an argument, and decoded.
+  transaction.bytes += 2 * size + STRING_BYTES * args.length + OVERHEAD_BYTES * (1 + actions.length);
+  transaction.bytes += command.bytes ?? 0;
+}
+
+export function authorize({ client }: Session, { actions }: Prepared): void {
+  for (const action of actions) {
+    // A script needs either permission to start, and then the right one for each command that it calls.
+    const isAllowed =
+      action.type === 'script'
+        ? client?.may('add', action.counter) || client?.may('read', action.counter)
+        : client?.may(rightOf(action), action.counter);
+    if (!isAllowed) throw new CommandError('NOPERM No permissions to access a key');
+  }
+}
+
+/** The writes of a command or transaction to one counter are atomic, so they must fit in one batch. */
+export function checkBatchSize(actions: readonly Action[], code = 'ERR'): void {
+  if (actions.length <= OPERATIONS_PER_BATCH) return;
+  const changes = actions.filter(({ type }) => type !== 'read');
+  for (const { length } of Map.groupBy(changes, ({ counter }) => counter).values()) {
+    if (length > OPERATIONS_PER_BATCH)
+      throw new CommandError(
+        `${code} at most ${OPERATIONS_PER_BATCH} operations on one key can be applied atomically`,
+      );
+  }
+}
+
+/** The commands on a script's key run together with it, so they are limited to those that a script can call. */
+function checkBesideScripts(actions: readonly Action[]): void {
+  if (!actions.some(({ type }) => type === 'script')) return;
+  const scripted = new Set(actions.flatMap(({ type, counter }) => (type === 'script' ? [counter] : [])));
+  for (const action of actions) {
+    if (
+      action.type === 'operation' &&
+      scripted.has(action.counter) &&
+      !isSupported(action.operation)
+    )
+      throw new CommandError('EXECABORT a script cannot share its key in a transaction with a command that scripts cannot call, such as CL.THROTTLE');
+  }
+}
+
