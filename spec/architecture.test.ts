@@ -57,7 +57,9 @@ interface Source {
   readonly imports: readonly string[];
 }
 
-const sources: readonly Source[] = readdirSync(root, { recursive: true, encoding: 'utf8' })
+/** `folder` and the resulting paths are relative to src. */
+const sourcesIn = (folder: string): readonly Source[] => readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
+.map((path) => join(folder, path))
   .filter((path) => path.endsWith('.ts'))
   .map((path) => {
     const code = readFileSync(join(root, path), 'utf8').replace(/\/\*[\s\S]*?\*\/|\/\/.*$/gm, '');
@@ -66,6 +68,8 @@ const sources: readonly Source[] = readdirSync(root, { recursive: true, encoding
     );
     return { path, layer: layerOf(path), code, imports };
   });
+
+const sources = sourcesIn('.');
 
 /** `paxos/ballot.ts` is in the layer `paxos`, and `main.ts` is a layer by itself. */
 function layerOf(path: string): string {
@@ -109,7 +113,7 @@ test('src imports nothing from bench, spec or scripts', (t) => {
 
 test('no files import each other in a cycle, not even for types', (t) => {
   const imported = new Map(
-    sources.map(({ path, imports }) => [
+    [...sources, ...sourcesIn('../bench')].map(({ path, imports }) => [
       path,
       imports.filter((name) => name.startsWith('.')).map((name) => join(dirname(path), name)),
     ]),

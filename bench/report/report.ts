@@ -1,6 +1,5 @@
 import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Settings } from '../benches/bench.ts';
 import { type Compared, type Measured, perSecond } from '../load/measured.ts';
 import type { Totals } from '../load/sums.ts';
 import type { Peer } from '../peers/peer.ts';
@@ -13,7 +12,7 @@ import { targetsText, toMarkdown, toText } from './table.ts';
 export interface ReportOptions {
   readonly command: string;
   readonly directory: string;
-  readonly settings: Settings;
+  readonly settings: Omit<LineOf<'run'>, 'type' | 'command' | 'time' | 'machine'>;
   /** Prints a line of human-readable output. */
   readonly print?: (text: string) => void;
 }

@@ -114,14 +114,14 @@ async function fromNode({ node, local, output }: ExportOptions): Promise<Exporte
     const response = await streamFrom(node, local ? '/export?consistency=local' : '/export');
     async function* body() {
       try {
-        yield* response;
+        yield* response.body;
       } catch (error) {
         throw new InterruptedError(
           `the export from ${node} was interrupted: ${explain(error)}; the node's log may have the cause`,
         );
       }
     }
-    const summary = await save(body(), output).finally(() => response.destroy());
+    const summary = await save(body(), output).finally(() => response.body.destroy());
     const unreachable = String(response.headers['counter-unreachable'] ?? '').split(', ');
     return { summary, unreachable: unreachable.filter(Boolean) };
   };

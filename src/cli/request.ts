@@ -1,6 +1,4 @@
 /** HTTP requests from CLI commands to a node. */
-import { once } from 'node:events';
-import { type IncomingMessage, request } from 'node:http';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -8,7 +6,7 @@ import type { Address } from '../cluster/configuration.ts';
 import { ERROR_HEADER, type ErrorCode, isErrorCode } from '../error-codes.ts';
 import { PeerAuthError } from '../net/challenge-response.ts';
 import { checkCredentials, readCredentials } from '../net/credentials.ts';
-import { type HttpResponse, httpRequest } from '../net/http-client.ts';
+import { type HttpResponse, httpRequest, httpStream, type StreamedResponse } from '../net/http-client.ts';
 import { OPEN, Security } from '../net/security.ts';
 import { peerUrl } from '../transport/peer-client.ts';
 
@@ -34,22 +32,24 @@ export function urlOf(node: Address, path = ''): string {
   return usesTls ? url.replace('http:', 'https:') : url;
 }
 
-/**
- * `fetch` for the npm client, with URLs from `urlOf`. With TLS it goes through the agent, because the global `fetch`
- * can't use an intermediate CA as a trust anchor.
- */
+/** `Response` throws if one of these statuses comes with a body. */
+const WITHOUT_BODY = [204, 205, 304];
+
+/** `fetch` for the npm client, with URLs from `urlOf`. The global one can't use an intermediate CA as a trust anchor. */
 export const fetchNode: typeof fetch = async (url, init = {}) => {
-  if (!usesTls) return fetch(url, init);
-  const { method, signal } = init;
-  const headers = Object.fromEntries(new Headers(init.headers));
-  const options = { method, headers, signal: signal ?? undefined, agent };
-  const sent = request(String(url).replace('https:', 'http:'), options).end(init.body ?? undefined);
-  // Errors after the response headers surface through the body stream.
-  sent.on('error', () => {});
-  const [response] = (await once(sent, 'response')) as [IncomingMessage];
-  return new Response(Readable.toWeb(response) as ReadableStream, {
-    status: response.statusCode ?? 0,
-    headers: Object.entries(response.headers).map(([name, value]): [string, string] => [name, String(value)]),
+  // The agent adds TLS.
+  const { status, headers, body } = await httpStream(String(url).replace(/^https:/, 'http:'), {
+    agent,
+    method: init.method,
+    headers: Object.fromEntries(new Headers(init.headers)),
+    body: init.body?.toString(),
+    signal: init.signal ?? undefined,
+  });
+  const isEmpty = WITHOUT_BODY.includes(status);
+  if (isEmpty) body.resume();
+  return new Response(isEmpty ? null : (Readable.toWeb(body) as ReadableStream), {
+    status,
+    headers: Object.entries(headers).map(([name, value]): [string, string] => [name, String(value)]),
   });
 };
 
@@ -108,19 +108,11 @@ function requestError(node: Address, error: unknown): Error {
 }
 
 /** Like `requestOk` for a GET, but resolves as soon as the headers arrive. The timeout applies to each silence. */
-export async function streamFrom(node: Address, path: string): Promise<IncomingMessage> {
-  const sent = request(peerUrl(node, path), {
-    agent,
-    headers: AUTHORIZATION,
-    timeout: TIMEOUT.request,
-  }).end();
-  sent.on('timeout', () => sent.destroy(Object.assign(new Error('timed out'), { code: 'ETIMEDOUT' })));
-  // Errors after the response headers surface through the body stream.
-  sent.on('error', () => {});
+export async function streamFrom(node: Address, path: string): Promise<StreamedResponse> {
   const fail = (error: unknown) => Promise.reject(requestError(node, error));
-  const [response] = (await once(sent, 'response').catch(fail)) as [IncomingMessage];
-  const { statusCode: status = 0, headers } = response;
-  if (status !== 200) expectOk(node, withCode({ status, headers, body: await text(response).catch(fail) }));
+  const options = { agent, headers: AUTHORIZATION, idleTimeout: TIMEOUT.request };
+  const response = await httpStream(peerUrl(node, path), options).catch(fail);
+  if (response.status !== 200) expectOk(node, withCode({ ...response, body: await text(response.body).catch(fail) }));
   return response;
 }
 

@@ -1,6 +1,8 @@
 /** The HTTP client that nodes and the command line use for requests to a node. It never retries or follows redirects. */
+import { once } from 'node:events';
+import type { Readable } from 'node:stream';
 import type { Agent, IncomingHttpHeaders } from 'node:http';
-import got, { RequestError } from 'got';
+import got, { type Method, type PlainResponse, RequestError } from 'got';
 import { PeerAuthError } from './challenge-response.ts';
 
 export interface HttpRequest {
@@ -22,6 +24,8 @@ export interface HttpResponse {
   readonly body: string;
 }
 
+const ONE_EXCHANGE = { retry: { limit: 0 }, decompress: false, followRedirect: false, throwHttpErrors: false };
+
 /**
  * Resolves for any status. Rejects with a PeerAuthError if the node fails authentication, and otherwise with an error
  * that has a `code`, such as ECONNREFUSED or ETIMEDOUT.
@@ -35,16 +39,53 @@ export async function httpRequest(url: string, options: HttpRequest): Promise<Ht
       agent: { http: agent },
       headers,
       timeout,
-      retry: { limit: 0 },
-      decompress: false,
-      followRedirect: false,
-      throwHttpErrors: false,
+      ...ONE_EXCHANGE,
       signal: signal === undefined ? tooLong.signal : AbortSignal.any([signal, tooLong.signal]),
     }).on('downloadProgress', ({ transferred }) => {
       if (transferred > maxBytes) tooLong.abort();
     });
     return { status: response.statusCode, headers: response.headers, body: response.body };
   } catch (error) {
-    throw error instanceof RequestError && error.cause instanceof PeerAuthError ? error.cause : error;
+    throw unwrapped(error);
   }
+}
+
+export interface StreamRequest extends Pick<HttpRequest, 'agent' | 'headers'> {
+  /** The default is GET. */
+  readonly method?: string | undefined;
+  readonly body?: string | undefined;
+  /** The longest silence, in milliseconds. */
+  readonly idleTimeout?: number;
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface StreamedResponse extends Omit<HttpResponse, 'body'> {
+  /** Read it to the end, or destroy it. */
+  readonly body: Readable;
+}
+
+/** Like `httpRequest`, but resolves as soon as the headers arrive. Later errors surface through the body. */
+export async function httpStream(url: string, options: StreamRequest): Promise<StreamedResponse> {
+  const { agent, method = 'GET', headers, body = '', idleTimeout, signal } = options;
+  const stream = got.stream(url, {
+    method: method as Method,
+    // With a string as the body, Node.js would encode the headers as UTF-8 too, instead of one byte per character.
+    ...(method !== 'GET' && { body: Buffer.from(body) }),
+    agent: { http: agent },
+    headers,
+    timeout: idleTimeout === undefined ? {} : { socket: idleTimeout },
+    ...ONE_EXCHANGE,
+    signal,
+  });
+  stream.on('error', () => {});
+  try {
+    const [response] = (await once(stream, 'response')) as [PlainResponse];
+    return { status: response.statusCode, headers: response.headers, body: stream };
+  } catch (error) {
+    throw unwrapped(error);
+  }
+}
+
+function unwrapped(error: unknown): unknown {
+  return error instanceof RequestError && error.cause instanceof PeerAuthError ? error.cause : error;
 }
