@@ -58,16 +58,17 @@ interface Source {
 }
 
 /** `folder` and the resulting paths are relative to src. */
-const sourcesIn = (folder: string): readonly Source[] => readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
-.map((path) => join(folder, path))
-  .filter((path) => path.endsWith('.ts'))
-  .map((path) => {
-    const code = readFileSync(join(root, path), 'utf8').replace(/\/\*[\s\S]*?\*\/|\/\/.*$/gm, '');
-    const imports = [...code.matchAll(/(?:\bfrom|\bimport\(?)\s*'([^']+)'/g)].flatMap(
-      ([, name]) => name ?? [],
-    );
-    return { path, layer: layerOf(path), code, imports };
-  });
+const sourcesIn = (folder: string): readonly Source[] =>
+  readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
+    .map((path) => join(folder, path))
+    .filter((path) => path.endsWith('.ts'))
+    .map((path) => {
+      const code = readFileSync(join(root, path), 'utf8').replace(/\/\*[\s\S]*?\*\/|\/\/.*$/gm, '');
+      const imports = [...code.matchAll(/(?:\bfrom|\bimport\(?)\s*'([^']+)'/g)].flatMap(
+        ([, name]) => name ?? [],
+      );
+      return { path, layer: layerOf(path), code, imports };
+    });
 
 const sources = sourcesIn('.');
 
@@ -132,7 +133,9 @@ test('no files import each other in a cycle, not even for types', (t) => {
 
 test("only the kinds and the protocol bindings compare an operation's type", (t) => {
   const isKind = ({ path }: Source) => path.startsWith('counter/ops/');
-  const types = sources.filter(isKind).map(({ code }) => /\btype: '([\w-]+)'/.exec(code)?.[1]);
+  const types = sources
+    .filter(isKind)
+    .map(({ code }) => /(?:readonly|const \w+ = \{) type: '([\w-]+)'/.exec(code)?.[1]);
   t.true(types.includes('if-unchanged') && !types.includes(undefined));
   const type = `'(${types.join('|')})'`;
   // A comparison, a case, a list of types, or a test for a field that only some kinds have.
@@ -141,7 +144,9 @@ test("only the kinds and the protocol bindings compare an operation's type", (t)
   const ofContent = /\b(content|hold)\??\.type [!=]== 'hold'/g;
   const offenders = sources
     .filter((source) => !isKind(source) && !['http', 'resp'].includes(source.layer))
-    .flatMap(({ path, code }) => (code.replace(ofContent, '').match(comparison) ?? []).map((found) => `${path}: ${found}`));
+    .flatMap(({ path, code }) =>
+      (code.replace(ofContent, '').match(comparison) ?? []).map((found) => `${path}: ${found}`),
+    );
   t.deepEqual(offenders, []);
 });
 

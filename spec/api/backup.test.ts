@@ -29,9 +29,9 @@ import {
   MAX_EXPIRING_GROUPS,
   MAX_IMPORT_DIGITS,
   MAX_IMPORT_SUM_DIGITS,
+  MAX_METERS,
   MAX_NAME_BYTES,
   MAX_TIME_MS,
-  MAX_METERS,
 } from '../../src/limits.ts';
 import { HOLD, RESPONSE } from '../cli/backups.ts';
 import { limit, PLAIN, rate } from '../counter/operations.ts';

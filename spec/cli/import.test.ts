@@ -15,12 +15,12 @@ import { compareNames } from '../../src/counter/name-order.ts';
 import { V1_0 } from '../../src/counter/version.ts';
 import {
   MAX_IMPORT_DIGITS,
+  MAX_METERS,
   MAX_NAME_BYTES,
   MAX_OPERATION_DIGITS,
   MAX_SNAPSHOTS,
   MAX_TIME_MS,
   MAX_WINDOW_MS,
-  MAX_METERS,
 } from '../../src/limits.ts';
 import { LAUNCHER } from '../built.ts';
 import { eventually } from '../cluster/processes.ts';

@@ -3,7 +3,18 @@ import { ok } from 'node:assert/strict';
 import test from 'ava';
 import fc from 'fast-check';
 import { isSupported } from '../../src/counter/net-effect.ts';
-import { type AnyOperation, applyEntryOperation, applyOperation, boundsIn, type EntryOperation, entryKindOf, isWriteOperation, kindOf, type Operation, rightFor } from '../../src/counter/operation.ts';
+import {
+  type AnyOperation,
+  applyEntryOperation,
+  applyOperation,
+  boundsIn,
+  type EntryOperation,
+  entryKindOf,
+  isWriteOperation,
+  kindOf,
+  type Operation,
+  rightFor,
+} from '../../src/counter/operation.ts';
 import { hasTimes, isSameValue, NOTHING, type Value } from '../../src/counter/value.ts';
 import { LATEST_VERSION } from '../../src/counter/version.ts';
 import { content, entryOperations, key, operations } from '../codec/arbitraries.ts';

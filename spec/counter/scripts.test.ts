@@ -19,9 +19,9 @@ import {
   type Value,
   valueAt,
 } from '../../src/counter/value.ts';
+import { operations as generators } from '../codec/arbitraries.ts';
 import { at, opsBatch, resultsIn, run, sumBatch } from './batches.ts';
 import { add, hold, ifUnchanged, limit, PLAIN, rate, window } from './operations.ts';
-import { operations as generators } from '../codec/arbitraries.ts';
 
 const START = 10_000;
 const small = fc.bigInt(-3n, 4n);

@@ -10,9 +10,9 @@ const LONG = 10n ** 40n + 7n;
 /** The reply to `name` for a counter that HTTP increments have raised to LONG. */
 function replyTo(command: string): string | null {
   const [operation] =
-    COUNTER_COMMANDS[command]?.prepare([command, 'a'], { version: 2 }, { service: { now: 0 } } as CommandContext).actions.map(
-      asOperation,
-    ) ?? [];
+    COUNTER_COMMANDS[command]
+      ?.prepare([command, 'a'], { version: 2 }, { service: { now: 0 } } as CommandContext)
+      .actions.map(asOperation) ?? [];
   if (operation?.type !== 'operation') return null;
   const [result] = run(apply(zero, sumBatch('a', 1, LONG), at(0)), 0, operation.operation).results;
   return result !== undefined && 'value' in result ? operation.reply(result, 0) : null;

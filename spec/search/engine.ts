@@ -104,7 +104,11 @@ export class SearchedEngine {
     const { disk, loaded, next, running, shared } = this;
     return {
       disk,
-      loaded: loaded && { counter: loaded.counter.snapshot(), pins: loaded.pins, hasSlot: loaded.slot !== null },
+      loaded: loaded && {
+        counter: loaded.counter.snapshot(),
+        pins: loaded.pins,
+        hasSlot: loaded.slot !== null,
+      },
       next: next.snapshot(),
       running: running?.snapshot() ?? null,
       shared: [shared.snapshot, shared.highestTerm, shared.leader],
@@ -116,7 +120,11 @@ export class SearchedEngine {
     const { Counter, counterMachine } = this.#sources;
     const { environment, shared, disk } = this;
     const context = { machine: counterMachine(NO_ROWS), environment, shared, effects: this.#effects };
-    const loaded = { counter: new Counter(context, COUNTER, disk.register, disk.pending), pins: 0, slot: null };
+    const loaded = {
+      counter: new Counter(context, COUNTER, disk.register, disk.pending),
+      pins: 0,
+      slot: null,
+    };
     this.loaded = loaded;
     if (disk.pending !== null) loaded.counter.liveness();
     this.stepped(loaded);
@@ -125,7 +133,8 @@ export class SearchedEngine {
 
   /** Drops the counter from memory, unless something still needs it. */
   release(): void {
-    const isNeeded = (flush: Flush | null) => flush?.hasCounter || flush?.deferred.some(({ type }) => type !== 'run');
+    const isNeeded = (flush: Flush | null) =>
+      flush?.hasCounter || flush?.deferred.some(({ type }) => type !== 'run');
     if (this.loaded?.pins !== 0 || this.loaded.counter.isPinned) return;
     if (!isNeeded(this.next) && !isNeeded(this.running)) this.loaded = null;
   }

@@ -145,7 +145,7 @@ export class Steps {
         origin,
         hasAlarm: node.alarm !== null,
         isFlushing: running !== null,
-        isUnwritten: next.hasRow || shared.commitPoint !== disk.shared.commitPoint,
+        isUnwritten: next.hasCounter || shared.commitPoint !== disk.shared.commitPoint,
         isLeading: election.term !== null,
         alive: new Set(environment.alive),
         recorded: (disk.pending?.sealed?.amount ?? 0n) | (disk.pending?.open?.amount ?? 0n),

@@ -230,10 +230,7 @@ export function storeContract(name: string, createStorage: () => Promise<Storage
     async (t, store, storage) => {
       const [kept, replaced, deleted] = [row('a', 'k1', 1, T), row('a', 'k2', 2, T), row('b', 'k1', 4, T)];
       await persistRows(store, [kept, replaced, deleted]);
-      t.deepEqual(
-        [store.position(), store.size(), store.load('a'), store.hasCounters()],
-        [1, 0, null, true],
-      );
+      t.deepEqual([store.position(), store.size(), store.load('a'), store.hasCounters()], [1, 0, null, true]);
       const replacement = row('a', 'k2', 3, T + 1);
       await persistRows(store, [replacement]);
       await persistRows(store, [deleted, row('never', 'k1', 9, T)], true);

@@ -110,7 +110,9 @@ test('after a restart, a node acknowledges nothing until it has seen all its pen
   write(cluster, 'c', 'after');
   cluster.connectAll();
   cluster.tick(2 * PENDING_SCAN_INTERVAL_TICKS);
-  t.true(counters.every((counter) => cluster.testNode('b').core.counters.chosen(counter)?.state.total === 1n));
+  t.true(
+    counters.every((counter) => cluster.testNode('b').core.counters.chosen(counter)?.state.total === 1n),
+  );
   t.is(ackAt(cluster, 'b', 'c'), '2.2');
 });
 

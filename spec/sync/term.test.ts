@@ -289,7 +289,9 @@ test('a new leader recovers any number of open votes, a bounded number at a time
   release();
   cluster.settle();
   t.is(commitPoints(cluster)[2], `t2.b/${counters.length}`);
-  t.true(counters.every((counter) => cluster.testNode('c').core.counters.chosen(counter)?.state.total === 1n));
+  t.true(
+    counters.every((counter) => cluster.testNode('c').core.counters.chosen(counter)?.state.total === 1n),
+  );
 });
 
 test('a register that had its own ballot needs no phase 1 again once the leader has reclaimed it', (t) => {

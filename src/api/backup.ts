@@ -27,12 +27,12 @@ import {
   MAX_IMPORT_DIGITS,
   MAX_IMPORT_SUM_DIGITS,
   MAX_LIMITS,
+  MAX_METERS,
+  MAX_METERS_V1_0,
   MAX_NAME_BYTES,
   MAX_OPERATION_DIGITS,
   MAX_TIME_MS,
   MAX_WINDOW_MS,
-  MAX_METERS,
-  MAX_METERS_V1_0,
 } from '../limits.ts';
 import { quote } from './quote.ts';
 

@@ -4,7 +4,13 @@ import { hash } from 'node:crypto';
 import { ByteWriter } from '../bytes.ts';
 import { digestFrom, HASH_LENGTH } from '../counter/digest.ts';
 import { ID_LENGTH, type Key, NAMESPACES } from '../counter/entry.ts';
-import { type AnyOperation, boundsIn, encodeOperation, identityOf, type KeyedOperation } from '../counter/operation.ts';
+import {
+  type AnyOperation,
+  boundsIn,
+  encodeOperation,
+  identityOf,
+  type KeyedOperation,
+} from '../counter/operation.ts';
 import { int64Add } from '../counter/ops/add.ts';
 import type { PlaceHold } from '../counter/ops/hold.ts';
 import { MAX_KEY_BYTES, MAX_SEQUENCE_LEAD_MS, SEQUENCE_RETENTION_MS } from '../limits.ts';

@@ -1,10 +1,17 @@
 /** Request counts and latencies since the node started. */
+
+import {
+  type BatchedOperation,
+  boundsIn,
+  entryKindOf,
+  isOptimistic,
+  isWriteOperation,
+} from '../counter/operation.ts';
 import { Histogram } from '../observe/prometheus.ts';
 import { Activity } from './activity.ts';
 import type { AppliedReply, Execute, Request, Result } from './execute.ts';
 import { History } from './history.ts';
 import { lacksKey } from './reasons.ts';
-import { type BatchedOperation, boundsIn, entryKindOf, isOptimistic, isWriteOperation } from '../counter/operation.ts';
 
 /** The same names as in the `Counter-Outcome` header. Only a sum can be `recorded` instead. */
 const noOutcomes = () => ({ counted: 0, refused: 0, 'not-counted': 0, unknown: 0 });
@@ -182,12 +189,7 @@ function recordActivity(
   if (request.type === 'sum') activity.record(request.counter, count, rejected, null);
   else if (request.type === 'operations') {
     const last = request.operations.at(-1) as BatchedOperation;
-    activity.record(
-      request.counter,
-      count,
-      rejected,
-      boundsIn(last),
-    );
+    activity.record(request.counter, count, rejected, boundsIn(last));
   } else if (request.type === 'all or nothing') {
     const cause = result.type === 'none' || result.type === 'ended' ? result.cause.part.name : null;
     for (const part of request.parts) activity.record(part.name, 1, part.name === cause ? 1 : 0, part);

@@ -112,7 +112,8 @@ export async function streamFrom(node: Address, path: string): Promise<StreamedR
   const fail = (error: unknown) => Promise.reject(requestError(node, error));
   const options = { agent, headers: AUTHORIZATION, idleTimeout: TIMEOUT.request };
   const response = await httpStream(peerUrl(node, path), options).catch(fail);
-  if (response.status !== 200) expectOk(node, withCode({ ...response, body: await text(response.body).catch(fail) }));
+  if (response.status !== 200)
+    expectOk(node, withCode({ ...response, body: await text(response.body).catch(fail) }));
   return response;
 }
 

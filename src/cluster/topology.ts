@@ -3,7 +3,7 @@
  * which peer can relay around a bad link, and which nodes are slow. Every verdict is relative to the best-connected node, so
  * that nothing changes when all nodes are equally slow. Safety depends on none of it.
  */
-import { SLOW_AFTER_MS, SLOW_DELAY_FACTOR, SLOW_DELAY_MS, SLOW_COOLDOWN_MS, scaleOf } from '../limits.ts';
+import { SLOW_AFTER_MS, SLOW_COOLDOWN_MS, SLOW_DELAY_FACTOR, SLOW_DELAY_MS, scaleOf } from '../limits.ts';
 import { majority } from '../paxos/environment.ts';
 import type { Address } from './configuration.ts';
 

@@ -6,8 +6,8 @@ import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
 import {
   MAX_EXPIRING_GROUPS,
   MAX_HOLD_GROUPS,
-  MAX_TIME_MS,
   MAX_METERS,
+  MAX_TIME_MS,
   MIN_RETENTION_MS,
 } from '../limits.ts';
 

@@ -4,7 +4,7 @@
  * All times are Unix times in milliseconds, taken from the cluster time of the proposer that applies an operation.
  */
 import type { ByteReader, ByteWriter } from '../bytes.ts';
-import { MAX_CLOCK_SKEW_MS, MAX_OPERATION_DIGITS, MAX_TIME_MS, MAX_METERS } from '../limits.ts';
+import { MAX_CLOCK_SKEW_MS, MAX_METERS, MAX_OPERATION_DIGITS, MAX_TIME_MS } from '../limits.ts';
 import {
   decodeHolds,
   encodeHolds,

@@ -25,10 +25,10 @@ import { Effects } from '../paxos/effects.ts';
 import type { ReadReply } from '../paxos/reader.ts';
 import { type Chosen, type EntryWrite, type Store, StoreReadError } from '../store/store.ts';
 import { EntryRows } from './entry-rows.ts';
-import { GroupCommit, type GroupCommitOptions, type Deferred, type OutputEffect } from './group-commit.ts';
+import { type Deferred, GroupCommit, type GroupCommitOptions, type OutputEffect } from './group-commit.ts';
+import { type LoadedCounter, LoadedCounters } from './loaded-counters.ts';
 import { Outgoing } from './outgoing.ts';
 import type { Requests } from './requests.ts';
-import { type LoadedCounter, LoadedCounters } from './loaded-counters.ts';
 import { SharedRegisters } from './shared.ts';
 
 /** Calls `run` once, after all pending I/O events have been handled. The server uses `setImmediate`. */
@@ -379,7 +379,8 @@ export class Engine {
 
   #execute(loaded: LoadedCounter, effect: CounterEffect): void {
     if (effect.type === 'send' || effect.type === 'reply') {
-      if (effect.release !== 'after flush' || !this.groupCommit.defer(loaded, effect)) this.#output(loaded, effect);
+      if (effect.release !== 'after flush' || !this.groupCommit.defer(loaded, effect))
+        this.#output(loaded, effect);
       return;
     }
     this.tracing?.executed(loaded, effect);

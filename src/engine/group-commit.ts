@@ -30,7 +30,15 @@ interface Flush {
 }
 
 function emptyFlush(number: number): Flush {
-  return { number, counters: [], deferred: [], membership: null, since: Infinity, urgent: 0, gathering: 'not' };
+  return {
+    number,
+    counters: [],
+    deferred: [],
+    membership: null,
+    since: Infinity,
+    urgent: 0,
+    gathering: 'not',
+  };
 }
 
 export interface GroupCommitOptions {

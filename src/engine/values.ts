@@ -73,6 +73,8 @@ export class Values {
   /** Whether this node knows no value although an earlier epoch may have chosen one. If so, it must ask its peers. */
   #isUnknown(counter: string): boolean {
     const { counters, shared, environment } = this.#engine;
-    return !isCaughtUp(shared.durable.commitPoint, environment.epoch) && !counters.chosen(counter)?.state.exists;
+    return (
+      !isCaughtUp(shared.durable.commitPoint, environment.epoch) && !counters.chosen(counter)?.state.exists
+    );
   }
 }

@@ -22,7 +22,7 @@ import {
   MAX_PIPELINED,
   SEND_TIMEOUT_MS,
 } from '../limits.ts';
-import { TimeSlice, Scheduler } from '../net/scheduler.ts';
+import { Scheduler, TimeSlice } from '../net/scheduler.ts';
 import { receive, stopReceiving } from '../net/sockets.ts';
 import { type Answer, bodyOf, contentType, type Form, type Respond, reasonPhrase } from './answer.ts';
 import { defaultFormOf } from './counter-routes.ts';

@@ -10,7 +10,7 @@ import type { Rejected } from '../counter/result.ts';
 import { expiresAt, NOTHING, type Value, valueAt, withoutUnfinished } from '../counter/value.ts';
 import type { ClusterVersion } from '../counter/version.ts';
 import type { ErrorCode } from '../error-codes.ts';
-import { MAX_OPERATION_DIGITS, MAX_WINDOW_MS, MAX_METERS_V1_0 } from '../limits.ts';
+import { MAX_METERS_V1_0, MAX_OPERATION_DIGITS, MAX_WINDOW_MS } from '../limits.ts';
 import { type Answer, type Headers, heldOf, NO_HEADERS, problem, readAnswer } from './answer.ts';
 import { CALENDAR_MS, spanOf } from './parameters.ts';
 

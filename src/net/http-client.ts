@@ -1,7 +1,7 @@
 /** The HTTP client that nodes and the command line use for requests to a node. It never retries or follows redirects. */
 import { once } from 'node:events';
-import type { Readable } from 'node:stream';
 import type { Agent, IncomingHttpHeaders } from 'node:http';
+import type { Readable } from 'node:stream';
 import got, { type Method, type PlainResponse, RequestError } from 'got';
 import { PeerAuthError } from './challenge-response.ts';
 
@@ -24,7 +24,12 @@ export interface HttpResponse {
   readonly body: string;
 }
 
-const ONE_EXCHANGE = { retry: { limit: 0 }, decompress: false, followRedirect: false, throwHttpErrors: false };
+const ONE_EXCHANGE = {
+  retry: { limit: 0 },
+  decompress: false,
+  followRedirect: false,
+  throwHttpErrors: false,
+};
 
 /**
  * Resolves for any status. Rejects with a PeerAuthError if the node fails authentication, and otherwise with an error

@@ -2,9 +2,9 @@
 import { ownString } from '../api/names.ts';
 import { MAX_CLIENT_NAME } from '../limits.ts';
 import { CommandError, excerpt, SYNTAX } from './arguments.ts';
+import { type Command, container, replying } from './definition.ts';
 import { bulk, integer, nil, OK, verbatim } from './reply.ts';
 import type { Session } from './session.ts';
-import { type Command, container, replying } from './definition.ts';
 
 /** Validates a field of CLIENT INFO, which are separated by spaces. `what` is used in the error message. */
 export function clientName(name: string, what = 'Client names'): string {
@@ -15,7 +15,10 @@ export function clientName(name: string, what = 'Client names'): string {
 export const CLIENT: Command = {
   ...container({
     SETNAME: { arity: 3, prepare: replying(setName) },
-    GETNAME: { arity: 2, prepare: replying((_, { name, version }) => (name === '' ? nil(version) : bulk(name))) },
+    GETNAME: {
+      arity: 2,
+      prepare: replying((_, { name, version }) => (name === '' ? nil(version) : bulk(name))),
+    },
     ID: { arity: 2, prepare: replying((_, { id }) => integer(id)) },
     INFO: { arity: 2, prepare: replying((_, session) => verbatim(describe(session), session.version)) },
     SETINFO: { arity: 4, prepare: replying(setInfo) },
@@ -33,7 +36,8 @@ function setName([, , name = '']: readonly string[], session: Session): string {
 
 function setInfo([, , option = '', value = '']: readonly string[], { library }: Session): string {
   const word = option.toUpperCase();
-  if (word !== 'LIB-NAME' && word !== 'LIB-VER') throw new CommandError(`ERR Unrecognized option '${excerpt(option)}'`);
+  if (word !== 'LIB-NAME' && word !== 'LIB-VER')
+    throw new CommandError(`ERR Unrecognized option '${excerpt(option)}'`);
   library[word === 'LIB-NAME' ? 'name' : 'version'] = clientName(value, excerpt(option));
   return OK;
 }

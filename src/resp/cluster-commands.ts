@@ -6,8 +6,8 @@ import { createHash } from 'node:crypto';
 import type { NodeService } from '../api/service.ts';
 import { nodeEndpoint } from '../cluster/addresses.ts';
 import { CommandError } from './arguments.ts';
-import { array, bulk, integer, map, type Version, verbatim } from './reply.ts';
 import { container, type Prepare, replying } from './definition.ts';
+import { array, bulk, integer, map, type Version, verbatim } from './reply.ts';
 
 const LAST_SLOT = 16_383;
 
@@ -64,59 +64,59 @@ function slotOf(key: string): number {
 }
 
 function clusterSlots(service: NodeService): string {
-    const nodes = topologyOf(service);
-    const owners = nodes.map(({ id, host, port }) => array([bulk(host), integer(port), bulk(id), array([])]));
-    return array(nodes.length === 0 ? [] : [array([integer(0), integer(LAST_SLOT), ...owners])]);
+  const nodes = topologyOf(service);
+  const owners = nodes.map(({ id, host, port }) => array([bulk(host), integer(port), bulk(id), array([])]));
+  return array(nodes.length === 0 ? [] : [array([integer(0), integer(LAST_SLOT), ...owners])]);
 }
 
 function clusterShards(service: NodeService, version: Version): string {
-    const nodes = topologyOf(service).map(({ id, host, port }, index) =>
-      map(
-        {
-          id: bulk(id),
-          port: integer(port),
-          ip: bulk(host),
-          endpoint: bulk(host),
-          role: bulk(index === 0 ? 'master' : 'replica'),
-          'replication-offset': integer(0),
-          health: bulk('online'),
-        },
-        version,
-      ),
-    );
-    const slots = array([integer(0), integer(LAST_SLOT)]);
-    return array([map({ slots, nodes: array(nodes) }, version)]);
+  const nodes = topologyOf(service).map(({ id, host, port }, index) =>
+    map(
+      {
+        id: bulk(id),
+        port: integer(port),
+        ip: bulk(host),
+        endpoint: bulk(host),
+        role: bulk(index === 0 ? 'master' : 'replica'),
+        'replication-offset': integer(0),
+        health: bulk('online'),
+      },
+      version,
+    ),
+  );
+  const slots = array([integer(0), integer(LAST_SLOT)]);
+  return array([map({ slots, nodes: array(nodes) }, version)]);
 }
 
 function clusterNodes(service: NodeService, version: Version): string {
-    const [own, ...others] = topologyOf(service);
-    if (own === undefined) return verbatim('', version);
-    const { epoch } = service.configuration();
-    const line = ({ id, host, port, busPort }: Node, role: string, primary: string, slots: string) =>
-      `${id} ${host}:${port}@${busPort} ${role} ${primary} 0 0 ${epoch} connected${slots}\n`;
-    const lines = others.map((node) => line(node, 'slave', own.id, ''));
-    return verbatim(line(own, 'myself,master', '-', ` 0-${LAST_SLOT}`) + lines.join(''), version);
+  const [own, ...others] = topologyOf(service);
+  if (own === undefined) return verbatim('', version);
+  const { epoch } = service.configuration();
+  const line = ({ id, host, port, busPort }: Node, role: string, primary: string, slots: string) =>
+    `${id} ${host}:${port}@${busPort} ${role} ${primary} 0 0 ${epoch} connected${slots}\n`;
+  const lines = others.map((node) => line(node, 'slave', own.id, ''));
+  return verbatim(line(own, 'myself,master', '-', ` 0-${LAST_SLOT}`) + lines.join(''), version);
 }
 
 function clusterInfo(service: NodeService, version: Version): string {
-    const { nodes, epoch } = service.configuration();
-    const { ready } = service.readiness();
-    const slots = nodes.length === 0 ? 0 : LAST_SLOT + 1;
-    const fields = {
-      cluster_state: ready ? 'ok' : 'fail',
-      cluster_slots_assigned: slots,
-      cluster_slots_ok: ready ? slots : 0,
-      cluster_slots_fail: ready ? 0 : slots,
-      cluster_known_nodes: nodes.length,
-      cluster_size: Math.min(1, nodes.length),
-      cluster_current_epoch: epoch,
-    };
-    return verbatim(
-      Object.entries(fields)
-        .map(([name, value]) => `${name}:${value}\r\n`)
-        .join(''),
-      version,
-    );
+  const { nodes, epoch } = service.configuration();
+  const { ready } = service.readiness();
+  const slots = nodes.length === 0 ? 0 : LAST_SLOT + 1;
+  const fields = {
+    cluster_state: ready ? 'ok' : 'fail',
+    cluster_slots_assigned: slots,
+    cluster_slots_ok: ready ? slots : 0,
+    cluster_slots_fail: ready ? 0 : slots,
+    cluster_known_nodes: nodes.length,
+    cluster_size: Math.min(1, nodes.length),
+    cluster_current_epoch: epoch,
+  };
+  return verbatim(
+    Object.entries(fields)
+      .map(([name, value]) => `${name}:${value}\r\n`)
+      .join(''),
+    version,
+  );
 }
 
 function reporting(report: (service: NodeService, version: Version) => string): Prepare {

@@ -1,8 +1,8 @@
 /** COMMAND and its subcommands. Cluster clients use them to find the keys of a command, by which they route it. */
 import { CommandError, SYNTAX } from './arguments.ts';
+import { type Command, container, fitsArity, replying } from './definition.ts';
 import { array, bulk, bulkOfBytes, integer, map, nil, set, simple, type Version } from './reply.ts';
 import type { Session } from './session.ts';
-import { type Command, container, fitsArity, replying } from './definition.ts';
 
 type Table = ReadonlyMap<string, Command>;
 
@@ -11,7 +11,9 @@ export function describing(table: () => Table): Command {
   // Formatted only once, because one COMMAND INFO can ask for thousands of them.
   const descriptions: { [V in Version]?: ReadonlyMap<string, string> } = {};
   const info = ([, , ...asked]: readonly string[], { version }: Session) => {
-    descriptions[version] ??= new Map([...table()].map(([name, one]) => [name, describe(name, one, version)]));
+    descriptions[version] ??= new Map(
+      [...table()].map(([name, one]) => [name, describe(name, one, version)]),
+    );
     const names = asked.length === 0 ? [...table().keys()] : asked;
     return array(names.map((name) => descriptions[version]?.get(name.toUpperCase()) ?? nil(version)));
   };
@@ -20,14 +22,17 @@ export function describing(table: () => Table): Command {
     return array([...table().keys()].map((name) => bulk(name.toLowerCase())));
   };
   const getKeys = (args: readonly string[]) => array(keysIn(table(), args.slice(2)).map(bulkOfBytes));
-  return container({
-    COUNT: { arity: 2, prepare: replying(() => integer(table().size)) },
-    LIST: { arity: -2, prepare: replying(list) },
-    INFO: { arity: -2, prepare: replying(info) },
-    // There are no docs to return.
-    DOCS: { arity: -2, prepare: replying((_, { version }) => map({}, version)) },
-    GETKEYS: { arity: -3, prepare: replying(getKeys) },
-  }, 'INFO');
+  return container(
+    {
+      COUNT: { arity: 2, prepare: replying(() => integer(table().size)) },
+      LIST: { arity: -2, prepare: replying(list) },
+      INFO: { arity: -2, prepare: replying(info) },
+      // There are no docs to return.
+      DOCS: { arity: -2, prepare: replying((_, { version }) => map({}, version)) },
+      GETKEYS: { arity: -3, prepare: replying(getKeys) },
+    },
+    'INFO',
+  );
 }
 
 /** Where EVAL and its variants have the number of their keys. The keys follow it. */
@@ -39,7 +44,8 @@ const countsKeys = ({ flags }: Command) => flags.includes('movablekeys');
 function keysIn(table: Table, args: readonly string[]): readonly string[] {
   const [name = '', subcommand] = args.slice(0, 2).map((word) => word.toUpperCase());
   const info = table.get(name);
-  const isUnknownSubcommand = info?.subcommands && subcommand !== undefined && !(subcommand in info.subcommands);
+  const isUnknownSubcommand =
+    info?.subcommands && subcommand !== undefined && !(subcommand in info.subcommands);
   if (info === undefined || isUnknownSubcommand) throw new CommandError('ERR Invalid command specified');
   const [first, last, step] = info.keys;
   if (first === 0 && !countsKeys(info)) throw new CommandError('ERR The command has no key arguments');

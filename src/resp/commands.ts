@@ -29,7 +29,8 @@ function plan(args: readonly string[], session: Session, context: CommandContext
   const command = commandNamed(name);
   if (command === undefined) throw unknownCommand(args);
   if (!command.checksOwnArity) checkCount(name, command.arity, args.length);
-  if (!isAuthenticated(session) && !command.isPublic) throw new CommandError('NOAUTH Authentication required.');
+  if (!isAuthenticated(session) && !command.isPublic)
+    throw new CommandError('NOAUTH Authentication required.');
   if (command.isHandshake?.(args)) checkConnectable(session, context);
   // Of these, only EXEC has actions, which it checks itself.
   if (!command.isQueued) return command.prepare(args, session, context);
@@ -90,4 +91,3 @@ function unknownCommand([name = '', ...args]: readonly string[]): CommandError {
   const rest = shown === '' ? '' : `, with args beginning with: ${excerpt(shown, Infinity)}`;
   return new CommandError(`ERR unknown command '${excerpt(name)}'${rest}`);
 }
-

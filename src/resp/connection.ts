@@ -10,7 +10,7 @@ import {
   TCP_KEEP_ALIVE_MS,
   WORK_PER_INCREMENT,
 } from '../limits.ts';
-import { TimeSlice, type Scheduler } from '../net/scheduler.ts';
+import { type Scheduler, TimeSlice } from '../net/scheduler.ts';
 import { receive } from '../net/sockets.ts';
 import {
   type Action,
@@ -23,6 +23,7 @@ import {
   type Target,
 } from './actions.ts';
 import { prepare } from './commands.ts';
+import type { CommandContext } from './definition.ts';
 import type { Caller, Increments } from './increments.ts';
 import { type Consumer, OVERHEAD_BYTES, STRING_BYTES } from './memory.ts';
 import { CommandOrder, NO_ACTIONS, type Ordered } from './order.ts';
@@ -30,7 +31,6 @@ import { Output } from './output.ts';
 import { CommandReader, ProtocolError } from './parser.ts';
 import { error, type Progress } from './reply.ts';
 import { ScriptCaller, type ScriptRunner } from './scripts/runner.ts';
-import type { CommandContext } from './definition.ts';
 import { isAuthenticated } from './server-commands.ts';
 import { createSession, type Session } from './session.ts';
 

@@ -24,9 +24,17 @@ import {
   Options,
   SYNTAX,
 } from './arguments.ts';
+import {
+  ALL_KEYS,
+  type ByName,
+  KEY_VALUE_PAIRS,
+  READ,
+  type ScriptableCommand,
+  type ScriptContext,
+  WRITE,
+} from './definition.ts';
 import { array, bulk, integer, nil, OK, simple, type Version } from './reply.ts';
 import { throttle } from './throttle.ts';
-import { ALL_KEYS, type ByName, KEY_VALUE_PAIRS, READ, type ScriptableCommand, type ScriptContext, WRITE } from './definition.ts';
 
 type Prepare = ScriptableCommand['prepare'];
 
@@ -62,9 +70,9 @@ function reading(reply: CounterAction['reply']): Prepare {
 /** The TTL family of commands. `ends` is the expiry time in milliseconds since 1970. */
 function end(reply: (ends: number, now: number) => number): Prepare {
   return reading(({ value }, now) => {
-        if (!value.exists) return integer(-2);
-        const ends = expiresAt(value, now);
-        return integer(ends === null ? -1 : reply(ends, now));
+    if (!value.exists) return integer(-2);
+    const ends = expiresAt(value, now);
+    return integer(ends === null ? -1 : reply(ends, now));
   });
 }
 
@@ -323,7 +331,11 @@ export const COUNTER_COMMANDS: ByName<ScriptableCommand> = {
   PSETEX: { ...WRITE, arity: 4, prepare: setExpiring('psetex', 'PX') },
   GETSET: { ...WRITE, arity: 3, prepare: getset },
   GETEX: { ...WRITE, arity: -2, prepare: getex },
-  GETDEL: { ...WRITE, arity: 2, prepare: ([, key = ''], { version }) => write(key, DELETE, valueIn(version)) },
+  GETDEL: {
+    ...WRITE,
+    arity: 2,
+    prepare: ([, key = ''], { version }) => write(key, DELETE, valueIn(version)),
+  },
   DEL: { ...WRITE, arity: -2, keys: ALL_KEYS, prepare: remove },
   UNLINK: { ...WRITE, arity: -2, keys: ALL_KEYS, prepare: remove },
   DELEX: { ...WRITE, arity: -2, prepare: delex },

@@ -30,7 +30,11 @@ export interface CommandContext extends Api {
 }
 
 /** Validates a command and plans its actions, or throws a CommandError. `args` starts with the command's name. */
-export type Prepare<S = Session, C = CommandContext> = (args: readonly string[], session: S, context: C) => Prepared;
+export type Prepare<S = Session, C = CommandContext> = (
+  args: readonly string[],
+  session: S,
+  context: C,
+) => Prepared;
 
 export interface Subcommand<P = Prepare> {
   /** The number of arguments, including the command name. A negative arity is a minimum. */
@@ -88,7 +92,9 @@ export const READ: Template = { ...PLAIN, flags: ['readonly', 'fast'], keys: ONE
 export const WRITE: Template = { ...PLAIN, flags: ['write', 'denyoom', 'fast'], keys: ONE_KEY };
 
 /** A handler that involves no counter. In a transaction, `reply` runs during EXEC, so its errors don't abort it. */
-export function replying<S = Session, C = CommandContext>(reply: (args: readonly string[], session: S, context: C) => string): Prepare<S, C> {
+export function replying<S = Session, C = CommandContext>(
+  reply: (args: readonly string[], session: S, context: C) => string,
+): Prepare<S, C> {
   return (args, session, context) => ({
     actions: [],
     join() {
@@ -103,7 +109,8 @@ export function replying<S = Session, C = CommandContext>(reply: (args: readonly
 
 /** A command whose first argument selects one of `subcommands`, or HELP. Without `fallback`, that argument is required. */
 export function container(subcommands: ByName<Subcommand>, fallback?: string): Command {
-  const help: Prepare = ([name = '']) => immediate(array(Object.keys(all).map((word) => simple(`${name.toUpperCase()} ${word}`))));
+  const help: Prepare = ([name = '']) =>
+    immediate(array(Object.keys(all).map((word) => simple(`${name.toUpperCase()} ${word}`))));
   const all: ByName<Subcommand> = { ...subcommands, HELP: { arity: 2, prepare: help } };
   const prepare: Prepare = (args, session, context) => {
     const [name = '', word = fallback ?? ''] = args;
@@ -132,4 +139,3 @@ export function errorReply(thrown: unknown): string {
   if (thrown instanceof InvalidName) return error(`ERR ${thrown.message}`);
   throw thrown;
 }
-

@@ -18,11 +18,11 @@ function pong([, text, ...more]: readonly string[]): string {
 }
 
 function select([, database]: readonly string[]): string {
-    const index = integerIn(database);
-    if (index === 0n) return OK;
-    if (index !== BigInt.asIntN(32, index))
-      throw new CommandError('ERR value is out of range, value must between -2147483648 and 2147483647');
-    throw new CommandError('ERR DB index is out of range');
+  const index = integerIn(database);
+  if (index === 0n) return OK;
+  if (index !== BigInt.asIntN(32, index))
+    throw new CommandError('ERR value is out of range, value must between -2147483648 and 2147483647');
+  throw new CommandError('ERR DB index is out of range');
 }
 
 function time(_: readonly string[], __: unknown, { service: { now } }: ScriptContext): string {

@@ -4,7 +4,19 @@ import type { Access } from '../auth/access.ts';
 import { COUNTERS_PER_LIST, MAX_INFO_RECORDS } from '../limits.ts';
 import { CommandError, excerpt, integerIn, Options, SYNTAX } from './arguments.ts';
 import { clientName } from './client-commands.ts';
-import { type ByName, type Command, type CommandContext, container, errorReply, NO_KEYS, PLAIN, type Prepare, READ, REDIS_VERSION, replying } from './definition.ts';
+import {
+  type ByName,
+  type Command,
+  type CommandContext,
+  container,
+  errorReply,
+  NO_KEYS,
+  PLAIN,
+  type Prepare,
+  READ,
+  REDIS_VERSION,
+  replying,
+} from './definition.ts';
 import { Glob } from './glob.ts';
 import { dbsize, type Keyspace, keys, keysForInfo, scan } from './keyspace.ts';
 import { role, wait, waitaof } from './replication-commands.ts';
@@ -194,10 +206,18 @@ export const SERVER_COMMANDS: ByName<Command> = {
   DBSIZE: { ...READ, arity: 1, keys: NO_KEYS, prepare: slowly(dbsize) },
   INFO: { ...PLAIN, arity: -1, prepare: slowly(info) },
   CONFIG: container({ GET: { arity: -3, prepare: slowly(config) } }),
-  WAIT: { ...PLAIN, arity: 3, prepare: slowly(function* (args, { service }) {
-    yield wait(args, service);
-  }) },
-  WAITAOF: { ...PLAIN, arity: 4, prepare: slowly(function* (args, { service }, _, { durability }) {
-    yield waitaof(args, service, durability === 'disk');
-  }) },
+  WAIT: {
+    ...PLAIN,
+    arity: 3,
+    prepare: slowly(function* (args, { service }) {
+      yield wait(args, service);
+    }),
+  },
+  WAITAOF: {
+    ...PLAIN,
+    arity: 4,
+    prepare: slowly(function* (args, { service }, _, { durability }) {
+      yield waitaof(args, service, durability === 'disk');
+    }),
+  },
 };

@@ -5,7 +5,7 @@ import { heldIn } from '../counter/hold-groups.ts';
 import { type Limit, type Meter, reportedMeter, roomAt } from '../counter/meters.ts';
 import type { Add } from '../counter/ops/add.ts';
 import type { OperationResult } from '../counter/result.ts';
-import { MAX_WINDOW_MS, MAX_METERS_V1_0 } from '../limits.ts';
+import { MAX_METERS_V1_0, MAX_WINDOW_MS } from '../limits.ts';
 import { OVERFLOW, type Prepared } from './actions.ts';
 import { CommandError, integerIn } from './arguments.ts';
 import { array, error, integer } from './reply.ts';

@@ -31,49 +31,49 @@ export const TRANSACTION_COMMANDS: ByName<Command> = {
 };
 
 function multi(_: readonly string[], session: Session): Prepared {
-    // This error doesn't abort the transaction, as in Redis.
-    if (session.transaction !== null) return immediate(error('ERR MULTI calls can not be nested'));
-    session.transaction = { commands: [], keys: 0, size: 0, bytes: 0, isBroken: false };
-    return immediate(OK);
+  // This error doesn't abort the transaction, as in Redis.
+  if (session.transaction !== null) return immediate(error('ERR MULTI calls can not be nested'));
+  session.transaction = { commands: [], keys: 0, size: 0, bytes: 0, isBroken: false };
+  return immediate(OK);
 }
 
 function discard(_: readonly string[], session: Session): Prepared {
-    if (session.transaction === null) throw new CommandError('ERR DISCARD without MULTI');
-    session.transaction = null;
-    return immediate(OK);
+  if (session.transaction === null) throw new CommandError('ERR DISCARD without MULTI');
+  session.transaction = null;
+  return immediate(OK);
 }
 
 function exec(args: readonly string[], session: Session): Prepared {
-    const { transaction } = session;
-    session.transaction = null;
-    if (args.length > 1)
-      throw new CommandError(
-        "EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command",
-      );
-    if (transaction === null) throw new CommandError('ERR EXEC without MULTI');
-    if (transaction.isBroken)
-      throw new CommandError('EXECABORT Transaction discarded because of previous errors.');
-    const { commands } = transaction;
-    // The token may have lost permissions since the commands were queued.
-    for (const command of commands) authorize(session, command);
-    const actions = operationsOf(commands);
-    checkBatchSize(actions, 'EXECABORT');
-    checkBesideScripts(actions);
-    // Commands like SCAN and AUTH run after the actions have finished, and later commands must wait for them.
-    if (commands.some((command) => command.actions.length === 0)) return inOrder(commands);
-    return {
-      actions,
-      join(all) {
-        const results = safeToReport(all);
-        let next = 0;
-        const replies = commands.map((command) => {
-          const own = results.slice(next, next + command.actions.length);
-          next += own.length;
-          return replyTo(command, own);
-        });
-        return array(replies);
-      },
-    };
+  const { transaction } = session;
+  session.transaction = null;
+  if (args.length > 1)
+    throw new CommandError(
+      "EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command",
+    );
+  if (transaction === null) throw new CommandError('ERR EXEC without MULTI');
+  if (transaction.isBroken)
+    throw new CommandError('EXECABORT Transaction discarded because of previous errors.');
+  const { commands } = transaction;
+  // The token may have lost permissions since the commands were queued.
+  for (const command of commands) authorize(session, command);
+  const actions = operationsOf(commands);
+  checkBatchSize(actions, 'EXECABORT');
+  checkBesideScripts(actions);
+  // Commands like SCAN and AUTH run after the actions have finished, and later commands must wait for them.
+  if (commands.some((command) => command.actions.length === 0)) return inOrder(commands);
+  return {
+    actions,
+    join(all) {
+      const results = safeToReport(all);
+      let next = 0;
+      const replies = commands.map((command) => {
+        const own = results.slice(next, next + command.actions.length);
+        next += own.length;
+        return replyTo(command, own);
+      });
+      return array(replies);
+    },
+  };
 }
 
 /** Not `flatMap`, which is several times slower. */
@@ -187,12 +187,9 @@ function checkBesideScripts(actions: readonly Action[]): void {
   if (!actions.some(({ type }) => type === 'script')) return;
   const scripted = new Set(actions.flatMap(({ type, counter }) => (type === 'script' ? [counter] : [])));
   for (const action of actions) {
-    if (
-      action.type === 'operation' &&
-      scripted.has(action.counter) &&
-      !isSupported(action.operation)
-    )
-      throw new CommandError('EXECABORT a script cannot share its key in a transaction with a command that scripts cannot call, such as CL.THROTTLE');
+    if (action.type === 'operation' && scripted.has(action.counter) && !isSupported(action.operation))
+      throw new CommandError(
+        'EXECABORT a script cannot share its key in a transaction with a command that scripts cannot call, such as CL.THROTTLE',
+      );
   }
 }
-

@@ -132,7 +132,8 @@ export class Term implements OwnTerm {
   /** Unpins the counters that this term keeps in memory. */
   end(): void {
     const { counters } = this.#engine;
-    for (const { loaded } of [...this.#slots, ...this.#recovering]) if (loaded !== null) counters.unpin(loaded);
+    for (const { loaded } of [...this.#slots, ...this.#recovering])
+      if (loaded !== null) counters.unpin(loaded);
     this.#slots = [];
     this.#recovering = [];
   }
@@ -163,7 +164,11 @@ export class Term implements OwnTerm {
       slot <= Math.min(range.to, this.#lastSlot);
       slot += 1
     )
-      this.#engine.deliver(this.#slot(slot).loaded as LoadedCounter, from, { type: 'accepted', ballot, slot });
+      this.#engine.deliver(this.#slot(slot).loaded as LoadedCounter, from, {
+        type: 'accepted',
+        ballot,
+        slot,
+      });
   }
 
   promised(from: NodeId, page: Page): void {

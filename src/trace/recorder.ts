@@ -237,7 +237,10 @@ export class TraceRecorder implements EngineTracer {
         promise: ballotText(promise),
         vote: nullable(vote, voteText),
       });
-    this.#registers.set(loaded, when === 'now' || register === EMPTY_REGISTER ? register : { ...known, chosen });
+    this.#registers.set(
+      loaded,
+      when === 'now' || register === EMPTY_REGISTER ? register : { ...known, chosen },
+    );
   }
 
   #sent(counter: string, { to, message, traceInfo }: Sent): void {

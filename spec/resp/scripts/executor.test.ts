@@ -3,21 +3,21 @@ import { deepStrictEqual } from 'node:assert/strict';
 import test from 'ava';
 import fc from 'fast-check';
 import { NO_EFFECT, writesOf } from '../../../src/counter/net-effect.ts';
+import { applyOperation, type Operation } from '../../../src/counter/operation.ts';
 import { int64Add } from '../../../src/counter/ops/add.ts';
 import { NOTHING, type Value, valueAt } from '../../../src/counter/value.ts';
 import { FAST_SCRIPT_STEPS, SCRIPT_STEPS_PER_MS, SCRIPT_WALL_LIMIT_MS } from '../../../src/limits.ts';
+import { type CounterAction, operationOf, replyTo } from '../../../src/resp/actions.ts';
+import { errorReply, type ScriptableCommand } from '../../../src/resp/definition.ts';
+import { SCRIPTABLE_COMMANDS } from '../../../src/resp/scriptable-commands.ts';
 import { FastBudget, SlowBudget } from '../../../src/resp/scripts/budget.ts';
 import { scriptOf } from '../../../src/resp/scripts/cache.ts';
 import { Executor } from '../../../src/resp/scripts/executor.ts';
 import type { JobOutcome, Round, ScriptCall } from '../../../src/resp/scripts/round.ts';
+import { ifUnchanged } from '../../counter/operations.ts';
 import { ENGINE } from '../../lua/engine.ts';
 import { replies } from '../harness.ts';
 import { callOf, jobOf, NOW, roundOf } from './rounds.ts';
-import { applyOperation, type Operation } from '../../../src/counter/operation.ts';
-import { type CounterAction, operationOf, replyTo } from '../../../src/resp/actions.ts';
-import { errorReply, type ScriptableCommand } from '../../../src/resp/definition.ts';
-import { SCRIPTABLE_COMMANDS } from '../../../src/resp/scriptable-commands.ts';
-import { ifUnchanged } from '../../counter/operations.ts';
 
 /** A clock that advances whenever it is read. */
 function ticking(ms: number): () => number {
@@ -317,7 +317,10 @@ for (const [name, command] of Object.entries(SCRIPTABLE_COMMANDS)) {
       const text = shown(jobs[0] as JobOutcome);
       const committed = applyOperation(value, ifUnchanged(value, ...writesOf(effect)), NOW).value;
       const isStopped = /(not supported in scripts|may access only one key).*nothing was changed/.test(text);
-      deepStrictEqual([text, valueAt(committed, NOW)], isStopped ? [text, value] : directly(command, args, value));
+      deepStrictEqual(
+        [text, valueAt(committed, NOW)],
+        isStopped ? [text, value] : directly(command, args, value),
+      );
     });
     t.notThrows(() => fc.assert(property, { numRuns: 30 }));
   });

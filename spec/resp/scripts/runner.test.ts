@@ -180,8 +180,16 @@ test('failures are counted by their code, not by their text', async (t) => {
   const { submit, running, run, metrics } = setUp();
   submit('time memory imitation');
   await running();
-  const imitation = { type: 'done', results: ['-ERR the script exceeded its time limit'], usedKey: false } as const;
-  run({ time: { ...imitation, failures: { 0: 'time-limit' } }, memory: { ...imitation, failures: { 0: 'memory-limit' } }, imitation });
+  const imitation = {
+    type: 'done',
+    results: ['-ERR the script exceeded its time limit'],
+    usedKey: false,
+  } as const;
+  run({
+    time: { ...imitation, failures: { 0: 'time-limit' } },
+    memory: { ...imitation, failures: { 0: 'memory-limit' } },
+    imitation,
+  });
   t.like(metrics.outcomes, { ok: 0, error: 1, 'time-limit': 1, 'memory-limit': 1 });
 });
 

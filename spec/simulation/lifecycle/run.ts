@@ -99,7 +99,8 @@ export function run(
     ...{ nodes, spares, faultRates, agenda, history, journal, clusterTime },
     knowsOnlyAddresses: false,
     areBounded: false,
-    tracing: (node, store) => proposalsTo(history, (loaded) => proposerAt(node, loaded), tracing?.(node, store)),
+    tracing: (node, store) =>
+      proposalsTo(history, (loaded) => proposerAt(node, loaded), tracing?.(node, store)),
     rng: (purpose) => rng(seed, purpose),
   };
   const cluster = new Cluster(world, { ...settings, late: new Set() });

@@ -60,7 +60,8 @@ export const add: Kind<Add> = {
   isWrite: () => true,
   bounds: (operation) => operation,
   identity,
-  whenBlocked: (operation) => operation.saturates ? 'saturates' : formOf(operation) === INT64 ? null : 'rejects',
+  whenBlocked: (operation) =>
+    operation.saturates ? 'saturates' : formOf(operation) === INT64 ? null : 'rejects',
   inScript: ({ limits, expiry }) => (limits.length > 0 ? null : scriptEffect('added', expiry)),
   freesSpace: false,
   optimistic: null,

@@ -1,5 +1,13 @@
 import { MAX_HOLD_TTL_MS } from '../../limits.ts';
-import { admit, type Bounds, decodeBounds, encodeBounds, isContention, ttlAfter, UNBOUNDED } from '../bounds.ts';
+import {
+  admit,
+  type Bounds,
+  decodeBounds,
+  encodeBounds,
+  isContention,
+  ttlAfter,
+  UNBOUNDED,
+} from '../bounds.ts';
 import { decodeRequest, encodeRequest, type Hold, type WholeRequest } from '../entry.ts';
 import { expiryOf, groupFor, moved, unfinishedExpiry } from '../hold-groups.ts';
 import { groupOf, isOwnHold, rejectedHold, reported, reservationOf } from '../holds.ts';

@@ -80,9 +80,9 @@ export const ifUnchanged: Kind<IfUnchanged> = {
   inScript: () => null,
   freesSpace: false,
   optimistic: {
- isOutdated: (value, { expected }) => !isUnchanged(value, expected),
- reserves: ({ reserves }) => reserves,
- },
+    isOutdated: (value, { expected }) => !isUnchanged(value, expected),
+    reserves: ({ reserves }) => reserves,
+  },
   apply(before, { expected, writes }, now, version) {
     if (!isUnchanged(before, expected)) return rejected('not met', before);
     let value = before;

@@ -1,8 +1,8 @@
 import { MAX_TIME_MS } from '../../limits.ts';
+import { legacyDigest } from '../digest.ts';
 import { type Content, encodeContent, readContent } from '../entry.ts';
 import type { EntryKind } from '../kind.ts';
 import { rejected, succeeded } from '../result.ts';
-import { legacyDigest } from '../digest.ts';
 
 /**
  * Restores an entry from a backup. If the entry exists, the result is `not met`, and only `overwrite` replaces it. Give its

@@ -3,8 +3,15 @@ import { nameFromBytes, ownString } from '../../api/names.ts';
 import type { Client } from '../../auth/access.ts';
 import { failureOf, immediate, type Prepared, type Target } from '../actions.ts';
 import { CommandError, excerpt, integerIn } from '../arguments.ts';
+import {
+  type ByName,
+  type Command,
+  type CommandContext,
+  container,
+  PLAIN,
+  type Prepare,
+} from '../definition.ts';
 import { array, bulk, error, integer, OK } from '../reply.ts';
-import { type ByName, type Command, type CommandContext, container, PLAIN, type Prepare } from '../definition.ts';
 import type { Session } from '../session.ts';
 import { scriptOf } from './cache.ts';
 import type { Script, ScriptCall } from './round.ts';

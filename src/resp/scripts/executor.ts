@@ -129,7 +129,10 @@ export class Executor {
   }
 
   /** Returns the reply, the limit that ended the script, or the reason why the job has to run again. */
-  #runScript(call: ScriptCall, draft: Draft): string | LimitExceeded | Extract<JobOutcome, { type: 'slow' | 'needs key' }> {
+  #runScript(
+    call: ScriptCall,
+    draft: Draft,
+  ): string | LimitExceeded | Extract<JobOutcome, { type: 'slow' | 'needs key' }> {
     const program = programOf(call.script);
     if (typeof program === 'string') return errorOf(program);
     if (call.isReadOnly && program.declares === 'writes')
@@ -151,8 +154,7 @@ export class Executor {
     if (outcome instanceof LimitExceeded) draft.usedKey = usedKey;
     if (halt !== null)
       return 'reason' in halt ? failure(halt.reason) : { type: 'needs key', counter: halt.needsKey };
-    if (outcome instanceof LimitExceeded)
-      return this.#thread === 'fast' ? SLOW : outcome;
+    if (outcome instanceof LimitExceeded) return this.#thread === 'fast' ? SLOW : outcome;
     if (outcome.type === 'invalid') return syntaxError(outcome.message);
     const { message, position } = outcome as Outcome<string> & { type: 'raised' };
     return errorOf(position === null ? message : `${message} script: ${program.id}, on ${position}.`);

@@ -134,7 +134,8 @@ function readValue(reader: MessageReader): Value {
 export function writeOutcome(to: Message, { jobs, effect }: Executed): void {
   to.push(jobs.length);
   for (const job of jobs) {
-    if (job.type === 'done' && job.failures === undefined) to.push(job.usedKey, job.results.length, ...job.results);
+    if (job.type === 'done' && job.failures === undefined)
+      to.push(job.usedKey, job.results.length, ...job.results);
     else to.push(job);
   }
   if (effect === NO_EFFECT) to.push(null);

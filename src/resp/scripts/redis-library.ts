@@ -4,8 +4,8 @@ import { MAX_ARGUMENTS, MAX_COMMAND_BYTES } from '../../limits.ts';
 import { NUMBER, STRING, type State } from '../../lua/c-api.ts';
 import type { HostFunction, Machine } from '../../lua/machine.ts';
 import type { Library } from '../../lua/sandbox.ts';
-import { error, type Version } from '../reply.ts';
 import { REDIS_VERSION } from '../definition.ts';
+import { error, type Version } from '../reply.ts';
 import { numberText, pushReply, pushWrapped, trimmed } from './conversions.ts';
 import type { Draft, Halt } from './draft.ts';
 

@@ -124,7 +124,17 @@ export class ScriptRunner {
 
   submit({ caller, client, counter, steps, done }: Submission): void {
     const deadline = this.#timing.now() + SCRIPT_QUEUE_TIMEOUT_MS;
-    const task = { caller, client, counter, steps, done, deadline, isSlow: false, results: NO_RESULTS, failures: undefined };
+    const task = {
+      caller,
+      client,
+      counter,
+      steps,
+      done,
+      deadline,
+      isSlow: false,
+      results: NO_RESULTS,
+      failures: undefined,
+    };
     const rejection = this.#waiting + steps.length > MAX_WAITING ? OVERLOADED : client.acquire(steps.length);
     if (rejection !== null) this.#report(task, rejection);
     else {
@@ -359,9 +369,9 @@ export class ScriptRunner {
     for (const [at, { type }] of steps.entries()) {
       if (type !== 'script' || outcome.type === 'needs key') continue;
       if (outcome.type === 'done') {
- const isError = (outcome.results[at] as string).startsWith('-');
- outcomes[failures?.[at] ?? (isError ? 'error' : 'ok')] += 1;
- } else outcomes[outcome === TIMED_OUT ? 'queue-timeout' : outcome.type] += 1;
+        const isError = (outcome.results[at] as string).startsWith('-');
+        outcomes[failures?.[at] ?? (isError ? 'error' : 'ok')] += 1;
+      } else outcomes[outcome === TIMED_OUT ? 'queue-timeout' : outcome.type] += 1;
     }
     done(outcome);
   }
