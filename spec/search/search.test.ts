@@ -6,6 +6,7 @@ import { MUTANTS } from './mutants.ts';
 import { loadPatched, patch } from './patched.ts';
 import { search } from './search.ts';
 import * as sources from './sources.ts';
+import { equalTable, mutantsTable, statesTable } from './tables.ts';
 
 /** The larger configurations take too much CPU time for CI. */
 const MAX_STATES = isFull ? Infinity : 30_000;
@@ -20,6 +21,12 @@ for (const { configuration, states, depth } of SEARCHED.filter((one) => one.stat
     t.deepEqual({ states: report.states, depth: report.depth }, { states, depth });
   });
 }
+
+test('the tables in the README are up to date', (t) => {
+  const readme = readFileSync(new URL('./README.md', import.meta.url), 'utf8');
+  const text = readme.replaceAll(/ +/g, ' ').replaceAll(/-{3,}/g, '---');
+  for (const table of [statesTable(), mutantsTable(), equalTable()]) t.true(text.includes(table), `\n${table}`);
+});
 
 test('every mutant still applies to the source', (t) => {
   for (const { change } of MUTANTS)

@@ -1,6 +1,5 @@
 /** Generates the tables in README.md, without column padding. */
 import { SEARCHED } from './configurations.ts';
-import type { Row } from './correspondence.ts';
 import { EQUAL } from './model.ts';
 import { MUTANTS } from './mutants.ts';
 
@@ -30,15 +29,5 @@ export function equalTable(): string {
   return markdown([
     ['overrides', 'states in Quorate.tla and in the search'],
     ...EQUAL.map(({ constants, states }) => [constants, String(states)]),
-  ]);
-}
-
-export function stepsTable(rows: readonly Row[]): string {
-  return markdown([
-    ['Quorate.tla', 'step of a role', 'on', 'effects', 'events'],
-    ...rows.map(({ action, steps, takes, gives, events }) => [
-      action,
-      ...[steps, takes, gives, events].map((words) => words.join(', ')),
-    ]),
   ]);
 }
