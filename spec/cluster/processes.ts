@@ -306,12 +306,12 @@ export class ProcessCluster {
   async lose(node: NodeProcess): Promise<void> {
     await rm(this.home(node), { recursive: true });
     const isNew = (await stat(this.#traces?.[this.nodes.indexOf(node)] ?? '').catch(() => null))?.size === 0;
-    // The specification does not model lost disks.
+    // The trace checker does not model lost disks.
     if (!isNew) this.#traces = null;
   }
 
   /**
-   * Stops all nodes, checks their traces against the specification and `operations` against the traces, and returns the
+   * Stops all nodes, checks their traces against the protocol's rules and `operations` against the traces, and returns the
    * violations.
    */
   async examineTraces(operations: readonly Operation[] = []): Promise<string[]> {

@@ -13,7 +13,7 @@ const INCREMENT = evalOn(
 );
 const READ = evalOn('hot', "return tonumber(redis.call('GET', KEYS[1]))");
 
-test('scripts at all nodes compete with plain increments, and the specification allows their traces', async (t) => {
+test('scripts at all nodes compete with plain increments, and the trace checker allows their traces', async (t) => {
   const ports = await freePorts(3);
   const redisPorts = new Map<number, number>();
   const flags = (port: number) => {

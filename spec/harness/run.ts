@@ -67,7 +67,7 @@ export async function runScenario(scenario: Scenario, options: RunOptions): Prom
   const began = performance.now();
   const random = new SeededRandom(seed);
   const { late = 0, spare = 0 } = scenario;
-  // The trace specification does not model membership changes.
+  // The trace checker does not model membership changes.
   const site = await Site.create(tarball, nodes, { isTraced: spare === 0 });
   const members = site.instances.slice(0, nodes - spare);
   const load = new Load({

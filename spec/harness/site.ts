@@ -94,7 +94,7 @@ export class Site {
   }
 
   /**
-   * Stops all instances, checks their traces against the specification and `operations` against the traces, and returns
+   * Stops all instances, checks their traces against the protocol's rules and `operations` against the traces, and returns
    * the violations.
    */
   async examineTraces(operations: readonly Operation[]): Promise<string[]> {

@@ -8,7 +8,7 @@ import { record, tracesOf } from './simulated.ts';
 const SEEDS = Array.from({ length: 40 }, (_, i) => i + 1);
 const recordSeed = (seed: number) => record(drawChangingPlan(seed));
 
-test('the specification allows every trace from simulated membership changes', (t) => {
+test('the trace checker allows every trace from simulated membership changes', (t) => {
   const events = new Map<string, number>();
   for (const seed of SEEDS) {
     const onEvent = ({ event }: { readonly event: string }) =>

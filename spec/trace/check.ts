@@ -14,7 +14,7 @@ export interface CheckOptions {
   readonly onEvent?: (line: Line) => void;
 }
 
-/** Checks the traces up to the first event that the specification does not allow. */
+/** Checks the traces up to the first event that the trace checker does not allow. */
 export function check(traces: readonly Iterable<SourceLine>[], { killed, onEvent }: CheckOptions): Check {
   const checker = new Checker(onEvent);
   for (const placed of merge(traces.map((trace) => checker.follow(trace)))) {
@@ -31,7 +31,7 @@ export function describe({ guard, detail, event, state, last }: Violation): stri
     `${where}: violated rule: ${guard}`,
     `  ${detail}`,
     ...(event === null ? [] : ['Event:', `  ${event.text}`]),
-    ...(state.length === 0 ? [] : ['Specification state:', ...state.map((line) => `  ${line}`)]),
+    ...(state.length === 0 ? [] : ['Checker state:', ...state.map((line) => `  ${line}`)]),
     ...(last.length === 0 ? [] : ['Recent related events on all nodes:', ...last.map((line) => `  ${line}`)]),
   ].join('\n');
 }

@@ -48,7 +48,7 @@ export interface Violation {
   readonly detail: string;
   /** Null at the end of the trace. */
   readonly event: SourceLine | null;
-  /** The state of the specification, line by line. */
+  /** The state of the trace checker, line by line. */
   readonly state: readonly string[];
   /** The most recent events about the same counter, or about whole nodes, including the rejected one. */
   readonly last: readonly string[];
@@ -62,7 +62,7 @@ export interface Summary {
   readonly crashes: number;
 }
 
-/** Replays a merged trace until an event violates the specification. */
+/** Replays a merged trace until an event violates a rule. */
 export class Checker {
   readonly #cluster = new ClusterSpec();
   /** The most recent events of each node, by counter. Those about whole nodes are under `undefined`. */

@@ -9,7 +9,7 @@ import { recordEntriesSeed, tracesOf } from './simulated.ts';
 
 const script = recordEntries();
 
-test('the specification allows keys and holds across evictions, purges, a catch-up and a failover', (t) => {
+test('the trace checker allows keys and holds across evictions, purges, a catch-up and a failover', (t) => {
   const responses: string[] = [];
   const { violation } = check(tracesOf(script), {
     killed: true,
@@ -25,7 +25,7 @@ test('the specification allows keys and holds across evictions, purges, a catch-
   ]);
 });
 
-test('the specification allows a sampled trace, in which other counters move the entry floor and the horizon', (t) => {
+test('the trace checker allows a sampled trace, in which other counters move the entry floor and the horizon', (t) => {
   for (const sampled of ['first', 'paid', 'stock', 'gone', 'missed', 'open']) {
     const { violation, summary } = check(tracesOf(sampleOf(script, sampled)), { killed: true });
     t.is(violation && describe(violation), null, sampled);
@@ -33,7 +33,7 @@ test('the specification allows a sampled trace, in which other counters move the
   }
 });
 
-test('the specification allows every trace from simulated keys and holds', (t) => {
+test('the trace checker allows every trace from simulated keys and holds', (t) => {
   let rows = 0;
   const onEvent = ({ event }: Line) => {
     if (event === 'row stored') rows += 1;

@@ -4,7 +4,7 @@ import { check, describe } from './check.ts';
 import { Client } from './client.ts';
 import { readTrace } from './read.ts';
 
-/** Checks a cluster's traces against the specification and against the responses its clients received. */
+/** Checks a cluster's traces against the protocol's rules and against the responses its clients received. */
 export function examineTraces(
   files: readonly string[],
   operations: readonly Operation[],

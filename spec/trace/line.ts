@@ -25,7 +25,7 @@ export interface SourceLine {
   readonly text: string;
   /** Null if the line is not an event. */
   readonly line: Line | null;
-  /** Set if the line contradicts the earlier lines of its file, whatever the specification says. */
+  /** Set if the line contradicts the earlier lines of its file, whatever the rules say. */
   readonly violation?: RuleViolation;
 }
 

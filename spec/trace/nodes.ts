@@ -1,4 +1,4 @@
-/** The specification's state for whole nodes: what their registers share, their terms, and the write in progress. */
+/** The trace checker's state for whole nodes: what their registers share, their terms, and the write in progress. */
 import { type Acks, ackOf, NO_ACKS } from '../../src/counter/acks.ts';
 import type { BatchNumber } from '../../src/counter/state.ts';
 import { type Ballot, compareVotes, type NodeId, type VoteId } from '../../src/paxos/ballot.ts';

@@ -7,7 +7,7 @@ import { recordScriptsSeed, tracesOf } from './simulated.ts';
 
 const isOutcome = (operations: unknown) => /^\[\{"expected":/.test(String(operations));
 
-test('the specification allows every trace from simulated scripts, with their conflicts and reservations', (t) => {
+test('the trace checker allows every trace from simulated scripts, with their conflicts and reservations', (t) => {
   let outcomes = 0;
   const onEvent = (line: Line) => {
     if (line.event === 'operations sealed' && isOutcome(line.operations)) outcomes += 1;

@@ -9,7 +9,7 @@ import { BATCHES } from './state.ts';
 /** Each seed injects a random mix of crashes, partitions, disk faults and pauses. */
 const SEEDS = Array.from({ length: 40 }, (_, i) => i + 1);
 
-test('the specification allows every trace from simulated faults', (t) => {
+test('the trace checker allows every trace from simulated faults', (t) => {
   let events = 0;
   for (const seed of SEEDS) {
     const { violation, summary } = check(tracesOf(recordSeed(seed)), { killed: true });

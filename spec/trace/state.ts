@@ -1,4 +1,4 @@
-/** The specification's state for one counter. Apart from its entries, its size is bounded, however long the trace is. */
+/** The trace checker's state for one counter. Apart from its entries, its size is bounded, however long the trace is. */
 
 import {
   type BatchNumber,

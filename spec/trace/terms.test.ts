@@ -9,7 +9,7 @@ import { recordLifecycle, tracesOf } from './simulated.ts';
 
 const script = recordScript();
 
-test('the specification allows purges, a full resync and a failover with an open vote', (t) => {
+test('the trace checker allows purges, a full resync and a failover with an open vote', (t) => {
   const purged = new Set<string>();
   const { violation } = check(tracesOf(script), {
     killed: true,
@@ -19,7 +19,7 @@ test('the specification allows purges, a full resync and a failover with an open
   for (const one of ['gone at a', 'gone at b', 'gone at c', 'again at a']) t.true(purged.has(one), one);
 });
 
-test('the specification allows a trace of any single counter, as sampling produces', (t) => {
+test('the trace checker allows a trace of any single counter, as sampling produces', (t) => {
   for (const sampled of ['kept', 'gone', 'again', 'late', 'open', 'none']) {
     const { violation, summary } = check(tracesOf(sampleOf(script, sampled)), { killed: true });
     t.is(violation && describe(violation), null, sampled);
@@ -27,7 +27,7 @@ test('the specification allows a trace of any single counter, as sampling produc
   }
 });
 
-test('the specification allows every trace from simulated deletes, expiry and purges', (t) => {
+test('the trace checker allows every trace from simulated deletes, expiry and purges', (t) => {
   let purges = 0;
   // Any change to the protocol shifts the runs, so a fixed list of seeds would soon have too few purges.
   for (let seed = 10; seed < 40 && (seed < 16 || purges < 20); seed += 1) {

@@ -1,4 +1,4 @@
-/** The specification does not allow the event, because the rule `guard` does not hold. */
+/** The trace checker does not allow the event, because the rule `guard` does not hold. */
 export class RuleViolation extends Error {
   override readonly name = 'RuleViolation';
   readonly guard: string;

@@ -1,5 +1,5 @@
 /**
- * Extra state beyond the specification: the earlier events for one counter on one node, which later events
+ * Extra state beyond that of the rules: the earlier events for one counter on one node, which later events
  * on any node must be consistent with.
  */
 import type { BatchNumber } from '../../../src/counter/state.ts';
@@ -9,7 +9,7 @@ import type { CounterEvent } from '../../../src/trace/events.ts';
 import type { Part } from '../names.ts';
 import type { Rules } from '../rules/rule.ts';
 
-/** Consistency checks that run on an event after the specification has allowed it. */
+/** Consistency checks that run on an event after the rules have allowed it. */
 export type Accounts = Partial<Rules<CounterEvent['event']>>;
 
 /** A read round, including its retries. */

@@ -3,7 +3,7 @@ import type { CounterLine } from '../line.ts';
 import type { ClusterSpec, NodeSpec } from '../nodes.ts';
 import type { CounterSpec, Site } from '../state.ts';
 
-/** One action of the specification. It throws if a guard does not hold, and otherwise updates the state. */
+/** One rule of the protocol, restated by hand from spec/tla. It throws if a guard does not hold, and otherwise updates the state. */
 export type Rule<E extends CounterEvent['event']> = (
   spec: CounterSpec,
   site: Site,
