@@ -1,3 +1,5 @@
+export type RandomState = readonly [number, number, number, number];
+
 /** A seeded generator (sfc32): the same seed gives the same run on every machine. */
 export class SeededRandom {
   #a = 0x9e3779b9;
@@ -8,6 +10,15 @@ export class SeededRandom {
   constructor(seed: number) {
     this.#c = seed | 0;
     for (let i = 0; i < 15; i += 1) this.next();
+  }
+
+  /** Restoring a state repeats the numbers that followed it. */
+  get state(): RandomState {
+    return [this.#a, this.#b, this.#c, this.#counter];
+  }
+
+  set state(state: RandomState) {
+    [this.#a, this.#b, this.#c, this.#counter] = state;
   }
 
   /** In [0, 1). */

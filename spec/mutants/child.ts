@@ -2,6 +2,7 @@
  * Usage: node spec/mutants/child.ts NAME PINNED MOST [original]. Simulates a mutant with the seed PINNED and then with
  * the seeds 1 to MOST, and prints what caught it as JSON.
  */
+import type { Simulation } from '../simulation/simulation.ts';
 import type { Caught } from './catch.ts';
 import { type Mutant, patchOnLoad } from './mutant.ts';
 import { MUTANTS } from './table.ts';
@@ -10,7 +11,7 @@ const [name, pinned, most, code] = process.argv.slice(2);
 const mutant = MUTANTS.find((one) => one.name === name);
 if (mutant === undefined) throw new RangeError(`unknown mutant "${name}"`);
 
-interface Simulation {
+interface Runner {
   readonly runSeed: (seed: number) => void;
   /** Identifies the kind of run that a seed produces. */
   readonly profileOf?: (seed: number) => unknown;
@@ -49,22 +50,26 @@ async function simulation({
   isOfEntries,
   isOfScripts,
   isPartial,
-}: Mutant): Promise<Simulation> {
-  if (isPartial === true) return { runSeed: (await import('../simulation/partial/run.ts')).runPartialSeed };
+}: Mutant): Promise<Runner> {
+  if (isPartial === true) return seeded((await import('../simulation/partial/run.ts')).PARTIAL);
   if (isOfScripts === true)
-    return { runSeed: (await import('../simulation/lifecycle/run.ts')).runScriptsSeed };
+    return seeded((await import('../simulation/lifecycle/run.ts')).SCRIPTS);
   if (isOfEntries === true)
-    return { runSeed: (await import('../simulation/lifecycle/run.ts')).runEntriesSeed };
+    return seeded((await import('../simulation/lifecycle/run.ts')).ENTRIES);
   if (isOfLifecycle === true)
-    return { runSeed: (await import('../simulation/lifecycle/run.ts')).runLifecycleSeed };
-  if (isOfTime === true) return { runSeed: (await import('../simulation/time.ts')).runTimeSeed };
+    return seeded((await import('../simulation/lifecycle/run.ts')).LIFECYCLE);
+  if (isOfTime === true) return seeded((await import('../simulation/time.ts')).TIME);
   const { run } = await import('../simulation/run.ts');
   const { drawChangingPlan, drawPlan } = await import('../simulation/plan.ts');
   const draw = areNodesChanged === true ? drawChangingPlan : drawPlan;
   return { runSeed: (seed) => run(draw(seed)), profileOf: (seed) => draw(seed).profile };
 }
 
-async function operations(): Promise<Simulation> {
+function seeded({ draw, run }: Simulation): Runner {
+  return { runSeed: (seed) => run(draw(seed)) };
+}
+
+async function operations(): Promise<Runner> {
   const { changingLeaders } = await import('../counter/operations.ts');
   const { compareWithRedis } = await import('../counter/redis.ts');
   const runSeed = (seed: number) => {

@@ -1,7 +1,7 @@
-/** Imported with `node --import` to run a test against the mutant that QUORATE_MUTANT names. */
+/** Imported with `node --import` to run a test or a simulation against the mutant that QUORATE_MUTANT names. */
 import { patchOnLoad } from './mutant.ts';
-import { SCRIPTED_MUTANTS } from './table.ts';
+import { MUTANTS, SCRIPTED_MUTANTS } from './table.ts';
 
-const mutant = SCRIPTED_MUTANTS.find(({ name }) => name === process.env.QUORATE_MUTANT);
+const mutant = [...MUTANTS, ...SCRIPTED_MUTANTS].find(({ name }) => name === process.env.QUORATE_MUTANT);
 if (mutant === undefined) throw new RangeError(`unknown mutant "${process.env.QUORATE_MUTANT}"`);
 patchOnLoad(mutant);

@@ -1,29 +1,40 @@
+import { inspect } from 'node:util';
 import type { PeerMessage } from '../../src/cluster/messages.ts';
 import type { CounterState } from '../../src/counter/state.ts';
 import type { Ballot, NodeId, VoteId } from '../../src/paxos/ballot.ts';
 import type { EventQueue } from './agenda.ts';
 
+/** Where a journal writes. The caller owns it, and so has it even if the run fails. */
+export interface Log {
+  readonly lines: string[];
+  readonly withMessages: boolean;
+}
+
 /** A human-readable log of a run. It is kept only for runs that are printed. */
 export class Journal {
-  readonly lines: string[] = [];
-  readonly #withMessages: boolean;
   readonly #agenda: EventQueue;
+  readonly #log: Log;
 
-  constructor(agenda: EventQueue, withMessages: boolean) {
+  constructor(agenda: EventQueue, log: Log) {
     this.#agenda = agenda;
-    this.#withMessages = withMessages;
+    this.#log = log;
   }
 
   note(text: string): void {
-    this.lines.push(`${this.#agenda.now.toFixed(1).padStart(9)} ms  ${text}`);
+    this.#log.lines.push(`${this.#agenda.now.toFixed(1).padStart(9)} ms  ${text}`);
   }
 
   arrived(from: NodeId, to: NodeId, message: PeerMessage): void {
-    if (!this.#withMessages || message.type === 'status') return;
+    if (!this.#log.withMessages || message.type === 'status') return;
     const text =
       message.type === 'counter' ? `${message.counter}: ${describe(message.message)}` : describe(message);
     this.note(`  ${to} <- ${from}: ${text}`);
   }
+}
+
+/** Formats plain data as one line. */
+export function describeValue(value: unknown): string {
+  return inspect(value, { depth: null, breakLength: Infinity, compact: true });
 }
 
 /** `1.4.0.a/3 = 0o17`: ballot, slot and total. */

@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import { isFull } from '../extent.ts';
-import { runEntriesSeed, runLifecycleSeed, runScriptsSeed } from './lifecycle/run.ts';
+import { ENTRIES, LIFECYCLE, SCRIPTS } from './lifecycle/run.ts';
 
 const SEEDS = isFull ? 2_000 : 25;
 const LOST_DISK_SEEDS = isFull ? 300 : 4;
@@ -14,7 +14,7 @@ const SCENARIOS = [
   {
     option: '--lifecycle',
     title: 'counters are deleted, expire, are purged and come back',
-    run: runLifecycleSeed,
+    simulation: LIFECYCLE,
     covered: [
       'deleted counter purged',
       'expired counter purged',
@@ -30,7 +30,7 @@ const SCENARIOS = [
   {
     option: '--entries',
     title: 'keys, holds, limits and all-or-nothing requests keep their guarantees',
-    run: runEntriesSeed,
+    simulation: ENTRIES,
     covered: [
       'entry evicted',
       'row purged',
@@ -63,7 +63,7 @@ const SCENARIOS = [
   {
     option: '--scripts',
     title: 'scripts are atomic, linearizable and fair',
-    run: runScriptsSeed,
+    simulation: SCRIPTS,
     covered: [
       'script retried',
       'stale read retried',
@@ -79,10 +79,11 @@ const SCENARIOS = [
 
 /** Declares the tests that run the seeds from 1 on. The last one fails if one of the `expected` events never happened. */
 function testSeeds(
-  { option, title, run }: (typeof SCENARIOS)[number],
+  { option, title, simulation }: (typeof SCENARIOS)[number],
   { seeds, losesDisks }: { readonly seeds: number; readonly losesDisks: boolean },
   expected: readonly string[],
 ): void {
+  const draw = losesDisks ? simulation.drawWithLostDisks : simulation.draw;
   const condition = losesDisks ? 'if disks are lost too' : 'under all faults';
   const happened = new Map<string, number>();
   const missing = () => expected.filter((kind) => !happened.has(kind));
@@ -93,7 +94,7 @@ function testSeeds(
         // Lets AVA report the previous test.
         await setImmediate();
         try {
-          for (const [kind, count] of Object.entries(run(seed, { losesDisks }).counts))
+          for (const [kind, count] of Object.entries(simulation.run(draw(seed)).counts))
             happened.set(kind, (happened.get(kind) ?? 0) + count);
         } catch (cause) {
           const command = `npm run sim -- ${option}${losesDisks ? ' --lost-disks' : ''} --seed ${seed}`;

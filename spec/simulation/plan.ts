@@ -76,6 +76,13 @@ export function drawChangingPlan(seed: number): Plan {
   return planOf(seed, random, random.pick(MEMBERSHIP_PROFILES));
 }
 
+/** A run in which reads take a snapshot of all counters. */
+export function drawExportingPlan(seed: number): Plan {
+  const plan = { ...drawPlan(seed), readsPages: true };
+  // Every third run also changes the membership.
+  return seed % 3 === 0 ? { ...plan, ...drawChanges(rng(seed, 'changes')) } : plan;
+}
+
 function planOf(seed: number, random: SeededRandom, profile: (random: SeededRandom) => Drawn): Plan {
   const drawn = profile(random);
   return {

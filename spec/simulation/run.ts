@@ -20,42 +20,41 @@ import { Journal } from './journal.ts';
 import { drawPlan, FAULT_PHASE_MS, type Plan } from './plan.ts';
 import { perform } from './steps.ts';
 import { must } from './violation.ts';
-import { rng, type World } from './world.ts';
+import type { Observer, Report, Simulation } from './simulation.ts';
+import { calmer, rng, type World } from './world.ts';
 
-export interface RunReport {
-  readonly seed: number;
-  readonly nodes: number;
-  readonly events: number;
+export interface RunReport extends Report {
   readonly chosen: number;
-  /** Counts of operation outcomes and faults, such as `increment counted` and `crash`. */
-  readonly counts: Readonly<Record<string, number>>;
-  /** Milliseconds from the end of the faults until the cluster converged. */
-  readonly convergedIn: number;
   /** The highest latency of a committed increment, in milliseconds. */
   readonly slowestIncrement: number;
-  readonly virtualMs: number;
 }
 
 const FINAL_CHECKS = { chain, once, shown, linearizable, recorded, monotone };
 
-export interface RunObserver {
-  readonly withMessages: boolean;
-  /** Receives the journal before the run starts, so that the caller has it even if the run fails. */
-  readonly journal: (journal: Journal) => void;
-  readonly tracing?: World['tracing'];
+export const BASIC: Simulation<Plan> = {
+  draw: drawPlan,
+  run,
+  simplify: (plan) => [...calmer(plan), ...withFewerCounters(plan)],
+};
+
+function withFewerCounters(plan: Plan): Plan[] {
+  if (plan.counters.length === 1) return [];
+  return plan.counters.map((counter) => ({
+    ...plan,
+    counters: plan.counters.filter((other) => other !== counter),
+    steps: plan.steps.filter((step) => !('counter' in step && step.counter === counter)),
+  }));
 }
 
-export function runSeed(seed: number, observer: RunObserver | null = null): RunReport {
-  return run(drawPlan(seed), observer);
+export function runSeed(seed: number): RunReport {
+  return run(drawPlan(seed));
 }
 
 /** Checks safety under faults, then stops the faults and checks liveness. Throws a Violation on failure. */
-export function run(plan: Plan, observer: RunObserver | null = null): RunReport {
+export function run(plan: Plan, { log, tracing }: Observer = {}): RunReport {
   const { seed, nodes, counters, steps } = plan;
   const agenda = new EventQueue();
   const history = new History(nodes.length);
-  const journal = observer === null ? null : new Journal(agenda, observer.withMessages);
-  if (journal !== null) observer?.journal(journal);
   const world: World = {
     nodes,
     spares: plan.spares ?? [],
@@ -63,9 +62,9 @@ export function run(plan: Plan, observer: RunObserver | null = null): RunReport 
     areBounded: plan.areBounded ?? false,
     agenda,
     history,
-    journal,
+    journal: log === undefined ? null : new Journal(agenda, log),
     faultRates: plan.faultRates,
-    tracing: observer?.tracing,
+    tracing,
     rng: (purpose) => rng(seed, purpose),
   };
   return must('no exceptions', () => {

@@ -1,23 +1,31 @@
 import test from 'ava';
 import { drawPlan, type Plan } from './plan.ts';
-import { shrink, transcribe } from './shrink.ts';
+import { BASIC } from './run.ts';
+import { shrink } from './shrink.ts';
+import { type Simulation, transcribe, violationIn } from './simulation.ts';
+import { SIMULATIONS } from './table.ts';
+import { Violation } from './violation.ts';
 
 /** A fake invariant that is violated by any read after a crash. */
-function broken({ steps }: Plan): string | null {
-  const crash = steps.find((step) => step.kind === 'crash');
-  const isRead = crash !== undefined && steps.some(({ kind, at }) => kind === 'read' && at > crash.at);
-  return isRead ? 'fragile' : null;
-}
+const FRAGILE: Simulation<Plan> = {
+  ...BASIC,
+  run({ seed, steps }) {
+    const crash = steps.find((step) => step.kind === 'crash');
+    if (crash !== undefined && steps.some(({ kind, at }) => kind === 'read' && at > crash.at))
+      throw new Violation('fragile', 'a read follows a crash');
+    return { seed, nodes: 0, events: 0, counts: {}, convergedIn: 0, virtualMs: 0 };
+  },
+};
 
 function failing(): Plan {
   for (let seed = 1; ; seed += 1) {
     const plan = drawPlan(seed);
-    if (broken(plan) !== null && plan.steps.length > 100) return plan;
+    if (violationIn(() => FRAGILE.run(plan)) !== null && plan.steps.length > 100) return plan;
   }
 }
 
 test('shrinking reduces a failing run to the steps that cause the failure', (t) => {
-  const { plan, tries } = shrink(failing(), 'fragile', broken);
+  const { plan, tries } = shrink(FRAGILE, failing(), 'fragile');
   t.deepEqual(
     plan.steps.map(({ kind }) => kind),
     ['crash', 'read'],
@@ -28,7 +36,7 @@ test('shrinking reduces a failing run to the steps that cause the failure', (t) 
 
 test('shrinking ignores runs that violate a different invariant', (t) => {
   const plan = failing();
-  t.is(shrink(plan, 'another', broken).plan, plan);
+  t.is(shrink(FRAGILE, plan, 'another').plan, plan);
 });
 
 test('a transcript lists steps and results, and optionally messages', (t) => {
@@ -36,9 +44,27 @@ test('a transcript lists steps and results, and optionally messages', (t) => {
     ...failing(),
     steps: [{ kind: 'read', at: 5_000, node: 'node-1', counter: 'counter-1', all: false }],
   } as const;
-  const transcript = transcribe(plan, false);
+  const transcript = transcribe(BASIC, plan, false);
   t.regex(transcript, /# 5000 ms: read node-1, counter-1/);
   t.regex(transcript, /read of counter-1 at node-1 from 5000 to .* ms: read = 0o0/);
   t.notRegex(transcript, /counter-1: read/);
-  t.regex(transcribe(plan, true), / <- node-1: counter-1: read/);
+  t.regex(transcribe(BASIC, plan, true), / <- node-1: counter-1: read/);
+});
+
+test('pinning a plan does not change its run', (t) => {
+  for (const { draw, run, pin } of [SIMULATIONS.scripts, SIMULATIONS.partial])
+    t.is(pin && run(pin(draw(1))).events, run(draw(1)).events);
+});
+
+test('a pinned request stays the same when earlier ones are removed', (t) => {
+  const { lifecycle } = SIMULATIONS;
+  const drawn = lifecycle.draw(1);
+  const plan = lifecycle.pin?.(drawn) ?? drawn;
+  const requests = plan.steps.filter(({ kind }) => kind === 'request');
+  // Whether a write is a delete depends on the counter's state, but a read depends on nothing.
+  const readsFrom = (first: number): string[] =>
+    transcribe(lifecycle, { ...plan, steps: requests.slice(first) }, false).match(/ [45]\d{3}\.\d ms {2}read of \S+ at \S+$/gm) ?? [];
+  const reads = readsFrom(0);
+  t.not(reads.length, 0);
+  t.deepEqual(readsFrom(5), reads);
 });

@@ -1,79 +1,49 @@
-import type { Journal } from './journal.ts';
-import type { Plan } from './plan.ts';
-import { run } from './run.ts';
-import { describeStep } from './steps.ts';
-import { Violation } from './violation.ts';
+import { isDeepStrictEqual } from 'node:util';
+import { type AnyPlan, type Simulation, violationIn } from './simulation.ts';
 
-/** The run budget for shrinking, and the seeds to try per candidate, since a failure may depend on timing. */
-const MAX_TRIES = 4_000;
-const SEEDS_PER_CANDIDATE = 8;
+export const DEFAULT_TRIES = 4_000;
+/** A failure may depend on timing, so once its own seed gets no further, each candidate is tried with several. */
+const SEEDS_PER_CANDIDATE = [1, 8];
 
 /**
- * Finds a shorter run that violates the same invariant, by removing ever smaller groups of steps and then the
- * network faults (Zeller and Hildebrandt, Simplifying and Isolating Failure-Inducing Input).
+ * Finds a shorter run that violates the same invariant, by simplifying the plan and removing ever smaller groups of steps
+ * (Zeller and Hildebrandt, Simplifying and Isolating Failure-Inducing Input). `from` is the initial number of steps.
  */
-export function shrink(
+export function shrink<Plan extends AnyPlan>(
+  simulation: Simulation<Plan>,
   plan: Plan,
   invariant: string,
-  breaks: (plan: Plan) => string | null = brokenBy,
-): { readonly plan: Plan; readonly tries: number } {
+  maxTries = DEFAULT_TRIES,
+): { readonly plan: Plan; readonly from: number; readonly tries: number } {
   let tries = 0;
-  let shortest = plan;
-  function fails(candidate: Plan): boolean {
-    for (let attempt = 0; attempt < SEEDS_PER_CANDIDATE && tries < MAX_TRIES; attempt += 1) {
+  let shortest = simulation.pin?.(plan) ?? plan;
+  const from = shortest.steps.length;
+
+  function keepIfFailing(candidate: Plan, seeds: number): void {
+    if (isDeepStrictEqual(candidate, shortest)) return;
+    for (let attempt = 0; attempt < seeds && tries < maxTries; attempt += 1) {
       tries += 1;
       const seeded = { ...candidate, seed: candidate.seed + attempt * 1_000_003 };
-      if (breaks(seeded) !== invariant) continue;
+      if (violationIn(() => simulation.run(seeded))?.invariant !== invariant) continue;
       shortest = seeded;
-      return true;
+      return;
     }
-    return false;
   }
-  for (const counter of plan.counters) {
-    const counters = shortest.counters.filter((other) => other !== counter);
-    const steps = shortest.steps.filter((step) => !('counter' in step && step.counter === counter));
-    if (counters.length > 0) fails({ ...shortest, counters, steps });
-  }
-  for (let size = Math.ceil(shortest.steps.length / 2); tries < MAX_TRIES; size = Math.ceil(size / 2)) {
-    const before = shortest.steps.length;
-    for (let from = 0; from < shortest.steps.length; ) {
-      const steps = shortest.steps.toSpliced(from, size);
-      if (!fails({ ...shortest, steps })) from += size;
+
+  /** Goes backward, so that a removal doesn't move what is yet to be tried. */
+  function pass(seeds: number): void {
+    const variants = () => simulation.simplify?.(shortest) ?? [];
+    for (let at = variants().length - 1; at >= 0; at -= 1) keepIfFailing(variants()[at] ?? shortest, seeds);
+    for (let size = Infinity; size > 1; ) {
+      size = Math.ceil(Math.min(size, shortest.steps.length) / 2);
+      for (let end = shortest.steps.length; end > 0; end -= size) {
+        const steps = shortest.steps.filter((_, at) => at < end - size || at >= end);
+        keepIfFailing({ ...shortest, steps }, seeds);
+      }
     }
-    if (size === 1 && before === shortest.steps.length) break;
   }
-  for (const calmer of [{ loss: 0 }, { duplication: 0 }, { delay: 2 }, { flush: 1 }])
-    fails({ ...shortest, faultRates: { ...shortest.faultRates, ...calmer } });
-  return { plan: shortest, tries };
-}
 
-function brokenBy(plan: Plan): string | null {
-  try {
-    run(plan);
-    return null;
-  } catch (error) {
-    if (error instanceof Violation) return error.invariant;
-    throw error;
-  }
-}
-
-/** Formats a run for people: its configuration, its steps and their effects. */
-export function transcribe(plan: Plan, withMessages: boolean): string {
-  const { nodes, faultRates, minority, steps } = plan;
-  const lines: string[] = [];
-  let journal: Journal | null = null;
-  try {
-    run(plan, { withMessages, journal: (kept) => (journal = kept) });
-  } catch (error) {
-    if (!(error instanceof Violation)) throw error;
-    lines.push(error.message);
-  }
-  const happened = (journal as Journal | null)?.lines ?? [];
-  return [
-    `# ${nodes.length} nodes, ${minority} without a majority; loss ${faultRates.loss}, duplication ${faultRates.duplication},`,
-    `# a message takes up to ${faultRates.delay} ms, a flush up to ${faultRates.flush} ms; seed ${plan.seed}`,
-    ...steps.map((step) => `# ${Math.round(step.at)} ms: ${describeStep(step)}`),
-    ...happened,
-    ...lines,
-  ].join('\n');
+  for (const seeds of SEEDS_PER_CANDIDATE)
+    for (let before: Plan | null = null; before !== shortest; pass(seeds)) before = shortest;
+  return { plan: shortest, from, tries };
 }

@@ -1,8 +1,17 @@
 import type { NodeId } from '../../src/paxos/ballot.ts';
+import type { RandomState } from '../history/random.ts';
 import type { EventQueue } from './agenda.ts';
 import type { Cluster } from './cluster.ts';
 import type { DiskFault, Moment } from './host.ts';
 import type { FaultRates, World } from './world.ts';
+
+/** A step of any simulation. */
+export interface AnyStep {
+  readonly at: number;
+  readonly kind: string;
+  /** The state from which a pinned step draws its details: see `Simulation.pin`. */
+  readonly random?: RandomState;
+}
 
 /**
  * A client operation or a fault, at a time in milliseconds. A run is a list of steps, any of which can be
@@ -218,12 +227,12 @@ function beginHostFault(
 }
 
 /** Formats a step as one line. */
-export function describeStep(step: Step): string {
-  const { at: _, kind, ...rest } = step;
+export function describeStep(step: AnyStep): string {
+  const { at: _at, random: _random, kind, ...rest } = step;
   const parts = Object.entries(rest).map(([key, value]) => {
     if (key === 'for') return `for ${Math.round(Number(value))} ms`;
     if (key === 'ways') return (value as unknown as Direction[]).map((way) => way.join('>')).join(' ');
-    if (key === 'node' || key === 'counter') return String(value);
+    if (key === 'node' || key === 'counter' || key === 'type') return String(value);
     return `${key} ${typeof value === 'object' ? JSON.stringify(value)?.replaceAll('"', '') : value}`;
   });
   return `${kind} ${parts.join(', ')}`;

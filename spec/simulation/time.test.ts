@@ -1,6 +1,6 @@
 import test from 'ava';
 import { isFull } from '../extent.ts';
-import { runTimeSeed } from './time.ts';
+import { TIME } from './time.ts';
 
 const SEEDS = isFull ? 1_000 : 30;
 
@@ -8,7 +8,7 @@ test(`seeds 1 to ${SEEDS}: a minority of wrong clocks never ends a window early`
   const happened = new Map<string, number>();
   for (let seed = 1; seed <= SEEDS; seed += 1) {
     try {
-      for (const [kind, count] of Object.entries(runTimeSeed(seed).counts))
+      for (const [kind, count] of Object.entries(TIME.run(TIME.draw(seed)).counts))
         happened.set(kind, (happened.get(kind) ?? 0) + count);
     } catch (cause) {
       throw new Error(`seed ${seed} failed; replay it with: npm run sim -- --time --seed ${seed}`, { cause });

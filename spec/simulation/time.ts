@@ -14,11 +14,13 @@ import { Cluster } from './cluster.ts';
 import { converge, readEverywhere, settle } from './convergence.ts';
 import { History } from './history.ts';
 import { EPOCH, type Host } from './host.ts';
-import { countByName, type RunReport } from './run.ts';
+import { Journal } from './journal.ts';
+import { countByName } from './run.ts';
+import type { Observer, Report, Simulation } from './simulation.ts';
 import { perform, type Step } from './steps.ts';
 import { FAULTS, named } from './swarm.ts';
 import { must, Violation } from './violation.ts';
-import { rng, type World } from './world.ts';
+import { calmer, type FaultRates, rng, type World } from './world.ts';
 
 /** Milliseconds. */
 const WINDOW = 2_000;
@@ -26,19 +28,70 @@ const LEASE = 200;
 const FAULT_PHASE_MS = 12_000;
 const HOUR = 3_600_000;
 
+type Request = { readonly at: number; readonly node: NodeId } & (
+  | { readonly kind: 'request'; readonly type: 'limit' | 'window' | 'lock' | 'read' }
+  | { readonly kind: 'renew' }
+  | ({ readonly kind: 'lease' } & LeaseRequest)
+);
+
+interface LeaseRequest {
+  readonly at: number;
+  readonly type: 'lease' | 'extend' | 'read';
+  readonly counter: string;
+}
+
 interface TimePlan {
+  readonly seed: number;
   readonly nodes: readonly NodeId[];
-  readonly delay: number;
+  readonly faultRates: FaultRates;
   /** Milliseconds by which a window may end early, and a node's time may be off. */
   readonly tolerance: number;
-  readonly steps: readonly Step[];
+  readonly steps: readonly (Step | Request)[];
+}
+
+export const TIME: Simulation<TimePlan> = { draw, run, simplify: calmer };
+
+function draw(seed: number): TimePlan {
+  const random = rng(seed, 'time');
+  const { nodes, delay, tolerance, steps: faults } = drawFaults(random);
+  const faultRates = { loss: 0, duplication: 0, delay, flush: random.pick([1, 10, 60]) };
+  const steps = [...faults, ...drawRequests(random, nodes), ...drawLeases(rng(seed, 'leases'), nodes)];
+  return { seed, nodes, faultRates, tolerance, steps: steps.sort((a, b) => a.at - b.at) };
+}
+
+function* drawRequests(random: SeededRandom, nodes: readonly NodeId[]): Generator<Step | Request> {
+  const types = ['limit', 'window', 'lock', 'read', 'read', 'read'] as const;
+  for (let at = 0; at < FAULT_PHASE_MS; at += random.between(5, 60))
+    yield { kind: 'request', at, node: random.pick(nodes), type: random.pick(types) };
+  // Renewals race with the expiry of the lock.
+  for (let at = WINDOW; at < FAULT_PHASE_MS; at += random.between(WINDOW - 100, WINDOW + 100))
+    yield { kind: 'renew', at, node: random.pick(nodes) };
+  // This counter gets a TTL that never runs out. Its increments, even those with a 202, then depend on the clock.
+  for (let at = 0; at < FAULT_PHASE_MS; at += random.between(20, 200)) {
+    const step = { at, node: random.pick(nodes), counter: 'tally' };
+    yield random.chance(0.5) ? { ...step, kind: 'read', all: false } : { ...step, kind: 'increment', again: null };
+  }
+}
+
+/** Extensions race with the expiry of each lease, and reads race with its purge. */
+function drawLeases(random: SeededRandom, nodes: readonly NodeId[]): Request[] {
+  const requests: LeaseRequest[] = [];
+  for (let at = 500; at < FAULT_PHASE_MS - 5_000; at += random.between(200, 600)) {
+    const counter = `lease-${at}`;
+    requests.push({ at, type: 'lease', counter });
+    if (random.chance(0.6)) requests.push({ at: at + random.between(LEASE / 2, LEASE), type: 'extend', counter });
+    for (let after = random.between(2_000, 4_000); after < 5_000; after += random.between(300, 1_000))
+      requests.push({ at: at + after, type: 'read', counter });
+  }
+  requests.sort((a, b) => a.at - b.at);
+  return requests.map((request) => ({ kind: 'lease', node: random.pick(nodes), ...request }));
 }
 
 /**
  * Most runs have large clock errors together with all other faults. The rest have small errors, drift and one slow
  * node, where the tolerance can be far below the errors.
  */
-function drawTimePlan(random: SeededRandom): TimePlan {
+function drawFaults(random: SeededRandom) {
   const nodes = named(random.pick([3, 3, 3, 4, 5]), 'node');
   const isSubtle = random.chance(0.25);
   const steps = [...clockFaults(random, nodes, isSubtle)];
@@ -109,11 +162,11 @@ const RENEW: Operation = { type: 'expire', expiry: TTL, only: [] };
 
 class TimeWorkload {
   readonly observed: Observed[] = [];
-  readonly #agenda: EventQueue;
+  readonly #world: World;
   #holders = 0n;
 
-  constructor(agenda: EventQueue) {
-    this.#agenda = agenda;
+  constructor(world: World) {
+    this.#world = world;
   }
 
   limit(host: Host): void {
@@ -159,7 +212,7 @@ class TimeWorkload {
   }
 
   #reader(counter: string): (value: Value) => void {
-    const start = this.#agenda.now;
+    const start = this.#world.agenda.now;
     return (value) => this.#observe(counter, start, value.exists ? 'found' : 'missed', value);
   }
 
@@ -169,7 +222,7 @@ class TimeWorkload {
     operation: Operation,
     kindOf: (value: Value) => Observed['kind'],
   ): void {
-    const start = this.#agenda.now;
+    const start = this.#world.agenda.now;
     const done = (reply: CoreReply) => {
       if (reply.type !== 'applied') return;
       const { type, value } = reply.result;
@@ -180,7 +233,8 @@ class TimeWorkload {
   }
 
   #observe(counter: string, start: number, kind: Observed['kind'], { total }: Value): void {
-    this.observed.push({ counter, start, end: this.#agenda.now, kind, holder: total });
+    this.#world.journal?.note(`request for ${counter} from ${start.toFixed(1)} ms: ${kind}, total ${total}`);
+    this.observed.push({ counter, start, end: this.#world.agenda.now, kind, holder: total });
   }
 }
 
@@ -223,10 +277,7 @@ function checkTime({ node, proc }: Host, now: number, tolerance: number): void {
     throw new Violation('cluster time', `${node} is off by ${error} ms at ${now}`);
 }
 
-/** Runs one seed. Throws a Violation. */
-export function runTimeSeed(seed: number): Omit<RunReport, 'chosen' | 'slowestIncrement'> {
-  const random = rng(seed, 'time');
-  const { nodes, delay, tolerance, steps } = drawTimePlan(random);
+function run({ seed, nodes, faultRates, tolerance, steps }: TimePlan, { log, tracing }: Observer = {}): Report {
   const agenda = new EventQueue();
   const world: World = {
     nodes,
@@ -240,39 +291,27 @@ export function runTimeSeed(seed: number): Omit<RunReport, 'chosen' | 'slowestIn
       // Even a node whose clock is behind must see a purged counter as expired.
       ({ exists, period }) => !exists || (period?.ends ?? Infinity) + MAX_CLOCK_SKEW_MS <= EPOCH + agenda.now,
     ),
-    journal: null,
-    faultRates: { loss: 0, duplication: 0, delay, flush: random.pick([1, 10, 60]) },
+    journal: log === undefined ? null : new Journal(agenda, log),
+    tracing,
+    faultRates,
     rng: (purpose) => rng(seed, purpose),
   };
   const cluster = new Cluster(world, { minority: 'accept', late: new Set() });
-  const clients = new TimeWorkload(agenda);
-  for (const step of steps) agenda.after(step.at, () => cluster.isHealed || perform(step, cluster, world));
-  for (let at = 0; at < FAULT_PHASE_MS; at += random.between(5, 60)) {
-    const host = cluster.host(random.pick(nodes));
-    const request = random.pick(['limit', 'window', 'lock', 'read', 'read', 'read'] as const);
-    agenda.after(at, () => {
-      checkTime(host, at, tolerance);
-      clients[request](host);
-    });
-  }
-  // Renewals race with the expiry of the lock.
-  for (let at = WINDOW; at < FAULT_PHASE_MS; at += random.between(WINDOW - 100, WINDOW + 100)) {
-    const host = cluster.host(random.pick(nodes));
-    agenda.after(at, () => clients.renew(host));
-  }
-  scheduleLeases(rng(seed, 'leases'), agenda, [...cluster.hosts], clients);
-  // This counter gets a TTL that never runs out. Its increments, even those with a 202, then depend on the clock.
-  for (let at = 0; at < FAULT_PHASE_MS; at += random.between(20, 200)) {
-    const [node, isRead] = [random.pick(nodes), random.chance(0.5)];
-    agenda.after(at, () =>
-      isRead ? cluster.read(node, 'tally', false) : cluster.increment(node, 'tally', null),
-    );
-  }
+  const clients = new TimeWorkload(world);
+  const take = (step: Step | Request) => {
+    if (step.kind === 'request') {
+      checkTime(cluster.host(step.node), step.at, tolerance);
+      clients[step.type](cluster.host(step.node));
+    } else if (step.kind === 'renew') clients.renew(cluster.host(step.node));
+    else if (step.kind === 'lease') clients[step.type](cluster.host(step.node), step.counter);
+    else perform(step, cluster, world);
+  };
+  for (const step of steps) agenda.after(step.at, () => cluster.isHealed || take(step));
   must('no exceptions', () => agenda.runUntil(FAULT_PHASE_MS));
   const purged = [...cluster.hosts].reduce((sum, { proc }) => sum + (proc?.core.stats.purged ?? 0), 0);
   must('never early', () => neverEarly(clients.observed, tolerance));
   must('expiry is final', () => expiryIsFinal(clients.observed));
-  must('recovers', () => recover(cluster, agenda));
+  must('recovers', () => recover(world, cluster));
   must('converges', () => converge(world, cluster));
   must('settles', () => settle(world, cluster));
   must('kept', () => kept(world.history, readEverywhere(world, cluster, ['tally'])));
@@ -289,28 +328,12 @@ export function runTimeSeed(seed: number): Omit<RunReport, 'chosen' | 'slowestIn
   };
 }
 
-/** Extensions race with the expiry of each lease, and reads race with its purge. */
-function scheduleLeases(
-  random: SeededRandom,
-  agenda: EventQueue,
-  hosts: readonly Host[],
-  clients: TimeWorkload,
-): void {
-  for (let at = 500; at < FAULT_PHASE_MS - 5_000; at += random.between(200, 600)) {
-    const counter = `lease-${at}`;
-    agenda.after(at, () => clients.lease(random.pick(hosts), counter));
-    if (random.chance(0.6))
-      agenda.after(at + random.between(LEASE / 2, LEASE), () => clients.extend(random.pick(hosts), counter));
-    for (let after = random.between(2_000, 4_000); after < 5_000; after += random.between(300, 1_000))
-      agenda.after(at + after, () => clients.read(random.pick(hosts), counter));
-  }
-}
-
 /** Checks that after the faults stop, every node has the true time and serves rate-limited requests. */
-function recover(cluster: Cluster, agenda: EventQueue): void {
+function recover(world: World, cluster: Cluster): void {
+  const { agenda } = world;
   cluster.heal();
   agenda.runUntil(agenda.now + 4_000);
-  const clients = new TimeWorkload(agenda);
+  const clients = new TimeWorkload(world);
   const hosts = [...cluster.hosts];
   for (const host of hosts) {
     checkTime(host, agenda.now, 15);

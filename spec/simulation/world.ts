@@ -20,6 +20,14 @@ export interface FaultRates {
   readonly flush: number;
 }
 
+/** Variants of a plan that each lack one of these faults. */
+export function calmer<Plan extends { readonly faultRates: FaultRates }>(plan: Plan): Plan[] {
+  const { faultRates } = plan;
+  const [delay, flush] = [Math.min(faultRates.delay, 2), Math.min(faultRates.flush, 1)];
+  const changes = [{ loss: 0 }, { duplication: 0 }, { delay }, { flush }];
+  return changes.map((change) => ({ ...plan, faultRates: { ...faultRates, ...change } }));
+}
+
 /** State shared by all parts of a simulated cluster. */
 export interface World {
   readonly nodes: readonly NodeId[];

@@ -5,11 +5,9 @@ import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { Store } from '../../src/store/store.ts';
 import type { TraceEvent } from '../../src/trace/events.ts';
 import { TraceRecorder } from '../../src/trace/recorder.ts';
-import { drawEntries, drawLifecycle, drawScripts } from '../simulation/lifecycle/plan.ts';
-import { runEntriesSeed, runLifecycleSeed, runScriptsSeed } from '../simulation/lifecycle/run.ts';
+import { ENTRIES, LIFECYCLE, SCRIPTS } from '../simulation/lifecycle/run.ts';
 import { drawPlan, type Plan } from '../simulation/plan.ts';
 import { run } from '../simulation/run.ts';
-import { rng } from '../simulation/world.ts';
 import { traceOf } from './read.ts';
 
 /** Each node's trace lines. */
@@ -21,28 +19,29 @@ export function recordSeed(seed: number, change: (plan: Plan) => Plan = (plan) =
 
 export function record(plan: Plan): Recorded {
   const { lines, tracing } = recording(plan.nodes);
-  run(withoutLoss(plan), { withMessages: false, journal: () => {}, tracing });
+  run(withoutLoss(plan), { tracing });
   return lines;
 }
 
 /** A run in which counters are deleted, expire, are purged and come back. */
 export function recordLifecycle(seed: number): Recorded {
-  const { lines, tracing } = recording(drawLifecycle(rng(seed, 'lifecycle')).nodes);
-  runLifecycleSeed(seed, { tracing });
-  return lines;
+  return recordRun(LIFECYCLE, seed);
 }
 
 /** The same with keys, sequences, holds, limits and all-or-nothing requests. */
 export function recordEntriesSeed(seed: number): Recorded {
-  const { lines, tracing } = recording(drawEntries(rng(seed, 'plan with entries')).nodes);
-  runEntriesSeed(seed, { tracing });
-  return lines;
+  return recordRun(ENTRIES, seed);
 }
 
 /** The same with scripts. */
 export function recordScriptsSeed(seed: number): Recorded {
-  const { lines, tracing } = recording(drawScripts(rng(seed, 'plan with scripts')).nodes);
-  runScriptsSeed(seed, { tracing });
+  return recordRun(SCRIPTS, seed);
+}
+
+function recordRun(simulation: typeof LIFECYCLE, seed: number): Recorded {
+  const plan = simulation.draw(seed);
+  const { lines, tracing } = recording(plan.nodes);
+  simulation.run(plan, { tracing });
   return lines;
 }
 

@@ -10,6 +10,7 @@ import type { Snapshot } from '../../../src/store/store.ts';
 import type { SeededRandom } from '../../history/random.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Host, Process } from '../host.ts';
+import { describeValue } from '../journal.ts';
 import { readSnapshot, type SnapshotResult } from '../snapshot.ts';
 import { Violation } from '../violation.ts';
 import type { World } from '../world.ts';
@@ -20,6 +21,8 @@ import type { Workload } from './plan.ts';
 export interface LifecycleWorld extends World {
   readonly history: Ledger;
   readonly clusterTime: () => number;
+  /** Steps all clocks by this many milliseconds. */
+  readonly leap: (by: number) => void;
 }
 
 /** An increment that `node` acknowledged with 202 while it was in `epoch`. */
@@ -49,11 +52,11 @@ const ADD: Add = {
 
 /** Clients that create, delete and expire counters, and check every response against the ledger. */
 export class Clients {
+  readonly random: SeededRandom;
   readonly #world: LifecycleWorld;
   readonly #ledger: Ledger;
   readonly #cluster: Cluster;
   readonly #workload: Workload;
-  readonly #random: SeededRandom;
   readonly #recorded: Recorded[] = [];
   readonly #open = new Set<Request>();
   /** How many writes the last local read included, by node and counter. */
@@ -65,7 +68,7 @@ export class Clients {
     this.#ledger = world.history;
     this.#cluster = cluster;
     this.#workload = workload;
-    this.#random = world.rng('clients');
+    this.random = world.rng('clients');
   }
 
   /** Describes a request that has no response or a 202 that doesn't count yet, if there is one. */
@@ -77,7 +80,7 @@ export class Clients {
 
   /** Sends a random request to a random node. */
   request(): void {
-    const random = this.#random;
+    const { random } = this;
     const { counters, reads, deletes, ttls, keys } = this.#workload;
     const [host, counter] = [this.#anyHost(), random.pick(counters)];
     const amount = BigInt(1 + random.below(9_999));
@@ -197,7 +200,7 @@ export class Clients {
     const { node } = host;
     this.#ask(
       host,
-      `increment of ${counter}`,
+      `increment of ${counter} by ${amount}`,
       (core, done) => core.increment(counter, amount, done),
       (reply: CoreReply) => {
         if (reply.type === 'counted') this.#checkCounted(counter, batchWrite(node, reply.number), null);
@@ -212,15 +215,16 @@ export class Clients {
     this.#keys += 1;
     const keyed = withKey(operation, plainKey(`request ${this.#keys}`, MIN_RETENTION_MS));
     this.apply(host, counter, keyed);
-    for (const most of [100, 3_000].filter(() => this.#random.chance(0.5)))
+    for (const most of [100, 3_000].filter(() => this.random.chance(0.5)))
       this.#world.agenda.after(
-        this.#random.between(0, most),
+        this.random.between(0, most),
         () => this.#cluster.isHealed || this.apply(this.#anyHost(), counter, keyed),
       );
   }
 
   /** `then` gets the reply once it is checked. It is never called if the node is down or crashes. */
   apply(host: Host, counter: string, operation: BatchedOperation, then?: (reply: CoreReply) => void): void {
+    this.#world.journal?.note(`a client sends ${describeValue(operation)}`);
     const checkRead = this.#beginRead(host, counter);
     this.#ask(
       host,
@@ -250,7 +254,7 @@ export class Clients {
   }
 
   #anyHost(): Host {
-    return this.#cluster.host(this.#random.pick(this.#cluster.members));
+    return this.#cluster.host(this.random.pick(this.#cluster.members));
   }
 
   #ask<Reply extends { readonly type: string }>(

@@ -39,12 +39,12 @@ const HOLD_TTLS = [1_000, 1_000, 60_000, 300_000, 3_600_000];
  * any node and at any time. `Clients` checks each response against the ledger.
  */
 export class EntryClients {
+  readonly random: SeededRandom;
   readonly #world: LifecycleWorld;
   readonly #cluster: Cluster;
   readonly #clients: Clients;
   readonly #coordinators: Coordinators;
   readonly #workload: EntryWorkload;
-  readonly #random: SeededRandom;
   /** The bounds that most requests to each counter have. */
   readonly #policies: ReadonlyMap<string, Bounds>;
   readonly #sent: Keyed[] = [];
@@ -57,13 +57,13 @@ export class EntryClients {
     this.#clients = clients;
     this.#coordinators = new Coordinators(world, cluster, clients);
     this.#workload = workload;
-    this.#random = world.rng('entries');
-    this.#policies = new Map(workload.counters.map((counter) => [counter, drawBounds(this.#random)]));
+    this.random = world.rng('entries');
+    this.#policies = new Map(workload.counters.map((counter) => [counter, drawBounds(this.random)]));
   }
 
   /** Starts a random kind of request, or a burst of them at one node. */
   request(): void {
-    const random = this.#random;
+    const { random } = this;
     const { counters, kinds, bursts } = this.#workload;
     const [host, counter] = [this.#anyHost(), random.pick(counters)];
     for (let left = random.chance(bursts) ? 4 : 1; left > 0; left -= 1) {
@@ -110,23 +110,23 @@ export class EntryClients {
   }
 
   /** Some keys are used for a second request by mistake. */
-  #plainKey(retention = this.#random.pick(RETENTIONS)): KeyName {
+  #plainKey(retention = this.random.pick(RETENTIONS)): KeyName {
     return plainKey(this.#name(), retention);
   }
 
   #name(): string {
-    if (!this.#random.chance(0.15)) this.#ids += 1;
+    if (!this.random.chance(0.15)) this.#ids += 1;
     return `order ${this.#ids}`;
   }
 
   #operation(counter: string): Operation {
-    const random = this.#random;
+    const { random } = this;
     if (random.chance(0.05)) return { type: 'set', total: 8n, expiry: null, only: [] };
     return { type: 'add', ...this.#charge(counter), saturates: random.chance(0.1), only: [] };
   }
 
   #charge(counter: string): Bounds & { readonly amount: bigint } {
-    const random = this.#random;
+    const { random } = this;
     const bounds = random.chance(0.1) ? drawBounds(random) : (this.#policies.get(counter) as Bounds);
     const amount = random.pick(AMOUNTS);
     return amount > 0n ? { ...bounds, amount } : { ...bounds, amount, min: -10n, limits: [] };
@@ -134,7 +134,7 @@ export class EntryClients {
 
   #continueSequence(host: Host, counter: string): void {
     let sequence = this.#sequences.findLast((one) => one.counter === counter);
-    if (sequence === undefined || this.#random.chance(0.1)) {
+    if (sequence === undefined || this.random.chance(0.1)) {
       const uuid = uuidAt(Math.floor(this.#world.clusterTime()), this.#sequences.length);
       sequence = { counter, uuid, number: 0 };
       this.#sequences.push(sequence);
@@ -146,7 +146,7 @@ export class EntryClients {
 
   /** A hold with no further step is abandoned. */
   #hold(host: Host, counter: string): void {
-    const random = this.#random;
+    const { random } = this;
     const key = holdKey(this.#name(), random.pick(RETENTIONS));
     const hold = {
       type: 'hold',
@@ -173,7 +173,7 @@ export class EntryClients {
   }
 
   #several(host: Host): void {
-    const random = this.#random;
+    const { random } = this;
     const { counters } = this.#workload;
     const spared = counters.length > 2 && random.chance(0.5) ? random.pick(counters) : null;
     const parts = counters.filter((name) => name !== spared).map((name) => ({ name, ...this.#charge(name) }));
@@ -193,7 +193,7 @@ export class EntryClients {
     this.#sent.push(keyed);
     this.#attempt(host, keyed);
     for (const most of [100, 3_000])
-      if (this.#random.chance(0.3)) this.#later(most, () => this.#attempt(this.#anyHost(), keyed));
+      if (this.random.chance(0.3)) this.#later(most, () => this.#attempt(this.#anyHost(), keyed));
   }
 
   #attempt(host: Host, keyed: Keyed): void {
@@ -211,8 +211,8 @@ export class EntryClients {
 
   /** Sometimes the customer's plan changes between two attempts. */
   #replanned<C extends Bounds & { readonly amount: bigint }>(charge: C): C {
-    return charge.amount > 0n && this.#random.chance(0.1)
-      ? { ...charge, ...drawBounds(this.#random) }
+    return charge.amount > 0n && this.random.chance(0.1)
+      ? { ...charge, ...drawBounds(this.random) }
       : charge;
   }
 
@@ -223,11 +223,11 @@ export class EntryClients {
   }
 
   #later(most: number, act: () => void): void {
-    this.#world.agenda.after(this.#random.between(0, most), () => this.#cluster.isHealed || act());
+    this.#world.agenda.after(this.random.between(0, most), () => this.#cluster.isHealed || act());
   }
 
   #anyHost(): Host {
-    return this.#cluster.host(this.#random.pick(this.#cluster.members));
+    return this.#cluster.host(this.random.pick(this.#cluster.members));
   }
 }
 

@@ -1,13 +1,13 @@
 import { RECOVERY_DELAY_TICKS } from '../../../src/limits.ts';
 import type { NodeId } from '../../../src/paxos/ballot.ts';
-import type { SeededRandom } from '../../history/random.ts';
+import type { RandomState, SeededRandom } from '../../history/random.ts';
 import { changes } from '../changes.ts';
 import type { Settings } from '../host.ts';
 import { FAULT_PHASE_MS } from '../plan.ts';
 import type { Step } from '../steps.ts';
 import { drawFailpoint, drawFaultRates, FAULTS, named } from '../swarm.ts';
 import { bridge, ring } from '../term-profiles.ts';
-import type { FaultRates } from '../world.ts';
+import { type FaultRates, rng } from '../world.ts';
 import type { ScriptFaults } from './script-host.ts';
 
 /** The most by which a node's time is off, in milliseconds. Purging tolerates a minute between any two nodes. */
@@ -52,11 +52,23 @@ export interface Mischief {
   /** This type of message is always slow, and that one is often lost. */
   readonly slowType: string;
   readonly lossyType: string;
-  /** While it lags, a node keeps its links but hears of no write. */
-  readonly lags: readonly { readonly node: NodeId; readonly from: number; readonly to: number }[];
 }
 
-export interface LifecyclePlan extends Workload, Mischief {
+/** While it lags, a node keeps its links but hears of no write. */
+export interface Lag {
+  readonly node: NodeId;
+  readonly at: number;
+  readonly for: number;
+}
+
+/** All clocks step together by this many milliseconds. This is how counters get old enough to purge. */
+interface Leap {
+  readonly at: number;
+  readonly by: number;
+}
+
+/** The faults of a run, and how its clients behave. */
+export interface Scenario extends Workload, Mischief {
   readonly nodes: readonly NodeId[];
   readonly spares: readonly NodeId[];
   readonly faultRates: FaultRates;
@@ -64,8 +76,41 @@ export interface LifecyclePlan extends Workload, Mischief {
   readonly entries: EntryWorkload | null;
   readonly scripts: ScriptWorkload | null;
   readonly steps: readonly Step[];
-  /** When all clocks step together, and by how many milliseconds. This is how counters get old enough to purge. */
-  readonly leaps: readonly { readonly at: number; readonly by: number }[];
+  readonly leaps: readonly Leap[];
+  readonly lags: readonly Lag[];
+}
+
+/** The clients of this type draw a request, which may depend on what has happened so far. */
+interface Request {
+  readonly kind: 'request';
+  readonly at: number;
+  readonly type: 'plain' | 'entries' | 'scripts';
+  readonly random?: RandomState;
+}
+
+export type LifecycleStep = Step | Request | ({ readonly kind: 'leap' } & Leap) | ({ readonly kind: 'lag' } & Lag);
+
+export interface LifecyclePlan extends Omit<Scenario, 'steps' | 'leaps' | 'lags'> {
+  readonly seed: number;
+  readonly steps: readonly LifecycleStep[];
+}
+
+/** Turns everything that happens in a scenario into steps. */
+export function planOf(seed: number, { steps, leaps, lags, ...scenario }: Scenario): LifecyclePlan {
+  const requests = (type: Request['type'], purpose: string, workload: { readonly pace: number } | null): Request[] =>
+    workload === null ? [] : times(rng(seed, purpose), workload.pace).map((at) => ({ kind: 'request', at, type }));
+  return {
+    seed,
+    ...scenario,
+    steps: [
+      ...steps,
+      ...leaps.map((leap) => ({ kind: 'leap' as const, ...leap })),
+      ...lags.map((lag) => ({ kind: 'lag' as const, ...lag })),
+      ...requests('plain', 'requests', scenario),
+      ...requests('entries', 'requests with keys', scenario.entries),
+      ...requests('scripts', 'requests with scripts', scenario.scripts),
+    ],
+  };
 }
 
 const TYPES = [
@@ -84,7 +129,7 @@ const TYPES = [
 ];
 
 /** Each run draws its own mix, and omits some kinds of faults so that others dominate. */
-export function drawLifecycle(random: SeededRandom): LifecyclePlan {
+export function drawLifecycle(random: SeededRandom): Scenario {
   const nodes = named(random.pick([3, 3, 3, 5]), 'node');
   const spares = random.chance(0.25) ? named(3, 'spare') : [];
   const machines = [...nodes, ...spares];
@@ -123,16 +168,16 @@ export function drawLifecycle(random: SeededRandom): LifecyclePlan {
     replayed: random.pick([0, 0.05, 0.3]),
     slowType: random.chance(0.7) ? random.pick([...TYPES, 'catchUp', 'catchUpPage']) : '',
     lossyType: random.chance(0.3) ? random.pick(TYPES) : '',
-    lags: (random.chance(0.6) ? times(random, 1_000) : []).map((from) => ({
+    lags: (random.chance(0.6) ? times(random, 1_000) : []).map((at) => ({
       node: random.pick(nodes),
-      from,
-      to: from + random.between(300, 1_500),
+      at,
+      for: random.between(300, 1_500),
     })),
   };
 }
 
 /** The same faults, with clients that use keys, holds and limits, and with little space for recent entries. */
-export function drawEntries(random: SeededRandom): LifecyclePlan {
+export function drawEntries(random: SeededRandom): Scenario {
   const plan = drawLifecycle(random);
   const counters = plan.counters.slice(0, 3);
   const kinds = ENTRY_REQUESTS.filter(() => random.chance(0.6));
@@ -167,7 +212,7 @@ export function drawEntries(random: SeededRandom): LifecyclePlan {
 }
 
 /** The same faults, with scripts that compete with each other, with plain writes, and in half of the runs with holds. */
-export function drawScripts(random: SeededRandom): LifecyclePlan {
+export function drawScripts(random: SeededRandom): Scenario {
   const plan = random.chance(0.5) ? drawEntries(random) : drawLifecycle(random);
   const counters = plan.counters.slice(0, 2);
   const entries = plan.entries && { ...plan.entries, counters, kinds: ['hold', 'no key'] as const };
@@ -181,7 +226,7 @@ export function drawScripts(random: SeededRandom): LifecyclePlan {
  * Adds lost disks: just before membership changes, which may replace them, and at random. The cluster skips those that it
  * isn't designed to survive.
  */
-export function withLostDisks(plan: LifecyclePlan, random: SeededRandom): LifecyclePlan {
+export function withLostDisks(plan: Scenario, random: SeededRandom): Scenario {
   const changeTimes = new Set(plan.steps.filter(({ kind }) => kind === 'change').map(({ at }) => at));
   const moments = [
     ...[...changeTimes].filter(() => random.chance(0.5)).map((at) => at - random.between(0, 50)),
@@ -193,7 +238,7 @@ export function withLostDisks(plan: LifecyclePlan, random: SeededRandom): Lifecy
 }
 
 /** Random moments of the fault phase that are `mean` milliseconds apart on average. */
-export function times(random: SeededRandom, mean: number): number[] {
+function times(random: SeededRandom, mean: number): number[] {
   const all: number[] = [];
   for (let at = random.between(0, 2 * mean); at < FAULT_PHASE_MS; at += random.between(0, 2 * mean))
     all.push(at);

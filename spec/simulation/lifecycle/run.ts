@@ -12,10 +12,12 @@ import { finishChanges, settle, waitUntil } from '../convergence.ts';
 import { EPOCH } from '../host.ts';
 import { Journal } from '../journal.ts';
 import { FAULT_PHASE_MS } from '../plan.ts';
-import { countByName, type RunReport } from '../run.ts';
+import { countByName } from '../run.ts';
+import { type Observer, type Report, violationIn } from '../simulation.ts';
+import type { SeededRandom } from '../../history/random.ts';
 import { perform } from '../steps.ts';
 import { must } from '../violation.ts';
-import { rng, type World } from '../world.ts';
+import { calmer, rng } from '../world.ts';
 import { Clients, type LifecycleWorld } from './clients.ts';
 import { MAX_LATENESS_MS } from './coordinators.ts';
 import { EntryClients } from './entry-clients.ts';
@@ -28,7 +30,10 @@ import {
   type LifecyclePlan,
   MAX_ERROR_MS,
   type Mischief,
-  times,
+  planOf,
+  type Lag,
+  type LifecycleStep,
+  type Scenario,
   withLostDisks,
 } from './plan.ts';
 import { ScriptClients } from './script-clients.ts';
@@ -44,40 +49,40 @@ const RETRY_INTERVAL_MS = 1_100;
 const RECOVERY_TIMEOUT_MS = 10_000;
 const ANSWER_TIMEOUT_MS = 20_000;
 
-type Report = Omit<RunReport, 'chosen' | 'slowestIncrement'>;
+export const LIFECYCLE = simulationOf(drawLifecycle, 'lifecycle');
+/** Adds keys, sequences, holds, limits and all-or-nothing requests. */
+export const ENTRIES = simulationOf(drawEntries, 'plan with entries');
+/** Adds scripts. A run ends with all nodes contending for one counter. */
+export const SCRIPTS = simulationOf(drawScripts, 'plan with scripts');
 
-export interface RunOptions {
-  /** Gets a log of all events and messages, even if the run fails. */
-  readonly print?: ((log: string) => void) | undefined;
-  readonly tracing?: World['tracing'];
-  /** Adds lost disks to the seed's faults. */
-  readonly losesDisks?: boolean;
+function simulationOf(drawScenario: (random: SeededRandom) => Scenario, purpose: string) {
+  const scenarioOf = (seed: number) => drawScenario(rng(seed, purpose));
+  return {
+    draw: (seed: number) => planOf(seed, scenarioOf(seed)),
+    drawWithLostDisks: (seed: number) => planOf(seed, withLostDisks(scenarioOf(seed), rng(seed, 'lost disks'))),
+    run,
+    pin,
+    simplify,
+  };
 }
 
-/** Runs one seed. Throws a Violation. */
-export function runLifecycleSeed(seed: number, options?: RunOptions): Report {
-  return run(seed, drawLifecycle(rng(seed, 'lifecycle')), options);
+function pin(plan: LifecyclePlan): LifecyclePlan {
+  const steps: LifecycleStep[] = [];
+  violationIn(() => run(plan, {}, steps));
+  return { ...plan, steps };
 }
 
-/** Like `runLifecycleSeed`, with keys, sequences, holds, limits and all-or-nothing requests. */
-export function runEntriesSeed(seed: number, options?: RunOptions): Report {
-  return run(seed, drawEntries(rng(seed, 'plan with entries')), options);
+function simplify(plan: LifecyclePlan): LifecyclePlan[] {
+  const scripts = plan.scripts && { ...plan.scripts, stalls: 0, postpones: 0, rejects: 0, slow: 0 };
+  const changes = [{ late: 0 }, { replayed: 0 }, { slowType: '' }, { lossyType: '' }, { scripts }];
+  return [...calmer(plan), ...changes.map((change) => ({ ...plan, ...change }))];
 }
 
-/** Like `runLifecycleSeed`, with scripts. It ends with all nodes contending for one counter. */
-export function runScriptsSeed(seed: number, options?: RunOptions): Report {
-  return run(seed, drawScripts(rng(seed, 'plan with scripts')), options);
-}
-
-export function run(
-  seed: number,
-  drawn: LifecyclePlan,
-  { print, tracing, losesDisks = false }: RunOptions = {},
-): Report {
-  const plan = losesDisks ? withLostDisks(drawn, rng(seed, 'lost disks')) : drawn;
-  const { nodes, spares, faultRates, steps, settings } = plan;
+/** Throws a Violation on failure. Adds each step that it reaches to `pinned`. */
+function run(plan: LifecyclePlan, { log, tracing }: Observer = {}, pinned: LifecycleStep[] = []): Report {
+  const { seed, nodes, spares, faultRates, steps, settings } = plan;
   const agenda = new EventQueue();
-  const journal = print === undefined ? null : new Journal(agenda, true);
+  const journal = log === undefined ? null : new Journal(agenda, log);
   let [leaped, latest] = [0, 0];
   const clusterTime = () => EPOCH + agenda.now + leaped;
   const leap = (by: number) => {
@@ -96,7 +101,7 @@ export function run(
     };
   };
   const world: LifecycleWorld = {
-    ...{ nodes, spares, faultRates, agenda, history, journal, clusterTime },
+    ...{ nodes, spares, faultRates, agenda, history, journal, clusterTime, leap },
     knowsOnlyAddresses: false,
     areBounded: false,
     tracing: (node, store) =>
@@ -104,39 +109,55 @@ export function run(
     rng: (purpose) => rng(seed, purpose),
   };
   const cluster = new Cluster(world, { ...settings, late: new Set() });
-  try {
-    const convergedIn = must('no exceptions', () => play(world, cluster, plan, leap));
-    const counts = {
-      ...Object.fromEntries(history.eventCounts),
-      ...countByName(steps.map(({ kind }) => kind)),
-    };
-    return { seed, nodes: nodes.length, events: agenda.events, counts, convergedIn, virtualMs: agenda.now };
-  } finally {
-    print?.(journal?.lines.join('\n') ?? '');
-  }
+  const convergedIn = must('no exceptions', () => play(world, cluster, plan, schedule(world, cluster, plan, pinned)));
+  const counts = {
+    ...Object.fromEntries(history.eventCounts),
+    ...countByName(steps.map(({ kind }) => kind)),
+  };
+  return { seed, nodes: nodes.length, events: agenda.events, counts, convergedIn, virtualMs: agenda.now };
+}
+
+interface AllClients {
+  readonly plain: Clients;
+  readonly entries: EntryClients | null;
+  readonly scripts: ScriptClients | null;
+}
+
+function schedule(world: LifecycleWorld, cluster: Cluster, plan: LifecyclePlan, pinned: LifecycleStep[]): AllClients {
+  const plain = new Clients(world, cluster, plan);
+  const all = {
+    plain,
+    entries: plan.entries && new EntryClients(world, cluster, plain, plan.entries),
+    scripts: plan.scripts && new ScriptClients(world, cluster, plain, plan.scripts),
+  };
+  const lags: Lag[] = [];
+  cluster.network.intercept = interceptor(world, cluster, plan, lags);
+  const take = (step: LifecycleStep) => {
+    if (step.kind === 'request') {
+      const clients = all[step.type];
+      if (clients === null) throw new RangeError(`the plan has no workload for ${step.type}`);
+      if (step.random !== undefined) clients.random.state = step.random;
+      pinned.push({ ...step, random: clients.random.state });
+      clients.request();
+      return;
+    }
+    pinned.push(step);
+    if (step.kind === 'leap') world.leap(step.by);
+    else if (step.kind === 'lag') lags.push(step);
+    else if (!cluster.isHealed) perform(step, cluster, world);
+  };
+  for (const step of plan.steps) world.agenda.after(step.at, () => take(step));
+  return all;
 }
 
 /** Returns the milliseconds from the end of the faults until the cluster converged. */
 function play(
   world: LifecycleWorld,
   cluster: Cluster,
-  plan: LifecyclePlan,
-  leap: (by: number) => void,
+  { counters, entries }: LifecyclePlan,
+  { plain: clients, entries: entryClients, scripts: scriptClients }: AllClients,
 ): number {
-  const { agenda, history } = world;
-  const { counters, entries, scripts } = plan;
-  const clients = new Clients(world, cluster, plan);
-  const entryClients = entries === null ? null : new EntryClients(world, cluster, clients, entries);
-  const scriptClients = scripts === null ? null : new ScriptClients(world, cluster, clients, scripts);
-  cluster.network.intercept = interceptor(world, cluster, plan);
-  for (const step of plan.steps)
-    agenda.after(step.at, () => cluster.isHealed || perform(step, cluster, world));
-  for (const { at, by } of plan.leaps) agenda.after(at, () => leap(by));
-  for (const at of times(world.rng('requests'), plan.pace)) agenda.after(at, () => clients.request());
-  for (const at of entries === null ? [] : times(world.rng('requests with keys'), entries.pace))
-    agenda.after(at, () => entryClients?.request());
-  for (const at of scripts === null ? [] : times(world.rng('requests with scripts'), scripts.pace))
-    agenda.after(at, () => scriptClients?.request());
+  const { agenda, history, leap } = world;
   agenda.runUntil(FAULT_PHASE_MS);
   history.checkChain();
   cluster.heal();
@@ -247,12 +268,13 @@ function interceptor(
   world: LifecycleWorld,
   cluster: Cluster,
   mischief: Mischief,
+  lags: readonly Lag[],
 ): Cluster['network']['intercept'] {
   const { agenda, history } = world;
-  const { late, replayed, slowType, lossyType, lags } = mischief;
+  const { late, replayed, slowType, lossyType } = mischief;
   const random = world.rng('mischief');
   const isLagging = (to: NodeId) =>
-    lags.some((lag) => lag.node === to && lag.from <= agenda.now && agenda.now < lag.to);
+    lags.some((lag) => lag.node === to && agenda.now < lag.at + lag.for);
   const missed: { readonly to: NodeId; readonly send: () => void }[] = [];
   return (to, message, send) => {
     // Only the latest of these counts, and the transport never reorders them this much.

@@ -54,11 +54,11 @@ const CONTENTION_TIMEOUT_MS = 5_000;
 
 /** Connections that send scripts, and check that they are atomic and linearizable (docs/protocol.md, "Scripts"). */
 export class ScriptClients {
+  readonly random: SeededRandom;
   readonly #world: LifecycleWorld;
   readonly #cluster: Cluster;
   readonly #clients: Clients;
   readonly #workload: ScriptWorkload;
-  readonly #random: SeededRandom;
   readonly #hosts = new WeakMap<Process, ScriptHost>();
   readonly #sent: Sent[] = [];
 
@@ -67,12 +67,12 @@ export class ScriptClients {
     this.#cluster = cluster;
     this.#clients = clients;
     this.#workload = workload;
-    this.#random = world.rng('scripts');
+    this.random = world.rng('scripts');
   }
 
   /** Sends scripts for one counter to one or several nodes at once. */
   request(): void {
-    const random = this.#random;
+    const { random } = this;
     const counter = random.pick(this.#workload.counters);
     for (let connections = random.pick([1, 1, 3]); connections > 0; connections -= 1) {
       const host = this.#cluster.host(random.pick(this.#cluster.members));

@@ -1,5 +1,6 @@
 /** Faults that stay in place. */
 import type { SeededRandom } from '../../history/random.ts';
+import { describeValue } from '../journal.ts';
 import { INTACT, type Machine, type Site, type Wire } from './site.ts';
 
 export const CUT = { maxBytes: 0 };
@@ -31,6 +32,7 @@ export class Damage {
   }
 
   link(from: Machine, to: Machine, change: Partial<Wire>, isOneWay = this.random.chance(0.4)): void {
+    this.site.world.journal?.note(`> ${from.node} ${isOneWay ? '>' : '<>'} ${to.node}: ${describeValue(change)}`);
     this.#broken.add(this.site.wire(from, to)).add(this.site.wire(to, from));
     if (isOneWay) Object.assign(this.site.wire(from, to), change);
     else this.site.shape(from, to, change);

@@ -2,7 +2,8 @@
 import type { Request, Result } from '../../../src/api/execute.ts';
 import { int64Add } from '../../../src/counter/ops/add.ts';
 import { all, COMMIT, keyed, keyOf, onHold, part, place } from '../../api/cluster.ts';
-import type { RunReport } from '../run.ts';
+import { type Observer, type Report, type Simulation, violationIn } from '../simulation.ts';
+import type { NodeId } from '../../../src/paxos/ballot.ts';
 import { readSnapshot } from '../snapshot.ts';
 import { must, Violation } from '../violation.ts';
 import { rng } from '../world.ts';
@@ -24,22 +25,20 @@ interface Call {
 }
 
 /** Every write adds 1 to the same counter. */
-export class Clients {
+class Clients {
   readonly calls: Call[] = [];
   readonly #site: Site;
   readonly #writes = { started: 0n, acknowledged: 0n };
 
-  /** `interval` returns the milliseconds until the next request. */
-  constructor(site: Site, interval: () => number) {
+  constructor(site: Site) {
     this.#site = site;
-    const random = site.world.rng('clients');
-    site.every(interval, () => this.call(random.pick(site.machines), random.pick(KINDS)));
   }
 
   call(machine: Machine, kind: Call['kind']): void {
-    const { agenda } = this.#site;
+    const { agenda, journal } = this.#site.world;
     const call = { machine, kind, start: agenda.now, end: Infinity, hasFailed: false };
     const id = `call ${this.calls.push(call)}`;
+    journal?.note(`${id}: ${kind} at ${machine.node}`);
     const writes = this.#writes;
     const lowest = writes.acknowledged;
     const isWrite = kind !== 'read' && kind !== 'export';
@@ -51,6 +50,7 @@ export class Clients {
     };
     const send = (request: Request, next = succeed) =>
       machine.execute(request, (result) => {
+        journal?.note(`${id}: ${result.type}`);
         call.hasFailed = !SUCCESSES.includes(result.type);
         if (!call.hasFailed) next(result.type === 'read' ? result.vote?.state.total : undefined);
       });
@@ -62,35 +62,71 @@ export class Clients {
     else if (kind === 'read') send({ type: 'linearizable read', counter: 'hot', all: false });
     else
       readSnapshot(machine.core, machine.host.disk, (reply) => {
+        journal?.note(`${id}: ${reply.type}`);
         if (reply.type === 'snapshot') succeed(reply.values.get('hot')?.total);
       });
   }
 }
 
-/** Runs one seed. Throws a Violation. */
-export function runPartialSeed(seed: number): Omit<RunReport, 'chosen' | 'slowestIncrement'> {
-  const random = rng(seed, 'partial');
+interface Step {
+  readonly at: number;
+  readonly kind: Call['kind'];
+  readonly node: NodeId;
+}
+
+/** The fault depends on who leads, and the requests on how long it takes to inject, so both are drawn during the run. */
+interface PartialPlan {
+  readonly seed: number;
+  readonly fault: FaultName;
+  /** The seed for the cluster's size, the details of the fault, and the requests. */
+  readonly scenario: number;
+  /** If set, a request that is drawn is sent only if it is among the steps. */
+  readonly isPinned: boolean;
+  readonly steps: readonly Step[];
+}
+
+export const PARTIAL: Simulation<PartialPlan> = { draw, run, pin };
+
+function draw(seed: number): PartialPlan {
   const names = Object.keys(FAULTS) as FaultName[];
-  const fault = names[seed % names.length] as FaultName;
-  const site = new Site(
-    seed,
-    random.pick([...(fault === 'ring' ? [] : [3, 3, 3, 3, 3]), 5, 5, random.pick([4, 5, 7])]),
-  );
+  return { seed, fault: names[seed % names.length] as FaultName, scenario: seed, isPinned: false, steps: [] };
+}
+
+function pin(plan: PartialPlan): PartialPlan {
+  const steps: Step[] = [];
+  violationIn(() => run(plan, {}, steps));
+  return { ...plan, isPinned: true, steps };
+}
+
+/** Adds each request that it sends to `pinned`. */
+function run(plan: PartialPlan, { log }: Observer = {}, pinned: Step[] = []): Report {
+  const { seed, fault, scenario } = plan;
+  const [random, requests] = [rng(scenario, 'partial'), rng(scenario, 'clients')];
+  const size = random.pick([...(fault === 'ring' ? [] : [3, 3, 3, 3, 3]), 5, 5, random.pick([4, 5, 7])]);
+  const site = new Site(seed, size, log);
   const { agenda, machines } = site;
+  const clients = new Clients(site);
+  const send = (machine: Machine, kind: Call['kind']) => {
+    if (plan.isPinned && !plan.steps.some(({ at, node }) => at === agenda.now && node === machine.node)) return;
+    pinned.push({ at: agenda.now, kind, node: machine.node });
+    clients.call(machine, kind);
+  };
   return must('no exceptions', () => {
     let pace = 400;
-    const clients = new Clients(site, () => random.between(0, pace));
+    site.every(() => random.between(0, pace), () => send(requests.pick(machines), requests.pick(KINDS)));
+    // This is not a step, because there is no leader without a first write.
     clients.call(random.pick(machines), 'add');
     site.runFor(random.between(1_000, 1_300));
     const damage = new Damage(site, random);
     FAULTS[fault](damage);
     const { healthy, roundTrip } = damage;
+    site.world.journal?.note(`> ${fault}; healthy: ${healthy.map(({ node }) => node).join(' ')}`);
     const [faultAt, from] = [agenda.now, agenda.now + GRACE_MS];
     const where = (machine: Machine) => `${machine.node} of ${machines.length} (${fault})`;
     site.runFor(GRACE_MS);
     pace = 150;
     const terms = healthy.map(({ core }) => core.stats.term);
-    for (const machine of healthy) clients.call(machine, 'export');
+    for (const machine of healthy) send(machine, 'export');
     site.runFor(CHECKED_MS);
     // An export also waits for an advance and a lazy flush.
     const isLate = ({ kind, start, end }: Call) =>

@@ -15,6 +15,7 @@ import { REASONS } from '../../api/cluster.ts';
 import { EventQueue } from '../agenda.ts';
 import { History } from '../history.ts';
 import { Host, type Process } from '../host.ts';
+import { describeValue, Journal, type Log } from '../journal.ts';
 import { watch } from '../sending.ts';
 import { Violation } from '../violation.ts';
 import { rng, type World } from '../world.ts';
@@ -152,10 +153,13 @@ export class Machine {
   };
 
   #createMesh(): Mesh {
-    const { agenda, nodes } = this.world;
+    const { agenda, nodes, journal } = this.world;
     const timings = linkTimings(nodes.length);
     return new Mesh({
-      log: (_, event) => void this.logged.push(event),
+      log: (_, event, fields) => {
+this.logged.push(event);
+journal?.note(`${this.node} logs ${event} ${describeValue(fields)}`);
+},
       random: this.world.rng(`mesh of ${this.node} at ${agenda.now}`).next,
       gauges: {
         monotonic: () => agenda.now,
@@ -172,7 +176,10 @@ export class Machine {
           this.host.proc?.core.linkDown(peer);
           this.host.proc?.clock?.peersChanged();
         },
-        receive: (...frame) => this.core.receive(...frame),
+        receive: (from, messages, ...rest) => {
+for (const message of messages) journal?.arrived(from, this.node, message);
+this.core.receive(from, messages, ...rest);
+},
         receiveClock: (...frame) => this.host.proc?.clock?.receive(...frame),
         admit: (theirs) => this.admit(theirs),
         known: () => null,
@@ -187,7 +194,7 @@ export class Site {
   readonly machines: readonly Machine[];
   readonly #wires = new Map<string, Wire>();
 
-  constructor(seed: number, size: number) {
+  constructor(seed: number, size: number, log?: Log) {
     this.world = {
       nodes: Array.from({ length: size }, (_, index) => `10.0.0.${index + 1}:1`),
       spares: [],
@@ -196,7 +203,7 @@ export class Site {
       hasWallClocks: true,
       agenda: this.agenda,
       history: new History(size),
-      journal: null,
+      journal: log === undefined ? null : new Journal(this.agenda, log),
       faultRates: { loss: 0, duplication: 0, delay: 0, flush: 2 },
       rng: (purpose) => rng(seed, purpose),
     };

@@ -1,0 +1,28 @@
+import { ENTRIES, LIFECYCLE, SCRIPTS } from './lifecycle/run.ts';
+import { PARTIAL } from './partial/run.ts';
+import { drawChangingPlan, drawExportingPlan } from './plan.ts';
+import { BASIC } from './run.ts';
+import type { Simulation } from './simulation.ts';
+import { TIME } from './time.ts';
+
+interface Listed extends Simulation {
+  readonly help: string;
+  readonly drawWithLostDisks?: Simulation['draw'];
+}
+
+const TABLE = {
+  basic: { ...BASIC, help: 'increment and read under all kinds of faults (the default)' },
+  changes: { ...BASIC, draw: drawChangingPlan, help: 'add, remove and replace nodes' },
+  exports: { ...BASIC, draw: drawExportingPlan, help: 'read from snapshots of all counters' },
+  time: { ...TIME, help: 'test windows and TTLs with faulty clocks' },
+  partial: { ...PARTIAL, help: 'check progress while a partial failure lasts' },
+  lifecycle: { ...LIFECYCLE, help: 'delete, expire, purge and re-create counters' },
+  entries: { ...ENTRIES, help: 'the same with keys, holds, limits and all-or-nothing requests' },
+  scripts: { ...SCRIPTS, help: 'the same with scripts, which must also be fair under contention' },
+};
+
+export type SimulationName = keyof typeof TABLE;
+
+/** Each name is an option of `npm run sim`. */
+export const SIMULATIONS: Readonly<Record<SimulationName, Listed>> = TABLE;
+export const SIMULATION_NAMES = Object.keys(TABLE) as SimulationName[];
