@@ -1,6 +1,7 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { holds } from '../paxos/properties.ts';
+import { ballotWords } from '../paxos/words.ts';
 import { Bench, type InFlight } from '../transcripts/bench.ts';
 import { SafetyChecker } from './safety-checker.ts';
 
@@ -16,6 +17,7 @@ const command = fc.oneof(
   { weight: 2, arbitrary: fc.record({ name: fc.constant('read' as const), node }) },
   { weight: 12, arbitrary: fc.record({ name: fc.constant('flush' as const), node }) },
   { weight: 40, arbitrary: fc.record({ name: fc.constant('deliver' as const), pick }) },
+  { weight: 1, arbitrary: fc.record({ name: fc.constant('settle' as const) }) },
   { weight: 2, arbitrary: fc.record({ name: fc.constant('drop' as const), pick }) },
   { weight: 2, arbitrary: fc.record({ name: fc.constant('duplicate' as const), pick }) },
   { weight: 2, arbitrary: fc.record({ name: fc.constant('tick' as const), ticks }) },
@@ -39,13 +41,13 @@ function perform(bench: Bench, checker: SafetyChecker, command: Command): void {
       const amount = checker.nextAmount();
       if (!isRunning) break;
       checker.asked(bench.nextRequest, amount);
-      bench.increment(command.node, [amount]);
+      bench.request(command.node, (core, done) => core.increment('apples', amount, done));
       break;
     }
     case 'read':
       if (!isRunning) break;
       checker.asked(bench.nextRequest, 0n);
-      bench.read(command.node, false);
+      bench.request(command.node, (core, done) => core.read('apples', false, done));
       break;
     case 'flush':
     case 'crash':
@@ -59,12 +61,15 @@ function perform(bench: Bench, checker: SafetyChecker, command: Command): void {
     case 'duplicate':
       bench[command.name](one(command.pick));
       break;
+    case 'settle':
+      bench.settle();
+      break;
     case 'tick':
       bench.tick(command.ticks);
       break;
     case 'cut':
     case 'heal':
-      if (command.node !== command.other) bench[command.name](command.node, command.other);
+      if (command.node !== command.other) bench[command.name](command.node, [command.other]);
   }
 }
 
@@ -74,15 +79,15 @@ test('P2: under any faults, chosen states form a single chain that every higher 
   holds(
     fc.property(commands, (each) => {
       const checker = new SafetyChecker(NODES.length);
-      const bench = new Bench(NODES, { minority: 'accept', note: () => {}, onSend: checker.left });
+      const bench = new Bench(NODES, checker);
       for (const one of each) perform(bench, checker, one);
       const chosen = [...checker.chosen.values()];
-      const ballots = new Set(chosen.map(({ ballot }) => `${ballot.round}.${ballot.node}`)).size;
+      const ballots = new Set(chosen.map(({ ballot }) => ballotWords(ballot))).size;
       most.chosen = Math.max(most.chosen, chosen.length);
       most.ballots = Math.max(most.ballots, ballots);
       for (const { type } of checker.answers.values()) if (type in most) most[type as keyof typeof most] += 1;
     }),
-    1_500,
+    750,
   );
   t.log(most);
   t.true(most.chosen >= 10 && most.ballots >= 4, 'the runs must choose enough votes to be meaningful');

@@ -1,10 +1,11 @@
-import type { CounterReply } from '../../src/counter/counter.ts';
 import type { CounterState } from '../../src/counter/state.ts';
+import type { CoreReply } from '../../src/engine/requests.ts';
 import { compareVotes, type NodeId, type Vote } from '../../src/paxos/ballot.ts';
 import { majority } from '../../src/paxos/environment.ts';
 import { compareNumbers } from '../../src/paxos/message.ts';
 import { idWords } from '../paxos/words.ts';
-import type { Outgoing } from '../transcripts/bench.ts';
+import type { MemoryDisk } from '../store/memory-store.ts';
+import type { BenchObserver, InFlight } from '../transcripts/bench.ts';
 
 /** A response must include every increment that was acknowledged before its request was sent. */
 interface Asked {
@@ -13,13 +14,13 @@ interface Asked {
 }
 
 /**
- * Observes every message and response that leaves a node, and throws at the first safety violation. Each increment has
+ * Observes every message, response and flush for one counter, and throws at the first safety violation. Each increment has
  * its own base-8 digit, so a total shows which increments it includes, and how many times.
  */
-export class SafetyChecker {
+export class SafetyChecker implements BenchObserver {
   readonly proposed = new Map<string, Vote<CounterState>>();
   readonly chosen = new Map<string, Vote<CounterState>>();
-  readonly answers = new Map<number, CounterReply>();
+  readonly answers = new Map<number, CoreReply>();
   readonly #nodes: number;
   readonly #accepted = new Map<string, Set<NodeId>>();
   readonly #asked = new Map<number, Asked>();
@@ -39,13 +40,25 @@ export class SafetyChecker {
     this.#asked.set(request, { amount, after: this.#answered });
   }
 
-  readonly left = (from: NodeId, effect: Outgoing): void => {
-    if (effect.type === 'reply') this.#answer(effect.request, effect.reply);
-    else if (effect.message.type === 'accept') this.#propose(effect.message.vote);
-    else if (effect.message.type === 'accepted') this.#accept(from, idWords(effect.message));
-  };
+  sent({ from, message: sent }: InFlight): void {
+    const message = sent.type === 'counter' ? sent.message : sent;
+    if (message.type === 'accept') this.#propose(message.vote);
+    else if (message.type === 'accepted') this.#accept(from, idWords(message));
+    else if (message.type === 'acceptedSlots')
+      for (let slot = message.from + 1; slot <= message.to; slot += 1)
+        this.#accept(from, idWords({ ballot: message.ballot, slot }));
+  }
 
-  #answer(request: number, reply: CounterReply): void {
+  /** No message reports a proposer's own vote. */
+  flushed(node: NodeId, { counters }: MemoryDisk): void {
+    for (const { vote } of counters.values()) {
+      if (vote === null) continue;
+      if (vote.ballot.node === node) this.#propose(vote);
+      this.#accept(node, idWords(vote));
+    }
+  }
+
+  replied(_node: NodeId, request: number, reply: CoreReply): void {
     if (this.answers.has(request)) throw new Error(`${request} got two responses`);
     this.answers.set(request, reply);
     if (reply.type !== 'counted' && reply.type !== 'read') return;

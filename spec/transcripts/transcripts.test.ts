@@ -25,7 +25,7 @@ test('unknown commands, unknown nodes and deliveries that match nothing are erro
 
 test('the lines below a command are replaced with its actual output', (t) => {
   t.is(
-    perform('# a comment\n\n> cluster a b c\nsomething else\n'),
-    '# a comment\n\n> cluster a b c\nnothing happens\n',
+    perform('# a comment\n\n> cluster a b c\n> show a\nsomething else\n'),
+    '# a comment\n\n> cluster a b c\n> show a\na: standing promise none, commit point none\n',
   );
 });

@@ -1,0 +1,66 @@
+import type { PeerMessage } from '../../src/cluster/messages.ts';
+import type { CoreReply } from '../../src/engine/requests.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
+import { answerWords, counting, pendingWords } from '../counter/words.ts';
+import { ballotWords, idWords, messageWords, numberWords, voteWords } from '../paxos/words.ts';
+import type { MemoryDisk } from '../store/memory-store.ts';
+import type { InFlight } from './bench.ts';
+
+export function inFlightWords({ from, to, message }: InFlight): string {
+  return `${from} -> ${to}: ${peerWords(message)}`;
+}
+
+export function replyWords(reply: CoreReply): string {
+  if (reply.type === 'applied') return `${reply.result.type} at ${reply.result.value.total}`;
+  return reply.type === 'counted' || reply.type === 'read' ? answerWords(reply) : reply.type;
+}
+
+export function diskLines(node: NodeId, { shared, counters, allPending }: MemoryDisk): string[] {
+  const records = [...counters].map(
+    ([counter, { vote, chosen }]) =>
+      `  ${counter}: vote ${idWords(vote)}, chosen ${voteWords(chosen, counting)}`,
+  );
+  return [
+    `${node}: standing promise ${ballotWords(shared.standing)}, commit point ${idWords(shared.commitPoint)}`,
+    ...records.sort(),
+    ...[...allPending].map(([counter, pending]) => `  ${counter}: ${pendingWords(pending)}`),
+  ];
+}
+
+/** Omits the fields of a read reply that no transcript depends on. */
+function counterWords(message: Extract<PeerMessage, { type: 'counter' }>['message']): string {
+  if (message.type !== 'readReply') return messageWords(message, counting);
+  const { vote, chosen, watermark } = message;
+  const pending = watermark === null ? '' : `, watermark #${numberWords(watermark)}`;
+  return `readReply, vote ${voteWords(vote, counting)}, chosen ${voteWords(chosen, counting)}${pending}`;
+}
+
+const listed = (items: readonly string[]) => (items.length === 0 ? 'none' : items.join(', '));
+
+function peerWords(message: PeerMessage): string {
+  const { type } = message;
+  switch (message.type) {
+    case 'counter':
+      return `${message.counter}: ${counterWords(message.message)}`;
+    case 'prepareAll':
+      return `${type} ${ballotWords(message.ballot)}`;
+    case 'promiseAll': {
+      const votes = message.votes.map(({ counter, vote }) => `${counter} ${idWords(vote)}`);
+      return `${type} ${ballotWords(message.ballot)}, commit point ${idWords(message.commitPoint)}, votes: ${listed(votes)}`;
+    }
+    case 'acceptedSlots':
+      return `${type} ${ballotWords(message.ballot)} from ${message.from} to ${message.to}`;
+    case 'advance': {
+      const votes = message.votes.map(({ counter, vote }) => `${counter} ${voteWords(vote, counting)}`);
+      return `${type} ${ballotWords(message.ballot)} from ${message.from} to ${message.to}, states: ${listed(votes)}`;
+    }
+    case 'catchUp':
+      return `${type} from ${idWords(message.start)}`;
+    case 'catchUpPage': {
+      const votes = message.votes.map(({ counter, vote }) => `${counter} ${voteWords(vote, counting)}`);
+      return `${type} at ${idWords(message.commitPoint)}, states: ${listed(votes)}`;
+    }
+    default:
+      return type;
+  }
+}
