@@ -52,12 +52,9 @@ async function simulation({
   isPartial,
 }: Mutant): Promise<Runner> {
   if (isPartial === true) return seeded((await import('../simulation/partial/run.ts')).PARTIAL);
-  if (isOfScripts === true)
-    return seeded((await import('../simulation/lifecycle/run.ts')).SCRIPTS);
-  if (isOfEntries === true)
-    return seeded((await import('../simulation/lifecycle/run.ts')).ENTRIES);
-  if (isOfLifecycle === true)
-    return seeded((await import('../simulation/lifecycle/run.ts')).LIFECYCLE);
+  if (isOfScripts === true) return seeded((await import('../simulation/lifecycle/run.ts')).SCRIPTS);
+  if (isOfEntries === true) return seeded((await import('../simulation/lifecycle/run.ts')).ENTRIES);
+  if (isOfLifecycle === true) return seeded((await import('../simulation/lifecycle/run.ts')).LIFECYCLE);
   if (isOfTime === true) return seeded((await import('../simulation/time.ts')).TIME);
   const { run } = await import('../simulation/run.ts');
   const { drawChangingPlan, drawPlan } = await import('../simulation/plan.ts');

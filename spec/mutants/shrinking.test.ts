@@ -4,18 +4,19 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { deserialize } from 'node:v8';
 import test from 'ava';
+import { transcribe } from '../simulation/simulation.ts';
 import { SIMULATION_NAMES, SIMULATIONS, type SimulationName } from '../simulation/table.ts';
 
-/** Many seeds catch these mutants, so they need no pinned ones. */
+/** Many seeds catch these mutants, so they need no pinned ones, but a run without any steps doesn't. */
 const MUTANTS: Record<SimulationName, string> = {
-  basic: 'a vote is persisted lazily',
+  basic: 'batch numbers are reused after a restart',
   changes: 'the records of a node that is gone are kept',
-  exports: 'a vote is persisted lazily',
+  exports: 'batch numbers are reused after a restart',
   time: 'cluster time follows the local wall clock',
   partial: 'reads wait for slow nodes',
   lifecycle: 'a purge does not raise the purge point',
   entries: 'a stored response is not marked as a replay',
-  scripts: 'a script gets its reply despite a conflict',
+  scripts: 'the net effect of scripts has only their last addition',
 };
 
 const TRIES = 40;
@@ -34,10 +35,11 @@ for (const name of SIMULATION_NAMES) {
     const directory = mkdtempSync(join(tmpdir(), 'quorate-shrinking-'));
     t.teardown(() => rmSync(directory, { recursive: true }));
     const { status, stderr } = sim(MUTANTS[name], directory, [`--${name}`, '--seeds=50', `--tries=${TRIES}`]);
-    const [summary, from, to, invariant] = /Shrunk from (\d+) to (\d+) steps that also violate "(.+)"/.exec(stderr) ?? [];
+    const [summary, from, to, invariant] =
+      /Shrunk from (\d+) to (\d+) steps that also violate "(.+)"/.exec(stderr) ?? [];
     t.log(summary);
     t.is(status, 1);
-    t.true(Number(to) <= Math.min(10, Number(from) / 2), stderr);
+    t.true(Number(to) > 0 && Number(to) <= Math.min(10, Number(from) / 2), stderr);
 
     const file = /--replay (.+) --messages/.exec(stderr)?.[1] ?? '';
     const replay = sim(MUTANTS[name], directory, ['--replay', file]);
@@ -47,3 +49,23 @@ for (const name of SIMULATION_NAMES) {
     t.notThrows(() => SIMULATIONS[name].run(deserialize(readFileSync(file)).plan));
   });
 }
+
+test('pinning a plan does not change its run', (t) => {
+  for (const { draw, run, pin } of [SIMULATIONS.scripts, SIMULATIONS.partial])
+    t.is(pin && run(pin(draw(1))).events, run(draw(1)).events);
+});
+
+test('a pinned request stays the same when earlier ones are removed', (t) => {
+  const { lifecycle } = SIMULATIONS;
+  const drawn = lifecycle.draw(1);
+  const plan = lifecycle.pin?.(drawn) ?? drawn;
+  const requests = plan.steps.filter(({ kind }) => kind === 'request');
+  // Whether a write is a delete depends on the counter's state, but a read depends on nothing.
+  const readsFrom = (first: number): string[] =>
+    transcribe(lifecycle, { ...plan, steps: requests.slice(first) }, false).match(
+      / [45]\d{3}\.\d ms {2}read of \S+ at \S+$/gm,
+    ) ?? [];
+  const reads = readsFrom(0);
+  t.not(reads.length, 0);
+  t.deepEqual(readsFrom(5), reads);
+});

@@ -25,7 +25,8 @@ for (const { configuration, states, depth } of SEARCHED.filter((one) => one.stat
 test('the tables in the README are up to date', (t) => {
   const readme = readFileSync(new URL('./README.md', import.meta.url), 'utf8');
   const text = readme.replaceAll(/ +/g, ' ').replaceAll(/-{3,}/g, '---');
-  for (const table of [statesTable(), mutantsTable(), equalTable()]) t.true(text.includes(table), `\n${table}`);
+  for (const table of [statesTable(), mutantsTable(), equalTable()])
+    t.true(text.includes(table), `\n${table}`);
 });
 
 test('every mutant still applies to the source', (t) => {

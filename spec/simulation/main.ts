@@ -77,7 +77,9 @@ function search(name: SimulationName): boolean {
     `${runs} runs, ${events} events, ${hours.toFixed(2)} virtual hours in ${seconds.toFixed(1)} s:`,
     `${Math.round(events / seconds)} events/s, ${(hours / seconds).toFixed(4)} virtual hours/s, no violation`,
   );
-  console.log(`Slowest recovery after the faults ${options.partial ? 'began' : 'stopped'}: ${slowest} virtual ms.`);
+  console.log(
+    `Slowest recovery after the faults ${options.partial ? 'began' : 'stopped'}: ${slowest} virtual ms.`,
+  );
   return true;
 }
 
@@ -86,7 +88,9 @@ function explain(name: SimulationName, failed: AnyPlan, violation: Violation): v
   console.error(`seed ${failed.seed} failed:`, violation);
   console.error(`\nShrinking with up to ${options.tries} runs. To skip this, add --tries 0.`);
   const { plan, from, tries } = shrink(SIMULATIONS[name], failed, invariant, options.tries);
-  console.error(`Shrunk from ${from} to ${plan.steps.length} steps that also violate "${invariant}" (${tries} runs):\n`);
+  console.error(
+    `Shrunk from ${from} to ${plan.steps.length} steps that also violate "${invariant}" (${tries} runs):\n`,
+  );
   console.error(transcribe(SIMULATIONS[name], plan, options.messages));
   const file = join(mkdtempSync(join(tmpdir(), 'quorate-sim-')), `${name}-${failed.seed}`);
   writeFileSync(file, serialize({ name, plan } satisfies SavedRun));

@@ -11,7 +11,9 @@ test('under faults, an export is a linearizable snapshot and includes every 202 
     try {
       reads += run(drawExportingPlan(seed)).counts['read read'] ?? 0;
     } catch (cause) {
-      throw new Error(`seed ${seed} failed; replay it with: npm run sim -- --exports --seed ${seed}`, { cause });
+      throw new Error(`seed ${seed} failed; replay it with: npm run sim -- --exports --seed ${seed}`, {
+        cause,
+      });
     }
   }
   t.true(reads > 10 * SEEDS);

@@ -18,9 +18,9 @@ import { once } from './invariants/once.ts';
 import { shown } from './invariants/shown.ts';
 import { Journal } from './journal.ts';
 import { drawPlan, FAULT_PHASE_MS, type Plan } from './plan.ts';
+import type { Observer, Report, Simulation } from './simulation.ts';
 import { perform } from './steps.ts';
 import { must } from './violation.ts';
-import type { Observer, Report, Simulation } from './simulation.ts';
 import { calmer, rng, type World } from './world.ts';
 
 export interface RunReport extends Report {

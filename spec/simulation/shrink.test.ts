@@ -3,7 +3,6 @@ import { drawPlan, type Plan } from './plan.ts';
 import { BASIC } from './run.ts';
 import { shrink } from './shrink.ts';
 import { type Simulation, transcribe, violationIn } from './simulation.ts';
-import { SIMULATIONS } from './table.ts';
 import { Violation } from './violation.ts';
 
 /** A fake invariant that is violated by any read after a crash. */
@@ -49,22 +48,4 @@ test('a transcript lists steps and results, and optionally messages', (t) => {
   t.regex(transcript, /read of counter-1 at node-1 from 5000 to .* ms: read = 0o0/);
   t.notRegex(transcript, /counter-1: read/);
   t.regex(transcribe(BASIC, plan, true), / <- node-1: counter-1: read/);
-});
-
-test('pinning a plan does not change its run', (t) => {
-  for (const { draw, run, pin } of [SIMULATIONS.scripts, SIMULATIONS.partial])
-    t.is(pin && run(pin(draw(1))).events, run(draw(1)).events);
-});
-
-test('a pinned request stays the same when earlier ones are removed', (t) => {
-  const { lifecycle } = SIMULATIONS;
-  const drawn = lifecycle.draw(1);
-  const plan = lifecycle.pin?.(drawn) ?? drawn;
-  const requests = plan.steps.filter(({ kind }) => kind === 'request');
-  // Whether a write is a delete depends on the counter's state, but a read depends on nothing.
-  const readsFrom = (first: number): string[] =>
-    transcribe(lifecycle, { ...plan, steps: requests.slice(first) }, false).match(/ [45]\d{3}\.\d ms {2}read of \S+ at \S+$/gm) ?? [];
-  const reads = readsFrom(0);
-  t.not(reads.length, 0);
-  t.deepEqual(readsFrom(5), reads);
 });

@@ -59,7 +59,9 @@ export function transcribe<Plan extends AnyPlan>(
   const { steps, ...settings } = plan;
   const lines = [
     ...Object.entries(settings).map(([name, value]) => `# ${name}: ${describeValue(value)}`),
-    ...steps.toSorted((a, b) => a.at - b.at).map((step) => `# ${Math.round(step.at)} ms: ${describeStep(step)}`),
+    ...steps
+      .toSorted((a, b) => a.at - b.at)
+      .map((step) => `# ${Math.round(step.at)} ms: ${describeStep(step)}`),
   ];
   const violation = violationIn(() => simulation.run(plan, { log: { lines, withMessages } }));
   return [...lines, violation?.message ?? 'no violation'].join('\n');

@@ -69,7 +69,9 @@ function* drawRequests(random: SeededRandom, nodes: readonly NodeId[]): Generato
   // This counter gets a TTL that never runs out. Its increments, even those with a 202, then depend on the clock.
   for (let at = 0; at < FAULT_PHASE_MS; at += random.between(20, 200)) {
     const step = { at, node: random.pick(nodes), counter: 'tally' };
-    yield random.chance(0.5) ? { ...step, kind: 'read', all: false } : { ...step, kind: 'increment', again: null };
+    yield random.chance(0.5)
+      ? { ...step, kind: 'read', all: false }
+      : { ...step, kind: 'increment', again: null };
   }
 }
 
@@ -79,7 +81,8 @@ function drawLeases(random: SeededRandom, nodes: readonly NodeId[]): Request[] {
   for (let at = 500; at < FAULT_PHASE_MS - 5_000; at += random.between(200, 600)) {
     const counter = `lease-${at}`;
     requests.push({ at, type: 'lease', counter });
-    if (random.chance(0.6)) requests.push({ at: at + random.between(LEASE / 2, LEASE), type: 'extend', counter });
+    if (random.chance(0.6))
+      requests.push({ at: at + random.between(LEASE / 2, LEASE), type: 'extend', counter });
     for (let after = random.between(2_000, 4_000); after < 5_000; after += random.between(300, 1_000))
       requests.push({ at: at + after, type: 'read', counter });
   }
@@ -277,7 +280,10 @@ function checkTime({ node, proc }: Host, now: number, tolerance: number): void {
     throw new Violation('cluster time', `${node} is off by ${error} ms at ${now}`);
 }
 
-function run({ seed, nodes, faultRates, tolerance, steps }: TimePlan, { log, tracing }: Observer = {}): Report {
+function run(
+  { seed, nodes, faultRates, tolerance, steps }: TimePlan,
+  { log, tracing }: Observer = {},
+): Report {
   const agenda = new EventQueue();
   const world: World = {
     nodes,

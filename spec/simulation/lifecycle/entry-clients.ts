@@ -211,9 +211,7 @@ export class EntryClients {
 
   /** Sometimes the customer's plan changes between two attempts. */
   #replanned<C extends Bounds & { readonly amount: bigint }>(charge: C): C {
-    return charge.amount > 0n && this.random.chance(0.1)
-      ? { ...charge, ...drawBounds(this.random) }
-      : charge;
+    return charge.amount > 0n && this.random.chance(0.1) ? { ...charge, ...drawBounds(this.random) } : charge;
   }
 
   #asOfNow<O extends AnyOperation>(host: Host, operation: O): O {

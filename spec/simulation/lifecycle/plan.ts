@@ -88,7 +88,11 @@ interface Request {
   readonly random?: RandomState;
 }
 
-export type LifecycleStep = Step | Request | ({ readonly kind: 'leap' } & Leap) | ({ readonly kind: 'lag' } & Lag);
+export type LifecycleStep =
+  | Step
+  | Request
+  | ({ readonly kind: 'leap' } & Leap)
+  | ({ readonly kind: 'lag' } & Lag);
 
 export interface LifecyclePlan extends Omit<Scenario, 'steps' | 'leaps' | 'lags'> {
   readonly seed: number;
@@ -97,8 +101,14 @@ export interface LifecyclePlan extends Omit<Scenario, 'steps' | 'leaps' | 'lags'
 
 /** Turns everything that happens in a scenario into steps. */
 export function planOf(seed: number, { steps, leaps, lags, ...scenario }: Scenario): LifecyclePlan {
-  const requests = (type: Request['type'], purpose: string, workload: { readonly pace: number } | null): Request[] =>
-    workload === null ? [] : times(rng(seed, purpose), workload.pace).map((at) => ({ kind: 'request', at, type }));
+  const requests = (
+    type: Request['type'],
+    purpose: string,
+    workload: { readonly pace: number } | null,
+  ): Request[] =>
+    workload === null
+      ? []
+      : times(rng(seed, purpose), workload.pace).map((at) => ({ kind: 'request', at, type }));
   return {
     seed,
     ...scenario,

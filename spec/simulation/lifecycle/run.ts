@@ -6,6 +6,7 @@ import { valueAt } from '../../../src/counter/value.ts';
 import type { LoadedCounter } from '../../../src/engine/loaded-counters.ts';
 import type { NodeId } from '../../../src/paxos/ballot.ts';
 import type { TraceRecorder } from '../../../src/trace/recorder.ts';
+import type { SeededRandom } from '../../history/random.ts';
 import { EventQueue } from '../agenda.ts';
 import { Cluster } from '../cluster.ts';
 import { finishChanges, settle, waitUntil } from '../convergence.ts';
@@ -14,7 +15,6 @@ import { Journal } from '../journal.ts';
 import { FAULT_PHASE_MS } from '../plan.ts';
 import { countByName } from '../run.ts';
 import { type Observer, type Report, violationIn } from '../simulation.ts';
-import type { SeededRandom } from '../../history/random.ts';
 import { perform } from '../steps.ts';
 import { must } from '../violation.ts';
 import { calmer, rng } from '../world.ts';
@@ -27,12 +27,12 @@ import {
   drawEntries,
   drawLifecycle,
   drawScripts,
+  type Lag,
   type LifecyclePlan,
+  type LifecycleStep,
   MAX_ERROR_MS,
   type Mischief,
   planOf,
-  type Lag,
-  type LifecycleStep,
   type Scenario,
   withLostDisks,
 } from './plan.ts';
@@ -59,7 +59,8 @@ function simulationOf(drawScenario: (random: SeededRandom) => Scenario, purpose:
   const scenarioOf = (seed: number) => drawScenario(rng(seed, purpose));
   return {
     draw: (seed: number) => planOf(seed, scenarioOf(seed)),
-    drawWithLostDisks: (seed: number) => planOf(seed, withLostDisks(scenarioOf(seed), rng(seed, 'lost disks'))),
+    drawWithLostDisks: (seed: number) =>
+      planOf(seed, withLostDisks(scenarioOf(seed), rng(seed, 'lost disks'))),
     run,
     pin,
     simplify,
@@ -109,7 +110,9 @@ function run(plan: LifecyclePlan, { log, tracing }: Observer = {}, pinned: Lifec
     rng: (purpose) => rng(seed, purpose),
   };
   const cluster = new Cluster(world, { ...settings, late: new Set() });
-  const convergedIn = must('no exceptions', () => play(world, cluster, plan, schedule(world, cluster, plan, pinned)));
+  const convergedIn = must('no exceptions', () =>
+    play(world, cluster, plan, schedule(world, cluster, plan, pinned)),
+  );
   const counts = {
     ...Object.fromEntries(history.eventCounts),
     ...countByName(steps.map(({ kind }) => kind)),
@@ -123,7 +126,12 @@ interface AllClients {
   readonly scripts: ScriptClients | null;
 }
 
-function schedule(world: LifecycleWorld, cluster: Cluster, plan: LifecyclePlan, pinned: LifecycleStep[]): AllClients {
+function schedule(
+  world: LifecycleWorld,
+  cluster: Cluster,
+  plan: LifecyclePlan,
+  pinned: LifecycleStep[],
+): AllClients {
   const plain = new Clients(world, cluster, plan);
   const all = {
     plain,
@@ -273,8 +281,7 @@ function interceptor(
   const { agenda, history } = world;
   const { late, replayed, slowType, lossyType } = mischief;
   const random = world.rng('mischief');
-  const isLagging = (to: NodeId) =>
-    lags.some((lag) => lag.node === to && agenda.now < lag.at + lag.for);
+  const isLagging = (to: NodeId) => lags.some((lag) => lag.node === to && agenda.now < lag.at + lag.for);
   const missed: { readonly to: NodeId; readonly send: () => void }[] = [];
   return (to, message, send) => {
     // Only the latest of these counts, and the transport never reorders them this much.

@@ -32,7 +32,9 @@ export class Damage {
   }
 
   link(from: Machine, to: Machine, change: Partial<Wire>, isOneWay = this.random.chance(0.4)): void {
-    this.site.world.journal?.note(`> ${from.node} ${isOneWay ? '>' : '<>'} ${to.node}: ${describeValue(change)}`);
+    this.site.world.journal?.note(
+      `> ${from.node} ${isOneWay ? '>' : '<>'} ${to.node}: ${describeValue(change)}`,
+    );
     this.#broken.add(this.site.wire(from, to)).add(this.site.wire(to, from));
     if (isOneWay) Object.assign(this.site.wire(from, to), change);
     else this.site.shape(from, to, change);

@@ -1,9 +1,9 @@
 /** Checks that the healthy nodes serve every kind of request while a fault stays in place (docs/guarantees.md, "Availability"). */
 import type { Request, Result } from '../../../src/api/execute.ts';
 import { int64Add } from '../../../src/counter/ops/add.ts';
+import type { NodeId } from '../../../src/paxos/ballot.ts';
 import { all, COMMIT, keyed, keyOf, onHold, part, place } from '../../api/cluster.ts';
 import { type Observer, type Report, type Simulation, violationIn } from '../simulation.ts';
-import type { NodeId } from '../../../src/paxos/ballot.ts';
 import { readSnapshot } from '../snapshot.ts';
 import { must, Violation } from '../violation.ts';
 import { rng } from '../world.ts';
@@ -107,13 +107,17 @@ function run(plan: PartialPlan, { log }: Observer = {}, pinned: Step[] = []): Re
   const { agenda, machines } = site;
   const clients = new Clients(site);
   const send = (machine: Machine, kind: Call['kind']) => {
-    if (plan.isPinned && !plan.steps.some(({ at, node }) => at === agenda.now && node === machine.node)) return;
+    if (plan.isPinned && !plan.steps.some(({ at, node }) => at === agenda.now && node === machine.node))
+      return;
     pinned.push({ at: agenda.now, kind, node: machine.node });
     clients.call(machine, kind);
   };
   return must('no exceptions', () => {
     let pace = 400;
-    site.every(() => random.between(0, pace), () => send(requests.pick(machines), requests.pick(KINDS)));
+    site.every(
+      () => random.between(0, pace),
+      () => send(requests.pick(machines), requests.pick(KINDS)),
+    );
     // This is not a step, because there is no leader without a first write.
     clients.call(random.pick(machines), 'add');
     site.runFor(random.between(1_000, 1_300));

@@ -157,9 +157,9 @@ export class Machine {
     const timings = linkTimings(nodes.length);
     return new Mesh({
       log: (_, event, fields) => {
-this.logged.push(event);
-journal?.note(`${this.node} logs ${event} ${describeValue(fields)}`);
-},
+        this.logged.push(event);
+        journal?.note(`${this.node} logs ${event} ${describeValue(fields)}`);
+      },
       random: this.world.rng(`mesh of ${this.node} at ${agenda.now}`).next,
       gauges: {
         monotonic: () => agenda.now,
@@ -177,9 +177,9 @@ journal?.note(`${this.node} logs ${event} ${describeValue(fields)}`);
           this.host.proc?.clock?.peersChanged();
         },
         receive: (from, messages, ...rest) => {
-for (const message of messages) journal?.arrived(from, this.node, message);
-this.core.receive(from, messages, ...rest);
-},
+          for (const message of messages) journal?.arrived(from, this.node, message);
+          this.core.receive(from, messages, ...rest);
+        },
         receiveClock: (...frame) => this.host.proc?.clock?.receive(...frame),
         admit: (theirs) => this.admit(theirs),
         known: () => null,
