@@ -90,7 +90,7 @@ const program = new Command('bench')
   )
   .option(
     '--against <commit>',
-    'commit, or directory of a checkout, for keyspace, failover, tail and pairs to compare with (pairs: HEAD)',
+    'commit, or directory of a checkout, for keyspace, failover, tail, pairs and routes to compare with (last two: HEAD)',
   )
   .option('--counters <list>', 'rows of keyspace: numbers of counters, or "new"', listOf(keySpaceSize), SIZES)
   .option('--modes <list>', 'columns of keyspace', listOf(oneOf(MODE_NAMES)), MODE_NAMES)

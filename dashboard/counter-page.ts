@@ -1,5 +1,5 @@
 /** The page of one counter: its value, TTL, holds, windows and remaining quota, and a form to increment it. */
-import type { Details } from '../src/http/activity-routes.ts';
+import type { Details } from '../src/http/routes/activity.ts';
 import { tile } from './charts.ts';
 import { type Child, h, render } from './dom.ts';
 import { count, digits, duration, escapeName, plural } from './format.ts';

@@ -31,7 +31,7 @@ export interface Settings {
   readonly limit: number;
   /** Operations per second in `soak` and `tail`. */
   readonly rate: number;
-  /** The commit or checkout that `pairs`, `keyspace`, `failover` and `tail` compare against. */
+  /** The commit or checkout that `pairs`, `routes`, `keyspace`, `failover` and `tail` compare against. */
   readonly against?: string;
   /** The rows, columns and other databases of `keyspace`. */
   readonly counters: readonly KeySpaceSize[];

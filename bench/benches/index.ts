@@ -15,6 +15,7 @@ import { latency } from './latency.ts';
 import { pairs } from './pairs.ts';
 import { reads } from './reads.ts';
 import { redis } from './redis.ts';
+import { gateway, routes } from './routes.ts';
 import { scale } from './scale.ts';
 import { scripts } from './scripts.ts';
 import { secured } from './secured.ts';
@@ -40,6 +41,8 @@ export const benches: readonly Bench[] = [
   redis,
   scripts,
   pairs,
+  routes,
+  gateway,
   dashboard,
   check,
   tail,

@@ -14,6 +14,8 @@ export interface Kind {
   readonly name: string;
   /** The number of counters that one operation adds 1 to. */
   readonly size: number;
+  /** Set if the operation only reads its counters. */
+  readonly isRead?: true;
   /** Performs one operation on `size` different counters. */
   send(client: Client, counters: readonly string[]): Promise<LoadResponse>;
 }
@@ -113,7 +115,7 @@ export class Requests implements Load, Verifiable {
         const first = random.below(names.length);
         const { status, body } = await kind.send(client, twice.slice(first, first + kind.size));
         if (status !== 200) throw new Error(`${name}: got ${status}: ${body}`);
-        sums.acknowledge(kind.size);
+        if (!kind.isRead) sums.acknowledge(kind.size);
       };
     });
   }

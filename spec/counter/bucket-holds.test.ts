@@ -5,7 +5,7 @@ import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { zero } from '../../src/counter/state.ts';
 import { valueAt } from '../../src/counter/value.ts';
 import { V1_0, V1_1 } from '../../src/counter/version.ts';
-import { quotaOf, remainingIn } from '../../src/http/quotas.ts';
+import { quotaOf, remainingIn } from '../../src/http/routes/quotas.ts';
 import { FakeRows, runOn } from './batches.ts';
 import { add, commit, hold, rate, voidHold } from './operations.ts';
 

@@ -8,7 +8,7 @@ import { apply, deadAt, isDead, zero } from '../../src/counter/state.ts';
 import { decodeState, encodeState } from '../../src/counter/state-format.ts';
 import { type Expiry, NOTHING, valueAt } from '../../src/counter/value.ts';
 import { V1_0, V1_1 } from '../../src/counter/version.ts';
-import { rejectionAnswer } from '../../src/http/quotas.ts';
+import { rejectionResponse } from '../../src/http/routes/quotas.ts';
 import { PURGE_DELAY_MS } from '../../src/limits.ts';
 import { at, FakeRows, run, runOn, sumBatch } from './batches.ts';
 import { add, commit, hold, limit, PLAIN, rate, window } from './operations.ts';
@@ -98,7 +98,7 @@ test('with no other writer, a request that waits out its Retry-After is admitted
       const [result] = first.results;
       ({ state } = first);
       if (result === undefined || !('retryAt' in result)) continue;
-      const seconds = rejectionAnswer('a', bounds, result, now).headers['Retry-After'];
+      const seconds = rejectionResponse('a', bounds, result, now).headers['Retry-After'];
       if (seconds === undefined) continue;
       waits += 1;
       if (send(now + 1_000 * Number(seconds)).results[0]?.type !== 'counted') return false;
@@ -113,7 +113,7 @@ test('a saturated amount that exceeds a whole limit has no Retry-After', (t) => 
   const waits = [3n, 9n].map((max) => {
     const request = { ...spend(50n, limit(5n, HOUR)), max: 5n + max, saturates: true };
     const result = applyOperation(run(zero, 0, spend(5n, limit(5n, HOUR))).state, request, 0);
-    return result.type !== 'counted' && rejectionAnswer('a', request, result, 0).headers['Retry-After'];
+    return result.type !== 'counted' && rejectionResponse('a', request, result, 0).headers['Retry-After'];
   });
   t.deepEqual(waits, ['3600', undefined]);
 });

@@ -4,7 +4,7 @@ import { diagnose, LOW_DISK_BYTES } from '../../dashboard/health.ts';
 import { mergeHistories } from '../../dashboard/history.ts';
 import { type ClusterStatus, Model, quantile } from '../../dashboard/model.ts';
 import { Metrics } from '../../src/api/metrics.ts';
-import { statusOf } from '../../src/http/status-routes.ts';
+import { statusOf } from '../../src/http/routes/status.ts';
 import { LOW_DISK_SPACE_BYTES } from '../../src/limits.ts';
 import { TestService } from '../node/test-service.ts';
 

@@ -62,9 +62,9 @@ test('a consistent read lists the nodes that did not reply', async (t) => {
   t.is(headers['counter-unreachable'], '10.0.0.3, [::1]:7778');
 });
 
-test('nodes=all requires every node, and reads ignore other parameters', async (t) => {
+test('nodes=all requires every node, and reads ignore cache busters', async (t) => {
   const { port, service } = await serve(t);
-  for (const query of ['?nodes=all', '?x=1&nodes=all', '?nodes=all&nodes=all', '?nodes=%61ll', '?x=y', '?']) {
+  for (const query of ['?nodes=all', '?x=1&nodes=all', '?nodes=all&', '?nodes=%61ll', '?x=y', '?']) {
     t.is((await ask(port, 'GET', `/counter/c/consistent_value${query}`)).status, 200);
   }
   await ask(port, 'GET', '/counter/c/value?x=1');

@@ -92,7 +92,7 @@ test("the dashboard asks the peers for a counter's details with the browser's to
   const { port } = await serve(t, { configuration: () => ({ actors: [], epoch: 1, nodes, leavers: [] }) });
   const headers = { Authorization: 'Bearer shop' };
   const received = await eventually('the peer responds in time', async () => {
-    const { text } = await ask(port, 'GET', '/dashboard/details/a%2F../b%3F', { headers });
+    const { text } = await ask(port, 'GET', '/dashboard/details/a%2F..%2Fb%3F', { headers });
     return JSON.parse(text)[address];
   });
   t.deepEqual(received, ['/counter/a%2F..%2Fb%3F/details', 'Bearer shop']);

@@ -63,7 +63,7 @@ test('an export stops when its token is revoked', async (t) => {
 test('an export with an invalid parameter returns 400 and says what is expected', async (t) => {
   const { port, service } = await serve(t);
   const rejections: readonly (readonly [string, RegExp])[] = [
-    ['after=a', /unknown parameter "after"; expected consistency/],
+    ['after=a', /unknown query parameter "after"; expected consistency/],
     ['consistency=none', /consistency must be linearizable or local; got "none"/],
   ];
   for (const [query, reason] of rejections) {

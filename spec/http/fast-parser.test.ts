@@ -3,15 +3,16 @@ import { duplexPair } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import fc from 'fast-check';
-import { FastParser } from '../../src/http/fast-parser.ts';
+import { FastParser } from '../../src/http/wire/fast-parser.ts';
 import { runs } from '../extent.ts';
 import { get, post } from './harness.ts';
 
 const parse = (text: string, parser = new FastParser()) => parser.parse(text, 0);
 const understood = (text: string) => {
   const request = parse(text);
-  return request === null || request === 'cut' ? request : request.type;
+  return request === null || request === 'cut' ? request : request.route.path;
 };
+const routeOf = (operationId: string) => ({ docs: { operationId } });
 
 /** Increments as real-world clients send them. */
 const CLIENTS: Readonly<Record<string, string>> = {
@@ -89,36 +90,57 @@ const CLIENTS: Readonly<Record<string, string>> = {
 
 for (const [client, text] of Object.entries(CLIENTS)) {
   test(`the fast parser handles an increment from ${client}, wherever it is split`, (t) => {
-    t.like(parse(text), { type: 'increment', segment: 'c', body: '42', length: text.length });
+    t.like(parse(text), { route: routeOf('add'), segments: ['c'], body: '42', length: text.length });
     for (let end = 0; end < text.length; end += 1) t.is(parse(text.slice(0, end)), 'cut', text.slice(0, end));
   });
 }
 
 test('the fast parser recognizes all counter paths', (t) => {
-  t.like(parse(get('/counter/a-b.c')), { type: 'value', segment: 'a-b.c' });
-  t.like(parse(get('/counter/a%20b/value')), { type: 'value', segment: 'a%20b' });
-  t.like(parse(get('/counter/c/consistent_value', 'Content-Length: 0')), { type: 'consistent_value' });
+  t.like(parse(get('/counter/a-b.c')), { route: routeOf('read'), segments: ['a-b.c'] });
+  t.like(parse(get('/counter/a%20b/value')), { route: routeOf('readValue'), segments: ['a%20b'] });
+  t.like(parse(get('/counter/c/consistent_value', 'Content-Length: 0')), {
+    route: routeOf('readConsistently'),
+  });
   t.like(parse(get('/counter/c/consistent_value?nodes=all')), {
-    type: 'consistent_value',
+    route: routeOf('readConsistently'),
     query: 'nodes=all',
   });
-  t.like(parse(post('c?max=10', '1')), { type: 'increment', segment: 'c', query: 'max=10' });
-  t.like(parse('POST /counter/c HTTP/1.1\r\nHost: a\r\n\r\n'), { type: 'increment', body: '' });
+  t.like(parse(post('c?max=10', '1')), { route: routeOf('add'), segments: ['c'], query: 'max=10' });
+  t.like(parse('POST /counter/c HTTP/1.1\r\nHost: a\r\n\r\n'), { route: routeOf('add'), body: '' });
 });
 
 test('the requests for a hold or a quota stay on the fast path, wherever they are split', (t) => {
-  for (const [type, method, path, hold, query] of [
+  for (const [id, method, path, hold, query] of [
     ['hold', 'PUT', 'holds/a%2Fb?max=9', 'a%2Fb', 'max=9'],
-    ['get-hold', 'GET', 'holds/value', 'value', ''],
-    ['void-hold', 'DELETE', 'holds/a', 'a', ''],
-    ['commit-hold', 'POST', 'holds/commit/commit?force', 'commit', 'force'],
-    ['extend-hold', 'POST', 'holds/a/extend?ttl=1s', 'a', 'ttl=1s'],
-    ['quota', 'GET', 'quota?limit=1/day', null, 'limit=1/day'],
+    ['readHold', 'GET', 'holds/value', 'value', ''],
+    ['voidHold', 'DELETE', 'holds/a', 'a', ''],
+    ['commitHold', 'POST', 'holds/commit/commit?force', 'commit', 'force'],
+    ['extendHold', 'POST', 'holds/a/extend?ttl=1s', 'a', 'ttl=1s'],
+    ['readQuota', 'GET', 'quota?limit=1/day', null, 'limit=1/day'],
   ] as const) {
     const request = post(`c/${path}`, '', 'Idempotency-TTL: 5m').replace('POST', method);
     const fields = { headers: { 'idempotency-ttl': '5m' } };
-    t.like(parse(request), { type, segment: 'c', hold, query, fields });
+    t.like(parse(request), {
+      route: routeOf(id),
+      segments: hold === null ? ['c'] : ['c', hold],
+      query,
+      fields,
+    });
     for (let end = 1; end < request.length; end += 1) t.is(parse(request.slice(0, end)), 'cut');
+  }
+});
+
+const GATEWAY = get('/gateway/api/orders?max=0', 'Quorate-Limit: limit=1/1m', 'X-Api-Key: k');
+
+test("a gateway's request stays on the fast path, whatever headers its end user sent", (t) => {
+  const browser = ['Origin: https://a.example', 'If-None-Match: "a"', 'Accept: text/event-stream'];
+  const repeated = ['Authorization: a ', 'X-Authorization: b', 'AUTHORIZATION:\tc'];
+  for (const method of ['GET', 'POST', 'PATCH']) {
+    const text = get('/gateway/api/orders?max=0', ...browser, ...repeated).replace('GET', method);
+    const request = parse(text, new FastParser((host) => host === 'quorate'));
+    t.like(request, { route: routeOf('checkLimit'), segments: ['api'], query: '', length: text.length });
+    if (request !== 'cut') t.deepEqual(request?.fields.valuesOf('authorization'), ['a', 'c']);
+    for (let end = 1; end < text.length; end += 1) t.is(parse(text.slice(0, end)), 'cut');
   }
 });
 
@@ -184,7 +206,13 @@ for (const [what, text] of [
   ['an unknown read path', get('/counter/c/holds')],
   ['a POST to a hold', post('c/holds/a', '1')],
   ['a GET of a commit', get('/counter/c/holds/a/commit')],
-  ['a DELETE of a counter', post('c', '').replace('POST', 'DELETE')],
+  ['a HEAD from a gateway', GATEWAY.replace('GET', 'HEAD')],
+  ['a body from a gateway', `${get('/gateway/api', 'Content-Length: 1')}1`],
+  ['a chunked body from a gateway', get('/gateway/api', 'Transfer-Encoding: chunked')],
+  [
+    "a browser's gateway request to a host that is not allowed",
+    get('/gateway/api', 'User-Agent: Mozilla/5.0'),
+  ],
   ['a duplicate Idempotency-Key', post('c', '1', 'Idempotency-Key: a', 'Idempotency-Key: b')],
   ['a query that is too long', get(`/counter/c?${'q'.repeat(4_096)}`)],
   ['a fragment', get('/counter/a#b/value')],
@@ -261,6 +289,8 @@ test('the fast parser agrees with node:http on every mutated request that it acc
     ...clients,
     get('/counter/c/value'),
     post('c', '12345678'),
+    GATEWAY,
+    GATEWAY.replace('GET', 'PATCH'),
     post('c/holds/a/commit', '1'),
   ];
   let understood = 0;
@@ -316,6 +346,6 @@ test('the header cache gives the same result as a fresh parser for any idempoten
 
 test('a PUT stays on the fast path, even if it arrives in pieces', (t) => {
   const request = post('c?ttl=60s', '-5').replace('POST', 'PUT');
-  t.like(parse(request), { type: 'set', segment: 'c', query: 'ttl=60s', body: '-5' });
+  t.like(parse(request), { route: routeOf('set'), segments: ['c'], query: 'ttl=60s', body: '-5' });
   for (let length = 1; length < request.length; length += 1) t.is(parse(request.slice(0, length)), 'cut');
 });

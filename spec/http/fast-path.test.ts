@@ -5,7 +5,7 @@ import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import fc from 'fast-check';
 import { createHandler } from '../../src/http/app.ts';
-import { HttpConnections, type HttpConnectionsOptions } from '../../src/http/fast-path.ts';
+import { HttpConnections, type HttpConnectionsOptions } from '../../src/http/wire/fast-path.ts';
 import { MAX_PIPELINED } from '../../src/limits.ts';
 import { adopt } from '../../src/net/sockets.ts';
 import { runs } from '../extent.ts';
@@ -13,7 +13,7 @@ import { delayedWrites, TestService } from '../node/test-service.ts';
 import { ask, connectRaw, get, post, type RawClient, serve, TO_NODE_HTTP, withoutSlots } from './harness.ts';
 
 const OPTIONS: HttpConnectionsOptions = {
-  answer: (_, done) => done({ status: 200, headers: {}, text: '1', json: {} }),
+  serveFast: (_, done) => done({ status: 200, headers: {}, text: '1', json: {} }),
   connectHttp: (socket) => ({ parse: () => socket.destroy(), end: () => {} }),
   busy: () => {},
   idle: () => {},
@@ -31,7 +31,7 @@ const undated = (text: string) => text.replace(/\r\nDate: [A-Z][a-z]{2}, [^\r]* 
 
 /** A handler takes milliseconds to create, so the serial tests share one, and replace the service behind it. */
 let current = new TestService();
-const { answer } = createHandler({
+const { serveFast } = createHandler({
   service: current,
   execute: (request, done) => current.execute(request, done),
   onError: () => {},
@@ -46,9 +46,9 @@ async function answersTo(pieces: readonly string[]): Promise<string> {
   const connections = new HttpConnections({
     ...OPTIONS,
     // Delay some responses, so that they complete out of order.
-    answer(request, done) {
-      if (request.body === '2') answer(request, (known) => void setImmediate().then(() => done(known)));
-      else answer(request, done);
+    serveFast(request, done) {
+      if (request.body === '2') serveFast(request, (known) => void setImmediate().then(() => done(known)));
+      else serveFast(request, done);
     },
     connectHttp() {
       left = 'left to node:http: ';
@@ -221,7 +221,7 @@ test('a response that exceeds the socket buffers is delivered in full', async (t
   const text = 'x'.repeat(30_000_000);
   const connections = new HttpConnections({
     ...OPTIONS,
-    answer: ({ segment }, done) =>
+    serveFast: ({ segments: [segment = ''] }, done) =>
       done({ status: 200, headers: {}, text: segment === 'long' ? text : '1', json: {} }),
   });
   const server = createServer({ allowHalfOpen: true }, (socket) => connections.accept(socket));
@@ -269,7 +269,7 @@ test('shutdown waits for a response that the client has not read yet', async (t)
   });
   const connections = new HttpConnections({
     ...OPTIONS,
-    answer: (_, done) => done({ status: 200, headers: {}, text, json: {} }),
+    serveFast: (_, done) => done({ status: 200, headers: {}, text, json: {} }),
     settled: () => settled(),
   });
   const sockets: Socket[] = [];

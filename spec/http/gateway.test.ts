@@ -190,3 +190,29 @@ test("a browser's URL may be longer than the limit for other routes", async (t) 
   const path = `/gateway/api/${'x'.repeat(MAX_URL_BYTES)}`;
   t.is((await check('limit=1/1m', { 'User-Agent': 'Mozilla/5.0' }, path)).status, 200);
 });
+
+test("the fast path and Koa give the same responses to a gateway's requests", async (t) => {
+  const [fast, koa] = [await start(t), await start(t)];
+  const policy = 'limit=1/1m&key=Authorization&address=X-Forwarded-For';
+  const comparable = ({ headers, text, status }: Awaited<ReturnType<typeof ask>>) => [
+    status,
+    text.replace(/"slot":".*?"/, ''),
+    { ...headers, date: '', 'counter-slot': '' },
+  ];
+  for (const method of ['GET', 'POST', 'OPTIONS']) {
+    for (const headers of [
+      {},
+      { Authorization: 'a \t', Accept: 'application/json' },
+      { Authorization: '\xa0b\xa0', Accept: 'application/json' },
+      { Authorization: ['a', ''] },
+      { Authorization: ' ', 'X-Forwarded-For': ['x', '::1 '], Accept: 'application/json' },
+      { Authorization: 'c', 'Content-Type': 'application/json', Origin: 'https://a.example' },
+      { Authorization: 'd', Host: 'evil.example', Referer: 'http://evil.example' },
+      { Authorization: 'e', Host: 'quorate.internal', Referer: 'http://a.example' },
+    ] as OutgoingHttpHeaders[]) {
+      const path = '/gateway/api/orders?x';
+      const other = await koa.check(policy, { ...headers, 'Content-Encoding': 'identity' }, path, method);
+      t.deepEqual(comparable(await fast.check(policy, headers, path, method)), comparable(other));
+    }
+  }
+});

@@ -96,7 +96,8 @@ testBothPaths('an invalid key gets a 400 that names the header', async (t, { sen
     ]),
   ] as [OutgoingHttpHeaders, RegExp][]) {
     for (const request of ['POST /counter/c', 'PUT /counter/c', 'DELETE /counter/c', 'POST /counters']) {
-      const reply = await send(request, request.endsWith('s') ? 'c 1' : '1', headers);
+      const body = request.endsWith('s') ? 'c 1' : '1';
+      const reply = await send(request, request.startsWith('DELETE') ? '' : body, headers);
       t.like(reply, { status: 400, headers: { 'counter-outcome': 'not-counted' } }, request);
       t.regex(reply.text, message);
     }

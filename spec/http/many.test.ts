@@ -4,7 +4,7 @@ import { get } from 'node:http';
 import { connect } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
-import { slotToken } from '../../src/http/slot.ts';
+import { slotToken } from '../../src/http/routes/slot.ts';
 import { MAX_CONCURRENT_LISTS, WATCH_POLL_INTERVAL_TICKS } from '../../src/limits.ts';
 import { uuidAt } from '../counter/uuids.ts';
 import { runs } from '../extent.ts';
@@ -70,7 +70,7 @@ for (const [body, says] of [
   ['a 1\nb', /^line 2: expected a name and a number, like "apples 5"; got "b"; nothing was changed/],
   ['a 1\nb x', /^line 2: the amount must be a non-negative integer.*nothing was changed/],
   ['{"name": "a"}', /^line 1: amount is required/],
-  ['{"name"', /^line 1: expected JSON like/],
+  ['{"name"', /^line 1: a line is not JSON/],
   ['%zz 1', /^line 1: in a counter's name %/],
   ['{"name": "\\ud800", "amount": 1}', /^line 1: name must be a string/],
   [Buffer.from('pâte 1', 'latin1'), /^the body is not UTF-8; expected 1 to 1000 lines.*nothing was changed/],

@@ -1,19 +1,18 @@
 /** Checks the OpenAPI document against real responses, in both directions. */
 import { registerSchema, validate } from '@hyperjump/json-schema/openapi-3-1';
-import type Router from '@koa/router';
 import test, { type ExecutionContext } from 'ava';
 import type { Result } from '../../src/api/execute.ts';
 import { NO_TOKENS } from '../../src/auth/access.ts';
 import type { KeyError } from '../../src/counter/keys.ts';
 import { type Rejection, rejected } from '../../src/counter/result.ts';
 import { ERRORS } from '../../src/error-codes.ts';
-import { createApp } from '../../src/http/app.ts';
 import { Authenticator } from '../../src/http/authenticator.ts';
 import { DOCUMENT } from '../../src/http/openapi/document.ts';
+import { ROUTES } from '../../src/http/routes/table.ts';
 import { MAX_HEADER_BYTES, MAX_IMPORT_BODY, MAX_URL_BYTES } from '../../src/limits.ts';
 import { ALL, tokensOf } from '../auth/access.ts';
 import { RESPONSE } from '../cli/backups.ts';
-import { apiOf, plain, responding, TestService, type TestServiceOptions } from '../node/test-service.ts';
+import { plain, responding, type TestServiceOptions } from '../node/test-service.ts';
 import { type Ask, ask, connectRaw, exported, keyError, type Reply, serve } from './harness.ts';
 
 type Json = ReturnType<typeof JSON.parse>;
@@ -77,24 +76,6 @@ test('each example matches its schema', async (t) => {
   };
   await visit(document, []);
   t.true(count > 100);
-});
-
-test('the document lists exactly the routes of the app', (t) => {
-  const { middleware } = createApp({ ...apiOf(new TestService()), onError: () => {} });
-  const [router] = middleware.flatMap((one) => ('router' in one ? [one.router as Router] : []));
-  const routes = (router?.stack ?? []).flatMap(({ methods, regexp }) =>
-    methods.filter((method) => method !== 'HEAD').map((method) => ({ method, regexp })),
-  );
-  const isOf = (operation: Operation) => (route: (typeof routes)[number]) =>
-    route.method === operation.method && route.regexp.test(operation.path.replace(/\{\w+\}/g, 'x'));
-  // The forward-auth endpoint takes every method, so it bypasses the router.
-  for (const operation of operations.filter(({ path }) => path !== '/gateway/{name}'))
-    t.true(routes.some(isOf(operation)), operation.title);
-  for (const route of routes)
-    t.true(
-      operations.some((operation) => isOf(operation)(route)),
-      `${route.method} ${route.regexp}`,
-    );
 });
 
 test('the error for an unknown parameter lists the documented ones', async (t) => {
@@ -183,7 +164,7 @@ const HOLD_READS: readonly Sent[] = [
   answering({ type: 'unknown' }),
 ];
 const HOLD_WRITES = [...HOLD_READS, { query: 'ttl=1ms' }, keyed('too many keys')];
-/** A void takes no body, but it reads it to check that. */
+/** A DELETE takes no body, but it reads it to check that. */
 const NO_BODY: readonly Sent[] = [
   { body: '1'.repeat(MAX_IMPORT_BODY + 1), headers: { 'Content-Length': MAX_IMPORT_BODY + 1 } },
   { headers: { 'Content-Encoding': 'gzip' } },
@@ -221,7 +202,7 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
     answering({ type: 'unknown' }),
   ],
   'PUT /counter/{name}': [...CHANGES, { query: 'ifeq=-1' }, { body: 'x' }, answering({ type: 'unknown' })],
-  'DELETE /counter/{name}': [...CHANGES, answering({ type: 'unknown' })],
+  'DELETE /counter/{name}': [...NO_BODY, ...CHANGES, answering({ type: 'unknown' })],
   'GET /counter/{name}': [...READS, { after: [PLACE] }],
   'GET /counter/{name}/value': [...READS, { path: '/counter/%zz/value' }],
   'GET /counter/{name}/consistent_value': [
@@ -345,6 +326,7 @@ const authenticator = new Authenticator(tokensOf(ALL));
 
 /** Failures that apply to every route. */
 const DAMAGED: readonly Sent[] = [
+  { query: 'node=all' },
   { query: 'x'.repeat(MAX_URL_BYTES) },
   { headers: { Expect: 'magic' } },
   { headers: { Padding: 'x'.repeat(MAX_HEADER_BYTES) } },
@@ -377,7 +359,7 @@ function exampleOf({ path, parameters, json }: Operation, isFull: boolean): Sent
 
 /** Standard HTTP headers, which the document does not list. */
 const PLAIN =
-  /^(?:cache-control|connection|content-length|content-type|date|keep-alive|transfer-encoding|x-accel-buffering)$/;
+  /^(?:cache-control|connection|content-length|content-type|date|keep-alive|transfer-encoding|x-accel-buffering|content-security-policy|x-content-type-options)$/;
 
 /** These are always text. */
 const EARLY = [417, 431];
@@ -420,6 +402,8 @@ async function checkReply(t: ExecutionContext, operation: Operation, accept: unk
 
 for (const operation of operations) {
   const { title, method, json } = operation;
+  // A route without `docs` doesn't describe its responses.
+  if (ROUTES.some((route) => `${route.method} ${route.path}` === title && route.docs === undefined)) continue;
   test(`${title} responds as documented`, async (t) => {
     const seen = new Set<string>();
     const example = { ...exampleOf(operation, false), ...EXAMPLES[title] };

@@ -5,7 +5,7 @@ import { setImmediate } from 'node:timers/promises';
 import type Router from '@koa/router';
 import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
-import { Exchange } from '../../src/http/exchange.ts';
+import { Exchange } from '../../src/http/wire/exchange.ts';
 import {
   ALL_HTTP_BYTES_PER_TURN,
   HTTP_BYTES_PER_TURN,

@@ -3,7 +3,7 @@ import { createServer } from 'node:http';
 import { type AddressInfo, Socket } from 'node:net';
 import test from 'ava';
 import { createHandler } from '../../src/http/app.ts';
-import { RoundRobin } from '../../src/http/round-robin.ts';
+import { RoundRobin } from '../../src/http/routes/round-robin.ts';
 import { apiOf, TestService } from '../node/test-service.ts';
 import { ask } from './harness.ts';
 

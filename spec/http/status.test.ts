@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import test from 'ava';
 import type { Result } from '../../src/api/execute.ts';
 import { Metrics, metered } from '../../src/api/metrics.ts';
-import { metricsOf } from '../../src/http/metrics.ts';
+import { metricsOf } from '../../src/http/routes/metrics.ts';
 import { BOUNDS, exposition, Histogram } from '../../src/observe/prometheus.ts';
 import { type Call, TestService } from '../node/test-service.ts';
 import { ask, serve } from './harness.ts';

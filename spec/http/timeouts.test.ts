@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { type AddressInfo, connect as connectSocket, createServer, type Socket } from 'node:net';
 import { mock } from 'node:test';
 import test, { type ExecutionContext } from 'ava';
-import type { Answer } from '../../src/http/answer.ts';
-import { HttpConnections } from '../../src/http/fast-path.ts';
+import type { HttpResponse } from '../../src/http/response.ts';
+import { HttpConnections } from '../../src/http/wire/fast-path.ts';
 import { KEEP_ALIVE_GRACE_MS, KEEP_ALIVE_MS, SEND_TIMEOUT_MS } from '../../src/limits.ts';
 import { connectRaw, post } from './harness.ts';
 
@@ -18,11 +18,11 @@ const seconds = (count: number) => mock.timers.tick(count * 1_000);
 
 /** A server that responds only when the test tells it to. */
 async function listen(t: ExecutionContext) {
-  const asked: ((answer: Answer) => void)[] = [];
+  const asked: ((answer: HttpResponse) => void)[] = [];
   const sockets: Socket[] = [];
   let arrived = () => {};
   const connections = new HttpConnections({
-    answer(_, done) {
+    serveFast(_, done) {
       asked.push(done);
       arrived();
     },

@@ -2,7 +2,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import test from 'ava';
 import type { ConfigResult } from '../../src/api/service.ts';
 import { LATEST_VERSION } from '../../src/counter/version.ts';
-import { configAnswer } from '../../src/http/answer.ts';
+import { configResponse } from '../../src/http/routes/config.ts';
 import { Reconfiguration } from '../../src/membership/reconfiguration.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 import { cut, machines } from './machines.ts';
@@ -81,7 +81,7 @@ test("a change during the previous one's state transfer is rejected with the pro
   cluster.tick(200);
   Object.defineProperty(core.members, 'isCaughtUp', { value: false });
   core.members.carriedOver = () => 0.5;
-  const { status, headers, text } = configAnswer([], await change(cluster, ['a', 'e'], () => {}));
+  const { status, headers, text } = configResponse([], await change(cluster, ['a', 'e'], () => {}));
   t.like({ status, headers }, { status: 409, headers: { 'Retry-After': '1' } });
   t.regex(text, /a 50%/);
 });

@@ -11,11 +11,12 @@ import { Histogram } from '../observe/prometheus.ts';
 import { Activity } from './activity.ts';
 import type { AppliedReply, Execute, Request, Result } from './execute.ts';
 import { History } from './history.ts';
+import { type Outcome, outcomeOf, outcomeOfReply } from './outcome.ts';
 import { lacksKey } from './reasons.ts';
 
-/** The same names as in the `Counter-Outcome` header. Only a sum can be `recorded` instead. */
-const noOutcomes = () => ({ counted: 0, refused: 0, 'not-counted': 0, unknown: 0 });
-export type Outcomes = ReturnType<typeof noOutcomes>;
+/** Only a sum can be `recorded`. */
+const noOutcomes = (): Outcomes => ({ counted: 0, refused: 0, 'not-counted': 0, unknown: 0 });
+export type Outcomes = Record<Exclude<Outcome, 'recorded'>, number>;
 
 /** The requests of one protocol. Malformed requests are not counted, nor are those that exceed a token's limits. */
 export class ProtocolMetrics {
@@ -162,8 +163,8 @@ function isConflict(request: Request, result: Result): boolean {
 
 function countWrites(metrics: ProtocolMetrics, request: Request, result: Result, count: number): void {
   const { changes } = metrics;
-  if (result.type === 'recorded') changes.recorded += count;
-  else if (result.type !== 'applied') changes[outcomeOf(result)] += count;
+  const outcome = outcomeOf(result);
+  if (result.type !== 'applied') changes[outcome] += count;
   else if (request.type === 'operations') {
     const { operations, merged = 1 } = request;
     for (let at = 0; at < operations.length; at += 1)
@@ -171,10 +172,11 @@ function countWrites(metrics: ProtocolMetrics, request: Request, result: Result,
         changes[outcomeOfReply(result.replies[at] as AppliedReply)] += merged;
   }
 
-  if (request.type === 'all or nothing') metrics.allOrNothing[outcomeOf(result)] += 1;
+  if (outcome === 'recorded') return;
+  if (request.type === 'all or nothing') metrics.allOrNothing[outcome] += 1;
   else if (request.type === 'operations' && request.operations[0]?.key !== undefined) {
     const label = entryKindOf(request.operations[0])?.holdMetric;
-    if (label) metrics.holds[label][outcomeOf(result)] += 1;
+    if (label) metrics.holds[label][outcome] += 1;
   }
 }
 
@@ -194,28 +196,4 @@ function recordActivity(
     const cause = result.type === 'none' || result.type === 'ended' ? result.cause.part.name : null;
     for (const part of request.parts) activity.record(part.name, 1, part.name === cause ? 1 : 0, part);
   }
-}
-
-/** The outcome of a request that is a single write. */
-function outcomeOf(result: Result): keyof Outcomes {
-  switch (result.type) {
-    case 'counted':
-    case 'all':
-      return 'counted';
-    case 'applied':
-      return outcomeOfReply(result.replies[0] as AppliedReply);
-    case 'none':
-    case 'ended':
-      return 'refused';
-    case 'unknown':
-    case 'unfinished':
-      return 'unknown';
-    default:
-      return 'not-counted';
-  }
-}
-
-function outcomeOfReply(reply: AppliedReply): keyof Outcomes {
-  if (reply.type === 'applied') return reply.result.type === 'counted' ? 'counted' : 'refused';
-  return reply.error === 'reused' || reply.error === 'too many keys' ? 'not-counted' : 'unknown';
 }

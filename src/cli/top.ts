@@ -3,7 +3,7 @@ import { count, escapeName, restriction } from '../../dashboard/format.ts';
 import type { ConfigReport } from '../api/service.ts';
 import { mergeRankings, type Ranked } from '../api/top.ts';
 import type { Address } from '../cluster/configuration.ts';
-import type { TopReport } from '../http/activity-routes.ts';
+import type { TopReport } from '../http/routes/activity.ts';
 import { MAX_TOP } from '../limits.ts';
 import { exitOnOutputError } from './exit.ts';
 import { table } from './output.ts';

@@ -1,10 +1,8 @@
 /** Authenticates requests by their Authorization header, and enforces the token's permissions. */
-import type { IncomingMessage } from 'node:http';
-import type { Middleware } from 'koa';
+
 import { quote } from '../api/quote.ts';
 import type { Access, Client } from '../auth/access.ts';
-import { HttpProblem, isRead, rejection } from './errors.ts';
-import { targetOf } from './target.ts';
+import { HttpProblem, rejection } from './errors.ts';
 
 interface Known {
   readonly client: Client;
@@ -43,10 +41,6 @@ export class Authenticator {
     return client;
   }
 
-  clientFrom({ headers, method }: IncomingMessage): Client {
-    return this.clientOf(headers.authorization, isRead(method));
-  }
-
   /** The token's name, or null if the token is unknown or authentication is disabled. */
   tokenIn(authorization: string): string | null {
     return this.#access.anonymous === null ? (this.#known(authorization)?.client.name ?? null) : null;
@@ -78,27 +72,10 @@ function unknown(isMissing: boolean): HttpProblem {
 const VERBS = { read: 'read', add: 'change' };
 
 /** Throws an HttpProblem unless the client has `right` on all counters with the prefix `names`. */
-export function demand(client: Client, right: 'read' | 'add', names: string): void {
+export function authorize(client: Client, right: 'read' | 'add', names: string): void {
   if (client.may(right, names)) return;
   const what = names === '' ? 'all counters' : quote(names);
   const prefixes = client.permissions?.[right].map(quote).join(' or ') ?? '';
   const others = prefixes === '' ? '' : `, only names that start with ${prefixes}`;
   throw rejection('not-allowed', `the token ${quote(client.name)} may not ${VERBS[right]} ${what}${others}`);
-}
-
-/** Paths that need no token: health checks, API documentation, and the node-to-node routes under `/peer/`. */
-const PUBLIC_PATHS = /^\/(?:livez|readyz|openapi\.json|docs|docs\/.*|problems\/.*|peer\/.*)$/;
-/** These routes check permissions themselves, by counter name. */
-const COUNTER_PATHS = /^\/counters?(?:\/|$)/;
-
-/** Rejects requests without a valid token. Any write outside the counter routes requires an admin token. */
-export function admit(authenticator: Authenticator): Middleware {
-  return (ctx, next) => {
-    const { path } = targetOf(ctx.url);
-    if (PUBLIC_PATHS.test(path)) return next();
-    const client = authenticator.clientFrom(ctx.req);
-    if (!isRead(ctx.method) && !COUNTER_PATHS.test(path) && client.permissions?.admin !== true)
-      throw rejection('not-allowed', `this requires an admin token, which ${quote(client.name)} is not`);
-    return next();
-  };
 }

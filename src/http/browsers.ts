@@ -1,7 +1,3 @@
-/**
- * Protects a node from web pages, which can send requests to any address that their visitor's browser can reach.
- * Other clients are not affected. docs/security.md, "Web pages", explains the rules to operators.
- */
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
 import { TLSSocket } from 'node:tls';
@@ -9,7 +5,9 @@ import type { Middleware } from 'koa';
 import { quote } from '../api/quote.ts';
 import type { NodeService } from '../api/service.ts';
 import { nodeEndpoint } from '../cluster/addresses.ts';
-import { COUNTER_PATHS, isGatewayCheck, isRead, rejection } from './errors.ts';
+import { rejection } from './errors.ts';
+import { matchOf } from './router.ts';
+import { isCounterPath, isRead, splitTarget } from './target.ts';
 
 /** The headers that `isFromBrowser` reads. */
 export const BROWSER_HEADERS = [
@@ -65,32 +63,41 @@ const PRIVATE_HOSTS = ['*.localhost', '*.local', '*.internal', '*.home.arpa', '*
 /** Monitoring services often identify as browsers, and these paths reveal no counters. */
 const HEALTH_CHECKS = ['/livez', '/readyz'];
 
-/** Rejects cross-origin writes and DNS rebinding with 403, on all routes. */
-export function guardAgainstPages({ service, origins, hosts, requiresToken }: BrowserOptions): Middleware {
-  const patterns = [...PRIVATE_HOSTS, ...hosts];
-  const isTrusted = (name: string) =>
+function isTrusted({ service, hosts }: BrowserOptions, name: string): boolean {
+  const matches = (pattern: string) =>
+    pattern.startsWith('*') ? name.endsWith(pattern.slice(1)) : name === pattern;
+  return (
     !isDomain(name) ||
-    patterns.some((pattern) =>
-      pattern.startsWith('*') ? name.endsWith(pattern.slice(1)) : name === pattern,
-    ) ||
-    service.configuration().actors.some((address) => nodeEndpoint(address).host === name);
+    PRIVATE_HOSTS.some(matches) ||
+    hosts.some(matches) ||
+    service.configuration().actors.some((address) => nodeEndpoint(address).host === name)
+  );
+}
 
+/** True if `guardAgainstPages` lets every gateway's request with this Host header pass, so that the fast path may serve it. */
+export function allowsHost(options: BrowserOptions, host: string): boolean {
+  return options.requiresToken || isTrusted(options, hostNameOf(`http://${host}`));
+}
+
+/** Rejects cross-origin writes and DNS rebinding with 403, on all routes. */
+export function guardAgainstPages(options: BrowserOptions): Middleware {
+  const { origins, requiresToken } = options;
   return (ctx, next) => {
     const { headers, method } = ctx.req;
     if (!isFromBrowser(headers) || isAllowedOrigin(origins, ctx.req)) return next();
     // A browser applies no CORS to a WebSocket, so an upgrade counts as a write.
     // A gateway forwards its end users' origins, and its endpoint requires a header that other origins can't send.
-    const isWrite = (!isRead(method) || headers.upgrade !== undefined) && !isGatewayCheck(ctx.url);
+    const isWrite =
+      (!isRead(method) || headers.upgrade !== undefined) && !matchOf(ctx.req)?.route.isForwarded;
     if (isWrite && isCrossOrigin(headers)) {
       const page = headers.origin === undefined ? 'another site' : quote(headers.origin);
       throw rejection('cross-origin', `a page from ${page} may not send this request: see --allow-origins`);
     }
-    // `ctx.path` rejects a long URL, which a gateway may have taken from its end user.
-    const isHealthCheck = () => !isGatewayCheck(ctx.url) && HEALTH_CHECKS.includes(ctx.path);
-    if (requiresToken || isOverHttps(ctx.req) || isHealthCheck()) return next();
+    if (requiresToken || isOverHttps(ctx.req) || HEALTH_CHECKS.includes(splitTarget(ctx.url).path))
+      return next();
     // If a proxy replaces Host, the Origin of a write still has the name that the browser used.
     const urls = [`http://${headers.host}`, ...(isWrite && headers.origin ? [headers.origin] : [])];
-    const untrusted = urls.map(hostNameOf).find((name) => !isTrusted(name));
+    const untrusted = urls.map(hostNameOf).find((name) => !isTrusted(options, name));
     if (untrusted === undefined) return next();
     const detail = `browsers may not use the host name ${quote(untrusted)}: add it to --allow-hosts`;
     throw rejection('host-not-allowed', detail);
@@ -134,7 +141,7 @@ const PREFLIGHT = {
 
 /** Whether this is a counter request from one of `origins`. Other routes are never available cross-origin. */
 function isAllowedOrigin(origins: readonly string[], { headers, url = '' }: IncomingMessage): boolean {
-  return origins.includes(headers.origin ?? '') && COUNTER_PATHS.test(url);
+  return origins.includes(headers.origin ?? '') && isCounterPath(splitTarget(url).path);
 }
 
 /** Lets web pages of the given origins use counters (WHATWG Fetch, "CORS protocol"). */

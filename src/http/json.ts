@@ -1,23 +1,10 @@
-/**
- * Reads JSON request bodies. Their fields become query parameters and plain amounts, so that both spellings of a request
- * follow the same rules and produce the same operation, and with it the same idempotency digest. Every function throws
- * an `HttpProblem` with status 400 that names the field if its input is invalid.
- */
+/** The parser for all JSON bodies. Every function throws an `HttpProblem` with status 400 if its input is invalid. */
+
 import { quote } from '../api/quote.ts';
-import { JSON_TOKENS_PER_COUNTER, MAX_NAME_BYTES, MAX_URL_BYTES } from '../limits.ts';
-import { HttpProblem } from './errors.ts';
-import { invalid } from './parameters.ts';
+import { JSON_TOKENS_PER_COUNTER, MAX_URL_BYTES } from '../limits.ts';
+import { invalid } from './errors.ts';
 
 export type JsonObject = Readonly<Record<string, unknown>>;
-
-/** A number as the client wrote it, because a JavaScript number would round it above 2^53. */
-class JsonNumber {
-  readonly source: string;
-
-  constructor(source: string) {
-    this.source = source;
-  }
-}
 
 const OBJECT_START = /^[\t\n\r ]*\{/;
 const OPENING_BRACE = 0x7b;
@@ -30,135 +17,105 @@ export function isJson(body: string): boolean {
   return first === OPENING_BRACE || (first <= SPACE && OBJECT_START.test(body));
 }
 
-/** Parses a JSON object for up to `counters` counters. Error messages call it `what`, and show `example`. */
-export function parseObject(what: string, text: string, example: string, counters = 1): JsonObject {
+export interface JsonFormat {
+  /** A valid object, which error messages show. */
+  readonly example: string;
+  /** Bounds the work of parsing. Without it, only the size of the body does. */
+  readonly maxTokens?: number;
+  /** Whether a number in this field is returned as a string, because a JavaScript number would round it above 2^53. */
+  readonly isExact?: (field: string) => boolean;
+}
+
+/** The format of a write to up to `counters` counters. A name is left as it is, so that a number can't pass for one. */
+export function writeFormat(example: string, counters = 1): JsonFormat {
+  return { example, maxTokens: counters * JSON_TOKENS_PER_COUNTER, isExact: (field) => field !== 'name' };
+}
+
+/** Error messages call the text `what`. */
+export function parseObject(what: string, text: string, format: JsonFormat): JsonObject {
   let json: unknown;
   try {
-    checkTokens(what, text, counters * JSON_TOKENS_PER_COUNTER);
-    json = JSON.parse(text, keepSource);
+    json = JSON.parse(scan(what, text, format));
   } catch (error) {
-    if (error instanceof HttpProblem) throw error;
-    throw invalid(`expected JSON like ${example}; got ${quote(text)}`);
+    if (!(error instanceof SyntaxError)) throw error;
+    const fault = text === '' ? 'empty' : `not JSON: ${syntaxErrorIn(text)}`;
+    throw invalid(`${what} is ${fault}; ${expecting(format.example)}`);
   }
-  return objectOf(what, json, example);
+  return objectOf(what, json, format.example);
 }
 
-function keepSource(_key: string, value: unknown, context?: { readonly source: string }): unknown {
-  return typeof value === 'number' && context !== undefined ? new JsonNumber(context.source) : value;
+/** Parses the client's own text, so that the position is right. V8 quotes a part of it, including line breaks. */
+function syntaxErrorIn(text: string): string {
+  try {
+    JSON.parse(text);
+  } catch (error) {
+    return (error as SyntaxError).message.replace(/[^ -~]+/g, ' ');
+  }
+  throw new TypeError('the scan has corrupted valid JSON');
 }
 
-/** A string, with its colon if it is a key, or punctuation. The closing quote is optional to keep the scan linear. */
-const TOKEN = /("[^"\\]*(?:\\.[^"\\]*)*"?)(\s*:)?|[{}[,]/g;
+export function expecting(example: string): string {
+  return `expected a JSON object like ${example}`;
+}
 
-/** Bounds the work of parsing, and rejects repeated fields, of which JSON.parse would silently keep the last. */
-function checkTokens(what: string, text: string, max: number): void {
-  const objects: Set<string>[] = [];
-  let count = 0;
-  for (const [token, string = '', colon] of text.matchAll(TOKEN)) {
+/**
+ * Punctuation or a string. A field's name comes with its colon, and with its value if that is a number. The closing quote is
+ * optional to keep the scan linear.
+ */
+const TOKEN =
+  /("[^"\\]*(?:\\.[^"\\]*)*"?)(?:(\s*:\s*)(-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?)?)?|[{}[,]/g;
+
+/** Rejects repeated fields, of which JSON.parse would silently keep the last. Returns `text` with the exact numbers in quotes. */
+function scan(what: string, text: string, { maxTokens = Infinity, isExact }: JsonFormat): string {
+  const outer: (Set<string> | undefined)[] = [];
+  let fields: Set<string> | undefined;
+  let [quoted, copied, count] = ['', 0, 0];
+  TOKEN.lastIndex = 0;
+  for (let match = TOKEN.exec(text); match !== null; match = TOKEN.exec(text)) {
+    const [token, string = '', colon, number] = match;
     count += 1;
-    if (count > max) throw invalid(`${what} may have at most ${max} JSON tokens`);
-    if (token === '{') objects.push(new Set());
-    else if (token === '}') objects.pop();
+    if (count > maxTokens) throw invalid(`${what} may have at most ${maxTokens} JSON tokens`);
+    if (token === '{') {
+      outer.push(fields);
+      fields = undefined;
+    } else if (token === '}') fields = outer.pop();
     else if (colon !== undefined) {
-      const field: string = JSON.parse(string);
-      if (objects.at(-1)?.has(field)) throw invalid(`the field ${quote(field)} may be given only once`);
-      objects.at(-1)?.add(field);
+      const field: string = string.includes('\\') ? JSON.parse(string) : string.slice(1, -1);
+      fields ??= new Set();
+      if (fields.has(field)) throw invalid(`the field ${quote(field)} may be given only once`);
+      fields.add(field);
+      if (number === undefined || !isExact?.(field)) continue;
+      quoted += `${text.slice(copied, TOKEN.lastIndex - number.length)}"${number}"`;
+      copied = TOKEN.lastIndex;
     }
   }
+  return quoted + text.slice(copied);
 }
 
 export function objectOf(what: string, json: unknown, example: string): JsonObject {
-  if (json instanceof Object && Object.getPrototypeOf(json) === Object.prototype) return json as JsonObject;
-  throw invalid(`${what} must be an object like ${example}`);
+  if (json instanceof Object && !Array.isArray(json)) return json as JsonObject;
+  throw invalid(`${what} is ${jsonTypeOf(json)}; ${expecting(example)}`);
 }
 
-/** An unknown field might be a misspelled bound, which must not be silently ignored. */
-export function checkFields(json: JsonObject, known: readonly string[]): void {
-  const unknown = Object.keys(json).find((field) => !known.includes(field));
-  if (unknown === undefined) return;
-  throw invalid(
-    `unknown field ${quote(unknown)}; expected ${known.length === 0 ? 'none' : known.join(', ')}`,
-  );
+/** Like `a list`, for an error message. */
+export function jsonTypeOf(json: unknown): string {
+  if (json === null) return 'null';
+  if (Array.isArray(json)) return 'a list';
+  return typeof json === 'object' ? 'an object' : `a ${typeof json}`;
 }
-
-/** The parameters that take no value in a query, and a boolean in JSON. */
-const FLAGS = ['saturate', 'force', 'all'];
-/** The parameters that can be repeated in a query, and a list in JSON. */
-const REPEATABLE = ['limit', 'anchor'];
-
-/** Returns `query` with the fields added as parameters. */
-export function queryWith(query: string, fields: JsonObject): string {
-  const entries = Object.entries(fields);
-  if (entries.length === 0) return query;
-  const given = new URLSearchParams(query);
-  const added = new URLSearchParams();
-  for (const [field, value] of entries) {
-    if (given.has(field)) throw invalid(`${field} is given both as a query parameter and as a field`);
-    if (FLAGS.includes(field)) {
-      if (typeof value !== 'boolean') throw invalid(`${field} must be true or false`);
-      if (value) added.append(field, '');
-    } else {
-      for (const one of Array.isArray(value) && REPEATABLE.includes(field) ? value : [value])
-        added.append(field, scalarOf(field, one));
-    }
-  }
-  const text = added.toString();
-  // Parsed queries are cached, so they need the same bound as in a URL.
-  if (text.length > MAX_URL_BYTES)
-    throw invalid(`the fields may have at most ${MAX_URL_BYTES} bytes in total`);
-  return query === '' || text === '' ? query + text : `${query}&${text}`;
-}
-
-/** The JavaScript client takes objects for these, so its users are likely to send one. */
-const SHAPES = new Map([
-  ['limit', 'a string like "100/60s", or a list of them'],
-  ['rate', 'a string like "10/1s"'],
-]);
 
 /** Null is rejected rather than ignored, because JSON.stringify turns a bound that is NaN into null. */
-function scalarOf(field: string, value: unknown): string {
-  if (value instanceof JsonNumber) return value.source;
-  if (typeof value === 'string' && value.isWellFormed()) return value;
-  throw invalid(`${field} must be ${SHAPES.get(field) ?? 'a string or an integer'}`);
+export function scalarOf(field: string, value: unknown, shape = 'a string or an integer'): string {
+  if (Number.isSafeInteger(value)) return `${value}`;
+  if (typeof value !== 'string' || !value.isWellFormed()) throw invalid(`${field} must be ${shape}`);
+  if (value.length > MAX_URL_BYTES) throw invalid(`${field} may have at most ${MAX_URL_BYTES} characters`);
+  return value;
 }
-
-const DIGITS = /^[+-]?[0-9]+$/;
 
 /** The text of a required integer field, as it would appear in a plain body. */
 export function digitsOf(field: string, value: unknown): string {
   if (value === undefined) throw invalid(`${field} is required`);
   const text = scalarOf(field, value);
-  if (DIGITS.test(text)) return text;
+  if (/^[+-]?[0-9]+$/.test(text)) return text;
   throw invalid(`${field} must be an integer in decimal digits, like 42 or "42"; got ${quote(text)}`);
-}
-
-/** One of the counters in a batch, spelled like a request for a single counter. */
-export interface BatchItem {
-  readonly name: string;
-  readonly amount: string;
-  readonly query: string;
-}
-
-export const ITEM_EXAMPLE = '{"name": "apples", "amount": 5, "max": 100}';
-export const BATCH_EXAMPLE = `{"counters": [${ITEM_EXAMPLE}]}`;
-
-/** `parameters` are the fields that it may have besides `name` and `amount`. They are added to `query`. */
-export function batchItemOf(json: unknown, parameters: readonly string[], query = ''): BatchItem {
-  const item = objectOf('a counter', json, ITEM_EXAMPLE);
-  checkFields(item, ['name', 'amount', ...parameters]);
-  const { name, amount, ...fields } = item;
-  if (
-    typeof name !== 'string' ||
-    name === '' ||
-    !name.isWellFormed() ||
-    Buffer.byteLength(name) > MAX_NAME_BYTES
-  )
-    throw invalid(`name must be a string of 1 to ${MAX_NAME_BYTES} bytes of UTF-8`);
-  return { name, amount: digitsOf('amount', amount), query: queryWith(query, fields) };
-}
-
-/** The `counters` field of a batch. */
-export function countersOf(json: unknown, max: number): readonly unknown[] {
-  if (Array.isArray(json) && json.length > 0 && json.length <= max) return json;
-  throw invalid(`counters must be a list of 1 to ${max} counters, like ${BATCH_EXAMPLE}`);
 }

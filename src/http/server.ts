@@ -1,4 +1,5 @@
 /** The HTTP listener: connection and header limits, malformed requests, and graceful shutdown. */
+
 import {
   createServer,
   type IncomingMessage,
@@ -9,6 +10,7 @@ import {
 import type { AddressInfo, Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
+import { TLSSocket } from 'node:tls';
 import {
   KEEP_ALIVE_GRACE_MS,
   KEEP_ALIVE_MS,
@@ -19,14 +21,15 @@ import {
 import { ConnectionLimits, UNLIMITED } from '../net/connection-limits.ts';
 import { bind, Listener } from '../net/listener.ts';
 import { OPEN, type Security } from '../net/security.ts';
-import { type Answer, hasBody, problem, sendAnswer } from './answer.ts';
 import type { Handler } from './app.ts';
 import { isFromBrowser } from './browsers.ts';
-import { isGatewayCheck, type OnError, withOutcome } from './errors.ts';
-import { interceptInput } from './exchange.ts';
-import { HttpConnections } from './fast-path.ts';
-import { authorizationOf } from './gateway.ts';
-import { headProblem, rejectConnection } from './malformed.ts';
+import { authorizationOf, failedRequest, headOf } from './dispatch.ts';
+import { badRequest, HttpProblem, type OnError } from './errors.ts';
+import { hasBody, problem, sendResponse } from './response.ts';
+import { isCounterPath } from './target.ts';
+import { interceptInput } from './wire/exchange.ts';
+import { HttpConnections } from './wire/fast-path.ts';
+import { headProblem, rejectConnection } from './wire/malformed.ts';
 
 /** Handles requests that upgrade a connection to another protocol. */
 export interface Upgrades {
@@ -47,17 +50,9 @@ export interface HttpServerOptions {
 
 const NO_TLS = problem('tls-required', 'this port requires TLS: use https://, or --tls-ca FILE with quorate');
 
-function tooManyConnections(owner: 'node' | 'token'): Answer {
+function tooManyConnections(owner: 'node' | 'token'): HttpProblem {
   const detail = `this ${owner} reached its connection limit, and no connection is idle`;
-  return problem('too-many-connections', detail, { 'Retry-After': '1' });
-}
-
-function usesCounters({ url = '' }: IncomingMessage): boolean {
-  return url.startsWith('/counter') || isGatewayCheck(url);
-}
-
-function rejectRequest(request: IncomingMessage, response: ServerResponse, answer: Answer): void {
-  sendAnswer(request, response, withOutcome(request, answer), 'text');
+  return new HttpProblem('too-many-connections', detail, { headers: { 'Retry-After': '1' } });
 }
 
 export class HttpServer {
@@ -92,7 +87,7 @@ export class HttpServer {
         shouldUpgradeCallback: (request) =>
           !hasBody(request) && !isFromBrowser(request.headers) && (upgrades?.wants(request) ?? false),
       },
-      (request, response) => this.#serve(request, response),
+      (request, outgoing) => this.#serve(request, outgoing),
     );
     this.#server = server;
     // A client that half-closes its connection still expects the response.
@@ -113,7 +108,8 @@ export class HttpServer {
       for (const listener of httpListeners) listener.call(server, socket);
     };
     this.#connections = new HttpConnections({
-      answer: handler.answer,
+      serveFast: handler.serveFast,
+      allowsHost: (socket, host) => socket instanceof TLSSocket || handler.allowsHost(host),
       claim: (socket, authorization) => this.#claim(socket, authorization),
       connectHttp: (socket) => interceptInput(socket, connectHttp),
       evicted,
@@ -148,16 +144,18 @@ export class HttpServer {
       this.#clients.leave(request.socket);
       upgrades?.accept(request, socket, Buffer.concat([early, this.#connections.release(request.socket)]));
     });
-    this.#server.on('checkContinue', (request, response) => this.#serve(request, response));
-    this.#server.on('checkExpectation', (request, response) => {
-      if (!this.#connections.track(response)) return;
-      const answer = problem('expectation-failed', 'the only supported Expect value is 100-continue');
-      rejectRequest(request, response, answer);
+    this.#server.on('checkContinue', (request, outgoing) => this.#serve(request, outgoing));
+    this.#server.on('checkExpectation', (_, outgoing) => {
+      if (!this.#connections.track(outgoing)) return;
+      this.#reject(
+        outgoing,
+        new HttpProblem('expectation-failed', 'the only supported Expect value is 100-continue'),
+      );
     });
     this.#server.on('connect', ({ socket }: IncomingMessage) => {
       rejectConnection(socket.resume(), problem('not-implemented', 'CONNECT is not supported'));
     });
-    this.#server.on('clientError', (error, socket: Socket) => this.#answerMalformed(error, socket));
+    this.#server.on('clientError', (error, socket: Socket) => this.#rejectMalformed(error, socket));
   }
 
   #accept(socket: Socket): void {
@@ -176,23 +174,25 @@ export class HttpServer {
     return token === null || this.#clients.claim(socket, token);
   }
 
-  #serve(...[request, response]: Parameters<RequestListener>): void {
-    if (!this.#connections.track(response)) return;
+  #serve(...[request, outgoing]: Parameters<RequestListener>): void {
+    if (!this.#connections.track(outgoing)) return;
     // No route reads the body of other methods, so it would pile up until the response is sent.
     if (request.method !== 'POST' && request.method !== 'PUT') request.resume();
-    const isAdmitted = this.#claim(request.socket, authorizationOf(request));
-    if (!isAdmitted) response.shouldKeepAlive = false;
+    const { route, path } = headOf(request);
+    const isAdmitted = this.#claim(request.socket, authorizationOf(route, request.headers));
+    if (!isAdmitted) outgoing.shouldKeepAlive = false;
     if (request.headers.host === undefined && request.httpVersion === '1.1') {
-      rejectRequest(request, response, problem('bad-request', 'an HTTP/1.1 request must have a Host header'));
-    } else if (!isAdmitted && usesCounters(request)) {
-      rejectRequest(
-        request,
-        response,
-        tooManyConnections(this.#spare.has(request.socket) ? 'node' : 'token'),
-      );
+      this.#reject(outgoing, badRequest('an HTTP/1.1 request must have a Host header'));
+    } else if (!isAdmitted && (isCounterPath(path) || route?.isForwarded)) {
+      this.#reject(outgoing, tooManyConnections(this.#spare.has(request.socket) ? 'node' : 'token'));
     } else {
-      this.#handler.serve(request, response);
+      this.#handler.serve(request, outgoing);
     }
+  }
+
+  #reject(outgoing: ServerResponse, error: HttpProblem): void {
+    const { req } = outgoing;
+    sendResponse(req, outgoing, failedRequest(error, headOf(req), this.#onError), 'text');
   }
 
   #checkDrained(): void {
@@ -200,7 +200,7 @@ export class HttpServer {
   }
 
   /** All earlier requests of the connection are answered, because node:http gets one request at a time. */
-  #answerMalformed(error: Error, socket: Socket): void {
+  #rejectMalformed(error: Error, socket: Socket): void {
     if (this.#connections.responseOn(socket)?.headersSent === true) socket.destroy();
     else rejectConnection(socket, headProblem(error));
   }

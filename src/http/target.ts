@@ -3,9 +3,8 @@
 import { isUtf8 } from 'node:buffer';
 import { InvalidName, nameFromBytes } from '../api/names.ts';
 import { quote } from '../api/quote.ts';
-import { MAX_URL_BYTES } from '../limits.ts';
-import { badRequest, HttpProblem, withoutHost } from './errors.ts';
-import { checkHoldId, invalid } from './parameters.ts';
+import { MAX_KEY_BYTES, MAX_URL_BYTES } from '../limits.ts';
+import { badRequest, HttpProblem, invalid } from './errors.ts';
 
 export interface Target {
   /** Still percent-encoded. */
@@ -24,25 +23,28 @@ export function targetOf(url: string): Target {
   if (url.includes('#')) {
     throw badRequest("a request target must not contain '#'; in a counter's name, encode it as %23");
   }
-  const local = withoutHost(url);
+  return splitTarget(url);
+}
+
+/** The prefix of an absolute-form request target, as sent to proxies. */
+const SCHEME_AND_HOST = /^https?:\/\/[^/?#]*/i;
+
+/** Like `targetOf`, but accepts any URL. */
+export function splitTarget(url: string): Target {
+  const local = url.startsWith('/') ? url : url.replace(SCHEME_AND_HOST, '');
   const mark = local.indexOf('?');
   if (mark === -1) return { path: local, query: '' };
   return { path: local.slice(0, mark), query: local.slice(mark + 1) };
 }
 
-/** An unknown parameter might be a bound from a newer version, which must not be silently ignored. */
-export function rejectParameters(query: string): void {
-  if (query === '') return;
-  const [unknown] = new URLSearchParams(query).keys();
-  if (unknown === undefined) return;
-  throw badRequest(`unknown query parameter ${quote(unknown)}; nothing was changed`);
+/** Whether the method is safe, meaning read-only. */
+export function isRead(method: string | undefined): boolean {
+  return method === 'GET' || method === 'HEAD' || method === 'OPTIONS';
 }
 
-/** Parses the `limit` parameter of a paginated route, which defaults to `max`. */
-export function pageLimit(parameters: URLSearchParams, max: number): number {
-  const limit = parameters.get('limit') ?? `${max}`;
-  if (/^[1-9]\d{0,3}$/.test(limit) && Number(limit) <= max) return Number(limit);
-  throw badRequest(`limit must be a number from 1 to ${max}; got ${quote(limit)}`);
+/** Whether the path is part of the counter API, even if it has no route. Such a path has CORS, and its writes have an outcome. */
+export function isCounterPath(path: string): boolean {
+  return /^\/counter(?:\/|s(?:\/|$))/.test(path);
 }
 
 const STRAY_PERCENT = /%(?![0-9a-f]{2})/i;
@@ -61,17 +63,25 @@ export function decodeName(segment: string): string {
 
 const NEEDS_DECODING = /[%\x80-\xff]/;
 
+/** Null unless `text` is percent-encoded UTF-8. */
+export function percentDecoded(text: string): string | null {
+  if (!NEEDS_DECODING.test(text)) return text;
+  const bytes = Buffer.from(unescape(text), 'latin1');
+  return STRAY_PERCENT.test(text) || !isUtf8(bytes) ? null : bytes.toString();
+}
+
 /** Decodes a path segment into the ID of a hold. */
 export function decodeHoldId(segment: string): string {
-  let id = segment;
-  if (NEEDS_DECODING.test(segment)) {
-    const bytes = Buffer.from(unescape(segment), 'latin1');
-    if (STRAY_PERCENT.test(segment) || !isUtf8(bytes))
-      throw invalid(`a hold's ID must be UTF-8, percent-encoded; got ${quote(segment)}`);
-    id = bytes.toString();
-  }
-  checkHoldId("a hold's ID", id);
-  return id;
+  const id = percentDecoded(segment);
+  if (id === null) throw invalid(`a hold's ID must be UTF-8, percent-encoded; got ${quote(segment)}`);
+  return checkedHoldId(id);
+}
+
+/** Checks the length of a hold's decoded ID. */
+export function checkedHoldId(id: string): string {
+  const bytes = Buffer.byteLength(id);
+  if (bytes > 0 && bytes <= MAX_KEY_BYTES) return id;
+  throw invalid(`a hold's ID must have 1 to ${MAX_KEY_BYTES} bytes; this one has ${bytes}`);
 }
 
 /** Returns one character per byte. */

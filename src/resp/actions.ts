@@ -3,6 +3,7 @@
  */
 
 import type { AppliedReply, Result, Unavailable, Unknown } from '../api/execute.ts';
+import { type FailureOutcome, outcomeOfFailure } from '../api/outcome.ts';
 import { isolated, SEE_RECOVERY } from '../api/reasons.ts';
 import type { Api } from '../api/service.ts';
 import type { KeyError } from '../counter/keys.ts';
@@ -50,7 +51,7 @@ type RedisResult = Result<'operations' | 'local read' | 'linearizable read'>;
 /** An action's reply. Unless it was `answered`, the reply is an error, and the outcome says whether it may have run. */
 export interface ActionResult {
   readonly reply: string;
-  readonly outcome: 'answered' | 'unavailable' | 'unknown';
+  readonly outcome: 'answered' | FailureOutcome;
   /** What a write did to its counter. */
   readonly result?: OperationResult;
 }
@@ -86,7 +87,7 @@ export function together(
   return (results) => {
     const failed = results.find(({ outcome }) => outcome !== 'answered');
     if (failed === undefined) return join(results.map(({ reply }) => reply));
-    if (results.every(({ outcome }) => outcome === 'unavailable')) return failed.reply;
+    if (results.every(({ outcome }) => outcome === 'not-counted')) return failed.reply;
     const answered = results.filter(({ outcome }) => outcome === 'answered').length;
     return error(
       `ERR only ${answered} of ${results.length} keys succeeded: ${failed.reply.slice(1).trimEnd()}`,
@@ -96,9 +97,9 @@ export function together(
 
 /** Clients retry a whole transaction on CLUSTERDOWN, so it must not contain that code if any part may have run. */
 export function safeToReport(results: readonly ActionResult[]): readonly ActionResult[] {
-  if (results.every(({ outcome }) => outcome === 'unavailable')) return results;
+  if (results.every(({ outcome }) => outcome === 'not-counted')) return results;
   return results.map((one) =>
-    one.outcome === 'unavailable'
+    one.outcome === 'not-counted'
       ? { ...one, reply: one.reply.replace(/^-CLUSTERDOWN/, '-NOREPLICAS') }
       : one,
   );
@@ -202,7 +203,7 @@ function submitScripts(
         const result = outcome.results[at] as string | OperationResult;
         if (action.type === 'script') return { reply: result as string, outcome: 'answered' };
         // The thread failed, so none of the steps ran.
-        if (typeof result === 'string') return { reply: result, outcome: 'unavailable' };
+        if (typeof result === 'string') return { reply: result, outcome: 'not-counted' };
         return { reply: action.reply(result, outcome.time), outcome: 'answered', result };
       }),
     ),
@@ -247,18 +248,19 @@ export function resultOf(action: CounterAction, result: RedisResult, index: numb
 }
 
 export function failureOf(result: Unavailable | Unknown): ActionResult {
+  const outcome = outcomeOfFailure(result);
   switch (result.type) {
     case 'unavailable': {
       // On CLUSTERDOWN, cluster clients reload the topology and retry on another node.
       // OOM is how Redis rejects the writes that need more space.
       const code = result.isIsolated ? 'CLUSTERDOWN' : result.isDiskFull ? 'OOM' : 'NOREPLICAS';
-      return { reply: error(`${code} ${result.reason}`), outcome: 'unavailable' };
+      return { reply: error(`${code} ${result.reason}`), outcome };
     }
     case 'unknown': {
       const { reason = `no majority responded in time (${SEE_RECOVERY})` } = result;
       return {
         reply: error(`ERR ${reason}; the write may be applied once or not at all`),
-        outcome: 'unknown',
+        outcome,
       };
     }
   }

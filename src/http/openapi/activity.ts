@@ -1,7 +1,5 @@
-/** The OpenAPI paths for the busiest counters, one counter's details, and the node's recent history. */
-import { DEFAULT_TOP, HISTORY_INTERVAL_MS, MAX_TOP, TOP_WINDOW_MS } from '../../limits.ts';
-import { BAD_READ, name } from './counters.ts';
-import { answer, errorResponse, NAME, object, query, READ, schema, TEXT, WITH_TOKEN } from './parts.ts';
+import { HISTORY_INTERVAL_MS, TOP_WINDOW_MS } from '../../limits.ts';
+import { errorResponse, NAME, object, schema, success, TEXT } from './parts.ts';
 
 const COUNT = { type: 'integer', minimum: 0 };
 const count = (description: string) => ({ ...COUNT, description });
@@ -22,20 +20,10 @@ const TOP = {
 
 const top = {
   operationId: 'top',
-  summary: 'List the hottest and the most rejected counters',
   description:
     'Covers the writes that this node received in the last minute, and only names that the token may read.',
-  parameters: [
-    query(
-      'limit',
-      'The maximum number of counters per list.',
-      { type: 'integer', minimum: 1, maximum: MAX_TOP, default: DEFAULT_TOP },
-      10,
-    ),
-  ],
   responses: {
-    ...WITH_TOKEN,
-    200: answer('Both lists, highest count first. The text format is also JSON.', {
+    200: success('Both lists, highest count first. The text format is also JSON.', {
       json: TOP,
       schema: object({
         node: {
@@ -56,11 +44,6 @@ const top = {
         },
       }),
     }),
-    400: errorResponse(
-      'bad-request',
-      'A parameter is malformed or unknown.',
-      `limit must be a number from 1 to ${MAX_TOP}; got "0"`,
-    ),
   },
 };
 
@@ -73,10 +56,8 @@ const HISTORY = {
 
 const history = {
   operationId: 'history',
-  summary: "Get the node's request counts for the last ten minutes",
   responses: {
-    ...WITH_TOKEN,
-    200: answer('One sample per interval, oldest first. The text format is also JSON.', {
+    200: success('One sample per interval, oldest first. The text format is also JSON.', {
       json: HISTORY,
       schema: object({
         intervalMs: COUNT,
@@ -121,11 +102,9 @@ const IF_KNOWN = {
 
 const details = {
   operationId: 'readDetails',
-  summary: "Read a counter's TTL, holds and limits",
   description: "A local read that reports the usage of each limit, without requiring the counter's limits.",
   responses: {
-    ...READ,
-    200: answer("This node's copy of the counter. The text format is also JSON.", {
+    200: success("This node's copy of the counter. The text format is also JSON.", {
       headers: [
         'Counter-Slot',
         'Counter-Consistency',
@@ -164,15 +143,10 @@ const details = {
         },
       }),
     }),
-    400: BAD_READ,
     503: errorResponse('unavailable', 'The node is not configured yet.', 'this node is not configured yet', {
       headers: ['Counter-Node?', 'Retry-After'],
     }),
   },
 };
 
-export const activityPaths = {
-  '/counter/{name}/details': { parameters: [name], get: details },
-  '/top': { get: top },
-  '/status/history': { get: history },
-};
+export const activityDocs = { details, top, history };

@@ -1,37 +1,12 @@
 /** What `?all` adds to the OpenAPI description of `POST /counters`. */
-import { MAX_ALL_OR_NOTHING, MAX_ALL_OR_NOTHING_BODY, MAX_KEY_BYTES } from '../../limits.ts';
-import { DURATION, errorResponse, TEXT } from './parts.ts';
+import { MAX_ALL_OR_NOTHING, MAX_ALL_OR_NOTHING_BODY } from '../../limits.ts';
+import { errorResponse } from './parts.ts';
 
 const description = `With \`all\`, the request adds to up to ${MAX_ALL_OR_NOTHING} counters with bounds and limits, all or nothing. No bound
 is exceeded. 200 means that all amounts are counted. 409 means that none is or ever will be, and that nothing is held.
 After a 520 or no response, **the cluster counts all amounts or none within ten seconds,** given a majority. A retry with the
 same Idempotency-Key tells which: it gets 200, or 409 \`request-aborted\`. This is not a transaction: a reader can see one counter
 change before another, and requests in flight near a limit can cause others to be rejected with \`contention\`.`;
-
-/** They have no `example`, so that tools don't fill them in next to the parameters of a batch. */
-const parameters = [
-  {
-    name: 'all',
-    in: 'query',
-    description: 'Makes the request all or nothing, with a JSON body. Takes no value.',
-    allowEmptyValue: true,
-    schema: TEXT,
-  },
-  {
-    name: 'hold',
-    in: 'query',
-    description:
-      'With `all`: places a hold with this ID on each counter instead of adding. 200 means that all are live. The ' +
-      'client commits, extends or voids each one separately. A retry after any of them has ended gets 409 and voids nothing.',
-    schema: { type: 'string', minLength: 1, maxLength: MAX_KEY_BYTES },
-  },
-  {
-    name: 'ttl',
-    in: 'query',
-    description: 'With `hold`: how long the holds last, from `1s` to `24h`. The default is `60s`.',
-    schema: { type: 'string', pattern: `^${DURATION}$` },
-  },
-];
 
 const counters =
   `With \`all\`: up to ${MAX_ALL_OR_NOTHING} counters with distinct names, amounts other than 0, and no \`saturate\`. With \`all\` in ` +
@@ -80,4 +55,4 @@ const responses = {
   ),
 };
 
-export const ALL_OR_NOTHING = { description, parameters, counters, responses };
+export const ALL_OR_NOTHING = { description, counters, responses };

@@ -1,9 +1,10 @@
-/** The OpenAPI paths for backups. */
+/** The OpenAPI descriptions of the routes for backups. */
+
 import * as z from 'zod';
 import { CounterRecord, EntryRecord, RESTORE_OUTCOMES } from '../../api/backup.ts';
 import { VERSION_NAMES } from '../../counter/version.ts';
 import { COUNTERS_PER_IMPORT, MAX_IMPORT_BODY, MAX_SNAPSHOTS } from '../../limits.ts';
-import { answer, errorResponse, headersOf, NAME, object, query, READ, TEXT, WITH_BODY } from './parts.ts';
+import { errorResponse, headersOf, NAME, object, success, TEXT } from './parts.ts';
 
 function schemaOf(record: z.ZodType) {
   const { $schema: _, ...schema } = z.toJSONSchema(record);
@@ -25,30 +26,15 @@ const EXAMPLE = `{"format":"quorate-backup","version":3,"createdAt":"2026-12-26T
 
 const exportBackup = {
   operationId: 'export',
-  summary: 'Stream a backup of all counters, idempotency keys and holds',
   description:
     'The response is a backup file, read from one linearizable snapshot. A response without the trailer was truncated.',
-  parameters: [
-    query(
-      'consistency',
-      "Set to `local` to export this node's own copy, which works without a majority.",
-      { enum: ['linearizable', 'local'], default: 'linearizable' },
-      'local',
-    ),
-  ],
   responses: {
-    ...READ,
     200: {
       description:
         'A header, one line per counter, one line per entry, and a trailer. The records are those that `POST /import` takes.',
       headers: headersOf(['Counter-Consistency', 'Counter-Unreachable?']),
       content: { 'application/x-ndjson': { schema: TEXT, example: EXAMPLE } },
     },
-    400: errorResponse(
-      'bad-request',
-      'A parameter is malformed or unknown.',
-      'consistency must be linearizable or local; got "none"',
-    ),
     503: errorResponse(
       'unavailable',
       `No majority is reachable, or the node is already running ${MAX_SNAPSHOTS} exports.`,
@@ -87,14 +73,12 @@ const importBody = {
 
 const importRecords = {
   operationId: 'import',
-  summary: 'Restore the records of a backup',
   description:
     'Creates each counter and each entry (an idempotency key or a hold) that does not exist, and skips the ' +
     'others. The import is not a transaction, but it is safe to retry on any node.',
   requestBody: importBody,
   responses: {
-    ...WITH_BODY,
-    200: answer(
+    200: success(
       'The outcome for each record. A skipped counter that differs from its record has `existing`.',
       {
         json: { counters: [{ name: 'apples', outcome: 'created' }], clientWrites: 0 },
@@ -139,7 +123,4 @@ const importRecords = {
   },
 };
 
-export const backupPaths = {
-  '/export': { get: exportBackup },
-  '/import': { post: importRecords },
-};
+export const backupDocs = { exportBackup, importRecords };

@@ -1,26 +1,7 @@
-/** The OpenAPI document for the HTTP API. spec/http/openapi.test.ts checks it against real responses. */
 import manifest from '../../../package.json' with { type: 'json' };
-import { activityPaths } from './activity.ts';
-import { backupPaths } from './backups.ts';
-import { counterPaths } from './counters.ts';
-import { gatewayPaths } from './gateway.ts';
-import { holdPaths } from './holds.ts';
-import { nodePaths } from './node.ts';
+import { SECTIONS } from '../routes/table.ts';
 import { RESPONSES, SCHEMAS } from './parts.ts';
-
-/** Puts the operations of these paths into one section of the API reference. */
-function tagged(tag: string, paths: Readonly<Record<string, object>>) {
-  const withTag = ([key, value]: [string, object]) => [
-    key,
-    key === 'parameters' ? value : { tags: [tag], ...value },
-  ];
-  return Object.fromEntries(
-    Object.entries(paths).map(([path, item]) => [
-      path,
-      Object.fromEntries(Object.entries(item).map(withTag)),
-    ]),
-  );
-}
+import { pathsOf } from './paths.ts';
 
 export const DOCUMENT = {
   openapi: '3.1.1',
@@ -37,20 +18,15 @@ Responses also have a plain-text form, in which an error is just its message. Th
 a preference, you get text from the operations that list a \`text/plain\` response, and for a request with a plain-text body.
 
 \`HEAD\` works wherever \`GET\` does, and \`OPTIONS\` lists a path's methods. Unsupported methods return 405, and unknown
-paths return 404.
+paths return 404. A query parameter that is unknown, repeated or malformed gets a 400, except that reads of a counter's value
+ignore cache busters.
 
 A request that is not valid HTTP changes nothing and gets a plain-text 400 without a \`Counter-Outcome\` header. A 417, a 431
 and a 408 for late headers are also always plain text.`,
     license: { name: 'Apache-2.0', identifier: 'Apache-2.0' },
   },
   servers: [{ url: '/' }],
-  paths: {
-    ...tagged('Counters', counterPaths),
-    ...tagged('Holds', holdPaths),
-    ...tagged('Gateways', gatewayPaths),
-    ...tagged('Backups', backupPaths),
-    ...tagged('Node', { ...nodePaths, ...activityPaths }),
-  },
+  paths: pathsOf(SECTIONS),
   // A token is required only if the node runs with `--tokens`.
   security: [{}, { token: [] }, { browser: [] }],
   components: {

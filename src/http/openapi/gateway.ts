@@ -1,21 +1,18 @@
-/** The OpenAPI path of the forward-auth endpoint. */
-import { LIMITS, name, SLOT } from './counters.ts';
-import { ALWAYS, answer, errorResponse, object, schema, TEXT } from './parts.ts';
+import type { Parameter } from '../query.ts';
+import type { RouteDocs } from '../route.ts';
+import { LIMITS, SLOT } from './counters.ts';
+import { errorResponse, object, schema, success, TEXT } from './parts.ts';
 
-const policy = {
+const policy = (parameters: readonly Parameter[]) => ({
   name: 'Quorate-Limit',
   in: 'header',
   required: true,
   description: `The policy, in the syntax of a query string. It requires \`limit\` or \`rate\`.
 
-- \`limit\`, \`zone\`, \`anchor\`, \`rate\` and \`burst\`: the same as in \`POST /counter/{name}\`.
-- \`key=HEADER\`: one counter per value of this header, named after its hash.
-- \`address=HEADER\`: one counter per IPv4 address or IPv6 /64, taken from the end of this header. With \`key\`, it applies to requests without one.
-- \`status=403\`: reject with 403 instead of 429, for nginx.
-- \`unavailable=allow\`: respond with 200 instead of 503 if the limit cannot be checked.`,
+${parameters.map(({ name, description }) => `- \`${name}\`: ${description}`).join('\n')}`,
   schema: TEXT,
   example: 'limit=100/1m&key=X-Api-Key',
-};
+});
 
 const token = {
   name: 'Quorate-Token',
@@ -28,16 +25,12 @@ const token = {
 
 const check = {
   operationId: 'checkLimit',
-  summary: 'Enforce a rate limit for a gateway',
   description:
     'The forward-auth endpoint for nginx, Caddy, Traefik and Envoy. Adds 1 to the counter if its limits allow it. ' +
     'Every method has this effect, and further path segments, the query, the body and `Idempotency-Key` are ignored. ' +
     'The counter expires once it is idle and its limits have reset.',
-  security: [{}],
-  parameters: [policy, token],
   responses: {
-    ...ALWAYS,
-    200: answer('Forward the request. It was counted, or `unavailable=allow` admitted it unchecked.', {
+    200: success('Forward the request. It was counted, or `unavailable=allow` admitted it unchecked.', {
       headers: [
         'Counter-Outcome',
         'Counter-Slot?',
@@ -86,4 +79,7 @@ const check = {
   },
 };
 
-export const gatewayPaths = { '/gateway/{name}': { parameters: [name], get: check } };
+/** `parameters` are those of Quorate-Limit. */
+export function gatewayDocs(parameters: readonly Parameter[]): RouteDocs {
+  return { ...check, parameters: [policy(parameters), token] };
+}

@@ -1,51 +1,6 @@
-/** The OpenAPI paths for holds. */
-
 import { HOLD_STATUSES } from '../../counter/result.ts';
-import { DEFAULT_HOLD_TTL_MS, MAX_HOLD_TTL_MS, MAX_KEY_BYTES, MIN_HOLD_TTL_MS } from '../../limits.ts';
-import { spanOf } from '../parameters.ts';
-import {
-  BAD_READ,
-  bounds,
-  idempotencyTtl,
-  integerBody,
-  LIMITS,
-  name,
-  SLOT,
-  WRITE_ERRORS,
-} from './counters.ts';
-import {
-  answer,
-  DIGITS,
-  DURATION,
-  errorResponse,
-  fieldsOf,
-  flag,
-  type Header,
-  query,
-  READ,
-  schema,
-  TEXT,
-  WITH_BODY,
-} from './parts.ts';
-
-const id = {
-  name: 'id',
-  in: 'path',
-  required: true,
-  description:
-    `The hold's ID, which the client chooses: 1 to ${MAX_KEY_BYTES} bytes of UTF-8, percent-encoded. It makes every ` +
-    'request for the hold safe to retry, so an `Idempotency-Key` is ignored.',
-  schema: { ...TEXT, minLength: 1, maxLength: MAX_KEY_BYTES },
-  example: 'job-7',
-};
-
-const ttl = query(
-  'ttl',
-  `The hold expires after this duration, from \`${spanOf(MIN_HOLD_TTL_MS)}\` to \`${spanOf(MAX_HOLD_TTL_MS)}\`. The ` +
-    'expiry is rounded up by less than a second or an eighth of the TTL, whichever is more.',
-  { type: 'string', pattern: `^${DURATION}$`, default: spanOf(DEFAULT_HOLD_TTL_MS) },
-  '60s',
-);
+import { idempotencyTtl, LIMITS, SLOT, WRITE_ERRORS } from './counters.ts';
+import { errorResponse, type Header, schema, success } from './parts.ts';
 
 const HEADERS: readonly Header[] = [
   'Counter-Slot',
@@ -66,7 +21,6 @@ function example(status: (typeof HOLD_STATUSES)[number]) {
 const FIELDS = { name: 'apples', value: '0', held: '0', id: 'job-7' };
 
 const ERRORS = {
-  ...WITH_BODY,
   400: WRITE_ERRORS[400],
   503: WRITE_ERRORS[503],
   520: errorResponse(
@@ -91,17 +45,15 @@ function ended(description: string, holdStatus: 'committed' | 'expired', ending:
 
 const place = {
   operationId: 'hold',
-  summary: 'Place a hold',
   description:
     'Reserves an amount until it is committed, is voided or expires. It is admitted like an increment, and until it ' +
     'ends, it counts toward the bounds of all other requests, and toward the limits that it was placed with. The amount ' +
     'must not be 0. A negative amount requires `min`, and allows neither `limit` nor `rate`. A retry succeeds as long as ' +
     'the hold is live.',
-  parameters: [...bounds, ttl, idempotencyTtl],
-  requestBody: integerBody(fieldsOf({ amount: DIGITS }, [...bounds, ttl]), { amount: 5 }),
+  parameters: [idempotencyTtl],
   responses: {
     ...ERRORS,
-    200: answer("The hold is live. The text is the counter's value, which doesn't include it.", {
+    200: success("The hold is live. The text is the counter's value, which doesn't include it.", {
       ...example('held'),
       headers: ['Counter-Outcome', ...HEADERS, 'Hold-TTL-Ms', 'Idempotent-Replayed?', ...LIMITS],
     }),
@@ -124,26 +76,20 @@ const place = {
   },
 };
 
-const force = flag('force', 'Counts the part that is not reserved even if it does not fit. Takes no value.', {
-  const: '',
-});
-
 const commit = {
   operationId: 'commitHold',
-  summary: 'Commit a hold',
   description:
     'Adds the amount to the counter and releases the hold. The part that a live hold reserves is never rejected. Any ' +
     "excess, or the whole amount if the hold has expired, must fit within the hold's bounds and limits.",
-  parameters: [force, idempotencyTtl],
+  parameters: [idempotencyTtl],
   requestBody: {
-    ...integerBody(fieldsOf({}, [force], { amount: DIGITS }), { amount: 5 }),
     description:
       'The amount to count, which may be 0 but must not have the opposite sign. `{}` commits the held amount, and so ' +
       'does an empty body, which gets a plain integer in response.',
   },
   responses: {
     ...ERRORS,
-    200: answer("The hold is committed, now or earlier. The text is the counter's value.", {
+    200: success("The hold is committed, now or earlier. The text is the counter's value.", {
       ...example('committed'),
       headers: ['Counter-Outcome', ...HEADERS, 'Idempotent-Replayed?'],
     }),
@@ -167,14 +113,13 @@ const commit = {
 
 const release = {
   operationId: 'voidHold',
-  summary: 'Void a hold',
   description:
     'Releases the hold without counting it. If there is no such hold, the ID gets the status `rejected`, so that a ' +
     'delayed request cannot place it.',
   parameters: [idempotencyTtl],
   responses: {
     ...ERRORS,
-    200: answer("The hold reserves nothing and will never count. The text is the counter's value.", {
+    200: success("The hold reserves nothing and will never count. The text is the counter's value.", {
       ...example('voided'),
       text: '0',
       headers: ['Counter-Outcome', ...HEADERS, 'Idempotent-Replayed?'],
@@ -185,17 +130,14 @@ const release = {
 
 const extend = {
   operationId: 'extendHold',
-  summary: 'Extend a hold',
   description: 'Moves the expiry of a live hold to `ttl` from now, if that is later.',
-  parameters: [ttl, idempotencyTtl],
+  parameters: [idempotencyTtl],
   requestBody: {
-    required: true,
     description: 'An empty body is accepted too, and gets a plain integer in response.',
-    content: { 'application/json': { schema: fieldsOf({}, [ttl]), example: {} } },
   },
   responses: {
     ...ERRORS,
-    200: answer("The hold is live. The text is the counter's value.", {
+    200: success("The hold is live. The text is the counter's value.", {
       ...example('held'),
       headers: ['Counter-Outcome', ...HEADERS, 'Hold-TTL-Ms'],
     }),
@@ -206,18 +148,15 @@ const extend = {
 
 const read = {
   operationId: 'readHold',
-  summary: 'Read a hold',
   description: 'Returns the status of the hold. The read is linearizable, and costs as much as a write.',
   responses: {
-    ...READ,
-    200: answer(
+    200: success(
       `The hold. As text, it is only the status: ${HOLD_STATUSES.map((status) => `\`${status}\``).join(', ')}.`,
       {
         ...example('held'),
         headers: [...HEADERS, 'Hold-TTL-Ms?'],
       },
     ),
-    400: BAD_READ,
     404: notFound('There is no such hold, or it is no longer remembered.', ['Counter-Held']),
     503: errorResponse(
       'unavailable',
@@ -228,8 +167,4 @@ const read = {
   },
 };
 
-export const holdPaths = {
-  '/counter/{name}/holds/{id}': { parameters: [name, id], put: place, get: read, delete: release },
-  '/counter/{name}/holds/{id}/commit': { parameters: [name, id], post: commit },
-  '/counter/{name}/holds/{id}/extend': { parameters: [name, id], post: extend },
-};
+export const holdDocs = { place, read, release, commit, extend };

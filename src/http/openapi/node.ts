@@ -1,28 +1,24 @@
-/** The OpenAPI paths for cluster administration, monitoring and API documentation. */
+/** The OpenAPI descriptions of the routes for cluster administration, monitoring and API documentation. */
+
 import manifest from '../../../package.json' with { type: 'json' };
 import { ERRORS, problemType } from '../../error-codes.ts';
 import { DEFAULT_MAX_ENTRIES, MAX_CONFIG_BODY, MAX_NODES, MAX_PENDING_SCAN } from '../../limits.ts';
 import { BOUNDS } from '../../observe/prometheus.ts';
 import {
-  ALWAYS,
-  answer,
   CONFIG as CONFIG_FIELDS,
   errorResponse,
   INTERNAL_ERROR,
   object,
   schema,
+  success,
   TEXT,
-  WITH_BODY,
-  WITH_TOKEN,
 } from './parts.ts';
 
 const NODES = ['10.0.0.1', '10.0.0.2', '10.0.0.3'];
 const ADDRESSES = { type: 'array', items: TEXT };
-const MONITORING = { ...WITH_TOKEN, ...INTERNAL_ERROR };
 
 const configure = {
   operationId: 'configure',
-  summary: 'Bootstrap the cluster or change its membership',
   description: 'Send this to any one node, and it notifies the others.',
   requestBody: {
     required: true,
@@ -57,8 +53,7 @@ const configure = {
     },
   },
   responses: {
-    ...WITH_BODY,
-    200: answer('The configuration is in effect, and all reachable nodes have all counters.', {
+    200: success('The configuration is in effect, and all reachable nodes have all counters.', {
       headers: ['Counter-Node'],
       json: { self: '10.0.0.1', changed: true, nodes: NODES },
       schema: object(
@@ -66,7 +61,7 @@ const configure = {
         { note: { ...TEXT, description: 'What happened to the nodes in `forget`.' } },
       ),
     }),
-    202: answer(
+    202: success(
       'The change is committed, but the state transfer is still in progress. Keep removed nodes running until it finishes.',
       {
         json: { reason: 'the state transfer is in progress', nodes: NODES },
@@ -111,10 +106,9 @@ const CONFIG = {
 
 const configuration = {
   operationId: 'configuration',
-  summary: 'Get the membership and state transfer progress',
   responses: {
-    ...MONITORING,
-    200: answer("This node's view of the configuration. The text format is also JSON.", {
+    ...INTERNAL_ERROR,
+    200: success("This node's view of the configuration. The text format is also JSON.", {
       json: CONFIG,
       schema: schema('Config'),
     }),
@@ -161,11 +155,10 @@ const STATUS = {
 
 const status = {
   operationId: 'status',
-  summary: 'Get the node status and statistics',
   description: 'Counts are cumulative since the node started.',
   responses: {
-    ...MONITORING,
-    200: answer('The status. The text format is also JSON.', {
+    ...INTERNAL_ERROR,
+    200: success('The status. The text format is also JSON.', {
       json: STATUS,
       schema: object(
         {
@@ -262,9 +255,8 @@ const status = {
 
 const metrics = {
   operationId: 'metrics',
-  summary: 'Get Prometheus metrics',
   responses: {
-    ...MONITORING,
+    ...INTERNAL_ERROR,
     200: {
       description: 'Prometheus text format, version 0.0.4.',
       content: { 'text/plain': { schema: TEXT } },
@@ -274,10 +266,8 @@ const metrics = {
 
 const live = {
   operationId: 'live',
-  summary: 'Liveness probe',
   responses: {
-    ...ALWAYS,
-    200: answer('The process is running.', {
+    200: success('The process is running.', {
       text: 'ok',
       json: { alive: true },
       schema: object({ alive: { const: true } }),
@@ -287,11 +277,9 @@ const live = {
 
 const ready = {
   operationId: 'ready',
-  summary: 'Readiness probe',
   responses: {
-    ...ALWAYS,
     ...INTERNAL_ERROR,
-    200: answer('The node can serve writes and linearizable reads.', {
+    200: success('The node can serve writes and linearizable reads.', {
       text: 'ready, 3 of 3 nodes can be reached\n',
       json: { ready: true, reason: 'ready, 3 of 3 nodes can be reached' },
       schema: object({ ready: { const: true }, reason: TEXT }),
@@ -306,9 +294,7 @@ const ready = {
 
 const openapi = {
   operationId: 'openapi',
-  summary: 'Get this document',
   responses: {
-    ...ALWAYS,
     200: {
       description: 'OpenAPI 3.1, always as JSON.',
       content: { 'application/json': { schema: { type: 'object' } } },
@@ -318,7 +304,6 @@ const openapi = {
 
 const explainProblem = {
   operationId: 'explainProblem',
-  summary: 'Describe an error code',
   description: 'The `type` of every problem response links here.',
   parameters: [
     {
@@ -330,8 +315,7 @@ const explainProblem = {
     },
   ],
   responses: {
-    ...ALWAYS,
-    200: answer('What the error means and how to resolve it.', {
+    200: success('What the error means and how to resolve it.', {
       text: `${ERRORS['out-of-bounds'].description}\n`,
       json: { type: problemType('out-of-bounds'), description: ERRORS['out-of-bounds'].description },
       schema: object({ type: TEXT, description: TEXT }),
@@ -340,12 +324,21 @@ const explainProblem = {
   },
 };
 
-export const nodePaths = {
-  '/config': { post: configure, get: configuration },
-  '/livez': { get: live },
-  '/readyz': { get: ready },
-  '/status': { get: status },
-  '/metrics': { get: metrics },
-  '/openapi.json': { get: openapi },
-  '/problems/{name}': { get: explainProblem },
+const reference = {
+  operationId: 'reference',
+  responses: {
+    200: { description: 'A page that renders this document.', content: { 'text/html': { schema: TEXT } } },
+  },
+};
+
+export const nodeDocs = {
+  configure,
+  configuration,
+  live,
+  ready,
+  status,
+  metrics,
+  reference,
+  openapi,
+  explainProblem,
 };

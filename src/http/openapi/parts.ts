@@ -1,5 +1,4 @@
-/** Shared parts of the OpenAPI document: headers, schemas and common responses. */
-
+import { OUTCOMES } from '../../api/outcome.ts';
 import { HOLD_STATUSES } from '../../counter/result.ts';
 import { ERROR_HEADER, ERRORS, type ErrorCode, problemType } from '../../error-codes.ts';
 import {
@@ -9,7 +8,8 @@ import {
   MAX_URL_BYTES,
   REQUEST_TIMEOUT_MS,
 } from '../../limits.ts';
-import { problem } from '../answer.ts';
+import type { Parameter } from '../query.ts';
+import { problem } from '../response.ts';
 
 type Json = Readonly<Record<string, unknown>>;
 
@@ -17,7 +17,6 @@ export const TEXT = { type: 'string' };
 const INTEGER = { type: 'string', pattern: '^-?[0-9]+$' };
 export const NAME = { type: 'string', minLength: 1, maxLength: MAX_NAME_BYTES };
 
-export const DURATION = '[1-9][0-9]{0,11}(ms|s|m|h|d)';
 const HOLD_STATUS = { enum: [...HOLD_STATUSES] };
 
 const CODES = Object.keys(ERRORS) as ErrorCode[];
@@ -36,7 +35,7 @@ const HEADERS = {
 - \`refused\`: rejected by a bound, a limit or the status of a hold. Nothing was changed.
 - \`not-counted\`: failed. Nothing was changed.
 - \`unknown\`: may or may not have been applied, but never more than once.`,
-    { enum: ['counted', 'recorded', 'refused', 'not-counted', 'unknown'] },
+    { enum: [...OUTCOMES] },
   ),
   'Counter-Slot': header(
     'An opaque token that orders the states of a counter. Compare tokens as strings: a later state has a ' +
@@ -140,7 +139,7 @@ export function textContent(example: string): Json {
 }
 
 /** Describes a successful response. */
-export function answer(
+export function success(
   description: string,
   { headers = [], text, json, schema, more = {} }: ResponseOptions,
 ): Json {
@@ -178,13 +177,9 @@ export function errorResponse(
   };
 }
 
-export function query(name: string, description: string, schema: Json, example: unknown): Json {
-  return { name, in: 'query', description, schema, example };
-}
-
-/** A query parameter that takes no value. */
-export function flag(name: string, description: string, schema: Json): Json {
-  return { name, in: 'query', description, allowEmptyValue: true, schema, example: '' };
+/** The schema of all values of a parameter. */
+export function schemaOfParameter({ schema, maxItems }: Parameter): Json {
+  return maxItems === undefined ? schema : { type: 'array', maxItems, items: schema };
 }
 
 /** An integer in a request. */
@@ -198,11 +193,11 @@ export const DIGITS = {
  * The schema of a JSON body that has these fields, plus one for each of the query `parameters`. It has no defaults,
  * because openapi-typescript makes a field with a default required.
  */
-export function fieldsOf(required: Json, parameters: readonly Json[], optional: Json = {}): Json {
-  const fields = parameters.map(({ name, description, schema, allowEmptyValue }) => {
-    const { default: _, ...type } = schema as Json;
-    const field = allowEmptyValue ? { type: 'boolean' } : fieldOf(type);
-    return [name, { ...field, description: `${description}`.replace(' Takes no value.', '') }];
+export function fieldsOf(required: Json, parameters: readonly Parameter[], optional: Json = {}): Json {
+  const fields = parameters.map((parameter) => {
+    const { name, description, isFlag } = parameter;
+    const { default: _, ...type } = schemaOfParameter(parameter);
+    return [name, { ...(isFlag ? { type: 'boolean' } : fieldOf(type)), description }];
   });
   return { ...object(required, { ...optional, ...Object.fromEntries(fields) }), additionalProperties: false };
 }
@@ -434,6 +429,12 @@ export function schema(name: keyof typeof SCHEMAS): Json {
 const EARLY = { headers: ['Counter-Outcome?'] } as const;
 
 export const RESPONSES = {
+  BadRequest: errorResponse(
+    'bad-request',
+    'The path is malformed, or a parameter is unknown, repeated or malformed. Nothing was changed.',
+    'unknown query parameter "node"; expected nodes; nothing was changed',
+    EARLY,
+  ),
   Unauthorized: errorResponse(
     'token-needed',
     'The node runs with `--tokens`, and the token is missing or invalid. Nothing was changed.',
@@ -490,21 +491,8 @@ export const RESPONSES = {
   ),
 };
 
-function response(name: keyof typeof RESPONSES): Json {
+export function sharedResponse(name: keyof typeof RESPONSES): Json {
   return { $ref: `#/components/responses/${name}` };
 }
 
-/** Responses that any request can get. */
-export const ALWAYS = {
-  408: response('RequestTimeout'),
-  414: response('PathTooLong'),
-  417: response('Expectation'),
-  431: response('HeadersTooLarge'),
-};
-export const INTERNAL_ERROR = { 500: response('InternalError') };
-/** The responses of a route that requires a token. */
-export const WITH_TOKEN = { ...ALWAYS, 401: response('Unauthorized') };
-/** The responses of a route that requires a specific permission. */
-export const WITH_PERMISSION = { ...WITH_TOKEN, 403: response('Forbidden') };
-export const WITH_BODY = { ...WITH_PERMISSION, 413: response('BodyTooLarge'), 415: response('Compressed') };
-export const READ = { ...WITH_PERMISSION, ...INTERNAL_ERROR };
+export const INTERNAL_ERROR = { 500: sharedResponse('InternalError') };

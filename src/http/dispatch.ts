@@ -1,0 +1,166 @@
+/** Checks a request against its route's record, and calls the handler. Koa and the fast path share these steps. */
+
+import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
+import type { Context } from 'koa';
+import { quote } from '../api/quote.ts';
+import { Client } from '../auth/access.ts';
+import { MAX_INCREMENT_BODY } from '../limits.ts';
+import { authorize } from './authenticator.ts';
+import { cached } from './cache.ts';
+import { invalid, type OnError, outcomeOfError, rejection, responseTo } from './errors.ts';
+import { digitsOf, isJson, parseObject, writeFormat } from './json.ts';
+import { type Arguments, NO_ARGUMENTS, parseQuery } from './query.ts';
+import { defaultTo, type Form, type HttpResponse, type Respond, withOutcome } from './response.ts';
+import { type App, type Call, type FastRoute, isWrite, type RawRequest, type Route } from './route.ts';
+import { matchOf } from './router.ts';
+import { hasKey, rejectRepeatedKeys } from './routes/keys.ts';
+import { decodeName, isCounterPath, isRead, splitTarget, type Target, targetOf } from './target.ts';
+import { readBody } from './wire/body.ts';
+
+/** A request's credentials for this node. In a gateway's request, the Authorization header is the end user's. */
+export function authorizationOf(route: Route | undefined, headers: IncomingHttpHeaders): string | undefined {
+  return route?.isForwarded ? `Bearer ${headers['quorate-token'] ?? ''}` : headers.authorization;
+}
+
+/** The client of a public route. */
+const NOBODY = new Client('nobody', { read: [], add: [], admin: false });
+
+function authenticate({ authenticator }: App, route: Route, headers: IncomingHttpHeaders): Client {
+  if (route.permission === 'public') return NOBODY;
+  const authorization = authorizationOf(route, headers);
+  // A gateway would pass on a 401 as a request for the end user's password.
+  if (route.isForwarded && authenticator.requiresToken && authenticator.tokenIn(authorization ?? '') === null)
+    throw rejection('not-allowed', 'the gateway must send a valid token in the Quorate-Token header');
+  const client = authenticator.clientOf(authorization, !isWrite(route));
+  if (route.permission === 'admin' && !client.may('admin', ''))
+    throw rejection('not-allowed', `this requires an admin token, which ${quote(client.name)} is not`);
+  return client;
+}
+
+const queryParsers = new Map<Route, (query: string) => Arguments>();
+
+function argumentsOf(route: Route, query: string): Arguments {
+  if (query === '') return NO_ARGUMENTS;
+  const { parameters = [], ignores } = route;
+  // A cache buster is different every time.
+  if (ignores !== undefined) return parseQuery(query, parameters, ignores);
+  let parse = queryParsers.get(route);
+  if (parse === undefined) {
+    parse = cached((text) => parseQuery(text, parameters));
+    queryParsers.set(route, parse);
+  }
+  return parse(query);
+}
+
+/** Throws an HttpProblem if the request is invalid or not allowed. */
+function callOf(app: App, client: Client, raw: RawRequest): Call {
+  const { route, segments, query, body } = raw;
+  const { permission, scope } = route;
+  const name = segments[0] === undefined ? '' : decodeName(segments[0]);
+  const args = argumentsOf(route, query);
+  if ((permission === 'read' || permission === 'add') && scope !== 'handler')
+    authorize(client, permission, scope === undefined ? name : (args.get(scope) ?? ''));
+  return { app, client, raw, name, args, body, field: undefined };
+}
+
+/** Both spellings of a request follow the same rules, so they produce the same operation and idempotency digest. */
+function withJsonBody({ app, client, raw, name, args }: Call, { integer, parameters = [] }: FastRoute): Call {
+  const field = integer?.field;
+  const format = writeFormat(field === undefined ? '{}' : `{"${field}": 5}`);
+  const json = parseObject('the body', Buffer.from(raw.body, 'latin1').toString(), format);
+  const all = args.withFields(json, parameters, field === undefined ? [] : [field]);
+  const isAbsent = field === undefined || (integer?.isOptional && json[field] === undefined);
+  return { app, client, raw, name, args: all, body: isAbsent ? '' : digitsOf(field, json[field]), field };
+}
+
+function serve(app: App, client: Client, raw: RawRequest<FastRoute>, done: Respond): void {
+  const { route, body } = raw;
+  const call = callOf(app, client, raw);
+  if (isJson(body)) route.serve(withJsonBody(call, route), done);
+  else if (body === '' || route.integer !== undefined) route.serve(call, done);
+  // A client that means to subtract an amount with DELETE would lose the whole value.
+  else throw invalid(`the body must be empty; got ${quote(body)}`);
+}
+
+/** The form of the response for a client without a preference. */
+export function defaultFormOf({ route, body }: RawRequest): Form {
+  return route.form ?? (isJson(body) ? 'json' : 'text');
+}
+
+/** Serves a request of the fast path. Never throws. */
+export function dispatchFast(app: App, raw: RawRequest<FastRoute>, done: Respond, onError: OnError): void {
+  const { route, query } = raw;
+  const { headers } = raw.fields;
+  try {
+    serve(app, authenticate(app, route, headers), raw, done);
+  } catch (error) {
+    done(failedRequest(error, { route, method: route.method, path: route.path, query, headers }, onError));
+  }
+}
+
+const NO_BODY = Buffer.alloc(0);
+
+/** Serves a request of Koa. Resolves to null if the handler has responded itself. */
+export async function dispatch(
+  app: App,
+  { route, segments }: Pick<RawRequest, 'route' | 'segments'>,
+  ctx: Context,
+  bodyTimeoutMs: number,
+): Promise<HttpResponse | null> {
+  const { req } = ctx;
+  const { headers } = req;
+  // An end user's URL may be longer than `targetOf` allows.
+  const query = route.isForwarded ? '' : targetOf(ctx.url).query;
+  const fields = { headers, valuesOf: (name: string) => req.headersDistinct[name] ?? [] };
+  if (route.form !== undefined) defaultTo(ctx, route.form);
+  const client = authenticate(app, route, headers);
+  if (route.method !== 'GET') rejectRepeatedKeys(fields);
+  if ('handle' in route) {
+    const call = callOf(app, client, { route, segments, query, fields, body: '' });
+    if (route.maxBody === undefined) return route.handle(call, ctx, NO_BODY);
+    const body = await readBody(ctx, route.maxBody(call.args), bodyTimeoutMs);
+    // The token may have been revoked while the body was arriving.
+    authenticate(app, route, headers);
+    return route.handle(call, ctx, body);
+  }
+  const raw = { route, segments, query, fields, body: '' };
+  if (route.method !== 'GET') {
+    // A client that waits for 100 Continue learns about a bad name before it sends the body.
+    if (segments[0] !== undefined) decodeName(segments[0]);
+    rejectPreconditions(headers);
+    raw.body = (await readBody(ctx, MAX_INCREMENT_BODY, bodyTimeoutMs)).toString('latin1');
+    defaultTo(ctx, defaultFormOf(raw));
+  }
+  return new Promise((done) => serve(app, authenticate(app, route, headers), raw, done));
+}
+
+const PRECONDITIONS = ['if-match', 'if-none-match', 'if-unmodified-since'];
+
+/** Ignoring a precondition would overwrite the very value that the client wants to protect (RFC 9110, section 13.1). */
+function rejectPreconditions(headers: IncomingHttpHeaders): void {
+  const header = PRECONDITIONS.find((name) => name in headers);
+  if (header !== undefined) throw invalid(`the ${header} header is not supported`);
+}
+
+interface Head extends Target {
+  readonly route: Route | undefined;
+  readonly method: string | undefined;
+  readonly headers: IncomingHttpHeaders;
+  /** Set if the handler has found a hold's ID in the body. */
+  readonly isKeyed?: boolean;
+}
+
+export function headOf(request: IncomingMessage): Head {
+  const { method, headers, url = '' } = request;
+  return { route: matchOf(request)?.route, method, headers, ...splitTarget(url) };
+}
+
+/** The response to a request that ended with a thrown error. It has an outcome if the request was a write to a counter. */
+export function failedRequest(error: unknown, head: Head, onError: OnError): HttpResponse {
+  const { route, method, path, query, headers } = head;
+  const reads = route === undefined ? isRead(method) : !isWrite(route);
+  const response = responseTo(error, reads, onError);
+  if (reads || !isCounterPath(path)) return response;
+  const isKeyed = head.isKeyed || hasKey(headers) || route?.isKeyed?.(query) === true;
+  return withOutcome(response, outcomeOfError(error, isKeyed));
+}

@@ -1,0 +1,195 @@
+/** `POST /counters?all`, which adds to several counters or places a hold on each, all or nothing. */
+
+import { randomUUID } from 'node:crypto';
+import type { IncomingHttpHeaders } from 'node:http';
+import type { AllOrNothingRequest, AllOrNothingResult, Part, PartResult } from '../../api/execute.ts';
+import { holdKey, type KeyName, plainKey } from '../../api/keys.ts';
+import { isReplay, promisedOutcome } from '../../api/outcome.ts';
+import { quote } from '../../api/quote.ts';
+import { admit } from '../../counter/bounds.ts';
+import { GET_HOLD } from '../../counter/ops/get-hold.ts';
+import type { Rejected } from '../../counter/result.ts';
+import { V1_1 } from '../../counter/version.ts';
+import { GENERATED_KEY_RETENTION_MS, MAX_ALL_OR_NOTHING } from '../../limits.ts';
+import { authorize } from '../authenticator.ts';
+import { invalid, within } from '../errors.ts';
+import type { Arguments } from '../query.ts';
+import { type HttpResponse, problem, withOutcome } from '../response.ts';
+import type { Call } from '../route.ts';
+import { batchItemOf, countersOf } from './batch-items.ts';
+import { holdResponse } from './holds.ts';
+import { hasKey, keyOf, keyProblem, keyTextOf, rejectedEarlier, replayed, retentionOf } from './keys.ts';
+import {
+  BOUND_PARAMETERS,
+  boundsOf,
+  checkHoldAmount,
+  EXPIRE,
+  HOLD_ID,
+  HOLD_TTL,
+  holdTtlOf,
+  integer,
+} from './parameters.ts';
+import { allowanceOf, rejectionResponse } from './quotas.ts';
+import { failureResponse, heldOf, type NodeInfo, operationResponse } from './values.ts';
+
+/** Validates the whole request and checks every permission before it touches any counter. */
+export async function serveAllOrNothing(
+  { app, client, raw }: Call,
+  args: Arguments,
+  counters: unknown,
+): Promise<HttpResponse> {
+  const { service } = app;
+  const { headers } = raw.fields;
+  if (args.has(EXPIRE)) throw invalid('with all, expire belongs to each counter in the body');
+  const id = args.get(HOLD_ID);
+  if (id === null && args.has(HOLD_TTL)) throw invalid('ttl requires hold, like ?all&hold=cart-7&ttl=60s');
+  const holdTtl = id === null ? null : holdTtlOf(args);
+  const key = id === null ? requestKeyOf(headers, service) : holdKey(id, retentionOf(headers, service));
+  const parts = partsOf(counters, service.now);
+  const canRetry = id !== null || hasKey(headers);
+  for (const { name } of parts) authorize(client, 'add', name);
+  const request: AllOrNothingRequest = {
+    type: 'all or nothing',
+    parts,
+    key,
+    holdTtl,
+    isKeyGenerated: !canRetry,
+  };
+  const result = await new Promise<AllOrNothingResult>((done) => client.limit(app)(request, done));
+  const response = responseOf(result, { id, canRetry }, service);
+  return withOutcome(
+    canRetry && isReplay(result) ? replayed(response) : response,
+    promisedOutcome(result, canRetry),
+  );
+}
+
+/** The key is never a sequence, whose next number would replace decisions that a coordinator may still need. */
+function requestKeyOf(headers: IncomingHttpHeaders, node: NodeInfo): KeyName {
+  const text = keyTextOf(headers);
+  if (text !== null) return plainKey(text, retentionOf(headers, node));
+  // This rejects an Idempotency-TTL without a key.
+  keyOf(headers, node);
+  return plainKey(randomUUID(), Math.min(GENERATED_KEY_RETENTION_MS, node.keyRetention));
+}
+
+function partsOf(counters: unknown, now: number): Part[] {
+  const names = new Set<string>();
+  return countersOf(counters, MAX_ALL_OR_NOTHING).map((counter, at) =>
+    within(
+      () => `counters[${at}]`,
+      () => {
+        const part = partOf(counter, now);
+        if (names.has(part.name)) throw invalid(`the name ${quote(part.name)} appears twice`);
+        names.add(part.name);
+        return part;
+      },
+    ),
+  );
+}
+
+/** A counter follows exactly the rules of a single hold. */
+function partOf(json: unknown, now: number): Part {
+  const item = batchItemOf(json, BOUND_PARAMETERS);
+  const amount = integer(item.amount, 'amount');
+  const bounds = boundsOf(item.args, { now });
+  checkHoldAmount('amount', amount, bounds);
+  return { name: item.name, amount, ...bounds };
+}
+
+interface Identity {
+  /** The ID of the holds, or null if the node commits them. */
+  readonly id: string | null;
+  /** False if the node generated the key. */
+  readonly canRetry: boolean;
+}
+
+function responseOf(result: AllOrNothingResult, identity: Identity, node: NodeInfo): HttpResponse {
+  switch (result.type) {
+    case 'all':
+      return successResponse(result.results, identity, node);
+    case 'none':
+      return rejectedResponse(result.cause, identity, node);
+    case 'ended':
+      return holdResponseOf(result.cause, identity.id as string, node);
+    case 'unfinished':
+      return unfinishedResponse(result, identity, node);
+    case 'too many keys':
+      return keyProblem(result.type, node.keyTime);
+    case 'unavailable':
+      return failureResponse(node.self, result);
+  }
+}
+
+function successResponse(results: readonly PartResult[], { id }: Identity, node: NodeInfo): HttpResponse {
+  const counters = results.map((one) => {
+    const { part, result, vote, time } = one;
+    const { json } =
+      id === null
+        ? operationResponse(part.name, node.self, result.value, vote, time)
+        : holdResponseOf(one, id, node);
+    return { ...json, ...allowanceOf(part, result.value, time)?.json };
+  });
+  return {
+    status: 200,
+    headers: { 'Counter-Node': node.self ?? '' },
+    text: results
+      .map(({ part, result }) => `${encodeURIComponent(part.name)} ${result.value.total}\n`)
+      .join(''),
+    json: { counters },
+  };
+}
+
+/** Describes one counter's hold as a lookup would. */
+function holdResponseOf(reply: PartResult, id: string, node: NodeInfo): HttpResponse {
+  const response = holdResponse({ name: reply.part.name, id }, node, GET_HOLD, { type: 'applied', ...reply });
+  return reply.result.type === 'counted' ? response : blaming(reply.part.name, response);
+}
+
+const ABORTED =
+  'the cluster aborted this request, so nothing was counted; send it again with a new Idempotency-Key';
+
+function rejectedResponse(cause: PartResult, { id }: Identity, node: NodeInfo): HttpResponse {
+  const { part, time } = cause;
+  const { name } = part;
+  const result = cause.result as Rejected;
+  const isEnded = result.type === 'hold ended';
+  if (id !== null && (isEnded || result.type === 'hold mismatch')) return holdResponseOf(cause, id, node);
+  if (result.type === 'hold mismatch') return blaming(name, keyProblem('reused', node.keyTime));
+  if (isEnded)
+    return problem(
+      'request-aborted',
+      ABORTED,
+      {},
+      { name, value: `${result.value.total}`, held: heldOf(result.value) },
+    );
+  if (result.type !== 'out of bounds') return blaming(name, rejectionResponse(name, part, result, time));
+  // A stored decision doesn't have its reason, so a retry explains it by the current value, if that still rejects the amount.
+  const current = admit(result.value, part.amount, part, time, node.clusterVersion);
+  if (current.type !== 'admitted')
+    return blaming(name, rejectionResponse(name, part, { ...result, type: current.type }, time));
+  const key = id === null ? 'Idempotency-Key' : 'hold ID';
+  return blaming(name, rejectedEarlier(rejectionResponse(name, part, result, time), key));
+}
+
+/** Says which counter caused the error. */
+function blaming(name: string, response: HttpResponse): HttpResponse {
+  const detail = `counter ${quote(name)}: ${response.json.detail}`;
+  return { ...response, text: `${detail}\n`, json: { ...response.json, detail, name } };
+}
+
+function unfinishedResponse(
+  { name, isStuck }: AllOrNothingResult & { readonly type: 'unfinished' },
+  { id, canRetry }: Identity,
+  { clusterVersion }: NodeInfo,
+): HttpResponse {
+  const cause = isStuck ? 'lost its hold, and the amount no longer fits' : 'did not confirm in time';
+  const state = id === null ? 'some amounts may be counted and others held' : 'some holds may be placed';
+  const retry = `retry with the same ${id === null ? 'Idempotency-Key' : 'hold ID'}`;
+  let advice = canRetry
+    ? `${retry} to end in all or none`
+    : 'without an Idempotency-Key, the request cannot be completed';
+  if (isStuck) advice = 'a retry cannot complete the request';
+  else if (id === null && clusterVersion >= V1_1)
+    advice = `the cluster will count all or none${canRetry ? `; ${retry} to learn which` : ''}`;
+  return problem('outcome-unknown', `counter ${quote(name)} ${cause}, so ${state}; ${advice}`, {}, { name });
+}

@@ -1,0 +1,224 @@
+/** Exports a backup, and imports its records. */
+
+import { pipeline } from 'node:stream/promises';
+import type { Context } from 'koa';
+import * as z from 'zod';
+import {
+  arrayOfAtMost,
+  CounterRecord,
+  describeIssue,
+  EntryRecord,
+  jsonLine,
+  Time,
+  versionFor,
+} from '../../api/backup.ts';
+import { writeBackup } from '../../api/backup-file.ts';
+import type { Export, Result } from '../../api/execute.ts';
+import { quote } from '../../api/quote.ts';
+import { type Restored, restoreCounter, restoreEntry } from '../../api/restore.ts';
+import type { Api, NodeService } from '../../api/service.ts';
+import { VERSION_NAMES } from '../../counter/version.ts';
+import {
+  COUNTERS_PER_IMPORT,
+  MAX_CLOCK_SKEW_MS,
+  MAX_IMPORT_BODY,
+  MAX_SNAPSHOT_AGE_MS,
+  MAX_WINDOW_MS,
+} from '../../limits.ts';
+import { badRequest, invalid } from '../errors.ts';
+import { expecting, type JsonFormat, parseObject } from '../json.ts';
+import { backupDocs } from '../openapi/backups.ts';
+import { choice } from '../query.ts';
+import { type HttpResponse, problem } from '../response.ts';
+import { type Call, perApp, type Route } from '../route.ts';
+import { textOf } from '../wire/body.ts';
+import { RoundRobin } from './round-robin.ts';
+import { unavailableResponse } from './values.ts';
+
+const CONSISTENCY = choice(
+  'consistency',
+  ['linearizable', 'local'],
+  "Set to `local` to export this node's own copy, which works without a majority.",
+);
+
+export const backupRoutes: readonly Route[] = [
+  {
+    method: 'GET',
+    path: '/export',
+    summary: 'Stream a backup of all counters, idempotency keys and holds',
+    permission: 'read',
+    parameters: [CONSISTENCY],
+    docs: backupDocs.exportBackup,
+    handle: serveExport,
+  },
+  {
+    method: 'POST',
+    path: '/import',
+    summary: 'Restore the records of a backup',
+    permission: 'admin',
+    maxBody: () => MAX_IMPORT_BODY,
+    docs: backupDocs.importRecords,
+    handle: serveImport,
+  },
+];
+
+const Import = z
+  .strictObject({
+    counters: arrayOfAtMost(COUNTERS_PER_IMPORT, CounterRecord).optional(),
+    entries: arrayOfAtMost(COUNTERS_PER_IMPORT, EntryRecord).optional(),
+    horizon: Time.optional(),
+    clusterVersion: z.enum(VERSION_NAMES).optional(),
+    overwrite: z.boolean().default(false),
+  })
+  .refine(
+    ({ counters, entries, horizon }) => (counters ?? entries ?? horizon) !== undefined,
+    'counters, entries or horizon is required',
+  );
+type Import = z.infer<typeof Import>;
+
+const FORMAT: JsonFormat = {
+  example: '{"counters": [{"name": "apples", "value": "5"}]}',
+  // Even the densest records have fewer.
+  maxTokens: MAX_IMPORT_BODY / 2,
+  isExact: (field) => field === 'value',
+};
+const EXPECTED = expecting(FORMAT.example);
+
+function parseImport(body: Buffer, service: NodeService): Import {
+  const { data: request, error } = Import.safeParse(parseObject('the body', textOf(body, EXPECTED), FORMAT));
+  if (request === undefined) throw invalid(`${describeIssue(error)}; ${EXPECTED}`);
+  const { counters = [], entries = [] } = request;
+  rejectDuplicates(
+    'counters',
+    'name',
+    counters.map(({ name }) => name),
+  );
+  rejectDuplicates(
+    'entries',
+    'id',
+    entries.map(({ name, id }) => `${id} of ${name}`),
+  );
+  checkHorizon(request, service);
+  return request;
+}
+
+function rejectDuplicates(list: string, field: string, keys: readonly string[]): void {
+  const seen = new Set<string>();
+  for (const [at, key] of keys.entries()) {
+    if (seen.has(key))
+      throw badRequest(`${list}.${at}.${field}: ${quote(key)} is a duplicate; nothing was changed`);
+    seen.add(key);
+  }
+}
+
+/** A horizon never decreases, and one in the future makes the keys that the cluster already has expire early. */
+function checkHorizon({ horizon = 0, overwrite }: Import, service: NodeService): void {
+  if (horizon <= service.keyTime + 2 * MAX_CLOCK_SKEW_MS) return;
+  if (horizon > service.now + MAX_WINDOW_MS)
+    throw badRequest("horizon: it is more than ten years ahead of the cluster's time; nothing was changed");
+  if (overwrite || service.stats().keys.stored === 0) return;
+  throw badRequest(
+    "horizon: it is ahead of the cluster's time, so the cluster would forget its own idempotency keys and holds " +
+      'early; check the clocks, or restore with overwrite; nothing was changed',
+  );
+}
+
+/** Null if every node can store the request's records. */
+function versionProblem(
+  { counters = [], entries = [], clusterVersion = '1.0' }: Import,
+  service: NodeService,
+): HttpResponse | null {
+  const needed = Math.max(
+    VERSION_NAMES.indexOf(clusterVersion),
+    ...[...counters, ...entries].map(versionFor),
+  );
+  if (needed <= service.clusterVersion) return null;
+  const detail =
+    `the backup needs cluster version ${VERSION_NAMES[needed]}, but the cluster is at ` +
+    `${VERSION_NAMES[service.clusterVersion]} until all of its nodes are upgraded; nothing was changed`;
+  return problem('unavailable', detail, { 'Retry-After': '1' });
+}
+
+async function importRecords(
+  api: Api,
+  { counters, entries, horizon, overwrite }: Import,
+): Promise<HttpResponse> {
+  const stored =
+    horizon === undefined
+      ? null
+      : await new Promise<Result<'horizon'>>((done) => api.execute({ type: 'horizon', horizon }, done));
+  if (stored?.type === 'unavailable') return unavailableResponse(stored, {});
+  const [ofCounters, ofEntries] = await Promise.all([
+    Promise.all((counters ?? []).map((record) => restoreCounter(api, record, overwrite))),
+    Promise.all((entries ?? []).map((record) => restoreEntry(api, record, overwrite))),
+  ]);
+  const lists = {
+    ...(counters && { counters: ofCounters.map(withoutReason) }),
+    ...(entries && { entries: ofEntries.map(withoutReason) }),
+  };
+  const results = [...ofCounters, ...ofEntries];
+  const writes = stored === null ? [] : [{ clientWrites: stored.clientWrites }];
+  const text = [...results, ...writes].map(jsonLine).join('');
+  return failureOf(results, lists) ?? { status: 200, headers: {}, text, json: { ...lists, ...writes[0] } };
+}
+
+function withoutReason({ reason: _, isDiskFull: __, ...result }: Restored) {
+  return result;
+}
+
+/** Null if every record is settled. An error still has the result of each, so that a client can retry the rest. */
+function failureOf(results: readonly Restored[], lists: Record<string, unknown>): HttpResponse | null {
+  const failed = results.filter(({ outcome }) => outcome === 'unavailable' || outcome === 'unknown');
+  if (failed.length === 0) return null;
+  const reason =
+    failed.find((result) => result.reason !== undefined)?.reason ?? 'timed out waiting for a majority';
+  const code = failed.every(({ isDiskFull }) => isDiskFull) ? 'disk-full' : 'unavailable';
+  if (!results.some(({ outcome }) => ['created', 'overwritten', 'unknown'].includes(outcome)))
+    return problem(code, reason, { 'Retry-After': '1' }, lists);
+  const detail = `${failed.length} of ${results.length} records may not have been restored, so retry the request: ${reason}`;
+  return problem('outcome-unknown', detail, {}, lists);
+}
+
+/** An error after the headers aborts the connection, so the client gets no trailer. */
+async function streamBackup(ctx: Context, backup: Export, file: AsyncIterable<string>, consistency: string) {
+  const { res: response } = ctx;
+  const { unresponsive } = backup;
+  ctx.respond = false;
+  response.writeHead(200, {
+    'Content-Type': 'application/x-ndjson',
+    'Cache-Control': 'no-store',
+    'Counter-Consistency': consistency,
+    ...(unresponsive.length > 0 && { 'Counter-Unreachable': unresponsive.join(', ') }),
+  });
+  if (ctx.method === 'HEAD' || response.destroyed) return void response.end();
+  const deadline = setTimeout(() => response.destroy(), MAX_SNAPSHOT_AGE_MS);
+  await pipeline(file, response)
+    .catch((error: unknown) => ctx.app.emit('error', error))
+    .finally(() => clearTimeout(deadline));
+}
+
+const exportTurns = perApp(() => new RoundRobin());
+const importTurns = perApp(() => new RoundRobin());
+
+async function serveExport({ app, client, args }: Call, ctx: Context): Promise<HttpResponse | null> {
+  const consistency = args.get(CONSISTENCY) ?? 'linearizable';
+  await exportTurns(app).next(ctx.req.socket);
+  const request = { type: 'export', isLocal: consistency === 'local' } as const;
+  const result = await new Promise<Result<'export'>>((resolve) => client.limit(app)(request, resolve));
+  if (result.type === 'unavailable') return unavailableResponse(result, {});
+  const nextTurn = async () => {
+    await exportTurns(app).next();
+    // A token can be revoked while its export is running.
+    if (!client.may('read', '')) ctx.res.destroy();
+  };
+  const file = writeBackup({ consistency, source: app.service.self ?? 'unconfigured' }, result, nextTurn);
+  await streamBackup(ctx, result, file, consistency).finally(() => result.close());
+  return null;
+}
+
+async function serveImport({ app, client }: Call, ctx: Context, body: Buffer): Promise<HttpResponse> {
+  const { service } = app;
+  await importTurns(app).next(ctx.req.socket);
+  const request = parseImport(body, service);
+  return versionProblem(request, service) ?? importRecords({ service, execute: client.limit(app) }, request);
+}

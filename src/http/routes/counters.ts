@@ -1,0 +1,212 @@
+/** The routes that write and read a single counter. */
+
+import type { Context } from 'koa';
+import { promisedOutcome } from '../../api/outcome.ts';
+import type { Operation } from '../../counter/operation.ts';
+import { DELETE } from '../../counter/ops/delete.ts';
+import type { SetValue } from '../../counter/ops/set.ts';
+import { MAX_WINDOW_MS } from '../../limits.ts';
+import { invalid } from '../errors.ts';
+import { counterDocs } from '../openapi/counters.ts';
+import { choice, type Parameter } from '../query.ts';
+import { type HttpResponse, type Respond, withOutcome } from '../response.ts';
+import type { Call, Route } from '../route.ts';
+import { keyOf } from './keys.ts';
+import {
+  addOperationOf,
+  addResponse,
+  deleteResponse,
+  NO_CONDITIONS,
+  operationRequest,
+  type Presenter,
+  setResponse,
+  sumResponse,
+  writeResponse,
+} from './operations.ts';
+import {
+  ADD_PARAMETERS,
+  bodyInteger,
+  DURATION_SCHEMA,
+  duration,
+  INTEGER_SCHEMA,
+  integer,
+  parseAmount,
+  spanOf,
+} from './parameters.ts';
+import { quotaResponse } from './quotas.ts';
+import { failureResponse, localReadResponse, readResponse } from './values.ts';
+import { EVENT_STREAM, watch } from './watch.ts';
+
+const TTL: Parameter<number> = {
+  name: 'ttl',
+  parse: duration,
+  description: `The counter expires after this duration, at most \`${spanOf(MAX_WINDOW_MS)}\`. Without it, the counter never expires.`,
+  schema: DURATION_SCHEMA,
+  example: '60s',
+};
+
+const IF_EQUAL: Parameter<bigint> = {
+  name: 'ifeq',
+  parse: integer,
+  description:
+    'Compare-and-set: set the counter only if its value equals this integer. A counter that does not exist has the value 0.',
+  schema: INTEGER_SCHEMA,
+  example: '0',
+};
+
+const NODES = choice(
+  'nodes',
+  ['all'],
+  'Set to `all` to require a reply from every node instead of a majority.',
+);
+
+/** A parameter like `_=1700000000` is harmless, but one that asks for a stronger read must not silently get a weaker one. */
+function isCacheBuster(name: string, value: string): boolean {
+  return !/^\W*(?:node|consisten|lineariz|quorum|all$)/i.test(name) && !/^all$/i.test(value);
+}
+
+function localReads(path: string, operationId: string): Route[] {
+  const shared = { method: 'GET', path, permission: 'read', ignores: isCacheBuster } as const;
+  return [
+    // OpenAPI describes the stream as another media type of the plain read.
+    { ...shared, summary: 'Watch a counter', accepts: EVENT_STREAM, docs: 'unlisted', handle: startWatch },
+    {
+      ...shared,
+      summary: 'Read a counter locally',
+      lane: () => 'local read',
+      docs: counterDocs.read(operationId),
+      serve: readLocally,
+    },
+  ];
+}
+
+export const counterRoutes: readonly Route[] = [
+  {
+    method: 'POST',
+    path: '/counter/{name}',
+    summary: 'Add to a counter',
+    permission: 'add',
+    parameters: ADD_PARAMETERS,
+    integer: { field: 'amount' },
+    lane: (query) => (query === '' ? 'increment' : 'operation'),
+    docs: counterDocs.add,
+    serve: add,
+  },
+  {
+    method: 'PUT',
+    path: '/counter/{name}',
+    summary: 'Set a counter',
+    permission: 'add',
+    parameters: [TTL, IF_EQUAL],
+    integer: { field: 'value' },
+    lane: () => 'operation',
+    docs: counterDocs.set,
+    serve: (call, done) => write(call, setOperationOf(call), setResponse, done),
+  },
+  {
+    method: 'DELETE',
+    path: '/counter/{name}',
+    summary: 'Delete a counter',
+    permission: 'add',
+    docs: counterDocs.reset,
+    serve: (call, done) => write(call, DELETE, deleteResponse, done),
+  },
+  ...localReads('/counter/{name}', 'read'),
+  ...localReads('/counter/{name}/value', 'readValue'),
+  {
+    method: 'GET',
+    path: '/counter/{name}/consistent_value',
+    summary: 'Read a counter linearizably',
+    permission: 'read',
+    parameters: [NODES],
+    ignores: isCacheBuster,
+    lane: (query) => (query === '' ? 'consistent read' : 'alone'),
+    docs: counterDocs.consistentRead,
+    serve: readLinearizably,
+  },
+  {
+    method: 'GET',
+    path: '/counter/{name}/quota',
+    summary: 'Read the remaining quota',
+    permission: 'read',
+    // A client can use the same query for an addition and for its quota.
+    parameters: ADD_PARAMETERS,
+    docs: counterDocs.quota,
+    serve: readQuota,
+  },
+];
+
+function add(call: Call, done: Respond): void {
+  const { app, client, raw, name, args, body, field } = call;
+  const { service } = app;
+  const key = keyOf(raw.fields.headers, service);
+  // The raw query decides the lane, so even `?&` must not be a sum.
+  if (key !== null || raw.query !== '' || !args.isEmpty) {
+    write(call, addOperationOf(args, bodyInteger(body, field), service), addResponse, done, key);
+    return;
+  }
+  client.limit(app)({ type: 'sum', counter: name, amount: parseAmount(body, field) }, (result) =>
+    done(withOutcome(sumResponse(name, service, result), promisedOutcome(result, false))),
+  );
+}
+
+/** Like Redis's SET, it replaces the TTL, so a request without `ttl` removes it. */
+function setOperationOf({ args, body, field }: Call): SetValue {
+  const [ttl, expected] = [args.get(TTL), args.get(IF_EQUAL)];
+  return {
+    type: 'set',
+    total: bodyInteger(body, field),
+    expiry: ttl === null ? { type: 'never' } : { type: 'in', time: ttl, keepsFirst: false },
+    only: expected === null ? NO_CONDITIONS : [{ type: 'equal', total: expected }],
+  };
+}
+
+function write<O extends Operation>(
+  { app, client, raw, name }: Call,
+  operation: O,
+  present: Presenter<O>,
+  done: Respond,
+  key = keyOf(raw.fields.headers, app.service),
+): void {
+  client.limit(app)(operationRequest(name, operation, key), (result) => {
+    const response = writeResponse(name, app.service, operation, result, present);
+    done(withOutcome(response, promisedOutcome(result, key !== null)));
+  });
+}
+
+function readLocally({ app, client, name }: Call, done: Respond): void {
+  client.limit(app)({ type: 'local read', counter: name }, (result) =>
+    done(localReadResponse(name, app.service, result)),
+  );
+}
+
+function startWatch(call: Call, { method, req, res }: Context): Promise<HttpResponse> | null {
+  if (method === 'HEAD') return new Promise((done) => readLocally(call, done));
+  watch(call.app.service, call.client, call.name, req, res);
+  return null;
+}
+
+function readLinearizably({ app, client, name, args }: Call, done: Respond): void {
+  client.limit(app)({ type: 'linearizable read', counter: name, all: args.has(NODES) }, (result) => {
+    const { self } = app.service;
+    done(
+      result.type === 'read'
+        ? readResponse(name, self, result, 'linearizable')
+        : failureResponse(self, result),
+    );
+  });
+}
+
+function readQuota({ app, client, name, args }: Call, done: Respond): void {
+  const bounds = addOperationOf(args, 0n, app.service);
+  if (bounds.max === null && bounds.limits.length === 0)
+    throw invalid('a quota requires max, limit or rate, like ?limit=1000/month');
+  client.limit(app)({ type: 'linearizable read', counter: name, all: false }, (result) => {
+    const { self, clusterVersion } = app.service;
+    done(
+      result.type === 'read'
+        ? quotaResponse(name, self, bounds, result, clusterVersion)
+        : failureResponse(self, result),
+    );
+  });
+}

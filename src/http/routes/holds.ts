@@ -1,0 +1,240 @@
+/** The routes of a hold (docs/protocol.md, "Holds"). */
+import type { AppliedReply } from '../../api/execute.ts';
+import { holdKey, withKey } from '../../api/keys.ts';
+import { promisedOutcome } from '../../api/outcome.ts';
+import { quote } from '../../api/quote.ts';
+import { unavailable } from '../../api/reasons.ts';
+import type { EntryOperation } from '../../counter/operation.ts';
+import type { CommitHold } from '../../counter/ops/commit-hold.ts';
+import { GET_HOLD } from '../../counter/ops/get-hold.ts';
+import type { PlaceHold } from '../../counter/ops/hold.ts';
+import type { VoidHold } from '../../counter/ops/void-hold.ts';
+import type { HoldReport, Rejected } from '../../counter/result.ts';
+import type { ErrorCode } from '../../error-codes.ts';
+import { holdDocs } from '../openapi/holds.ts';
+import { flag } from '../query.ts';
+import { type HttpResponse, problem, type Respond, withOutcome } from '../response.ts';
+import { type Call, isWrite, type Route } from '../route.ts';
+import { decodeHoldId } from '../target.ts';
+import { keyProblem, replayed, retentionOf } from './keys.ts';
+import { onlyReply } from './operations.ts';
+import {
+  BOUND_PARAMETERS,
+  bodyInteger,
+  boundsOf,
+  checkHoldAmount,
+  HOLD_TTL,
+  holdTtlOf,
+} from './parameters.ts';
+import { admissionFailure, allowanceOf, rejectionResponse } from './quotas.ts';
+import { failureResponse, heldOf, type NodeInfo, operationResponse } from './values.ts';
+
+type HoldOperation = Exclude<EntryOperation, { readonly type: 'restore-entry' }>;
+
+const FORCE = flag('force', 'Counts the part that is not reserved even if it does not fit.');
+
+const VOID: VoidHold = { type: 'void-hold', isAbort: false };
+
+export const holdRoutes: readonly Route[] = [
+  {
+    method: 'PUT',
+    path: '/counter/{name}/holds/{id}',
+    summary: 'Place a hold',
+    permission: 'add',
+    parameters: [...BOUND_PARAMETERS, HOLD_TTL],
+    integer: { field: 'amount' },
+    isKeyed: () => true,
+    docs: holdDocs.place,
+    serve: (call, done) => serveHold(call, placeOf(call), done),
+  },
+  {
+    method: 'GET',
+    path: '/counter/{name}/holds/{id}',
+    summary: 'Read a hold',
+    permission: 'read',
+    form: 'json',
+    docs: holdDocs.read,
+    serve: (call, done) => serveHold(call, GET_HOLD, done),
+  },
+  {
+    method: 'DELETE',
+    path: '/counter/{name}/holds/{id}',
+    summary: 'Void a hold',
+    permission: 'add',
+    isKeyed: () => true,
+    docs: holdDocs.release,
+    serve: (call, done) => serveHold(call, VOID, done),
+  },
+  {
+    method: 'POST',
+    path: '/counter/{name}/holds/{id}/commit',
+    summary: 'Commit a hold',
+    permission: 'add',
+    parameters: [FORCE],
+    integer: { field: 'amount', isOptional: true },
+    isKeyed: () => true,
+    docs: holdDocs.commit,
+    serve: (call, done) => serveHold(call, commitOf(call), done),
+  },
+  {
+    method: 'POST',
+    path: '/counter/{name}/holds/{id}/extend',
+    summary: 'Extend a hold',
+    permission: 'add',
+    parameters: [HOLD_TTL],
+    isKeyed: () => true,
+    docs: holdDocs.extend,
+    serve: (call, done) => serveHold(call, { type: 'extend-hold', ttl: holdTtlOf(call.args) }, done),
+  },
+];
+
+function placeOf({ app, args, body, field }: Call): PlaceHold {
+  const bounds = boundsOf(args, app.service);
+  const amount = bodyInteger(body, field);
+  checkHoldAmount(field ?? 'the amount in the body', amount, bounds);
+  const { min, max, limits, expiry } = bounds;
+  return { type: 'hold', amount, ttl: holdTtlOf(args), scope: 'single', min, max, limits, expiry };
+}
+
+function commitOf({ args, body, field }: Call): CommitHold {
+  return {
+    type: 'commit-hold',
+    amount: body === '' ? null : bodyInteger(body, field),
+    force: args.has(FORCE),
+  };
+}
+
+/** Reading a hold takes a vote, but it changes nothing even if the outcome of that vote is unknown. */
+const READ_TIMED_OUT = unavailable('the read was not confirmed in time; retry');
+
+/** A hold's ID makes all of its requests idempotent, so they ignore an Idempotency-Key. */
+function serveHold({ app, client, raw, name }: Call, operation: HoldOperation, done: Respond): void {
+  const { service } = app;
+  const id = decodeHoldId(raw.segments[1] ?? '');
+  const keyed = withKey(operation, holdKey(id, retentionOf(raw.fields.headers, service)));
+  const reads = !isWrite(raw.route);
+  client.limit(app)({ type: 'operations', counter: name, operations: [keyed] }, (result) => {
+    const response =
+      result.type === 'applied'
+        ? holdResponse({ name, id }, service, operation, onlyReply(result.replies))
+        : failureResponse(service.self, reads && result.type === 'unknown' ? READ_TIMED_OUT : result);
+    done(reads ? response : withOutcome(response, promisedOutcome(result, true)));
+  });
+}
+
+/** Names a hold: `name` is its counter. */
+export interface HoldName {
+  readonly name: string;
+  readonly id: string;
+}
+
+type HoldReply =
+  | Pick<AppliedReply & { readonly type: 'applied' }, 'type' | 'result' | 'vote' | 'time' | 'isReplay'>
+  | (AppliedReply & { readonly type: 'key error' });
+
+/** The text is the counter's value, except for a read, where it is the hold's status. */
+export function holdResponse(
+  { name, id }: HoldName,
+  node: NodeInfo,
+  operation: HoldOperation,
+  reply: HoldReply,
+): HttpResponse {
+  if (reply.type === 'key error') return keyProblem(reply.error, node.keyTime);
+  const { result, vote, time } = reply;
+  if (result.type !== 'counted') return holdRejection({ name, id }, operation, result, time);
+  const { hold, value } = result;
+  if (hold === undefined) throw new TypeError('the result of an operation on a hold must report the hold');
+  const { headers, text, json } = operationResponse(name, node.self, value, vote, time);
+  const { status, amount, expiresAt } = hold;
+  // These objects are new, and adding to them is several times faster than spreading them.
+  headers['Counter-Held'] = json.held;
+  headers['Hold-Status'] = status;
+  if (status === 'held') headers['Hold-TTL-Ms'] = `${Math.ceil(expiresAt - time)}`;
+  const allowance = operation.type === 'hold' ? allowanceOf(operation, value, time) : null;
+  if (allowance !== null) Object.assign(headers, allowance.headers);
+  const isRead = operation.type === 'get-hold';
+  const details = { id, status, amount: `${amount}`, expiresAt: isoTime(expiresAt) };
+  const response = {
+    status: 200,
+    headers,
+    text: isRead ? status : text,
+    json: Object.assign(json, details, allowance?.json),
+  };
+  return reply.isReplay ? replayed(response) : response;
+}
+
+let lastTime: { readonly time: number; readonly text: string | null } = { time: 0, text: null };
+
+/** Null for a hold that was never placed. Formatting is slow, and consecutive holds mostly share their expiry. */
+function isoTime(time: number): string | null {
+  if (time !== lastTime.time) lastTime = { time, text: time === 0 ? null : new Date(time).toISOString() };
+  return lastTime.text;
+}
+
+function holdRejection(
+  { name, id }: HoldName,
+  operation: HoldOperation,
+  result: Rejected,
+  now: number,
+): HttpResponse {
+  const { type, value, hold } = result;
+  const held = heldOf(value);
+  if (operation.type === 'hold' && type !== 'hold ended' && type !== 'hold mismatch') {
+    // Nothing is stored, so the hold has no status, and its ID can be used again.
+    const response = rejectionResponse(name, operation, result, now);
+    return {
+      ...response,
+      headers: { ...response.headers, 'Counter-Held': held },
+      json: { ...response.json, id },
+    };
+  }
+  const [code, reason] = admissionFailure(result) ?? holdFailure(quote(id), operation, result);
+  const headers: Record<string, string> = { 'Counter-Held': held };
+  if (hold !== undefined) headers['Hold-Status'] = hold.status;
+  const known = type === 'too large' ? {} : { value: `${value.total}`, held };
+  const status = hold === undefined ? {} : { holdStatus: hold.status, amount: `${hold.amount}` };
+  const effect = code === 'hold-mismatch' ? 'this request changed nothing' : 'the counter was not changed';
+  return problem(code, `${reason}; ${effect}`, headers, { name, ...known, id, ...status });
+}
+
+const ENDINGS = {
+  held: 'is held',
+  expired: 'has expired',
+  committed: 'is already committed',
+  voided: 'was voided',
+  rejected: 'was rejected, or a void or a commit arrived before it',
+};
+
+function holdFailure(
+  id: string,
+  operation: HoldOperation,
+  { type, hold }: Rejected,
+): readonly [ErrorCode, string] {
+  if (type === 'hold not found') return ['hold-not-found', `this counter has no hold with the ID ${id}`];
+  if (hold === undefined)
+    return [
+      'hold-mismatch',
+      `the ID ${id} was already used for a different hold, which may be held or committed`,
+    ];
+  if (type === 'hold ended' || operation.type !== 'commit-hold')
+    return ['hold-ended', `the hold ${id} ${ENDINGS[hold.status]}`];
+  return commitFailure(id, operation.amount ?? hold.amount, type, hold);
+}
+
+/** Waiting never helps a rejected commit, so there is no `quota-exceeded` and no Retry-After. */
+function commitFailure(
+  id: string,
+  amount: bigint,
+  type: Rejected['type'],
+  hold: HoldReport,
+): readonly [ErrorCode, string] {
+  if (hold.status === 'committed')
+    return ['hold-mismatch', `the hold ${id} was already committed with a different amount, ${hold.amount}`];
+  if (type === 'hold mismatch')
+    return ['hold-mismatch', `the hold ${id} is for ${hold.amount}, and ${amount} has the opposite sign`];
+  const reason =
+    hold.status === 'held'
+      ? `reserves ${hold.amount}, and its bounds and limits did not admit more: commit at most that, or use ?force`
+      : `has expired, and its bounds and limits did not admit a late commit: use ?force to count ${amount} anyway`;
+  return ['out-of-bounds', `the hold ${id} ${reason}`];
+}

@@ -1,0 +1,127 @@
+/**
+ * Parses the headers Idempotency-Key (draft-ietf-httpapi-idempotency-key-header-08) and Idempotency-TTL, and builds replays
+ * and key errors.
+ */
+
+import type { IncomingHttpHeaders } from 'node:http';
+import { type KeyName, parseKey } from '../../api/keys.ts';
+import { quote } from '../../api/quote.ts';
+import type { KeyError } from '../../counter/keys.ts';
+import type { ErrorCode } from '../../error-codes.ts';
+import { MAX_KEY_BYTES, MIN_RETENTION_MS } from '../../limits.ts';
+import { HttpProblem, invalid } from '../errors.ts';
+import { type Headers, type HttpResponse, problem } from '../response.ts';
+import type { HeaderFields } from '../route.ts';
+import { millisecondsIn, spanOf } from './parameters.ts';
+import type { NodeInfo } from './values.ts';
+
+/** A structured field string (RFC 9651, section 3.3.3). */
+const QUOTED = /^"((?:[ !#-[\]-~]|\\["\\])*)"$/;
+
+export function hasKey(headers: IncomingHttpHeaders): boolean {
+  return headers['idempotency-key'] !== undefined || headers['x-idempotency-key'] !== undefined;
+}
+
+/** The key of a write, or null if it has none. */
+export function keyOf(headers: IncomingHttpHeaders, node: NodeInfo): KeyName | null {
+  const text = keyTextOf(headers);
+  if (text === null) {
+    if (headers['idempotency-ttl'] === undefined) return null;
+    throw invalid('Idempotency-TTL requires an Idempotency-Key');
+  }
+  const now = node.keyTime;
+  const found = parseKey(text, retentionOf(headers, node), now);
+  if (typeof found !== 'string') return found;
+  const time = new Date(now).toISOString();
+  const detail = `the Idempotency-Key's timestamp is ahead of this node's clock (${time}): check the client's clock`;
+  throw new HttpProblem('key-ahead', `${detail}; this request changed nothing`, {
+    members: { time },
+  });
+}
+
+/** The unquoted Idempotency-Key, which has 1 to MAX_KEY_BYTES characters, one per byte. Null if there is none. */
+export function keyTextOf(headers: IncomingHttpHeaders): string | null {
+  const standard = headers['idempotency-key'];
+  const legacy = headers['x-idempotency-key'];
+  if (standard === undefined && legacy === undefined) return null;
+  const text = unquoted(String(standard ?? legacy));
+  if (legacy !== undefined && unquoted(String(legacy)) !== text)
+    throw invalid('Idempotency-Key and X-Idempotency-Key must not differ');
+  if (text.length === 0 || text.length > MAX_KEY_BYTES)
+    throw invalid(`an Idempotency-Key must have 1 to ${MAX_KEY_BYTES} bytes; this one has ${text.length}`);
+  return text;
+}
+
+function unquoted(field: string): string {
+  const text = withoutTrailingSpace(field);
+  const quoted = text.startsWith('"') ? QUOTED.exec(text)?.[1] : undefined;
+  return quoted === undefined ? text : quoted.replace(/\\(.)/g, '$1');
+}
+
+/** The fast parser keeps it. `trimEnd` would also remove the byte 0xA0, in which a UTF-8 character can end. */
+export function withoutTrailingSpace(field: string): string {
+  let end = field.length;
+  while (field[end - 1] === ' ' || field[end - 1] === '\t') end -= 1;
+  return field.slice(0, end);
+}
+
+/** For how many milliseconds a key or a hold is remembered: the request's Idempotency-TTL, up to the node's retention. */
+export function retentionOf(headers: IncomingHttpHeaders, { keyRetention }: NodeInfo): number {
+  const field = headers['idempotency-ttl'];
+  if (field === undefined) return keyRetention;
+  const text = withoutTrailingSpace(String(field));
+  const retention = millisecondsIn(text);
+  if (retention >= MIN_RETENTION_MS) return Math.min(retention, keyRetention);
+  throw invalid(
+    `Idempotency-TTL must be a duration of at least ${spanOf(MIN_RETENTION_MS)}, like 10m or 1h; got ${quote(text)}`,
+  );
+}
+
+/** node:http joins repeated headers with a comma, which would make two keys look like a third. */
+export function rejectRepeatedKeys(fields: HeaderFields): void {
+  if (!hasKey(fields.headers)) return;
+  for (const name of ['Idempotency-Key', 'X-Idempotency-Key']) {
+    const { length } = fields.valuesOf(name.toLowerCase());
+    if (length > 1) throw invalid(`${name} may be given only once; got ${length}`);
+  }
+}
+
+const NOT_KNOWN = 'it is unknown whether this request was applied';
+
+const problems: Readonly<Record<KeyError, readonly [ErrorCode, string, Headers?]>> = {
+  reused: [
+    'key-reused',
+    'this Idempotency-Key was already used for a different request, which may have been applied; this request changed nothing',
+  ],
+  superseded: [
+    'key-superseded',
+    `this Idempotency-Key was superseded by a higher sequence number: ${NOT_KNOWN}`,
+  ],
+  'too old': ['key-too-old', `this Idempotency-Key is too old: ${NOT_KNOWN}. Use a new one`],
+  'too many keys': [
+    'too-many-keys',
+    'the cluster stores as many idempotency keys and holds as --max-keys allows; this request changed nothing',
+    { 'Retry-After': '1' },
+  ],
+};
+
+/** `now` is Unix time in milliseconds. */
+export function keyProblem(error: KeyError, now: number): HttpResponse {
+  const [code, reason, headers] = problems[error];
+  const time = new Date(now).toISOString();
+  return problem(code, error === 'too old' ? `${reason}; the cluster time is ${time}` : reason, headers, {
+    time,
+  });
+}
+
+/** Marks the response to a request that an earlier attempt has decided, with the same header as Stripe. */
+export function replayed(response: HttpResponse): HttpResponse {
+  const headers = { ...response.headers, 'Idempotent-Replayed': 'true' };
+  return { ...response, headers, json: { ...response.json, replayed: true } };
+}
+
+/** Rewords a stored rejection that the retry's own bounds and limits don't explain. */
+export function rejectedEarlier(response: HttpResponse, key = 'Idempotency-Key'): HttpResponse {
+  const detail = `an earlier attempt with this ${key} was rejected, so use a new one; nothing was changed`;
+  return { ...response, text: `${detail}\n`, json: { ...response.json, detail } };
+}

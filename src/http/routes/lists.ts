@@ -1,0 +1,154 @@
+/** Lists and sums counters from this node's local values. */
+
+import type { Unavailable } from '../../api/execute.ts';
+import { quote } from '../../api/quote.ts';
+import type { Listing, NodeService } from '../../api/service.ts';
+import { NO_TOKENS } from '../../auth/access.ts';
+import { COUNTERS_PER_LIST, LISTED_PER_TURN, MAX_CONCURRENT_LISTS, MAX_NAME_BYTES } from '../../limits.ts';
+import { invalid } from '../errors.ts';
+import { counterDocs } from '../openapi/counters.ts';
+import { type Arguments, flag, type Parameter, pageLimit } from '../query.ts';
+import { defaultTo, type HttpResponse } from '../response.ts';
+import { type Call, perApp, type Route } from '../route.ts';
+import { RoundRobin } from './round-robin.ts';
+import { unavailableResponse } from './values.ts';
+
+function nameParameter(name: string, description: string, example: string): Parameter<string> {
+  const parse = (text: string) => {
+    if (Buffer.byteLength(text) <= MAX_NAME_BYTES) return text;
+    throw invalid(`${name} may have at most ${MAX_NAME_BYTES} bytes`);
+  };
+  return { name, parse, description, schema: { type: 'string', maxLength: MAX_NAME_BYTES }, example };
+}
+
+/** The permission must cover the whole prefix, because silently skipping counters would make a sum wrong. */
+export const PREFIX = nameParameter(
+  'prefix',
+  'Includes only counters whose names start with this prefix.',
+  'shop/',
+);
+const AFTER = nameParameter('after', 'Starts the page after this name.', 'shop/apples');
+const LIMIT = pageLimit(COUNTERS_PER_LIST, COUNTERS_PER_LIST, 'The maximum number of counters per page.');
+const SUM = flag('sum', 'Responds like `GET /counters/sum` instead, but with a plain integer by default.');
+const STALE = flag(
+  'stale',
+  'Returns possibly stale data instead of 503 if the node has no majority or is catching up.',
+);
+
+export const LIST_PARAMETERS = [PREFIX, AFTER, LIMIT, SUM];
+
+export const listRoutes: readonly Route[] = [
+  {
+    method: 'GET',
+    path: '/counters',
+    summary: 'List counters',
+    permission: 'read',
+    scope: PREFIX,
+    parameters: [...LIST_PARAMETERS, STALE],
+    form: 'json',
+    docs: counterDocs.list,
+    handle(call, ctx) {
+      if (call.args.has(SUM)) defaultTo(ctx, 'text');
+      return serveList(call);
+    },
+  },
+  // OpenAPI can't make a response's schema depend on a parameter, so typed clients need a path of its own for sums.
+  {
+    method: 'GET',
+    path: '/counters/sum',
+    summary: 'Sum counters',
+    permission: 'read',
+    scope: PREFIX,
+    parameters: [PREFIX, STALE],
+    form: 'json',
+    docs: counterDocs.sum,
+    handle: (call) => serveList(call, { isSum: true }),
+  },
+];
+
+type ListRequest = ReturnType<typeof listRequest>;
+
+function listRequest(args: Arguments) {
+  return {
+    prefix: args.get(PREFIX) ?? '',
+    after: args.get(AFTER) ?? '',
+    limit: args.get(LIMIT) ?? COUNTERS_PER_LIST,
+    isSum: args.has(SUM),
+    allowsStale: args.has(STALE),
+  };
+}
+
+/** The counters whose names begin with `prefix`, in byte order. */
+async function* pagesOf(
+  service: NodeService,
+  turns: RoundRobin,
+  { prefix, after, allowsStale }: ListRequest,
+): AsyncGenerator<Listing | Unavailable> {
+  let last = after === '' ? null : after;
+  do {
+    await turns.next();
+    const page = service.list(last, LISTED_PER_TURN, prefix, allowsStale);
+    yield page;
+    last = page.type === 'page' ? page.next : null;
+  } while (last !== null);
+}
+
+async function sum(service: NodeService, turns: RoundRobin, request: ListRequest): Promise<HttpResponse> {
+  let total = 0n;
+  let count = 0;
+  for await (const page of pagesOf(service, turns, request)) {
+    if (page.type === 'unavailable') return unavailableResponse(page, {});
+    for (const [, value] of page.values) total += value.total;
+    count += page.values.length;
+  }
+  const text = total.toString();
+  return { status: 200, headers: LOCAL, text, json: { sum: text, counters: count } };
+}
+
+async function list(service: NodeService, turns: RoundRobin, request: ListRequest): Promise<HttpResponse> {
+  const { prefix, limit } = request;
+  const found: (readonly [string, bigint])[] = [];
+  for await (const page of pagesOf(service, turns, request)) {
+    if (page.type === 'unavailable') return unavailableResponse(page, {});
+    for (const [name, { total }] of page.values) found.push([name, total]);
+    if (found.length > limit) break;
+  }
+  const values = found.slice(0, limit);
+  const next = found.length > limit ? (values.at(-1)?.[0] ?? null) : null;
+  const link = `</counters?${new URLSearchParams({ prefix, after: next ?? '', limit: `${limit}` })}${request.allowsStale ? '&stale' : ''}>; rel="next"`;
+  return {
+    status: 200,
+    headers: next === null ? LOCAL : { ...LOCAL, Link: link },
+    text: values.map(([name, value]) => `${encodeURIComponent(name)} ${value}\n`).join(''),
+    json: { counters: values.map(([name, value]) => ({ name, value: `${value}` })), next },
+  };
+}
+
+const LOCAL = { 'Counter-Consistency': 'local' };
+
+const turnsOf = perApp(() => new RoundRobin());
+
+/** Serves a list or a sum. Each scans a whole prefix, so only a few run at a time and they take turns. */
+export async function serveList(
+  { app, client, args }: Call,
+  overrides: Partial<ListRequest> = {},
+): Promise<HttpResponse> {
+  const request = { ...listRequest(args), ...overrides };
+  const turns = turnsOf(app);
+  if (turns.inFlight >= MAX_CONCURRENT_LISTS) {
+    const reason = `this node reached its limit of ${MAX_CONCURRENT_LISTS} concurrent list and sum requests; retry later`;
+    return unavailableResponse({ type: 'unavailable', reason }, {});
+  }
+  if (client !== NO_TOKENS.anonymous && client.lists >= MAX_CONCURRENT_LISTS / 2) {
+    const reason = `the token ${quote(client.name)} reached its limit of ${client.lists} concurrent list and sum requests; retry later`;
+    return unavailableResponse({ type: 'unavailable', reason }, {});
+  }
+  turns.inFlight += 1;
+  client.lists += 1;
+  try {
+    return await (request.isSum ? sum : list)(app.service, turns, request);
+  } finally {
+    turns.inFlight -= 1;
+    client.lists -= 1;
+  }
+}

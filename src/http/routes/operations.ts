@@ -1,0 +1,125 @@
+/** Turns a write to a counter into an operation, and the operation's result into a response. */
+
+import type { AppliedReply, Result } from '../../api/execute.ts';
+import { type KeyName, withKey } from '../../api/keys.ts';
+import { boundsAt } from '../../counter/bounds.ts';
+import { applyOperation, type Operation } from '../../counter/operation.ts';
+import type { Add } from '../../counter/ops/add.ts';
+import type { SetValue } from '../../counter/ops/set.ts';
+import type { Comparison } from '../../counter/value.ts';
+import { LATEST_VERSION } from '../../counter/version.ts';
+import { invalid } from '../errors.ts';
+import type { Arguments } from '../query.ts';
+import { type HttpResponse, problem } from '../response.ts';
+import { keyProblem, rejectedEarlier, replayed } from './keys.ts';
+import { boundsOf, type Clock, checkAmount, SATURATE } from './parameters.ts';
+import { allowanceOf, rejectionResponse } from './quotas.ts';
+import {
+  countedResponse,
+  failureResponse,
+  heldOf,
+  MISSING,
+  type NodeInfo,
+  operationResponse,
+  recordedResponse,
+} from './values.ts';
+
+type Applied = Extract<AppliedReply, { readonly type: 'applied' }>;
+
+export const NO_CONDITIONS: Add['only'] = [];
+
+export function addOperationOf(args: Arguments, amount: bigint, clock: Clock): Add {
+  const bounds = boundsOf(args, clock);
+  const { min, max, limits, expiry } = bounds;
+  const saturates = args.has(SATURATE);
+  if (saturates && min === null && max === null) throw invalid('saturate requires min or max');
+  checkAmount(amount, bounds);
+  return { type: 'add', expiry, only: NO_CONDITIONS, saturates, amount, min, max, limits };
+}
+
+/** Builds the response to an operation of type `O` that was applied or rejected. */
+export type Presenter<O> = (name: string, node: NodeInfo, operation: O, reply: Applied) => HttpResponse;
+
+export function operationRequest(counter: string, operation: Operation, key: KeyName | null) {
+  const operations = [key === null ? operation : withKey(operation, key)];
+  return { type: 'operations', counter, operations } as const;
+}
+
+export function onlyReply([reply]: readonly AppliedReply[]): AppliedReply {
+  if (reply === undefined) throw new TypeError('expected the reply to one operation');
+  return reply;
+}
+
+/** The response to a plain increment. */
+export function sumResponse(name: string, { self }: NodeInfo, result: Result<'sum'>): HttpResponse {
+  if (result.type === 'counted') return countedResponse(name, self, result.value, result.vote);
+  return result.type === 'recorded' ? recordedResponse(name, self) : failureResponse(self, result);
+}
+
+/** Durations count from when the operation was applied, so a retry with the same key gets the same headers. */
+export function writeResponse<O>(
+  name: string,
+  node: NodeInfo,
+  operation: O,
+  result: Result<'operations'>,
+  present: Presenter<O>,
+): HttpResponse {
+  if (result.type !== 'applied') return failureResponse(node.self, result);
+  const reply = onlyReply(result.replies);
+  if (reply.type === 'key error') return keyProblem(reply.error, node.keyTime);
+  if (!reply.isReplay) return present(name, node, operation, reply);
+  // A response is stored before its vote has a slot. With the lowest one, its old value never passes for a newer one.
+  return replayed(present(name, node, operation, { ...reply, vote: null }));
+}
+
+export function addResponse(
+  name: string,
+  { self }: NodeInfo,
+  add: Add,
+  { result, vote, time, isReplay }: Applied,
+): HttpResponse {
+  if (result.type !== 'counted') {
+    const rejection = rejectionResponse(name, add, result, time);
+    const isUnexplained =
+      isReplay &&
+      result.type === 'out of bounds' &&
+      applyOperation(result.value, boundsAt(add, time), time, LATEST_VERSION).type !== result.type;
+    return isUnexplained ? rejectedEarlier(rejection) : rejection;
+  }
+  // The first attempt may have saturated, although its retry wouldn't.
+  const saturates = add.saturates || result.applied !== add.amount;
+  const response = operationResponse(name, self, result.value, vote, time);
+  const allowance = allowanceOf(add, result.value, time);
+  if (!saturates && allowance === null) return response;
+  const applied = `${result.applied}`;
+  if (saturates) response.headers['Counter-Applied'] = applied;
+  Object.assign(response.headers, allowance?.headers);
+  Object.assign(response.json, { applied }, allowance?.json);
+  return response;
+}
+
+export function setResponse(
+  name: string,
+  { self }: NodeInfo,
+  set: SetValue,
+  { result, vote, time }: Applied,
+): HttpResponse {
+  const { value } = result;
+  if (result.type === 'counted') return operationResponse(name, self, value, vote, time);
+  const { total: expected } = set.only[0] as Comparison;
+  const detail = `the value is ${value.total}, not ${expected}; nothing was changed`;
+  const members = { name, value: `${value.total}`, held: heldOf(value) };
+  return problem('value-mismatch', detail, {}, members);
+}
+
+/** A DELETE returns the previous value. */
+export function deleteResponse(
+  name: string,
+  { self }: NodeInfo,
+  _: unknown,
+  { result, vote, time }: Applied,
+): HttpResponse {
+  const { before, value } = result;
+  const response = operationResponse(name, self, { ...value, total: before ?? 0n }, vote, time);
+  return before === null ? { ...response, headers: { ...response.headers, ...MISSING } } : response;
+}

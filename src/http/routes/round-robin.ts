@@ -1,0 +1,45 @@
+import type { Socket } from 'node:net';
+import { badRequest } from '../errors.ts';
+
+/** Requests for many counters take turns: one handles a page or a batch, then the node serves everything else. */
+export class RoundRobin {
+  readonly #queue = new Set<() => void>();
+  #isScheduled = false;
+  /** The number of multi-page requests in progress. */
+  inFlight = 0;
+
+  /**
+   * Resolves on the caller's turn. Rejects with an HttpProblem as soon as `socket` closes: the limits on connections and
+   * their buffers no longer cover the request then, so nothing else would bound the queue.
+   */
+  next(socket?: Socket): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const leave = () => {
+        this.#queue.delete(run);
+        reject(badRequest('the connection is closed; nothing was changed'));
+      };
+      const run = () => {
+        socket?.off('close', leave);
+        if (socket?.destroyed) leave();
+        else resolve();
+      };
+      if (socket?.destroyed) return leave();
+      socket?.once('close', leave);
+      this.#queue.add(run);
+      this.#schedule();
+    });
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled || this.#queue.size === 0) return;
+    this.#isScheduled = true;
+    setImmediate(() => {
+      this.#isScheduled = false;
+      const [run] = this.#queue;
+      if (run === undefined) return;
+      this.#queue.delete(run);
+      run();
+      this.#schedule();
+    });
+  }
+}

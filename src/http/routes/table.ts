@@ -1,0 +1,24 @@
+/** The route table: everything that a node serves over HTTP, except for the peer protocol under `/peer/`. */
+import type { Route } from '../route.ts';
+import { activityRoutes } from './activity.ts';
+import { backupRoutes } from './backups.ts';
+import { batchRoutes } from './batches.ts';
+import { configRoutes } from './config.ts';
+import { counterRoutes } from './counters.ts';
+import { dashboardRoutes } from './dashboard.ts';
+import { docsRoutes } from './docs.ts';
+import { gatewayRoutes } from './gateway.ts';
+import { holdRoutes } from './holds.ts';
+import { listRoutes } from './lists.ts';
+import { statusRoutes } from './status.ts';
+
+/** By section of the API reference. */
+export const SECTIONS: Readonly<Record<string, readonly Route[]>> = {
+  Counters: [...counterRoutes, ...batchRoutes, ...listRoutes],
+  Holds: holdRoutes,
+  Gateways: gatewayRoutes,
+  Backups: backupRoutes,
+  Node: [...configRoutes, ...statusRoutes, ...activityRoutes, ...docsRoutes, ...dashboardRoutes],
+};
+
+export const ROUTES: readonly Route[] = Object.values(SECTIONS).flat();

@@ -1,0 +1,136 @@
+/** The responses that the routes share: a counter's value, and the failures of a request. */
+
+import type { Read, Result, Unavailable, Unknown } from '../../api/execute.ts';
+import type { NodeService } from '../../api/service.ts';
+import type { Address } from '../../cluster/configuration.ts';
+import { held } from '../../counter/hold-groups.ts';
+import { expiresAt, NOTHING, type Value, valueAt } from '../../counter/value.ts';
+import type { VoteId } from '../../paxos/ballot.ts';
+import { type Headers, type HttpResponse, problem } from '../response.ts';
+import { slotToken } from './slot.ts';
+
+/** In seconds. */
+export const RETRY_AFTER = '1';
+
+export type Consistency = 'local' | 'linearizable';
+
+/** The responding node. */
+export type NodeInfo = Pick<NodeService, 'self' | 'now' | 'keyTime' | 'keyRetention' | 'clusterVersion'>;
+
+/** Distinguishes a counter that doesn't exist from one whose value is 0. */
+export const MISSING: Headers = { 'Counter-Exists': 'false' };
+
+/** The sum of a counter's live holds, in decimal. */
+export function heldOf({ holds }: Value): string {
+  return holds === null ? '0' : `${held(holds, 'up') + held(holds, 'down')}`;
+}
+
+export function readResponse(
+  name: string,
+  self: Address | null,
+  { vote, time, unresponsive }: Read,
+  consistency: Consistency,
+): HttpResponse {
+  const value = valueAt(vote?.state ?? NOTHING, time);
+  const slot = slotToken(vote);
+  const headers: Record<string, string> = { 'Counter-Slot': slot, 'Counter-Consistency': consistency };
+  if (self !== null) headers['Counter-Node'] = self;
+  if (unresponsive.length > 0) headers['Counter-Unreachable'] = unresponsive.join(', ');
+  if (!value.exists) Object.assign(headers, MISSING);
+  return valueResponse(name, value, time, slot, headers);
+}
+
+export function localReadResponse(
+  name: string,
+  service: NodeService,
+  result: Result<'local read'>,
+): HttpResponse {
+  if (result.type !== 'read') return failureResponse(service.self, result);
+  const response = readResponse(name, service.self, result, 'local');
+  const isStale = service.isolation()?.isLasting === true;
+  return isStale ? { ...response, headers: { ...response.headers, 'Counter-Stale': 'true' } } : response;
+}
+
+export function recordedResponse(name: string, self: Address | null): HttpResponse {
+  const headers = byNode(self);
+  // The body is neither empty nor a number, so a client that expects a value fails instead of reading 0.
+  return { status: 202, headers, text: 'recorded', json: { name, outcome: 'recorded' } };
+}
+
+export function failureResponse(self: Address | null, failure: Unavailable | Unknown): HttpResponse {
+  if (failure.type === 'unavailable') return unavailableResponse(failure, byNode(self));
+  const { reason = 'the commit was not confirmed' } = failure;
+  const detail = `${reason}; the write may or may not have been applied`;
+  return problem('outcome-unknown', detail, byNode(self));
+}
+
+function countedHeaders(self: Address | null, slot: string): Record<string, string> {
+  return {
+    'Counter-Slot': slot,
+    'Counter-Consistency': 'linearizable',
+    'Counter-Node': self ?? '',
+  };
+}
+
+/** The response to a plain increment. `value` is the counter's value immediately after it. */
+export function countedResponse(
+  name: string,
+  self: Address | null,
+  value: bigint,
+  vote: VoteId | null,
+): HttpResponse {
+  const slot = slotToken(vote);
+  const text = value.toString();
+  return { status: 200, headers: countedHeaders(self, slot), text, json: { name, value: text, slot } };
+}
+
+/** The response to an operation that succeeded at the Unix time `now`, in milliseconds, and left `value`. */
+export function operationResponse(
+  name: string,
+  self: Address | null,
+  value: Value,
+  vote: VoteId | null,
+  now: number,
+): ValueResponse {
+  const slot = slotToken(vote);
+  return valueResponse(name, value, now, slot, countedHeaders(self, slot));
+}
+
+/** Its `headers` and `json` are not shared, so the caller may add to them. */
+interface ValueResponse extends HttpResponse {
+  readonly headers: Record<string, string>;
+  /** Integers are strings, because most JSON parsers round numbers above 2^53. */
+  readonly json: Record<'name' | 'value' | 'held' | 'slot', string>;
+}
+
+function valueResponse(
+  name: string,
+  value: Value,
+  now: number,
+  slot: string,
+  headers: Record<string, string>,
+): ValueResponse {
+  const { total, holds } = value;
+  const ends = expiresAt(value, now);
+  const text = total.toString();
+  const json = { name, value: text, held: heldOf(value), slot };
+  // The TTL is relative, so the client's clock doesn't matter.
+  if (ends !== null) headers['Counter-TTL-Ms'] = `${Math.ceil(ends - now)}`;
+  if (holds !== null) headers['Counter-Held'] = json.held;
+  return { status: 200, headers, text, json };
+}
+
+export function unavailableResponse(
+  { reason, isIsolated, isDiskFull }: Unavailable,
+  headers: Headers,
+): HttpResponse {
+  const response = problem(isDiskFull ? 'disk-full' : 'unavailable', reason, {
+    'Retry-After': RETRY_AFTER,
+    ...headers,
+  });
+  return isIsolated ? { ...response, closes: true } : response;
+}
+
+export function byNode(self: Address | null): Headers {
+  return self === null ? {} : { 'Counter-Node': self };
+}
