@@ -2,6 +2,10 @@ import { existsSync, readFileSync } from 'node:fs';
 import { posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { check_spec_with_options, initSync } from 'tla-checker';
+import { translate } from './dialect.ts';
+import { moduleOf } from './models.ts';
+import { mutate } from './mutate.ts';
+import type { Mutation } from './mutations.ts';
 
 /** The result of tla-checker. Unlike TLC, it reports neither the number of generated states nor the depth. */
 export interface Verdict {
@@ -63,6 +67,18 @@ export function check(module: string, config: string): Verdict {
   const violation = output.success ? null : violationOf(output, config);
   const trace = (output.trace ?? []).flatMap((states) => states.split(/^(?=State \d+$)/m));
   return { ok: output.success, distinct: output.states_explored, violation, trace };
+}
+
+/** Checks a model of models.ts, optionally with a mutation. */
+export function checkModel(model: string, mutation?: Mutation): Verdict {
+  const path = moduleOf(model);
+  const text = readModule(path);
+  const source = {
+    module: mutation === undefined ? text : mutate(text, mutation),
+    config: readConfig(model),
+  };
+  const { module, config } = path === 'terms/Scenarios' ? translate(source) : source;
+  return check(module, config);
 }
 
 /** tla-checker identifies an invariant by its index in the config. */

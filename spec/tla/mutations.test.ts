@@ -1,6 +1,6 @@
 import test from 'ava';
 import { slowTest } from '../extent.ts';
-import { check, readConfig, readModule } from './check.ts';
+import { checkModel, readModule } from './check.ts';
 import { moduleOf } from './models.ts';
 import { mutate } from './mutate.ts';
 import { mutations } from './mutations.ts';
@@ -19,7 +19,7 @@ const CHEAP = ['recovery/race', 'recovery/expiry', 'recovery/overlap'];
 for (const mutation of mutations.filter(({ model }) => CHEAP.includes(model))) {
   const { name, model, caughtBy } = mutation;
   (model === 'recovery/race' ? test.serial : slowTest)(`model ${model} catches mutation ${name}`, (t) => {
-    t.is(check(mutate(readModule(moduleOf(model)), mutation), readConfig(model)).violation, caughtBy);
+    t.is(checkModel(model, mutation).violation, caughtBy);
   });
 }
 

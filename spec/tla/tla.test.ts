@@ -1,7 +1,8 @@
 import test from 'ava';
 import { slowTest } from '../extent.ts';
-import { check, readConfig, readModule } from './check.ts';
-import { models, moduleOf } from './models.ts';
+import { check, checkModel, readConfig, readModule } from './check.ts';
+import { models } from './models.ts';
+import { termMutations } from './terms/mutations.ts';
 
 const module = readModule();
 
@@ -10,11 +11,20 @@ for (const [name, { isSmall, distinct }] of Object.entries(models)) {
   (name.startsWith('liveness') ? slowTest : test.serial)(
     `model ${name} satisfies its invariants in all ${distinct} states`,
     (t) => {
-      const verdict = check(readModule(moduleOf(name)), readConfig(name));
+      const verdict = checkModel(name);
       t.is(verdict.violation, null, verdict.trace.at(-1));
       t.is(verdict.distinct, distinct);
     },
   );
+}
+
+// No mutation of a small model violates OneStatePerVote, but those of the larger models do so within a few steps.
+for (const mutation of termMutations) {
+  const { name, model, caughtBy } = mutation;
+  if (!models[model].isSmall && caughtBy !== 'OneStatePerVote') continue;
+  test.serial(`model ${model} catches mutation ${name}`, (t) => {
+    t.is(checkModel(model, mutation).violation, caughtBy);
+  });
 }
 
 test('a syntax error or a missing constant throws instead of passing', (t) => {

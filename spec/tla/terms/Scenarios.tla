@@ -84,13 +84,16 @@ WalkSpec == ScenarioInit /\ [][WalkNext]_<<vars, transfers, position>>
 ----------------------------------------------------------------------------------------------
 (* Building blocks *)
 
+\* Not a Cartesian product, because tla-checker builds one of three sets from nested pairs.
+Steps(actions, nodes, arguments) == {<<action, n, x>> : action \in actions, n \in nodes, x \in arguments}
+
 \* These actions at these nodes, with any argument ...
 All(actions, nodes) ==
-  ((actions \cap OfNode) \X nodes \X {0}) \cup ((actions \cap OfPeer) \X nodes \X Nodes)
-    \cup ((actions \cap OfRegister) \X nodes \X Registers)
+  Steps(actions \cap OfNode, nodes, {0}) \cup Steps(actions \cap OfPeer, nodes, Nodes)
+    \cup Steps(actions \cap OfRegister, nodes, Registers)
 
 \* ... or with this one.
-Only(actions, nodes, x) == actions \X nodes \X {x}
+Only(actions, nodes, x) == Steps(actions, nodes, {x})
 
 Do(action, n, x) == << <<action, n, x>> >>
 
