@@ -63,6 +63,12 @@ for (const [what, bytes, status, says] of [
     431,
     /request headers may have at most/,
   ],
+  [
+    'an idempotency key after 1,000 other headers',
+    post('c', '1', TO_NODE_HTTP, ...Array<string>(997).fill('X: y'), 'Idempotency-Key: k'),
+    431,
+    /request headers may have at most 1000 fields/,
+  ],
 ] as const) {
   test(`${what} returns ${status} and closes the connection`, async (t) => {
     const { port, service, errors } = await serve(t);

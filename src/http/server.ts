@@ -15,6 +15,7 @@ import {
   KEEP_ALIVE_GRACE_MS,
   KEEP_ALIVE_MS,
   MAX_HEADER_BYTES,
+  MAX_HEADER_FIELDS,
   MIN_IDLE_MS,
   REQUEST_TIMEOUT_MS,
 } from '../limits.ts';
@@ -55,6 +56,11 @@ function tooManyConnections(owner: 'node' | 'token'): HttpProblem {
   return new HttpProblem('too-many-connections', detail, { headers: { 'Retry-After': '1' } });
 }
 
+/** Node.js 24.9 silently drops the fields beyond `maxHeadersCount`, whereas Node.js 26 rejects the request. */
+function hasTooManyFields({ rawHeaders }: IncomingMessage): boolean {
+  return rawHeaders.length > 2 * MAX_HEADER_FIELDS;
+}
+
 export class HttpServer {
   readonly #handler: Handler;
   readonly #onError: OnError;
@@ -85,11 +91,16 @@ export class HttpServer {
         // `serve` rejects a request without Host with a clearer message.
         requireHostHeader: false,
         shouldUpgradeCallback: (request) =>
-          !hasBody(request) && !isFromBrowser(request.headers) && (upgrades?.wants(request) ?? false),
+          !hasTooManyFields(request) &&
+          !hasBody(request) &&
+          !isFromBrowser(request.headers) &&
+          (upgrades?.wants(request) ?? false),
       },
       (request, outgoing) => this.#serve(request, outgoing),
     );
     this.#server = server;
+    // The extra field lets `hasTooManyFields` see that the limit was exceeded.
+    server.maxHeadersCount = MAX_HEADER_FIELDS + 1;
     // A client that half-closes its connection still expects the response.
     Object.assign(server, { httpAllowHalfOpen: true });
     // `close` calls this. node:http would consider a connection idle while the fast path is serving it.
@@ -181,7 +192,11 @@ export class HttpServer {
     const { route, path } = headOf(request);
     const isAdmitted = this.#claim(request.socket, authorizationOf(route, request.headers));
     if (!isAdmitted) outgoing.shouldKeepAlive = false;
-    if (request.headers.host === undefined && request.httpVersion === '1.1') {
+    if (hasTooManyFields(request)) {
+      outgoing.shouldKeepAlive = false;
+      const detail = `the request headers may have at most ${MAX_HEADER_FIELDS} fields`;
+      this.#reject(outgoing, new HttpProblem('headers-too-large', detail));
+    } else if (request.headers.host === undefined && request.httpVersion === '1.1') {
       this.#reject(outgoing, badRequest('an HTTP/1.1 request must have a Host header'));
     } else if (!isAdmitted && (isCounterPath(path) || route?.isForwarded)) {
       this.#reject(outgoing, tooManyConnections(this.#spare.has(request.socket) ? 'node' : 'token'));
