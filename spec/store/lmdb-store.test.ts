@@ -10,6 +10,7 @@ import { NAMES_PER_GENERATION } from '../../src/store/contents.ts';
 import { JOURNAL_BYTES } from '../../src/store/journal.ts';
 import { openLmdbStore } from '../../src/store/lmdb-store.ts';
 import type { CounterRegister, Store } from '../../src/store/store.ts';
+import { Writer } from '../../src/store/writer.ts';
 import { isFull, slowTest } from '../extent.ts';
 import { storeContract } from './contract.ts';
 import { MemoryDisk, MemoryStore } from './memory-store.ts';
@@ -189,6 +190,42 @@ test('purging counters that never reached LMDB starts no checkpoint', async (t) 
   await store.close();
   t.is((await readFile(`${directory}/journal-1`)).readUInt32BE(8), 0, 'generation 2 has not started');
 });
+
+test.serial(
+  'a checkpoint that falls behind delays many writes a little, and none for most of its length',
+  async (t) => {
+    const { commit } = Writer.prototype;
+    let [transactions, longestWait, length] = [0, 0, 0];
+    const slowed = mock.method(
+      Writer.prototype,
+      'commit',
+      function (this: Writer, ...args: Parameters<typeof commit>) {
+        this.rowsPerTransaction = 1;
+        transactions += 1;
+        return commit.apply(this, args);
+      },
+    );
+    t.teardown(() => slowed.mock.restore());
+    const store = await openLmdbStore({
+      directory: await temporaryDirectory(t),
+      durability: 'process',
+      journalBytes: 32_768,
+      checkpointed: () => {
+        length ||= transactions;
+      },
+    });
+    for (let write = 0; length === 0; write += 1) {
+      const before = transactions;
+      await persist(
+        store,
+        writeOf(...Array.from({ length: 10 }, (_, at) => counterWrite(`c${write}-${at}`, chosen(1)))),
+      );
+      longestWait = Math.max(longestWait, transactions - before);
+    }
+    await store.close();
+    t.true(longestWait < length / 2, `a write waited for ${longestWait} of ${length} transactions`);
+  },
+);
 
 slowTest('a generation ends after a number of names, although the journal is not full', async (t) => {
   const directory = await temporaryDirectory(t);

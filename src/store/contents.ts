@@ -349,7 +349,7 @@ export class Contents {
     for (const part of this.#parts) {
       let writes = part.rowsToCheckpoint === 0 ? null : part.checkpoint();
       while (writes !== null) {
-        rows += writer.rowsPerTransaction;
+        rows += writer.rowsPerCopy;
         const { isDone } = await step(writer.commit(writes), Math.min(1, rows / total));
         writes = isDone ? null : { kind: 'continue' };
       }

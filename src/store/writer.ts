@@ -8,6 +8,8 @@ const WORKER = new URL('./writer.worker.ts', import.meta.url);
 
 /** Each row may dirty a page, and a journal flush may have to wait until the disk has written all of them. */
 export const ROWS_PER_TRANSACTION = 1_024;
+/** A checkpoint gets one transaction per turn of the event loop, in which a saturated node can write more rows than that. */
+const ROWS_WHEN_BEHIND = 4 * ROWS_PER_TRANSACTION;
 
 /** Starting a thread costs more than opening a store, so that of a closed store waits this long for another. */
 const SPARE_THREAD_MS = 2_000;
@@ -75,6 +77,8 @@ class Thread {
 export class Writer {
   /** The size of every transaction from the next one on. A smaller one needs less free space. */
   rowsPerTransaction = ROWS_PER_TRANSACTION;
+  /** Whether a checkpoint is behind schedule. */
+  isBehind = false;
   /** The sum of `Committed.bytes`. */
   written = 0;
   readonly target: Target;
@@ -95,9 +99,16 @@ export class Writer {
     if (this.#thread === null) this.#start().catch(() => {});
   }
 
+  /** The rows that the next transaction of a checkpoint copies. It grows only if space is plentiful. */
+  get rowsPerCopy(): number {
+    return this.isBehind && this.rowsPerTransaction === ROWS_PER_TRANSACTION
+      ? ROWS_WHEN_BEHIND
+      : this.rowsPerTransaction;
+  }
+
   /** Runs one atomic transaction. Resolves once it is durable, and visible to reads. */
   async commit(writes: Writes): Promise<Committed> {
-    const request = { target: this.target, writes, limit: this.rowsPerTransaction };
+    const request = { target: this.target, writes, limit: this.rowsPerCopy };
     const committed = await this.#start().then((thread) => thread.send(request));
     // lmdb-js would keep using a read transaction from before the commit.
     this.#root.resetReadTxn();
