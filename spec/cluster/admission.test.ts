@@ -4,10 +4,12 @@ import { diagnose } from '../../dashboard/health.ts';
 import { Model } from '../../dashboard/model.ts';
 import { quorate } from '../cli/quorate.ts';
 import { slowTest } from '../extent.ts';
-import { configOf, eventually, freePorts, type NodeProcess, ProcessCluster } from './processes.ts';
+import { configOf, eventually, freePorts, type NodeProcess, ProcessCluster, toleratePauses } from './processes.ts';
+
+toleratePauses();
 
 async function three(t: ExecutionContext): Promise<[ProcessCluster, NodeProcess, NodeProcess, NodeProcess]> {
-  const cluster = await ProcessCluster.start(3, ['--read-timeout', '300ms']);
+  const cluster = await ProcessCluster.start(3);
   t.teardown(() => cluster.dispose());
   const [a, b, c] = cluster.nodes;
   if (a === undefined || b === undefined || c === undefined) throw new RangeError('too few nodes');

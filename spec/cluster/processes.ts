@@ -78,6 +78,8 @@ export class NodeProcess {
   static wrapper: readonly string[] = [];
   /** Additional Node.js flags for every node, such as `--cpu-prof`. */
   static nodeFlags: readonly string[] = [];
+  /** Flags of `quorate start` for every node. A node's own flags override them. */
+  static defaultFlags: readonly string[] = [];
   readonly id: string;
   readonly node: string;
   /** `https:` if the node accepts only TLS. */
@@ -128,6 +130,7 @@ export class NodeProcess {
       'sh',
       ...NodeProcess.wrapper,
       ...command,
+      ...NodeProcess.defaultFlags,
       ...this.#flags,
       ...this.extraFlags,
     ];
@@ -190,6 +193,12 @@ export class NodeProcess {
       );
     });
   }
+}
+
+/** Makes all nodes that this test file starts wait for peers that the machine has paused. See patient.ts. */
+export function toleratePauses(): void {
+  NodeProcess.nodeFlags = ['--import', import.meta.resolve('./patient.ts')];
+  NodeProcess.defaultFlags = ['--commit-timeout', '30s', '--read-timeout', '30s'];
 }
 
 /** Either the same flags for all nodes, or a function of each node's port. */

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { MAX_PEER_RESPONSE_BYTES } from '../../src/limits.ts';
+import { MAX_PEER_RESPONSE_BYTES, PEER_REQUEST_TIMEOUT_MS } from '../../src/limits.ts';
 import { createPeerClient } from '../../src/transport/peer-client.ts';
 import { startNode } from './nodes.ts';
 import { serve } from './raw.ts';
@@ -24,6 +24,15 @@ test('a response is returned in full, unless it exceeds MAX_PEER_RESPONSE_BYTES'
   t.deepEqual(lengths, [5, MAX_PEER_RESPONSE_BYTES, null, null]);
   await client.close();
   stub.close();
+});
+
+test.serial('a pause of this process does not count against the peer', async (t) => {
+  const client = createPeerClient();
+  const stub = await serve('127.0.0.1', { onRequest: (_, response) => void response.end() });
+  t.teardown(() => stub.close());
+  const response = client.requestPeer(stub.node, '/', { timeoutMs: PEER_REQUEST_TIMEOUT_MS });
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, PEER_REQUEST_TIMEOUT_MS);
+  t.like(await response, { status: 200 });
 });
 
 test('a peer route responds to HEAD like GET, without the body', async (t) => {

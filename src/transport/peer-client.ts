@@ -6,6 +6,7 @@ import { PeerAuthError } from '../net/challenge-response.ts';
 import { httpRequest } from '../net/http-client.ts';
 import { OPEN, type Security } from '../net/security.ts';
 import { FORBIDDEN, HELLO_HEADER } from './hello.ts';
+import { AwakeTimer } from '../net/awake-timer.ts';
 
 export function peerUrl(node: Address, path: string): string {
   return `http://${hostAndPort(nodeEndpoint(node))}${path}`;
@@ -60,11 +61,11 @@ export function createPeerClient(security: Security = OPEN): PeerClient {
     const { json, hello, authorization, accept = 'text/plain', timeoutMs } = request;
     const { signal } = controller;
     const hasDeadline = timeoutMs !== undefined;
-    let timer: NodeJS.Timeout | undefined;
-    const agent = security.agent({ keepAlive: false, connected: () => hasDeadline || timer?.refresh() });
+    let timer: AwakeTimer | undefined;
+    const agent = security.agent({ keepAlive: false, connected: () => hasDeadline || timer?.restart() });
     try {
       if (!hasDeadline) await security.resolver?.refresh(nodeEndpoint(node).host, signal);
-      timer = setTimeout(() => controller.abort(), timeoutMs ?? PEER_REQUEST_TIMEOUT_MS);
+      timer = new AwakeTimer(timeoutMs ?? PEER_REQUEST_TIMEOUT_MS, () => controller.abort());
       const { status, body, headers } = await httpRequest(peerUrl(node, path), {
         agent,
         json,
@@ -78,7 +79,7 @@ export function createPeerClient(security: Security = OPEN): PeerClient {
       const body = `${node} failed peer authentication: ${cause.message}`;
       return { status: FORBIDDEN, body, hello: undefined };
     } finally {
-      clearTimeout(timer);
+      timer?.cancel();
       agent.destroy();
     }
   }

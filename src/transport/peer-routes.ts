@@ -1,6 +1,5 @@
 /** The HTTP API between nodes, under /peer/: hellos, identification, invitations and membership queries. */
 import type { IncomingMessage } from 'node:http';
-import { addAbortSignal } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import type Router from '@koa/router';
 import * as z from 'zod';
@@ -30,6 +29,7 @@ import {
   type Rejection,
 } from './hello.ts';
 import type { RequestPeer } from './peer-client.ts';
+import { AwakeTimer } from '../net/awake-timer.ts';
 
 export const HELLO_PATH = '/peer/hello';
 export const NONCE_PATH = '/peer/nonce';
@@ -159,11 +159,13 @@ async function bodyOf<T>(
   if (!(length <= MAX_INVITATION_BODY)) {
     return { status: 413, reason: `expected a Content-Length of at most ${MAX_INVITATION_BODY}` };
   }
+  const timer = new AwakeTimer(PEER_REQUEST_TIMEOUT_MS, () => request.destroy());
   try {
-    const body = await text(addAbortSignal(AbortSignal.timeout(PEER_REQUEST_TIMEOUT_MS), request));
-    return parseJson(schema, what, body);
+    return parseJson(schema, what, await text(request));
   } catch (error) {
     if (error instanceof MalformedError) return { status: 400, reason: error.message };
     return { status: 408, reason: 'the body did not arrive in time' };
-  }
+  } finally {
+ timer.cancel();
+ }
 }
