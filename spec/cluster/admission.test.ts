@@ -4,7 +4,14 @@ import { diagnose } from '../../dashboard/health.ts';
 import { Model } from '../../dashboard/model.ts';
 import { quorate } from '../cli/quorate.ts';
 import { slowTest } from '../extent.ts';
-import { configOf, eventually, freePorts, type NodeProcess, ProcessCluster, toleratePauses } from './processes.ts';
+import {
+  configOf,
+  eventually,
+  freePorts,
+  type NodeProcess,
+  ProcessCluster,
+  toleratePauses,
+} from './processes.ts';
 
 toleratePauses();
 

@@ -17,6 +17,7 @@ import {
 import { V1_0 } from '../counter/version.ts';
 import { ERROR_HEADER, PEER_REJECTED } from '../error-codes.ts';
 import { MAX_INVITATION_BODY, MAX_NODES, PEER_REQUEST_TIMEOUT_MS } from '../limits.ts';
+import { AwakeTimer } from '../net/awake-timer.ts';
 import type { Security } from '../net/security.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import type { LinkAcceptor } from './accept.ts';
@@ -29,7 +30,6 @@ import {
   type Rejection,
 } from './hello.ts';
 import type { RequestPeer } from './peer-client.ts';
-import { AwakeTimer } from '../net/awake-timer.ts';
 
 export const HELLO_PATH = '/peer/hello';
 export const NONCE_PATH = '/peer/nonce';
@@ -166,6 +166,6 @@ async function bodyOf<T>(
     if (error instanceof MalformedError) return { status: 400, reason: error.message };
     return { status: 408, reason: 'the body did not arrive in time' };
   } finally {
- timer.cancel();
- }
+    timer.cancel();
+  }
 }

@@ -301,7 +301,7 @@ export const CONFIG = {
 };
 
 /** The response to a write has these if the write has `max` or a limit. */
-const ALLOWANCE = {
+const HEADROOM = {
   remaining: { ...INTEGER, description: 'The largest amount that would be admitted now.' },
   limits: {
     type: 'array',
@@ -336,7 +336,7 @@ export const SCHEMAS = {
   Counter: object(COUNTER),
   Value: object(
     { ...COUNTER, slot: SLOT },
-    { held: HELD, applied: INTEGER, ...ALLOWANCE, replayed: REPLAYED },
+    { held: HELD, applied: INTEGER, ...HEADROOM, replayed: REPLAYED },
   ),
   Hold: object(
     {
@@ -355,13 +355,13 @@ export const SCHEMAS = {
         description: 'When the hold expires, or would have. Null if it was rejected.',
       },
     },
-    { ...ALLOWANCE, replayed: REPLAYED },
+    { ...HEADROOM, replayed: REPLAYED },
   ),
   Quota: object({
     ...COUNTER,
     held: HELD,
     slot: SLOT,
-    ...ALLOWANCE,
+    ...HEADROOM,
   }),
   Problem: {
     ...object(PROBLEM, {
@@ -388,7 +388,7 @@ export const SCHEMAS = {
   Recorded: {
     ...object(
       { name: NAME, outcome: { const: 'recorded' } },
-      { value: INTEGER, held: HELD, slot: SLOT, ...ALLOWANCE },
+      { value: INTEGER, held: HELD, slot: SLOT, ...HEADROOM },
     ),
     description: 'An increment that is not counted yet, so the optional fields are absent.',
   },
@@ -401,7 +401,7 @@ export const SCHEMAS = {
         held: HELD,
         slot: SLOT,
         applied: INTEGER,
-        ...ALLOWANCE,
+        ...HEADROOM,
         replayed: REPLAYED,
         ...PROBLEM,
         ...VIOLATED,

@@ -29,7 +29,7 @@ import {
   holdTtlOf,
   integer,
 } from './parameters.ts';
-import { allowanceOf, rejectionResponse } from './quotas.ts';
+import { headroomOf, rejectionResponse } from './quotas.ts';
 import { failureResponse, heldOf, type NodeInfo, operationResponse } from './values.ts';
 
 /** Validates the whole request and checks every permission before it touches any counter. */
@@ -127,7 +127,7 @@ function successResponse(results: readonly PartResult[], { id }: Identity, node:
       id === null
         ? operationResponse(part.name, node.self, result.value, vote, time)
         : holdResponseOf(one, id, node);
-    return { ...json, ...allowanceOf(part, result.value, time)?.json };
+    return { ...json, ...headroomOf(part, result.value, time)?.json };
   });
   return {
     status: 200,

@@ -26,7 +26,7 @@ import {
   HOLD_TTL,
   holdTtlOf,
 } from './parameters.ts';
-import { admissionFailure, allowanceOf, rejectionResponse } from './quotas.ts';
+import { admissionFailure, headroomOf, rejectionResponse } from './quotas.ts';
 import { failureResponse, heldOf, type NodeInfo, operationResponse } from './values.ts';
 
 type HoldOperation = Exclude<EntryOperation, { readonly type: 'restore-entry' }>;
@@ -150,15 +150,15 @@ export function holdResponse(
   headers['Counter-Held'] = json.held;
   headers['Hold-Status'] = status;
   if (status === 'held') headers['Hold-TTL-Ms'] = `${Math.ceil(expiresAt - time)}`;
-  const allowance = operation.type === 'hold' ? allowanceOf(operation, value, time) : null;
-  if (allowance !== null) Object.assign(headers, allowance.headers);
+  const headroom = operation.type === 'hold' ? headroomOf(operation, value, time) : null;
+  if (headroom !== null) Object.assign(headers, headroom.headers);
   const isRead = operation.type === 'get-hold';
   const details = { id, status, amount: `${amount}`, expiresAt: isoTime(expiresAt) };
   const response = {
     status: 200,
     headers,
     text: isRead ? status : text,
-    json: Object.assign(json, details, allowance?.json),
+    json: Object.assign(json, details, headroom?.json),
   };
   return reply.isReplay ? replayed(response) : response;
 }

@@ -13,7 +13,7 @@ import type { Arguments } from '../query.ts';
 import { type HttpResponse, problem } from '../response.ts';
 import { keyProblem, rejectedEarlier, replayed } from './keys.ts';
 import { boundsOf, type Clock, checkAmount, SATURATE } from './parameters.ts';
-import { allowanceOf, rejectionResponse } from './quotas.ts';
+import { headroomOf, rejectionResponse } from './quotas.ts';
 import {
   countedResponse,
   failureResponse,
@@ -89,12 +89,12 @@ export function addResponse(
   // The first attempt may have saturated, although its retry wouldn't.
   const saturates = add.saturates || result.applied !== add.amount;
   const response = operationResponse(name, self, result.value, vote, time);
-  const allowance = allowanceOf(add, result.value, time);
-  if (!saturates && allowance === null) return response;
+  const headroom = headroomOf(add, result.value, time);
+  if (!saturates && headroom === null) return response;
   const applied = `${result.applied}`;
   if (saturates) response.headers['Counter-Applied'] = applied;
-  Object.assign(response.headers, allowance?.headers);
-  Object.assign(response.json, { applied }, allowance?.json);
+  Object.assign(response.headers, headroom?.headers);
+  Object.assign(response.json, { applied }, headroom?.json);
   return response;
 }
 

@@ -110,14 +110,14 @@ function rateLimitHeaders(quotas: readonly Quota[], now: number): Headers {
 }
 
 /** What is left of a request's bounds, as the headers and JSON fields of its response. */
-interface Allowance {
+interface Headroom {
   readonly headers: Headers;
   /** `limits` is formatted when it is serialized, which a response in plain text never does. */
   readonly json: { readonly remaining: string; readonly limits: { toJSON(): readonly object[] } };
 }
 
 /** Null if `bounds` has neither `max` nor a limit. `now` is the time of `value`, as Unix time in milliseconds. */
-export function allowanceOf(bounds: Bounds, value: Value, now: number): Allowance | null {
+export function headroomOf(bounds: Bounds, value: Value, now: number): Headroom | null {
   if (bounds.max === null && bounds.limits.length === 0) return null;
   const quotas = quotasOf(bounds, value, now);
   let room = bounds.max === null ? remainingIn(quotas[0] as Quota) : roomBelow(value, bounds.max);
@@ -151,17 +151,17 @@ export function quotaResponse(
   const { time: now } = read;
   const bounds = boundsAt(requested, now);
   const value = valueAt(read.vote?.state ?? NOTHING, now, version);
-  const allowance = allowanceOf(bounds, value, now) as Allowance;
-  const room = BigInt(allowance.json.remaining);
+  const headroom = headroomOf(bounds, value, now) as Headroom;
+  const room = BigInt(headroom.json.remaining);
   // Admission has more rules than these, such as the lower bound.
   const remaining =
     room > 0n && admit(value, room, bounds, now, version).type === 'admitted' ? `${room}` : '0';
   const { headers, json } = readResponse(name, self, read, 'linearizable');
   return {
     status: 200,
-    headers: { ...headers, ...allowance.headers },
+    headers: { ...headers, ...headroom.headers },
     text: remaining,
-    json: { ...json, ...allowance.json, remaining },
+    json: { ...json, ...headroom.json, remaining },
   };
 }
 
