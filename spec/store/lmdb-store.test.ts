@@ -196,20 +196,20 @@ test.serial(
   async (t) => {
     const { commit } = Writer.prototype;
     let [transactions, longestWait, length] = [0, 0, 0];
-    const slowed = mock.method(
+    const counted = mock.method(
       Writer.prototype,
       'commit',
       function (this: Writer, ...args: Parameters<typeof commit>) {
-        this.rowsPerTransaction = 1;
         transactions += 1;
         return commit.apply(this, args);
       },
     );
-    t.teardown(() => slowed.mock.restore());
+    const slowed = mock.getter(Writer.prototype, 'rowsPerCopy', () => 1);
+    for (const each of [counted, slowed]) t.teardown(() => each.mock.restore());
     const store = await openLmdbStore({
       directory: await temporaryDirectory(t),
       durability: 'process',
-      journalBytes: 32_768,
+      journalBytes: 131_072,
       checkpointed: () => {
         length ||= transactions;
       },
