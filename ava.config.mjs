@@ -3,30 +3,38 @@ import { globSync } from 'node:fs';
 const ALL = ['spec/**/*.test.ts'];
 
 /**
- * The test files that are too expensive for `npm test`, mostly because they start many processes. CI runs them with
+ * The test files that are too expensive for `npm test`, because they start many processes or try many cases. CI runs them with
  * `npm run test:extended`. Every file that is not listed here is part of `npm test`.
  */
 const EXTENDED = [
   'spec/{cli,cluster-addresses,cluster-command,examples,package,signals}.test.ts',
   'spec/bench/*.test.ts',
   'spec/challenge/artifact.test.ts',
-  'spec/cli/{counters,export,import,members,quotas,tokens}.test.ts',
+  'spec/cli/{counters,export,import,members,quotas,tokens,top}.test.ts',
   'spec/client/{adapters,checker,cluster,package}.test.ts',
-  'spec/cluster/!(configuration|many|stock).test.ts',
-  'spec/counter/chosen.test.ts',
+  'spec/cluster/!(configuration|many).test.ts',
+  'spec/codec/messages.test.ts',
+  'spec/counter/{chosen,ledger,state-size}.test.ts',
   'spec/engine/overload.test.ts',
   'spec/example-apps.test.ts',
   'spec/harness/*.test.ts',
+  'spec/history/fake-service.test.ts',
+  'spec/http/{fast-path,generated-client,openapi}.test.ts',
+  'spec/membership/changes.test.ts',
   'spec/mutants/*.test.ts',
   'spec/net/sockets.test.ts',
+  'spec/observe/{log,timing,ulimit}.test.ts',
   'spec/resp/{clients,limiters}/*.test.ts',
-  'spec/resp/keyspace.test.ts',
-  'spec/search/{model,search}.test.ts',
-  'spec/simulation/{changes,lifecycle,pages,partial,time}.test.ts',
-  'spec/store/{check,crash,damage,exclusion,full-disk,power-cut}.test.ts',
-  'spec/tla/tla.test.ts',
-  'spec/trace/{changes,gaps}.test.ts',
-  'spec/transport/{chaos,congestion,link}.test.ts',
+  'spec/resp/{keyspace,limits,manual}.test.ts',
+  'spec/resp/scripts/{cache,failover}.test.ts',
+  'spec/search/*.test.ts',
+  'spec/server/server.test.ts',
+  'spec/simulation/{changes,failover,lifecycle,pages,partial,simulation,time}.test.ts',
+  'spec/store/{check,crash,damage,exclusion,full-disk,lmdb-store,power-cut,snapshot,space}.test.ts',
+  'spec/sync/{catch-up,purge}.test.ts',
+  'spec/tla/*.test.ts',
+  'spec/trace/{changes,corruptions,entries,gaps,simulated,terms}.test.ts',
+  'spec/transport/{chaos,congestion,link,links,security}.test.ts',
 ];
 
 const TIERS = {
