@@ -6,6 +6,7 @@ import type { Journal } from './journal.ts';
 import type { AbortableSnapshot } from './snapshot.ts';
 import { type Pages, pagesOf, Space } from './space.ts';
 import type { Snapshot } from './store.ts';
+import { ROWS_WHEN_BEHIND } from './writer.ts';
 
 export interface SpaceListener {
   /** Called before the store is open, after each LMDB transaction, and periodically. */
@@ -86,7 +87,10 @@ export class SpaceMonitor {
   }
 
   #limitTransactions(): void {
-    if (this.#space !== null)
-      this.#database.writer.rowsPerTransaction = this.#space.rowsPerTransaction(this.#snapshots.size > 0);
+    if (this.#space === null) return;
+    const { writer } = this.#database;
+    const hasSnapshots = this.#snapshots.size > 0;
+    writer.rowsPerTransaction = this.#space.rowsPerTransaction(hasSnapshots);
+    writer.rowsWhenBehind = this.#space.rowsPerTransaction(hasSnapshots, ROWS_WHEN_BEHIND);
   }
 }

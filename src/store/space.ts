@@ -88,10 +88,10 @@ export class Space {
     return clamp(JOURNAL_BYTES / 2 ** halvings, JOURNAL_BYTES / GROWTH, JOURNAL_BYTES);
   }
 
-  rowsPerTransaction(hasSnapshots: boolean): number {
+  rowsPerTransaction(hasSnapshots: boolean, max = ROWS_PER_TRANSACTION): number {
     const { free, pageSize } = this.#usage;
     const pages = (hasSnapshots ? free : this.available) / pageSize;
-    return clamp(pages / PAGES_PER_ROW, MIN_ROWS_PER_TRANSACTION, ROWS_PER_TRANSACTION);
+    return clamp(pages / PAGES_PER_ROW, MIN_ROWS_PER_TRANSACTION, max);
   }
 
   /**

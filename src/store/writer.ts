@@ -9,7 +9,7 @@ const WORKER = new URL('./writer.worker.ts', import.meta.url);
 /** Each row may dirty a page, and a journal flush may have to wait until the disk has written all of them. */
 export const ROWS_PER_TRANSACTION = 1_024;
 /** A checkpoint gets one transaction per turn of the event loop, in which a saturated node can write more rows than that. */
-const ROWS_WHEN_BEHIND = 4 * ROWS_PER_TRANSACTION;
+export const ROWS_WHEN_BEHIND = 4 * ROWS_PER_TRANSACTION;
 
 /** Starting a thread costs more than opening a store, so that of a closed store waits this long for another. */
 const SPARE_THREAD_MS = 2_000;
@@ -79,6 +79,8 @@ export class Writer {
   rowsPerTransaction = ROWS_PER_TRANSACTION;
   /** Whether a checkpoint is behind schedule. */
   isBehind = false;
+  /** The size that free space allows for its transactions then. */
+  rowsWhenBehind = ROWS_PER_TRANSACTION;
   /** The sum of `Committed.bytes`. */
   written = 0;
   readonly target: Target;
@@ -102,7 +104,7 @@ export class Writer {
   /** The rows that the next transaction of a checkpoint copies. It grows only if space is plentiful. */
   get rowsPerCopy(): number {
     return this.isBehind && this.rowsPerTransaction === ROWS_PER_TRANSACTION
-      ? ROWS_WHEN_BEHIND
+      ? this.rowsWhenBehind
       : this.rowsPerTransaction;
   }
 
