@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import test, { type ExecutionContext } from 'ava';
 import { Metrics } from '../../src/api/metrics.ts';
+import { Client } from '../../src/auth/access.ts';
 import { Authenticator } from '../../src/http/authenticator.ts';
 import { WATCH_POLL_INTERVAL_TICKS } from '../../src/limits.ts';
 import { ALL, listOf, tokensOf } from '../auth/access.ts';
@@ -350,4 +351,23 @@ test("the dashboard adds up the nodes' hottest counters, among those that the to
     prefixes: ['shop/'],
   });
   t.deepEqual([...shown], [bearer('shop')]);
+});
+
+test('holds in a body have an unknown outcome if the token is revoked while that body arrives', async (t) => {
+  const client = new Client('shop', { read: [''], add: [''], admin: false });
+  const authenticate = () => {
+    queueMicrotask(() => {
+      client.permissions = null;
+    });
+    return client.permissions === null ? null : client;
+  };
+  const { port, service } = await serve(t, {
+    authenticator: new Authenticator({ anonymous: null, authenticate }),
+  });
+  const { status, headers } = await fetch(`http://127.0.0.1:${port}/counters`, {
+    method: 'POST',
+    headers: { authorization: bearer('shop') },
+    body: JSON.stringify({ all: true, hold: 'cart', counters: [{ name: 'a', amount: 1 }] }),
+  });
+  t.deepEqual([status, headers.get('counter-outcome'), service.calls], [403, 'unknown', []]);
 });

@@ -119,8 +119,8 @@ export async function dispatch(
     const call = callOf(app, client, { route, segments, query, fields, body: '' });
     if (route.maxBody === undefined) return route.handle(call, ctx, NO_BODY);
     const body = await readBody(ctx, route.maxBody(call.args), bodyTimeoutMs);
-    // The token may have been revoked while the body was arriving.
-    authenticate(app, route, headers);
+    // The token may have been revoked while the body was arriving. A handler that authorizes notices that itself.
+    if (route.scope !== 'handler') authenticate(app, route, headers);
     return route.handle(call, ctx, body);
   }
   const raw = { route, segments, query, fields, body: '' };
