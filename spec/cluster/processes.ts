@@ -184,13 +184,17 @@ export class NodeProcess {
   }
 
   async #until(what: string, path: string): Promise<void> {
-    await eventually(`node ${this.id} ${what}\n${this.#log}`, async () => {
+    await eventually(`node ${this.id} ${what}`, async () => {
       const child = this.#child;
-      if (child !== null && child.exitCode !== null) throw new Error(`node ${this.id} exited\n${this.#log}`);
+      if (child !== null && (child.exitCode ?? child.signalCode) !== null)
+        throw new Error(`node ${this.id} exited with ${child.exitCode ?? child.signalCode}`);
       return this.request('GET', path).then(
         ({ status }) => (status === 200 ? true : null),
         () => null,
       );
+    }).catch((error: Error) => {
+      error.message += `\n${this.#log}`;
+      throw error;
     });
   }
 }

@@ -4,7 +4,9 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { setDefaultCACertificates } from 'node:tls';
 import test from 'ava';
 import { quorate } from '../cli/quorate.ts';
-import { eventually, freePorts, type NodeProcess, ProcessCluster } from './processes.ts';
+import { eventually, freePorts, type NodeProcess, ProcessCluster, toleratePauses } from './processes.ts';
+
+toleratePauses();
 
 const PACE_MS = 20;
 
