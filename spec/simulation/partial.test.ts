@@ -19,3 +19,13 @@ test(`seeds 1 to ${SEEDS}: healthy nodes serve every request while a partial fai
   }
   t.deepEqual([...checked].sort(), Object.keys(FAULTS).sort());
 });
+
+const REGRESSIONS = {
+  "a read doesn't depose a leader that is merely far away": [59_100_303, 59_200_447, 59_203_311],
+  "a catch-up doesn't wait for a request that is queued on an abandoned link": [59_102_936, 59_104_168],
+};
+
+for (const [title, seeds] of Object.entries(REGRESSIONS))
+  test(title, (t) => {
+    for (const seed of seeds) t.notThrows(() => PARTIAL.run(PARTIAL.draw(seed)), `seed ${seed}`);
+  });

@@ -299,8 +299,11 @@ export class Reader<T extends TypeConfig> {
   #piggyback(round: Round<T>, highest: VoteId): void {
     const { self, now, adaptiveTimeout } = this.#environment;
     const leader = round.tries === 0 ? null : this.#local.highest;
+    // A distant leader needs one round trip for the read, and up to two for the accept in flight and the next one.
+    const distance = Math.min(3 * this.#environment.lag(highest.ballot.node), 2 * adaptiveTimeout);
     if (!round.isPiggybacked)
-      round.wakeAt = now + backoff(this.#environment, adaptiveTimeout, round.tries, MAX_BACKOFF_TICKS);
+      round.wakeAt =
+        now + distance + backoff(this.#environment, adaptiveTimeout, round.tries, MAX_BACKOFF_TICKS);
     round.isPiggybacked = true;
     const read = { leader, reader: self, round: round.id, highest: voteId(highest) };
     this.#context.effects.send(self, { type: 'piggybackedRead', ...read });

@@ -246,10 +246,10 @@ export class Mesh implements NetworkHealth {
     return Math.floor(Math.max(this.#lagOf(route?.direct), this.#lagOf(route?.relayed)) / TICK_MS);
   }
 
+  /** Only the active path counts, because a request that is queued on an abandoned one is worth sending again. */
   echoAge(node: NodeId): number {
-    const route = this.#reachable.get(node);
-    const echoes = [route?.direct, route?.relayed].map((path) => path?.prober?.confirmedAt ?? this.#now);
-    return Math.floor((this.#now - Math.min(...echoes)) / TICK_MS);
+    const echo = this.#reachable.get(node)?.active?.prober?.confirmedAt ?? this.#now;
+    return Math.floor((this.#now - echo) / TICK_MS);
   }
 
   /** Call this every TICK_MS. Unlike timeouts, probes follow elapsed time, because a starved process misses most ticks. */
