@@ -29,3 +29,11 @@ for (const [title, seeds] of Object.entries(REGRESSIONS))
   test(title, (t) => {
     for (const seed of seeds) t.notThrows(() => PARTIAL.run(PARTIAL.draw(seed)), `seed ${seed}`);
   });
+
+test('no link is bypassed when all of them slow down at once', (t) => {
+  for (const seed of [59_100_303, 59_203_311]) {
+    const lines: string[] = [];
+    PARTIAL.run(PARTIAL.draw(seed), { log: { lines, withMessages: false } });
+    t.notRegex(lines.join('\n'), /link relayed/, `seed ${seed}`);
+  }
+});

@@ -30,7 +30,18 @@ const MAX_PORT = 65_535;
 /** ipaddr.js parses the deprecated `::10.0.0.1` as `::ffff:10.0.0.1`, which is a different address. */
 const IPV4_COMPATIBLE = /^::[0-9]+\./;
 
+/** Every handshake lists all members, so a large cluster parses the same addresses thousands of times as it connects. */
+const cache = new Map<string, ParsedNode>();
+const MAX_CACHED = 1_024;
+
 export function parseNode(text: string): ParsedNode {
+  const parsed = cache.get(text) ?? parse(text);
+  if (cache.size >= MAX_CACHED) cache.clear();
+  if (parsed.kind === 'node') cache.set(text, parsed);
+  return parsed;
+}
+
+function parse(text: string): ParsedNode {
   // An IPv6 address without a port does not match, because it has several colons and no brackets.
   const [, bracketed, bare, portText] = WITH_PORT.exec(text) ?? [];
   const host =

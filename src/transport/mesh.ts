@@ -370,8 +370,10 @@ export class Mesh implements NetworkHealth {
       route.avoidsDirectUntil = 0;
       return null;
     }
+    // When all links slow down at once, some delays rise before the others do, but their lags show it already.
+    const detour = Math.max(relay.delay, this.#lagOf(this.#routes.get(relay.via)?.direct));
     // The delay is infinite until the peer has reported a new link, and outlasts a fault by up to three seconds.
-    if (delay < Infinity && topology.isWorse(Math.min(delay, this.#lagOf(direct)), relay.delay))
+    if (delay < Infinity && topology.isWorse(Math.min(delay, this.#lagOf(direct)), detour))
       route.avoidsDirectUntil = now + SLOW_LINK_COOLDOWN_MS;
     return isUnproven || now < route.avoidsDirectUntil ? relay : null;
   }
