@@ -23,6 +23,8 @@ test(`seeds 1 to ${SEEDS}: healthy nodes serve every request while a partial fai
 const REGRESSIONS = {
   "a read doesn't depose a leader that is merely far away": [59_100_303, 59_200_447, 59_203_311],
   "a catch-up doesn't wait for a request that is queued on an abandoned link": [59_102_936, 59_104_168],
+  'a flapping link is bypassed even if it is never down for long': [60_100_695],
+  'a starved leader is replaced even if it runs in step with the probes': [60_201_149],
 };
 
 for (const [title, seeds] of Object.entries(REGRESSIONS))

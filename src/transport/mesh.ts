@@ -184,6 +184,8 @@ export class Mesh implements NetworkHealth {
       if (isReopened && this.#readClock() - path.since < FLAPPING_LINK_MS) {
         route.history.flapped();
         if (route.relayed === null) route.slowness.confirm();
+        // It may be back each time before a tunnel has opened.
+        route.avoidsDirectUntil = Math.max(route.avoidsDirectUntil, this.#now + STABLE_LINK_MS);
       }
       log('info', 'link down', { peer, reason });
       owner.linkDown();

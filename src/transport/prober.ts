@@ -20,7 +20,7 @@ export class Prober {
   /** Whether a probe has come back. */
   isProven = false;
   readonly #send: (probe: Probe) => boolean;
-  /** The peer's clock minus this node's, by the oldest unanswered probe. After a pause, that one has waited longest. */
+  /** The peer's clock minus this node's, by the unanswered probe that waited longest to be read, so that a pause shows. */
   #offset: number | null = null;
   #roundTrip = 0;
   /** The latest echo. What the peer sent in response to anything before this time has arrived. */
@@ -51,7 +51,7 @@ export class Prober {
   }
 
   receive(now: number, { sentAt, echo, work }: Probe): void {
-    this.#offset ??= sentAt - now;
+    this.#offset = Math.min(this.#offset ?? Infinity, sentAt - now);
     this.#peerWork = work;
     if (echo === null) return;
     this.isProven = true;
