@@ -235,6 +235,7 @@ test('a write with a precondition is rejected instead of being applied unconditi
       t.deepEqual([status, headers['counter-outcome']], [400, 'not-counted'], `${method} ${header}`);
     }
   }
+  t.is((await ask(port, 'POST', '/counters', { body: 'c 1', headers: { 'If-Match': '*' } })).status, 400);
   t.deepEqual(service.calls, []);
 });
 

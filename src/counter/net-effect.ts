@@ -42,6 +42,8 @@ export function withOperation(
   const own = effectInScript(operation);
   if (own === null) throw new TypeError(`scripts cannot run this ${operation.type} operation`);
   if (result.type !== 'counted') return effect;
+  if (own.total === 'kept' && result.applied !== 0n)
+    throw new TypeError(`a ${operation.type} operation changed the total, but its kind says that it doesn't`);
   if (own.total === 'deleted') return { ...NO_EFFECT, deletes: true };
   if (own.total === 'kept' && own.expiry === null) return effect;
   const { deletes, expires } = effect;

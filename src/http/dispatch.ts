@@ -114,7 +114,10 @@ export async function dispatch(
   const fields = { headers, valuesOf: (name: string) => req.headersDistinct[name] ?? [] };
   if (route.form !== undefined) defaultTo(ctx, route.form);
   const client = authenticate(app, route, headers);
-  if (route.method !== 'GET') rejectRepeatedKeys(fields);
+  if (route.method !== 'GET') {
+    rejectRepeatedKeys(fields);
+    rejectPreconditions(headers);
+  }
   if ('handle' in route) {
     const call = callOf(app, client, { route, segments, query, fields, body: '' });
     if (route.maxBody === undefined) return route.handle(call, ctx, NO_BODY);
@@ -127,7 +130,6 @@ export async function dispatch(
   if (route.method !== 'GET') {
     // A client that waits for 100 Continue learns about a bad name before it sends the body.
     if (segments[0] !== undefined) decodeName(segments[0]);
-    rejectPreconditions(headers);
     raw.body = (await readBody(ctx, MAX_INCREMENT_BODY, bodyTimeoutMs)).toString('latin1');
     defaultTo(ctx, defaultFormOf(raw));
   }

@@ -12,6 +12,8 @@ import { error, type Version } from '../reply.ts';
 import { SCRIPTABLE_COMMANDS } from '../scriptable-commands.ts';
 import type { Round } from './round.ts';
 
+const READ_ONLY = error('ERR Write commands are not allowed from read-only scripts.');
+
 /**
  * Why a script can't go on, even if it catches the error. A limiter that ignored an unsupported command would seem to work
  * and limit nothing.
@@ -53,14 +55,14 @@ export class Draft {
       return { reason: `Unknown Redis command called from script: ${quote(given)} ${UNSUPPORTED}` };
     if (!fitsArity(info.arity, args.length))
       return error('ERR Wrong number of args calling Redis command from script');
-    if (isReadOnly && info.flags.includes('write'))
-      return error('ERR Write commands are not allowed from read-only scripts.');
+    if (isReadOnly && info.flags.includes('write')) return READ_ONLY;
     try {
       // IDMP is parsed only to be rejected, so the settings for keys don't matter.
       const service = { keyRetention: 0, keyTime: 0, now: this.#round.time };
       const command = info.prepare(args, { version }, { service });
       const actions = command.actions as readonly CounterAction[];
       for (const action of actions) {
+        if (isReadOnly && rightOf(action) !== 'read') return READ_ONLY;
         const rejection = this.#check(action, name);
         if (rejection !== null) return rejection;
       }
