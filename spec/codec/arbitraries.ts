@@ -296,6 +296,7 @@ const writes: Generators<Write> = {
 
 export const operations: Generators<Operation> = {
   ...writes,
+  assign: fc.string().map((assignment) => ({ type: 'assign', assignment }) as const),
   'if-unchanged': fc.record({
     type: fc.constant('if-unchanged'),
     expected: fc.record({

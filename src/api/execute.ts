@@ -180,4 +180,6 @@ export interface Unavailable {
   readonly isIsolated?: true;
   /** Set if the request would have created a row while a node is low on disk space. */
   readonly isDiskFull?: true;
+  /** Set if the counter's policy is the cause. Only after `plan-unknown` can a retry succeed. */
+  readonly policyError?: 'policy-conflict' | 'forbidden' | 'plan-unknown';
 }

@@ -79,7 +79,7 @@ function withoutPeriods(operation: AnyOperation): AnyOperation {
   const bounded = boundsIn(operation);
   if (bounded === null || bounded.limits.every(({ type }) => type !== 'calendar')) return operation;
   const limits = bounded.limits.map((one) =>
-    one.type === 'calendar' ? { ...one, ends: [0, 0] as const } : one,
+    one.type === 'calendar' ? { ...one, ends: [0, 0] as const, start: 0 } : one,
   );
   const timeless = { ...bounded, limits };
   return timeless;

@@ -14,6 +14,8 @@ export interface Permissions extends Allowance {
   readonly read: readonly string[];
   /** Prefixes of the counters that the client may write. The response reveals the value, even without `read`. */
   readonly add: readonly string[];
+  /** Prefixes of the counters whose plan the client may change, and whose usage under a policy it may lower. */
+  readonly assign?: readonly string[] | undefined;
   /** Allows everything, including imports and membership changes. */
   readonly admin: boolean;
 }
@@ -37,12 +39,12 @@ export class Client {
   }
 
   /** `names` is a counter name, or the common prefix of all requested names. */
-  may(right: 'read' | 'add' | 'admin', names: string): boolean {
+  may(right: 'read' | 'add' | 'assign' | 'admin', names: string): boolean {
     const { permissions } = this;
     if (permissions === null) return false;
     return (
       permissions.admin ||
-      (right !== 'admin' && permissions[right].some((prefix) => names.startsWith(prefix)))
+      (right !== 'admin' && permissions[right]?.some((prefix) => names.startsWith(prefix)) === true)
     );
   }
 

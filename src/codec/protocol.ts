@@ -17,6 +17,7 @@ import { type ClusterVersion, LATEST_VERSION } from '../counter/version.ts';
 import { encodedState, readVote } from '../counter/vote.ts';
 import {
   KEYS_PER_BATCH,
+  MAX_ASSIGNMENT_BYTES,
   MAX_ENTRY_BYTES,
   MAX_NAME_BYTES,
   MAX_RETENTION_MS,
@@ -178,10 +179,10 @@ export function decodeAcks(from: ByteReader, nodes: NodeCodec): Acks {
 }
 
 /** A command starts with the index of its type. */
-const LANES = ['sum', 'ops'] as const;
+const [SUM, OPERATIONS, WITH_ASSUMPTION] = [0, 1, 2];
 
 export function encodeCommand(to: ByteWriter, command: Command, nodes: NodeCodec): void {
-  to.natural(command.type === 'sum' ? 0 : 1);
+  to.natural(command.type === 'sum' ? SUM : command.assumed === undefined ? OPERATIONS : WITH_ASSUMPTION);
   nodes.encode(to, command.origin);
   encodeNumber(to, command.number);
   if (command.type === 'sum') to.integer(command.amount);
@@ -189,10 +190,10 @@ export function encodeCommand(to: ByteWriter, command: Command, nodes: NodeCodec
 }
 
 export function decodeCommand(from: ByteReader, nodes: NodeCodec): Command {
-  const type = from.oneOf(LANES, 'batch type');
+  const form = from.choice(WITH_ASSUMPTION + 1, 'batch type');
   const origin = nodes.decode(from, 'batch origin');
   const number = decodeNumber(from);
-  if (type === 'sum') return { type, origin, number, amount: from.integer('batch amount') };
+  if (form === SUM) return { type: 'sum', origin, number, amount: from.integer('batch amount') };
   const operations = new Array<Operation>(from.choice(OPERATIONS_PER_BATCH + 1, 'operations in a batch'));
   for (let at = 0; at < operations.length; at += 1) {
     const operation = decodeOperation(from);
@@ -201,17 +202,20 @@ export function decodeCommand(from: ByteReader, nodes: NodeCodec): Command {
   }
   const keyed = new Array<KeyedOperation>(from.choice(KEYS_PER_BATCH + 1, 'keys in a batch'));
   for (let at = 0; at < keyed.length; at += 1) keyed[at] = { ...decodeOperation(from), key: decodeKey(from) };
-  return {
-    type,
+  const batch: OperationBatch = {
+    type: 'ops',
     origin,
     number,
     operations,
     keyed,
     time: keyed.length === 0 ? 0 : from.natural('batch time'),
   };
+  return form === OPERATIONS
+    ? batch
+    : Object.assign(batch, { assumed: from.text('assignment', MAX_ASSIGNMENT_BYTES) });
 }
 
-function encodeOperations(to: ByteWriter, { operations, keyed, time }: OperationBatch): void {
+function encodeOperations(to: ByteWriter, { operations, keyed, time, assumed }: OperationBatch): void {
   to.natural(operations.length);
   for (const operation of operations) encodeOperation(to, operation);
   to.natural(keyed.length);
@@ -220,6 +224,7 @@ function encodeOperations(to: ByteWriter, { operations, keyed, time }: Operation
     encodeKey(to, operation.key);
   }
   if (keyed.length > 0) to.natural(time);
+  if (assumed !== undefined) to.text(assumed);
 }
 
 const [HAS_SEQUENCE, MUST_EXIST, MUST_BE_RETRY] = [1, 2, 4];

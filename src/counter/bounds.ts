@@ -1,13 +1,15 @@
 /** Admission: whether an amount fits within a request's bounds and rate limits. Additions and holds share this rule. */
 import type { ByteReader, ByteWriter } from '../bytes.ts';
-import { CONTENTION_RETRY_MS, MAX_LIMITS, MAX_METERS, MAX_METERS_V1_0 } from '../limits.ts';
-import { periodEnds } from './calendar.ts';
+import { CONTENTION_RETRY_MS, MAX_LIMITS, MAX_METERS, MAX_METERS_V1_0, MAX_THRESHOLDS } from '../limits.ts';
+import { periodEnds, periodStart } from './calendar.ts';
 import { type Holds, held, heldIn, heldOnlyIn } from './hold-groups.ts';
 import {
   charged,
+  closedEarly,
   decodeLimit,
   encodeLimit,
   isClosed,
+  isClosedPeriod,
   isMeterOf,
   type Limit,
   type Meter,
@@ -16,7 +18,7 @@ import {
   usedIn,
   withHigherRate,
 } from './meters.ts';
-import { type OperationResult, type Rejected, rejected, succeeded } from './result.ts';
+import { type OperationResult, type Rejected, rejected, succeeded, type Threshold } from './result.ts';
 import {
   decodeExpiry,
   type Expiry,
@@ -36,6 +38,25 @@ export interface Bounds {
   /** At most MAX_LIMITS, each with a different meter. */
   readonly limits: readonly Limit[];
   readonly expiry: Expiry | null;
+  /** Without it, the limits are enforced. Like `warn`, it needs cluster version 1.1. */
+  readonly mode?: (typeof MODES)[number] | undefined;
+  /** 1 to MAX_THRESHOLDS whole percentages of each window's limit, which a result reports when it reaches them. */
+  readonly warn?: readonly number[] | undefined;
+}
+
+/** An amount over a limit is added and charged (`soft`), or only added (`shadow`). The other two reject every amount. */
+export const MODES = ['soft', 'shadow', 'no plan', 'plan unknown'] as const;
+
+/** Just the bounds of an operation or a part. */
+export function boundsOnly({ min, max, limits, expiry, mode, warn }: Bounds): Bounds {
+  const bounds = { min, max, limits, expiry };
+  return mode === undefined && warn === undefined
+    ? bounds
+    : { ...bounds, ...(mode && { mode }), ...(warn && { warn }) };
+}
+
+export function hasHistory(limit: Limit): boolean {
+  return limit.type === 'calendar' && limit.history !== undefined;
 }
 
 export const UNBOUNDED: Bounds = { min: null, max: null, limits: [], expiry: null };
@@ -43,9 +64,12 @@ export const UNBOUNDED: Bounds = { min: null, max: null, limits: [], expiry: nul
 /** The same bounds, with the calendar periods of `now`. */
 export function boundsAt<B extends Bounds>(bounds: B, now: number): B {
   if (!bounds.limits.some(({ type }) => type === 'calendar')) return bounds;
-  const limits = bounds.limits.map((limit) =>
-    limit.type === 'calendar' ? { ...limit, ends: periodEnds(limit.calendar, now) ?? limit.ends } : limit,
-  );
+  const limits = bounds.limits.map((limit) => {
+    if (limit.type !== 'calendar') return limit;
+    const ends = periodEnds(limit.calendar, now) ?? limit.ends;
+    if (limit.history === undefined) return { ...limit, ends };
+    return { ...limit, ends, start: periodStart(limit.calendar, now) ?? limit.start ?? 0 };
+  });
   return { ...bounds, limits };
 }
 
@@ -59,6 +83,8 @@ export interface Admitted {
   readonly others: readonly Meter[];
   /** The counter's holds, without their amounts in any meters that were dropped to make room. */
   readonly holds: Holds | null;
+  /** In shadow mode, `meters` is then empty. */
+  readonly isOverLimit?: true;
 }
 
 /** What the unreserved part of a commit is exempt from. */
@@ -142,8 +168,9 @@ function check(
   version: ClusterVersion,
   exemptions: Exemptions,
 ): Admitted | Rejected {
-  const { limits, expiry } = bounds;
+  const { limits, expiry, mode } = bounds;
   const { force } = exemptions;
+  if (mode === 'no plan' || mode === 'plan unknown') return rejected(mode, value);
   if (!force && isTooLarge(value.total)) return rejected('too large', value);
   if (!force && !isWithinBounds(value, amount, bounds)) {
     const after = withHigherRates(afterRejection(value, amount, bounds, now), limits, version);
@@ -151,6 +178,8 @@ function check(
   }
   if (limits.length === 0)
     return { type: 'admitted', meters: NO_METERS, others: value.meters, holds: value.holds };
+  const keepsFixedTtl = expiry === null && value.period !== null && value.period.kind === undefined;
+  if (keepsFixedTtl && !force && limits.some(hasHistory)) return rejected('fixed ttl', value);
   const meters: Meter[] = [];
   let retryAt: number | null = null;
   for (const limit of limits) {
@@ -161,13 +190,19 @@ function check(
     if (!force && cost > 0n && cost > roomIn(value, meter, limit))
       retryAt = Math.max(retryAt ?? 0, roomAt(meter, limit.max, cost + heldIn(value.holds, meter.tag)));
   }
-  if (retryAt !== null) {
+  if (retryAt !== null && mode === 'shadow') {
+    // Charging would run up a debt, which would lock the customer out once the policy is enforced.
+    const { meters: others, holds } = withHigherRates(value, limits, version);
+    return { type: 'admitted', meters: NO_METERS, others, holds, isOverLimit: true };
+  }
+  if (retryAt !== null && mode !== 'soft') {
     // A limit resets by itself, so it needs no `window`. But a counter that is only ever rejected must expire too.
     const after = expiry?.type === 'idle' ? afterRejection(value, amount, bounds, now) : value;
     return rejected('out of bounds', withHigherRates(after, limits, version), retryAt);
   }
   const others = value.meters.filter((meter) => !limits.some((limit) => isMeterOf(meter, limit)));
   const admitted: Admitted = { type: 'admitted', meters, others, holds: value.holds };
+  if (retryAt !== null) return { ...withinMaxMeters(admitted), isOverLimit: true };
   if (version >= V1_1) return withinMaxMeters(admitted);
   if (others.length + meters.length <= MAX_METERS_V1_0) return admitted;
   // Work that is already done must count, so it is charged to the meters that the counter has.
@@ -178,9 +213,15 @@ function check(
 /** Makes room for the request's meters, by dropping those of the others that end first. */
 function withinMaxMeters(admitted: Admitted): Admitted {
   const { meters, holds } = admitted;
-  const excess = admitted.others.length + meters.length - MAX_METERS;
+  if (admitted.others.length + meters.length <= MAX_METERS) return admitted;
+  const windows = admitted.others.filter((one) => !isClosedPeriod(one)).sort((a, b) => a.ends - b.ends);
+  const excess = windows.length + meters.length - MAX_METERS;
   if (excess <= 0) return admitted;
-  const others = admitted.others.toSorted((a, b) => a.ends - b.ends).slice(excess);
+  const others = [
+    ...admitted.others.filter(isClosedPeriod),
+    ...closedEarly(windows.slice(0, excess)),
+    ...windows.slice(excess),
+  ];
   return { type: 'admitted', meters, others, holds: heldOnlyIn(holds, [...others, ...meters]) };
 }
 
@@ -218,7 +259,30 @@ export function addWithin(
     own.length === 0
       ? others
       : [...others, ...own.map((meter) => charged(meter, costIn(meter, amount, exemptions)))];
-  return succeeded(value, valueWith(value.total + amount, true, ttlAfter(value, bounds, now), meters, holds));
+  const after = valueWith(value.total + amount, true, ttlAfter(value, bounds, now), meters, holds);
+  return succeededWithin(value, after, bounds, admitted.isOverLimit);
+}
+
+/** Like `succeeded`, with the notices that `bounds` call for. */
+export function succeededWithin(
+  before: Value,
+  after: Value,
+  { limits, warn }: Bounds,
+  isOverLimit = false,
+): OperationResult {
+  const result = succeeded(before, after);
+  if (warn === undefined && !isOverLimit) return result;
+  const thresholds: Threshold[] = [];
+  for (const limit of limits) {
+    const meter = after.meters.find((one) => isMeterOf(one, limit));
+    if (meter === undefined || limit.type === 'bucket') continue;
+    const used = before.meters.find((one) => isMeterOf(one, limit))?.used ?? 0n;
+    for (const percent of warn ?? []) {
+      const share = limit.max * BigInt(percent);
+      if (100n * used < share && share <= 100n * meter.used) thresholds.push({ window: meter.id, percent });
+    }
+  }
+  return isOverLimit || thresholds.length > 0 ? { ...result, notices: { isOverLimit, thresholds } } : result;
 }
 
 /** The TTL after a request with these bounds is admitted. Pass it to `valueWith`, which sets the end of a `bucket` TTL. */
@@ -251,24 +315,32 @@ function afterRejection(value: Value, amount: bigint, bounds: Bounds, now: numbe
   return valueWith(value.total, true, periodAfter(null, expiry, now), value.meters, value.holds);
 }
 
-export function encodeBounds(to: ByteWriter, { min, max, limits, expiry }: Bounds): void {
+/** Added to the number of limits if `mode` and `warn` follow. */
+const HAS_OPTIONS = MAX_LIMITS + 1;
+const MODE_CODES = [undefined, ...MODES];
+
+export function encodeBounds(to: ByteWriter, { min, max, limits, expiry, mode, warn }: Bounds): void {
+  const hasOptions = mode !== undefined || warn !== undefined;
   to.optional(min, (bound) => to.integer(bound));
   to.optional(max, (bound) => to.integer(bound));
-  to.list(limits, (limit) => encodeLimit(to, limit));
+  to.natural(limits.length + (hasOptions ? HAS_OPTIONS : 0));
+  for (const limit of limits) encodeLimit(to, limit);
   encodeExpiry(to, expiry);
+  if (!hasOptions) return;
+  to.natural(MODE_CODES.indexOf(mode));
+  to.list(warn ?? [], (percent) => to.natural(percent));
 }
 
 export function decodeBounds(from: ByteReader): Bounds {
-  return {
-    min: from.optional('lower bound', () => from.integer('lower bound')),
-    max: from.optional('upper bound', () => from.integer('upper bound')),
-    limits: decodeLimits(from),
-    expiry: decodeExpiry(from),
-  };
-}
-
-function decodeLimits(from: ByteReader): Limit[] {
-  const limits = new Array<Limit>(from.choice(MAX_LIMITS + 1, 'rate limits'));
+  const min = from.optional('lower bound', () => from.integer('lower bound'));
+  const max = from.optional('upper bound', () => from.integer('upper bound'));
+  const head = from.choice(2 * HAS_OPTIONS, 'rate limits');
+  const limits = new Array<Limit>(head % HAS_OPTIONS);
   for (let at = 0; at < limits.length; at += 1) limits[at] = decodeLimit(from);
-  return limits;
+  const expiry = decodeExpiry(from);
+  if (head < HAS_OPTIONS) return { min, max, limits, expiry };
+  const mode = MODE_CODES[from.choice(MODE_CODES.length, 'mode')];
+  const warn = new Array<number>(from.choice(MAX_THRESHOLDS + 1, 'thresholds'));
+  for (let at = 0; at < warn.length; at += 1) warn[at] = from.natural('percentage');
+  return boundsOnly({ min, max, limits, expiry, mode, warn: warn.length === 0 ? undefined : warn });
 }

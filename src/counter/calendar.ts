@@ -24,6 +24,22 @@ export type PeriodEnds = readonly [current: number, next: number];
 const ZONE = /^[a-z][\w+-]*(\/[\w+-]+){0,2}$/i;
 const HOUR_MS = 3_600_000;
 
+/** The longest period of each unit in milliseconds, apart from daylight saving time. */
+export const CALENDAR_MS: Readonly<Record<CalendarUnit, number>> = {
+  hour: HOUR_MS,
+  day: 24 * HOUR_MS,
+  week: 7 * 24 * HOUR_MS,
+  month: 31 * 24 * HOUR_MS,
+  year: 366 * 24 * HOUR_MS,
+};
+
+/** Every write looks this up for every closed period, and the units happen to differ in their first letter. */
+const MS_BY_INITIAL = new Map(CALENDAR_UNITS.map((unit) => [unit.charCodeAt(0), CALENDAR_MS[unit]]));
+
+export function longestPeriodOf(calendar: Calendar): number {
+  return MS_BY_INITIAL.get(calendar.charCodeAt(0)) ?? 0;
+}
+
 /** The highest anchor of a unit. */
 export function lastAnchorOf(unit: CalendarUnit): number {
   return unit === 'month' ? 31 : unit === 'week' ? 7 : 1;
@@ -58,7 +74,7 @@ export function leewayOf(calendar: Calendar): number {
 }
 
 /** Time zone arithmetic takes tens of microseconds, and its result is the same for a whole period. */
-const cache = new Map<Calendar, { readonly from: number; readonly ends: PeriodEnds }>();
+const cache = new Map<Calendar, { readonly from: number; readonly ends: PeriodEnds; start?: number }>();
 const MAX_CACHED = 16_384;
 
 /** The ends of the period that contains `now` and of the next one. Null if this process doesn't know the zone. */
@@ -72,6 +88,19 @@ export function periodEnds(calendar: Calendar, now: number): PeriodEnds | null {
   if (cache.size >= MAX_CACHED) cache.clear();
   cache.set(calendar, { from: now, ends });
   return ends;
+}
+
+/** The start of the period that contains `now`. Null if this process doesn't know the zone. */
+export function periodStart(calendar: Calendar, now: number): number | null {
+  const cached = periodEnds(calendar, now) && cache.get(calendar);
+  if (!cached) return null;
+  if (cached.start === undefined) {
+    const parts = partsOf(calendar);
+    let start = now - 2 * longestPeriodOf(calendar);
+    for (let end = start; end <= now; end = endAfter(parts, end)) start = end;
+    cached.start = Math.max(0, start);
+  }
+  return cached.start;
 }
 
 function endAfter(parts: CalendarParts, now: number): number {

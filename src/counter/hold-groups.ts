@@ -6,7 +6,7 @@ import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
 import {
   MAX_EXPIRING_GROUPS,
   MAX_HOLD_GROUPS,
-  MAX_METERS,
+  MAX_STORED_METERS,
   MAX_TIME_MS,
   MIN_RETENTION_MS,
 } from '../limits.ts';
@@ -197,7 +197,7 @@ export function moved(holds: Holds | null, group: HoldGroup, hold: Reservation, 
 
 type Tagged = readonly { readonly tag: number }[];
 
-/** Added to a meter's position for a prepaid amount. */
+/** Added to a meter's position for a prepaid amount. Positions from PREPAID on skip that range. */
 const PREPAID = 64;
 
 /** A group refers to a meter by its position in `meters`, which is shorter than its tag. */
@@ -214,7 +214,8 @@ export function encodeHolds(to: ByteWriter, { generation, groups }: Holds, meter
     to.integer(-down);
     to.natural(metered.length);
     for (const one of metered) {
-      to.natural(meters.findIndex((meter) => meter.tag === one.tag) + (one.isPrepaid ? PREPAID : 0));
+      const at = meters.findIndex((meter) => meter.tag === one.tag);
+      to.natural((at < PREPAID ? at : at + PREPAID) + (one.isPrepaid ? PREPAID : 0));
       to.integer(one.amount);
     }
   }
@@ -234,11 +235,15 @@ export function decodeHolds(from: ByteReader, meters: Tagged): Holds {
     const up = from.integer('held amount');
     const down = -from.integer('held amount');
     const metered: Metered[] = [];
-    for (let amounts = from.choice(2 * MAX_METERS + 1, 'meters of a group'); amounts > 0; amounts -= 1) {
-      const position = from.choice(2 * PREPAID, 'meter of a group');
-      const { tag = 0 } = meters[position % PREPAID] ?? {};
+    for (
+      let amounts = from.choice(2 * MAX_STORED_METERS + 1, 'meters of a group');
+      amounts > 0;
+      amounts -= 1
+    ) {
+      const position = from.choice(4 * PREPAID, 'meter of a group');
+      const { tag = 0 } = meters[(position % PREPAID) + (position < 2 * PREPAID ? 0 : PREPAID)] ?? {};
       if (tag === 0) throw new MalformedError('meter of a group', 'a tag', null);
-      metered.push({ tag, isPrepaid: position >= PREPAID, amount: from.integer('held amount') });
+      metered.push({ tag, isPrepaid: (position & PREPAID) !== 0, amount: from.integer('held amount') });
     }
     groups.push({ tag, ends, count, up, down, metered });
   }

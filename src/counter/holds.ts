@@ -39,7 +39,7 @@ export function reservationOf({ holds, meters }: Pick<Value, 'holds' | 'meters'>
     amount: hold.amount,
     affectsTotal: hold.generation === (holds?.generation ?? 0),
     meters: hold.meters
-      .filter((tag) => meters.some((meter) => meter.tag === tag))
+      .filter((tag) => hold.amount > 0n && meters.some((meter) => meter.tag === tag))
       .map((tag) => ({ tag, isPrepaid: hold.prepaid?.some((one) => one.tag === tag) ?? false })),
   };
 }

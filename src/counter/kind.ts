@@ -5,6 +5,7 @@
 import type { ByteReader, ByteWriter } from '../bytes.ts';
 import type { Bounds } from './bounds.ts';
 import type { Content, Key } from './entry.ts';
+import type { Assignment, PolicyRule } from './policy.ts';
 import type { OperationResult } from './result.ts';
 import type { Expiry, Value } from './value.ts';
 import type { ClusterVersion } from './version.ts';
@@ -14,11 +15,13 @@ export interface AnyKind<O extends { readonly type: string }> {
   /** Identifies the kind on the wire. It must be unique. */
   readonly code: number;
   /** The permission that a client needs. A `read` operation must never change the value. */
-  readonly right: 'read' | 'add' | 'admin';
+  readonly right: 'read' | 'add' | 'assign' | 'admin';
   /** Whether the operation can change the value or an entry. If not, metrics count it as a read. */
   isWrite(operation: O): boolean;
   /** The operation itself if it has bounds, which the dashboard shows, and otherwise null. */
-  bounds(operation: O): (O & Bounds) | null;
+  bounds(operation: O): (O & Bounds & { readonly amount: bigint }) | null;
+  /** Whether a counter with a policy admits the operation. If it has bounds, it then gets those of the plan. */
+  underPolicy(operation: O): PolicyRule;
   /**
    * What a retry with the same key must repeat: the operation without its bounds and expiry, which may change between
    * attempts, as when a customer's plan does. Stored digests depend on it, so it must never change within a major version.
@@ -51,6 +54,8 @@ export interface Kind<O extends { readonly type: string }> extends AnyKind<O> {
   readonly freesSpace: boolean;
   /** Null unless the operation was computed from a guess of the value, so that its origin retries it after a rejection. */
   readonly optimistic: Optimistic<O> | null;
+  /** The counter's assignment after a success. Null if the kind never changes it. */
+  readonly assigns: { after(operation: O, current: Assignment): Assignment } | null;
 }
 
 /**

@@ -4,8 +4,8 @@
  */
 import type { ByteReader, ByteWriter } from '../bytes.ts';
 import { MalformedError } from '../bytes.ts';
-import { CLOCK_SET_BACK_MS, MAX_CALENDAR_BYTES, MAX_TIME_MS, MAX_WINDOW_MS } from '../limits.ts';
-import { type Calendar, leewayOf, type PeriodEnds } from './calendar.ts';
+import { CLOCK_SET_BACK_MS, MAX_CALENDAR_BYTES, MAX_HISTORY, MAX_TIME_MS, MAX_WINDOW_MS } from '../limits.ts';
+import { type Calendar, leewayOf, longestPeriodOf, type PeriodEnds } from './calendar.ts';
 
 export type Limit =
   /** At most `max` per window of `length` milliseconds. The first request starts a window. */
@@ -16,11 +16,27 @@ export type Limit =
       readonly max: bigint;
       readonly calendar: Calendar;
       readonly ends: PeriodEnds;
+      /** Keeps each closed period for this many periods. Since cluster version 1.1. */
+      readonly history?: number;
+      /** With `history`: the start of the current period. */
+      readonly start?: number;
     }
   /** A token bucket that holds `max` tokens, and gains `count` of them per `length` milliseconds. */
   | { readonly type: 'bucket'; readonly max: bigint; readonly length: number; readonly count: bigint };
 
-/** The usage of one limit. Every meter has all fields, so that they share one hidden class in V8. */
+/** The `max` of a limit that only counts. It is far above any amount or total that an operation allows. */
+export const UNLIMITED = 2n ** 160n;
+
+/** A period that was `cut` is closed, but its end hasn't come yet, so another one with the same end may follow. */
+export const PERIOD_STATUSES = ['open', 'cut', 'ended'] as const;
+
+export interface History {
+  /** The limit's `history`. */
+  readonly periods: number;
+  readonly status: (typeof PERIOD_STATUSES)[number];
+}
+
+/** The usage of one limit. All types have the same fields, so that they share a hidden class in V8. */
 export interface Meter {
   readonly type: Limit['type'];
   /** Identifies the meter among those of its type: the limit's `length` or its `calendar`. */
@@ -43,16 +59,19 @@ export interface Meter {
   readonly overflow: bigint;
   /** What holds refer to, since a later window has the same `id`. It is 0 until a hold uses the meter. */
   readonly tag: number;
+  /** Set if a calendar window is kept after it closes. `from` is then the start of its period, and neither end ever moves. */
+  readonly history?: History;
 }
 
 function meter(
-  one: Pick<Meter, 'type' | 'id' | 'count' | 'overflow' | 'tag'>,
+  one: Pick<Meter, 'type' | 'id' | 'count' | 'overflow' | 'tag' | 'history'>,
   from: number,
   ends: number,
   used: bigint,
   overflow = one.overflow,
 ): Meter {
-  const { type, id, count, tag } = one;
+  const { type, id, count, tag, history } = one;
+  if (history !== undefined) return { type, id, from, ends, used, count, overflow, tag, history };
   return {
     type,
     id,
@@ -77,8 +96,8 @@ function idOf(limit: Limit): Meter['id'] {
   return limit.type === 'calendar' ? limit.calendar : limit.length;
 }
 
-export function isMeterOf({ type, id }: Meter, limit: Limit): boolean {
-  return type === limit.type && id === idOf(limit);
+export function isMeterOf(one: Meter, limit: Limit): boolean {
+  return one.type === limit.type && !isClosedPeriod(one) && one.id === idOf(limit);
 }
 
 /**
@@ -88,13 +107,67 @@ export function isMeterOf({ type, id }: Meter, limit: Limit): boolean {
 export function meterFor(meters: readonly Meter[], limit: Limit, now: number): Meter | null {
   const count = limit.type === 'bucket' ? limit.count : 0n;
   const stored = meters.find((one) => isMeterOf(one, limit));
-  if (stored !== undefined && !isClosed(stored)) return withCount(stored, count);
+  if (stored !== undefined && !isClosed(stored)) return withHistory(withCount(stored, count), limit);
   // By the origin's time zone data, a closed period may not have ended yet. The rest of it counts toward the next one.
-  const after = stored === undefined ? now : Math.max(now, forgottenAt(stored));
+  let after = stored === undefined ? now : Math.max(now, forgottenAt(stored));
+  const id = idOf(limit);
+  for (const one of meters) if (one.id === id) after = Math.max(after, blockedUntil(one, now));
   const ends = limit.type === 'calendar' ? limit.ends.find((end) => end > after) : now + limit.length;
-  return ends === undefined
-    ? null
-    : meter({ type: limit.type, id: idOf(limit), count, overflow: 0n, tag: 0 }, now, ends, 0n);
+  if (ends === undefined) return null;
+  const opened = withHistory(
+    meter({ type: limit.type, id, count, overflow: 0n, tag: 0 }, now, ends, 0n),
+    limit,
+  );
+  return opened.history !== undefined && isPremature(opened, now) ? null : opened;
+}
+
+/** A request without `history` leaves it on. */
+function withHistory(one: Meter, limit: Limit): Meter {
+  if (limit.type !== 'calendar' || limit.history === undefined || limit.history === one.history?.periods)
+    return one;
+  const start = one.ends === limit.ends[1] ? limit.ends[0] : (limit.start ?? one.from);
+  const from = one.history === undefined && start < one.ends ? start : one.from;
+  return meter({ ...one, history: { periods: limit.history, status: 'open' } }, from, one.ends, one.used);
+}
+
+/** A period that has ended must not start again, so a new one has to end after this time. It is 0 for any other meter. */
+export function blockedUntil(one: Meter, now: number): number {
+  const hasEnded = one.history?.status === 'ended' && now >= one.ends - CLOCK_SET_BACK_MS;
+  return hasEnded ? Math.max(one.ends, forgottenAt(one)) : 0;
+}
+
+/** Whether a period starts further ahead than clock skew and time zone data explain. */
+function isPremature({ id, from }: Meter, now: number): boolean {
+  return now < from && now < from - CLOCK_SET_BACK_MS - leewayOf(id as Calendar);
+}
+
+/** Whether the meter is kept only as history. Nothing but the commit of one of its holds charges it. */
+export function isClosedPeriod({ history }: Meter): boolean {
+  return history !== undefined && history.status !== 'open';
+}
+
+/** When a meter with history is dropped. It is 0 for any other. */
+export function droppedAt({ id, ends, history }: Meter): number {
+  return history === undefined ? 0 : ends + history.periods * longestPeriodOf(id as Calendar);
+}
+
+/** A meter with history as of `now`, or null if it is dropped. */
+export function periodAt(one: Meter, now: number): Meter | null {
+  if (now >= one.ends) return now < droppedAt(one) ? withStatus(one, 'ended') : null;
+  // After the clocks were set back, it would block its customer until they catch up.
+  return !isClosedPeriod(one) && isPremature(one, now) ? withStatus(one, 'cut') : one;
+}
+
+/** What is left of `meters` when their usage is reset: those with history, all closed. */
+export function closedEarly(meters: readonly Meter[]): Meter[] {
+  return meters
+    .filter(({ history }) => history !== undefined)
+    .map((one) => (isClosedPeriod(one) ? one : withStatus(one, 'cut')));
+}
+
+function withStatus(one: Meter, status: History['status']): Meter {
+  const history = one.history as History;
+  return history.status === status ? one : { ...one, history: { periods: history.periods, status } };
 }
 
 function withCount(one: Meter, count: bigint): Meter {
@@ -114,9 +187,9 @@ export function reportedMeter(meters: readonly Meter[], limit: Limit, now: numbe
   return meters.find(isSlower) ?? meterFor(meters, limit, now);
 }
 
-/** A closed meter is a calendar window of length 0. It only records where its period ended, so that it can't start again. */
-export function isClosed({ type, from, ends }: Meter): boolean {
-  return type === 'calendar' && from === ends;
+/** Without history, a closed meter has the length 0. It only records where its period ended, so that it can't start again. */
+export function isClosed(one: Meter): boolean {
+  return one.type === 'calendar' && (one.from === one.ends || isClosedPeriod(one));
 }
 
 /** From when on all time zone data agrees that the meter's period has ended. It is 0 if that is never in doubt. */
@@ -153,9 +226,9 @@ export function meterAt(one: Meter, now: number, prepaid: bigint): Meter {
   return now < from - tolerance ? meter(one, now, now + ends - from, used) : one;
 }
 
-/** Adds `amount`. A negative one is subtracted from a window, down to 0, but a bucket has no refunds. */
+/** Adds `amount`. A negative one is subtracted from an open window, down to 0, but a bucket has no refunds. */
 export function charged(one: Meter, amount: bigint): Meter {
-  if (amount < 0n && one.type === 'bucket') return one;
+  if (amount < 0n && (one.type === 'bucket' || isClosed(one))) return one;
   return meter(one, one.from, one.ends, atLeastZero(one.used + amount * unitOf(one)));
 }
 
@@ -198,22 +271,32 @@ export function roomAt(one: Meter, max: bigint, amount: bigint): number {
 
 const TYPES = ['window', 'calendar', 'bucket'] as const;
 
+/** Follows the indexes of TYPES: a calendar limit with `history`. */
+const LIMIT_WITH_HISTORY = TYPES.length;
+
 export function encodeLimit(to: ByteWriter, limit: Limit): void {
-  to.natural(TYPES.indexOf(limit.type));
+  const hasHistory = limit.type === 'calendar' && limit.history !== undefined;
+  to.natural(hasHistory ? LIMIT_WITH_HISTORY : TYPES.indexOf(limit.type));
   to.integer(limit.max);
   if (limit.type === 'calendar') {
     to.text(limit.calendar);
     for (const end of limit.ends) to.natural(end);
+    if (limit.history === undefined) return;
+    to.natural(limit.history - 1);
+    to.natural(limit.start ?? 0);
   } else to.natural(limit.length);
   if (limit.type === 'bucket') to.integer(limit.count);
 }
 
 export function decodeLimit(from: ByteReader): Limit {
-  const type = from.oneOf(TYPES, 'limit type');
+  const form = from.choice(LIMIT_WITH_HISTORY + 1, 'limit type');
+  const type = TYPES[form] ?? 'calendar';
   const max = from.integer('rate limit');
   if (type === 'calendar') {
     const end = () => from.choice(MAX_TIME_MS, 'end of a period');
-    return { type, max, calendar: from.text('calendar', MAX_CALENDAR_BYTES), ends: [end(), end()] };
+    const [calendar, ends] = [from.text('calendar', MAX_CALENDAR_BYTES), [end(), end()] as const];
+    if (form !== LIMIT_WITH_HISTORY) return { type, max, calendar, ends };
+    return { type, max, calendar, ends, history: decodePeriods(from), start: end() };
   }
   const length = decodeLength(from);
   return type === 'window' ? { type, max, length } : { type, max, length, count: decodeCount(from) };
@@ -222,10 +305,17 @@ export function decodeLimit(from: ByteReader): Limit {
 /** Follows the indexes of TYPES: a bucket whose `overflow` isn't 0. */
 const WITH_OVERFLOW = TYPES.length;
 
-export function encodeMeter(
-  to: ByteWriter,
-  { type, id, from, ends, used, count, overflow, tag }: Meter,
-): void {
+/**
+ * A meter with history has one of these forms plus the index of its status. The second continues the previous meter, and omits
+ * its calendar, its history and its start.
+ */
+const PERIOD = WITH_OVERFLOW + 1;
+const NEXT_PERIOD = PERIOD + PERIOD_STATUSES.length;
+const METER_FORMS = NEXT_PERIOD + PERIOD_STATUSES.length;
+
+export function encodeMeter(to: ByteWriter, one: Meter, previous?: Meter): void {
+  const { type, id, from, ends, used, count, overflow, tag, history } = one;
+  if (history !== undefined) return void encodePeriod(to, one, history, previous);
   to.natural(2 * (overflow === 0n ? TYPES.indexOf(type) : WITH_OVERFLOW) + (tag === 0 ? 0 : 1));
   if (tag !== 0) to.natural(tag);
   if (typeof id === 'string') to.text(id);
@@ -237,16 +327,67 @@ export function encodeMeter(
   if (overflow !== 0n) to.integer(overflow);
 }
 
-export function decodeMeter(reader: ByteReader): Meter {
-  const head = reader.choice(2 * (WITH_OVERFLOW + 1), 'meter type');
+function encodePeriod(
+  to: ByteWriter,
+  { id, from, ends, used, tag }: Meter,
+  { periods, status }: History,
+  previous?: Meter,
+): void {
+  const isNext = previous?.ends === from && previous.id === id && previous.history?.periods === periods;
+  to.natural(2 * ((isNext ? NEXT_PERIOD : PERIOD) + PERIOD_STATUSES.indexOf(status)) + (tag === 0 ? 0 : 1));
+  if (tag !== 0) to.natural(tag);
+  if (!isNext) {
+    to.text(id as Calendar);
+    to.natural(periods - 1);
+    to.natural(from);
+  }
+  to.natural(ends - from - 1);
+  to.integer(used);
+}
+
+function decodePeriod(reader: ByteReader, form: number, tag: number, previous?: Meter): Meter {
+  if (form >= NEXT_PERIOD && previous?.history === undefined)
+    throw new MalformedError('meter type', 'an earlier period', form);
+  const before = form >= NEXT_PERIOD ? previous : undefined;
+  const id = before?.id ?? reader.text('calendar', MAX_CALENDAR_BYTES);
+  const periods = before?.history?.periods ?? decodePeriods(reader);
+  const from = before?.ends ?? reader.choice(MAX_TIME_MS, 'start of a period');
+  const ends = from + 1 + reader.choice(MAX_TIME_MS - from, 'length of a period');
+  const status = PERIOD_STATUSES[(form - PERIOD) % PERIOD_STATUSES.length] as History['status'];
+  const used = decodeUsage(reader);
+  return {
+    type: 'calendar',
+    id,
+    from,
+    ends,
+    used,
+    count: 0n,
+    overflow: 0n,
+    tag,
+    history: { periods, status },
+  };
+}
+
+function decodePeriods(from: ByteReader): number {
+  return 1 + from.choice(MAX_HISTORY, 'history');
+}
+
+function decodeUsage(from: ByteReader): bigint {
+  const used = from.integer('usage of a limit');
+  if (used < 0n) throw new MalformedError('usage of a limit', 'at least 0', used);
+  return used;
+}
+
+export function decodeMeter(reader: ByteReader, previous?: Meter): Meter {
+  const head = reader.choice(2 * METER_FORMS, 'meter type');
   const type = TYPES[head >> 1] ?? 'bucket';
   const tag = head & 1 ? reader.natural('meter tag') : 0;
+  if (head >> 1 >= PERIOD) return decodePeriod(reader, head >> 1, tag, previous);
   const id = type === 'calendar' ? reader.text('calendar', MAX_CALENDAR_BYTES) : decodeLength(reader);
   const from = reader.choice(MAX_TIME_MS, 'start of a window');
   const ends = from + (typeof id === 'string' ? reader.choice(MAX_TIME_MS, 'length of a window') : id);
   const count = type === 'bucket' ? decodeCount(reader) : 0n;
-  const used = reader.integer('usage of a limit');
-  if (used < 0n) throw new MalformedError('usage of a limit', 'at least 0', used);
+  const used = decodeUsage(reader);
   const overflow = head >> 1 === WITH_OVERFLOW ? reader.integer('overflow of a bucket') : 0n;
   if (overflow < 0n) throw new MalformedError('overflow of a bucket', 'at least 0', overflow);
   return meter({ type, id, count, overflow, tag }, from, ends, used);

@@ -13,17 +13,23 @@ import {
 } from './delivery.ts';
 import { decodeVerdicts, type KeyError, keyedAt } from './keys.ts';
 import {
+  type AnyOperation,
   applyOperation,
   type BatchedOperation,
   createsNothing,
   isPureRejection,
   isReadOnly,
+  isResolved,
   type KeyedOperation,
+  kindOf,
+  mayAssign,
   mayBeRejected,
   type Operation,
   reserves,
+  resolved,
   setsExpiry,
 } from './operation.ts';
+import { type Governed, NO_ASSIGNMENT, type Resolved } from './policy.ts';
 import type { OperationResult } from './result.ts';
 import {
   type AppliedBatch,
@@ -51,6 +57,8 @@ interface Applied {
   readonly startedAt?: number | undefined;
   /** Whether an earlier attempt with the same key decided `result`. Unless it is about a hold, it is older than `vote`. */
   readonly isReplay?: boolean;
+  /** The bounds that the operation's policy gave this attempt. Omitted if it has none. */
+  readonly resolved?: Resolved;
 }
 
 /** Identifies an operation in traces: its batch, and its zero-based position in `operations`, followed by `keyed`. */
@@ -78,7 +86,7 @@ interface Replica extends LocalReplica {
 
 interface Request {
   readonly request: number;
-  readonly operation: Operation;
+  readonly operation: Operation & Governed;
   readonly deadline: number;
   /** False if the next request belongs to the same transaction, which a batch must not split. */
   readonly isLast: boolean;
@@ -88,7 +96,7 @@ interface Request {
 
 interface KeyedRequest {
   readonly request: number;
-  readonly operation: KeyedOperation;
+  readonly operation: KeyedOperation & Governed;
   readonly deadline: number;
   /** When it arrived or its attempt started, as Unix time in milliseconds. */
   readonly time: number;
@@ -226,7 +234,7 @@ export class OperationBatcher {
       time: keyed === NONE ? 0 : Math.min(...keyed.map(({ time }) => time)),
     };
     this.#inFlight = {
-      command,
+      command: requests.some(hasPolicy) || keyed.some(hasPolicy) ? this.#resolve(command) : command,
       requests,
       keyed,
       timedOut: 0,
@@ -239,8 +247,30 @@ export class OperationBatcher {
     this.#submit(this.#inFlight);
   }
 
+  /** This node's state may be stale, so the batch names the assignment for the proposer to check. */
+  #resolve({ type, origin, number, operations, keyed, time }: OperationBatch): OperationBatch {
+    const assumed = this.#replica.register.chosen?.state.assignment ?? NO_ASSIGNMENT;
+    const now = this.#context.environment.time;
+    const resolve = <O extends AnyOperation>(operation: O) => resolved(operation, assumed, now);
+    return {
+      type,
+      origin,
+      number,
+      operations: operations.map(resolve),
+      keyed: keyed.map(resolve),
+      time,
+      assumed,
+    };
+  }
+
   #takeKeyed(queue: KeyedRequest[]): readonly KeyedRequest[] {
-    this.#keyed = queue.length <= KEYS_PER_BATCH ? null : queue.splice(KEYS_PER_BATCH);
+    let size = 1;
+    while (
+      size < Math.min(queue.length, KEYS_PER_BATCH) &&
+      !mayAssign((queue[size - 1] as KeyedRequest).operation)
+    )
+      size += 1;
+    this.#keyed = size === queue.length ? null : queue.splice(size);
     return queue;
   }
 
@@ -251,7 +281,11 @@ export class OperationBatcher {
     for (let at = 0; at < size; at += 1) {
       const { operation, stage } = queue[at] as Request;
       // Don't decode the state for an unconditional write.
-      const isWrite = chosen !== null && !isReadOnly(operation) && !mayBeRejected(operation);
+      const isWrite =
+        chosen !== null &&
+        operation.policy === undefined &&
+        !isReadOnly(operation) &&
+        !mayBeRejected(operation);
       if (stage === 'read' || isWrite) return false;
       if (!changesNothing(chosen?.state ?? zero, operation, environment.time, environment.version))
         return false;
@@ -289,9 +323,13 @@ export class OperationBatcher {
     this.#keepQueued(({ stage }) => stage !== 'reading');
     // The state may have been written after the round began.
     const time = latestTime(state, read.time);
-    for (const { request, operation } of requests) {
+    for (const { request, operation: requested } of requests) {
+      const operation = resolved(requested, state.assignment, read.time);
       const result = applyOperation(valueIn(state), operation, time, environment.version);
-      effects.reply(request, { type: 'applied', result, vote, time, number: null, operation });
+      effects.reply(
+        request,
+        replyTo(operation, { type: 'applied', result, vote, time, number: null, operation }),
+      );
     }
   }
 
@@ -336,18 +374,26 @@ export class OperationBatcher {
     if (outcome === null) return;
     this.#close(batch);
     effects.observe({ type: 'settled', ticks: environment.now - batch.sealedAt });
+    if (outcome.isSkipped) return void this.#requeue(batch);
     const { number, time, version } = outcome;
     let value = outcome.before;
     for (let position = 0; position < batch.requests.length; position += 1) {
-      const { request, operation } = batch.requests[position] as Request;
+      const { request } = batch.requests[position] as Request;
+      const operation = batch.command.operations[position] as Operation;
       const result = applyOperation(value, operation, time, version);
       value = result.value;
       if (position < batch.timedOut) continue;
-      effects.reply(request, { type: 'applied', result, vote, time, number, position });
+      effects.reply(request, replyTo(operation, { type: 'applied', result, vote, time, number, position }));
       if (reserves(operation) && result.type === 'not met')
         this.#reservedUntil = environment.now + environment.reservation;
     }
     if (batch.keyed.length > 0) this.#settleKeyed(batch, outcome, vote);
+  }
+
+  /** The vote that skipped the batch has also taught this node the current assignment. */
+  #requeue({ requests, timedOut, keyed, keyedTimedOut }: InFlight): void {
+    if (timedOut < requests.length) this.#queue = [...requests.slice(timedOut), ...(this.#queue ?? NONE)];
+    if (keyedTimedOut < keyed.length) this.#keyed = [...keyed.slice(keyedTimedOut), ...(this.#keyed ?? NONE)];
   }
 
   /** Replies to the operations that have a verdict, and queues the others again. Their keys make that safe. */
@@ -372,16 +418,8 @@ export class OperationBatcher {
         const [{ result, time }, { time: startedAt }] = [verdict, keyed];
         // At version 1.0, only its time reveals a stored response.
         const isReplay = verdict.isReplay || time !== appliedAt;
-        effects.reply(keyed.request, {
-          type: 'applied',
-          result,
-          vote,
-          time,
-          startedAt,
-          isReplay,
-          number,
-          position,
-        });
+        const reply = { type: 'applied', result, vote, time, startedAt, isReplay, number, position } as const;
+        effects.reply(keyed.request, replyTo(batch.command.keyed[at] as KeyedOperation, reply));
       }
     }
     if (unanswered.length > 0) this.#keyed = [...unanswered, ...(this.#keyed ?? NONE)];
@@ -421,21 +459,34 @@ export class OperationBatcher {
   }
 }
 
-/** The longest prefix of `queue` that is within the batch limit and doesn't split a transaction. */
+function hasPolicy({ operation }: Request | KeyedRequest): boolean {
+  return operation.policy !== undefined;
+}
+
+function replyTo(operation: AnyOperation, reply: OperationReply): OperationReply {
+  return isResolved(operation) ? Object.assign(reply, { resolved: operation }) : reply;
+}
+
+/** The longest prefix of `queue` within the batch limit that neither splits a transaction nor goes past an assignment. */
 function nextBatchSize(queue: readonly Request[]): number {
   let size = 0;
-  for (let at = 0; at < Math.min(queue.length, OPERATIONS_PER_BATCH); at += 1)
-    if ((queue[at] as Request).isLast) size = at + 1;
+  for (let at = 0; at < Math.min(queue.length, OPERATIONS_PER_BATCH); at += 1) {
+    const { isLast, operation } = queue[at] as Request;
+    if (isLast) size = at + 1;
+    if (isLast && mayAssign(operation)) break;
+  }
   return size;
 }
 
-/** Whether `operation` can be evaluated against `state`, which was read at `time`, instead of being proposed. */
+/** Whether an operation can be evaluated against `state`, which was read at `time`, instead of being proposed. */
 function changesNothing(
   state: CounterState,
-  operation: Operation,
+  requested: Operation,
   time: number,
   version: ClusterVersion,
 ): boolean {
+  if (state.assignment !== NO_ASSIGNMENT && kindOf(requested).assigns !== null) return false;
+  const operation = resolved(requested, state.assignment, time);
   if (!state.exists && !hasTimes(state)) return createsNothing(operation, time);
   if (isFromFuture(state, time) || isExpiring(state, latestTime(state, time))) return false;
   return isReadOnly(operation) || isPureRejection(state, operation, latestTime(state, time), version);

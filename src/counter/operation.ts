@@ -7,6 +7,7 @@ import type { Bounds } from './bounds.ts';
 import type { Key } from './entry.ts';
 import type { AnyKind, EntryInput, EntryKind, EntryOutcome, Kind, ScriptEffect } from './kind.ts';
 import { add } from './ops/add.ts';
+import { assign } from './ops/assign.ts';
 import { commitHold } from './ops/commit-hold.ts';
 import { remove } from './ops/delete.ts';
 import { expire } from './ops/expire.ts';
@@ -20,6 +21,14 @@ import { restore } from './ops/restore.ts';
 import { restoreEntry } from './ops/restore-entry.ts';
 import { set } from './ops/set.ts';
 import { voidHold } from './ops/void-hold.ts';
+import {
+  type Assignment,
+  type Governed,
+  NO_ASSIGNMENT,
+  type PolicyRule,
+  type Resolved,
+  underPlan,
+} from './policy.ts';
 import type { OperationResult } from './result.ts';
 import { isSameValue, NOTHING, type Value, valueAt } from './value.ts';
 import { type ClusterVersion, LATEST_VERSION } from './version.ts';
@@ -31,6 +40,7 @@ const KINDS = {
   delete: remove,
   get,
   restore,
+  assign,
   'if-unchanged': ifUnchanged,
 };
 
@@ -50,7 +60,7 @@ export type AnyOperation = Operation | EntryOperation;
 
 export type KeyedOperation = AnyOperation & { readonly key: Key };
 /** An operation as a client requests it. */
-export type BatchedOperation = (Operation & { readonly key?: undefined }) | KeyedOperation;
+export type BatchedOperation = ((Operation & { readonly key?: undefined }) | KeyedOperation) & Governed;
 
 /** The annotations make the compiler check that each kind is registered under its own `type`. */
 const byType: { readonly [T in Operation['type']]: Kind<Operation & { readonly type: T }> } = KINDS;
@@ -116,6 +126,40 @@ export function boundsIn(operation: AnyOperation): (AnyOperation & Bounds) | nul
   return ALL_KINDS[operation.type].bounds(operation);
 }
 
+export function policyRuleOf(operation: AnyOperation): PolicyRule {
+  return ALL_KINDS[operation.type].underPolicy(operation);
+}
+
+/** `operation` with the bounds that its policy gives a counter with `assignment`. Returns it as it is if it lacks either. */
+export function resolved<O extends AnyOperation & Governed>(
+  operation: O,
+  assignment: Assignment,
+  now: number,
+): O {
+  const { policy } = operation;
+  const charge = policy && ALL_KINDS[operation.type].bounds(operation);
+  return policy && charge
+    ? (underPlan(charge, policy.resolve(assignment, now)) as AnyOperation as O)
+    : operation;
+}
+
+export function isResolved<O extends AnyOperation>(operation: O): operation is O & Resolved {
+  return 'plan' in operation;
+}
+
+export function mayAssign(operation: AnyOperation): operation is Operation {
+  return !isEntryOperation(operation) && kindOf(operation).assigns !== null;
+}
+
+/** The counter's assignment after `operation` had `result`. */
+export function assignmentAfter(
+  current: Assignment,
+  operation: Operation,
+  { type }: OperationResult,
+): Assignment {
+  return (type === 'counted' ? kindOf(operation).assigns?.after(operation, current) : null) ?? current;
+}
+
 export function identityOf(operation: AnyOperation): AnyOperation {
   return ALL_KINDS[operation.type].identity(operation);
 }
@@ -167,11 +211,9 @@ export function isPureRejection(
 
 /** Whether a missing counter is still missing, without holds or meters, after `operation`, as after a delete or a rejected addition. */
 export function createsNothing(operation: Operation, now: number): boolean {
-  const { exists, holds, meters } = valueAt(
-    applyOperation(NOTHING, operation, now).value,
-    now,
-    LATEST_VERSION,
-  );
+  const result = applyOperation(NOTHING, operation, now);
+  if (assignmentAfter(NO_ASSIGNMENT, operation, result) !== NO_ASSIGNMENT) return false;
+  const { exists, holds, meters } = valueAt(result.value, now, LATEST_VERSION);
   return !exists && holds === null && meters.length === 0;
 }
 
@@ -180,7 +222,8 @@ export function createsNothing(operation: Operation, now: number): boolean {
  * A sequence doesn't: it is applied at most once regardless of clocks.
  */
 export function setsExpiry(operation: BatchedOperation): boolean {
-  if (operation.key?.sequence === null || isEntryOperation(operation)) return true;
+  if (operation.key?.sequence === null || operation.policy !== undefined || isEntryOperation(operation))
+    return true;
   return kindOf(operation).setsExpiry(operation);
 }
 

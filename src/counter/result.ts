@@ -1,5 +1,7 @@
 /** The result that all kinds of operations share. */
 import type { ByteReader, ByteWriter } from '../bytes.ts';
+import { MAX_CALENDAR_BYTES } from '../limits.ts';
+import type { Meter } from './meters.ts';
 import { decodeValue, encodeMetadata, hasTimes, NOTHING, type Value } from './value.ts';
 
 export const RESULT_TYPES = [
@@ -23,6 +25,14 @@ export const RESULT_TYPES = [
   'hold mismatch',
   /** The counter has MAX_HOLD_GROUPS groups, which happens only after a clock was set back. */
   'too many holds',
+  /** The counter's policy has no default plan, and none is assigned. */
+  'no plan',
+  /** The origin's policies lack the assigned plan. Another node may know it, so a key doesn't store this result. */
+  'plan unknown',
+  /** A limit has `history`, but the counter has a fixed TTL. */
+  'fixed ttl',
+  /** The extension would end more than MAX_HOLD_OVERRUN_MS after a period with history. */
+  'hold too long',
 ] as const;
 
 export type Rejection = Exclude<(typeof RESULT_TYPES)[number], 'counted'>;
@@ -41,7 +51,23 @@ export interface HoldReport {
   readonly placedAt?: number;
 }
 
+/** A share of a limit that a write has reached. */
+export interface Threshold {
+  /** The length of the window, or its calendar. */
+  readonly window: Meter['id'];
+  readonly percent: number;
+}
+
+/** What a successful write has to report about its limits. */
+export interface Notices {
+  /** Whether it was admitted only because the mode is `soft` or `shadow`. */
+  readonly isOverLimit: boolean;
+  readonly thresholds: readonly Threshold[];
+}
+
 export type OperationResult = {
+  /** Omitted if there are none. */
+  readonly notices?: Notices;
   /** The total just before the operation, or null if the counter didn't exist. */
   readonly before: bigint | null;
   /** The value just after the operation. */
@@ -67,9 +93,32 @@ export function rejected(type: Rejection, value: Value, retryAt: number | null =
 
 /** An encoded result starts with these flags, plus ONE_TYPE times the index of its type. */
 const [HAS_BEFORE, HAS_RETRY, HAS_METADATA, HAS_HOLD, ONE_TYPE] = [1, 2, 4, 8, 16];
+/** Takes the place of the first byte if notices precede the result. A success has no retry time, so it is unambiguous. */
+const NOTICES = HAS_RETRY;
+
+function encodeNotices(to: ByteWriter, { isOverLimit, thresholds }: Notices): void {
+  to.natural(NOTICES);
+  to.natural(Number(isOverLimit));
+  to.list(thresholds, ({ window, percent }) => {
+    to.natural(typeof window === 'number' ? window : 0);
+    if (typeof window === 'string') to.text(window);
+    to.natural(percent);
+  });
+}
+
+function decodeNotices(from: ByteReader): Notices {
+  return {
+    isOverLimit: from.choice(2, 'over-limit flag') === 1,
+    thresholds: from.list('thresholds', () => ({
+      window: from.natural('window') || from.text('calendar', MAX_CALENDAR_BYTES),
+      percent: from.natural('percentage'),
+    })),
+  };
+}
 
 export function encodeResult(to: ByteWriter, result: OperationResult): void {
-  const { type, before, value, hold } = result;
+  const { type, before, value, hold, notices } = result;
+  if (notices !== undefined) encodeNotices(to, notices);
   const retryAt = result.type === 'counted' ? null : result.retryAt;
   const isPlain = value.exists && !hasTimes(value);
   const flags =
@@ -91,7 +140,17 @@ export function encodeResult(to: ByteWriter, result: OperationResult): void {
 }
 
 export function decodeResult(from: ByteReader): OperationResult {
-  const head = from.choice(ONE_TYPE * RESULT_TYPES.length, 'result type');
+  const head = readHead(from);
+  return head === NOTICES
+    ? { notices: decodeNotices(from), ...readResult(from, readHead(from)) }
+    : readResult(from, head);
+}
+
+function readHead(from: ByteReader): number {
+  return from.choice(ONE_TYPE * RESULT_TYPES.length, 'result type');
+}
+
+function readResult(from: ByteReader, head: number): OperationResult {
   const type = RESULT_TYPES[Math.floor(head / ONE_TYPE)] ?? 'counted';
   const total = from.integer('total of a result');
   const value =
@@ -116,6 +175,7 @@ export function decodeResult(from: ByteReader): OperationResult {
 
 /** Spelled out, because a spread is several times slower. */
 export function withHold(result: OperationResult, hold: HoldReport): OperationResult {
+  if (result.notices !== undefined) return { ...result, hold };
   const { before, value } = result;
   return result.type === 'counted'
     ? { type: result.type, before, value, applied: result.applied, hold }

@@ -2,7 +2,7 @@
  * The binary format of a counter's state. It refers to no table of node IDs, so the proposer encodes a state once, and
  * links and stores only copy the bytes.
  *
- *   state     head, [due time], total, [metadata], [recent entries], the sums' records, the batches' records
+ *   state     head, [due time], [assignment], total, [metadata], [recent entries], the sums' records, the batches' records
  *   sum       tag, origin, batch number, total
  *   batch     tag, origin, batch number, [total before], [metadata before], time, [verdicts]
  *
@@ -10,9 +10,10 @@
  * and text otherwise.
  */
 import { ByteReader, ByteWriter, MalformedError } from '../bytes.ts';
-import { MAX_NODES } from '../limits.ts';
+import { MAX_ASSIGNMENT_BYTES, MAX_NODES } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import { asUuid, decodeNodeText, decodeUuid, encodeUuid } from './node-id.ts';
+import { NO_ASSIGNMENT } from './policy.ts';
 import { encodeEntries, NO_ENTRIES, readEntries } from './recent-entries.ts';
 import {
   type AppliedBatch,
@@ -38,6 +39,10 @@ const [IS_UUID, IS_BATCH, HAS_TOTAL_BEFORE, HAS_METADATA_BEFORE, HAS_VERDICTS, O
 
 /** One sum and one batch for each node, of both the old and the new configuration. */
 const MAX_RECORDS = 4 * MAX_NODES;
+/** Added to the head. The flags left no room for it. */
+const HAS_ASSIGNMENT = ONE_RECORD * (MAX_RECORDS + 1);
+/** In a tag, this has no other meaning without HAS_TOTAL_BEFORE. */
+const IS_SKIPPED = HAS_METADATA_BEFORE;
 
 /** The metadata that is omitted: the counter exists, without a TTL, a meter or a hold. */
 function isPlain(value: Value): boolean {
@@ -52,15 +57,20 @@ const writer = new ByteWriter();
 
 /** Returns a Latin-1 string, which is cheaper to create and to keep than a Buffer. */
 export function encodeState(state: CounterState): string {
-  const { origins, batches, entries } = state;
+  const { origins, batches, entries, assignment } = state;
   const to = writer.begin();
   const due = deadAt(state);
   const hasMetadata = !isPlain(state);
   const entryFlags = (entries.floor === null ? 0 : HAS_FLOOR) + (entries.runs.length === 0 ? 0 : HAS_RECENT);
   const flags = (due === null ? 0 : HAS_DUE_TIME) + (hasMetadata ? HAS_METADATA : 0) + entryFlags;
-  to.natural(flags + ONE_RECORD * (origins.size + batches.length));
+  to.natural(
+    flags +
+      ONE_RECORD * (origins.size + batches.length) +
+      (assignment === NO_ASSIGNMENT ? 0 : HAS_ASSIGNMENT),
+  );
   // A time and a duration from the wire can add up to more than a natural can hold.
   if (due !== null) to.natural(Math.min(due, Number.MAX_SAFE_INTEGER));
+  if (assignment !== NO_ASSIGNMENT) to.text(assignment);
   to.integer(state.total);
   if (hasMetadata) encodeMetadata(to, state);
   if (entryFlags !== 0) encodeEntries(to, entries);
@@ -84,7 +94,7 @@ function encodeRecordStart(to: ByteWriter, flags: number, origin: NodeId, number
 
 function encodeBatch(
   to: ByteWriter,
-  { origin, number, before, time, version, verdicts }: AppliedBatch,
+  { origin, number, before, time, version, verdicts, isSkipped }: AppliedBatch,
 ): void {
   const hasTotal = !isNothing(before);
   const hasMetadata = hasTotal && !isPlain(before);
@@ -92,6 +102,7 @@ function encodeBatch(
   const flags =
     (hasTotal ? HAS_TOTAL_BEFORE : 0) +
     (hasMetadata ? HAS_METADATA_BEFORE : 0) +
+    (isSkipped ? IS_SKIPPED : 0) +
     (hasVerdicts ? HAS_VERDICTS : 0);
   encodeRecordStart(to, IS_BATCH + flags + ONE_VERSION * version, origin, number);
   if (hasTotal) to.integer(before.total);
@@ -152,13 +163,14 @@ const seenTags: number[] = [];
  * and its helpers return placeholders.
  */
 function readState(from: ByteReader, builds: boolean): CounterState {
-  const head = from.choice(ONE_RECORD * (MAX_RECORDS + 1), 'state head');
+  const head = from.choice(2 * HAS_ASSIGNMENT, 'state head');
   if (head & HAS_DUE_TIME) from.natural('due time');
+  const assignment = head < HAS_ASSIGNMENT ? NO_ASSIGNMENT : from.text('assignment', MAX_ASSIGNMENT_BYTES);
   const value = readValue(from, builds, (head & HAS_METADATA) !== 0, 'state total');
   const entries = head & (HAS_FLOOR | HAS_RECENT) ? readEntries(from, builds) : NO_ENTRIES;
   let origins = NO_ORIGINS;
   let { batches } = zero;
-  const records = Math.floor(head / ONE_RECORD);
+  const records = Math.floor((head % HAS_ASSIGNMENT) / ONE_RECORD);
   for (let at = 0; at < records; at += 1) {
     const tag = from.choice(ONE_VERSION * (LATEST_VERSION + 1), 'batch record tag');
     const origin = readOrigin(from, tag, at);
@@ -175,17 +187,12 @@ function readState(from: ByteReader, builds: boolean): CounterState {
     const time = from.natural('time of a batch');
     const verdicts = tag & HAS_VERDICTS ? readVerdicts(from, builds) : '';
     const version = Math.floor(tag / ONE_VERSION) as ClusterVersion;
-    if (builds)
-      batches = appended(batches, {
-        origin,
-        number: { incarnation, sequence },
-        before,
-        time,
-        version,
-        verdicts,
-      });
+    if (!builds) continue;
+    const batch = { origin, number: { incarnation, sequence }, before, time, version, verdicts };
+    const isSkipped = (tag & (HAS_TOTAL_BEFORE | IS_SKIPPED)) === IS_SKIPPED;
+    batches = appended<AppliedBatch>(batches, isSkipped ? { ...batch, isSkipped } : batch);
   }
-  return builds ? stateOf(value, origins, entries, batches) : zero;
+  return builds ? stateOf(value, origins, entries, batches, assignment) : zero;
 }
 
 /** Reads the origin of the record at `index`. */

@@ -4,7 +4,7 @@
  * All times are Unix times in milliseconds, taken from the cluster time of the proposer that applies an operation.
  */
 import type { ByteReader, ByteWriter } from '../bytes.ts';
-import { MAX_CLOCK_SKEW_MS, MAX_METERS, MAX_OPERATION_DIGITS, MAX_TIME_MS } from '../limits.ts';
+import { MAX_CLOCK_SKEW_MS, MAX_OPERATION_DIGITS, MAX_STORED_METERS, MAX_TIME_MS } from '../limits.ts';
 import {
   decodeHolds,
   encodeHolds,
@@ -18,7 +18,19 @@ import {
   prepaidIn,
   summarized,
 } from './hold-groups.ts';
-import { closedAt, decodeMeter, encodeMeter, isClosed, type Meter, meterAt } from './meters.ts';
+import {
+  blockedUntil,
+  closedAt,
+  closedEarly,
+  decodeMeter,
+  droppedAt,
+  encodeMeter,
+  isClosed,
+  isClosedPeriod,
+  type Meter,
+  meterAt,
+  periodAt,
+} from './meters.ts';
 import { type ClusterVersion, V1_0, V1_1 } from './version.ts';
 
 /** A counter's TTL: the half-open interval [from, ends). */
@@ -41,7 +53,7 @@ export interface Value {
   readonly exists: boolean;
   /** The counter expires at the end of this period. Null if it has no TTL. */
   readonly period: Period | null;
-  /** At most MAX_METERS. */
+  /** At most MAX_METERS, and the closed periods. */
   readonly meters: readonly Meter[];
   readonly holds: Holds | null;
 }
@@ -75,22 +87,36 @@ export function valueAt(value: Value, now: number, version: ClusterVersion = V1_
   const period = value.period === null ? null : shifted(value.period, now);
   const live = holdsAt(value.holds, now);
   if (period !== null && period.kind === undefined && now >= period.ends)
-    return live === null ? NOTHING : { ...NOTHING, holds: nextGeneration(live) };
+    return afterFixedTtl(value.meters, live, now);
   const meters: Meter[] = [];
   let open = 0;
   for (const stored of value.meters) {
-    const one = advanced(stored, value.holds, now);
-    const isOpen =
-      (now < one.ends && !isClosed(one)) || (one.type === 'bucket' && heldIn(live, one.tag) > 0n);
-    const kept = isOpen ? one : version >= V1_1 ? closedAt(one, now) : null;
+    const one = stored.history === undefined ? advanced(stored, value.holds, now) : periodAt(stored, now);
+    if (one === null) continue;
+    const keepsHolds =
+      one.history !== undefined ||
+      (now < one.ends && !isClosed(one)) ||
+      (one.type === 'bucket' && heldIn(live, one.tag) > 0n);
+    const kept = keepsHolds ? one : version >= V1_1 ? closedAt(one, now) : null;
     if (kept !== null) meters.push(kept);
-    if (isOpen) open += 1;
+    if (keepsHolds) open += 1;
   }
   const holds = open === value.meters.length ? live : heldOnlyIn(live, meters);
   // After a clock went back, a TTL, meters and holds move by different amounts, so an `idle` or `bucket` TTL is computed again.
   const current = valueWith(value.total, value.exists, period, meters, holds);
   if (current.period === null || now < current.period.ends) return current;
   return meters.length === 0 ? NOTHING : { ...NOTHING, meters };
+}
+
+/** Holds reserve nothing anymore, so the history lets go of them. */
+function afterFixedTtl(before: readonly Meter[], holds: Holds | null, now: number): Value {
+  const meters =
+    before.length === 0
+      ? before
+      : closedEarly(before).flatMap((one) => periodAt({ ...one, tag: 0 }, now) ?? []);
+  return holds === null && meters.length === 0
+    ? NOTHING
+    : { ...NOTHING, meters, holds: nextGeneration(holds) };
 }
 
 /** The meter as of `now`. A prepaid hold affects a bucket's overflow only until it expires. */
@@ -125,7 +151,9 @@ export function latestTime({ period, meters }: Value, now: number): number {
 /** Whether a TTL or a meter starts further ahead than clock skew explains. It takes a write to restart it. */
 export function isFromFuture({ period, meters }: Value, now: number): boolean {
   const limit = now + MAX_CLOCK_SKEW_MS;
-  return (period?.from ?? 0) > limit || meters.some(({ from }) => from > limit);
+  return (
+    (period?.from ?? 0) > limit || meters.some(({ from, history }) => from > limit && history === undefined)
+  );
 }
 
 /** Whether an operation that turned `before` into `after` changed nothing. */
@@ -154,10 +182,10 @@ function shifted(period: Period, now: number): Period {
   return now < period.from ? { ...period, from: now, ends: now + period.ends - period.from } : period;
 }
 
-/** When the last meter and the last hold end, or 0 if there are none. */
+/** When the last meter, closed period and hold end, or 0 if there are none. */
 export function idleAt({ meters, holds }: Pick<Value, 'meters' | 'holds'>): number {
   let time = holds?.groups.at(-1)?.ends ?? 0;
-  for (const meter of meters) if (!isClosed(meter)) time = Math.max(time, meter.ends);
+  for (const meter of meters) time = Math.max(time, isClosed(meter) ? 0 : meter.ends, droppedAt(meter));
   return time;
 }
 
@@ -191,11 +219,18 @@ export function expiresAt(value: Value, now: number): number | null {
   return value.period && Math.max(now, withoutUnfinished(value).period?.ends ?? now);
 }
 
-/** The value with only the totals of its holds, which is much smaller. */
-export function summaryOf(value: Value): Value {
+/**
+ * A much smaller value, on which an operation at `now` has the same result. It has only the totals of the holds, and only the
+ * closed periods that determine the TTL or the next period.
+ */
+export function summaryOf(value: Value, now = Infinity): Value {
   const holds = summarized(value.holds);
   const { total, exists, period, meters } = value;
-  return holds === value.holds ? value : { total, exists, period, meters, holds };
+  if (!meters.some(isClosedPeriod))
+    return holds === value.holds ? value : { total, exists, period, meters, holds };
+  const last = meters.filter(isClosedPeriod).reduce((a, b) => (droppedAt(b) > droppedAt(a) ? b : a));
+  const kept = meters.filter((one) => !isClosedPeriod(one) || one === last || blockedUntil(one, now) > now);
+  return { total, exists, period, meters: kept, holds: heldOnlyIn(holds, kept) };
 }
 
 /** How an operation changes the TTL. Operations use null to leave it unchanged. */
@@ -323,19 +358,30 @@ export function encodeMetadata(to: ByteWriter, { exists, period, meters, holds }
     to.natural(period.ends - period.from);
     if (period.kind === 'idle') to.natural(period.extension ?? 0);
   }
-  for (const meter of meters) encodeMeter(to, meter);
+  let previous: Meter | undefined;
+  for (const meter of meters) {
+    encodeMeter(to, meter, previous);
+    previous = meter;
+  }
   if (holds !== null) encodeHolds(to, holds, meters);
 }
 
 /** Reads the metadata of a value whose total is already known. */
 export function decodeValue(from: ByteReader, total: bigint): Value {
-  const head = from.choice(ONE_METER * (MAX_METERS + 1), 'flags of a value');
+  const head = from.choice(ONE_METER * (MAX_STORED_METERS + 1), 'flags of a value');
   const kind = PERIODS[(head % ONE_METER) >> 2] ?? null;
   const period = kind === null ? null : decodePeriod(from, kind);
   const length = Math.floor(head / ONE_METER);
-  const meters = length === 0 ? NOTHING.meters : Array.from({ length }, () => decodeMeter(from));
+  const meters = length === 0 ? NOTHING.meters : decodeMeters(from, length);
   const holds = head & HAS_HOLDS ? decodeHolds(from, meters) : null;
   return { total, exists: (head & EXISTS) !== 0, period, meters, holds };
+}
+
+function decodeMeters(from: ByteReader, length: number): Meter[] {
+  const meters = new Array<Meter>(length);
+  for (let at = 0; at < length; at += 1)
+    meters[at] = decodeMeter(from, at === 0 ? undefined : meters[at - 1]);
+  return meters;
 }
 
 function decodePeriod(reader: ByteReader, kind: 'fixed' | 'idle' | 'bucket'): Period {

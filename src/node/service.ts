@@ -37,6 +37,7 @@ import type {
 import type { ClusterTime } from '../cluster/clocks.ts';
 import type { Address } from '../cluster/configuration.ts';
 import type { BatchedOperation, Operation } from '../counter/operation.ts';
+import type { Policy } from '../counter/policy.ts';
 import { hasTtl, valueIn } from '../counter/state.ts';
 import { latestValue, valueAt } from '../counter/value.ts';
 import type { ClusterVersion } from '../counter/version.ts';
@@ -185,6 +186,10 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     const { core, clock } = this.node;
     const state = clock.isSynchronized && !core?.prefetcher.mayBlock(counter) ? core?.peek(counter) : null;
     return state ? latestValue(valueIn(state), now ?? clock.now) : null;
+  }
+
+  policyOf(_counter: string): Policy | null {
+    return null;
   }
 
   watch(counter: string, watcher: Watcher): () => void {

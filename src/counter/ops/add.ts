@@ -11,6 +11,7 @@ import {
   UNBOUNDED,
 } from '../bounds.ts';
 import { type Kind, scriptEffect } from '../kind.ts';
+import { unlessFixedTtl } from '../policy.ts';
 import { type OperationResult, rejected } from '../result.ts';
 import {
   type Condition,
@@ -59,11 +60,14 @@ export const add: Kind<Add> = {
   right: 'add',
   isWrite: () => true,
   bounds: (operation) => operation,
+  underPolicy: ({ amount, saturates, expiry }) =>
+    unlessFixedTtl(expiry, amount < 0n || saturates ? 'needs assign' : 'allowed'),
   identity,
   whenBlocked: (operation) =>
     operation.saturates ? 'saturates' : formOf(operation) === INT64 ? null : 'rejects',
   inScript: ({ limits, expiry }) => (limits.length > 0 ? null : scriptEffect('added', expiry)),
   freesSpace: false,
+  assigns: null,
   optimistic: null,
   apply,
   setsExpiry: ({ limits, expiry }) => limits.length > 0 || setsTtl(expiry),
@@ -74,7 +78,7 @@ export const add: Kind<Add> = {
 function identity(operation: Add): Add {
   const { min, max, limits, expiry, saturates } = operation;
   const isBare = min === null && max === null && limits.length === 0 && expiry === null && !saturates;
-  return isBare ? operation : { ...operation, ...UNBOUNDED, saturates: false };
+  return isBare ? operation : { ...operation, ...UNBOUNDED, warn: undefined, saturates: false };
 }
 
 function apply(value: Value, operation: Add, now: number, version: ClusterVersion): OperationResult {
@@ -108,9 +112,9 @@ function clamp(value: bigint, min: bigint | null, max: bigint | null): bigint {
 /** INT64 is the short form for `int64Add`. Every Redis INCR takes it, and its 64-bit bounds would be slow to encode. */
 const [INT64, BOUNDED, SATURATING] = [0, 1, 2];
 
-function formOf({ min, max, saturates, limits, expiry, only }: Add): number {
+function formOf({ min, max, saturates, limits, expiry, only, mode }: Add): number {
   if (saturates) return SATURATING;
-  const isPlain = limits.length === 0 && expiry === null && only.length === 0;
+  const isPlain = limits.length === 0 && expiry === null && only.length === 0 && mode === undefined;
   return isPlain && min === LOWEST && max === HIGHEST ? INT64 : BOUNDED;
 }
 
@@ -129,7 +133,10 @@ function decode(from: ByteReader): Add {
   const amount = from.integer('amount');
   const times = from.natural('repeat count');
   if (form === INT64) return int64Add(amount, times);
-  const { min, max, limits, expiry } = decodeBounds(from);
+  const bounds = decodeBounds(from);
+  const { min, max, limits, expiry, mode, warn } = bounds;
   const saturates = form === SATURATING;
-  return { type: 'add', amount, min, max, saturates, limits, expiry, only: decodeConditions(from), times };
+  const only = decodeConditions(from);
+  const operation: Add = { type: 'add', amount, min, max, saturates, limits, expiry, only, times };
+  return mode === undefined && warn === undefined ? operation : Object.assign(operation, bounds);
 }

@@ -1,5 +1,5 @@
 import { MAX_TIME_MS } from '../../limits.ts';
-import { addWithin, boundsAt, ttlAfter } from '../bounds.ts';
+import { addWithin, boundsAt, succeededWithin, ttlAfter } from '../bounds.ts';
 import type { Hold } from '../entry.ts';
 import { finished, groupOf, noHold, rejectedHold, released, reported, reservationOf } from '../holds.ts';
 import type { EntryInput, EntryKind, EntryOutcome } from '../kind.ts';
@@ -28,6 +28,7 @@ export const commitHold: EntryKind<CommitHold> = {
   right: 'add',
   isWrite: () => true,
   bounds: () => null,
+  underPolicy: () => 'allowed',
   identity: (operation) => operation,
   mayCreateEntry: true,
   ignoresMaxKeys: false,
@@ -71,6 +72,7 @@ function apply(
   const covered = isWithinHold ? amount : hold.amount;
   const reserved = isLive ? covered : 0n;
   let after = isLive ? withReserved(value, hold, reserved, now) : value;
+  let isOverLimit = false;
   // Only a delete releases an unfinished hold. It then commits as if just before that, which leaves nothing to count.
   if (amount !== reserved && hold.request === undefined) {
     const exemptions = {
@@ -86,6 +88,7 @@ function apply(
       return { result, write: { ...hold, hasRejectedCommit: true } };
     }
     after = rest.value;
+    isOverLimit = rest.notices?.isOverLimit ?? false;
   }
   const { placedAt } = operation;
   const committed: Hold = {
@@ -95,10 +98,11 @@ function apply(
     ...(placedAt !== undefined && { placedAt }),
   };
   const keepUntil = placedAt === undefined ? 0 : placedAt + key.retention;
-  return { result: reported(succeeded(value, after), committed), write: committed, keepUntil };
+  const result = succeededWithin(value, after, hold.bounds, isOverLimit);
+  return { result: reported(result, committed), write: committed, keepUntil };
 }
 
-/** Releases a live hold, and charges `amount` to the total and the meters in which it was placed, if they are still open. */
+/** Releases a live hold, and charges `amount` to the total and the meters in which it was placed, if they are still kept. */
 function withReserved(value: Value, hold: Hold, amount: bigint, now: number): Value {
   const { affectsTotal } = reservationOf(value, hold);
   const { meters, holds } = released(value, hold, amount);

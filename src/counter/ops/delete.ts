@@ -16,10 +16,12 @@ export const remove: Kind<Delete> = {
   right: 'add',
   isWrite: () => true,
   bounds: () => null,
+  underPolicy: () => 'needs assign',
   identity: (operation) => operation,
   whenBlocked: ({ only = [] }) => (only.length > 0 ? 'rejects' : null),
   inScript: () => scriptEffect('deleted', null),
   freesSpace: true,
+  assigns: null,
   optimistic: null,
   apply: (value, { only = [] }) =>
     meets(value, only, null) ? succeeded(value, NOTHING) : rejected('not met', value),

@@ -25,10 +25,12 @@ export const expire: Kind<Expire> = {
   right: 'add',
   isWrite: () => true,
   bounds: () => null,
+  underPolicy: () => 'conflict',
   identity: (operation) => operation,
   whenBlocked: ({ only }) => (only.length > 0 ? 'rejects' : null),
   inScript: ({ expiry }) => expiry && scriptEffect('kept', expiry),
   freesSpace: false,
+  assigns: null,
   optimistic: null,
   apply(value, { expiry, only }, now) {
     const period = periodAfter(value.period, expiry, now);

@@ -1,4 +1,4 @@
-import { MAX_HOLD_TTL_MS } from '../../limits.ts';
+import { MAX_HOLD_OVERRUN_MS, MAX_HOLD_TTL_MS } from '../../limits.ts';
 import { expiryOf, groupFor, moved } from '../hold-groups.ts';
 import { groupOf, noHold, reported, reservationOf } from '../holds.ts';
 import type { EntryKind } from '../kind.ts';
@@ -16,6 +16,7 @@ export const extendHold: EntryKind<ExtendHold> = {
   right: 'add',
   isWrite: () => true,
   bounds: () => null,
+  underPolicy: () => 'allowed',
   identity: (operation) => operation,
   mayCreateEntry: false,
   ignoresMaxKeys: false,
@@ -28,6 +29,11 @@ export const extendHold: EntryKind<ExtendHold> = {
     if (current === null) return { result: reported(rejected('hold ended', value), hold) };
     const ends = expiryOf(now, ttl);
     if (ends <= hold.ends) return { result: reported(succeeded(value, value), hold) };
+    const delaysInvoice = value.meters.some(
+      (one) =>
+        one.history !== undefined && hold.meters.includes(one.tag) && ends > one.ends + MAX_HOLD_OVERRUN_MS,
+    );
+    if (delaysInvoice) return { result: reported(rejected('hold too long', value), hold) };
     const group = groupFor(value.holds, ends, tag);
     if (group === null) return { result: reported(rejected('too many holds', value), hold) };
     // The hold joins its new group first. Without any group, the generation would be forgotten.

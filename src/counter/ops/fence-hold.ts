@@ -13,6 +13,7 @@ export const fenceHold: EntryKind<typeof FENCE> = {
   right: 'admin',
   isWrite: () => true,
   bounds: () => null,
+  underPolicy: () => 'allowed',
   identity: (operation) => operation,
   mayCreateEntry: true,
   ignoresMaxKeys: true,

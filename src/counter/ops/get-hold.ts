@@ -10,6 +10,7 @@ export const getHold: EntryKind<typeof GET_HOLD> = {
   right: 'read',
   isWrite: () => false,
   bounds: () => null,
+  underPolicy: () => 'allowed',
   identity: (operation) => operation,
   mayCreateEntry: false,
   ignoresMaxKeys: false,

@@ -2,9 +2,11 @@ import { MAX_HOLD_TTL_MS } from '../../limits.ts';
 import {
   admit,
   type Bounds,
+  boundsOnly,
   decodeBounds,
   encodeBounds,
   isContention,
+  succeededWithin,
   ttlAfter,
   UNBOUNDED,
 } from '../bounds.ts';
@@ -13,6 +15,7 @@ import { expiryOf, groupFor, moved, unfinishedExpiry } from '../hold-groups.ts';
 import { groupOf, isOwnHold, rejectedHold, reported, reservationOf } from '../holds.ts';
 import type { EntryInput, EntryKind, EntryOutcome } from '../kind.ts';
 import { charged, tagged } from '../meters.ts';
+import { unlessFixedTtl } from '../policy.ts';
 import { type OperationResult, type Rejected, rejected, succeeded } from '../result.ts';
 import { type Value, valueWith } from '../value.ts';
 import { V1_1 } from '../version.ts';
@@ -44,7 +47,8 @@ export const hold: EntryKind<PlaceHold> = {
   right: 'add',
   isWrite: () => true,
   bounds: (operation) => operation,
-  identity: (operation) => ({ ...operation, ...UNBOUNDED, ttl: 0 }),
+  underPolicy: ({ amount, expiry }) => unlessFixedTtl(expiry, amount < 0n ? 'needs assign' : 'allowed'),
+  identity: (operation) => ({ ...operation, ...UNBOUNDED, warn: undefined, ttl: 0 }),
   mayCreateEntry: true,
   ignoresMaxKeys: false,
   endsHold: false,
@@ -63,8 +67,7 @@ export const hold: EntryKind<PlaceHold> = {
     const ttl = from.choice(MAX_HOLD_TTL_MS + 1, 'hold TTL');
     const form = from.choice(WITH_REQUEST + 1, 'hold scope');
     const scope = SCOPES[form] ?? 'internal';
-    const { min, max, limits, expiry } = decodeBounds(from);
-    const operation = { type: 'hold', amount, ttl, scope, min, max, limits, expiry } as const;
+    const operation = { type: 'hold', amount, ttl, scope, ...decodeBounds(from) } as const;
     return form === WITH_REQUEST ? { ...operation, request: decodeRequest(from) } : operation;
   },
 };
@@ -74,12 +77,13 @@ function apply(
   operation: PlaceHold,
   { now, keyTime, version, key, content, tag }: EntryInput,
 ): EntryOutcome {
-  const { amount, scope, min, max, limits, expiry, request } = operation;
+  const { amount, scope, expiry, request } = operation;
   if (content !== null) {
     const result = isOwnHold(content, key.digest, scope !== 'single')
-      ? retried(value, content)
+      ? retried(value, content, operation)
       : rejected('hold mismatch', value);
-    const isReplay = result.type === 'counted' || result.type === 'out of bounds';
+    const isReplay =
+      result.type === 'counted' || result.type === 'out of bounds' || result.type === 'no plan';
     // Renewing the entry keeps a decision from expiring while coordinators still act on it.
     return { result, isReplay, write: scope === 'single' ? undefined : content };
   }
@@ -90,7 +94,8 @@ function apply(
   if (admitted.type !== 'admitted') return decline(admitted, operation, key.digest, now);
   const own = admitted.meters.map((meter, at) => tagged(meter, tag + at));
   // A bucket doesn't refill what is only reserved. An internal hold is too brief for that to matter, and its abort must be free.
-  const buckets = version >= V1_1 && scope !== 'internal' ? own.filter(({ type }) => type === 'bucket') : [];
+  const buckets =
+    version >= V1_1 && scope !== 'internal' && amount > 0n ? own.filter(({ type }) => type === 'bucket') : [];
   const meters = own.map((meter) => (buckets.includes(meter) ? charged(meter, amount) : meter));
   const placed: Hold = {
     type: 'hold',
@@ -98,7 +103,7 @@ function apply(
     status: 'held',
     amount,
     committed: 0n,
-    bounds: { min, max, limits, expiry },
+    bounds: boundsOnly(operation),
     ends,
     generation: value.holds?.generation ?? 0,
     group: group.tag,
@@ -114,13 +119,15 @@ function apply(
   const all = meters.length === 0 ? admitted.others : [...admitted.others, ...meters];
   const after = valueWith(value.total, exists, ttlAfter(value, operation, now), all, holds);
   const keepUntil = scope !== 'internal' ? ends + key.retention : request === undefined ? ends : 0;
-  return { result: reported(succeeded(value, after), placed), write: placed, keepUntil };
+  const result = succeededWithin(value, after, operation, admitted.isOverLimit);
+  return { result: reported(result, placed), write: placed, keepUntil };
 }
 
 function decline(result: Rejected, operation: PlaceHold, digest: string, now: number): EntryOutcome {
   const { amount, scope } = operation;
   // Contention is stored like an abort, so that a retry doesn't blame a limit.
-  const isAborted = scope === 'internal' && isContention(result, amount, operation, now);
+  const isAborted =
+    result.type === 'plan unknown' || (scope === 'internal' && isContention(result, amount, operation, now));
   const decision = isAborted
     ? rejectedHold(digest)
     : { ...rejectedHold(digest), amount, ends: result.retryAt ?? 0 };
@@ -128,12 +135,12 @@ function decline(result: Rejected, operation: PlaceHold, digest: string, now: nu
 }
 
 /** An ID is admitted once. A retry succeeds only while the hold is live. */
-function retried(value: Value, content: Hold): OperationResult {
+function retried(value: Value, content: Hold, { mode }: Bounds): OperationResult {
   if (groupOf(value, content) !== null) return reported(succeeded(value, value), content);
   // A part that this counter declined says so again, so that a retry blames it and not a part that was only aborted.
   const wasDeclined = content.status === 'rejected' && content.group === 0 && content.amount !== 0n;
   const result = wasDeclined
-    ? rejected('out of bounds', value, content.ends || null)
+    ? rejected(mode === 'no plan' ? mode : 'out of bounds', value, content.ends || null)
     : rejected('hold ended', value);
   return reported(result, content);
 }

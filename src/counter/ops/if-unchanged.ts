@@ -74,11 +74,13 @@ export const ifUnchanged: Kind<IfUnchanged> = {
   right: 'add',
   isWrite: ({ writes }) => writes.length > 0,
   bounds: () => null,
+  underPolicy: ({ writes }) => (writes.length > 0 ? 'conflict' : 'allowed'),
   identity: (operation) => operation,
   // A conflict must reach the proposer, which reserves a vote for the retry.
   whenBlocked: () => null,
   inScript: () => null,
   freesSpace: false,
+  assigns: null,
   optimistic: {
     isOutdated: (value, { expected }) => !isUnchanged(value, expected),
     reserves: ({ reserves }) => reserves,

@@ -21,6 +21,7 @@ export const restoreEntry: EntryKind<RestoreEntry> = {
   right: 'admin',
   isWrite: () => true,
   bounds: () => null,
+  underPolicy: () => 'allowed',
   identity: (operation) => operation,
   mayCreateEntry: true,
   ignoresMaxKeys: false,

@@ -14,10 +14,12 @@ export const restore: Kind<Restore> = {
   right: 'admin',
   isWrite: () => true,
   bounds: () => null,
+  underPolicy: () => 'allowed',
   identity: (operation) => operation,
   whenBlocked: () => null,
   inScript: () => null,
   freesSpace: false,
+  assigns: null,
   optimistic: null,
   apply: (current, { value, overwrite }) =>
     (current.exists || current.holds !== null) && !overwrite

@@ -1,5 +1,7 @@
 import { heldOnlyIn } from '../hold-groups.ts';
 import { type Kind, scriptEffect } from '../kind.ts';
+import { closedEarly } from '../meters.ts';
+import { unlessFixedTtl } from '../policy.ts';
 import { rejected, succeeded } from '../result.ts';
 import {
   type Condition,
@@ -9,13 +11,12 @@ import {
   encodeConditions,
   encodeExpiry,
   meets,
-  NOTHING,
   periodAfter,
   setsTtl,
   valueWith,
 } from '../value.ts';
 
-/** Replaces the total and clears all meters, but keeps the holds. Creates the counter if it doesn't exist. */
+/** Replaces the total and clears all meters, but keeps holds and history. Creates the counter if it doesn't exist. */
 export interface SetValue {
   readonly type: 'set';
   readonly total: bigint;
@@ -28,18 +29,18 @@ export const set: Kind<SetValue> = {
   right: 'add',
   isWrite: () => true,
   bounds: () => null,
+  underPolicy: ({ expiry }) => unlessFixedTtl(expiry, 'needs assign'),
   identity: (operation) => ({ ...operation, expiry: { type: 'never' } }),
   whenBlocked: ({ only }) => (only.length > 0 ? 'rejects' : null),
   inScript: ({ expiry }) => scriptEffect('replaced', expiry),
   freesSpace: false,
+  assigns: null,
   optimistic: null,
   apply(value, { total, expiry, only }, now) {
     const period = periodAfter(value.period, expiry, now);
     if (!meets(value, only, period)) return rejected('not met', value);
-    return succeeded(
-      value,
-      valueWith(total, true, period, NOTHING.meters, heldOnlyIn(value.holds, NOTHING.meters)),
-    );
+    const meters = closedEarly(value.meters);
+    return succeeded(value, valueWith(total, true, period, meters, heldOnlyIn(value.holds, meters)));
   },
   setsExpiry: ({ expiry }) => setsTtl(expiry),
   encode(to, { total, expiry, only }) {

@@ -19,6 +19,7 @@ export const voidHold: EntryKind<VoidHold> = {
   right: 'add',
   isWrite: () => true,
   bounds: () => null,
+  underPolicy: () => 'allowed',
   identity: (operation) => operation,
   mayCreateEntry: true,
   ignoresMaxKeys: false,

@@ -6,6 +6,7 @@
 import { quote } from '../../api/quote.ts';
 import { type Bounds, boundsAt } from '../../counter/bounds.ts';
 import {
+  CALENDAR_MS,
   CALENDAR_UNITS,
   type Calendar,
   type CalendarUnit,
@@ -36,15 +37,6 @@ const DURATION = /^([1-9][0-9]{0,11})(ms|s|m|h|d)$/;
 const AMOUNT_PER_PERIOD = /^([0-9]+)\/([^/]*)$/;
 const MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 const WEEKDAYS = ['mon', 'tue', 'wed', 'thu', 'fri', 'sat', 'sun'];
-
-/** The longest period of each unit in milliseconds, apart from daylight saving time. */
-export const CALENDAR_MS: Readonly<Record<CalendarUnit, number>> = {
-  hour: MS.h,
-  day: MS.d,
-  week: 7 * MS.d,
-  month: 31 * MS.d,
-  year: 366 * MS.d,
-};
 
 /** Parses a signed integer of at most MAX_OPERATION_DIGITS digits. `what` names it in error messages. */
 export function integer(text: string, what: string): bigint {

@@ -3,7 +3,7 @@
 import type { Read } from '../../api/execute.ts';
 import type { Address } from '../../cluster/configuration.ts';
 import { admit, type Bounds, boundsAt, fitsNoWindow, isContention, roomBelow } from '../../counter/bounds.ts';
-import { partsOf } from '../../counter/calendar.ts';
+import { CALENDAR_MS, partsOf } from '../../counter/calendar.ts';
 import { held, heldIn, prepaidIn } from '../../counter/hold-groups.ts';
 import { isMeterOf, type Limit, reportedMeter, roomAt, usedIn } from '../../counter/meters.ts';
 import { saturated } from '../../counter/ops/add.ts';
@@ -13,7 +13,7 @@ import type { ClusterVersion } from '../../counter/version.ts';
 import type { ErrorCode } from '../../error-codes.ts';
 import { MAX_METERS_V1_0, MAX_OPERATION_DIGITS, MAX_WINDOW_MS } from '../../limits.ts';
 import { type Headers, type HttpResponse, NO_HEADERS, problem } from '../response.ts';
-import { CALENDAR_MS, spanOf } from './parameters.ts';
+import { spanOf } from './parameters.ts';
 import { heldOf, readResponse } from './values.ts';
 
 /** The state of one limit. Lengths are in milliseconds, and times are Unix times in milliseconds. */

@@ -1,0 +1,28 @@
+import { MAX_ASSIGNMENT_BYTES } from '../../limits.ts';
+import type { Kind } from '../kind.ts';
+import type { Assignment } from '../policy.ts';
+import { succeeded } from '../result.ts';
+
+/** Replaces the counter's assignment, and leaves its value alone. Since cluster version 1.1. */
+export interface Assign {
+  readonly type: 'assign';
+  readonly assignment: Assignment;
+}
+
+export const assign: Kind<Assign> = {
+  code: 16,
+  right: 'assign',
+  isWrite: () => true,
+  bounds: () => null,
+  underPolicy: () => 'needs assign',
+  identity: (operation) => operation,
+  whenBlocked: () => null,
+  inScript: () => null,
+  freesSpace: false,
+  optimistic: null,
+  assigns: { after: ({ assignment }) => assignment },
+  apply: (value) => succeeded(value, value),
+  setsExpiry: () => false,
+  encode: (to, { assignment }) => to.text(assignment),
+  decode: (from) => ({ type: 'assign', assignment: from.text('assignment', MAX_ASSIGNMENT_BYTES) }),
+};

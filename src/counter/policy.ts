@@ -1,0 +1,66 @@
+/**
+ * How a policy decides an operation's bounds (docs/protocol.md, "Assignments"). Only the origin knows policies. It resolves
+ * one against the assignment that it knows, and the proposer checks that the counter still has that assignment.
+ */
+import type { Bounds } from './bounds.ts';
+import type { Expiry } from './value.ts';
+
+/** A customer's plan and overrides, as an opaque canonical string of at most MAX_ASSIGNMENT_BYTES. */
+export type Assignment = string;
+
+export const NO_ASSIGNMENT: Assignment = '';
+
+export const POLICY_MODES = ['enforce', 'soft', 'shadow'] as const;
+
+export interface Policy {
+  readonly name: string;
+  readonly mode: (typeof POLICY_MODES)[number];
+  /** `never` or `idle`. */
+  readonly expiry: Expiry;
+  /** Must be pure, and quick enough to call for every write. `now` is a Unix time in milliseconds. */
+  resolve(assignment: Assignment, now: number): Plan;
+}
+
+/** What applies to one counter at one time. */
+export interface Plan {
+  /** The policy's name. */
+  readonly policy: string;
+  /** Null if the counter has no plan. */
+  readonly name: string | null;
+  /** They have the policy's expiry and the current calendar periods. Their `mode` says if the plan is missing or unknown. */
+  readonly bounds: Bounds;
+}
+
+/** Marks an operation or a part whose bounds are yet to be resolved. The mark is never encoded. */
+export interface Governed {
+  readonly policy?: Policy | undefined;
+}
+
+/** The bounds that a request was admitted or rejected by. `plan` is never encoded. */
+export interface Resolved extends Bounds {
+  readonly plan: Plan;
+}
+
+/** `charge` with the bounds of `plan`, which must come from its `policy`. Its own `min` and `max` still apply. */
+export function underPlan<C extends Bounds & Governed & { readonly amount: bigint }>(
+  charge: C,
+  plan: Plan,
+): C & Resolved {
+  const { bounds } = plan;
+  // Trying a policy out must not lift the limits that callers enforce today.
+  const { limits, mode, warn } =
+    charge.policy?.mode === 'shadow' && charge.limits.length > 0 ? charge : bounds;
+  // A counter that is above a lowered `max` must be able to come down in steps.
+  const keepsMax =
+    bounds.max === null || charge.amount < 0n || (charge.max !== null && charge.max < bounds.max);
+  const max = keepsMax ? charge.max : bounds.max;
+  return { ...charge, max, limits, expiry: bounds.expiry, mode, warn, plan, policy: undefined };
+}
+
+/** `needs assign` lowers or resets usage. A `conflict` would erase usage or bypass the limits. */
+export type PolicyRule = 'allowed' | 'needs assign' | 'conflict';
+
+/** `rule`, unless `expiry` is a fixed TTL, which would erase usage when it ends. */
+export function unlessFixedTtl(expiry: Expiry | null, rule: PolicyRule): PolicyRule {
+  return expiry === null || expiry.type === 'never' || expiry.type === 'idle' ? rule : 'conflict';
+}

@@ -1,0 +1,53 @@
+/** A counter's usage by calendar period (docs/protocol.md, "Closed periods"). Times are Unix times in milliseconds. */
+import { FINAL_AFTER_MS, MAX_CLOSED_PERIODS } from '../limits.ts';
+import { type Calendar, longestPeriodOf, periodStart } from './calendar.ts';
+import { heldIn, heldOnlyIn, holdsAt } from './hold-groups.ts';
+import { isClosed, isClosedPeriod, type Meter } from './meters.ts';
+import { type Value, valueAt, valueWith } from './value.ts';
+
+export interface UsagePeriod {
+  readonly calendar: Calendar;
+  readonly start: number;
+  readonly end: number;
+  readonly used: bigint;
+  /** What live holds have reserved in it. */
+  readonly held: bigint;
+  readonly isOpen: boolean;
+  /** Whether `used` can no longer change, provided that no node has a vote that the read has missed. */
+  readonly isFinal: boolean;
+}
+
+/** The open and the closed periods, by their ends. Pass the value as it is stored, and a time from before it was read. */
+export function usageOf(stored: Value, now: number): UsagePeriod[] {
+  const { meters, holds } = valueAt(stored, now);
+  // A proposer whose clock is behind may still charge a period that has just ended, or commit a hold that has just expired.
+  const settledAt = now - FINAL_AFTER_MS;
+  const unsettled = holdsAt(stored.holds, settledAt);
+  const periods: UsagePeriod[] = [];
+  for (const meter of meters) {
+    const { id, from, ends, used, tag, history } = meter;
+    if (typeof id !== 'string') continue;
+    periods.push({
+      calendar: id,
+      start: history === undefined ? (periodStart(id, now) ?? from) : from,
+      end: ends,
+      used,
+      held: heldIn(holds, tag),
+      isOpen: !isClosed(meter),
+      isFinal: ends <= settledAt && heldIn(unsettled, tag) === 0n,
+    });
+  }
+  return periods.sort((a, b) => a.end - b.end);
+}
+
+/** Drops the oldest periods of the shortest unit beyond MAX_CLOSED_PERIODS. Returns `value` itself if there are none. */
+export function withinMaxPeriods(value: Value): Value {
+  const closed = value.meters.filter(isClosedPeriod);
+  if (closed.length <= MAX_CLOSED_PERIODS) return value;
+  const unit = ({ id }: Meter) => longestPeriodOf(id as Calendar);
+  const dropped = new Set(
+    closed.sort((a, b) => unit(a) - unit(b) || a.ends - b.ends).slice(0, -MAX_CLOSED_PERIODS),
+  );
+  const meters = value.meters.filter((meter) => !dropped.has(meter));
+  return valueWith(value.total, value.exists, value.period, meters, heldOnlyIn(value.holds, meters));
+}
