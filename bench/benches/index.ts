@@ -13,6 +13,7 @@ import { keys } from './keys.ts';
 import { keyspace } from './keyspace.ts';
 import { latency } from './latency.ts';
 import { pairs } from './pairs.ts';
+import { policies, usage } from './policies.ts';
 import { reads } from './reads.ts';
 import { redis } from './redis.ts';
 import { gateway, routes } from './routes.ts';
@@ -43,6 +44,8 @@ export const benches: readonly Bench[] = [
   pairs,
   routes,
   gateway,
+  policies,
+  usage,
   dashboard,
   check,
   tail,
