@@ -2,12 +2,12 @@
 
 import fc from 'fast-check';
 import type { Acks } from '../../src/counter/acks.ts';
-import { HIGHEST, LOWEST } from '../../src/counter/bounds.ts';
+import { HIGHEST, LOWEST, MODES } from '../../src/counter/bounds.ts';
 import { digestFrom, HASH_LENGTH } from '../../src/counter/digest.ts';
 import { type Content, encodeContent, ID_LENGTH, type Key } from '../../src/counter/entry.ts';
 import { type HoldGroup, holdsOf } from '../../src/counter/hold-groups.ts';
 import { KEY_ERRORS, type Verdict, VerdictWriter } from '../../src/counter/keys.ts';
-import { type Limit, type Meter, restoredMeter } from '../../src/counter/meters.ts';
+import { type Limit, type Meter, PERIOD_STATUSES, restoredMeter } from '../../src/counter/meters.ts';
 import type { AnyOperation, EntryOperation, KeyedOperation, Operation } from '../../src/counter/operation.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
@@ -81,6 +81,8 @@ const positive = amount.map((one) => (one < 0n ? -one : one + 1n));
 const tag = fc.integer({ min: 1, max: 2 ** 52 });
 const calendar = fc.constantFrom('day/1/UTC', 'month/31/Europe/Berlin', 'no calendar');
 
+const periods = fc.integer({ min: 1, max: 36 });
+
 const period: fc.Arbitrary<Period> = fc
   .tuple(
     time,
@@ -98,8 +100,9 @@ const meter: fc.Arbitrary<Meter> = fc
     positive,
     tag,
     fc.boolean(),
+    fc.option(fc.record({ periods, status: fc.constantFrom(...PERIOD_STATUSES) })),
   )
-  .map(([type, ms, name, from, used, count, itsTag, isTagged]) =>
+  .map(([type, ms, name, from, used, count, itsTag, isTagged, history]) =>
     restoredMeter({
       type,
       id: type === 'calendar' ? name : ms,
@@ -109,6 +112,7 @@ const meter: fc.Arbitrary<Meter> = fc
       count: type === 'bucket' ? count : 0n,
       overflow: type === 'bucket' && isTagged ? used / 2n : 0n,
       tag: isTagged ? itsTag : 0,
+      ...(type === 'calendar' && history && { history }),
     }),
   );
 /** `amounts` has what the group holds in each meter, by the meter's position. */
@@ -220,6 +224,14 @@ const times = fc.integer({ min: 1, max: 100_000 });
 const limit: fc.Arbitrary<Limit> = fc.oneof(
   fc.record({ type: fc.constant('window'), max: positive, length }),
   fc.record({ type: fc.constant('calendar'), max: positive, calendar, ends: fc.tuple(time, time) }),
+  fc.record({
+    type: fc.constant('calendar'),
+    max: positive,
+    calendar,
+    ends: fc.tuple(time, time),
+    history: periods,
+    start: time,
+  }),
   fc.record({ type: fc.constant('bucket'), max: positive, length, count: positive }),
 );
 const limits = fc.array(limit, { maxLength: 4 });
@@ -250,7 +262,14 @@ export const content: fc.Arbitrary<Content> = fc.oneof(
       status: fc.constantFrom('held', 'committed', 'voided', 'rejected'),
       amount,
       committed: amount,
-      bounds: fc.record(bounds),
+      bounds: fc.record(
+        {
+          ...bounds,
+          mode: fc.constantFrom(...MODES),
+          warn: fc.array(fc.nat(100), { minLength: 1, maxLength: 4 }),
+        },
+        { requiredKeys: ['min', 'max', 'limits', 'expiry'] },
+      ),
       ends: time,
       generation: fc.nat(),
       group: tag,
@@ -376,7 +395,9 @@ export const command: fc.Arbitrary<Command> = fc.oneof(
       operations: fc.array(operation, { maxLength: 4 }),
       keyed: fc.array(keyed, { maxLength: 3 }),
       time: natural,
+      assumed: fc.option(fc.string()),
     })
+    .map(({ assumed, ...batch }) => (assumed === null ? batch : { ...batch, assumed }))
     .map((batch) => (batch.keyed.length === 0 ? { ...batch, time: 0 } : batch)),
 );
 const stamp: fc.Arbitrary<VoteId> = fc.oneof(
@@ -410,6 +431,7 @@ export const state: fc.Arbitrary<CounterState> = fc
     fc.array(fc.tuple(uuidOrText, counted), { maxLength: 20 }).map(originsOf),
     fc.oneof(fc.constant(NO_ENTRIES), entries),
     fc.uniqueArray(appliedBatch, { maxLength: 5, selector: ({ origin }) => origin }),
+    fc.oneof(fc.constant(''), fc.string()),
   )
   .map((parts) => stateOf(...parts));
 export const vote: fc.Arbitrary<Vote<CounterState>> = fc

@@ -107,8 +107,8 @@ for (const [what, decode, encoded, message] of [
   [
     'a fifth limit',
     codec.decodeCommand,
-    fields(ADD, 5, ...Array(5).fill(fields(0, 2, 9)), 0, 0, 0),
-    /^rate limits: expected an integer below 5/,
+    fields(ADD, 10, ...Array(5).fill(fields(0, 2, 9)), 0, 0, 0),
+    /^rate limits: expected an integer below 10/,
   ],
   [
     'a window of no length',

@@ -159,11 +159,11 @@ for (const [what, bytes, message] of [
     fields(TWO, 4, 0, origin, 1, 1, 2, 1, Buffer.from(origin.replaceAll('-', ''), 'hex'), 1, 2, 4),
     /^state origins: expected each origin once/,
   ],
-  ['more than 512 records', fields(513 * ONE, 4), /^state head: expected an integer below 8208/],
+  ['more than 512 records', fields(2 * 513 * ONE, 4), /^state head: expected an integer below 16416/],
   ['a zero-length total', fields(0, 1), /^state total: expected a minimal integer encoding/],
   ['a total that is longer than the input', fields(0, 2_000_001, 0), /^state total: expected more bytes/],
   ['a TTL beyond MAX_TIME_MS', fields(2, 0, 5, 5, 2 ** 52), /^length of a TTL: expected an integer below/],
-  ['a ninth meter', fields(2, 0, 9 * 16), /^flags of a value: expected an integer below 144/],
+  ['a 73rd meter', fields(2, 0, 73 * 16), /^flags of a value: expected an integer below 1168/],
   [
     'a negative usage',
     fields(2, 0, 17, 0, 9, 0, 5, Buffer.of(0, 1)),

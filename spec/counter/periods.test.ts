@@ -1,0 +1,170 @@
+/** Closed periods, modes and thresholds in the state machine. */
+import test from 'ava';
+import fc from 'fast-check';
+import { boundsAt } from '../../src/counter/bounds.ts';
+import { periodStart } from '../../src/counter/calendar.ts';
+import type { Limit } from '../../src/counter/meters.ts';
+import { applyOperation, type BatchedOperation, type Operation } from '../../src/counter/operation.ts';
+import { DELETE } from '../../src/counter/ops/delete.ts';
+import { deadAt, valueIn, zero } from '../../src/counter/state.ts';
+import { decodeState, encodeState } from '../../src/counter/state-format.ts';
+import { usageOf } from '../../src/counter/usage.ts';
+import { summaryOf, valueAt } from '../../src/counter/value.ts';
+import { V1_1 } from '../../src/counter/version.ts';
+import { FINAL_AFTER_MS, MAX_CLOSED_PERIODS, PURGE_DELAY_MS } from '../../src/limits.ts';
+import { FakeRows, keyed, runOn } from './batches.ts';
+import { add, commit, extend, hold, rate } from './operations.ts';
+
+const [HOUR, DAY] = [3_600_000, 86_400_000];
+const month = (index: number) => Date.UTC(2027, index);
+const [JAN, FEB, MAR] = [month(0), month(1), month(2)];
+const RESET: Operation = { type: 'set', total: 0n, expiry: null, only: [] };
+
+function charge(amount: bigint, now: number, calendar = 'month/1/UTC', history = 12) {
+  const limit: Limit = { type: 'calendar', max: 100n, calendar, ends: [0, 0], history };
+  return boundsAt({ ...add(amount), limits: [limit] }, now);
+}
+
+class Customer {
+  state = zero;
+  readonly #stored = new FakeRows();
+
+  run(now: number, ...operations: BatchedOperation[]) {
+    const { state, results } = runOn(this.#stored, this.state, now, ...operations);
+    this.state = decodeState(encodeState(state));
+    return results;
+  }
+
+  add(now: number, amount: bigint) {
+    return this.run(now, charge(amount, now));
+  }
+
+  rows(now: number) {
+    return usageOf(this.state, now).map(({ start, end, used }) => [start, end, used]);
+  }
+}
+
+test('a period starts at its boundary, wherever its first write falls', (t) => {
+  t.is(periodStart('month/31/UTC', MAR), MAR - DAY);
+  t.is(periodStart('month/1/UTC', MAR), MAR);
+  t.is(periodStart('day/1/Europe/Berlin', Date.UTC(2027, 2, 28, 12)), Date.UTC(2027, 2, 27, 23));
+});
+
+test('a period closes without a write, becomes final, and is dropped with its abandoned counter', (t) => {
+  const customer = new Customer();
+  customer.run(JAN + DAY, { ...charge(7n, JAN), expiry: { type: 'idle', time: 1_000 } });
+  t.like(usageOf(customer.state, FEB), [{ start: JAN, end: FEB, used: 7n, isOpen: false, isFinal: false }]);
+  const dropped = FEB + 12 * 31 * DAY;
+  t.like(usageOf(customer.state, dropped - 1), [{ used: 7n, isFinal: true }]);
+  t.deepEqual(customer.rows(dropped), []);
+  t.is(deadAt(customer.state), dropped + PURGE_DELAY_MS);
+});
+
+test('a commit charges its reserved part to the period of its hold, and a refund only the open period', (t) => {
+  const customer = new Customer();
+  customer.run(FEB - 1, hold('job', 10n, { limits: charge(0n, JAN).limits, ttl: HOUR }));
+  t.like(customer.run(FEB + 1, extend('job', DAY)), [{ type: 'hold too long' }]);
+  t.like(usageOf(customer.state, FEB + FINAL_AFTER_MS), [{ held: 10n, isFinal: false }]);
+  customer.run(FEB + FINAL_AFTER_MS, commit('job', 13n));
+  t.deepEqual(customer.rows(FEB + HOUR), [
+    [JAN, FEB, 10n],
+    [FEB, MAR, 3n],
+  ]);
+  customer.add(FEB + HOUR, -5n);
+  t.deepEqual(customer.rows(FEB + HOUR), [
+    [JAN, FEB, 10n],
+    [FEB, MAR, 0n],
+  ]);
+});
+
+test("a proposer whose clock is behind doesn't reopen a period", (t) => {
+  const customer = new Customer();
+  customer.add(JAN, 100n);
+  customer.run(FEB, add(0n));
+  customer.add(FEB - 100, 5n);
+  t.deepEqual(customer.rows(FEB), [
+    [JAN, FEB, 100n],
+    [FEB, MAR, 5n],
+  ]);
+});
+
+test('a set and a fixed TTL close the period early, and only a delete erases it', (t) => {
+  const customer = new Customer();
+  customer.run(JAN, charge(100n, JAN), RESET, charge(3n, JAN));
+  customer.run(JAN, { type: 'expire', expiry: { type: 'in', time: HOUR, keepsFirst: false }, only: [] });
+  t.like(customer.add(JAN, 1n), [{ type: 'fixed ttl' }]);
+  t.true((deadAt(customer.state) as number) > MAR);
+  t.deepEqual(customer.rows(MAR), [
+    [JAN, FEB, 100n],
+    [JAN, FEB, 3n],
+  ]);
+  customer.run(MAR, DELETE);
+  t.deepEqual(customer.rows(MAR), []);
+});
+
+test('beyond the maximum, the oldest periods of the shortest unit are dropped, and holds keep theirs', (t) => {
+  const customer = new Customer();
+  customer.add(JAN, 99n);
+  for (let amount = 1n; amount <= 70n; amount += 1n)
+    customer.run(FEB, charge(amount, FEB, 'day/1/UTC'), RESET);
+  customer.run(FEB, hold('job', 5n, { limits: charge(0n, FEB).limits }));
+  const periods = usageOf(customer.state, FEB);
+  t.is(periods.length, MAX_CLOSED_PERIODS + 1);
+  t.like([periods[0], periods[1], periods.at(-1)], [{ used: 99n }, { used: 8n }, { held: 5n }]);
+});
+
+test('a year of monthly history adds less than 150 bytes to a state', (t) => {
+  const customer = new Customer();
+  customer.add(JAN, 1n);
+  customer.add(JAN, 98n);
+  const before = encodeState(customer.state).length;
+  for (let at = 1; at <= 12; at += 1) customer.add(month(at), 99n);
+  customer.add(month(12), 1n);
+  t.is(customer.rows(month(12)).length, 13);
+  const added = encodeState(customer.state).length - before;
+  t.true(added < 150, `${added}`);
+});
+
+test('over a limit, soft mode charges and shadow mode only adds', (t) => {
+  for (const [mode, used] of [
+    ['soft', 120n],
+    ['shadow', 60n],
+  ] as const) {
+    const customer = new Customer();
+    const write = { ...charge(60n, JAN), mode };
+    const results = customer.run(JAN, write, keyed(write, 'key'));
+    t.like(results, [{ notices: undefined }, { value: { total: 120n }, notices: { isOverLimit: true } }]);
+    t.deepEqual(customer.rows(JAN), [[JAN, FEB, used]]);
+  }
+});
+
+test('only the write or the commit that reaches a threshold reports it', (t) => {
+  const customer = new Customer();
+  const bounds = { limits: [...charge(0n, JAN).limits, rate(100n, DAY)], warn: [50, 80] };
+  const reached = (percent: number) => ({ notices: { thresholds: [{ window: 'month/1/UTC', percent }] } });
+  const none = { notices: undefined };
+  const writes = [49n, 1n, 1n].map((amount) => ({ ...add(amount), ...bounds }));
+  t.like(customer.run(JAN, ...writes), [none, reached(50), none]);
+  t.like(customer.run(JAN, hold('job', 30n, bounds), commit('job')), [none, reached(80)]);
+});
+
+test("an origin gets the proposer's results from a summary of the closed periods", (t) => {
+  const calendar = fc.constantFrom('hour/1/UTC', 'day/1/UTC', 'day/1/Asia/Kolkata');
+  const step = fc.tuple(fc.constantFrom(0, -100, HOUR, DAY), fc.bigInt(-20n, 110n), calendar, fc.nat(3));
+  const property = fc.property(fc.array(step, { minLength: 20 }), (steps) => {
+    let [now, value] = [JAN, valueIn(zero)];
+    for (const [elapsed, amount, name, history] of steps) {
+      now += elapsed;
+      const operation: Operation =
+        history === 0 ? RESET : { ...charge(amount, now, name, history), expiry: { type: 'idle', time: 1 } };
+      const full = applyOperation(value, operation, now);
+      const replayed = applyOperation(summaryOf(valueAt(value, now, V1_1), now), operation, now);
+      t.deepEqual(
+        { ...replayed, value: summaryOf(replayed.value) },
+        { ...full, value: summaryOf(full.value) },
+      );
+      value = full.value;
+    }
+  });
+  fc.assert(property, { numRuns: 30, seed: 1 });
+});
