@@ -18,13 +18,18 @@ export interface Snapshotted {
 export type SnapshotResult = Snapshotted | Exclude<SnapshotReply, { readonly type: 'snapshot' }>;
 
 /** The commit point invariants cover everything up to the commit point, so this checks that there is nothing above it. */
-export function readSnapshot(core: Core, disk: MemoryDisk, done: (result: SnapshotResult) => void): void {
+export function readSnapshot(
+  core: Core,
+  disk: MemoryDisk,
+  done: (result: SnapshotResult) => void,
+  all = false,
+): void {
   let snapshot: Snapshot;
   const open = () => {
     snapshot = snapshotOf(disk);
     return snapshot;
   };
-  core.awaitSnapshot(open, (reply) => {
+  const check = (reply: SnapshotReply) => {
     if (reply.type !== 'snapshot') return done(reply);
     const values = new Map<string, Value>();
     for (const [
@@ -41,5 +46,6 @@ export function readSnapshot(core: Core, disk: MemoryDisk, done: (result: Snapsh
       if (compareVotes(stamp, snapshot.shared.commitPoint) > 0)
         throw new Violation('shown', `a snapshot has a row of ${counter} above its commit point`);
     done({ ...reply, values, snapshot });
-  });
+  };
+  core.awaitSnapshot(open, check, all);
 }

@@ -109,6 +109,9 @@ export type CatchUpMessage =
       readonly entries: readonly EntryRow[];
     } & NameRange);
 
+/** The `limit` of a `readPage` that asks for no names, but for the receiver's term. Since cluster version 1.1. */
+export const FINALIZE = 0;
+
 export type PageMessage =
   /** Requests the names of the counters that sort after `after` and have pending increments. */
   | {
@@ -124,7 +127,7 @@ export type PageMessage =
       /** In byte order, up to and including the name `until`. On the last page, `until` is null. */
       readonly pending: readonly string[];
       readonly until: string | null;
-      /** The highest of the sender's durable votes and its commit point. */
+      /** The highest of the sender's durable votes and its commit point. For FINALIZE, that commit point or the leader's last slot. */
       readonly highest: VoteId | null;
       /** The number of writes that clients have sent to the sender since it started, not counting restores. */
       readonly clientWrites: number;

@@ -29,7 +29,13 @@ import { Election, type Freshness } from '../sync/election.ts';
 import { Follower } from '../sync/follower.ts';
 import { Horizon } from '../sync/horizon.ts';
 import { Purge } from '../sync/purge.ts';
-import { type Opened, type SnapshotReply, Snapshots, type SurveyReply } from '../sync/snapshots.ts';
+import {
+  type Failure,
+  type Opened,
+  type SnapshotReply,
+  Snapshots,
+  type SurveyReply,
+} from '../sync/snapshots.ts';
 import type { TraceRecorder } from '../trace/recorder.ts';
 
 export interface CoreOptions
@@ -177,6 +183,7 @@ export class Core implements LocalNode {
       isCaughtUp: () => this.#members.isCaughtUp,
       read: (counter, done) =>
         this.#readRound(counter, false, this.#environment.now + options.readTimeout, done),
+      term: () => this.#election.term,
       clientWrites: () => this.#clientWrites,
     });
     this.#horizon = new Horizon(engine, this.#snapshots);
@@ -362,10 +369,18 @@ export class Core implements LocalNode {
     this.#readExpiring(counter, all, this.#environment.now + this.#options.readTimeout, done);
   }
 
-  /** Opens a linearizable snapshot of all counters and their entries. See `Snapshots.take`. */
-  awaitSnapshot(open: () => Opened, done: (reply: SnapshotReply) => void): void {
+  /** Opens a linearizable snapshot of all counters and their entries. See `Snapshots.take`. With `all`, every voter finalizes first. */
+  awaitSnapshot(open: () => Opened, done: (reply: SnapshotReply) => void, all = false): void {
+    const take = (failure: Failure | null) =>
+      failure === null ? this.#snapshots.take(open, done) : done(failure);
+    if (all) this.finalize(true, take);
+    else take(this.#rejection());
+  }
+
+  /** See `Snapshots.finalize`. */
+  finalize(all: boolean, done: (failure: Failure | null) => void): void {
     const rejection = this.#rejection();
-    if (rejection === null) this.#snapshots.take(open, done);
+    if (rejection === null) this.#snapshots.finalize(all, done);
     else done(rejection);
   }
 

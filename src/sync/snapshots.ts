@@ -1,5 +1,6 @@
-import type { PageMessage } from '../cluster/messages.ts';
+import { FINALIZE, type PageMessage } from '../cluster/messages.ts';
 import { compareNames, earliest } from '../counter/name-order.ts';
+import { V1_1 } from '../counter/version.ts';
 import type { Engine } from '../engine/engine.ts';
 import type { CoreReply, Done } from '../engine/requests.ts';
 import {
@@ -17,6 +18,7 @@ import {
   type VoteId,
 } from '../paxos/ballot.ts';
 import { isDispensable, majority } from '../paxos/environment.ts';
+import type { Term } from './term.ts';
 
 export type Failure = Exclude<CoreReply, { readonly type: 'read' }>;
 type PageReply = PageMessage & { readonly type: 'readPageReply' };
@@ -38,6 +40,8 @@ interface SnapshotsOptions {
   readonly isCaughtUp: () => boolean;
   /** Performs a read round for one counter, which commits its pending increments. */
   readonly read: (counter: string, done: Done) => void;
+  /** The term that this node leads. */
+  readonly term: () => Pick<Term, 'lastProposed'> | null;
   /** The number of writes that clients have sent to this node. */
   readonly clientWrites: () => number;
   /** In ticks. */
@@ -46,6 +50,8 @@ interface SnapshotsOptions {
 
 interface Round {
   readonly after: string;
+  /** For `finalize`: the voters that must reply, besides the leader. */
+  readonly finalizes: 'majority' | 'all' | null;
   readonly deadline: number;
   readonly done: (reply: SurveyReply) => void;
   readonly epoch: number;
@@ -55,6 +61,8 @@ interface Round {
   wakeAt: number;
   readonly answers: Map<NodeId, PageReply>;
 }
+
+type Query = Pick<Round, 'after' | 'finalizes' | 'done' | 'deadline'>;
 
 /** What a caller has opened on the store. */
 export interface Opened {
@@ -142,6 +150,35 @@ export class Snapshots {
     });
   }
 
+  /**
+   * Calls `done` with null once every write that a proposer applied before this call is either chosen, or can never be
+   * (docs/protocol.md, "Finalizing"). A later linearizable read or snapshot misses none of them. It needs cluster version 1.1.
+   *
+   * The stored votes don't tell: an accept may be in flight, and a vote below one node's commit point can still be recovered
+   * by the others. So the voters confirm that all other ballots are behind them, and the leader names its last slot.
+   */
+  finalize(all: boolean, done: Wait['done']): void {
+    const { environment, shared } = this.#engine;
+    const deadline = environment.now + this.#options.readTimeout;
+    const attempt = () =>
+      this.#admit({ after: '', finalizes: all ? 'all' : 'majority', deadline, done: wait });
+    const wait = (survey: SurveyReply): void => {
+      if (survey.type !== 'survey') return void done(survey);
+      const { highest } = survey;
+      this.waitUntil(
+        () => compareVotes(highest, shared.commitPoint) <= 0,
+        (failure) => {
+          // A later term may have passed over some of the slots.
+          if (failure !== null || compareTerms(highest, shared.commitPoint) === 0) done(failure);
+          else if (environment.now < deadline) attempt();
+          else done(TIMED_OUT);
+        },
+      );
+    };
+    if (environment.version >= V1_1) attempt();
+    else done(TIMED_OUT);
+  }
+
   /** Checks `isOver` now and on every tick, for at most SNAPSHOT_TIMEOUT_TICKS. */
   waitUntil(isOver: () => boolean, done: Wait['done']): void {
     if (isOver()) done(null);
@@ -151,9 +188,13 @@ export class Snapshots {
   /** Lists the counters after `after` that have pending increments. The nodes that respond store this node's horizon first. */
   survey(after: string, done: (reply: SurveyReply) => void): void {
     const deadline = this.#engine.environment.now + this.#options.readTimeout;
+    this.#admit({ after, finalizes: null, done, deadline });
+  }
+
+  #admit(query: Query): void {
     if (this.#rounds.size + this.#waiting.size + this.#waits.size >= MAX_CONCURRENT_SURVEYS)
-      done({ type: 'overloaded' });
-    else this.#begin({ after, done, deadline });
+      query.done({ type: 'overloaded' });
+    else this.#begin(query);
   }
 
   receive(from: NodeId, message: PageMessage): void {
@@ -170,8 +211,15 @@ export class Snapshots {
     const { incarnation, sequence } = message.round;
     const round = this.#rounds.get(sequence);
     if (round === undefined || incarnation !== environment.incarnation || round.answers.has(from)) return;
-    if (isDispensable(environment, from)) return;
+    if (round.finalizes === null ? isDispensable(environment, from) : !environment.nodes.includes(from))
+      return;
     round.answers.set(from, message);
+    if (round.finalizes !== null) {
+      // The nodes that replied in an earlier term are asked again.
+      const latest = highestIn(round);
+      for (const [node, { highest }] of round.answers)
+        if (compareTerms(highest, latest) < 0) round.answers.delete(node);
+    }
     this.#evaluate(sequence, round);
   }
 
@@ -265,10 +313,10 @@ export class Snapshots {
     });
   }
 
-  #begin({ after, done, deadline }: Pick<Round, 'after' | 'done' | 'deadline'>): void {
+  #begin(query: Query): void {
     const { epoch, drained, now, adaptiveTimeout } = this.#engine.environment;
     const wakeAt = now + adaptiveTimeout;
-    const round: Round = { after, done, deadline, epoch, drained, wakeAt, answers: new Map() };
+    const round: Round = { ...query, epoch, drained, wakeAt, answers: new Map() };
     this.#last += 1;
     this.#rounds.set(this.#last, round);
     this.#request(this.#last, round);
@@ -276,7 +324,8 @@ export class Snapshots {
 
   #request(sequence: number, round: Round): void {
     const { incarnation, epoch } = this.#engine.environment;
-    const page = { epoch, round: { incarnation, sequence }, after: round.after, limit: COUNTERS_PER_READ };
+    const limit = round.finalizes === null ? COUNTERS_PER_READ : FINALIZE;
+    const page = { epoch, round: { incarnation, sequence }, after: round.after, limit };
     for (const node of this.#unresponsive(round)) this.#engine.send(node, { type: 'readPage', ...page });
     this.#engine.schedule();
   }
@@ -284,6 +333,7 @@ export class Snapshots {
   #respond(to: NodeId, { epoch, round, after, limit }: PageMessage & { readonly type: 'readPage' }): void {
     const { store, environment, shared } = this.#engine;
     if (epoch !== environment.epoch || (environment.isVoter && !this.#options.isCaughtUp())) return;
+    if (limit === FINALIZE) return void this.#confirmTerm(to, round);
     const size = Math.min(limit, COUNTERS_PER_READ);
     const pending = store.allPending(after || null, size);
     this.#engine.send(to, {
@@ -296,12 +346,36 @@ export class Snapshots {
     });
   }
 
+  /** Replies only if the durable commit point is in the highest ballot that this node knows. The sender retries. */
+  #confirmTerm(to: NodeId, round: PageReply['round']): void {
+    const { environment, shared } = this.#engine;
+    const { commitPoint } = shared.durable;
+    if (compareBallots(commitPoint?.ballot ?? null, shared.highest) < 0) return;
+    // A former leader doesn't know which slots it has used.
+    const highest =
+      commitPoint?.ballot.node === environment.self ? this.#options.term()?.lastProposed : commitPoint;
+    if (highest === undefined) return;
+    this.#engine.send(to, {
+      type: 'readPageReply',
+      round,
+      pending: [],
+      until: null,
+      highest,
+      clientWrites: 0,
+    });
+  }
+
   /** This node's own reply is required, because it covers the votes that it stored before it last started. */
   #evaluate(sequence: number, round: Round): void {
     const { environment } = this.#engine;
     const { self, nodes, now, epoch } = environment;
     const unresponsive = this.#unresponsive(round);
-    const isAwaited = now < round.wakeAt && unresponsive.some((node) => environment.isResponsive(node));
+    const highest = highestIn(round);
+    const isAwaited = unresponsive.some((node) =>
+      round.finalizes === null
+        ? now < round.wakeAt && environment.isResponsive(node)
+        : round.finalizes === 'all' || node === highest?.ballot.node,
+    );
     const isEnough = nodes.filter((node) => round.answers.has(node)).length >= majority(nodes.length);
     if (!round.answers.has(self) || isAwaited || !isEnough || round.epoch !== epoch) return;
     this.#rounds.delete(sequence);
@@ -312,15 +386,24 @@ export class Snapshots {
       type: 'survey',
       pending: names.filter((name) => until === null || compareNames(name, until) <= 0),
       until,
-      highest: highestVote(answers.map(({ highest }) => highest)),
+      highest,
       clientWrites: answers.reduce((sum, { clientWrites }) => sum + clientWrites, 0),
       unresponsive,
     });
   }
 
   /** The nodes that haven't responded: voters, and departing nodes that may have pending increments. */
-  #unresponsive({ answers, drained }: Round): NodeId[] {
+  #unresponsive({ answers, drained, finalizes }: Round): NodeId[] {
     const { nodes, leavers } = this.#engine.environment;
-    return [...nodes, ...leavers].filter((node) => !answers.has(node) && !drained.includes(node));
+    const asked = finalizes === null ? [...nodes, ...leavers] : nodes;
+    return asked.filter((node) => !answers.has(node) && !drained.includes(node));
   }
+}
+
+function highestIn({ answers }: Round): VoteId | null {
+  return highestVote([...answers.values()].map(({ highest }) => highest));
+}
+
+function compareTerms(a: VoteId | null, b: VoteId | null): number {
+  return compareBallots(a?.ballot ?? null, b?.ballot ?? null);
 }

@@ -100,6 +100,10 @@ export class Term implements OwnTerm {
     return isWaiting ? this.#engine.environment.now - this.#progressAt : 0;
   }
 
+  get lastProposed(): VoteId {
+    return { ballot: this.ballot, slot: this.#lastSlot };
+  }
+
   /** Whether the leader should give up on this term and start the next one. */
   get isStuck(): boolean {
     return (
