@@ -22,6 +22,7 @@ const LAYERS = [
   'store',
   'codec',
   'cluster',
+  'policy',
   'counter',
   'paxos',
   'net',

@@ -2,6 +2,7 @@
 
 import type { FailureOutcome } from '../api/outcome.ts';
 import { ERRORS, type ErrorCode } from '../error-codes.ts';
+import { InvalidBounds } from '../policy/bounds.ts';
 import { type Headers, type HttpResponse, problem } from './response.ts';
 
 interface ProblemOptions {
@@ -34,6 +35,12 @@ export class HttpProblem extends Error {
   }
 }
 
+/** Null if the error is unexpected. */
+function problemOf(error: unknown): HttpProblem | null {
+  if (error instanceof InvalidBounds) return invalid(error.message);
+  return error instanceof HttpProblem ? error : null;
+}
+
 export type OnError = (error: unknown) => void;
 
 /**
@@ -41,7 +48,8 @@ export type OnError = (error: unknown) => void;
  * which is never the case if `reads` is true.
  */
 export function responseTo(error: unknown, reads: boolean, onError: OnError): HttpResponse {
-  if (error instanceof HttpProblem) return error.response;
+  const known = problemOf(error);
+  if (known !== null) return known.response;
   onError(error);
   if (reads) return problem('internal-error', 'internal error; nothing was changed');
   return problem('outcome-unknown', 'internal error; it is unknown whether the request took effect');
@@ -52,9 +60,10 @@ const NOT_TRIED = [401, 403, 408, 503];
 
 /** Like `promisedOutcome`, for a write that ended with a thrown error instead of a result. */
 export function outcomeOfError(error: unknown, isKeyed: boolean): FailureOutcome {
+  const code = problemOf(error)?.code;
   // A node with a different clock may have accepted the key.
-  if (!(error instanceof HttpProblem) || error.code === 'key-ahead') return 'unknown';
-  return isKeyed && NOT_TRIED.includes(ERRORS[error.code].status) ? 'unknown' : 'not-counted';
+  if (code === undefined || code === 'key-ahead') return 'unknown';
+  return isKeyed && NOT_TRIED.includes(ERRORS[code].status) ? 'unknown' : 'not-counted';
 }
 
 /** A client disconnecting mid-request is not a server error. */
@@ -72,8 +81,9 @@ export function within<T>(where: () => string, parse: () => T): T {
   try {
     return parse();
   } catch (error) {
-    if (!(error instanceof HttpProblem)) throw error;
-    throw rejection(error.code, `${where()}: ${error.message}`);
+    const known = problemOf(error);
+    if (known === null) throw error;
+    throw rejection(known.code, `${where()}: ${known.message}`);
   }
 }
 

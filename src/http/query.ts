@@ -1,23 +1,19 @@
 /**
  * The one checker for parameters, whether they come from a query string, from the fields of a JSON body or from a gateway's
- * header. One that is unknown, repeated or malformed throws an `HttpProblem` with status 400 that names it.
+ * header. One that is unknown, repeated or malformed throws an error that names it, and results in status 400.
  */
 
 import { quote } from '../api/quote.ts';
+import { checkCount, type Field } from '../policy/bounds.ts';
 import { type HttpProblem, invalid } from './errors.ts';
 import { type JsonObject, scalarOf } from './json.ts';
 import { percentDecoded } from './target.ts';
 
-export interface Parameter<T = unknown> {
-  readonly name: string;
-  /** Gets one decoded value and the parameter's name. Throws an `HttpProblem` if the value is malformed. */
-  readonly parse: (text: string, name: string) => T;
+export interface Parameter<T = unknown> extends Field<T> {
   /** A flag takes no value in a query, and is a boolean in JSON. */
   readonly isFlag?: true;
-  /** Set if the parameter can be repeated in a query, and be a list in JSON. */
-  readonly maxItems?: number;
-  /** What a JSON field of the wrong type should have been. */
-  readonly shape?: string;
+  /** Its value may end in a percent sign that is not encoded, as in `warn=80%`. */
+  readonly isPercentage?: true;
   readonly description: string;
   /** The JSON Schema of one value. */
   readonly schema: JsonObject;
@@ -93,7 +89,7 @@ export function parseQuery(query: string, parameters: readonly Parameter[], igno
       if (ignores?.(name, value)) continue;
       throw unknown('query parameter', name, parameters);
     }
-    const text = decode(value);
+    const text = decode(parameter.isPercentage && value.endsWith('%') ? `${value}25` : value);
     if (text === null) throw invalid(`${name} must be UTF-8, percent-encoded; got ${quote(value)}`);
     given ??= new Map();
     const texts = given.get(parameter);
@@ -122,11 +118,9 @@ function unknown(
   return invalid(`unknown ${what} ${quote(name)}; expected ${known.join(', ') || 'none'}`);
 }
 
-function parseAll({ name, parse, maxItems = 1 }: Parameter, texts: readonly string[]): unknown[] {
-  if (texts.length <= maxItems) return texts.map((text) => parse(text, name));
-  throw invalid(
-    `${name} may be given ${maxItems === 1 ? 'only once' : `at most ${maxItems} times`}; got ${texts.length}`,
-  );
+function parseAll(parameter: Parameter, texts: readonly string[]): unknown[] {
+  checkCount(parameter, texts.length);
+  return texts.map((text) => parameter.parse(text, parameter.name));
 }
 
 function textsOf({ name, isFlag, maxItems, shape }: Parameter, field: unknown): string[] {

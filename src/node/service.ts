@@ -47,6 +47,7 @@ import { stalenessOf } from '../membership/report.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
 import type { NodeId } from '../paxos/ballot.ts';
+import type { Policies } from '../policy/policies.ts';
 import type { Settings } from '../settings.ts';
 import type { NodeStore } from '../store/store.ts';
 import { ClusterNode, type ClusterNodeOptions } from './cluster-node.ts';
@@ -94,6 +95,7 @@ export function createService(options: ClusterNodeOptions): Service {
 export class Service<Node extends ServedNode = ClusterNode> implements NodeService {
   readonly node: Node;
   readonly keyRetention: number;
+  policies: Policies | null = null;
   readonly #maxKeys: number;
   readonly #store: ServiceOptions['store'];
   readonly #reasons: Reasons;
@@ -188,8 +190,8 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     return state ? latestValue(valueIn(state), now ?? clock.now) : null;
   }
 
-  policyOf(_counter: string): Policy | null {
-    return null;
+  policyOf(counter: string): Policy | null {
+    return this.policies?.match(counter) ?? null;
   }
 
   watch(counter: string, watcher: Watcher): () => void {

@@ -92,8 +92,7 @@ function placeOf({ app, args, body, field }: Call): PlaceHold {
   const bounds = boundsOf(args, app.service);
   const amount = bodyInteger(body, field);
   checkHoldAmount(field ?? 'the amount in the body', amount, bounds);
-  const { min, max, limits, expiry } = bounds;
-  return { type: 'hold', amount, ttl: holdTtlOf(args), scope: 'single', min, max, limits, expiry };
+  return { type: 'hold', amount, ttl: holdTtlOf(args), scope: 'single', ...bounds };
 }
 
 function commitOf({ args, body, field }: Call): CommitHold {

@@ -30,11 +30,12 @@ export const NO_CONDITIONS: Add['only'] = [];
 
 export function addOperationOf(args: Arguments, amount: bigint, clock: Clock): Add {
   const bounds = boundsOf(args, clock);
-  const { min, max, limits, expiry } = bounds;
+  const { min, max, limits, expiry, warn } = bounds;
   const saturates = args.has(SATURATE);
   if (saturates && min === null && max === null) throw invalid('saturate requires min or max');
   checkAmount(amount, bounds);
-  return { type: 'add', expiry, only: NO_CONDITIONS, saturates, amount, min, max, limits };
+  const add: Add = { type: 'add', expiry, only: NO_CONDITIONS, saturates, amount, min, max, limits };
+  return warn === undefined ? add : { ...add, warn };
 }
 
 /** Builds the response to an operation of type `O` that was applied or rejected. */

@@ -1,58 +1,39 @@
 /**
- * The parameters and amounts that several routes share. Every function throws an `HttpProblem` with status 400 that names the
- * parameter if its input is invalid.
+ * The parameters and amounts that several routes share. Every function throws an `HttpProblem` with status 400 or an
+ * `InvalidBounds` that names the parameter if its input is invalid.
  */
 
 import { quote } from '../../api/quote.ts';
 import { type Bounds, boundsAt } from '../../counter/bounds.ts';
-import {
-  CALENDAR_MS,
-  CALENDAR_UNITS,
-  type Calendar,
-  type CalendarUnit,
-  calendarOf,
-  lastAnchorOf,
-  partsOf,
-} from '../../counter/calendar.ts';
-import type { Limit } from '../../counter/meters.ts';
-import type { Expiry } from '../../counter/value.ts';
+import { CALENDAR_UNITS } from '../../counter/calendar.ts';
 import {
   DEFAULT_HOLD_TTL_MS,
   MAX_DIGITS,
+  MAX_HISTORY,
   MAX_HOLD_TTL_MS,
   MAX_KEY_BYTES,
   MAX_LIMITS,
   MAX_OPERATION_DIGITS,
+  MAX_THRESHOLDS,
   MAX_WINDOW_MS,
   MIN_HOLD_TTL_MS,
 } from '../../limits.ts';
-import { cached } from '../cache.ts';
+import {
+  boundsFrom,
+  duration,
+  FIELDS,
+  type Fields,
+  integer,
+  millisecondsIn,
+  SHORT_INTEGER,
+  spanOf,
+  WEEKDAYS,
+} from '../../policy/bounds.ts';
 import { badRequest, type HttpProblem, invalid, rejection } from '../errors.ts';
 import { type Arguments, flag, type Parameter } from '../query.ts';
 import { checkedHoldId } from '../target.ts';
 
-const SHORT_INTEGER = /^-?[0-9]{1,15}$/;
-const INTEGER = /^[\t-\r ]*([+-]?[0-9]+)[\t-\r ]*$/;
-const DURATION = /^([1-9][0-9]{0,11})(ms|s|m|h|d)$/;
-const AMOUNT_PER_PERIOD = /^([0-9]+)\/([^/]*)$/;
-const MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
-const WEEKDAYS = ['mon', 'tue', 'wed', 'thu', 'fri', 'sat', 'sun'];
-
-/** Parses a signed integer of at most MAX_OPERATION_DIGITS digits. `what` names it in error messages. */
-export function integer(text: string, what: string): bigint {
-  if (SHORT_INTEGER.test(text)) return BigInt(Number(text));
-  const digits = INTEGER.exec(text)?.[1];
-  if (digits === undefined) {
-    const got = text === '' ? 'nothing' : quote(text);
-    throw invalid(`${what} must be an integer in decimal digits, like 42 or -42; got ${got}`);
-  }
-  const { length } = digits.replace(/^[+-]/, '');
-  if (length > MAX_OPERATION_DIGITS)
-    throw invalid(
-      `${what} may have at most ${MAX_OPERATION_DIGITS} digits with a bound, a key or PUT; this has ${length}`,
-    );
-  return BigInt(digits.startsWith('+') ? digits.slice(1) : digits);
-}
+export { duration, integer, millisecondsIn, spanOf };
 
 /** Like `integer`, for a body with one character per byte, or for the JSON `field` that takes its place. */
 export function bodyInteger(body: string, field: string | undefined): bigint {
@@ -87,53 +68,27 @@ export function parseAmount(body: string, field?: string): bigint {
   return BigInt(digits);
 }
 
-/** The milliseconds in a duration like `60s`, or NaN if the text is not a duration. */
-export function millisecondsIn(text: string): number {
-  const [, count, unit] = DURATION.exec(text) ?? [];
-  return Number(count) * (MS[unit as keyof typeof MS] ?? Number.NaN);
-}
-
-/** Parses a duration into milliseconds. `what` names it in error messages. */
-export function duration(text: string, what: string): number {
-  const milliseconds = millisecondsIn(text);
-  if (milliseconds <= MAX_WINDOW_MS) return milliseconds;
-  throw invalid(
-    `${what} must be a duration of at most ${spanOf(MAX_WINDOW_MS)}, like 500ms, 60s, 5m, 1h or 1d; got ${quote(text)}`,
-  );
-}
-
-const LARGEST_UNIT_FIRST = Object.entries(MS).toReversed();
-
-/** Formats a duration in the syntax of the parameters. For example, 60 seconds is `1m`. */
-export function spanOf(milliseconds: number): string {
-  const [unit, size] = LARGEST_UNIT_FIRST.find(([, one]) => milliseconds % one === 0) ?? ['ms', 1];
-  return `${milliseconds / size}${unit}`;
-}
-
 const DURATION_PATTERN = '[1-9][0-9]{0,11}(ms|s|m|h|d)';
 const AMOUNT_PATTERN = `[0-9]{1,${MAX_OPERATION_DIGITS}}`;
 export const DURATION_SCHEMA = { type: 'string', pattern: `^${DURATION_PATTERN}$` };
 export const INTEGER_SCHEMA = { type: 'string', pattern: `^[+-]?${AMOUNT_PATTERN}$` };
 
-const MIN: Parameter<bigint> = {
-  name: 'min',
-  parse: integer,
+const MIN = {
+  ...FIELDS.min,
   description: 'Rejects the request if the result would be below this value. Required for a negative amount.',
   schema: INTEGER_SCHEMA,
   example: '0',
 };
 
-const MAX: Parameter<bigint> = {
-  name: 'max',
-  parse: integer,
+const MAX = {
+  ...FIELDS.max,
   description: 'Rejects the request if the result would be above this value.',
   schema: INTEGER_SCHEMA,
   example: '300',
 };
 
-const WINDOW: Parameter<number> = {
-  name: 'window',
-  parse: duration,
+const WINDOW = {
+  ...FIELDS.window,
   description:
     `Resets the counter to 0 this long after its first write. At most \`${spanOf(MAX_WINDOW_MS)}\`, and no shorter ` +
     'than any `limit`. If the counter is full and has no TTL, a rejected request also starts the window.',
@@ -141,10 +96,8 @@ const WINDOW: Parameter<number> = {
   example: '30d',
 };
 
-export const EXPIRE: Parameter<Expiry> = {
-  name: 'expire',
-  parse: (text, name) =>
-    text === 'never' ? { type: 'never' } : { type: 'idle', time: duration(text, name) },
+export const EXPIRE = {
+  ...FIELDS.expire,
   description:
     `Resets the TTL to this duration, at most \`${spanOf(MAX_WINDOW_MS)}\`, or removes it with \`never\`. The counter also ` +
     'stays until its limits have reset and its holds have ended. A rejected request sets the TTL only if the ' +
@@ -152,61 +105,28 @@ export const EXPIRE: Parameter<Expiry> = {
   schema: { type: 'string', pattern: `^(${DURATION_PATTERN}|never)$` },
 };
 
-/** A calendar unit, or a length in milliseconds. */
-type LimitPeriod = CalendarUnit | number;
-
-const LIMIT: Parameter<{ readonly max: bigint; readonly period: LimitPeriod }> = {
-  name: 'limit',
-  parse(text, name) {
-    const [, max, per = ''] = AMOUNT_PER_PERIOD.exec(text) ?? [];
-    const unit = CALENDAR_UNITS.find((one) => one === per);
-    if (max === undefined || (unit === undefined && /^[a-z]+$/i.test(per)))
-      throw invalid(
-        `limit must be an amount and a duration, like 100/60s, or an amount per ${CALENDAR_UNITS.join(', ')}; got ${quote(text)}`,
-      );
-    return { max: integer(max, name), period: unit ?? duration(per, 'the window of a limit') };
-  },
-  maxItems: MAX_LIMITS,
-  // The JavaScript client takes objects for limits and rates, so its users are likely to send one.
-  shape: 'a string like "100/60s", or a list of them',
+const LIMIT = {
+  ...FIELDS.limit,
   description:
     'A rate limit: the maximum amount that may be added per window or per calendar period. Repeat it for up to ' +
-    `${MAX_LIMITS} limits, including \`rate\`, with different windows. The request must fit within all of them.`,
+    `${MAX_LIMITS} limits, including \`rate\`, with different windows. The request must fit within all of them. ` +
+    '`unlimited/month` counts without limiting.',
   schema: {
     type: 'string',
-    pattern: `^${AMOUNT_PATTERN}/(${DURATION_PATTERN}|${CALENDAR_UNITS.join('|')})$`,
+    pattern: `^(${AMOUNT_PATTERN}|unlimited)/(${DURATION_PATTERN}|${CALENDAR_UNITS.join('|')})$`,
   },
   example: ['100/60s', '5000/week'],
 };
 
-/** Looking up a time zone takes longer than the rest of a request. */
-const calendarNamed = cached((name) => calendarOf(partsOf(name as Calendar)));
-
-const ZONE: Parameter<string> = {
-  name: 'zone',
-  parse(text) {
-    // A query decodes the plus sign of a name like Etc/GMT+5 as a space.
-    const zone = text.replace(' ', '+');
-    if (calendarNamed(`day/1/${zone}`) !== null) return zone;
-    throw invalid(`zone must be an IANA time zone, like Europe/Berlin or UTC; got ${quote(zone)}`);
-  },
+const ZONE = {
+  ...FIELDS.zone,
   description: 'The IANA time zone of the calendar limits.',
   schema: { type: 'string', default: 'UTC' },
   example: 'Europe/Berlin',
 };
 
-/** A number is the anchor of the monthly limit, and a weekday that of the weekly one. */
-const ANCHOR: Parameter<{ readonly unit: CalendarUnit; readonly day: number; readonly text: string }> = {
-  name: 'anchor',
-  parse(text) {
-    const unit = /^[0-9]{1,2}$/.test(text) ? 'month' : 'week';
-    const day = unit === 'month' ? Number(text) : WEEKDAYS.indexOf(text.toLowerCase()) + 1;
-    if (day >= 1 && day <= lastAnchorOf(unit)) return { unit, day, text };
-    throw invalid(
-      `anchor must be a day of the month from 1 to 31, or one of ${WEEKDAYS.join(', ')}; got ${quote(text)}`,
-    );
-  },
-  maxItems: 2,
+const ANCHOR = {
+  ...FIELDS.anchor,
   description:
     'The day on which a period starts: 1 to 31 for a monthly limit, where a shorter month uses its last day, and ' +
     '`mon` to `sun` for a weekly limit. The defaults are 1 and `mon`.',
@@ -214,31 +134,35 @@ const ANCHOR: Parameter<{ readonly unit: CalendarUnit; readonly day: number; rea
   example: ['sun'],
 };
 
-const RATE: Parameter<{ readonly count: bigint; readonly length: number }> = {
-  name: 'rate',
-  parse(text, name) {
-    const [, amount, per = ''] = AMOUNT_PER_PERIOD.exec(text) ?? [];
-    const count = amount === undefined ? 0n : integer(amount, name);
-    if (count >= 1n) return { count, length: duration(per, 'the period of rate') };
-    throw invalid(`rate must be an amount of at least 1 and a duration, like 10/1s; got ${quote(text)}`);
-  },
-  shape: 'a string like "10/1s"',
+const RATE = {
+  ...FIELDS.rate,
   description:
     'A token bucket that gains this many tokens per duration. The amount is taken from it, and must not be negative.',
   schema: { type: 'string', pattern: `^${AMOUNT_PATTERN}/${DURATION_PATTERN}$` },
   example: '10/1s',
 };
 
-const BURST: Parameter<bigint> = {
-  name: 'burst',
-  parse(text, name) {
-    const burst = integer(text, name);
-    if (burst >= 1n) return burst;
-    throw invalid(`burst must be at least 1; got ${burst}`);
-  },
+const BURST = {
+  ...FIELDS.burst,
   description: 'The capacity of the token bucket, at least 1. Defaults to the number of tokens in `rate`.',
   schema: { type: 'string', pattern: `^${AMOUNT_PATTERN}$` },
   example: '20',
+};
+
+const HISTORY = {
+  ...FIELDS.history,
+  description:
+    'Keeps the usage of each closed period of the calendar limits for this many periods. Cannot be combined with `window`.',
+  schema: { type: 'integer', minimum: 1, maximum: MAX_HISTORY },
+};
+
+const WARN = {
+  ...FIELDS.warn,
+  isPercentage: true as const,
+  description:
+    'Marks the write that takes the usage of a `limit` to this percentage or beyond, with `Counter-Threshold`. Repeat it for ' +
+    `up to ${MAX_THRESHOLDS} percentages.`,
+  schema: { type: 'string', pattern: '^([1-9][0-9]?|100)%?$' },
 };
 
 export const SATURATE = flag(
@@ -272,9 +196,9 @@ export const HOLD_ID: Parameter<string> = {
   schema: { type: 'string', minLength: 1, maxLength: MAX_KEY_BYTES },
 };
 
-export const LIMIT_PARAMETERS = [LIMIT, ZONE, ANCHOR, RATE, BURST];
+export const LIMIT_PARAMETERS = [LIMIT, ZONE, ANCHOR, RATE, BURST, HISTORY, WARN];
 /** The parameters that `boundsOf` reads. */
-export const BOUND_PARAMETERS = [MIN, MAX, WINDOW, EXPIRE, ...LIMIT_PARAMETERS];
+export const BOUND_PARAMETERS: readonly Parameter[] = [MIN, MAX, WINDOW, EXPIRE, ...LIMIT_PARAMETERS];
 export const ADD_PARAMETERS = [...BOUND_PARAMETERS, SATURATE];
 export const BATCH_PARAMETERS = [
   { ...EXPIRE, example: '10m' },
@@ -301,52 +225,10 @@ export function boundsOf(args: Arguments, clock: Clock): Bounds {
 }
 
 function boundsWithoutPeriods(args: Arguments): Bounds {
-  const [min, max, window] = [args.get(MIN), args.get(MAX), args.get(WINDOW)];
-  if (min !== null && max !== null && min > max)
-    throw invalid(`min must not be greater than max; got ${min} and ${max}`);
-  if (window !== null && args.has(EXPIRE))
-    throw invalid('window and expire cannot be combined, because both set the TTL');
-  const limits = [...limitsOf(args, window ?? Infinity), ...bucketOf(args, window ?? Infinity)];
-  if (limits.length > MAX_LIMITS)
-    throw invalid(`limit and rate may be given at most ${MAX_LIMITS} times together; got ${limits.length}`);
-  return { min, max, limits, expiry: window === null ? args.get(EXPIRE) : { type: 'window', time: window } };
-}
-
-/** No limit may be longer than `window` milliseconds. */
-function limitsOf(args: Arguments, window: number): Limit[] {
-  const [limits, anchors, zone] = [args.all(LIMIT), args.all(ANCHOR), args.get(ZONE)];
-  const periods = limits.map(({ period }) => period);
-  if (periods.some((period, at) => periods.indexOf(period) < at))
-    throw invalid('each limit must have a different window');
-  if (periods.some((period) => (typeof period === 'number' ? period : CALENDAR_MS[period]) > window))
-    throw invalid(
-      'a limit must not be longer than window, which resets all limits when it ends; use two limits instead',
-    );
-  const anchorOf = (unit: CalendarUnit) => anchors.find((one) => one.unit === unit);
-  for (const anchor of anchors) {
-    const { unit, text } = anchor;
-    if (!periods.includes(unit))
-      throw invalid(`anchor=${text} is a day of the ${unit}, so it requires a limit like 1000/${unit}`);
-    if (anchorOf(unit) !== anchor) throw invalid(`anchor may be given only once for the ${unit}`);
-  }
-  if (zone !== null && periods.every((period) => typeof period === 'number'))
-    throw invalid('zone requires a calendar limit, like limit=1000/month');
-  return limits.map(({ max, period }) => {
-    if (typeof period === 'number') return { type: 'window', max, length: period };
-    const calendar = calendarNamed(`${period}/${anchorOf(period)?.day ?? 1}/${zone ?? 'UTC'}`) as Calendar;
-    return { type: 'calendar', max, calendar, ends: [0, 0] };
-  });
-}
-
-/** Turns `rate` and `burst` into at most one token bucket. */
-function bucketOf(args: Arguments, window: number): Limit[] {
-  const [rate, burst] = [args.get(RATE), args.get(BURST)];
-  if (rate === null && burst !== null) throw invalid('burst requires rate, like rate=10/1s&burst=20');
-  if (rate === null) return [];
-  const { count, length } = rate;
-  if (length > window)
-    throw invalid('the period of rate must not be longer than window, which refills the bucket when it ends');
-  return [{ type: 'bucket', max: burst ?? count, length, count }];
+  const fields: Record<string, unknown> = {};
+  for (const one of BOUND_PARAMETERS)
+    if (args.has(one)) fields[one.name] = one.maxItems === undefined ? args.get(one) : args.all(one);
+  return boundsFrom(fields as Fields);
 }
 
 /** Checks that an addition of `amount` makes sense with these bounds. */

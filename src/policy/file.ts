@@ -1,0 +1,256 @@
+/** Parses the policy file (docs/policies.md). A large one takes a second, so nodes use `loadPolicies` instead. */
+import { hash } from 'node:crypto';
+import {
+  type Document,
+  isAlias,
+  isMap,
+  isNode,
+  isScalar,
+  isSeq,
+  LineCounter,
+  parseDocument,
+  visit,
+} from 'yaml';
+import * as z from 'zod';
+import { CALENDAR_UNITS, type CalendarUnit } from '../counter/calendar.ts';
+import { POLICY_MODES } from '../counter/policy.ts';
+import { MAX_NAME_BYTES, MAX_PLANS, MAX_POLICIES } from '../limits.ts';
+import { explain } from '../observe/explain.ts';
+import { quote } from '../observe/quote.ts';
+import { FIELDS, type Fields, fieldsJson, InvalidBounds, parseFields } from './bounds.ts';
+import { type Definition, Policies, type PolicyFile, planBounds } from './policies.ts';
+import { NAME, OVERRIDES, overridden } from './terms.ts';
+
+type Path = readonly PropertyKey[];
+
+/** A mistake in the file, at a path or at an offset in the text. */
+class Mistake extends Error {
+  readonly place: Path | number;
+
+  constructor(place: Path | number, message: string) {
+    super(message);
+    this.place = place;
+  }
+}
+
+const PLAN_FIELDS = [...OVERRIDES, 'history'] as const;
+/** The plan of a policy that has no `plans`. */
+const ONLY_PLAN = 'default';
+const DIGEST_LENGTH = 16;
+
+/** The message for a field that is missing or has the wrong type. */
+const expecting = (field: string, shape: string) => ({
+  error: ({ input }: { readonly input?: unknown }) =>
+    `${field} ${input === undefined ? 'is required, and ' : ''}must be ${shape}`,
+});
+
+const byName = (field: string) =>
+  z.record(z.string(), z.unknown(), expecting(field, `a mapping from names to ${field}`));
+
+/** Their values are left to the parser of the query parameters. */
+const planFields = Object.fromEntries(PLAN_FIELDS.map((name) => [name, z.unknown().optional()]));
+
+const FILE = z.strictObject(
+  { policies: byName('policies') },
+  'the file must be a mapping with the field policies',
+);
+const PLAN = z.strictObject(planFields, 'a plan must be a mapping like { limit: 1000/month }');
+const POLICY = z.strictObject(
+  {
+    prefix: z
+      .string(expecting('prefix', 'a string like "api:"'))
+      .refine(
+        (text) => text.isWellFormed() && Buffer.byteLength(text) <= MAX_NAME_BYTES,
+        `prefix must be at most ${MAX_NAME_BYTES} bytes of UTF-8`,
+      ),
+    expire: z.string(expecting('expire', 'never or a duration like 1h')),
+    mode: z.enum(POLICY_MODES, expecting('mode', `one of ${POLICY_MODES.join(', ')}`)).default('enforce'),
+    default: z.string(expecting('default', 'the name of a plan')).optional(),
+    plans: byName('plans').optional(),
+    ...planFields,
+  },
+  'a policy must be a mapping with prefix and expire',
+);
+
+/** Throws an error whose message starts with the line of the first mistake, like `line 3: `. */
+export function parsePolicies(yaml: string): Policies {
+  return new Policies(parsePolicyFile(yaml));
+}
+
+/** Like `parsePolicies`. */
+export function parsePolicyFile(yaml: string): PolicyFile {
+  const lineCounter = new LineCounter();
+  // The failsafe schema has only strings, which keeps large integers exact. `uniqueKeys` takes quadratic time.
+  const document = parseDocument(yaml, {
+    schema: 'failsafe',
+    merge: true,
+    uniqueKeys: false,
+    prettyErrors: false,
+    lineCounter,
+  });
+  try {
+    checkSyntax(document);
+    const definitions = definitionsOf(document.toJS({ maxAliasCount: MAX_PLANS * PLAN_FIELDS.length }));
+    return { definitions, digest: digestOf(definitions) };
+  } catch (error) {
+    const place = error instanceof Mistake ? error.place : 0;
+    const { line } = lineCounter.linePos(typeof place === 'number' ? place : offsetOf(document, place));
+    throw new Error(`line ${Math.max(1, line)}: ${explain(error)}`);
+  }
+}
+
+/** Also finds the mistakes that the conversion to JavaScript would hide, or report without a position. */
+function checkSyntax(document: Document): void {
+  const [error] = [...document.errors, ...document.warnings];
+  if (error !== undefined)
+    throw new Mistake(
+      error.pos[0],
+      error.code === 'MULTIPLE_DOCS' ? 'the file must have only one YAML document' : error.message,
+    );
+  const anchors = new Map<string, unknown>();
+  const merges: unknown[] = [];
+  visit(document, {
+    Node(_, node) {
+      if (node.anchor !== undefined) anchors.set(node.anchor, node);
+      if (isAlias(node) && !anchors.has(node.source))
+        throw new Mistake(startOf(node), `unknown anchor ${quote(node.source)}`);
+      if (!isMap(node)) return;
+      const names = new Set<string>();
+      for (const { key, value } of node.items) {
+        const name = isScalar(key) ? key.source : undefined;
+        const at = startOf(key ?? node);
+        if (name === undefined || name === '__proto__') throw new Mistake(at, 'a key must be a name');
+        if (names.has(name)) throw new Mistake(at, `${quote(name)} is given twice`);
+        // A forgotten prefix would otherwise match every counter.
+        if (value === null || (isScalar(value) && value.type === 'PLAIN' && !value.source))
+          throw new Mistake(at, `${quote(name)} has no value`);
+        if (name === '<<') merges.push(isSeq(value) ? value.items : value);
+        names.add(name);
+      }
+    },
+  });
+  for (const source of merges.flat())
+    if (!isMap(isAlias(source) ? anchors.get(source.source) : source))
+      throw new Mistake(startOf(source), '<< can only merge mappings');
+}
+
+function startOf(node: unknown): number {
+  return (isNode(node) ? node.range?.[0] : undefined) ?? 0;
+}
+
+/** Where the last part of `path` that is in the text starts. The rest may be missing, inherited or behind an alias. */
+function offsetOf({ contents }: Document, path: Path): number {
+  let node: unknown = contents;
+  let offset = startOf(node);
+  for (const step of path) {
+    const pair = isMap(node) ? node.items.find(({ key }) => isScalar(key) && key.value === step) : undefined;
+    node = isSeq(node) ? node.items[Number(step)] : pair?.value;
+    if (node === undefined) break;
+    offset = startOf(pair?.key ?? node);
+  }
+  return offset;
+}
+
+function checked<Schema extends z.ZodObject>(schema: Schema, json: unknown, path: Path): z.output<Schema> {
+  const result = schema.safeParse(json);
+  if (result.success) return result.data;
+  const { issues } = result.error;
+  // A misspelled field explains why a required one is missing.
+  const unknown = issues.find((one) => one.code === 'unrecognized_keys')?.keys[0];
+  if (unknown !== undefined)
+    throw new Mistake(
+      [...path, unknown],
+      `unknown field ${quote(unknown)}; expected ${Object.keys(schema.shape).join(', ')}`,
+    );
+  const issue = issues[0] as z.core.$ZodIssue;
+  throw new Mistake([...path, ...issue.path], issue.message);
+}
+
+/** Runs `parse` on the part of the file at `path`. */
+function within<T>(path: Path, parse: () => T): T {
+  try {
+    return parse();
+  } catch (error) {
+    throw error instanceof InvalidBounds ? new Mistake([...path, ...error.path], error.message) : error;
+  }
+}
+
+function checkName(name: string, path: Path): void {
+  if (NAME.test(name)) return;
+  const rule = 'up to 64 letters, digits, dots, hyphens and underscores, and start with a letter or a digit';
+  throw new Mistake(path, `a name must have ${rule}; got ${quote(name)}`);
+}
+
+function definitionsOf(json: unknown): Definition[] {
+  const byPrefix = new Map<string, Definition>();
+  let plans = 0;
+  for (const [name, written] of Object.entries(checked(FILE, json, []).policies)) {
+    const path = ['policies', name];
+    const definition = definitionOf(name, written, path);
+    const other = byPrefix.get(definition.prefix);
+    if (other !== undefined)
+      throw new Mistake(
+        [...path, 'prefix'],
+        `the policy ${other.name} already has the prefix ${quote(other.prefix)}`,
+      );
+    byPrefix.set(definition.prefix, definition);
+    plans += definition.plans.size;
+    if (byPrefix.size > MAX_POLICIES)
+      throw new Mistake(path, `a file may have at most ${MAX_POLICIES} policies`);
+    if (plans > MAX_PLANS) throw new Mistake(path, `a file may have at most ${MAX_PLANS} plans`);
+  }
+  return [...byPrefix.values()];
+}
+
+function definitionOf(name: string, json: unknown, path: Path): Definition {
+  checkName(name, path);
+  const written = checked(POLICY, json, path);
+  const { prefix, mode } = written;
+  const expiry = within([...path, 'expire'], () => FIELDS.expire.parse(written.expire, 'expire'));
+  const shared = within(path, () => parseFields(written, PLAN_FIELDS));
+  const plans = new Map<string, Fields>();
+  for (const [plan, own] of Object.entries(written.plans ?? { [ONLY_PLAN]: {} })) {
+    const at = written.plans === undefined ? path : [...path, 'plans', plan];
+    checkName(plan, at);
+    within(at, () => {
+      const fields = overridden(shared, parseFields(checked(PLAN, own, at), PLAN_FIELDS));
+      planBounds({ mode, expiry }, fields);
+      plans.set(plan, fields);
+    });
+  }
+  if (plans.size === 0) throw new Mistake([...path, 'plans'], 'plans must have at least one plan');
+  checkHistory(plans, [...path, 'plans']);
+  const defaultPlan = written.default ?? (written.plans === undefined ? ONLY_PLAN : null);
+  if (defaultPlan !== null && !plans.has(defaultPlan))
+    throw new Mistake(
+      [...path, 'default'],
+      `default must be one of the policy's plans; got ${quote(defaultPlan)}`,
+    );
+  return { name, prefix, mode, expiry, defaultPlan, plans };
+}
+
+/** Otherwise, a change of plan would leave a gap in a customer's invoices. */
+function checkHistory(plans: Definition['plans'], path: Path): void {
+  const [first] = plans.values();
+  let units: readonly CalendarUnit[] = CALENDAR_UNITS;
+  for (const [name, { history, limit = [] }] of plans) {
+    if (history !== first?.history)
+      throw new Mistake([...path, name, 'history'], 'all plans of a policy must have the same history');
+    const common = units.filter((unit) => limit.some(({ period }) => period === unit));
+    if (history !== undefined && common.length === 0) {
+      const advice = `add a limit like unlimited/${units.at(-1)}`;
+      throw new Mistake(
+        [...path, name, 'limit'],
+        `with history, all plans must share a calendar unit to bill by; ${advice}`,
+      );
+    }
+    units = common;
+  }
+}
+
+function digestOf(definitions: readonly Definition[]): string {
+  const lines = definitions.flatMap(({ plans, ...policy }) =>
+    [...plans].map(([name, fields]) => JSON.stringify([policy, name, fieldsJson(fields)])),
+  );
+  return hash('sha256', lines.sort().join('\n')).slice(0, DIGEST_LENGTH);
+}

@@ -1,0 +1,150 @@
+/** The policies in effect: which one a counter has, and which bounds it gives an assignment. */
+import { type Bounds, boundsAt, UNBOUNDED } from '../counter/bounds.ts';
+import type { Assignment, Plan, Policy } from '../counter/policy.ts';
+import type { Expiry } from '../counter/value.ts';
+import { MAX_CACHED_PLANS } from '../limits.ts';
+import { boundsFrom, type Fields, InvalidBounds } from './bounds.ts';
+import { decodeTerms, fieldsUnder, type Terms } from './terms.ts';
+
+export interface Definition extends Omit<Policy, 'resolve'> {
+  readonly prefix: string;
+  readonly defaultPlan: string | null;
+  /** Each includes the fields that it inherits from the policy. */
+  readonly plans: ReadonlyMap<string, Fields>;
+}
+
+/** A valid file, as plain data that can be passed between threads. */
+export interface PolicyFile {
+  readonly definitions: readonly Definition[];
+  /** Identifies the file's meaning, so comments and formatting don't change it. */
+  readonly digest: string;
+}
+
+/** Like `boundsFrom`, for a plan of the given policy. */
+export function planBounds({ mode, expiry }: Pick<Policy, 'mode' | 'expiry'>, fields: Fields): Bounds {
+  const bounds = { ...boundsFrom(fields), expiry };
+  if (mode === 'enforce') return bounds;
+  if (bounds.max !== null)
+    throw new InvalidBounds(`max requires the mode enforce, but the policy has ${mode}`, 'max');
+  return { ...bounds, mode };
+}
+
+export class Policies {
+  readonly digest: string;
+  readonly all: readonly DefinedPolicy[];
+  readonly #root: Branch | undefined;
+  #cached = 0;
+
+  constructor({ definitions, digest }: PolicyFile) {
+    this.digest = digest;
+    this.all = definitions.map((definition) => new DefinedPolicy(definition, () => this.#makeRoom()));
+    this.#root = this.all.length === 0 ? undefined : branchOf(this.all, 0);
+  }
+
+  get planCount(): number {
+    return this.all.reduce((sum, { plans }) => sum + plans.size, 0);
+  }
+
+  /** The policy with the longest prefix of `name`. */
+  match(name: string): DefinedPolicy | null {
+    let found: DefinedPolicy | null = null;
+    let at = 0;
+    for (let branch = this.#root; branch !== undefined && name.startsWith(branch.label, at); ) {
+      found = branch.policy ?? found;
+      at += branch.label.length;
+      branch = at < name.length ? branch.children.get(name.charCodeAt(at)) : undefined;
+    }
+    return found;
+  }
+
+  /** The policies share one budget, since most of the customers usually belong to one of them. */
+  #makeRoom(): void {
+    this.#cached += 1;
+    if (this.#cached <= MAX_CACHED_PLANS) return;
+    for (const policy of this.all) policy.clearCache();
+    this.#cached = 1;
+  }
+}
+
+/** A node of a radix tree. Its children are keyed by the first character of their labels. */
+interface Branch {
+  readonly label: string;
+  readonly policy: DefinedPolicy | undefined;
+  readonly children: ReadonlyMap<number, Branch>;
+}
+
+/** `policies` is not empty, and their prefixes agree in the first `from` characters. */
+function branchOf(policies: readonly DefinedPolicy[], from: number): Branch {
+  const first = (policies[0] as DefinedPolicy).prefix;
+  let end = from;
+  while (end < first.length && policies.every(({ prefix }) => prefix[end] === first[end])) end += 1;
+  const longer = policies.filter(({ prefix }) => prefix.length > end);
+  const groups = Map.groupBy(longer, ({ prefix }) => prefix.charCodeAt(end));
+  return {
+    label: first.slice(from, end),
+    policy: policies.find(({ prefix }) => prefix.length === end),
+    children: new Map([...groups].map(([code, group]) => [code, branchOf(group, end)])),
+  };
+}
+
+export class DefinedPolicy implements Policy, Definition {
+  readonly name: string;
+  readonly prefix: string;
+  readonly mode: Policy['mode'];
+  readonly expiry: Expiry;
+  readonly defaultPlan: string | null;
+  readonly plans: Definition['plans'];
+  /** Each plan is valid until one of its periods or its overrides end. */
+  readonly #cache = new Map<
+    Assignment,
+    { readonly plan: Plan; readonly from: number; readonly to: number }
+  >();
+  readonly #makeRoom: () => void;
+
+  constructor(definition: Definition, makeRoom: () => void) {
+    this.name = definition.name;
+    this.prefix = definition.prefix;
+    this.mode = definition.mode;
+    this.expiry = definition.expiry;
+    this.defaultPlan = definition.defaultPlan;
+    this.plans = definition.plans;
+    this.#makeRoom = makeRoom;
+  }
+
+  resolve(assignment: Assignment, now: number): Plan {
+    const cached = this.#cache.get(assignment);
+    if (cached !== undefined && cached.from <= now && now < cached.to) return cached.plan;
+    const terms = decodeTerms(assignment);
+    const plan = terms === null ? this.#unusable(null, 'plan unknown') : this.#planOf(terms, now);
+    let to = terms !== null && now < terms.until ? terms.until : Infinity;
+    for (const limit of plan.bounds.limits) if (limit.type === 'calendar') to = Math.min(to, limit.ends[0]);
+    if (cached === undefined) this.#makeRoom();
+    this.#cache.set(assignment, { plan, from: now, to });
+    return plan;
+  }
+
+  clearCache(): void {
+    this.#cache.clear();
+  }
+
+  #planOf(terms: Terms, now: number): Plan {
+    const name = terms.plan ?? this.defaultPlan;
+    if (name === null) return this.#unusable(null, 'no plan');
+    const fields = this.plans.get(name);
+    if (fields === undefined) return this.#unusable(name, 'plan unknown');
+    try {
+      return {
+        policy: this.name,
+        name,
+        bounds: boundsAt(planBounds(this, fieldsUnder(fields, terms, now)), now),
+      };
+    } catch (error) {
+      if (error instanceof InvalidBounds) return this.#unusable(name, 'plan unknown');
+      throw error;
+    }
+  }
+
+  #unusable(name: string | null, mode: 'no plan' | 'plan unknown'): Plan {
+    return { policy: this.name, name, bounds: { ...UNBOUNDED, expiry: this.expiry, mode } };
+  }
+}

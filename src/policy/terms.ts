@@ -1,0 +1,110 @@
+/** A customer's terms, which are the parsed form of an assignment, and how they combine with a plan. */
+import * as z from 'zod';
+import { type Assignment, NO_ASSIGNMENT } from '../counter/policy.ts';
+import { quote } from '../observe/quote.ts';
+import { type Fields, fieldsJson, InvalidBounds, lengthOf, parseFields } from './bounds.ts';
+
+export interface Terms {
+  /** Without it, the policy's default applies. */
+  readonly plan: string | undefined;
+  readonly overrides: Fields;
+  /** When the overrides other than `zone` and `anchor` end, as a Unix time in milliseconds, or Infinity. */
+  readonly until: number;
+}
+
+/** The name of a policy or a plan, which needs no escaping in a metric, a header or a CSV file. */
+export const NAME = /^[a-z0-9][\w.-]{0,63}$/i;
+
+export const OVERRIDES = ['max', 'limit', 'zone', 'anchor', 'rate', 'burst', 'warn'] as const;
+const MEMBERS = ['plan', ...OVERRIDES, 'until'];
+const TIME = z.iso.datetime({ offset: true });
+/** Later times have no form in RFC 3339. */
+const YEAR_10000 = Date.UTC(10_000, 0);
+
+/** Throws an InvalidBounds. */
+export function parseTerms(json: unknown): Terms {
+  if (typeof json !== 'object' || json === null || Array.isArray(json))
+    throw new InvalidBounds('an assignment must be a JSON object like {"plan": "pro"}');
+  const unknown = Object.keys(json).find((name) => !MEMBERS.includes(name));
+  if (unknown === 'history')
+    throw new InvalidBounds('an assignment cannot override history, which the policy sets');
+  if (unknown !== undefined)
+    throw new InvalidBounds(`unknown field ${quote(unknown)}; expected ${MEMBERS.join(', ')}`);
+  const members = json as Record<string, unknown>;
+  const { plan, until } = members;
+  if (plan !== undefined && (typeof plan !== 'string' || !NAME.test(plan)))
+    throw new InvalidBounds('plan must be the name of a plan, like "pro"');
+  return {
+    plan,
+    overrides: parseFields(members, OVERRIDES),
+    until: until === undefined ? Infinity : parseUntil(until),
+  };
+}
+
+function parseUntil(until: unknown): number {
+  const time = Date.parse(TIME.safeParse(until).data ?? '');
+  if (time >= 0 && time < YEAR_10000) return time;
+  const got = typeof until === 'string' ? `; got ${quote(until)}` : '';
+  throw new InvalidBounds(`until must be a time with an offset, like 2027-02-01T00:00:00Z${got}`);
+}
+
+export type TermsJson = Readonly<Record<string, string | number | (string | number)[]>>;
+
+/** The inverse of `parseTerms`. Equal terms have the same JSON: lists are sorted, and a list of one item is that item. */
+export function termsJson({ plan, overrides, until }: Terms): TermsJson {
+  const { limit, anchor, warn } = overrides;
+  const sorted = fieldsJson({
+    ...overrides,
+    limit: limit?.toSorted((a, b) => lengthOf(a) - lengthOf(b) || (typeof a.period === 'number' ? -1 : 1)),
+    anchor: anchor?.toSorted((a, b) => (a.unit < b.unit ? -1 : 1)),
+    warn: warn?.toSorted((a, b) => a - b),
+  });
+  const days = sorted.anchor && { anchor: sorted.anchor.map((day) => Number(day) || day) };
+  const members = Object.entries({ ...sorted, ...days }).map(([name, value]) => [
+    name,
+    Array.isArray(value) && value.length === 1 ? value[0] : value,
+  ]);
+  return {
+    ...(plan !== undefined && { plan }),
+    ...Object.fromEntries(members),
+    ...(until !== Infinity && { until: new Date(until).toISOString().replace('.000', '') }),
+  };
+}
+
+export function encodeTerms(terms: Terms): Assignment {
+  const text = JSON.stringify(termsJson(terms));
+  return text === '{}' ? NO_ASSIGNMENT : text;
+}
+
+/** Null if this node can't read it. It may come from an edited backup, or from a node with newer time zone data. */
+export function decodeTerms(assignment: Assignment): Terms | null {
+  try {
+    return parseTerms(assignment === NO_ASSIGNMENT ? {} : JSON.parse(assignment));
+  } catch {
+    return null;
+  }
+}
+
+/** A limit replaces the one with the same period, or is added. Any other field replaces that of `base`. */
+export function overridden(base: Fields, overrides: Fields): Fields {
+  const [old, given] = [base.limit, overrides.limit];
+  if (old === undefined || given === undefined) return { ...base, ...overrides };
+  const replaced = old.map((limit) => given.find(({ period }) => period === limit.period) ?? limit);
+  return {
+    ...base,
+    ...overrides,
+    limit: [...replaced, ...given.filter((limit) => !replaced.includes(limit))],
+  };
+}
+
+/** The fields that apply at `now`. */
+export function fieldsUnder(plan: Fields, { overrides, until }: Terms, now: number): Fields {
+  if (now < until) return overridden(plan, overrides);
+  // A zone or an anchor may have been meant for a limit that only the overrides had.
+  const periods = plan.limit?.map(({ period }) => period) ?? [];
+  return {
+    ...plan,
+    zone: periods.some((period) => typeof period === 'string') ? (overrides.zone ?? plan.zone) : undefined,
+    anchor: overrides.anchor?.filter(({ unit }) => periods.includes(unit)) ?? plan.anchor,
+  };
+}
