@@ -6,6 +6,8 @@ import { admit, fitsNoWindow } from '../counter/bounds.ts';
 import { legacyDigest } from '../counter/digest.ts';
 import { type Add, int64Add } from '../counter/ops/add.ts';
 import type { PlaceHold } from '../counter/ops/hold.ts';
+import { type Governed, NO_ASSIGNMENT, underPlan } from '../counter/policy.ts';
+import type { Rejection } from '../counter/result.ts';
 import { isSameValue } from '../counter/value.ts';
 import { LATEST_VERSION, V1_1 } from '../counter/version.ts';
 import { Attempt, type Send } from './attempt.ts';
@@ -50,29 +52,52 @@ class Coordinator {
   }
 
   start(): void {
-    const full = this.#request.isKeyGenerated ? this.#full : [];
-    if (full.length === 0) this.#attempt();
-    else this.#confirmRejection(full);
+    const { isKeyGenerated } = this.#request;
+    const doubtful = this.#request.parts.filter(({ name, policy }) => {
+      if (!isKeyGenerated) return policy !== undefined && this.#guess(name) === 'plan unknown';
+      // A made-up name is never in memory, and must not get a record.
+      return this.#looksFull(name) || (policy !== undefined && this.#view.peek(name) === null);
+    });
+    if (doubtful.length === 0) this.#attempt();
+    else this.#confirmRejection(doubtful);
   }
 
-  /** Rejects the request without a write if a linearizable read shows that these counters are full. */
-  #confirmRejection(names: readonly string[]): void {
+  /** Rejects the request without a write if a linearizable read shows that these parts don't fit. */
+  #confirmRejection(parts: readonly Part[]): void {
     const rejections = new Map<string, PartResult>();
-    let waiting = names.length;
-    for (const counter of names) {
-      this.#execute({ type: 'operations', counter, operations: [PROBE] }, (reply) => {
-        const read = reply.type === 'applied' ? reply.replies[0] : undefined;
-        if (read?.type === 'applied') {
-          const [part, { value }, { vote, time }] = [this.#partOf(counter), read.result, read];
-          const result = admit(value, part.amount, part, time, this.#view.clusterVersion);
-          if (result.type !== 'admitted' && isSameValue(value, result.value))
-            rejections.set(counter, { part, result, vote, time, isReplay: false });
-        }
-        waiting -= 1;
-        if (waiting > 0) return;
-        if (rejections.size < names.length) this.#attempt();
-        else this.#done({ type: 'none', cause: longestWait(this.#inOrder(rejections)) });
-      });
+    let waiting = parts.length;
+    for (const part of parts) {
+      const { name: counter, policy } = part;
+      this.#execute(
+        { type: 'operations', counter, operations: [policy ? { ...PROBE, policy } : PROBE] },
+        (reply) => {
+          const read = reply.type === 'applied' ? reply.replies[0] : undefined;
+          if (read?.type === 'applied') {
+            const [{ value }, { vote, time }] = [read.result, read];
+            const resolved = read.resolved && underPlan(part, read.resolved.plan);
+            const result = admit(value, part.amount, resolved ?? part, time, this.#view.clusterVersion);
+            if (result.type !== 'admitted' && isSameValue(value, result.value))
+              rejections.set(counter, { part, resolved, result, vote, time, isReplay: false });
+          }
+          waiting -= 1;
+          if (waiting > 0) return;
+          const causes = this.#inOrder(rejections);
+          if (causes.length < parts.length && !causes.some(({ resolved }) => resolved)) this.#attempt();
+          else this.#reject(longestWait(causes));
+        },
+      );
+    }
+  }
+
+  #reject(cause: PartResult): void {
+    const rejection = { type: 'none', cause } as const;
+    if (this.#request.isKeyGenerated) this.#done(rejection);
+    else if (cause.result.type !== 'plan unknown') this.#attempt();
+    else {
+      // A retry gets its first outcome. A new key stays unused, so that a node that knows the plan can still admit it.
+      const retry = { ...this.#request, key: { ...this.#request.key, mustExist: true } };
+      const done: Done = (result) => this.#done(lacksKey(result) ? rejection : result);
+      new Coordinator(this.#execute, retry, this.#view, done).#attempt();
     }
   }
 
@@ -114,7 +139,7 @@ class Coordinator {
       attempt.finish((replies) => {
         const results = this.#inOrder(replies);
         if (results.length < this.#names.length) this.#done(this.#unfinished(replies));
-        else this.#done(fate === 'commit' ? committed(results) : aborted(decisions, results));
+        else this.#done(fate === 'commit' ? committed(decisions, results) : aborted(decisions, results));
       });
     }
   }
@@ -125,8 +150,8 @@ class Coordinator {
       else if (!lacksKey(reply)) this.#hasStarted = true;
       const one = reply.type === 'applied' ? reply.replies[0] : undefined;
       if (one?.type !== 'applied') return done(null);
-      const { result, vote, time, startedAt, isReplay = false } = one;
-      done({ part: this.#partOf(counter), result, vote, time, startedAt, isReplay });
+      const { resolved, result, vote, time, startedAt, isReplay = false } = one;
+      done({ part: this.#partOf(counter), resolved, result, vote, time, startedAt, isReplay });
     });
 
   readonly #holdOn = (name: string): PlaceHold => {
@@ -145,9 +170,16 @@ class Coordinator {
   }
 
   #looksFull(name: string): boolean {
+    return this.#guess(name) !== 'admitted';
+  }
+
+  /** What the counter would say to its part, going by this node's copy. */
+  #guess(name: string): Rejection | 'admitted' {
     const [part, local] = [this.#partOf(name), this.#view.peek(name)];
-    if (local === null) return false;
-    return admit(local.value, part.amount, part, local.time, this.#view.clusterVersion).type !== 'admitted';
+    if (local === null) return 'admitted';
+    const { value, time, assignment = NO_ASSIGNMENT } = local;
+    const bounds = part.policy ? underPlan(part, part.policy.resolve(assignment, time)) : part;
+    return admit(value, part.amount, bounds, time, this.#view.clusterVersion).type;
   }
 
   #partOf(name: string): Part {
@@ -167,8 +199,11 @@ class Coordinator {
   }
 }
 
-function holdOf({ amount, min, max, limits, expiry }: Part, ttl: number, isInternal: boolean): PlaceHold {
-  return { type: 'hold', amount, ttl, scope: isInternal ? 'internal' : 'part', min, max, limits, expiry };
+function holdOf(part: Part, ttl: number, isInternal: boolean): PlaceHold & Governed {
+  const { amount, min, max, limits, expiry, warn, policy } = part;
+  const scope = isInternal ? 'internal' : 'part';
+  const hold = { type: 'hold', amount, ttl, scope, min, max, limits, expiry } as const;
+  return warn === undefined && policy === undefined ? hold : { warn, policy, ...hold };
 }
 
 /** Covers only what the client sent. The TTL of an internal hold is left out, because it depends on the node. */
@@ -189,11 +224,19 @@ function isDeclined({ result }: PartResult): boolean {
   return result.hold?.status === 'rejected' && result.type !== 'hold ended';
 }
 
-function committed(results: readonly PartResult[]): AllOrNothingResult {
+function committed(decisions: readonly PartResult[], results: readonly PartResult[]): AllOrNothingResult {
   const stuck = results.find(isRejection);
   return stuck === undefined
-    ? { type: 'all', results }
+    ? { type: 'all', results: results.map((commit, at) => withPlacement(commit, decisions[at])) }
     : { type: 'unfinished', name: stuck.part.name, isStuck: true };
+}
+
+/** A part is resolved and admitted in the first round, and crosses thresholds in the second. */
+function withPlacement(commit: PartResult, placement: PartResult | undefined): PartResult {
+  if (placement?.resolved === undefined) return commit;
+  const notices = { isOverLimit: true, thresholds: commit.result.notices?.thresholds ?? [] };
+  const result = placement.result.notices?.isOverLimit ? { ...commit.result, notices } : commit.result;
+  return { ...commit, resolved: placement.resolved, result };
 }
 
 /** `aborts` can reveal an earlier use of the key on a counter that the first round didn't reach. */
@@ -215,7 +258,9 @@ function longestWait(rejections: readonly PartResult[]): PartResult {
 }
 
 /** A bound that never resets has the longest wait. A hold that was only aborted has none. */
-function endOfWait({ part, result }: PartResult): number {
+function endOfWait({ part, resolved, result }: PartResult): number {
   if (result.type === 'counted' || result.type === 'hold ended') return -1;
-  return result.retryAt === null || fitsNoWindow(part.amount, part, result.value) ? Infinity : result.retryAt;
+  return result.retryAt === null || fitsNoWindow(part.amount, resolved ?? part, result.value)
+    ? Infinity
+    : result.retryAt;
 }

@@ -1,6 +1,7 @@
 /** Which rows a write may create. Both a token's allowances and a full disk restrict that. */
 import type { Key } from '../counter/entry.ts';
-import { type BatchedOperation, createsNothing, entryKindOf } from '../counter/operation.ts';
+import { type BatchedOperation, createsNothing, entryKindOf, resolved } from '../counter/operation.ts';
+import { NO_ASSIGNMENT } from '../counter/policy.ts';
 import type { Request, WriteRequest } from './execute.ts';
 
 export function isWrite(request: Request): request is WriteRequest {
@@ -15,7 +16,9 @@ export function countersOf(request: WriteRequest): readonly string[] {
 export function mayStoreRecord(request: WriteRequest, now: number): boolean {
   if (request.type !== 'operations') return true;
   return request.operations.some((operation) =>
-    operation.key === undefined ? !createsNothing(operation, now) : mayStoreEntry(operation),
+    operation.key === undefined
+      ? !createsNothing(resolved(operation, NO_ASSIGNMENT, now), now)
+      : mayStoreEntry(operation),
   );
 }
 

@@ -3,7 +3,8 @@
  * a request checks it. Whatever was admitted is then replicated, recovered and purged as usual, out of the reserve.
  */
 import { applyOperation, isEntryOperation, kindOf } from '../counter/operation.ts';
-import type { Value } from '../counter/value.ts';
+import { NO_ASSIGNMENT } from '../counter/policy.ts';
+import type { CounterState } from '../counter/state.ts';
 import { countersOf, endsHold, mayStoreRecord, withExistingKey } from './creations.ts';
 import type { Result, Unavailable, WriteRequest } from './execute.ts';
 import { lacksKey } from './reasons.ts';
@@ -11,7 +12,7 @@ import { lacksKey } from './reasons.ts';
 /** What a node knows to be chosen. Lookups are synchronous, so that no write overtakes another. */
 export interface LocalRows {
   /** Null if the store has failed. */
-  peek(counter: string): Value | null;
+  peek(counter: string): CounterState | null;
   hasEntry(counter: string, id: string): boolean;
 }
 
@@ -50,8 +51,12 @@ function restricted(request: WriteRequest, { rows, now }: FullDisk): WriteReques
 }
 
 /** An expired counter has its row until it is purged. If the store has failed, the core reports that. */
-function takesSpace(value: Value | null): boolean {
-  return value === null || value.exists || value.holds !== null || value.meters.length > 0;
+function takesSpace(state: CounterState | null): boolean {
+  return state === null || state.assignment !== NO_ASSIGNMENT || hasValue(state);
+}
+
+function hasValue({ exists, holds, meters }: CounterState): boolean {
+  return exists || holds !== null || meters.length > 0;
 }
 
 /** A delete may store a new key, because clients that send one with every write must be able to free space too. */
@@ -60,7 +65,7 @@ function deletesCounter(request: WriteRequest, rows: LocalRows, now: number): bo
   const [operation] = request.operations;
   if (operation === undefined || isEntryOperation(operation) || !kindOf(operation).freesSpace) return false;
   const value = rows.peek(request.counter);
-  return value !== null && takesSpace(value) && applyOperation(value, operation, now).type === 'counted';
+  return value !== null && hasValue(value) && applyOperation(value, operation, now).type === 'counted';
 }
 
 function keyIdOf(request: WriteRequest): string | undefined {

@@ -1,11 +1,12 @@
 /**
  * The one path from a client protocol to the counters. HTTP and Redis each turn bytes into a `Request`, pass it to
- * `execute`, and turn the `Result` into bytes. Metrics and allowances wrap `execute`.
+ * `execute`, and turn the `Result` into bytes. Policies, metrics and allowances wrap `execute`.
  */
 import type { Address } from '../cluster/configuration.ts';
 import type { Bounds } from '../counter/bounds.ts';
 import type { BatchedOperation } from '../counter/operation.ts';
 import type { OperationReply } from '../counter/operation-batcher.ts';
+import type { Governed, Resolved } from '../counter/policy.ts';
 import type { OperationResult } from '../counter/result.ts';
 import type { CounterState } from '../counter/state.ts';
 import type { Vote, VoteId } from '../paxos/ballot.ts';
@@ -13,7 +14,17 @@ import type { Backup } from './export.ts';
 import type { KeyName } from './keys.ts';
 
 /** Calls `done` exactly once, possibly before it returns. A promise per request would be measurably slower. */
-export type Execute = <R extends Request>(request: R, done: (result: Result<R['type']>) => void) => void;
+export type Execute = <R extends Request>(
+  request: R,
+  done: (result: Result<R['type']>) => void,
+  principal?: Principal,
+) => void;
+
+/** The token that sent a write. It is omitted on a node without tokens, where everything is allowed. */
+export interface Principal {
+  readonly name: string;
+  may(right: 'assign', counter: string): boolean;
+}
 
 export type Request = CounterRequest | AllOrNothingRequest | BackupRequest;
 
@@ -48,7 +59,7 @@ export interface AllOrNothingRequest extends AllOrNothing {
 }
 
 /** One counter's share of an all-or-nothing request. `amount` must not be 0. */
-export interface Part extends Bounds {
+export interface Part extends Bounds, Governed {
   readonly name: string;
   readonly amount: bigint;
 }
@@ -73,7 +84,8 @@ export type BackupRequest =
 /** The result of a request of type `T`. */
 export type Result<T extends Request['type'] = Request['type']> =
   | {
-      sum: Counted | Recorded | Unknown;
+      /** Under a policy, a sum is `Applied` as a `plainAdd`. */
+      sum: Counted | Recorded | Applied | Unknown;
       operations: Applied | Unknown;
       'local read': Read | Unknown;
       'linearizable read': Read | Unknown;
@@ -110,6 +122,8 @@ export type AppliedReply = Extract<OperationReply, { readonly type: 'applied' | 
 /** What one counter of an all-or-nothing request replied. `time` is when it did, as Unix time in milliseconds. */
 export interface PartResult {
   readonly part: Part;
+  /** The bounds that the counter's policy gave the part, in place of its own. */
+  readonly resolved?: Resolved | undefined;
   readonly result: OperationResult;
   readonly vote: VoteId | null;
   readonly time: number;
@@ -117,6 +131,9 @@ export interface PartResult {
   /** Whether an earlier attempt had already decided this. */
   readonly isReplay: boolean;
 }
+
+/** An operation or a part that has a result. */
+export type Decided = Extract<AppliedReply, { readonly type: 'applied' }> | PartResult;
 
 export type AllOrNothingResult =
   /** All amounts are counted or, with `holdTtl`, all holds are live. `results` is in the order of `parts`. */

@@ -7,11 +7,13 @@ import {
   isOptimistic,
   isWriteOperation,
 } from '../counter/operation.ts';
+import type { Threshold } from '../counter/result.ts';
 import { Histogram } from '../observe/prometheus.ts';
 import { Activity } from './activity.ts';
-import type { AppliedReply, Execute, Request, Result } from './execute.ts';
+import type { AppliedReply, Decided, Execute, Request, Result } from './execute.ts';
 import { History } from './history.ts';
 import { type Outcome, outcomeOf, outcomeOfReply } from './outcome.ts';
+import { PolicyMetrics } from './policy-metrics.ts';
 import { lacksKey } from './reasons.ts';
 
 /** Only a sum can be `recorded`. */
@@ -36,8 +38,10 @@ export class ProtocolMetrics {
   decidedSeconds = 0;
   /** The same writes as in `changes`, by counter. The protocols share it. */
   readonly activity: Activity;
+  readonly policies: PolicyMetrics;
 
-  constructor(activity = new Activity()) {
+  constructor(activity = new Activity(), policies = new PolicyMetrics()) {
+    this.policies = policies;
     this.activity = activity;
   }
 }
@@ -68,8 +72,9 @@ export class ScriptMetrics {
 export class Metrics {
   readonly activity = new Activity();
   readonly history = new History();
-  readonly http = new ProtocolMetrics(this.activity);
-  readonly redis = new ProtocolMetrics(this.activity);
+  readonly policies = new PolicyMetrics();
+  readonly http = new ProtocolMetrics(this.activity, this.policies);
+  readonly redis = new ProtocolMetrics(this.activity, this.policies);
   readonly scripts = new ScriptMetrics();
   /** How late each tick was. */
   readonly loopDelays = new Histogram();
@@ -98,10 +103,19 @@ export class Metrics {
   }
 }
 
+/** Called once for each threshold that a write crosses. */
+export type OnThreshold = (counter: string, threshold: Threshold, reply: Decided) => void;
+
 /** Wraps `execute` to record the requests of one protocol in `metrics`. */
-export function metered(execute: Execute, metrics: ProtocolMetrics): Execute {
+export function metered(execute: Execute, metrics: ProtocolMetrics, onThreshold?: OnThreshold): Execute {
   const { changes, reads, changeTimes, readTimes, activity } = metrics;
-  return (request, done) => {
+  const onDecision = (counter: string, reply: Decided) => {
+    if (reply.isReplay) return;
+    metrics.policies.countDecision(reply);
+    if (reply.result.notices === undefined) return;
+    for (const threshold of reply.result.notices.thresholds) onThreshold?.(counter, threshold, reply);
+  };
+  return (request, done, principal) => {
     if (request.type === 'export' || request.type === 'horizon') return execute(request, done);
     if (request.type === 'local read') {
       return execute(request, (result) => {
@@ -112,7 +126,7 @@ export function metered(execute: Execute, metrics: ProtocolMetrics): Execute {
     const count = commandsIn(request);
     const start = performance.now();
     metrics.waiting += count;
-    execute(request, (result) => {
+    const record: typeof done = (result) => {
       const seconds = (performance.now() - start) / 1_000;
       metrics.waiting -= count;
       const readCount = readsIn(request);
@@ -122,7 +136,12 @@ export function metered(execute: Execute, metrics: ProtocolMetrics): Execute {
           readCount;
         readTimes.add(seconds, readCount);
       }
-      if (writeCount > 0 && !isOverAllowance(request, result) && !isConflict(request, result)) {
+      if (
+        writeCount > 0 &&
+        !isOverAllowance(request, result) &&
+        !isConflict(request, result) &&
+        !isRuledOut(result)
+      ) {
         const { counted, refused } = changes;
         countWrites(metrics, request, result, writeCount);
         changeTimes.add(seconds, writeCount);
@@ -131,10 +150,31 @@ export function metered(execute: Execute, metrics: ProtocolMetrics): Execute {
         metrics.decided += decided;
         metrics.decidedSeconds += seconds * decided;
         recordActivity(activity, request, result, writeCount, rejected);
+        forEachDecision(request, result, onDecision);
       }
       done(result);
-    });
+    };
+    execute(request, record, principal);
   };
+}
+
+/** Of a rejected all-or-nothing request, only the part that caused it counts. */
+function forEachDecision(
+  request: Request,
+  result: Result,
+  visit: (counter: string, reply: Decided) => void,
+): void {
+  if (result.type === 'applied' && 'counter' in request) {
+    for (const reply of result.replies) if (reply.type === 'applied') visit(request.counter, reply);
+  } else if (result.type === 'all') for (const one of result.results) visit(one.part.name, one);
+  else if (result.type === 'none') visit(result.cause.part.name, result.cause);
+}
+
+/** A write that a policy rules out is the client's mistake, and must not look like an outage. */
+function isRuledOut(result: Result): boolean {
+  return (
+    result.type === 'unavailable' && result.policyError !== undefined && result.policyError !== 'plan-unknown'
+  );
 }
 
 function commandsIn(request: Request): number {
@@ -164,7 +204,7 @@ function isConflict(request: Request, result: Result): boolean {
 function countWrites(metrics: ProtocolMetrics, request: Request, result: Result, count: number): void {
   const { changes } = metrics;
   const outcome = outcomeOf(result);
-  if (result.type !== 'applied') changes[outcome] += count;
+  if (result.type !== 'applied' || request.type === 'sum') changes[outcome] += count;
   else if (request.type === 'operations') {
     const { operations, merged = 1 } = request;
     for (let at = 0; at < operations.length; at += 1)

@@ -1,4 +1,4 @@
-/** Client permissions and allowances. Each protocol checks permissions before it calls `execute`. */
+/** Client permissions and allowances. Each protocol checks permissions before it calls `execute`, which checks `assign`. */
 
 import { isWrite } from '../api/creations.ts';
 import type { Execute, Request, Result, Unavailable } from '../api/execute.ts';
@@ -99,9 +99,10 @@ export class Client {
   executeAcquired<R extends Request>(api: Api, request: R, done: (result: Result<R['type']>) => void): void {
     const { permissions } = this;
     const hasAllowance = permissions?.newCounters !== undefined || permissions?.newKeys !== undefined;
-    if (hasAllowance && isWrite(request))
-      this.#creations.execute(api, permissions, request, done as (result: Result) => void);
-    else api.execute(request, done);
+    if (hasAllowance && isWrite(request)) {
+      const own: Api = { service: api.service, execute: (one, respond) => api.execute(one, respond, this) };
+      this.#creations.execute(own, permissions, request, done as (result: Result) => void);
+    } else api.execute(request, done, this);
   }
 
   /** `service.watch` within this token's allowance. */

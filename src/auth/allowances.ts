@@ -2,6 +2,7 @@
 
 import { countersOf, endsHold, entriesOf, mayStoreRecord, withExistingKey } from '../api/creations.ts';
 import type { Execute, Result, Unavailable, WriteRequest } from '../api/execute.ts';
+import { governed } from '../api/policies.ts';
 import { lacksKey } from '../api/reasons.ts';
 import type { Api } from '../api/service.ts';
 import { NOTHING, valueAt } from '../counter/value.ts';
@@ -42,7 +43,8 @@ export class CreationAllowances {
     else {
       // Writes that create nothing are looked up too: the lookup can wait for the disk, and they must not overtake others.
       findMissing(api.execute, countersOf(request), (missing) => {
-        const isFree = missing.length === 0 || !mayStoreRecord(request, api.service.now);
+        const isFree =
+          missing.length === 0 || !mayStoreRecord(governed(request, api.service) ?? request, api.service.now);
         if (isFree || this.#counters.add(missing, newCounters))
           this.#chargeKeys(api.execute, newKeys, request, done);
         else this.#onlyIfRetry(api.execute, request, `${newCounters} new counters per minute`, done);
@@ -87,14 +89,15 @@ class Charges {
   }
 }
 
-/** Reports the counters that have neither a value nor holds, or that this node can't look up. */
+/** Reports the counters that have no value, holds or assignment, or that this node can't look up. */
 function findMissing(execute: Execute, counters: readonly string[], done: (missing: string[]) => void): void {
   const missing: string[] = [];
   let waiting = counters.length;
   for (const counter of counters) {
     execute({ type: 'local read', counter }, (found) => {
       const value = found.type === 'read' ? valueAt(found.vote?.state ?? NOTHING, found.time) : NOTHING;
-      if (!value.exists && value.holds === null) missing.push(counter);
+      const isAssigned = found.type === 'read' && Boolean(found.vote?.state.assignment);
+      if (!value.exists && value.holds === null && !isAssigned) missing.push(counter);
       waiting -= 1;
       if (waiting === 0) done(missing);
     });

@@ -44,6 +44,8 @@ const Token = z.strictObject({
     .refine((hash) => hash !== hashOf(''), 'this is the hash of an empty string'),
   read: prefixes,
   add: prefixes,
+  /** It has no default, so that version 1.0 can still read a file that doesn't use it. */
+  assign: prefixes.unwrap().optional(),
   admin: z.boolean().default(false),
   newCounters: z.int().min(0).optional(),
   newKeys: z.int().min(0).optional(),
@@ -118,7 +120,12 @@ export class Tokens implements Access {
   replace(tokens: readonly Token[]): void {
     const previous = this.#clients;
     const clients = tokens.map(({ sha256, name, ...written }) => {
-      const permissions = { ...written, read: written.read.map(prefixOf), add: written.add.map(prefixOf) };
+      const permissions = {
+        ...written,
+        read: written.read.map(prefixOf),
+        add: written.add.map(prefixOf),
+        assign: written.assign?.map(prefixOf),
+      };
       const known = previous.get(sha256);
       if (known?.name !== name) return [sha256, new Client(name, permissions)] as const;
       known.permissions = permissions;

@@ -407,6 +407,11 @@ function addTokenCommands(program: Command): void {
       collect,
       [],
     )
+    .option(
+      '--assign <prefix>',
+      'allow changing the plans of counters with this prefix and, with --add, lowering their usage (repeatable)',
+      (prefix: string, earlier: string[] = []) => collect(prefix, earlier),
+    )
     .option('--admin', 'allow everything, including membership changes and imports', false)
     .option(
       '--new-counters <count>',

@@ -4,7 +4,7 @@ import { createSecret, formatTokens, hashOf, parseTokens, type Token } from '../
 import { explain } from '../observe/explain.ts';
 import { table } from './output.ts';
 
-export type TokenGrant = Pick<Token, 'read' | 'add' | 'admin' | 'newCounters' | 'newKeys'>;
+export type TokenGrant = Pick<Token, 'read' | 'add' | 'assign' | 'admin' | 'newCounters' | 'newKeys'>;
 
 /** Prints the secret, which is not stored anywhere. */
 export async function addToken(file: string, name: string, rights: TokenGrant, json = false): Promise<void> {
@@ -30,12 +30,12 @@ export async function listTokens(file: string, json = false): Promise<void> {
     for (const { sha256: _, ...token } of tokens) console.log(JSON.stringify(token));
     return;
   }
-  const rows = tokens.map(({ name, read, add, admin }) =>
+  const rows = tokens.map(({ name, read, add, assign = [], admin }) =>
     admin
-      ? [name, 'everything', 'everything', 'yes']
-      : [name, read.join(' ') || '-', add.join(' ') || '-', 'no'],
+      ? [name, 'everything', 'everything', 'everything', 'yes']
+      : [name, read.join(' ') || '-', add.join(' ') || '-', assign.join(' ') || '-', 'no'],
   );
-  console.log(table([['NAME', 'READ', 'WRITE', 'ADMIN'], ...rows]));
+  console.log(table([['NAME', 'READ', 'WRITE', 'ASSIGN', 'ADMIN'], ...rows]));
 }
 
 async function tokensIn(file: string): Promise<Token[]> {

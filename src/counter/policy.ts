@@ -38,6 +38,7 @@ export interface Governed {
 
 /** The bounds that a request was admitted or rejected by. `plan` is never encoded. */
 export interface Resolved extends Bounds {
+  readonly amount: bigint;
   readonly plan: Plan;
 }
 

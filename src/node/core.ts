@@ -323,7 +323,7 @@ export class Core implements LocalNode {
   apply(counter: string, operation: BatchedOperation, done: Done): void {
     const lacksTime = this.#options.clock.hasFailed && this.#needsTime(counter, [operation]);
     const rejection = lacksTime ? NO_TIME : this.#writeRejection(counter);
-    if (rejection === null && rightFor(operation) === 'add') this.#clientWrites += 1;
+    if (rejection === null && isClientWrite(operation)) this.#clientWrites += 1;
     this.#enqueue(counter, operation, rejection, done);
   }
 
@@ -351,7 +351,7 @@ export class Core implements LocalNode {
     const rejection = lacksTime ? NO_TIME : this.#writeRejection(counter, operations.length);
     const loaded = this.#admit(counter, rejection, (reply) => done(operations.map(() => reply)));
     if (loaded === null) return;
-    if (operations.some((operation) => rightFor(operation) === 'add')) this.#clientWrites += 1;
+    if (operations.some(isClientWrite)) this.#clientWrites += 1;
     const replies = new Array<CoreReply>(operations.length);
     let missing = operations.length;
     for (const [at, operation] of operations.entries()) {
@@ -617,4 +617,10 @@ export class Core implements LocalNode {
     this.#snapshots.interrupt(error);
     this.#prefetcher.clear();
   }
+}
+
+/** Whether `operation` is a write, but not part of an import. */
+function isClientWrite(operation: BatchedOperation): boolean {
+  const right = rightFor(operation);
+  return right === 'add' || right === 'assign';
 }

@@ -13,6 +13,7 @@ import type {
   Unavailable,
 } from '../api/execute.ts';
 import { backupOf } from '../api/export.ts';
+import { withPolicies } from '../api/policies.ts';
 import {
   failureOf,
   isolated,
@@ -94,6 +95,7 @@ export function createService(options: ClusterNodeOptions): Service {
 
 export class Service<Node extends ServedNode = ClusterNode> implements NodeService {
   readonly node: Node;
+  readonly execute: Execute;
   readonly keyRetention: number;
   policies: Policies | null = null;
   readonly #maxKeys: number;
@@ -120,6 +122,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     this.#maxKeys = options.settings.maxKeys;
     this.#store = options.store;
     this.node = node;
+    this.execute = withPolicies(this.#executeIfSpace, this, options.log);
     this.#health = new HealthLog(options.log, () => this.readiness());
     this.#reasons = {
       addressOf: (id) => this.node.addressOf(id),
@@ -152,7 +155,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     return this.node.version;
   }
 
-  readonly execute: Execute = (request, done) => {
+  readonly #executeIfSpace: Execute = (request, done) => {
     const { core } = this.node;
     const full = core?.fullNode ?? null;
     if (core === null || full === null || !isWrite(request)) return this.#execute(request, done);
@@ -187,7 +190,9 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   peek(counter: string, now?: number): ReturnType<NodeService['peek']> {
     const { core, clock } = this.node;
     const state = clock.isSynchronized && !core?.prefetcher.mayBlock(counter) ? core?.peek(counter) : null;
-    return state ? latestValue(valueIn(state), now ?? clock.now) : null;
+    if (!state) return null;
+    const { value, time } = latestValue(valueIn(state), now ?? clock.now);
+    return { value, time, assignment: state.assignment };
   }
 
   policyOf(counter: string): Policy | null {

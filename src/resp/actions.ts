@@ -4,12 +4,15 @@
 
 import type { AppliedReply, Result, Unavailable, Unknown } from '../api/execute.ts';
 import { type FailureOutcome, outcomeOfFailure } from '../api/outcome.ts';
+import { planUnknown } from '../api/policies.ts';
+import { quote } from '../api/quote.ts';
 import { isolated, SEE_RECOVERY } from '../api/reasons.ts';
 import type { Api } from '../api/service.ts';
 import type { KeyError } from '../counter/keys.ts';
 import { type BatchedOperation, type Operation, rightFor } from '../counter/operation.ts';
 import { int64Add } from '../counter/ops/add.ts';
 import { GET } from '../counter/ops/get.ts';
+import type { Resolved } from '../counter/policy.ts';
 import type { OperationResult } from '../counter/result.ts';
 import { type CounterState, valueIn } from '../counter/state.ts';
 import { NOTHING, valueAt } from '../counter/value.ts';
@@ -23,8 +26,10 @@ export type Action = CounterAction | ScriptAction;
 
 export type CounterAction = {
   readonly counter: string;
-  /** Formats the reply. `now` is in milliseconds since 1970. */
-  readonly reply: (result: OperationResult, now: number) => string;
+  /** Formats the reply. `now` is in milliseconds since 1970, and `resolved` is the addition with its policy's bounds. */
+  readonly reply: (result: OperationResult, now: number, resolved?: Resolved) => string;
+  /** Names the command if a policy rules it out, although it would admit the same operation over HTTP. */
+  readonly conflictsWithPolicy?: string;
 } & (
   | { readonly type: 'read' }
   /** INCR and its variants, bounded to a signed 64-bit integer. */
@@ -250,12 +255,8 @@ export function resultOf(action: CounterAction, result: RedisResult, index: numb
 export function failureOf(result: Unavailable | Unknown): ActionResult {
   const outcome = outcomeOfFailure(result);
   switch (result.type) {
-    case 'unavailable': {
-      // On CLUSTERDOWN, cluster clients reload the topology and retry on another node.
-      // OOM is how Redis rejects the writes that need more space.
-      const code = result.isIsolated ? 'CLUSTERDOWN' : result.isDiskFull ? 'OOM' : 'NOREPLICAS';
-      return { reply: error(`${code} ${result.reason}`), outcome };
-    }
+    case 'unavailable':
+      return { reply: error(messageOf(result)), outcome };
     case 'unknown': {
       const { reason = `no majority responded in time (${SEE_RECOVERY})` } = result;
       return {
@@ -266,10 +267,34 @@ export function failureOf(result: Unavailable | Unknown): ActionResult {
   }
 }
 
+const POLICY_CODES = { 'policy-conflict': 'ERR', forbidden: 'NOPERM', 'plan-unknown': 'NOREPLICAS' };
+
+export function messageOf({ reason, isIsolated, isDiskFull, policyError }: Unavailable): string {
+  if (policyError !== undefined) return `${POLICY_CODES[policyError]} ${reason}`;
+  // On CLUSTERDOWN, cluster clients reload the topology and retry on another node.
+  // OOM is how Redis rejects the writes that need more space.
+  return `${isIsolated ? 'CLUSTERDOWN' : isDiskFull ? 'OOM' : 'NOREPLICAS'} ${reason}`;
+}
+
 function appliedResultOf(action: CounterAction, reply: AppliedReply): ActionResult {
-  if (reply.type === 'applied')
-    return { reply: action.reply(reply.result, reply.time), outcome: 'answered', result: reply.result };
-  return { reply: error(`ERR ${KEY_ERRORS[reply.error]}`), outcome: 'unknown' };
+  if (reply.type !== 'applied') return { reply: error(`ERR ${KEY_ERRORS[reply.error]}`), outcome: 'unknown' };
+  const { result, time, resolved } = reply;
+  return {
+    reply: planErrorOf(action.counter, result) ?? action.reply(result, time, resolved),
+    outcome: 'answered',
+    result,
+  };
+}
+
+/** The rejections that only a policy can cause, and that are errors for every command. */
+function planErrorOf(counter: string, { type }: OperationResult): string | null {
+  if (type === 'no plan')
+    return error(`ERR ${quote(counter)} has no plan, and its policy has no default; nothing was changed`);
+  if (type === 'plan unknown') return error(messageOf(planUnknown(counter)));
+  if (type !== 'period ended') return null;
+  return error(
+    "NOREPLICAS the nodes disagree about the period of the plan's limit; check their clocks and time zone data",
+  );
 }
 
 /** Presents a read as an operation that changed nothing, so that both can share reply formatters. */

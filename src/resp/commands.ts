@@ -37,7 +37,7 @@ function plan(args: readonly string[], session: Session, context: CommandContext
   const { transaction } = session;
   // Otherwise a queued command would keep its whole packet alive.
   const prepared = command.prepare(transaction === null ? args : args.map(ownString), session, context);
-  return admit(prepared, args, session, transaction);
+  return admit(prepared, args, session, transaction, context);
 }
 
 /** Checks a command's actions, and queues it if there is a `transaction`. */
@@ -46,6 +46,7 @@ function admit(
   args: readonly string[],
   session: Session,
   transaction: Transaction | null,
+  context: CommandContext,
 ): Prepared {
   const { lookUp } = command;
   if (lookUp !== undefined) {
@@ -53,11 +54,11 @@ function admit(
       actions: [],
       lookUp: (target) =>
         lookUp(target)
-          .then((found) => admit(found, args, session, transaction))
+          .then((found) => admit(found, args, session, transaction, context))
           .catch((thrown) => rejection(thrown, session)),
     };
   }
-  authorize(session, command);
+  authorize(session, command, context.service);
   checkBatchSize(command.actions);
   if (transaction === null) return command;
   enqueue(transaction, command, args);

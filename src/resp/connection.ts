@@ -324,8 +324,10 @@ export class Connection implements Consumer {
     if (!this.isBusy) this.#scriptToken = null;
     if (prepared.lookUp !== undefined || !hasNoScript(actions))
       this.#scriptToken = (this.#session.client as Client).name;
-    // An increment is submitted together with any identical ones that directly follow it.
-    const waiting = this.#expect(isIncrement ? 1 + this.#reader.skipRepeats() : 1);
+    // An increment is submitted together with any identical ones that directly follow it. Under a policy, each
+    // is an operation of its own, so each must count toward MAX_PIPELINED.
+    const mayRepeat = isIncrement && this.#options.service.policyOf((actions[0] as Action).counter) === null;
+    const waiting = this.#expect(mayRepeat ? 1 + this.#reader.skipRepeats() : 1);
     // EXEC takes over the memory of its transaction.
     const queued = this.#session.transaction === null ? transaction?.bytes : undefined;
     if (isIncrement) this.#charge(waiting, INTEGER_REPLY_BYTES * waiting.count);

@@ -2,7 +2,8 @@
 
 import { type KeyName, parseKey, withKey } from '../api/keys.ts';
 import { nameFromBytes } from '../api/names.ts';
-import { HIGHEST, LOWEST } from '../counter/bounds.ts';
+import { quote } from '../api/quote.ts';
+import { fitsNoWindow, HIGHEST, LOWEST } from '../counter/bounds.ts';
 import type { BatchedOperation } from '../counter/operation.ts';
 import { type Add, int64Add } from '../counter/ops/add.ts';
 import { DELETE } from '../counter/ops/delete.ts';
@@ -33,7 +34,7 @@ import {
   type ScriptContext,
   WRITE,
 } from './definition.ts';
-import { array, bulk, integer, nil, OK, simple, type Version } from './reply.ts';
+import { array, bulk, error, integer, nil, OK, simple, type Version } from './reply.ts';
 import { throttle } from './throttle.ts';
 
 type Prepare = ScriptableCommand['prepare'];
@@ -46,7 +47,16 @@ function write(key: string, operation: BatchedOperation, reply: CounterAction['r
   return { actions: [{ type: 'operation', counter: nameFromBytes(key), operation, reply }] };
 }
 
-const total = ({ type, value }: OperationResult) => (type === 'counted' ? integer(value.total) : OVERFLOW);
+const total: CounterAction['reply'] = (result, now, resolved) => {
+  if (result.type === 'counted') return integer(result.value.total);
+  if (resolved === undefined || result.type !== 'out of bounds') return OVERFLOW;
+  const [{ value, retryAt }, { amount }] = [result, resolved];
+  if (value.total + amount > HIGHEST || value.total + amount < LOWEST) return OVERFLOW;
+  const exceeds = `the amount exceeds a limit of the plan ${quote(resolved.plan.name ?? '')}`;
+  if (retryAt === null || fitsNoWindow(amount, resolved, value))
+    return error(`OVERLIMIT -1 ${exceeds}, and waiting won't help`);
+  return error(`OVERLIMIT ${Math.max(1, Math.ceil((retryAt - now) / 1_000))} seconds to wait: ${exceeds}`);
+};
 
 function add(key: string, amount: bigint): Prepared {
   return { actions: [{ type: 'increment', counter: nameFromBytes(key), amount, reply: total }] };
@@ -222,7 +232,9 @@ const increx: Prepare = (args, _, { service }) => {
     const applied = result.type === 'counted' ? result.applied : 0n;
     return array([integer(result.value.total), integer(applied)]);
   };
-  return write(args[1] ?? '', key === null ? operation : withKey(operation, key), reply);
+  const command = write(args[1] ?? '', key === null ? operation : withKey(operation, key), reply);
+  if (unit !== 'PERSIST') return command;
+  return { actions: command.actions.map((action) => ({ ...action, conflictsWithPolicy: 'PERSIST' })) };
 };
 
 const EXPIRES_IF: Readonly<Record<string, readonly Condition[]>> = {

@@ -7,9 +7,10 @@ import { randomInt } from 'node:crypto';
 import type { Result } from '../api/execute.ts';
 import type { Api } from '../api/service.ts';
 import type { Client } from '../auth/access.ts';
-import { int64Add } from '../counter/ops/add.ts';
+import { type Add, int64Add } from '../counter/ops/add.ts';
 import { NOTHING } from '../counter/value.ts';
 import { type Named, NameTable } from '../engine/name-table.ts';
+import { OPERATIONS_PER_BATCH } from '../limits.ts';
 import { type Action, OVERFLOW, resultOf } from './actions.ts';
 import { integer } from './reply.ts';
 
@@ -76,19 +77,43 @@ export class Increments {
   }
 
   #submit(run: Run): void {
-    const { client, action, times } = run;
-    const operation = int64Add(action.amount, times);
-    const request = {
-      type: 'operations',
-      counter: action.counter,
-      operations: [operation],
-      merged: times,
-    } as const;
+    const { action, times } = run;
+    if (times > 1 && this.#api.service.policyOf(action.counter) !== null) this.#submitEach(run);
+    else this.#execute(run, [int64Add(action.amount, times)], times, (result) => reply(run, result));
+  }
+
+  /** A policy admits or rejects each increment by itself. */
+  #submitEach(run: Run): void {
+    const { action, times, callers } = run;
+    const replies = new Array<string>(times);
+    let missing = times;
+    for (let start = 0; start < times; start += OPERATIONS_PER_BATCH) {
+      const size = Math.min(OPERATIONS_PER_BATCH, times - start);
+      this.#execute(run, new Array<Add>(size).fill(int64Add(action.amount)), 1, (result) => {
+        for (let at = 0; at < size; at += 1) replies[start + at] = resultOf(action, result, at).reply;
+        missing -= size;
+        if (missing > 0) return;
+        let next = 0;
+        for (const caller of callers) {
+          caller.reply = replies.slice(next, next + caller.count).join('');
+          next += caller.count;
+          caller.onReply(caller);
+        }
+      });
+    }
+  }
+
+  #execute(
+    { client, name }: Run,
+    operations: readonly Add[],
+    merged: number,
+    done: (result: Result<'operations'>) => void,
+  ): void {
     try {
-      client.limit(this.#api)(request, (result) => reply(run, result));
+      client.limit(this.#api)({ type: 'operations', counter: name, operations, merged }, done);
     } catch (error) {
       this.#onError(error);
-      reply(run, { type: 'unknown', reason: 'internal error' });
+      done({ type: 'unknown', reason: 'internal error' });
     }
   }
 

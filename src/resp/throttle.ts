@@ -23,7 +23,8 @@ export function throttle(args: readonly string[]): Prepared {
   const amount = argument('quantity', quantity, 0n, HIGHEST);
   const counter = nameFromBytes(key);
   const reply = (result: OperationResult, now: number) => replyOf(result, now, limit, amount);
-  if (amount === 0n) return { actions: [{ type: 'read', counter, reply }] };
+  const conflictsWithPolicy = 'CL.THROTTLE';
+  if (amount === 0n) return { actions: [{ type: 'read', counter, reply, conflictsWithPolicy }] };
   const operation: Add = {
     type: 'add',
     amount,
@@ -34,7 +35,7 @@ export function throttle(args: readonly string[]): Prepared {
     expiry: null,
     only: [],
   };
-  return { actions: [{ type: 'operation', counter, operation, reply }] };
+  return { actions: [{ type: 'operation', counter, operation, reply, conflictsWithPolicy }] };
 }
 
 const MAX_PERIOD_SECONDS = BigInt(MAX_WINDOW_MS / 1_000);

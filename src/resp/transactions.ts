@@ -1,4 +1,9 @@
 /** MULTI, EXEC and DISCARD, and the checks that a transaction shares with a single command. */
+
+import type { Unavailable } from '../api/execute.ts';
+import { policyConflict, policyRejection } from '../api/policies.ts';
+import type { NodeService } from '../api/service.ts';
+import type { Client } from '../auth/access.ts';
 import { isSupported } from '../counter/net-effect.ts';
 import { valueAt } from '../counter/value.ts';
 import {
@@ -11,14 +16,17 @@ import {
   type Action,
   type ActionResult,
   asOperation,
+  type CounterAction,
   immediate,
+  messageOf,
+  operationOf,
   type Prepared,
   replyTo,
   rightOf,
   safeToReport,
 } from './actions.ts';
 import { CommandError } from './arguments.ts';
-import { type ByName, type Command, PLAIN } from './definition.ts';
+import { type ByName, type Command, type CommandContext, PLAIN } from './definition.ts';
 import { OVERHEAD_BYTES, STRING_BYTES } from './memory.ts';
 import { array, error, OK, type Work } from './reply.ts';
 import type { Session, Transaction } from './session.ts';
@@ -43,7 +51,7 @@ function discard(_: readonly string[], session: Session): Prepared {
   return immediate(OK);
 }
 
-function exec(args: readonly string[], session: Session): Prepared {
+function exec(args: readonly string[], session: Session, { service }: CommandContext): Prepared {
   const { transaction } = session;
   session.transaction = null;
   if (args.length > 1)
@@ -55,10 +63,10 @@ function exec(args: readonly string[], session: Session): Prepared {
     throw new CommandError('EXECABORT Transaction discarded because of previous errors.');
   const { commands } = transaction;
   // The token may have lost permissions since the commands were queued.
-  for (const command of commands) authorize(session, command);
+  for (const command of commands) authorize(session, command, service);
   const actions = operationsOf(commands);
   checkBatchSize(actions, 'EXECABORT');
-  checkBesideScripts(actions);
+  checkBesideScripts(actions, service);
   // Commands like SCAN and AUTH run after the actions have finished, and later commands must wait for them.
   if (commands.some((command) => command.actions.length === 0)) return inOrder(commands);
   return {
@@ -159,7 +167,7 @@ export function enqueue(transaction: Transaction, command: Prepared, args: reado
   transaction.bytes += command.bytes ?? 0;
 }
 
-export function authorize({ client }: Session, { actions }: Prepared): void {
+export function authorize({ client }: Session, { actions }: Prepared, service: NodeService): void {
   for (const action of actions) {
     // A script needs either permission to start, and then the right one for each command that it calls.
     const isAllowed =
@@ -167,7 +175,18 @@ export function authorize({ client }: Session, { actions }: Prepared): void {
         ? client?.may('add', action.counter) || client?.may('read', action.counter)
         : client?.may(rightOf(action), action.counter);
     if (!isAllowed) throw new CommandError('NOPERM No permissions to access a key');
+    // `execute` would reject it too, but only after the command or transaction has changed its other keys.
+    const rejection = action.type === 'script' ? null : rejectionByPolicy(action, service, client as Client);
+    if (rejection !== null) throw new CommandError(messageOf(rejection));
   }
+}
+
+function rejectionByPolicy(action: CounterAction, service: NodeService, client: Client): Unavailable | null {
+  const { counter, conflictsWithPolicy } = action;
+  if (conflictsWithPolicy !== undefined)
+    return service.policyOf(counter) && policyConflict(counter, conflictsWithPolicy);
+  const isAlwaysAllowed = action.type === 'read' || (action.type === 'increment' && action.amount >= 0n);
+  return isAlwaysAllowed ? null : policyRejection(counter, operationOf(action), service, client);
 }
 
 /** The writes of a command or transaction to one counter are atomic, so they must fit in one batch. */
@@ -183,11 +202,16 @@ export function checkBatchSize(actions: readonly Action[], code = 'ERR'): void {
 }
 
 /** The commands on a script's key run together with it, so they are limited to those that a script can call. */
-function checkBesideScripts(actions: readonly Action[]): void {
+function checkBesideScripts(actions: readonly Action[], service: NodeService): void {
   if (!actions.some(({ type }) => type === 'script')) return;
   const scripted = new Set(actions.flatMap(({ type, counter }) => (type === 'script' ? [counter] : [])));
   for (const action of actions) {
-    if (action.type === 'operation' && scripted.has(action.counter) && !isSupported(action.operation))
+    if (action.type !== 'operation' || !scripted.has(action.counter)) continue;
+    if (rightOf(action) !== 'read' && service.policyOf(action.counter) !== null)
+      throw new CommandError(
+        'EXECABORT a script cannot share a key that has a policy with a write in a transaction',
+      );
+    if (!isSupported(action.operation))
       throw new CommandError(
         'EXECABORT a script cannot share its key in a transaction with a command that scripts cannot call, such as CL.THROTTLE',
       );

@@ -16,5 +16,14 @@ export function jobOf(caller: number, ...steps: (string | Job['steps'][number])[
 }
 
 export function roundOf(jobs: readonly Job[], overrides: Partial<Round> = {}): Round {
-  return { counter: 'k', value: NOTHING, time: NOW, mayRead: true, mayWrite: true, jobs, ...overrides };
+  return {
+    counter: 'k',
+    value: NOTHING,
+    time: NOW,
+    mayRead: true,
+    mayWrite: true,
+    hasPolicy: false,
+    jobs,
+    ...overrides,
+  };
 }

@@ -90,13 +90,14 @@ export class ScriptHost {
       const state = this.#proc.core.peek(counter);
       return state === null ? null : latestValue(valueIn(state), now);
     };
+    const policyOf: NodeService['policyOf'] = () => null;
     const run: Interpreter['run'] = (round, thread, done) => {
       const takes = this.#random.next() * (this.#happens('stalls') ? MAX_STALL_MS : MAX_ROUND_MS);
       this.#after(takes, () => done(this.#run(round, thread)));
     };
     const options = {
       execute: execute as Execute,
-      service: Object.defineProperty({ peek }, 'now', { get: () => host.time }) as NodeService,
+      service: Object.defineProperty({ peek, policyOf }, 'now', { get: () => host.time }) as NodeService,
       interpreter: { run } as Interpreter,
       metrics: new ScriptMetrics(),
       onError(error: unknown) {

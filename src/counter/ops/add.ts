@@ -55,6 +55,20 @@ export function int64Add(amount: bigint, times = 1): Add {
   };
 }
 
+/** An addition without bounds, which a sum becomes under a policy. */
+export function plainAdd(amount: bigint): Add {
+  return {
+    type: 'add',
+    expiry: null,
+    only: NONE,
+    saturates: false,
+    amount,
+    min: null,
+    max: null,
+    limits: NONE,
+  };
+}
+
 export const add: Kind<Add> = {
   code: 0,
   right: 'add',

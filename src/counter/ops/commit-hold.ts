@@ -28,7 +28,8 @@ export const commitHold: EntryKind<CommitHold> = {
   right: 'add',
   isWrite: () => true,
   bounds: () => null,
-  underPolicy: () => 'allowed',
+  // It could exceed its hold, and refund any amount.
+  underPolicy: ({ amount }) => (amount !== null && amount < 0n ? 'needs assign' : 'allowed'),
   identity: (operation) => operation,
   mayCreateEntry: true,
   ignoresMaxKeys: false,

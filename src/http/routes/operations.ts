@@ -6,6 +6,7 @@ import { boundsAt } from '../../counter/bounds.ts';
 import { applyOperation, type Operation } from '../../counter/operation.ts';
 import type { Add } from '../../counter/ops/add.ts';
 import type { SetValue } from '../../counter/ops/set.ts';
+import type { Resolved } from '../../counter/policy.ts';
 import type { Comparison } from '../../counter/value.ts';
 import { LATEST_VERSION } from '../../counter/version.ts';
 import { invalid } from '../errors.ts';
@@ -52,7 +53,17 @@ export function onlyReply([reply]: readonly AppliedReply[]): AppliedReply {
 }
 
 /** The response to a plain increment. */
-export function sumResponse(name: string, { self }: NodeInfo, result: Result<'sum'>): HttpResponse {
+export function sumResponse(name: string, node: NodeInfo, result: Result<'sum'>): HttpResponse {
+  const { self } = node;
+  // Under a policy, the sum has become an addition.
+  if (result.type === 'applied')
+    return writeResponse(
+      name,
+      node,
+      (onlyReply(result.replies) as Applied).resolved as Add & Resolved,
+      result,
+      addResponse,
+    );
   if (result.type === 'counted') return countedResponse(name, self, result.value, result.vote);
   return result.type === 'recorded' ? recordedResponse(name, self) : failureResponse(self, result);
 }

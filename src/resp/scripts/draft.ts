@@ -80,7 +80,7 @@ export class Draft {
   }
 
   #check(action: CounterAction, command: string): string | Halt | null {
-    const { counter, mayRead, mayWrite } = this.#round;
+    const { counter, mayRead, mayWrite, hasPolicy } = this.#round;
     if (action.type === 'operation') {
       if (action.operation.key !== undefined) return { reason: 'IDMP is not supported in scripts' };
       if (!isSupported(action.operation)) return { reason: `${command} is not supported in scripts` };
@@ -91,6 +91,10 @@ export class Draft {
       return { reason: `a script may access only one key; ${keys}` };
     }
     const isAllowed = rightOf(action) === 'read' ? mayRead : mayWrite;
-    return isAllowed ? null : error('ERR ACL failure in script: No permissions to access a key');
+    if (!isAllowed) return error('ERR ACL failure in script: No permissions to access a key');
+    const conflicts = hasPolicy && (rightOf(action) !== 'read' || action.conflictsWithPolicy !== undefined);
+    return conflicts
+      ? { reason: `${quote(counter)} has a policy, which rules out ${command} in scripts` }
+      : null;
   }
 }

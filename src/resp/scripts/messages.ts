@@ -51,8 +51,8 @@ export class RequestWriter {
       this.#script(to, request);
       return;
     }
-    const { counter, value, time, mayRead, mayWrite, jobs } = request;
-    to.push(true, counter, time, mayRead, mayWrite);
+    const { counter, value, time, mayRead, mayWrite, hasPolicy, jobs } = request;
+    to.push(true, counter, time, mayRead, mayWrite, hasPolicy);
     writeValue(to, value);
     to.push(jobs.length);
     for (const { caller, steps } of jobs) {
@@ -92,6 +92,7 @@ export class RequestReader {
       time: from.next(),
       mayRead: from.next(),
       mayWrite: from.next(),
+      hasPolicy: from.next(),
       value: readValue(from),
       jobs: from.list(() => ({ caller: from.next<number>(), steps: from.list(() => this.#step(from)) })),
     };

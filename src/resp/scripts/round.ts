@@ -43,6 +43,8 @@ export interface Round {
   /** The token's permissions for the counter. All jobs of a round have the same token. */
   readonly mayRead: boolean;
   readonly mayWrite: boolean;
+  /** A write would bypass the policy's limits, so it stops its script. */
+  readonly hasPolicy: boolean;
   readonly jobs: readonly Job[];
 }
 

@@ -248,6 +248,7 @@ export class ScriptRunner {
       time: basis.time,
       mayRead: counter === null || client.may('read', counter),
       mayWrite: counter === null || client.may('add', counter),
+      hasPolicy: counter !== null && this.#options.service.policyOf(counter) !== null,
       jobs: tasks.map(({ caller, steps }) => ({ caller: caller.id, steps })),
     };
     this.#options.metrics.rounds[thread] += 1;

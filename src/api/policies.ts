@@ -1,0 +1,159 @@
+/**
+ * Puts writes under their counters' policies (docs/policies.md). Every protocol's writes pass through here. The bounds are
+ * resolved later, when a batch is sealed, because they depend on the counter's assignment.
+ */
+import { type Bounds, hasHistory } from '../counter/bounds.ts';
+import { type AnyOperation, type BatchedOperation, boundsIn, policyRuleOf } from '../counter/operation.ts';
+import { plainAdd } from '../counter/ops/add.ts';
+import type { Policy } from '../counter/policy.ts';
+import { isTooLarge } from '../counter/value.ts';
+import { V1_1 } from '../counter/version.ts';
+import { MAX_OPERATION_DIGITS } from '../limits.ts';
+import type { Log } from '../observe/log.ts';
+import { throttled } from '../observe/throttle.ts';
+import { auditWrites } from './audit.ts';
+import { isWrite } from './creations.ts';
+import type {
+  AppliedReply,
+  Decided,
+  Execute,
+  PartResult,
+  Principal,
+  Result,
+  Unavailable,
+  WriteRequest,
+} from './execute.ts';
+import { quote } from './quote.ts';
+import { unavailable } from './reasons.ts';
+import type { NodeService } from './service.ts';
+
+type Policies = Pick<NodeService, 'policyOf'>;
+type Governed = Exclude<WriteRequest, { readonly type: 'sum' }>;
+
+const NOT_UPGRADED = unavailable(
+  'policies, plans, history and warn require every node to run version 1.1 or later; this request changed nothing',
+);
+const JUST_LOADED = unavailable("the counter's policy was loaded while this request was waiting; retry");
+const PLAN_ADVICE = "Add the plan to this node's policy file, or assign another one with `quorate plan set`.";
+
+/** Wraps `execute` in the policies of `node`. A write without one passes through as it is. */
+export function withPolicies(
+  execute: Execute,
+  node: Pick<NodeService, 'policyOf' | 'clusterVersion'>,
+  log: Log = () => {},
+): Execute {
+  const throttledLog = throttled(log, { by: ['policy'] });
+  return (request, done, principal) => {
+    if (!isWrite(request)) return execute(request, done);
+    const write = governed(request, node);
+    if (node.clusterVersion < V1_1 && needsUpgrade(write ?? request)) return done(NOT_UPGRADED);
+    if (write === null) return execute(request, done);
+    const rejection = rejectionOf(request, node, principal);
+    if (rejection !== null) return done(rejection);
+    execute(write, (result) => {
+      if (write.type === 'operations') auditWrites(log, write, result, principal);
+      (done as (result: Result) => void)(unknownPlanIn(write, result, throttledLog) ?? result);
+    });
+  };
+}
+
+/** `request` as its counters' policies rewrite it, or null if it involves neither a policy nor an assignment. */
+export function governed(request: WriteRequest, node: Policies): Governed | null {
+  if (request.type === 'all or nothing') {
+    if (request.parts.every(({ name }) => node.policyOf(name) === null)) return null;
+    const parts = request.parts.map((part) => ({ ...part, policy: node.policyOf(part.name) ?? undefined }));
+    return { ...request, parts };
+  }
+  const { counter } = request;
+  const policy = node.policyOf(counter);
+  if (policy === null)
+    return request.type === 'operations' && request.operations.some(isAssign) ? request : null;
+  const operations = request.type === 'sum' ? [plainAdd(request.amount)] : request.operations;
+  return { type: 'operations', counter, operations: operations.map((one) => underPolicy(one, policy)) };
+}
+
+function isAssign({ type }: AnyOperation): boolean {
+  return type === 'assign';
+}
+
+function underPolicy(operation: BatchedOperation, policy: Policy): BatchedOperation {
+  // V8 is much slower at adding a property after a spread than before it.
+  if (boundsIn(operation) !== null) return { policy, ...operation };
+  return operation.type === 'set' ? { ...operation, expiry: policy.expiry } : operation;
+}
+
+function needsUpgrade(request: WriteRequest): boolean {
+  if (request.type === 'sum') return false;
+  if (request.type === 'all or nothing')
+    return request.parts.some((part) => part.policy !== undefined || hasNewBounds(part));
+  return request.operations.some(
+    (one) => one.policy !== undefined || isAssign(one) || hasNewBounds(boundsIn(one)),
+  );
+}
+
+function hasNewBounds(bounds: Bounds | null): boolean {
+  return bounds !== null && (bounds.warn !== undefined || bounds.limits.some(hasHistory));
+}
+
+function rejectionOf(request: WriteRequest, node: Policies, principal?: Principal): Unavailable | null {
+  if (request.type === 'sum') {
+    const what = `amounts of more than ${MAX_OPERATION_DIGITS} digits`;
+    return isTooLarge(request.amount) ? policyConflict(request.counter, what) : null;
+  }
+  let rejection: Unavailable | null = null;
+  if (request.type === 'all or nothing') {
+    for (const { name, amount, expiry } of request.parts)
+      rejection ??= policyRejection(name, { ...plainAdd(amount), expiry }, node, principal);
+    return rejection;
+  }
+  for (const operation of request.operations) {
+    // A limit would admit or reject merged increments as a whole.
+    if (operation.type === 'add' && (operation.times ?? 1) > 1) return JUST_LOADED;
+    rejection ??= policyRejection(request.counter, operation, node, principal);
+  }
+  return rejection;
+}
+
+/** Why the policy of `counter` doesn't admit `operation` from `principal`, or null if it does or there is none. */
+export function policyRejection(
+  counter: string,
+  operation: AnyOperation,
+  node: Policies,
+  principal?: Principal,
+): Unavailable | null {
+  const rule = policyRuleOf(operation);
+  if (rule === 'allowed' || (node.policyOf(counter) === null && !isAssign(operation))) return null;
+  if (rule === 'conflict') return policyConflict(counter, 'window, TTL changes and scripts that write');
+  if (principal === undefined || principal.may('assign', counter)) return null;
+  const what = isAssign(operation) ? 'change the plan of' : 'lower or reset the usage of';
+  const reason = `the token ${quote(principal.name)} needs the assign permission to ${what} ${quote(counter)}`;
+  return { type: 'unavailable', reason, policyError: 'forbidden' };
+}
+
+/** `what` is a noun phrase. */
+export function policyConflict(counter: string, what: string): Unavailable {
+  const reason = `${quote(counter)} has a policy, which rules out ${what}; this request changed nothing`;
+  return { type: 'unavailable', reason, policyError: 'policy-conflict' };
+}
+
+export function planUnknown(counter: string): Unavailable {
+  const reason = `the plan assigned to ${quote(counter)} is not in this node's policy file, or no longer combines with its overrides`;
+  return { type: 'unavailable', reason, policyError: 'plan-unknown' };
+}
+
+/** Logs an unknown plan, and returns the error for it unless the request is a transaction with other results. */
+function unknownPlanIn(request: Governed, result: Result, log: Log): Unavailable | null {
+  if (result.type !== 'applied' && result.type !== 'none') return null;
+  const replies: readonly (AppliedReply | PartResult)[] =
+    result.type === 'none' ? [result.cause] : result.replies;
+  const first = replies.find(hasUnknownPlan);
+  if (first === undefined) return null;
+  const counter = request.type === 'operations' ? request.counter : (first as PartResult).part.name;
+  const { policy, name: plan } = first.resolved?.plan ?? {};
+  log('error', 'plan unknown', { counter, policy, plan, advice: PLAN_ADVICE });
+  return replies.every(hasUnknownPlan) ? planUnknown(counter) : null;
+}
+
+function hasUnknownPlan(reply: AppliedReply | PartResult): reply is Decided {
+  return 'result' in reply && reply.result.type === 'plan unknown';
+}

@@ -1,0 +1,41 @@
+/** What the policies have decided on this node since it started. */
+import { MAX_PLAN_METRICS } from '../limits.ts';
+import type { Decided } from './execute.ts';
+
+/** `over-limit` is a write that only `soft` or `shadow` mode let through. It is not also `admitted`. */
+export type Decisions = Record<'admitted' | 'rejected' | 'over-limit', number>;
+
+export class PolicyMetrics {
+  /** By policy, and then by plan. Counters without a plan have the empty name. */
+  readonly decisions = new Map<string, Map<string, Decisions>>();
+  /** The thresholds that were crossed, by policy. Counters without one have the empty name. */
+  readonly thresholds = new Map<string, number>();
+  #plans = 0;
+
+  countDecision({ result, resolved }: Decided): void {
+    // In shadow mode, a request with its own limits says nothing about those of the policy.
+    if (resolved === undefined || resolved.limits !== resolved.plan.bounds.limits) return;
+    const isRejected = result.type === 'out of bounds' || result.type === 'no plan';
+    if (!isRejected && result.type !== 'counted') return;
+    const outcome = isRejected ? 'rejected' : result.notices?.isOverLimit ? 'over-limit' : 'admitted';
+    const { policy, name } = resolved.plan;
+    (this.decisions.get(policy)?.get(name ?? '') ?? this.#add(policy, name ?? ''))[outcome] += 1;
+  }
+
+  countThreshold(policy: string): void {
+    this.thresholds.set(policy, (this.thresholds.get(policy) ?? 0) + 1);
+  }
+
+  #add(policy: string, plan: string): Decisions {
+    // Only reloads with ever new names get here. To Prometheus, starting over looks like a restart.
+    if (this.#plans === MAX_PLAN_METRICS) {
+      this.decisions.clear();
+      this.thresholds.clear();
+      this.#plans = 0;
+    }
+    const counts = { admitted: 0, rejected: 0, 'over-limit': 0 };
+    this.decisions.set(policy, (this.decisions.get(policy) ?? new Map()).set(plan, counts));
+    this.#plans += 1;
+    return counts;
+  }
+}
