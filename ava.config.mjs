@@ -25,7 +25,7 @@ const EXTENDED = [
   'spec/net/sockets.test.ts',
   'spec/observe/{log,timing,ulimit}.test.ts',
   'spec/resp/{clients,limiters}/*.test.ts',
-  'spec/resp/{keyspace,limits,manual}.test.ts',
+  'spec/resp/{keyspace,limits,manual,policies}.test.ts',
   'spec/resp/scripts/{cache,failover}.test.ts',
   'spec/search/*.test.ts',
   'spec/server/server.test.ts',

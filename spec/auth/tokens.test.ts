@@ -109,3 +109,20 @@ test('a connected client gets new permissions immediately, and loses them when i
   t.false(other?.may('read', 'a'));
   t.is(tokens.authenticate('other', null), null);
 });
+
+test('failed authentication is throttled, and names the token without revealing a secret', (t) => {
+  const lines: string[] = [];
+  const tokens = new Tokens((_level, _event, fields) => lines.push(`${fields?.token}: ${fields?.reason}`));
+  for (const name of ['old', 'new'])
+    tokens.replace(parseTokens(JSON.stringify([{ name, sha256: hashOf(`${name} secret`) }])));
+  const attempts = [
+    ['old secret', null],
+    ['guess', 'new'],
+    ['another guess', 'new'],
+    ['new', 'new secret'],
+    ['', null],
+  ] as const;
+  for (const [secret, name] of attempts)
+    tokens.reportFailure({ protocol: 'http', from: '::1', secret, name });
+  t.deepEqual(lines, ['old: revoked token', 'new: unknown token', 'null: unknown token', 'null: no token']);
+});

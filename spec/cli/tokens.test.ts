@@ -16,7 +16,7 @@ async function fileOf(t: ExecutionContext) {
 
 test('tokens can be created, listed and revoked', async (t) => {
   const { directory, file, tokens } = await fileOf(t);
-  const quotas = ['--new-counters', '10', '--new-keys', '500'];
+  const quotas = ['--new-counters', '10', '--new-keys', '500', '--assign', 'api:'];
   const made = await tokens('add', 'shop', '--read', 'shop/', '--read', 'stock', '--add', 'shop/', ...quotas);
   t.is(made.code, 0, made.errors);
   // Scripts can use stdout as is.
@@ -27,6 +27,7 @@ test('tokens can be created, listed and revoked', async (t) => {
       sha256: hashOf(made.output.trim()),
       read: ['shop/', 'stock'],
       add: ['shop/'],
+      assign: ['api:'],
       admin: false,
       newCounters: 10,
       newKeys: 500,
@@ -39,7 +40,7 @@ test('tokens can be created, listed and revoked', async (t) => {
   const { output } = await tokens('list');
   t.regex(
     output,
-    /^NAME +READ +WRITE +ADMIN\nshop +shop\/ stock +shop\/ +no\nops +everything +everything +yes\n$/,
+    /^NAME +READ +WRITE +ASSIGN +ADMIN\nshop +shop\/ stock +shop\/ +api: +no\nops +everything +everything +everything +yes\n$/,
   );
   t.regex(
     (await tokens('remove', 'shop ')).errors,

@@ -136,7 +136,7 @@ test('clients that are not browsers may use any host name', async (t) => {
 
 test('with tokens enabled, a browser gets 401 under any host name', async (t) => {
   const { port } = await serve(t, {
-    authenticator: new Authenticator({ anonymous: null, authenticate: () => null }),
+    authenticator: new Authenticator({ anonymous: null, reportFailure() {}, authenticate: () => null }),
   });
   t.is(await resultOf(port, 'GET /status', { ...CHROME, Host: 'counters.example' }), 401);
 });

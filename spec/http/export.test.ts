@@ -48,7 +48,11 @@ test('an export stops and releases its snapshot when the client disconnects, or 
 
 test('an export stops when its token is revoked', async (t) => {
   const client = new Client('backup', { read: [''], add: [], admin: false });
-  const authenticator = new Authenticator({ anonymous: client, authenticate: () => null });
+  const authenticator = new Authenticator({
+    anonymous: client,
+    reportFailure() {},
+    authenticate: () => null,
+  });
   function* records() {
     client.permissions = null;
     for (let at = 0; at < 3 * EXPORTED_PER_TURN; at += 1) yield APPLES;

@@ -25,12 +25,12 @@ export class RedisCluster {
     this.#balancers = balancers;
   }
 
-  static async start(): Promise<RedisCluster> {
+  static async start(extraFlags: readonly string[] = [], token?: string): Promise<RedisCluster> {
     const directory = await createDirectory();
     const ports = await freePorts(9);
     const nodes = [0, 1, 2].map((index) => {
       const [http = 0, redisPort = 0, failoverPort = 0] = ports.slice(3 * index);
-      const flags = ['--redis', `127.0.0.1:${redisPort}`];
+      const flags = ['--redis', `127.0.0.1:${redisPort}`, ...extraFlags];
       return { process: new NodeProcess(String(index + 1), http, directory, flags), redisPort, failoverPort };
     });
     const balancers = nodes.map(({ failoverPort }, first) => {
@@ -45,7 +45,7 @@ export class RedisCluster {
     const processes = nodes.map(({ process }) => process);
     try {
       await Promise.all(processes.map((node) => node.start()));
-      await processes[0]?.request('POST', '/config', configOf(processes));
+      await processes[0]?.request('POST', '/config', configOf(processes), token);
       await Promise.all(processes.map((node) => node.ready()));
     } catch (error) {
       await cluster.dispose();

@@ -1,5 +1,6 @@
 /** The part of the audit trail that covers counters with a policy (docs/security.md, "Audit trail"). */
-import type { AnyOperation } from '../counter/operation.ts';
+import { type AnyOperation, boundsIn, isEntryOperation, kindOf, policyRuleOf } from '../counter/operation.ts';
+import { NO_ASSIGNMENT } from '../counter/policy.ts';
 import type { Log } from '../observe/log.ts';
 import type { CounterWrite, Principal, Result } from './execute.ts';
 
@@ -12,7 +13,13 @@ export function auditWrites(
 ): void {
   for (let at = 0; at < operations.length; at += 1) {
     const operation = operations[at] as AnyOperation;
-    if (operation.type !== 'assign' && operation.type !== 'set' && operation.type !== 'delete') continue;
+    // Refunds need `assign` too, but there can be one for every request.
+    if (
+      policyRuleOf(operation) !== 'needs assign' ||
+      boundsIn(operation) !== null ||
+      isEntryOperation(operation)
+    )
+      continue;
     const reply = result.type === 'applied' ? result.replies[at] : undefined;
     const applied = reply?.type === 'applied' && reply.result.type === 'counted' ? reply : null;
     if (applied === null && result.type !== 'unknown') continue;
@@ -20,11 +27,13 @@ export function auditWrites(
     const outcome = applied === null ? 'unknown' : applied.isReplay ? 'replayed' : 'applied';
     const fields = { counter, token: tokenOf(principal), outcome };
     const previous = applied?.result.before?.toString();
-    if (operation.type === 'set')
-      log('info', 'counter set', { ...fields, value: `${operation.total}`, previous });
-    else if (operation.type === 'delete') log('info', 'counter deleted', { ...fields, previous });
-    else if (operation.assignment === '') log('info', 'plan cleared', fields);
-    else log('info', 'plan assigned', { ...fields, assignment: operation.assignment });
+    const { assigns, freesSpace } = kindOf(operation);
+    if (assigns !== null) {
+      const assignment = assigns.after(operation, NO_ASSIGNMENT);
+      if (assignment === NO_ASSIGNMENT) log('info', 'plan cleared', fields);
+      else log('info', 'plan assigned', { ...fields, assignment });
+    } else if (freesSpace) log('info', 'counter deleted', { ...fields, previous });
+    else log('info', 'counter set', { ...fields, previous, value: applied?.result.value.total.toString() });
   }
 }
 

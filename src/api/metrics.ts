@@ -7,13 +7,12 @@ import {
   isOptimistic,
   isWriteOperation,
 } from '../counter/operation.ts';
-import type { Threshold } from '../counter/result.ts';
 import { Histogram } from '../observe/prometheus.ts';
 import { Activity } from './activity.ts';
 import type { AppliedReply, Decided, Execute, Request, Result } from './execute.ts';
 import { History } from './history.ts';
 import { type Outcome, outcomeOf, outcomeOfReply } from './outcome.ts';
-import { PolicyMetrics } from './policy-metrics.ts';
+import { type OnThreshold, PolicyMetrics } from './policy-metrics.ts';
 import { lacksKey } from './reasons.ts';
 
 /** Only a sum can be `recorded`. */
@@ -102,9 +101,6 @@ export class Metrics {
     });
   }
 }
-
-/** Called once for each threshold that a write crosses. */
-export type OnThreshold = (counter: string, threshold: Threshold, reply: Decided) => void;
 
 /** Wraps `execute` to record the requests of one protocol in `metrics`. */
 export function metered(execute: Execute, metrics: ProtocolMetrics, onThreshold?: OnThreshold): Execute {

@@ -3,7 +3,15 @@
  * resolved later, when a batch is sealed, because they depend on the counter's assignment.
  */
 import { type Bounds, hasHistory } from '../counter/bounds.ts';
-import { type AnyOperation, type BatchedOperation, boundsIn, policyRuleOf } from '../counter/operation.ts';
+import {
+  type AnyOperation,
+  type BatchedOperation,
+  boundsIn,
+  isEntryOperation,
+  kindOf,
+  policyRuleOf,
+  rightFor,
+} from '../counter/operation.ts';
 import { plainAdd } from '../counter/ops/add.ts';
 import type { Policy } from '../counter/policy.ts';
 import { isTooLarge } from '../counter/value.ts';
@@ -72,14 +80,15 @@ export function governed(request: WriteRequest, node: Policies): Governed | null
   return { type: 'operations', counter, operations: operations.map((one) => underPolicy(one, policy)) };
 }
 
-function isAssign({ type }: AnyOperation): boolean {
-  return type === 'assign';
+function isAssign(operation: AnyOperation): boolean {
+  return rightFor(operation) === 'assign';
 }
 
 function underPolicy(operation: BatchedOperation, policy: Policy): BatchedOperation {
-  // V8 is much slower at adding a property after a spread than before it.
   if (boundsIn(operation) !== null) return { policy, ...operation };
-  return operation.type === 'set' ? { ...operation, expiry: policy.expiry } : operation;
+  return isEntryOperation(operation)
+    ? operation
+    : kindOf(operation).withPolicyExpiry(operation, policy.expiry);
 }
 
 function needsUpgrade(request: WriteRequest): boolean {
@@ -108,7 +117,7 @@ function rejectionOf(request: WriteRequest, node: Policies, principal?: Principa
   }
   for (const operation of request.operations) {
     // A limit would admit or reject merged increments as a whole.
-    if (operation.type === 'add' && (operation.times ?? 1) > 1) return JUST_LOADED;
+    if ((request.merged ?? 1) > 1 && boundsIn(operation) !== null) return JUST_LOADED;
     rejection ??= policyRejection(request.counter, operation, node, principal);
   }
   return rejection;

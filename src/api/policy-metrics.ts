@@ -1,6 +1,12 @@
 /** What the policies have decided on this node since it started. */
+
+import { partsOf } from '../counter/calendar.ts';
+import type { Threshold } from '../counter/result.ts';
 import { MAX_PLAN_METRICS } from '../limits.ts';
+import type { Log } from '../observe/log.ts';
+import { spanOf } from '../policy/bounds.ts';
 import type { Decided } from './execute.ts';
+import type { NodeService } from './service.ts';
 
 /** `over-limit` is a write that only `soft` or `shadow` mode let through. It is not also `admitted`. */
 export type Decisions = Record<'admitted' | 'rejected' | 'over-limit', number>;
@@ -36,6 +42,22 @@ export class PolicyMetrics {
     const counts = { admitted: 0, rejected: 0, 'over-limit': 0 };
     this.decisions.set(policy, (this.decisions.get(policy) ?? new Map()).set(plan, counts));
     this.#plans += 1;
+    // `increase` would miss the first threshold of a series that starts at 1.
+    this.thresholds.set(policy, this.thresholds.get(policy) ?? 0);
     return counts;
   }
+}
+
+/** Called once for each threshold that a write crosses. */
+export type OnThreshold = (counter: string, threshold: Threshold, reply: Decided) => void;
+
+/** Counts and logs thresholds. The log is not throttled, because each line may be a customer's only notice. */
+export function thresholdReporter(service: NodeService, metrics: PolicyMetrics, log: Log): OnThreshold {
+  return (counter, { window, percent }, { resolved }) => {
+    // A commit has the bounds of its hold, so nothing was resolved for it.
+    const policy = resolved?.plan.policy ?? service.policyOf(counter)?.name;
+    metrics.countThreshold(policy ?? '');
+    const period = typeof window === 'number' ? spanOf(window) : partsOf(window).unit;
+    log('info', 'threshold crossed', { counter, policy, plan: resolved?.plan.name, period, percent });
+  };
 }

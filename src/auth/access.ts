@@ -129,14 +129,29 @@ function operationsIn(request: Request): number {
   return request.type === 'all or nothing' ? request.parts.length : 1;
 }
 
+export interface FailedAuthentication {
+  readonly protocol: 'http' | 'redis';
+  /** The client's IP address. */
+  readonly from: string | undefined;
+  /** Empty if the client sent none. */
+  readonly secret: string;
+  readonly name: string | null;
+}
+
 export interface Access {
   /** The client for requests without a token. Null if a token is required. */
   readonly anonymous: Client | null;
   /** Null if the secret is unknown, or belongs to a token with another name. A null `name` matches any token. */
   authenticate(secret: string, name: string | null): Client | null;
+  /** Adds a rejected request to the audit trail. */
+  reportFailure(attempt: FailedAuthentication): void;
 }
 
 const anonymous = new Client('', { read: [], add: [], admin: true });
 
 /** Access control for a node without tokens: everything is allowed. */
-export const NO_TOKENS: Access = { anonymous, authenticate: (_, name) => (name === null ? anonymous : null) };
+export const NO_TOKENS: Access = {
+  anonymous,
+  authenticate: (_, name) => (name === null ? anonymous : null),
+  reportFailure() {},
+};

@@ -4,6 +4,7 @@ import { readFile, stat } from 'node:fs/promises';
 import * as z from 'zod';
 import { quote } from '../api/quote.ts';
 import {
+  MAX_LOGGED_AUTH_FAILURES,
   MAX_NAME_BYTES,
   MAX_PREFIXES,
   MAX_TOKENS,
@@ -13,7 +14,8 @@ import {
 import { FileReloader } from '../net/file-reloader.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
-import { type Access, Client } from './access.ts';
+import { throttled } from '../observe/throttle.ts';
+import { type Access, Client, type FailedAuthentication } from './access.ts';
 
 /**
  * The prefix that matches all names. The file may not use an empty prefix, which usually comes from an unset
@@ -110,10 +112,36 @@ export class Tokens implements Access {
   readonly anonymous = null;
   /** Keyed by the hash of the secret. Lookup timing reveals no secret, because a client cannot choose the hash. */
   #clients: ReadonlyMap<string, Client> = new Map();
+  /** The names of the last MAX_TOKENS tokens that were removed while this node was running, by hash. */
+  readonly #revoked = new Map<string, string>();
+  #names: ReadonlySet<string | null> = new Set();
+  readonly #log: Log;
+
+  constructor(log: Log = () => {}) {
+    this.#log = throttled(log, {
+      by: ['protocol', 'from', 'token', 'reason'],
+      maxKinds: MAX_LOGGED_AUTH_FAILURES,
+    });
+  }
 
   authenticate(secret: string, name: string | null): Client | null {
     const client = this.#clients.get(hashOf(secret));
     return client === undefined || (name !== null && name !== client.name) ? null : client;
+  }
+
+  reportFailure({ protocol, from, secret, name }: FailedAuthentication): void {
+    const hash = hashOf(secret);
+    const [valid, revoked] = [this.#clients.get(hash)?.name, this.#revoked.get(hash)];
+    // An unknown user name may be a secret in the wrong place.
+    const token = valid ?? revoked ?? (this.#names.has(name) ? name : null);
+    const reason = valid
+      ? 'wrong user name'
+      : revoked
+        ? 'revoked token'
+        : secret
+          ? 'unknown token'
+          : 'no token';
+    this.#log('warn', 'authentication failed', { protocol, from, token, reason });
   }
 
   /** The new permissions apply immediately, including to connected clients. */
@@ -132,7 +160,13 @@ export class Tokens implements Access {
       return [sha256, known] as const;
     });
     this.#clients = new Map(clients);
-    for (const [hash, client] of previous) if (this.#clients.get(hash) !== client) client.permissions = null;
+    this.#names = new Set(tokens.map(({ name }) => name));
+    for (const [hash, client] of previous) {
+      if (this.#clients.get(hash) === client) continue;
+      client.permissions = null;
+      this.#revoked.set(hash, client.name);
+    }
+    for (const hash of this.#revoked.keys()) if (this.#revoked.size > MAX_TOKENS) this.#revoked.delete(hash);
   }
 }
 
@@ -144,7 +178,7 @@ const ADVICE = 'The previous tokens remain valid. Fix the file, and the node rel
 
 /** Keeps `tokens` in sync with the tokens file. An invalid file is logged once and changes nothing. */
 export class TokenReloader extends FileReloader<string> {
-  readonly tokens = new Tokens();
+  readonly tokens: Tokens;
   readonly #file: string;
   readonly #log: Log;
 
@@ -152,6 +186,7 @@ export class TokenReloader extends FileReloader<string> {
     super(text);
     this.#file = file;
     this.#log = log;
+    this.tokens = new Tokens(log);
     this.tokens.replace(parsed(text, file));
   }
 

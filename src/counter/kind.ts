@@ -50,6 +50,8 @@ export interface Kind<O extends { readonly type: string }> extends AnyKind<O> {
   whenBlocked(operation: O): 'rejects' | 'saturates' | null;
   /** What a script commits in place of the operation if it succeeds. With null, scripts reject the operation. */
   inScript(operation: O): ScriptEffect | null;
+  /** The operation with its policy's `expiry`, if it has an expiry apart from bounds. Otherwise the operation itself. */
+  withPolicyExpiry(operation: O, expiry: Expiry): O;
   /** Whether a success deletes the counter. A node with a full disk then admits the operation even with a new key. */
   readonly freesSpace: boolean;
   /** Null unless the operation was computed from a guess of the value, so that its origin retries it after a rejection. */

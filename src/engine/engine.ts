@@ -81,6 +81,7 @@ interface EngineOptions extends Pick<GroupCommitOptions, 'store' | 'delay' | 'fl
   readonly schedule: Schedule;
   readonly protocols: Protocols;
   readonly tracing?: EngineTracer | undefined;
+  readonly droppedPeriods?: ((counter: string, count: number) => void) | undefined;
   readonly inputsPerTurn?: number;
   readonly maxEntries?: number | undefined;
   readonly maxRecentBytes?: number;
@@ -150,6 +151,7 @@ export class Engine {
       environment,
       maxEntries: options.maxEntries ?? DEFAULT_MAX_ENTRIES,
       maxRecentBytes: options.maxRecentBytes,
+      droppedPeriods: options.droppedPeriods,
       lookedUp: (id, row) => this.tracing?.lookedUp(id, row),
       changed: (write) => {
         this.tracing?.entryChanged(write);

@@ -14,6 +14,7 @@ interface EntryRowsOptions {
   /** The number of rows from which this node, as a proposer, rejects new keys. */
   readonly maxEntries: number;
   readonly maxRecentBytes?: number | undefined;
+  readonly droppedPeriods?: ((counter: string, count: number) => void) | undefined;
   /** Called after each change, which the next flush must include. */
   readonly changed: (write: EntryWrite) => void;
   /** Called with the result of each `get`, for tracing. */
@@ -38,6 +39,10 @@ export class EntryRows implements StoredEntries {
     this.#options = options;
     this.maxRecentBytes = options.maxRecentBytes;
     this.highestStamp = options.store.highestStamp();
+  }
+
+  droppedPeriods(counter: string, count: number): void {
+    this.#options.droppedPeriods?.(counter, count);
   }
 
   get commitPoint(): VoteId | null {

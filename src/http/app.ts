@@ -8,7 +8,7 @@ import { NO_TOKENS } from '../auth/access.ts';
 import { REQUEST_TIMEOUT_MS } from '../limits.ts';
 import { OPEN } from '../net/security.ts';
 import { SnapshotAbortedError } from '../store/errors.ts';
-import { Authenticator } from './authenticator.ts';
+import { Authenticator, type Remote } from './authenticator.ts';
 import { allowOrigins, allowsHost, type BrowserOptions, guardAgainstPages } from './browsers.ts';
 import { dispatch, dispatchFast, failedRequest, headOf } from './dispatch.ts';
 import { isDisconnect, type OnError } from './errors.ts';
@@ -28,6 +28,7 @@ export interface AppOptions extends Api {
   readonly hosts?: readonly string[] | undefined;
   /** Collects client request metrics. */
   readonly metrics?: Metrics;
+  readonly log?: App['log'];
   /** When the node's TLS certificate chain expires. Null without TLS. */
   readonly certificateExpiry?: () => Date | null;
   /** Mounts the routes under `/peer/`. */
@@ -43,7 +44,7 @@ export interface AppOptions extends Api {
 export interface Handler {
   readonly serve: RequestListener;
   /** Never throws. */
-  readonly serveFast: (request: RawRequest<FastRoute>, done: Respond) => void;
+  readonly serveFast: (request: RawRequest<FastRoute>, done: Respond, socket?: Remote) => void;
   readonly tokenIn: Authenticator['tokenIn'];
   /** Whether browsers may use this Host header. */
   readonly allowsHost: (host: string) => boolean;
@@ -54,14 +55,24 @@ export function createHandler(options: AppOptions): Handler {
   const {
     authenticator = new Authenticator(NO_TOKENS),
     metrics = new Metrics(),
+    log = () => {},
     certificateExpiry = () => null,
     agent = OPEN.agent({ keepAlive: true }),
   } = options;
-  const app: App = { execute, service, authenticator, metrics, agent, certificateExpiry, document: DOCUMENT };
+  const app: App = {
+    execute,
+    service,
+    authenticator,
+    metrics,
+    log,
+    agent,
+    certificateExpiry,
+    document: DOCUMENT,
+  };
   const browsers = { service, origins, hosts, requiresToken: authenticator.requiresToken };
   return {
     serve: createKoa(app, browsers, options).callback(),
-    serveFast: (request, done) => dispatchFast(app, request, done, onError),
+    serveFast: (request, done, socket) => dispatchFast(app, request, done, onError, socket),
     tokenIn: (authorization) => authenticator.tokenIn(authorization),
     allowsHost: (host) => allowsHost(browsers, host),
   };
@@ -108,7 +119,7 @@ function createKoa(app: App, browsers: BrowserOptions, options: AppOptions): Koa
     const { method, path, headers } = ctx;
     const isPublic =
       path.startsWith('/peer/') || routesAt(path).some(({ permission }) => permission === 'public');
-    if (!isPublic) app.authenticator.clientOf(headers.authorization, isRead(method));
+    if (!isPublic) app.authenticator.clientOf(headers.authorization, isRead(method), ctx.req.socket);
     const matched: Router['stack'] = ctx.matched ?? [];
     const ofPeers = matched.flatMap((layer) => layer.methods);
     respond(ctx, unrouted(method, path, ofPeers));

@@ -1,8 +1,11 @@
 /** Authenticates requests by their Authorization header, and enforces the token's permissions. */
 
+import type { Socket } from 'node:net';
 import { quote } from '../api/quote.ts';
 import type { Access, Client } from '../auth/access.ts';
 import { HttpProblem, rejection } from './errors.ts';
+
+export type Remote = Pick<Socket, 'remoteAddress'>;
 
 interface Known {
   readonly client: Client;
@@ -29,16 +32,24 @@ export class Authenticator {
   }
 
   /** Throws an HttpProblem if authentication fails. `reads` is true for read-only requests. */
-  clientOf(authorization: string | undefined, reads: boolean): Client {
+  clientOf(authorization: string | undefined, reads: boolean, socket?: Remote): Client {
     const { anonymous } = this.#access;
     if (anonymous !== null) return anonymous;
     const known = this.#known(authorization ?? '');
-    if (known === null) throw unknown(!authorization);
+    if (known === null) {
+      this.reportFailure(authorization, socket);
+      throw unknown(!authorization);
+    }
     const { client, isBasic } = known;
     // Browsers attach Basic credentials automatically, even to requests forged by another site.
     if (isBasic && !reads)
       throw rejection('not-allowed', 'Basic authentication is read-only: send "Authorization: Bearer TOKEN"');
     return client;
+  }
+
+  reportFailure(authorization = '', socket?: Remote): void {
+    const { secret, name } = credentialsIn(authorization);
+    this.#access.reportFailure({ protocol: 'http', from: socket?.remoteAddress, secret, name });
   }
 
   /** The token's name, or null if the token is unknown or authentication is disabled. */
@@ -49,17 +60,21 @@ export class Authenticator {
   #known(authorization: string): Known | null {
     const cache = this.#cache.get(authorization);
     if (cache !== undefined && cache.client.permissions !== null) return cache;
-    const [, secret] = BEARER.exec(authorization) ?? [];
-    const [, encoded] = BASIC.exec(authorization) ?? [];
-    const [, name = null, password = null] =
-      /^([^:]*):(.*)$/s.exec(Buffer.from(encoded ?? '', 'base64').toString()) ?? [];
-    const client = this.#access.authenticate(secret ?? password ?? '', name === '' ? null : name);
+    const { secret, name, isBasic } = credentialsIn(authorization);
+    const client = this.#access.authenticate(secret, name);
     if (client === null) return null;
     if (this.#cache.size >= MAX_CACHED) this.#cache.clear();
-    const known = { client, isBasic: secret === undefined };
+    const known = { client, isBasic };
     this.#cache.set(authorization, known);
     return known;
   }
+}
+
+function credentialsIn(authorization: string) {
+  const [, secret] = BEARER.exec(authorization) ?? [];
+  const [, encoded] = BASIC.exec(authorization) ?? [];
+  const [, name, password] = /^([^:]*):(.*)$/s.exec(Buffer.from(encoded ?? '', 'base64').toString()) ?? [];
+  return { secret: secret ?? password ?? '', name: name || null, isBasic: secret === undefined };
 }
 
 function unknown(isMissing: boolean): HttpProblem {

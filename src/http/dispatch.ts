@@ -5,7 +5,7 @@ import type { Context } from 'koa';
 import { quote } from '../api/quote.ts';
 import { Client } from '../auth/access.ts';
 import { MAX_INCREMENT_BODY } from '../limits.ts';
-import { authorize } from './authenticator.ts';
+import { authorize, type Remote } from './authenticator.ts';
 import { cached } from './cache.ts';
 import { invalid, type OnError, outcomeOfError, rejection, responseTo } from './errors.ts';
 import { digitsOf, isJson, parseObject, writeFormat } from './json.ts';
@@ -25,13 +25,24 @@ export function authorizationOf(route: Route | undefined, headers: IncomingHttpH
 /** The client of a public route. */
 const NOBODY = new Client('nobody', { read: [], add: [], admin: false });
 
-function authenticate({ authenticator }: App, route: Route, headers: IncomingHttpHeaders): Client {
+function authenticate(
+  { authenticator }: App,
+  route: Route,
+  headers: IncomingHttpHeaders,
+  socket?: Remote,
+): Client {
   if (route.permission === 'public') return NOBODY;
   const authorization = authorizationOf(route, headers);
   // A gateway would pass on a 401 as a request for the end user's password.
-  if (route.isForwarded && authenticator.requiresToken && authenticator.tokenIn(authorization ?? '') === null)
+  if (
+    route.isForwarded &&
+    authenticator.requiresToken &&
+    authenticator.tokenIn(authorization ?? '') === null
+  ) {
+    authenticator.reportFailure(authorization, socket);
     throw rejection('not-allowed', 'the gateway must send a valid token in the Quorate-Token header');
-  const client = authenticator.clientOf(authorization, !isWrite(route));
+  }
+  const client = authenticator.clientOf(authorization, !isWrite(route), socket);
   if (route.permission === 'admin' && !client.may('admin', ''))
     throw rejection('not-allowed', `this requires an admin token, which ${quote(client.name)} is not`);
   return client;
@@ -88,11 +99,17 @@ export function defaultFormOf({ route, body }: RawRequest): Form {
 }
 
 /** Serves a request of the fast path. Never throws. */
-export function dispatchFast(app: App, raw: RawRequest<FastRoute>, done: Respond, onError: OnError): void {
+export function dispatchFast(
+  app: App,
+  raw: RawRequest<FastRoute>,
+  done: Respond,
+  onError: OnError,
+  socket?: Remote,
+): void {
   const { route, query } = raw;
   const { headers } = raw.fields;
   try {
-    serve(app, authenticate(app, route, headers), raw, done);
+    serve(app, authenticate(app, route, headers, socket), raw, done);
   } catch (error) {
     done(failedRequest(error, { route, method: route.method, path: route.path, query, headers }, onError));
   }
@@ -113,7 +130,7 @@ export async function dispatch(
   const query = route.isForwarded ? '' : targetOf(ctx.url).query;
   const fields = { headers, valuesOf: (name: string) => req.headersDistinct[name] ?? [] };
   if (route.form !== undefined) defaultTo(ctx, route.form);
-  const client = authenticate(app, route, headers);
+  const client = authenticate(app, route, headers, req.socket);
   if (route.method !== 'GET') {
     rejectRepeatedKeys(fields);
     rejectPreconditions(headers);
@@ -123,7 +140,7 @@ export async function dispatch(
     if (route.maxBody === undefined) return route.handle(call, ctx, NO_BODY);
     const body = await readBody(ctx, route.maxBody(call.args), bodyTimeoutMs);
     // The token may have been revoked while the body was arriving. A handler that authorizes notices that itself.
-    if (route.scope !== 'handler') authenticate(app, route, headers);
+    if (route.scope !== 'handler') authenticate(app, route, headers, req.socket);
     return route.handle(call, ctx, body);
   }
   const raw = { route, segments, query, fields, body: '' };
@@ -133,7 +150,7 @@ export async function dispatch(
     raw.body = (await readBody(ctx, MAX_INCREMENT_BODY, bodyTimeoutMs)).toString('latin1');
     defaultTo(ctx, defaultFormOf(raw));
   }
-  return new Promise((done) => serve(app, authenticate(app, route, headers), raw, done));
+  return new Promise((done) => serve(app, authenticate(app, route, headers, req.socket), raw, done));
 }
 
 const PRECONDITIONS = ['if-match', 'if-none-match', 'if-unmodified-since'];

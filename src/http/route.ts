@@ -7,6 +7,7 @@ import type { Context } from 'koa';
 import type { Metrics } from '../api/metrics.ts';
 import type { Api } from '../api/service.ts';
 import type { Client } from '../auth/access.ts';
+import type { Log } from '../observe/log.ts';
 import type { Authenticator } from './authenticator.ts';
 import type { JsonObject } from './json.ts';
 import type { Arguments, Ignores, Parameter } from './query.ts';
@@ -87,6 +88,8 @@ export type Lane = 'increment' | 'operation' | 'local read' | 'consistent read' 
 export interface App extends Api {
   readonly authenticator: Authenticator;
   readonly metrics: Metrics;
+  /** Receives the audit trail of imports and membership changes. */
+  readonly log: Log;
   /** The HTTP agent for requests to other nodes. */
   readonly agent: Agent;
   /** When the node's TLS certificate chain expires. Null without TLS. */

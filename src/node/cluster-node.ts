@@ -22,6 +22,7 @@ import { Reachability, readinessOf, reportOf } from '../membership/report.ts';
 import { isHere, linkSettingsOf, locate } from '../membership/self-discovery.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
+import { throttled } from '../observe/throttle.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import type { ListenAddress, Settings } from '../settings.ts';
 import type { NodeStore } from '../store/store.ts';
@@ -36,6 +37,8 @@ const WRONG_CLOCK =
   'Windows and TTLs follow cluster time and are not affected. Correct this clock, for example with NTP. Stepping it is safe.';
 const NO_CLUSTER_TIME =
   'Operations on windows and TTLs will fail; plain counters still work. Synchronize the clocks with NTP, or start the nodes that are down.';
+
+const TOO_MANY_PERIODS = 'Lower `history`, or set the counter and change its zone or anchor less often.';
 
 export interface ClusterNodeOptions {
   readonly settings: Settings;
@@ -291,6 +294,7 @@ export class ClusterNode {
     const tracer = trace?.begin(self, membership.address, nodes, this.#instance.identity) ?? null;
     const tracing = tracer === null ? undefined : new TraceRecorder(tracer, self);
     this.#endTrace = () => tracer?.end();
+    const throttledLog = throttled(this.#options.log, { by: ['counter'] });
     this.#core = new Core({
       membership,
       store: tracing?.store(store) ?? store,
@@ -312,6 +316,8 @@ export class ClusterNode {
       isDiskFull: this.#options.isDiskFull,
       entered: (changed) => this.#entered(changed, false),
       left: () => this.#left(),
+      droppedPeriods: (counter, periods) =>
+        throttledLog('warn', 'closed periods dropped', { counter, periods, advice: TOO_MANY_PERIODS }),
       failed: (error) => {
         tracing?.failed(error);
         this.#fail(error);

@@ -52,6 +52,8 @@ export interface CoreOptions
   readonly entered?: (membership: Membership) => void;
   /** Called when this node has been removed from the cluster and is no longer needed. */
   readonly left?: () => void;
+  /** Called when this node proposes to drop closed periods, because a counter has too many. */
+  readonly droppedPeriods?: ((counter: string, count: number) => void) | undefined;
   /** Milliseconds after which an unreachable voter no longer holds up purging. */
   readonly absentVoterTimeout?: number;
   /** The number of stored entries from which this node, as a proposer, rejects new keys. */

@@ -3,6 +3,7 @@ import type { Agent } from 'node:http';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Metrics, metered } from '../api/metrics.ts';
+import { thresholdReporter } from '../api/policy-metrics.ts';
 import type { NodeService } from '../api/service.ts';
 import { type Access, NO_TOKENS } from '../auth/access.ts';
 import { TokenReloader } from '../auth/tokens.ts';
@@ -111,7 +112,7 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
       new Links({ ...linkOptions, id: store.identity, listener, gauges: gaugesOf(() => service) }),
   });
   credentials.peers = peersOf(service);
-  const servers = createServers({ ...parts, settings, service, access, metrics });
+  const servers = createServers({ ...parts, settings, service, access, metrics, log });
   await listen(servers, service, bound).catch(async (error: unknown) => {
     await servers.stop(0);
     await service.node.stop();
@@ -237,11 +238,14 @@ interface ServerParts {
   readonly security: Security;
   readonly scripts: ScriptCache;
   readonly metrics: Metrics;
+  readonly log: Log;
   readonly throttledLog: Log;
 }
 
 /** Creates the HTTP server and, if it is enabled, the Redis server. They share one connection limit. */
-function createServers({ settings, service, access, security, scripts, metrics, throttledLog }: ServerParts) {
+function createServers(parts: ServerParts) {
+  const { settings, service, access, security, scripts, metrics, log, throttledLog } = parts;
+  const onThreshold = thresholdReporter(service, metrics.policies, log);
   const onError = (error: unknown) => {
     const stack = error instanceof Error ? error.stack : undefined;
     throttledLog('error', 'unexpected error', { reason: explain(error), stack, advice: BUG_ADVICE });
@@ -250,7 +254,8 @@ function createServers({ settings, service, access, security, scripts, metrics, 
   const agent = security.agent({ keepAlive: true });
   const handler = createHandler({
     service,
-    execute: metered(service.execute, metrics.http),
+    execute: metered(service.execute, metrics.http, onThreshold),
+    log,
     authenticator: new Authenticator(access),
     origins: settings.allowOrigins,
     hosts: settings.allowHosts,
@@ -273,7 +278,7 @@ function createServers({ settings, service, access, security, scripts, metrics, 
       ? null
       : createRespServer({
           service,
-          execute: metered(service.execute, metrics.redis),
+          execute: metered(service.execute, metrics.redis, onThreshold),
           scripts,
           access,
           clients,

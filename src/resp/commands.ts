@@ -29,8 +29,15 @@ function plan(args: readonly string[], session: Session, context: CommandContext
   const command = commandNamed(name);
   if (command === undefined) throw unknownCommand(args);
   if (!command.checksOwnArity) checkCount(name, command.arity, args.length);
-  if (!isAuthenticated(session) && !command.isPublic)
+  if (!isAuthenticated(session) && !command.isPublic) {
+    context.access.reportFailure({
+      protocol: 'redis',
+      from: session.socket.remoteAddress,
+      secret: '',
+      name: null,
+    });
     throw new CommandError('NOAUTH Authentication required.');
+  }
   if (command.isHandshake?.(args)) checkConnectable(session, context);
   // Of these, only EXEC has actions, which it checks itself.
   if (!command.isQueued) return command.prepare(args, session, context);

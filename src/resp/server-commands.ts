@@ -74,8 +74,15 @@ export function isAuthenticated({ client }: Session): boolean {
 /** The password is a token's secret. Clients without a username send `default`. */
 function authenticate(session: Session, access: Access, user: string, password: string): void {
   const client = access.authenticate(password, user === 'default' ? null : user);
-  if (client === null)
+  if (client === null) {
+    access.reportFailure({
+      protocol: 'redis',
+      from: session.socket.remoteAddress,
+      secret: password,
+      name: user,
+    });
     throw new CommandError('WRONGPASS invalid username-password pair or user is disabled.');
+  }
   session.client = client;
 }
 

@@ -75,6 +75,7 @@ export function createRespServer(options: RespServerOptions): RespServer {
   /** AUTH fails if the token has reached its connection limit. */
   const accessOf = (socket: Socket): Access => ({
     anonymous: access.anonymous,
+    reportFailure: (attempt) => access.reportFailure(attempt),
     authenticate(secret, name) {
       const client = access.authenticate(secret, name);
       if (client === null || client === access.anonymous || clients.claim(socket, client.name)) return client;

@@ -74,6 +74,7 @@ export const add: Kind<Add> = {
   right: 'add',
   isWrite: () => true,
   bounds: (operation) => operation,
+  withPolicyExpiry: (operation) => operation,
   underPolicy: ({ amount, saturates, expiry }) =>
     unlessFixedTtl(expiry, amount < 0n || saturates ? 'needs assign' : 'allowed'),
   identity,

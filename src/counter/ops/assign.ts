@@ -14,6 +14,7 @@ export const assign: Kind<Assign> = {
   right: 'assign',
   isWrite: () => true,
   bounds: () => null,
+  withPolicyExpiry: (operation) => operation,
   underPolicy: () => 'needs assign',
   identity: (operation) => operation,
   whenBlocked: () => null,

@@ -16,6 +16,7 @@ export const remove: Kind<Delete> = {
   right: 'add',
   isWrite: () => true,
   bounds: () => null,
+  withPolicyExpiry: (operation) => operation,
   underPolicy: () => 'needs assign',
   identity: (operation) => operation,
   whenBlocked: ({ only = [] }) => (only.length > 0 ? 'rejects' : null),

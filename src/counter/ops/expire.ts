@@ -25,6 +25,7 @@ export const expire: Kind<Expire> = {
   right: 'add',
   isWrite: () => true,
   bounds: () => null,
+  withPolicyExpiry: (operation) => operation,
   underPolicy: () => 'conflict',
   identity: (operation) => operation,
   whenBlocked: ({ only }) => (only.length > 0 ? 'rejects' : null),

@@ -9,6 +9,7 @@ export const get: Kind<typeof GET> = {
   right: 'read',
   isWrite: () => false,
   bounds: () => null,
+  withPolicyExpiry: (operation) => operation,
   underPolicy: () => 'allowed',
   identity: (operation) => operation,
   whenBlocked: () => null,

@@ -74,6 +74,7 @@ export const ifUnchanged: Kind<IfUnchanged> = {
   right: 'add',
   isWrite: ({ writes }) => writes.length > 0,
   bounds: () => null,
+  withPolicyExpiry: (operation) => operation,
   underPolicy: ({ writes }) => (writes.length > 0 ? 'conflict' : 'allowed'),
   identity: (operation) => operation,
   // A conflict must reach the proposer, which reserves a vote for the retry.

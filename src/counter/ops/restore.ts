@@ -14,6 +14,7 @@ export const restore: Kind<Restore> = {
   right: 'admin',
   isWrite: () => true,
   bounds: () => null,
+  withPolicyExpiry: (operation) => operation,
   underPolicy: () => 'allowed',
   identity: (operation) => operation,
   whenBlocked: () => null,

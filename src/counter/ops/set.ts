@@ -29,6 +29,7 @@ export const set: Kind<SetValue> = {
   right: 'add',
   isWrite: () => true,
   bounds: () => null,
+  withPolicyExpiry: (operation, expiry) => ({ ...operation, expiry }),
   underPolicy: ({ expiry }) => unlessFixedTtl(expiry, 'needs assign'),
   identity: (operation) => ({ ...operation, expiry: { type: 'never' } }),
   whenBlocked: ({ only }) => (only.length > 0 ? 'rejects' : null),

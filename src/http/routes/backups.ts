@@ -3,6 +3,7 @@
 import { pipeline } from 'node:stream/promises';
 import type { Context } from 'koa';
 import * as z from 'zod';
+import { tokenOf } from '../../api/audit.ts';
 import {
   arrayOfAtMost,
   CounterRecord,
@@ -220,5 +221,18 @@ async function serveImport({ app, client }: Call, ctx: Context, body: Buffer): P
   const { service } = app;
   await importTurns(app).next(ctx.req.socket);
   const request = parseImport(body, service);
-  return versionProblem(request, service) ?? importRecords({ service, execute: client.limit(app) }, request);
+  const response =
+    versionProblem(request, service) ??
+    (await importRecords({ service, execute: client.limit(app) }, request));
+  const { counters = [], entries = [], overwrite } = request;
+  app.log('info', 'import requested', {
+    token: tokenOf(client),
+    counters: counters.length,
+    first: counters[0]?.name,
+    last: counters.at(-1)?.name,
+    entries: entries.length,
+    overwrite,
+    status: response.status,
+  });
+  return response;
 }

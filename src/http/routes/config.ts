@@ -1,6 +1,7 @@
 /** Reads and changes the cluster's membership. */
 
 import * as z from 'zod';
+import { tokenOf } from '../../api/audit.ts';
 import { quote } from '../../api/quote.ts';
 import type { ConfigRequest, ConfigResult } from '../../api/service.ts';
 import { parseNode } from '../../cluster/addresses.ts';
@@ -22,10 +23,14 @@ export const configRoutes: readonly Route[] = [
     permission: 'admin',
     maxBody: () => MAX_CONFIG_BODY,
     docs: nodeDocs.configure,
-    async handle({ app }, ctx, body) {
+    async handle({ app, client }, ctx, body) {
       const { authorization } = ctx.req.headers;
       const request = { ...parseConfig(body), ...(authorization === undefined ? {} : { authorization }) };
-      return configResponse(request.addresses, await app.service.configure(request));
+      const { addresses: nodes, forget } = request;
+      const result = await app.service.configure(request);
+      const outcome = result.type === 'configured' && !result.changed ? 'unchanged' : result.type;
+      app.log('info', 'membership change requested', { token: tokenOf(client), nodes, forget, outcome });
+      return configResponse(nodes, result);
     },
   },
   {

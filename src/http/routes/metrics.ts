@@ -17,6 +17,7 @@ export function metricsOf(service: NodeService, metrics: Metrics): readonly Metr
   return [
     ...requestMetrics(metrics),
     ...holdMetrics(metrics.http),
+    ...decisionMetrics(metrics),
     ...scriptMetrics(metrics.scripts),
     ...nodeMetrics(service, metrics),
     ...replicationMetrics(stats),
@@ -76,6 +77,25 @@ function holdMetrics({ holds, allOrNothing }: ProtocolMetrics): readonly Metric[
       'quorate_all_or_nothing_total',
       'Total number of all-or-nothing requests, by outcome.',
       byOutcome(allOrNothing),
+    ),
+  ];
+}
+
+function decisionMetrics({ policies: { decisions, thresholds } }: Metrics): readonly Metric[] {
+  return [
+    counter(
+      'quorate_policy_decisions_total',
+      'Total number of additions and holds that a policy decided, by plan and outcome.',
+      [...decisions].flatMap(([policy, plans]) =>
+        [...plans].flatMap(([plan, counts]) =>
+          Object.entries(counts).map(([outcome, count]) => [{ policy, plan, outcome }, count] as const),
+        ),
+      ),
+    ),
+    counter(
+      'quorate_thresholds_crossed_total',
+      'Total number of warning thresholds that writes have crossed, by policy.',
+      [...thresholds].map(([policy, count]) => [{ policy }, count] as const),
     ),
   ];
 }

@@ -44,7 +44,7 @@ import { CUT_OFF, LATE, rejectConnection } from './malformed.ts';
 
 export interface HttpConnectionsOptions {
   /** Never throws. */
-  readonly serveFast: (request: FastRequest, done: Respond) => void;
+  readonly serveFast: (request: FastRequest, done: Respond, socket: Socket) => void;
   /**
    * Called on the first request and whenever the token changes. Returning false leaves the request to
    * node:http.
@@ -347,10 +347,11 @@ class HttpConnection {
     this.#all.inFlight += 1;
     this.#isOver = request.isLast || this.#all.isStopping;
     if (this.#waiting.push(waiting) === 1) options.busy(this.#socket);
-    options.serveFast(request, (response) => {
+    const respond: Respond = (response) => {
       waiting.response = response;
       this.#flush();
-    });
+    };
+    options.serveFast(request, respond, this.#socket);
   }
 
   /** Writes the completed responses in order, stopping at the first one that is still pending. */
