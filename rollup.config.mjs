@@ -44,7 +44,7 @@ const workers = {
         packageFiles,
         lmdbAddon('..'),
         nodeResolve({ exportConditions: ['node'], preferBuiltins: true }),
-        commonjs({ include: '**/node_modules/crc-32/**' }),
+        commonjs({ include: '**/node_modules/{crc-32,yaml}/**' }),
       ],
       treeshake: { moduleSideEffects: (module) => module.includes('/node_modules/lmdb/') },
       onwarn,

@@ -40,6 +40,7 @@ export function diagnose(view: View): readonly [Finding, ...Finding[]] {
     ...brokenLinks(view),
     ...failingLookups(view),
     ...nodes.flatMap(nodeFindings),
+    differentPolicies(view),
     ...replaced(view),
   ].filter((finding) => finding !== null);
   if (first !== undefined) return [first, ...rest];
@@ -175,6 +176,20 @@ function failingLookups({ nodes }: View): Finding[] {
       `Check the DNS record, and the resolver on ${listOf(affected)}: ${errorOn(first)}.`,
     );
   });
+}
+
+function differentPolicies({ nodes }: View): Finding | null {
+  const digestOf = ({ status }: NodeView) => status && (status.policies ?? 'none');
+  const digests = [...new Set(nodes.map(digestOf))].filter((digest) => digest !== null);
+  if (digests.length < 2) return null;
+  const groups = digests.map(
+    (digest) => `${digest} on ${listOf(nodes.filter((node) => digestOf(node) === digest))}`,
+  );
+  return warning(
+    'The nodes have different policies',
+    "A request's limits depend on the node that receives it.",
+    `Give every node the same file, and check their logs for “policies not read”. The digests are ${groups.join('; ')}.`,
+  );
 }
 
 function nodeFindings(node: NodeView): (Finding | null)[] {

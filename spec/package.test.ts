@@ -44,6 +44,7 @@ test('the package contains only what users need', async (t) => {
     'challenge-skel',
     'dist',
     'docs',
+    'examples',
     'native',
     'node_modules',
     'package.json',
@@ -78,7 +79,7 @@ const APPLICATION = `
   const listeners = () => process.eventNames().map((name) => [String(name), process.listenerCount(name)]);
   const before = String(listeners());
   {
-    await using server = await startNode();
+    await using server = await startNode({ policies: 'examples/policies.yaml' });
     await new Quorate({ nodes: server.urls }).add('a', 5);
     const redis = connect(new URL(server.redisUrl).port, '127.0.0.1');
     redis.write(${JSON.stringify(command("EVAL return(redis.call('incr','a')) 1 a"))});

@@ -12,6 +12,8 @@ export interface Settings {
   readonly redis?: ListenAddress;
   /** The path of the token file. Without it, clients are not authenticated. */
   readonly tokens?: string;
+  /** The path of the policy file. */
+  readonly policies?: string;
   /** The origins of the web pages that may use counters. */
   readonly allowOrigins?: readonly string[];
   /** Host names that browsers may use over plain HTTP, in addition to private ones. */
@@ -130,6 +132,7 @@ export const settingOptions = (data?: string): readonly Option[] => [
   setting('--read-timeout <duration>', 'how long a consistent read waits for a majority')
     .default(5_000, '5s')
     .argParser(parseDuration),
+  policiesOption(),
   ...keyOptions(),
   ...securityOptions(),
   setting('--log-level <level>', 'minimum level to log to stderr').choices(LOG_LEVELS).default('info'),
@@ -200,6 +203,14 @@ const securityOptions = (): Option[] => [
     .choices(['accept', 'reject'])
     .default('reject'),
 ];
+
+/** Shared with `quorate cluster`. */
+export function policiesOption(): Option {
+  return setting(
+    '--policies <file>',
+    'apply the limits and plans in this YAML file, and reload it when it changes',
+  ).argParser(parsePath('file'));
+}
 
 /** Shared with the commands that connect to a node. */
 export function tlsCaOption(description: string): Option {

@@ -326,3 +326,17 @@ tests:
           - { labels: '{instance="a", severity="warning"}', value: 1 }
           - { labels: '{instance="b", severity="warning"}', value: 1 }
           - { labels: '{instance="b", severity="critical"}', value: 1 }
+
+  - name: One cluster has a node without policies, while another finishes rolling out a new file
+    interval: 1m
+    input_series:
+      - { series: 'quorate_policies_info{cluster="x", instance="a", digest="1"}', values: "1x10" }
+      - { series: 'quorate_policies_info{cluster="x", instance="b", digest="none"}', values: "1x10" }
+      - { series: 'quorate_policies_info{cluster="y", instance="c", digest="2"}', values: "1x10" }
+      - { series: 'quorate_policies_info{cluster="y", instance="d", digest="1"}', values: "1 1 stale" }
+      - { series: 'quorate_policies_info{cluster="y", instance="d", digest="2"}', values: "_ _ 1x8" }
+    promql_expr_test:
+      - eval_time: 6m
+        expr: count by (cluster) (ALERTS{alertname="QuoratePoliciesDiffer", alertstate="firing"})
+        exp_samples:
+          - { labels: '{cluster="x"}', value: 1 }

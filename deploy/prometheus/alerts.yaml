@@ -192,6 +192,13 @@ groups:
         annotations:
           summary: The cluster keeps starting new terms
           description: Writes are slower than usual. See "An unstable leader" in docs/operations.md.
+      - alert: QuoratePoliciesDiffer
+        expr: count by (job, namespace, cluster) (count by (job, namespace, cluster, digest) (quorate_policies_info)) > 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The nodes have different policies
+          description: A request's limits depend on its node. Run `quorate status`, and check the logs for "policies not read".
       # A stall is one sample however long it lasts, so a quantile would hide it.
       - alert: QuorateEventLoopStalls
         expr: |

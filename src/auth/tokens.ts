@@ -1,6 +1,5 @@
 /** The token file: its format, the permissions that it grants, and reloading it. */
 import { createHash, randomBytes } from 'node:crypto';
-import { readFile, stat } from 'node:fs/promises';
 import * as z from 'zod';
 import { quote } from '../api/quote.ts';
 import {
@@ -11,7 +10,7 @@ import {
   MAX_TOKENS_FILE_BYTES,
   TOKENS_RELOAD_INTERVAL_MS,
 } from '../limits.ts';
-import { FileReloader } from '../net/file-reloader.ts';
+import { FileReloader, readSmallFile } from '../net/file-reloader.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
 import { throttled } from '../observe/throttle.ts';
@@ -214,19 +213,8 @@ export class TokenReloader extends FileReloader<string> {
   }
 }
 
-async function textOf(file: string): Promise<string> {
-  try {
-    const found = await stat(file);
-    if (!found.isFile()) throw new Error('it is not a regular file');
-    if (found.size > MAX_TOKENS_FILE_BYTES)
-      throw new Error(`it is larger than ${MAX_TOKENS_FILE_BYTES} bytes`);
-    return await readFile(file, 'utf8');
-  } catch (error) {
-    // Omit the system call's name. The same problem can surface in a different call next time, and would be logged
-    // again.
-    const [reason] = explain(error).split(', ');
-    throw new Error(`cannot read the tokens in ${file}: ${reason}`);
-  }
+function textOf(file: string): Promise<string> {
+  return readSmallFile(file, 'tokens', MAX_TOKENS_FILE_BYTES);
 }
 
 function parsed(text: string, file: string) {

@@ -26,6 +26,10 @@ import { makeNonBlocking } from '../observe/stdio.ts';
 import { createPeerClient, type RequestPeer } from '../transport/peer-client.ts';
 import { onStop } from './run.ts';
 
+export interface ClusterOptions extends LocalCluster {
+  readonly policies?: string;
+}
+
 interface Member {
   readonly id: string;
   readonly node: Address;
@@ -48,8 +52,8 @@ const STATUS_INTERVAL_MS = 1_000;
 const STARTUP_TIMEOUT_MS = 300_000;
 
 /** Runs until a signal stops it. Resolves with the exit code. */
-export async function runCluster(options: LocalCluster): Promise<number> {
-  const { data } = options;
+export async function runCluster(options: ClusterOptions): Promise<number> {
+  const { data, policies } = options;
   const problem = portsProblem(options);
   if (problem !== null) throw new Error(problem);
   const members: Member[] = [];
@@ -67,11 +71,11 @@ export async function runCluster(options: LocalCluster): Promise<number> {
   try {
     const redis = await redisPorts(options);
     for (const [index, port] of (await httpPorts(options)).entries())
-      members.push(spawnMember(String(index + 1), port, redis[index] ?? 0, directory));
+      members.push(spawnMember(String(index + 1), port, redis[index] ?? 0, directory, policies));
     const nodes = members.map(({ node }) => node);
     const poll = () => Promise.all(members.map((member) => stateOf(member, nodes, peers.requestPeer)));
     await untilReady(members, poll, stopping.signal);
-    if (!stopping.signal.aborted) console.log(introduction(members, data));
+    if (!stopping.signal.aborted) console.log(introduction(members, options));
     const rates = ratesOf(members, peers.requestPeer);
     await showStatus(members, poll, rates, stopping.signal);
     return 0;
@@ -100,13 +104,14 @@ async function redisPorts({ nodes, redisPort }: LocalCluster): Promise<number[]>
   return redisPort === undefined ? ports.catch(() => []) : ports;
 }
 
-function spawnMember(id: string, port: number, redisPort: number, data: string): Member {
+function spawnMember(id: string, port: number, redisPort: number, data: string, policies?: string): Member {
   const address = `${LOOPBACK}:${port}`;
   const [, script = ''] = process.argv;
   const [command, ...loaded] = nodeCommand();
   const node = [...loaded, ...process.execArgv, ...NODE_FLAGS, script];
   const addresses = ['--listen', address, '--advertise', address, '--redis', `${LOOPBACK}:${redisPort}`];
   const flags = [...addresses, '--data', data, '--log-level', 'warn'];
+  if (policies !== undefined) flags.push('--policies', policies);
   // Over the IPC channel, the member detects when this process exits and reports when it is listening.
   const child = spawn(command, [...node, 'start', id, ...flags], {
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
@@ -231,7 +236,7 @@ function wait(ms: number, stopping: AbortSignal): Promise<void> {
   return pause(ms, undefined, { signal: stopping }).catch(() => {});
 }
 
-function introduction(members: readonly Member[], data: string | undefined): string {
+function introduction(members: readonly Member[], { data, policies }: ClusterOptions): string {
   const [first, second] = [members[0]?.url, members.at(1)?.url ?? members[0]?.url];
   const examples: [command: string, comment: string][] = [
     [`curl -d 5 ${first}/counter/apples; echo`, 'add 5 and print the new value'],
@@ -249,6 +254,9 @@ function introduction(members: readonly Member[], data: string | undefined): str
       ({ id, url, redisUrl, process: { pid } }) => `  node ${id}  ${url}  ${redisUrl}  (pid ${pid})`,
     ),
     data === undefined ? '  The data is temporary. Use --data DIR to keep it.' : `  The data is in ${data}.`,
+    ...(policies === undefined
+      ? []
+      : [`  The policies are in ${policies}, which is reloaded when it changes.`]),
     `  Dashboard: ${first}/`,
     '',
     'Try:',

@@ -5,7 +5,6 @@
 import { Argument, Command, InvalidArgumentError, Option } from 'commander';
 import type { Address } from '../cluster/configuration.ts';
 import { DEFAULT_TOP, MAX_NODES, MAX_TOP } from '../limits.ts';
-import type { LocalCluster } from '../node/local-ports.ts';
 import { BUILD } from '../observe/build.ts';
 import {
   idArgument,
@@ -14,12 +13,14 @@ import {
   parseCount,
   parseDuration,
   parsePath,
+  policiesOption,
   type Settings,
   settingOptions,
   tlsCaOption,
 } from '../settings.ts';
 import type { CheckOptions } from './check.ts';
 import { reportUsageError } from './exit.ts';
+import type { ClusterOptions } from './local-cluster.ts';
 import type { MembersOptions } from './members.ts';
 import { runNode } from './run.ts';
 import type { StatusOptions } from './status.ts';
@@ -99,7 +100,8 @@ function addNodeCommands(program: Command): void {
       "the first node's Redis port (default: 6379, or any if it is in use)",
       parseCount(65_535),
     )
-    .action(async (options: LocalCluster) => {
+    .addOption(policiesOption())
+    .action(async (options: ClusterOptions) => {
       const { runCluster } = await import('./local-cluster.ts');
       process.exitCode = await runCluster(options);
     });
@@ -387,6 +389,18 @@ const fileOption = () =>
 
 const collect = (text: string, previous: string[] = []) => [...previous, text];
 
+function addPoliciesCommand(program: Command): void {
+  program
+    .command('policies')
+    .description('Work with a policy file.')
+    .command('check')
+    .description('Validate a policy file, and show the policy and the plans that each name gets.')
+    .argument('<file>', 'the YAML file')
+    .argument('[names...]', 'counter names, such as api:acme')
+    .option(...JSON_FLAG)
+    .action(lazy(() => import('./policies.ts'), 'checkPolicies'));
+}
+
 function addTokenCommands(program: Command): void {
   const tokens = program
     .command('tokens')
@@ -466,6 +480,7 @@ addMemberCommands(program);
 addBackupCommands(program);
 addCertsCommand(program);
 addTokenCommands(program);
+addPoliciesCommand(program);
 
 // Commander's own help command looks only one level deep, so `quorate help members add` would describe `members`.
 program

@@ -68,7 +68,7 @@ function formatStatus(view: View, node: Address, live: number | null): string {
   if (view.nodes.length === 0)
     return `${headline}. To create a cluster, run: quorate members add ADDRESS… --node ${node}`;
   // A node of release 1.0 doesn't report the cluster version.
-  const { records, keys, clusterVersion = '1.0' } = view.cluster.own;
+  const { records, keys, clusterVersion = '1.0', policies } = view.cluster.own;
   const rows = view.nodes.map(({ address, state, since, rejection, status, rates }: NodeView) => [
     address,
     rejection !== null ? 'rejected' : state === 'up' || since === null ? state : `${state} for ${ago(since)}`,
@@ -87,6 +87,7 @@ function formatStatus(view: View, node: Address, live: number | null): string {
     '',
     `${live === null ? '' : `Counters: ${count(live)}. `}Records on disk: ${count(records)}. Keys and holds: ${count(keys.stored)} of ${count(keys.max)}.`,
     `Cluster version: ${clusterVersion}`,
+    ...(policies ? [`Policies: ${policies}`] : []),
     `Dashboard: ${urlOf(node, '/')}`,
   ].join('\n');
 }

@@ -30,6 +30,11 @@ export interface ClusterClockOptions {
   readonly wall: () => number;
   /** Milliseconds since an arbitrary origin. It never steps, but may stop while the machine is suspended. */
   readonly monotonic: () => number;
+  /**
+   * Whole milliseconds to add to `now`, so that a test can move the time. All nodes must share this function. Synchronization
+   * ignores it, so a change takes effect everywhere at once.
+   */
+  readonly shift?: (() => number) | undefined;
   readonly self: () => NodeId;
   /** Empty while this node has no configuration. */
   readonly voters: () => readonly NodeId[];
@@ -104,6 +109,10 @@ export class ClusterClock {
 
   /** Cluster time in whole milliseconds since the Unix epoch. Until `isSet`, this is the local wall clock. */
   get now(): number {
+    return this.#unshifted + (this.#options.shift?.() ?? 0);
+  }
+
+  get #unshifted(): number {
     const { wall, monotonic } = this.#options;
     return this.#offset === null ? wall() : Math.floor(monotonic() + this.#offset);
   }
@@ -126,7 +135,7 @@ export class ClusterClock {
 
   /** Milliseconds by which the local wall clock is ahead of cluster time; negative if it is behind. */
   get wallOffset(): number {
-    return this.#options.wall() - this.now;
+    return this.#options.wall() - this.#unshifted;
   }
 
   /** Call this when a link opens or closes, and when the voters change. */
@@ -156,7 +165,7 @@ export class ClusterClock {
     const { wall, monotonic, send } = this.#options;
     this.#detectStep();
     if (message.type === 'probe') {
-      const time = this.isSet ? this.now : null;
+      const time = this.isSet ? this.#unshifted : null;
       send(from, { type: 'reading', round: message.round, wall: wall(), time, isSuspect: this.#isSuspect });
       return;
     }

@@ -1,3 +1,4 @@
+import { readFile, stat } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { explain } from '../observe/explain.ts';
 
@@ -46,5 +47,20 @@ export abstract class FileReloader<Contents> {
   close(): void {
     clearTimeout(this.#timer ?? undefined);
     this.#timer = null;
+  }
+}
+
+/** `what` names its contents in the error. */
+export async function readSmallFile(file: string, what: string, maxBytes: number): Promise<string> {
+  try {
+    const found = await stat(file);
+    if (!found.isFile()) throw new Error('it is not a regular file');
+    if (found.size > maxBytes) throw new Error(`it is larger than ${maxBytes} bytes`);
+    return await readFile(file, 'utf8');
+  } catch (error) {
+    // Omit the system call's name. The same problem can surface in a different call next time, and would be logged
+    // again.
+    const [reason] = explain(error).split(', ');
+    throw new Error(`cannot read the ${what} in ${file}: ${reason}`);
   }
 }

@@ -49,6 +49,8 @@ export interface ClusterNodeOptions {
   readonly boot: string;
   readonly log: Log;
   readonly trace: TraceFile | null;
+  /** See `ClusterClockOptions.shift`. */
+  readonly timeShift?: (() => number) | undefined;
   /** Called when the store fails. Recovery requires a restart. */
   readonly failed: (error: Error) => void;
   /** Called when this node has been removed from the cluster and all its increments are committed. */
@@ -273,6 +275,7 @@ export class ClusterNode {
     return new ClusterClock({
       wall: () => Math.floor(Date.now()),
       monotonic: () => performance.now(),
+      shift: this.#options.timeShift,
       self: () => this.id,
       voters: () =>
         this.#membership === null ? [] : membersOf(this.#membership).voters.map(({ name }) => name),

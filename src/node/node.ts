@@ -32,12 +32,14 @@ import type { Log } from '../observe/log.ts';
 import { throttled } from '../observe/throttle.ts';
 import { Phases, recordingDelay } from '../observe/timing.ts';
 import { maxDescriptors, warnOfAddressSpace } from '../observe/ulimit.ts';
+import { loadPolicies, PolicyReloader } from '../policy/reload.ts';
 import { ScriptCache } from '../resp/scripts/cache.ts';
 import { createRespServer, type RespServer } from '../resp/server.ts';
 import { checkPeerAuthentication, type ListenAddress, type Settings } from '../settings.ts';
 import { archiveDirectory, freeBytes, usedBytes } from '../store/directory.ts';
 import { StoreInUseError } from '../store/errors.ts';
 import { openLmdbStore } from '../store/lmdb-store.ts';
+import type { NodeStore } from '../store/store.ts';
 import { TraceFile } from '../trace/file.ts';
 import { Links } from '../transport/links.ts';
 import type { Gauges } from '../transport/mesh.ts';
@@ -72,12 +74,21 @@ export interface RunningNode {
   stop(): Promise<void>;
 }
 
-/** Assembles a node and starts it. Rejects with an error whose message is meant for the operator. */
-export async function startNode(settings: Settings, log: Log): Promise<RunningNode> {
+/**
+ * Assembles a node and starts it. Rejects with an error whose message is meant for the operator.
+ *
+ * @param timeShift For the tests of applications: see `ClusterClockOptions.shift`.
+ */
+export async function startNode(
+  settings: Settings,
+  log: Log,
+  timeShift?: () => number,
+): Promise<RunningNode> {
   checkPeerAuthentication(settings);
   warnOfAddressSpace(log);
   const phases = new Phases();
   const directory = join(settings.data, settings.id);
+  const policies = settings.policies === undefined ? null : await loadPolicies(settings.policies);
   const credentials = await loadCredentials(settings, log);
   const { security } = credentials;
   const metrics = new Metrics();
@@ -103,6 +114,7 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
     log,
     listening: () => bound.listen,
     trace,
+    timeShift,
     failed: failed.resolve,
     left: () => {
       hasLeft = true;
@@ -111,6 +123,7 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
     createLinks: (listener) =>
       new Links({ ...linkOptions, id: store.identity, listener, gauges: gaugesOf(() => service) }),
   });
+  const policyFile = policies && new PolicyReloader(policies, service, log);
   credentials.peers = peersOf(service);
   const servers = createServers({ ...parts, settings, service, access, metrics, log });
   await listen(servers, service, bound).catch(async (error: unknown) => {
@@ -120,17 +133,11 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
     throw error;
   });
   phases.end('rejoin');
+  policyFile?.start();
   const checkDisk = diskMonitor(log, directory, () => measureDisk(directory, metrics));
   const timers = startTimers(service, metrics, servers.redis, checkDisk);
-  const { identity, incarnation } = store;
   return {
-    started: {
-      listen: hostAndPort(bound.listen),
-      directory,
-      incarnation,
-      store: identity,
-      ...phases.durations,
-    },
+    started: { listen: hostAndPort(bound.listen), directory, ...identityOf(store), ...phases.durations },
     port: bound.listen.port,
     redisPort: bound.redis?.port ?? null,
     service,
@@ -139,6 +146,7 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
     async stop() {
       log('info', 'stopping');
       tokenFile?.close();
+      policyFile?.close();
       service.announceStop();
       const cut = await servers.stop(SHUTDOWN_TIMEOUT_MS);
       await service.node.stop();
@@ -149,6 +157,10 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
       log('info', 'stopped', { cut });
     },
   };
+}
+
+function identityOf({ incarnation, identity }: NodeStore) {
+  return { incarnation, store: identity };
 }
 
 /** The settings, in which `listen` replaces port 0 with the actual port. */

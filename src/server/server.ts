@@ -9,13 +9,21 @@ import { type RunningNode, startNode } from '../node/node.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
 import { defaultSettings } from '../settings.ts';
-import { type Options, parseOptions } from './options.ts';
+import { advancedTime, type Options, parseOptions } from './options.ts';
 import type { Server, ServerOptions } from './types.ts';
 
 export async function startServer(given: ServerOptions): Promise<Server> {
   const options = parseOptions(given);
   const running: RunningNode[] = [];
   let temporary: string | null = null;
+  let shift = options.time === undefined ? 0 : options.time - Date.now();
+  const advanceTime = async (byOrTo: unknown) => {
+    // Their clocks differ slightly, and all of them must reach a period's end.
+    const now = Math.min(...running.map(({ service }) => service.now));
+    const time = advancedTime(now, byOrTo);
+    shift += time - now;
+    return new Date(time);
+  };
   const stop = memoized(async () => {
     const results = await Promise.allSettled(running.map((node) => node.stop()));
     if (temporary !== null) await rm(temporary, { recursive: true, force: true });
@@ -27,7 +35,7 @@ export async function startServer(given: ServerOptions): Promise<Server> {
     const required = await requiredPorts(options);
     // One at a time, so that none is still starting if another fails.
     for (let index = 0; index < options.nodes; index += 1) {
-      const node = await startOnce(index, required?.[index], { ...options, data });
+      const node = await startOnce(index, required?.[index], { ...options, data, shift: () => shift });
       running.push({ ...node, stop: memoized(node.stop) });
     }
     const ports = running.map(({ port }) => port);
@@ -36,7 +44,15 @@ export async function startServer(given: ServerOptions): Promise<Server> {
     await untilReady(running);
     const nodes = running.map((node) => ({ ...urlsOf(node), stop: node.stop }));
     const urls = nodes.map(({ url }) => url);
-    return { ...urlsOf(running[0] as RunningNode), urls, nodes, data, stop, [Symbol.asyncDispose]: stop };
+    return {
+      ...urlsOf(running[0] as RunningNode),
+      urls,
+      nodes,
+      data,
+      advanceTime,
+      stop,
+      [Symbol.asyncDispose]: stop,
+    };
   } catch (cause) {
     await stop().catch(() => {});
     const error = new Error(`cannot start Quorate: ${explain(cause)}`, { cause });
@@ -74,11 +90,13 @@ async function startOnce(
   return { ...node, stop };
 }
 
+type MemberOptions = Options & { readonly data: string; readonly shift: () => number };
+
 /** Without `required`, the node binds port 0, so that parallel tests can't race for a port. */
 async function startMember(
   index: number,
   required: number | undefined,
-  { nodes, data, port: chosen, redisPort, durability, onLog }: Options & { readonly data: string },
+  { nodes, data, port: chosen, redisPort, durability, policies, onLog, shift }: MemberOptions,
 ): Promise<RunningNode> {
   const id = String(index + 1);
   // A single node has no peers to find it, so it can move if something has taken its previous port.
@@ -89,6 +107,7 @@ async function startMember(
     id,
     data,
     durability,
+    ...(policies === undefined ? {} : { policies: resolve(policies) }),
     listen: { host: LOOPBACK, port },
     redis: { host: LOOPBACK, port: redisPort === undefined ? 0 : redisPort + index },
     ...(port === 0 ? {} : { advertise: loopbackAddress(port) }),
@@ -98,7 +117,7 @@ async function startMember(
     if (onLog !== undefined && level !== 'debug')
       queueMicrotask(() => onLog({ id, level, message, ...fields }));
   };
-  return startNode(settings, log);
+  return startNode(settings, log, shift);
 }
 
 /** Configures the nodes that are new. The others rejoin their cluster by themselves. */

@@ -12,6 +12,10 @@ export interface ServerOptions {
   readonly redisPort?: number | undefined;
   /** `disk`, the default, survives power loss. `process` is faster, but only survives a process crash. */
   readonly durability?: 'disk' | 'process' | undefined;
+  /** The path of a policy file, which is reloaded when it changes. */
+  readonly policies?: string | undefined;
+  /** The cluster's time at the start, such as `'2027-01-31T12:00:00Z'`. It runs on from there. Defaults to now. */
+  readonly time?: Date | string | undefined;
   /** Receives the nodes' log. Without it, nothing is logged. */
   readonly onLog?: ((entry: LogEntry) => void) | undefined;
 }
@@ -45,6 +49,11 @@ export interface Server {
   readonly nodes: readonly ServerNode[];
   /** The absolute path of the data directory. */
   readonly data: string;
+  /**
+   * Moves the time of all nodes forward, by milliseconds or a duration such as `'31d'`, or to a time. Resolves with the new time.
+   * Rejects with the code `invalid-argument` if that would be earlier. The clocks of this process are not affected.
+   */
+  advanceTime(byOrTo: number | string | Date): Promise<Date>;
   /**
    * Gives requests in flight up to 3 seconds, shuts down all nodes, and deletes the data if it is temporary. It is safe
    * to call more than once. Rejects only if the disk fails.

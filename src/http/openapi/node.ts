@@ -123,6 +123,7 @@ const STATUS = {
   node: '10.0.0.1',
   version: manifest.version,
   clusterVersion: '1.1',
+  policies: null,
   tzdata: '2026e',
   started: '2026-12-01T12:00:00.000Z',
   uptime: 61.5,
@@ -171,6 +172,10 @@ const status = {
             ...TEXT,
             description:
               'The version of the formats in use, which rises once every member supports a higher one.',
+          },
+          policies: {
+            type: ['string', 'null'],
+            description: 'The digest of the policies in effect, or null without a policy file.',
           },
           tzdata: { ...TEXT, description: 'The version of the time zone data that calendar limits use.' },
           started: { type: 'string', format: 'date-time' },

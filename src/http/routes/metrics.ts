@@ -161,6 +161,9 @@ function nodeMetrics(service: NodeService, metrics: Metrics): readonly Metric[] 
     gauge('quorate_cluster_version_info', 'Always 1, labeled with the cluster version.', [
       [{ version: VERSION_NAMES[service.clusterVersion] }, 1],
     ]),
+    gauge('quorate_policies_info', 'Always 1, labeled with the digest of the policies in effect, or none.', [
+      [{ digest: service.policies?.digest ?? 'none' }, 1],
+    ]),
     gauge('quorate_epoch', 'Current configuration number, incremented by each membership change.', epoch),
     gauge(
       'quorate_carried_over_ratio',

@@ -60,6 +60,7 @@ export function statusOf(service: NodeService, { http, redis, flushTimes, journa
     node: service.self,
     version: BUILD.version,
     clusterVersion: VERSION_NAMES[service.clusterVersion],
+    policies: service.policies?.digest ?? null,
     tzdata: TZDATA,
     started: new Date(performance.timeOrigin).toISOString(),
     /** In seconds. */

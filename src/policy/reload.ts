@@ -1,0 +1,128 @@
+/** Loads and reloads the policy file. Only the thread that parses it loads the YAML library. */
+import { once } from 'node:events';
+import { setTimeout as pause } from 'node:timers/promises';
+import { Worker } from 'node:worker_threads';
+import {
+  MAX_POLICIES_FILE_BYTES,
+  POLICIES_PARSE_HEAP_MB,
+  POLICIES_PARSE_TIMEOUT_MS,
+  POLICIES_RELOAD_INTERVAL_MS,
+  POLICIES_SETTLE_MS,
+} from '../limits.ts';
+import { FileReloader, readSmallFile } from '../net/file-reloader.ts';
+import type { Log } from '../observe/log.ts';
+import { Policies, type PolicyFile } from './policies.ts';
+
+const WORKER = new URL('./file.worker.ts', import.meta.url);
+const ADVICE = 'The previous policies remain in effect. Fix the file, and the node reloads it.';
+
+export interface LoadedPolicies {
+  readonly file: string;
+  readonly text: string;
+  readonly policies: Policies;
+}
+
+/** Rejects if the file is missing or invalid, with a message that is meant for the operator. */
+export async function loadPolicies(file: string): Promise<LoadedPolicies> {
+  const text = await textOf(file);
+  return { file, text, policies: policiesOf(file, await parseInThread(text)) };
+}
+
+function textOf(file: string): Promise<string> {
+  return readSmallFile(file, 'policies', MAX_POLICIES_FILE_BYTES);
+}
+
+/** A string says what is wrong with the text. */
+type Parsed = PolicyFile | string;
+
+function policiesOf(file: string, parsed: Parsed): Policies {
+  if (typeof parsed === 'string') throw new Error(`cannot use the policies in ${file}: ${parsed}`);
+  return new Policies(parsed);
+}
+
+/** Rejects only if the text is not at fault, so that another attempt may succeed. */
+async function parseInThread(text: string, ...signals: AbortSignal[]): Promise<Parsed> {
+  // By default, V8 reserves hundreds of megabytes for code, which count toward `ulimit -v`.
+  const resourceLimits = { codeRangeSizeMb: 16, maxOldGenerationSizeMb: POLICIES_PARSE_HEAP_MB };
+  // An embedding application's Node.js flags, such as --input-type or --import, could break the worker.
+  const worker = new Worker(WORKER, {
+    name: 'policy parser',
+    workerData: text,
+    execArgv: [],
+    resourceLimits,
+  });
+  const timeout = AbortSignal.timeout(POLICIES_PARSE_TIMEOUT_MS);
+  try {
+    const [parsed] = await once(worker, 'message', { signal: AbortSignal.any([timeout, ...signals]) });
+    return parsed;
+  } catch (error) {
+    if (!timeout.aborted && (error as NodeJS.ErrnoException).code !== 'ERR_WORKER_OUT_OF_MEMORY') throw error;
+    return 'parsing it takes too much time or memory';
+  } finally {
+    await worker.on('error', () => {}).terminate();
+  }
+}
+
+/** Keeps `target.policies` in sync with the file. An invalid file is logged once and changes nothing. */
+export class PolicyReloader extends FileReloader<string> {
+  readonly #file: string;
+  readonly #target: { policies: Policies | null };
+  readonly #log: Log;
+  readonly #closing = new AbortController();
+  #lastRead: string;
+  /** An invalid file is applied again on every check, but parsed only once. */
+  #lastParsed: { readonly text: string; readonly parsed: Parsed } | null = null;
+
+  constructor({ file, text, policies }: LoadedPolicies, target: { policies: Policies | null }, log: Log) {
+    super(text);
+    this.#file = file;
+    this.#target = target;
+    this.#log = log;
+    this.#lastRead = text;
+    this.#use(policies);
+  }
+
+  start(): void {
+    this.poll(POLICIES_RELOAD_INTERVAL_MS);
+  }
+
+  override close(): void {
+    super.close();
+    this.#closing.abort();
+  }
+
+  /** Waits until the file stops changing, because half of a YAML file is often valid too. */
+  protected async read(): Promise<string> {
+    for (;;) {
+      const text = await textOf(this.#file);
+      if (text === this.#lastRead) return text;
+      this.#lastRead = text;
+      await this.settle();
+    }
+  }
+
+  protected settle(): Promise<void> {
+    return pause(POLICIES_SETTLE_MS, undefined, { signal: this.#closing.signal });
+  }
+
+  protected async apply(text: string): Promise<void> {
+    const { signal } = this.#closing;
+    if (this.#lastParsed?.text !== text)
+      this.#lastParsed = { text, parsed: await parseInThread(text, signal) };
+    signal.throwIfAborted();
+    this.#use(policiesOf(this.#file, this.#lastParsed.parsed));
+  }
+
+  protected onFailure(reason: string, isRepeated: boolean): void {
+    // Log the recovery even if the file goes back to its previous contents.
+    this.applied = null;
+    if (!isRepeated && !this.#closing.signal.aborted)
+      this.#log('error', 'policies not read', { reason, advice: ADVICE });
+  }
+
+  #use(policies: Policies): void {
+    const { all, planCount: plans, digest } = policies;
+    this.#target.policies = policies;
+    this.#log('info', 'policies read', { file: this.#file, policies: all.length, plans, digest });
+  }
+}
