@@ -329,7 +329,10 @@ export const operations: Generators<Operation> = {
     reserves: fc.boolean(),
   }),
   get: fc.constant(GET),
-  restore: fc.record({ type: fc.constant('restore'), value, overwrite: fc.boolean() }),
+  restore: fc.record(
+    { type: fc.constant('restore'), value, overwrite: fc.boolean(), assignment: fc.string() },
+    { requiredKeys: ['type', 'value', 'overwrite'] },
+  ),
 };
 const ttl = fc.nat(MAX_HOLD_TTL_MS);
 export const entryOperations: Generators<EntryOperation> = {

@@ -210,6 +210,12 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
     answering(UNAVAILABLE),
     answering({ type: 'read', vote: null, time: 0, unresponsive: ['10.0.0.2'] }),
   ],
+  'GET /counter/{name}/usage': [
+    { path: '/counter/%zz/usage' },
+    { after: [['POST', '/counter/apples?limit=9/day', '1']] },
+    answering(UNAVAILABLE),
+  ],
+  'GET /usage': [{ query: 'format=csv' }, { query: 'at=noon' }, answering(UNAVAILABLE)],
   'GET /counter/{name}/quota': [
     { query: '' },
     { query: 'limit=9/1m', after: [PLACE] },

@@ -55,7 +55,7 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
     name: 'a restore overwrites an existing counter',
     breaks: 'Restoring',
     file: 'counter/ops/restore.ts',
-    from: '(current.exists || current.holds !== null) && !overwrite',
+    from: 'hasData(current) && !overwrite',
     to: 'false',
   },
   {

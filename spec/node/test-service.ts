@@ -210,6 +210,10 @@ function describe(request: Call['request']): string {
       return `consistentValue ${request.counter}${request.all ? ' all' : ''}`;
     case 'export':
       return request.isLocal ? 'export local' : 'export';
+    case 'finalize':
+      return 'finalize';
+    case 'report':
+      return `report ${request.prefix}${request.all ? ' all' : ''}`;
     case 'horizon':
       return `horizon ${request.horizon}`;
   }

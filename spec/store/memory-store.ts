@@ -291,7 +291,7 @@ export function snapshotOf({ shared, counters, allPending, entries }: MemoryDisk
   return {
     shared,
     size: counters.size + entries.size,
-    counters: () => stored,
+    counters: (after) => (after ? stored.filter(([name]) => compareBytes(name, after) > 0) : stored),
     entries: () => rows,
     register: (counter) => frozen.counters.get(counter) ?? null,
     entry: (key) => frozen.entries.get(key) ?? null,

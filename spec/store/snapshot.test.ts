@@ -79,6 +79,8 @@ test('a snapshot is unaffected by later writes and checkpoints, even while it is
   for (const { snapshot, wanted, cursor, read } of taken) {
     t.deepEqual([...read.filter(Boolean), ...cursor], [...wanted.counters()]);
     t.deepEqual(contentsOf(snapshot), contentsOf(wanted));
+    const all = [...wanted.counters()];
+    t.deepEqual([...snapshot.counters(all[1]?.[0])], all.slice(2));
     snapshot.close();
   }
 });

@@ -4,7 +4,7 @@
  */
 
 import * as z from 'zod';
-import type { Bounds } from '../counter/bounds.ts';
+import { boundsOnly, MODES } from '../counter/bounds.ts';
 import { CALENDAR_UNITS } from '../counter/calendar.ts';
 import { DIGEST_PATTERN } from '../counter/digest.ts';
 import {
@@ -16,14 +16,17 @@ import {
   STORED_STATUSES,
 } from '../counter/entry.ts';
 import type { HoldGroup, Holds } from '../counter/hold-groups.ts';
-import { type Limit, type Meter, restoredMeter } from '../counter/meters.ts';
+import { type Limit, type Meter, PERIOD_STATUSES, restoredMeter } from '../counter/meters.ts';
+import { NO_ASSIGNMENT } from '../counter/policy.ts';
 import type { EntryRow } from '../counter/recent-entries.ts';
 import { RESULT_TYPES } from '../counter/result.ts';
 import { type Value, valueWith } from '../counter/value.ts';
 import { type ClusterVersion, V1_0, V1_1 } from '../counter/version.ts';
 import {
+  MAX_ASSIGNMENT_BYTES,
   MAX_CALENDAR_BYTES,
   MAX_EXPIRING_GROUPS,
+  MAX_HISTORY,
   MAX_IMPORT_DIGITS,
   MAX_IMPORT_SUM_DIGITS,
   MAX_LIMITS,
@@ -31,6 +34,8 @@ import {
   MAX_METERS_V1_0,
   MAX_NAME_BYTES,
   MAX_OPERATION_DIGITS,
+  MAX_STORED_METERS,
+  MAX_THRESHOLDS,
   MAX_TIME_MS,
   MAX_WINDOW_MS,
 } from '../limits.ts';
@@ -69,6 +74,16 @@ const Calendar = z
     new RegExp(`^(${CALENDAR_UNITS.join('|')})/[0-9]{1,2}/[A-Za-z0-9_+/-]+$`),
     'expected a calendar like month/1/Europe/Berlin',
   );
+const Periods = z.int().min(1).max(MAX_HISTORY);
+const Percent = z.int().min(1);
+/** It isn't checked against the policies, which may differ from those of the cluster that wrote the backup. */
+const Assignment = z
+  .string()
+  .refine(
+    (text) =>
+      text !== NO_ASSIGNMENT && Buffer.byteLength(text) <= MAX_ASSIGNMENT_BYTES && text.isWellFormed(),
+    `expected an assignment of 1 to ${MAX_ASSIGNMENT_BYTES} bytes`,
+  );
 const Digest = z.string().regex(DIGEST_PATTERN, 'expected a digest');
 
 /** Checks the length before the elements, so that hostile input cannot make a schema collect a million issues. */
@@ -90,10 +105,22 @@ const MeterRecord = z.union([
     .strictObject({ window: Length, used: Sum, resetsAt: Time, tag: Tag.optional() })
     .refine(({ window, resetsAt }) => resetsAt >= window, 'expected a window that starts after 1970'),
   z
-    .strictObject({ calendar: Calendar, used: Sum, startedAt: Time, resetsAt: Time, tag: Tag.optional() })
+    .strictObject({
+      calendar: Calendar,
+      used: Sum,
+      startedAt: Time,
+      resetsAt: Time,
+      tag: Tag.optional(),
+      history: z.strictObject({ periods: Periods, status: z.enum(PERIOD_STATUSES) }).optional(),
+    })
     .refine(
       ({ startedAt, resetsAt }) => startedAt <= resetsAt,
       'expected a window that does not end before it starts',
+    )
+    .refine(
+      ({ startedAt, resetsAt, history }) =>
+        history === undefined || (startedAt < resetsAt && resetsAt < MAX_TIME_MS / 2),
+      'expected a period that ends after it starts, and in time to be dropped',
     ),
   z.strictObject({
     bucket: Length,
@@ -106,8 +133,13 @@ const MeterRecord = z.union([
 ]);
 type MeterRecord = z.infer<typeof MeterRecord>;
 
-function isClosedRecord(one: MeterRecord): boolean {
-  return 'calendar' in one && one.startedAt === one.resetsAt;
+/** Whether the meter is kept even if its counter doesn't exist: it has history, or marks the end of a period. */
+function outlivesValue(one: MeterRecord): boolean {
+  return 'calendar' in one && (one.startedAt === one.resetsAt || one.history !== undefined);
+}
+
+function withoutClosedPeriods(limits: readonly MeterRecord[]): MeterRecord[] {
+  return limits.filter((one) => !('calendar' in one) || (one.history?.status ?? 'open') === 'open');
 }
 
 function identityOf(one: MeterRecord): string {
@@ -132,7 +164,7 @@ const GroupRecord = z.strictObject({
   /** The totals of the positive and of the negative holds, without a sign. */
   up: Sum,
   down: Sum,
-  limits: arrayOfAtMost(2 * MAX_METERS, ShareRecord)
+  limits: arrayOfAtMost(MAX_STORED_METERS + MAX_METERS, ShareRecord)
     .refine(
       (limits) => areDistinct(limits.map(({ tag, prepaid }) => (prepaid ? -tag : tag))),
       'expected no duplicate tags',
@@ -141,14 +173,21 @@ const GroupRecord = z.strictObject({
 });
 
 const VALUE_FIELDS = {
-  /** Null if the counter doesn't exist, but has holds or a closed meter. */
+  /** Null if the counter doesn't exist, but has holds, history, a closed meter or an assignment. */
   value: Total.nullable(),
   expiresAt: Time.optional(),
   expiry: z.enum(['idle', 'bucket']).optional(),
   /** By how many milliseconds limits and holds have extended an `idle` TTL. */
   extension: Time.optional(),
-  limits: arrayOfAtMost(MAX_METERS, MeterRecord)
-    .refine((limits) => areDistinct(limits.map(identityOf)), 'expected no duplicate windows')
+  limits: arrayOfAtMost(MAX_STORED_METERS, MeterRecord)
+    .refine(
+      (limits) => withoutClosedPeriods(limits).length <= MAX_METERS,
+      `expected an array of up to ${MAX_METERS} elements, besides closed periods`,
+    )
+    .refine(
+      (limits) => areDistinct(withoutClosedPeriods(limits).map(identityOf)),
+      'expected no duplicate windows',
+    )
     .refine((limits) => areDistinct(limits.flatMap(({ tag }) => tag ?? [])), 'expected no duplicate tags')
     .optional(),
   holds: z
@@ -178,14 +217,21 @@ function checkValue(record: ValueRecord, context: z.RefinementCtx): void {
     fail('holds', "expected only tags of the counter's limits");
 }
 
+/** Whether a counter with this record differs from one that was never written. */
+export function hasState({
+  value,
+  holds,
+  assignment,
+  limits = [],
+}: ValueRecord & { assignment?: string | undefined }): boolean {
+  return value !== null || holds !== undefined || assignment !== undefined || limits.some(outlivesValue);
+}
+
 /** Strict, because ignoring a field from a later version would silently lose state. */
 export const CounterRecord = z
-  .strictObject({ name: Name, ...VALUE_FIELDS })
+  .strictObject({ name: Name, ...VALUE_FIELDS, assignment: Assignment.optional() })
   .superRefine(checkValue)
-  .refine(
-    ({ value, holds, limits = [] }) => value !== null || holds !== undefined || limits.some(isClosedRecord),
-    'expected a value or holds',
-  )
+  .refine(hasState, 'expected a value or holds')
   .refine(({ holds }) => holds?.groups.every(({ tag }) => tag > 0) ?? true, 'expected positive group tags');
 export type CounterRecord = z.infer<typeof CounterRecord>;
 
@@ -199,13 +245,30 @@ const ResponseRecord = z.strictObject({
   after: z
     .strictObject(VALUE_FIELDS)
     .superRefine(checkValue)
-    .refine(({ holds }) => (holds?.groups.length ?? 1) <= 2, 'expected at most two groups of holds'),
+    .refine(({ holds }) => (holds?.groups.length ?? 1) <= 2, 'expected at most two groups of holds')
+    .refine(({ limits = [] }) => limits.length <= MAX_METERS + 1, 'expected at most one closed period'),
   retryAt: Time.optional(),
+  notices: z
+    .strictObject({
+      isOverLimit: z.boolean(),
+      thresholds: arrayOfAtMost(
+        MAX_LIMITS * MAX_THRESHOLDS,
+        z.strictObject({ window: z.union([Length, Calendar]), percent: Percent }),
+      ),
+    })
+    .optional(),
 });
 
 const LimitRecord = z.discriminatedUnion('type', [
   z.strictObject({ type: z.literal('window'), max: Sum, length: Length }),
-  z.strictObject({ type: z.literal('calendar'), max: Sum, calendar: Calendar, ends: z.tuple([Time, Time]) }),
+  z.strictObject({
+    type: z.literal('calendar'),
+    max: Sum,
+    calendar: Calendar,
+    ends: z.tuple([Time, Time]),
+    history: Periods.exactOptional(),
+    start: Time.exactOptional(),
+  }),
   z.strictObject({ type: z.literal('bucket'), max: Sum, length: Length, count: Rate }),
 ]);
 
@@ -238,6 +301,8 @@ const HoldRecord = z
       'expected no duplicate limits',
     ),
     expiry: ExpiryRecord.nullable(),
+    mode: z.enum(MODES).optional(),
+    warn: arrayOfAtMost(MAX_THRESHOLDS, Percent).optional(),
   })
   .refine(
     ({ amount, tags, limits }) => !amount.startsWith('-') || tags.length + limits.length === 0,
@@ -266,11 +331,18 @@ export function isEntry(record: object): record is EntryRecord {
 
 /** The lowest cluster version that can store the record. */
 export function versionFor(record: BackupRecord): ClusterVersion {
-  if (isEntry(record) && (record.hold?.prepaid ?? record.hold?.placedAt) !== undefined) return V1_1;
+  if (isEntry(record) ? isNewEntry(record) : record.assignment !== undefined) return V1_1;
   const { limits = [], holds } = (isEntry(record) ? record.response?.after : record) ?? {};
-  const isNew = (one: MeterRecord) => 'overflow' in one || isClosedRecord(one);
+  const isNew = (one: MeterRecord) => 'overflow' in one || outlivesValue(one);
   const hasPrepaid = holds?.groups.some((group) => group.limits?.some(({ prepaid }) => prepaid));
   return limits.length > MAX_METERS_V1_0 || limits.some(isNew) || hasPrepaid ? V1_1 : V1_0;
+}
+
+function isNewEntry({ hold, response }: EntryRecord): boolean {
+  if ((hold?.prepaid ?? hold?.placedAt ?? hold?.mode ?? hold?.warn ?? response?.notices) !== undefined)
+    return true;
+  if (response !== undefined) return RESULT_TYPES.indexOf(response.result) >= RESULT_TYPES.indexOf('no plan');
+  return hold?.limits.some((limit) => 'history' in limit) === true;
 }
 
 /** Describes the first validation issue on one line. */
@@ -294,8 +366,10 @@ export function jsonLine(value: object): string {
 }
 
 /** Equal values give equal records. */
-export function recordOf(name: string, value: Value): CounterRecord {
-  return { name, ...valueRecordOf(value) };
+export function recordOf(name: string, value: Value, assignment = NO_ASSIGNMENT): CounterRecord {
+  const record: CounterRecord = { name, ...valueRecordOf(value) };
+  if (assignment !== NO_ASSIGNMENT) record.assignment = assignment;
+  return record;
 }
 
 /** A Redis TTL can end after the last time that a record can have. */
@@ -323,16 +397,24 @@ function groupRecordOf({ tag, ends, count, up, down, metered }: HoldGroup): z.in
   return { tag, expiresAt: ends, count, up: `${up}`, down: `${-down}`, ...(limits.length > 0 && { limits }) };
 }
 
-/** Windows come first, shortest first. */
+/** Windows come first, shortest first. The periods of a calendar keep their order. */
 function compareMeters(a: Meter, b: Meter): number {
   if (a.type !== b.type) return a.type > b.type ? -1 : 1;
+  if (a.id === b.id) return 0;
   return a.id < b.id ? -1 : 1;
 }
 
-function meterRecordOf({ type, id, from, ends, used, count, overflow, tag }: Meter): MeterRecord {
+function meterRecordOf({ type, id, from, ends, used, count, overflow, tag, history }: Meter): MeterRecord {
   const tagged = tag === 0 ? {} : { tag };
   if (typeof id === 'string')
-    return { calendar: id, used: `${used}`, startedAt: from, resetsAt: ends, ...tagged };
+    return {
+      calendar: id,
+      used: `${used}`,
+      startedAt: from,
+      resetsAt: ends,
+      ...tagged,
+      ...(history && { history }),
+    };
   if (type === 'window') return { window: id, used: `${used}`, resetsAt: ends, ...tagged };
   const bucket = { bucket: id, rate: `${count}`, debt: `${used}`, updatedAt: from, ...tagged };
   return overflow === 0n ? bucket : { ...bucket, overflow: `${overflow}` };
@@ -377,7 +459,13 @@ function meterOf(record: MeterRecord): Meter {
   return restoredMeter(
     'window' in record
       ? { type: 'window', id: record.window, from: record.resetsAt - record.window, ...window }
-      : { type: 'calendar', id: record.calendar, from: record.startedAt, ...window },
+      : {
+          type: 'calendar',
+          id: record.calendar,
+          from: record.startedAt,
+          ...window,
+          ...(record.history && { history: record.history }),
+        },
   );
 }
 
@@ -398,8 +486,16 @@ export function entryRecordOf({
 }
 
 function responseRecordOf({ digest, number, time, result }: Response): z.infer<typeof ResponseRecord> {
-  const { type, before, value } = result;
-  const record = { digest, number, time, result: type, before: textOf(before), after: valueRecordOf(value) };
+  const { type, before, value, notices } = result;
+  const record = {
+    digest,
+    number,
+    time,
+    result: type,
+    before: textOf(before),
+    after: valueRecordOf(value),
+    ...(notices && { notices: { ...notices, thresholds: [...notices.thresholds] } }),
+  };
   return type === 'counted' || result.retryAt === null
     ? record
     : { ...record, retryAt: timeOf(result.retryAt) };
@@ -407,7 +503,7 @@ function responseRecordOf({ digest, number, time, result }: Response): z.infer<t
 
 function holdRecordOf(hold: Hold): z.infer<typeof HoldRecord> {
   const { digest, status, amount, committed, ends, generation, group, meters, hasRejectedCommit } = hold;
-  const { min, max, limits, expiry } = hold.bounds;
+  const { min, max, limits, expiry, mode, warn } = hold.bounds;
   return {
     digest,
     status,
@@ -426,6 +522,8 @@ function holdRecordOf(hold: Hold): z.infer<typeof HoldRecord> {
     max: textOf(max),
     limits: limits.map(limitRecordOf),
     expiry,
+    ...(mode && { mode }),
+    ...(warn && { warn: [...warn] }),
   };
 }
 
@@ -443,6 +541,7 @@ export function restoredContent({ response, hold }: EntryRecord): Content {
     time,
     result: type,
     retryAt = null,
+    notices,
     ...totals
   } = response as z.infer<typeof ResponseRecord>;
   const [before, value] = [integerOf(totals.before), restoredValue(totals.after)];
@@ -450,25 +549,16 @@ export function restoredContent({ response, hold }: EntryRecord): Content {
     type === 'counted'
       ? { type, before, value, applied: value.total - (before ?? 0n) }
       : { type, before, value, retryAt };
-  return { type: 'response', digest, number, time, result };
+  return { type: 'response', digest, number, time, result: { ...result, ...(notices && { notices }) } };
 }
 
 function restoredHold(record: z.infer<typeof HoldRecord>): Hold {
-  const {
-    digest,
-    status,
-    expiresAt: ends,
-    generation,
-    group,
-    tags: meters,
-    hasRejectedCommit,
-    expiry,
-  } = record;
+  const { digest, status, expiresAt: ends, generation, group, tags: meters, hasRejectedCommit } = record;
   const limits = record.limits.map((limit): Limit => {
     const max = BigInt(limit.max);
     return limit.type === 'bucket' ? { ...limit, max, count: BigInt(limit.count) } : { ...limit, max };
   });
-  const bounds: Bounds = { min: integerOf(record.min), max: integerOf(record.max), limits, expiry };
+  const bounds = boundsOnly({ ...record, min: integerOf(record.min), max: integerOf(record.max), limits });
   const [amount, committed] = [BigInt(record.amount), BigInt(record.committed)];
   return {
     type: 'hold',

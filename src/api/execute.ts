@@ -78,6 +78,10 @@ export interface AllOrNothing {
 export type BackupRequest =
   /** Takes a linearizable snapshot. With `isLocal`, it takes this node's data as it is, which works without a majority. */
   | { readonly type: 'export'; readonly isLocal: boolean }
+  /** Makes sure that each write in flight either is in all later linearizable reads, or never counts. */
+  | { readonly type: 'finalize' }
+  /** Finalizes, with every node if `all` is set, and then takes a linearizable snapshot of the counters under `prefix`. */
+  | { readonly type: 'report'; readonly prefix: string; readonly all: boolean }
   /** Raises the cluster's horizon to at least this Unix time in milliseconds. */
   | { readonly type: 'horizon'; readonly horizon: number };
 
@@ -91,6 +95,8 @@ export type Result<T extends Request['type'] = Request['type']> =
       'linearizable read': Read | Unknown;
       'all or nothing': AllOrNothingResult;
       export: Export;
+      finalize: { readonly type: 'finalized' };
+      report: Report;
       horizon: HorizonStored;
     }[T]
   | Unavailable;
@@ -168,9 +174,18 @@ export interface Read {
   readonly unresponsive: readonly Address[];
 }
 
-export interface Export extends Backup {
+export interface Export extends Backup, OpenSnapshot {
   readonly type: 'export';
-  /** The nodes that did not respond. They may hold recorded sums that the backup lacks. */
+}
+
+export interface Report extends OpenSnapshot {
+  readonly type: 'report';
+  /** In byte order of their names, including those that are deleted or have expired. */
+  readonly counters: Iterable<readonly [name: string, state: CounterState]>;
+}
+
+export interface OpenSnapshot {
+  /** The nodes that did not respond. They may hold recorded sums that the snapshot lacks. */
   readonly unresponsive: readonly Address[];
   /** Releases the snapshot. Call it exactly once. */
   close(): void;

@@ -1,15 +1,14 @@
-/** Turns a snapshot of one node's store into the records of a backup. */
-import { isClosed } from '../counter/meters.ts';
+/** Turns a snapshot of one node's store into the records of a backup, or the states for a report. */
 import { compareNames } from '../counter/name-order.ts';
 import { type EntryRow, rowsAbove } from '../counter/recent-entries.ts';
-import { counts, zero } from '../counter/state.ts';
+import { type CounterState, counts, zero } from '../counter/state.ts';
 import { periodAfter, type Value, valueAt } from '../counter/value.ts';
 import type { ClusterVersion } from '../counter/version.ts';
 import { MAX_CLOCK_SKEW_MS } from '../limits.ts';
 import { compareVotes, type NodeId } from '../paxos/ballot.ts';
 import { openVote } from '../paxos/learner.ts';
 import { type CounterRegister, entryKey, type Snapshot, type StoredCounter } from '../store/store.ts';
-import { type BackupRecord, entryRecordOf, recordOf } from './backup.ts';
+import { type BackupRecord, entryRecordOf, hasState, recordOf } from './backup.ts';
 import { FinishedRequests } from './finished-requests.ts';
 
 export interface Backup {
@@ -47,6 +46,16 @@ export function backupOf(snapshot: Snapshot, options: ExportOptions): Backup {
   };
 }
 
+/** The chosen states of the counters whose names start with `prefix`, in byte order. */
+export function* statesUnder(snapshot: Snapshot, prefix: string): Generator<readonly [string, CounterState]> {
+  // A range excludes its start, and the prefix can be a name itself.
+  if (prefix !== '') yield [prefix, snapshot.register(prefix)?.chosen?.state ?? zero];
+  for (const [name, { register }] of snapshot.counters(prefix || null)) {
+    if (!name.startsWith(prefix)) return;
+    yield [name, register.chosen?.state ?? zero];
+  }
+}
+
 /**
  * A local export uses a vote even if it isn't known to be chosen. It includes all earlier chosen votes, and it may have been
  * acknowledged: a node learns the outcome after the client does, or never if the leader is lost. But a vote at or below the
@@ -77,7 +86,8 @@ function* recordsOf(snapshot: Snapshot, options: ExportOptions): Backup['records
     if (isSynchronized) value = currentValue(value, now, acks.version);
     for (const { number, amount } of self === null ? [] : batchesOf(pending))
       if (!counts(state, self as NodeId, number)) value = incremented(value, amount, now, acks.version);
-    yield value.exists || value.holds !== null || value.meters.some(isClosed) ? recordOf(name, value) : null;
+    const record = recordOf(name, value, state.assignment);
+    yield hasState(record) ? record : null;
   }
   unstored.sort(compareRows);
   for (const stored of merged(snapshot.entries(), unstored)) {

@@ -112,7 +112,7 @@ export function metered(execute: Execute, metrics: ProtocolMetrics, onThreshold?
     for (const threshold of reply.result.notices.thresholds) onThreshold?.(counter, threshold, reply);
   };
   return (request, done, principal) => {
-    if (request.type === 'export' || request.type === 'horizon') return execute(request, done);
+    if (!('counter' in request || 'parts' in request)) return execute(request, done);
     if (request.type === 'local read') {
       return execute(request, (result) => {
         reads.local[result.type === 'read' ? 'answered' : 'failed'] += 1;

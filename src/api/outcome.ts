@@ -31,6 +31,8 @@ export function outcomeOf(result: Result): Outcome {
     case 'too many keys':
     case 'read':
     case 'export':
+    case 'report':
+    case 'finalized':
       return 'not-counted';
   }
 }

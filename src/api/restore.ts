@@ -3,6 +3,8 @@ import { isDeepStrictEqual } from 'node:util';
 import { HASH_LENGTH } from '../counter/digest.ts';
 import { isClosed } from '../counter/meters.ts';
 import type { BatchedOperation } from '../counter/operation.ts';
+import { hasData } from '../counter/ops/restore.ts';
+import { type Assignment, NO_ASSIGNMENT } from '../counter/policy.ts';
 import { hasTimes, summaryOf, valueAt } from '../counter/value.ts';
 import {
   type CounterRecord,
@@ -22,26 +24,38 @@ type Unsettled = Pick<Restored, 'outcome' | 'reason' | 'isDiskFull'>;
 
 const LACKS_TIME: Unsettled = { outcome: 'unavailable', reason: NO_TIME };
 
-/** Without `overwrite`, a counter that exists or has holds is left alone. */
+/** Without `overwrite`, a counter that exists, or has holds or history, is left alone. */
 export async function restoreCounter(api: Api, record: CounterRecord, overwrite: boolean): Promise<Restored> {
-  const { name } = record;
+  const { name, assignment } = record;
   const stored = restoredValue(record);
   if (hasTimes(stored) && !api.service.clockStatus().isSynchronized) return { name, ...LACKS_TIME };
   // This also restarts the windows of a cluster whose clock was ahead, so that they lock nobody out for too long.
   const { now, clusterVersion } = api.service;
   const value = valueAt(stored, now, clusterVersion);
-  const isExpired = !value.exists && value.holds === null;
+  const isExpired = !hasData(value) && assignment === undefined;
   // Without its closed meters, a node with other time zone data would grant their periods' quotas again.
   if (isExpired && !value.meters.some(isClosed)) return { name, outcome: 'expired' };
-  const reply = await apply(api, name, { type: 'restore', value, overwrite: overwrite && !isExpired });
+  // A result doesn't have the assignment. This read affects only what is reported.
+  const previous = assignment === undefined ? NO_ASSIGNMENT : await readAssignment(api, name);
+  if (typeof previous !== 'string') return { name, ...previous };
+  const reply = await apply(api, name, {
+    type: 'restore',
+    value,
+    overwrite: overwrite && !isExpired,
+    ...(assignment && { assignment }),
+  });
   if ('outcome' in reply) return { name, ...reply };
   if (isExpired) return { name, outcome: 'expired' };
   const { result, time } = reply;
-  if (result.type === 'counted') return { name, outcome: result.before === null ? 'created' : 'overwritten' };
-  const existing = recordOf(name, summaryOf(result.value));
+  if (result.type === 'counted') {
+    const isNew = result.before === null && previous === NO_ASSIGNMENT;
+    if (overwrite) return { name, outcome: isNew ? 'created' : 'overwritten' };
+    if (isNew || hasData(value)) return { name, outcome: 'created' };
+  }
+  const existing = recordOf(name, summaryOf(result.value), previous);
   const matches = isDeepStrictEqual(
     existing,
-    recordOf(name, summaryOf(valueAt(value, time, clusterVersion))),
+    recordOf(name, summaryOf(valueAt(value, time, clusterVersion)), assignment),
   );
   return matches ? { name, outcome: 'skipped' } : { name, outcome: 'skipped', existing };
 }
@@ -57,6 +71,13 @@ export async function restoreEntry(api: Api, record: EntryRecord, overwrite: boo
   if ('outcome' in reply) return { name, id, ...reply };
   if (reply.result.type === 'counted') return { name, id, outcome: 'created' };
   return { name, id, outcome: overwrite ? 'overwritten' : 'skipped' };
+}
+
+async function readAssignment({ execute }: Api, counter: string): Promise<Assignment | Unsettled> {
+  const request = { type: 'linearizable read', counter, all: false } as const;
+  const read = await new Promise<Result<'linearizable read'>>((done) => execute(request, done));
+  if (read.type === 'read') return read.vote?.state.assignment ?? NO_ASSIGNMENT;
+  return { outcome: 'unavailable', ...(read.reason && { reason: read.reason }) };
 }
 
 async function apply(

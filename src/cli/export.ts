@@ -65,12 +65,18 @@ async function save(file: File, output: string | undefined): Promise<Exported['s
     }
   }
   try {
-    if (output === undefined) await pipeline(shown(), process.stdout, { end: false }).catch(explainClosed);
-    else await replaceFile(output, shown());
+    await writeOutput(shown(), output);
   } finally {
     progress.end();
   }
   return summary;
+}
+
+/** Writes to stdout, or replaces the file `output` once `content` is complete. */
+export function writeOutput(content: File, output: string | undefined): Promise<void> {
+  return output === undefined
+    ? pipeline(content, process.stdout, { end: false }).catch(explainClosed)
+    : replaceFile(output, content);
 }
 
 const SIGNALS = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const;

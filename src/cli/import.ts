@@ -265,17 +265,25 @@ class Restore {
       return true;
     }
     this.#counters[outcome] += 1;
-    if (existing !== undefined) this.#conflict(record, existing.value);
+    if (existing !== undefined) this.#conflict(record, existing);
     if (outcome === 'skipped' && this.#options.listSkipped) await print(jsonLine({ ...record, existing }));
     return true;
   }
 
-  #conflict({ name, value, holds }: CounterRecord, existing: string | null): void {
+  #conflict(
+    { name, value, holds, assignment }: CounterRecord,
+    found: NonNullable<RestoreResult['existing']>,
+  ): void {
+    const existing = found.value;
     this.#conflicts += 1;
     if (holds !== undefined) this.#withoutGroups.add(name);
+    const difference =
+      found.assignment === assignment
+        ? 'has a different TTL, different rate limit windows or different holds'
+        : 'has a different assignment';
     const how =
       existing === value
-        ? 'has a different TTL, different rate limit windows or different holds'
+        ? difference
         : `is ${existing ?? 'missing'} in the cluster but ${value ?? 'missing'} in the backup`;
     if (this.#examples.length < CONFLICTS_SHOWN) this.#examples.push(`  ${quote(name)} ${how}`);
   }

@@ -341,6 +341,20 @@ function addMemberCommands(program: Command): void {
     .action(async (names: string[]) => (await import('./members.ts')).forgetMembers(names, options()));
 }
 
+function addUsageCommand(program: Command): void {
+  withNodeOptions(program.command('usage'))
+    .description("Show a counter's usage by period, or report that of many counters for invoices.")
+    .argument('[name]', 'the counter; omit it for a report')
+    .option('--prefix <prefix>', 'report only the counters whose names start with this')
+    .option('--unit <unit>', 'report only periods of an hour, day, week, month or year')
+    .option('--at <time>', 'report the periods that contain this time (default: now)')
+    .option('--ended <from..to>', 'report the periods that ended in this range; needs every node')
+    .option('--format <format>', 'csv or ndjson (default: csv, or ndjson with --json)')
+    .option('--output <file>', 'replace this file once the report is complete (default: stdout)')
+    .option(...JSON_FLAG)
+    .action(lazy(() => import('./usage.ts'), 'usage'));
+}
+
 function addBackupCommands(program: Command): void {
   withNodeOptions(program.command('export'))
     .description('Back up all counters, with their TTLs, rate limits, idempotency keys and holds.')
@@ -477,6 +491,7 @@ addCounterCommands(program);
 addHoldCommands(program);
 addInspectionCommands(program);
 addMemberCommands(program);
+addUsageCommand(program);
 addBackupCommands(program);
 addCertsCommand(program);
 addTokenCommands(program);

@@ -13,15 +13,19 @@ export interface UsagePeriod {
   /** What live holds have reserved in it. */
   readonly held: bigint;
   readonly isOpen: boolean;
-  /** Whether `used` can no longer change, provided that no node has a vote that the read has missed. */
+  /** Whether `used` can no longer change. */
   readonly isFinal: boolean;
 }
 
-/** The open and the closed periods, by their ends. Pass the value as it is stored, and a time from before it was read. */
-export function usageOf(stored: Value, now: number): UsagePeriod[] {
+/**
+ * The open and the closed periods, by their ends. Pass the value as it is stored, and a time from before it was read.
+ *
+ * @param finalizedAt The value includes all writes up to this time that will ever count.
+ */
+export function usageOf(stored: Value, now: number, finalizedAt = now): UsagePeriod[] {
   const { meters, holds } = valueAt(stored, now);
   // A proposer whose clock is behind may still charge a period that has just ended, or commit a hold that has just expired.
-  const settledAt = now - FINAL_AFTER_MS;
+  const settledAt = finalizedAt - FINAL_AFTER_MS;
   const unsettled = holdsAt(stored.holds, settledAt);
   const periods: UsagePeriod[] = [];
   for (const meter of meters) {

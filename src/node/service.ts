@@ -9,10 +9,13 @@ import type {
   CounterRequest,
   CounterResult,
   Execute,
+  Export,
+  OpenSnapshot,
+  Report,
   Result,
   Unavailable,
 } from '../api/execute.ts';
-import { backupOf } from '../api/export.ts';
+import { backupOf, statesUnder } from '../api/export.ts';
 import { withPolicies } from '../api/policies.ts';
 import {
   failureOf,
@@ -41,16 +44,16 @@ import type { BatchedOperation, Operation } from '../counter/operation.ts';
 import type { Policy } from '../counter/policy.ts';
 import { hasTtl, valueIn } from '../counter/state.ts';
 import { latestValue, valueAt } from '../counter/value.ts';
-import type { ClusterVersion } from '../counter/version.ts';
+import { type ClusterVersion, V1_1 } from '../counter/version.ts';
 import type { CoreReply } from '../engine/requests.ts';
 import { ISOLATION_GRACE_TICKS, MAX_PENDING_SCAN, MAX_SNAPSHOTS, STATS_MAX_AGE_MS } from '../limits.ts';
 import { stalenessOf } from '../membership/report.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
-import type { NodeId } from '../paxos/ballot.ts';
 import type { Policies } from '../policy/policies.ts';
 import type { Settings } from '../settings.ts';
-import type { NodeStore } from '../store/store.ts';
+import type { NodeStore, Snapshot } from '../store/store.ts';
+import type { SnapshotReply } from '../sync/snapshots.ts';
 import { ClusterNode, type ClusterNodeOptions } from './cluster-node.ts';
 import type { Core } from './core.ts';
 import { HealthLog } from './health.ts';
@@ -110,8 +113,8 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   /** Consecutive ticks in which this node was not part of a majority, or was too slow to serve. */
   #isolatedFor = 0;
 
-  /** The number of exports that are running. */
-  #snapshots = 0;
+  /** The number of open snapshots. Reports have their own limit, so that they can't hold up backups. */
+  readonly #snapshots = { exports: 0, reports: 0 };
   #pending = 0;
   #pendingAt = -Infinity;
   /** Null during shutdown. */
@@ -176,6 +179,11 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     const { core } = this.node;
     if (request.type === 'export') this.#export(request.isLocal, respond);
     else if (core === null) respond(isolated(this.#unavailableReason));
+    else if (request.type === 'report') this.#report(core, request.prefix, request.all, respond);
+    else if (request.type === 'finalize')
+      core.finalize(false, (failure) =>
+        respond(failure === null ? { type: 'finalized' } : failureOf(failure, this.#reasons)),
+      );
     else if (request.type !== 'horizon') submit(core, request, this.#reasons, respond);
     else
       core.raiseHorizon(request.horizon, (reply) =>
@@ -225,39 +233,74 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   /** A local export needs no running core, and includes votes and sums that are not known to be committed. */
   #export(isLocal: boolean, done: (result: Result<'export'>) => void): void {
     const { core } = this.node;
-    if (isLocal) done(this.#snapshot(this.node.id));
-    else if (core === null) done(isolated(this.#unavailableReason));
-    else {
-      let opened: Result<'export'>;
-      const open = () => {
-        opened = this.#snapshot(null);
-        return opened.type === 'export' ? opened : { close() {} };
-      };
-      core.awaitSnapshot(open, (reply) => {
-        if (reply.type !== 'snapshot') done(failureOf(reply, this.#reasons));
-        else if (opened.type !== 'export') done(opened);
-        else done({ ...opened, unresponsive: reply.unresponsive.map(this.#reasons.addressOf) });
+    const open = () =>
+      this.#open('exports', (snapshot) => {
+        const { now, isSynchronized } = this.node.clock;
+        return {
+          type: 'export',
+          ...backupOf(snapshot, { self: isLocal ? this.node.id : null, now, isSynchronized }),
+        } as const;
       });
-    }
+    if (isLocal) done(open());
+    else if (core === null) done(isolated(this.#unavailableReason));
+    else this.#awaitSnapshot(core, open, done, false);
   }
 
-  #snapshot(self: NodeId | null): Result<'export'> {
-    if (this.#snapshots >= MAX_SNAPSHOTS)
-      return unavailable(`this node is already running ${MAX_SNAPSHOTS} exports; retry later`);
+  #report(core: Core, prefix: string, all: boolean, done: (result: Result<'report'>) => void): void {
+    const open = () =>
+      this.#open(
+        'reports',
+        (snapshot) => ({ type: 'report', counters: statesUnder(snapshot, prefix) }) as const,
+      );
+    if (core.version < V1_1)
+      done(unavailable('usage reports need cluster version 1.1; upgrade all nodes first'));
+    else if (all) this.#awaitSnapshot(core, open, done, true);
+    else
+      core.finalize(false, (failure) =>
+        failure === null
+          ? this.#awaitSnapshot(core, open, done, false)
+          : done(failureOf(failure, this.#reasons)),
+      );
+  }
+
+  #awaitSnapshot<T extends Export | Report>(
+    core: Core,
+    open: () => T | Unavailable,
+    done: (result: T | Unavailable) => void,
+    all: boolean,
+  ): void {
+    const { addressOf } = this.#reasons;
+    let opened: T | Unavailable;
+    const reopen = () => {
+      opened = open();
+      return opened.type === 'unavailable' ? { close() {} } : opened;
+    };
+    const finish = (reply: SnapshotReply) => {
+      const unresponsive = 'unresponsive' in reply ? reply.unresponsive.map(addressOf) : [];
+      if (reply.type === 'snapshot')
+        done(opened.type === 'unavailable' ? opened : { ...opened, unresponsive });
+      else if (all && core.hasMajority && unresponsive.length > 0)
+        done(
+          unavailable(
+            `a report of ended periods needs every node; no response from ${unresponsive.join(', ')}`,
+          ),
+        );
+      else done(failureOf(reply, this.#reasons));
+    };
+    core.awaitSnapshot(reopen, finish, all);
+  }
+
+  #open<T>(kind: 'exports' | 'reports', read: (snapshot: Snapshot) => T): (T & OpenSnapshot) | Unavailable {
+    if (this.#snapshots[kind] >= MAX_SNAPSHOTS)
+      return unavailable(`this node is already running ${MAX_SNAPSHOTS} ${kind}; retry later`);
     return scanned(() => {
       const snapshot = this.#store.snapshot();
-      const { now, isSynchronized } = this.node.clock;
-      this.#snapshots += 1;
+      this.#snapshots[kind] += 1;
       const close = () => {
-        this.#snapshots -= 1;
+        this.#snapshots[kind] -= 1;
         snapshot.close();
       };
-      return {
-        type: 'export',
-        ...backupOf(snapshot, { self, now, isSynchronized }),
-        unresponsive: [],
-        close,
-      };
+      return { ...read(snapshot), unresponsive: [], close };
     });
   }
 
@@ -395,7 +438,7 @@ function dispatch(
 }
 
 /** Runs a scan of the local store, and reports a read error as `unavailable`. */
-function scanned<T extends Listing | Result<'export'>>(scan: () => T): T | Unavailable {
+function scanned<T extends Listing | OpenSnapshot | Unavailable>(scan: () => T): T | Unavailable {
   try {
     return scan();
   } catch (error) {

@@ -36,11 +36,11 @@ export function takeSnapshot(contents: Contents, onDamage: (error: StoreError) =
   return {
     shared: contents.shared,
     size: contents.totals.size + contents.totals.entries,
-    counters: () =>
+    counters: (after) =>
       read(
         joined(
-          registers.intact(contents.registerRecords, onDamage, frozen.registers),
-          allPending.intact(pendingRecords, onDamage, frozen.allPending),
+          registers.intact(contents.registerRecords, onDamage, frozen.registers, after),
+          allPending.intact(pendingRecords, onDamage, frozen.allPending, after),
         ),
       ),
     entries: () =>

@@ -184,8 +184,8 @@ export interface Snapshot {
   readonly shared: SharedState;
   /** The number of registers and entries. */
   readonly size: number;
-  /** The counters that have a register or pending increments, in byte order of their names. */
-  counters(): Iterable<readonly [string, StoredCounter]>;
+  /** The counters that have a register or pending increments, in byte order of their names, from the first one after `after`. */
+  counters(after?: string | null): Iterable<readonly [string, StoredCounter]>;
   /** In byte order of their `entryKey`. */
   entries(): Iterable<EntryRow>;
   /** Like the methods of `Store`. */

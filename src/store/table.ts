@@ -195,14 +195,15 @@ export class Table {
     decoder: Decoder<V>,
     report: (error: CorruptStoreError) => void,
     view = this.#view,
+    after: string | null = null,
   ): Generator<[string, V], void> {
     let previous: string | null = null;
     // Copy the records, because the caller may read others in the meantime.
-    const copies = Iterator.from(this.#stored(null, view.transaction)).map(({ key, value }) => ({
+    const copies = Iterator.from(this.#stored(after, view.transaction)).map(({ key, value }) => ({
       key,
       value: Buffer.copyBytesFrom(value, 0, value.length),
     }));
-    for (const found of overlay(view, copies, null)) {
+    for (const found of overlay(view, copies, after)) {
       if (isTombstone(found)) continue;
       const { key } = found;
       try {

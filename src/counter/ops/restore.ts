@@ -1,13 +1,23 @@
+import { MAX_ASSIGNMENT_BYTES } from '../../limits.ts';
 import type { Kind } from '../kind.ts';
+import { type Assignment, NO_ASSIGNMENT } from '../policy.ts';
 import { rejected, succeeded } from '../result.ts';
 import { decodeValue, encodeMetadata, hasTimes, type Value } from '../value.ts';
 
-/** Restores a whole value from a backup. Without `overwrite`, it is rejected if the counter exists or has holds. */
+/** Restores a whole value from a backup. Without `overwrite`, it is rejected if the counter `hasData`. */
 export interface Restore {
   readonly type: 'restore';
   readonly value: Value;
   readonly overwrite: boolean;
+  /** Without `overwrite`, an existing one is kept. Since cluster version 1.1. */
+  readonly assignment?: Assignment;
 }
+
+export function hasData({ exists, holds, meters }: Value): boolean {
+  return exists || holds !== null || meters.some(({ history }) => history !== undefined);
+}
+
+const [OVERWRITES, HAS_ASSIGNMENT] = [1, 2];
 
 export const restore: Kind<Restore> = {
   code: 5,
@@ -20,21 +30,26 @@ export const restore: Kind<Restore> = {
   whenBlocked: () => null,
   inScript: () => null,
   freesSpace: false,
-  assigns: null,
+  assigns: {
+    after: ({ assignment = NO_ASSIGNMENT, overwrite }, current) =>
+      overwrite || current === NO_ASSIGNMENT ? assignment : current,
+  },
   optimistic: null,
   apply: (current, { value, overwrite }) =>
-    (current.exists || current.holds !== null) && !overwrite
-      ? rejected('not met', current)
-      : succeeded(current, value),
+    hasData(current) && !overwrite ? rejected('not met', current) : succeeded(current, value),
   setsExpiry: ({ value }) => hasTimes(value),
-  encode(to, { value, overwrite }) {
+  encode(to, { value, overwrite, assignment }) {
     to.integer(value.total);
     encodeMetadata(to, value);
-    to.natural(overwrite ? 1 : 0);
+    to.natural((overwrite ? OVERWRITES : 0) + (assignment === undefined ? 0 : HAS_ASSIGNMENT));
+    if (assignment !== undefined) to.text(assignment);
   },
-  decode: (from) => ({
-    type: 'restore',
-    value: decodeValue(from, from.integer('total')),
-    overwrite: from.choice(2, 'overwrite flag') === 1,
-  }),
+  decode(from) {
+    const value = decodeValue(from, from.integer('total'));
+    const flags = from.choice(2 * HAS_ASSIGNMENT, 'flags of a restore');
+    const operation = { type: 'restore', value, overwrite: (flags & OVERWRITES) !== 0 } as const;
+    return flags & HAS_ASSIGNMENT
+      ? { ...operation, assignment: from.text('assignment', MAX_ASSIGNMENT_BYTES) }
+      : operation;
+  },
 };

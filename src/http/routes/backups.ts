@@ -1,6 +1,5 @@
 /** Exports a backup, and imports its records. */
 
-import { pipeline } from 'node:stream/promises';
 import type { Context } from 'koa';
 import * as z from 'zod';
 import { tokenOf } from '../../api/audit.ts';
@@ -14,18 +13,12 @@ import {
   versionFor,
 } from '../../api/backup.ts';
 import { writeBackup } from '../../api/backup-file.ts';
-import type { Export, Result } from '../../api/execute.ts';
+import type { Result } from '../../api/execute.ts';
 import { quote } from '../../api/quote.ts';
 import { type Restored, restoreCounter, restoreEntry } from '../../api/restore.ts';
 import type { Api, NodeService } from '../../api/service.ts';
 import { VERSION_NAMES } from '../../counter/version.ts';
-import {
-  COUNTERS_PER_IMPORT,
-  MAX_CLOCK_SKEW_MS,
-  MAX_IMPORT_BODY,
-  MAX_SNAPSHOT_AGE_MS,
-  MAX_WINDOW_MS,
-} from '../../limits.ts';
+import { COUNTERS_PER_IMPORT, MAX_CLOCK_SKEW_MS, MAX_IMPORT_BODY, MAX_WINDOW_MS } from '../../limits.ts';
 import { badRequest, invalid } from '../errors.ts';
 import { expecting, type JsonFormat, parseObject } from '../json.ts';
 import { backupDocs } from '../openapi/backups.ts';
@@ -34,6 +27,7 @@ import { type HttpResponse, problem } from '../response.ts';
 import { type Call, perApp, type Route } from '../route.ts';
 import { textOf } from '../wire/body.ts';
 import { RoundRobin } from './round-robin.ts';
+import { snapshotTurns, streamSnapshot } from './snapshots.ts';
 import { unavailableResponse } from './values.ts';
 
 const CONSISTENCY = choice(
@@ -180,40 +174,24 @@ function failureOf(results: readonly Restored[], lists: Record<string, unknown>)
   return problem('outcome-unknown', detail, {}, lists);
 }
 
-/** An error after the headers aborts the connection, so the client gets no trailer. */
-async function streamBackup(ctx: Context, backup: Export, file: AsyncIterable<string>, consistency: string) {
-  const { res: response } = ctx;
-  const { unresponsive } = backup;
-  ctx.respond = false;
-  response.writeHead(200, {
-    'Content-Type': 'application/x-ndjson',
-    'Cache-Control': 'no-store',
-    'Counter-Consistency': consistency,
-    ...(unresponsive.length > 0 && { 'Counter-Unreachable': unresponsive.join(', ') }),
-  });
-  if (ctx.method === 'HEAD' || response.destroyed) return void response.end();
-  const deadline = setTimeout(() => response.destroy(), MAX_SNAPSHOT_AGE_MS);
-  await pipeline(file, response)
-    .catch((error: unknown) => ctx.app.emit('error', error))
-    .finally(() => clearTimeout(deadline));
-}
-
-const exportTurns = perApp(() => new RoundRobin());
 const importTurns = perApp(() => new RoundRobin());
 
 async function serveExport({ app, client, args }: Call, ctx: Context): Promise<HttpResponse | null> {
   const consistency = args.get(CONSISTENCY) ?? 'linearizable';
-  await exportTurns(app).next(ctx.req.socket);
+  await snapshotTurns(app).next(ctx.req.socket);
   const request = { type: 'export', isLocal: consistency === 'local' } as const;
   const result = await new Promise<Result<'export'>>((resolve) => client.limit(app)(request, resolve));
   if (result.type === 'unavailable') return unavailableResponse(result, {});
   const nextTurn = async () => {
-    await exportTurns(app).next();
+    await snapshotTurns(app).next();
     // A token can be revoked while its export is running.
     if (!client.may('read', '')) ctx.res.destroy();
   };
   const file = writeBackup({ consistency, source: app.service.self ?? 'unconfigured' }, result, nextTurn);
-  await streamBackup(ctx, result, file, consistency).finally(() => result.close());
+  await streamSnapshot(ctx, result, file, {
+    'Content-Type': 'application/x-ndjson',
+    'Counter-Consistency': consistency,
+  });
   return null;
 }
 

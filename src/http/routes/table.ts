@@ -11,12 +11,14 @@ import { gatewayRoutes } from './gateway.ts';
 import { holdRoutes } from './holds.ts';
 import { listRoutes } from './lists.ts';
 import { statusRoutes } from './status.ts';
+import { usageRoutes } from './usage.ts';
 
 /** By section of the API reference. */
 export const SECTIONS: Readonly<Record<string, readonly Route[]>> = {
   Counters: [...counterRoutes, ...batchRoutes, ...listRoutes],
   Holds: holdRoutes,
   Gateways: gatewayRoutes,
+  Usage: usageRoutes,
   Backups: backupRoutes,
   Node: [...configRoutes, ...statusRoutes, ...activityRoutes, ...docsRoutes, ...dashboardRoutes],
 };

@@ -1,6 +1,81 @@
-/** Reports usage by calendar period, for one counter or for a prefix. */
-import { partsOf } from '../../counter/calendar.ts';
-import type { UsagePeriod } from '../../counter/usage.ts';
+/** Reports usage by calendar period, for one counter or for a prefix. Times are Unix times in milliseconds. */
+import type { Context } from 'koa';
+import { Temporal } from 'temporal-polyfill';
+import { jsonLine } from '../../api/backup.ts';
+import type { Read, Report, Request, Result } from '../../api/execute.ts';
+import { quote } from '../../api/quote.ts';
+import { NO_TIME, unavailable } from '../../api/reasons.ts';
+import type { NodeService } from '../../api/service.ts';
+import { CALENDAR_UNITS, partsOf } from '../../counter/calendar.ts';
+import { type CounterState, zero } from '../../counter/state.ts';
+import { type UsagePeriod, usageOf } from '../../counter/usage.ts';
+import { BYTES_PER_PAGE, EXPORTED_PER_TURN, FINAL_AFTER_MS } from '../../limits.ts';
+import { invalid } from '../errors.ts';
+import { usageDocs } from '../openapi/usage.ts';
+import { type Arguments, choice, type Parameter } from '../query.ts';
+import { type HttpResponse, jsonResponse } from '../response.ts';
+import { type App, type Call, perApp, type Route } from '../route.ts';
+import { PREFIX } from './lists.ts';
+import { snapshotTurns, streamSnapshot } from './snapshots.ts';
+import { failureResponse, unavailableResponse } from './values.ts';
+
+function parseTime(text: string, name: string): number {
+  try {
+    return Temporal.Instant.from(/^\d{4}-\d\d-\d\d$/.test(text) ? `${text}T00:00Z` : text).epochMilliseconds;
+  } catch {
+    throw invalid(`${name} needs a time like 2027-01-01T00:00:00Z, or a date; got ${quote(text)}`);
+  }
+}
+
+const UNIT = { ...choice('unit', CALENDAR_UNITS, 'Includes only periods of this unit.'), example: 'month' };
+
+const AT: Parameter<number> = {
+  name: 'at',
+  parse: parseTime,
+  description:
+    'Selects the periods that contain this RFC 3339 time. A date means midnight UTC. The default is now.',
+  schema: { type: 'string' },
+  example: '2026-12-15T00:00:00Z',
+};
+
+const ENDED: Parameter<{ readonly from: number; readonly to: number }> = {
+  name: 'ended',
+  parse(text, name) {
+    const times = text.split('..');
+    if (times.length !== 2)
+      throw invalid(`ended must be FROM..TO, like 2026-12-01..2027-01-01; got ${quote(text)}`);
+    const [from, to] = times.map((time) => parseTime(time, name)) as [number, number];
+    if (from > to) throw invalid(`ended must not start after it ends; got ${quote(text)}`);
+    return { from, to };
+  },
+  description:
+    'Instead of `at`: `FROM..TO` selects the periods with FROM < end <= TO. TO must be at least a minute ago, and every node must respond.',
+  schema: { type: 'string' },
+};
+
+const FORMAT = choice('format', ['csv', 'ndjson'], 'The default is `ndjson`.');
+
+export const usageRoutes: readonly Route[] = [
+  {
+    method: 'GET',
+    path: '/counter/{name}/usage',
+    summary: "Get a counter's usage in its open and closed periods",
+    permission: 'read',
+    form: 'json',
+    docs: usageDocs.usage,
+    handle: serveUsage,
+  },
+  {
+    method: 'GET',
+    path: '/usage',
+    summary: 'Stream the usage of all counters under a prefix',
+    permission: 'read',
+    scope: PREFIX,
+    parameters: [PREFIX, UNIT, AT, ENDED, FORMAT],
+    docs: usageDocs.report,
+    handle: serveReport,
+  },
+];
 
 export function periodJson({ calendar, start, end, used, held, isOpen, isFinal }: UsagePeriod) {
   const { unit, zone } = partsOf(calendar);
@@ -14,4 +89,136 @@ export function periodJson({ calendar, start, end, used, held, isOpen, isFinal }
     open: isOpen,
     final: isFinal,
   };
+}
+
+function planOf(
+  service: NodeService,
+  name: string,
+  { assignment }: CounterState,
+  now: number,
+): string | null {
+  return service.policyOf(name)?.resolve(assignment, now).name ?? null;
+}
+
+function run<R extends Request>({ app, client }: Call, request: R): Promise<Result<R['type']>> {
+  return new Promise((resolve) => client.limit(app)(request, resolve));
+}
+
+/** Remembers when this node last finalized, so that only the first read after the end of a period has to. */
+class Finality {
+  /** A linearizable read that starts now includes all writes up to this time that will ever count. */
+  time = 0;
+  #running: Promise<void> | null = null;
+
+  /** Leaves `time` as it is if the cluster can't finalize. */
+  advance({ execute, service }: App): Promise<void> {
+    const { now } = service;
+    if (!service.clockStatus().isSynchronized) return Promise.resolve();
+    this.#running ??= new Promise<Result<'finalize'>>((done) => execute({ type: 'finalize' }, done)).then(
+      ({ type }) => {
+        this.#running = null;
+        if (type === 'finalized') this.time = now;
+      },
+    );
+    return this.#running;
+  }
+}
+
+const finalityOf = perApp(() => new Finality());
+
+type UsageRead =
+  | (Read & { readonly periods: readonly UsagePeriod[] })
+  | Exclude<Result<'linearizable read'>, Read>;
+
+/** A linearizable read, with the counter's periods. One is final only if no write in flight can still change it. */
+export async function readUsage(call: Call, mayFinalize = true): Promise<UsageRead> {
+  const finality = finalityOf(call.app);
+  // The clocks were set back, so there may be new writes with earlier times.
+  if (finality.time > call.app.service.now) finality.time = 0;
+  const finalizedAt = finality.time;
+  const read = await run(call, { type: 'linearizable read', counter: call.name, all: false });
+  if (read.type !== 'read') return read;
+  const state = read.vote?.state ?? zero;
+  const periods = usageOf(state, read.time, Math.min(read.time, finalizedAt));
+  const isDue = usageOf(state, read.time).some(({ isFinal }, at) => isFinal !== periods[at]?.isFinal);
+  if (!isDue || !mayFinalize) return { ...read, periods };
+  await finality.advance(call.app);
+  return readUsage(call, false);
+}
+
+async function serveUsage(call: Call): Promise<HttpResponse> {
+  const { app, name } = call;
+  const read = await readUsage(call);
+  if (read.type !== 'read') return failureResponse(app.service.self, read);
+  const plan = planOf(app.service, name, read.vote?.state ?? zero, read.time);
+  return jsonResponse({ name, plan, periods: read.periods.map(periodJson) });
+}
+
+type Row = { readonly name: string; readonly plan: string | null } & ReturnType<typeof periodJson>;
+
+const COLUMNS = ['name', 'plan', 'unit', 'zone', 'start', 'end', 'used', 'held', 'open', 'final'] as const;
+
+/**
+ * A field of RFC 4180. End users can choose names, so one that a spreadsheet would run as a formula gets an apostrophe
+ * (OWASP, "CSV Injection"). So does one that starts with an apostrophe, which keeps distinct names distinct.
+ */
+function csvField(value: Row[keyof Row]): string {
+  const text = `${value ?? ''}`;
+  const inert = /^[\s=+\-@']/.test(text) ? `'${text}` : text;
+  return /[",;\t\r\n]/.test(inert) ? `"${inert.replaceAll('"', '""')}"` : inert;
+}
+
+const FORMATS = {
+  ndjson: { type: 'application/x-ndjson', header: '', line: (row: Row) => jsonLine(row) },
+  csv: {
+    type: 'text/csv; charset=utf-8',
+    header: `${COLUMNS.join(',')}\n`,
+    line: (row: Row) => `${COLUMNS.map((column) => csvField(row[column])).join(',')}\n`,
+  },
+};
+
+/** Which periods the request asks for. Throws an `HttpProblem` if more of them could still appear. */
+function selectionOf(args: Arguments, now: number): (period: UsagePeriod) => boolean {
+  const [unit, at, ended] = [args.get(UNIT) ?? '', args.get(AT) ?? now, args.get(ENDED)];
+  if (ended === null)
+    return ({ calendar, start, end }) => start <= at && at < end && calendar.startsWith(unit);
+  if (args.has(AT)) throw invalid('at and ended cannot be combined');
+  if (ended.to > now - FINAL_AFTER_MS)
+    throw invalid(
+      `ended must end at least a minute ago, and the cluster's time is ${new Date(now).toISOString()}`,
+    );
+  return ({ calendar, end }) => ended.from < end && end <= ended.to && calendar.startsWith(unit);
+}
+
+async function serveReport(call: Call, ctx: Context): Promise<HttpResponse | null> {
+  const { app, client, args } = call;
+  const [prefix, format] = [args.get(PREFIX) ?? '', FORMATS[args.get(FORMAT) ?? 'ndjson']];
+  await snapshotTurns(app).next(ctx.req.socket);
+  // The snapshot is final only up to a time from before it began.
+  const { now } = app.service;
+  if (!app.service.clockStatus().isSynchronized) return unavailableResponse(unavailable(NO_TIME), {});
+  const isSelected = selectionOf(args, now);
+  const report = await run(call, { type: 'report', prefix, all: args.has(ENDED) });
+  if (report.type === 'unavailable') return unavailableResponse(report, {});
+  async function* pieces({ counters }: Report) {
+    let [piece, work] = [format.header, 0];
+    for (const [name, state] of counters) {
+      const periods = usageOf(state, now).filter(isSelected);
+      const plan = periods.length === 0 ? null : planOf(app.service, name, state, now);
+      for (const period of periods) piece += format.line({ name, plan, ...periodJson(period) });
+      work += Math.max(1, periods.length);
+      if (work < EXPORTED_PER_TURN && piece.length < BYTES_PER_PAGE) continue;
+      yield piece;
+      [piece, work] = ['', 0];
+      await snapshotTurns(app).next();
+      // A token can be revoked while its report is running.
+      if (!client.may('read', prefix)) ctx.res.destroy();
+    }
+    yield piece;
+  }
+  await streamSnapshot(ctx, report, pieces(report), {
+    'Content-Type': format.type,
+    'Counter-Consistency': 'linearizable',
+  });
+  return null;
 }
