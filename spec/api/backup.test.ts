@@ -10,6 +10,7 @@ import {
   restoredValue,
 } from '../../src/api/backup.ts';
 import { ByteReader, ByteWriter } from '../../src/bytes.ts';
+import { MODES } from '../../src/counter/bounds.ts';
 import { type Content, decodeContent, encodeContent, type Key } from '../../src/counter/entry.ts';
 import { held, heldIn } from '../../src/counter/hold-groups.ts';
 import type { Limit } from '../../src/counter/meters.ts';
@@ -24,6 +25,7 @@ import {
 } from '../../src/counter/value.ts';
 import { LATEST_VERSION } from '../../src/counter/version.ts';
 import {
+  MAX_ASSIGNMENT_BYTES,
   MAX_BACKUP_LINE_BYTES,
   MAX_ENTRY_BYTES,
   MAX_EXPIRING_GROUPS,
@@ -31,6 +33,7 @@ import {
   MAX_IMPORT_SUM_DIGITS,
   MAX_METERS,
   MAX_NAME_BYTES,
+  MAX_STORED_METERS,
   MAX_TIME_MS,
 } from '../../src/limits.ts';
 import { HOLD, RESPONSE } from '../cli/backups.ts';
@@ -45,12 +48,23 @@ const MONTH: Limit = {
   ends: [START + 9_000, 2 * START],
 };
 
+const DAY: Limit = {
+  type: 'calendar',
+  max: 15n,
+  calendar: 'day/1/UTC',
+  ends: [START + 3_000, START + 60_000],
+  history: 2,
+  start: START,
+};
+
 const anyStep = fc.record({
   type: fc.constantFrom('add', 'hold', 'hold', 'commit', 'void'),
   amount: fc.bigInt(1n, 9n),
   min: fc.constantFrom(null, -5n),
   max: fc.constantFrom(null, 20n),
-  limits: fc.subarray([limit(30n, 5_000), MONTH, rate(3n, 7_000, 20n)]),
+  limits: fc.subarray([limit(30n, 5_000), MONTH, DAY, rate(3n, 7_000, 20n)]),
+  mode: fc.constantFrom(undefined, undefined, undefined, ...MODES),
+  warn: fc.constantFrom(undefined, [10, 50]),
   expiry: fc.constantFrom(
     null,
     null,
@@ -105,7 +119,7 @@ function comparable({ period, meters, ...rest }: Value) {
   return {
     ...rest,
     period: period && { ...period, from: 0 },
-    meters: meters.toSorted((a, b) => (a.type < b.type ? -1 : 1)),
+    meters: meters.toSorted((a, b) => (a.type + a.id).localeCompare(b.type + b.id)),
   };
 }
 
@@ -204,20 +218,22 @@ test("releasing a hold that exceeds its group's totals creates no capacity", (t)
 
 test('the largest valid records fit in a line of a backup and in an entry', (t) => {
   const [sum, time] = ['9'.repeat(MAX_IMPORT_SUM_DIGITS), MAX_TIME_MS - 1];
-  const tags = Array.from({ length: MAX_METERS }, (_, at) => Number.MAX_SAFE_INTEGER - at);
+  const tags = Array.from({ length: MAX_STORED_METERS }, (_, at) => Number.MAX_SAFE_INTEGER - at);
   const limits = tags.map((tag) => ({
     calendar: `day/1/${tag}`.padEnd(64, 'x'),
     used: sum,
-    startedAt: time - 1,
-    resetsAt: time,
+    startedAt: 2 ** 49,
+    resetsAt: 2 ** 50,
+    history: { periods: 36, status: 'ended' },
     tag,
   }));
+  const sharesIn = (some: number[]) => [
+    ...some.map((tag) => ({ tag, amount: sum, prepaid: true })),
+    ...some.slice(0, MAX_METERS).map((tag) => ({ tag, amount: sum })),
+  ];
   const groups = Array.from({ length: MAX_EXPIRING_GROUPS }, (_, at) => ({
     ...{ tag: time - at, expiresAt: time - MAX_EXPIRING_GROUPS + at, count: 2 ** 44, up: sum, down: sum },
-    limits: tags.flatMap((tag) => [
-      { tag, amount: sum },
-      { tag, amount: sum, prepaid: true },
-    ]),
+    limits: sharesIn(tags),
   }));
   const value = {
     value: '9'.repeat(MAX_IMPORT_DIGITS),
@@ -225,9 +241,18 @@ test('the largest valid records fit in a line of a backup and in an entry', (t) 
     limits,
     holds: { generation: time, groups },
   };
-  const counter = CounterRecord.parse({ name: '\0'.repeat(MAX_NAME_BYTES), ...value });
+  const counter = CounterRecord.parse({
+    name: '\0'.repeat(MAX_NAME_BYTES),
+    assignment: '\0'.repeat(MAX_ASSIGNMENT_BYTES),
+    ...value,
+  });
   t.true(jsonLine(counter).length < MAX_BACKUP_LINE_BYTES);
-  const after = { ...value, holds: { generation: time, groups: groups.slice(-1) } };
+  const group = { ...groups[0], limits: sharesIn(tags.slice(0, MAX_METERS + 1)) };
+  const after = {
+    ...value,
+    limits: limits.slice(0, MAX_METERS + 1),
+    holds: { generation: time, groups: [group] },
+  };
   const entry = EntryRecord.parse({
     ...RESPONSE,
     response: { ...RESPONSE.response, before: `-${value.value}`, after },

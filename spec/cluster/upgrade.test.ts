@@ -73,6 +73,33 @@ async function checkTotals(t: ExecutionContext, node: NodeProcess, { totals }: K
     t.is((await read(node, `/counter/${name}/quota?${PLAN}`)).body, `${1_000_000 - totals[name]}`, name);
 }
 
+const POLICIES = 'policies: { api: { prefix: "api:", expire: never, limit: 1/year, history: 2 } }';
+
+/** The statuses of requests that need cluster version 1.1. */
+async function policyStatuses(node: NodeProcess): Promise<number[]> {
+  const requests: [method: string, path: string, body?: string][] = [
+    ['PUT', '/counter/api:acme/plan', '{"limit": "5/year"}'],
+    ['POST', '/counter/api:acme', '5'],
+    ['POST', '/counter/api:acme', '1'],
+    ['POST', '/counter/kept?limit=9/year&history=2', '1'],
+    ['POST', '/counter/warned?limit=9/year&warn=10%25', '1'],
+    ['POST', '/import', '{"counters": [{"name": "assigned", "value": null, "assignment": "opaque"}]}'],
+    ['GET', '/usage?ended=2020-01-01..2020-02-01'],
+  ];
+  const statuses = [];
+  for (const request of requests) statuses.push((await node.request(...request)).status);
+  return statuses;
+}
+
+/** The data directory of a stopped node passes the check, and has the assignment and the history. */
+async function checkOffline(t: ExecutionContext, cluster: ProcessCluster, node: NodeProcess): Promise<void> {
+  t.is(await node.stop('SIGTERM'), 0);
+  t.like(await quorate('check', node.id, '--data', cluster.directory), { code: 0 });
+  const { output } = await quorate('export', '--data', cluster.home(node));
+  t.regex(output, /"api:acme","value":"5".*"history":.*"assignment":/);
+  t.regex(output, /"assigned","value":null,"assignment":"opaque"/);
+}
+
 async function checkCannotJoin(
   t: ExecutionContext,
   { nodes, directory }: ProcessCluster,
@@ -104,18 +131,23 @@ withRelease(
     const backup = join(directory, 'backup.ndjson');
     await writeFile(backup, (await first().request('GET', '/export')).body);
 
+    const policies = join(directory, 'policies.yaml');
+    await writeFile(policies, POLICIES);
+
     const load = new KeyedLoad(nodes);
     t.teardown(() => load.stop());
     for (const [index, old] of [...nodes].entries()) {
       await load.progress();
       t.is(await replanned(first()), '422');
+      if (index > 0) t.deepEqual(new Set(await policyStatuses(first())), new Set([503]));
       t.is(await old.stop('SIGTERM'), 0);
       // With the second node down, the only majority has one node of each version.
       placed = await order(t, nodes.toSpliced(index, 1), placed);
       await load.progress();
       if (index > 0)
         t.is(await replanned(first()), '422', 'a member that is down holds the version back too');
-      const upgraded = cluster.another(old.id, Number(new URL(old.url).port));
+      const port = Number(new URL(old.url).port);
+      const upgraded = new NodeProcess(old.id, port, cluster.directory, ['--policies', policies]);
       nodes[index] = upgraded;
       await upgraded.start();
       await upgraded.ready();
@@ -130,6 +162,7 @@ withRelease(
     await load.progress();
     await load.stop();
     await checkTotals(t, first(), load);
+    t.deepEqual(await policyStatuses(first()), [200, 200, 429, 200, 200, 200, 200]);
 
     t.is((await read(first(), '/counter/plain/consistent_value?nodes=all')).body, '3');
     t.is((await read(first(), '/counter/orders/quota?limit=1000/1d')).body, `${1_000 - placed}`);
@@ -141,5 +174,6 @@ withRelease(
     t.is((await read(first(), '/counter/orders/consistent_value')).body, '3');
     t.is(await outcomes(first(), 'old'), 'replay');
     await checkCannotJoin(t, cluster, program);
+    await checkOffline(t, cluster, first());
   },
 );
