@@ -6,6 +6,9 @@ export const ERRORS = {
   ...withStatus(400, {
     'bad-request': 'The request is malformed. Nothing was changed. The message says what was expected.',
     'min-required': 'A negative amount requires "min", the lowest value allowed. Nothing was changed.',
+    'policy-conflict':
+      "The request would erase usage or bypass the limits of the counter's policy, as window and the ttl of a PUT " +
+      'do. This request changed nothing. Remove the parameter, or use a name outside the policy.',
     'tls-required':
       'The node accepts only TLS connections. Use https://, or pass --tls-ca to the quorate command.',
     'key-ahead':
@@ -33,6 +36,9 @@ export const ERRORS = {
   }),
   ...withStatus(404, {
     'not-found': 'The path does not exist.',
+    'no-policy':
+      "The counter's name does not start with the prefix of any policy on this node, so it cannot have a plan. This " +
+      'request changed nothing. Check the name with `quorate policies check`.',
     'hold-not-found':
       'The counter has no hold with this ID: it was never placed, or is no longer remembered. The counter was not ' +
       'changed. After a commit gets this error, the ID can no longer be used for a hold.',
@@ -56,6 +62,15 @@ export const ERRORS = {
       'The write would exceed a rate limit, or the maximum for the current window. Nothing was changed. ' +
       'Retry-After says when the window resets or the bucket has enough tokens. A rejection is final for its ' +
       'Idempotency-Key, so retry with a new one.',
+    'no-plan':
+      "The counter has no assigned plan, and its policy has no default. Nothing was changed. Assign a plan with " +
+      'PUT /counter/NAME/plan, and retry with a new Idempotency-Key if there was one.',
+    'ttl-conflict':
+      'The request has "history", but the counter has a fixed TTL, which would erase the history. Nothing was ' +
+      'changed. Add "expire" to replace the TTL.',
+    'hold-too-long':
+      'The extended hold would end more than a day after its period, whose usage must become final for billing. ' +
+      'The hold was not changed. Commit it, and place a new one.',
     contention:
       'The amount would fit, but all-or-nothing requests in flight have reserved the remaining capacity, and may still ' +
       'release it. Nothing was changed. Retry shortly, with a new Idempotency-Key if there was one.',
@@ -117,8 +132,9 @@ export const ERRORS = {
   }),
   ...withStatus(429, {
     'rate-limited':
-      'From /gateway/NAME: the request is over the limit. Nothing was changed. Retry-After says when to try again. ' +
-      'The status is 403 if the policy has status=403.',
+      'From /gateway/NAME: the request is over the limit, or has no plan. Nothing was changed, except that a soft ' +
+ 'policy counts the request. Retry-After says when to try again. ' +
+      'The status is 403 if Quorate-Limit has status=403.',
   }),
   ...withStatus(431, {
     'headers-too-large': 'The request headers exceed the size limit. Nothing was changed.',
@@ -133,6 +149,9 @@ export const ERRORS = {
     unavailable:
       'The node cannot serve the request now, for example because it has no majority or is overloaded. This ' +
       'request changed nothing. Retry at any node, with the same Idempotency-Key if there was one.',
+    'plan-unknown':
+      "The counter's assigned plan is not in this node's policy file, or no longer combines with its overrides. This " +
+      'request changed nothing. Retry at another node, and fix the file or the assignment.',
     'too-many-keys':
       'The cluster stores as many idempotency keys and holds as --max-keys allows. This request changed nothing. ' +
       'Retry later with the same key. To store fewer, send a shorter Idempotency-TTL or use sequences.',
@@ -143,7 +162,7 @@ export const ERRORS = {
       'The node or the token has reached its connection limit. Nothing was changed. Retry later.',
     'limit-unavailable':
       'From /gateway/NAME: the limit cannot be checked now, for example because the node has no majority. To admit ' +
-      'such requests, add unavailable=allow to the policy.',
+      'such requests, add unavailable=allow to Quorate-Limit.',
     'not-ready': 'From GET /readyz: the node has no majority, is catching up, or is shutting down.',
     'not-configured':
       'From GET /readyz: the node does not belong to a cluster yet. Send it a node list with POST /config.',

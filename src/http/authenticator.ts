@@ -84,13 +84,13 @@ function unknown(isMissing: boolean): HttpProblem {
   });
 }
 
-const VERBS = { read: 'read', add: 'change' };
+const VERBS = { read: 'read', add: 'change', assign: 'assign a plan to' };
 
 /** Throws an HttpProblem unless the client has `right` on all counters with the prefix `names`. */
-export function authorize(client: Client, right: 'read' | 'add', names: string): void {
+export function authorize(client: Client, right: keyof typeof VERBS, names: string): void {
   if (client.may(right, names)) return;
   const what = names === '' ? 'all counters' : quote(names);
-  const prefixes = client.permissions?.[right].map(quote).join(' or ') ?? '';
+  const prefixes = client.permissions?.[right]?.map(quote).join(' or ') ?? '';
   const others = prefixes === '' ? '' : `, only names that start with ${prefixes}`;
   throw rejection('not-allowed', `the token ${quote(client.name)} may not ${VERBS[right]} ${what}${others}`);
 }

@@ -69,7 +69,7 @@ function callOf(app: App, client: Client, raw: RawRequest): Call {
   const { permission, scope } = route;
   const name = segments[0] === undefined ? '' : decodeName(segments[0]);
   const args = argumentsOf(route, query);
-  if ((permission === 'read' || permission === 'add') && scope !== 'handler')
+  if ((permission === 'read' || permission === 'add' || permission === 'assign') && scope !== 'handler')
     authorize(client, permission, scope === undefined ? name : (args.get(scope) ?? ''));
   return { app, client, raw, name, args, body, field: undefined };
 }

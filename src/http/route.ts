@@ -22,8 +22,8 @@ interface RouteBase {
   readonly path: string;
   /** One line, for the API reference and the list of routes in a 404. */
   readonly summary: string;
-  /** `token` is any valid token. `read` and `add` apply to the counter in the path, or to all counters if it has none. */
-  readonly permission: 'public' | 'token' | 'read' | 'add' | 'admin';
+  /** `token` is any valid token. `read`, `add` and `assign` apply to the counter in the path, or to all counters if it has none. */
+  readonly permission: 'public' | 'token' | 'read' | 'add' | 'assign' | 'admin';
   /** Narrows `read` or `add` to the prefix in a parameter, or leaves it to the handler to `authorize` each name. */
   readonly scope?: Parameter<string> | 'handler';
   /** The query parameters. All others are rejected, unless the route `ignores` them. */

@@ -48,7 +48,7 @@ export const idempotencyTtl = {
   example: '10m',
 };
 
-const idempotency = [idempotencyKey, idempotencyTtl];
+export const idempotency = [idempotencyKey, idempotencyTtl];
 
 export const SLOT = 'a1a1a0-7015d3df-a1';
 const VALUE = {
@@ -64,6 +64,7 @@ const COUNTED: readonly Header[] = [
 ];
 const STATE: readonly Header[] = ['Counter-TTL-Ms?', 'Counter-Exists?', 'Counter-Held?'];
 export const LIMITS: readonly Header[] = ['RateLimit-Policy?', 'RateLimit?'];
+export const NOTICES: readonly Header[] = ['Counter-Over-Limit?', 'Counter-Threshold?'];
 
 const KEY_FIELDS = { time: '2026-01-31T12:00:00.000Z' };
 
@@ -71,7 +72,7 @@ const KEY_FIELDS = { time: '2026-01-31T12:00:00.000Z' };
 export const WRITE_ERRORS = {
   400: errorResponse(
     'bad-request',
-    'The request is malformed, and the body explains why. Nothing was changed.',
+    "The request is malformed, or conflicts with the counter's policy (`policy-conflict`). Nothing was changed.",
     'max must be an integer in decimal digits, like 42 or -42; got "x"; nothing was changed',
     { headers: ['Counter-Outcome'] },
   ),
@@ -86,7 +87,7 @@ export const WRITE_ERRORS = {
     'The node cannot serve the request right now, and nothing was changed. With an Idempotency-Key the ' +
       'outcome is `unknown`, because an earlier attempt may have been applied, and the same goes for a hold. The code ' +
       'is `too-many-keys` if the cluster cannot store another key or hold, and `disk-full` if a node has no space for ' +
-      'a new counter, key or hold.',
+      'a new counter, key or hold. It is `plan-unknown` if the node lacks the assigned plan.',
     'cannot reach a majority of the nodes, and this operation requires one',
     { headers: ['Counter-Outcome', 'Counter-Node?', 'Retry-After'] },
   ),
@@ -101,10 +102,17 @@ export const WRITE_ERRORS = {
 const LOST_KEY =
   'the Idempotency-Key is a sequence that is too old (`key-too-old`) or superseded (`key-superseded`)';
 
+export const KEY_LOST = errorResponse(
+      'key-superseded',
+      `The write may or may not have been applied: ${LOST_KEY}.`,
+      'this Idempotency-Key was superseded by a higher sequence number: it is unknown whether this request was applied',
+      { headers: ['Counter-Outcome'], fields: KEY_FIELDS },
+    );
+
 const add = {
   operationId: 'add',
   description:
-    'Returns the value immediately after this increment. A plain increment, with no parameters and no ' +
+    'Returns the value immediately after this increment. A plain increment, with no policy, no parameters and no ' +
     `idempotency key, must not be negative and may have up to ${MAX_DIGITS} digits. Any other may have ` +
     `up to ${MAX_OPERATION_DIGITS}.`,
   parameters: idempotency,
@@ -112,7 +120,7 @@ const add = {
     ...WRITE_ERRORS,
     200: success('The increment is committed: it is durable on a majority of the nodes.', {
       ...VALUE,
-      headers: [...COUNTED, 'Counter-Applied?', 'Counter-TTL-Ms?', 'Counter-Held?', ...LIMITS],
+      headers: [...COUNTED, 'Counter-Applied?', 'Counter-TTL-Ms?', 'Counter-Held?', ...LIMITS, ...NOTICES],
     }),
     202: success(
       'The increment is durable on this node, and will be applied exactly once when a majority is reachable.',
@@ -124,7 +132,7 @@ const add = {
     ),
     409: errorResponse(
       'out-of-bounds',
-      'The increment would violate a bound or a rate limit, and nothing was changed. If `Retry-After` ' +
+      'The increment would violate a bound or a rate limit, or the counter has no plan (`no-plan`), and nothing was changed. If `Retry-After` ' +
         'is present, it may succeed later. This status is also returned, with outcome `unknown`, if ' +
         `${LOST_KEY}.`,
       'the value is 300: adding 5 would exceed max=300; nothing was changed',
@@ -173,12 +181,7 @@ const reset = {
       text: '5',
       headers: [...COUNTED, 'Counter-Exists?'],
     }),
-    409: errorResponse(
-      'key-superseded',
-      `The write may or may not have been applied: ${LOST_KEY}.`,
-      'this Idempotency-Key was superseded by a higher sequence number: it is unknown whether this request was applied',
-      { headers: ['Counter-Outcome'], fields: KEY_FIELDS },
-    ),
+    409: KEY_LOST,
   },
 };
 
@@ -226,10 +229,10 @@ const quota = {
   operationId: 'readQuota',
   description:
     'Takes the parameters of an increment, and returns the largest amount that it could add now. The read is ' +
-    'linearizable, spends nothing and starts no window. It requires `max`, `limit` or `rate`.',
+    'linearizable, spends nothing and starts no window. Without a policy, it requires `max`, `limit` or `rate`.',
   responses: {
     200: success('The remaining quota, which is never negative.', {
-      text: '95',
+      more: { 'text/plain': { schema: { anyOf: [{ type: 'integer' }, { const: 'unlimited' }] }, example: 95 } },
       json: {
         ...VALUE.json,
         remaining: '95',
@@ -245,6 +248,7 @@ const quota = {
         ...LIMITS,
       ],
     }),
+    409: errorResponse('no-plan', 'The counter has a policy, but no plan.', 'this counter has no assigned plan, and its policy has no default'),
     503: noMajority(['Counter-Node?', 'Retry-After']),
   },
 };
@@ -297,7 +301,7 @@ const addMany = {
     200: success(
       'One result per counter: the new value, or the outcome and the error. With `all`, every counter succeeded.',
       {
-        headers: ['Counter-Outcome', 'Counter-Node?', 'Idempotent-Replayed?'],
+        headers: ['Counter-Outcome', 'Counter-Node?', 'Idempotent-Replayed?', 'Counter-Over-Limit?'],
         json: { counters: [{ name: 'apples', outcome: 'counted', value: '5', slot: SLOT }] },
         schema: object(
           {

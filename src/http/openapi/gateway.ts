@@ -1,13 +1,13 @@
 import type { Parameter } from '../query.ts';
 import type { RouteDocs } from '../route.ts';
-import { LIMITS, SLOT } from './counters.ts';
+import { LIMITS, NOTICES, SLOT } from './counters.ts';
 import { errorResponse, object, schema, success, TEXT } from './parts.ts';
 
-const policy = (parameters: readonly Parameter[]) => ({
+const options = (parameters: readonly Parameter[]) => ({
   name: 'Quorate-Limit',
   in: 'header',
   required: true,
-  description: `The policy, in the syntax of a query string. It requires \`limit\` or \`rate\`.
+  description: `The options, in the syntax of a query string. A counter without a policy requires \`limit\` or \`rate\`.
 
 ${parameters.map(({ name, description }) => `- \`${name}\`: ${description}`).join('\n')}`,
   schema: TEXT,
@@ -23,12 +23,14 @@ const token = {
   example: 'quorate_Yx0Vb',
 };
 
+const DENIED = ['Retry-After?', 'Counter-Outcome?', 'Counter-Over-Limit?', ...LIMITS] as const;
+
 const check = {
   operationId: 'checkLimit',
   description:
     'The forward-auth endpoint for nginx, Caddy, Traefik and Envoy. Adds 1 to the counter if its limits allow it. ' +
     'Every method has this effect, and further path segments, the query, the body and `Idempotency-Key` are ignored. ' +
-    'The counter expires once it is idle and its limits have reset.',
+    'Without a policy, the counter expires once it is idle and its limits have reset.',
   responses: {
     200: success('Forward the request. It was counted, or `unavailable=allow` admitted it unchecked.', {
       headers: [
@@ -39,6 +41,7 @@ const check = {
         'Counter-TTL-Ms?',
         'Counter-Held?',
         ...LIMITS,
+...NOTICES,
       ],
       // Not always an integer: an unchecked request gets its outcome.
       more: { 'text/plain': { schema: TEXT, example: 'not-counted' } },
@@ -47,23 +50,21 @@ const check = {
     }),
     400: errorResponse(
       'bad-request',
-      'The policy is missing or invalid, the address is not an IP address, or there are several keys. Nothing was changed.',
+      'Quorate-Limit is missing or invalid, the address is not an IP address, or there are several keys. Nothing was changed.',
       'Quorate-Limit requires limit or rate, like limit=100/1m; nothing was changed',
     ),
     403: errorResponse(
       'not-allowed',
       'The token is missing, invalid or lacks permission, or a browser used a host name that is not allowed. With ' +
-        '`status=403`, also a request over the limit (`rate-limited`). Nothing was changed.',
+        '`status=403`, it also replaces 429 (`rate-limited`).',
       'the gateway must send a valid token in the Quorate-Token header; nothing was changed',
-      { headers: ['Retry-After?', ...LIMITS] },
+      { headers: DENIED },
     ),
     429: errorResponse(
       'rate-limited',
-      'The request is over the limit. Nothing was changed.',
+      'The request is over the limit, has no plan, or has an invalid ID. Only a `soft` policy counts a request over its limit.',
       'rate limit exceeded',
-      {
-        headers: ['Retry-After?', 'RateLimit-Policy', 'RateLimit'],
-      },
+      { headers: DENIED },
     ),
     503: errorResponse(
       'limit-unavailable',
@@ -81,5 +82,5 @@ const check = {
 
 /** `parameters` are those of Quorate-Limit. */
 export function gatewayDocs(parameters: readonly Parameter[]): RouteDocs {
-  return { ...check, parameters: [policy(parameters), token] };
+  return { ...check, parameters: [options(parameters), token] };
 }

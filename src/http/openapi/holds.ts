@@ -1,5 +1,5 @@
 import { HOLD_STATUSES } from '../../counter/result.ts';
-import { idempotencyTtl, LIMITS, SLOT, WRITE_ERRORS } from './counters.ts';
+import { idempotencyTtl, LIMITS, NOTICES, SLOT, WRITE_ERRORS } from './counters.ts';
 import { errorResponse, type Header, schema, success } from './parts.ts';
 
 const HEADERS: readonly Header[] = [
@@ -55,7 +55,7 @@ const place = {
     ...ERRORS,
     200: success("The hold is live. The text is the counter's value, which doesn't include it.", {
       ...example('held'),
-      headers: ['Counter-Outcome', ...HEADERS, 'Hold-TTL-Ms', 'Idempotent-Replayed?', ...LIMITS],
+      headers: ['Counter-Outcome', ...HEADERS, 'Hold-TTL-Ms', 'Idempotent-Replayed?', ...LIMITS, 'Counter-Over-Limit?'],
     }),
     409: errorResponse(
       'out-of-bounds',
@@ -91,7 +91,7 @@ const commit = {
     ...ERRORS,
     200: success("The hold is committed, now or earlier. The text is the counter's value.", {
       ...example('committed'),
-      headers: ['Counter-Outcome', ...HEADERS, 'Idempotent-Replayed?'],
+      headers: ['Counter-Outcome', ...HEADERS, 'Idempotent-Replayed?', ...NOTICES],
     }),
     404: notFound('There is no such hold. If one arrives later, it is rejected.', REJECTED),
     409: errorResponse(
@@ -142,7 +142,7 @@ const extend = {
       headers: ['Counter-Outcome', ...HEADERS, 'Hold-TTL-Ms'],
     }),
     404: notFound('There is no such hold.', REJECTED),
-    409: ended('The hold is no longer live.', 'expired', 'has expired'),
+    409: ended('The hold is no longer live, or would end over a day after a period with history (`hold-too-long`).', 'expired', 'has expired'),
   },
 };
 

@@ -1,4 +1,5 @@
 import { OUTCOMES } from '../../api/outcome.ts';
+import { POLICY_MODES } from '../../counter/policy.ts';
 import { HOLD_STATUSES } from '../../counter/result.ts';
 import { ERROR_HEADER, ERRORS, type ErrorCode, problemType } from '../../error-codes.ts';
 import {
@@ -67,6 +68,8 @@ const HEADERS = {
     '10.0.0.2, 10.0.0.3',
   ),
   'Counter-Applied': header('With `saturate`, the amount that was actually added.', INTEGER, '5'),
+  'Counter-Over-Limit': header('An amount exceeded a limit, but a `soft` or `shadow` policy added or held it anyway.', { const: 'true' }, 'true'),
+  'Counter-Threshold': header('The `warn` percentages that this write has reached, each with the name of its limit.', TEXT, '"month";percent=80'),
   'Counter-Held': header(
     "The sum of the counter's live holds. Except on the routes of a hold, it is absent if there are none.",
     INTEGER,
@@ -320,6 +323,25 @@ const HEADROOM = {
   },
 };
 
+const PLAN = {
+  plan: { type: ['string', 'null'], description: "The counter's plan under its policy. Null if it has none." },
+};
+
+/** What the response to an addition, a hold or a commit may report about its limits. */
+const ADMISSION = {
+  ...HEADROOM,
+  ...PLAN,
+  overLimit: { type: 'boolean', description: 'True as in `Counter-Over-Limit`. Otherwise absent.' },
+  thresholds: {
+    type: 'array',
+    items: object({ policy: TEXT, percent: { type: 'integer' } }),
+    description: 'The same list as in `Counter-Threshold`. Absent if it is empty.',
+  },
+};
+
+const TEXTS = { type: 'array', items: TEXT };
+const SCALAR = { type: DIGITS.type };
+
 const VIOLATED = {
   'violated-policies': {
     type: 'array',
@@ -336,7 +358,7 @@ export const SCHEMAS = {
   Counter: object(COUNTER),
   Value: object(
     { ...COUNTER, slot: SLOT },
-    { held: HELD, applied: INTEGER, ...HEADROOM, replayed: REPLAYED },
+    { held: HELD, applied: INTEGER, ...ADMISSION, replayed: REPLAYED },
   ),
   Hold: object(
     {
@@ -355,14 +377,41 @@ export const SCHEMAS = {
         description: 'When the hold expires, or would have. Null if it was rejected.',
       },
     },
-    { ...HEADROOM, replayed: REPLAYED },
+    { ...ADMISSION, replayed: REPLAYED },
   ),
   Quota: object({
     ...COUNTER,
     held: HELD,
     slot: SLOT,
     ...HEADROOM,
-  }),
+    remaining: { ...INTEGER, type: ['string', 'null'], description: 'The largest amount that fits now. Null if it is unlimited.' },
+  }, PLAN),
+  Assignment: {
+    ...object({}, {
+      plan: { ...TEXT, description: "One of the policy's plans. Defaults to its `default`." },
+      max: DIGITS,
+      limit: { ...fieldOf(TEXTS), description: "Replaces the plan's limit with the same period, or adds one." },
+      zone: TEXT,
+      anchor: fieldOf({ type: 'array', items: SCALAR }),
+      rate: TEXT,
+      burst: DIGITS,
+      warn: fieldOf(TEXTS),
+      until: { ...TIME, description: "When the sizes revert to the plan's. `plan`, `zone` and `anchor` stay." },
+    }),
+    additionalProperties: false,
+    description: "A customer's plan, and overrides in the syntax of an increment's parameters.",
+  },
+  Plan: object({
+    name: NAME,
+    policy: TEXT,
+    mode: { enum: [...POLICY_MODES] },
+    ...PLAN,
+    assignment: { oneOf: [{ $ref: '#/components/schemas/Assignment' }, { type: 'null' }] },
+    bounds: {
+      ...object({}, { max: INTEGER, limit: TEXTS, zone: TEXT, anchor: { type: 'array', items: SCALAR }, rate: TEXT, burst: INTEGER, history: SCALAR, warn: TEXTS, expire: TEXT }),
+      description: "The bounds that are in effect, in the syntax of an increment's parameters.",
+    },
+  }, { replayed: REPLAYED }),
   Problem: {
     ...object(PROBLEM, {
       ...COUNTER,
@@ -374,6 +423,7 @@ export const SCHEMAS = {
       max: INTEGER,
       time: TIME,
       ...VIOLATED,
+      ...PLAN,
       rejectedBy: TEXT,
       replayed: REPLAYED,
       counters: { type: 'array' },
@@ -388,7 +438,7 @@ export const SCHEMAS = {
   Recorded: {
     ...object(
       { name: NAME, outcome: { const: 'recorded' } },
-      { value: INTEGER, held: HELD, slot: SLOT, ...HEADROOM },
+      { value: INTEGER, held: HELD, slot: SLOT, ...ADMISSION },
     ),
     description: 'An increment that is not counted yet, so the optional fields are absent.',
   },
@@ -401,7 +451,7 @@ export const SCHEMAS = {
         held: HELD,
         slot: SLOT,
         applied: INTEGER,
-        ...HEADROOM,
+        ...ADMISSION,
         replayed: REPLAYED,
         ...PROBLEM,
         ...VIOLATED,

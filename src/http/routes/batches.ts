@@ -31,12 +31,13 @@ import {
   ADD_PARAMETERS,
   ALL,
   BATCH_PARAMETERS,
-  type Clock,
   HOLD_ID,
   HOLD_TTL,
   integer,
   parseAmount,
 } from './parameters.ts';
+import { OVER_LIMIT } from './quotas.ts';
+import type { NodeInfo } from './values.ts';
 import { RoundRobin } from './round-robin.ts';
 
 export const batchRoutes: readonly Route[] = [
@@ -98,10 +99,10 @@ async function additionsOf<T>(
 }
 
 /** Parses a line like `apples 5`, with a percent-encoded name, or like `{"name": "apples", "amount": 5}`. */
-function fromLine(line: string, shared: Arguments, clock: Clock): Addition {
+function fromLine(line: string, shared: Arguments, node: NodeInfo): Addition {
   if (line.length > MAX_BATCH_LINE) throw badRequest(`a line may have at most ${MAX_BATCH_LINE} characters`);
   if (!line.startsWith('{')) return fromText(line);
-  return fromJson(parseObject('a line', line, writeFormat(ITEM_EXAMPLE)), shared, clock);
+  return fromJson(parseObject('a line', line, writeFormat(ITEM_EXAMPLE)), shared, node);
 }
 
 const LINE = /^[ \t]*([^ \t]+)[ \t]+([^ \t]+)[ \t]*$/;
@@ -115,22 +116,22 @@ function fromText(line: string): Addition {
 }
 
 /** `shared` has the parameters of the whole batch. */
-function fromJson(json: unknown, shared: Arguments, clock: Clock): Addition {
+function fromJson(json: unknown, shared: Arguments, node: NodeInfo): Addition {
   const { name, amount, args } = batchItemOf(json, ADD_PARAMETERS, shared);
   if (args === shared) return { name, amount: parseAmount(amount, 'amount') };
-  const operation = addOperationOf(args, integer(amount, 'amount'), clock);
+  const operation = addOperationOf(name, args, integer(amount, 'amount'), node);
   return { name, amount: operation.amount, operation };
 }
 
 /** Applies the batch's key and parameters. A key covers one operation per counter, so the amounts of each counter are merged. */
-function withShared(additions: Addition[], key: KeyName | null, shared: Arguments, clock: Clock): Addition[] {
-  if (key === null && shared.isEmpty) return additions;
-  return (key === null ? additions : merged(additions)).map(({ name, amount, operation }) => ({
-    name,
-    amount,
+function withShared(additions: Addition[], key: KeyName | null, shared: Arguments, node: NodeInfo): Addition[] {
+  const isPlain = key === null && shared.isEmpty;
+  return (key === null ? additions : merged(additions)).map((addition) => {
+    const { name, amount, operation } = addition;
+    if (operation !== undefined || (isPlain && node.policyOf(name) === null)) return addition;
     // An operation allows fewer digits than a plain increment.
-    operation: operation ?? addOperationOf(shared, integer(`${amount}`, 'amount'), clock),
-  }));
+    return { name, amount, operation: addOperationOf(name, shared, integer(`${amount}`, 'amount'), node) };
+  });
 }
 
 function merged(additions: readonly Addition[]): Addition[] {
@@ -192,7 +193,7 @@ function batchResponse(lines: readonly Line[]): HttpResponse {
   const [first = 'unknown', ...others] = new Set(lines.map(({ outcome }) => outcome));
   const response: HttpResponse = {
     status: 200,
-    headers: {},
+    headers: lines.some(({ json }) => 'overLimit' in json) ? OVER_LIMIT : {},
     text: lines.map(({ text }) => text).join(''),
     json: { counters: lines.map(({ json }) => json) },
     outcome: others.length === 0 ? first : 'unknown',

@@ -141,8 +141,8 @@ function add(call: Call, done: Respond): void {
   const { service } = app;
   const key = keyOf(raw.fields.headers, service);
   // The raw query decides the lane, so even `?&` must not be a sum.
-  if (key !== null || raw.query !== '' || !args.isEmpty) {
-    write(call, addOperationOf(args, bodyInteger(body, field), service), addResponse, done, key);
+  if (key !== null || raw.query !== '' || !args.isEmpty || service.policyOf(name) !== null) {
+    write(call, addOperationOf(name, args, bodyInteger(body, field), service), addResponse, done, key);
     return;
   }
   client.limit(app)({ type: 'sum', counter: name, amount: parseAmount(body, field) }, (result) =>
@@ -198,15 +198,16 @@ function readLinearizably({ app, client, name, args }: Call, done: Respond): voi
 }
 
 function readQuota({ app, client, name, args }: Call, done: Respond): void {
-  const bounds = addOperationOf(args, 0n, app.service);
-  if (bounds.max === null && bounds.limits.length === 0)
+  const { service } = app;
+  const bounds = addOperationOf(name, args, 0n, service);
+  const policy = service.policyOf(name) ?? undefined;
+  if (policy === undefined && bounds.max === null && bounds.limits.length === 0)
     throw invalid('a quota requires max, limit or rate, like ?limit=1000/month');
   client.limit(app)({ type: 'linearizable read', counter: name, all: false }, (result) => {
-    const { self, clusterVersion } = app.service;
     done(
       result.type === 'read'
-        ? quotaResponse(name, self, bounds, result, clusterVersion)
-        : failureResponse(self, result),
+        ? quotaResponse(name, service, bounds, policy, result)
+        : failureResponse(service.self, result),
     );
   });
 }

@@ -10,6 +10,9 @@ import { hash } from 'node:crypto';
 import { isIP } from 'node:net';
 import type { Result } from '../../api/execute.ts';
 import { type Outcome, promisedOutcome } from '../../api/outcome.ts';
+import { InvalidName, nameFromBytes } from '../../api/names.ts';
+import { admit } from '../../counter/bounds.ts';
+import { withoutTrailingSpace } from './keys.ts';
 import { quote } from '../../api/quote.ts';
 import type { Add } from '../../counter/ops/add.ts';
 import { authorize } from '../authenticator.ts';
@@ -17,13 +20,13 @@ import { cached } from '../cache.ts';
 import { invalid } from '../errors.ts';
 import { gatewayDocs } from '../openapi/gateway.ts';
 import { type Arguments, choice, type Parameter, parseQuery } from '../query.ts';
-import { type HttpResponse, problem, type Respond, reasonPhrase, withOutcome } from '../response.ts';
+import { type Headers, NO_HEADERS, type HttpResponse, problem, type Respond, reasonPhrase, withOutcome } from '../response.ts';
 import type { Call, HeaderFields, Route } from '../route.ts';
 import { decodeName } from '../target.ts';
-import { addOperationOf, addResponse, onlyReply, operationRequest, writeResponse } from './operations.ts';
+import { addOperationOf, addResponse, onlyReply, operationRequest, type Applied } from './operations.ts';
 import { EXPIRE, LIMIT_PARAMETERS } from './parameters.ts';
-import { admissionFailure, explainRejection } from './quotas.ts';
-import { RETRY_AFTER } from './values.ts';
+import { admissionFailure, explainRejection, OVER_LIMIT } from './quotas.ts';
+import { type NodeInfo, RETRY_AFTER } from './values.ts';
 
 /** The name of a header that identifies the end user, in lowercase. */
 function headerParameter(name: string, description: string): Parameter<string> {
@@ -35,9 +38,10 @@ function headerParameter(name: string, description: string): Parameter<string> {
 }
 
 const KEY = headerParameter('key', 'One counter per value of this header, named after its hash.');
+const ID = headerParameter('id', 'One counter per value of this header, which is appended to the name as it is. Cannot be combined with `key`.');
 const ADDRESS = headerParameter(
   'address',
-  'One counter per IPv4 address or IPv6 /64, taken from the end of this header. With `key`, it applies to requests without one.',
+  'One counter per IPv4 address or IPv6 /64, taken from the end of this header. With `key` or `id`, it applies to requests without one.',
 );
 const STATUS = choice(
   'status',
@@ -51,7 +55,7 @@ const UNAVAILABLE = choice(
 );
 
 /** The parameters of Quorate-Limit. The other bounds are left out, because they could make a counter permanent. */
-const POLICY = [...LIMIT_PARAMETERS, KEY, ADDRESS, STATUS, UNAVAILABLE];
+const OPTIONS = [...LIMIT_PARAMETERS, KEY, ID, ADDRESS, STATUS, UNAVAILABLE];
 
 /** How long an idle counter is kept. It also stays until its limits have reset. */
 const EXPIRY = { expire: '1m' };
@@ -65,47 +69,73 @@ export const gatewayRoutes: readonly Route[] = [
     scope: 'handler',
     isForwarded: true,
     lane: () => 'operation',
-    docs: gatewayDocs(POLICY),
+    docs: gatewayDocs(OPTIONS),
     serve: check,
   },
 ];
 
 function check({ app, client, raw: { fields, segments }, name }: Call, done: Respond): void {
   const { service } = app;
-  const policy = policyOf(fields);
-  const add = addOperationOf(policy, 1n, service);
-  if (add.limits.length === 0) throw invalid('Quorate-Limit requires limit or rate, like limit=100/1m');
-  const identity = identityOf(fields, policy);
+  const options = optionsOf(fields);
+  const id = idOf(fields, options);
+  const identity = id === '' ? identityOf(fields, options) : null;
   // Decoding the whole name checks its length.
-  const counter = identity === null ? name : decodeName(`${segments[0]}/${identity}`);
+  const prefix = identity === null ? name : decodeName(`${segments[0]}/${identity}`);
+  const add = addOperationOf(prefix, options, 1n, service);
+  const policy = service.policyOf(prefix);
+  if (policy === null && add.limits.length === 0)
+    throw invalid('Quorate-Limit requires limit or rate, like limit=100/1m, unless the counter has a policy');
+  const counter = id === '' ? prefix : withId(prefix, id);
+  // An ID that completes a longer prefix would let the end user choose a policy.
+  if (counter === null || (id !== '' && service.policyOf(counter) !== policy))
+    return void done(denied('the ID is not valid', NO_HEADERS, options));
   authorize(client, 'add', counter);
   client.limit(app)(operationRequest(counter, add, null), (result) => {
-    const outcome = promisedOutcome(result, false);
-    if (outcome === 'counted')
-      done(withOutcome(writeResponse(counter, service, add, result, addResponse), outcome));
-    else done(overLimit(add, result, policy) ?? unchecked(result, outcome, policy));
+    const reply = result.type === 'applied' ? onlyReply(result.replies) : null;
+    const decision = reply?.type === 'applied' ? decisionOf(counter, service, add, reply, options) : null;
+    done(decision ?? unchecked(result, promisedOutcome(result, false), options));
   });
 }
 
-const parsePolicy = cached((text) => parseQuery(text, POLICY).withFields(EXPIRY, [EXPIRE], []));
+const parseOptions = cached((text) => parseQuery(text, OPTIONS).withFields(EXPIRY, [EXPIRE], []));
 
 /** Requiring a custom header also prevents CSRF: a page needs a preflight to send one, and that preflight fails here. */
-function policyOf(fields: HeaderFields): Arguments {
+function optionsOf(fields: HeaderFields): Arguments {
   const [text, other] = fields.valuesOf('quorate-limit');
   // Without "=", it is a bare limit like "100/1m", which would be reported as an unknown query parameter.
-  if (text?.includes('=') && other === undefined) return parsePolicy(text);
-  throw invalid('the gateway must send exactly one Quorate-Limit header, like "Quorate-Limit: limit=100/1m"');
+  if (text?.includes('=') && other === undefined) return parseOptions(text);
+  throw invalid('the gateway must send exactly one Quorate-Limit header, like "Quorate-Limit: limit=100/1m", or under a policy, "Quorate-Limit: status=429"');
 }
 
-/** Null if all end users share one counter. */
-function identityOf(fields: HeaderFields, policy: Arguments): string | null {
-  const [keyHeader, addressHeader] = [policy.get(KEY), policy.get(ADDRESS)];
+/** The end user's ID, with one character per byte. Empty if there is none. */
+function idOf(fields: HeaderFields, options: Arguments): string {
+  const header = options.get(ID);
+  if (header === null) return '';
+  if (options.has(KEY)) throw invalid('id and key cannot be combined');
+  return withoutTrailingSpace(fields.valuesOf(header).join(','));
+}
+
+/** The counter of an ID, or null if the ID is not valid. */
+function withId(name: string, id: string): string | null {
+  // A comma joins several IDs, and a leading slash would reach the counters of the requests without one.
+  if (id.includes(',') || id.startsWith('/')) return null;
+  try {
+    return nameFromBytes(Buffer.from(name).toString('latin1') + id);
+  } catch (error) {
+    if (error instanceof InvalidName) return null;
+    throw error;
+  }
+}
+
+/** Who sent a request that has no ID. Null if all end users share one counter. */
+function identityOf(fields: HeaderFields, options: Arguments): string | null {
+  const [keyHeader, addressHeader] = [options.get(KEY), options.get(ADDRESS)];
   if (keyHeader !== null) {
     const key = fields.valuesOf(keyHeader).join(',');
     if (key !== '') return digestOf(keyHeader, key);
   }
   if (addressHeader !== null) return networkOf(addressHeader, fields.valuesOf(addressHeader).join(','));
-  return keyHeader === null ? null : 'anonymous';
+  return keyHeader === null && !options.has(ID) ? null : 'anonymous';
 }
 
 /** 128 bits of SHA-256. Names appear in lists, logs and backups, so they must not contain a secret. */
@@ -128,24 +158,41 @@ function networkOf(header: string, addresses: string): string {
   return `${groups.slice(0, 4).join(':')}::/64`;
 }
 
-/** Null unless the addition was rejected because of its amount. */
-function overLimit(add: Add, result: Result<'operations'>, policy: Arguments): HttpResponse | null {
-  const reply = result.type === 'applied' ? onlyReply(result.replies) : null;
-  if (reply?.type !== 'applied' || reply.result.type === 'counted' || admissionFailure(reply.result) !== null)
-    return null;
-  const { headers } = explainRejection(add, reply.result, reply.time);
-  const status = Number(policy.get(STATUS) ?? 429);
+/** Null if the addition failed for a reason that is not the end user's. */
+function decisionOf(counter: string, node: NodeInfo, add: Add, reply: Applied, options: Arguments): HttpResponse | null {
+  const { result, time, resolved } = reply;
+  if (result.type === 'no plan') return denied('no plan allows this request', NO_HEADERS, options);
+  if (result.type !== 'counted') {
+    if (admissionFailure(result) !== null) return null;
+    return denied(EXCEEDED, explainRejection({ ...add, ...resolved }, result, time).headers, options);
+  }
+  if (resolved?.mode === 'soft' && result.notices?.isOverLimit) {
+    // This request was charged, so the wait is that of the next one.
+    const enforced = { ...add, ...resolved, mode: undefined };
+    const next = admit(result.value, add.amount, enforced, time, node.clusterVersion);
+    const headers = next.type === 'admitted' ? NO_HEADERS : explainRejection(enforced, next, time).headers;
+    return withOutcome(denied(EXCEEDED, { ...headers, ...OVER_LIMIT }, options), 'counted');
+  }
+  // Clients that honor the RateLimit headers would enforce a limit that is only being tried out.
+  const shown = resolved?.mode === 'shadow' ? { ...reply, resolved: { ...resolved, limits: [] } } : reply;
+  return withOutcome(addResponse(counter, node, add, shown), 'counted');
+}
+
+const EXCEEDED = 'rate limit exceeded';
+
+function denied(detail: string, headers: Headers, options: Arguments): HttpResponse {
+  const status = Number(options.get(STATUS) ?? 429);
   return {
-    ...problem('rate-limited', 'rate limit exceeded', headers, { status, title: reasonPhrase(status) }),
+    ...problem('rate-limited', detail, headers, { status, title: reasonPhrase(status) }),
     status,
   };
 }
 
 /** The limit could not be checked. A gateway forwards the end user's request only after a 200. */
-function unchecked(result: Result<'operations'>, promised: Outcome, policy: Arguments): HttpResponse {
+function unchecked(result: Result<'operations'>, promised: Outcome, options: Arguments): HttpResponse {
   const outcome = promised === 'refused' ? 'not-counted' : promised;
   const closes = result.type === 'unavailable' && result.isIsolated;
-  if (policy.get(UNAVAILABLE) === 'allow')
+  if (options.get(UNAVAILABLE) === 'allow')
     return { status: 200, headers: {}, text: outcome, json: { outcome }, outcome, closes };
   const detail = 'the rate limit cannot be checked right now';
   return { ...problem('limit-unavailable', detail, { 'Retry-After': RETRY_AFTER }), outcome, closes };

@@ -26,7 +26,7 @@ import {
   HOLD_TTL,
   holdTtlOf,
 } from './parameters.ts';
-import { admissionFailure, headroomOf, rejectionResponse } from './quotas.ts';
+import { admissionFailure, annotate, headroomOf, rejectionResponse } from './quotas.ts';
 import { failureResponse, heldOf, type NodeInfo, operationResponse } from './values.ts';
 
 type HoldOperation = Exclude<EntryOperation, { readonly type: 'restore-entry' }>;
@@ -128,7 +128,7 @@ export interface HoldName {
 }
 
 type HoldReply =
-  | Pick<AppliedReply & { readonly type: 'applied' }, 'type' | 'result' | 'vote' | 'time' | 'isReplay'>
+  | Pick<AppliedReply & { readonly type: 'applied' }, 'type' | 'result' | 'vote' | 'time' | 'isReplay' | 'resolved'>
   | (AppliedReply & { readonly type: 'key error' });
 
 /** The text is the counter's value, except for a read, where it is the hold's status. */
@@ -139,17 +139,19 @@ export function holdResponse(
   reply: HoldReply,
 ): HttpResponse {
   if (reply.type === 'key error') return keyProblem(reply.error, node.keyTime);
-  const { result, vote, time } = reply;
-  if (result.type !== 'counted') return holdRejection({ name, id }, operation, result, time);
+  const { result, vote, time, resolved } = reply;
+  if (result.type !== 'counted') return holdRejection({ name, id }, { ...operation, ...resolved }, result, time);
   const { hold, value } = result;
   if (hold === undefined) throw new TypeError('the result of an operation on a hold must report the hold');
-  const { headers, text, json } = operationResponse(name, node.self, value, vote, time);
+  const counted = operationResponse(name, node.self, value, vote, time);
+  annotate(counted, resolved?.plan, result.notices);
+  const { headers, text, json } = counted;
   const { status, amount, expiresAt } = hold;
   // These objects are new, and adding to them is several times faster than spreading them.
   headers['Counter-Held'] = json.held;
   headers['Hold-Status'] = status;
   if (status === 'held') headers['Hold-TTL-Ms'] = `${Math.ceil(expiresAt - time)}`;
-  const headroom = operation.type === 'hold' ? headroomOf(operation, value, time) : null;
+  const headroom = operation.type === 'hold' ? headroomOf(resolved ?? operation, value, time) : null;
   if (headroom !== null) Object.assign(headers, headroom.headers);
   const isRead = operation.type === 'get-hold';
   const details = { id, status, amount: `${amount}`, expiresAt: isoTime(expiresAt) };

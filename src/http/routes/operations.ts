@@ -13,8 +13,8 @@ import { invalid } from '../errors.ts';
 import type { Arguments } from '../query.ts';
 import { type HttpResponse, problem } from '../response.ts';
 import { keyProblem, rejectedEarlier, replayed } from './keys.ts';
-import { boundsOf, type Clock, checkAmount, SATURATE } from './parameters.ts';
-import { headroomOf, rejectionResponse } from './quotas.ts';
+import { boundsOf, checkAmount, SATURATE } from './parameters.ts';
+import { annotate, headroomOf, rejectionResponse } from './quotas.ts';
 import {
   countedResponse,
   failureResponse,
@@ -25,15 +25,16 @@ import {
   recordedResponse,
 } from './values.ts';
 
-type Applied = Extract<AppliedReply, { readonly type: 'applied' }>;
+export type Applied = Extract<AppliedReply, { readonly type: 'applied' }>;
 
 export const NO_CONDITIONS: Add['only'] = [];
 
-export function addOperationOf(args: Arguments, amount: bigint, clock: Clock): Add {
-  const bounds = boundsOf(args, clock);
+export function addOperationOf(name: string, args: Arguments, amount: bigint, node: NodeInfo): Add {
+  const bounds = boundsOf(args, node);
   const { min, max, limits, expiry, warn } = bounds;
   const saturates = args.has(SATURATE);
-  if (saturates && min === null && max === null) throw invalid('saturate requires min or max');
+  // Under a policy, the plan may supply the maximum.
+  if (saturates && min === null && max === null && node.policyOf(name) === null) throw invalid('saturate requires min or max');
   checkAmount(amount, bounds);
   const add: Add = { type: 'add', expiry, only: NO_CONDITIONS, saturates, amount, min, max, limits };
   return warn === undefined ? add : { ...add, warn };
@@ -88,20 +89,22 @@ export function addResponse(
   name: string,
   { self }: NodeInfo,
   add: Add,
-  { result, vote, time, isReplay }: Applied,
+  { result, vote, time, isReplay, resolved }: Applied,
 ): HttpResponse {
   if (result.type !== 'counted') {
-    const rejection = rejectionResponse(name, add, result, time);
+    const charge = resolved === undefined ? add : { ...add, ...resolved };
+    const rejection = rejectionResponse(name, charge, result, time);
     const isUnexplained =
       isReplay &&
       result.type === 'out of bounds' &&
-      applyOperation(result.value, boundsAt(add, time), time, LATEST_VERSION).type !== result.type;
+      applyOperation(result.value, boundsAt(charge, time), time, LATEST_VERSION).type !== result.type;
     return isUnexplained ? rejectedEarlier(rejection) : rejection;
   }
   // The first attempt may have saturated, although its retry wouldn't.
   const saturates = add.saturates || result.applied !== add.amount;
   const response = operationResponse(name, self, result.value, vote, time);
-  const headroom = headroomOf(add, result.value, time);
+  annotate(response, resolved?.plan, result.notices);
+  const headroom = headroomOf(resolved ?? add, result.value, time);
   if (!saturates && headroom === null) return response;
   const applied = `${result.applied}`;
   if (saturates) response.headers['Counter-Applied'] = applied;

@@ -1,20 +1,19 @@
 /** Reports how much of a request's limits is left: in the RateLimit headers, in rejections, and on the quota route. */
 
 import type { Read } from '../../api/execute.ts';
-import type { Address } from '../../cluster/configuration.ts';
 import { admit, type Bounds, boundsAt, fitsNoWindow, isContention, roomBelow } from '../../counter/bounds.ts';
 import { CALENDAR_MS, partsOf } from '../../counter/calendar.ts';
 import { held, heldIn, prepaidIn } from '../../counter/hold-groups.ts';
-import { isMeterOf, type Limit, reportedMeter, roomAt, usedIn } from '../../counter/meters.ts';
+import { isMeterOf, type Limit, reportedMeter, roomAt, UNLIMITED, usedIn } from '../../counter/meters.ts';
 import { saturated } from '../../counter/ops/add.ts';
-import type { Rejected } from '../../counter/result.ts';
+import { NO_ASSIGNMENT, type Plan, type Policy, underPlan } from '../../counter/policy.ts';
+import type { Notices, Rejected } from '../../counter/result.ts';
 import { expiresAt, NOTHING, type Value, valueAt, withoutUnfinished } from '../../counter/value.ts';
-import type { ClusterVersion } from '../../counter/version.ts';
 import type { ErrorCode } from '../../error-codes.ts';
 import { MAX_METERS_V1_0, MAX_OPERATION_DIGITS, MAX_WINDOW_MS } from '../../limits.ts';
 import { type Headers, type HttpResponse, NO_HEADERS, problem } from '../response.ts';
 import { spanOf } from './parameters.ts';
-import { heldOf, readResponse } from './values.ts';
+import { heldOf, type NodeInfo, planUnknownResponse, readResponse, type ValueResponse } from './values.ts';
 
 /** The state of one limit. Lengths are in milliseconds, and times are Unix times in milliseconds. */
 interface Quota {
@@ -37,10 +36,15 @@ export function remainingIn({ max, used, held }: Usage): bigint {
   return max > used + held ? max - used - held : 0n;
 }
 
+/** An unlimited limit only counts, so it has no quota to report. */
+function hasSize({ max }: Limit): boolean {
+  return max !== UNLIMITED;
+}
+
 /** `value` must be current as of `now`. A `max` with a `window` is a limit too, and comes first. */
 function quotasOf(bounds: Bounds, value: Value, now: number): Quota[] {
   const { max, expiry, limits } = boundsAt(bounds, now);
-  const quotas = limits.map((limit) => quotaOf(limit, value, now));
+  const quotas = limits.filter(hasSize).map((limit) => quotaOf(limit, value, now));
   // A quota is never negative.
   if (expiry?.type !== 'window' || max === null || max < 0n) return quotas;
   const ends = expiresAt(value, now);
@@ -116,9 +120,9 @@ interface Headroom {
   readonly json: { readonly remaining: string; readonly limits: { toJSON(): readonly object[] } };
 }
 
-/** Null if `bounds` has neither `max` nor a limit. `now` is the time of `value`, as Unix time in milliseconds. */
+/** Null if `bounds` has neither `max` nor a limit with a size. `now` is the time of `value`, as Unix time in milliseconds. */
 export function headroomOf(bounds: Bounds, value: Value, now: number): Headroom | null {
-  if (bounds.max === null && bounds.limits.length === 0) return null;
+  if (bounds.max === null && !bounds.limits.some(hasSize)) return null;
   const quotas = quotasOf(bounds, value, now);
   let room = bounds.max === null ? remainingIn(quotas[0] as Quota) : roomBelow(value, bounds.max);
   for (const one of quotas) {
@@ -140,28 +144,52 @@ function quotaJson(one: Quota, now: number): object {
   };
 }
 
-/** The response of the quota route. `bounds` must have `max` or a limit. */
+export const OVER_LIMIT: Headers = { 'Counter-Over-Limit': 'true' };
+
+/** Adds the plan that admitted a write, and the write's notices, to its response. */
+export function annotate({ headers, json }: ValueResponse, plan: Plan | undefined, notices: Notices | undefined): void {
+  const fields: Record<string, unknown> = json;
+  if (plan !== undefined) fields.plan = plan.name;
+  if (notices === undefined) return;
+  if (notices.isOverLimit) {
+    Object.assign(headers, OVER_LIMIT);
+    fields.overLimit = true;
+  }
+  if (notices.thresholds.length === 0) return;
+  const thresholds = notices.thresholds.map(({ window, percent }) => ({
+    policy: typeof window === 'number' ? spanOf(window) : partsOf(window).unit,
+    percent,
+  }));
+  headers['Counter-Threshold'] = thresholds.map((one) => `"${one.policy}";percent=${one.percent}`).join(', ');
+  fields.thresholds = thresholds;
+}
+
+/** The response of the quota route, for the bounds that an addition with the `requested` ones would get. */
 export function quotaResponse(
   name: string,
-  self: Address | null,
-  requested: Bounds,
+  { self, clusterVersion: version }: NodeInfo,
+  requested: Charge,
+  policy: Policy | undefined,
   read: Read,
-  version: ClusterVersion,
 ): HttpResponse {
   const { time: now } = read;
-  const bounds = boundsAt(requested, now);
+  const assignment = read.vote?.state.assignment ?? NO_ASSIGNMENT;
+  const plan = policy?.resolve(assignment, now);
+  const bounds = boundsAt(plan ? underPlan({ ...requested, policy }, plan) : requested, now);
+  if (bounds.mode === 'no plan') return problem('no-plan', NO_PLAN, NO_HEADERS, { name });
+  if (bounds.mode === 'plan unknown') return planUnknownResponse(self, assignment);
   const value = valueAt(read.vote?.state ?? NOTHING, now, version);
-  const headroom = headroomOf(bounds, value, now) as Headroom;
-  const room = BigInt(headroom.json.remaining);
+  const headroom = headroomOf(bounds, value, now);
   // Admission has more rules than these, such as the lower bound.
-  const remaining =
+  const admitted = (room: bigint) =>
     room > 0n && admit(value, room, bounds, now, version).type === 'admitted' ? `${room}` : '0';
+  const remaining = headroom && admitted(BigInt(headroom.json.remaining));
   const { headers, json } = readResponse(name, self, read, 'linearizable');
   return {
     status: 200,
-    headers: { ...headers, ...headroom.headers },
-    text: remaining,
-    json: { ...json, ...headroom.json, remaining },
+    headers: { ...headers, ...headroom?.headers },
+    text: remaining ?? 'unlimited',
+    json: { ...json, remaining, limits: headroom?.json.limits ?? [], ...(plan && { plan: plan.name }) },
   };
 }
 
@@ -169,6 +197,8 @@ export function quotaResponse(
 export interface Charge extends Bounds {
   readonly amount: bigint;
   readonly saturates?: boolean;
+  /** Set if the bounds are those of a plan. */
+  readonly plan?: Plan;
 }
 
 /**
@@ -194,14 +224,16 @@ export function explainRejection(charge: Charge, result: Rejected, now: number) 
 }
 
 export function rejectionResponse(name: string, charge: Charge, result: Rejected, now: number): HttpResponse {
-  const { min, max } = charge;
+  const { min, max, plan } = charge;
   const { type, value } = result;
   const { code, reason, headers, policies } = explainRejection(charge, result, now);
   const bounds = { ...(min === null ? {} : { min: `${min}` }), ...(max === null ? {} : { max: `${max}` }) };
   const known = type === 'too large' ? {} : { value: `${value.total}`, held: heldOf(value) };
   const violated = code === 'quota-exceeded' ? { 'violated-policies': policies } : {};
-  return problem(code, `${reason}; nothing was changed`, headers, { name, ...known, ...bounds, ...violated });
+  return problem(code, `${reason}; nothing was changed`, headers, { name, ...known, ...bounds, ...violated, ...(plan && { plan: plan.name }) });
 }
+
+const NO_PLAN = 'this counter has no assigned plan, and its policy has no default';
 
 const CONTENTION = [
   'contention',
@@ -228,6 +260,12 @@ export function admissionFailure({ type, value }: Rejected): readonly [ErrorCode
       ];
     case 'too many holds':
       return ['too-many-holds', "this counter's holds have too many different expiry times"];
+    case 'no plan':
+      return ['no-plan', NO_PLAN];
+    case 'fixed ttl':
+      return ['ttl-conflict', 'this counter has a fixed TTL, which would erase its history: replace it with expire'];
+    case 'hold too long':
+      return ['hold-too-long', 'a hold cannot be extended to more than a day past the end of a period with history'];
     case 'period ended':
       return [
         'period-ended',

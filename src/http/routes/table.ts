@@ -10,6 +10,7 @@ import { docsRoutes } from './docs.ts';
 import { gatewayRoutes } from './gateway.ts';
 import { holdRoutes } from './holds.ts';
 import { listRoutes } from './lists.ts';
+import { planRoutes } from './plans.ts';
 import { statusRoutes } from './status.ts';
 import { usageRoutes } from './usage.ts';
 
@@ -17,6 +18,7 @@ import { usageRoutes } from './usage.ts';
 export const SECTIONS: Readonly<Record<string, readonly Route[]>> = {
   Counters: [...counterRoutes, ...batchRoutes, ...listRoutes],
   Holds: holdRoutes,
+  Plans: planRoutes,
   Gateways: gatewayRoutes,
   Usage: usageRoutes,
   Backups: backupRoutes,

@@ -6,6 +6,9 @@ import type { Address } from '../../cluster/configuration.ts';
 import { held } from '../../counter/hold-groups.ts';
 import { expiresAt, NOTHING, type Value, valueAt } from '../../counter/value.ts';
 import type { VoteId } from '../../paxos/ballot.ts';
+import type { Assignment } from '../../counter/policy.ts';
+import { assignmentJson } from '../../policy/assignment.ts';
+import { rejection } from '../errors.ts';
 import { type Headers, type HttpResponse, problem } from '../response.ts';
 import { slotToken } from './slot.ts';
 
@@ -15,7 +18,7 @@ export const RETRY_AFTER = '1';
 export type Consistency = 'local' | 'linearizable';
 
 /** The responding node. */
-export type NodeInfo = Pick<NodeService, 'self' | 'now' | 'keyTime' | 'keyRetention' | 'clusterVersion'>;
+export type NodeInfo = Pick<NodeService, 'self' | 'now' | 'keyTime' | 'keyRetention' | 'clusterVersion' | 'policyOf'>;
 
 /** Distinguishes a counter that doesn't exist from one whose value is 0. */
 export const MISSING: Headers = { 'Counter-Exists': 'false' };
@@ -97,7 +100,7 @@ export function operationResponse(
 }
 
 /** Its `headers` and `json` are not shared, so the caller may add to them. */
-interface ValueResponse extends HttpResponse {
+export interface ValueResponse extends HttpResponse {
   readonly headers: Record<string, string>;
   /** Integers are strings, because most JSON parsers round numbers above 2^53. */
   readonly json: Record<'name' | 'value' | 'held' | 'slot', string>;
@@ -121,14 +124,22 @@ function valueResponse(
 }
 
 export function unavailableResponse(
-  { reason, isIsolated, isDiskFull }: Unavailable,
+  { reason, isIsolated, isDiskFull, policyError }: Unavailable,
   headers: Headers,
 ): HttpResponse {
-  const response = problem(isDiskFull ? 'disk-full' : 'unavailable', reason, {
+  if (policyError === 'forbidden') return rejection('not-allowed', reason).response;
+  if (policyError === 'policy-conflict') return rejection(policyError, reason).response;
+  const response = problem(policyError ?? (isDiskFull ? 'disk-full' : 'unavailable'), reason, {
     'Retry-After': RETRY_AFTER,
     ...headers,
   });
   return isIsolated ? { ...response, closes: true } : response;
+}
+
+/** The response to a read that needs the counter's bounds, if this node can't resolve its assignment. */
+export function planUnknownResponse(self: Address | null, assignment: Assignment): HttpResponse {
+  const reason = `this node's policies have no plan that fits the assignment ${JSON.stringify(assignmentJson(assignment))}`;
+  return failureResponse(self, { type: 'unavailable', reason, policyError: 'plan-unknown' });
 }
 
 export function byNode(self: Address | null): Headers {
