@@ -10,6 +10,7 @@ import { Authenticator } from '../../src/http/authenticator.ts';
 import { DOCUMENT } from '../../src/http/openapi/document.ts';
 import { ROUTES } from '../../src/http/routes/table.ts';
 import { MAX_HEADER_BYTES, MAX_IMPORT_BODY, MAX_URL_BYTES } from '../../src/limits.ts';
+import { parsePolicies } from '../../src/policy/file.ts';
 import { ALL, tokensOf } from '../auth/access.ts';
 import { RESPONSE } from '../cli/backups.ts';
 import { plain, responding, type TestServiceOptions } from '../node/test-service.ts';
@@ -170,8 +171,28 @@ const NO_BODY: readonly Sent[] = [
   { headers: { 'Content-Encoding': 'gzip' } },
 ];
 
+const POLICIES = parsePolicies(`policies:
+  api:
+    prefix: "api:"
+    expire: never
+    plans: { pro: { max: 99, limit: 9/month, zone: Asia/Tokyo, rate: 9/1s, history: 2, warn: 50% } }
+  soft: { prefix: "soft:", expire: 1h, mode: soft, limit: [0/day, 1/month], warn: 50% }
+  metered: { prefix: "metered:", expire: 1h, limit: unlimited/month }
+`);
+const PLAN: Sent = { path: '/counter/api:acme/plan' };
+const PLAN_ERRORS = [{ path: '/counter/apples/plan' }, answering(UNAVAILABLE)];
+const PLAN_WRITES = [...PLAN_ERRORS, keyed('reused'), ...LOST_KEYS, answering({ type: 'unknown' })];
+
+/** A request for a counter under each policy, whose name replaces the asterisk. */
+function underPolicies(path: string, sent: Sent = {}): Sent[] {
+  return ['api:a', 'soft:a', 'metered:a'].map((name) => ({ path: path.replace('*', name), query: '', ...sent }));
+}
+
 /** What a route's example needs besides its required parameters. */
 const EXAMPLES: Readonly<Record<string, Sent>> = {
+  'PUT /counter/{name}/plan': PLAN,
+  'GET /counter/{name}/plan': PLAN,
+  'DELETE /counter/{name}/plan': PLAN,
   'GET /counter/{name}/quota': { query: 'max=9' },
   'GET /counter/{name}/holds/{id}': { after: [PLACE] },
   'DELETE /counter/{name}/holds/{id}': { after: [PLACE] },
@@ -191,7 +212,12 @@ function rejecting(type: Rejection): Result {
 
 /** Requests to send in addition to the document's examples and the `DAMAGED` ones. */
 const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
+  'PUT /counter/{name}/plan': PLAN_WRITES,
+  'GET /counter/{name}/plan': PLAN_ERRORS,
+  'DELETE /counter/{name}/plan': [...PLAN_WRITES, ...NO_BODY],
   'POST /counter/{name}': [
+...underPolicies('/counter/*'),
+{ path: '/counter/api:a', query: 'window=1s' },
     ...CHANGES,
     { body: 'x' },
     { query: 'max=2&saturate' },
@@ -217,11 +243,13 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
   ],
   'GET /usage': [{ query: 'format=csv' }, { query: 'at=noon' }, answering(UNAVAILABLE)],
   'GET /counter/{name}/quota': [
+...underPolicies('/counter/*/quota'),
     { query: '' },
     { query: 'limit=9/1m', after: [PLACE] },
     answering(UNAVAILABLE),
   ],
   'PUT /counter/{name}/holds/{id}': [
+...underPolicies('/counter/*/holds/h'),
     ...HOLD_WRITES,
     { after: [PLACE] },
     { after: [PLACE], body: '4' },
@@ -235,6 +263,7 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
   'POST /counters': [
     ...['all', 'all&hold=cart&ttl=5s'].flatMap((query) => [
       { query, body: allOf({}) },
+{ query, body: allOf({ name: 'soft:a' }) },
       { query, body: allOf({ max: 0 }) },
       { query, body: allOf({ limit: '0/day' }) },
       ...[UNAVAILABLE, { type: 'unknown' } as const, rejecting('hold mismatch')].map((outcome) => ({
@@ -252,6 +281,7 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
     ...LOST_KEYS,
   ],
   'GET /gateway/{name}': [
+...underPolicies('/gateway/*', { headers: { 'Quorate-Limit': 'status=429' } }),
     ...['limit=0/1m', 'limit=0/1m&status=403'].map((policy) => ({ headers: { 'Quorate-Limit': policy } })),
     ...['limit=1/1m', 'limit=1/1m&unavailable=allow'].map((policy) => ({
       ...answering(UNAVAILABLE),
@@ -388,7 +418,7 @@ async function checkReply(t: ExecutionContext, operation: Operation, accept: unk
   const isUnlisted = type === 'text/plain' && (`${accept}`.startsWith('text/') || EARLY.includes(status));
   if (content === undefined && !isUnlisted) return t.fail(`${type} is not in the document: ${what}`);
   if (content !== undefined) {
-    const body = /[/+]json$/.test(type) || content.schema.type === 'integer' ? JSON.parse(text) : text;
+    const body = /[/+]json$/.test(type) || (content.schema.type !== 'string' && /^-?\d+$/.test(text)) ? JSON.parse(text) : text;
     await checkSchema(t, [...location, 'content', type, 'schema'], body, what);
   }
 
@@ -419,7 +449,8 @@ for (const operation of operations) {
     ) => {
       const { path, query, body, after = [] } = { ...example, ...sent };
       for (const Accept of accepts) {
-        const { port } = await serve(t, { ...service, authenticator });
+        const { port, service: node } = await serve(t, { ...service, authenticator });
+node.policies = POLICIES;
         for (const [method, path, body] of after) await ask(port, method, path, { body });
         const headers = { Accept, ...sent.headers };
         const target = query === '' ? path : `${path}?${query}`;
@@ -431,7 +462,7 @@ for (const operation of operations) {
     await send(example);
     // This is how a generated client sends it.
     await send({ ...example, headers: { ...example.headers, 'Content-Type': 'application/json' } }, ['*/*']);
-    await send(exampleOf(operation, true));
+    await send({ ...exampleOf(operation, true), path: example.path });
     t.true([...seen].every((status) => status === '200'));
     const damaged = json.requestBody === undefined ? DAMAGED : [...DAMAGED, ...DAMAGED_BODY];
     for (const sent of [...damaged, ...(REQUESTS[title] ?? [])]) await send(sent);

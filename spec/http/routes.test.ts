@@ -42,7 +42,7 @@ testBothPaths(
         isRejected(t, reply, says, request);
         t.is(
           reply.headers['counter-outcome'],
-          route.permission === 'add' ? 'not-counted' : undefined,
+          ['add', 'assign'].includes(route.permission) ? 'not-counted' : undefined,
           request,
         );
       }
@@ -97,6 +97,7 @@ test('every route enforces the permission in its record', async (t) => {
     token: [],
     read: ['adder', 'shop'],
     add: ['reader', 'shop'],
+    assign: ['reader', 'adder'],
     admin: ['reader', 'adder'],
   };
   for (const route of ROUTES) {
@@ -110,7 +111,7 @@ test('every route enforces the permission in its record', async (t) => {
     t.is((await statusWith('wrong')) === (isForwarded ? 403 : 401), permission !== 'public', path);
     for (const token of lacking[permission])
       t.is(await statusWith(token), 403, `${token}: ${method} ${path}`);
-    if (isWrite(route)) t.true(permission === 'add' || permission === 'admin', path);
+    if (isWrite(route)) t.true(['add', 'assign', 'admin'].includes(permission), path);
   }
 });
 

@@ -1,0 +1,149 @@
+/** How responses report policies. spec/cluster/policies-http.test.ts tests the rules themselves on real nodes. */
+import type { OutgoingHttpHeaders } from 'node:http';
+import { MAX_NAME_BYTES } from '../../src/limits.ts';
+import { parsePolicies } from '../../src/policy/file.ts';
+import { type Session, START, testBothPaths } from './both-paths.ts';
+
+const POLICIES = parsePolicies(`policies:
+  api:
+    prefix: "api:"
+    expire: never
+    default: free
+    plans:
+      free: { limit: 10/month, warn: [50%, 80%] }
+      metered: { limit: unlimited/month }
+  staff: { prefix: "api:staff:", expire: never, limit: unlimited/month }
+  paid: { prefix: "paid:", expire: never, plans: { pro: { limit: 1/1m } } }
+  jobs: { prefix: "jobs:", expire: never, max: 2 }
+  soft: { prefix: "soft:", expire: never, mode: soft, limit: 1/1m }
+  shadow: { prefix: "shadow:", expire: never, mode: shadow, limit: 1/1m }
+`);
+
+const test: typeof testBothPaths = (title, run) =>
+  testBothPaths(title, (t, session) => {
+    session.service.policies = POLICIES;
+    return run(t, session);
+  });
+
+test('a plain increment gets the same response as one with the limit in its query', async (t, { send }) => {
+  for (const amount of ['4', '7', '11', '-1', '9'.repeat(31)]) {
+    const reply = async (target: string) => {
+      const { headers, ...rest } = await send(`POST /counter/${target}`, amount);
+      return { ...rest, ...headers, date: null, 'counter-slot': null };
+    };
+    t.deepEqual(await reply('api:a'), await reply('other?limit=10/month'));
+  }
+});
+
+test('an assignment outlives its counter, and its overrides end on time', async (t, { send, json, clock }) => {
+  const path = '/counter/api:a/plan';
+  const free = { name: 'api:a', policy: 'api', mode: 'enforce', plan: 'free', assignment: null };
+  t.like(JSON.parse((await send(`GET ${path}`)).text), free);
+  const until = new Date(START + 1_000);
+  const set = await json(`PUT ${path}`, JSON.stringify({ limit: '20/month', zone: 'Asia/Tokyo', anchor: 3, until }));
+  t.like(set, { headers: { 'counter-outcome': 'counted' }, json: { bounds: { limit: ['20/month'] } } });
+  await send('PUT /counter/api:a', '1');
+  await send('DELETE /counter/api:a');
+  t.deepEqual((await json(`GET ${path}`)).json, set.json);
+  t.deepEqual((await json(`PUT ${path}`, JSON.stringify(set.json.assignment))).json, set.json);
+  clock.now += 1_000;
+  t.like((await json(`GET ${path}`)).json.bounds, { limit: ['10/month'], zone: 'Asia/Tokyo' });
+  t.like((await json(`DELETE ${path}`)).json, free);
+  t.like((await json(`GET ${path}`)).json, free);
+});
+
+test('the retry of an assignment does not undo a later one', async (t, { json }) => {
+  const put = (plan: string) => json('PUT /counter/api:a/plan', JSON.stringify({ plan }), { 'Idempotency-Key': 'k' });
+  await put('metered');
+  await json('DELETE /counter/api:a/plan');
+  t.like((await put('metered')).json, { plan: 'metered', replayed: true });
+  t.is((await json('GET /counter/api:a/plan')).json.plan, 'free');
+  t.is((await put('free')).status, 422);
+  t.like(await put('removed'), { status: 400, headers: { 'counter-outcome': 'unknown' } });
+});
+
+test('an invalid assignment changes nothing', async (t, { send, service }) => {
+  for (const body of ['', '5', '{"plan":"x"}', '{"plna":"free"}', '{"limit":"x"}', '{"history":3}', '{"until":"x"}'])
+    t.like(await send('PUT /counter/api:a/plan', body), { status: 400, headers: { 'counter-outcome': 'not-counted' } }, body);
+  t.deepEqual(service.calls, []);
+});
+
+test('only the write that reaches a threshold reports it, along with its retries', async (t, { json }) => {
+  const thresholds = [50, 80].map((percent) => ({ policy: 'month', percent }));
+  const crossed = { headers: { 'counter-threshold': '"month";percent=50, "month";percent=80' }, json: { thresholds } };
+  const silent = { status: 200, headers: { 'counter-threshold': undefined }, json: { thresholds: undefined } };
+  t.like(await json('POST /counter/api:a', '8', { 'Idempotency-Key': 'k' }), crossed);
+  t.like(await json('POST /counter/api:a', '1'), silent);
+  t.like(await json('POST /counter/api:a', '8', { 'Idempotency-Key': 'k' }), crossed);
+  t.like(await json('PUT /counter/api:b/holds/h', '8'), silent);
+  t.like(await json('POST /counter/api:b/holds/h/commit'), crossed);
+  for (const query of ['', 'all']) {
+    const counters = [{ name: `api:c${query}`, amount: 8 }, { name: 'soft:a', amount: 2 }];
+    t.like(await json(`POST /counters?${query}`, JSON.stringify({ counters })), {
+      headers: { 'counter-over-limit': 'true' },
+      json: { counters: [{ thresholds, overLimit: undefined }, { overLimit: true }] },
+    });
+  }
+});
+
+test('an unlimited limit is not reported as a quota', async (t, { send, json }) => {
+  await send('PUT /counter/api:a/plan', '{"plan": "metered"}');
+  t.like(await json('POST /counter/api:a', '99'), { headers: { ratelimit: undefined }, json: { plan: 'metered', remaining: undefined } });
+  t.is((await send('GET /counter/api:a/quota')).text, 'unlimited');
+  t.regex((await json('GET /counter/api:a/quota')).text, /"remaining":null,"limits":\[\],"plan":"metered"/);
+  await send('PUT /counter/api:a/plan', '{"plan": "metered", "limit": "1/1m"}');
+  for (const status of [200, 409])
+    t.like(await send('POST /counter/api:a', '1'), { status, headers: { 'ratelimit-policy': '"1m";q=1;w=60' } });
+});
+
+test("saturate clamps to the plan's max", async (t, { json }) => {
+  t.like((await json('POST /counter/jobs:a?saturate', '5')).json, { value: '2', applied: '2' });
+  t.like((await json('POST /counter/jobs:a', '1')).json, { code: 'out-of-bounds', max: '2' });
+});
+
+test('history rejects a fixed TTL, and a hold that would delay its period', async (t, { json, clock }) => {
+  await json('PUT /counter/a?ttl=1h', '0');
+  t.is((await json('POST /counter/a?limit=9/day&history=2', '1')).json.code, 'ttl-conflict');
+  await json('PUT /counter/b/holds/h?limit=9/day&history=3&ttl=24h', '1');
+  clock.now += 20 * 3_600_000;
+  t.like((await json('POST /counter/b/holds/h/extend?ttl=24h')).json, { code: 'hold-too-long', holdStatus: 'held' });
+});
+
+function gateway({ json }: Session, name: string, id: OutgoingHttpHeaders[string], options = '') {
+  return json(`GET /gateway/${name}`, '', { 'Quorate-Limit': `id=Customer${options}`, Customer: id, Ip: '192.0.2.1' });
+}
+
+test("a gateway appends the end user's ID to the name as it is", async (t, session) => {
+  for (const [id, name] of [['acme \t', 'api:acme'], ['%61/../b', 'api:%61/../b'], ['\xc3\xa0', 'api:à'], ['', 'api:/anonymous']])
+    t.like((await gateway(session, 'api:', id)).json, { name, remaining: '9' });
+  t.is((await gateway(session, 'api:', '', '&address=Ip')).json.name, 'api:/192.0.2.1');
+  t.is((await gateway(session, 'api:', 'a', '&key=Ip')).status, 400);
+  t.is((await gateway(session, 'other:', 'a')).status, 400);
+  t.is((await session.send('GET /gateway/api:acme')).status, 400);
+});
+
+test('an ID can select no other policy, and causes no error that a gateway might ignore', async (t, session) => {
+  for (const id of ['staff:a', '/anonymous', 'a,b', ['a', 'b'], '\xff', 'a'.repeat(MAX_NAME_BYTES)])
+    t.is((await gateway(session, 'api:', id, '&unavailable=allow')).status, 429, `${id}`);
+  t.is((await gateway(session, 'api', ':staff:a', '&limit=1/1m')).status, 429);
+  t.deepEqual(session.service.calls, []);
+});
+
+test('a gateway rejects a customer without a plan, even with unavailable=allow', async (t, session) => {
+  t.like((await gateway(session, 'paid:', 'a', '&unavailable=allow&status=403')).json, { status: 403, code: 'rate-limited', name: undefined });
+});
+
+test('a gateway rejects what exceeds a soft limit', async (t, session) => {
+  t.is((await gateway(session, 'soft:', 'a')).status, 200);
+  t.like(await gateway(session, 'soft:', 'a'), {
+    status: 429,
+    headers: { 'counter-outcome': 'counted', 'retry-after': '60', ratelimit: '"1m";r=0;t=60;a=0;w=60' },
+  });
+});
+
+test('a gateway hides a shadow limit, and still enforces its own', async (t, session) => {
+  for (const overLimit of [undefined, true])
+    t.like(await gateway(session, 'shadow:', 'a'), { status: 200, headers: { ratelimit: undefined }, json: { overLimit, limits: undefined } });
+  for (const status of [200, 429])
+    t.like(await gateway(session, 'shadow:', 'a', '&limit=1/1h'), { status, headers: { 'ratelimit-policy': '"1h";q=1;w=3600' } });
+});
