@@ -63,7 +63,7 @@ export const ERRORS = {
       'Retry-After says when the window resets or the bucket has enough tokens. A rejection is final for its ' +
       'Idempotency-Key, so retry with a new one.',
     'no-plan':
-      "The counter has no assigned plan, and its policy has no default. Nothing was changed. Assign a plan with " +
+      'The counter has no assigned plan, and its policy has no default. Nothing was changed. Assign a plan with ' +
       'PUT /counter/NAME/plan, and retry with a new Idempotency-Key if there was one.',
     'ttl-conflict':
       'The request has "history", but the counter has a fixed TTL, which would erase the history. Nothing was ' +
@@ -133,7 +133,7 @@ export const ERRORS = {
   ...withStatus(429, {
     'rate-limited':
       'From /gateway/NAME: the request is over the limit, or has no plan. Nothing was changed, except that a soft ' +
- 'policy counts the request. Retry-After says when to try again. ' +
+      'policy counts the request. Retry-After says when to try again. ' +
       'The status is 403 if Quorate-Limit has status=403.',
   }),
   ...withStatus(431, {

@@ -122,18 +122,26 @@ const NGINX = PROXIES[0] as ProxyProgram;
 
 (isInstalled(NGINX) ? test.serial : test.serial.skip)("nginx enforces each customer's plan", async (t) => {
   const node = await serve(t);
-  node.service.policies = parsePolicies('policies: { api: { prefix: "api:", expire: never, plans: { free: { limit: 1/1h }, pro: { limit: 9/1h } } } }');
+  node.service.policies = parsePolicies(
+    'policies: { api: { prefix: "api:", expire: never, plans: { free: { limit: 1/1h }, pro: { limit: 9/1h } } } }',
+  );
   const location = snippetOf('gateways.md', { ...NGINX, name: 'nginx with plans' });
   const { port, received } = await startGateway(t, NGINX, node.port, (recipe) =>
-    recipe.replace(/location = \/_quorate \{.*?\}/s, () => location).replace('X-Api-Key $http_x_api_key', 'X-Customer $http_x_customer'),
+    recipe
+      .replace(/location = \/_quorate \{.*?\}/s, () => location)
+      .replace('X-Api-Key $http_x_api_key', 'X-Customer $http_x_customer'),
   );
   const order = () => ask(port, 'GET', '/', { headers: { ...HOSTILE, 'X-Customer': 'acme' } });
-  const assign = (plan: string) => ask(node.port, 'PUT', '/counter/api:acme/plan', { body: JSON.stringify({ plan }) });
+  const assign = (plan: string) =>
+    ask(node.port, 'PUT', '/counter/api:acme/plan', { body: JSON.stringify({ plan }) });
   t.is((await order()).status, 429);
   await assign('free');
   t.is((await order()).status, 200);
   t.like(await order(), { status: 429, headers: { 'retry-after': '3600' } });
   await assign('pro');
   t.like(await order(), { status: 200, headers: { 'ratelimit-policy': '"1h";q=9;w=3600' } });
-  t.deepEqual(received.map((headers) => headers['x-customer']), ['acme', 'acme']);
+  t.deepEqual(
+    received.map((headers) => headers['x-customer']),
+    ['acme', 'acme'],
+  );
 });

@@ -68,10 +68,15 @@ async function send(node: NodeProcess, request: string, body?: unknown, headers 
     headers: { accept: 'application/json', authorization: 'Bearer app', ...headers },
     body: JSON.stringify(body) ?? null,
   });
-  return { ...JSON.parse(await response.text()), status: response.status, headers: Object.fromEntries(response.headers) };
+  return {
+    ...JSON.parse(await response.text()),
+    status: response.status,
+    headers: Object.fromEntries(response.headers),
+  };
 }
 
-const add = (node: NodeProcess, target: string, amount = 1, headers = {}) => send(node, `POST /counter/${target}`, amount, headers);
+const add = (node: NodeProcess, target: string, amount = 1, headers = {}) =>
+  send(node, `POST /counter/${target}`, amount, headers);
 const quota = (node: NodeProcess, name: string) => send(node, `GET /counter/${name}/quota`);
 const gateway = (node: NodeProcess, name: string) =>
   send(node, `GET /gateway/${name}`, undefined, { 'quorate-token': 'app', 'quorate-limit': 'status=429' });
@@ -102,23 +107,38 @@ async function reload(nodes: readonly NodeProcess[], text: string): Promise<void
   for (const { url } of nodes)
     writePolicies(new URL(url).port, `${text}  marker: { prefix: ${marker}, expire: 1m, max: 1 }\n`);
   for (const node of nodes)
-    await eventually('the file is reloaded', async () => (await send(node, `PUT /counter/${marker}/plan`, { plan: 'none' }, BILLING)).status === 400 || null);
+    await eventually(
+      'the file is reloaded',
+      async () =>
+        (await send(node, `PUT /counter/${marker}/plan`, { plan: 'none' }, BILLING)).status === 400 || null,
+    );
 }
 
 test.serial('all kinds of writes share one limit across nodes', async (t) => {
   let remaining = 10;
   for (const [kind, write] of Object.entries(WRITES))
     t.like(await write(a, 'api:all'), { plan: 'free', remaining: `${--remaining}` }, kind);
-  const replies = await Promise.all(cluster.nodes.flatMap((node) => [gateway, ...Object.values(WRITES)].map((write) => write(node, 'api:all'))));
+  const replies = await Promise.all(
+    cluster.nodes.flatMap((node) =>
+      [gateway, ...Object.values(WRITES)].map((write) => write(node, 'api:all')),
+    ),
+  );
   t.is(replies.filter(({ code }) => code === undefined).length, remaining);
   for (const [kind, write] of Object.entries(WRITES))
-    t.like(await write(b, 'api:all'), { code: 'quota-exceeded', plan: 'free', 'violated-policies': ['1h'] }, kind);
+    t.like(
+      await write(b, 'api:all'),
+      { code: 'quota-exceeded', plan: 'free', 'violated-policies': ['1h'] },
+      kind,
+    );
   t.is((await gateway(c, 'api:all')).status, 429);
 });
 
 test.serial("a policy replaces a request's limits and expiry, but not its min and max", async (t) => {
   const own = 'limit=1/month&zone=Asia/Tokyo&anchor=3&rate=1/1h&expire=1s';
-  t.like(await add(a, `api:own?${own}`, 5), { status: 200, headers: { 'ratelimit-policy': '"1h";q=10;w=3600', 'counter-ttl-ms': undefined } });
+  t.like(await add(a, `api:own?${own}`, 5), {
+    status: 200,
+    headers: { 'ratelimit-policy': '"1h";q=10;w=3600', 'counter-ttl-ms': undefined },
+  });
   t.is((await add(b, 'api:own?limit=99/1d', 6)).code, 'quota-exceeded');
   for (const bound of ['max=5', 'min=7']) t.is((await add(c, `api:own?${bound}`)).code, 'out-of-bounds');
 });
@@ -126,11 +146,21 @@ test.serial("a policy replaces a request's limits and expiry, but not its min an
 test.serial('a fixed TTL conflicts with a policy, even in shadow mode', async (t) => {
   const conflict = { status: 400, code: 'policy-conflict' };
   for (const name of ['api:ttl', 'shadow:ttl']) {
-    for (const request of [`POST /counter/${name}?window=1s`, `PUT /counter/${name}?ttl=1s`, `PUT /counter/${name}/holds/h?window=1s`])
-      t.like(await send(a, request, 1, BILLING), { ...conflict, headers: { 'retry-after': undefined } }, request);
+    for (const request of [
+      `POST /counter/${name}?window=1s`,
+      `PUT /counter/${name}?ttl=1s`,
+      `PUT /counter/${name}/holds/h?window=1s`,
+    ])
+      t.like(
+        await send(a, request, 1, BILLING),
+        { ...conflict, headers: { 'retry-after': undefined } },
+        request,
+      );
     const counters = [{ name, amount: 1, window: '1s' }];
     t.like(await send(b, 'POST /counters?all', { counters }), conflict);
-    t.like(await send(b, 'POST /counters', { counters }), { counters: [{ ...conflict, outcome: 'not-counted' }] });
+    t.like(await send(b, 'POST /counters', { counters }), {
+      counters: [{ ...conflict, outcome: 'not-counted' }],
+    });
     t.like(await quota(c, name), { value: '0', held: '0' });
   }
 });
@@ -154,21 +184,27 @@ test.serial("shadow mode still enforces a request's own limits", async (t) => {
   t.is((await add(b, 'shadow:own?limit=5/1d')).code, 'quota-exceeded');
 });
 
-test.serial('usage survives a change of size, and a change of period or zone starts another window', async (t) => {
-  await assign(a, 'api:size', { plan: 'pro' });
-  await add(b, 'api:size', 600);
-  await assign(c, 'api:size', { limit: '100/1h' });
-  t.regex((await add(a, 'api:size')).detail, /^600 of 100 /);
-  for (const zone of ['UTC', 'Asia/Tokyo']) {
-    await assign(b, 'api:size', { plan: 'yearly', zone });
-    t.like(await add(c, 'api:size', 10), { status: 200, remaining: '0' });
-  }
-  await assign(a, 'api:size', { plan: 'pro' });
-  t.like(await quota(b, 'api:size'), { plan: 'pro', remaining: '400' });
-});
+test.serial(
+  'usage survives a change of size, and a change of period or zone starts another window',
+  async (t) => {
+    await assign(a, 'api:size', { plan: 'pro' });
+    await add(b, 'api:size', 600);
+    await assign(c, 'api:size', { limit: '100/1h' });
+    t.regex((await add(a, 'api:size')).detail, /^600 of 100 /);
+    for (const zone of ['UTC', 'Asia/Tokyo']) {
+      await assign(b, 'api:size', { plan: 'yearly', zone });
+      t.like(await add(c, 'api:size', 10), { status: 200, remaining: '0' });
+    }
+    await assign(a, 'api:size', { plan: 'pro' });
+    t.like(await quota(b, 'api:size'), { plan: 'pro', remaining: '400' });
+  },
+);
 
 test.serial('a retry after a plan change gets its first outcome', async (t) => {
-  for (const [name, amount, plan, status] of [['api:down', 5, 'suspended', 200], ['api:up', 11, 'pro', 409]] as const) {
+  for (const [name, amount, plan, status] of [
+    ['api:down', 5, 'suspended', 200],
+    ['api:up', 11, 'pro', 409],
+  ] as const) {
     t.is((await add(a, name, amount, KEY)).status, status);
     await assign(b, name, { plan });
     t.like(await add(c, name, amount, KEY), { status, replayed: true });
@@ -179,7 +215,9 @@ test.serial('without a plan, writes are rejected and create nothing', async (t) 
   for (const [kind, write] of Object.entries({ ...WRITES, quota }))
     t.like(await write(a, 'paid:none'), { status: 409, code: 'no-plan' }, kind);
   t.is((await gateway(b, 'paid:none')).status, 429);
-  t.like(await send(c, 'GET /counter/paid:none/consistent_value'), { headers: { 'counter-exists': 'false' } });
+  t.like(await send(c, 'GET /counter/paid:none/consistent_value'), {
+    headers: { 'counter-exists': 'false' },
+  });
   await add(a, 'paid:none', 1, KEY);
   await assign(b, 'paid:none', { plan: 'pro' });
   t.like(await add(c, 'paid:none', 1, KEY), { code: 'no-plan', replayed: true });
@@ -191,28 +229,46 @@ test.serial('keys and holds outlive their plan, and a hold keeps its bounds', as
   await assign(a, 'paid:gone', { plan: 'pro' });
   await add(a, 'paid:gone', 1, KEY);
   await send(a, `PUT ${hold}`, 2);
-  t.like(await send(b, 'DELETE /counter/paid:gone/plan', undefined, BILLING), { plan: null, assignment: null });
+  t.like(await send(b, 'DELETE /counter/paid:gone/plan', undefined, BILLING), {
+    plan: null,
+    assignment: null,
+  });
   t.like(await add(c, 'paid:gone', 1, KEY), { status: 200, replayed: true });
   t.like(await send(c, `PUT ${hold}`, 2), { status: 200, replayed: true });
   t.like(await send(c, `POST ${hold}/commit`, 9), { status: 200, value: '10' });
 });
 
-test.serial('lowering usage requires the assign permission, and refunds windows but not buckets', async (t) => {
-  const path = '/counter/bucket:refund';
-  await add(a, 'bucket:refund', 6);
-  const refund = { counters: [{ name: 'bucket:refund', amount: -1, min: 0 }] };
-  for (const [request, body] of [
-    [`POST ${path}?min=0`, -1], [`POST ${path}?max=0&saturate`, 1], [`PUT ${path}/holds/h?min=0`, -1], [`PUT ${path}`, 0],
-    [`DELETE ${path}`], [`PUT ${path}/plan`, {}], [`DELETE ${path}/plan`], ['POST /counters?all', refund],
-  ] as const)
-    t.like(await send(b, request, body), { status: 403, code: 'not-allowed' }, request);
-  t.like(await send(b, 'POST /counters', refund), { counters: [{ code: 'not-allowed' }] });
-  t.like(await add(c, 'bucket:refund?min=0', -4, BILLING), { value: '2', limits: [{ used: '2' }, { used: '6' }] });
-  for (const [query, amount, value] of [['', 1, '3'], ['?force', 20, '23']] as const) {
-    await send(a, `PUT ${path}/holds/${amount}`, 2);
-    t.like(await send(b, `POST ${path}/holds/${amount}/commit${query}`, amount), { status: 200, value });
-  }
-});
+test.serial(
+  'lowering usage requires the assign permission, and refunds windows but not buckets',
+  async (t) => {
+    const path = '/counter/bucket:refund';
+    await add(a, 'bucket:refund', 6);
+    const refund = { counters: [{ name: 'bucket:refund', amount: -1, min: 0 }] };
+    for (const [request, body] of [
+      [`POST ${path}?min=0`, -1],
+      [`POST ${path}?max=0&saturate`, 1],
+      [`PUT ${path}/holds/h?min=0`, -1],
+      [`PUT ${path}`, 0],
+      [`DELETE ${path}`],
+      [`PUT ${path}/plan`, {}],
+      [`DELETE ${path}/plan`],
+      ['POST /counters?all', refund],
+    ] as const)
+      t.like(await send(b, request, body), { status: 403, code: 'not-allowed' }, request);
+    t.like(await send(b, 'POST /counters', refund), { counters: [{ code: 'not-allowed' }] });
+    t.like(await add(c, 'bucket:refund?min=0', -4, BILLING), {
+      value: '2',
+      limits: [{ used: '2' }, { used: '6' }],
+    });
+    for (const [query, amount, value] of [
+      ['', 1, '3'],
+      ['?force', 20, '23'],
+    ] as const) {
+      await send(a, `PUT ${path}/holds/${amount}`, 2);
+      t.like(await send(b, `POST ${path}/holds/${amount}/commit${query}`, amount), { status: 200, value });
+    }
+  },
+);
 
 test.serial('a plan change binds the next write at another node, while the counter is busy', async (t) => {
   let isDone = false;
@@ -223,9 +279,16 @@ test.serial('a plan change binds the next write at another node, while the count
     isDone = true;
     await Promise.all(busy);
   });
-  for (const [from, to] of [[a, b], [b, c], [c, a]] as const)
+  for (const [from, to] of [
+    [a, b],
+    [b, c],
+    [c, a],
+  ] as const)
     for (const [kind, write] of Object.entries(WRITES))
-      for (const [plan, code] of [['suspended', 'out-of-bounds'], ['pro', undefined]]) {
+      for (const [plan, code] of [
+        ['suspended', 'out-of-bounds'],
+        ['pro', undefined],
+      ]) {
         await assign(from, 'api:flip', { plan });
         t.like(await write(to, 'api:flip'), { plan, code }, kind);
       }
@@ -242,7 +305,10 @@ test.serial('a reload under load fails no request, and admits exactly the new si
   );
   await eventually('the old limit is used up', async () => codes.includes('quota-exceeded') || null);
   await Promise.all([reload(cluster.nodes, POLICIES.replace('20/1h', '50/1h')), ...clients]);
-  t.deepEqual(codes.filter((code) => code !== 'quota-exceeded'), Array(50).fill(undefined));
+  t.deepEqual(
+    codes.filter((code) => code !== 'quota-exceeded'),
+    Array(50).fill(undefined),
+  );
 });
 
 test.serial('each node applies its own file, and never falls back to the default plan', async (t) => {
@@ -252,7 +318,8 @@ test.serial('each node applies its own file, and never falls back to the default
   t.deepEqual([(await quota(a, 'api:new')).remaining, (await quota(c, 'api:new')).remaining], ['10', '3']);
 
   const unknown = { status: 503, code: 'plan-unknown' };
-  for (const [kind, write] of Object.entries({ ...WRITES, quota })) t.like(await write(c, 'api:gold'), unknown, kind);
+  for (const [kind, write] of Object.entries({ ...WRITES, quota }))
+    t.like(await write(c, 'api:gold'), unknown, kind);
   t.like(await send(c, 'GET /counter/api:gold/plan'), unknown);
   t.is((await gateway(c, 'api:gold')).code, 'limit-unavailable');
   t.like(await add(c, 'api:gold', 1, KEY), unknown);
@@ -276,21 +343,30 @@ test.serial('a node that missed plan changes uses neither the old plan nor none'
       const reply = await add(c, name);
       return reply.code === 'unavailable' ? null : reply;
     });
-  t.like(await Promise.all([first('api:missed'), first('paid:missed')]), [{ status: 409, plan: 'suspended' }, { status: 200, plan: 'pro' }]);
+  t.like(await Promise.all([first('api:missed'), first('paid:missed')]), [
+    { status: 409, plan: 'suspended' },
+    { status: 200, plan: 'pro' },
+  ]);
 });
 
-test.serial('a minority records nothing under a policy, and an earlier 202 is charged to no window', async (t) => {
-  await Promise.all([b.stop('SIGKILL'), c.stop('SIGKILL')]);
-  await eventually('the majority is lost', async () => (await send(a, 'GET /readyz')).status === 503 || null);
-  for (const name of ['api:alone', 'shadow:alone', 'paid:alone']) {
-    t.is((await add(a, name)).code, 'unavailable', name);
-    t.like(await send(a, 'POST /counters', listing(name)), { counters: [{ outcome: 'not-counted' }] });
-  }
-  t.is((await send(a, 'PUT /counter/api:alone/plan', { plan: 'pro' }, BILLING)).status, 503);
-  t.is((await add(a, 'late:x', 7)).status, 202);
-  await reload([a], `${POLICIES}  late: { prefix: "late:", expire: never, limit: 5/1h }\n`);
-  await b.start();
-  await a.ready();
-  t.like(await quota(a, 'late:x'), { value: '7', remaining: '5' });
-  t.like(await quota(a, 'api:alone'), { value: '0', plan: 'free' });
-});
+test.serial(
+  'a minority records nothing under a policy, and an earlier 202 is charged to no window',
+  async (t) => {
+    await Promise.all([b.stop('SIGKILL'), c.stop('SIGKILL')]);
+    await eventually(
+      'the majority is lost',
+      async () => (await send(a, 'GET /readyz')).status === 503 || null,
+    );
+    for (const name of ['api:alone', 'shadow:alone', 'paid:alone']) {
+      t.is((await add(a, name)).code, 'unavailable', name);
+      t.like(await send(a, 'POST /counters', listing(name)), { counters: [{ outcome: 'not-counted' }] });
+    }
+    t.is((await send(a, 'PUT /counter/api:alone/plan', { plan: 'pro' }, BILLING)).status, 503);
+    t.is((await add(a, 'late:x', 7)).status, 202);
+    await reload([a], `${POLICIES}  late: { prefix: "late:", expire: never, limit: 5/1h }\n`);
+    await b.start();
+    await a.ready();
+    t.like(await quota(a, 'late:x'), { value: '7', remaining: '5' });
+    t.like(await quota(a, 'api:alone'), { value: '0', plan: 'free' });
+  },
+);

@@ -185,7 +185,11 @@ const PLAN_WRITES = [...PLAN_ERRORS, keyed('reused'), ...LOST_KEYS, answering({ 
 
 /** A request for a counter under each policy, whose name replaces the asterisk. */
 function underPolicies(path: string, sent: Sent = {}): Sent[] {
-  return ['api:a', 'soft:a', 'metered:a'].map((name) => ({ path: path.replace('*', name), query: '', ...sent }));
+  return ['api:a', 'soft:a', 'metered:a'].map((name) => ({
+    path: path.replace('*', name),
+    query: '',
+    ...sent,
+  }));
 }
 
 /** What a route's example needs besides its required parameters. */
@@ -216,8 +220,8 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
   'GET /counter/{name}/plan': PLAN_ERRORS,
   'DELETE /counter/{name}/plan': [...PLAN_WRITES, ...NO_BODY],
   'POST /counter/{name}': [
-...underPolicies('/counter/*'),
-{ path: '/counter/api:a', query: 'window=1s' },
+    ...underPolicies('/counter/*'),
+    { path: '/counter/api:a', query: 'window=1s' },
     ...CHANGES,
     { body: 'x' },
     { query: 'max=2&saturate' },
@@ -243,13 +247,13 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
   ],
   'GET /usage': [{ query: 'format=csv' }, { query: 'at=noon' }, answering(UNAVAILABLE)],
   'GET /counter/{name}/quota': [
-...underPolicies('/counter/*/quota'),
+    ...underPolicies('/counter/*/quota'),
     { query: '' },
     { query: 'limit=9/1m', after: [PLACE] },
     answering(UNAVAILABLE),
   ],
   'PUT /counter/{name}/holds/{id}': [
-...underPolicies('/counter/*/holds/h'),
+    ...underPolicies('/counter/*/holds/h'),
     ...HOLD_WRITES,
     { after: [PLACE] },
     { after: [PLACE], body: '4' },
@@ -263,7 +267,7 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
   'POST /counters': [
     ...['all', 'all&hold=cart&ttl=5s'].flatMap((query) => [
       { query, body: allOf({}) },
-{ query, body: allOf({ name: 'soft:a' }) },
+      { query, body: allOf({ name: 'soft:a' }) },
       { query, body: allOf({ max: 0 }) },
       { query, body: allOf({ limit: '0/day' }) },
       ...[UNAVAILABLE, { type: 'unknown' } as const, rejecting('hold mismatch')].map((outcome) => ({
@@ -281,7 +285,7 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
     ...LOST_KEYS,
   ],
   'GET /gateway/{name}': [
-...underPolicies('/gateway/*', { headers: { 'Quorate-Limit': 'status=429' } }),
+    ...underPolicies('/gateway/*', { headers: { 'Quorate-Limit': 'status=429' } }),
     ...['limit=0/1m', 'limit=0/1m&status=403'].map((policy) => ({ headers: { 'Quorate-Limit': policy } })),
     ...['limit=1/1m', 'limit=1/1m&unavailable=allow'].map((policy) => ({
       ...answering(UNAVAILABLE),
@@ -418,7 +422,10 @@ async function checkReply(t: ExecutionContext, operation: Operation, accept: unk
   const isUnlisted = type === 'text/plain' && (`${accept}`.startsWith('text/') || EARLY.includes(status));
   if (content === undefined && !isUnlisted) return t.fail(`${type} is not in the document: ${what}`);
   if (content !== undefined) {
-    const body = /[/+]json$/.test(type) || (content.schema.type !== 'string' && /^-?\d+$/.test(text)) ? JSON.parse(text) : text;
+    const body =
+      /[/+]json$/.test(type) || (content.schema.type !== 'string' && /^-?\d+$/.test(text))
+        ? JSON.parse(text)
+        : text;
     await checkSchema(t, [...location, 'content', type, 'schema'], body, what);
   }
 
@@ -450,7 +457,7 @@ for (const operation of operations) {
       const { path, query, body, after = [] } = { ...example, ...sent };
       for (const Accept of accepts) {
         const { port, service: node } = await serve(t, { ...service, authenticator });
-node.policies = POLICIES;
+        node.policies = POLICIES;
         for (const [method, path, body] of after) await ask(port, method, path, { body });
         const headers = { Accept, ...sent.headers };
         const target = query === '' ? path : `${path}?${query}`;

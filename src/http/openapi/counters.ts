@@ -103,11 +103,11 @@ const LOST_KEY =
   'the Idempotency-Key is a sequence that is too old (`key-too-old`) or superseded (`key-superseded`)';
 
 export const KEY_LOST = errorResponse(
-      'key-superseded',
-      `The write may or may not have been applied: ${LOST_KEY}.`,
-      'this Idempotency-Key was superseded by a higher sequence number: it is unknown whether this request was applied',
-      { headers: ['Counter-Outcome'], fields: KEY_FIELDS },
-    );
+  'key-superseded',
+  `The write may or may not have been applied: ${LOST_KEY}.`,
+  'this Idempotency-Key was superseded by a higher sequence number: it is unknown whether this request was applied',
+  { headers: ['Counter-Outcome'], fields: KEY_FIELDS },
+);
 
 const add = {
   operationId: 'add',
@@ -232,7 +232,9 @@ const quota = {
     'linearizable, spends nothing and starts no window. Without a policy, it requires `max`, `limit` or `rate`.',
   responses: {
     200: success('The remaining quota, which is never negative.', {
-      more: { 'text/plain': { schema: { anyOf: [{ type: 'integer' }, { const: 'unlimited' }] }, example: 95 } },
+      more: {
+        'text/plain': { schema: { anyOf: [{ type: 'integer' }, { const: 'unlimited' }] }, example: 95 },
+      },
       json: {
         ...VALUE.json,
         remaining: '95',
@@ -248,7 +250,11 @@ const quota = {
         ...LIMITS,
       ],
     }),
-    409: errorResponse('no-plan', 'The counter has a policy, but no plan.', 'this counter has no assigned plan, and its policy has no default'),
+    409: errorResponse(
+      'no-plan',
+      'The counter has a policy, but no plan.',
+      'this counter has no assigned plan, and its policy has no default',
+    ),
     503: noMajority(['Counter-Node?', 'Retry-After']),
   },
 };

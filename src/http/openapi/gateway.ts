@@ -41,7 +41,7 @@ const check = {
         'Counter-TTL-Ms?',
         'Counter-Held?',
         ...LIMITS,
-...NOTICES,
+        ...NOTICES,
       ],
       // Not always an integer: an unchecked request gets its outcome.
       more: { 'text/plain': { schema: TEXT, example: 'not-counted' } },

@@ -55,7 +55,14 @@ const place = {
     ...ERRORS,
     200: success("The hold is live. The text is the counter's value, which doesn't include it.", {
       ...example('held'),
-      headers: ['Counter-Outcome', ...HEADERS, 'Hold-TTL-Ms', 'Idempotent-Replayed?', ...LIMITS, 'Counter-Over-Limit?'],
+      headers: [
+        'Counter-Outcome',
+        ...HEADERS,
+        'Hold-TTL-Ms',
+        'Idempotent-Replayed?',
+        ...LIMITS,
+        'Counter-Over-Limit?',
+      ],
     }),
     409: errorResponse(
       'out-of-bounds',
@@ -142,7 +149,11 @@ const extend = {
       headers: ['Counter-Outcome', ...HEADERS, 'Hold-TTL-Ms'],
     }),
     404: notFound('There is no such hold.', REJECTED),
-    409: ended('The hold is no longer live, or would end over a day after a period with history (`hold-too-long`).', 'expired', 'has expired'),
+    409: ended(
+      'The hold is no longer live, or would end over a day after a period with history (`hold-too-long`).',
+      'expired',
+      'has expired',
+    ),
   },
 };
 

@@ -68,8 +68,16 @@ const HEADERS = {
     '10.0.0.2, 10.0.0.3',
   ),
   'Counter-Applied': header('With `saturate`, the amount that was actually added.', INTEGER, '5'),
-  'Counter-Over-Limit': header('An amount exceeded a limit, but a `soft` or `shadow` policy added or held it anyway.', { const: 'true' }, 'true'),
-  'Counter-Threshold': header('The `warn` percentages that this write has reached, each with the name of its limit.', TEXT, '"month";percent=80'),
+  'Counter-Over-Limit': header(
+    'An amount exceeded a limit, but a `soft` or `shadow` policy added or held it anyway.',
+    { const: 'true' },
+    'true',
+  ),
+  'Counter-Threshold': header(
+    'The `warn` percentages that this write has reached, each with the name of its limit.',
+    TEXT,
+    '"month";percent=80',
+  ),
   'Counter-Held': header(
     "The sum of the counter's live holds. Except on the routes of a hold, it is absent if there are none.",
     INTEGER,
@@ -324,7 +332,10 @@ const HEADROOM = {
 };
 
 const PLAN = {
-  plan: { type: ['string', 'null'], description: "The counter's plan under its policy. Null if it has none." },
+  plan: {
+    type: ['string', 'null'],
+    description: "The counter's plan under its policy. Null if it has none.",
+  },
 };
 
 /** What the response to an addition, a hold or a commit may report about its limits. */
@@ -340,7 +351,6 @@ const ADMISSION = {
 };
 
 const TEXTS = { type: 'array', items: TEXT };
-const SCALAR = { type: DIGITS.type };
 
 const VIOLATED = {
   'violated-policies': {
@@ -379,39 +389,71 @@ export const SCHEMAS = {
     },
     { ...ADMISSION, replayed: REPLAYED },
   ),
-  Quota: object({
-    ...COUNTER,
-    held: HELD,
-    slot: SLOT,
-    ...HEADROOM,
-    remaining: { ...INTEGER, type: ['string', 'null'], description: 'The largest amount that fits now. Null if it is unlimited.' },
-  }, PLAN),
+  Quota: object(
+    {
+      ...COUNTER,
+      held: HELD,
+      slot: SLOT,
+      ...HEADROOM,
+      remaining: {
+        ...INTEGER,
+        type: ['string', 'null'],
+        description: 'The largest amount that fits now. Null if it is unlimited.',
+      },
+    },
+    PLAN,
+  ),
   Assignment: {
-    ...object({}, {
-      plan: { ...TEXT, description: "One of the policy's plans. Defaults to its `default`." },
-      max: DIGITS,
-      limit: { ...fieldOf(TEXTS), description: "Replaces the plan's limit with the same period, or adds one." },
-      zone: TEXT,
-      anchor: fieldOf({ type: 'array', items: SCALAR }),
-      rate: TEXT,
-      burst: DIGITS,
-      warn: fieldOf(TEXTS),
-      until: { ...TIME, description: "When the sizes revert to the plan's. `plan`, `zone` and `anchor` stay." },
-    }),
+    ...object(
+      {},
+      {
+        plan: { ...TEXT, description: "One of the policy's plans. Defaults to its `default`." },
+        max: DIGITS,
+        limit: {
+          ...fieldOf(TEXTS),
+          description: "Replaces the plan's limit with the same period, or adds one.",
+        },
+        zone: TEXT,
+        anchor: fieldOf({ type: 'array', items: { type: DIGITS.type } }),
+        rate: TEXT,
+        burst: DIGITS,
+        warn: fieldOf(TEXTS),
+        until: {
+          ...TIME,
+          description: "When the sizes revert to the plan's. `plan`, `zone` and `anchor` stay.",
+        },
+      },
+    ),
     additionalProperties: false,
     description: "A customer's plan, and overrides in the syntax of an increment's parameters.",
   },
-  Plan: object({
-    name: NAME,
-    policy: TEXT,
-    mode: { enum: [...POLICY_MODES] },
-    ...PLAN,
-    assignment: { oneOf: [{ $ref: '#/components/schemas/Assignment' }, { type: 'null' }] },
-    bounds: {
-      ...object({}, { max: INTEGER, limit: TEXTS, zone: TEXT, anchor: { type: 'array', items: SCALAR }, rate: TEXT, burst: INTEGER, history: SCALAR, warn: TEXTS, expire: TEXT }),
-      description: "The bounds that are in effect, in the syntax of an increment's parameters.",
+  Plan: object(
+    {
+      name: NAME,
+      policy: TEXT,
+      mode: { enum: [...POLICY_MODES] },
+      ...PLAN,
+      assignment: { oneOf: [{ $ref: '#/components/schemas/Assignment' }, { type: 'null' }] },
+      bounds: {
+        ...object(
+          {},
+          {
+            max: INTEGER,
+            limit: TEXTS,
+            zone: TEXT,
+            anchor: TEXTS,
+            rate: TEXT,
+            burst: INTEGER,
+            history: { type: 'integer' },
+            warn: TEXTS,
+            expire: TEXT,
+          },
+        ),
+        description: "The bounds that are in effect, in the syntax of an increment's parameters.",
+      },
     },
-  }, { replayed: REPLAYED }),
+    { replayed: REPLAYED },
+  ),
   Problem: {
     ...object(PROBLEM, {
       ...COUNTER,

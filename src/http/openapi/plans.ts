@@ -34,7 +34,8 @@ const WRITE = {
 const set = {
   ...WRITE,
   operationId: 'setPlan',
-  description: "Replaces the counter's whole assignment, and keeps its usage. Requires the `assign` permission.",
+  description:
+    "Replaces the counter's whole assignment, and keeps its usage. Requires the `assign` permission.",
   requestBody: {
     content: { 'application/json': { schema: schema('Assignment'), example: { plan: 'pro', anchor: 15 } } },
   },
@@ -43,7 +44,8 @@ const set = {
 const clear = {
   ...WRITE,
   operationId: 'clearPlan',
-  description: "Returns the counter to its policy's default plan, if there is one. Requires the `assign` permission.",
+  description:
+    "Returns the counter to its policy's default plan, if there is one. Requires the `assign` permission.",
 };
 
 const read = {

@@ -29,7 +29,7 @@ import {
   holdTtlOf,
   integer,
 } from './parameters.ts';
-import { headroomOf, rejectionResponse } from './quotas.ts';
+import { annotate, headroomOf, OVER_LIMIT, rejectionResponse } from './quotas.ts';
 import { failureResponse, heldOf, type NodeInfo, operationResponse } from './values.ts';
 
 /** Validates the whole request and checks every permission before it touches any counter. */
@@ -122,16 +122,17 @@ function responseOf(result: AllOrNothingResult, identity: Identity, node: NodeIn
 
 function successResponse(results: readonly PartResult[], { id }: Identity, node: NodeInfo): HttpResponse {
   const counters = results.map((one) => {
-    const { part, result, vote, time } = one;
-    const { json } =
-      id === null
-        ? operationResponse(part.name, node.self, result.value, vote, time)
-        : holdResponseOf(one, id, node);
-    return { ...json, ...headroomOf(part, result.value, time)?.json };
+    const { part, resolved, result, vote, time } = one;
+    const headroom = headroomOf(resolved ?? part, result.value, time)?.json;
+    if (id !== null) return { ...holdResponseOf(one, id, node).json, ...headroom };
+    const response = operationResponse(part.name, node.self, result.value, vote, time);
+    annotate(response, resolved?.plan, result.notices);
+    return { ...response.json, ...headroom };
   });
+  const isOverLimit = results.some(({ result }) => result.notices?.isOverLimit);
   return {
     status: 200,
-    headers: { 'Counter-Node': node.self ?? '' },
+    headers: { 'Counter-Node': node.self ?? '', ...(isOverLimit && OVER_LIMIT) },
     text: results
       .map(({ part, result }) => `${encodeURIComponent(part.name)} ${result.value.total}\n`)
       .join(''),
@@ -149,7 +150,8 @@ const ABORTED =
   'the cluster aborted this request, so nothing was counted; send it again with a new Idempotency-Key';
 
 function rejectedResponse(cause: PartResult, { id }: Identity, node: NodeInfo): HttpResponse {
-  const { part, time } = cause;
+  const { time } = cause;
+  const part = { ...cause.part, ...cause.resolved };
   const { name } = part;
   const result = cause.result as Rejected;
   const isEnded = result.type === 'hold ended';
@@ -165,7 +167,7 @@ function rejectedResponse(cause: PartResult, { id }: Identity, node: NodeInfo): 
   if (result.type !== 'out of bounds') return blaming(name, rejectionResponse(name, part, result, time));
   // A stored decision doesn't have its reason, so a retry explains it by the current value, if that still rejects the amount.
   const current = admit(result.value, part.amount, part, time, node.clusterVersion);
-  if (current.type !== 'admitted')
+  if (current.type !== 'admitted' && current.type !== 'plan unknown')
     return blaming(name, rejectionResponse(name, part, { ...result, type: current.type }, time));
   const key = id === null ? 'Idempotency-Key' : 'hold ID';
   return blaming(name, rejectedEarlier(rejectionResponse(name, part, result, time), key));

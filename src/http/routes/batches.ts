@@ -37,8 +37,8 @@ import {
   parseAmount,
 } from './parameters.ts';
 import { OVER_LIMIT } from './quotas.ts';
-import type { NodeInfo } from './values.ts';
 import { RoundRobin } from './round-robin.ts';
+import type { NodeInfo } from './values.ts';
 
 export const batchRoutes: readonly Route[] = [
   {
@@ -124,14 +124,19 @@ function fromJson(json: unknown, shared: Arguments, node: NodeInfo): Addition {
 }
 
 /** Applies the batch's key and parameters. A key covers one operation per counter, so the amounts of each counter are merged. */
-function withShared(additions: Addition[], key: KeyName | null, shared: Arguments, node: NodeInfo): Addition[] {
-  const isPlain = key === null && shared.isEmpty;
-  return (key === null ? additions : merged(additions)).map((addition) => {
-    const { name, amount, operation } = addition;
-    if (operation !== undefined || (isPlain && node.policyOf(name) === null)) return addition;
+function withShared(
+  additions: Addition[],
+  key: KeyName | null,
+  shared: Arguments,
+  node: NodeInfo,
+): Addition[] {
+  if (key === null && shared.isEmpty) return additions;
+  return (key === null ? additions : merged(additions)).map(({ name, amount, operation }) => ({
+    name,
+    amount,
     // An operation allows fewer digits than a plain increment.
-    return { name, amount, operation: addOperationOf(name, shared, integer(`${amount}`, 'amount'), node) };
-  });
+    operation: operation ?? addOperationOf(name, shared, integer(`${amount}`, 'amount'), node),
+  }));
 }
 
 function merged(additions: readonly Addition[]): Addition[] {

@@ -141,7 +141,7 @@ function add(call: Call, done: Respond): void {
   const { service } = app;
   const key = keyOf(raw.fields.headers, service);
   // The raw query decides the lane, so even `?&` must not be a sum.
-  if (key !== null || raw.query !== '' || !args.isEmpty || service.policyOf(name) !== null) {
+  if (key !== null || raw.query !== '' || !args.isEmpty) {
     write(call, addOperationOf(name, args, bodyInteger(body, field), service), addResponse, done, key);
     return;
   }

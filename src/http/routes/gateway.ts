@@ -9,21 +9,29 @@
 import { hash } from 'node:crypto';
 import { isIP } from 'node:net';
 import type { Result } from '../../api/execute.ts';
-import { type Outcome, promisedOutcome } from '../../api/outcome.ts';
 import { InvalidName, nameFromBytes } from '../../api/names.ts';
-import { admit } from '../../counter/bounds.ts';
-import { withoutTrailingSpace } from './keys.ts';
+import { type Outcome, promisedOutcome } from '../../api/outcome.ts';
 import { quote } from '../../api/quote.ts';
+import { admit } from '../../counter/bounds.ts';
 import type { Add } from '../../counter/ops/add.ts';
 import { authorize } from '../authenticator.ts';
 import { cached } from '../cache.ts';
 import { invalid } from '../errors.ts';
 import { gatewayDocs } from '../openapi/gateway.ts';
 import { type Arguments, choice, type Parameter, parseQuery } from '../query.ts';
-import { type Headers, NO_HEADERS, type HttpResponse, problem, type Respond, reasonPhrase, withOutcome } from '../response.ts';
+import {
+  type Headers,
+  type HttpResponse,
+  NO_HEADERS,
+  problem,
+  type Respond,
+  reasonPhrase,
+  withOutcome,
+} from '../response.ts';
 import type { Call, HeaderFields, Route } from '../route.ts';
 import { decodeName } from '../target.ts';
-import { addOperationOf, addResponse, onlyReply, operationRequest, type Applied } from './operations.ts';
+import { withoutTrailingSpace } from './keys.ts';
+import { type Applied, addOperationOf, addResponse, onlyReply, operationRequest } from './operations.ts';
 import { EXPIRE, LIMIT_PARAMETERS } from './parameters.ts';
 import { admissionFailure, explainRejection, OVER_LIMIT } from './quotas.ts';
 import { type NodeInfo, RETRY_AFTER } from './values.ts';
@@ -38,7 +46,10 @@ function headerParameter(name: string, description: string): Parameter<string> {
 }
 
 const KEY = headerParameter('key', 'One counter per value of this header, named after its hash.');
-const ID = headerParameter('id', 'One counter per value of this header, which is appended to the name as it is. Cannot be combined with `key`.');
+const ID = headerParameter(
+  'id',
+  'One counter per value of this header, which is appended to the name as it is. Cannot be combined with `key`.',
+);
 const ADDRESS = headerParameter(
   'address',
   'One counter per IPv4 address or IPv6 /64, taken from the end of this header. With `key` or `id`, it applies to requests without one.',
@@ -104,7 +115,9 @@ function optionsOf(fields: HeaderFields): Arguments {
   const [text, other] = fields.valuesOf('quorate-limit');
   // Without "=", it is a bare limit like "100/1m", which would be reported as an unknown query parameter.
   if (text?.includes('=') && other === undefined) return parseOptions(text);
-  throw invalid('the gateway must send exactly one Quorate-Limit header, like "Quorate-Limit: limit=100/1m", or under a policy, "Quorate-Limit: status=429"');
+  throw invalid(
+    'the gateway must send exactly one Quorate-Limit header, like "Quorate-Limit: limit=100/1m", or under a policy, "Quorate-Limit: status=429"',
+  );
 }
 
 /** The end user's ID, with one character per byte. Empty if there is none. */
@@ -159,7 +172,13 @@ function networkOf(header: string, addresses: string): string {
 }
 
 /** Null if the addition failed for a reason that is not the end user's. */
-function decisionOf(counter: string, node: NodeInfo, add: Add, reply: Applied, options: Arguments): HttpResponse | null {
+function decisionOf(
+  counter: string,
+  node: NodeInfo,
+  add: Add,
+  reply: Applied,
+  options: Arguments,
+): HttpResponse | null {
   const { result, time, resolved } = reply;
   if (result.type === 'no plan') return denied('no plan allows this request', NO_HEADERS, options);
   if (result.type !== 'counted') {

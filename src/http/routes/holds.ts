@@ -1,5 +1,5 @@
 /** The routes of a hold (docs/protocol.md, "Holds"). */
-import type { AppliedReply } from '../../api/execute.ts';
+import type { AppliedReply, PartResult } from '../../api/execute.ts';
 import { holdKey, withKey } from '../../api/keys.ts';
 import { promisedOutcome } from '../../api/outcome.ts';
 import { quote } from '../../api/quote.ts';
@@ -128,7 +128,8 @@ export interface HoldName {
 }
 
 type HoldReply =
-  | Pick<AppliedReply & { readonly type: 'applied' }, 'type' | 'result' | 'vote' | 'time' | 'isReplay' | 'resolved'>
+  | (Pick<AppliedReply & { readonly type: 'applied' }, 'type' | 'result' | 'vote' | 'time' | 'isReplay'> &
+      Pick<PartResult, 'resolved'>)
   | (AppliedReply & { readonly type: 'key error' });
 
 /** The text is the counter's value, except for a read, where it is the hold's status. */
@@ -140,7 +141,10 @@ export function holdResponse(
 ): HttpResponse {
   if (reply.type === 'key error') return keyProblem(reply.error, node.keyTime);
   const { result, vote, time, resolved } = reply;
-  if (result.type !== 'counted') return holdRejection({ name, id }, { ...operation, ...resolved }, result, time);
+  if (result.type !== 'counted') {
+    const applied = operation.type === 'hold' ? { ...operation, ...resolved } : operation;
+    return holdRejection({ name, id }, applied, result, time);
+  }
   const { hold, value } = result;
   if (hold === undefined) throw new TypeError('the result of an operation on a hold must report the hold');
   const counted = operationResponse(name, node.self, value, vote, time);

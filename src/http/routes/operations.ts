@@ -34,7 +34,8 @@ export function addOperationOf(name: string, args: Arguments, amount: bigint, no
   const { min, max, limits, expiry, warn } = bounds;
   const saturates = args.has(SATURATE);
   // Under a policy, the plan may supply the maximum.
-  if (saturates && min === null && max === null && node.policyOf(name) === null) throw invalid('saturate requires min or max');
+  if (saturates && min === null && max === null && node.policyOf(name) === null)
+    throw invalid('saturate requires min or max');
   checkAmount(amount, bounds);
   const add: Add = { type: 'add', expiry, only: NO_CONDITIONS, saturates, amount, min, max, limits };
   return warn === undefined ? add : { ...add, warn };

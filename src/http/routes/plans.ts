@@ -1,9 +1,9 @@
 /** The routes of a counter's assignment: its plan and overrides under a policy. See docs/policies.md. */
 
 import { promisedOutcome } from '../../api/outcome.ts';
-import { quote } from '../../api/quote.ts';
 import { type Assignment, NO_ASSIGNMENT, type Policy } from '../../counter/policy.ts';
 import { MAX_INCREMENT_BODY } from '../../limits.ts';
+import { quote } from '../../observe/quote.ts';
 import { assignmentJson, assignmentOf } from '../../policy/assignment.ts';
 import { boundsJson, InvalidBounds } from '../../policy/bounds.ts';
 import { invalid } from '../errors.ts';

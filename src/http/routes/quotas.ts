@@ -147,7 +147,11 @@ function quotaJson(one: Quota, now: number): object {
 export const OVER_LIMIT: Headers = { 'Counter-Over-Limit': 'true' };
 
 /** Adds the plan that admitted a write, and the write's notices, to its response. */
-export function annotate({ headers, json }: ValueResponse, plan: Plan | undefined, notices: Notices | undefined): void {
+export function annotate(
+  { headers, json }: ValueResponse,
+  plan: Plan | undefined,
+  notices: Notices | undefined,
+): void {
   const fields: Record<string, unknown> = json;
   if (plan !== undefined) fields.plan = plan.name;
   if (notices === undefined) return;
@@ -230,7 +234,13 @@ export function rejectionResponse(name: string, charge: Charge, result: Rejected
   const bounds = { ...(min === null ? {} : { min: `${min}` }), ...(max === null ? {} : { max: `${max}` }) };
   const known = type === 'too large' ? {} : { value: `${value.total}`, held: heldOf(value) };
   const violated = code === 'quota-exceeded' ? { 'violated-policies': policies } : {};
-  return problem(code, `${reason}; nothing was changed`, headers, { name, ...known, ...bounds, ...violated, ...(plan && { plan: plan.name }) });
+  return problem(code, `${reason}; nothing was changed`, headers, {
+    name,
+    ...known,
+    ...bounds,
+    ...violated,
+    ...(plan && { plan: plan.name }),
+  });
 }
 
 const NO_PLAN = 'this counter has no assigned plan, and its policy has no default';
@@ -263,9 +273,15 @@ export function admissionFailure({ type, value }: Rejected): readonly [ErrorCode
     case 'no plan':
       return ['no-plan', NO_PLAN];
     case 'fixed ttl':
-      return ['ttl-conflict', 'this counter has a fixed TTL, which would erase its history: replace it with expire'];
+      return [
+        'ttl-conflict',
+        'this counter has a fixed TTL, which would erase its history: replace it with expire',
+      ];
     case 'hold too long':
-      return ['hold-too-long', 'a hold cannot be extended to more than a day past the end of a period with history'];
+      return [
+        'hold-too-long',
+        'a hold cannot be extended to more than a day past the end of a period with history',
+      ];
     case 'period ended':
       return [
         'period-ended',

@@ -4,9 +4,9 @@ import type { Read, Result, Unavailable, Unknown } from '../../api/execute.ts';
 import type { NodeService } from '../../api/service.ts';
 import type { Address } from '../../cluster/configuration.ts';
 import { held } from '../../counter/hold-groups.ts';
+import type { Assignment } from '../../counter/policy.ts';
 import { expiresAt, NOTHING, type Value, valueAt } from '../../counter/value.ts';
 import type { VoteId } from '../../paxos/ballot.ts';
-import type { Assignment } from '../../counter/policy.ts';
 import { assignmentJson } from '../../policy/assignment.ts';
 import { rejection } from '../errors.ts';
 import { type Headers, type HttpResponse, problem } from '../response.ts';
@@ -18,7 +18,10 @@ export const RETRY_AFTER = '1';
 export type Consistency = 'local' | 'linearizable';
 
 /** The responding node. */
-export type NodeInfo = Pick<NodeService, 'self' | 'now' | 'keyTime' | 'keyRetention' | 'clusterVersion' | 'policyOf'>;
+export type NodeInfo = Pick<
+  NodeService,
+  'self' | 'now' | 'keyTime' | 'keyRetention' | 'clusterVersion' | 'policyOf'
+>;
 
 /** Distinguishes a counter that doesn't exist from one whose value is 0. */
 export const MISSING: Headers = { 'Counter-Exists': 'false' };
@@ -128,7 +131,7 @@ export function unavailableResponse(
   headers: Headers,
 ): HttpResponse {
   if (policyError === 'forbidden') return rejection('not-allowed', reason).response;
-  if (policyError === 'policy-conflict') return rejection(policyError, reason).response;
+  if (policyError === 'policy-conflict') return problem(policyError, reason);
   const response = problem(policyError ?? (isDiskFull ? 'disk-full' : 'unavailable'), reason, {
     'Retry-After': RETRY_AFTER,
     ...headers,
