@@ -29,10 +29,14 @@ toleratePauses();
 
 test.before(async () => {
   directory = await createDirectory();
-  const files = Object.entries({ policies: POLICIES, tokens: JSON.stringify(TOKENS) });
-  for (const [name, text] of files) await writeFile(join(directory, name), text);
+  const files = Object.entries({
+    policies: POLICIES,
+    tokens: JSON.stringify(TOKENS),
+    secret: hashOf('peers'),
+  });
+  for (const [name, text] of files) await writeFile(join(directory, name), text, { mode: 0o600 });
   const flags = files.flatMap(([name]) => [`--${name}`, join(directory, name)]);
-  cluster = await RedisCluster.start([...flags, '--secret', hashOf('peers')], 'ops');
+  cluster = await RedisCluster.start(flags, 'ops');
   for (const node of [0, 1, 2])
     await eventually('the cluster version is 1.1', async () =>
       /^\d/.exec(await send(['INCRBY api:ready 0'], 'shop', node)),

@@ -144,7 +144,7 @@ export function resolved<O extends AnyOperation & Governed>(
 }
 
 export function isResolved<O extends AnyOperation>(operation: O): operation is O & Resolved {
-  return 'plan' in operation;
+  return (operation as Partial<Resolved>).plan !== undefined;
 }
 
 export function mayAssign(operation: AnyOperation): operation is Operation {
