@@ -1,5 +1,6 @@
 /** Reads the remaining quota from the response to a write, so that callers need no second request. */
 import { serializable } from './json.ts';
+import { isInteger } from './nodes.ts';
 
 /** How much of one limit is left. The RateLimit headers cap `max` and `remaining` at 10^15 - 1. */
 export interface LimitAllowance {
@@ -41,6 +42,9 @@ export function allowanceOf(
     });
   });
   const amounts = limits.map(({ remaining }) => remaining);
+  // Only the node knows a plan's `max`.
+  if (typeof json.plan === 'string' && isInteger(json.remaining))
+    amounts.push(BigInt(String(json.remaining)));
   if (max !== undefined) {
     // A negative hold frees nothing until it is committed.
     const held = atLeastZero(BigInt(String(json.held ?? 0)));

@@ -11,7 +11,8 @@ export type Weekday = 'mon' | 'tue' | 'wed' | 'thu' | 'fri' | 'sat' | 'sun';
 
 /** Caps the total that is added per window. */
 export interface Limit {
-  readonly max: Integer;
+  /** `'unlimited'` counts without limiting. */
+  readonly max: Integer | 'unlimited';
   /** A duration, which starts with the first write, or a calendar period: `hour`, `day`, `week`, `month` or `year`. */
   readonly window: Duration;
 }
@@ -45,6 +46,10 @@ export interface Bounds {
   readonly anchor?: number | Weekday | readonly (number | Weekday)[] | undefined;
   /** A token bucket, from which the write takes its amount. */
   readonly rate?: Rate | undefined;
+  /** How many closed periods the calendar limits keep, from 1 to 36. */
+  readonly history?: number | undefined;
+  /** Up to four percentages, such as `80` or `'80%'`. The write that takes a limit's usage across one has it in `thresholds`. */
+  readonly warn?: number | string | readonly (number | string)[] | undefined;
 }
 
 export interface KeyOptions {
@@ -76,14 +81,27 @@ export interface Charge extends Bounds {
   readonly amount: Integer;
 }
 
-export const BOUNDS = ['min', 'max', 'window', 'expire', 'limits', 'zone', 'anchor', 'rate'] as const;
+export const BOUNDS = [
+  'min',
+  'max',
+  'window',
+  'expire',
+  'limits',
+  'zone',
+  'anchor',
+  'rate',
+  'history',
+  'warn',
+] as const;
 export const KEY_OPTIONS = ['key', 'retention'] as const;
 
 /** Request parameters by name. One that is undefined is left out, and a list repeats the parameter. */
 type Parameters = Readonly<Record<string, string | readonly string[] | undefined>>;
 
 /** The node validates the values. */
-export function parametersOf({ min, max, window, expire, limits, zone, anchor, rate }: Bounds): Parameters {
+export function parametersOf(bounds: Bounds): Parameters {
+  const { min, max, window, expire, limits, zone, anchor, rate, history, warn = [] } = bounds;
+  const percentages = [warn].flat().map((one) => (typeof one === 'string' ? one : `${one}%`));
   if (limits !== undefined && !Array.isArray(limits))
     throw invalid(`limits must be an array of { max, window }; got ${show(limits)}`);
   if (rate !== undefined) checkOptions(rate, ['count', 'period', 'burst'], 'rate');
@@ -99,12 +117,15 @@ export function parametersOf({ min, max, window, expire, limits, zone, anchor, r
     anchor: Array.isArray(anchor) ? anchor.map(String) : anchor === undefined ? undefined : `${anchor}`,
     rate: rate && `${integerOf("a rate's count", rate.count)}/${durationOf(rate.period)}`,
     burst: integer("a rate's burst", rate?.burst),
+    history: integer('history', history),
+    warn: percentages.length > 0 ? percentages : undefined,
   };
 }
 
 function limitOf(limit: Limit): string {
   checkOptions(limit, ['max', 'window'], 'a limit');
-  return `${integerOf("a limit's max", limit.max)}/${durationOf(limit.window)}`;
+  const max = limit.max === 'unlimited' ? limit.max : integerOf("a limit's max", limit.max);
+  return `${max}/${durationOf(limit.window)}`;
 }
 
 /** The query string, including `?`, or an empty string without parameters. Each flag that is set appears without a value. */
@@ -153,6 +174,12 @@ export function integerOf(what: string, value: Integer): bigint {
 
 export function durationOf(duration: Duration | undefined): string | undefined {
   return duration === undefined || typeof duration === 'string' ? duration : `${duration}ms`;
+}
+
+export function instantOf(what: string, instant: Date | string): string {
+  if (typeof instant === 'string') return instant;
+  if (instant instanceof Date && !Number.isNaN(instant.getTime())) return instant.toISOString();
+  throw invalid(`${what} must be a valid Date or an RFC 3339 string; got ${show(instant)}`);
 }
 
 /** The URL path of a counter. Throws NotCounted if the name is invalid. */

@@ -7,7 +7,7 @@ export class QuorateError extends Error {
   override name = 'QuorateError';
   /**
    * A stable identifier to match on instead of the message. It is the node's error code, or one of the client's own:
-   * `invalid-argument`, `too-many-calls`, `no-response`, `bad-response` or `commit-failed`.
+   * `invalid-argument`, `too-many-calls`, `no-response`, `bad-response`, `report-incomplete` or `commit-failed`.
    */
   readonly code: string;
 
@@ -54,6 +54,11 @@ export class OutOfBounds extends QuorateError implements Allowance {
     this.limits = limits;
     this.replayed = replayed;
   }
+}
+
+/** The counter has no assigned plan, and its policy has no default. Like an exhausted limit, that turns the customer away. */
+export class NoPlan extends OutOfBounds {
+  override name = 'NoPlan';
 }
 
 /** The write was not applied and never will be, so it is safe to retry. */

@@ -18,11 +18,13 @@ import {
   show,
 } from './arguments.ts';
 import { HoldEnded, type HoldStatus, NotCounted, OutOfBounds, QuorateError, Unknown } from './errors.ts';
-import { HoldSet } from './hold-set.ts';
 import { serializable } from './json.ts';
 import { randomId } from './keys.ts';
+import { MAX_HOLDS_IN_DOUBT } from './limits.ts';
 import { integerIn, isReplayed, type Reply } from './nodes.ts';
+import { type Notices, noticesOf } from './notices.ts';
 import type { Reads } from './reads.ts';
+import { RecentSet } from './recent-set.ts';
 import type { Target } from './write.ts';
 import type { Writes } from './writes.ts';
 
@@ -52,7 +54,7 @@ export interface HoldRef {
 }
 
 /** A hold and its counter, as of one response. */
-export interface Hold extends HoldRef {
+export interface Hold extends HoldRef, Notices {
   readonly status: HoldStatus;
   /** The amount that was committed, or else the amount that was requested. */
   readonly amount: bigint;
@@ -70,7 +72,7 @@ export class Holds {
   readonly #writes: Writes;
   readonly #reads: Reads;
   /** The holds that the client has tried to withdraw, without a confirmation. */
-  readonly #withdrawing = new HoldSet();
+  readonly #withdrawing = new RecentSet<[name: string, id: string]>(MAX_HOLDS_IN_DOUBT);
 
   constructor(writes: Writes, reads: Reads) {
     this.#writes = writes;
@@ -206,5 +208,6 @@ function holdOf({ name, id, retention }: HoldRef, reply: Reply): Hold {
     value: integerIn(value, reply),
     held: integerIn(held, reply),
     replayed: isReplayed(reply),
+    ...noticesOf(reply.json),
   });
 }

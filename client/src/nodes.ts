@@ -59,6 +59,9 @@ const NOT_CONNECTED = ['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN', 'UND_ERR_CONNEC
 /** Errors that mean the client rejected the node's certificate and sent nothing. */
 const NOT_TRUSTED = /^CERT_|SELF_SIGNED_CERT|^UNABLE_TO_(?:GET_ISSUER|VERIFY_LEAF)|^ERR_TLS_CERT_ALTNAME/;
 
+/** The counter's plan is not in the node's policy file. Another node may have it. */
+export const PLAN_UNKNOWN = 'plan-unknown';
+
 export class Nodes {
   readonly #nodes: readonly Node[];
   readonly #attemptTimeoutMs: number;
@@ -180,7 +183,9 @@ export class Nodes {
       const headers = { ...request.headers, ...this.#headers };
       const init = { ...request, headers, redirect: 'manual', signal } as const;
       const response = await this.#fetch(`${node.url}${path}`, init);
-      node.cooldownUntil = response.status < 500 ? 0 : performance.now() + COOLDOWN_MS;
+      // A node that lacks one customer's plan still serves all others.
+      const isHealthy = response.status < 500 || codeOf(response.headers) === PLAN_UNKNOWN;
+      node.cooldownUntil = isHealthy ? 0 : performance.now() + COOLDOWN_MS;
       if (isStale(response.headers)) node.staleUntil = performance.now() + COOLDOWN_MS;
       return response;
     } catch (error) {
@@ -248,6 +253,11 @@ export function codeOf(headers: Headers): string {
   return headers.get('Quorate-Error') ?? 'bad-response';
 }
 
+/** Whether a failed attempt explains a call's failure better than the earlier `code`. A dead node must not hide a missing plan. */
+export function supersedes(reply: Reply, code: string): boolean {
+  return code !== PLAN_UNKNOWN || reply.status !== 0;
+}
+
 /** Parses an integer in a successful response. */
 export function integerIn(field: unknown, { reason }: Pick<Reply, 'reason'>): bigint {
   if (isInteger(field)) return BigInt(String(field));
@@ -284,7 +294,7 @@ export function isFinal(status: number): boolean {
   return status >= 300 && status < 500 && status !== 408;
 }
 
-function parseObject(text: string): Reply['json'] {
+export function parseObject(text: string): Reply['json'] {
   try {
     const value: unknown = JSON.parse(text);
     return typeof value === 'object' && value !== null ? { ...value } : {};

@@ -35,7 +35,10 @@ import { serializable } from './json.ts';
 import { randomId } from './keys.ts';
 import { ATTEMPT_TIMEOUT_MS, MAX_TIMEOUT_MS, MIN_ATTEMPT_MS, MIN_TIMEOUT_MS, TIMEOUT_MS } from './limits.ts';
 import { integerIn, isMissing, isReplayed, Nodes, type Reply, ttlOf } from './nodes.ts';
+import { type Notices, noticesOf, noticesOfShare } from './notices.ts';
+import { type Assignment, assignmentBody, type Plan, planOf } from './plans.ts';
 import { type Counter, type Entry, type ListOptions, type Quota, Reads } from './reads.ts';
+import { type Usage, type UsageReportOptions, type UsageRow, usageOf, usageReport } from './usage.ts';
 import { type State, watch } from './watch.ts';
 import { type WithHoldOptions, type Work, withHolds } from './with-holds.ts';
 import type { Target } from './write.ts';
@@ -58,6 +61,7 @@ export {
   HoldEnded,
   type HoldStatus,
   Mismatch,
+  NoPlan,
   NotCounted,
   OutOfBounds,
   QuorateError,
@@ -65,7 +69,10 @@ export {
 } from './errors.ts';
 export type { CommitOptions, Hold, HoldOptions, HoldRef } from './holds.ts';
 export { jsonReplacer } from './json.ts';
+export type { Notices, Threshold } from './notices.ts';
+export type { Assignment, Plan, PlanBounds } from './plans.ts';
 export type { Counter, Entry, LimitQuota, ListOptions, Quota } from './reads.ts';
+export type { Period, Usage, UsageReportOptions, UsageRow } from './usage.ts';
 export type { State } from './watch.ts';
 export { CommitFailed, type Holding, type WithHoldOptions, type Work } from './with-holds.ts';
 
@@ -77,7 +84,7 @@ export interface Replayable {
   readonly replayed: boolean;
 }
 
-export interface Added extends Allowance, Replayable {
+export interface Added extends Allowance, Notices, Replayable {
   /** The counter's value immediately after this write. */
   readonly value: bigint;
   /** The amount actually added, which is less than requested if `saturate` hit a bound. */
@@ -152,8 +159,9 @@ export class Quorate {
     const { window: _window, expire: _expire, ...bounds } = parameters;
     // Send a negative amount on its own. Inside a sum, the node couldn't reject it for lacking `min`.
     if (queryOf(bounds) === '' && integer >= 0n && typeof options.key !== 'string') {
-      const { reply, later } = await this.#writes.sum(target, integer);
-      return addedOf(reply, integerIn(reply.json.value, reply) - later, integer);
+      const { reply, later, sum } = await this.#writes.sum(target, integer);
+      const added = addedOf(reply, integerIn(reply.json.value, reply) - later, integer);
+      return Object.assign(added, noticesOfShare(reply.json, integer, later, sum));
     }
     const reply = await this.#writes.one(target, `${integer}`);
     const { value, applied = integer } = reply.json;
@@ -170,7 +178,7 @@ export class Quorate {
   async addAll(
     counters: readonly Charge[],
     options: KeyOptions & { readonly key?: string | undefined } = {},
-  ): Promise<(Counter & Replayable)[]> {
+  ): Promise<(Counter & Notices & Replayable)[]> {
     checkOptions(options, KEY_OPTIONS);
     if (options.key === null) throw invalid('addAll always uses a key, so key cannot be null');
     const body = bodyOf(counters);
@@ -181,8 +189,13 @@ export class Quorate {
       const target = { path: '/counters?all', headers: keyHeaders({ key, retention }), key, mayRepeat };
       try {
         const reply = await this.#writes.all(counters, target, body, since);
-        return (reply.json.counters as readonly Reply['json'][]).map(({ name, value }) =>
-          serializable({ name: String(name), value: integerIn(value, reply), replayed: isReplayed(reply) }),
+        return (reply.json.counters as readonly Reply['json'][]).map((json) =>
+          serializable({
+            name: String(json.name),
+            value: integerIn(json.value, reply),
+            replayed: isReplayed(reply),
+            ...noticesOf(json),
+          }),
         );
       } catch (error) {
         // Nothing is ever counted under an aborted key, so it is safe to start over with a new one.
@@ -224,8 +237,8 @@ export class Quorate {
     return (await this.get(name))?.value ?? 0n;
   }
 
-  /** How much an `add` with these bounds could add now (linearizable read). They must include `max`, a limit or a rate. */
-  async quota(name: string, bounds: Bounds): Promise<Quota> {
+  /** How much an `add` with these bounds could add now (linearizable read). Without a policy, they need `max`, a limit or a rate. */
+  async quota(name: string, bounds: Bounds = {}): Promise<Quota> {
     checkOptions(bounds, BOUNDS);
     return this.#reads.quota(name, `${pathOf(name)}/quota${queryOf(parametersOf(bounds))}`);
   }
@@ -310,6 +323,43 @@ export class Quorate {
     return withHolds(this.#holds, () => this.holdAll(counters, placement), options, work);
   }
 
+  /**
+   * Replaces a counter's whole assignment. Every write that starts afterward uses it, on any node. A retry never overwrites
+   * a later assignment.
+   *
+   * Throws `NotCounted` if nothing was changed, and `Unknown` if the outcome could not be determined.
+   */
+  async setPlan(name: string, assignment: Assignment, options: KeyOptions = {}): Promise<Plan> {
+    checkOptions(options, KEY_OPTIONS);
+    const target = targetOf(name, 'PUT', '/plan', options);
+    const headers = { ...target.headers, 'Content-Type': 'application/json' };
+    return planOf(await this.#writes.one({ ...target, headers }, assignmentBody(assignment)));
+  }
+
+  /** Removes a counter's assignment, so that its policy's default applies. The usage stays. Throws like `setPlan`. */
+  async clearPlan(name: string, options: KeyOptions = {}): Promise<Plan> {
+    checkOptions(options, KEY_OPTIONS);
+    return planOf(await this.#writes.one(targetOf(name, 'DELETE', '/plan', options)));
+  }
+
+  /** A counter's policy, assignment and effective bounds (linearizable read). Without a policy, the error is `no-policy`. */
+  async getPlan(name: string): Promise<Plan> {
+    return planOf(await this.#reads.get(name, `${pathOf(name)}/plan`));
+  }
+
+  /** A counter's open and closed calendar periods (linearizable read). */
+  async usage(name: string): Promise<Usage> {
+    return usageOf(await this.#reads.get(name, `${pathOf(name)}/usage`));
+  }
+
+  /**
+   * Iterates over the periods of many counters, from a snapshot that includes every acknowledged write. If the report breaks
+   * off, it throws an error with the code `report-incomplete`: discard its rows and call again.
+   */
+  usageReport(options: UsageReportOptions): AsyncGenerator<UsageRow> {
+    return usageReport(this.#nodes, this.#timeoutMs, options);
+  }
+
   /** Iterates over counters in name order, from one node's local data. */
   list(options: ListOptions = {}): AsyncGenerator<Counter> {
     return this.#reads.list(options);
@@ -332,15 +382,16 @@ function addedOf(reply: Reply, value: bigint, applied: bigint, max?: unknown): A
     ttlMs: ttlOf(headers),
     replayed: isReplayed(reply),
     ...allowanceOf(reply, max),
+    ...noticesOf(json),
   });
 }
 
-function targetOf(name: string, method: Target['method'], query: string, options: KeyOptions): Target {
+function targetOf(name: string, method: Target['method'], suffix: string, options: KeyOptions): Target {
   const { key } = options;
   return {
     name,
     method,
-    path: `${pathOf(name)}${query}`,
+    path: `${pathOf(name)}${suffix}`,
     headers: keyHeaders(options),
     key,
     mayRepeat: typeof key === 'string',

@@ -2,7 +2,18 @@
 import { QuorateError } from './errors.ts';
 import { serializable } from './json.ts';
 import { MAX_CALLS, MAX_REQUESTS, PAGE_SIZE } from './limits.ts';
-import { integerIn, isFinal, isInteger, isMissing, isStale, type Nodes, type Reply, ttlOf } from './nodes.ts';
+import {
+  integerIn,
+  isFinal,
+  isInteger,
+  isMissing,
+  isStale,
+  type Nodes,
+  PLAN_UNKNOWN,
+  type Reply,
+  supersedes,
+  ttlOf,
+} from './nodes.ts';
 import { Queue } from './queue.ts';
 
 export interface Counter {
@@ -29,20 +40,23 @@ export interface ListOptions {
 export interface LimitQuota {
   /** The limit's name in the `RateLimit` header, such as `1m`, `month` or `rate`. */
   readonly policy: string;
-  readonly max: bigint;
+  /** Null if it is unlimited, as is `remaining`. */
+  readonly max: bigint | null;
   readonly used: bigint;
   readonly held: bigint;
-  readonly remaining: bigint;
+  readonly remaining: bigint | null;
   /** Milliseconds until the window resets or the bucket is full; null if it is unused. */
   readonly resetsInMs: number | null;
 }
 
 export interface Quota {
+  /** The counter's plan, if it is under a policy. */
+  readonly plan?: string;
   readonly value: bigint;
   /** The sum of the counter's live holds. */
   readonly held: bigint;
-  /** The largest amount that would be admitted now. */
-  readonly remaining: bigint;
+  /** The largest amount that would be admitted now; null if it is unlimited. */
+  readonly remaining: bigint | null;
   readonly limits: readonly LimitQuota[];
 }
 
@@ -65,19 +79,21 @@ export class Reads {
 
   async quota(name: string, path: string): Promise<Quota> {
     const reply = await this.get(name, path);
-    const { value, held, remaining, limits } = reply.json;
+    const { plan, value, held, remaining, limits } = reply.json;
     const integer = (field: unknown) => integerIn(field, reply);
+    const size = (field: unknown) => (field === null || field === 'unlimited' ? null : integer(field));
     return serializable({
+      ...(typeof plan === 'string' && { plan }),
       value: integer(value),
       held: integer(held),
-      remaining: integer(remaining),
+      remaining: size(remaining),
       limits: (limits as readonly Reply['json'][]).map((limit) =>
         serializable({
           policy: String(limit.policy),
-          max: integer(limit.max),
+          max: size(limit.max),
           used: integer(limit.used),
           held: integer(limit.held),
-          remaining: integer(limit.remaining),
+          remaining: size(limit.remaining),
           resetsInMs: isInteger(limit.resetsInMs) ? Number(limit.resetsInMs) : null,
         }),
       ),
@@ -120,9 +136,10 @@ export class Reads {
       if (reply.status === 200) stale = reply;
       if (stale !== null && !this.#nodes.hasHealthy) return stale;
       if (isFinal(reply.status)) throw new QuorateError(reply.code, reply.reason);
-      ({ code, reason } = reply);
+      if (supersedes(reply, code)) ({ code, reason } = reply);
     }
     if (stale !== null) return stale;
+    if (code === PLAN_UNKNOWN) throw new QuorateError(code, reason);
     throw new QuorateError(code, `no node responded within ${this.#timeoutMs} ms: ${reason}`);
   }
 }

@@ -1,6 +1,6 @@
 /** One write request, and the calls that are waiting for it. */
-import { NotCounted, type QuorateError, Unknown } from './errors.ts';
-import type { Reply, Request } from './nodes.ts';
+import { NotCounted, QuorateError, Unknown } from './errors.ts';
+import { PLAN_UNKNOWN, type Reply, type Request } from './nodes.ts';
 
 /** A write request without its body. */
 export interface Target extends Omit<Request, 'body'> {
@@ -22,6 +22,8 @@ export interface Share {
   readonly reply: Reply;
   /** The sum of the amounts that the same request added after this call's. */
   readonly later: bigint;
+  /** The sum of all its amounts. */
+  readonly sum: bigint;
 }
 
 interface Call {
@@ -86,11 +88,16 @@ export class Write {
     return true;
   }
 
+  /** Whether the request includes several calls or, before `seal`, would. */
+  get isCombined(): boolean {
+    return (this.#sent.length || this.#calls.size) > 1;
+  }
+
   succeeded(reply: Reply): void {
     let later = this.sum;
     for (const { amount, settle } of this.#sent) {
       later -= amount;
-      settle({ reply, later });
+      settle({ reply, later, sum: this.sum });
     }
   }
 
@@ -103,8 +110,9 @@ export class Write {
    * rejection, so a request that `mayRepeat` stays unknown.
    */
   failure(reason: string, cause?: QuorateError): Error {
+    const lasting = this.code === PLAN_UNKNOWN ? new QuorateError(this.code, this.reason) : undefined;
     return this.isInDoubt || this.target.mayRepeat
-      ? unknown(this.target, reason, cause)
+      ? unknown(this.target, reason, cause ?? lasting)
       : notCounted(this.code, reason);
   }
 

@@ -1,15 +1,25 @@
 /** Batches and sends writes, retrying each across the nodes until its outcome is known. */
 
 import { allowanceOf } from './allowance.ts';
-import { HoldEnded, type HoldStatus, Mismatch, OutOfBounds, QuorateError, Unknown } from './errors.ts';
-import { HoldSet } from './hold-set.ts';
+import {
+  HoldEnded,
+  type HoldStatus,
+  Mismatch,
+  NoPlan,
+  OutOfBounds,
+  QuorateError,
+  Unknown,
+} from './errors.ts';
 import { type Key, Keys } from './keys.ts';
-import { MAX_CALLS, MAX_DIGITS, MAX_REQUESTS } from './limits.ts';
-import { isFinal, isInteger, isReplayed, type Nodes, type Reply, type Request } from './nodes.ts';
+import { MAX_CALLS, MAX_DIGITS, MAX_GOVERNED, MAX_HOLDS_IN_DOUBT, MAX_REQUESTS } from './limits.ts';
+import { isFinal, isInteger, isReplayed, type Nodes, type Reply, type Request, supersedes } from './nodes.ts';
 import { Queue } from './queue.ts';
+import { RecentSet } from './recent-set.ts';
 import { notCounted, type Share, type Target, unknown, Write } from './write.ts';
 
 const LARGEST_SUM = 10n ** BigInt(MAX_DIGITS) - 1n;
+/** Tells the calls of a sum that was not applied to send their amounts separately. */
+const SPLIT = new Error('the sum was split');
 
 export class Writes {
   readonly #nodes: Nodes;
@@ -21,7 +31,9 @@ export class Writes {
   readonly #sums = new Map<string, Queue>();
   readonly #requests = new Queue(MAX_REQUESTS);
   /** The holds for which an earlier call has left an attempt that may still place them. */
-  readonly #holdsInDoubt = new HoldSet();
+  readonly #holdsInDoubt = new RecentSet<[name: string, id: string]>(MAX_HOLDS_IN_DOUBT);
+  /** The counters that responses have shown to be under a policy, which must decide on each amount separately. */
+  readonly #governed = new RecentSet<[name: string]>(MAX_GOVERNED);
   #calls = 0;
 
   constructor(nodes: Nodes, timeoutMs: number) {
@@ -29,8 +41,21 @@ export class Writes {
     this.#timeoutMs = timeoutMs;
   }
 
-  /** Adds an amount that cannot be rejected. While one request is in flight, later amounts with the same target are summed. */
-  sum(target: Target, amount: bigint): Promise<Share> {
+  /** Adds an amount without bounds of its own. Unless the counter is under a policy, it may share a request with others. */
+  async sum(target: Target, amount: bigint): Promise<Share> {
+    const since = performance.now();
+    try {
+      if (!this.#governed.has(target.name)) return await this.#combine(target, amount);
+    } catch (error) {
+      if (error !== SPLIT) throw error;
+    }
+    const reply = await this.one(target, `${amount}`, since);
+    if (reply.json.plan === undefined) this.#governed.delete(target.name);
+    return { reply, later: 0n, sum: amount };
+  }
+
+  /** While one request is in flight, later amounts with the same target are summed. */
+  #combine(target: Target, amount: bigint): Promise<Share> {
     const id = `${target.key} ${target.path}`;
     return this.#call(target, () => {
       const open = this.#open.get(id);
@@ -111,7 +136,8 @@ export class Writes {
         // Yield once, so that calls made in the same tick share this request.
         await null;
         if (this.#open.get(id) === write) this.#open.delete(id);
-        await this.#send(write, () => `${write.sum}`, startNext);
+        if (this.#governed.has(write.target.name)) write.failed(SPLIT);
+        else await this.#send(write, () => `${write.sum}`, startNext);
         startNext();
       });
     await queue.run(() => new Promise<void>(send));
@@ -132,10 +158,10 @@ export class Writes {
       write.isInDoubt = true;
       const request = requestOf(target, body(), sequence);
       const reply = await this.#nodes.request(attempt, request, isSingleShot ? onSlow : undefined);
+      if (reply.json.plan !== undefined) this.#governed.add(name);
       result = resultOf(target, reply, wasInDoubt);
       if (result !== null) break;
-      write.reason = reply.reason;
-      write.code = reply.code;
+      if (supersedes(reply, write.code)) [write.reason, write.code] = [reply.reason, reply.code];
       if (sequence !== null && SEQUENCE_REJECTED.includes(reply.code)) {
         // This attempt was not applied, even though the node can't tell whether an earlier one was.
         write.isInDoubt = wasInDoubt;
@@ -149,7 +175,9 @@ export class Writes {
       if (result !== null || (isSingleShot && write.isInDoubt)) break;
     }
     if (sequence !== null) this.#keys.release(name, sequence);
-    if (result === null || result instanceof Error) write.failed(result ?? write.failure(write.reason));
+    // Some of the amounts may fit, even though their sum doesn't.
+    if (result instanceof OutOfBounds && write.isCombined) write.failed(SPLIT);
+    else if (result === null || result instanceof Error) write.failed(result ?? write.failure(write.reason));
     else write.succeeded(result);
   }
 
@@ -169,7 +197,7 @@ function requestOf({ method, path, headers }: Target, body: string, key: Key | n
 
 const MISMATCHES = ['key-reused', 'hold-mismatch'];
 /** Rejections that no bound or limit has caused. */
-const NOT_BOUNDS = ['hold-not-found', 'too-many-holds', 'request-aborted'];
+const NOT_BOUNDS = ['hold-not-found', 'too-many-holds', 'request-aborted', 'policy-conflict'];
 
 /**
  * Returns the response if the write succeeded, an error if the cluster rejected it, or null if neither is certain.
@@ -178,8 +206,8 @@ const NOT_BOUNDS = ['hold-not-found', 'too-many-holds', 'request-aborted'];
 function resultOf(target: Target, reply: Reply, wasInDoubt: boolean): Reply | Error | null {
   const { status, code, headers, json, reason } = reply;
   const outcome = headers.get('Counter-Outcome');
-  if (status === 200)
-    return outcome !== null && (isInteger(json.value) || Array.isArray(json.counters)) ? reply : null;
+  const hasResult = isInteger(json.value) || Array.isArray(json.counters) || 'assignment' in json;
+  if (status === 200) return outcome !== null && hasResult ? reply : null;
   const detail = String(json.detail ?? reason);
   if (code === 'hold-ended') return new HoldEnded(detail, json.holdStatus as HoldStatus);
   if (MISMATCHES.includes(code)) return new Mismatch(code, detail);
@@ -191,6 +219,11 @@ function resultOf(target: Target, reply: Reply, wasInDoubt: boolean): Reply | Er
 
 function rejectionOf(name: string, reply: Reply, detail: string): QuorateError {
   const { code, headers, json, reason } = reply;
+  const counter = String(json.name ?? name);
+  if (code === 'no-plan') {
+    const value = BigInt(String(json.value ?? 0));
+    return new NoPlan(code, detail, counter, value, null, { remaining: 0n, limits: [] }, isReplayed(reply));
+  }
   // A rejection without a value means that the counter is too large for bounds and keys.
   if (NOT_BOUNDS.includes(code) || !isInteger(json.value)) return notCounted(code, reason);
   const seconds = headers.get('Retry-After');
@@ -198,7 +231,7 @@ function rejectionOf(name: string, reply: Reply, detail: string): QuorateError {
   return new OutOfBounds(
     code,
     detail,
-    String(json.name ?? name),
+    counter,
     BigInt(String(json.value)),
     retryAfter,
     allowanceOf(reply, json.max),

@@ -1,0 +1,51 @@
+/** What a successful write reports about the counter's plan. */
+import { isInteger, type Reply } from './nodes.ts';
+
+export interface Threshold {
+  /** The limit's name in the `RateLimit` header, such as `month`. */
+  readonly policy: string;
+  readonly percent: number;
+}
+
+export interface Notices {
+  /** The plan that the write was checked against; null if there was none. */
+  readonly plan: string | null;
+  /** Whether the amount exceeded a limit, and a policy in soft or shadow mode let it through. */
+  readonly overLimit: boolean;
+  /** The percentages of `warn` that this write took a limit's usage across. */
+  readonly thresholds: readonly Threshold[];
+}
+
+export function noticesOf({ plan, overLimit, thresholds }: Reply['json']): Notices {
+  return {
+    plan: typeof plan === 'string' ? plan : null,
+    overLimit: overLimit === true,
+    thresholds: Array.isArray(thresholds) ? thresholds : [],
+  };
+}
+
+/** The notices of one `amount` in a request that added `sum`, of which `later` came after it. */
+export function noticesOfShare(json: Reply['json'], amount: bigint, later: bigint, sum: bigint): Notices {
+  const notices = noticesOf(json);
+  if (amount === sum || !Array.isArray(json.limits)) return notices;
+  const limits = json.limits
+    .filter(({ max }) => isInteger(max))
+    .map(({ policy, max, used, held }) => ({
+      policy,
+      max: BigInt(max),
+      used: BigInt(used),
+      held: BigInt(held),
+    }));
+  const exceedsWith = (extra: bigint) => limits.some(({ max, used, held }) => used + held + extra > max);
+  const isCrossed = ({ policy, percent }: Threshold) =>
+    limits.some((limit) => {
+      const [after, share] = [limit.used - later, limit.max * BigInt(percent)];
+      return limit.policy === policy && 100n * (after - amount) < share && share <= 100n * after;
+    });
+  return {
+    plan: notices.plan,
+    // In shadow mode, a sum that is over the limit is not part of the usage.
+    overLimit: notices.overLimit && exceedsWith(exceedsWith(0n) ? -later : sum - later),
+    thresholds: notices.thresholds.filter(isCrossed),
+  };
+}
