@@ -1,9 +1,10 @@
-/** The page of one counter: its value, TTL, holds, windows and remaining quota, and a form to increment it. */
+/** The page of one counter: its value, plan, past periods, TTL, holds, windows and remaining quota, and a form to increment it. */
 import type { Details } from '../src/http/routes/activity.ts';
 import { tile } from './charts.ts';
-import { type Child, h, render } from './dom.ts';
+import { type Child, h, render, textTable } from './dom.ts';
 import { count, digits, duration, escapeName, plural } from './format.ts';
 import { type FromNodes, MAX_RANGE_MS } from './model.ts';
+import { factsOf, LIMIT_HEADINGS, PERIOD_HEADINGS, pastPeriodRows, UNKNOWN_PLAN, verdictOf } from './plan.ts';
 import { plot } from './plot.ts';
 import { type Loaded, load, urlOf } from './request.ts';
 
@@ -11,7 +12,7 @@ type Meter = Omit<Details['meters'][number], 'type'>;
 
 /** The response of `GET /counter/NAME/quota`. */
 interface Quota {
-  readonly remaining: string;
+  readonly remaining: string | null;
   readonly limits: readonly Meter[];
 }
 
@@ -90,13 +91,14 @@ export class CounterPage {
     this.#show();
   }
 
-  /** Only the nodes that receive a counter's writes know the sizes of its limits. */
+  /** Only the nodes that receive a counter's writes know the sizes of the limits that come with them. */
   async #loadWindows(details: Details | null): Promise<Windows> {
-    const own = { meters: details?.meters ?? [], peer: null };
-    if (details === null || hasMaximum(own)) return own;
+    const own = { meters: outsidePlan(details), peer: null };
+    if (details === null || hasMaximum(own) || (details.plan !== null && details.plan.mode !== 'shadow'))
+      return own;
     const path = `/dashboard/details/${encodeURIComponent(this.#name)}`;
     const { body } = await load<FromNodes<Details>['others']>(path);
-    const others = Object.entries(body ?? {}).map(([peer, one]) => ({ meters: one?.meters ?? [], peer }));
+    const others = Object.entries(body ?? {}).map(([peer, one]) => ({ meters: outsidePlan(one), peer }));
     return others.find(hasMaximum) ?? own;
   }
 
@@ -118,6 +120,8 @@ export class CounterPage {
       resolution: 1,
     };
     const { meters, peer } = this.#windows;
+    const plan = body?.plan;
+    const title = plan ? 'Windows outside the plan' : 'Windows and limits';
     const windows =
       body === null
         ? h(
@@ -140,8 +144,11 @@ export class CounterPage {
         h('h2', { tabindex: -1 }, escapeName(this.#name)),
       ),
       plot(chart, () => this.#show()),
-      h('section', { 'aria-label': 'Windows' }, h('h3', {}, 'Windows and limits'), windows),
-      this.#quotaSection(),
+      section('Plan', body && planSection(body)),
+      section('Windows', plan && meters.length === 0 ? null : [h('h3', {}, title), windows]),
+      section('Usage history', body && historySection(body)),
+      // A policy would replace the limit that the user enters.
+      section('Remaining quota', plan && plan.mode !== 'shadow' ? null : this.#quotaSection()),
       this.#addSection(),
     );
   }
@@ -170,9 +177,7 @@ export class CounterPage {
       void this.refresh();
     };
     const { body = null, failure = null } = this.#quota ?? {};
-    return h(
-      'section',
-      { 'aria-label': 'Remaining quota' },
+    return [
       h('h3', {}, 'Remaining quota'),
       h(
         'p',
@@ -190,11 +195,11 @@ export class CounterPage {
           { 'aria-live': body === null ? 'polite' : 'off' },
           body === null
             ? failure && `Could not check: ${failure}.`
-            : [h('b', {}, wrappable(body.remaining)), ' remaining'],
+            : [h('b', {}, wrappable(body.remaining ?? 'unlimited')), ' remaining'],
         ),
       ),
       body === null || body.limits.length === 0 ? null : metersTable(body.limits),
-    );
+    ];
   }
 
   #addSection(): Child {
@@ -243,7 +248,7 @@ export class CounterPage {
 }
 
 function hasMaximum({ meters }: Windows): boolean {
-  return meters.some(({ max }) => max !== null);
+  return meters.some(({ max, unlimited }) => max !== null || unlimited);
 }
 
 function formOf(event: SubmitEvent): FormData {
@@ -252,30 +257,43 @@ function formOf(event: SubmitEvent): FormData {
 }
 
 function metersTable(meters: readonly Meter[]): Child {
-  const headings = ['Used', 'Held', 'Maximum', 'Remaining', 'Resets in'];
-  const row = ({ policy, used, held, max, remaining, resetsInMs }: Meter) =>
+  const cells = ({ policy, used, held, max, remaining, resetsInMs, unlimited }: Meter) => [
+    policy,
+    ...[used, held].map(wrappable),
+    ...[max, remaining].map((amount) => (unlimited ? 'unlimited' : wrappable(amount))),
+    resetsInMs === null ? '–' : duration(resetsInMs),
+  ];
+  return textTable(LIMIT_HEADINGS, meters.map(cells));
+}
+
+function planSection({ plan, planUnknown, meters, periods }: Details): Child {
+  if (plan === null) return null;
+  const limits = meters.filter(({ inPlan }) => inPlan);
+  const { isExhausted, text } = planUnknown ? UNKNOWN_PLAN : verdictOf(plan, limits, periods);
+  return [
+    h('h3', {}, 'Plan'),
+    h('p', { class: isExhausted ? 'bad' : null }, text),
     h(
-      'tr',
+      'dl',
       {},
-      h('th', { class: 'name', scope: 'row' }, policy),
-      [used, held, max, remaining].map((amount) => h('td', { class: 'number' }, wrappable(amount))),
-      h('td', { class: 'number' }, resetsInMs === null ? '–' : duration(resetsInMs)),
-    );
-  return h(
-    'table',
-    { class: 'meters' },
-    h(
-      'thead',
-      {},
-      h(
-        'tr',
-        {},
-        h('th', { class: 'name', scope: 'col' }, 'Policy'),
-        headings.map((heading) => h('th', { class: 'number', scope: 'col' }, heading)),
-      ),
+      factsOf(plan, Date.now()).map(([label, value]) => [h('dt', {}, label), h('dd', {}, value)]),
     ),
-    h('tbody', {}, meters.map(row)),
-  );
+    limits.length === 0 ? null : metersTable(limits),
+  ];
+}
+
+function historySection({ periods }: Details): Child {
+  const rows = pastPeriodRows(periods);
+  return rows.length === 0 ? null : [h('h3', {}, 'Usage history'), textTable(PERIOD_HEADINGS, rows)];
+}
+
+/** An empty section keeps its place, so that the forms after it keep their focus and their text. */
+function section(label: string, content: Child): Child {
+  return h('section', { 'aria-label': label, hidden: content === null }, content);
+}
+
+function outsidePlan(details: Details | null): Meter[] {
+  return details?.meters.filter(({ inPlan }) => !inPlan) ?? [];
 }
 
 /** Formats a value so that it can wrap after any thousands separator. */

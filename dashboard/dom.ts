@@ -15,6 +15,24 @@ export function h(tag: string, attributes: Attributes = {}, ...children: readonl
   return { tag, attributes, children };
 }
 
+/** A table whose first column names the rows, and whose other columns are aligned to the right. */
+export function textTable(headings: readonly string[], rows: readonly (readonly Child[])[]): Child {
+  const heading = (text: string, at: number) =>
+    h('th', { class: at === 0 ? 'name' : 'number', scope: 'col' }, text);
+  const cell = (content: Child, at: number) =>
+    at === 0 ? h('th', { class: 'name', scope: 'row' }, content) : h('td', { class: 'number' }, content);
+  return h(
+    'table',
+    { class: 'meters' },
+    h('thead', {}, h('tr', {}, headings.map(heading))),
+    h(
+      'tbody',
+      {},
+      rows.map((cells) => h('tr', {}, cells.map(cell))),
+    ),
+  );
+}
+
 /** Patches the content of `parent` to match `children`. */
 export function render(parent: Element, ...children: readonly Child[]): void {
   const desired = flatten(children);

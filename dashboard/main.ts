@@ -7,6 +7,7 @@ import { diagnose } from './health.ts';
 import { type History, mergeHistories } from './history.ts';
 import { type ClusterStatus, type FromNodes, MAX_GAP_MS, Model, type View } from './model.ts';
 import { diagram, footer, health, lost, membership, nodesTable, SEVERITIES } from './overview.ts';
+import { policiesTable } from './policies.ts';
 import { rankings } from './rankings.ts';
 import { load, poll } from './request.ts';
 
@@ -55,6 +56,7 @@ function redraw(): void {
   render(byId('charts'), charts(view, availability, redraw));
   render(byId('diagram'), diagram(view));
   render(byId('nodes'), nodesTable(view));
+  render(byId('policies'), policiesTable(view));
   render(byId('membership'), membership(view));
 }
 

@@ -64,10 +64,25 @@ export interface Rates extends Omit<Point, 'at'> {
   readonly flush: number | null;
 }
 
+export const DECISIONS = ['admitted', 'rejected', 'over-limit'] as const;
+type Decisions = Record<(typeof DECISIONS)[number], number>;
+
+/** The sum over the nodes that responded. */
+export interface PolicyView {
+  readonly name: string;
+  /** There are several while the nodes' files differ. */
+  readonly modes: string[];
+  /** Per second. */
+  readonly rates: Decisions;
+  /** Since each node started. */
+  readonly totals: Decisions;
+}
+
 export interface View {
   readonly cluster: ClusterStatus;
   readonly nodes: readonly NodeView[];
   readonly links: readonly LinkView[];
+  readonly policies: readonly PolicyView[];
   /** About one per second, oldest first. The last one is current. */
   readonly points: readonly Point[];
   /** The most counters with pending increments on any node. Nodes may list the same ones, so they can't be added up. */
@@ -123,14 +138,15 @@ export class Model {
       };
     });
     const responding = nodes.filter(({ status }) => status !== null);
-    const rates = ratesOf(responding.map(({ address }) => this.#samples.get(address) ?? []));
+    const samples = responding.map(({ address }) => this.#samples.get(address) ?? []);
+    const rates = ratesOf(samples);
     const backlog = Math.max(0, ...responding.map(({ status }) => status?.pending ?? 0));
     this.#startedAt ??= now;
     // Rates need a full window of samples.
     const points = now - this.#startedAt >= RATE_MS ? [...this.#points, { ...rates, at: now }] : this.#points;
     if (now - (this.#points.at(-1)?.at ?? -Infinity) >= RATE_MS)
       this.#points = points.filter(({ at }) => now - at <= MAX_RANGE_MS);
-    return { cluster, nodes, links: linksOf(nodes), points, backlog };
+    return { cluster, nodes, links: linksOf(nodes), policies: policiesOf(samples), points, backlog };
   }
 
   /** Fills in the times that this model has no points for. The others stay, since `history` lacks nodes that are down. */
@@ -225,6 +241,30 @@ function ratesOf(nodes: readonly (readonly Sample[])[]): Rates {
     p99: quantile(0.99, times.increments, bounds),
     flush: quantile(0.99, times.flushes, bounds),
   };
+}
+
+/** The rates cover all of each node's samples, because a single policy may see few requests. */
+function policiesOf(nodes: readonly (readonly Sample[])[]): PolicyView[] {
+  const views = new Map<string, PolicyView>();
+  const none = () => ({ admitted: 0, rejected: 0, 'over-limit': 0 });
+  for (const samples of nodes) {
+    const [first, last] = [samples[0]?.status, samples.at(-1)?.status];
+    // A node of version 1.0 reports no decisions.
+    if (first?.decisions === undefined || last === undefined) continue;
+    const earlier = new Map(first.decisions.map((one) => [one.policy, one]));
+    for (const latest of last.decisions) {
+      const { policy: name, mode } = latest;
+      const view: PolicyView = views.get(name) ?? { name, modes: [], rates: none(), totals: none() };
+      views.set(name, view);
+      if (!view.modes.includes(mode)) view.modes.push(mode);
+      for (const kind of DECISIONS) {
+        view.totals[kind] += latest[kind];
+        const added = latest[kind] - (earlier.get(name) ?? latest)[kind];
+        if (added > 0) view.rates[kind] += added / (last.uptime - first.uptime);
+      }
+    }
+  }
+  return [...views.values()];
 }
 
 function totalsOf({ increments, reads }: Status) {

@@ -1,5 +1,5 @@
 /** What a successful write reports about the counter's plan. */
-import { isInteger, type Reply } from './nodes.ts';
+import type { Reply } from './nodes.ts';
 
 export interface Threshold {
   /** The limit's name in the `RateLimit` header, such as `month`. */
@@ -28,14 +28,12 @@ export function noticesOf({ plan, overLimit, thresholds }: Reply['json']): Notic
 export function noticesOfShare(json: Reply['json'], amount: bigint, later: bigint, sum: bigint): Notices {
   const notices = noticesOf(json);
   if (amount === sum || !Array.isArray(json.limits)) return notices;
-  const limits = json.limits
-    .filter(({ max }) => isInteger(max))
-    .map(({ policy, max, used, held }) => ({
-      policy,
-      max: BigInt(max),
-      used: BigInt(used),
-      held: BigInt(held),
-    }));
+  const limits = json.limits.map(({ policy, max, used, held }) => ({
+    policy,
+    max: BigInt(max),
+    used: BigInt(used),
+    held: BigInt(held),
+  }));
   const exceedsWith = (extra: bigint) => limits.some(({ max, used, held }) => used + held + extra > max);
   const isCrossed = ({ policy, percent }: Threshold) =>
     limits.some((limit) => {

@@ -40,11 +40,10 @@ export interface ListOptions {
 export interface LimitQuota {
   /** The limit's name in the `RateLimit` header, such as `1m`, `month` or `rate`. */
   readonly policy: string;
-  /** Null if it is unlimited, as is `remaining`. */
-  readonly max: bigint | null;
+  readonly max: bigint;
   readonly used: bigint;
   readonly held: bigint;
-  readonly remaining: bigint | null;
+  readonly remaining: bigint;
   /** Milliseconds until the window resets or the bucket is full; null if it is unused. */
   readonly resetsInMs: number | null;
 }
@@ -57,6 +56,7 @@ export interface Quota {
   readonly held: bigint;
   /** The largest amount that would be admitted now; null if it is unlimited. */
   readonly remaining: bigint | null;
+  /** Unlimited ones are left out. */
   readonly limits: readonly LimitQuota[];
 }
 
@@ -81,19 +81,18 @@ export class Reads {
     const reply = await this.get(name, path);
     const { plan, value, held, remaining, limits } = reply.json;
     const integer = (field: unknown) => integerIn(field, reply);
-    const size = (field: unknown) => (field === null || field === 'unlimited' ? null : integer(field));
     return serializable({
       ...(typeof plan === 'string' && { plan }),
       value: integer(value),
       held: integer(held),
-      remaining: size(remaining),
+      remaining: remaining === null ? null : integer(remaining),
       limits: (limits as readonly Reply['json'][]).map((limit) =>
         serializable({
           policy: String(limit.policy),
-          max: size(limit.max),
+          max: integer(limit.max),
           used: integer(limit.used),
           held: integer(limit.held),
-          remaining: size(limit.remaining),
+          remaining: integer(limit.remaining),
           resetsInMs: isInteger(limit.resetsInMs) ? Number(limit.resetsInMs) : null,
         }),
       ),

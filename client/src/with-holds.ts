@@ -112,10 +112,19 @@ async function voidAll(holds: Holds, all: readonly HoldRef[]): Promise<void> {
   await Promise.allSettled(all.map((hold) => holds.void(hold)));
 }
 
+async function confirmLive(holds: Holds, hold: HoldRef, ttl: Duration): Promise<void> {
+  try {
+    await holds.extend(hold, ttl);
+  } catch (error) {
+    // Only a live hold gets this error, and committing it is the remedy.
+    if (!(error instanceof NotCounted && error.code === 'hold-too-long')) throw error;
+  }
+}
+
 async function commitAll(holds: Holds, all: CommitFailed['pending'], ttl: Duration, force: boolean) {
   try {
     // A hold that has expired may no longer fit. Find that out before any of the others is committed.
-    if (all.length > 1 && !force) await Promise.all(all.map((hold) => holds.extend(hold, ttl)));
+    if (all.length > 1 && !force) await Promise.all(all.map((hold) => confirmLive(holds, hold, ttl)));
   } catch (cause) {
     return { cause, pending: all };
   }

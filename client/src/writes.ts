@@ -48,6 +48,7 @@ export class Writes {
       if (!this.#governed.has(target.name)) return await this.#combine(target, amount);
     } catch (error) {
       if (error !== SPLIT) throw error;
+      this.#governed.add(target.name);
     }
     const reply = await this.one(target, `${amount}`, since);
     if (reply.json.plan === undefined) this.#governed.delete(target.name);
@@ -197,7 +198,7 @@ function requestOf({ method, path, headers }: Target, body: string, key: Key | n
 
 const MISMATCHES = ['key-reused', 'hold-mismatch'];
 /** Rejections that no bound or limit has caused. */
-const NOT_BOUNDS = ['hold-not-found', 'too-many-holds', 'request-aborted', 'policy-conflict'];
+const NOT_BOUNDS = ['hold-not-found', 'too-many-holds', 'request-aborted', 'ttl-conflict', 'hold-too-long'];
 
 /**
  * Returns the response if the write succeeded, an error if the cluster rejected it, or null if neither is certain.
@@ -246,14 +247,16 @@ function permanentFailure(write: Write, { code, reason, headers }: Reply): Error
 }
 
 /** Whether an attempt without a result may have been applied. With most 4xx, a proxy didn't forward the request. */
-function mayBeApplied({ status, isSent, headers }: Reply): boolean {
+function mayBeApplied({ status, code, isSent, headers }: Reply): boolean {
   const outcome = headers.get('Counter-Outcome');
   if (!isSent || outcome === 'not-counted') return false;
   // "Unknown" covers all requests with this key, but with these statuses, this particular one was never attempted.
-  if (outcome === 'unknown') return !NOT_TRIED.includes(status);
+  if (outcome === 'unknown') return !NOT_TRIED.includes(status) && !RULED_OUT.includes(code);
   return outcome !== null || status < 300 || status >= 500 || MAY_BE_FORWARDED.includes(status);
 }
 
 const NOT_TRIED = [401, 403, 408, 503];
+/** These depend on the node's policies, which may have been different for an earlier attempt. */
+const RULED_OUT = ['bad-request', 'no-policy', 'policy-conflict'];
 /** A proxy can time out or cancel a request that it has forwarded, or strip the headers of a node's response. */
 const MAY_BE_FORWARDED = [408, 409, 499];

@@ -159,6 +159,10 @@ test.serial('bash completes commands, options and counter names', async (t) => {
   // Any client can choose a name, so the shell must never execute it, during completion or after Enter.
   t.deepEqual(complete('get', 'shop/red'), ['shop/red\\ apples', 'shop/red\\$\\(echo\\ run\\)']);
   t.deepEqual(complete('hold', 'commit', 'shop/red '), ['shop/red\\ apples']);
+  // Bash splits a name at its colons.
+  await fetch(`${url}/counter/api:acme`, { method: 'POST', body: '1' });
+  t.deepEqual(complete('plan', 'show', 'api', ':', 'a'), ['acme']);
+  t.deepEqual(complete('plan', 'set', 'api', ':'), ['acme']);
   t.deepEqual(complete('get', 'x', '--l'), ['--local']);
 });
 

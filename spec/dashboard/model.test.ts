@@ -66,6 +66,30 @@ test('the summary reports unreachable nodes and broken links', (t) => {
   );
 });
 
+test("a policy's rates add up across the nodes, including one of version 1.0 and one that has restarted", (t) => {
+  const at = (number: NodeNumber, uptime: number, admitted: number, mode: 'shadow' | 'enforce') => ({
+    ...status(number, [], new Metrics(), uptime),
+    decisions: [{ policy: 'api', mode, admitted, rejected: 1, 'over-limit': 2 * admitted }],
+  });
+  const old = JSON.parse(JSON.stringify({ ...status(3, []), decisions: undefined }));
+  const model = new Model();
+  const update = (now: number, own: ClusterStatus['own'], second: ClusterStatus['own']) =>
+    model.update({ own, others: { [ADDRESSES[1]]: second, [ADDRESSES[2]]: old } }, now).policies;
+  update(0, at(1, 10, 100, 'shadow'), at(2, 50, 0, 'enforce'));
+  t.deepEqual(update(1_000, at(1, 11, 110, 'shadow'), at(2, 51, 5, 'enforce')), [
+    {
+      name: 'api',
+      modes: ['shadow', 'enforce'],
+      rates: { admitted: 15, rejected: 0, 'over-limit': 30 },
+      totals: { admitted: 115, rejected: 2, 'over-limit': 230 },
+    },
+  ]);
+  const restarted = { ...at(2, 1, 3, 'shadow'), started: TIME };
+  t.like(update(2_000, at(1, 12, 120, 'shadow'), restarted), [
+    { modes: ['shadow'], rates: { admitted: 10 } },
+  ]);
+});
+
 test('the summary reports an unconfigured node', (t) => {
   const own = { ...status(1, []), nodes: [] };
   t.is(diagnose(new Model().update({ own, others: {} }, 0))[0].headline, 'This node is not configured yet');

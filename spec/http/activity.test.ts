@@ -115,6 +115,18 @@ test('details report the TTL, the holds and the usage of each limit', async (t) 
     ttlMs,
     held: '40',
     holds: { count: 2 },
+    plan: null,
+    periods: [
+      {
+        unit: 'day',
+        zone: 'UTC',
+        start: '2026-12-01T00:00:00.000Z',
+        end: '2026-12-02T00:00:00.000Z',
+        ...usage,
+        open: true,
+        final: false,
+      },
+    ],
     meters: [
       { type: 'max', policy: 'total', ...usage, resetsInMs: ttlMs, max: '500', remaining: '455' },
       { type: 'window', policy: '1m', ...usage, resetsInMs: 59_000, max: '100', remaining: '55' },

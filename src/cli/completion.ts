@@ -26,14 +26,21 @@ export function completion(program: Command, shell: 'bash' | 'zsh'): string {
   case "$command" in
 ${commands.map(([path, command]) => `    '${path}') words='${wordsOf(command).join(' ')}' ;;`).join('\n')}
   esac
-  case "$command \${COMP_WORDS[COMP_CWORD - 1]}" in
+  for ((i = COMP_CWORD; i > 1; i--)); do
+    [[ \${COMP_WORDS[i]} == [:=] || \${COMP_WORDS[i - 1]} == [:=] ]] || break
+    word="\${COMP_WORDS[i - 1]}$word"
+  done
+  case "$command \${COMP_WORDS[i - 1]}" in
 ${[...new Set(choices)].join('\n')}
     ${beforeNames.join(' | ')})
       if [[ $word != -* ]]; then
         # Names come from clients, and compgen would execute command substitutions in them.
         COMPREPLY=()
+        # Bash also splits words at colons and equals signs, and replaces only the last part.
+        local typed="\${word%"\${word##*[:=]}"}"
+        [[ -n \${ZSH_VERSION-} || $i == $COMP_CWORD ]] && typed=''
         while IFS= read -r i; do
-          COMPREPLY+=("$(printf %q "$i")")
+          COMPREPLY+=("$(printf %q "\${i#"$typed"}")")
         done < <(quorate ls --limit 50 --timeout 500ms -- "\${word//\\\\/}" 2>/dev/null | sed -E 's/^ *-?[0-9]+  //')
         return
       fi ;;

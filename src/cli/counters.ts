@@ -5,6 +5,7 @@ import {
   jsonReplacer,
   type Limit,
   Mismatch,
+  type Notices,
   OutOfBounds,
   Quorate,
   QuorateError,
@@ -41,6 +42,8 @@ export interface BoundOptions {
   readonly anchor?: Bounds['anchor'];
   readonly rate?: Rate;
   readonly burst?: bigint;
+  readonly history?: number;
+  readonly warn?: readonly string[];
 }
 
 /** The node validates everything else. */
@@ -54,10 +57,35 @@ export function boundsOf({
   anchor,
   rate,
   burst,
+  history,
+  warn,
 }: BoundOptions): Bounds {
   if (burst !== undefined && rate === undefined)
     throw new Error('--burst requires --rate, such as --rate 10/1s');
-  return { min, max, window, expire, limits: limit, zone, anchor, rate: rate && { ...rate, burst } };
+  return {
+    min,
+    max,
+    window,
+    expire,
+    limits: limit,
+    zone,
+    anchor,
+    rate: rate && { ...rate, burst },
+    history,
+    warn,
+  };
+}
+
+/** Warns on stderr, so that stdout has only the result. Returns the notices that apply, as JSON fields. */
+export function reportNotices({ plan, overLimit, thresholds }: Notices): Partial<Notices> {
+  if (overLimit) console.error('quorate: the amount is over a limit that the policy does not enforce');
+  for (const { policy, percent } of thresholds)
+    console.error(`quorate: the usage has reached ${percent}% of the limit per ${policy}`);
+  return {
+    ...(plan !== null && { plan }),
+    ...(overLimit && { overLimit }),
+    ...(thresholds.length > 0 && { thresholds }),
+  };
 }
 
 export interface AddOptions extends WriteOptions, BoundOptions {
@@ -79,13 +107,13 @@ const SHOW_WAITING_AFTER_MS = 500;
 export function add(name: string, amount: bigint, options: AddOptions): Promise<void> {
   return withClient(options, async (quorate, print) => {
     const { saturate, key, retention } = options;
-    const { value, applied, replayed } = await quorate.add(name, amount, {
+    const { value, applied, replayed, ...notices } = await quorate.add(name, amount, {
       ...boundsOf(options),
       saturate,
       key,
       retention,
     });
-    print(`${value}`, { name, value, applied, ...(replayed && { replayed }) });
+    print(`${value}`, { name, value, applied, ...(replayed && { replayed }), ...reportNotices(notices) });
   });
 }
 
@@ -115,7 +143,7 @@ export function reset(name: string, options: WriteOptions): Promise<void> {
 export function quota(name: string, options: RequestOptions & BoundOptions): Promise<void> {
   return withClient(options, async (quorate, print) => {
     const found = await quorate.quota(name, boundsOf(options));
-    print(`${found.remaining}`, { name, ...found });
+    print(`${found.remaining ?? 'unlimited'}`, { name, ...found });
   });
 }
 
@@ -152,6 +180,7 @@ const HINTS: Readonly<Record<string, string>> = {
   'token-needed': 'Set QUORATE_TOKEN to a valid token.',
   'tls-required': 'Pass the CA certificate with --tls-ca.',
   'min-required': 'Pass the lowest allowed value with --min, such as --min 0.',
+  'plan-unknown': 'Add the plan to the policy file, or assign another with: quorate plan set NAME PLAN',
   'not-configured': 'To create a cluster, run: quorate members add ADDRESS…',
 } satisfies Partial<Record<ErrorCode, string>>;
 

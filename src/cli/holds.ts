@@ -1,7 +1,7 @@
 /** `quorate hold place`, `commit`, `void`, `extend` and `show`. */
 import { type Hold, type Quorate, QuorateError } from '../../client/src/quorate.ts';
 import { quote } from '../api/quote.ts';
-import { type BoundOptions, boundsOf, type RequestOptions, withClient } from './counters.ts';
+import { type BoundOptions, boundsOf, type RequestOptions, reportNotices, withClient } from './counters.ts';
 
 export interface HoldOptions extends RequestOptions {
   readonly ttl?: string;
@@ -50,9 +50,19 @@ export function show(name: string, id: string, options: RequestOptions): Promise
 
 function printHold(options: RequestOptions, request: (quorate: Quorate) => Promise<Hold>): Promise<void> {
   return withClient(options, async (quorate, print) => {
-    const { name, id, status, amount, expiresAt, value, held, replayed } = await request(quorate);
+    const { name, id, status, amount, expiresAt, value, held, replayed, ...notices } = await request(quorate);
     const until = status === 'held' ? ` until ${expiresAt?.toISOString()}` : '';
     const text = `${status} ${amount}${until} (counter: value ${value}, held ${held})`;
-    print(text, { name, value, held, id, status, amount, expiresAt, ...(replayed && { replayed }) });
+    print(text, {
+      name,
+      value,
+      held,
+      id,
+      status,
+      amount,
+      expiresAt,
+      ...(replayed && { replayed }),
+      ...reportNotices(notices),
+    });
   });
 }

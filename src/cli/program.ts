@@ -4,7 +4,7 @@
  */
 import { Argument, Command, InvalidArgumentError, Option } from 'commander';
 import type { Address } from '../cluster/configuration.ts';
-import { DEFAULT_TOP, MAX_NODES, MAX_TOP } from '../limits.ts';
+import { DEFAULT_TOP, MAX_HISTORY, MAX_NODES, MAX_TOP } from '../limits.ts';
 import { BUILD } from '../observe/build.ts';
 import {
   idArgument,
@@ -113,6 +113,11 @@ const NAME = 'counter name, such as shop/apples';
 const amountArgument = (description: string) =>
   new Argument('[amount]', description).argParser(parseInteger).default(1n, '1');
 
+const WARN_FLAG = [
+  '--warn <percentage>',
+  'report the write that reaches this share of a limit, such as 80% (repeatable)',
+] as const;
+
 function withBoundOptions(command: Command): Command {
   return command
     .option('--min <value>', 'lowest value that the counter may reach', parseInteger)
@@ -121,9 +126,9 @@ function withBoundOptions(command: Command): Command {
     .option('--expire <duration>', "reset the counter's TTL to this duration, or remove it with 'never'")
     .option(
       '--limit <amount/period>',
-      'limit per duration or calendar period, such as 100/60s or 1000/month (repeatable)',
+      'limit per duration or calendar period, such as 100/60s, 1000/month or unlimited/month (repeatable)',
       (text: string, previous: object[] = []) => {
-        const [max, window] = parseAmountPer(text);
+        const [max, window] = /^unlimited\/\w+$/.test(text) ? text.split('/') : parseAmountPer(text);
         return [...previous, { max, window }];
       },
     )
@@ -133,7 +138,13 @@ function withBoundOptions(command: Command): Command {
       const [count, period] = parseAmountPer(text);
       return { count, period };
     })
-    .option('--burst <amount>', 'size of the token bucket (default: the amount of --rate)', parseInteger);
+    .option('--burst <amount>', 'size of the token bucket (default: the amount of --rate)', parseInteger)
+    .option(
+      '--history <count>',
+      'number of closed periods that calendar limits keep',
+      parseCount(MAX_HISTORY),
+    )
+    .option(...WARN_FLAG, collect);
 }
 
 function parseAmountPer(text: string): readonly [amount: bigint, period: string] {
@@ -180,7 +191,7 @@ function addCounterCommands(program: Command): void {
     .action(lazy(() => import('./counters.ts'), 'reset'));
   withRetryOptions(withBoundOptions(program.command('quota')))
     .description(
-      'Print the largest amount that an add with these bounds and limits could add now. Spends nothing.',
+      'Print the largest amount that fits now within these bounds and limits, or within the plan. Spends nothing.',
     )
     .argument('<name>', NAME)
     .action(lazy(() => import('./counters.ts'), 'quota'));
@@ -233,6 +244,42 @@ function addHoldCommands(program: Command): void {
   withRetryOptions(command('show'))
     .description("Print a hold's status (linearizable read).")
     .action(lazy(() => import('./holds.ts'), 'show'));
+}
+
+function addPlanCommands(program: Command): void {
+  const plan = program.command('plan').description("Show or change a customer's plan and overrides.");
+  const command = (name: string) =>
+    plan.command(name).argument('<name>', 'name of a counter under a policy, such as api:acme');
+  withKeyOptions(
+    command('set')
+      .description(
+        'Replace the whole assignment, so repeat the plan, zone and anchor that should stay. The next write uses it.',
+      )
+      .argument('[plan]', 'short for --plan')
+      .option('--plan <plan>', "one of the policy's plans (default: the policy's default)")
+      .option('--zone <zone>', 'time zone of calendar limits, such as Europe/Berlin')
+      .option(
+        '--anchor <day>',
+        'billing day: the first day of a month (1 to 31) or of a week (mon to sun)',
+        collect,
+      )
+      .option(
+        '--limit <amount/period>',
+        'override or add a limit, such as 5000/month or unlimited/month (repeatable)',
+        collect,
+      )
+      .option('--max <value>', 'override the highest value that the counter may reach', parseInteger)
+      .option('--rate <amount/period>', 'override the refill rate of the token bucket, such as 10/1s')
+      .option('--burst <amount>', 'override the size of the token bucket', parseInteger)
+      .option(...WARN_FLAG, collect)
+      .option('--until <time>', "revert to the plan's sizes at this time, such as 2027-02-01T00:00:00Z"),
+  ).action(lazy(() => import('./plans.ts'), 'set'));
+  withRetryOptions(command('show'))
+    .description('Explain whether a customer is blocked: the plan, its limits, the usage and past periods.')
+    .action(lazy(() => import('./plans.ts'), 'show'));
+  withKeyOptions(command('clear'))
+    .description("Remove the assignment, so that the policy's default applies. The usage stays.")
+    .action(lazy(() => import('./plans.ts'), 'clear'));
 }
 
 function addInspectionCommands(program: Command): void {
@@ -489,6 +536,7 @@ export const program = new Command('quorate')
 addNodeCommands(program);
 addCounterCommands(program);
 addHoldCommands(program);
+addPlanCommands(program);
 addInspectionCommands(program);
 addMemberCommands(program);
 addUsageCommand(program);

@@ -130,6 +130,7 @@ const STATUS = {
   ready: true,
   reason: 'ready, 1 of 1 nodes can be reached',
   ...CONFIG,
+  decisions: [{ policy: 'api', mode: 'enforce', admitted: 100, rejected: 20, 'over-limit': 0 }],
   records: 100,
   purged: 20,
   keys: { stored: 5_000, max: DEFAULT_MAX_ENTRIES, purged: 300 },
@@ -183,6 +184,17 @@ const status = {
           ready: { type: 'boolean' },
           reason: TEXT,
           ...CONFIG_FIELDS,
+          decisions: {
+            type: 'array',
+            description: 'What each policy has decided. A write that is `over-limit` is not also `admitted`.',
+            items: object({
+              policy: TEXT,
+              mode: TEXT,
+              admitted: COUNT,
+              rejected: COUNT,
+              'over-limit': COUNT,
+            }),
+          },
           records: {
             ...COUNT,
             description: 'The number of records on the node, including deleted and expired counters.',

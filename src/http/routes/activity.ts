@@ -5,7 +5,9 @@ import type { Read, Result } from '../../api/execute.ts';
 import type { Metrics } from '../../api/metrics.ts';
 import type { Address } from '../../cluster/configuration.ts';
 import { held } from '../../counter/hold-groups.ts';
-import { isMeterOf, type Limit, type Meter } from '../../counter/meters.ts';
+import { isClosed, isMeterOf, type Limit, type Meter, UNLIMITED } from '../../counter/meters.ts';
+import { NO_ASSIGNMENT, type Policy } from '../../counter/policy.ts';
+import { usageOf } from '../../counter/usage.ts';
 import { expiresAt, NOTHING, type Value, valueAt } from '../../counter/value.ts';
 import { DEFAULT_TOP, HISTORY_INTERVAL_MS, MAX_TOP, TOP_WINDOW_MS } from '../../limits.ts';
 import { activityDocs } from '../openapi/activity.ts';
@@ -13,7 +15,9 @@ import { pageLimit } from '../query.ts';
 import { jsonResponse } from '../response.ts';
 import type { Route } from '../route.ts';
 import { spanOf } from './parameters.ts';
+import { planJson } from './plans.ts';
 import { quotaOf, remainingIn, type Usage } from './quotas.ts';
+import { periodJson } from './usage.ts';
 import { heldOf, localReadResponse } from './values.ts';
 
 const LIMIT = pageLimit(MAX_TOP, DEFAULT_TOP, 'The maximum number of counters per list.');
@@ -22,7 +26,7 @@ export const activityRoutes: readonly Route[] = [
   {
     method: 'GET',
     path: '/counter/{name}/details',
-    summary: "Read a counter's TTL, holds and limits",
+    summary: "Read a counter's TTL, holds, limits and plan",
     permission: 'read',
     docs: activityDocs.details,
     async handle({ app: { execute, service, metrics }, name }) {
@@ -31,7 +35,10 @@ export const activityRoutes: readonly Route[] = [
       );
       const response = localReadResponse(name, service, result);
       if (result.type !== 'read') return response;
-      return jsonResponse(detailsOf(name, result, metrics.activity.boundsOf(name)), response.headers);
+      return jsonResponse(
+        detailsOf(name, result, service.policyOf(name), metrics.activity.boundsOf(name)),
+        response.headers,
+      );
     },
   },
   {
@@ -76,32 +83,73 @@ function topReport(node: Address | null, { hottest, rejected }: Top, prefixes: r
 /** The response of `GET /top`. */
 export type TopReport = ReturnType<typeof topReport>;
 
-function detailsOf(name: string, { vote, time }: Read, bounds: UpperBounds | null) {
-  const value = valueAt(vote?.state ?? NOTHING, time);
-  const until = (end: number | null) => (end === null ? null : Math.max(0, Math.ceil(end - time)));
-  const describe = (type: Meter['type'] | 'max', usage: Usage, knowsMax: boolean) => ({
-    type,
-    policy: usage.policy,
-    used: `${usage.used}`,
-    held: `${usage.held}`,
-    resetsInMs: until(usage.resetsAt),
-    max: knowsMax ? `${usage.max}` : null,
-    remaining: knowsMax ? `${remainingIn(usage)}` : null,
-  });
-  const meters = value.meters.map((meter) => {
-    const max = bounds?.limits.find((limit) => isMeterOf(meter, limit))?.max;
-    return describe(meter.type, quotaOf(limitOf(meter, max ?? 0n), value, time), max !== undefined);
-  });
-  const ofMax = bounds === null ? null : usageOfMax(value, bounds, time);
+function detailsOf(name: string, { vote, time }: Read, policy: Policy | null, requested: UpperBounds | null) {
+  const stored = vote?.state ?? NOTHING;
+  const value = valueAt(stored, time);
+  const assignment = vote?.state.assignment ?? NO_ASSIGNMENT;
+  const planned = policy?.resolve(assignment, time).bounds;
+  // Only in shadow mode do the limits of a request apply under a policy.
+  const own = policy === null || policy.mode === 'shadow' ? requested : null;
   return {
     name,
     value: `${value.total}`,
     exists: value.exists,
-    ttlMs: until(expiresAt(value, time)),
+    ttlMs: timeUntil(expiresAt(value, time), time),
     held: heldOf(value),
     holds: { count: value.holds?.groups.reduce((sum, { count }) => sum + count, 0) ?? 0 },
-    meters: ofMax === null ? meters : [describe('max', ofMax, true), ...meters],
+    meters: [
+      ...(planned ? planMeters(value, planned, time) : []),
+      ...otherMeters(value, own, planned?.limits ?? [], time),
+    ],
+    plan: policy && planJson(name, policy, assignment, time),
+    ...(planned?.mode === 'plan unknown' && { planUnknown: true }),
+    periods: usageOf(stored, time).map(periodJson),
   };
+}
+
+function timeUntil(end: number | null, now: number): number | null {
+  return end === null ? null : Math.max(0, Math.ceil(end - now));
+}
+
+function meterJson(
+  type: Meter['type'] | 'max',
+  usage: Usage,
+  source: 'plan' | 'request' | null,
+  now: number,
+) {
+  const hasSize = source !== null && usage.max !== UNLIMITED;
+  return {
+    type,
+    policy: usage.policy,
+    used: `${usage.used}`,
+    held: `${usage.held}`,
+    resetsInMs: timeUntil(usage.resetsAt, now),
+    max: hasSize ? `${usage.max}` : null,
+    remaining: hasSize ? `${remainingIn(usage)}` : null,
+    ...(usage.max === UNLIMITED && { unlimited: true }),
+    ...(source === 'plan' && { inPlan: true }),
+  };
+}
+
+/** All limits of a plan, including the unused ones. */
+function planMeters(value: Value, bounds: UpperBounds, now: number) {
+  const meters = bounds.limits.map((limit) => meterJson(limit.type, quotaOf(limit, value, now), 'plan', now));
+  const ofMax = usageOfMax(value, bounds, now);
+  return ofMax === null ? meters : [meterJson('max', ofMax, 'plan', now), ...meters];
+}
+
+/** The open meters that `planned` doesn't account for, with their sizes from a request's `bounds`. */
+function otherMeters(value: Value, bounds: UpperBounds | null, planned: readonly Limit[], now: number) {
+  const meters = value.meters.flatMap((meter) => {
+    const sizeIn = (limits: readonly Limit[] = []) => limits.find((limit) => isMeterOf(meter, limit))?.max;
+    const [max, ofPlan] = [sizeIn(bounds?.limits), sizeIn(planned)];
+    if (isClosed(meter) || (ofPlan !== undefined && (max ?? ofPlan) === ofPlan)) return [];
+    const usage = quotaOf(limitOf(meter, max ?? 0n), value, now);
+    return meterJson(meter.type, usage, max === undefined ? null : 'request', now);
+  });
+  const ofMax =
+    bounds !== null && (value.exists || value.holds !== null) ? usageOfMax(value, bounds, now) : null;
+  return ofMax === null ? meters : [meterJson('max', ofMax, 'request', now), ...meters];
 }
 
 /** The response of `GET /counter/NAME/details`. */
@@ -115,8 +163,8 @@ function limitOf({ type, id, ends, count }: Meter, max: bigint): Limit {
 
 /** A `max` has no meter, because it bounds the value itself. */
 function usageOfMax(value: Value, { max, expiry }: UpperBounds, now: number): Usage | null {
-  const { total, exists, holds } = value;
-  if (max === null || (!exists && holds === null)) return null;
+  const { total, holds } = value;
+  if (max === null) return null;
   const policy = expiry?.type === 'window' ? spanOf(expiry.time) : 'total';
   return { policy, max, used: total, held: held(holds, 'up'), resetsAt: expiresAt(value, now) };
 }

@@ -16,7 +16,9 @@ const FILES: ReadonlyMap<string, URL> = new Map([
   ['history.ts', new URL('../../../dashboard/history.ts', import.meta.url)],
   ['model.ts', new URL('../../../dashboard/model.ts', import.meta.url)],
   ['overview.ts', new URL('../../../dashboard/overview.ts', import.meta.url)],
+  ['plan.ts', new URL('../../../dashboard/plan.ts', import.meta.url)],
   ['plot.ts', new URL('../../../dashboard/plot.ts', import.meta.url)],
+  ['policies.ts', new URL('../../../dashboard/policies.ts', import.meta.url)],
   ['rankings.ts', new URL('../../../dashboard/rankings.ts', import.meta.url)],
   ['request.ts', new URL('../../../dashboard/request.ts', import.meta.url)],
 ]);

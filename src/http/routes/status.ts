@@ -3,6 +3,7 @@
 import { performance } from 'node:perf_hooks';
 import type { Metrics, ProtocolMetrics } from '../../api/metrics.ts';
 import type { NodeService, Readiness } from '../../api/service.ts';
+import type { Policy } from '../../counter/policy.ts';
 import { VERSION_NAMES } from '../../counter/version.ts';
 import { BUILD } from '../../observe/build.ts';
 import { BOUNDS, EXPOSITION, exposition, type Histogram } from '../../observe/prometheus.ts';
@@ -51,7 +52,10 @@ export const statusRoutes: readonly Route[] = [
 ];
 
 /** The node's status. Counts are cumulative since it started. */
-export function statusOf(service: NodeService, { http, redis, flushTimes, journalBytes, disk }: Metrics) {
+export function statusOf(
+  service: NodeService,
+  { http, redis, flushTimes, journalBytes, disk, policies }: Metrics,
+) {
   const sum = (of: (served: ProtocolMetrics) => number) => of(http) + of(redis);
   const times = (of: (served: ProtocolMetrics) => Histogram) =>
     of(http).counts.map((count, bucket) => count + (of(redis).counts[bucket] ?? 0));
@@ -81,6 +85,7 @@ export function statusOf(service: NodeService, { http, redis, flushTimes, journa
       'not-counted': sum(({ changes }) => changes['not-counted']),
       unknown: sum(({ changes }) => changes.unknown),
     },
+    decisions: service.policies?.all.map((policy) => decisionsOf(policy, policies)) ?? [],
     reads: {
       local: sum(({ reads }) => reads.local.answered),
       linearizable: sum(({ reads }) => reads.linearizable.answered),
@@ -95,6 +100,14 @@ export function statusOf(service: NodeService, { http, redis, flushTimes, journa
     journalBytes,
     disk,
   };
+}
+
+/** The sum over the policy's plans. */
+function decisionsOf({ name, mode }: Policy, { decisions }: Metrics['policies']) {
+  const sum = { policy: name, mode, admitted: 0, rejected: 0, 'over-limit': 0 };
+  for (const counts of decisions.get(name)?.values() ?? [])
+    for (const kind of ['admitted', 'rejected', 'over-limit'] as const) sum[kind] += counts[kind];
+  return sum;
 }
 
 export type Status = ReturnType<typeof statusOf>;

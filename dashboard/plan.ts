@@ -1,0 +1,137 @@
+/** Explains a counter's plan in words. It doesn't use the DOM, so `quorate plan show` gives the same answers. */
+import { digits, duration } from './format.ts';
+
+/** A response of `GET /counter/NAME/plan`. */
+interface Plan {
+  readonly policy: string;
+  readonly mode: keyof typeof CONSEQUENCES;
+  readonly plan: string | null;
+  readonly assignment: object | null;
+  readonly bounds: object | null;
+}
+
+/** One of the plan's limits. `max` and `remaining` are integers, or `unlimited`. */
+export interface LimitUsage {
+  readonly policy: string;
+  readonly max: string | null;
+  readonly used: string;
+  readonly held: string;
+  readonly remaining: string | null;
+  readonly resetsInMs: number | null;
+}
+
+export interface Verdict {
+  readonly isExhausted: boolean;
+  readonly text: string;
+}
+
+const CONSEQUENCES = {
+  enforce: 'Blocked',
+  soft: 'Over the limit (soft mode: writes are counted, but gateways reject)',
+  shadow: 'Would be blocked (shadow mode)',
+};
+
+const NO_PLAN: Verdict = {
+  isExhausted: true,
+  text: 'Blocked: no plan is assigned, and the policy has no default.',
+};
+
+export const UNKNOWN_PLAN: Verdict = {
+  isExhausted: true,
+  text: "Failing: the assigned plan is not in this node's policy file, or no longer combines with the overrides.",
+};
+
+/** Labels and their values. `now` is a Unix time in milliseconds. */
+export function factsOf({ policy, mode, plan, assignment, bounds }: Plan, now: number): [string, string][] {
+  const { plan: assigned, until }: { plan?: string; until?: string } = assignment ?? {};
+  const hasEnded = until !== undefined && Date.parse(until) <= now;
+  return [
+    ['Policy', `${policy} (${mode})`],
+    ['Plan', assigned ?? (plan === null ? 'none' : `${plan} (the default)`)],
+    ['Assignment', `${listFields(assignment)}${hasEnded ? ' (ended, so the plan sets the sizes)' : ''}`],
+    ['In effect', listFields(bounds)],
+  ];
+}
+
+function listFields(fields: object | null): string {
+  const parts = Object.entries(fields ?? {}).map(
+    ([name, value]) => `${name} ${[value].flat().join(' and ')}`,
+  );
+  return parts.join(', ') || 'none';
+}
+
+/** Whether the customer is blocked, by which limits, and until when. */
+export function verdictOf(
+  { mode, plan }: Plan,
+  limits: readonly LimitUsage[],
+  periods: readonly Period[],
+): Verdict {
+  if (plan === null) return NO_PLAN;
+  const finite = limits.flatMap(({ remaining }) =>
+    remaining === null || remaining === 'unlimited' ? [] : BigInt(remaining),
+  );
+  const [least] = finite.sort((a, b) => Number(a - b));
+  if (least === undefined) return { isExhausted: false, text: 'Not blocked: the plan is unlimited.' };
+  if (least > 0n)
+    return { isExhausted: false, text: `Not blocked: the plan has room for ${digits(`${least}`)} more now.` };
+  const reasons = limits
+    .filter(({ remaining }) => remaining === '0')
+    .map((limit) => whyExhausted(limit, periods));
+  return { isExhausted: true, text: `${CONSEQUENCES[mode]}: ${reasons.join('; ')}.` };
+}
+
+function whyExhausted(
+  { policy, max, used, held, resetsInMs }: LimitUsage,
+  periods: readonly Period[],
+): string {
+  const size = digits(`${max}`);
+  const limit =
+    policy === 'total'
+      ? `the maximum of ${size}`
+      : policy === 'rate'
+        ? `the burst of ${size}`
+        : `the limit of ${size}/${policy}`;
+  if (max === '0') return `${limit} admits nothing`;
+  if (policy === 'rate')
+    return `${limit} is used up, and refills gradually within ${duration(resetsInMs ?? 0)}`;
+  if (BigInt(used) < BigInt(`${max}`)) return `${limit} is used up while holds reserve ${digits(held)}`;
+  if (resetsInMs === null) return `${limit} is used up`;
+  // A period's own end is exact, whatever this machine's clock says. After a change of zone or anchor, several can be open.
+  const [period, other] = periods.filter((one) => one.open && one.unit === policy && `${one.used}` === used);
+  const end = period && !other ? new Date(period.end).getTime() : Date.now() + resetsInMs;
+  return `${limit} is used up until ${instant(end, 'UTC')} UTC (in ${duration(resetsInMs)})`;
+}
+
+interface Period {
+  readonly unit: string;
+  readonly zone: string;
+  readonly start: Date | string;
+  readonly end: Date | string;
+  readonly used: bigint | string;
+  readonly held: bigint | string;
+  readonly open: boolean;
+  readonly final: boolean;
+}
+
+export const LIMIT_HEADINGS = ['Limit', 'Used', 'Held', 'Maximum', 'Remaining', 'Resets in'];
+export const PERIOD_HEADINGS = ['Past period', 'Start', 'End', 'Zone', 'Used', 'Held', 'Final'];
+
+/** The cells of the closed periods, latest first. Times are in each period's own zone. */
+export function pastPeriodRows(periods: readonly Period[]): string[][] {
+  return periods
+    .filter(({ open }) => !open)
+    .reverse()
+    .map(({ unit, zone, start, end, used, held, final }) => [
+      unit,
+      ...[start, end].map((time) => instant(new Date(time).getTime(), zone).slice(0, -':00'.length)),
+      zone,
+      digits(`${used}`),
+      digits(`${held}`),
+      final ? 'yes' : 'not yet',
+    ]);
+}
+
+/** Like "2027-02-01 00:00:00", which is how Swedish writes it. */
+function instant(time: number, timeZone: string): string {
+  return new Date(Math.round(time / 1_000) * 1_000).toLocaleString('sv', { timeZone });
+}

@@ -1,0 +1,30 @@
+/** What each policy decides across the cluster, which shows what a policy in shadow mode would reject. */
+import { type Child, h, textTable } from './dom.ts';
+import { count } from './format.ts';
+import { DECISIONS, type PolicyView, type View } from './model.ts';
+
+const HEADINGS = ['Policy', 'Mode', 'Admitted/s', 'Rejected/s', 'Over limit/s', 'Rejected or over limit'];
+
+export function policiesTable({ policies, nodes }: View): Child {
+  if (policies.length === 0) return null;
+  const responding = nodes.filter(({ status }) => status !== null).length;
+  const scope = responding < nodes.length ? `${responding} of ${nodes.length}` : 'all';
+  return h(
+    'section',
+    { 'aria-label': 'Policies' },
+    h('h2', {}, 'Policies'),
+    textTable(HEADINGS, policies.map(cellsOf)),
+    h(
+      'small',
+      {},
+      `On ${scope} nodes. Writes that are over the limit were let through by soft or shadow mode. The last column counts since each node started.`,
+    ),
+  );
+}
+
+function cellsOf({ name, modes, rates, totals }: PolicyView): string[] {
+  const over = totals.rejected + totals['over-limit'];
+  const share = over === 0 ? '' : ` (${((100 * over) / (over + totals.admitted)).toFixed(1)}%)`;
+  const rate = (value: number) => (value > 0 && value < 10 ? value.toFixed(1) : count(value));
+  return [name, modes.join(', '), ...DECISIONS.map((kind) => rate(rates[kind])), `${count(over)}${share}`];
+}
