@@ -18,7 +18,7 @@ import { temporaryDirectory } from './store/temporary.ts';
 const root = join(import.meta.dirname, '..');
 const read = (path: string) => readFileSync(join(root, path), 'utf8');
 
-const cluster = await ProcessCluster.start(1);
+const cluster = await ProcessCluster.start(1, ['--policies', join(root, 'examples/policies.yaml')]);
 test.after.always(() => cluster.dispose());
 const portOf = ({ nodes }: ProcessCluster) => Number(new URL(nodes[0]?.url ?? '').port);
 const clusterPort = portOf(cluster);

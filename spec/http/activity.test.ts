@@ -1,7 +1,9 @@
 /** `GET /top`, `GET /status/history` and `GET /counter/NAME/details`. */
 import test from 'ava';
+import { pastPeriodRows, verdictOf } from '../../dashboard/plan.ts';
 import { Metrics } from '../../src/api/metrics.ts';
 import { Authenticator } from '../../src/http/authenticator.ts';
+import { parsePolicies } from '../../src/policy/file.ts';
 import { ALL, tokensOf } from '../auth/access.ts';
 import { ask, serve } from './harness.ts';
 
@@ -162,6 +164,8 @@ test('details show a max with its window, and nothing once the counter has expir
   clock.now += 10_000;
   t.deepEqual(await getJson(port, '/counter/a/details'), {
     name: 'a',
+    plan: null,
+    periods: [],
     value: '0',
     exists: false,
     ttlMs: null,
@@ -169,4 +173,36 @@ test('details show a max with its window, and nothing once the counter has expir
     holds: { count: 0 },
     meters: [],
   });
+});
+
+test('details show the plan of a counter without a value, and closed periods apart from the windows', async (t) => {
+  const clock = { now: NOON };
+  const { port, service } = await serve(t, { metrics: new Metrics(), clock });
+  service.policies = parsePolicies(
+    'policies: { api: { prefix: a, expire: never, history: 2, plans: { pro: { limit: [5/day, unlimited/month] } } } }',
+  );
+  const details = () => getJson(port, '/counter/a/details');
+  const verdict = async () => {
+    const { plan, meters, periods } = await details();
+    return verdictOf(plan, meters, periods).text;
+  };
+  t.regex(await verdict(), /^Blocked: no plan/);
+  await ask(port, 'PUT', '/counter/a/plan', { body: '{"plan": "pro", "max": 9}' });
+  t.like(await details(), {
+    exists: false,
+    plan: await getJson(port, '/counter/a/plan'),
+    meters: [{ max: '9' }, { max: '5', used: '0', inPlan: true }, { max: null, unlimited: true }],
+  });
+  for (const body of ['5', '1']) await ask(port, 'POST', '/counter/a', { body });
+  t.is(await verdict(), 'Blocked: the limit of 5/day is used up until 2026-12-02 00:00:00 UTC (in 12 h).');
+  t.deepEqual((await getJson(port, '/status')).decisions, [
+    { policy: 'api', mode: 'enforce', admitted: 1, rejected: 1, 'over-limit': 0 },
+  ]);
+  clock.now += 24 * HOUR;
+  t.is(await verdict(), 'Not blocked: the plan has room for 4 more now.');
+  const { meters, periods } = await details();
+  t.is(meters.length, 3);
+  t.deepEqual(pastPeriodRows(periods), [
+    ['day', '2026-12-01 00:00', '2026-12-02 00:00', 'UTC', '5', '0', 'yes'],
+  ]);
 });

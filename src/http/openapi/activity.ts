@@ -1,5 +1,6 @@
 import { HISTORY_INTERVAL_MS, TOP_WINDOW_MS } from '../../limits.ts';
 import { errorResponse, NAME, object, schema, success, TEXT } from './parts.ts';
+import { PERIOD } from './usage.ts';
 
 const COUNT = { type: 'integer', minimum: 0 };
 const count = (description: string) => ({ ...COUNT, description });
@@ -88,6 +89,8 @@ const DETAILS = {
   ttlMs: null,
   held: '40',
   holds: { count: 1 },
+  plan: null,
+  periods: [],
   meters: [
     { type: 'window', policy: '1m', used: '5', held: '40', resetsInMs: 59_874, max: '100', remaining: '55' },
   ],
@@ -97,8 +100,14 @@ const INTEGER = schema('Integer');
 const IF_KNOWN = {
   type: ['string', 'null'],
   pattern: '^-?[0-9]+$',
-  description: 'Null unless this node has recently received a write with this limit.',
+  description:
+    'Null if the limit is unlimited, or is neither in the plan nor in a write that this node recently received.',
 };
+
+const flag = (condition: string) => ({
+  type: 'boolean',
+  description: `True if ${condition}. Otherwise absent.`,
+});
 
 const details = {
   operationId: 'readDetails',
@@ -115,33 +124,48 @@ const details = {
         'Counter-Held?',
       ],
       json: DETAILS,
-      schema: object({
-        name: NAME,
-        value: INTEGER,
-        exists: { type: 'boolean' },
-        ttlMs: {
-          type: ['integer', 'null'],
-          description: 'Milliseconds until it expires. Null without a TTL.',
+      schema: object(
+        {
+          name: NAME,
+          value: INTEGER,
+          exists: { type: 'boolean' },
+          ttlMs: {
+            type: ['integer', 'null'],
+            description: 'Milliseconds until it expires. Null without a TTL.',
+          },
+          held: INTEGER,
+          holds: object({ count: count('The number of live holds.') }),
+          meters: {
+            type: 'array',
+            description:
+              'The limits of the plan, other open windows and token buckets that are not full, and the last known `max`.',
+            items: object(
+              {
+                type: { enum: ['max', 'window', 'calendar', 'bucket'] },
+                policy: {
+                  ...TEXT,
+                  description: 'Like `1m`, `month` or `rate`, or `total` for a `max` without a window.',
+                },
+                used: INTEGER,
+                held: INTEGER,
+                resetsInMs: {
+                  type: ['integer', 'null'],
+                  description: 'Milliseconds until `used` is back at 0.',
+                },
+                max: IF_KNOWN,
+                remaining: IF_KNOWN,
+              },
+              { inPlan: flag("the limit is one of the plan's"), unlimited: flag('the limit only counts') },
+            ),
+          },
+          plan: {
+            oneOf: [schema('Plan'), { type: 'null' }],
+            description: 'Null if the counter has no policy.',
+          },
+          periods: { type: 'array', items: PERIOD, description: 'The open and the closed calendar periods.' },
         },
-        held: INTEGER,
-        holds: object({ count: count('The number of live holds.') }),
-        meters: {
-          type: 'array',
-          description: 'The open windows, the token buckets that are not full, and the last known `max`.',
-          items: object({
-            type: { enum: ['max', 'window', 'calendar', 'bucket'] },
-            policy: {
-              ...TEXT,
-              description: 'Like `1m`, `month` or `rate`, or `total` for a `max` without a window.',
-            },
-            used: INTEGER,
-            held: INTEGER,
-            resetsInMs: { type: ['integer', 'null'], description: 'Milliseconds until `used` is back at 0.' },
-            max: IF_KNOWN,
-            remaining: IF_KNOWN,
-          }),
-        },
-      }),
+        { planUnknown: flag("this node's policies cannot resolve the assignment") },
+      ),
     }),
     503: errorResponse('unavailable', 'The node is not configured yet.', 'this node is not configured yet', {
       headers: ['Counter-Node?', 'Retry-After'],

@@ -1,0 +1,166 @@
+/** Policies through the client and the CLI, on three real nodes. One is dead, and only one has the plan `new`. */
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import test from 'ava';
+import { NoPlan, NotCounted, OutOfBounds, Quorate } from '../../client/src/quorate.ts';
+import { quorate as cli } from '../cli/quorate.ts';
+import { eventually, type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
+
+const POLICIES = `policies:
+  paid: { prefix: "paid:", expire: never, plans: { one: { max: 2 } } }
+  soft: { prefix: "soft:", expire: never, mode: soft, limit: 3/1d }
+  shadow: { prefix: "shadow:", expire: never, mode: shadow, limit: 3/1d }
+  api:
+    prefix: "api:"
+    expire: never
+    default: free
+    history: 3
+    plans:
+      free: { limit: 10/year, warn: 80% }
+      metered: { limit: unlimited/year }
+`;
+
+const directory = await mkdtemp(join(tmpdir(), 'quorate-plans-'));
+await writeFile(join(directory, 'old.yaml'), POLICIES);
+await writeFile(join(directory, 'new.yaml'), `${POLICIES}      new: { limit: 50/year }\n`);
+const files = ['new.yaml', 'old.yaml', 'old.yaml'];
+const cluster = await ProcessCluster.start(3, () => ['--policies', join(directory, `${files.shift()}`)]);
+test.after.always(() => Promise.all([cluster.dispose(), rm(directory, { recursive: true })]));
+const [updated, outdated, dead] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
+
+const clientOf = (nodes = cluster.nodes) =>
+  new Quorate({ nodes: nodes.map(({ url }) => url), timeout: 60_000 });
+const quorate = clientOf();
+test.before(async () => {
+  await Promise.all(cluster.nodes.map((node) => clientOf([node]).add('api:first')));
+  await dead.stop('SIGKILL');
+});
+
+const burst = (name: string, length: number) => Array.from({ length }, () => quorate.add(name));
+const run = (line: string) => cli(...line.split(' '), '--node', outdated.node, '--timeout', '60s');
+
+test.serial('a plan is set, read and cleared, and binds the next write', async (t) => {
+  const until = new Date('2100-01-01T00:00:00Z');
+  const plan = await quorate.setPlan('api:a', { limit: '20/year', max: 15n, until });
+  t.like(plan, {
+    name: 'api:a',
+    policy: 'api',
+    mode: 'enforce',
+    plan: 'free',
+    bounds: { limit: ['20/year'] },
+  });
+  t.deepEqual(await quorate.getPlan('api:a'), plan);
+  t.deepEqual(await quorate.setPlan('api:a', { ...plan.assignment }), plan);
+  t.like(await quorate.add('api:a', 12), { plan: 'free', remaining: 3n, overLimit: false });
+  t.like(await quorate.quota('api:a'), { plan: 'free', remaining: 3n, limits: [{ max: 20n, used: 12n }] });
+  t.like(await quorate.clearPlan('api:a'), { assignment: null });
+  await t.throwsAsync(quorate.add('api:a'), { instanceOf: OutOfBounds, code: 'quota-exceeded' });
+  await quorate.setPlan('api:a', { plan: 'metered' });
+  t.like(await quorate.add('api:a', 100), { plan: 'metered', remaining: null });
+  t.like(await quorate.quota('api:a'), { remaining: null });
+});
+
+test.serial('concurrent plain adds get exactly the limit, and only one of them a threshold', async (t) => {
+  const results = await Promise.allSettled(burst('api:b', 15));
+  t.is(results.filter(({ status }) => status === 'fulfilled').length, 10);
+  t.is(await quorate.consistentValue('api:b'), 10n);
+  const marked = (await Promise.all(burst('api:c', 9))).filter(({ thresholds }) => thresholds.length > 0);
+  t.deepEqual(
+    marked.map(({ value, thresholds }) => [value, thresholds]),
+    [[8n, [{ policy: 'year', percent: 80 }]]],
+  );
+  for (const name of ['soft:a', 'shadow:a'])
+    t.deepEqual(
+      (await Promise.all(burst(name, 5))).map(({ overLimit }) => overLimit),
+      [false, false, false, true, true],
+    );
+});
+
+test.serial('holds, all-or-nothing adds and requests with their own limits report thresholds', async (t) => {
+  const thresholds = [{ policy: 'year', percent: 80 }];
+  t.like(await quorate.commit(await quorate.hold('api:d', 9)), { thresholds });
+  const limits = [
+    { max: 10, window: 'year' },
+    { max: 'unlimited', window: 'month' },
+  ] as const;
+  const own = { limits, history: 2, warn: 80 };
+  t.like(await quorate.add('own/a', 8, own), { thresholds, plan: null });
+  const counters = [
+    { name: 'api:e', amount: 8 },
+    { name: 'own/b', amount: 8, ...own },
+    { name: 'soft:e', amount: 8 },
+  ];
+  t.like(await quorate.addAll(counters), [{ thresholds, plan: 'free' }, { thresholds }, { overLimit: true }]);
+});
+
+test.serial('what a policy rules out is known not to be counted', async (t) => {
+  await t.throwsAsync(quorate.add('paid:x'), { instanceOf: NoPlan });
+  await t.throwsAsync(quorate.hold('paid:x', 1), { instanceOf: NoPlan });
+  await t.throwsAsync(quorate.addAll([{ name: 'paid:x', amount: 1 }]), { instanceOf: NoPlan });
+  await t.throwsAsync(quorate.quota('paid:x'), { code: 'no-plan' });
+  // An attempt that timed out on a busy machine would rightly make these unknown.
+  const patient = new Quorate({ nodes: [updated.url], timeout: 60_000, attemptTimeout: 60_000 });
+  const instanceOf = NotCounted;
+  await t.throwsAsync(patient.add('api:x', 1, { window: '1s' }), { instanceOf, code: 'policy-conflict' });
+  await t.throwsAsync(patient.set('api:x', 1, { ttl: '1s' }), { instanceOf, code: 'policy-conflict' });
+  await t.throwsAsync(patient.setPlan('api:x', { plan: 'gold' }), { instanceOf, code: 'bad-request' });
+  await t.throwsAsync(patient.clearPlan('x'), { instanceOf, code: 'no-policy' });
+  await t.throwsAsync(patient.setPlan('api:x', { until: new Date('') }), {
+    instanceOf,
+    code: 'invalid-argument',
+  });
+});
+
+test.serial('calls fail over to the node that knows the plan', async (t) => {
+  // The names hash to different first nodes.
+  for (const name of ['api:n1', 'api:n2', 'api:n3', 'api:n4']) {
+    await clientOf([updated]).setPlan(name, { plan: 'new' });
+    for (const key of [undefined, null, 'order']) await quorate.add(name, 1, { key });
+    t.like(await quorate.quota(name), { plan: 'new', remaining: 47n });
+  }
+  await eventually('the details show the unknown plan', async () => {
+    return JSON.parse((await outdated.request('GET', '/counter/api:n1/details')).body).planUnknown ?? null;
+  });
+});
+
+test.serial('usage and the report have the open and the closed periods', async (t) => {
+  await quorate.add('api:r/1', 4);
+  await quorate.set('api:r/1', 0);
+  await quorate.add('api:r/1', 10);
+  const { periods } = await quorate.usage('api:r/1');
+  t.deepEqual(periods.map(({ used, open }) => `${used} ${open}`).sort(), ['10 true', '4 false']);
+  const rows = await Array.fromAsync(
+    quorate.usageReport({ prefix: 'api:r/', unit: 'year', at: periods[0]?.start }),
+  );
+  t.deepEqual(
+    rows,
+    periods.map((period) => ({ name: 'api:r/1', plan: 'free', ...period })),
+  );
+});
+
+test.serial('quorate plan explains a rejection, and lifts it', async (t) => {
+  const { output } = await run('plan show api:r/1');
+  t.regex(output, /^Blocked: the limit of 10\/year is used up until \d{4}-01-01 00:00:00 UTC/);
+  t.regex(output, /^Plan +free \(the default\)$/m);
+  t.regex(output, /^year +10 +0 +10 +0 /m);
+  t.regex(output, /^year +\d{4}-01-01 00:00 +\d{4}-01-01 00:00 +UTC +4 +0 +not yet$/m);
+  t.regex(
+    (await run('plan set api:r/1 metered --max 12')).output,
+    /^In effect +max 12, limit unlimited\/year/m,
+  );
+  t.like(JSON.parse((await run('plan show api:r/1 --json')).output), {
+    exhausted: false,
+    limits: [
+      { policy: 'total', remaining: '2' },
+      { used: '10', max: 'unlimited' },
+    ],
+  });
+  t.regex((await run('plan clear api:r/1')).output, /^Assignment +none$/m);
+  t.regex((await run('plan show paid:x')).output, /^Blocked: no plan/);
+  t.like(await run('add paid:x'), { code: 2 });
+  t.like(await run('add own/c 9 --limit 10/year --limit unlimited/day --history 2 --warn 80%'), {
+    output: '9\n',
+    errors: 'quorate: the usage has reached 80% of the limit per year\n',
+  });
+});
