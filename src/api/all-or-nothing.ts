@@ -203,7 +203,7 @@ function holdOf(part: Part, ttl: number, isInternal: boolean): PlaceHold & Gover
   const { amount, min, max, limits, expiry, warn, policy } = part;
   const scope = isInternal ? 'internal' : 'part';
   const hold = { type: 'hold', amount, ttl, scope, min, max, limits, expiry } as const;
-  return warn === undefined && policy === undefined ? hold : { warn, policy, ...hold };
+  return warn === undefined && policy === undefined ? hold : { ...hold, warn, policy };
 }
 
 /** Covers only what the client sent. The TTL of an internal hold is left out, because it depends on the node. */

@@ -85,7 +85,7 @@ function isAssign(operation: AnyOperation): boolean {
 }
 
 function underPolicy(operation: BatchedOperation, policy: Policy): BatchedOperation {
-  if (boundsIn(operation) !== null) return { policy, ...operation };
+  if (boundsIn(operation) !== null) return { ...operation, policy };
   return isEntryOperation(operation)
     ? operation
     : kindOf(operation).withPolicyExpiry(operation, policy.expiry);
