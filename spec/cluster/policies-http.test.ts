@@ -43,7 +43,7 @@ test.before(async () => {
   const file = join(directory, 'tokens.json');
   const app = { read: ['*'], add: ['*'] };
   const tokens = listOf({ app, billing: { ...app, assign: ['*'] }, ops: { admin: true } });
-  writeFileSync(file, JSON.stringify({ tokens }), { mode: 0o600 });
+  writeFileSync(file, JSON.stringify(tokens), { mode: 0o600 });
   const secret = join(directory, 'secret');
   writeFileSync(secret, 's'.repeat(64), { mode: 0o600 });
   const shared = ['--tokens', file, '--secret', secret];
