@@ -164,7 +164,7 @@ for (const [query, body, says] of [
   [
     'maximum=1',
     '1',
-    /^unknown query parameter "maximum"; expected min, max, window, expire, limit, zone, anchor, rate, burst, saturate/,
+    /^unknown query parameter "maximum"; expected min, max, window, expire, limit, zone, anchor, rate, burst, history, warn, saturate/,
   ],
   ['window=1m&expire=1m', '1', /^window and expire cannot be combined/],
   ['window=1m&expire=never', '1', /^window and expire cannot be combined/],
