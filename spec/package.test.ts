@@ -98,13 +98,14 @@ test('an embedded node from the package runs Lua, prints nothing, and leaves not
   t.deepEqual(await readdir(env.TMPDIR), []);
 });
 
-test('the program in docs/embedding.md prints what its comment says', async (t) => {
-  const [, script = ''] =
-    /```js\n(.*?)```/s.exec(await readFile(join(root, 'docs/embedding.md'), 'utf8')) ?? [];
-  const { stdout } = await execute(process.execPath, ['--input-type=module', '--eval', script], {
-    cwd: home,
-  });
-  t.is(stdout, /; \/\/ (.*\n)$/.exec(script)?.[1] ?? 'no comment');
+test('the programs in docs/embedding.md print what their comments say', async (t) => {
+  const page = await readFile(join(root, 'docs/embedding.md'), 'utf8');
+  for (const [, script = ''] of page.matchAll(/```js\n(.*?)```/gs)) {
+    const { stdout } = await execute(process.execPath, ['--input-type=module', '--eval', script], {
+      cwd: home,
+    });
+    t.is(stdout, /; \/\/ (.*\n)$/.exec(script)?.[1] ?? 'no comment');
+  }
 });
 
 test('the types of quorate/server check an application that has no other type packages', async (t) => {

@@ -1,0 +1,102 @@
+import test from 'ava';
+import type { Policy } from '../../src/counter/policy.ts';
+import { MAX_CACHED_PLANS } from '../../src/limits.ts';
+import { assignmentJson, assignmentOf } from '../../src/policy/assignment.ts';
+import { boundsJson, InvalidBounds } from '../../src/policy/bounds.ts';
+import { parsePolicies } from '../../src/policy/file.ts';
+
+const policies = parsePolicies(`policies:
+  api:
+    prefix: api
+    expire: never
+    plans:
+      pro: { limit: [5/day, 100/month], rate: 1/1s }
+      steady: { rate: 1/1s }
+  soft: { prefix: soft, expire: never, mode: soft, limit: 1/day }`);
+const [api, soft] = [policies.match('api') as Policy, policies.match('soft') as Policy];
+const until = '2027-02-01T12:00:00Z';
+const UNTIL = Date.parse(until);
+const boundsAt = (json: unknown, now: number) => boundsJson(api.resolve(assignmentOf(api, json), now).bounds);
+
+test('after until, the sizes revert while the plan, the zone and the anchor stay', (t) => {
+  const json = {
+    plan: 'pro',
+    zone: 'Europe/Berlin',
+    anchor: 15,
+    limit: ['unlimited/month', '3/1m'],
+    burst: 9,
+    until,
+  };
+  const lasting = { zone: 'Europe/Berlin', anchor: ['15'], rate: '1/1s', expire: 'never' };
+  const before = { ...lasting, limit: ['5/day', 'unlimited/month', '3/1m'], burst: '9' };
+  t.deepEqual(boundsAt(json, UNTIL - 1), before);
+  t.deepEqual(boundsAt(json, UNTIL), { ...lasting, limit: ['5/day', '100/month'] });
+  t.deepEqual(boundsAt(json, UNTIL - 1), before);
+  t.deepEqual(boundsAt({ ...json, plan: 'steady' }, UNTIL), { rate: '1/1s', expire: 'never' });
+});
+
+test('equal terms have the same assignment, which converts back to JSON', (t) => {
+  const json = {
+    plan: 'pro',
+    max: '7',
+    limit: ['1/1d', '2/day'],
+    zone: 'Asia/Tokyo',
+    anchor: 5,
+    warn: '80%',
+    until,
+  };
+  const other = {
+    until: '2027-02-01T13:00:00.000+01:00',
+    warn: [80],
+    anchor: ['05'],
+    zone: 'asia/tokyo',
+    limit: ['02/day', '1/24h'],
+    max: 7,
+    plan: 'pro',
+  };
+  t.is(assignmentOf(api, other), assignmentOf(api, json));
+  t.deepEqual(assignmentJson(assignmentOf(api, other)), json);
+  t.is(assignmentJson(assignmentOf(soft, {})), null);
+});
+
+test('an invalid assignment is rejected with the reason', (t) => {
+  for (const [policy, json, message] of [
+    [api, [], /must be a JSON object/],
+    [api, {}, /^plan is required/],
+    [api, { plan: 'gold' }, /^unknown plan "gold"; the policy api has pro, steady$/],
+    [api, { plan: 'steady', anchor: 2 }, /requires a limit like 1000\/month/],
+    [api, { plan: 'pro', limit: ['1/1s', '1/2s'] }, /at most 4 times together/],
+    [soft, { limit: ['1/day', '2/day'] }, /different window/],
+    [soft, { max: 1 }, /^max requires the mode enforce/],
+    [soft, { history: 1 }, /cannot override history/],
+    [soft, { expire: '1s' }, /^unknown field "expire"/],
+    [soft, { until: '2027-02-30T00:00:00Z' }, /^until must be/],
+    [soft, { until: '2027-02-01T00:00:00' }, /^until must be/],
+    [soft, { until: '9999-12-31T23:00:00-05:00' }, /^until must be/],
+  ] as const)
+    t.throws(() => assignmentOf(policy, json), { instanceOf: InvalidBounds, message });
+});
+
+test("an assignment that this node can't use never falls back to the default", (t) => {
+  for (const assignment of [
+    '{"plan":"gold"}',
+    '{"anchor":2}',
+    '{"max":"1"}',
+    '{"zone":"Mars"}',
+    '{"new":1}',
+    '{',
+    'null',
+  ])
+    t.is(soft.resolve(assignment, 0).bounds.mode, 'plan unknown', assignment);
+  t.is(assignmentJson('{'), null);
+  t.like(api.resolve('', 0), { name: null, bounds: { mode: 'no plan' } });
+});
+
+test('a plan is cached until its period ends, within one budget for all policies', (t) => {
+  const day = 86_400_000;
+  t.is(soft.resolve('', 0), soft.resolve('', day - 1));
+  const next = soft.resolve('', day);
+  t.like(next.bounds.limits[0], { ends: [2 * day, 3 * day] });
+  for (let max = 0; max <= MAX_CACHED_PLANS; max += 1) api.resolve(`{"plan":"steady","max":${max}}`, 0);
+  t.not(soft.resolve('', day), next);
+});
