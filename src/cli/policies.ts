@@ -21,9 +21,9 @@ function matchOf(policies: Policies, name: string) {
   const policy = policies.match(name);
   if (policy === null) return { name, policy };
   const { prefix, mode, defaultPlan } = policy;
-  const plans = [...policy.plans].map(
-    ([plan, fields]) => [plan, boundsJson(planBounds(policy, fields))] as const,
-  );
+  const plans = policy.plans
+    .keys()
+    .map((plan) => [plan, boundsJson(planBounds(policy, policy.fieldsOf(plan) ?? {}))] as const);
   return { name, policy: policy.name, prefix, mode, default: defaultPlan, plans: Object.fromEntries(plans) };
 }
 

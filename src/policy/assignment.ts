@@ -16,7 +16,7 @@ export function assignmentOf(policy: Policy, json: unknown): Assignment {
   if (!(policy instanceof DefinedPolicy)) throw new TypeError('expected a policy from a file');
   const terms = parseTerms(json);
   const name = terms.plan ?? policy.defaultPlan;
-  const plan = name === null ? undefined : policy.plans.get(name);
+  const plan = name === null ? undefined : policy.fieldsOf(name);
   if (plan === undefined) {
     const problem =
       name === null ? 'plan is required, because there is no default' : `unknown plan ${quote(name)}`;

@@ -19,7 +19,7 @@ import { explain } from '../observe/explain.ts';
 import { quote } from '../observe/quote.ts';
 import { FIELDS, type Fields, fieldsJson, InvalidBounds, parseFields } from './bounds.ts';
 import { type Definition, Policies, type PolicyFile, planBounds } from './policies.ts';
-import { NAME, OVERRIDES, overridden } from './terms.ts';
+import { NAME, overridden, PLAN_FIELDS } from './terms.ts';
 
 type Path = readonly PropertyKey[];
 
@@ -33,7 +33,6 @@ class Mistake extends Error {
   }
 }
 
-const PLAN_FIELDS = [...OVERRIDES, 'history'] as const;
 /** The plan of a policy that has no `plans`. */
 const ONLY_PLAN = 'default';
 const DIGEST_LENGTH = 16;
@@ -226,11 +225,12 @@ function definitionOf(name: string, json: unknown, path: Path): Definition {
       [...path, 'default'],
       `default must be one of the policy's plans; got ${quote(defaultPlan)}`,
     );
-  return { name, prefix, mode, expiry, defaultPlan, plans };
+  const texts = plans.entries().map(([plan, fields]) => [plan, JSON.stringify(fieldsJson(fields))] as const);
+  return { name, prefix, mode, expiry, defaultPlan, plans: new Map(texts) };
 }
 
 /** Otherwise, a change of plan would leave a gap in a customer's invoices. */
-function checkHistory(plans: Definition['plans'], path: Path): void {
+function checkHistory(plans: ReadonlyMap<string, Fields>, path: Path): void {
   const [first] = plans.values();
   let units: readonly CalendarUnit[] = CALENDAR_UNITS;
   for (const [name, { history, limit = [] }] of plans) {
@@ -250,7 +250,7 @@ function checkHistory(plans: Definition['plans'], path: Path): void {
 
 function digestOf(definitions: readonly Definition[]): string {
   const lines = definitions.flatMap(({ plans, ...policy }) =>
-    [...plans].map(([name, fields]) => JSON.stringify([policy, name, fieldsJson(fields)])),
+    [...plans].map((plan) => JSON.stringify([policy, plan])),
   );
   return hash('sha256', lines.sort().join('\n')).slice(0, DIGEST_LENGTH);
 }

@@ -3,14 +3,14 @@ import { type Bounds, boundsAt, UNBOUNDED } from '../counter/bounds.ts';
 import type { Assignment, Plan, Policy } from '../counter/policy.ts';
 import type { Expiry } from '../counter/value.ts';
 import { MAX_CACHED_PLANS } from '../limits.ts';
-import { boundsFrom, type Fields, InvalidBounds } from './bounds.ts';
-import { decodeTerms, fieldsUnder, type Terms } from './terms.ts';
+import { boundsFrom, type Fields, InvalidBounds, parseFields } from './bounds.ts';
+import { decodeTerms, fieldsUnder, PLAN_FIELDS, planIn, type Terms } from './terms.ts';
 
 export interface Definition extends Omit<Policy, 'resolve'> {
   readonly prefix: string;
   readonly defaultPlan: string | null;
-  /** Each includes the fields that it inherits from the policy. */
-  readonly plans: ReadonlyMap<string, Fields>;
+  /** Each plan's own and inherited fields, as JSON. Receiving thousands of parsed plans would stall the event loop. */
+  readonly plans: ReadonlyMap<string, string>;
 }
 
 /** A valid file, as plain data that can be passed between threads. */
@@ -99,6 +99,7 @@ export class DefinedPolicy implements Policy, Definition {
     Assignment,
     { readonly plan: Plan; readonly from: number; readonly to: number }
   >();
+  readonly #parsed = new Map<string, Fields>();
   readonly #makeRoom: () => void;
 
   constructor(definition: Definition, makeRoom: () => void) {
@@ -115,12 +116,25 @@ export class DefinedPolicy implements Policy, Definition {
     const cached = this.#cache.get(assignment);
     if (cached !== undefined && cached.from <= now && now < cached.to) return cached.plan;
     const terms = decodeTerms(assignment);
-    const plan = terms === null ? this.#unusable(null, 'plan unknown') : this.#planOf(terms, now);
+    const plan =
+      terms === null ? this.#unusable(this.planName(assignment), 'plan unknown') : this.#planOf(terms, now);
     let to = terms !== null && now < terms.until ? terms.until : Infinity;
     for (const limit of plan.bounds.limits) if (limit.type === 'calendar') to = Math.min(to, limit.ends[0]);
     if (cached === undefined) this.#makeRoom();
     this.#cache.set(assignment, { plan, from: now, to });
     return plan;
+  }
+
+  /** The `name` that `resolve` returns. A report needs it for every customer, which would flush the cache. */
+  planName(assignment: Assignment): string | null {
+    return planIn(assignment) ?? this.defaultPlan;
+  }
+
+  fieldsOf(plan: string): Fields | undefined {
+    const json = this.plans.get(plan);
+    if (json !== undefined && !this.#parsed.has(plan))
+      this.#parsed.set(plan, parseFields(JSON.parse(json), PLAN_FIELDS));
+    return this.#parsed.get(plan);
   }
 
   clearCache(): void {
@@ -130,7 +144,7 @@ export class DefinedPolicy implements Policy, Definition {
   #planOf(terms: Terms, now: number): Plan {
     const name = terms.plan ?? this.defaultPlan;
     if (name === null) return this.#unusable(null, 'no plan');
-    const fields = this.plans.get(name);
+    const fields = this.fieldsOf(name);
     if (fields === undefined) return this.#unusable(name, 'plan unknown');
     try {
       return {

@@ -15,7 +15,8 @@ export interface Terms {
 /** The name of a policy or a plan, which needs no escaping in a metric, a header or a CSV file. */
 export const NAME = /^[a-z0-9][\w.-]{0,63}$/i;
 
-export const OVERRIDES = ['max', 'limit', 'zone', 'anchor', 'rate', 'burst', 'warn'] as const;
+const OVERRIDES = ['max', 'limit', 'zone', 'anchor', 'rate', 'burst', 'warn'] as const;
+export const PLAN_FIELDS = [...OVERRIDES, 'history'] as const;
 const MEMBERS = ['plan', ...OVERRIDES, 'until'];
 const TIME = z.iso.datetime({ offset: true });
 /** Later times have no form in RFC 3339. */
@@ -74,6 +75,11 @@ export function termsJson({ plan, overrides, until }: Terms): TermsJson {
 export function encodeTerms(terms: Terms): Assignment {
   const text = JSON.stringify(termsJson(terms));
   return text === '{}' ? NO_ASSIGNMENT : text;
+}
+
+/** The plan that an assignment names, without parsing the rest of it. */
+export function planIn(assignment: Assignment): string | undefined {
+  return /"plan":\s*"([a-z0-9][\w.-]*)"/i.exec(assignment)?.[1];
 }
 
 /** Null if this node can't read it. It may come from an edited backup, or from a node with newer time zone data. */

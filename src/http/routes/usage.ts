@@ -91,13 +91,8 @@ export function periodJson({ calendar, start, end, used, held, isOpen, isFinal }
   };
 }
 
-function planOf(
-  service: NodeService,
-  name: string,
-  { assignment }: CounterState,
-  now: number,
-): string | null {
-  return service.policyOf(name)?.resolve(assignment, now).name ?? null;
+function planOf(service: NodeService, name: string, { assignment }: CounterState): string | null {
+  return service.policies?.match(name)?.planName(assignment) ?? null;
 }
 
 function run<R extends Request>({ app, client }: Call, request: R): Promise<Result<R['type']>> {
@@ -150,7 +145,7 @@ async function serveUsage(call: Call): Promise<HttpResponse> {
   const { app, name } = call;
   const read = await readUsage(call);
   if (read.type !== 'read') return failureResponse(app.service.self, read);
-  const plan = planOf(app.service, name, read.vote?.state ?? zero, read.time);
+  const plan = planOf(app.service, name, read.vote?.state ?? zero);
   return jsonResponse({ name, plan, periods: read.periods.map(periodJson) });
 }
 
@@ -204,7 +199,7 @@ async function serveReport(call: Call, ctx: Context): Promise<HttpResponse | nul
     let [piece, work] = [format.header, 0];
     for (const [name, state] of counters) {
       const periods = usageOf(state, now).filter(isSelected);
-      const plan = periods.length === 0 ? null : planOf(app.service, name, state, now);
+      const plan = periods.length === 0 ? null : planOf(app.service, name, state);
       for (const period of periods) piece += format.line({ name, plan, ...periodJson(period) });
       work += Math.max(1, periods.length);
       if (work < EXPORTED_PER_TURN && piece.length < BYTES_PER_PAGE) continue;
