@@ -7,6 +7,7 @@ import * as z from 'zod';
 import { compareNames } from '../counter/name-order.ts';
 import { type ClusterVersion, LATEST_VERSION, V1_0, V1_1 } from '../counter/version.ts';
 import { BYTES_PER_PAGE, EXPORTED_PER_TURN, MAX_BACKUP_LINE_BYTES } from '../limits.ts';
+import { quote } from '../observe/quote.ts';
 import {
   type BackupRecord,
   CounterRecord,
@@ -17,7 +18,6 @@ import {
   Time,
 } from './backup.ts';
 import type { Backup } from './export.ts';
-import { quote } from './quote.ts';
 
 const FORMAT = 'quorate-backup';
 /**

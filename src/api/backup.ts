@@ -39,7 +39,7 @@ import {
   MAX_TIME_MS,
   MAX_WINDOW_MS,
 } from '../limits.ts';
-import { quote } from './quote.ts';
+import { quote } from '../observe/quote.ts';
 
 const Name = z
   .string()

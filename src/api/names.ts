@@ -1,6 +1,6 @@
 /** Validates and decodes the counter names that clients send. */
 import { MAX_NAME_BYTES } from '../limits.ts';
-import { quote } from './quote.ts';
+import { quote } from '../observe/quote.ts';
 
 /** Its message is sent to the client. */
 export class InvalidName extends Error {

@@ -18,6 +18,7 @@ import { isTooLarge } from '../counter/value.ts';
 import { V1_1 } from '../counter/version.ts';
 import { MAX_OPERATION_DIGITS } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
+import { quote } from '../observe/quote.ts';
 import { throttled } from '../observe/throttle.ts';
 import { auditWrites } from './audit.ts';
 import { isWrite } from './creations.ts';
@@ -31,7 +32,6 @@ import type {
   Unavailable,
   WriteRequest,
 } from './execute.ts';
-import { quote } from './quote.ts';
 import { unavailable } from './reasons.ts';
 import type { NodeService } from './service.ts';
 

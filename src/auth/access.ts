@@ -2,11 +2,11 @@
 
 import { isWrite } from '../api/creations.ts';
 import type { Execute, Request, Result, Unavailable } from '../api/execute.ts';
-import { quote } from '../api/quote.ts';
 import { unavailable } from '../api/reasons.ts';
 import type { Api, NodeService, Watcher } from '../api/service.ts';
 import { compareNames } from '../counter/name-order.ts';
 import { MAX_WAITING_PER_TOKEN, MAX_WATCHERS_PER_TOKEN } from '../limits.ts';
+import { quote } from '../observe/quote.ts';
 import { type Allowance, CreationAllowances } from './allowances.ts';
 
 export interface Permissions extends Allowance {

@@ -1,7 +1,6 @@
 /** The token file: its format, the permissions that it grants, and reloading it. */
 import { createHash, randomBytes } from 'node:crypto';
 import * as z from 'zod';
-import { quote } from '../api/quote.ts';
 import {
   MAX_LOGGED_AUTH_FAILURES,
   MAX_NAME_BYTES,
@@ -13,6 +12,7 @@ import {
 import { FileReloader, readSmallFile } from '../net/file-reloader.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
+import { quote } from '../observe/quote.ts';
 import { throttled } from '../observe/throttle.ts';
 import { type Access, Client, type FailedAuthentication } from './access.ts';
 

@@ -1,6 +1,6 @@
 /** `quorate hold place`, `commit`, `void`, `extend` and `show`. */
 import { type Hold, type Quorate, QuorateError } from '../../client/src/quorate.ts';
-import { quote } from '../api/quote.ts';
+import { quote } from '../observe/quote.ts';
 import { type BoundOptions, boundsOf, type RequestOptions, reportNotices, withClient } from './counters.ts';
 
 export interface HoldOptions extends RequestOptions {

@@ -13,12 +13,12 @@ import {
   versionFor,
 } from '../api/backup.ts';
 import { BackupParser } from '../api/backup-file.ts';
-import { quote } from '../api/quote.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { tryParseJson } from '../codec/configuration.ts';
 import { type ClusterVersion, V1_0, VERSION_NAMES } from '../counter/version.ts';
 import { COUNTERS_PER_IMPORT } from '../limits.ts';
 import { explain } from '../observe/explain.ts';
+import { quote } from '../observe/quote.ts';
 import { Failure } from './exit.ts';
 import { formatCounters, formatEntries, formatRecords, Progress } from './output.ts';
 import { expectOk, NoResponseError, requestNode, withRetries } from './request.ts';

@@ -1,8 +1,8 @@
 /** Authenticates requests by their Authorization header, and enforces the token's permissions. */
 
 import type { Socket } from 'node:net';
-import { quote } from '../api/quote.ts';
 import type { Access, Client } from '../auth/access.ts';
+import { quote } from '../observe/quote.ts';
 import { HttpProblem, rejection } from './errors.ts';
 
 export type Remote = Pick<Socket, 'remoteAddress'>;

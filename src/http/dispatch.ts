@@ -2,9 +2,9 @@
 
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import type { Context } from 'koa';
-import { quote } from '../api/quote.ts';
 import { Client } from '../auth/access.ts';
 import { MAX_INCREMENT_BODY } from '../limits.ts';
+import { quote } from '../observe/quote.ts';
 import { authorize, type Remote } from './authenticator.ts';
 import { cached } from './cache.ts';
 import { invalid, type OnError, outcomeOfError, rejection, responseTo } from './errors.ts';

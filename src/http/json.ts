@@ -1,7 +1,7 @@
 /** The parser for all JSON bodies. Every function throws an `HttpProblem` with status 400 if its input is invalid. */
 
-import { quote } from '../api/quote.ts';
 import { JSON_TOKENS_PER_COUNTER, MAX_URL_BYTES } from '../limits.ts';
+import { quote } from '../observe/quote.ts';
 import { invalid } from './errors.ts';
 
 export type JsonObject = Readonly<Record<string, unknown>>;

@@ -3,7 +3,7 @@
  * header. One that is unknown, repeated or malformed throws an error that names it, and results in status 400.
  */
 
-import { quote } from '../api/quote.ts';
+import { quote } from '../observe/quote.ts';
 import { checkCount, type Field } from '../policy/bounds.ts';
 import { type HttpProblem, invalid } from './errors.ts';
 import { type JsonObject, scalarOf } from './json.ts';

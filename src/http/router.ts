@@ -1,7 +1,7 @@
 /** Looks up the requests of node:http in the route table, and explains why one has no route. */
 
 import type { IncomingMessage } from 'node:http';
-import { quote } from '../api/quote.ts';
+import { quote } from '../observe/quote.ts';
 import { HttpProblem } from './errors.ts';
 import type { HttpResponse } from './response.ts';
 import { PLACEHOLDER, patternOf, type RawRequest, type Route } from './route.ts';

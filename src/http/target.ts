@@ -2,8 +2,8 @@
 
 import { isUtf8 } from 'node:buffer';
 import { InvalidName, nameFromBytes } from '../api/names.ts';
-import { quote } from '../api/quote.ts';
 import { MAX_KEY_BYTES, MAX_URL_BYTES } from '../limits.ts';
+import { quote } from '../observe/quote.ts';
 import { badRequest, HttpProblem, invalid } from './errors.ts';
 
 export interface Target {

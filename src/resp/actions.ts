@@ -5,7 +5,6 @@
 import type { AppliedReply, Result, Unavailable, Unknown } from '../api/execute.ts';
 import { type FailureOutcome, outcomeOfFailure } from '../api/outcome.ts';
 import { planUnknown } from '../api/policies.ts';
-import { quote } from '../api/quote.ts';
 import { isolated, SEE_RECOVERY } from '../api/reasons.ts';
 import type { Api } from '../api/service.ts';
 import type { KeyError } from '../counter/keys.ts';
@@ -17,6 +16,7 @@ import type { OperationResult } from '../counter/result.ts';
 import { type CounterState, valueIn } from '../counter/state.ts';
 import { NOTHING, valueAt } from '../counter/value.ts';
 import { OPERATIONS_PER_SLICE } from '../limits.ts';
+import { quote } from '../observe/quote.ts';
 import type { Keyspace } from './keyspace.ts';
 import { error, type Work } from './reply.ts';
 import type { ScriptCall } from './scripts/round.ts';

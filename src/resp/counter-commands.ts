@@ -2,7 +2,6 @@
 
 import { type KeyName, parseKey, withKey } from '../api/keys.ts';
 import { nameFromBytes } from '../api/names.ts';
-import { quote } from '../api/quote.ts';
 import { fitsNoWindow, HIGHEST, LOWEST } from '../counter/bounds.ts';
 import type { BatchedOperation } from '../counter/operation.ts';
 import { type Add, int64Add } from '../counter/ops/add.ts';
@@ -13,6 +12,7 @@ import type { OperationResult } from '../counter/result.ts';
 import type { Condition, Expiry } from '../counter/value.ts';
 import { expiresAt } from '../counter/value.ts';
 import { MAX_KEY_BYTES, MAX_OPERATION_DIGITS } from '../limits.ts';
+import { quote } from '../observe/quote.ts';
 import { type Action, type CounterAction, OVERFLOW, type Prepared, together } from './actions.ts';
 import {
   CommandError,

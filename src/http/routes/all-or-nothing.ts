@@ -5,12 +5,13 @@ import type { IncomingHttpHeaders } from 'node:http';
 import type { AllOrNothingRequest, AllOrNothingResult, Part, PartResult } from '../../api/execute.ts';
 import { holdKey, type KeyName, plainKey } from '../../api/keys.ts';
 import { isReplay, promisedOutcome } from '../../api/outcome.ts';
-import { quote } from '../../api/quote.ts';
 import { admit } from '../../counter/bounds.ts';
 import { GET_HOLD } from '../../counter/ops/get-hold.ts';
 import type { Rejected } from '../../counter/result.ts';
 import { V1_1 } from '../../counter/version.ts';
 import { GENERATED_KEY_RETENTION_MS, MAX_ALL_OR_NOTHING } from '../../limits.ts';
+import { quote } from '../../observe/quote.ts';
+import { integer } from '../../policy/bounds.ts';
 import { authorize } from '../authenticator.ts';
 import { invalid, within } from '../errors.ts';
 import type { Arguments } from '../query.ts';
@@ -27,7 +28,6 @@ import {
   HOLD_ID,
   HOLD_TTL,
   holdTtlOf,
-  integer,
 } from './parameters.ts';
 import { annotate, headroomOf, OVER_LIMIT, rejectionResponse } from './quotas.ts';
 import { failureResponse, heldOf, type NodeInfo, operationResponse } from './values.ts';

@@ -14,11 +14,11 @@ import {
 } from '../../api/backup.ts';
 import { writeBackup } from '../../api/backup-file.ts';
 import type { Result } from '../../api/execute.ts';
-import { quote } from '../../api/quote.ts';
 import { type Restored, restoreCounter, restoreEntry } from '../../api/restore.ts';
 import type { Api, NodeService } from '../../api/service.ts';
 import { VERSION_NAMES } from '../../counter/version.ts';
 import { COUNTERS_PER_IMPORT, MAX_CLOCK_SKEW_MS, MAX_IMPORT_BODY, MAX_WINDOW_MS } from '../../limits.ts';
+import { quote } from '../../observe/quote.ts';
 import { badRequest, invalid } from '../errors.ts';
 import { expecting, type JsonFormat, parseObject } from '../json.ts';
 import { backupDocs } from '../openapi/backups.ts';

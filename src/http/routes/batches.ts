@@ -4,7 +4,6 @@ import type { Context } from 'koa';
 import type { Result } from '../../api/execute.ts';
 import type { KeyName } from '../../api/keys.ts';
 import { isReplay, type Outcome, promisedOutcome } from '../../api/outcome.ts';
-import { quote } from '../../api/quote.ts';
 import type { Add } from '../../counter/ops/add.ts';
 import {
   BOUNDS_PER_TURN,
@@ -14,6 +13,8 @@ import {
   MAX_BATCH_LINE,
   MAX_IMPORT_BODY,
 } from '../../limits.ts';
+import { quote } from '../../observe/quote.ts';
+import { integer } from '../../policy/bounds.ts';
 import { authorize } from '../authenticator.ts';
 import { badRequest, invalid, within } from '../errors.ts';
 import { expecting, isJson, parseObject, writeFormat } from '../json.ts';
@@ -27,15 +28,7 @@ import { serveAllOrNothing } from './all-or-nothing.ts';
 import { BATCH_EXAMPLE, batchItemOf, countersOf, ITEM_EXAMPLE } from './batch-items.ts';
 import { keyOf, replayed } from './keys.ts';
 import { addOperationOf, addResponse, operationRequest, sumResponse, writeResponse } from './operations.ts';
-import {
-  ADD_PARAMETERS,
-  ALL,
-  BATCH_PARAMETERS,
-  HOLD_ID,
-  HOLD_TTL,
-  integer,
-  parseAmount,
-} from './parameters.ts';
+import { ADD_PARAMETERS, ALL, BATCH_PARAMETERS, HOLD_ID, HOLD_TTL, parseAmount } from './parameters.ts';
 import { OVER_LIMIT } from './quotas.ts';
 import { RoundRobin } from './round-robin.ts';
 import type { NodeInfo } from './values.ts';

@@ -2,11 +2,11 @@
 
 import * as z from 'zod';
 import { tokenOf } from '../../api/audit.ts';
-import { quote } from '../../api/quote.ts';
 import type { ConfigRequest, ConfigResult } from '../../api/service.ts';
 import { parseNode } from '../../cluster/addresses.ts';
 import type { Address } from '../../cluster/configuration.ts';
 import { MAX_CONFIG_BODY, MAX_NODES } from '../../limits.ts';
+import { quote } from '../../observe/quote.ts';
 import { invalid } from '../errors.ts';
 import { expecting, jsonTypeOf, parseObject } from '../json.ts';
 import { nodeDocs } from '../openapi/node.ts';

@@ -6,6 +6,7 @@ import type { Operation } from '../../counter/operation.ts';
 import { DELETE } from '../../counter/ops/delete.ts';
 import type { SetValue } from '../../counter/ops/set.ts';
 import { MAX_WINDOW_MS } from '../../limits.ts';
+import { duration, integer, spanOf } from '../../policy/bounds.ts';
 import { invalid } from '../errors.ts';
 import { counterDocs } from '../openapi/counters.ts';
 import { choice, type Parameter } from '../query.ts';
@@ -23,16 +24,7 @@ import {
   sumResponse,
   writeResponse,
 } from './operations.ts';
-import {
-  ADD_PARAMETERS,
-  bodyInteger,
-  DURATION_SCHEMA,
-  duration,
-  INTEGER_SCHEMA,
-  integer,
-  parseAmount,
-  spanOf,
-} from './parameters.ts';
+import { ADD_PARAMETERS, bodyInteger, DURATION_SCHEMA, INTEGER_SCHEMA, parseAmount } from './parameters.ts';
 import { quotaResponse } from './quotas.ts';
 import { failureResponse, localReadResponse, readResponse } from './values.ts';
 import { EVENT_STREAM, watch } from './watch.ts';

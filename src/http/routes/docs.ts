@@ -1,8 +1,8 @@
 /** The routes that document the API. /docs is Swagger UI, which renders /openapi.json. Nothing is loaded from other hosts. */
 
 import { readFile } from 'node:fs/promises';
-import { quote } from '../../api/quote.ts';
 import { ERRORS, isErrorCode, problemType } from '../../error-codes.ts';
+import { quote } from '../../observe/quote.ts';
 import { HttpProblem } from '../errors.ts';
 import { nodeDocs } from '../openapi/node.ts';
 import { fileResponse } from '../response.ts';

@@ -2,7 +2,6 @@
 import type { AppliedReply, PartResult } from '../../api/execute.ts';
 import { holdKey, withKey } from '../../api/keys.ts';
 import { promisedOutcome } from '../../api/outcome.ts';
-import { quote } from '../../api/quote.ts';
 import { unavailable } from '../../api/reasons.ts';
 import type { EntryOperation } from '../../counter/operation.ts';
 import type { CommitHold } from '../../counter/ops/commit-hold.ts';
@@ -11,6 +10,7 @@ import type { PlaceHold } from '../../counter/ops/hold.ts';
 import type { VoidHold } from '../../counter/ops/void-hold.ts';
 import type { HoldReport, Rejected } from '../../counter/result.ts';
 import type { ErrorCode } from '../../error-codes.ts';
+import { quote } from '../../observe/quote.ts';
 import { holdDocs } from '../openapi/holds.ts';
 import { flag } from '../query.ts';
 import { type HttpResponse, problem, type Respond, withOutcome } from '../response.ts';

@@ -5,14 +5,14 @@
 
 import type { IncomingHttpHeaders } from 'node:http';
 import { type KeyName, parseKey } from '../../api/keys.ts';
-import { quote } from '../../api/quote.ts';
 import type { KeyError } from '../../counter/keys.ts';
 import type { ErrorCode } from '../../error-codes.ts';
 import { MAX_KEY_BYTES, MIN_RETENTION_MS } from '../../limits.ts';
+import { quote } from '../../observe/quote.ts';
+import { millisecondsIn, spanOf } from '../../policy/bounds.ts';
 import { HttpProblem, invalid } from '../errors.ts';
 import { type Headers, type HttpResponse, problem } from '../response.ts';
 import type { HeaderFields } from '../route.ts';
-import { millisecondsIn, spanOf } from './parameters.ts';
 import type { NodeInfo } from './values.ts';
 
 /** A structured field string (RFC 9651, section 3.3.3). */

@@ -1,10 +1,10 @@
 /** Lists and sums counters from this node's local values. */
 
 import type { Unavailable } from '../../api/execute.ts';
-import { quote } from '../../api/quote.ts';
 import type { Listing, NodeService } from '../../api/service.ts';
 import { NO_TOKENS } from '../../auth/access.ts';
 import { COUNTERS_PER_LIST, LISTED_PER_TURN, MAX_CONCURRENT_LISTS, MAX_NAME_BYTES } from '../../limits.ts';
+import { quote } from '../../observe/quote.ts';
 import { invalid } from '../errors.ts';
 import { counterDocs } from '../openapi/counters.ts';
 import { type Arguments, flag, type Parameter, pageLimit } from '../query.ts';

@@ -3,7 +3,6 @@
  * `InvalidBounds` that names the parameter if its input is invalid.
  */
 
-import { quote } from '../../api/quote.ts';
 import { type Bounds, boundsAt } from '../../counter/bounds.ts';
 import { CALENDAR_UNITS } from '../../counter/calendar.ts';
 import {
@@ -18,9 +17,9 @@ import {
   MAX_WINDOW_MS,
   MIN_HOLD_TTL_MS,
 } from '../../limits.ts';
+import { quote } from '../../observe/quote.ts';
 import {
   boundsFrom,
-  duration,
   FIELDS,
   type Fields,
   integer,
@@ -32,8 +31,6 @@ import {
 import { badRequest, type HttpProblem, invalid, rejection } from '../errors.ts';
 import { type Arguments, flag, type Parameter } from '../query.ts';
 import { checkedHoldId } from '../target.ts';
-
-export { duration, integer, millisecondsIn, spanOf };
 
 /** Like `integer`, for a body with one character per byte, or for the JSON `field` that takes its place. */
 export function bodyInteger(body: string, field: string | undefined): bigint {

@@ -11,8 +11,8 @@ import type { Notices, Rejected } from '../../counter/result.ts';
 import { expiresAt, NOTHING, type Value, valueAt, withoutUnfinished } from '../../counter/value.ts';
 import type { ErrorCode } from '../../error-codes.ts';
 import { MAX_METERS_V1_0, MAX_OPERATION_DIGITS, MAX_WINDOW_MS } from '../../limits.ts';
+import { spanOf } from '../../policy/bounds.ts';
 import { type Headers, type HttpResponse, NO_HEADERS, problem } from '../response.ts';
-import { spanOf } from './parameters.ts';
 import { heldOf, type NodeInfo, planUnknownResponse, readResponse, type ValueResponse } from './values.ts';
 
 /** The state of one limit. Lengths are in milliseconds, and times are Unix times in milliseconds. */

@@ -1,10 +1,10 @@
 /** A round's private copy of its counter, and the commands that scripts can call on it. */
 import { InvalidName } from '../../api/names.ts';
-import { quote } from '../../api/quote.ts';
 import { isSupported, type NetEffect, NO_EFFECT, withOperation } from '../../counter/net-effect.ts';
 import { applyOperation, type Operation } from '../../counter/operation.ts';
 import type { OperationResult } from '../../counter/result.ts';
 import { type Value, valueAt } from '../../counter/value.ts';
+import { quote } from '../../observe/quote.ts';
 import { type CounterAction, operationOf, replyTo, rightOf } from '../actions.ts';
 import { CommandError, NotACounter } from '../arguments.ts';
 import { fitsArity } from '../definition.ts';
