@@ -28,7 +28,8 @@ for (const [nodes, year] of [
       time: `${year}-01-10T00:00:00Z`,
     });
     const quorate = new Quorate({ nodes: server.urls });
-    const rejects = (amount: number) => t.throwsAsync(quorate.add('api:a', amount), { message: /limit/ });
+    const rejects = (amount: number) =>
+      t.throwsAsync(quorate.add('api:a', amount), { code: 'quota-exceeded' });
     await quorate.setPlan('api:a', { limit: '20/month', until: `${year}-01-17T00:00:00Z` });
     await quorate.add('api:a', 15);
     await server.advanceTime('7d');
