@@ -49,9 +49,11 @@ async function simulation({
   isOfLifecycle,
   isOfEntries,
   isOfScripts,
+  isOfPolicies,
   isPartial,
 }: Mutant): Promise<Runner> {
   if (isPartial === true) return seeded((await import('../simulation/partial/run.ts')).PARTIAL);
+  if (isOfPolicies === true) return seeded((await import('../simulation/policies/run.ts')).POLICIES);
   if (isOfScripts === true) return seeded((await import('../simulation/lifecycle/run.ts')).SCRIPTS);
   if (isOfEntries === true) return seeded((await import('../simulation/lifecycle/run.ts')).ENTRIES);
   if (isOfLifecycle === true) return seeded((await import('../simulation/lifecycle/run.ts')).LIFECYCLE);

@@ -21,6 +21,8 @@ export interface Mutant {
   readonly isOfEntries?: boolean;
   /** Whether to use the simulation of scripts. */
   readonly isOfScripts?: boolean;
+  /** Whether to use the simulation of plan changes and closed periods. */
+  readonly isOfPolicies?: boolean;
   /** Whether to use the simulation of lasting partial failures. */
   readonly isPartial?: boolean;
 }

@@ -250,8 +250,8 @@ const SEMANTICS: readonly Rule[] = [
     name: 'a full bucket is dropped while it has holds',
     breaks: 'Holds, 1',
     file: 'counter/value.ts',
-    from: " || (one.type === 'bucket' && heldIn(live, one.tag) > 0n)",
-    to: '',
+    from: "(one.type === 'bucket' && heldIn(live, one.tag) > 0n)",
+    to: 'false',
   },
   {
     name: 'an abandoned hold never expires',

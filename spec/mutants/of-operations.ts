@@ -24,8 +24,8 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
     name: 'a counter still exists after it expires',
     breaks: 'Operations, 5',
     file: 'counter/value.ts',
-    from: 'live === null ? NOTHING :',
-    to: 'live === null ? { ...NOTHING, exists: true } :',
+    from: 'return afterFixedTtl(value.meters, live, now);',
+    to: 'return { ...afterFixedTtl(value.meters, live, now), exists: true };',
     isOfOperations,
   },
   {

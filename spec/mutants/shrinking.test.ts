@@ -17,6 +17,7 @@ const MUTANTS: Record<SimulationName, string> = {
   lifecycle: 'a purge does not raise the purge point',
   entries: 'a stored response is not marked as a replay',
   scripts: 'the net effect of scripts has only their last addition',
+  policies: 'a replayed plan change is applied again',
 };
 
 const TRIES = 40;

@@ -5,6 +5,7 @@ import { MEMBERS_MUTANTS } from './of-members.ts';
 import { OPERATIONS_MUTANTS } from './of-operations.ts';
 import { PARTIAL_MUTANTS, SCRIPTED_PARTIAL_MUTANTS } from './of-partial-failures.ts';
 import { PAXOS_MUTANTS } from './of-paxos.ts';
+import { POLICIES_MUTANTS } from './of-policies.ts';
 import { RECOVERY_MUTANTS, SCRIPTED_RECOVERY_MUTANTS } from './of-recovery.ts';
 import { SCRIPTED_SCRIPTS_MUTANTS, SCRIPTS_MUTANTS } from './of-scripts.ts';
 import { SCRIPTED_SHORTCUT_MUTANTS, SHORTCUT_MUTANTS } from './of-shortcuts.ts';
@@ -23,6 +24,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...RECOVERY_MUTANTS,
   ...SHORTCUT_MUTANTS,
   ...SCRIPTS_MUTANTS,
+  ...POLICIES_MUTANTS,
   ...PARTIAL_MUTANTS,
 ];
 

@@ -1,6 +1,7 @@
 import { ENTRIES, LIFECYCLE, SCRIPTS } from './lifecycle/run.ts';
 import { PARTIAL } from './partial/run.ts';
 import { drawChangingPlan, drawExportingPlan } from './plan.ts';
+import { POLICIES } from './policies/run.ts';
 import { BASIC } from './run.ts';
 import type { Simulation } from './simulation.ts';
 import { TIME } from './time.ts';
@@ -19,6 +20,7 @@ const TABLE = {
   lifecycle: { ...LIFECYCLE, help: 'delete, expire, purge and re-create counters' },
   entries: { ...ENTRIES, help: 'the same with keys, holds, limits and all-or-nothing requests' },
   scripts: { ...SCRIPTS, help: 'the same with scripts, which must also be fair under contention' },
+  policies: { ...POLICIES, help: 'change plans and bill closed periods' },
 };
 
 export type SimulationName = keyof typeof TABLE;

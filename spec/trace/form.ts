@@ -129,7 +129,12 @@ const COUNTER_FORMS: Forms<
   transferReply: { to: node, vote: orNull(vote), chosen: orNull(vote), isTransferred: oneOf(true, false) },
   sealed: { batch },
   submit: { to: node, origin: node, batch },
-  'operations sealed': { batch: number, operations: text, at: natural },
+  'operations sealed': {
+    batch: number,
+    operations: text,
+    at: natural,
+    assumed: (value) => value === undefined || typeof value === 'string',
+  },
   'operations submitted': { to: node, origin: node, batch: number },
   'read begun': { round: number, asked: number, reads: positive },
   'read answered': {

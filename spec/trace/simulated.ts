@@ -7,7 +7,9 @@ import type { TraceEvent } from '../../src/trace/events.ts';
 import { TraceRecorder } from '../../src/trace/recorder.ts';
 import { ENTRIES, LIFECYCLE, SCRIPTS } from '../simulation/lifecycle/run.ts';
 import { drawPlan, type Plan } from '../simulation/plan.ts';
+import { POLICIES } from '../simulation/policies/run.ts';
 import { run } from '../simulation/run.ts';
+import type { AnyPlan, Simulation } from '../simulation/simulation.ts';
 import { traceOf } from './read.ts';
 
 /** Each node's trace lines. */
@@ -38,7 +40,15 @@ export function recordScriptsSeed(seed: number): Recorded {
   return recordRun(SCRIPTS, seed);
 }
 
-function recordRun(simulation: typeof LIFECYCLE, seed: number): Recorded {
+/** A run in which plans change and periods close. */
+export function recordPoliciesSeed(seed: number): Recorded {
+  return recordRun(POLICIES, seed);
+}
+
+function recordRun<P extends AnyPlan & Pick<Plan, 'nodes'>>(
+  simulation: Simulation<P>,
+  seed: number,
+): Recorded {
   const plan = simulation.draw(seed);
   const { lines, tracing } = recording(plan.nodes);
   simulation.run(plan, { tracing });

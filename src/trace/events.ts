@@ -20,7 +20,7 @@
 import type { Address, View } from '../cluster/configuration.ts';
 import type { Ack, Acks } from '../counter/acks.ts';
 import type { KeyError } from '../counter/keys.ts';
-import type { BatchedOperation } from '../counter/operation.ts';
+import { type BatchedOperation, isResolved } from '../counter/operation.ts';
 import type { EntryRow } from '../counter/recent-entries.ts';
 import type { HoldReport } from '../counter/result.ts';
 import type { BatchNumber, CounterState, SumBatch } from '../counter/state.ts';
@@ -180,6 +180,8 @@ export type CounterEvent =
       readonly batch: string;
       readonly operations: string;
       readonly at: number;
+      /** The assignment that the origin resolved a policy against. Omitted if there was no policy. */
+      readonly assumed?: string;
     }
   | {
       readonly event: 'operations submitted';
@@ -325,8 +327,14 @@ export function batchText({ number, amount }: Pick<SumBatch, 'number' | 'amount'
   return `${numberText(number)}+${amountText(amount)}`;
 }
 
+/** Of a plan, only the name is recorded. Its bounds are part of the operation. */
 export function operationsText(operations: readonly BatchedOperation[]): string {
-  return JSON.stringify(operations, withBigInts);
+  const recorded = operations.map((one) => ({
+    ...one,
+    policy: undefined,
+    plan: isResolved(one) ? one.plan.name : undefined,
+  }));
+  return JSON.stringify(recorded, withBigInts);
 }
 
 /** A JSON.stringify replacer that gives equal values the same text, regardless of property order. */
@@ -352,7 +360,9 @@ export function digest(state: CounterState): string {
   const origins = [...state.origins].map(
     ([origin, { number, total }]) => `${origin} ${numberText(number)} ${remainder(total)}`,
   );
-  const ops = [JSON.stringify({ ...state, total: 0, origins: 0 }, withBigInts)];
+  // Without an assignment, the digest is the same as in version 1.0.
+  const assignment = state.assignment || undefined;
+  const ops = [JSON.stringify({ ...state, total: 0, origins: 0, assignment }, withBigInts)];
   const text = hash([remainder(state.total), ...origins.sort(), ...ops].join('\n'));
   digests.set(state, text);
   return text;

@@ -320,7 +320,14 @@ export class TraceRecorder implements EngineTracer {
       const batch = numberText(command.number);
       if (isSealed) {
         const operations = operationsText([...command.operations, ...command.keyed]);
-        note({ event: 'operations sealed', batch, operations, at: command.time });
+        const { time: at, assumed } = command;
+        note({
+          event: 'operations sealed',
+          batch,
+          operations,
+          at,
+          ...(assumed !== undefined && { assumed }),
+        });
       }
       if (to !== this.#self) note({ event: 'operations submitted', to, origin, batch });
     }

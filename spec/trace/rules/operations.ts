@@ -6,6 +6,7 @@ import {
   createsNothing,
   isPureRejection,
   isReadOnly,
+  isResolved,
   mayBeRejected,
   type Operation,
 } from '../../../src/counter/operation.ts';
@@ -40,7 +41,10 @@ export const operationRules: Rules<
     const { operationSeals: seals } = site;
     const known = seals.find(number);
     demand(
-      known === undefined || (known.text === line.operations && known.batch.time === line.at),
+      known === undefined ||
+        (known.text === line.operations &&
+          known.batch.time === line.at &&
+          known.batch.assumed === line.assumed),
       'a batch number is never reused',
       () => `${line.batch} was sealed with ${known?.text}`,
     );
@@ -55,7 +59,21 @@ export const operationRules: Rules<
     const all = operationsOf(line.operations);
     const operations = all.filter((one) => one.key === undefined);
     const keyed = all.filter((one) => one.key !== undefined);
-    const batch = { type: 'ops', origin: site.node, number, operations, keyed, time: line.at } as const;
+    const { at: time, assumed } = line;
+    demand(
+      assumed !== undefined || !all.some(isResolved),
+      'a batch with a plan names the assignment that it assumed',
+      () => `${line.batch} names none`,
+    );
+    const batch: OperationBatch = {
+      type: 'ops',
+      origin: site.node,
+      number,
+      operations,
+      keyed,
+      time,
+      ...(assumed !== undefined && { assumed }),
+    };
     seals.add(number, { text: line.operations, batch, verdicts: '', answered: new Set() });
   },
 
@@ -73,6 +91,7 @@ export const operationRules: Rules<
     const { state } = lastRead;
     demand(
       operation.key === undefined &&
+        (operation.type !== 'assign' || state === null || operation.assignment === state.assignment) &&
         (isReadOnly(operation) ||
           (state?.exists !== true && createsNothing(operation, line.at)) ||
           (state === null ? mayBeRejected(operation) : isRejectedIn(state, operation, line.at))),
@@ -111,6 +130,11 @@ export const operationRules: Rules<
     const state = line.vote === undefined ? null : citedState(site, line.vote);
     if (state === null) return;
     const outcome = outcomeOf(state, batch);
+    demand(
+      outcome?.isSkipped !== true,
+      'a skipped batch has no results',
+      () => `${line.vote} skipped ${line.batch}`,
+    );
     const result = outcome === null ? undefined : resultAt(batch, outcome, position);
     demand(
       result !== undefined,

@@ -19,6 +19,7 @@ import { demand } from '../violation.ts';
 import { keyContextOf, rebased, withStamps } from './entries.ts';
 import { operationsSealed } from './operations.ts';
 import { isSealed } from './origin.ts';
+import { checkTransition } from './policies.ts';
 import type { Rules } from './rule.ts';
 import { termOf } from './terms.ts';
 
@@ -218,7 +219,9 @@ function applied(
       () => `${host.id} knows that ${text} is acknowledged`,
     );
     demand(hasApplied(before, batch) !== true, 'a batch is applied once', () => `${text} went into the base`);
-    state = state === null || command === null ? null : apply(state, command, context);
+    const next = state && command && apply(state, command, context);
+    if (state && command && next) checkTransition(state, command, next, context.now);
+    state = next;
     lanes?.set(laneOf(batch), number);
   }
   return { state: state && compacted(state, acks), applied: lanes };

@@ -21,6 +21,11 @@ export const purgeRules: Rules<'purged'> = {
     );
     const { state, source } = spec.chosenContent(chosen);
     demand(
+      !state?.assignment,
+      'an assignment is never purged',
+      () => `${nameOf(chosen)} has "${state?.assignment}"`,
+    );
+    demand(
       state === null ||
         isDead(
           state,

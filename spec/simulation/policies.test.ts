@@ -1,0 +1,26 @@
+import test from 'ava';
+import { isFull } from '../extent.ts';
+import { POLICIES } from './policies/run.ts';
+
+const SEEDS = isFull ? 2_000 : 60;
+
+test(`seeds 1 to ${SEEDS}: every write uses the current plan, and is billed once`, (t) => {
+  const happened = new Map<string, number>();
+  for (let seed = 1; seed <= SEEDS; seed += 1) {
+    try {
+      for (const [kind, count] of Object.entries(POLICIES.run(POLICIES.draw(seed)).counts))
+        happened.set(kind, (happened.get(kind) ?? 0) + count);
+    } catch (cause) {
+      throw new Error(`seed ${seed} failed; replay it with: npm run sim -- --policies --seed ${seed}`, {
+        cause,
+      });
+    }
+  }
+  t.log(Object.fromEntries(happened));
+  const writes = ['assign', 'add', 'hold', 'commit-hold', 'set', 'delete'].map((type) => `${type} counted`);
+  const failures = ['out of bounds', 'no plan', 'plan unknown', 'operation unknown'].map(
+    (type) => `add ${type}`,
+  );
+  for (const kind of [...writes, ...failures, 'skipped', 'billed', 'purged', 'crash', 'cut', 'wall clock'])
+    t.true((happened.get(kind) ?? 0) >= SEEDS / 20, kind);
+});
