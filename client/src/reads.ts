@@ -54,8 +54,8 @@ export interface Quota {
   readonly value: bigint;
   /** The sum of the counter's live holds. */
   readonly held: bigint;
-  /** The largest amount that would be admitted now; null if it is unlimited. */
-  readonly remaining: bigint | null;
+  /** The largest amount that would be admitted now, or 999,999,999,999,999 if it is unlimited. */
+  readonly remaining: bigint;
   /** Unlimited ones are left out. */
   readonly limits: readonly LimitQuota[];
 }
@@ -85,7 +85,7 @@ export class Reads {
       ...(typeof plan === 'string' && { plan }),
       value: integer(value),
       held: integer(held),
-      remaining: remaining === null ? null : integer(remaining),
+      remaining: integer(remaining),
       limits: (limits as readonly Reply['json'][]).map((limit) =>
         serializable({
           policy: String(limit.policy),

@@ -58,7 +58,7 @@ test.serial('a plan is set, read and cleared, and binds the next write', async (
   await t.throwsAsync(quorate.add('api:a'), { instanceOf: OutOfBounds, code: 'quota-exceeded' });
   await quorate.setPlan('api:a', { plan: 'metered' });
   t.like(await quorate.add('api:a', 100), { plan: 'metered', remaining: null });
-  t.like(await quorate.quota('api:a'), { remaining: null });
+  t.like(await quorate.quota('api:a'), { remaining: 999_999_999_999_999n });
 });
 
 test.serial('concurrent plain adds get exactly the limit, and only one of them a threshold', async (t) => {

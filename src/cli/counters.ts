@@ -143,7 +143,7 @@ export function reset(name: string, options: WriteOptions): Promise<void> {
 export function quota(name: string, options: RequestOptions & BoundOptions): Promise<void> {
   return withClient(options, async (quorate, print) => {
     const found = await quorate.quota(name, boundsOf(options));
-    print(`${found.remaining ?? 'unlimited'}`, { name, ...found });
+    print(`${found.remaining}`, { name, ...found });
   });
 }
 

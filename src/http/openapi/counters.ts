@@ -234,7 +234,7 @@ const quota = {
   responses: {
     200: success('The remaining quota, which is never negative.', {
       more: {
-        'text/plain': { schema: { anyOf: [{ type: 'integer' }, { const: 'unlimited' }] }, example: 95 },
+        'text/plain': { schema: { type: 'integer' }, example: 95 },
       },
       json: {
         ...VALUE.json,

@@ -397,8 +397,7 @@ export const SCHEMAS = {
       ...HEADROOM,
       remaining: {
         ...INTEGER,
-        type: ['string', 'null'],
-        description: 'The largest amount that fits now. Null if it is unlimited.',
+        description: 'The largest amount that fits now, or 999999999999999 if it is unlimited.',
       },
     },
     PLAN,

@@ -187,12 +187,13 @@ export function quotaResponse(
   // Admission has more rules than these, such as the lower bound.
   const admitted = (room: bigint) =>
     room > 0n && admit(value, room, bounds, now, version).type === 'admitted' ? `${room}` : '0';
-  const remaining = headroom && admitted(BigInt(headroom.json.remaining));
+  // Callers that predate the policy expect a number even for an unlimited plan.
+  const remaining = headroom === null ? `${MAX_UNITS}` : admitted(BigInt(headroom.json.remaining));
   const { headers, json } = readResponse(name, self, read, 'linearizable');
   return {
     status: 200,
     headers: { ...headers, ...headroom?.headers },
-    text: remaining ?? 'unlimited',
+    text: remaining,
     json: { ...json, remaining, limits: headroom?.json.limits ?? [], ...(plan && { plan: plan.name }) },
   };
 }
