@@ -9,6 +9,7 @@ const ALL = ['spec/**/*.test.ts'];
 const EXTENDED = [
   'spec/{cli,cluster-addresses,cluster-command,examples,package,signals}.test.ts',
   'spec/bench/*.test.ts',
+  'spec/billing/*.test.ts',
   'spec/challenge/artifact.test.ts',
   'spec/cli/{counters,export,import,members,quotas,tokens,top}.test.ts',
   'spec/client/{adapters,checker,cluster,package,plans}.test.ts',

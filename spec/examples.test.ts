@@ -5,10 +5,11 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { mkdir, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
+import { parsePolicies } from '../src/policy/file.ts';
 import { LAUNCHER } from './built.ts';
 import { freePorts, ProcessCluster } from './cluster/processes.ts';
 import { blocksOf, sessionOf } from './markdown.ts';
@@ -25,10 +26,11 @@ const clusterPort = portOf(cluster);
 
 const shellTest = spawnSync('curl', ['--version']).error === undefined ? test.serial : test.serial.skip;
 
-/** Replaces the documented ports 7777, 7778, 7779 and 6379, in that order. */
+const PORTS = ['7777', '7778', '7779', '6379', '8080', '8081', '8082'];
+
+/** Replaces the documented PORTS, in that order. */
 function withPorts(markdown: string, ports: readonly number[]): string {
-  const documented = ['7777', '7778', '7779', '6379'];
-  return markdown.replace(/\b(?:777[789]|6379)\b/g, (port) => `${ports[documented.indexOf(port)]}`);
+  return markdown.replace(/\b(?:777[789]|6379|808[012])\b/g, (port) => `${ports[PORTS.indexOf(port)]}`);
 }
 
 /** Starts a program in its own process group, so that the teardown also kills the nodes that it leaves running. */
@@ -48,10 +50,10 @@ function start(t: ExecutionContext, command: string, args: readonly string[], cw
 }
 
 /** Starts a script in a directory that stands in for a clone. It stops at a failed command or an undefined variable. */
-async function startShell(t: ExecutionContext, script: string) {
-  const clone = await temporaryDirectory(t);
+async function startShell(t: ExecutionContext, script: string, directory?: string, nodeFlags = '') {
+  const clone = directory ?? (await temporaryDirectory(t));
   await mkdir(join(clone, 'bin'));
-  const launcher = `#!/bin/sh\nexec '${process.execPath}' '${LAUNCHER}' "$@"\n`;
+  const launcher = `#!/bin/sh\nexec '${process.execPath}' ${nodeFlags} '${LAUNCHER}' "$@"\n`;
   await writeFile(join(clone, 'bin/quorate'), launcher, { mode: 0o755 });
   return start(t, 'sh', ['-euc', script], clone);
 }
@@ -91,6 +93,39 @@ shellTest('the README prints what it says (needs curl)', async (t) => {
 
 shellTest('the tutorial prints what the docs say (needs curl)', async (t) => {
   await checkSession(t, withPorts(read('docs/tutorial.md'), await freePorts(3)));
+});
+
+const hasStack = spawnSync('sh', ['-c', 'command -v nginx && command -v python3']).status === 0;
+const stackTest = hasStack ? shellTest : test.serial.skip;
+
+stackTest(
+  'the recipe from sign-up to invoice prints what the docs say (needs curl, nginx and python3)',
+  async (t) => {
+    const [clone, ports] = [await temporaryDirectory(t), await freePorts(PORTS.length)];
+    for (const directory of ['examples/saas', 'examples/python']) {
+      await mkdir(join(clone, directory), { recursive: true });
+      for (const file of (await readdir(join(root, directory))).filter((name) => name !== '__pycache__'))
+        await writeFile(join(clone, directory, file), withPorts(read(join(directory, file)), ports));
+    }
+    const { script, session } = sessionOf(withPorts(read('docs/policies.md'), ports));
+    // The output goes to a file, because a process that a failed script leaves behind would keep a pipe open.
+    const setup = `exec > output; export TMPDIR="$PWD" QUORATE_NODE=127.0.0.1:${ports[0]}`;
+    const patient = `--import '${import.meta.resolve('./cluster/patient.ts')}'`;
+    const exitCode = await (await startShell(t, `${setup}\n${script}\nwait`, clone, patient)).exitCode;
+    const expected = session.split('\n');
+    const printed = readFileSync(join(clone, 'output'), 'utf8')
+      .split(/\r?\n/)
+      .map((line, index) => {
+        const pattern = expected[index]?.split('…').map(RegExp.escape).join('.*');
+        return new RegExp(`^${pattern}$`).test(line) ? expected[index] : line;
+      });
+    t.is(printed.join('\n'), session);
+    t.is(exitCode, 0);
+  },
+);
+
+test.serial('the policy files in docs/policies.md are valid', (t) => {
+  for (const block of blocksOf(read('docs/policies.md'), 'yaml')) t.notThrows(() => parsePolicies(block));
 });
 
 shellTest('the commands in docs/redis.md start a node that accepts Redis writes (needs curl)', async (t) => {

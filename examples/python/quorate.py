@@ -1,6 +1,7 @@
 """A minimal Quorate client that retries safely across nodes. It needs only the standard library, so copy it."""
 
 import http.client
+import json
 import os
 import random
 import time
@@ -27,10 +28,10 @@ class Unknown(Exception):
 class Quorate:
     """Keeps one connection open, so use one instance per thread. `timeout` is in seconds, and includes retries."""
 
-    def __init__(self, nodes=None, token=None, timeout=30):
+    def __init__(self, nodes=None, token=None, timeout=30, attempt_timeout=ATTEMPT_TIMEOUT):
         nodes = nodes or os.environ.get("QUORATE_NODES", LOCAL_NODES).split(",")
         token = token or os.environ.get("QUORATE_TOKEN")
-        self._connections = [_connection(node) for node in nodes]
+        self._connections = [_connection(node, attempt_timeout) for node in nodes]
         self._headers = {"Authorization": f"Bearer {token}"} if token else {}
         self._timeout = timeout
 
@@ -66,7 +67,12 @@ class Quorate:
         """Releases a hold without counting it."""
         self._request("DELETE", _path(name, "holds", hold_id))
 
-    def _request(self, method, path, query=None, amount="", headers=None):
+    def usage_report(self, **query):
+        """Iterates over the rows of GET /usage. It reads the whole report first, so that a truncated one is retried."""
+        report = self._request("GET", "/usage", {**query, "format": "ndjson"}, parse=str)
+        return (json.loads(line) for line in report.split("\n") if line)
+
+    def _request(self, method, path, query=None, amount="", headers=None, parse=int):
         """Sends the same request to one node after another, until one of them gives a definite response."""
         target = f"{path}?{urlencode(query, doseq=True)}" if query else path
         deadline = time.monotonic() + self._timeout
@@ -84,7 +90,7 @@ class Quorate:
                 in_doubt |= not isinstance(error, ConnectionRefusedError)
             else:
                 if response.status == 200:
-                    return int(body)
+                    return parse(body)
                 code, failure = response.getheader("Quorate-Error"), f"{response.status} {body}"
                 # 503 means "not applied" and 520 means "unknown". With a key, both are safe to retry.
                 if response.status < 500 and response.status not in (408, 429):
@@ -102,12 +108,12 @@ class Quorate:
             backoff = min(2 * backoff, 1)
 
 
-def _connection(node):
+def _connection(node, timeout):
     url = urlsplit(node.strip())
     if url.scheme not in ("http", "https"):
         raise ValueError(f"a node must be a URL such as http://10.0.0.1:7777; got {node!r}")
     kind = http.client.HTTPSConnection if url.scheme == "https" else http.client.HTTPConnection
-    return kind(url.netloc, timeout=ATTEMPT_TIMEOUT)
+    return kind(url.netloc, timeout=timeout)
 
 
 def _path(*segments):

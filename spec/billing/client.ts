@@ -1,0 +1,189 @@
+/** A client that writes through every interface, and records what it was told. */
+import { once } from 'node:events';
+import { Agent, type IncomingHttpHeaders, type IncomingMessage, request } from 'node:http';
+import { connect } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { setTimeout as pause } from 'node:timers/promises';
+import { eventually } from '../cluster/processes.ts';
+import type { SeededRandom } from '../history/random.ts';
+import type { Site, SiteNode } from './site.ts';
+import { type Customer, LIMITS, type PlanName, type Write } from './verdict.ts';
+
+export const INTERFACES = ['plain', 'keyed', 'batch', 'hold', 'all', 'gateway', 'incr'] as const;
+const CALENDARS = [{}, {}, { zone: 'Asia/Tokyo' }, { anchor: 15 }];
+const JSON_REPLY = { accept: 'application/json' };
+const OUTCOMES: Record<string, Write['outcome']> = {
+  counted: 'admitted',
+  refused: 'rejected',
+  'not-counted': 'failed',
+  unknown: 'unknown',
+};
+
+type Call = readonly [method: string, path: string, body: string | number, headers?: Record<string, string>];
+type Seen = Pick<Write, 'outcome' | 'plan'>;
+interface Reply {
+  /** 0 if there was no response. */
+  readonly status: number;
+  readonly headers: IncomingHttpHeaders;
+  readonly body: string;
+}
+
+const agent = new Agent({ keepAlive: true });
+const lost = (error: unknown) =>
+  (error as NodeJS.ErrnoException).code === 'ECONNREFUSED' ? 'not-counted' : 'unknown';
+let ids = 0;
+
+async function send(node: SiteNode, ...[method, path, body, headers = {}]: Call): Promise<Reply> {
+  try {
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      request(node.url + path, { agent, method, headers }, resolve)
+        .on('error', reject)
+        .end(`${body}`);
+    });
+    return { status: response.statusCode ?? 0, headers: response.headers, body: await text(response) };
+  } catch (error) {
+    return { status: 0, headers: { 'counter-outcome': lost(error) }, body: '' };
+  }
+}
+
+function seen(reported: unknown, plan?: PlanName): Seen {
+  const outcome = OUTCOMES[`${reported}`];
+  if (outcome === undefined) throw new Error(`unexpected outcome: ${reported}`);
+  return { outcome, plan };
+}
+
+function seenIn(reply: Reply): Seen {
+  const { status, headers } = reply;
+  if (![0, 200, 409, 429, 503, 520].includes(status))
+    throw new Error(`unexpected reply: ${JSON.stringify(reply)}`);
+  if (headers['quorate-error'] === 'request-aborted') return seen('not-counted');
+  const [, limit] = /;q=(\d+)/.exec(`${headers['ratelimit-policy']}`) ?? [];
+  const plan = (Object.keys(LIMITS) as PlanName[]).find((one) => `${LIMITS[one]}` === limit);
+  return seen(status === 429 ? 'refused' : headers['counter-outcome'], plan);
+}
+
+async function incr({ host }: SiteNode, name: string): Promise<Seen> {
+  const socket = connect(6379, host).setEncoding('utf8');
+  socket.write(`*2\r\n$4\r\nINCR\r\n$${name.length}\r\n${name}\r\n`);
+  try {
+    const [reply = ''] = await Promise.race([once(socket, 'data'), once(socket, 'end')]);
+    if (/^-(CLUSTERDOWN|NOREPLICAS)/.test(reply)) return seen('not-counted');
+    return seen(reply.startsWith(':') ? 'counted' : reply.startsWith('-OVERLIMIT') ? 'refused' : 'unknown');
+  } catch (error) {
+    return seen(lost(error));
+  } finally {
+    socket.destroy();
+  }
+}
+
+export class Client {
+  readonly #site: Site;
+  readonly #home: SiteNode;
+  readonly #random: SeededRandom;
+  readonly #commits: (() => Promise<void>)[] = [];
+
+  constructor(site: Site, home: SiteNode, random: SeededRandom) {
+    this.#site = site;
+    this.#home = home;
+    this.#random = random;
+  }
+
+  think(maxMs: number): Promise<void> {
+    return pause(this.#random.below(maxMs));
+  }
+
+  async changePlan({ name, plans, changes }: Customer): Promise<void> {
+    const others = plans.filter((plan) => plan !== changes.at(-1)?.plan);
+    const plan = this.#random.pick(others.length > 0 ? others : plans);
+    // A new calendar starts at 0, so the customers that reach their limits keep theirs.
+    const body = JSON.stringify({ plan, ...(plans.includes('pro') ? this.#random.pick(CALENDARS) : {}) });
+    const start = this.#site.now;
+    await this.#succeed('PUT', `/counter/${name}/plan`, body, { 'idempotency-key': `key-${ids++}` });
+    changes.push({ plan, start, end: this.#site.now });
+  }
+
+  async write(customers: readonly Customer[]): Promise<void> {
+    const random = this.#random;
+    const via = random.pick(INTERFACES);
+    const first = random.pick(customers);
+    const second = random.pick(customers.filter((one) => one !== first));
+    const amount = via === 'gateway' || via === 'incr' ? 1 : 1 + random.below(3);
+    const [id, start] = [`id-${ids++}`, this.#site.now];
+    const results = await this.#send(via, [first.name, second.name], amount, id);
+    for (const [index, result] of results.entries()) {
+      const counted = result.outcome === 'admitted' ? amount : 0;
+      const write = { ...result, via, amount, counted, start, end: this.#site.now };
+      (index === 0 ? first : second).writes.push(write);
+      if (via === 'hold') await this.#endHold(`/counter/${first.name}/holds/${id}`, write);
+    }
+  }
+
+  /** Commits the holds that were left open. */
+  async finish(): Promise<void> {
+    for (const commit of this.#commits.splice(0)) await commit();
+  }
+
+  /** Returns one result for each name that the interface has used. */
+  async #send(
+    via: (typeof INTERFACES)[number],
+    names: [string, string],
+    amount: number,
+    id: string,
+  ): Promise<Seen[]> {
+    const [home, [name], key] = [this.#home, names, { 'idempotency-key': id }];
+    const counters = JSON.stringify({ counters: names.map((name) => ({ name, amount })) });
+    switch (via) {
+      case 'plain':
+        return [seenIn(await send(home, 'POST', `/counter/${name}`, amount))];
+      case 'keyed':
+        return [seenIn(await this.#retry(home, 'POST', `/counter/${name}`, amount, key))];
+      case 'hold':
+        return [seenIn(await this.#retry(home, 'PUT', `/counter/${name}/holds/${id}?ttl=1h`, amount))];
+      case 'incr':
+        return [await incr(home, name)];
+      case 'gateway': {
+        const headers = { 'quorate-limit': 'id=X-Customer', 'x-customer': name.slice('api:'.length) };
+        return [seenIn(await send(home, 'GET', '/gateway/api:', '', headers))];
+      }
+      case 'batch': {
+        const reply = await send(home, 'POST', '/counters', counters, {
+          ...JSON_REPLY,
+          'content-type': 'application/json',
+        });
+        if (reply.status !== 200) return names.map(() => seenIn(reply));
+        return JSON.parse(reply.body).counters.map(({ outcome, plan }: Seen) => seen(outcome, plan));
+      }
+      case 'all': {
+        const reply = await this.#retry(home, 'POST', '/counters?all', counters, { ...JSON_REPLY, ...key });
+        const [result, json] = [seenIn(reply), JSON.parse(reply.body)];
+        if (reply.status === 200) return json.counters.map(({ plan }: Seen) => seen('counted', plan));
+        return names.map((one) => (one === json.name ? result : seen('not-counted')));
+      }
+    }
+  }
+
+  async #endHold(path: string, write: Write): Promise<void> {
+    // A delayed attempt could still place a hold that was rejected.
+    if (write.outcome !== 'admitted') return this.#succeed('DELETE', path, '');
+    write.counted = this.#random.below(write.amount + 1);
+    const commit = () => this.#succeed('POST', `${path}/commit`, write.counted);
+    // Some holds outlast their month, so that the billing job has to wait for them.
+    if (this.#random.chance(0.2)) this.#commits.push(commit);
+    else await commit();
+  }
+
+  /** Repeats an idempotent call, at random nodes after the first attempt, until it has a definite response. */
+  #retry(first: SiteNode, ...call: Call): Promise<Reply> {
+    let node = first;
+    return eventually(JSON.stringify(call), async () => {
+      const reply = await send(node, ...call);
+      node = this.#random.pick(this.#site.nodes);
+      return reply.status > 0 && reply.status < 500 ? reply : null;
+    });
+  }
+
+  async #succeed(...call: Call): Promise<void> {
+    const { status, body } = await this.#retry(this.#random.pick(this.#site.nodes), ...call);
+    if (status !== 200) throw new Error(`${JSON.stringify(call)} got ${status}: ${body}`);
+  }
+}

@@ -1,0 +1,175 @@
+/**
+ * Plans and bills under faults, on real processes (docs/testing.md, "Billing under faults"). QUORATE_SEED repeats a run's
+ * random choices, but not its timing. The pauses here shape the load and the faults, and no check depends on them.
+ */
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import test, { type ExecutionContext } from 'ava';
+import { FINAL_AFTER_MS } from '../../src/limits.ts';
+import { eventually } from '../cluster/processes.ts';
+import { slowTest } from '../extent.ts';
+import { missing } from '../harness/network.ts';
+import { SeededRandom } from '../history/random.ts';
+import { temporaryDirectory } from '../store/temporary.ts';
+import { Client, INTERFACES } from './client.ts';
+import { hasPython, type Invoice, invoicesIn, runJob } from './job.ts';
+import { FAULTS, Site, type SiteNode } from './site.ts';
+import {
+  type Customer,
+  LIMITS,
+  limitsExceeded,
+  oldPlansUsed,
+  type PlanName,
+  plansDuring,
+  sum,
+  totalsOf,
+} from './verdict.ts';
+
+const CLIENTS = 64;
+const LARGE: PlanName[] = ['suspended', 'pro', 'enterprise'];
+const PLANS: PlanName[][] = [
+  LARGE,
+  LARGE,
+  LARGE,
+  LARGE,
+  LARGE,
+  ['free', 'starter'],
+  ['free', 'starter'],
+  ['free'],
+];
+const seed = Number(process.env.QUORATE_SEED ?? Date.now() % 1_000_000);
+const endOf = (month: number) => Date.UTC(2030, month + 1);
+
+/** Repeats each step in its own loop while `during` runs, and then waits for the steps in flight. */
+async function repeating(steps: readonly (() => Promise<unknown>)[], during: () => Promise<void>) {
+  let isOver = false;
+  const loops = steps.map(async (step) => {
+    while (!isOver) await step();
+  });
+  const results = await Promise.allSettled([...loops, during().finally(() => (isOver = true))]);
+  for (const result of results) if (result.status === 'rejected') throw result.reason;
+}
+
+/** Injects a fault that spans midnight, and moves on to when the month can be billed. */
+async function crossMidnight(site: Site, month: number, random: SeededRandom) {
+  await pause(Math.max(500, endOf(month) - site.now - random.below(800)));
+  const victim = random.pick(site.nodes);
+  const heal = await site.inject(FAULTS[(seed + month) % FAULTS.length] ?? 'kill', victim);
+  await pause(2_000);
+  site.setClocks(site.now + FINAL_AFTER_MS);
+  await pause(1_500);
+  await heal();
+  await victim.ready();
+  await pause(1_500);
+}
+
+async function run(t: ExecutionContext, months: number) {
+  t.log(`QUORATE_SEED=${seed}`);
+  const random = new SeededRandom(seed);
+  const fork = () => new SeededRandom(random.below(2 ** 31));
+  const directory = await temporaryDirectory(t);
+  const site = new Site(directory);
+  t.teardown(() => site.remove());
+  await site.start(endOf(-1));
+
+  const clientAt = (index: number) =>
+    new Client(site, site.nodes[index % site.nodes.length] as SiteNode, fork());
+  const clients = Array.from({ length: CLIENTS }, (_, index) => clientAt(index));
+  const customers = PLANS.map(
+    (plans, index): Customer => ({ name: `api:${index}`, plans, changes: [], writes: [] }),
+  );
+  const writers = clients.map((client) => () => client.write(customers).then(() => client.think(200)));
+  const changers = customers.map((customer, index) => {
+    const client = clientAt(index);
+    return () => client.changePlan(customer).then(() => client.think(500));
+  });
+  await Promise.all(changers.map((change) => change()));
+
+  const [database, jobRandom] = [join(directory, 'invoices.db'), fork()];
+  const jobs: string[] = [];
+  const bill = async () => {
+    const killAfterMs = jobRandom.chance(0.25) ? 50 + jobRandom.below(250) : undefined;
+    const [{ url }, until] = [jobRandom.pick(site.nodes), site.now - FINAL_AFTER_MS];
+    const { code, errors } = await runJob({ database, url, plans: Object.keys(LIMITS), until, killAfterMs });
+    // The job's primary key would turn a second bill into this error.
+    t.notRegex(errors, /UNIQUE|Traceback/);
+    jobs.push(
+      code === null ? 'killed' : code === 0 ? 'complete' : /holds/.test(errors) ? 'not final' : 'no report',
+    );
+    return code === 0 ? until : null;
+  };
+  await repeating([() => bill().then(() => pause(300))], async () => {
+    for (let month = 0; month < months; month += 1) {
+      // Keys last for a day, so no request may be in flight while the clocks skip weeks.
+      await site.travelTo(endOf(month) - 4_000);
+      await repeating([...writers, ...changers], () => crossMidnight(site, month, random));
+      await Promise.all(clients.map((client) => client.finish()));
+    }
+    await site.travelTo(endOf(months + 1));
+  });
+  const until = new Date(await eventually('everything is billed', bill)).toISOString();
+  t.log('billing runs:', tally(jobs));
+
+  const invoices = invoicesIn(database);
+  const lines = (rows: Invoice[]) =>
+    rows
+      .map(({ name, start, end, used }) => `${name} ${Date.parse(start)} ${Date.parse(end)} ${used}`)
+      .sort();
+  for (const node of site.nodes) {
+    // Usage only grows here, so a row that changed after it was billed would still differ now.
+    const report = await site.report(node, `prefix=api:&ended=2000-01-01T00:00:00Z..${until}`);
+    t.deepEqual(
+      lines(invoices),
+      lines(report.map((line) => JSON.parse(line))),
+      'each period is billed once, and never changes',
+    );
+  }
+  judge(t, customers, invoices);
+}
+
+function tally(words: readonly string[]): string {
+  return [...Map.groupBy(words.toSorted(), String)].map(([word, all]) => `${all.length} ${word}`).join(', ');
+}
+
+function judge(t: ExecutionContext, customers: readonly Customer[], invoices: readonly Invoice[]) {
+  const totals = customers.map((customer) => totalsOf(customer, invoices));
+  const decisive = customers.flatMap((one) =>
+    one.writes.filter((write) => plansDuring(one, write).length === 1),
+  );
+  t.log('writes:', tally(customers.flatMap(({ writes }) => writes.map(({ outcome }) => outcome))));
+  t.log(`${sum(customers.map(({ changes }) => changes.length))} plan changes, ${invoices.length} invoices`);
+  t.log(
+    'units:',
+    ...(['acknowledged', 'billed', 'unknown'] as const).map(
+      (kind) => `${sum(totals.map((one) => one[kind]))} ${kind}`,
+    ),
+  );
+
+  t.deepEqual(customers.flatMap(oldPlansUsed), []);
+  t.deepEqual(
+    customers.flatMap((customer) => limitsExceeded(customer, invoices)),
+    [],
+  );
+  t.deepEqual(
+    totals.filter(
+      ({ acknowledged, unknown, billed }) => billed < acknowledged || billed > acknowledged + unknown,
+    ),
+    [],
+  );
+  const covered = new Set(decisive.map(({ via, outcome }) => `${via} ${outcome}`));
+  const cases = INTERFACES.flatMap((via) => [`${via} admitted`, `${via} rejected`]);
+  t.deepEqual(
+    cases.filter((one) => !covered.has(one)),
+    [],
+    'every interface was tested while only one plan could apply',
+  );
+}
+
+const reason = hasPython ? missing() : 'missing python3';
+if (reason === null) {
+  test.serial(
+    'plan changes bind, limits hold and bills add up through a kill, a partition and a pause',
+    (t) => run(t, FAULTS.length),
+  );
+  slowTest('plan changes bind, limits hold and bills add up through a year of faults', (t) => run(t, 12));
+} else test.skip(`billing under faults: skipped, ${reason}`, () => {});

@@ -1,0 +1,42 @@
+/** Runs the billing job of the recipe in docs/policies.md. */
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
+import { text } from 'node:stream/consumers';
+
+export const EXAMPLES = join(import.meta.dirname, '../../examples');
+export const hasPython = spawnSync('python3', ['-c', 'import sqlite3']).status === 0;
+
+export type Invoice = Readonly<Record<'name' | 'start' | 'end' | 'used', string>>;
+
+export interface Job {
+  readonly database: string;
+  readonly url: string;
+  readonly plans: readonly string[];
+  /** A Unix time in milliseconds. */
+  readonly until: number;
+  readonly killAfterMs?: number | undefined;
+}
+
+/** Makes one attempt. `code` is null if the job was killed. */
+export async function runJob({ database, url, plans, until, killAfterMs }: Job) {
+  const prices = plans.map((plan) => `${plan}=0.005`);
+  const options = ['--timeout', '0', '--until', new Date(until).toISOString(), '--price', ...prices];
+  const child = spawn('python3', ['-B', join(EXAMPLES, 'python/bill.py'), database, 'api:', ...options], {
+    env: { PATH: process.env.PATH, QUORATE_NODES: url },
+    timeout: killAfterMs,
+    killSignal: 'SIGKILL',
+  });
+  const [[code], output, errors] = await Promise.all([
+    once(child, 'exit'),
+    text(child.stdout),
+    text(child.stderr),
+  ]);
+  return { code: code as number | null, output, errors };
+}
+
+export function invoicesIn(file: string): Invoice[] {
+  using database = new DatabaseSync(file);
+  return database.prepare('SELECT name, start, end, used FROM invoices').all() as Invoice[];
+}
