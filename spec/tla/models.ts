@@ -99,6 +99,10 @@ export const models = {
   'shortcuts/ballots': large(4_071, 34_728, 14),
   'shortcuts/shrink': large(2_080, 14_889, 14),
   'shortcuts/rejections': small(757, 1_722, 8),
+  'policies/plans': small(448, 1_065, 13),
+  'policies/plans-large': large(315_361, 1_265_646, 30),
+  'policies/periods': small(369, 1_521, 12),
+  'policies/periods-large': large(8_307, 50_404, 25),
 } as const satisfies Record<string, Model>;
 
 export type ModelName = keyof typeof models;
@@ -111,6 +115,8 @@ export function moduleOf(model: string): string {
   if (model.startsWith('entries/')) return 'entries/Entries';
   if (model.startsWith('scripts/')) return 'scripts/Scripts';
   if (model.startsWith('recovery/')) return 'recovery/Recovery';
+  if (model.startsWith('policies/plans')) return 'policies/Assignments';
+  if (model.startsWith('policies/')) return 'policies/Periods';
   if (model === 'shortcuts/rejections') return 'shortcuts/Rejections';
   if (model.startsWith('shortcuts/')) return 'shortcuts/ClosedTime';
   if (!model.startsWith('terms/')) return 'Quorate';

@@ -14,11 +14,12 @@ test('every mutation still applies to its module', (t) => {
 });
 
 /** tla-checker catches each mutation of these models in about a second. */
-const CHEAP = ['recovery/race', 'recovery/expiry', 'recovery/overlap'];
+const IN_CI = ['recovery/race', 'policies/plans', 'policies/periods'];
+const CHEAP = [...IN_CI, 'recovery/expiry', 'recovery/overlap'];
 
 for (const mutation of mutations.filter(({ model }) => CHEAP.includes(model))) {
   const { name, model, caughtBy } = mutation;
-  (model === 'recovery/race' ? test.serial : slowTest)(`model ${model} catches mutation ${name}`, (t) => {
+  (IN_CI.includes(model) ? test.serial : slowTest)(`model ${model} catches mutation ${name}`, (t) => {
     t.is(checkModel(model, mutation).violation, caughtBy);
   });
 }

@@ -1,5 +1,6 @@
 import { entryMutations } from './entries/mutations.ts';
 import type { ModelName } from './models.ts';
+import { policyMutations } from './policies/mutations.ts';
 import { recoveryMutations } from './recovery/mutations.ts';
 import { scriptMutations } from './scripts/mutations.ts';
 import { shortcutMutations } from './shortcuts/mutations.ts';
@@ -298,4 +299,5 @@ export const mutations: readonly Mutation[] = [
   ...scriptMutations,
   ...recoveryMutations,
   ...shortcutMutations,
+  ...policyMutations,
 ];
