@@ -1,4 +1,4 @@
-import type { Mutant } from './mutant.ts';
+import type { Mutant, TestedMutant } from './mutant.ts';
 
 /** Rules of docs/protocol.md, "Assignments" and "Closed periods". */
 export const POLICIES_MUTANTS: readonly Mutant[] = [
@@ -137,11 +137,23 @@ export const POLICIES_MUTANTS: readonly Mutant[] = [
     from: 'this.#options.term()?.lastProposed',
     to: 'commitPoint',
   },
+].map((mutant) => ({ ...mutant, isOfPolicies: true }));
+
+export const SCRIPTED_POLICIES_MUTANTS: readonly TestedMutant[] = [
   {
     name: 'finalizing ignores a higher ballot',
     breaks: 'Closed periods, 6',
     file: 'sync/snapshots.ts',
     from: 'if (compareBallots(commitPoint?.ballot ?? null, shared.highest) < 0) return;',
     to: '',
+    test: ['sync/finalize.test.ts', "a finalized period doesn't change if the vote is in a higher ballot"],
   },
-].map((mutant) => ({ ...mutant, isOfPolicies: true }));
+  {
+    name: 'an origin resolves a policy with a clock that is not synchronized',
+    breaks: 'Assignments, 1',
+    file: 'counter/operation-batcher.ts',
+    from: '!environment.isSynchronized &&',
+    to: 'false &&',
+    test: ['engine/policies.test.ts', 'an origin whose clock is wrong'],
+  },
+];

@@ -5,7 +5,7 @@ import { MEMBERS_MUTANTS } from './of-members.ts';
 import { OPERATIONS_MUTANTS } from './of-operations.ts';
 import { PARTIAL_MUTANTS, SCRIPTED_PARTIAL_MUTANTS } from './of-partial-failures.ts';
 import { PAXOS_MUTANTS } from './of-paxos.ts';
-import { POLICIES_MUTANTS } from './of-policies.ts';
+import { POLICIES_MUTANTS, SCRIPTED_POLICIES_MUTANTS } from './of-policies.ts';
 import { RECOVERY_MUTANTS, SCRIPTED_RECOVERY_MUTANTS } from './of-recovery.ts';
 import { SCRIPTED_SCRIPTS_MUTANTS, SCRIPTS_MUTANTS } from './of-scripts.ts';
 import { SCRIPTED_SHORTCUT_MUTANTS, SHORTCUT_MUTANTS } from './of-shortcuts.ts';
@@ -34,5 +34,6 @@ export const SCRIPTED_MUTANTS: readonly TestedMutant[] = [
   ...SCRIPTED_RECOVERY_MUTANTS,
   ...SCRIPTED_SHORTCUT_MUTANTS,
   ...SCRIPTED_SCRIPTS_MUTANTS,
+  ...SCRIPTED_POLICIES_MUTANTS,
   ...SCRIPTED_PARTIAL_MUTANTS,
 ];

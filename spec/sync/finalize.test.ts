@@ -85,6 +85,17 @@ const SCHEDULES: Record<string, (cluster: TestCluster) => () => void> = {
     cluster.connectAll();
     return release;
   },
+  'the vote is in a higher ballot that the leader has not heard of'(cluster) {
+    const release = cluster.delay((from, to, message) => {
+      const type = typeOf(message);
+      if (from === 'c') return to === 'a' || type !== 'prepare';
+      return type === 'prepareAll' || (to === 'a' && type !== 'readPage');
+    });
+    add(cluster, 'c', 10n);
+    for (let left = READ_TIMEOUT; left > 0 && !cluster.routes('accept').includes('c>b'); left -= 1)
+      cluster.tick(1);
+    return release;
+  },
   'only the new leader knows that its term has passed over the vote'(cluster) {
     strandVote(cluster);
     cluster.isLost = (_from, _to, { type }) => type === 'catchUp' || type === 'advance';

@@ -219,6 +219,8 @@ export class OperationBatcher {
       return;
     }
     if (this.#inFlight !== null || this.#isReading || this.#reservedUntil > 0) return;
+    // The proposer checks the assignment, but not the time, which decides whether an override has ended.
+    if (!environment.isSynchronized && (queue?.some(hasPolicy) || this.#keyed?.some(hasPolicy))) return;
     const { self, now } = environment;
     const keyed = this.#keyed === null || now < this.#resumeAt ? NONE : this.#takeKeyed(this.#keyed);
     const size = queue === null ? 0 : nextBatchSize(queue);

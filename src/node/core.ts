@@ -544,7 +544,9 @@ export class Core implements LocalNode {
       // Like any operation, a get removes an expired value from the state.
       this.apply(counter, GET, (checked) => {
         const isGone = checked.type === 'applied' && !checked.result.value.exists;
-        if (isGone && ends !== Infinity) done({ ...reply, time: ends });
+        // An assignment and closed periods outlive the value, so the time of the expiry would be too early for them.
+        const time = reply.isSynchronized ? reply.time : ends;
+        if (isGone && ends !== Infinity) done({ ...reply, time });
         else if (checked.type === 'no time') done(checked);
         else if (this.#environment.now < deadline) this.#readExpiring(counter, all, deadline, done);
         else done({ type: 'no majority', unresponsive: [], began: null });

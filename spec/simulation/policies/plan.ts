@@ -82,16 +82,16 @@ function drawCustomer(random: SeededRandom, name: string): Customer {
 
 function* drawRound(random: SeededRandom, cast: Cast, start: number): Generator<PolicyStep> {
   const { nodes, customers } = cast;
-  const before = random.pick([450, 600, WRITING_MS]);
+  const scene = random.pick([null, null, null, signUp, lateVote, lateVote, clocksStepBack]);
+  const before = scene === lateVote ? WRITING_MS : random.pick([450, 600, WRITING_MS]);
   yield { kind: 'period ends', at: start, every: random.pick([1, 2, 2]) * HALF_HOUR, before };
-  yield { kind: 'leap', at: start + WRITING_MS, by: FINAL_AFTER_MS + random.pick([-300, 0, 5_000]) };
+  yield { kind: 'leap', at: start + WRITING_MS, by: FINAL_AFTER_MS + random.pick([-300, 0, 5_000, 5_000]) };
   for (const after of [before + random.between(0, 100), WRITING_MS + random.pick([1, 30, 400])])
     yield { kind: 'report', at: start + after, node: random.pick(nodes), all: random.chance(0.5) };
   for (const node of nodes.filter(() => random.chance(0.4))) {
     const by = (random.pick([-1, 1]) * MAX_CLOCK_SKEW_MS) / 2;
     yield { kind: 'wall clock', at: start, for: ROUND_MS - 1, node, by };
   }
-  const scene = random.pick([null, null, null, signUp, lateVote, lateVote, clocksStepBack]);
   const request = { kind: 'request', node: null, counter: random.pick(customers).name, retry: null } as const;
   if (scene !== null) yield* scene({ random, nodes, request, start, end: start + before });
   // Later votes would supersede a late one.
@@ -148,11 +148,12 @@ function* lateVote({ random, nodes, request, end }: Scene): Generator<PolicyStep
       yield { kind: 'slow disk', at: at - 1, for: 30, node, times: random.pick([30, 100]) };
 }
 
-/** One vote ends the period without opening the next, and the following vote has an earlier time. */
-function* clocksStepBack({ nodes, request, start, end }: Scene): Generator<PolicyStep> {
+/** A report or a vote finds that the period has ended, but the next write has an earlier time. */
+function* clocksStepBack({ random, nodes, request, start, end }: Scene): Generator<PolicyStep> {
   const by = MAX_CLOCK_SKEW_MS / 2;
   for (const node of nodes) yield { kind: 'wall clock', at: end - by, for: 100, node, by };
-  yield { ...request, at: end - by + 10, type: 'assign', assignment: `8 ${CALENDARS[0]} ${start}` };
+  if (random.chance(0.5)) yield { kind: 'report', at: end - by + 1, node: random.pick(nodes), all: true };
+  else yield { ...request, at: end - by + 10, type: 'assign', assignment: `8 ${CALENDARS[0]} ${start}` };
   yield { ...request, at: end - by + 110, type: 'add' };
 }
 
@@ -172,7 +173,7 @@ function drawRequest(random: SeededRandom, { nodes, customers }: Cast, id: strin
       ...later(),
       with: random.pick(['commit', 'commit', 'void', 'extend and commit'] as const),
     };
-    const isRefund = lowersBy === 'refund' && random.chance(0.4);
+    const isRefund = lowersBy === 'refund' && random.chance(0.7);
     return {
       ...request,
       type: 'hold',
