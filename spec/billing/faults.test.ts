@@ -60,7 +60,7 @@ async function crossMidnight(site: Site, month: number, random: SeededRandom) {
   await pause(1_500);
   await heal();
   await victim.ready();
-  await pause(1_500);
+  await pause(1_000);
 }
 
 async function run(t: ExecutionContext, months: number) {
@@ -93,16 +93,18 @@ async function run(t: ExecutionContext, months: number) {
     const { code, errors } = await runJob({ database, url, plans: Object.keys(LIMITS), until, killAfterMs });
     // The job's primary key would turn a second bill into this error.
     t.notRegex(errors, /UNIQUE|Traceback/);
-    jobs.push(
-      code === null ? 'killed' : code === 0 ? 'complete' : /holds/.test(errors) ? 'not final' : 'no report',
-    );
-    return code === 0 ? until : null;
+    const outcome =
+      code === null ? 'killed' : code === 0 ? 'complete' : /holds/.test(errors) ? 'not final' : 'no report';
+    jobs.push(outcome);
+    return outcome === 'complete' || outcome === 'not final' ? until : null;
   };
   await repeating([() => bill().then(() => pause(300))], async () => {
     for (let month = 0; month < months; month += 1) {
       // Keys last for a day, so no request may be in flight while the clocks skip weeks.
-      await site.travelTo(endOf(month) - 4_000);
+      await site.travelTo(endOf(month) - 5_000);
+      if (site.now > endOf(month)) t.log(`slow: the load missed the end of month ${month + 1}`);
       await repeating([...writers, ...changers], () => crossMidnight(site, month, random));
+      await eventually('the job gets a report while holds are open', bill);
       await Promise.all(clients.map((client) => client.finish()));
     }
     await site.travelTo(endOf(months + 1));
