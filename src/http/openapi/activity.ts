@@ -162,7 +162,12 @@ const details = {
             oneOf: [schema('Plan'), { type: 'null' }],
             description: 'Null if the counter has no policy.',
           },
-          periods: { type: 'array', items: PERIOD, description: 'The open and the closed calendar periods.' },
+          periods: {
+            type: 'array',
+            items: PERIOD,
+            description:
+              "The open and the closed calendar periods in this node's copy, so even a `final` one may be stale.",
+          },
         },
         { planUnknown: flag("this node's policies cannot resolve the assignment") },
       ),

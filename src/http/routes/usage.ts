@@ -126,7 +126,7 @@ type UsageRead =
   | Exclude<Result<'linearizable read'>, Read>;
 
 /** A linearizable read, with the counter's periods. One is final only if no write in flight can still change it. */
-export async function readUsage(call: Call, mayFinalize = true): Promise<UsageRead> {
+async function readUsage(call: Call, mayFinalize = true): Promise<UsageRead> {
   const finality = finalityOf(call.app);
   // The clocks were set back, so there may be new writes with earlier times.
   if (finality.time > call.app.service.now) finality.time = 0;
