@@ -162,7 +162,7 @@ withRelease(
     await load.progress();
     await load.stop();
     await checkTotals(t, first(), load);
-    t.deepEqual(await policyStatuses(first()), [200, 200, 429, 200, 200, 200, 200]);
+    t.deepEqual(await policyStatuses(first()), [200, 200, 409, 200, 200, 200, 200]);
 
     t.is((await read(first(), '/counter/plain/consistent_value?nodes=all')).body, '3');
     t.is((await read(first(), '/counter/orders/quota?limit=1000/1d')).body, `${1_000 - placed}`);
