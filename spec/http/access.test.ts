@@ -362,7 +362,7 @@ test('holds in a body have an unknown outcome if the token is revoked while that
     return client.permissions === null ? null : client;
   };
   const { port, service } = await serve(t, {
-    authenticator: new Authenticator({ anonymous: null, authenticate }),
+    authenticator: new Authenticator({ anonymous: null, authenticate, reportFailure() {} }),
   });
   const { status, headers } = await fetch(`http://127.0.0.1:${port}/counters`, {
     method: 'POST',

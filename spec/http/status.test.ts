@@ -26,6 +26,8 @@ test('the reference documents exactly the metrics that a node exports', async (t
   const metrics = new Metrics();
   metrics.disk = { used: 1_000, free: 2_000 };
   metrics.space = { available: 2_500, reserve: 500, isFull: false };
+  metrics.policies.decisions.set('api', new Map([['free', { admitted: 1, rejected: 0, 'over-limit': 0 }]]));
+  metrics.policies.countThreshold('api');
   const { port } = await serve(t, {
     metrics,
     certificateExpiry: () => new Date(1_800_000_000_000),

@@ -105,7 +105,11 @@ test.serial('a flood of AUTH yields to the event loop', async (t) => {
     meter.add(1);
     return null;
   };
-  const { client } = await serveResp(t, {}, UNLIMITED, OPEN, { anonymous: null, authenticate });
+  const { client } = await serveResp(t, {}, UNLIMITED, OPEN, {
+    anonymous: null,
+    authenticate,
+    reportFailure() {},
+  });
   client.write(`${'AUTH x\n'.repeat(900)}QUIT\n`);
   await client.closed();
   t.true(meter.peak > 0 && meter.peak <= WORK_PER_CONNECTION, `${meter.peak}`);
