@@ -77,7 +77,7 @@ const POLICIES = 'policies: { api: { prefix: "api:", expire: never, limit: 1/yea
 
 /** The statuses of requests that need cluster version 1.1. */
 async function policyStatuses(node: NodeProcess): Promise<number[]> {
-  const requests: Parameters<NodeProcess['request']>[] = [
+  const requests: [method: 'GET' | 'POST' | 'PUT', path: string, body?: string][] = [
     ['PUT', '/counter/api:acme/plan', '{"limit": "5/year"}'],
     ['POST', '/counter/api:acme', '5'],
     ['POST', '/counter/api:acme', '1'],
