@@ -148,7 +148,10 @@ test('an import rejects an invalid record by its path, and restores none of the 
     [hold({ digest: 'short' }), /hold\.digest: /],
     [hold({ tags: [1, 1] }), /no duplicate tags/],
     [hold({ limits: [window, window] }), /no duplicate limits/],
-    [hold({ amount: '-1', tags: [1] }), /no limits with a negative amount/],
+    [
+      hold({ amount: '-1', tags: [1], prepaid: [{ tag: 1, overflow: '0' }] }),
+      /no prepaid tokens with a negative amount/,
+    ],
   ];
   for (const [body, reason] of invalid) {
     const { status, text } = await ask(port, 'POST', '/import', { body: JSON.stringify(body) });

@@ -291,3 +291,16 @@ test('a counter with only an assignment or history is not purged, and reaches a 
   for (const { disk } of cluster.nodes.values())
     t.deepEqual([...disk.counters.keys()].sort(), ['api:assigned', 'api:history', 'first']);
 });
+
+test('a backup restores the refunds that holds and all-or-nothing requests make under a policy', async (t) => {
+  const [old, fresh] = [await start(t), await start(t)];
+  old.assign('api:a', { rate: '100/1d' });
+  await old.add('api:a', 9);
+  await old.send('PUT', '/counter/api:a/holds/refund?min=0', '-2');
+  await old.send('POST', '/counters?all', '{"counters": [{"name": "api:a", "amount": -3, "min": 0}]}');
+  const records = await recordsIn(await old.send('GET', '/export'));
+  const backup = { counters: records.filter((one) => !isEntry(one)), entries: records.filter(isEntry) };
+  await fresh.send('POST', '/import', JSON.stringify(backup));
+  await fresh.send('POST', '/counter/api:a/holds/refund/commit');
+  t.like(await fresh.usage('api:a'), { periods: [{ used: '4', held: '0' }] });
+});

@@ -305,8 +305,9 @@ const HoldRecord = z
     warn: arrayOfAtMost(MAX_THRESHOLDS, Percent).optional(),
   })
   .refine(
-    ({ amount, tags, limits }) => !amount.startsWith('-') || tags.length + limits.length === 0,
-    'expected no limits with a negative amount',
+    // Under a policy, a negative hold has limits, whose windows its commit refunds.
+    ({ amount, prepaid = [] }) => !amount.startsWith('-') || prepaid.length === 0,
+    'expected no prepaid tokens with a negative amount',
   );
 
 export const EntryRecord = z
@@ -339,6 +340,7 @@ export function versionFor(record: BackupRecord): ClusterVersion {
 }
 
 function isNewEntry({ hold, response }: EntryRecord): boolean {
+  if (hold?.amount.startsWith('-') && hold.tags.length + hold.limits.length > 0) return true;
   if ((hold?.prepaid ?? hold?.placedAt ?? hold?.mode ?? hold?.warn ?? response?.notices) !== undefined)
     return true;
   if (response !== undefined) return RESULT_TYPES.indexOf(response.result) >= RESULT_TYPES.indexOf('no plan');
