@@ -11,6 +11,7 @@ import type { CoreReply } from '../../../src/engine/requests.ts';
 import { MAX_CLOCK_SKEW_MS, MAX_RETENTION_MS } from '../../../src/limits.ts';
 import type { NodeId } from '../../../src/paxos/ballot.ts';
 import type { Cluster } from '../cluster.ts';
+import type { Host } from '../host.ts';
 import { readSnapshot, type SnapshotResult } from '../snapshot.ts';
 import type { World } from '../world.ts';
 import { Account, type Attempts, type Charge, rowOf } from './account.ts';
@@ -31,12 +32,18 @@ export class Clients {
   readonly accounts: ReadonlyMap<string, Account>;
   readonly #world: World;
   readonly #cluster: Cluster;
+  readonly #inFlight = new Set<{ readonly host: Host; readonly proc: Host['proc'] }>();
   #keys = 0;
 
   constructor(world: World, cluster: Cluster, customers: readonly Customer[]) {
     this.#world = world;
     this.#cluster = cluster;
     this.accounts = new Map(customers.map((customer) => [customer.name, new Account(customer)]));
+  }
+
+  /** Whether every write has a response, or was sent to a process that has since crashed. */
+  get isIdle(): boolean {
+    return this.#inFlight.values().every(({ host, proc }) => proc === null || proc !== host.proc);
   }
 
   request(request: Request): void {
@@ -165,7 +172,10 @@ export class Clients {
     const { agenda, history, journal } = this.#world;
     const [host, start, { name }] = [this.#cluster.host(node), agenda.now, account.customer];
     const amount = ('amount' in operation && operation.amount) || 0n;
+    const sent = { host, proc: host.proc };
+    this.#inFlight.add(sent);
     const done = (reply: CoreReply) => {
+      this.#inFlight.delete(sent);
       const outcome = reply.type === 'applied' ? reply.result.type : reply.type;
       history.count(`${operation.type} ${outcome}`);
       journal?.note(
@@ -181,7 +191,7 @@ export class Clients {
       if (amount > 0n) account.checkDecision(assignment, reply.result);
     };
     host.run(host.proc, ({ core }) => {
-      if (core.version < V1_1) return;
+      if (core.version < V1_1) return void this.#inFlight.delete(sent);
       attempts.possible += 1;
       core.apply(name, operation, done);
     });

@@ -94,6 +94,8 @@ function closeBooks(world: World, cluster: Cluster, clients: Clients, clock: Clo
   const eventually = (invariant: string, isTrue: () => boolean) => {
     if (!waitUntil(world, TIMEOUT_MS, isTrue)) throw new Violation(invariant, 'not after the faults stopped');
   };
+  // A write that is applied after the leap would open a new period.
+  eventually('responds', () => clients.isIdle);
   let isBilled = false;
   clock.leap(2 * HOUR);
   clients.report(world.nodes[0] as NodeId, true, () => {
