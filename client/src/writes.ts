@@ -18,7 +18,7 @@ import { RecentSet } from './recent-set.ts';
 import { notCounted, type Share, type Target, unknown, Write } from './write.ts';
 
 const LARGEST_SUM = 10n ** BigInt(MAX_DIGITS) - 1n;
-/** Tells the calls of a sum that was not applied to send their amounts separately. */
+/** Signals that a merged sum was not applied, so each call must retry with its own amount. */
 const SPLIT = new Error('the sum was split');
 
 export class Writes {

@@ -173,7 +173,7 @@ class Coordinator {
     return this.#guess(name) !== 'admitted';
   }
 
-  /** What the counter would say to its part, going by this node's copy. */
+  /** Predicts the part's outcome from this node's copy of the counter, which may be stale. */
   #guess(name: string): Rejection | 'admitted' {
     const [part, local] = [this.#partOf(name), this.#view.peek(name)];
     if (local === null) return 'admitted';

@@ -392,7 +392,7 @@ export class OperationBatcher {
     if (batch.keyed.length > 0) this.#settleKeyed(batch, outcome, vote);
   }
 
-  /** The vote that skipped the batch has also taught this node the current assignment. */
+  /** The retry uses the current assignment, which is in the vote that skipped the batch. */
   #requeue({ requests, timedOut, keyed, keyedTimedOut }: InFlight): void {
     if (timedOut < requests.length) this.#queue = [...requests.slice(timedOut), ...(this.#queue ?? NONE)];
     if (keyedTimedOut < keyed.length) this.#keyed = [...keyed.slice(keyedTimedOut), ...(this.#keyed ?? NONE)];

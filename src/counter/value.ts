@@ -108,7 +108,7 @@ export function valueAt(value: Value, now: number, version: ClusterVersion = V1_
   return meters.length === 0 ? NOTHING : { ...NOTHING, meters };
 }
 
-/** Holds reserve nothing anymore, so the history lets go of them. */
+/** The holds no longer reserve anything, so the closed periods drop their tags. */
 function afterFixedTtl(before: readonly Meter[], holds: Holds | null, now: number): Value {
   const meters =
     before.length === 0

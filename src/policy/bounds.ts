@@ -14,7 +14,7 @@ import type { Expiry } from '../counter/value.ts';
 import { MAX_HISTORY, MAX_LIMITS, MAX_OPERATION_DIGITS, MAX_THRESHOLDS, MAX_WINDOW_MS } from '../limits.ts';
 import { quote } from '../observe/quote.ts';
 
-/** Its message is meant for whoever wrote the bounds. */
+/** A validation error, whose message is shown to the user. */
 export class InvalidBounds extends Error {
   override readonly name = 'InvalidBounds';
   /** The field that is at fault, if known, followed by the index in its list. */
