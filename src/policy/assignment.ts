@@ -3,8 +3,15 @@ import { type Assignment, NO_ASSIGNMENT, type Policy } from '../counter/policy.t
 import { MAX_ASSIGNMENT_BYTES } from '../limits.ts';
 import { quote } from '../observe/quote.ts';
 import { InvalidBounds } from './bounds.ts';
+import {
+  type AssignmentJson,
+  canonicalJson,
+  decodeAssignment,
+  encodeAssignment,
+  overridden,
+  parseAssignment,
+} from './parsed-assignment.ts';
 import { DefinedPolicy, planBounds } from './policies.ts';
-import { decodeTerms, encodeTerms, overridden, parseTerms, type TermsJson, termsJson } from './terms.ts';
 
 const MAX_PLANS_LISTED = 10;
 
@@ -14,8 +21,8 @@ const MAX_PLANS_LISTED = 10;
  */
 export function assignmentOf(policy: Policy, json: unknown): Assignment {
   if (!(policy instanceof DefinedPolicy)) throw new TypeError('expected a policy from a file');
-  const terms = parseTerms(json);
-  const name = terms.plan ?? policy.defaultPlan;
+  const parsed = parseAssignment(json);
+  const name = parsed.plan ?? policy.defaultPlan;
   const plan = name === null ? undefined : policy.fieldsOf(name);
   if (plan === undefined) {
     const problem =
@@ -26,8 +33,8 @@ export function assignmentOf(policy: Policy, json: unknown): Assignment {
       `${problem}; the policy ${policy.name} has ${listed}${more > 0 ? ` and ${more} more` : ''}`,
     );
   }
-  planBounds(policy, overridden(plan, terms.overrides));
-  const assignment = encodeTerms(terms);
+  planBounds(policy, overridden(plan, parsed.overrides));
+  const assignment = encodeAssignment(parsed);
   // It is all ASCII.
   if (assignment.length <= MAX_ASSIGNMENT_BYTES) return assignment;
   throw new InvalidBounds(
@@ -36,7 +43,7 @@ export function assignmentOf(policy: Policy, json: unknown): Assignment {
 }
 
 /** What `assignmentOf` turns into this assignment. Null if there is none, or if this node can't read it. */
-export function assignmentJson(assignment: Assignment): TermsJson | null {
-  const terms = assignment === NO_ASSIGNMENT ? null : decodeTerms(assignment);
-  return terms && termsJson(terms);
+export function assignmentJson(assignment: Assignment): AssignmentJson | null {
+  const parsed = assignment === NO_ASSIGNMENT ? null : decodeAssignment(assignment);
+  return parsed && canonicalJson(parsed);
 }

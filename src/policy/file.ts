@@ -18,8 +18,8 @@ import { MAX_NAME_BYTES, MAX_PLANS, MAX_POLICIES } from '../limits.ts';
 import { explain } from '../observe/explain.ts';
 import { quote } from '../observe/quote.ts';
 import { FIELDS, type Fields, fieldsJson, InvalidBounds, parseFields } from './bounds.ts';
+import { NAME, overridden, PLAN_FIELDS } from './parsed-assignment.ts';
 import { type Definition, Policies, type PolicyFile, planBounds } from './policies.ts';
-import { NAME, overridden, PLAN_FIELDS } from './terms.ts';
 
 type Path = readonly PropertyKey[];
 

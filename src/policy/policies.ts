@@ -4,7 +4,13 @@ import type { Assignment, Plan, Policy } from '../counter/policy.ts';
 import type { Expiry } from '../counter/value.ts';
 import { MAX_CACHED_PLANS } from '../limits.ts';
 import { boundsFrom, type Fields, InvalidBounds, parseFields } from './bounds.ts';
-import { decodeTerms, fieldsUnder, PLAN_FIELDS, planIn, type Terms } from './terms.ts';
+import {
+  decodeAssignment,
+  fieldsUnder,
+  type ParsedAssignment,
+  PLAN_FIELDS,
+  planIn,
+} from './parsed-assignment.ts';
 
 export interface Definition extends Omit<Policy, 'resolve'> {
   readonly prefix: string;
@@ -115,10 +121,10 @@ export class DefinedPolicy implements Policy, Definition {
   resolve(assignment: Assignment, now: number): Plan {
     const cached = this.#cache.get(assignment);
     if (cached !== undefined && cached.from <= now && now < cached.to) return cached.plan;
-    const terms = decodeTerms(assignment);
+    const parsed = decodeAssignment(assignment);
     const plan =
-      terms === null ? this.#unusable(this.planName(assignment), 'plan unknown') : this.#planOf(terms, now);
-    let to = terms !== null && now < terms.until ? terms.until : Infinity;
+      parsed === null ? this.#unusable(this.planName(assignment), 'plan unknown') : this.#planOf(parsed, now);
+    let to = parsed !== null && now < parsed.until ? parsed.until : Infinity;
     for (const limit of plan.bounds.limits) if (limit.type === 'calendar') to = Math.min(to, limit.ends[0]);
     if (cached === undefined) this.#makeRoom();
     this.#cache.set(assignment, { plan, from: now, to });
@@ -141,8 +147,8 @@ export class DefinedPolicy implements Policy, Definition {
     this.#cache.clear();
   }
 
-  #planOf(terms: Terms, now: number): Plan {
-    const name = terms.plan ?? this.defaultPlan;
+  #planOf(parsed: ParsedAssignment, now: number): Plan {
+    const name = parsed.plan ?? this.defaultPlan;
     if (name === null) return this.#unusable(null, 'no plan');
     const fields = this.fieldsOf(name);
     if (fields === undefined) return this.#unusable(name, 'plan unknown');
@@ -150,7 +156,7 @@ export class DefinedPolicy implements Policy, Definition {
       return {
         policy: this.name,
         name,
-        bounds: boundsAt(planBounds(this, fieldsUnder(fields, terms, now)), now),
+        bounds: boundsAt(planBounds(this, fieldsUnder(fields, parsed, now)), now),
       };
     } catch (error) {
       if (error instanceof InvalidBounds) return this.#unusable(name, 'plan unknown');

@@ -1,10 +1,10 @@
-/** A customer's terms, which are the parsed form of an assignment, and how they combine with a plan. */
+/** The parsed form of an assignment, and how it combines with a plan. */
 import * as z from 'zod';
 import { type Assignment, NO_ASSIGNMENT } from '../counter/policy.ts';
 import { quote } from '../observe/quote.ts';
 import { type Fields, fieldsJson, InvalidBounds, lengthOf, parseFields } from './bounds.ts';
 
-export interface Terms {
+export interface ParsedAssignment {
   /** Without it, the policy's default applies. */
   readonly plan: string | undefined;
   readonly overrides: Fields;
@@ -23,7 +23,7 @@ const TIME = z.iso.datetime({ offset: true });
 const YEAR_10000 = Date.UTC(10_000, 0);
 
 /** Throws an InvalidBounds. */
-export function parseTerms(json: unknown): Terms {
+export function parseAssignment(json: unknown): ParsedAssignment {
   if (typeof json !== 'object' || json === null || Array.isArray(json))
     throw new InvalidBounds('an assignment must be a JSON object like {"plan": "pro"}');
   const unknown = Object.keys(json).find((name) => !MEMBERS.includes(name));
@@ -49,10 +49,10 @@ function parseUntil(until: unknown): number {
   throw new InvalidBounds(`until must be a time with an offset, like 2027-02-01T00:00:00Z${got}`);
 }
 
-export type TermsJson = Readonly<Record<string, string | number | (string | number)[]>>;
+export type AssignmentJson = Readonly<Record<string, string | number | (string | number)[]>>;
 
-/** The inverse of `parseTerms`. Equal terms have the same JSON: lists are sorted, and a list of one item is that item. */
-export function termsJson({ plan, overrides, until }: Terms): TermsJson {
+/** The inverse of `parseAssignment`. Equal assignments have the same JSON: lists are sorted, and a list of one item is that item. */
+export function canonicalJson({ plan, overrides, until }: ParsedAssignment): AssignmentJson {
   const { limit, anchor, warn } = overrides;
   const sorted = fieldsJson({
     ...overrides,
@@ -72,8 +72,8 @@ export function termsJson({ plan, overrides, until }: Terms): TermsJson {
   };
 }
 
-export function encodeTerms(terms: Terms): Assignment {
-  const text = JSON.stringify(termsJson(terms));
+export function encodeAssignment(parsed: ParsedAssignment): Assignment {
+  const text = JSON.stringify(canonicalJson(parsed));
   return text === '{}' ? NO_ASSIGNMENT : text;
 }
 
@@ -83,9 +83,9 @@ export function planIn(assignment: Assignment): string | undefined {
 }
 
 /** Null if this node can't read it. It may come from an edited backup, or from a node with newer time zone data. */
-export function decodeTerms(assignment: Assignment): Terms | null {
+export function decodeAssignment(assignment: Assignment): ParsedAssignment | null {
   try {
-    return parseTerms(assignment === NO_ASSIGNMENT ? {} : JSON.parse(assignment));
+    return parseAssignment(assignment === NO_ASSIGNMENT ? {} : JSON.parse(assignment));
   } catch {
     return null;
   }
@@ -104,7 +104,7 @@ export function overridden(base: Fields, overrides: Fields): Fields {
 }
 
 /** The fields that apply at `now`. */
-export function fieldsUnder(plan: Fields, { overrides, until }: Terms, now: number): Fields {
+export function fieldsUnder(plan: Fields, { overrides, until }: ParsedAssignment, now: number): Fields {
   if (now < until) return overridden(plan, overrides);
   // A zone or an anchor may have been meant for a limit that only the overrides had.
   const periods = plan.limit?.map(({ period }) => period) ?? [];
