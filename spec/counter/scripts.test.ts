@@ -255,3 +255,8 @@ test("a node whose clock is behind the proposer's expects the value that the pro
       t.false(conflicts(state, opsBatch('b', 1, ifUnchanged(latestValue(state, now).value)), START + 25));
   }
 });
+
+test('a script fails if an operation changes a total that its kind claims to keep', (t) => {
+  const result = applyOperation(NOTHING, int64Add(50n), 0);
+  t.throws(() => withOperation(NO_EFFECT, GET, NOTHING, result, 0), { message: /changed the total/ });
+});
