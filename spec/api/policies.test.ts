@@ -135,6 +135,15 @@ test('an unknown plan uses up no key, and hides neither a stored outcome nor the
   t.deepEqual(api.counters('free', 'paid:a'), ['2+0', '6+1']);
 });
 
+test("a commit beyond its hold is limited by the hold's plan, and not by the current one", (t) => {
+  const { send, service } = setUp();
+  for (const id of ['a', 'b']) send(onHold('api:a', id, place(1n)));
+  service.policies = parsePolicies(FILE.replace('10/1h', '0/1h'));
+  t.is(send(sum('api:a', 1n)), 'out of bounds');
+  t.is(send(onHold('api:a', 'a', { ...COMMIT, amount: 9n })), 'counted');
+  t.is(send(onHold('api:a', 'b', { ...COMMIT, amount: 2n })), 'out of bounds');
+});
+
 test('an all-or-nothing part reports its plan and the notices of both rounds', (t) => {
   const result = setUp().service.run(all('k', part('soft:a', 11n), part('free', 1n)));
   const notices = { isOverLimit: true, thresholds: [{ window: 3_600_000, percent: 80 }] };
@@ -144,6 +153,18 @@ test('an all-or-nothing part reports its plan and the notices of both rounds', (
 });
 
 for (const [where, options] of Object.entries({ 'in memory': {}, 'on disk': { peek: () => null } })) {
+  test(`an all-or-nothing request keeps its key if a counter ${where} has an unknown plan`, (t) => {
+    const { api, send, service } = setUp(options);
+    const request = all('k', part('api:a', 1n), part('paid:a', 1n));
+    send(write('paid:a', PRO));
+    const outcomes = [WITHOUT_PRO, POLICIES, WITHOUT_PRO].map((policies) => {
+      service.policies = policies;
+      return send(request);
+    });
+    t.deepEqual(outcomes, ['plan-unknown', 'all', 'all']);
+    t.deepEqual(api.counters('api:a', 'paid:a'), ['1+0', '1+0']);
+  });
+
   test(`a keyless all-or-nothing request stores nothing if a counter ${where} is full or has no plan`, (t) => {
     const { api, send } = setUp(options);
     const keyless = (name: string) => ({

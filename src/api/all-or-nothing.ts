@@ -54,9 +54,11 @@ class Coordinator {
   start(): void {
     const { isKeyGenerated } = this.#request;
     const doubtful = this.#request.parts.filter(({ name, policy }) => {
-      if (!isKeyGenerated) return policy !== undefined && this.#guess(name) === 'plan unknown';
-      // A made-up name is never in memory, and must not get a record.
-      return this.#looksFull(name) || (policy !== undefined && this.#view.peek(name) === null);
+      // If it isn't in memory, it may be made up and must not get a record, or have an unknown plan and must not use up the key.
+      if (policy !== undefined && this.#view.peek(name) === null) return true;
+      return isKeyGenerated
+        ? this.#looksFull(name)
+        : policy !== undefined && this.#guess(name) === 'plan unknown';
     });
     if (doubtful.length === 0) this.#attempt();
     else this.#confirmRejection(doubtful);
