@@ -105,12 +105,33 @@ test('a set and a fixed TTL close the period early, and only a delete erases it'
 test('beyond the maximum, the oldest periods of the shortest unit are dropped, and holds keep theirs', (t) => {
   const customer = new Customer();
   customer.add(JAN, 99n);
-  for (let amount = 1n; amount <= 70n; amount += 1n)
-    customer.run(FEB, charge(amount, FEB, 'day/1/UTC'), RESET);
-  customer.run(FEB, hold('job', 5n, { limits: charge(0n, FEB).limits }));
-  const periods = usageOf(customer.state, FEB);
+  let now = FEB;
+  for (let amount = 1n; amount <= 70n; amount += 2n, now += HOUR)
+    customer.run(
+      now,
+      charge(amount, now, 'hour/1/UTC', 36),
+      charge(amount + 1n, now, 'hour/1/Asia/Tokyo', 36),
+    );
+  customer.run(now, hold('job', 5n, { limits: charge(0n, FEB).limits }));
+  const periods = usageOf(customer.state, now);
   t.is(periods.length, MAX_CLOSED_PERIODS + 1);
   t.like([periods[0], periods[1], periods.at(-1)], [{ used: 99n }, { used: 8n }, { held: 5n }]);
+});
+
+test('many sets in one period lose no usage, and push out no earlier period', (t) => {
+  const customer = new Customer();
+  const sets = (now: number) => Array.from({ length: 70 }, () => [charge(1n, now), RESET]).flat();
+  customer.add(JAN, 99n);
+  for (const operation of sets(FEB)) customer.run(FEB, operation);
+  customer.run(FEB, hold('job', 5n, { limits: charge(0n, FEB).limits }));
+  customer.run(FEB, ...sets(FEB));
+  customer.run(FEB, commit('job'));
+  customer.run(MAR, ...sets(MAR));
+  const periods = usageOf(customer.state, MAR);
+  const billed = (from: number) =>
+    periods.reduce((sum, { start, used }) => (start === from ? sum + used : sum), 0n);
+  t.deepEqual([JAN, FEB, MAR].map(billed), [99n, 145n, 70n]);
+  t.is(periods.length, MAX_CLOSED_PERIODS);
 });
 
 test('a year of monthly history adds less than 150 bytes to a state', (t) => {

@@ -2,7 +2,7 @@
 import test from 'ava';
 import { periodEnds } from '../../src/counter/calendar.ts';
 import { expiryOf } from '../../src/counter/hold-groups.ts';
-import type { Limit } from '../../src/counter/meters.ts';
+import type { Limit, Meter } from '../../src/counter/meters.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { GET } from '../../src/counter/ops/get.ts';
@@ -13,12 +13,15 @@ import { decodeState, encodeState } from '../../src/counter/state-format.ts';
 import { counterVote } from '../../src/counter/vote.ts';
 import {
   MAX_ALL_OR_NOTHING,
+  MAX_ASSIGNMENT_BYTES,
   MAX_EXPIRING_GROUPS,
   MAX_HOLD_TTL_MS,
   MAX_IMPORT_DIGITS,
   MAX_NAME_BYTES,
+  MAX_OUTBOX_BYTES,
   MAX_RECENT_ENTRIES_BYTES,
   MAX_STATE_BYTES,
+  MAX_STORED_METERS,
   MAX_WINDOW_MS,
 } from '../../src/limits.ts';
 import { at, FakeRows, keyed, opsBatch, resultsIn, runOn, sumBatch } from './batches.ts';
@@ -150,6 +153,29 @@ test('a state stays within MAX_STATE_BYTES when 25 nodes fill every part of it a
     adversary.largest > 0.9 * MAX_STATE_BYTES && adversary.largest <= MAX_STATE_BYTES,
     `${adversary.largest}`,
   );
+});
+
+test('a state with an assignment, and with every group in every closed period, can be sent and written', (t) => {
+  const { stored, state } = withAllGroups((id, ttl) => [hold(id, AMOUNT, { ttl, limits: OLD_PLAN })]);
+  const meters = Array.from(
+    { length: MAX_STORED_METERS },
+    (_, at): Meter => ({
+      ...(state.meters[0] as Meter),
+      from: WORST.now - 1,
+      ends: WORST.now,
+      used: AMOUNT,
+      tag: 2 ** 52 + at,
+      history: { periods: 1, status: 'ended' },
+    }),
+  );
+  const metered = meters.map(({ tag }) => ({ tag, isPrepaid: false, amount: AMOUNT }));
+  const holds = { generation: 0, groups: state.holds?.groups.map((group) => ({ ...group, metered })) ?? [] };
+  const assignment = 'a'.repeat(MAX_ASSIGNMENT_BYTES);
+  const adversary = new Adversary({ stored, state: { ...state, meters, holds, assignment } });
+  for (const origin of ORIGINS) adversary.send(origin, LIMITED, keyed(LIMITED, origin));
+  t.log(`${adversary.largest} bytes`);
+  t.true(adversary.state.total > BigInt(ORIGINS.length) * AMOUNT);
+  t.true(adversary.largest > MAX_STATE_BYTES && adversary.largest < MAX_OUTBOX_BYTES / 16);
 });
 
 test('without keys and holds, a state stays below 28 kB when 25 nodes write, delete and read the longest totals', (t) => {

@@ -182,10 +182,11 @@ test.serial(
     });
     t.is(await send(['AUTH ops guess']), 'WRONGPASS');
     t.like(await logged('authentication failed', 'redis'), { from: '127.0.0.1', token: 'ops' });
-    await send(
-      times(70, 'INCR kept:a').flatMap((increment) => [increment, 'SET kept:a 0']),
-      'ops',
-    );
+    for (const zone of ['UTC', 'Asia/Tokyo', 'Europe/Berlin'])
+      for (let anchor = 1; anchor <= 25; anchor += 1) {
+        await nodeAt(0).request('PUT', '/counter/kept:a/plan', JSON.stringify({ zone, anchor }), 'ops');
+        await nodeAt(0).request('POST', '/counter/kept:a', '1', 'ops');
+      }
     await eventually(
       'the drop is logged',
       async () => cluster.nodes.find(({ process }) => process.log.includes('closed periods dropped')) ?? null,

@@ -44,6 +44,32 @@ export function usageOf(stored: Value, now: number, finalizedAt = now): UsagePer
   return periods.sort((a, b) => a.end - b.end);
 }
 
+/**
+ * Adds up the parts of periods that were closed early, latest first, as far as MAX_CLOSED_PERIODS requires. A part with
+ * live holds stays, because their commits refer to its tag. Returns `value` itself if nothing is merged.
+ */
+export function withMergedPeriods(value: Value): Value {
+  const excess = value.meters.filter(isClosedPeriod).length - MAX_CLOSED_PERIODS;
+  if (excess <= 0) return value;
+  const meters = [...value.meters];
+  for (let at = meters.length - 1; at >= 0 && value.meters.length - meters.length < excess; at -= 1) {
+    const part = meters[at] as Meter;
+    if (!isClosedPeriod(part) || heldIn(value.holds, part.tag) > 0n) continue;
+    const into = meters.findLastIndex((other, index) => index !== at && isSamePeriod(part, other));
+    const other = meters[into];
+    if (other === undefined) continue;
+    meters[into] = { ...other, used: other.used + part.used };
+    meters.splice(at, 1);
+  }
+  if (meters.length === value.meters.length) return value;
+  return valueWith(value.total, value.exists, value.period, meters, heldOnlyIn(value.holds, meters));
+}
+
+function isSamePeriod(a: Meter, b: Meter): boolean {
+  const hasSameHistory = a.history?.periods === b.history?.periods && a.history?.status === b.history?.status;
+  return a.id === b.id && a.from === b.from && a.ends === b.ends && hasSameHistory;
+}
+
 /** Drops the oldest periods of the shortest unit beyond MAX_CLOSED_PERIODS. Returns `value` itself if there are none. */
 export function withinMaxPeriods(value: Value): Value {
   const closed = value.meters.filter(isClosedPeriod);
