@@ -231,6 +231,12 @@ function nodeFindings(node: NodeView): (Finding | null)[] {
       see('Too many keys'),
     ],
     [
+      status.policiesRejected,
+      `${name} rejected its policy file`,
+      'The previous policies remain in effect there, but the node cannot restart with this file.',
+      'Fix the file. For the reason, run “quorate policies check FILE”, or find “policies not read” in its log.',
+    ],
+    [
       ready && commitLag > MAX_COMMIT_LAG_SECONDS,
       `${name} is lagging`,
       'Its local reads are stale.',

@@ -116,10 +116,13 @@ interface Period {
 export const LIMIT_HEADINGS = ['Limit', 'Used', 'Held', 'Maximum', 'Remaining', 'Resets in'];
 export const PERIOD_HEADINGS = ['Past period', 'Start', 'End', 'Zone', 'Used', 'Held', 'Final'];
 
-/** The cells of the closed periods, latest first. Times are in each period's own zone. */
 export function pastPeriodRows(periods: readonly Period[]): string[][] {
-  return periods
-    .filter(({ open }) => !open)
+  return periodRows(periods.filter(({ open }) => !open));
+}
+
+/** The cells of the periods, latest first. Times are in each period's own zone. */
+export function periodRows(periods: readonly Period[]): string[][] {
+  return [...periods]
     .reverse()
     .map(({ unit, zone, start, end, used, held, final }) => [
       unit,

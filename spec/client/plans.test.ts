@@ -124,6 +124,18 @@ test.serial('calls fail over to the node that knows the plan', async (t) => {
   });
 });
 
+test.serial("quorate plan show has the usage on a node that doesn't know the plan", async (t) => {
+  const show = (...flags: string[]) => cli('plan', 'show', 'api:n1', '--node', outdated.node, ...flags);
+  const { output } = await show();
+  t.regex(output, /^Failing: the assigned plan.*"plan":"new".*quorate plan set/s);
+  t.regex(output, /^Open period .*\nyear .* UTC +3 +0 /m);
+  t.like(JSON.parse((await show('--json')).output), {
+    plan: 'new',
+    planUnknown: true,
+    periods: [{ used: '3' }],
+  });
+});
+
 test.serial('usage and the report have the open and the closed periods', async (t) => {
   await quorate.add('api:r/1', 4);
   await quorate.set('api:r/1', 0);
@@ -162,5 +174,15 @@ test.serial('quorate plan explains a rejection, and lifts it', async (t) => {
   t.like(await run('add own/c 9 --limit 10/year --limit unlimited/day --history 2 --warn 80%'), {
     output: '9\n',
     errors: 'quorate: the usage has reached 80% of the limit per year\n',
+  });
+});
+
+test.serial('quorate status reports a peer that rejected its policy file', async (t) => {
+  await rm(join(directory, 'old.yaml'));
+  await eventually('the status has the warning', async () => {
+    return /Node \d rejected its policy file/.exec((await cli('status', '--node', updated.node)).output);
+  });
+  t.like(JSON.parse((await outdated.request('GET', '/dashboard/nodes')).body).own, {
+    policiesRejected: true,
   });
 });

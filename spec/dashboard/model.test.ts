@@ -143,6 +143,7 @@ test("a peer's disk, clock, keys, lag, policies and readiness each cause a warni
     [{ clock: { isSynchronized: false, wallOffset: 0 } }, 'Node 2 has no cluster time'],
     [{ keys: { stored: 90, max: 100, purged: 0 } }, 'Node 2 stores 90 of at most 100 keys'],
     [{ policies: '0123456789abcdef' }, 'The nodes have different policies'],
+    [{ policiesRejected: true }, 'Node 2 rejected its policy file'],
     [{ commitLag: 61 }, 'Node 2 is lagging'],
     [{ ready: false }, 'Node 2 is not ready'],
   ] as const)

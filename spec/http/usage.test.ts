@@ -184,6 +184,20 @@ test('CSV quotes names, and keeps a spreadsheet from running them', async (t) =>
   );
 });
 
+test('the Accept header selects the format of a report, unless the query does', async (t) => {
+  const { send } = await start(t);
+  for (const [query, Accept, isCsv] of [
+    ['', 'text/csv', true],
+    ['', 'text/csv; charset=utf-8', true],
+    ['', 'application/x-ndjson;q=0.5, text/csv', true],
+    ['', 'application/x-ndjson, text/csv;q=0.5', false],
+    ['', '*/*', false],
+    ['', 'text/html', false],
+    ['?format=ndjson', 'text/csv', false],
+  ] as const)
+    t.is((await send('GET', `/usage${query}`, '', { Accept })).startsWith('name,'), isCsv, Accept);
+});
+
 test('a report needs the read permission for its whole prefix', async (t) => {
   const { port } = await serve(t, { authenticator: new Authenticator(tokensOf(ALL)) });
   const headers = { Authorization: 'Bearer shop' };

@@ -59,6 +59,26 @@ test('equal terms have the same assignment, which converts back to JSON', (t) =>
   t.is(assignmentJson(assignmentOf(soft, {})), null);
 });
 
+test('until is valid with any override that it ends, even in the past', (t) => {
+  const plain = boundsAt({ plan: 'pro' }, UNTIL);
+  for (const override of [{ max: 0 }, { limit: '1/day' }, { rate: '2/1s' }, { burst: 2 }, { warn: 50 }])
+    t.deepEqual(boundsAt({ plan: 'pro', ...override, until: '2001-01-01T00:00:00Z' }, UNTIL), plain);
+  // An edited backup must not block the customer.
+  t.deepEqual(boundsJson(api.resolve(JSON.stringify({ plan: 'pro', until }), UNTIL).bounds), plain);
+});
+
+test('the aliases of UTC share its window, in a file and in an assignment', (t) => {
+  const limitsIn = (zone: string) => {
+    const file = parsePolicies(`policies: { a: { prefix: a, expire: never, limit: 1/day, zone: ${zone} } }`);
+    const plans = [file.match('a')?.resolve('', 0), soft.resolve(assignmentOf(soft, { zone }), 0)];
+    return plans.map((plan) => plan?.bounds.limits);
+  };
+  const { limits } = soft.resolve('', 0).bounds;
+  for (const alias of ['utc', 'UCT', 'Universal', 'Zulu', 'Greenwich', 'GMT', 'GMT0', 'GMT+0', 'GMT-0'])
+    for (const zone of [alias, `Etc/${alias}`]) t.deepEqual(limitsIn(zone), [limits, limits], zone);
+  for (const other of limitsIn('Etc/GMT+10')) t.notDeepEqual(other, limits);
+});
+
 test('an invalid assignment is rejected with the reason', (t) => {
   for (const [policy, json, message] of [
     [api, [], /must be a JSON object/],
@@ -70,6 +90,9 @@ test('an invalid assignment is rejected with the reason', (t) => {
     [soft, { max: 1 }, /^max requires the mode enforce/],
     [soft, { history: 1 }, /cannot override history/],
     [soft, { expire: '1s' }, /^unknown field "expire"/],
+    [api, { plan: 'pro', until }, /^until requires an override/],
+    [api, { plan: 'pro', zone: 'Asia/Tokyo', anchor: 2, until }, /^until requires an override/],
+    [soft, { limit: [], until }, /^until requires an override|^limit /],
     [soft, { until: '2027-02-30T00:00:00Z' }, /^until must be/],
     [soft, { until: '2027-02-01T00:00:00' }, /^until must be/],
     [soft, { until: '9999-12-31T23:00:00-05:00' }, /^until must be/],

@@ -16,7 +16,7 @@ async function fileWith(t: ExecutionContext, max: string): Promise<string> {
 test('only a valid file that has stopped changing takes effect', async (t) => {
   const file = await fileWith(t, '5');
   const loaded = await loadPolicies(file);
-  const target = { policies: loaded.policies };
+  const target = { policies: loaded.policies, isPolicyFileRejected: false };
   const max = () => target.policies.match('a')?.resolve('', 0).bounds.max;
   const events: string[] = [];
   const laterWrites = ['10', '100'];
@@ -39,9 +39,11 @@ test('only a valid file that has stopped changing takes effect', async (t) => {
   };
   t.is(await after(writeFile(file, yaml('1'))), 'policies read: 5\npolicies read: 100');
   t.regex(await after(writeFile(file, yaml('x'))), /^policies not read: .*yaml: line 5: max must be .*$/);
+  t.true(target.isPolicyFileRejected);
   t.regex(await after(rm(file)), /^policies not read: .*ENOENT.*$/);
   t.is(max(), 100n);
   t.is(await after(writeFile(file, yaml('100'))), 'policies read: 100');
+  t.false(target.isPolicyFileRejected);
   reloader.close();
   t.is(await after(writeFile(file, yaml('7'))), '');
 });

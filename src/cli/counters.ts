@@ -176,7 +176,7 @@ export function watch(name: string, options: RequestOptions): Promise<void> {
 }
 
 /** A node's messages give advice for HTTP clients. This is the equivalent for the command line. */
-const HINTS: Readonly<Record<string, string>> = {
+export const HINTS: Readonly<Record<string, string>> = {
   'token-needed': 'Set QUORATE_TOKEN to a valid token.',
   'tls-required': 'Pass the CA certificate with --tls-ca.',
   'min-required': 'Pass the lowest allowed value with --min, such as --min 0.',
@@ -213,7 +213,7 @@ async function failureOf(error: unknown, node: Address): Promise<Failure> {
   return new Failure(text, error instanceof Unknown || error instanceof Mismatch ? 'unknown' : 'not changed');
 }
 
-type Print = (text: string, content: object) => void;
+export type Print = (text: string, content: object) => void;
 
 export async function withClient(
   { node, timeout, json }: RequestOptions,

@@ -1,5 +1,13 @@
 /** `quorate plan set`, `show` and `clear`. */
-import type { Assignment, Period, Plan, Quota } from '../../client/src/quorate.ts';
+import { PLAN_UNKNOWN } from '../../client/src/nodes.ts';
+import {
+  type Assignment,
+  type Period,
+  type Plan,
+  QuorateError,
+  type Quota,
+  type Usage,
+} from '../../client/src/quorate.ts';
 import { digits, duration } from '../../dashboard/format.ts';
 import {
   factsOf,
@@ -7,9 +15,11 @@ import {
   type LimitUsage,
   PERIOD_HEADINGS,
   pastPeriodRows,
+  periodRows,
+  UNKNOWN_PLAN,
   verdictOf,
 } from '../../dashboard/plan.ts';
-import { type RequestOptions, type WriteOptions, withClient } from './counters.ts';
+import { HINTS, type Print, type RequestOptions, type WriteOptions, withClient } from './counters.ts';
 import { table } from './output.ts';
 
 export function set(
@@ -38,7 +48,12 @@ export function clear(name: string, options: WriteOptions): Promise<void> {
 /** Answers "why was this customer blocked?" */
 export function show(name: string, options: RequestOptions): Promise<void> {
   return withClient(options, async (quorate, print) => {
-    const [plan, { periods }] = await Promise.all([quorate.getPlan(name), quorate.usage(name)]);
+    const [plan, usage] = await Promise.all([
+      quorate.getPlan(name).catch(keepUnknownPlan),
+      quorate.usage(name),
+    ]);
+    if (plan instanceof QuorateError) return showUnknownPlan(plan, usage, print);
+    const { periods } = usage;
     const quota = plan.plan === null ? null : await quorate.quota(name);
     const limits = quota === null ? [] : [...limitsOf(plan, quota), ...unlimitedOf(plan, periods)];
     const { isExhausted, text } = verdictOf(plan, limits, periods);
@@ -52,9 +67,29 @@ export function show(name: string, options: RequestOptions): Promise<void> {
       [LIMIT_HEADINGS, ...rows],
       [PERIOD_HEADINGS, ...pastPeriodRows(periods)],
     ];
-    const sections = [text, ...tables.filter(({ length }) => length > 1).map(table)];
-    print(sections.join('\n\n'), { ...plan, exhausted: isExhausted, explanation: text, limits, periods });
+    print(withTables(text, tables), { ...plan, exhausted: isExhausted, explanation: text, limits, periods });
   });
+}
+
+function keepUnknownPlan(error: unknown): QuorateError {
+  if (error instanceof QuorateError && error.code === PLAN_UNKNOWN) return error;
+  throw error;
+}
+
+/** The node can't tell the limits, but the usage is stored with the counter. */
+function showUnknownPlan({ message }: QuorateError, usage: Usage, print: Print): void {
+  const { isExhausted, text } = UNKNOWN_PLAN;
+  const tables = [
+    [PERIOD_HEADINGS.with(0, 'Open period'), ...periodRows(usage.periods.filter(({ open }) => open))],
+    [PERIOD_HEADINGS, ...pastPeriodRows(usage.periods)],
+  ];
+  const json = { ...usage, planUnknown: true, exhausted: isExhausted, explanation: text, limits: [] };
+  print(withTables(`${text}\nCause: ${message.trim()}\n${HINTS[PLAN_UNKNOWN]}`, tables), json);
+}
+
+/** Omits the tables that have only headings. */
+function withTables(text: string, tables: readonly string[][][]): string {
+  return [text, ...tables.filter(({ length }) => length > 1).map(table)].join('\n\n');
 }
 
 /** A quota leaves out unlimited limits, so their usage comes from the open periods. */

@@ -57,7 +57,7 @@ export function problem(
 export type Form = 'text' | 'json';
 
 /** A typical Accept header has about 100 characters. Negotiating one with 16,000 takes milliseconds. */
-const MAX_ACCEPT = 1_024;
+export const MAX_ACCEPT = 1_024;
 
 const JSON_TYPES = ['application/json', 'application/problem+json'];
 

@@ -101,6 +101,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   readonly execute: Execute;
   readonly keyRetention: number;
   policies: Policies | null = null;
+  isPolicyFileRejected = false;
   readonly #maxKeys: number;
   readonly #store: ServiceOptions['store'];
   readonly #reasons: Reasons;

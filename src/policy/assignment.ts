@@ -10,6 +10,7 @@ import {
   encodeAssignment,
   overridden,
   parseAssignment,
+  SIZES,
 } from './parsed-assignment.ts';
 import { DefinedPolicy, planBounds } from './policies.ts';
 
@@ -22,6 +23,13 @@ const MAX_PLANS_LISTED = 10;
 export function assignmentOf(policy: Policy, json: unknown): Assignment {
   if (!(policy instanceof DefinedPolicy)) throw new TypeError('expected a policy from a file');
   const parsed = parseAssignment(json);
+  if (
+    parsed.until !== Infinity &&
+    SIZES.flatMap<unknown>((size) => parsed.overrides[size] ?? []).length === 0
+  )
+    throw new InvalidBounds(
+      `until requires an override to end (${SIZES.join(', ')}); it does not revert plan, zone or anchor`,
+    );
   const name = parsed.plan ?? policy.defaultPlan;
   const plan = name === null ? undefined : policy.fieldsOf(name);
   if (plan === undefined) {

@@ -16,6 +16,8 @@ export interface ParsedAssignment {
 export const NAME = /^[a-z0-9][\w.-]{0,63}$/i;
 
 const OVERRIDES = ['max', 'limit', 'zone', 'anchor', 'rate', 'burst', 'warn'] as const;
+/** The overrides that `until` ends. */
+export const SIZES = OVERRIDES.filter((name) => name !== 'zone' && name !== 'anchor');
 export const PLAN_FIELDS = [...OVERRIDES, 'history'] as const;
 const MEMBERS = ['plan', ...OVERRIDES, 'until'];
 const TIME = z.iso.datetime({ offset: true });

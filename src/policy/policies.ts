@@ -26,9 +26,17 @@ export interface PolicyFile {
   readonly digest: string;
 }
 
+/**
+ * The names of UTC and GMT in the IANA database. Other zones keep their spelling, because their links change with the
+ * time zone data, and all nodes must name a window alike.
+ */
+const UTC_ALIAS = /^(Etc\/)?(UTC|UCT|Universal|Zulu|Greenwich|GMT([+-]?0)?)$/i;
+
 /** Like `boundsFrom`, for a plan of the given policy. */
 export function planBounds({ mode, expiry }: Pick<Policy, 'mode' | 'expiry'>, fields: Fields): Bounds {
-  const bounds = { ...boundsFrom(fields), expiry };
+  // Another name would start another window, and so grant a fresh quota.
+  const zone = fields.zone?.replace(UTC_ALIAS, 'UTC');
+  const bounds = { ...boundsFrom({ ...fields, zone }), expiry };
   if (mode === 'enforce') return bounds;
   if (bounds.max !== null)
     throw new InvalidBounds(`max requires the mode enforce, but the policy has ${mode}`, 'max');

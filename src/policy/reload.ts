@@ -63,17 +63,22 @@ async function parseInThread(text: string, ...signals: AbortSignal[]): Promise<P
   }
 }
 
+interface Target {
+  policies: Policies | null;
+  isPolicyFileRejected: boolean;
+}
+
 /** Keeps `target.policies` in sync with the file. An invalid file is logged once and changes nothing. */
 export class PolicyReloader extends FileReloader<string> {
   readonly #file: string;
-  readonly #target: { policies: Policies | null };
+  readonly #target: Target;
   readonly #log: Log;
   readonly #closing = new AbortController();
   #lastRead: string;
   /** An invalid file is applied again on every check, but parsed only once. */
   #lastParsed: { readonly text: string; readonly parsed: Parsed } | null = null;
 
-  constructor({ file, text, policies }: LoadedPolicies, target: { policies: Policies | null }, log: Log) {
+  constructor({ file, text, policies }: LoadedPolicies, target: Target, log: Log) {
     super(text);
     this.#file = file;
     this.#target = target;
@@ -116,13 +121,15 @@ export class PolicyReloader extends FileReloader<string> {
   protected onFailure(reason: string, isRepeated: boolean): void {
     // Log the recovery even if the file goes back to its previous contents.
     this.applied = null;
-    if (!isRepeated && !this.#closing.signal.aborted)
-      this.#log('error', 'policies not read', { reason, advice: ADVICE });
+    if (this.#closing.signal.aborted) return;
+    this.#target.isPolicyFileRejected = true;
+    if (!isRepeated) this.#log('error', 'policies not read', { reason, advice: ADVICE });
   }
 
   #use(policies: Policies): void {
     const { all, planCount: plans, digest } = policies;
     this.#target.policies = policies;
+    this.#target.isPolicyFileRejected = false;
     this.#log('info', 'policies read', { file: this.#file, policies: all.length, plans, digest });
   }
 }

@@ -124,6 +124,7 @@ const STATUS = {
   version: manifest.version,
   clusterVersion: '1.1',
   policies: null,
+  policiesRejected: false,
   tzdata: '2026e',
   started: '2026-12-01T12:00:00.000Z',
   uptime: 61.5,
@@ -177,6 +178,11 @@ const status = {
           policies: {
             type: ['string', 'null'],
             description: 'The digest of the policies in effect, or null without a policy file.',
+          },
+          policiesRejected: {
+            type: 'boolean',
+            description:
+              'Whether the policy file is unreadable or invalid, so that the previous policies remain in effect.',
           },
           tzdata: { ...TEXT, description: 'The version of the time zone data that calendar limits use.' },
           started: { type: 'string', format: 'date-time' },

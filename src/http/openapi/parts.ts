@@ -419,7 +419,8 @@ export const SCHEMAS = {
         warn: fieldOf(TEXTS),
         until: {
           ...TIME,
-          description: "When the sizes revert to the plan's. `plan`, `zone` and `anchor` stay.",
+          description:
+            "When the sizes revert to the plan's. `plan`, `zone` and `anchor` stay. Requires `max`, `limit`, `rate`, `burst` or `warn`, and may be in the past.",
         },
       },
     ),

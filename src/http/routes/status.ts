@@ -65,6 +65,8 @@ export function statusOf(
     version: BUILD.version,
     clusterVersion: VERSION_NAMES[service.clusterVersion],
     policies: service.policies?.digest ?? null,
+    // The reason is only logged, because it can quote prefixes that this token may not read.
+    policiesRejected: service.isPolicyFileRejected,
     tzdata: TZDATA,
     started: new Date(performance.timeOrigin).toISOString(),
     /** In seconds. */

@@ -13,7 +13,7 @@ import { quote } from '../../observe/quote.ts';
 import { invalid } from '../errors.ts';
 import { usageDocs } from '../openapi/usage.ts';
 import { type Arguments, choice, type Parameter } from '../query.ts';
-import { type HttpResponse, jsonResponse } from '../response.ts';
+import { type HttpResponse, jsonResponse, MAX_ACCEPT } from '../response.ts';
 import { type App, type Call, perApp, type Route } from '../route.ts';
 import { PREFIX } from './lists.ts';
 import { snapshotTurns, streamSnapshot } from './snapshots.ts';
@@ -53,7 +53,11 @@ const ENDED: Parameter<{ readonly from: number; readonly to: number }> = {
   schema: { type: 'string' },
 };
 
-const FORMAT = choice('format', ['csv', 'ndjson'], 'The default is `ndjson`.');
+const FORMAT = choice(
+  'format',
+  ['csv', 'ndjson'],
+  'The default is `ndjson`, or `csv` if `Accept` prefers `text/csv`.',
+);
 
 export const usageRoutes: readonly Route[] = [
   {
@@ -172,6 +176,11 @@ const FORMATS = {
   },
 };
 
+function preferredFormat(ctx: Context): keyof typeof FORMATS {
+  if (ctx.get('Accept').length > MAX_ACCEPT) return 'ndjson';
+  return ctx.accepts(FORMATS.ndjson.type, FORMATS.csv.type) === FORMATS.csv.type ? 'csv' : 'ndjson';
+}
+
 /** Which periods the request asks for. Throws an `HttpProblem` if more of them could still appear. */
 function selectionOf(args: Arguments, now: number): (period: UsagePeriod) => boolean {
   const [unit, at, ended] = [args.get(UNIT) ?? '', args.get(AT) ?? now, args.get(ENDED)];
@@ -187,7 +196,7 @@ function selectionOf(args: Arguments, now: number): (period: UsagePeriod) => boo
 
 async function serveReport(call: Call, ctx: Context): Promise<HttpResponse | null> {
   const { app, client, args } = call;
-  const [prefix, format] = [args.get(PREFIX) ?? '', FORMATS[args.get(FORMAT) ?? 'ndjson']];
+  const [prefix, format] = [args.get(PREFIX) ?? '', FORMATS[args.get(FORMAT) ?? preferredFormat(ctx)]];
   await snapshotTurns(app).next(ctx.req.socket);
   // The snapshot is final only up to a time from before it began.
   const { now } = app.service;
