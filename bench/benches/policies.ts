@@ -13,7 +13,7 @@ import { batch, type Kind, MAX, plain, Requests } from '../load/requests.ts';
 import { withResource } from '../resources.ts';
 import { type Bench, reportAll, type Settings, verify, withQuorate } from './bench.ts';
 
-const [POLICIES, COUNTERS, ROUNDS, HISTORY] = [1_000, 100, 12, 12];
+const [POLICIES, COUNTERS, ROUNDS, HISTORY] = [1_000, 100, 60, 12];
 const LIMIT = `${MAX}/month`;
 
 const limited: Kind = {
@@ -67,7 +67,7 @@ async function forEach(
 export const policies: Bench = {
   name: 'policies',
   description: 'throughput under a policy and with usage history vs. the same limit in the query',
-  seconds: 10,
+  seconds: 30,
   run(settings, report) {
     const { seed, seconds, burnIn, warmUp } = settings;
     const [governed, kept] = [new KeySpace(COUNTERS), new KeySpace(COUNTERS)];
