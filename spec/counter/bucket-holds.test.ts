@@ -1,11 +1,11 @@
 /** Holds on token buckets (docs/protocol.md, "Holds", rule 6). */
 import test from 'ava';
 import fc from 'fast-check';
+import { quotaOf, remainingIn } from '../../src/api/quotas.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { zero } from '../../src/counter/state.ts';
 import { valueAt } from '../../src/counter/value.ts';
 import { V1_0, V1_1 } from '../../src/counter/version.ts';
-import { quotaOf, remainingIn } from '../../src/http/routes/quotas.ts';
 import { FakeRows, runOn } from './batches.ts';
 import { add, commit, hold, rate, voidHold } from './operations.ts';
 

@@ -3,6 +3,7 @@
 import type { Top, UpperBounds } from '../../api/activity.ts';
 import type { Read, Result } from '../../api/execute.ts';
 import type { Metrics } from '../../api/metrics.ts';
+import { quotaOf, remainingIn, type Usage } from '../../api/quotas.ts';
 import type { Address } from '../../cluster/configuration.ts';
 import { held } from '../../counter/hold-groups.ts';
 import { isClosed, isMeterOf, type Limit, type Meter, UNLIMITED } from '../../counter/meters.ts';
@@ -16,7 +17,6 @@ import { pageLimit } from '../query.ts';
 import { jsonResponse } from '../response.ts';
 import type { Route } from '../route.ts';
 import { planJson } from './plans.ts';
-import { quotaOf, remainingIn, type Usage } from './quotas.ts';
 import { periodJson } from './usage.ts';
 import { heldOf, localReadResponse } from './values.ts';
 

@@ -8,10 +8,10 @@
 
 import { hash } from 'node:crypto';
 import { isIP } from 'node:net';
+import { decide } from '../../api/decision.ts';
 import type { Result } from '../../api/execute.ts';
 import { InvalidName, nameFromBytes } from '../../api/names.ts';
 import { type Outcome, promisedOutcome } from '../../api/outcome.ts';
-import { admit } from '../../counter/bounds.ts';
 import type { Add } from '../../counter/ops/add.ts';
 import { quote } from '../../observe/quote.ts';
 import { authorize } from '../authenticator.ts';
@@ -33,7 +33,7 @@ import { decodeName } from '../target.ts';
 import { withoutTrailingSpace } from './keys.ts';
 import { type Applied, addOperationOf, addResponse, onlyReply, operationRequest } from './operations.ts';
 import { EXPIRE, LIMIT_PARAMETERS } from './parameters.ts';
-import { admissionFailure, explainRejection, OVER_LIMIT } from './quotas.ts';
+import { OVER_LIMIT } from './quotas.ts';
 import { type NodeInfo, RETRY_AFTER } from './values.ts';
 
 /** The name of a header that identifies the end user, in lowercase. */
@@ -179,21 +179,16 @@ function decisionOf(
   reply: Applied,
   options: Arguments,
 ): HttpResponse | null {
-  const { result, time, resolved } = reply;
-  if (result.type === 'no plan') return denied('no plan allows this request', NO_HEADERS, options);
-  if (result.type !== 'counted') {
-    if (admissionFailure(result) !== null) return null;
-    return denied(EXCEEDED, explainRejection({ ...add, ...resolved }, result, time).headers, options);
+  const { result, resolved } = reply;
+  const decision = decide(add, reply, node.clusterVersion);
+  if (decision.type === 'failed') return null;
+  if (decision.type === 'no plan') return denied('no plan allows this request', NO_HEADERS, options);
+  if (decision.type === 'over limit') {
+    if (result.type !== 'counted') return denied(EXCEEDED, decision.headers, options);
+    return withOutcome(denied(EXCEEDED, { ...decision.headers, ...OVER_LIMIT }, options), 'counted');
   }
-  if (resolved?.mode === 'soft' && result.notices?.isOverLimit) {
-    // This request was charged, so the wait is that of the next one.
-    const enforced = { ...add, ...resolved, mode: undefined };
-    const next = admit(result.value, add.amount, enforced, time, node.clusterVersion);
-    const headers = next.type === 'admitted' ? NO_HEADERS : explainRejection(enforced, next, time).headers;
-    return withOutcome(denied(EXCEEDED, { ...headers, ...OVER_LIMIT }, options), 'counted');
-  }
-  // Clients that honor the RateLimit headers would enforce a limit that is only being tried out.
-  const shown = resolved?.mode === 'shadow' ? { ...reply, resolved: { ...resolved, limits: [] } } : reply;
+  const shown =
+    resolved && decision.type === 'shadow' ? { ...reply, resolved: { ...resolved, limits: [] } } : reply;
   return withOutcome(addResponse(counter, node, add, shown), 'counted');
 }
 

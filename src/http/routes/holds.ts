@@ -2,6 +2,7 @@
 import type { AppliedReply, PartResult } from '../../api/execute.ts';
 import { holdKey, withKey } from '../../api/keys.ts';
 import { promisedOutcome } from '../../api/outcome.ts';
+import { admissionFailure } from '../../api/quotas.ts';
 import { unavailable } from '../../api/reasons.ts';
 import type { EntryOperation } from '../../counter/operation.ts';
 import type { CommitHold } from '../../counter/ops/commit-hold.ts';
@@ -26,7 +27,7 @@ import {
   HOLD_TTL,
   holdTtlOf,
 } from './parameters.ts';
-import { admissionFailure, annotate, headroomOf, rejectionResponse } from './quotas.ts';
+import { annotate, headroomOf, rejectionResponse } from './quotas.ts';
 import { failureResponse, heldOf, type NodeInfo, operationResponse } from './values.ts';
 
 type HoldOperation = Exclude<EntryOperation, { readonly type: 'restore-entry' }>;

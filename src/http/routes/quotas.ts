@@ -1,117 +1,25 @@
-/** Reports how much of a request's limits is left: in the RateLimit headers, in rejections, and on the quota route. */
+/** Reports how much of a request's limits is left: in responses to writes, in rejections, and on the quota route. */
 
 import type { Read } from '../../api/execute.ts';
-import { admit, type Bounds, boundsAt, fitsNoWindow, isContention, roomBelow } from '../../counter/bounds.ts';
-import { CALENDAR_MS, partsOf } from '../../counter/calendar.ts';
-import { held, heldIn, prepaidIn } from '../../counter/hold-groups.ts';
-import { isMeterOf, type Limit, reportedMeter, roomAt, UNLIMITED, usedIn } from '../../counter/meters.ts';
-import { saturated } from '../../counter/ops/add.ts';
+import {
+  type Charge,
+  explainRejection,
+  hasSize,
+  MAX_UNITS,
+  NO_PLAN,
+  type Quota,
+  quotasOf,
+  rateLimitHeaders,
+  remainingIn,
+} from '../../api/quotas.ts';
+import { admit, type Bounds, boundsAt, roomBelow } from '../../counter/bounds.ts';
+import { partsOf } from '../../counter/calendar.ts';
 import { NO_ASSIGNMENT, type Plan, type Policy, underPlan } from '../../counter/policy.ts';
 import type { Notices, Rejected } from '../../counter/result.ts';
-import { expiresAt, NOTHING, type Value, valueAt, withoutUnfinished } from '../../counter/value.ts';
-import type { ErrorCode } from '../../error-codes.ts';
-import { MAX_METERS_V1_0, MAX_OPERATION_DIGITS, MAX_WINDOW_MS } from '../../limits.ts';
+import { NOTHING, type Value, valueAt } from '../../counter/value.ts';
 import { spanOf } from '../../policy/bounds.ts';
 import { type Headers, type HttpResponse, NO_HEADERS, problem } from '../response.ts';
 import { heldOf, type NodeInfo, planUnknownResponse, readResponse, type ValueResponse } from './values.ts';
-
-/** The state of one limit. Lengths are in milliseconds, and times are Unix times in milliseconds. */
-interface Quota {
-  /** The name in the RateLimit headers: a window's length like `1m`, a calendar unit like `month`, or `rate`. */
-  readonly policy: string;
-  readonly max: bigint;
-  /** The length of the window, or the time that an empty bucket takes to fill. */
-  readonly length: number;
-  readonly used: bigint;
-  readonly held: bigint;
-  /** When `used` is back at 0. Null if no window is open, or the bucket is full. */
-  readonly resetsAt: number | null;
-  /** When more becomes available, which for a bucket is when it gains its next token. */
-  readonly growsAt: number | null;
-}
-
-export type Usage = Omit<Quota, 'length' | 'growsAt'>;
-
-export function remainingIn({ max, used, held }: Usage): bigint {
-  return max > used + held ? max - used - held : 0n;
-}
-
-/** An unlimited limit only counts, so it has no quota to report. */
-function hasSize({ max }: Limit): boolean {
-  return max !== UNLIMITED;
-}
-
-/** `value` must be current as of `now`. A `max` with a `window` is a limit too, and comes first. */
-function quotasOf(bounds: Bounds, value: Value, now: number): Quota[] {
-  const { max, expiry, limits } = boundsAt(bounds, now);
-  const quotas = limits.filter(hasSize).map((limit) => quotaOf(limit, value, now));
-  // A quota is never negative.
-  if (expiry?.type !== 'window' || max === null || max < 0n) return quotas;
-  const ends = expiresAt(value, now);
-  const usage = { used: value.total, held: held(value.holds, 'up'), resetsAt: ends, growsAt: ends };
-  return [{ policy: spanOf(expiry.time), max, length: expiry.time, ...usage }, ...quotas];
-}
-
-export function quotaOf(limit: Limit, { meters, holds }: Value, now: number): Quota {
-  const { max } = limit;
-  // A calendar period runs whether or not a request has opened its meter.
-  const isOpen = limit.type === 'calendar' || meters.some((one) => isMeterOf(one, limit));
-  const meter = isOpen ? reportedMeter(meters, limit, now) : null;
-  const used = meter === null ? 0n : usedIn(meter);
-  const held = meter === null ? 0n : heldIn(holds, meter.tag);
-  const ends = meter === null || meter.ends <= now ? null : meter.ends;
-  if (limit.type === 'window')
-    return {
-      policy: spanOf(limit.length),
-      max,
-      length: limit.length,
-      used,
-      held,
-      resetsAt: ends,
-      growsAt: ends,
-    };
-  if (limit.type === 'calendar') {
-    const { unit } = partsOf(limit.calendar);
-    return { policy: unit, max, length: CALENDAR_MS[unit], used, held, resetsAt: ends, growsAt: ends };
-  }
-  const length = Math.min(Number((max * BigInt(limit.length)) / limit.count), MAX_WINDOW_MS);
-  const growsAt = meter === null || ends === null ? null : roomAt(meter, used < max ? used : max, 1n);
-  // The tokens that holds took count as held until they are refilled.
-  const prepaid = prepaidIn(holds, meter?.tag ?? 0);
-  const taken = prepaid < used ? prepaid : used;
-  return { policy: 'rate', max, length, used: used - taken, held: held + taken, resetsAt: ends, growsAt };
-}
-
-/** The largest integer that a structured field can hold (RFC 9651, section 3.3.1). */
-const MAX_UNITS = 999_999_999_999_999n;
-
-function unitsOf(amount: bigint): bigint {
-  return amount > MAX_UNITS ? MAX_UNITS : amount;
-}
-
-function secondsOf(milliseconds: number): number {
-  return Math.max(1, Math.ceil(milliseconds / 1_000));
-}
-
-/**
- * The RateLimit headers: the request's limits and the remaining quota of each
- * (draft-ietf-httpapi-ratelimit-headers-12, sections 3 and 4). Returns `NO_HEADERS` if it has no limits.
- *
- * @param now The time of `quotas`, as Unix time in milliseconds. Durations count from it, so a retry with an idempotency
- *   key gets the same headers.
- */
-function rateLimitHeaders(quotas: readonly Quota[], now: number): Headers {
-  if (quotas.length === 0) return NO_HEADERS;
-  const policy = (one: Quota) => `"${one.policy}";q=${unitsOf(one.max)};w=${secondsOf(one.length)}`;
-  // Draft 12 renamed `r` and `t` to `a` and `w`, but deployed parsers need the old pair, and our 1.0 client needs it first.
-  const state = (one: Quota) => {
-    const units = unitsOf(remainingIn(one));
-    if (one.growsAt === null) return `"${one.policy}";r=${units};a=${units}`;
-    const seconds = secondsOf(one.growsAt - now);
-    return `"${one.policy}";r=${units};t=${seconds};a=${units};w=${seconds}`;
-  };
-  return { 'RateLimit-Policy': quotas.map(policy).join(', '), RateLimit: quotas.map(state).join(', ') };
-}
 
 /** What is left of a request's bounds, as the headers and JSON fields of its response. */
 interface Headroom {
@@ -198,36 +106,6 @@ export function quotaResponse(
   };
 }
 
-/** An addition or a hold. */
-export interface Charge extends Bounds {
-  readonly amount: bigint;
-  readonly saturates?: boolean;
-  /** Set if the bounds are those of a plan. */
-  readonly plan?: Plan;
-}
-
-/**
- * Why an addition or a hold was not admitted, with Retry-After and the RateLimit headers.
- *
- * @param now When the operation was applied, as Unix time in milliseconds.
- */
-export function explainRejection(charge: Charge, result: Rejected, now: number) {
-  const { value } = result;
-  const amount = charge.saturates ? saturated(value, charge.amount, charge) : charge.amount;
-  const retryAt = fitsNoWindow(amount, charge, value) ? null : result.retryAt;
-  const isContended = isContention(result, charge.amount, charge, now);
-  const [code, reason]: readonly [ErrorCode, string] = (isContended
-    ? CONTENTION
-    : admissionFailure(result)) ?? [
-    retryAt === null ? 'out-of-bounds' : 'quota-exceeded',
-    describeViolation(charge, value, now),
-  ];
-  const wait: Headers = retryAt === null ? {} : { 'Retry-After': `${secondsOf(retryAt - now)}` };
-  const quotas = quotasOf(charge, withoutUnfinished(value), now);
-  const headers = { ...wait, ...rateLimitHeaders(quotas, now) };
-  return { code, reason, headers, policies: violatedBy(amount, quotas) };
-}
-
 export function rejectionResponse(name: string, charge: Charge, result: Rejected, now: number): HttpResponse {
   const { min, max, plan } = charge;
   const { type, value } = result;
@@ -242,74 +120,4 @@ export function rejectionResponse(name: string, charge: Charge, result: Rejected
     ...violated,
     ...(plan && { plan: plan.name }),
   });
-}
-
-const NO_PLAN = 'this counter has no assigned plan, and its policy has no default';
-
-const CONTENTION = [
-  'contention',
-  'all-or-nothing requests in flight have reserved the remaining capacity',
-] as const;
-
-/** The names of the policies that have no room for `amount`. */
-function violatedBy(amount: bigint, quotas: readonly Quota[]): string[] {
-  return quotas.filter((one) => amount > remainingIn(one)).map(({ policy }) => policy);
-}
-
-/** The error code and the reason for a rejection that has nothing to do with the amount. Null for all others. */
-export function admissionFailure({ type, value }: Rejected): readonly [ErrorCode, string] | null {
-  switch (type) {
-    case 'too large':
-      return [
-        'value-too-large',
-        `this counter has more than ${MAX_OPERATION_DIGITS} digits, so it does not support bounds, holds or idempotency keys`,
-      ];
-    case 'too many windows':
-      return [
-        'too-many-windows',
-        `this counter has ${value.meters.length} active limits with other windows, and the maximum is ${MAX_METERS_V1_0} until all nodes run version 1.1`,
-      ];
-    case 'too many holds':
-      return ['too-many-holds', "this counter's holds have too many different expiry times"];
-    case 'no plan':
-      return ['no-plan', NO_PLAN];
-    case 'fixed ttl':
-      return [
-        'ttl-conflict',
-        'this counter has a fixed TTL, which would erase its history: replace it with expire',
-      ];
-    case 'hold too long':
-      return [
-        'hold-too-long',
-        'a hold cannot be extended to more than a day past the end of a period with history',
-      ];
-    case 'period ended':
-      return [
-        'period-ended',
-        'the calendar periods that the receiving node computed had ended when the request was applied: check the clocks',
-      ];
-    default:
-      return null;
-  }
-}
-
-function describeViolation(charge: Charge, value: Value, now: number): string {
-  const { amount, min, max, saturates = false } = charge;
-  const reserved = amount === 0n ? 0n : held(value.holds, amount > 0n ? 'up' : 'down');
-  const before = `the value is ${value.total}${reserved === 0n ? '' : `, and holds reserve ${reserved}`}`;
-  const [highest, lowest] = amount > 0n ? [reserved, 0n] : [0n, reserved];
-  if (!saturates && max !== null && value.total + highest + amount > max)
-    return `${before}: adding ${amount} would exceed max=${max}`;
-  if (!saturates && min !== null && value.total + lowest + amount < min)
-    return `${before}: adding ${amount} would go below min=${min}`;
-  const full = quotasOf({ ...charge, max: null }, value, now).filter((one) => amount > remainingIn(one));
-  // With `saturate`, a lower bound can make the applied amount larger than the requested one.
-  if (full.length === 0) return `adding ${amount} would exceed a limit`;
-  return full.map((one) => `${describeUsage(one)}, and this adds ${amount}`).join('; ');
-}
-
-function describeUsage({ policy, max, used, held }: Quota): string {
-  const where =
-    policy === 'rate' ? 'the token bucket' : policy in CALENDAR_MS ? `the current ${policy}` : policy;
-  return `${used} of ${max} in ${where} are used${held === 0n ? '' : `, holds reserve ${held}`}`;
 }
