@@ -9,6 +9,7 @@ const LAYERS = [
   'server',
   'node',
   'http',
+  'grpc',
   'resp',
   'lua',
   'auth',

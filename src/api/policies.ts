@@ -13,7 +13,7 @@ import {
   rightFor,
 } from '../counter/operation.ts';
 import { plainAdd } from '../counter/ops/add.ts';
-import type { Policy } from '../counter/policy.ts';
+import type { Plan, Policy } from '../counter/policy.ts';
 import { isTooLarge } from '../counter/value.ts';
 import { V1_1 } from '../counter/version.ts';
 import { MAX_OPERATION_DIGITS } from '../limits.ts';
@@ -158,9 +158,12 @@ function unknownPlanIn(request: Governed, result: Result, log: Log): Unavailable
   const first = replies.find(hasUnknownPlan);
   if (first === undefined) return null;
   const counter = request.type === 'operations' ? request.counter : (first as PartResult).part.name;
-  const { policy, name: plan } = first.resolved?.plan ?? {};
-  log('error', 'plan unknown', { counter, policy, plan, advice: PLAN_ADVICE });
+  logUnknownPlan(log, counter, first.resolved?.plan);
   return replies.every(hasUnknownPlan) ? planUnknown(counter) : null;
+}
+
+export function logUnknownPlan(log: Log, counter: string, plan: Plan | undefined): void {
+  log('error', 'plan unknown', { counter, policy: plan?.policy, plan: plan?.name, advice: PLAN_ADVICE });
 }
 
 function hasUnknownPlan(reply: AppliedReply | PartResult): reply is Decided {
