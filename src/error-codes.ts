@@ -132,7 +132,7 @@ export const ERRORS = {
   }),
   ...withStatus(429, {
     'rate-limited':
-      'From /gateway/NAME: the request is over the limit, or has no plan. Nothing was changed, except that a soft ' +
+      'From /gateway/NAME: the request is over the limit, has no plan, or cannot be counted. Nothing was changed, except that a soft ' +
       'policy counts the request. Retry-After says when to try again. ' +
       'The status is 403 if Quorate-Limit has status=403.',
   }),
@@ -161,8 +161,8 @@ export const ERRORS = {
     'too-many-connections':
       'The node or the token has reached its connection limit. Nothing was changed. Retry later.',
     'limit-unavailable':
-      'From /gateway/NAME: the limit cannot be checked now, for example because the node has no majority. To admit ' +
-      'such requests, add unavailable=allow to Quorate-Limit.',
+      'From /gateway/NAME: the limit cannot be checked now, for example because the node has no majority. The gateway ' +
+      'should try another node.',
     'not-ready': 'From GET /readyz: the node has no majority, is catching up, or is shutting down.',
     'not-configured':
       'From GET /readyz: the node does not belong to a cluster yet. Send it a node list with POST /config.',

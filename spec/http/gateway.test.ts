@@ -1,21 +1,27 @@
 /** The forward-auth endpoint. spec/cluster/gateways.test.ts runs it behind real gateways. */
 import type { OutgoingHttpHeaders } from 'node:http';
 import test, { type ExecutionContext } from 'ava';
+import { planUnknown, policyConflict } from '../../src/api/policies.ts';
+import { NO_TIME, OVERLOADED, unavailable } from '../../src/api/reasons.ts';
 import { Authenticator } from '../../src/http/authenticator.ts';
-import { MAX_NAME_BYTES, MAX_URL_BYTES } from '../../src/limits.ts';
+import { MAX_NAME_BYTES, MAX_OPERATION_DIGITS, MAX_URL_BYTES, MIN_RETENTION_MS } from '../../src/limits.ts';
+import type { Log } from '../../src/observe/log.ts';
 import { ALL, tokensOf } from '../auth/access.ts';
+import { TestCluster } from '../engine/test-cluster.ts';
 import { responding } from '../node/test-service.ts';
 import { ask, serve } from './harness.ts';
 
 async function start(t: ExecutionContext, options: Parameters<typeof serve>[1] = {}) {
   const clock = { now: Date.UTC(2026, 0, 31, 12) };
-  const { port, service } = await serve(t, { clock, ...options });
+  const logged: string[] = [];
+  const log: Log = (_, event, fields) => void logged.push(`${event}: ${fields?.reason ?? ''}`);
+  const { port, service } = await serve(t, { clock, log, ...options });
   const check = (policy: string, headers: OutgoingHttpHeaders = {}, path = '/gateway/api', method = 'GET') =>
     ask(port, method, path, { headers: { 'Quorate-Limit': policy, ...headers } });
   /** The name of the counter that a request is charged to. */
   const nameOf = async (policy: string, headers: OutgoingHttpHeaders) =>
     JSON.parse((await check(`limit=99/1m&${policy}`, { Accept: 'application/json', ...headers })).text).name;
-  return { port, service, clock, check, nameOf };
+  return { port, service, clock, check, nameOf, logged };
 }
 
 for (const [option, status] of [
@@ -102,7 +108,25 @@ test('the last address counts, and an IPv6 network shares one counter', async (t
     ['::ffff:192.0.2.1', '192.0.2.1'],
     ['2001:DB8:0:01:a:b:c:d', '2001:db8:0:1::/64'],
     ['2001:db8:0:1::', '2001:db8:0:1::/64'],
-    ['2001::1:2:3:4:5', '2001:0:0:1::/64'],
+    ['2003::1:2:3:4:5', '2003:0:0:1::/64'],
+    ...[
+      '192.0.2.2:443',
+      '::ffff:c000:202',
+      '0:0:0:0:0:FFFF:192.0.2.2',
+      '[::ffff:192.0.2.2]:443',
+      '::ffff:192.0.2.2:443',
+      '::192.0.2.2',
+      '::c000:202',
+      '::ffff:0:192.0.2.2',
+      '64:ff9b::c000:202',
+      '64:ff9b::192.0.2.2',
+      '2002:c000:202:7::1',
+    ].map((one) => [one, '192.0.2.2']),
+    ['2001:0:4136:e378:8000:63bf:3fff:fdd2', '192.0.2.45'],
+    ['64:FF9B:1:0::192.0.2.2', '64:ff9b:1::c000:202'],
+    ['2001:db8::ffff:192.0.2.2', '2001:db8:0:0::/64'],
+    ['[2001:db8::1]', '2001:db8:0:0::/64'],
+    ['[fe80::1%25br-0.1]:443', 'fe80:0:0:0::/64'],
     ['fe80::1%eth0', 'fe80:0:0:0::/64'],
     ['::1', '0:0:0:0::/64'],
   ] as [string | string[], string][])
@@ -118,6 +142,24 @@ test('an invalid request is rejected and changes nothing, even with unavailable=
     ['limit=1', {}, /limit must be an amount and a duration/],
     [`${valid}&expire=never`, {}, /unknown query parameter "expire"/],
     [`${valid}&status=200`, {}, /status must be 429 or 403/],
+    ...['', '-1', '1.5', '1e3', '$cost', '1&cost=1'].map((cost) => [`${valid}&cost=${cost}`, {}, /^cost /]),
+    ...[
+      '',
+      '-',
+      '{http.request.uuid}',
+      '$request_id',
+      '%ID',
+      '%[uuid()]',
+      'a-%41',
+      'X-Request-Id',
+      'a'.repeat(256),
+      'a&request=b',
+    ].map((id) => [`${valid}&request=${id}`, {}, /^request /]),
+    ...['1', '0x7f.1', '192.0.2.1:', '[::1', 'unix:'].map((Ip) => [
+      `${valid}&address=Ip`,
+      { Ip },
+      /IP address/,
+    ]),
     [`${valid}&key=`, {}, /key must be the name of a request header/],
     [`${valid}&address=X-Real-IP`, {}, /IP address in x-real-ip/],
     [`${valid}&address=X-Real-IP`, { 'X-Real-IP': '../other' }, /IP address in x-real-ip/],
@@ -151,7 +193,7 @@ test("the gateway's token is in Quorate-Token, and needs the add permission", as
 });
 
 for (const [failure, outcome] of [
-  [{ type: 'unavailable', reason: 'no majority' }, 'not-counted'],
+  [{ type: 'unavailable', reason: 'no majority', isIsolated: true }, 'not-counted'],
   [{ type: 'unknown' }, 'unknown'],
 ] as const) {
   test(`an ${failure.type} result gets 503, or 200 with unavailable=allow`, async (t) => {
@@ -215,4 +257,127 @@ test("the fast path and Koa give the same responses to a gateway's requests", as
       t.deepEqual(comparable(await fast.check(policy, headers, path, method)), comparable(other));
     }
   }
+});
+
+test('a cost is admitted as a whole, and a cost of 0 only checks that something remains', async (t) => {
+  const { check } = await start(t);
+  for (const [cost, status, remaining, wait] of [
+    [0, 200, 5],
+    [6, 429, 5],
+    [3, 200, 2],
+    [3, 429, 2, '60'],
+    [0, 200, 2],
+    [2, 200, 0],
+    [0, 429, 0, '60'],
+  ]) {
+    const response = await check(`cost=${cost}&limit=5/1m`);
+    t.like(response, { status, headers: { 'retry-after': wait } });
+    t.regex(`${response.headers.ratelimit}`, new RegExp(`;r=${remaining};`));
+  }
+});
+
+test('a request ID repeats its decision until it is forgotten', async (t) => {
+  const { check, clock } = await start(t);
+  for (const replayed of [undefined, 'true']) {
+    const headers = { 'idempotent-replayed': replayed };
+    t.like(await check('limit=1/1s&request=a'), { status: 200, text: '1', headers });
+    t.like(await check('limit=1/1s&request=b'), { status: 429, headers });
+    clock.now += MIN_RETENTION_MS / 2;
+  }
+  t.is((await check('limit=1/1s&request=b')).status, 200);
+});
+
+test('a request ID is not confused with an idempotency key, or with another check of its request', async (t) => {
+  const { check, port } = await start(t);
+  const options = 'limit=9/1m&request=a';
+  for (const key of ['a', options])
+    await ask(port, 'POST', '/counter/api', { body: '1', headers: { 'Idempotency-Key': key } });
+  t.is((await check(options)).text, '3');
+  t.is((await check(`${options}&cost=2`)).text, '5');
+  t.is((await check('limit=0/1h&request=a')).status, 429);
+});
+
+test('the limit is still enforced when there is no room for request IDs', async (t) => {
+  const tokens = tokensOf({ edge: { add: ['api'], newKeys: 1 } });
+  for (const options of [{ maxKeys: 2 }, { authenticator: new Authenticator(tokens) }]) {
+    const { check, service, logged } = await start(t, options);
+    const statuses = [];
+    for (const id of 'abcda') {
+      statuses.push((await check(`limit=2/1m&request=${id}`, { 'Quorate-Token': 'edge' })).status);
+      service.cluster.settle();
+    }
+    t.deepEqual(statuses, [200, 200, 429, 429, 200]);
+    t.is(service.stats().keys.stored, 1);
+    t.regex(logged.join('\n'), /^request ID ignored: .*$/);
+  }
+});
+
+test('a request that cannot be counted is rejected and logged, even with unavailable=allow', async (t) => {
+  const { check, service, logged } = await start(t, {
+    authenticator: new Authenticator(tokensOf({ edge: { add: ['*'], newCounters: 1 } })),
+    intercept: responding(({ counter }) => (counter === 'conflict' ? policyConflict(counter, 'this') : null)),
+  });
+  service.run({ type: 'sum', counter: 'huge', amount: 10n ** BigInt(MAX_OPERATION_DIGITS + 1) });
+  for (const [name, reason] of [
+    ['huge', /digits/],
+    ['conflict', /has a policy/],
+    ['new', /1 new counters/],
+  ] as const) {
+    for (const more of ['', '&request=a'])
+      t.like(
+        await check(
+          `limit=9/1m&unavailable=allow&status=403${more}`,
+          { 'Quorate-Token': 'edge' },
+          `/gateway/${name}`,
+        ),
+        {
+          status: 403,
+          text: 'this request cannot be counted\n',
+          headers: { 'quorate-error': 'rate-limited' },
+        },
+      );
+    t.is(logged.filter((line) => line.startsWith('gateway request rejected') && reason.test(line)).length, 1);
+  }
+  t.is(logged.filter((line) => line.startsWith('deprecated option')).length, 1);
+});
+
+test('a misconfigured gateway is logged, but not for every request', async (t) => {
+  const { check, logged } = await start(t);
+  for (const path of ['/gateway/api', '/gateway/api', '/gateway/']) await check('limit=1', {}, path);
+  t.regex(logged.join('\n'), /^gateway request invalid: limit must.*\ngateway request invalid: .*name.*$/);
+});
+
+test("a node's own fault gets 503, even with unavailable=allow", async (t) => {
+  for (const options of [
+    ...[
+      OVERLOADED,
+      unavailable(NO_TIME),
+      planUnknown('api'),
+      { type: 'unknown', reason: 'store failed' } as const,
+    ].map((failure) => ({ intercept: responding(() => failure) })),
+    { isolation: () => ({ reason: 'too slow', isLasting: true }) },
+    // It has never met its peers, as after the loss of its disk.
+    { cluster: new TestCluster(['a', 'b', 'c']), node: 'a' },
+  ]) {
+    const { check, logged } = await start(t, options);
+    for (const cost of [0, 1]) t.is((await check(`limit=1/1m&unavailable=allow&cost=${cost}`)).status, 503);
+    t.regex(`${logged.at(-1)}`, /^gateway check failed/);
+  }
+});
+
+test('a member that is cut off responds without waiting, and honors unavailable=allow', async (t) => {
+  const cluster = TestCluster.led();
+  cluster.isolate('c');
+  const { check } = await start(t, { cluster, node: 'c', ticksManually: true });
+  t.is((await check('limit=1/1m&cost=0')).status, 503);
+  t.like(await check('limit=1/1m&request=a'), { status: 503, headers: { 'counter-outcome': 'unknown' } });
+  t.is((await check('limit=1/1m&unavailable=allow')).status, 200);
+});
+
+test('a removed node responds with 503, even with unavailable=allow', async (t) => {
+  const cluster = TestCluster.led();
+  const { check } = await start(t, { cluster, node: 'c' });
+  cluster.change('a', ['a', 'b']);
+  cluster.settle();
+  t.is((await check('limit=1/1m&unavailable=allow')).status, 503);
 });

@@ -51,7 +51,14 @@ export interface Served {
 type ServeOptions = TestServiceOptions &
   Pick<
     AppOptions,
-    'authenticator' | 'certificateExpiry' | 'origins' | 'hosts' | 'peerRoutes' | 'bodyTimeoutMs' | 'metrics'
+    | 'authenticator'
+    | 'certificateExpiry'
+    | 'origins'
+    | 'hosts'
+    | 'peerRoutes'
+    | 'bodyTimeoutMs'
+    | 'metrics'
+    | 'log'
   > &
   Pick<HttpServerOptions, 'headTimeoutMs' | 'upgrades' | 'clients' | 'security'>;
 
@@ -64,6 +71,7 @@ export async function serve(t: ExecutionContext, options: ServeOptions = {}): Pr
     peerRoutes,
     bodyTimeoutMs,
     metrics,
+    log = () => {},
     headTimeoutMs,
     upgrades,
     clients,
@@ -78,6 +86,7 @@ export async function serve(t: ExecutionContext, options: ServeOptions = {}): Pr
     origins,
     hosts,
     certificateExpiry,
+    log,
     onError,
     ...(authenticator === undefined ? {} : { authenticator }),
     ...(metrics === undefined ? {} : { metrics, execute: metered(service.execute, metrics.http) }),

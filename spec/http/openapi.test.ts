@@ -286,9 +286,11 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
   ],
   'GET /gateway/{name}': [
     ...underPolicies('/gateway/*', { headers: { 'Quorate-Limit': 'status=429' } }),
-    ...['limit=0/1m', 'limit=0/1m&status=403'].map((policy) => ({ headers: { 'Quorate-Limit': policy } })),
+    ...['limit=0/1m', 'limit=0/1m&status=403', 'limit=1/1m&cost=0', 'limit=9/1m&cost=2&request=r1'].map(
+      (policy) => ({ headers: { 'Quorate-Limit': policy } }),
+    ),
     ...['limit=1/1m', 'limit=1/1m&unavailable=allow'].map((policy) => ({
-      ...answering(UNAVAILABLE),
+      ...answering({ type: 'unknown' }),
       headers: { 'Quorate-Limit': policy },
     })),
     { path: `/gateway/${'n'.repeat(MAX_URL_BYTES)}`, headers: { 'Quorate-Limit': 'limit=1/1m' } },

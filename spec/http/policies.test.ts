@@ -196,6 +196,23 @@ test('a gateway rejects what exceeds a soft limit', async (t, session) => {
   });
 });
 
+test("a gateway's replay and its cost of 0 follow the policy's mode", async (t, session) => {
+  for (const [name, first, later] of [
+    ['soft:', 200, 429],
+    ['shadow:', 200, 200],
+    ['paid:', 429, 429],
+  ] as const) {
+    const statuses = [];
+    for (const option of ['cost=0', 'request=a', 'request=b', 'request=a', 'request=b', 'cost=0']) {
+      const { status, headers } = await gateway(session, name, 'a', `&${option}`);
+      statuses.push(status);
+      t.is(headers.ratelimit !== undefined, name === 'soft:');
+    }
+    t.deepEqual(statuses, [first, first, later, first, later, later], name);
+  }
+  t.is((await session.json('GET /counter/soft:a')).json.value, '2');
+});
+
 test('a gateway hides a shadow limit, and still enforces its own', async (t, session) => {
   for (const overLimit of [undefined, true])
     t.like(await gateway(session, 'shadow:', 'a'), {

@@ -35,6 +35,7 @@ export interface TestServiceOptions extends Partial<NodeService> {
   /** Defaults to a new cluster whose only node is 10.0.0.1. */
   readonly cluster?: TestCluster;
   readonly node?: NodeId;
+  readonly maxKeys?: number;
   /** The time of the default cluster, in Unix milliseconds. By default it stands still, so that no TTL runs down. */
   readonly clock?: { readonly now: number };
   /** By default, the cluster ticks while a request waits for it. With this, only the test makes it tick. */
@@ -57,10 +58,11 @@ export class TestService extends Service<ServedNode> {
       clock = { now: Date.now() },
       cluster = new TestCluster([node], { clock }),
       ticksManually = false,
+      maxKeys = DEFAULT_MAX_ENTRIES,
       ...replaced
     } = options;
     const calls: string[] = [];
-    const settings = { keyRetention: MAX_RETENTION_MS, maxKeys: DEFAULT_MAX_ENTRIES };
+    const settings = { keyRetention: MAX_RETENTION_MS, maxKeys };
     super(servedNode(cluster, node, calls), { settings, store: cluster.testNode(node).store, log: () => {} });
     this.cluster = cluster;
     this.calls = calls;

@@ -1,8 +1,10 @@
 /** What the result of an addition means for a gateway's end user. `/gateway` and the rate limit service share it. */
-import { admit } from '../counter/bounds.ts';
+import { addWithin, admit, boundsAt } from '../counter/bounds.ts';
+import { NO_ASSIGNMENT, type Policy, underPlan } from '../counter/policy.ts';
+import { NOTHING, valueAt } from '../counter/value.ts';
 import type { ClusterVersion } from '../counter/version.ts';
 import type { ErrorCode } from '../error-codes.ts';
-import type { Decided } from './execute.ts';
+import type { Decided, Read } from './execute.ts';
 import { admissionFailure, type Charge, explainRejection } from './quotas.ts';
 
 export type Decision =
@@ -33,4 +35,31 @@ export function decide(
   const next = admit(result.value, charge.amount, enforced, time, version);
   if (next.type === 'admitted') return { type: 'over limit', headers: {}, quotas: [], retryAt: null };
   return { type: 'over limit', ...explainRejection(enforced, next, time) };
+}
+
+/**
+ * The decision for an amount of 0, which asks whether anything remains. Adding 0 can't tell, because it always fits.
+ * Returns null if this node doesn't know the counter's plan.
+ */
+export function decideCheck(
+  charge: Charge,
+  policy: Policy | null,
+  { vote, time }: Read,
+  version: ClusterVersion,
+) {
+  const one = { ...charge, amount: 1n };
+  const assignment = vote?.state.assignment ?? NO_ASSIGNMENT;
+  const resolved =
+    policy === null ? undefined : underPlan({ ...one, policy }, policy.resolve(assignment, time));
+  const bounds: Charge = boundsAt(resolved ?? one, time);
+  if (bounds.mode === 'plan unknown') return null;
+  const value = valueAt(vote?.state ?? NOTHING, time, version);
+  const result = addWithin(
+    value,
+    1n,
+    bounds.mode === 'soft' ? { ...bounds, mode: undefined } : bounds,
+    time,
+    version,
+  );
+  return { decision: decide(bounds, { result, time, resolved }, version), bounds, value };
 }

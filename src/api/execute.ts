@@ -212,6 +212,8 @@ export interface Unavailable {
   readonly isIsolated?: true;
   /** Set if the request would have created a row while a node is low on disk space. */
   readonly isDiskFull?: true;
+  /** Set if the token has used up its allowance of new counters or keys. */
+  readonly isOverAllowance?: true;
   /** Set if the counter's policy is the cause. Only after `plan-unknown` can a retry succeed. */
   readonly policyError?: 'policy-conflict' | 'forbidden' | 'plan-unknown';
 }

@@ -13,7 +13,7 @@ import {
 } from '../counter/operation.ts';
 import { int64Add } from '../counter/ops/add.ts';
 import type { PlaceHold } from '../counter/ops/hold.ts';
-import { MAX_KEY_BYTES, MAX_SEQUENCE_LEAD_MS, SEQUENCE_RETENTION_MS } from '../limits.ts';
+import { MAX_KEY_BYTES, MAX_SEQUENCE_LEAD_MS, MIN_RETENTION_MS, SEQUENCE_RETENTION_MS } from '../limits.ts';
 
 /** A key that isn't attached to a request yet. */
 export type KeyName = Omit<Key, 'digest'>;
@@ -45,6 +45,11 @@ export function parseKey(text: string, retention: number, keyTime: number): KeyN
 /** Like `parseKey`, but never a sequence, and without checking the length. */
 export function plainKey(text: string, retention: number): KeyName {
   return { id: idOf('key', text), retention, sequence: null };
+}
+
+/** The key of a gateway's request. No idempotency key collides with it, because its first character is not a byte. */
+export function requestKey(text: string): KeyName {
+  return plainKey(`\u0100${text}`, MIN_RETENTION_MS);
 }
 
 /** `id` is the decoded ID of a hold. The caller checks its length. */

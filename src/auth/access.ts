@@ -31,7 +31,10 @@ export class Client {
   /** This token's usage on this node, across protocols. */
   #requests = 0;
   #watches = 0;
-  readonly #creations = new CreationAllowances((limit) => this.#exceeded(limit));
+  readonly #creations = new CreationAllowances((limit) => ({
+    ...this.#exceeded(limit),
+    isOverAllowance: true,
+  }));
 
   constructor(name: string, permissions: Permissions) {
     this.name = name;

@@ -102,7 +102,10 @@ function createKoa(app: App, browsers: BrowserOptions, options: AppOptions): Koa
     try {
       await next();
     } catch (error) {
-      respond(ctx, failedRequest(error, { ...headOf(ctx.req), isKeyed: ctx.state.isKeyed }, onError));
+      const head = { ...headOf(ctx.req), isKeyed: ctx.state.isKeyed };
+      const response = failedRequest(error, head, onError);
+      head.route?.onProblem?.(app, response);
+      respond(ctx, response);
     }
   });
   koa.use(guardAgainstPages(browsers));

@@ -111,7 +111,10 @@ export function dispatchFast(
   try {
     serve(app, authenticate(app, route, headers, socket), raw, done);
   } catch (error) {
-    done(failedRequest(error, { route, method: route.method, path: route.path, query, headers }, onError));
+    const head = { route, method: route.method, path: route.path, query, headers };
+    const response = failedRequest(error, head, onError);
+    route.onProblem?.(app, response);
+    done(response);
   }
 }
 

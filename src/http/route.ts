@@ -40,6 +40,8 @@ interface RouteBase {
    * the query and the body, and takes its token from Quorate-Token.
    */
   readonly isForwarded?: true;
+  /** Sees the response to each request that ended with a thrown error, even before it reached the handler. */
+  readonly onProblem?: (app: App, response: HttpResponse) => void;
   /** What the record can't tell the OpenAPI document. `unlisted` leaves the route out of it, and out of a 404. */
   readonly docs?: RouteDocs | 'unlisted';
 }
@@ -88,7 +90,7 @@ export type Lane = 'increment' | 'operation' | 'local read' | 'consistent read' 
 export interface App extends Api {
   readonly authenticator: Authenticator;
   readonly metrics: Metrics;
-  /** Receives the audit trail of imports and membership changes. */
+  /** Receives the audit trail of imports and membership changes, and the problems of gateways. */
   readonly log: Log;
   /** The HTTP agent for requests to other nodes. */
   readonly agent: Agent;

@@ -40,6 +40,7 @@ import type {
 } from '../api/service.ts';
 import type { ClusterTime } from '../cluster/clocks.ts';
 import type { Address } from '../cluster/configuration.ts';
+import { membersOf } from '../cluster/membership.ts';
 import type { BatchedOperation, Operation } from '../counter/operation.ts';
 import type { Policy } from '../counter/policy.ts';
 import { hasTtl, valueIn } from '../counter/state.ts';
@@ -343,6 +344,19 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     if (this.#isServing || (this.node.core?.hasMajority && this.#isolatedFor < ISOLATION_GRACE_TICKS))
       return null;
     return { reason: this.readiness().reason, isLasting: this.#isolatedFor >= ISOLATION_GRACE_TICKS };
+  }
+
+  get hasLostMajority(): boolean {
+    const { core, failure } = this.node;
+    if (core === null || failure !== null || core.hasMajority) return false;
+    const { membership } = core.members;
+    // A node that has never met a peer may have lost its data.
+    if (Object.keys(membership.peers).length === 0) return false;
+    return membersOf(membership).voters.some(({ name }) => name === membership.self);
+  }
+
+  get hasSpareKeys(): boolean {
+    return this.#store.entryCount() < this.#maxKeys / 2;
   }
 
   stats(): NodeStats {

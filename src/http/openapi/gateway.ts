@@ -23,31 +23,43 @@ const token = {
   example: 'quorate_Yx0Vb',
 };
 
-const DENIED = ['Retry-After?', 'Counter-Outcome?', 'Counter-Over-Limit?', ...LIMITS] as const;
+const DENIED = [
+  'Retry-After?',
+  'Counter-Outcome?',
+  'Counter-Over-Limit?',
+  'Idempotent-Replayed?',
+  ...LIMITS,
+] as const;
 
 const check = {
   operationId: 'checkLimit',
   description:
-    'The forward-auth endpoint for nginx, Caddy, Traefik and Envoy. Adds 1 to the counter if its limits allow it. ' +
+    'The forward-auth endpoint for nginx, Caddy, Traefik and Envoy. Adds the cost to the counter if its limits allow it. ' +
     'Every method has this effect, and further path segments, the query, the body and `Idempotency-Key` are ignored. ' +
     'Without a policy, the counter expires once it is idle and its limits have reset.',
   responses: {
-    200: success('Forward the request. It was counted, or `unavailable=allow` admitted it unchecked.', {
-      headers: [
-        'Counter-Outcome',
-        'Counter-Slot?',
-        'Counter-Consistency?',
-        'Counter-Node?',
-        'Counter-TTL-Ms?',
-        'Counter-Held?',
-        ...LIMITS,
-        ...NOTICES,
-      ],
-      // Not always an integer: an unchecked request gets its outcome.
-      more: { 'text/plain': { schema: TEXT, example: 'not-counted' } },
-      json: { name: 'api/anonymous', value: '5', held: '0', slot: SLOT, applied: '1' },
-      schema: { oneOf: [schema('Value'), object({ outcome: { enum: ['not-counted', 'unknown'] } })] },
-    }),
+    200: success(
+      'Forward the request. It was counted, its cost is 0, or `unavailable=allow` admitted it unchecked.',
+      {
+        headers: [
+          'Counter-Outcome',
+          'Counter-Slot?',
+          'Counter-Consistency?',
+          'Counter-Node?',
+          'Counter-TTL-Ms?',
+          'Counter-Held?',
+          'Counter-Exists?',
+          'Counter-Unreachable?',
+          'Idempotent-Replayed?',
+          ...LIMITS,
+          ...NOTICES,
+        ],
+        // Not always an integer: an unchecked request gets its outcome.
+        more: { 'text/plain': { schema: TEXT, example: 'not-counted' } },
+        json: { name: 'api/anonymous', value: '5', held: '0', slot: SLOT, applied: '1' },
+        schema: { oneOf: [schema('Value'), object({ outcome: { enum: ['not-counted', 'unknown'] } })] },
+      },
+    ),
     400: errorResponse(
       'bad-request',
       'Quorate-Limit is missing or invalid, the address is not an IP address, or there are several keys. Nothing was changed.',
@@ -62,13 +74,13 @@ const check = {
     ),
     429: errorResponse(
       'rate-limited',
-      'The request is over the limit, has no plan, or has an invalid ID. Only a `soft` policy counts a request over its limit.',
+      'The request is over the limit, has no plan, has an invalid ID, or cannot be counted for a reason that the node logs. Only a `soft` policy counts a request over its limit.',
       'rate limit exceeded',
       { headers: DENIED },
     ),
     503: errorResponse(
       'limit-unavailable',
-      'The limit cannot be checked, for example because the node has no majority.',
+      'This node cannot check the limit, for example because it has no majority. Try another one.',
       'the rate limit cannot be checked right now',
       { headers: ['Counter-Outcome?', 'Retry-After'] },
     ),

@@ -6,21 +6,17 @@
  * headers that the gateway overwrites. The response may reach the end user, so an error reveals nothing about the cluster.
  */
 
-import { hash } from 'node:crypto';
-import { isIP } from 'node:net';
-import { decide } from '../../api/decision.ts';
-import type { Result } from '../../api/execute.ts';
-import { InvalidName, nameFromBytes } from '../../api/names.ts';
-import { type Outcome, promisedOutcome } from '../../api/outcome.ts';
-import type { Add } from '../../counter/ops/add.ts';
-import { quote } from '../../observe/quote.ts';
+import { type Decision, decide, decideCheck } from '../../api/decision.ts';
+import type { Read, Result, Unavailable, Unknown } from '../../api/execute.ts';
+import type { KeyName } from '../../api/keys.ts';
+import { outcomeOfFailure } from '../../api/outcome.ts';
+import { planUnknown } from '../../api/policies.ts';
+import { isolated, unavailable } from '../../api/reasons.ts';
+import { ALLOWANCE_PERIOD_MS, MAX_LOGGED_GATEWAY_PROBLEMS } from '../../limits.ts';
+import { throttled } from '../../observe/throttle.ts';
 import { authorize } from '../authenticator.ts';
-import { cached } from '../cache.ts';
-import { invalid } from '../errors.ts';
 import { gatewayDocs } from '../openapi/gateway.ts';
-import { type Arguments, choice, type Parameter, parseQuery } from '../query.ts';
 import {
-  type Headers,
   type HttpResponse,
   NO_HEADERS,
   problem,
@@ -28,48 +24,12 @@ import {
   reasonPhrase,
   withOutcome,
 } from '../response.ts';
-import type { Call, HeaderFields, Route } from '../route.ts';
-import { decodeName } from '../target.ts';
-import { withoutTrailingSpace } from './keys.ts';
-import { type Applied, addOperationOf, addResponse, onlyReply, operationRequest } from './operations.ts';
-import { EXPIRE, LIMIT_PARAMETERS } from './parameters.ts';
-import { OVER_LIMIT } from './quotas.ts';
-import { type NodeInfo, RETRY_AFTER } from './values.ts';
-
-/** The name of a header that identifies the end user, in lowercase. */
-function headerParameter(name: string, description: string): Parameter<string> {
-  const parse = (text: string) => {
-    if (/^[\w-]+$/.test(text)) return text.toLowerCase();
-    throw invalid(`${name} must be the name of a request header; got ${quote(text)}`);
-  };
-  return { name, parse, description, schema: { type: 'string' } };
-}
-
-const KEY = headerParameter('key', 'One counter per value of this header, named after its hash.');
-const ID = headerParameter(
-  'id',
-  'One counter per value of this header, which is appended to the name as it is. Cannot be combined with `key`.',
-);
-const ADDRESS = headerParameter(
-  'address',
-  'One counter per IPv4 address or IPv6 /64, taken from the end of this header. With `key` or `id`, it applies to requests without one.',
-);
-const STATUS = choice(
-  'status',
-  ['429', '403'],
-  'Set to `403` to reject with that instead of 429, for nginx.',
-);
-const UNAVAILABLE = choice(
-  'unavailable',
-  ['deny', 'allow'],
-  'Set to `allow` to respond with 200 instead of 503 if the limit cannot be checked.',
-);
-
-/** The parameters of Quorate-Limit. The other bounds are left out, because they could make a counter permanent. */
-const OPTIONS = [...LIMIT_PARAMETERS, KEY, ID, ADDRESS, STATUS, UNAVAILABLE];
-
-/** How long an idle counter is kept. It also stays until its limits have reset. */
-const EXPIRY = { expire: '1m' };
+import { type App, type Call, perApp, type Route } from '../route.ts';
+import { type GatewayRequest, gatewayRequestOf, OPTIONS } from './gateway-request.ts';
+import { replayed } from './keys.ts';
+import { type Applied, addResponse, onlyReply, operationRequest } from './operations.ts';
+import { headroomOf, OVER_LIMIT } from './quotas.ts';
+import { RETRY_AFTER, readResponse } from './values.ts';
 
 export const gatewayRoutes: readonly Route[] = [
   {
@@ -81,133 +41,184 @@ export const gatewayRoutes: readonly Route[] = [
     isForwarded: true,
     lane: () => 'operation',
     docs: gatewayDocs(OPTIONS),
-    serve: check,
+    serve,
+    onProblem: (app, { json }) =>
+      logsOf(app).invalid('warn', 'gateway request invalid', {
+        code: json.code,
+        reason: json.detail,
+        advice: "Check the gateway's configuration against docs/gateways.md.",
+      }),
   },
 ];
 
-function check({ app, client, raw: { fields, segments }, name }: Call, done: Respond): void {
-  const { service } = app;
-  const options = optionsOf(fields);
-  const id = idOf(fields, options);
-  const identity = id === '' ? identityOf(fields, options) : null;
-  // Decoding the whole name checks its length.
-  const prefix = identity === null ? name : decodeName(`${segments[0]}/${identity}`);
-  const add = addOperationOf(prefix, options, 1n, service);
-  const policy = service.policyOf(prefix);
-  if (policy === null && add.limits.length === 0)
-    throw invalid('Quorate-Limit requires limit or rate, like limit=100/1m, unless the counter has a policy');
-  const counter = id === '' ? prefix : withId(prefix, id);
-  // An ID that completes a longer prefix would let the end user choose a policy.
-  if (counter === null || (id !== '' && service.policyOf(counter) !== policy))
-    return void done(denied('the ID is not valid', NO_HEADERS, options));
+/** Gateways rarely log a response's body, so this is where an operator finds the cause. Each log has a budget of its own. */
+const logsOf = perApp(({ log }) => {
+  const byReason = () => throttled(log, { by: ['reason'], maxKinds: MAX_LOGGED_GATEWAY_PROBLEMS });
+  return {
+    invalid: byReason(),
+    rejected: byReason(),
+    failed: byReason(),
+    once: throttled(log, { intervalMs: Infinity }),
+  };
+});
+
+/** A valid request that its token allows. */
+interface Check extends Pick<Call, 'app' | 'client'> {
+  readonly counter: string;
+  readonly request: GatewayRequest;
+}
+
+function serve(call: Call, done: Respond): void {
+  const { app, client } = call;
+  const request = gatewayRequestOf(call);
+  const { counter, add, key } = request;
+  if (counter === null) return void done(denied(request, 'the ID is not valid'));
   authorize(client, 'add', counter);
-  client.limit(app)(operationRequest(counter, add, null), (result) => {
-    const reply = result.type === 'applied' ? onlyReply(result.replies) : null;
-    const decision = reply?.type === 'applied' ? decisionOf(counter, service, add, reply, options) : null;
-    done(decision ?? unchecked(result, promisedOutcome(result, false), options));
+  if (request.failsOpen)
+    logsOf(app).once('warn', 'deprecated option', {
+      option: 'unavailable=allow',
+      advice:
+        'With it, a node that is cut off admits every request. Fail open in the gateway instead: see docs/gateways.md.',
+    });
+  const check = { app, client, counter, request };
+  const isolation = app.service.isolation();
+  if (isolation !== null) {
+    // A read, or a write at a slow node, would wait for its timeout while another node could respond.
+    if (add.amount === 0n) app.metrics.http.reads.linearizable.failed += 1;
+    else app.metrics.http.changes['not-counted'] += 1;
+    done(unchecked(check, isolated(isolation.reason)));
+  } else if (add.amount === 0n)
+    client.limit(app)({ type: 'linearizable read', counter, all: false }, (result) =>
+      done(result.type === 'read' ? checkResponse(check, result) : unchecked(check, result)),
+    );
+  // Any end user can make the gateway send IDs, which must not crowd out the keys of other clients.
+  else charge(check, key === null || app.service.hasSpareKeys ? key : { ...key, mustExist: true }, done);
+}
+
+function charge(check: Check, key: KeyName | null, done: Respond): void {
+  const { app, client, counter, request } = check;
+  client.limit(app)(operationRequest(counter, request.add, key), (result) => {
+    const reason = key === null ? null : keyFailureOf(result);
+    if (reason !== null) {
+      // Counting twice in a failover does less harm than letting a flood turn off the limit.
+      logsOf(app).failed('warn', 'request ID ignored', {
+        reason,
+        advice: 'Limits are still enforced, but a failover may count a request twice.',
+      });
+      charge(check, null, done);
+    } else if (result.type !== 'applied') done(failureResponse(check, result));
+    else {
+      const reply = onlyReply(result.replies) as Applied;
+      done(
+        reply.isReplay
+          ? replayed(chargeResponse(check, { ...reply, vote: null }))
+          : chargeResponse(check, reply),
+      );
+    }
   });
 }
 
-const parseOptions = cached((text) => parseQuery(text, OPTIONS).withFields(EXPIRY, [EXPIRE], []));
-
-/** Requiring a custom header also prevents CSRF: a page needs a preflight to send one, and that preflight fails here. */
-function optionsOf(fields: HeaderFields): Arguments {
-  const [text, other] = fields.valuesOf('quorate-limit');
-  // Without "=", it is a bare limit like "100/1m", which would be reported as an unknown query parameter.
-  if (text?.includes('=') && other === undefined) return parseOptions(text);
-  throw invalid(
-    'the gateway must send exactly one Quorate-Limit header, like "Quorate-Limit: limit=100/1m", or under a policy, "Quorate-Limit: status=429"',
-  );
+/** Why a request that changed nothing might succeed without its key. Null if it wouldn't. */
+function keyFailureOf(result: Result<'operations'>): string | null {
+  if (result.type === 'unknown') return null;
+  if (result.type === 'unavailable')
+    return result.isDiskFull || result.isOverAllowance ? result.reason : null;
+  const reply = onlyReply(result.replies);
+  if (reply.type === 'key error') return 'at least half of --max-keys are in use';
+  return reply.isReplay && reply.result.type === 'period ended' ? "the first node's clock was wrong" : null;
 }
 
-/** The end user's ID, with one character per byte. Empty if there is none. */
-function idOf(fields: HeaderFields, options: Arguments): string {
-  const header = options.get(ID);
-  if (header === null) return '';
-  if (options.has(KEY)) throw invalid('id and key cannot be combined');
-  return withoutTrailingSpace(fields.valuesOf(header).join(','));
-}
-
-/** The counter of an ID, or null if the ID is not valid. */
-function withId(name: string, id: string): string | null {
-  // A comma joins several IDs, and a leading slash would reach the counters of the requests without one.
-  if (id.includes(',') || id.startsWith('/')) return null;
-  try {
-    return nameFromBytes(Buffer.from(name).toString('latin1') + id);
-  } catch (error) {
-    if (error instanceof InvalidName) return null;
-    throw error;
-  }
-}
-
-/** Who sent a request that has no ID. Null if all end users share one counter. */
-function identityOf(fields: HeaderFields, options: Arguments): string | null {
-  const [keyHeader, addressHeader] = [options.get(KEY), options.get(ADDRESS)];
-  if (keyHeader !== null) {
-    const key = fields.valuesOf(keyHeader).join(',');
-    if (key !== '') return digestOf(keyHeader, key);
-  }
-  if (addressHeader !== null) return networkOf(addressHeader, fields.valuesOf(addressHeader).join(','));
-  return keyHeader === null && !options.has(ID) ? null : 'anonymous';
-}
-
-/** 128 bits of SHA-256. Names appear in lists, logs and backups, so they must not contain a secret. */
-function digestOf(header: string, key: string): string {
-  // The application might use only one of several keys, and varying the others would evade the limit.
-  if (key.includes(',')) throw invalid(`the ${header} header must have one value, without a comma`);
-  return hash('sha256', Buffer.from(key, 'latin1')).slice(0, 32);
-}
-
-/** An IPv4 address, or the /64 of an IPv6 address, because one subscriber can use all addresses in it. */
-function networkOf(header: string, addresses: string): string {
-  // The gateway appends the last address of X-Forwarded-For. The end user can forge the others.
-  const last = addresses.slice(addresses.lastIndexOf(',') + 1).trim();
-  const address = last.replace(/^::ffff:(?=\d+\.)|%.*/gi, '');
-  if (isIP(address) === 0) throw invalid(`the gateway must send the client's IP address in ${header}`);
-  if (isIP(address) === 4) return address;
-  const canonical = new URL(`http://[${address}]`).hostname.slice(1, -1);
-  const [head = [], tail = []] = canonical.split('::').map((part) => part.match(/\w+/g) ?? []);
-  const groups = [...head, ...Array(8 - head.length - tail.length).fill('0'), ...tail];
-  return `${groups.slice(0, 4).join(':')}::/64`;
-}
-
-/** Null if the addition failed for a reason that is not the end user's. */
-function decisionOf(
-  counter: string,
-  node: NodeInfo,
-  add: Add,
-  reply: Applied,
-  options: Arguments,
-): HttpResponse | null {
+function chargeResponse(check: Check, reply: Applied): HttpResponse {
+  const { app, counter, request } = check;
   const { result, resolved } = reply;
-  const decision = decide(add, reply, node.clusterVersion);
-  if (decision.type === 'failed') return null;
-  if (decision.type === 'no plan') return denied('no plan allows this request', NO_HEADERS, options);
-  if (decision.type === 'over limit') {
-    if (result.type !== 'counted') return denied(EXCEEDED, decision.headers, options);
-    return withOutcome(denied(EXCEEDED, { ...decision.headers, ...OVER_LIMIT }, options), 'counted');
+  const decision = decide(request.add, reply, app.service.clusterVersion);
+  const rejection = rejectionOf(check, decision);
+  if (rejection !== null) {
+    if (result.type !== 'counted') return rejection;
+    return withOutcome({ ...rejection, headers: { ...rejection.headers, ...OVER_LIMIT } }, 'counted');
   }
   const shown =
     resolved && decision.type === 'shadow' ? { ...reply, resolved: { ...resolved, limits: [] } } : reply;
-  return withOutcome(addResponse(counter, node, add, shown), 'counted');
+  return withOutcome(addResponse(counter, app.service, request.add, shown), 'counted');
 }
 
-const EXCEEDED = 'rate limit exceeded';
-
-function denied(detail: string, headers: Headers, options: Arguments): HttpResponse {
-  const status = Number(options.get(STATUS) ?? 429);
+/** The response for a cost of 0. */
+function checkResponse(check: Check, read: Read): HttpResponse {
+  const {
+    app: { service },
+    counter,
+    request,
+  } = check;
+  const checked = decideCheck(request.add, service.policyOf(counter), read, service.clusterVersion);
+  if (checked === null) return unchecked(check, planUnknown(counter));
+  const { decision, bounds, value } = checked;
+  const rejection = rejectionOf(check, decision);
+  if (rejection !== null) return rejection;
+  const headroom = decision.type === 'shadow' ? null : headroomOf(bounds, value, read.time);
+  const { status, headers, text, json } = readResponse(counter, service.self, read, 'linearizable');
   return {
-    ...problem('rate-limited', detail, headers, { status, title: reasonPhrase(status) }),
     status,
+    headers: { ...headers, ...headroom?.headers },
+    text,
+    json: { ...json, ...headroom?.json },
+    outcome: 'not-counted',
   };
 }
 
-/** The limit could not be checked. A gateway forwards the end user's request only after a 200. */
-function unchecked(result: Result<'operations'>, promised: Outcome, options: Arguments): HttpResponse {
-  const outcome = promised === 'refused' ? 'not-counted' : promised;
-  const closes = result.type === 'unavailable' && result.isIsolated;
-  if (options.get(UNAVAILABLE) === 'allow')
+/** Null if the request is admitted. */
+function rejectionOf(check: Check, decision: Decision): HttpResponse | null {
+  switch (decision.type) {
+    case 'admitted':
+    case 'shadow':
+      return null;
+    case 'no plan':
+      return denied(check.request, 'no plan allows this request');
+    case 'over limit':
+      return denied(check.request, 'rate limit exceeded', decision.headers);
+    case 'failed':
+      // This node computed the periods, so another one may do better.
+      if (decision.code === 'period-ended') return unchecked(check, unavailable(decision.reason));
+      return uncountable(check, decision.reason);
+  }
+}
+
+function failureResponse(check: Check, failure: Unavailable | Unknown): HttpResponse {
+  if (failure.type === 'unknown') return unchecked(check, failure);
+  const { reason, policyError, isOverAllowance } = failure;
+  // A node that is catching up takes existing counters for new ones.
+  if (isOverAllowance && check.app.service.readiness().ready)
+    return uncountable(check, reason, { 'Retry-After': `${ALLOWANCE_PERIOD_MS / 1_000}` });
+  const isRuledOut = policyError === 'policy-conflict' || policyError === 'forbidden';
+  return isRuledOut ? uncountable(check, reason) : unchecked(check, failure);
+}
+
+/** Rejects a request that a healthy node can't count. After any other status, a gateway might fail over, and then fail open. */
+function uncountable({ app, counter, request }: Check, reason: string, headers = NO_HEADERS): HttpResponse {
+  const advice = 'End users are rejected as if they were over the limit until the cause is fixed.';
+  logsOf(app).rejected('error', 'gateway request rejected', { counter, reason, advice });
+  return denied(request, 'this request cannot be counted', headers);
+}
+
+function denied({ status }: GatewayRequest, detail: string, headers = NO_HEADERS): HttpResponse {
+  return { ...problem('rate-limited', detail, headers, { status, title: reasonPhrase(status) }), status };
+}
+
+/** This node could not check the limit. A 503 makes the gateway try another one. */
+function unchecked({ app, counter, request }: Check, failure: Unavailable | Unknown): HttpResponse {
+  const { reason = 'the commit was not confirmed in time' } = failure;
+  logsOf(app).failed('warn', 'gateway check failed', { counter, reason, advice: 'Run `quorate status`.' });
+  // Another node may have counted a request with the same ID.
+  const outcome = request.key === null ? outcomeOfFailure(failure) : 'unknown';
+  const closes = failure.type === 'unavailable' && failure.isIsolated;
+  if (request.failsOpen && mayAffectAllNodes(app, failure))
     return { status: 200, headers: {}, text: outcome, json: { outcome }, outcome, closes };
   const detail = 'the rate limit cannot be checked right now';
   return { ...problem('limit-unavailable', detail, { 'Retry-After': RETRY_AFTER }), outcome, closes };
+}
+
+function mayAffectAllNodes({ service }: App, failure: Unavailable | Unknown): boolean {
+  if (service.isolation() !== null) return service.hasLostMajority;
+  // An unknown outcome without a reason is a timeout.
+  if (failure.type === 'unknown') return failure.reason === undefined;
+  return failure.isIsolated === true || failure.isDiskFull === true;
 }
