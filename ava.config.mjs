@@ -18,6 +18,7 @@ const EXTENDED = [
   'spec/counter/{chosen,ledger,state-size}.test.ts',
   'spec/engine/overload.test.ts',
   'spec/example-apps.test.ts',
+  'spec/gateways/*.test.ts',
   'spec/harness/*.test.ts',
   'spec/history/fake-service.test.ts',
   'spec/http/{fast-path,generated-client,openapi}.test.ts',

@@ -4,8 +4,12 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { mkdtemp, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { ExecutionContext } from 'ava';
 import { freePorts } from './processes.ts';
+
+/** A test or a benchmark. When it ends, it calls the functions in reverse order. */
+export interface Scope {
+  teardown(stop: () => Promise<void>): void;
+}
 
 export interface ProxyProgram {
   /** The heading in the guide. In lowercase, it is also the name of the program. */
@@ -64,7 +68,7 @@ export function snippetOf(guide: string, { name }: ProxyProgram): string {
 }
 
 /** Runs the proxy until the test ends, with its files under `directory`. It may not be listening yet on return. */
-export async function runProxy(t: ExecutionContext, proxy: ProxyProgram, snippet: string, directory: string) {
+export async function runProxy(t: Scope, proxy: ProxyProgram, snippet: string, directory: string) {
   const { name, complete, args } = proxy;
   const [port] = (await freePorts(1)) as [number];
   const listen = `127.0.0.1:${port}`;
@@ -86,5 +90,5 @@ export async function runProxy(t: ExecutionContext, proxy: ProxyProgram, snippet
   const assertRunning = () => {
     if (child.exitCode !== null) throw new Error(`${name} exited: ${log}`);
   };
-  return { port, assertRunning };
+  return { port, assertRunning, log: () => log };
 }
