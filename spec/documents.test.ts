@@ -101,7 +101,7 @@ test('the reference lists exactly the events that are logged', (t) => {
     [...cell.matchAll(/`([^`]+)`/g)].map(([, event]) => event),
   );
   const logged = files('src', '.ts').flatMap((path) =>
-    [...read(path).matchAll(/\b(?:log|throttledLog)\(\s*(?:'\w+'|[^,']+'\w+'[^,]*'\w+'),\s*'([^']+)'/gi)].map(
+    [...read(path).matchAll(/\b\w*log\(\s*(?:'\w+'|[^,']+'\w+'[^,]*'\w+'),\s*'([^']+)'/gi)].map(
       ([, event]) => event,
     ),
   );

@@ -43,7 +43,7 @@ export const gatewayRoutes: readonly Route[] = [
     docs: gatewayDocs(OPTIONS),
     serve,
     onProblem: (app, { json }) =>
-      logsOf(app).invalid('warn', 'gateway request invalid', {
+      logsOf(app).invalidLog('warn', 'gateway request invalid', {
         code: json.code,
         reason: json.detail,
         advice: "Check the gateway's configuration against docs/gateways.md.",
@@ -55,10 +55,10 @@ export const gatewayRoutes: readonly Route[] = [
 const logsOf = perApp(({ log }) => {
   const byReason = () => throttled(log, { by: ['reason'], maxKinds: MAX_LOGGED_GATEWAY_PROBLEMS });
   return {
-    invalid: byReason(),
-    rejected: byReason(),
-    failed: byReason(),
-    once: throttled(log, { intervalMs: Infinity }),
+    invalidLog: byReason(),
+    rejectedLog: byReason(),
+    failedLog: byReason(),
+    onceLog: throttled(log, { intervalMs: Infinity }),
   };
 });
 
@@ -75,7 +75,7 @@ function serve(call: Call, done: Respond): void {
   if (counter === null) return void done(denied(request, 'the ID is not valid'));
   authorize(client, 'add', counter);
   if (request.failsOpen)
-    logsOf(app).once('warn', 'deprecated option', {
+    logsOf(app).onceLog('warn', 'deprecated option', {
       option: 'unavailable=allow',
       advice:
         'With it, a node that is cut off admits every request. Fail open in the gateway instead: see docs/gateways.md.',
@@ -101,7 +101,7 @@ function charge(check: Check, key: KeyName | null, done: Respond): void {
     const reason = key === null ? null : keyFailureOf(result);
     if (reason !== null) {
       // Counting twice in a failover does less harm than letting a flood turn off the limit.
-      logsOf(app).failed('warn', 'request ID ignored', {
+      logsOf(app).failedLog('warn', 'request ID ignored', {
         reason,
         advice: 'Limits are still enforced, but a failover may count a request twice.',
       });
@@ -195,7 +195,7 @@ function failureResponse(check: Check, failure: Unavailable | Unknown): HttpResp
 /** Rejects a request that a healthy node can't count. After any other status, a gateway might fail over, and then fail open. */
 function uncountable({ app, counter, request }: Check, reason: string, headers = NO_HEADERS): HttpResponse {
   const advice = 'End users are rejected as if they were over the limit until the cause is fixed.';
-  logsOf(app).rejected('error', 'gateway request rejected', { counter, reason, advice });
+  logsOf(app).rejectedLog('error', 'gateway request rejected', { counter, reason, advice });
   return denied(request, 'this request cannot be counted', headers);
 }
 
@@ -206,7 +206,7 @@ function denied({ status }: GatewayRequest, detail: string, headers = NO_HEADERS
 /** This node could not check the limit. A 503 makes the gateway try another one. */
 function unchecked({ app, counter, request }: Check, failure: Unavailable | Unknown): HttpResponse {
   const { reason = 'the commit was not confirmed in time' } = failure;
-  logsOf(app).failed('warn', 'gateway check failed', { counter, reason, advice: 'Run `quorate status`.' });
+  logsOf(app).failedLog('warn', 'gateway check failed', { counter, reason, advice: 'Run `quorate status`.' });
   // Another node may have counted a request with the same ID.
   const outcome = request.key === null ? outcomeOfFailure(failure) : 'unknown';
   const closes = failure.type === 'unavailable' && failure.isIsolated;
