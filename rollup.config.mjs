@@ -175,6 +175,10 @@ function onwarn(warning, warn) {
   warn(warning);
 }
 
+// Only a node with `--grpc` loads this chunk.
+const GRPC_CODE =
+  /\/(?:src\/grpc|node_modules\/(?:@grpc|@js-sdsl|@?protobufjs|lodash\.camelcase|long))\/|^\0(?:node:)?http2\b/;
+
 export default {
   input: { quorate: 'src/quorate.mjs', server: 'src/server/index.ts' },
   output: {
@@ -191,6 +195,7 @@ export default {
       const isCertificateCode =
         /\/(?:src\/cli\/cert|node_modules\/(?:@peculiar|asn1js|reflect-metadata|tslib|tsyringe)\/)/;
       if (isCertificateCode.test(id)) return 'certificates';
+      if (GRPC_CODE.test(id)) return 'grpc';
       return /^src\/(?:main\.ts|cli\/)/.test(relative(import.meta.dirname, id)) ? 'cli' : 'program';
     },
   },

@@ -10,6 +10,8 @@ export interface Settings {
   readonly listen: ListenAddress;
   /** The address to listen on for Redis clients. Without it, the Redis protocol is disabled. */
   readonly redis?: ListenAddress;
+  /** The address to listen on for Envoy's rate limit service. Without it, gRPC is disabled. */
+  readonly grpc?: ListenAddress;
   /** The path of the token file. Without it, clients are not authenticated. */
   readonly tokens?: string;
   /** The path of the policy file. */
@@ -58,9 +60,10 @@ export interface ListenAddress {
 export function isOpen({
   listen,
   redis = listen,
+  grpc = listen,
   tokens,
-}: Pick<Settings, 'listen' | 'redis' | 'tokens'>): boolean {
-  return tokens === undefined && [listen, redis].some(isReachable);
+}: Pick<Settings, 'listen' | 'redis' | 'grpc' | 'tokens'>): boolean {
+  return tokens === undefined && [listen, redis, grpc].some(isReachable);
 }
 
 /**
@@ -157,6 +160,10 @@ const networkOptions = (): Option[] => [
   setting('--redis <host:port>', 'address to listen on for Redis clients (default: disabled)').argParser(
     parseListen,
   ),
+  setting(
+    '--grpc <host:port>',
+    "address to listen on for Envoy's rate limit service (default: disabled)",
+  ).argParser(parseListen),
   setting(
     '--tokens <file>',
     'require clients to present a token from this file (see `quorate tokens`)',

@@ -72,6 +72,13 @@ export interface Response {
   readonly body: string;
 }
 
+const GRPC_HOST = '127.0.0.3';
+
+/** Makes a node serve gRPC on the number of its HTTP port, at another loopback address. */
+export function grpcFlags(port: number): string[] {
+  return ['--grpc', `${GRPC_HOST}:${port}`];
+}
+
 /** One node in its own process. */
 export class NodeProcess {
   /** A command that execs every node, such as `chrt --batch 0`. */
@@ -107,6 +114,11 @@ export class NodeProcess {
 
   get url(): string {
     return `${this.protocol}//127.0.0.1:${this.#port}`;
+  }
+
+  /** Requires `grpcFlags`. */
+  get grpcAddress(): string {
+    return `${GRPC_HOST}:${this.#port}`;
   }
 
   /** Everything that the node has written to stderr, across restarts. */

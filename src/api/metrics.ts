@@ -74,6 +74,7 @@ export class Metrics {
   readonly policies = new PolicyMetrics();
   readonly http = new ProtocolMetrics(this.activity, this.policies);
   readonly redis = new ProtocolMetrics(this.activity, this.policies);
+  readonly grpc = new ProtocolMetrics(this.activity, this.policies);
   readonly scripts = new ScriptMetrics();
   /** How late each tick was. */
   readonly loopDelays = new Histogram();
@@ -89,7 +90,7 @@ export class Metrics {
 
   /** Ends an interval of `history` at `time`, which is Unix time in milliseconds. */
   sample(time: number): void {
-    const sum = (of: (served: ProtocolMetrics) => number) => of(this.http) + of(this.redis);
+    const sum = (of: (served: ProtocolMetrics) => number) => of(this.http) + of(this.redis) + of(this.grpc);
     this.history.add(time, {
       counted: sum(({ changes }) => changes.counted),
       pending: sum(({ changes }) => changes.recorded),

@@ -133,7 +133,7 @@ function operationsIn(request: Request): number {
 }
 
 export interface FailedAuthentication {
-  readonly protocol: 'http' | 'redis';
+  readonly protocol: 'http' | 'redis' | 'grpc';
   /** The client's IP address. */
   readonly from: string | undefined;
   /** Empty if the client sent none. */

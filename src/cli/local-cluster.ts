@@ -38,6 +38,7 @@ interface Member {
   readonly exited: Promise<unknown>;
   /** Known once the member is listening. */
   redisUrl: string | null;
+  readonly grpcAddress: string | null;
   stage: 'starting' | 'listening' | 'configured';
 }
 
@@ -53,7 +54,7 @@ const STARTUP_TIMEOUT_MS = 300_000;
 
 /** Runs until a signal stops it. Resolves with the exit code. */
 export async function runCluster(options: ClusterOptions): Promise<number> {
-  const { data, policies } = options;
+  const { data } = options;
   const problem = portsProblem(options);
   if (problem !== null) throw new Error(problem);
   const members: Member[] = [];
@@ -71,7 +72,7 @@ export async function runCluster(options: ClusterOptions): Promise<number> {
   try {
     const redis = await redisPorts(options);
     for (const [index, port] of (await httpPorts(options)).entries())
-      members.push(spawnMember(String(index + 1), port, redis[index] ?? 0, directory, policies));
+      members.push(spawnMember(index, port, redis[index] ?? 0, directory, options));
     const nodes = members.map(({ node }) => node);
     const poll = () => Promise.all(members.map((member) => stateOf(member, nodes, peers.requestPeer)));
     await untilReady(members, poll, stopping.signal);
@@ -104,7 +105,15 @@ async function redisPorts({ nodes, redisPort }: LocalCluster): Promise<number[]>
   return redisPort === undefined ? ports.catch(() => []) : ports;
 }
 
-function spawnMember(id: string, port: number, redisPort: number, data: string, policies?: string): Member {
+function spawnMember(
+  index: number,
+  port: number,
+  redisPort: number,
+  data: string,
+  { policies, grpcPort }: ClusterOptions,
+): Member {
+  const id = String(index + 1);
+  const grpcAddress = grpcPort === undefined ? null : `${LOOPBACK}:${grpcPort + index}`;
   const address = `${LOOPBACK}:${port}`;
   const [, script = ''] = process.argv;
   const [command, ...loaded] = nodeCommand();
@@ -112,6 +121,7 @@ function spawnMember(id: string, port: number, redisPort: number, data: string, 
   const addresses = ['--listen', address, '--advertise', address, '--redis', `${LOOPBACK}:${redisPort}`];
   const flags = [...addresses, '--data', data, '--log-level', 'warn'];
   if (policies !== undefined) flags.push('--policies', policies);
+  if (grpcAddress !== null) flags.push('--grpc', grpcAddress);
   // Over the IPC channel, the member detects when this process exits and reports when it is listening.
   const child = spawn(command, [...node, 'start', id, ...flags], {
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
@@ -123,6 +133,7 @@ function spawnMember(id: string, port: number, redisPort: number, data: string, 
     process: child,
     exited: once(child, 'exit'),
     redisUrl: null,
+    grpcAddress,
     stage: 'starting',
   };
   child.once('message', (listening: { readonly redisPort: number }) => {
@@ -251,7 +262,8 @@ function introduction(members: readonly Member[], { data, policies }: ClusterOpt
     '',
     `Quorate: ${members.length} ${members.length === 1 ? 'node' : 'nodes'}, ready.`,
     ...members.map(
-      ({ id, url, redisUrl, process: { pid } }) => `  node ${id}  ${url}  ${redisUrl}  (pid ${pid})`,
+      ({ id, url, redisUrl, grpcAddress, process: { pid } }) =>
+        `  node ${id}  ${url}  ${redisUrl}${grpcAddress === null ? '' : `  gRPC ${grpcAddress}`}  (pid ${pid})`,
     ),
     data === undefined ? '  The data is temporary. Use --data DIR to keep it.' : `  The data is in ${data}.`,
     ...(policies === undefined

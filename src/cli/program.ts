@@ -100,6 +100,11 @@ function addNodeCommands(program: Command): void {
       "the first node's Redis port (default: 6379, or any if it is in use)",
       parseCount(65_535),
     )
+    .option(
+      '--grpc-port <port>',
+      "the first node's port for Envoy's rate limit service (default: disabled)",
+      parseCount(65_535),
+    )
     .addOption(policiesOption())
     .action(async (options: ClusterOptions) => {
       const { runCluster } = await import('./local-cluster.ts');

@@ -21,9 +21,11 @@ const MAX_CACHED = 1_024;
 
 export class Authenticator {
   readonly #access: Access;
+  readonly #protocol: 'http' | 'grpc';
   readonly #cache = new Map<string, Known>();
 
-  constructor(access: Access) {
+  constructor(access: Access, protocol: 'http' | 'grpc' = 'http') {
+    this.#protocol = protocol;
     this.#access = access;
   }
 
@@ -49,7 +51,7 @@ export class Authenticator {
 
   reportFailure(authorization = '', socket?: Remote): void {
     const { secret, name } = credentialsIn(authorization);
-    this.#access.reportFailure({ protocol: 'http', from: socket?.remoteAddress, secret, name });
+    this.#access.reportFailure({ protocol: this.#protocol, from: socket?.remoteAddress, secret, name });
   }
 
   /** The token's name, or null if the token is unknown or authentication is disabled. */

@@ -31,9 +31,14 @@ interface WithContext {
  * client certificates only in its own servers. Clients don't need a certificate, so the result is only reported in
  * `authorized`.
  */
-export function tlsServer({ pem }: Pick<Tls, 'pem'>): Server {
+export function tlsServer({ pem }: Pick<Tls, 'pem'>, ALPNProtocols?: string[]): Server {
   // Browsers prompt for a certificate only if the user has one from that CA.
-  const server = createServer({ ...pem, requestCert: pem.ca !== undefined, rejectUnauthorized: false });
+  const server = createServer({
+    ...pem,
+    ALPNProtocols,
+    requestCert: pem.ca !== undefined,
+    rejectUnauthorized: false,
+  });
   // createServer ignores the option allowPartialTrustChain.
   (server as Server & WithContext)._sharedCreds.context.setAllowPartialTrustChain();
   return server;

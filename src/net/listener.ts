@@ -20,6 +20,8 @@ export interface ListenerOptions {
   /** Responds that TLS is required, and closes the connection. */
   readonly reject: (socket: Socket) => void;
   readonly timeoutMs?: number;
+  /** The protocols to negotiate with ALPN. */
+  readonly protocols?: string[];
 }
 
 /** The first byte of a TLS connection (RFC 8446, section 5.1). */
@@ -88,7 +90,8 @@ export class Listener {
 
   async #secure(accepted: Socket, tls: Tls): Promise<TLSSocket> {
     if (this.#handshakes?.tls !== tls) {
-      const secure = handshaker(tls, (socket, reason) => this.#options.security.logRejection(socket, reason));
+      const { security, protocols } = this.#options;
+      const secure = handshaker(tls, protocols, (socket, reason) => security.logRejection(socket, reason));
       this.#handshakes = { tls, secure };
     }
     const { allowHalfOpen } = accepted;
@@ -124,9 +127,13 @@ interface Secured {
   readonly _parent?: Socket;
 }
 
-function handshaker(tls: Tls, reject: (socket: Socket, reason: string) => void): Secure {
+function handshaker(
+  tls: Tls,
+  protocols: string[] | undefined,
+  reject: (socket: Socket, reason: string) => void,
+): Secure {
   const waiting = new WeakMap<Socket, (secured: TLSSocket) => void>();
-  const server = tlsServer(tls).on('secureConnection', (socket: TLSSocket & Secured) => {
+  const server = tlsServer(tls, protocols).on('secureConnection', (socket: TLSSocket & Secured) => {
     if (socket._parent !== undefined) waiting.get(socket._parent)?.(socket);
   });
   server.on('tlsClientError', (error, socket) => {

@@ -13,6 +13,8 @@ export interface LocalCluster {
   /** The first node's ports. The other nodes use the ones after them. */
   readonly port?: number | undefined;
   readonly redisPort?: number | undefined;
+  /** Without it, gRPC is disabled. */
+  readonly grpcPort?: number | undefined;
 }
 
 export const LOOPBACK = '127.0.0.1';
@@ -27,11 +29,16 @@ export function consecutivePorts(first: number, count: number): number[] {
 }
 
 /** Why the chosen ports can't work for this many nodes, or null if they can. */
-export function portsProblem({ nodes, port, redisPort }: LocalCluster): string | null {
-  const highest = Math.max(port ?? 0, redisPort ?? 0) + nodes - 1;
+export function portsProblem({ nodes, port, redisPort, grpcPort }: LocalCluster): string | null {
+  const highest = Math.max(port ?? 0, redisPort ?? 0, grpcPort ?? 0) + nodes - 1;
   if (highest > 65_535) return `${nodes} nodes would need ports up to ${highest}, but the highest is 65535`;
-  if (port === undefined || redisPort === undefined || Math.abs(port - redisPort) >= nodes) return null;
-  return `the HTTP ports from ${port} overlap the Redis ports from ${redisPort}`;
+  const ranges = Object.entries({ HTTP: port, Redis: redisPort, gRPC: grpcPort });
+  for (const [index, [name, first]] of ranges.entries()) {
+    for (const [otherName, other] of ranges.slice(index + 1))
+      if (first && other && Math.abs(first - other) < nodes)
+        return `the ${name} ports from ${first} overlap the ${otherName} ports from ${other}`;
+  }
+  return null;
 }
 
 /**

@@ -8,6 +8,7 @@ import type { NodeService } from '../api/service.ts';
 import { type Access, NO_TOKENS } from '../auth/access.ts';
 import { TokenReloader } from '../auth/tokens.ts';
 import { hostAndPort, nodeEndpoint } from '../cluster/addresses.ts';
+import type { GrpcServer } from '../grpc/server.ts';
 import { createHandler } from '../http/app.ts';
 import { Authenticator } from '../http/authenticator.ts';
 import { HttpServer } from '../http/server.ts';
@@ -51,6 +52,7 @@ import { createService, type Service } from './service.ts';
 const BUG_ADVICE = 'The node keeps running. This is a bug: please report it and include this log line.';
 const EVICTED_ADVICE =
   'HTTP connections are buffering too much data. Look for clients that send slowly or do not read their responses.';
+const GRPC_ADVICE = 'Look for clients that leave calls unfinished or do not read their responses.';
 const OUTPUT_ADVICE = 'The client must read replies while it sends, or use shorter pipelines.';
 const TRACE_ADVICE = 'The node keeps running, but tracing has stopped.';
 const SLOW_DISK_ADVICE =
@@ -62,6 +64,7 @@ export interface RunningNode {
   /** The actual ports, even if the operating system chose them. */
   readonly port: number;
   readonly redisPort: number | null;
+  readonly grpcPort: number | null;
   readonly service: NodeService;
   /** Resolves with the error if the store fails. The node must then be restarted. */
   readonly failed: Promise<Error>;
@@ -89,6 +92,7 @@ export async function startNode(
   const phases = new Phases();
   const directory = join(settings.data, settings.id);
   const policies = settings.policies === undefined ? null : await loadPolicies(settings.policies);
+  const grpcModule = settings.grpc === undefined ? null : await import('../grpc/server.ts');
   const credentials = await loadCredentials(settings, log);
   const { security } = credentials;
   const metrics = new Metrics();
@@ -125,7 +129,7 @@ export async function startNode(
   });
   const policyFile = policies && new PolicyReloader(policies, service, log);
   credentials.peers = peersOf(service);
-  const servers = createServers({ ...parts, settings, service, access, metrics, log });
+  const servers = createServers({ ...parts, settings, service, access, metrics, log, grpcModule });
   await listen(servers, service, bound).catch(async (error: unknown) => {
     await servers.stop(0);
     await service.node.stop();
@@ -135,11 +139,12 @@ export async function startNode(
   phases.end('rejoin');
   policyFile?.start();
   const checkDisk = diskMonitor(log, directory, () => measureDisk(directory, metrics));
-  const timers = startTimers(service, metrics, servers.redis, checkDisk);
+  const timers = startTimers(service, metrics, servers, checkDisk);
   return {
     started: { listen: hostAndPort(bound.listen), directory, ...identityOf(store), ...phases.durations },
     port: bound.listen.port,
     redisPort: bound.redis?.port ?? null,
+    grpcPort: bound.grpc?.port ?? null,
     service,
     failed: failed.promise,
     left: left.promise,
@@ -167,7 +172,11 @@ function identityOf({ incarnation, identity }: NodeStore) {
 type BoundSettings = { -readonly [Name in keyof Settings]: Settings[Name] };
 
 /** Rejoins the cluster, if the node has one, and opens its ports. */
-async function listen({ server, redis }: Servers, { node }: Service, settings: BoundSettings): Promise<void> {
+async function listen(
+  { server, redis, grpc }: Servers,
+  { node }: Service,
+  settings: BoundSettings,
+): Promise<void> {
   const listenForRedis = async () => {
     if (redis === null || settings.redis === undefined) return;
     const { port } = await redis.listen(settings.redis.port, hostOf(settings.redis));
@@ -181,6 +190,9 @@ async function listen({ server, redis }: Servers, { node }: Service, settings: B
   settings.listen = { host, port };
   await node.bootstrap.locate();
   if (!isEphemeral) await listenForRedis();
+  if (grpc === null || settings.grpc === undefined) return;
+  const bound = await grpc.listen(settings.grpc.port, hostOf(settings.grpc));
+  settings.grpc = { ...settings.grpc, port: bound.port };
 }
 
 function gaugesOf(service: () => Service): Gauges {
@@ -226,17 +238,12 @@ async function measureDisk(directory: string, metrics: Metrics): Promise<number 
   return free;
 }
 
-function startTimers(
-  service: Service,
-  metrics: Metrics,
-  redis: { dismiss(): void } | null,
-  checkDisk: () => Promise<void>,
-) {
+function startTimers(service: Service, metrics: Metrics, servers: Servers, checkDisk: () => Promise<void>) {
   void checkDisk();
   const tick = recordingDelay(metrics.loopDelays, TICK_MS, () => service.tick());
   return [
     setInterval(tick, TICK_MS),
-    setInterval(() => redis?.dismiss(), ISOLATION_DISCONNECT_INTERVAL_MS),
+    setInterval(() => servers.dismiss(), ISOLATION_DISCONNECT_INTERVAL_MS),
     setInterval(checkDisk, DISK_CHECK_INTERVAL_MS),
     setInterval(() => metrics.activity.rotate(), TOP_INTERVAL_MS),
     setInterval(() => metrics.sample(Date.now()), HISTORY_INTERVAL_MS),
@@ -252,11 +259,13 @@ interface ServerParts {
   readonly metrics: Metrics;
   readonly log: Log;
   readonly throttledLog: Log;
+  /** It is large, so only a node with `--grpc` loads it. */
+  readonly grpcModule: { readonly GrpcServer: typeof GrpcServer } | null;
 }
 
-/** Creates the HTTP server and, if it is enabled, the Redis server. They share one connection limit. */
+/** Creates the HTTP server and, if they are enabled, the Redis and gRPC servers. They share one connection limit. */
 function createServers(parts: ServerParts) {
-  const { settings, service, access, security, scripts, metrics, log, throttledLog } = parts;
+  const { settings, service, access, security, scripts, metrics, log, throttledLog, grpcModule } = parts;
   const onThreshold = thresholdReporter(service, metrics.policies, log);
   const onError = (error: unknown) => {
     const stack = error instanceof Error ? error.stack : undefined;
@@ -277,14 +286,7 @@ function createServers(parts: ServerParts) {
     agent,
     onError,
   });
-  const descriptors = maxDescriptors();
-  const limit = maxClients(descriptors);
-  const advice =
-    'Idle connections are being closed. Find the client that is leaking them, or raise `ulimit -n`.';
-  const clients = new ConnectionLimits({
-    limit,
-    full: () => throttledLog('warn', 'too many connections', { limit, descriptors, advice }),
-  });
+  const clients = createConnectionLimits(throttledLog);
   const redis =
     settings.redis === undefined
       ? null
@@ -310,29 +312,62 @@ function createServers(parts: ServerParts) {
     clients,
     security,
   });
-  return new Servers(server, redis, agent);
+  const grpc =
+    grpcModule &&
+    new grpcModule.GrpcServer({
+      service,
+      execute: metered(service.execute, metrics.grpc, onThreshold),
+      access,
+      clients,
+      security,
+      log,
+      onEviction: (client) =>
+        throttledLog('warn', 'grpc memory limit exceeded', { ...client, advice: GRPC_ADVICE }),
+      onError,
+    });
+  return new Servers(server, redis, grpc, agent);
+}
+
+function createConnectionLimits(throttledLog: Log): ConnectionLimits {
+  const descriptors = maxDescriptors();
+  const limit = maxClients(descriptors);
+  const advice =
+    'Idle connections are being closed. Find the client that is leaking them, or raise `ulimit -n`.';
+  return new ConnectionLimits({
+    limit,
+    full: () => throttledLog('warn', 'too many connections', { limit, descriptors, advice }),
+  });
 }
 
 class Servers {
   readonly server: HttpServer;
   readonly redis: RespServer | null;
+  readonly grpc: GrpcServer | null;
   /** The dashboard's connections to other nodes. */
   readonly #agent: Agent;
 
-  constructor(server: HttpServer, redis: RespServer | null, agent: Agent) {
+  constructor(server: HttpServer, redis: RespServer | null, grpc: GrpcServer | null, agent: Agent) {
     this.server = server;
     this.redis = redis;
+    this.grpc = grpc;
     this.#agent = agent;
+  }
+
+  /** See `RespServer.dismiss`. */
+  dismiss(): void {
+    this.redis?.dismiss();
+    this.grpc?.dismiss();
   }
 
   /** Gives requests in flight `timeoutMs` to finish. Resolves with the number that were aborted. */
   async stop(timeoutMs: number): Promise<number> {
-    const [{ cut }, connections = 0] = await Promise.all([
+    const [{ cut }, connections = 0, calls = 0] = await Promise.all([
       this.server.stop(timeoutMs),
       this.redis?.stop(timeoutMs),
+      this.grpc?.stop(timeoutMs),
     ]);
     this.#agent.destroy();
-    return cut + connections;
+    return cut + connections + calls;
   }
 }
 

@@ -1,4 +1,4 @@
-/** Limits the memory of all Redis connections together, like `maxmemory-clients` in Redis. */
+/** Limits the memory of all Redis connections together, like `maxmemory-clients` in Redis. gRPC has one too. */
 import type { Client } from '../auth/access.ts';
 
 /** Estimated bytes of a queued or in-flight command, and of each of its actions, excluding arguments. */

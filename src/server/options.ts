@@ -34,6 +34,7 @@ const fields = {
   data: path('directory'),
   port,
   redisPort: port,
+  grpcPort: integer(0, 65_535).optional(),
   durability: z.enum(['disk', 'process'], "must be 'disk' or 'process'").default('disk'),
   policies: path('file'),
   time: z

@@ -96,7 +96,7 @@ type MemberOptions = Options & { readonly data: string; readonly shift: () => nu
 async function startMember(
   index: number,
   required: number | undefined,
-  { nodes, data, port: chosen, redisPort, durability, policies, onLog, shift }: MemberOptions,
+  { nodes, data, port: chosen, redisPort, grpcPort, durability, policies, onLog, shift }: MemberOptions,
 ): Promise<RunningNode> {
   const id = String(index + 1);
   // A single node has no peers to find it, so it can move if something has taken its previous port.
@@ -110,6 +110,9 @@ async function startMember(
     ...(policies === undefined ? {} : { policies: resolve(policies) }),
     listen: { host: LOOPBACK, port },
     redis: { host: LOOPBACK, port: redisPort === undefined ? 0 : redisPort + index },
+    ...(grpcPort === undefined
+      ? {}
+      : { grpc: { host: LOOPBACK, port: grpcPort === 0 ? 0 : grpcPort + index } }),
     ...(port === 0 ? {} : { advertise: loopbackAddress(port) }),
   };
   const log: Log = (level, message, fields) => {
@@ -150,8 +153,12 @@ function whyNotReady({ service }: RunningNode): string | null {
   return absent === undefined ? null : `it cannot reach ${absent.address}`;
 }
 
-function urlsOf({ port, redisPort }: RunningNode) {
-  return { url: `http://${LOOPBACK}:${port}`, redisUrl: `redis://${LOOPBACK}:${redisPort}` };
+function urlsOf({ port, redisPort, grpcPort }: RunningNode) {
+  return {
+    url: `http://${LOOPBACK}:${port}`,
+    redisUrl: `redis://${LOOPBACK}:${redisPort}`,
+    grpcAddress: grpcPort === null ? null : `${LOOPBACK}:${grpcPort}`,
+  };
 }
 
 /** Every call returns the promise of the first. */

@@ -10,6 +10,8 @@ export interface ServerOptions {
   readonly port?: number | undefined;
   /** Like `port`, for the Redis protocol. */
   readonly redisPort?: number | undefined;
+  /** Like `port`, for Envoy's rate limit service, which is disabled by default. Use 0 for free ports. */
+  readonly grpcPort?: number | undefined;
   /** `disk`, the default, survives power loss. `process` is faster, but only survives a process crash. */
   readonly durability?: 'disk' | 'process' | undefined;
   /** The path of a policy file, which is reloaded when it changes. */
@@ -35,6 +37,8 @@ export interface ServerNode {
   readonly url: string;
   /** Such as `redis://127.0.0.1:40125`. */
   readonly redisUrl: string;
+  /** Such as `127.0.0.1:40127`. Null without `grpcPort`. */
+  readonly grpcAddress: string | null;
   /** Shuts down only this node, for example to test a failover. It is safe to call more than once. */
   stop(): Promise<void>;
 }
@@ -44,6 +48,8 @@ export interface Server {
   readonly url: string;
   /** The Redis URL of the first node. */
   readonly redisUrl: string;
+  /** The gRPC address of the first node. Null without `grpcPort`. */
+  readonly grpcAddress: string | null;
   /** The HTTP URLs of all nodes, as the client's `nodes` option expects them. */
   readonly urls: readonly string[];
   readonly nodes: readonly ServerNode[];

@@ -26,8 +26,8 @@ export function metricsOf(service: NodeService, metrics: Metrics): readonly Metr
   ];
 }
 
-function requestMetrics({ http, redis }: Metrics): readonly Metric[] {
-  const protocols = Object.entries({ http, redis });
+function requestMetrics({ http, redis, grpc }: Metrics): readonly Metric[] {
+  const protocols = Object.entries({ http, redis, grpc });
   const times = (of: 'changeTimes' | 'readTimes') =>
     protocols.map(([protocol, served]) => [{ protocol }, served[of]] as const);
   const reads = (protocol: string, served: ProtocolMetrics) =>

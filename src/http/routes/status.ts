@@ -54,11 +54,13 @@ export const statusRoutes: readonly Route[] = [
 /** The node's status. Counts are cumulative since it started. */
 export function statusOf(
   service: NodeService,
-  { http, redis, flushTimes, journalBytes, disk, policies }: Metrics,
+  { http, redis, grpc, flushTimes, journalBytes, disk, policies }: Metrics,
 ) {
-  const sum = (of: (served: ProtocolMetrics) => number) => of(http) + of(redis);
+  const sum = (of: (served: ProtocolMetrics) => number) => of(http) + of(redis) + of(grpc);
   const times = (of: (served: ProtocolMetrics) => Histogram) =>
-    of(http).counts.map((count, bucket) => count + (of(redis).counts[bucket] ?? 0));
+    of(http).counts.map(
+      (count, bucket) => count + (of(redis).counts[bucket] ?? 0) + (of(grpc).counts[bucket] ?? 0),
+    );
   const { ready, reason, claimedBy, rejectedBy } = service.readiness();
   return {
     node: service.self,

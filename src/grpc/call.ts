@@ -1,0 +1,95 @@
+/** The request of a unary call (https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md). */
+import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
+import { unzipSync } from 'node:zlib';
+import { status } from '@grpc/grpc-js';
+import type { Client } from '../auth/access.ts';
+
+/** Estimated bytes of a stream, the library's objects and a response. */
+export const CALL_BYTES = 12_288;
+/** A message starts with a compression flag and a 32-bit length. */
+const PREFIX_BYTES = 5;
+const ENCODINGS = ['gzip', 'deflate'];
+const EMPTY = Buffer.alloc(0);
+
+export interface Failure {
+  readonly code: status;
+  readonly details: string;
+}
+
+const NOT_UNARY: Failure = { code: status.INTERNAL, details: 'expected exactly one complete message' };
+
+export class Call {
+  readonly stream: ServerHttp2Stream;
+  readonly headers: IncomingHttpHeaders;
+  /** Null if the method needs no token. */
+  client: Client | null = null;
+  maxBytes = 0;
+  /** How long the call has been waiting for its client to send or to read. */
+  waitedMs = 0;
+  /** The memory that is charged to its connection. */
+  bytes = 0;
+  #body = EMPTY;
+  #length = 0;
+
+  constructor(stream: ServerHttp2Stream, headers: IncomingHttpHeaders) {
+    this.stream = stream;
+    this.headers = headers;
+  }
+
+  /** Whether it can still get a response. */
+  get isOpen(): boolean {
+    return !(this.stream.headersSent || this.stream.closed || this.stream.destroyed);
+  }
+
+  /** Copies `chunk`, because even one byte of it would keep a whole read buffer alive. */
+  append(chunk: Buffer): Failure | null {
+    const length = this.#length + chunk.length;
+    const max = PREFIX_BYTES + this.maxBytes;
+    if (length > max) return this.#tooLarge();
+    if (length > this.#body.length) {
+      const body = Buffer.allocUnsafeSlow(Math.min(max, Math.max(length, 2 * this.#length)));
+      body.set(this.#body);
+      this.#body = body;
+    }
+    this.#body.set(chunk, this.#length);
+    this.#length = length;
+    return length >= PREFIX_BYTES && this.#body.readUInt32BE(1) > this.maxBytes ? this.#tooLarge() : null;
+  }
+
+  /** Removes the finished request, and returns its decompressed message, with the prefix. */
+  take(): Buffer | Failure {
+    const body = this.#body.subarray(0, this.#length);
+    this.#body = EMPTY;
+    if (body.length < PREFIX_BYTES || body.readUInt32BE(1) !== body.length - PREFIX_BYTES) return NOT_UNARY;
+    if (body[0] === 0) return body;
+    if (!ENCODINGS.includes(String(this.headers['grpc-encoding'])))
+      return { code: status.UNIMPLEMENTED, details: `grpc-encoding must be ${ENCODINGS.join(' or ')}` };
+    try {
+      const message = unzipSync(body.subarray(PREFIX_BYTES), { maxOutputLength: this.maxBytes });
+      const plain = Buffer.concat([Buffer.alloc(PREFIX_BYTES), message]);
+      plain.writeUInt32BE(message.length, 1);
+      return plain;
+    } catch (error) {
+      if (error instanceof RangeError) return this.#tooLarge();
+      return { code: status.INTERNAL, details: 'cannot decompress the message' };
+    }
+  }
+
+  /** Responds with an error, and discards the request. */
+  reject({ code, details }: Failure): void {
+    this.#body = EMPTY;
+    if (!this.isOpen) return;
+    const headers = {
+      'content-type': 'application/grpc',
+      'grpc-status': code,
+      'grpc-message': encodeURI(details),
+      'grpc-accept-encoding': ENCODINGS.join(),
+    };
+    this.stream.respond(headers, { endStream: true });
+    this.stream.resume();
+  }
+
+  #tooLarge(): Failure {
+    return { code: status.RESOURCE_EXHAUSTED, details: `the message is larger than ${this.maxBytes} bytes` };
+  }
+}

@@ -1,0 +1,161 @@
+/** Bounds the memory and the time that one client's calls can take. Only complete, authenticated calls get past it. */
+import type { ServerHttp2Session } from 'node:http2';
+import type { Socket } from 'node:net';
+import { status } from '@grpc/grpc-js';
+import type { Client } from '../auth/access.ts';
+import {
+  GRPC_BYTES_PER_TURN,
+  GRPC_IDLE_MS,
+  LINGER_MS,
+  REQUEST_TIMEOUT_MS,
+  SEND_TIMEOUT_MS,
+} from '../limits.ts';
+import type { ConnectionLimits } from '../net/connection-limits.ts';
+import type { Consumer, MemoryBudget } from '../resp/memory.ts';
+import { CALL_BYTES, Call, type Failure } from './call.ts';
+
+export interface ConnectionOptions {
+  readonly clients: ConnectionLimits;
+  readonly memory: MemoryBudget;
+  /** Checks the headers, and sets the call's `client` and `maxBytes`. */
+  admit(call: Call): Failure | null;
+  run(call: Call, message: Buffer): void;
+  onEviction(client: { from: string | undefined; token: string | null; bytes: number }): void;
+  onError(error: unknown): void;
+}
+
+const TIMED_OUT: Failure = {
+  code: status.DEADLINE_EXCEEDED,
+  details: `the request did not arrive within ${REQUEST_TIMEOUT_MS / 1_000} s`,
+};
+
+export class Connection implements Consumer {
+  client: Client | null = null;
+  reportedBytes = 0;
+  readonly calls = new Set<Call>();
+  readonly #socket: Socket;
+  readonly #session: ServerHttp2Session;
+  readonly #options: ConnectionOptions;
+  /** Complete calls that wait for a later turn of the event loop. */
+  readonly #queue = new Set<Call>();
+  #bytesInTurn = 0;
+  #idleMs = 0;
+
+  constructor(socket: Socket, session: ServerHttp2Session, options: ConnectionOptions) {
+    this.#socket = socket;
+    this.#session = session;
+    this.#options = options;
+    options.memory.add(this);
+    socket.once('close', () => options.memory.delete(this));
+    session.on('stream', (stream, headers, _, raw) => this.#open(new Call(stream, headers), raw));
+  }
+
+  /** Sends GOAWAY, which makes the client use a new connection, and lets open calls finish. */
+  end(): void {
+    if (!this.#session.closed) this.#idleMs = 0;
+    this.#session.close();
+  }
+
+  destroy(): void {
+    this.#session.destroy();
+    this.#socket.destroy();
+  }
+
+  evict(): void {
+    const token = this.client?.name || null;
+    this.#options.onEviction({ from: this.#socket.remoteAddress, token, bytes: this.reportedBytes });
+    this.destroy();
+  }
+
+  /** Enforces the timeouts, after another `ms` have passed. */
+  waited(ms: number): void {
+    for (const call of this.calls) {
+      const { readableEnded, headersSent } = call.stream;
+      if (readableEnded && !headersSent) continue;
+      call.waitedMs += ms;
+      if (call.waitedMs > SEND_TIMEOUT_MS) this.destroy();
+      else if (readableEnded) continue;
+      else if (headersSent) call.stream.close();
+      else if (call.waitedMs > REQUEST_TIMEOUT_MS) call.reject(TIMED_OUT);
+    }
+    if (this.calls.size > 0) return;
+    this.#idleMs += ms;
+    const { closed, destroyed, pendingSettingsAck } = this.#session;
+    // node:http2 waits for the client to close its side, which may never happen.
+    if ((closed || destroyed) && this.#idleMs > LINGER_MS) this.destroy();
+    else if (this.#idleMs > (pendingSettingsAck ? REQUEST_TIMEOUT_MS : GRPC_IDLE_MS)) this.end();
+  }
+
+  #open(call: Call, rawHeaders: readonly string[]): void {
+    const { clients, admit } = this.#options;
+    const { stream } = call;
+    if (this.calls.add(call).size === 1) clients.busy(this.#socket);
+    this.#idleMs = 0;
+    stream.on('error', ignore).on('close', () => {
+      this.calls.delete(call);
+      this.#queue.delete(call);
+      this.#charge(call, -call.bytes);
+      if (this.calls.size === 0) clients.idle(this.#socket);
+    });
+    const failure = admit(call);
+    this.client = call.client ?? this.client;
+    this.#charge(
+      call,
+      rawHeaders.reduce((bytes, text) => bytes + text.length, CALL_BYTES),
+    );
+    if (failure === null) this.#read(call);
+    else call.reject(failure);
+  }
+
+  #read(call: Call): void {
+    const receive = (chunk: Buffer) => {
+      if (!call.isOpen) return;
+      const failure = call.append(chunk);
+      // The buffer grows by doubling.
+      if (failure === null) this.#charge(call, 2 * chunk.length);
+      else call.reject(failure);
+    };
+    call.stream.on('data', receive).once('end', () => {
+      call.stream.off('data', receive);
+      if (this.#bytesInTurn < GRPC_BYTES_PER_TURN) this.#run(call);
+      else if (call.isOpen) this.#queue.add(call);
+    });
+  }
+
+  #run(call: Call): void {
+    if (!call.isOpen) return;
+    if (this.#bytesInTurn === 0) setImmediate(() => this.#nextTurn());
+    try {
+      const message = call.take();
+      if ('code' in message) {
+        // It may have been decompressed this far.
+        this.#bytesInTurn += call.maxBytes;
+        call.reject(message);
+      } else {
+        this.#bytesInTurn += message.length;
+        this.#charge(call, message.length);
+        if (call.isOpen) this.#options.run(call, message);
+      }
+    } catch (error) {
+      this.#options.onError(error);
+      this.destroy();
+    }
+  }
+
+  #nextTurn(): void {
+    this.#bytesInTurn = 0;
+    for (const call of this.#queue) {
+      if (this.#bytesInTurn >= GRPC_BYTES_PER_TURN) break;
+      this.#queue.delete(call);
+      this.#run(call);
+    }
+  }
+
+  /** This can evict any connection, including this one. */
+  #charge(call: Call, bytes: number): void {
+    call.bytes += bytes;
+    this.#options.memory.report(this, this.reportedBytes + bytes);
+  }
+}
+
+function ignore(): void {}

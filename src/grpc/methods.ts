@@ -1,0 +1,116 @@
+/** The methods that the gRPC port serves. */
+import { fileURLToPath } from 'node:url';
+import { status } from '@grpc/grpc-js';
+import { loadSync, type MethodDefinition, type ServiceDefinition } from '@grpc/proto-loader';
+import type { Api } from '../api/service.ts';
+import type { Client } from '../auth/access.ts';
+import {
+  MAX_DESCRIPTORS_PER_CALL,
+  MAX_GRPC_HEALTH_BYTES,
+  MAX_GRPC_IN_FLIGHT_BYTES,
+  MAX_GRPC_MESSAGE_BYTES,
+} from '../limits.ts';
+import type { Log } from '../observe/log.ts';
+import { throttled } from '../observe/throttle.ts';
+import { CALL_BYTES, type Failure } from './call.ts';
+import type { Done, Method } from './dispatcher.ts';
+import { type RateLimitRequest, shouldRateLimit } from './rate-limit.ts';
+
+export interface MethodOptions extends Api {
+  readonly log: Log;
+  /** Bytes that calls may hold while they wait for the cluster. Defaults to MAX_GRPC_IN_FLIGHT_BYTES. */
+  readonly inFlightLimit?: number;
+  onError(error: unknown): void;
+}
+
+type Handler<Request> = (request: Request, done: Done, client: Client | null, length: number) => void;
+
+const RATE_LIMIT_SERVICE = 'envoy.service.ratelimit.v3.RateLimitService';
+export const SHOULD_RATE_LIMIT = load<RateLimitRequest>(
+  new URL('./rate-limit.proto', import.meta.url),
+  RATE_LIMIT_SERVICE,
+  'ShouldRateLimit',
+);
+export const HEALTH_CHECK = load<{ service: string }>(
+  new URL('./health.proto', import.meta.url),
+  'grpc.health.v1.Health',
+  'Check',
+);
+
+/** Estimated bytes of a descriptor's operation in flight. */
+const DESCRIPTOR_BYTES = 2_048;
+const OVERLOADED: Failure = {
+  code: status.UNAVAILABLE,
+  details: 'too many calls are in flight on this node; nothing was changed',
+};
+
+function load<Request>(file: URL, service: string, method: string) {
+  const services = loadSync(fileURLToPath(file), { defaults: true, longs: BigInt });
+  return (services[service] as ServiceDefinition)[method] as MethodDefinition<object, object, Request>;
+}
+
+export function createMethods(options: MethodOptions): Method[] {
+  const bind = <Request>(
+    definition: MethodDefinition<object, object, Request>,
+    handle: Handler<Request>,
+  ) => ({
+    path: definition.path,
+    serialize: definition.responseSerialize,
+    serve(message: Buffer, client: Client | null, done: Done) {
+      let request: Request | undefined;
+      try {
+        request = definition.requestDeserialize(message);
+        handle(request, done, client, message.length);
+      } catch (error) {
+        if (request !== undefined) options.onError(error);
+        done({
+          code: status.INTERNAL,
+          details: request === undefined ? 'cannot decode the message' : 'internal error',
+        });
+      }
+    },
+  });
+  return [
+    { ...bind(SHOULD_RATE_LIMIT, rateLimiter(options)), needsToken: true, maxBytes: MAX_GRPC_MESSAGE_BYTES },
+    { ...bind(HEALTH_CHECK, healthChecker(options)), needsToken: false, maxBytes: MAX_GRPC_HEALTH_BYTES },
+  ];
+}
+
+/** An empty name stands for the whole server. */
+function healthChecker({ service }: Api): Handler<{ service: string }> {
+  return ({ service: name }, done) => {
+    if (name === '' || name === RATE_LIMIT_SERVICE)
+      done(null, { status: service.readiness().ready ? 'SERVING' : 'NOT_SERVING' });
+    else done({ code: status.NOT_FOUND, details: `the service must be empty or ${RATE_LIMIT_SERVICE}` });
+  };
+}
+
+/** Canceling a call frees its stream but can't stop its writes, so a call counts as in flight until they end. */
+function rateLimiter(options: MethodOptions): Handler<RateLimitRequest> {
+  const { service, inFlightLimit = MAX_GRPC_IN_FLIGHT_BYTES } = options;
+  const log = throttled(options.log, { by: ['policy'] });
+  const shares = new WeakMap<Client, { bytes: number }>();
+  let total = 0;
+  return (request, done, caller, length) => {
+    const client = caller as Client;
+    const share = shares.get(client) ?? { bytes: 0 };
+    shares.set(client, share);
+    const isToken = client.name !== '';
+    if (total >= inFlightLimit || (isToken && share.bytes >= inFlightLimit / 2)) return done(OVERLOADED);
+    const descriptors = Math.min(request.descriptors.length, MAX_DESCRIPTORS_PER_CALL);
+    const bytes = CALL_BYTES + 2 * length + descriptors * DESCRIPTOR_BYTES;
+    shouldRateLimit(
+      request,
+      { service, client, execute: client.limit(options), log },
+      (failure, response) => {
+        total -= bytes;
+        share.bytes -= bytes;
+        // The library throws on half of a surrogate pair, with which a shortened name can end.
+        done(failure && { code: failure.code, details: failure.details.toWellFormed() }, response);
+      },
+    );
+    // Last, so that a call that throws doesn't stay charged.
+    total += bytes;
+    share.bytes += bytes;
+  };
+}
