@@ -176,8 +176,7 @@ function onwarn(warning, warn) {
 }
 
 // Only a node with `--grpc` loads this chunk.
-const GRPC_CODE =
-  /\/(?:src\/grpc|node_modules\/(?:@grpc|@js-sdsl|@?protobufjs|lodash\.camelcase|long))\/|^\0(?:node:)?http2\b/;
+const GRPC_CODE = /\/(?:src\/grpc|node_modules\/(?:@grpc|@js-sdsl|@?protobufjs|lodash\.camelcase|long))\//;
 
 export default {
   input: { quorate: 'src/quorate.mjs', server: 'src/server/index.ts' },
@@ -207,7 +206,8 @@ export default {
     buildInfo,
     lmdbAddon('.'),
     nodeResolve({ exportConditions: ['node'], preferBuiltins: true }),
-    commonjs({ requireReturnsDefault: (id) => id === '\0http' }),
+    // protobufjs requires `fs` in a try block, where the plugin would leave a `require` that an ES module doesn't have.
+    commonjs({ requireReturnsDefault: (id) => id === '\0http', ignoreTryCatch: (id) => id !== 'fs' }),
     json({ preferConst: true }),
     licenses,
   ],

@@ -30,7 +30,7 @@ bench capacity failover keys entries
 bench join --seconds 5
 bench changes secured --seconds 12
 bench dashboard --seconds 36 --warm-up 0.2
-bench scripts
+bench scripts grpc
 bench keyspace scale latency reads hot --seconds 4 --warm-up 0.5
 bench throughput --brief
 exit $status

@@ -8,8 +8,8 @@ const LAYERS = [
   'cli',
   'server',
   'node',
-  'http',
   'grpc',
+  'http',
   'resp',
   'lua',
   'auth',
@@ -101,6 +101,15 @@ test('imports only point down the list of layers', (t) => {
       .filter(importsUpward)
       .map(({ path }) => path)
       .sort(),
+    [],
+  );
+});
+
+test('other layers load gRPC only with a dynamic import', (t) => {
+  const staticImport = /^(?:import|export) (?!type )[^;(]*'[^']*grpc\/[^']*';/m;
+  const offenders = sources.filter(({ layer, code }) => layer !== 'grpc' && staticImport.test(code));
+  t.deepEqual(
+    offenders.map(({ path }) => path),
     [],
   );
 });

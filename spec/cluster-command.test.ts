@@ -11,6 +11,7 @@ import test, { type ExecutionContext } from 'ava';
 import { LAUNCHER } from './built.ts';
 import { eventually, freePorts } from './cluster/processes.ts';
 import { slowTest } from './extent.ts';
+import { GrpcClient } from './grpc/client.ts';
 import { connectRaw } from './net/raw-client.ts';
 import { npm } from './npm.ts';
 import { command } from './resp/harness.ts';
@@ -64,10 +65,23 @@ test.serial('quorate cluster prints working examples and cleans up on exit', asy
 });
 
 test.serial('quorate cluster uses the given ports, and fails if they are in use', async (t) => {
-  const [port, redisPort] = await freePorts(2);
-  const flags = ['--nodes', '1', '--port', `${port}`, '--redis-port', `${redisPort}`];
+  const [port, redisPort, grpcPort] = await freePorts(3);
+  const flags = [
+    '--nodes',
+    '1',
+    '--port',
+    `${port}`,
+    '--redis-port',
+    `${redisPort}`,
+    '--grpc-port',
+    `${grpcPort}`,
+  ];
   const { child, output } = await startCluster(t, flags);
-  t.true(output.includes(`http://127.0.0.1:${port}  redis://127.0.0.1:${redisPort}`), output);
+  t.true(
+    output.includes(`http://127.0.0.1:${port}  redis://127.0.0.1:${redisPort}  gRPC 127.0.0.1:${grpcPort}`),
+    output,
+  );
+  t.is(await new GrpcClient(`127.0.0.1:${grpcPort}`).check(), 'SERVING');
   t.notRegex(output, /another node|the others/, 'the examples must suit a single node');
   const second = promisify(execFile)(process.execPath, [LAUNCHER, 'cluster', ...flags]);
   await t.throwsAsync(second, { code: 1, message: /address already in use/ });

@@ -10,7 +10,8 @@ import manifest from '../package.json' with { type: 'json' };
 import { componentsIn } from '../scripts/sbom.ts';
 import { BUILD } from '../src/observe/build.ts';
 import { bundle } from './built.ts';
-import { freePorts, NodeProcess } from './cluster/processes.ts';
+import { freePorts, grpcFlags, NodeProcess } from './cluster/processes.ts';
+import { GrpcClient, hit } from './grpc/client.ts';
 import { connectRaw } from './net/raw-client.ts';
 import { OLD_NODE, testOldNodeError, withOldNode } from './old-node.ts';
 import { command } from './resp/harness.ts';
@@ -54,6 +55,7 @@ test('the package contains only what users need', async (t) => {
     'certificates.mjs',
     'cli.mjs',
     'client',
+    'grpc.mjs',
     'licenses.txt',
     'program.mjs',
     'quorate.mjs',
@@ -209,6 +211,47 @@ test('quorate explains the requirements if it cannot load LMDB', async (t) => {
   );
   const { stdout } = await execute(process.execPath, failedStart('./server.mjs'), { cwd: other });
   t.regex(stdout, /^unsupported-platform quorate cannot load LMDB on /);
+});
+
+test('the package loads its gRPC code only for a node that serves gRPC', async (t) => {
+  const script = `
+    import { registerHooks } from 'node:module';
+    const loaded = [];
+    registerHooks({ load: (url, context, next) => (loaded.push(url), next(url, context)) });
+    const { startNode } = await import('quorate/server');
+    for (const grpcPort of [undefined, 0]) {
+      await using server = await startNode({ grpcPort });
+      console.log(server.grpcAddress, loaded.some((url) => url.endsWith('/grpc.mjs')));
+    }`;
+  const { stdout } = await execute(process.execPath, ['--eval', script], { cwd: home });
+  t.regex(stdout, /^null false\n127\.0\.0\.1:\d+ true\n$/);
+  for (const name of ['quorate', 'server', 'cli', 'program', 'grpc']) {
+    const code = await readFile(join(home, `dist/${name}.mjs`), 'utf8');
+    t.is(/gRPC authors|protobuf|(?:from|import) '\.\/grpc\.mjs'/.test(code), name === 'grpc', name);
+  }
+  t.regex(await readFile(join(home, 'dist/licenses.txt'), 'utf8'), /=== @grpc\/grpc-js.*=== protobufjs/s);
+});
+
+test('the packaged node serves gRPC, reports it in its metrics, and shuts down with a client connected', async (t) => {
+  const [port = 0] = await freePorts(1);
+  const node = new NodeProcess('1', port, join(directory, 'grpc'), grpcFlags(port), program);
+  t.teardown(() => node.stop('SIGKILL'));
+  await node.start();
+  await node.request('POST', '/config', JSON.stringify({ actors: [node.node] }));
+  await node.ready();
+  const client = new GrpcClient(node.grpcAddress);
+  t.is(await client.check(), 'SERVING');
+  const descriptors = hit().descriptors.map((one) => ({ ...one, hitsAddend: { value: 5 } }));
+  t.like((await client.shouldRateLimit({ ...hit(), descriptors })).response, {
+    statuses: [{ limitRemaining: 999_995 }],
+  });
+  t.regex(
+    (await node.request('GET', '/metrics')).body,
+    /^quorate_increments_total{protocol="grpc",outcome="counted"} 1$/m,
+  );
+  t.regex((await node.request('GET', '/status')).body, /"counted": ?1\b/);
+  t.is(await node.stop('SIGTERM'), 0);
+  await client.closed;
 });
 
 test('the packaged node serves increments and scripts, and keeps its data across a restart', async (t) => {

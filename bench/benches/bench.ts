@@ -71,7 +71,7 @@ export class Violated extends Error {
 /** Runs `use` with a fresh cluster, then checks the traces if tracing is on. */
 export async function withQuorate<T>(
   { isTraced }: Settings,
-  options: Pick<QuorateOptions, 'nodes' | 'durability' | 'extraFlags' | 'tokens' | 'program'>,
+  options: Pick<QuorateOptions, 'nodes' | 'durability' | 'extraFlags' | 'hasGrpc' | 'tokens' | 'program'>,
   use: (running: RunningQuorate) => Promise<T>,
 ): Promise<T> {
   if (options.durability === 'disk') requireDisk();

@@ -7,6 +7,7 @@ import { compare } from './compare.ts';
 import { dashboard } from './dashboard.ts';
 import { entries } from './entries.ts';
 import { failover } from './failover.ts';
+import { grpc } from './grpc.ts';
 import { hot } from './hot.ts';
 import { join } from './join.ts';
 import { keys } from './keys.ts';
@@ -44,6 +45,7 @@ export const benches: readonly Bench[] = [
   pairs,
   routes,
   gateway,
+  grpc,
   policies,
   usage,
   dashboard,

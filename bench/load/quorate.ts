@@ -1,4 +1,4 @@
-import { eventually, type NodeProcess, ProcessCluster } from '../../spec/cluster/processes.ts';
+import { eventually, grpcFlags, type NodeProcess, ProcessCluster } from '../../spec/cluster/processes.ts';
 import { begin, type Operation } from '../../spec/history/operation.ts';
 import { Client } from '../../src/cli/load-client.ts';
 import type { Peer, PeerClient, RunningPeer } from '../peers/peer.ts';
@@ -15,6 +15,7 @@ export interface QuorateOptions {
   readonly isTraced?: boolean;
   /** Additional flags for each node. */
   readonly extraFlags?: readonly string[];
+  readonly hasGrpc?: boolean;
   /** If set, the nodes require these tokens, and HTTP clients send one. */
   readonly tokens?: Tokens;
   /** The entry point of another checkout to run instead of this code. */
@@ -200,6 +201,7 @@ export function quorate(options: QuorateOptions) {
     ...['--durability', durability, '--log-level', 'warn'],
     ...['--redis', `${REDIS_HOST}:${port}`],
     ...(tokens?.flags ?? []),
+    ...(options.hasGrpc ? grpcFlags(port) : []),
     ...extraFlags,
   ];
   return {

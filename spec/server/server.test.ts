@@ -149,6 +149,7 @@ test('invalid options are rejected with a message that names them', async (t) =>
     [{ dir: 'a' }, /^unknown option dir; the options are nodes, data, /],
     [{ nodes: 2, port: 65_535 }, '2 nodes would need ports up to 65536, but the highest is 65535'],
     [{ nodes: 3, port: 100, redisPort: 102 }, 'the HTTP ports from 100 overlap the Redis ports from 102'],
+    [{ redisPort: 100, grpcPort: 100 }, 'the Redis ports from 100 overlap the gRPC ports from 100'],
   ];
   for (const [options, message] of cases)
     await t.throwsAsync(startNode(options as ServerOptions), { code: 'invalid-argument', message });
