@@ -1,14 +1,13 @@
 /** Envoy's rate limit service (docs/envoy.md). Each descriptor becomes one addition or one read. */
 import { status } from '@grpc/grpc-js';
-import { decide } from '../api/decision.ts';
+import { type Decision, decide, decideCheck } from '../api/decision.ts';
 import type { Decided, Execute, Read, Unavailable, Unknown } from '../api/execute.ts';
 import { logUnknownPlan, planUnknown, policyRejection } from '../api/policies.ts';
 import type { NodeService } from '../api/service.ts';
 import type { Client } from '../auth/access.ts';
-import { admit, boundsAt, UNBOUNDED } from '../counter/bounds.ts';
+import { UNBOUNDED } from '../counter/bounds.ts';
 import { type Add, plainAdd } from '../counter/ops/add.ts';
-import { NO_ASSIGNMENT, type Policy, underPlan } from '../counter/policy.ts';
-import { NOTHING, valueAt } from '../counter/value.ts';
+import { NO_ASSIGNMENT, type Policy } from '../counter/policy.ts';
 import { MAX_DESCRIPTORS_PER_CALL } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
 import { quote } from '../observe/quote.ts';
@@ -17,6 +16,7 @@ import {
   bareVerdict,
   Code,
   isOverLimit,
+ type LimitState,
   overLimit,
   type RateLimitResponse,
   responseOf,
@@ -51,12 +51,12 @@ export interface CallError {
 /** What one descriptor asks for. With an amount of 0, it reads the counter, and `add` only supplies the bounds. */
 interface Hit {
   readonly counter: string;
-  readonly policy: Policy | undefined;
+  readonly policy: Policy | null;
   readonly add: Add;
 }
 
 const ADMITTED = bareVerdict(Code.OK);
-const NO_PLAN = bareVerdict(Code.OVER_LIMIT);
+const REJECTED = bareVerdict(Code.OVER_LIMIT);
 const UNCHECKED = bareVerdict(Code.UNKNOWN);
 
 /** Calls `done` exactly once, possibly before it returns. An invalid or forbidden descriptor fails the call before any is charged. */
@@ -98,8 +98,8 @@ function hitsOf(
   for (const descriptor of descriptors) {
     const { entries, limit, isNegativeHits } = descriptor;
     const counter = counterName(prefix, entries);
-    const policy = service.policyOf(counter) ?? undefined;
-    const isReplaced = policy !== undefined && policy.mode !== 'shadow';
+    const policy = service.policyOf(counter);
+    const isReplaced = policy !== null && policy.mode !== 'shadow';
     const bounds = limit === null || isReplaced ? UNBOUNDED : overrideBounds(limit, service.now);
     if (bounds === null)
       return invalid(`the limit of ${quote(counter)} needs a unit from SECOND to YEAR; got ${limit?.unit}`);
@@ -134,81 +134,76 @@ function whyForbidden(counter: string, add: Add, { client, service }: RateLimitC
 
 function perform(hit: Hit, context: RateLimitContext, done: (verdict: Verdict | CallError) => void): void {
   const { counter, policy, add } = hit;
-  if (policy === undefined && add.limits.length === 0) done(ADMITTED);
-  // Adding 0 would succeed even if nothing remains.
+  const { service, execute } = context;
+  if (policy === null && add.limits.length === 0) return void done(ADMITTED);
+  const isolation = service.isolation();
+  // A read, or a write at a slow node, would wait for its timeout while another node could respond.
+  if (isolation !== null) done({ code: status.UNAVAILABLE, details: isolation.reason });
   else if (isCheck(add))
-    context.execute({ type: 'linearizable read', counter, all: false }, (result) =>
-      done(result.type === 'read' ? checked(hit, result, context) : errorOf(result)),
+    execute({ type: 'linearizable read', counter, all: false }, (result) =>
+      done(result.type === 'read' ? checked(hit, result, context) : failed(hit, result, context)),
     );
   else
-    context.execute({ type: 'operations', counter, operations: [add] }, (result) =>
-      done(
-        result.type === 'applied' ? verdictOf(hit, result.replies[0] as Decided, context) : errorOf(result),
-      ),
+    execute({ type: 'operations', counter, operations: [add] }, (result) =>
+      done(result.type === 'applied' ? charged(hit, result.replies[0] as Decided, context) : failed(hit, result, context)),
     );
 }
 
-function errorOf(result: Unavailable | Unknown): CallError {
-  const isForbidden = result.type === 'unavailable' && result.policyError === 'forbidden';
-  const details = result.reason ?? 'no majority responded in time, so the hits may or may not be counted';
-  return { code: isForbidden ? status.PERMISSION_DENIED : status.UNAVAILABLE, details };
-}
-
-function verdictOf(
-  { counter, policy, add }: Hit,
-  reply: Pick<Decided, 'result' | 'time' | 'resolved'>,
-  { service, log }: RateLimitContext,
-): Verdict | CallError {
-  const { result, time, resolved: bounds = add } = reply;
-  const decision = decide(add, reply, service.clusterVersion);
-  switch (decision.type) {
-    case 'admitted':
-      return withinLimit(bounds, result.value, time);
-    case 'shadow':
-      return ADMITTED;
-    case 'no plan':
-      return isRefund(add) ? ADMITTED : NO_PLAN;
-    case 'over limit':
-      if (isRefund(add)) return ADMITTED;
-      // A soft limit has charged the amount already, so the limits that it exceeded have nothing left.
-      return overLimit(bounds, result.value, time, result.type === 'counted' ? 1n : add.amount, decision);
-    case 'failed': {
-      const { code, reason } = decision;
-      log('warn', 'descriptor not counted', { counter, policy: policy?.name, code, reason });
-      // Only this node's clock is to blame for a period that has ended, so another node can succeed.
-      const isLocal = code === 'period-ended';
-      return {
-        code: isLocal ? status.UNAVAILABLE : status.FAILED_PRECONDITION,
-        details: `${quote(counter)}: ${reason}`,
-      };
-    }
-  }
+function charged(hit: Hit, reply: Decided, context: RateLimitContext): Verdict | CallError {
+  const { result, time, resolved: bounds = hit.add } = reply;
+  const decision = decide(hit.add, reply, context.service.clusterVersion);
+  // A soft limit has charged the amount already, so the limits that it exceeded have nothing left.
+  const needed = result.type === 'counted' ? 1n : hit.add.amount;
+  return verdictOf(hit, decision, { bounds, value: result.value, time }, needed, context);
 }
 
 const SOFT_ADVICE =
   'If costs are reported afterward, use a policy with `mode: soft`. An enforced limit drops each cost that does not fit, so it may never be reached.';
 
-/** Decides an amount of 0 by whether an amount of 1 would fit. */
-function checked(
-  { counter, policy, add }: Hit,
-  { vote, time }: Read,
-  context: RateLimitContext,
-): Verdict | CallError {
+function checked(hit: Hit, read: Read, context: RateLimitContext): Verdict | CallError {
+  const { counter, policy, add } = hit;
   const { service, log } = context;
-  const plan = policy?.resolve(vote?.state.assignment ?? NO_ASSIGNMENT, time);
-  const own: Add = { ...add, amount: 1n };
-  const bounds = boundsAt<Add>(plan ? underPlan({ ...own, policy }, plan) : own, time);
-  if (bounds.mode === 'shadow') return ADMITTED;
-  if (bounds.mode === 'no plan') return NO_PLAN;
-  if (bounds.mode === 'plan unknown') {
-    logUnknownPlan(log, counter, plan);
-    return errorOf(planUnknown(counter));
+  const { vote, time } = read;
+  const check = decideCheck(add, policy, read, service.clusterVersion);
+  if (check === null) {
+    logUnknownPlan(log, counter, policy?.resolve(vote?.state.assignment ?? NO_ASSIGNMENT, time));
+    return failed(hit, planUnknown(counter), context);
   }
-  if (bounds.mode !== 'soft')
+  const { decision, bounds, value } = check;
+  if (bounds.mode === undefined)
     log('warn', 'enforced limit checked', { counter, policy: policy?.name, advice: SOFT_ADVICE });
-  const value = valueAt(vote?.state ?? NOTHING, time, service.clusterVersion);
-  const enforced = { ...bounds, mode: undefined };
-  const result = admit(value, 1n, enforced, time, service.clusterVersion);
-  if (result.type === 'admitted') return withinLimit(bounds, value, time);
-  return verdictOf({ counter, policy, add: enforced }, { result, time }, context);
+  return verdictOf(hit, decision, { bounds, value, time }, 1n, context);
+}
+
+/** `needed` is the amount that a rejecting limit has no room for. */
+function verdictOf(hit: Hit, decision: Decision, state: LimitState, needed: bigint, context: RateLimitContext): Verdict | CallError {
+  switch (decision.type) {
+    case 'admitted':
+      return withinLimit(state);
+    case 'shadow':
+      return ADMITTED;
+    case 'no plan':
+      return isRefund(hit.add) ? ADMITTED : REJECTED;
+    case 'over limit':
+      return isRefund(hit.add) ? ADMITTED : overLimit(state, needed, decision);
+    case 'failed':
+      // This node computed the periods, so another one may do better.
+      if (decision.code === 'period-ended') return { code: status.UNAVAILABLE, details: decision.reason };
+      return uncountable(hit, decision.reason, context);
+  }
+}
+
+function failed(hit: Hit, failure: Unavailable | Unknown, context: RateLimitContext): Verdict | CallError {
+  const { reason = 'the commit was not confirmed in time, so the hits may or may not be counted' } = failure;
+  // A node that is catching up takes existing counters for new ones.
+  if (failure.type === 'unavailable' && failure.isOverAllowance && context.service.readiness().ready)
+    return uncountable(hit, reason, context);
+  return { code: status.UNAVAILABLE, details: reason };
+}
+
+/** Rejects a descriptor that a healthy node can't count, as `/gateway` does. After an error, Envoy might fail open. */
+function uncountable({ counter, policy, add }: Hit, reason: string, { log }: RateLimitContext): Verdict {
+  const advice = 'End users are rejected as if they were over the limit until the cause is fixed.';
+  log('error', 'gateway request rejected', { counter, policy: policy?.name, reason, advice });
+  return isRefund(add) ? ADMITTED : REJECTED;
 }

@@ -30,13 +30,20 @@ export interface Verdict {
   readonly retryAt: number | null;
 }
 
+/** A counter's effective bounds, and its value at `time`. */
+export interface LimitState {
+  readonly bounds: Bounds;
+  readonly value: Value;
+  readonly time: number;
+}
+
 /** A verdict that reports no limit. */
 export function bareVerdict(code: number): Verdict {
   return { status: { code }, quotas: [], time: 0, retryAt: null };
 }
 
 /** Reports the limit with the least remaining. */
-export function withinLimit(bounds: Bounds, value: Value, time: number): Verdict {
+export function withinLimit({ bounds, value, time }: LimitState): Verdict {
   const quotas = quotasOf(bounds, value, time);
   const quota = tightest(withMax(quotas, bounds, value));
   return { status: statusOf(Code.OK, bounds, quota, time), quotas, time, retryAt: null };
@@ -44,9 +51,7 @@ export function withinLimit(bounds: Bounds, value: Value, time: number): Verdict
 
 /** Reports the limit that keeps `amount` waiting the longest. */
 export function overLimit(
-  bounds: Bounds,
-  value: Value,
-  time: number,
+{ bounds, value, time }: LimitState,
   amount: bigint,
   { quotas, retryAt }: Pick<Verdict, 'quotas' | 'retryAt'>,
 ): Verdict {
