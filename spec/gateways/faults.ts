@@ -6,13 +6,16 @@ import { eventually, NodeProcess, ProcessCluster } from '../cluster/processes.ts
 import type { Scope } from '../cluster/proxies.ts';
 import type { Injected } from './inject.ts';
 
-export async function startCluster(scope: Scope): Promise<ProcessCluster> {
+export async function startCluster(
+  scope: Scope,
+  flags?: (port: number) => string[],
+): Promise<ProcessCluster> {
   const { nodeFlags } = NodeProcess;
   NodeProcess.nodeFlags = [...nodeFlags, '--import', import.meta.resolve('./inject.ts')];
   scope.teardown(async () => {
     NodeProcess.nodeFlags = nodeFlags;
   });
-  const cluster = await ProcessCluster.start(3);
+  const cluster = await ProcessCluster.start(3, flags);
   scope.teardown(() => cluster.dispose());
   return cluster;
 }

@@ -16,7 +16,7 @@ import {
   bareVerdict,
   Code,
   isOverLimit,
- type LimitState,
+  type LimitState,
   overLimit,
   type RateLimitResponse,
   responseOf,
@@ -145,7 +145,11 @@ function perform(hit: Hit, context: RateLimitContext, done: (verdict: Verdict | 
     );
   else
     execute({ type: 'operations', counter, operations: [add] }, (result) =>
-      done(result.type === 'applied' ? charged(hit, result.replies[0] as Decided, context) : failed(hit, result, context)),
+      done(
+        result.type === 'applied'
+          ? charged(hit, result.replies[0] as Decided, context)
+          : failed(hit, result, context),
+      ),
     );
 }
 
@@ -176,7 +180,13 @@ function checked(hit: Hit, read: Read, context: RateLimitContext): Verdict | Cal
 }
 
 /** `needed` is the amount that a rejecting limit has no room for. */
-function verdictOf(hit: Hit, decision: Decision, state: LimitState, needed: bigint, context: RateLimitContext): Verdict | CallError {
+function verdictOf(
+  hit: Hit,
+  decision: Decision,
+  state: LimitState,
+  needed: bigint,
+  context: RateLimitContext,
+): Verdict | CallError {
   switch (decision.type) {
     case 'admitted':
       return withinLimit(state);

@@ -51,7 +51,7 @@ export function withinLimit({ bounds, value, time }: LimitState): Verdict {
 
 /** Reports the limit that keeps `amount` waiting the longest. */
 export function overLimit(
-{ bounds, value, time }: LimitState,
+  { bounds, value, time }: LimitState,
   amount: bigint,
   { quotas, retryAt }: Pick<Verdict, 'quotas' | 'retryAt'>,
 ): Verdict {
