@@ -31,6 +31,7 @@ bench join --seconds 5
 bench changes secured --seconds 12
 bench dashboard --seconds 36 --warm-up 0.2
 bench scripts grpc
+bench recipes
 bench keyspace scale latency reads hot --seconds 4 --warm-up 0.5
 bench throughput --brief
 exit $status

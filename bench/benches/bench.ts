@@ -29,7 +29,7 @@ export interface Settings {
   readonly isBrief: boolean;
   /** The number of counters in `capacity`, `join` and `tail`, and of keys in `entries`. */
   readonly limit: number;
-  /** Operations per second in `soak` and `tail`. */
+  /** Operations per second in `soak`, `tail` and `recipes`. */
   readonly rate: number;
   /** The commit or checkout that `pairs`, `routes`, `keyspace`, `failover` and `tail` compare against. */
   readonly against?: string;

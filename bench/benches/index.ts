@@ -16,6 +16,7 @@ import { latency } from './latency.ts';
 import { pairs } from './pairs.ts';
 import { policies, usage } from './policies.ts';
 import { reads } from './reads.ts';
+import { recipes } from './recipes.ts';
 import { redis } from './redis.ts';
 import { gateway, routes } from './routes.ts';
 import { scale } from './scale.ts';
@@ -36,6 +37,7 @@ export const benches: readonly Bench[] = [
   entries,
   secured,
   failover,
+  recipes,
   scale,
   capacity,
   join,

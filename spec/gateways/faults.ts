@@ -107,17 +107,18 @@ export const FAULTS: readonly Fault[] = [
     name: 'unconfigured',
     restarts: true,
     async inject(cluster, victim) {
+      // Otherwise its peers would tell the node that it has lost its data.
+      await announce(cluster, { cutOff: victim.node });
       await restartEmpty(cluster, victim);
       await untilError(victim, 'GET', '/readyz', /not-configured/);
     },
-    heal: restoreData,
+    heal: (cluster, victim) => restoreData(cluster, victim).then(() => announce(cluster, {})),
   },
   {
     name: 'emptied',
     restarts: true,
     async inject(cluster, victim) {
       await restartEmpty(cluster, victim);
-      await victim.request('POST', '/config', cluster.config);
       await untilError(victim, 'GET', '/readyz', /node-rejected/);
     },
     heal: restoreData,

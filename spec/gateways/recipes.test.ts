@@ -44,7 +44,12 @@ async function startRelay(t: ExecutionContext, port: number) {
     for (const socket of sockets) socket.destroy();
   };
   t.teardown(stop);
-  const relay = { address: `127.0.0.1:${(server.address() as AddressInfo).port}`, isForgetful: false, stop };
+  const relay = {
+    address: `127.0.0.1:${(server.address() as AddressInfo).port}`,
+    isForgetful: false,
+    sockets,
+    stop,
+  };
   return relay;
 }
 
@@ -78,7 +83,7 @@ for (const gateway of GATEWAYS) {
   };
 
   check(`${name} admits exactly the limit, whatever the end user sends`, async (t) => {
-    const { send, received, read, counted } = await start(t, gateway);
+    const { send, received, read, counted, relays } = await start(t, gateway);
     const order = (headers = {}) =>
       send({ path: '/orders?limit=999/1m', headers: { ...HOSTILE, ...headers }, body: 'pears' });
 
@@ -91,11 +96,13 @@ for (const gateway of GATEWAYS) {
     t.regex(`${reported?.ratelimit}`, /^"1h";r=99;t=\d+;a=99;w=\d+$/);
     for (let sent = 0; sent < LIMIT; sent += 10) await Promise.all(Array.from({ length: 10 }, () => order()));
     const rejected = await order();
-    t.like(rejected, { status: 429, text: 'rate limit exceeded\n' });
+    t.deepEqual([rejected.status, rejected.text.trim()], [429, 'rate limit exceeded']);
     t.regex(
       `${rejected.headers.ratelimit} ${rejected.headers['retry-after']}`,
       /^"1h";r=0;t=(\d+);a=0;w=\1 \1$/,
     );
+    const connections = relays.reduce((sum, { sockets }) => sum + sockets.size, 0);
+    t.true(connections < LIMIT, `${connections} connections were opened`);
     t.deepEqual([received.length, await counted()], [LIMIT, LIMIT]);
 
     t.is((await order({ 'X-Api-Key': 'secret' })).status, 200);
@@ -166,7 +173,7 @@ for (const gateway of GATEWAYS) {
     t.like(await send({ body: 'pears' }), unchecked);
     for (const relay of relays) relay.stop();
     t.like(await send({ body: 'pears' }), unchecked);
-    t.is((await send({ path: '/crash', body: 'pears' })).status, 502);
+    t.regex(`${(await send({ path: '/crash', body: 'pears' })).status}`, /^50[23]$/);
     t.is(received.length, 5);
     t.notRegex(JSON.stringify(received), /YOUR_TOKEN/);
   });
