@@ -39,6 +39,8 @@ function summarize(name: string, samples: readonly Sample[], report: Report): vo
   const early = slow.filter(({ due }) => due < RECOVERY_MS);
   report.figure(`${name}: slowest request`, Math.max(...samples.map(({ latency }) => latency)), 'ms');
   report.figure(`${name}: last slow request in 3 s sent at`, early.at(-1)?.due ?? 0, 'ms');
+  const late = samples.filter(({ due }) => due >= RECOVERY_MS).map(({ latency }) => latency);
+  report.figure(`${name}: slowest request after 3 s`, Math.max(0, ...late), 'ms');
   report.atMost(0, `${name}: slow requests after 3 s`, slow.length - early.length);
   report.atMost(
     0,
