@@ -85,7 +85,7 @@ const program = new Command('bench')
   )
   .option(
     '--rate <count>',
-    'operations per second for soak (default: 500) and tail (3000)',
+    'operations per second for soak (default: 500), tail (3000) and recipes (20)',
     integer(1, 100_000),
   )
   .option(
