@@ -29,7 +29,21 @@ export interface Gateway extends ProxyProgram {
 
 const program = (name: string) => PROXIES.find((proxy) => proxy.name === name) as ProxyProgram;
 
-export const GATEWAYS: readonly Gateway[] = [program('nginx'), program('Caddy')];
+export const GATEWAYS: readonly Gateway[] = [
+  program('nginx'),
+  program('Caddy'),
+  {
+    name: 'Traefik',
+    files: ['/etc/traefik/quorate.yaml'],
+    complete: (recipe, listen) => `${recipe.replace('":80"', listen)}global: { checkNewVersion: false }`,
+    args: (file) => [`--configfile=${file}`],
+  },
+  {
+    ...program('HAProxy'),
+    files: ['/etc/haproxy/quorate.lua'],
+    complete: (recipe, listen) => recipe.replace('bind :80', `bind ${listen}`),
+  },
+];
 
 const GUIDE = readFileSync(new URL('../../docs/gateways.md', import.meta.url), 'utf8');
 
@@ -165,7 +179,9 @@ export async function startGateway(
   for (const own of new Set(blocks.join().match(/127\.0\.0\.1:\d+/g)))
     addresses.set(own, `127.0.0.1:${await freePorts(1)}`);
   const localize = (block: string) =>
-    block.replace(/[\d.]+:\d+/g, (shown) => addresses.get(shown) ?? shown).replace(/\/etc\/\w+/g, directory);
+    block
+      .replace(/[\d.]+:\d+/g, (shown) => addresses.get(shown) ?? shown)
+      .replace(/\/etc\/\w+|(?<=abns@)\w+/g, directory);
   const [main = '', ...others] = blocks.map(localize);
   await writeFile(join(directory, 'ca.pem'), ca);
   for (const [at, file] of (gateway.files ?? []).entries()) await writeFile(localize(file), others[at] ?? '');
