@@ -84,7 +84,8 @@ export async function runProxy(t: Scope, proxy: ProxyProgram, snippet: string, d
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (log += chunk));
   const exited = once(child, 'exit');
   t.teardown(async () => {
-    child.kill('SIGTERM');
+    // Traefik would wait up to 10 s for its connections, whereas nginx has workers to stop.
+    child.kill(name === 'Traefik' ? 'SIGKILL' : 'SIGTERM');
     await exited;
   });
   const assertRunning = () => {

@@ -35,7 +35,11 @@ export const GATEWAYS: readonly Gateway[] = [
   {
     name: 'Traefik',
     files: ['/etc/traefik/quorate.yaml'],
-    complete: (recipe, listen) => `${recipe.replace('":80"', listen)}global: { checkNewVersion: false }`,
+    // By default, Traefik calls home, and may take 2 s to load its routes.
+    complete: (recipe, listen) =>
+      recipe
+        .replace('":80"', listen)
+        .replace('providers:', 'global: { checkNewVersion: false }\n$&\n  providersThrottleDuration: 10ms'),
     args: (file) => [`--configfile=${file}`],
   },
   {
