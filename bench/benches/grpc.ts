@@ -13,8 +13,8 @@ import { type Bench, reportAll, verify, withQuorate } from './bench.ts';
 
 const [ROUNDS, LIMIT] = [10, 4_000_000_000];
 /** Each stands for a gateway's worker thread, which has one gRPC connection or several HTTP connections to a node. */
-const PROCESSES = 16;
-const IN_FLIGHT = CLIENTS / PROCESSES;
+const PROCESSES = 6;
+const IN_FLIGHT = Math.ceil(CLIENTS / PROCESSES);
 
 async function loadsOf(program: string, running: RunningQuorate, counters: number): Promise<H2load[]> {
   const load = async (name: string, argsOf: (domain: string, at: number) => Promise<string[]>) => {
@@ -60,7 +60,7 @@ export const grpc: Bench = {
         await alternate(loads, { seconds: burnIn / 2, warmUp: 0, rounds: 2 }, report.progress);
         const measured = await alternate(loads, { seconds, warmUp: 0, rounds: ROUNDS }, report.progress);
         const [gateway, service] = measured as [Merged, Merged];
-        reportAll(loads, measured, report, { clients: CLIENTS });
+        reportAll(loads, measured, report, { clients: PROCESSES * IN_FLIGHT });
         report.atLeast(
           0.4,
           `throughput of ShouldRateLimit vs. /gateway/NAME, ${formatCounters(counters)}`,

@@ -56,19 +56,17 @@ export class Call {
     return length >= PREFIX_BYTES && this.#body.readUInt32BE(1) > this.maxBytes ? this.#tooLarge() : null;
   }
 
-  /** Removes the finished request, and returns its decompressed message, with the prefix. */
+  /** Removes the finished request, and returns its decompressed message. */
   take(): Buffer | Failure {
     const body = this.#body.subarray(0, this.#length);
     this.#body = EMPTY;
     if (body.length < PREFIX_BYTES || body.readUInt32BE(1) !== body.length - PREFIX_BYTES) return NOT_UNARY;
-    if (body[0] === 0) return body;
+    const message = body.subarray(PREFIX_BYTES);
+    if (body[0] === 0) return message;
     if (!ENCODINGS.includes(String(this.headers['grpc-encoding'])))
       return { code: status.UNIMPLEMENTED, details: `grpc-encoding must be ${ENCODINGS.join(' or ')}` };
     try {
-      const message = unzipSync(body.subarray(PREFIX_BYTES), { maxOutputLength: this.maxBytes });
-      const plain = Buffer.concat([Buffer.alloc(PREFIX_BYTES), message]);
-      plain.writeUInt32BE(message.length, 1);
-      return plain;
+      return unzipSync(message, { maxOutputLength: this.maxBytes });
     } catch (error) {
       if (error instanceof RangeError) return this.#tooLarge();
       return { code: status.INTERNAL, details: 'cannot decompress the message' };

@@ -132,9 +132,8 @@ export class Connection implements Consumer {
         this.#bytesInTurn += call.maxBytes;
         call.reject(message);
       } else {
-        this.#bytesInTurn += message.length;
-        this.#charge(call, message.length);
-        if (call.isOpen) this.#options.run(call, message);
+        this.#bytesInTurn += message.length || 1;
+        this.#options.run(call, message);
       }
     } catch (error) {
       this.#options.onError(error);

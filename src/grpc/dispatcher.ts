@@ -4,7 +4,14 @@
  */
 import type { Http2Server, ServerHttp2Session, ServerOptions } from 'node:http2';
 import type { Socket } from 'node:net';
-import { type ConnectionInjector, type handleUnaryCall, Server, ServerCredentials } from '@grpc/grpc-js';
+import {
+  type ConnectionInjector,
+  Server,
+  ServerCredentials,
+  ServerInterceptingCall,
+  type ServerInterceptingCallInterface,
+  status,
+} from '@grpc/grpc-js';
 import type { Client } from '../auth/access.ts';
 import {
   GRPC_PING_INTERVAL_MS,
@@ -25,6 +32,9 @@ export interface Method {
   serialize(response: object): Buffer;
 }
 
+/** By path. */
+export type Methods = ReadonlyMap<string | undefined, Method>;
+
 interface Internals {
   readonly commonServerOptions: ServerOptions;
   readonly http2Servers: Map<Http2Server, unknown>;
@@ -41,27 +51,33 @@ const HTTP2_OPTIONS: ServerOptions = {
 /** Longer ones can overflow in the library, and then expire at once. The node's own timeouts come first anyway. */
 const SHORT_TIMEOUT = /^(?:\d{1,8}[num]|\d{1,4}[SM])$/;
 
+const OK = { code: status.OK, details: '' };
+
+function unused(): void {}
+
 export class Dispatcher {
   readonly #server = new Server({
     'grpc.enable_channelz': 0,
     'grpc.keepalive_time_ms': GRPC_PING_INTERVAL_MS,
     'grpc.keepalive_timeout_ms': REQUEST_TIMEOUT_MS,
+    // The request has been read already, so take over each call instead of starting a handler that would wait for it.
+    interceptors: [
+      (_, call) => {
+        this.#intercepted.push(call);
+        return new ServerInterceptingCall(call, { start: unused });
+      },
+    ],
   });
   readonly #injector: ConnectionInjector;
   readonly #http2: Http2Server;
   readonly #start: (stream: Call['stream'], headers: Call['headers']) => void;
-  /** The library can pass only headers to a handler, so each call gets an ID as its `:authority`. */
-  readonly #calls = new Map<string, Call>();
-  #lastId = 0;
+  readonly #intercepted: ServerInterceptingCallInterface[] = [];
+  readonly #methods: Methods;
 
-  constructor(methods: Iterable<Method>) {
-    for (const { path, serve, serialize } of methods) {
-      const handle: handleUnaryCall<Buffer, object> = (unary, done) => {
-        const call = this.#calls.get(unary.getHost());
-        if (call?.isOpen) serve(unary.request, call.client, done);
-      };
-      this.#server.register(path, handle, serialize, (message) => message, 'unary');
-    }
+  constructor(methods: Methods) {
+    this.#methods = methods;
+    for (const { path, serialize } of methods.values())
+      this.#server.register(path, unused, serialize, unused, 'unary');
     const { commonServerOptions, http2Servers } = this.#server as unknown as Internals;
     Object.assign(commonServerOptions, HTTP2_OPTIONS);
     this.#injector = this.#server.createConnectionInjector(ServerCredentials.createInsecure());
@@ -81,22 +97,22 @@ export class Dispatcher {
     return session;
   }
 
-  /** Replays a request that was read to its end. `message` includes its prefix. */
-  run(call: Call, message: Buffer): void {
-    const { stream, headers } = call;
-    const id = String(++this.#lastId);
-    this.#calls.set(id, call);
-    stream.on('close', () => this.#calls.delete(id));
+  /** Runs a call whose request was `message`, and sends the response. */
+  run({ stream, headers, client }: Call, message: Buffer): void {
     // Other metadata is left out, because the library prints values that it finds invalid, and one is a secret.
     const used: Call['headers'] = {
-      ':authority': id,
       ':path': headers[':path'],
       'content-type': headers['content-type'],
     };
     if (SHORT_TIMEOUT.test(String(headers['grpc-timeout']))) used['grpc-timeout'] = headers['grpc-timeout'];
     this.#start(stream, used);
-    stream.emit('data', message);
-    stream.emit('end');
+    const call = this.#intercepted.pop();
+    // The library has rejected the content type.
+    if (call === undefined) return;
+    this.#methods.get(headers[':path'])?.serve(message, client, (failure, response) => {
+      if (failure === null) call.sendMessage(response, unused);
+      call.sendStatus(failure ?? OK);
+    });
   }
 
   close(): void {

@@ -10,7 +10,7 @@ import { explain } from '../observe/explain.ts';
 import { MemoryBudget } from '../resp/memory.ts';
 import type { Call, Failure } from './call.ts';
 import { Connection, type ConnectionOptions } from './connection.ts';
-import { Dispatcher, type Method } from './dispatcher.ts';
+import { Dispatcher, type Methods } from './dispatcher.ts';
 import { createMethods, type MethodOptions } from './methods.ts';
 
 export interface GrpcServerOptions extends MethodOptions, Pick<ConnectionOptions, 'clients' | 'onEviction'> {
@@ -24,7 +24,7 @@ const TIMEOUT_CHECK_INTERVAL_MS = 500;
 
 export class GrpcServer {
   readonly #options: GrpcServerOptions;
-  readonly #methods: ReadonlyMap<string | undefined, Method>;
+  readonly #methods: Methods;
   readonly #dispatcher: Dispatcher;
   readonly #authenticator: Authenticator;
   readonly #memory: MemoryBudget;
@@ -38,7 +38,7 @@ export class GrpcServer {
     const { access, clients, security, memoryLimit = MAX_GRPC_BUFFERED_BYTES } = options;
     this.#options = options;
     this.#methods = new Map(createMethods(options).map((method) => [method.path, method]));
-    this.#dispatcher = new Dispatcher(this.#methods.values());
+    this.#dispatcher = new Dispatcher(this.#methods);
     this.#authenticator = new Authenticator(access, 'grpc');
     this.#memory = new MemoryBudget(memoryLimit);
     this.#listener = new Listener({
