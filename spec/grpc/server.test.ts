@@ -57,7 +57,7 @@ test('each call is authenticated before its message is read, and failures are au
   const shop = connect({ token: 'shop' });
   t.like(await shop.shouldRateLimit(), OK);
   t.like(await shop.shouldRateLimit(hit('a', 'bank')), { code: 'PERMISSION_DENIED' });
-  t.regex((await shop.shouldRateLimit(hit('b'))).details, /1 new counters per minute/);
+  t.is((await shop.shouldRateLimit(hit('b'))).response.overallCode, 2, 'over the allowance');
   access.replace([]);
   t.like(await shop.shouldRateLimit(), { code: 'UNAUTHENTICATED' });
   t.like(logged, [
@@ -122,6 +122,8 @@ test('an oversized or malformed message fails only its own call, and changes not
     t.like(await client.send(body, GZIP), { code: 'INTERNAL' });
   t.like(await client.send(framed(MESSAGE, true), { 'grpc-encoding': 'zstd' }), { code: 'UNIMPLEMENTED' });
   t.like(await client.send(BODY, { 'content-type': 'text/plain' }), { code: 'RESET' });
+  const descriptors = [{ entries: Array(6_000).fill(hit().descriptors[0]?.entries[0]) }];
+  t.like(await client.shouldRateLimit({ ...hit(), descriptors }), { code: 'RESOURCE_EXHAUSTED' });
   t.deepEqual(service.calls, []);
   t.like(await client.send(BODY), OK);
 });

@@ -2,6 +2,7 @@
 import { fileURLToPath } from 'node:url';
 import { status } from '@grpc/grpc-js';
 import { loadSync, type MethodDefinition, type ServiceDefinition } from '@grpc/proto-loader';
+import protobuf from 'protobufjs';
 import type { Api } from '../api/service.ts';
 import type { Client } from '../auth/access.ts';
 import {
@@ -9,6 +10,7 @@ import {
   MAX_GRPC_HEALTH_BYTES,
   MAX_GRPC_IN_FLIGHT_BYTES,
   MAX_GRPC_MESSAGE_BYTES,
+  MAX_GRPC_VARINTS,
 } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
 import { throttled } from '../observe/throttle.ts';
@@ -43,6 +45,21 @@ const OVERLOADED: Failure = {
   code: status.UNAVAILABLE,
   details: 'too many calls are in flight on this node; nothing was changed',
 };
+const MALFORMED: Failure = { code: status.INTERNAL, details: 'cannot decode the message' };
+const TOO_MANY_FIELDS: Failure = {
+  code: status.RESOURCE_EXHAUSTED,
+  details: 'the message has too many fields',
+};
+
+/** Two bytes can decode to an object, so the size of a message alone would allow half a million of them. */
+class BoundedReader extends protobuf.BufferReader {
+  remaining = MAX_GRPC_VARINTS;
+
+  override uint32(): number {
+    if (--this.remaining < 0) throw new RangeError(TOO_MANY_FIELDS.details);
+    return super.uint32();
+  }
+}
 
 function load<Request>(file: URL, service: string, method: string) {
   const services = loadSync(fileURLToPath(file), { defaults: true, longs: BigInt });
@@ -57,16 +74,19 @@ export function createMethods(options: MethodOptions): Method[] {
     path: definition.path,
     serialize: definition.responseSerialize,
     serve(message: Buffer, client: Client | null, done: Done) {
-      let request: Request | undefined;
+      const reader = new BoundedReader(message);
+      let request: Request;
       try {
-        request = definition.requestDeserialize(message);
+        // proto-loader passes its argument to protobufjs, which also accepts a reader.
+        request = definition.requestDeserialize(reader as unknown as Buffer);
+      } catch {
+        return done(reader.remaining < 0 ? TOO_MANY_FIELDS : MALFORMED);
+      }
+      try {
         handle(request, done, client, message.length);
       } catch (error) {
-        if (request !== undefined) options.onError(error);
-        done({
-          code: status.INTERNAL,
-          details: request === undefined ? 'cannot decode the message' : 'internal error',
-        });
+        options.onError(error);
+        done({ code: status.INTERNAL, details: 'internal error' });
       }
     },
   });
