@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { OLDEST } from './version.ts';
 
-const FOLDERS = ['spec/http', 'spec/net'];
+const FOLDERS = ['spec/grpc', 'spec/http', 'spec/net'];
 
 const files = FOLDERS.flatMap((folder) => {
   const found = globSync(`${folder}/**/*.test.ts`);
