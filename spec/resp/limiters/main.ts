@@ -3,7 +3,7 @@
  * See spec/resp/README.md.
  */
 import { execFileSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { copyFileSync, existsSync, writeFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -24,7 +24,7 @@ import {
 import { APISIX, apisix, KONG, kong } from './gateways.ts';
 import type { Library, Verdict } from './library.ts';
 import { NPM_PACKAGES, otherNpm } from './other-npm.ts';
-import { php, python } from './programs.ts';
+import { go, php, python } from './programs.ts';
 
 const PYTHON_PACKAGES = [
   'python=3.13',
@@ -35,8 +35,17 @@ const PYTHON_PACKAGES = [
   'redis-py=7.4.0',
 ];
 
+/** The tag or branch of everything that app.go imports. */
+const GO_MODULES = {
+  'github.com/throttled/throttled/v2': 'v2.13.0',
+  'github.com/go-redis/redis_rate/v10': 'v10.0.1',
+  'github.com/redis/go-redis/v9': 'v9.7.3',
+  'github.com/cespare/xxhash/v2': 'v2.3.0',
+  'github.com/dgryski/go-rendezvous': 'master',
+};
+
 const command = new Command()
-  .argument('[groups...]', 'python, php, kong, apisix or npm (default: all)')
+  .argument('[groups...]', 'python, php, go, kong, apisix or npm (default: all)')
   .option('--directory <path>', 'install the packages here, and keep them (default: a temporary directory)')
   .option('--kong <path>', `a clone of ${KONG.url} with the tag ${KONG.tag} (default: clone it)`)
   .option('--apisix <path>', `a clone of ${APISIX.url} with the tag ${APISIX.tag} (default: clone it)`)
@@ -58,6 +67,28 @@ function cloned(name: string, { url, tag }: typeof KONG): string {
   return installed(name, 'git', 'clone', '--quiet', '--bare', '--depth=1', `--branch=${tag}`, url);
 }
 
+/** Builds app.go from clones, so that it needs no module proxy. Returns the path of the program. */
+function builtGoApp(): string {
+  for (const [path, tag] of Object.entries(GO_MODULES)) {
+    const url = `https://${path.replace(/\/v\d+$/, '')}`;
+    const clone = [
+      '-c',
+      'advice.detachedHead=false',
+      'clone',
+      '--quiet',
+      '--depth=1',
+      `--branch=${tag}`,
+      url,
+    ];
+    installed(`go/vendor/${path}`, 'git', ...clone);
+  }
+  const cwd = join(directory, 'go');
+  copyFileSync(join(import.meta.dirname, 'app.go'), join(cwd, 'app.go'));
+  writeFileSync(join(cwd, 'go.mod'), 'module app\ngo 1.19\n');
+  execFileSync('go', ['build', '-mod=vendor'], { cwd, stdio: 'inherit' });
+  return join(cwd, 'app');
+}
+
 const GROUPS: Readonly<Record<string, (port: number) => Library[] | Promise<Library[]>>> = {
   python(port) {
     const prefix = installed(
@@ -73,6 +104,7 @@ const GROUPS: Readonly<Record<string, (port: number) => Library[] | Promise<Libr
     return python(join(prefix, 'bin/python'), port);
   },
   php: (port) => php(options.autoloader ?? '', port),
+  go: (port) => go(builtGoApp(), port),
   kong: () => kong(options.kong ?? cloned('kong', KONG)),
   apisix: () => apisix(options.apisix ?? cloned('apisix', APISIX)),
   npm: () =>
@@ -135,7 +167,7 @@ async function checkKills(library: Library, apps: readonly App[], cluster: Redis
   }
 }
 
-/** Without a cluster, the ports are those of a real Redis, with which every library should work. */
+/** Without a cluster, the ports are those of a real Redis, with which almost every library works. */
 async function check(
   library: Library,
   ports: readonly number[],
@@ -144,7 +176,7 @@ async function check(
   const { name, start, expected, otherCalls } = library;
   console.log(name);
   await withApps(start, ports, BURST_LIMIT, (apps) =>
-    checkCounts(library, apps, cluster === null ? 'works' : expected),
+    checkCounts(library, apps, cluster === null && !library.failsOnRedis ? 'works' : expected),
   );
   if (expected !== 'works') return;
   await otherCalls?.(ports[0] ?? 0, newKey()).then(

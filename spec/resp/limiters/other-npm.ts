@@ -7,6 +7,7 @@ import { WINDOW_MS } from './npm.ts';
 
 const VERSIONS = {
   '@nest-lab/throttler-storage-redis': '1.2.0',
+  '@upstash/ratelimit': '2.2.3',
   'async-ratelimiter': '1.6.10',
   bottleneck: '2.19.5',
   'express-limiter': '1.6.1',
@@ -19,6 +20,7 @@ const PEERS = [
   '@nestjs/common@12.7.2',
   '@nestjs/core@12.7.0',
   '@nestjs/throttler@6.8.0',
+  '@upstash/redis@1.41.1',
   'ioredis@6.2.0',
   'reflect-metadata@0.2.2',
   'rxjs@7.8.2',
@@ -35,6 +37,17 @@ const LIBRARIES: Readonly<Record<keyof typeof VERSIONS, readonly [Verdict, Reque
     async ({ ThrottlerStorageRedisService }, db, max, id) =>
       !(await new ThrottlerStorageRedisService(db).increment(id, WINDOW_MS, max, WINDOW_MS, 'default'))
         .isBlocked,
+  ],
+  '@upstash/ratelimit': [
+    'reports errors',
+    async ({ Ratelimit }, db, max, id) => {
+      // Upstash's own client speaks only its REST API.
+      const via = (command: string) => (script: string, keys: string[], args: string[]) =>
+        db.call(command, script, keys.length, ...keys, ...args);
+      const redis = { eval: via('EVAL'), evalsha: via('EVALSHA') };
+      const limiter = Ratelimit.slidingWindow(max, `${WINDOW_MS} ms`);
+      return (await new Ratelimit({ redis, limiter }).limit(id)).success;
+    },
   ],
   'async-ratelimiter': [
     'reports errors',
@@ -100,6 +113,8 @@ export function otherNpm(directory: string): Library[] {
   return Object.entries(LIBRARIES).map(([name, [expected, request]]) => ({
     name: `${name} ${VERSIONS[name as keyof typeof VERSIONS]}`,
     expected,
+    // Only Upstash knows the flag allow-key-locking in its scripts' shebang.
+    failsOnRedis: name === '@upstash/ratelimit',
     async start(port, limit) {
       const db: Redis = new (require('ioredis').Redis)(port, '127.0.0.1').setMaxListeners(0);
       return { request: (key) => request(require(name), db, limit, key), close: () => db.disconnect() };

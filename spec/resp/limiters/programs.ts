@@ -1,6 +1,6 @@
 /**
- * Applications in Python and PHP. Each program takes a library, a port, a limit and a window as arguments, and prints a
- * title. For each line `request KEY` or `other KEY`, it then prints `true`, `false` or an error.
+ * Applications in Python, PHP and Go. Each program takes a library, a port, a limit and a window as arguments, and prints
+ * a title. For each line `request KEY` or `other KEY`, it then prints `true`, `false` or an error.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -90,4 +90,11 @@ export function php(autoloader: string, port: number): Promise<Library[]> {
     racesOnFirstRequest: name.startsWith('laravel'),
   }));
   return Promise.all(libraries);
+}
+
+export function go(program: string, port: number): Promise<Library[]> {
+  return Promise.all([
+    library([program, 'throttled'], 'works', 1, port),
+    library([program, 'redis_rate'], 'reports errors', 1, port),
+  ]);
 }
