@@ -2,6 +2,13 @@
 #
 #     docker compose --project-name quorate --file deploy/compose.yaml up --build
 #     curl -d 5 http://127.0.0.1:7777/counter/apples
+#     redis-cli INCR apples
+#
+# The nodes serve HTTP on ports 7777 to 7779, Redis on 6379 to 6381, and Envoy's rate limit service on 8081 to 8083.
+# They reload policies/policies.yaml when it changes. compose-tls.yaml adds TLS.
+
+# Mount the whole directory. A mount of the file would keep the old contents after an editor has replaced it.
+x-policies: &policies ./policies:/etc/quorate/policies:ro,z
 
 x-node: &node
   image: quorate
@@ -9,6 +16,10 @@ x-node: &node
     context: ../dist/release
     dockerfile: ../../deploy/Containerfile
   restart: on-failure
+  environment:
+    QUORATE_REDIS: "[::]:6379"
+    QUORATE_GRPC: "[::]:8081"
+    QUORATE_POLICIES: /etc/quorate/policies/policies.yaml
   healthcheck:
     test: wget -q -O /dev/null http://127.0.0.1:7777/readyz
     interval: 5s
@@ -17,16 +28,16 @@ x-node: &node
 services:
   quorate-1:
     <<: *node
-    ports: ["127.0.0.1:7777:7777"]
-    volumes: ["data-1:/data"]
+    ports: ["127.0.0.1:7777:7777", "127.0.0.1:6379:6379", "127.0.0.1:8081:8081"]
+    volumes: ["data-1:/data", *policies]
   quorate-2:
     <<: *node
-    ports: ["127.0.0.1:7778:7777"]
-    volumes: ["data-2:/data"]
+    ports: ["127.0.0.1:7778:7777", "127.0.0.1:6380:6379", "127.0.0.1:8082:8081"]
+    volumes: ["data-2:/data", *policies]
   quorate-3:
     <<: *node
-    ports: ["127.0.0.1:7779:7777"]
-    volumes: ["data-3:/data"]
+    ports: ["127.0.0.1:7779:7777", "127.0.0.1:6381:6379", "127.0.0.1:8083:8081"]
+    volumes: ["data-3:/data", *policies]
 
   # Sends a new cluster its initial membership and exits. It never overrides a change made with `quorate members`.
   configure:

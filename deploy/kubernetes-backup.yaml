@@ -5,6 +5,8 @@
 # If the nodes require tokens, store one that can read all counters. See docs/backup.md.
 #
 #     kubectl create secret generic quorate-backup --from-literal token=quorate_…
+#
+# If they use TLS, uncomment this file in kustomization.yaml, and apply that instead.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

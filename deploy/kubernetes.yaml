@@ -2,8 +2,20 @@
 #
 #     kubectl apply --filename deploy/kubernetes.yaml
 #
-# Clients connect to http://quorate:7777. After changing the pod template, apply this file again and run
+# Clients connect to the Service `quorate`: HTTP on port 7777, Redis on 6379, and Envoy's rate limit service on 8081.
+# kustomization.yaml adds TLS. After changing the pod template, apply this file again and run
 # deploy/kubernetes-rollout.sh. The Kubernetes section of docs/operations.md covers upgrades and scaling.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: quorate-policies
+data:
+  # Edit this and apply the file. The nodes reload it without a rollout. See docs/policies.md.
+  policies.yaml: |
+    policies:
+      # Limits counters such as example/user=alice, which Envoy calls the domain "example" with the descriptor user=alice.
+      example: { prefix: "example/user=", expire: 1h, limit: 100/day }
+---
 apiVersion: v1
 kind: Service
 metadata:
@@ -15,6 +27,10 @@ spec:
   ports:
     - name: http
       port: 7777
+    - name: redis
+      port: 6379
+    - name: grpc
+      port: 8081
 ---
 # Gives each node a stable DNS name, such as quorate-0.quorate-nodes.
 apiVersion: v1
@@ -31,6 +47,10 @@ spec:
   ports:
     - name: http
       port: 7777
+    - name: redis
+      port: 6379
+    - name: grpc
+      port: 8081
 ---
 # Blocks the eviction of a healthy pod while another is down, during both node drains and rollouts.
 apiVersion: policy/v1
@@ -98,6 +118,12 @@ spec:
                   fieldPath: metadata.name
             - name: QUORATE_ADVERTISE
               value: $(POD_NAME).quorate-nodes
+            - name: QUORATE_REDIS
+              value: "[::]:6379"
+            - name: QUORATE_GRPC
+              value: "[::]:8081"
+            - name: QUORATE_POLICIES
+              value: /etc/quorate/policies/policies.yaml
             # Without this, a removed node exits at every start, so its volume could not be reused.
             - name: QUORATE_REMOVED_DATA
               value: archive
@@ -107,6 +133,10 @@ spec:
           ports:
             - name: http
               containerPort: 7777
+            - name: redis
+              containerPort: 6379
+            - name: grpc
+              containerPort: 8081
           # Allow time to recover a large data directory.
           startupProbe:
             httpGet:
@@ -136,6 +166,14 @@ spec:
           volumeMounts:
             - name: data
               mountPath: /data
+            # Mount the whole directory. Kubernetes never updates a file that is mounted with subPath.
+            - name: policies
+              mountPath: /etc/quorate/policies
+              readOnly: true
+      volumes:
+        - name: policies
+          configMap:
+            name: quorate-policies
   volumeClaimTemplates:
     - metadata:
         name: data

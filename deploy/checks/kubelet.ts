@@ -1,20 +1,31 @@
 /**
- * A real Kubernetes control plane with a stand-in for the kubelet, which runs each pod's container as a local process.
- * It uses fixed ports and replaces /etc/hosts, so it must run in the namespaces that `deploy/check.sh` creates.
+ * A real Kubernetes control plane with a stand-in for the kubelet, which runs each pod's container in a `Runtime`.
+ * It uses fixed ports, so it must run in the namespaces that `deploy/check.sh` creates.
  */
-import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { generateKeyPairSync } from 'node:crypto';
-import { mkdirSync, openSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  chownSync,
+  existsSync,
+  mkdirSync,
+  openSync,
+  readlinkSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import http from 'node:http';
+import https from 'node:https';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { promisify } from 'node:util';
 import { eventually } from '../../spec/cluster/processes.ts';
-
-export const execute = promisify(execFile);
+import { execute, Runtime } from './runtime.ts';
 
 const API = 'http://127.0.0.1:8001';
 const NAMESPACE = `${API}/api/v1/namespaces/default`;
 const MAX_PODS = 9;
+const NODE_POD = /^quorate-\d$/;
 const SYNC_MS = 200;
 /** A container with this image exits with an error at every start. */
 export const BROKEN_IMAGE = 'quorate:broken';
@@ -25,19 +36,50 @@ interface Variable {
   readonly valueFrom?: { readonly secretKeyRef?: { readonly name: string; readonly key: string } };
 }
 
+interface Probe {
+  readonly httpGet: { readonly scheme: 'HTTP' | 'HTTPS'; readonly port: string; readonly path: string };
+}
+
+interface Projection {
+  readonly defaultMode: number;
+  readonly items?: readonly { readonly key: string; readonly path: string }[];
+}
+
+interface Volume {
+  readonly name: string;
+  readonly persistentVolumeClaim?: { readonly claimName: string };
+  readonly configMap?: Projection & { readonly name: string };
+  readonly secret?: Projection & { readonly secretName: string };
+}
+
+/** A ConfigMap or a Secret. */
+interface Files {
+  readonly metadata: { readonly resourceVersion: string };
+  readonly data: Readonly<Record<string, string>>;
+}
+
 interface Pod {
   readonly metadata: { readonly name: string; readonly uid: string; readonly deletionTimestamp?: string };
   readonly spec: {
     readonly nodeName?: string;
-    readonly restartPolicy: 'Always' | 'OnFailure';
-    readonly volumes?: readonly { readonly persistentVolumeClaim?: { readonly claimName: string } }[];
+    readonly restartPolicy: 'Always' | 'OnFailure' | 'Never';
+    readonly securityContext: { readonly fsGroup?: number };
+    readonly volumes?: readonly Volume[];
     readonly containers: readonly [
       {
         readonly image: string;
         readonly command?: readonly string[];
         readonly args?: readonly string[];
         readonly env?: readonly Variable[];
-        readonly readinessProbe?: { readonly httpGet: { readonly path: string } };
+        readonly ports?: readonly { readonly name: string; readonly containerPort: number }[];
+        readonly volumeMounts?: readonly {
+          readonly name: string;
+          readonly mountPath: string;
+          readonly subPath?: string;
+        }[];
+        readonly startupProbe?: Probe;
+        readonly livenessProbe?: Probe;
+        readonly readinessProbe?: Probe;
       },
     ];
   };
@@ -55,13 +97,8 @@ export async function kubectl(...args: string[]): Promise<string> {
   return (await execute('kubectl', args)).stdout;
 }
 
-/** The loopback address of the pod `quorate-N`. */
-function addressOf(pod: string): string {
-  return `127.0.0.${10 + Number(pod.split('-')[1])}`;
-}
-
 /** Starts etcd, the API server and the controllers. They exit with the PID namespace. */
-export async function startControlPlane(directory: string, program: string): Promise<void> {
+export async function startControlPlane(directory: string): Promise<void> {
   const file = (name: string, content: string) => {
     writeFileSync(join(directory, name), content);
     return join(directory, name);
@@ -71,13 +108,6 @@ export async function startControlPlane(directory: string, program: string): Pro
     const log = openSync(join(directory, `${command}.log`), 'a');
     spawn(command, args, { cwd: directory, stdio: ['ignore', log, log] }).unref();
   };
-  const pods = Array.from({ length: MAX_PODS }, (_, ordinal) => `quorate-${ordinal}`);
-  const hosts = pods.map((pod) => `${addressOf(pod)} ${pod}.quorate-nodes\n`).join('');
-  await execute('mount', ['--bind', file('hosts', `127.0.0.1 localhost\n${hosts}`), '/etc/hosts']);
-  mkdirSync(join(directory, 'bin'));
-  symlinkSync(program, join(directory, 'bin/quorate'));
-  process.env.PATH = `${join(directory, 'bin')}:${process.env.PATH}`;
-
   const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
   file('key', privateKey.export({ type: 'pkcs1', format: 'pem' }).toString());
   file('tokens', 'token,admin,admin,system:masters\n');
@@ -127,17 +157,82 @@ async function resolve({ value, valueFrom }: Variable, pod: string): Promise<str
   return encoded === undefined ? undefined : atob(encoded);
 }
 
+/** Like the kubelet's own probes, these verify no certificate. A ready pod gets only its readiness probe. */
+async function passesProbes({ metadata, spec }: Pod, wasReady: boolean): Promise<boolean> {
+  const [{ ports, startupProbe, livenessProbe, readinessProbe }] = spec.containers;
+  for (const probe of wasReady ? [readinessProbe] : [readinessProbe, startupProbe, livenessProbe]) {
+    if (probe === undefined) return false;
+    const { scheme, path } = probe.httpGet;
+    const port = ports?.find(({ name }) => name === probe.httpGet.port)?.containerPort;
+    const options = {
+      host: metadata.name,
+      port,
+      path,
+      rejectUnauthorized: false,
+      signal: AbortSignal.timeout(5_000),
+    };
+    const status = await new Promise((resolve) => {
+      (scheme === 'HTTPS' ? https : http)
+        .get(options, (response) => resolve(response.resume().statusCode))
+        .on('error', resolve);
+    });
+    if (status !== 200) return false;
+  }
+  return true;
+}
+
+/** Writes a ConfigMap or a Secret as the kubelet does: each file links into `..data`, a symlink that is swapped. */
+async function project({ configMap, secret }: Volume, directory: string, group = 0): Promise<void> {
+  const projection = configMap ?? secret;
+  if (projection === undefined) return;
+  const { metadata, data } = await api<Files>(
+    'GET',
+    secret ? `secrets/${secret.secretName}` : `configmaps/${configMap?.name}`,
+  );
+  const at = (...names: string[]) => join(directory, ...names);
+  const version = `..${metadata.resourceVersion}`;
+  const previous = existsSync(at('..data')) ? readlinkSync(at('..data')) : null;
+  if (version === previous) return;
+  mkdirSync(at(version), { recursive: true });
+  for (const { key, path } of projection.items ?? Object.keys(data).map((key) => ({ key, path: key }))) {
+    writeFileSync(at(version, path), data[key] ?? '', {
+      encoding: secret ? 'base64' : 'utf8',
+      mode: projection.defaultMode,
+    });
+    chownSync(at(version, path), 0, group);
+    if (!existsSync(at(path))) symlinkSync(join('..data', path), at(path));
+  }
+  symlinkSync(version, at('..data_tmp'));
+  renameSync(at('..data_tmp'), at('..data'));
+  if (previous !== null) rmSync(at(previous), { recursive: true });
+}
+
 export class Kubelet {
   /** Pods whose containers are killed and kept from starting. */
   readonly down = new Set<string>();
   /** Pods that were deleted while they were ready and another node was not. */
   readonly unsafeDeletions: string[] = [];
-  readonly #directory: string;
+  readonly #runtime: Runtime;
   /** By pod name. */
   readonly #containers = new Map<string, Container>();
 
-  constructor(directory: string) {
-    this.#directory = directory;
+  private constructor(runtime: Runtime) {
+    this.#runtime = runtime;
+  }
+
+  /** There is no kube-proxy, so the name of the Service `quorate` resolves to the first pod. */
+  static async start(directory: string): Promise<Kubelet> {
+    const hosts = Array.from({ length: MAX_PODS }, (_, ordinal) => [
+      `quorate-${ordinal}`,
+      `quorate-${ordinal}.quorate-nodes`,
+    ]);
+    hosts[0]?.push('quorate', 'quorate.default.svc.cluster.local');
+    return new Kubelet(await Runtime.start(directory, [...hosts, ['clients']]));
+  }
+
+  /** Updates the mounted ConfigMaps and Secrets, which a real kubelet does about once a minute. */
+  async refreshVolumes(): Promise<void> {
+    for (const pod of (await api<{ items: Pod[] }>('GET', 'pods')).items) await this.#volumes(pod);
   }
 
   container(pod: string): Container | undefined {
@@ -160,43 +255,60 @@ export class Kubelet {
       await api('POST', `pods/${name}/binding`, { metadata: { name }, target: { name: 'machine' } });
       return;
     }
-    const [{ image, readinessProbe }] = pod.spec.containers;
+    const [{ image }] = pod.spec.containers;
     const container = this.#containers.get(name) ?? { image, process: null, starts: 0, state: 'pending' };
     this.#containers.set(name, container);
     if (deletionTimestamp !== undefined) return this.#terminate(name, container);
     if (container.state === 'succeeded') return;
     if (this.down.has(name)) container.process?.kill('SIGKILL');
     else if (container.process === null) await this.#start(pod, container);
-    const isReady =
-      readinessProbe !== undefined &&
-      (await succeeds(`http://${addressOf(name)}:7777${readinessProbe.httpGet.path}`));
-    const hasSucceeded = pod.spec.restartPolicy === 'OnFailure' && container.process?.exitCode === 0;
+    const isReady = await passesProbes(pod, container.state === 'ready');
+    const hasSucceeded = pod.spec.restartPolicy !== 'Always' && container.process?.exitCode === 0;
     await this.#report(name, container, hasSucceeded ? 'succeeded' : isReady ? 'ready' : 'unready');
     if (!isRunning(container) && !hasSucceeded) container.process = null;
   }
 
-  async #start({ metadata: { name }, spec }: Pod, container: Container): Promise<void> {
-    const [{ image, command = ['quorate'], args = ['start', '1'], env = [] }] = spec.containers;
-    const environment: NodeJS.ProcessEnv = { ...process.env };
-    for (const variable of env) environment[variable.name] = await resolve(variable, name);
-    const claim = spec.volumes?.find((volume) => volume.persistentVolumeClaim)?.persistentVolumeClaim;
-    if (claim !== undefined) {
-      // Keyed by UID, so that a recreated claim gets an empty volume.
-      const { metadata } = await api<Pod>('GET', `persistentvolumeclaims/${claim.claimName}`);
-      if (metadata.uid === undefined || metadata.deletionTimestamp !== undefined) return;
-      environment.QUORATE_DATA = join(this.#directory, metadata.uid);
-      environment.QUORATE_LISTEN = `${addressOf(name)}:7777`;
+  /** Returns the directory of each volume by name, or null while a claim is missing. */
+  async #volumes({ metadata: { uid }, spec }: Pod): Promise<Map<string, string> | null> {
+    const directories = new Map<string, string>();
+    for (const volume of spec.volumes ?? []) {
+      let id = `${uid}-${volume.name}`;
+      if (volume.persistentVolumeClaim !== undefined) {
+        const { metadata } = await api<Pod>(
+          'GET',
+          `persistentvolumeclaims/${volume.persistentVolumeClaim.claimName}`,
+        );
+        if (metadata.uid === undefined || metadata.deletionTimestamp !== undefined) return null;
+        // Keyed by UID, so that a recreated claim gets an empty volume.
+        id = metadata.uid;
+      }
+      const directory = this.#runtime.volume(id);
+      await project(volume, directory, spec.securityContext.fsGroup);
+      directories.set(volume.name, directory);
     }
-    const [program = '', ...rest] = image === BROKEN_IMAGE ? ['false'] : [...command, ...args];
-    const log = openSync(join(this.#directory, `${name}.log`), 'a');
-    container.process = spawn(program, rest, { env: environment, stdio: ['ignore', log, log] });
+    return directories;
+  }
+
+  async #start(pod: Pod, container: Container): Promise<void> {
+    const { name } = pod.metadata;
+    const [{ image, command, args, env = [], volumeMounts = [] }] = pod.spec.containers;
+    const environment: NodeJS.ProcessEnv = {};
+    for (const variable of env) environment[variable.name] = await resolve(variable, name);
+    const volumes = await this.#volumes(pod);
+    if (volumes === null) return;
+    const mounts = volumeMounts.map(({ name, mountPath, subPath = '' }) => ({
+      source: join(volumes.get(name) ?? '', subPath),
+      target: mountPath,
+    }));
+    const host = NODE_POD.test(name) ? name : 'clients';
+    const entrypoint = image === BROKEN_IMAGE ? ['false'] : command;
+    container.process = this.#runtime.run({ name, host, entrypoint, args, environment, mounts });
     container.starts += 1;
   }
 
   async #terminate(name: string, container: Container): Promise<void> {
     if (container.state === 'ready') {
-      const isDown = ([other, { state }]: [string, Container]) =>
-        /^quorate-\d$/.test(other) && state !== 'ready';
+      const isDown = ([other, { state }]: [string, Container]) => NODE_POD.test(other) && state !== 'ready';
       if ([...this.#containers].some(isDown)) this.unsafeDeletions.push(name);
       await this.#report(name, container, 'unready');
     }

@@ -1,35 +1,62 @@
 /** Runs the Kubernetes procedures of docs/operations.md against real controllers and real nodes. See deploy/check.sh. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { globSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { eventually } from '../../spec/cluster/processes.ts';
-import { BROKEN_IMAGE, execute, Kubelet, kubectl, startControlPlane } from './kubelet.ts';
+import { checkLimit, checkRejected, curl, EXAMPLE_LIMIT, runHeader, type Target, until } from './clients.ts';
+import { BROKEN_IMAGE, Kubelet, kubectl, startControlPlane } from './kubelet.ts';
+import { execute, root } from './runtime.ts';
 
-const root = join(import.meta.dirname, '../..');
 const directory = process.argv[2] ?? assert.fail('usage: kubernetes.ts WORK_DIRECTORY');
-const kubelet = new Kubelet(directory);
-const desired = { image: 'quorate:1', replicas: 3 };
+const kubelet = await Kubelet.start(directory);
+const desired = { image: 'quorate:1', replicas: 3, limit: EXAMPLE_LIMIT };
 let total = 0;
 
 const host = (ordinal: number) => `quorate-${ordinal}.quorate-nodes`;
 const pod = (ordinal: number) => kubelet.container(`quorate-${ordinal}`);
 const pods = () => Array.from({ length: desired.replicas }, (_, ordinal) => pod(ordinal));
-const until = (what: string, holds: () => boolean | Promise<boolean>) =>
-  eventually(what, async () => ((await holds()) ? true : null), 180_000);
 const members = (...args: string[]) => execute('quorate', ['members', ...args, '--node', host(1)]);
 const rollout = (seconds = 180) =>
   execute(join(root, 'deploy/kubernetes-rollout.sh'), {
     env: { ...process.env, ROLLOUT_TIMEOUT: `${seconds}` },
   });
 
+/** Copies a file from deploy/ to the work directory, with the edits that an operator would make. */
+function edit(file: string, change: (text: string) => string = (text) => text): string {
+  const text = readFileSync(join(root, 'deploy', file), 'utf8')
+    .replaceAll(/image: .*/g, `image: ${desired.image}`)
+    .replace(/replicas: \d+/, `replicas: ${desired.replicas}`)
+    .replace(`${EXAMPLE_LIMIT}/day`, `${desired.limit}/day`);
+  writeFileSync(join(directory, file), change(text));
+  return join(directory, file);
+}
+
 async function apply(change: Partial<typeof desired> = {}): Promise<void> {
-  const { image, replicas } = Object.assign(desired, change);
-  const manifest = readFileSync(join(root, 'deploy/kubernetes.yaml'), 'utf8')
-    .replaceAll(/image: .*/g, `image: ${image}`)
-    .replace(/replicas: \d+/, `replicas: ${replicas}`);
-  writeFileSync(join(directory, 'manifest.yaml'), manifest);
-  await kubectl('apply', '--validate=strict', '--filename', join(directory, 'manifest.yaml'));
+  Object.assign(desired, change);
+  await kubectl('apply', '--validate=strict', '--filename', edit('kubernetes.yaml'));
+}
+
+async function applyTls(change?: (text: string) => string): Promise<void> {
+  edit('kubernetes.yaml');
+  edit('kubernetes-backup.yaml');
+  edit('kustomization.yaml', change);
+  await kubectl('apply', '--validate=strict', '--kustomize', directory);
+}
+
+/** Where the documented ports of a Service lead. */
+async function targetOf(service: string, host: string): Promise<Target> {
+  const { spec } = JSON.parse(await kubectl('get', 'service', service, '--output=json'));
+  const behind = (wanted: number) =>
+    spec.ports.find(({ port }: { port: number }) => port === wanted).targetPort;
+  return { host, ports: { http: behind(7777), redis: behind(6379), grpc: behind(8081) } };
+}
+
+async function checkServices(credentials: Pick<Target, 'ca' | 'token'> = {}): Promise<void> {
+  const targets = await Promise.all([
+    targetOf('quorate', 'quorate.default.svc.cluster.local'),
+    ...[1, 2].map((ordinal) => targetOf('quorate-nodes', host(ordinal))),
+  ]);
+  for (const target of targets) await checkLimit({ ...target, ...credentials }, desired.limit);
 }
 
 async function config(
@@ -62,13 +89,25 @@ async function step(title: string, action: () => Promise<unknown>): Promise<void
   }
 }
 
-await startControlPlane(directory, join(root, 'bin/quorate'));
+await startControlPlane(directory);
 void kubelet.run();
 
 await step('Bootstrap, with a second apply of a new image right behind it', async () => {
   await apply();
   await apply({ image: 'quorate:2' });
   await bootstrapped();
+});
+
+await step('All ports enforce the policies, and an edit takes effect without a restart', async () => {
+  await checkServices();
+  const processes = pods().map((container) => container?.process?.pid);
+  await apply({ limit: 200 });
+  await kubelet.refreshVolumes();
+  await checkServices();
+  assert.deepEqual(
+    pods().map((container) => container?.process?.pid),
+    processes,
+  );
 });
 
 await step('A rollout waits while a pod is down, and finishes when it is back', async () => {
@@ -141,7 +180,22 @@ await step('Scale up again on the retained volumes', async () => {
   assert.deepEqual([pod(3)?.starts, pod(4)?.starts], [1, 2]);
 });
 
-console.log('Bootstrap a new cluster that requires tokens');
+console.log('Add TLS to the running cluster in two rollouts');
+const ca = join(directory, 'certs/ca.pem');
+const service = await targetOf('quorate', 'quorate');
+await runHeader('kustomization.yaml', /^(?!kubectl apply)/, directory);
+await kubectl('delete', 'pod/quorate-bootstrap');
+await applyTls((text) => text.replace('value: reject', 'value: accept'));
+await rollout();
+await checkLimit(service, desired.limit);
+await checkLimit({ ...service, ca }, desired.limit);
+await applyTls();
+await rollout();
+await bootstrapped();
+await checkRejected(service);
+assert.equal(await curl({ ...service, ca }, '/counter/apples/consistent_value'), `${total}`);
+
+console.log('Bootstrap a new cluster that requires TLS and tokens');
 await kubectl('delete', 'statefulset/quorate', 'pod/quorate-bootstrap');
 await Promise.all([0, 1, 2, 3, 4].map(isGone));
 await kubectl('delete', 'persistentvolumeclaims', '--all');
@@ -150,13 +204,39 @@ writeFileSync(secret, randomBytes(32).toString('base64'));
 const token = (
   await execute('quorate', ['tokens', 'add', 'ops', '--admin'], { cwd: directory })
 ).stdout.trim();
-await kubectl('create', 'secret', 'generic', 'quorate-bootstrap', `--from-literal=token=${token}`);
-// The stand-in kubelet mounts no Secrets, so the pods inherit these paths instead.
-Object.assign(process.env, { QUORATE_SECRET: secret, QUORATE_TOKENS: tokens });
-await apply({ replicas: 3 });
+await kubectl('create', 'secret', 'generic', 'quorate', '--from-file', secret, '--from-file', tokens);
+for (const name of ['quorate-bootstrap', 'quorate-backup'])
+  await kubectl('create', 'secret', 'generic', name, `--from-literal=token=${token}`);
+const tokenPatch = Object.entries({
+  'volumes/0': { name: 'auth', secret: { secretName: 'quorate' } },
+  'containers/0/volumeMounts/0': { name: 'auth', mountPath: '/auth' },
+  'containers/0/env/0': { name: 'QUORATE_SECRET', value: '/auth/secret' },
+  'containers/0/env/1': { name: 'QUORATE_TOKENS', value: '/auth/quorate-tokens.json' },
+}).map(([path, value]) => ({ op: 'add', path: `/spec/template/spec/${path}`, value }));
+desired.replicas = 3;
+await applyTls((text) => {
+  const patch = JSON.stringify({ target: { kind: 'StatefulSet' }, patch: JSON.stringify(tokenPatch) });
+  return `${text.replace('# - kubernetes-backup', '- kubernetes-backup')}  - ${patch}\n`;
+});
 await bootstrapped();
 await rollout();
-assert.equal((await fetch(`http://${host(0)}:7777/counter/apples`)).status, 401);
+await checkServices({ ca, token });
+await checkRejected({ ...service, ca });
+
+console.log('Renew the certificate without a restart');
+await execute('quorate', ['certs', '--renew', 'quorate'], { cwd: directory });
+await runHeader('kustomization.yaml', /^kubectl create/, directory);
+await kubelet.refreshVolumes();
+const renewed = readFileSync(join(directory, 'certs/quorate.pem'), 'utf8').trim();
+await until('the new certificate is in use', async () =>
+  (await curl({ ...service, ca }, '/livez', '--write-out', '%{certs}')).includes(renewed),
+);
+
+console.log('Back up over TLS');
+await kubectl('create', 'job', '--from', 'cronjob/quorate-backup', 'first-backup');
+await kubectl('wait', '--for=condition=complete', '--timeout=180s', 'job/first-backup');
+const [backup = ''] = globSync(join(directory, '*/quorate-*.ndjson'));
+assert.match(readFileSync(backup, 'utf8'), /example\/user=/);
 
 console.log('passed');
 process.exit(0);
