@@ -102,6 +102,9 @@ await step('All ports enforce the policies, and an edit takes effect without a r
   await checkServices();
   const processes = pods().map((container) => container?.process?.pid);
   await apply({ limit: 200 });
+  const extract = ['--filename', edit('kubernetes.yaml'), '--output=jsonpath={.data.policies\\.yaml}'];
+  writeFileSync(join(directory, 'policies.yaml'), await kubectl('create', '--dry-run=client', ...extract));
+  await execute('quorate', ['policies', 'check', 'policies.yaml'], { cwd: directory });
   await kubelet.refreshVolumes();
   await checkServices();
   assert.deepEqual(
