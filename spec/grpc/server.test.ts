@@ -9,7 +9,9 @@ import { CALL_BYTES } from '../../src/grpc/call.ts';
 import { SHOULD_RATE_LIMIT } from '../../src/grpc/methods.ts';
 import {
   GRPC_BYTES_PER_TURN,
+  GRPC_DESCRIPTORS_PER_TURN,
   GRPC_IDLE_MS,
+  MAX_DESCRIPTORS_PER_CALL,
   MAX_GRPC_HEALTH_BYTES,
   MAX_GRPC_MESSAGE_BYTES,
   MAX_GRPC_STREAMS,
@@ -126,6 +128,32 @@ test('an oversized or malformed message fails only its own call, and changes not
   t.like(await client.shouldRateLimit({ ...hit(), descriptors }), { code: 'RESOURCE_EXHAUSTED' });
   t.deepEqual(service.calls, []);
   t.like(await client.send(BODY), OK);
+});
+
+test('only POST is served', async (t) => {
+  const { connect, service } = await serveGrpc(t);
+  t.like(await connect().send(BODY, { ':method': 'PUT' }), { code: 'UNIMPLEMENTED' });
+  t.deepEqual(service.calls, []);
+});
+
+test('a burst of small calls with many descriptors is spread over turns of the event loop', async (t) => {
+  const { connect, service } = await serveGrpc(t);
+  const client = connect();
+  await client.check();
+  const descriptors = Array(MAX_DESCRIPTORS_PER_CALL).fill({ limit: { unit: 'YEAR' } });
+  const length = (6 * GRPC_DESCRIPTORS_PER_TURN) / descriptors.length;
+  let [seen, most] = [0, 0];
+  let timer = setImmediate(function sample() {
+    most = Math.max(most, service.calls.length - seen);
+    seen = service.calls.length;
+    timer = setImmediate(sample);
+  });
+  t.teardown(() => clearImmediate(timer));
+  const replies = Array.from({ length }, () => client.shouldRateLimit({ ...hit(), descriptors }));
+  t.like(await Promise.all(replies), Array(length).fill(OK));
+  t.is(seen, length * descriptors.length);
+  // A sample can span the end of one turn and the start of the next.
+  t.true(most <= 2 * GRPC_DESCRIPTORS_PER_TURN, `${most} in one turn`);
 });
 
 test('an unfinished request times out, and its stream is closed', async (t) => {

@@ -41,6 +41,11 @@ export class Call {
     return !(this.stream.headersSent || this.stream.closed || this.stream.destroyed);
   }
 
+  /** The bytes received, before decompression. */
+  get length(): number {
+    return this.#length;
+  }
+
   /** Copies `chunk`, because even one byte of it would keep a whole read buffer alive. */
   append(chunk: Buffer): Failure | null {
     const length = this.#length + chunk.length;

@@ -5,6 +5,7 @@ import { status } from '@grpc/grpc-js';
 import type { Client } from '../auth/access.ts';
 import {
   GRPC_BYTES_PER_TURN,
+  GRPC_DESCRIPTORS_PER_TURN,
   GRPC_IDLE_MS,
   LINGER_MS,
   REQUEST_TIMEOUT_MS,
@@ -19,7 +20,8 @@ export interface ConnectionOptions {
   readonly memory: MemoryBudget;
   /** Checks the headers, and sets the call's `client` and `maxBytes`. */
   admit(call: Call): Failure | null;
-  run(call: Call, message: Buffer): void;
+  /** Returns how many descriptors the call has. */
+  run(call: Call, message: Buffer): number;
   onEviction(client: { from: string | undefined; token: string | null; bytes: number }): void;
   onError(error: unknown): void;
 }
@@ -39,6 +41,7 @@ export class Connection implements Consumer {
   /** Complete calls that wait for a later turn of the event loop. */
   readonly #queue = new Set<Call>();
   #bytesInTurn = 0;
+  #descriptorsInTurn = 0;
   #idleMs = 0;
 
   constructor(socket: Socket, session: ServerHttp2Session, options: ConnectionOptions) {
@@ -117,7 +120,7 @@ export class Connection implements Consumer {
     };
     call.stream.on('data', receive).once('end', () => {
       call.stream.off('data', receive);
-      if (this.#bytesInTurn < GRPC_BYTES_PER_TURN) this.#run(call);
+      if (!this.#mustYield) this.#run(call);
       else if (call.isOpen) this.#queue.add(call);
     });
   }
@@ -132,8 +135,8 @@ export class Connection implements Consumer {
         this.#bytesInTurn += call.maxBytes;
         call.reject(message);
       } else {
-        this.#bytesInTurn += message.length || 1;
-        this.#options.run(call, message);
+        this.#bytesInTurn += Math.max(call.length, message.length);
+        this.#descriptorsInTurn += this.#options.run(call, message);
       }
     } catch (error) {
       this.#options.onError(error);
@@ -141,10 +144,15 @@ export class Connection implements Consumer {
     }
   }
 
+  get #mustYield(): boolean {
+    return this.#bytesInTurn >= GRPC_BYTES_PER_TURN || this.#descriptorsInTurn >= GRPC_DESCRIPTORS_PER_TURN;
+  }
+
   #nextTurn(): void {
+    this.#descriptorsInTurn = 0;
     this.#bytesInTurn = 0;
     for (const call of this.#queue) {
-      if (this.#bytesInTurn >= GRPC_BYTES_PER_TURN) break;
+      if (this.#mustYield) break;
       this.#queue.delete(call);
       this.#run(call);
     }

@@ -28,7 +28,8 @@ export interface Method {
   readonly path: string;
   readonly needsToken: boolean;
   readonly maxBytes: number;
-  serve(message: Buffer, client: Client | null, done: Done): void;
+  /** Returns how many descriptors the message has. */
+  serve(message: Buffer, client: Client | null, done: Done): number;
   serialize(response: object): Buffer;
 }
 
@@ -97,8 +98,8 @@ export class Dispatcher {
     return session;
   }
 
-  /** Runs a call whose request was `message`, and sends the response. */
-  run({ stream, headers, client }: Call, message: Buffer): void {
+  /** Runs a call whose request was `message`, and sends the response. Returns how many descriptors it has. */
+  run({ stream, headers, client }: Call, message: Buffer): number {
     // Other metadata is left out, because the library prints values that it finds invalid, and one is a secret.
     const used: Call['headers'] = {
       ':path': headers[':path'],
@@ -108,8 +109,9 @@ export class Dispatcher {
     this.#start(stream, used);
     const call = this.#intercepted.pop();
     // The library has rejected the content type.
-    if (call === undefined) return;
-    this.#methods.get(headers[':path'])?.serve(message, client, (failure, response) => {
+    if (call === undefined) return 0;
+    const method = this.#methods.get(headers[':path']) as Method;
+    return method.serve(message, client, (failure, response) => {
       if (failure === null) call.sendMessage(response, unused);
       call.sendStatus(failure ?? OK);
     });

@@ -70,6 +70,7 @@ export function createMethods(options: MethodOptions): Method[] {
   const bind = <Request>(
     definition: MethodDefinition<object, object, Request>,
     handle: Handler<Request>,
+    countDescriptors: (request: Request) => number = () => 0,
   ) => ({
     path: definition.path,
     serialize: definition.responseSerialize,
@@ -80,7 +81,8 @@ export function createMethods(options: MethodOptions): Method[] {
         // proto-loader passes its argument to protobufjs, which also accepts a reader.
         request = definition.requestDeserialize(reader as unknown as Buffer);
       } catch {
-        return done(reader.remaining < 0 ? TOO_MANY_FIELDS : MALFORMED);
+        done(reader.remaining < 0 ? TOO_MANY_FIELDS : MALFORMED);
+        return 0;
       }
       try {
         handle(request, done, client, message.length);
@@ -88,10 +90,15 @@ export function createMethods(options: MethodOptions): Method[] {
         options.onError(error);
         done({ code: status.INTERNAL, details: 'internal error' });
       }
+      return countDescriptors(request);
     },
   });
   return [
-    { ...bind(SHOULD_RATE_LIMIT, rateLimiter(options)), needsToken: true, maxBytes: MAX_GRPC_MESSAGE_BYTES },
+    {
+      ...bind(SHOULD_RATE_LIMIT, rateLimiter(options), ({ descriptors }) => descriptors.length),
+      needsToken: true,
+      maxBytes: MAX_GRPC_MESSAGE_BYTES,
+    },
     { ...bind(HEALTH_CHECK, healthChecker(options)), needsToken: false, maxBytes: MAX_GRPC_HEALTH_BYTES },
   ];
 }

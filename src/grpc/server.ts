@@ -130,6 +130,8 @@ export class GrpcServer {
         code: status.UNIMPLEMENTED,
         details: `this port serves only ${[...this.#methods.keys()].join(' and ')}`,
       };
+    if (call.headers[':method'] !== 'POST')
+      return { code: status.UNIMPLEMENTED, details: 'the HTTP method must be POST' };
     call.maxBytes = method.maxBytes;
     if (!method.needsToken) return null;
     if (isSpare) return tooManyConnections('node');
