@@ -11,6 +11,7 @@ import {
   GRPC_BYTES_PER_TURN,
   GRPC_DESCRIPTORS_PER_TURN,
   GRPC_IDLE_MS,
+  GRPC_SHARES_PER_TURN,
   MAX_DESCRIPTORS_PER_CALL,
   MAX_GRPC_HEALTH_BYTES,
   MAX_GRPC_MESSAGE_BYTES,
@@ -136,25 +137,31 @@ test('only POST is served', async (t) => {
   t.deepEqual(service.calls, []);
 });
 
-test('a burst of small calls with many descriptors is spread over turns of the event loop', async (t) => {
-  const { connect, service } = await serveGrpc(t);
-  const client = connect();
-  await client.check();
-  const descriptors = Array(MAX_DESCRIPTORS_PER_CALL).fill({ limit: { unit: 'YEAR' } });
-  const length = (6 * GRPC_DESCRIPTORS_PER_TURN) / descriptors.length;
-  let [seen, most] = [0, 0];
-  let timer = setImmediate(function sample() {
-    most = Math.max(most, service.calls.length - seen);
-    seen = service.calls.length;
-    timer = setImmediate(sample);
+for (const connections of [1, 32])
+  test(`a burst of small calls with many descriptors is spread over turns of the event loop (connections: ${connections})`, async (t) => {
+    const { connect, service } = await serveGrpc(t);
+    const clients = Array.from({ length: connections }, () => connect());
+    for (const client of clients) await client.check();
+    const descriptors = Array(MAX_DESCRIPTORS_PER_CALL).fill({ limit: { unit: 'YEAR' } });
+    const length = (12 * GRPC_DESCRIPTORS_PER_TURN) / descriptors.length;
+    let [seen, most] = [0, 0];
+    let timer = setImmediate(function sample() {
+      most = Math.max(most, service.calls.length - seen);
+      seen = service.calls.length;
+      timer = setImmediate(sample);
+    });
+    t.teardown(() => clearImmediate(timer));
+    const replies = Array.from({ length }, (_, at) =>
+      clients[at % connections]?.shouldRateLimit({ ...hit(), descriptors }),
+    );
+    t.like(await Promise.all(replies), Array(length).fill(OK));
+    t.is(seen, length * descriptors.length);
+    // A sample can span the end of one turn and the start of the next.
+    t.true(
+      most <= 2 * Math.min(connections, GRPC_SHARES_PER_TURN) * GRPC_DESCRIPTORS_PER_TURN,
+      `${most} in one turn`,
+    );
   });
-  t.teardown(() => clearImmediate(timer));
-  const replies = Array.from({ length }, () => client.shouldRateLimit({ ...hit(), descriptors }));
-  t.like(await Promise.all(replies), Array(length).fill(OK));
-  t.is(seen, length * descriptors.length);
-  // A sample can span the end of one turn and the start of the next.
-  t.true(most <= 2 * GRPC_DESCRIPTORS_PER_TURN, `${most} in one turn`);
-});
 
 test('an unfinished request times out, and its stream is closed', async (t) => {
   const { connect, server, service } = await serveGrpc(t);

@@ -12,12 +12,15 @@ import {
   SEND_TIMEOUT_MS,
 } from '../limits.ts';
 import type { ConnectionLimits } from '../net/connection-limits.ts';
+import { type Scheduler, TimeSlice } from '../net/scheduler.ts';
 import type { Consumer, MemoryBudget } from '../resp/memory.ts';
 import { CALL_BYTES, Call, type Failure } from './call.ts';
 
 export interface ConnectionOptions {
   readonly clients: ConnectionLimits;
   readonly memory: MemoryBudget;
+  /** Its unit is one connection's share of a turn. */
+  readonly scheduler: Scheduler;
   /** Checks the headers, and sets the call's `client` and `maxBytes`. */
   admit(call: Call): Failure | null;
   /** Returns how many descriptors the call has. */
@@ -40,14 +43,14 @@ export class Connection implements Consumer {
   readonly #options: ConnectionOptions;
   /** Complete calls that wait for a later turn of the event loop. */
   readonly #queue = new Set<Call>();
-  #bytesInTurn = 0;
-  #descriptorsInTurn = 0;
+  readonly #slice: TimeSlice;
   #idleMs = 0;
 
   constructor(socket: Socket, session: ServerHttp2Session, options: ConnectionOptions) {
     this.#socket = socket;
     this.#session = session;
     this.#options = options;
+    this.#slice = new TimeSlice(options.scheduler, () => this.#resume());
     options.memory.add(this);
     socket.once('close', () => options.memory.delete(this));
     session.on('stream', (stream, headers, _, raw) => this.#open(new Call(stream, headers), raw));
@@ -120,23 +123,23 @@ export class Connection implements Consumer {
     };
     call.stream.on('data', receive).once('end', () => {
       call.stream.off('data', receive);
-      if (!this.#mustYield) this.#run(call);
+      if (this.#slice.isAvailable()) this.#run(call);
       else if (call.isOpen) this.#queue.add(call);
     });
   }
 
   #run(call: Call): void {
     if (!call.isOpen) return;
-    if (this.#bytesInTurn === 0) setImmediate(() => this.#nextTurn());
     try {
       const message = call.take();
       if ('code' in message) {
         // It may have been decompressed this far.
-        this.#bytesInTurn += call.maxBytes;
+        this.#slice.spend(call.maxBytes / GRPC_BYTES_PER_TURN);
         call.reject(message);
       } else {
-        this.#bytesInTurn += Math.max(call.length, message.length);
-        this.#descriptorsInTurn += this.#options.run(call, message);
+        const bytes = Math.max(call.length, message.length);
+        const descriptors = this.#options.run(call, message);
+        this.#slice.spend(Math.max(bytes / GRPC_BYTES_PER_TURN, descriptors / GRPC_DESCRIPTORS_PER_TURN));
       }
     } catch (error) {
       this.#options.onError(error);
@@ -144,15 +147,9 @@ export class Connection implements Consumer {
     }
   }
 
-  get #mustYield(): boolean {
-    return this.#bytesInTurn >= GRPC_BYTES_PER_TURN || this.#descriptorsInTurn >= GRPC_DESCRIPTORS_PER_TURN;
-  }
-
-  #nextTurn(): void {
-    this.#descriptorsInTurn = 0;
-    this.#bytesInTurn = 0;
+  #resume(): void {
     for (const call of this.#queue) {
-      if (this.#mustYield) break;
+      if (!this.#slice.isAvailable()) break;
       this.#queue.delete(call);
       this.#run(call);
     }

@@ -3,8 +3,9 @@ import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { status } from '@grpc/grpc-js';
 import type { Access } from '../auth/access.ts';
 import { Authenticator } from '../http/authenticator.ts';
-import { MAX_GRPC_BUFFERED_BYTES } from '../limits.ts';
+import { GRPC_SHARES_PER_TURN, MAX_GRPC_BUFFERED_BYTES } from '../limits.ts';
 import { bind, Listener } from '../net/listener.ts';
+import { Scheduler } from '../net/scheduler.ts';
 import type { Security } from '../net/security.ts';
 import { explain } from '../observe/explain.ts';
 import { MemoryBudget } from '../resp/memory.ts';
@@ -28,6 +29,7 @@ export class GrpcServer {
   readonly #dispatcher: Dispatcher;
   readonly #authenticator: Authenticator;
   readonly #memory: MemoryBudget;
+  readonly #scheduler = new Scheduler({ perConnection: 1, perTurn: GRPC_SHARES_PER_TURN });
   readonly #listener: Listener;
   readonly #server = createServer({ noDelay: true }, (accepted) => this.#listener.enter(accepted));
   readonly #connections = new Map<Socket, Connection>();
@@ -108,6 +110,7 @@ export class GrpcServer {
     const connection = new Connection(socket, session, {
       clients,
       memory: this.#memory,
+      scheduler: this.#scheduler,
       admit: (call) => this.#admit(call, socket, isSpare),
       run: (call, message) => this.#dispatcher.run(call, message),
       onEviction,
