@@ -4,7 +4,7 @@
 #
 # Clients connect to the Service `quorate`: HTTP on port 7777, Redis on 6379, and Envoy's rate limit service on 8081.
 # kustomization.yaml adds TLS. After changing the pod template, apply this file again and run
-# deploy/kubernetes-rollout.sh. The Kubernetes section of docs/operations.md covers upgrades and scaling.
+# deploy/kubernetes-rollout.sh. The Kubernetes section of docs/setup.md covers upgrades and scaling.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -75,7 +75,7 @@ export function checkPeerAuthentication({ tokens, secret, tlsCert, tlsCa, unsecu
   if (secret === undefined && tlsCa === undefined)
     throw new Error(
       '--tokens requires --secret or --tls-ca: without them, anyone could pose as a node and bypass the tokens. ' +
-        'See "Secure a cluster" in docs/operations.md',
+        'See "Secure a cluster" in docs/setup.md',
     );
   if (unsecured === 'accept' && (secret === undefined || tlsCert === undefined))
     throw new Error(

@@ -1,4 +1,4 @@
-/** Runs the Kubernetes procedures of docs/operations.md against real controllers and real nodes. See deploy/check.sh. */
+/** Runs the Kubernetes procedures of docs/setup.md against real controllers and real nodes. See deploy/check.sh. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { globSync, readFileSync, writeFileSync } from 'node:fs';
