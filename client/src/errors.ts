@@ -1,5 +1,6 @@
 /** One error class for each outcome that callers handle differently. */
 import type { Allowance } from './allowance.ts';
+import { brand } from './brand.ts';
 import { jsonFields } from './json.ts';
 
 /** The base class of all client errors. Failed reads throw it directly. */
@@ -21,6 +22,7 @@ export class QuorateError extends Error {
     return { ...jsonFields(this), message: this.message };
   }
 }
+brand(QuorateError, 'QuorateError');
 
 /** A bound or a rate limit rejected the write. Nothing was changed. */
 export class OutOfBounds extends QuorateError implements Allowance {
@@ -55,16 +57,19 @@ export class OutOfBounds extends QuorateError implements Allowance {
     this.replayed = replayed;
   }
 }
+brand(OutOfBounds, 'OutOfBounds');
 
 /** The counter has no assigned plan, and its policy has no default. Like an exhausted limit, that turns the customer away. */
 export class NoPlan extends OutOfBounds {
   override name = 'NoPlan';
 }
+brand(NoPlan, 'NoPlan');
 
 /** The write was not applied and never will be, so it is safe to retry. */
 export class NotCounted extends QuorateError {
   override name = 'NotCounted';
 }
+brand(NotCounted, 'NotCounted');
 
 /**
  * The key or the hold's ID belongs to a different operation or amount. This call changed nothing, but that other write may
@@ -73,6 +78,7 @@ export class NotCounted extends QuorateError {
 export class Mismatch extends QuorateError {
   override name = 'Mismatch';
 }
+brand(Mismatch, 'Mismatch');
 
 export type HoldStatus = 'held' | 'expired' | 'committed' | 'voided' | 'rejected';
 
@@ -86,6 +92,7 @@ export class HoldEnded extends QuorateError {
     this.status = status;
   }
 }
+brand(HoldEnded, 'HoldEnded');
 
 /**
  * The write is applied once or not at all, possibly later. Only a retry with the same `key` can't apply it twice.
@@ -101,3 +108,4 @@ export class Unknown extends QuorateError {
     this.key = key;
   }
 }
+brand(Unknown, 'Unknown');

@@ -1,5 +1,6 @@
 /** An express-rate-limit store that shares its counts across all processes, whichever node they connect to. */
 import type { ClientRateLimitInfo, Options, Store } from 'express-rate-limit';
+import { brand } from './brand.ts';
 import { counterName } from './counter-name.ts';
 import { type Entry, OutOfBounds, type Quorate } from './quorate.ts';
 
@@ -60,6 +61,7 @@ export class QuorateStore implements Store {
     return counterName(`${this.prefix}${key}`);
   }
 }
+brand(QuorateStore, 'QuorateStore');
 
 function infoOf({ value, ttlMs }: Entry): ClientRateLimitInfo {
   return { totalHits: Number(value), resetTime: ttlMs === null ? undefined : new Date(Date.now() + ttlMs) };

@@ -22,6 +22,7 @@ import {
   type SetOptions,
   show,
 } from './arguments.ts';
+import { brand } from './brand.ts';
 import { QuorateError } from './errors.ts';
 import {
   type CommitOptions,
@@ -370,6 +371,7 @@ export class Quorate {
     return watch(this.#nodes, name, pathOf(name), this.#timeoutMs, signal);
   }
 }
+brand(Quorate, 'Quorate');
 
 const WITH_HOLD_OPTIONS = [...HOLD_OPTIONS, 'force'];
 

@@ -1,5 +1,6 @@
 /** A rate-limiter-flexible limiter that shares its counts across all processes, whichever node they connect to. */
 import { RateLimiterMemcache, RateLimiterRes, type RateLimiterStoreAbstract } from 'rate-limiter-flexible';
+import { brand } from './brand.ts';
 import { counterName } from './counter-name.ts';
 import { MAX_DIGITS } from './limits.ts';
 import { type Entry, NotCounted, type Quorate, QuorateError } from './quorate.ts';
@@ -93,6 +94,7 @@ export class RateLimiterQuorate extends StoreAbstract {
     );
   }
 }
+brand(RateLimiterQuorate, 'RateLimiterQuorate');
 
 /** Like the library's Redis store, accepts integers and strings of digits. */
 function amountOf(points: number | string): bigint {

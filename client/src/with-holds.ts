@@ -1,5 +1,6 @@
 /** Runs a function under holds: places them, keeps them live while it runs, and then commits or voids them. */
 import { type Duration, type Integer, invalid, isExactInteger, show } from './arguments.ts';
+import { brand } from './brand.ts';
 import { HoldEnded, NotCounted, QuorateError, Unknown } from './errors.ts';
 import type { CommitOptions, Hold, HoldOptions, HoldRef, Holds } from './holds.ts';
 import { serializable } from './json.ts';
@@ -51,6 +52,7 @@ export class CommitFailed extends QuorateError {
     return { ...super.toJSON(), thrown: thrown instanceof Error ? String(thrown) : undefined };
   }
 }
+brand(CommitFailed, 'CommitFailed');
 
 export async function withHolds<T>(
   holds: Holds,

@@ -42,7 +42,13 @@ function shell(command: string) {
 // Install the client as its README says, from a clone that has not been built.
 test.before(async () => {
   const clone = join(parent, 'quorate');
-  for (const path of ['client/src', 'client/package.json', 'client/tsconfig.json', 'tsconfig.json'])
+  for (const path of [
+    'client/src',
+    'client/build.mjs',
+    'client/package.json',
+    'client/tsconfig.json',
+    'tsconfig.json',
+  ])
     await cp(join(root, path), join(clone, path), { recursive: true });
   await symlink(join(root, 'node_modules'), join(clone, 'node_modules'));
   await mkdir(directory);
