@@ -6,6 +6,7 @@
 #     deploy/check.sh compose       both Compose files, with real nodes but no container engine
 #     deploy/check.sh kubernetes    the manifests, TLS and the rollout script, with real controllers and real nodes
 #     deploy/check.sh prometheus    the alert rules and every dashboard query, with Prometheus scraping real nodes
+#     deploy/check.sh production    the commands of docs/production.md on four systemd machines, after `npm run release`
 #
 # The first form boots systemd on an overlay of this machine, and needs:
 #
@@ -14,7 +15,8 @@
 #
 # The second needs busybox-static, and grpcurl and docker-compose 2 or later in PATH (both are on conda-forge). The third
 # needs grpcurl, etcd, kube-apiserver, kube-controller-manager and kubectl (conda-forge: etcd, kubernetes-server,
-# kubernetes-client). The fourth needs prometheus and promtool.
+# kubernetes-client). The fourth needs prometheus and promtool. The fifth needs the first line of packages above, and
+# Debian's prometheus.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -37,6 +39,7 @@ value() {
   curl -fsS http://127.0.0.1:7777/counter/apples/consistent_value
 }
 
+# Boots a machine that runs the given function of this script.
 outside() {
   work=$(mktemp -d /var/tmp/quorate-check.XXXX)
   # systemd needs a cgroup to treat as its root.
@@ -45,15 +48,17 @@ outside() {
   mkdir "$work"/{upper,work,root} "$cgroup"
   (
     echo $BASHPID > "$cgroup/cgroup.procs"
-    exec unshare --mount --pid --net --uts --ipc --cgroup --fork --kill-child "$0" boot "$work"
+    exec unshare --mount --pid --net --uts --ipc --cgroup --fork --kill-child "$0" boot "$work" / "${1:-inside}"
   ) > "$work/console" </dev/null || true
   cat "$work/upper/check.log" || cat "$work/console"
   [[ $(tail -1 "$work/upper/check.log") == passed ]]
 }
 
 boot() {
-  root=$1/root
-  mount -t overlay -o "lowerdir=/,upperdir=$1/upper,workdir=$1/work" overlay "$root"
+  local root=$1/root base=$2 task=$3
+  mount -t overlay -o "lowerdir=$base,upperdir=$1/upper,workdir=$1/work" overlay "$root"
+  # Machines that this one boots must not see its changes.
+  mount --mkdir --bind -o ro "$base" "$root/base"
   mount -t proc proc "$root/proc"
   mount -t sysfs -o ro sysfs "$root/sys"
   mount -t cgroup2 cgroup2 "$root/sys/fs/cgroup"
@@ -64,6 +69,8 @@ boot() {
   mount --rbind "$PWD" "$root$PWD"
   # systemd would empty /tmp at boot, which takes minutes on an overlay if /tmp has many files.
   ln -sf /dev/null "$root/etc/tmpfiles.d/tmp.conf"
+  # These would change settings of the shared kernel.
+  for name in sysctl binfmt; do ln -sf /dev/null "$root/etc/systemd/system/systemd-$name.service"; done
   ip link set lo up
   cat > "$root/etc/systemd/system/check.service" <<END
 [Unit]
@@ -73,7 +80,7 @@ Type=oneshot
 Environment=PATH=/usr/local/bin:/usr/sbin:$PATH
 StandardOutput=file:/check.log
 StandardError=file:/check.log
-ExecStart=$PWD/deploy/check.sh inside
+ExecStart=$PWD/deploy/check.sh $task
 ExecStopPost=systemctl poweroff --force
 END
   cd "$root"
@@ -144,6 +151,59 @@ services() {
   eventually value
   expect 5 "$(curl -fsS -d 5 http://127.0.0.1:7779/counter/apples)"
   docker-compose --file deploy/compose.yaml down --volumes
+}
+
+production() {
+  missing prometheus || outside checklist
+}
+
+# Boots the machine 10.0.0.$1 inside this one.
+machine() {
+  local address=10.0.0.$1
+  local work=/machines/$address
+  mount --mkdir -t tmpfs tmpfs "$work"
+  mkdir "$work"/{upper,work,root} "/sys/fs/cgroup/node$1"
+  ip netns add "$address"
+  ip link add "node$1" up master lan type veth peer eth0 netns "$address"
+  ip -n "$address" address add "$address/24" dev eth0
+  ip -n "$address" link set eth0 up
+  (
+    echo $BASHPID > "/sys/fs/cgroup/node$1/cgroup.procs"
+    exec nsenter "--net=/run/netns/$address" unshare --mount --pid --uts --ipc --cgroup --fork "$0" boot "$work" /base idle
+  ) &
+  timeout 120 sh -c "until [ -e $work/upper/check.log ]; do sleep 0.2; done"
+  pgrep --parent $! > "$work/pid"
+}
+
+idle() {
+  sleep infinity
+}
+
+# Stand-ins that reach those machines without an SSH server.
+ssh() {
+  nsenter --all --target "$(cat "/machines/${1#root@}/pid")" env --ignore-environment PATH="$PATH" sh -c "${*:2}"
+}
+
+scp() {
+  local target=${*: -1}
+  target=${target#root@}
+  cp "${@:1:$#-1}" "/proc/$(cat "/machines/${target%%:*}/pid")/root${target#*:}"
+}
+
+checklist() {
+  ip link add lan up type bridge
+  ip address add 10.0.0.100/24 dev lan
+  for number in 1 2 3; do machine $number; done
+  export HOME=/root
+  # Every command but the build, which has already run.
+  eval "$(sed -n '/^```sh$/,/^```$/p' docs/production.md | grep -v -e '^```' -e '^npm ci')"
+
+  expect 2 "$(quorate get api:test)"
+  expect 401 "$(curl -s -o /dev/null -w '%{http_code}' --cacert certs/ca.pem -d 1 https://10.0.0.2:7777/counter/api:test)"
+  grep -q '"name":"api:test","value":"2"' /var/lib/quorate-backup/*.ndjson
+  timeout 60 sh -c "until promtool query instant http://localhost:9090 'sum(up)' | grep '=> 3 '; do sleep 2; done"
+  [[ $(curl -fsS http://localhost:9090/api/v1/rules) == *QuorateNodeDown* ]]
+  echo passed
 }
 
 # Runs checks/NAME.ts in its own namespaces, so it can use fixed ports and leaves no process behind.

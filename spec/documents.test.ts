@@ -51,6 +51,21 @@ test('every link to the docs in the source resolves', (t) => {
   }
 });
 
+test('every section that an alert or a message names exists', (t) => {
+  for (const source of [...files('src', '.ts'), ...files('dashboard', '.ts'), ...files('deploy', '.yaml')]) {
+    for (const [mention, heading, path = ''] of read(source).matchAll(
+      /["“]([\w ]+)["”] in (docs\/[\w-]+\.md)/g,
+    ))
+      t.true(read(path).includes(`# ${heading}\n`), `${source}: ${mention}`);
+  }
+});
+
+test('the index links to every page', (t) => {
+  const index = read('docs/README.md');
+  for (const page of files('docs', '.md').filter((path) => path !== 'docs/README.md'))
+    t.true(index.includes(`](${page.slice('docs/'.length)})`), page);
+});
+
 test('every file and function that the docs mention exists', (t) => {
   for (const document of documents) {
     for (const [, path = '', functions = ''] of read(document).matchAll(

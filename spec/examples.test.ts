@@ -85,8 +85,9 @@ for (const recipe of recipes) {
 }
 
 shellTest('the README prints what it says (needs curl)', async (t) => {
-  // The README uses some of the same counter names as the recipes.
-  const fresh = await ProcessCluster.start(1);
+  const plans = join(await temporaryDirectory(t), 'plans.yaml');
+  await writeFile(plans, /^cat > plans\.yaml <<END\n(.*?)^END$/ms.exec(read('README.md'))?.[1] ?? '');
+  const fresh = await ProcessCluster.start(1, ['--policies', plans]);
   t.teardown(() => fresh.dispose());
   await checkSession(t, withPorts(read('README.md'), Array(3).fill(portOf(fresh))));
 });

@@ -25,6 +25,6 @@ test('rules and panels use only documented metrics, and every alert is documente
   for (const [metric] of `${alerts}\n${queries}`.matchAll(/\b(?:quorate|process|nodejs)_\w+/g)) {
     t.true(reference.includes(`\`${metric.replace(/_(?:bucket|count|sum)$/, '')}\``), metric);
   }
-  const guide = read('docs/setup.md');
+  const guide = read('docs/operations.md');
   for (const [, alert] of alerts.matchAll(/- alert: (\w+)/g)) t.true(guide.includes(`\`${alert}\``), alert);
 });
