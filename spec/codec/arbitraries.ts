@@ -277,7 +277,11 @@ export const content: fc.Arbitrary<Content> = fc.oneof(
       hasRejectedCommit: fc.boolean(),
       prepaid: fc.array(fc.record({ tag, overflow: positive }), { maxLength: 2 }),
       internal: fc.record(
-        { placedAt: time, request: fc.record({ others, digest, retention: fc.nat(MAX_RETENTION_MS) }) },
+        {
+          id: fc.string({ unit: 'binary' }),
+          placedAt: time,
+          request: fc.record({ others, digest, retention: fc.nat(MAX_RETENTION_MS) }),
+        },
         { requiredKeys: [] },
       ),
     })
@@ -350,6 +354,14 @@ export const entryOperations: Generators<EntryOperation> = {
       amount,
       ttl,
       scope: fc.constantFrom('single', 'part', 'internal'),
+      ...bounds,
+    }),
+    fc.record({
+      type: fc.constant('hold'),
+      amount,
+      ttl,
+      scope: fc.constantFrom('single', 'part'),
+      id: fc.string({ unit: 'binary' }),
       ...bounds,
     }),
   ),

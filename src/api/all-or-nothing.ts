@@ -157,10 +157,11 @@ class Coordinator {
     });
 
   readonly #holdOn = (name: string): PlaceHold => {
-    const { key, holdTtl } = this.#request;
+    const { key, holdTtl, holdId } = this.#request;
     // Without recovery, an internal hold must outlast every retry, or its capacity could be gone after another has committed.
     const hold = holdOf(this.#partOf(name), holdTtl ?? key.retention, holdTtl === null);
-    if (holdTtl !== null || this.#view.clusterVersion < V1_1) return hold;
+    if (this.#view.clusterVersion < V1_1) return hold;
+    if (holdTtl !== null) return holdId === undefined ? hold : { ...hold, id: holdId };
     return {
       ...hold,
       request: { others: this.#names.filter((other) => other !== name), digest: this.#digest },

@@ -29,6 +29,7 @@ import {
   MAX_HISTORY,
   MAX_IMPORT_DIGITS,
   MAX_IMPORT_SUM_DIGITS,
+  MAX_KEY_BYTES,
   MAX_LIMITS,
   MAX_METERS,
   MAX_METERS_V1_0,
@@ -40,6 +41,7 @@ import {
   MAX_WINDOW_MS,
 } from '../limits.ts';
 import { quote } from '../observe/quote.ts';
+import { holdKey } from './keys.ts';
 
 const Name = z
   .string()
@@ -83,6 +85,12 @@ const Assignment = z
     (text) =>
       text !== NO_ASSIGNMENT && Buffer.byteLength(text) <= MAX_ASSIGNMENT_BYTES && text.isWellFormed(),
     `expected an assignment of 1 to ${MAX_ASSIGNMENT_BYTES} bytes`,
+  );
+const HoldId = z
+  .string()
+  .refine(
+    (id) => id !== '' && Buffer.byteLength(id) <= MAX_KEY_BYTES && id.isWellFormed(),
+    `expected a hold ID of 1 to ${MAX_KEY_BYTES} bytes`,
   );
 const Digest = z.string().regex(DIGEST_PATTERN, 'expected a digest');
 
@@ -280,6 +288,7 @@ const ExpiryRecord = z.discriminatedUnion('type', [
 
 const HoldRecord = z
   .strictObject({
+    id: HoldId.optional(),
     digest: Digest.nullable(),
     status: z.enum(STORED_STATUSES),
     amount: Amount,
@@ -321,6 +330,10 @@ export const EntryRecord = z
   .refine(
     ({ response, hold }) => (response === undefined) !== (hold === undefined),
     'expected either a response or a hold',
+  )
+  .refine(
+    ({ id, hold }) => hold?.id === undefined || holdKey(hold.id, 0).id === id,
+    "expected a hold ID whose hash is the entry's ID",
   );
 export type EntryRecord = z.infer<typeof EntryRecord>;
 
@@ -340,6 +353,7 @@ export function versionFor(record: BackupRecord): ClusterVersion {
 }
 
 function isNewEntry({ hold, response }: EntryRecord): boolean {
+  if (hold?.id !== undefined) return true;
   if (hold?.amount.startsWith('-') && hold.tags.length + hold.limits.length > 0) return true;
   if ((hold?.prepaid ?? hold?.placedAt ?? hold?.mode ?? hold?.warn ?? response?.notices) !== undefined)
     return true;
@@ -507,6 +521,7 @@ function holdRecordOf(hold: Hold): z.infer<typeof HoldRecord> {
   const { digest, status, amount, committed, ends, generation, group, meters, hasRejectedCommit } = hold;
   const { min, max, limits, expiry, mode, warn } = hold.bounds;
   return {
+    ...(hold.id !== undefined && { id: hold.id }),
     digest,
     status,
     amount: `${amount}`,
@@ -564,6 +579,7 @@ function restoredHold(record: z.infer<typeof HoldRecord>): Hold {
   const [amount, committed] = [BigInt(record.amount), BigInt(record.committed)];
   return {
     type: 'hold',
+    ...(record.id !== undefined && { id: record.id }),
     digest,
     status,
     amount,

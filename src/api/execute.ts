@@ -73,6 +73,8 @@ export interface AllOrNothing {
   readonly isKeyGenerated?: boolean;
   /** If set, the request only places holds with this TTL in milliseconds, and the client commits each one. */
   readonly holdTtl: number | null;
+  /** With `holdTtl`: the ID from which `key` was computed. */
+  readonly holdId?: string;
 }
 
 export type BackupRequest =

@@ -99,3 +99,9 @@ export function withKey(
   const key = { id, digest, retention, sequence };
   return { ...operation, key: mustExist ? { ...name, digest } : key };
 }
+
+/** An operation on the hold with the decoded `id`. Only the one that places it carries the ID itself. */
+export function withHoldId(operation: AnyOperation, id: string, retention: number): KeyedOperation {
+  const named = operation.type === 'hold' ? { ...operation, id } : operation;
+  return withKey(named, holdKey(id, retention), digestOf(operation));
+}

@@ -4,7 +4,13 @@
  */
 
 import { ByteReader, ByteWriter, MalformedError } from '../bytes.ts';
-import { MAX_ALL_OR_NOTHING, MAX_NAME_BYTES, MAX_RETENTION_MS, MAX_TIME_MS } from '../limits.ts';
+import {
+  MAX_ALL_OR_NOTHING,
+  MAX_KEY_BYTES,
+  MAX_NAME_BYTES,
+  MAX_RETENTION_MS,
+  MAX_TIME_MS,
+} from '../limits.ts';
 import { type Bounds, decodeBounds, encodeBounds } from './bounds.ts';
 import { decodeDigest } from './digest.ts';
 import { decodeResult, encodeResult, type HoldStatus, type OperationResult } from './result.ts';
@@ -43,6 +49,8 @@ export interface Response {
 
 export interface Hold {
   readonly type: 'hold';
+  /** The ID that the client chose, for lists. It is stored from cluster version 1.1 on, and only while the status is `held`. */
+  readonly id?: string;
   /** Null if a void or a commit arrived before the hold did. */
   readonly digest: string | null;
   /** A hold whose group is gone has expired, although this still says `held`. */
@@ -85,7 +93,7 @@ export const STORED_STATUSES = ['held', 'committed', 'voided', 'rejected'] as co
 
 /** A hold starts with 1, plus these flags, plus ONE_STATUS times the index of its status. A response starts with 0. */
 const [HAS_DIGEST, HAS_REJECTED_COMMIT, ONE_STATUS, HAS_PREPAID] = [1, 2, 4, 16];
-const [HAS_PLACEMENT, HAS_REQUEST, HOLD_HEADS] = [32, 64, 128];
+const [HAS_PLACEMENT, HAS_REQUEST, HAS_ID, HOLD_HEADS] = [32, 64, 128, 256];
 
 const writer = new ByteWriter();
 
@@ -102,6 +110,7 @@ export function encodeContent(content: Content): string {
   }
   const { digest, status, hasRejectedCommit, prepaid, placedAt, request } = content;
   const flags =
+    (content.id === undefined ? 0 : HAS_ID) +
     (digest === null ? 0 : HAS_DIGEST) +
     (hasRejectedCommit ? HAS_REJECTED_COMMIT : 0) +
     (prepaid === undefined ? 0 : HAS_PREPAID) +
@@ -109,6 +118,7 @@ export function encodeContent(content: Content): string {
     (request === undefined ? 0 : HAS_REQUEST);
   to.natural(1 + flags + ONE_STATUS * STORED_STATUSES.indexOf(status));
   if (digest !== null) to.characters(digest);
+  if (content.id !== undefined) to.text(content.id);
   to.integer(content.amount);
   to.integer(content.committed);
   encodeBounds(to, content.bounds);
@@ -131,7 +141,9 @@ export function encodeContent(content: Content): string {
 
 /** Whether an encoded entry is an unfinished hold. */
 export function isUnfinished(encoded: string): boolean {
-  return encoded.charCodeAt(0) > HAS_REQUEST;
+  // The first byte has the low seven bits of the head.
+  const first = encoded.charCodeAt(0);
+  return first > 0 && ((first - 1) & HAS_REQUEST) !== 0;
 }
 
 /** Null if the encoded entry is anything else, or is malformed. */
@@ -184,6 +196,7 @@ export function readContent(from: ByteReader): Content {
   return {
     type: 'hold',
     digest,
+    ...((head & HAS_ID) !== 0 && { id: from.text('hold ID', MAX_KEY_BYTES) }),
     status: STORED_STATUSES[Math.floor(head / ONE_STATUS) % STORED_STATUSES.length] as Hold['status'],
     amount: from.integer('hold amount'),
     committed: from.integer('committed amount'),

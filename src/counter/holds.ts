@@ -23,9 +23,16 @@ export function isOwnHold(content: Content, digest: string, isPart: boolean): co
   return isSameRequest(content.digest, digest);
 }
 
-/** The hold without what only recovery needs. */
-export function finished({ request: _request, placedAt: _placedAt, ...hold }: Hold): Hold {
+/** The hold without what only recovery and lists need. */
+export function finished({ id: _id, request: _request, placedAt: _placedAt, ...hold }: Hold): Hold {
   return hold;
+}
+
+/** A hold, or the operation that places it, as cluster version 1.0 has it. */
+export function withoutId<T extends { readonly id?: string }>(hold: T): T {
+  if (hold.id === undefined) return hold;
+  const { id: _id, ...rest } = hold;
+  return rest as T;
 }
 
 /** The group of a live hold, or null if the hold isn't live. No clock decides that, because clocks go back. */

@@ -1,4 +1,4 @@
-import { MAX_HOLD_TTL_MS } from '../../limits.ts';
+import { MAX_HOLD_TTL_MS, MAX_KEY_BYTES } from '../../limits.ts';
 import {
   admit,
   type Bounds,
@@ -12,7 +12,7 @@ import {
 } from '../bounds.ts';
 import { decodeRequest, encodeRequest, type Hold, type WholeRequest } from '../entry.ts';
 import { expiryOf, groupFor, moved, unfinishedExpiry } from '../hold-groups.ts';
-import { groupOf, isOwnHold, rejectedHold, reported, reservationOf } from '../holds.ts';
+import { groupOf, isOwnHold, rejectedHold, reported, reservationOf, withoutId } from '../holds.ts';
 import type { EntryInput, EntryKind, EntryOutcome } from '../kind.ts';
 import { charged, tagged } from '../meters.ts';
 import { unlessFixedTtl } from '../policy.ts';
@@ -37,10 +37,14 @@ export interface PlaceHold extends Bounds {
   readonly scope: (typeof SCOPES)[number];
   /** An `internal` hold has this from cluster version 1.1 on, and then ignores `ttl`. */
   readonly request?: WholeRequest;
+  /** The ID whose hash is in the key. It is added after the digest is computed, which must stay that of version 1.0. */
+  readonly id?: string;
 }
 
 /** Stands for the scope `internal` with `request`. */
 const WITH_REQUEST = SCOPES.length;
+/** Added to the scope if there is an `id`. */
+const WITH_ID = WITH_REQUEST + 1;
 
 export const hold: EntryKind<PlaceHold> = {
   code: 7,
@@ -53,21 +57,25 @@ export const hold: EntryKind<PlaceHold> = {
   ignoresMaxKeys: false,
   endsHold: false,
   holdMetric: 'place',
-  downgraded: (operation) => operation,
+  downgraded: withoutId,
   apply,
   encode(to, operation) {
     to.integer(operation.amount);
     to.natural(operation.ttl);
-    to.natural(operation.request === undefined ? SCOPES.indexOf(operation.scope) : WITH_REQUEST);
+    const form = operation.request === undefined ? SCOPES.indexOf(operation.scope) : WITH_REQUEST;
+    to.natural(form + (operation.id === undefined ? 0 : WITH_ID));
+    if (operation.id !== undefined) to.text(operation.id);
     encodeBounds(to, operation);
     if (operation.request !== undefined) encodeRequest(to, operation.request);
   },
   decode(from) {
     const amount = from.integer('amount');
     const ttl = from.choice(MAX_HOLD_TTL_MS + 1, 'hold TTL');
-    const form = from.choice(WITH_REQUEST + 1, 'hold scope');
+    const head = from.choice(2 * WITH_ID, 'hold scope');
+    const id = head >= WITH_ID && { id: from.text('hold ID', MAX_KEY_BYTES) };
+    const form = head % WITH_ID;
     const scope = SCOPES[form] ?? 'internal';
-    const operation = { type: 'hold', amount, ttl, scope, ...decodeBounds(from) } as const;
+    const operation = { type: 'hold', amount, ttl, scope, ...decodeBounds(from), ...id } as const;
     return form === WITH_REQUEST ? { ...operation, request: decodeRequest(from) } : operation;
   },
 };
@@ -109,6 +117,7 @@ function apply(
     group: group.tag,
     meters: meters.map((meter) => meter.tag),
     hasRejectedCommit: false,
+    ...(operation.id !== undefined && { id: operation.id }),
     ...(buckets.length > 0 && { prepaid: buckets.map(({ tag, overflow }) => ({ tag, overflow })) }),
     ...(request && { placedAt: keyTime, request: { ...request, retention: key.retention } }),
   };

@@ -1,6 +1,6 @@
 import { isSameRequest } from '../digest.ts';
 import type { Hold } from '../entry.ts';
-import { finished, rejectedHold, released, reported } from '../holds.ts';
+import { finished, rejectedHold, released, reported, withoutId } from '../holds.ts';
 import type { EntryKind } from '../kind.ts';
 import { rejected, succeeded } from '../result.ts';
 
@@ -37,7 +37,7 @@ export const voidHold: EntryKind<VoidHold> = {
         ? hold
         : isAbort
           ? { ...finished(hold), status: 'rejected', ends: 0 }
-          : { ...hold, status: 'voided' };
+          : { ...withoutId(hold), status: 'voided' };
     return {
       result: reported(succeeded(value, released(value, hold)), ended),
       write: ended,

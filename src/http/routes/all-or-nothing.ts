@@ -53,6 +53,7 @@ export async function serveAllOrNothing(
     parts,
     key,
     holdTtl,
+    ...(id !== null && { holdId: id }),
     isKeyGenerated: !canRetry,
   };
   const result = await new Promise<AllOrNothingResult>((done) => client.limit(app)(request, done));

@@ -1,6 +1,6 @@
 /** The routes of a hold (docs/protocol.md, "Holds"). */
 import type { AppliedReply, PartResult } from '../../api/execute.ts';
-import { holdKey, withKey } from '../../api/keys.ts';
+import { withHoldId } from '../../api/keys.ts';
 import { promisedOutcome } from '../../api/outcome.ts';
 import { admissionFailure } from '../../api/quotas.ts';
 import { unavailable } from '../../api/reasons.ts';
@@ -111,7 +111,7 @@ const READ_TIMED_OUT = unavailable('the read was not confirmed in time; retry');
 function serveHold({ app, client, raw, name }: Call, operation: HoldOperation, done: Respond): void {
   const { service } = app;
   const id = decodeHoldId(raw.segments[1] ?? '');
-  const keyed = withKey(operation, holdKey(id, retentionOf(raw.fields.headers, service)));
+  const keyed = withHoldId(operation, id, retentionOf(raw.fields.headers, service));
   const reads = !isWrite(raw.route);
   client.limit(app)({ type: 'operations', counter: name, operations: [keyed] }, (result) => {
     const response =
