@@ -1,82 +1,80 @@
 /** Validates the arguments of a call and encodes them for a request. */
+import type { CalendarUnit, Duration } from './durations.ts';
 import { NotCounted } from './errors.ts';
 import { MAX_KEY_BYTES, MAX_NAME_BYTES } from './limits.ts';
 
 export type Integer = bigint | number;
 
-/** A number of milliseconds, or a string such as `500ms`, `60s`, `5m`, `1h` or `1d`. */
-export type Duration = number | string;
-
 export type Weekday = 'mon' | 'tue' | 'wed' | 'thu' | 'fri' | 'sat' | 'sun';
 
 /** Caps the total that is added per window. */
-export interface Limit {
+export interface Limit<S extends string = string> {
   /** `'unlimited'` counts without limiting. */
   readonly max: Integer | 'unlimited';
   /** A duration, which starts with the first write, or a calendar period: `hour`, `day`, `week`, `month` or `year`. */
-  readonly window: Duration;
+  readonly window: Duration<S> | CalendarUnit;
 }
 
 /** A token bucket that gains `count` tokens per `period`. */
-export interface Rate {
+export interface Rate<S extends string = string> {
   readonly count: Integer;
-  readonly period: Duration;
+  readonly period: Duration<S>;
   /** The size of the bucket. Defaults to `count`. */
   readonly burst?: Integer | undefined;
 }
 
 /** What an amount must fit within, together with the counter's holds. */
-export interface Bounds {
+export interface Bounds<S extends string = string> {
   /** Rejects the write if the result would be below this value. Required for a negative amount. */
   readonly min?: Integer | undefined;
   /** Rejects the write if the result would be above this value. */
   readonly max?: Integer | undefined;
   /** Resets the counter to 0 this long after the first write. */
-  readonly window?: Duration | undefined;
+  readonly window?: Duration<S> | undefined;
   /**
    * Resets the counter's TTL to this duration, so that it disappears once it is idle, or removes the TTL with `'never'`.
    * The counter also stays until the windows of its limits have ended. Cannot be combined with `window`.
    */
-  readonly expire?: Duration | undefined;
+  readonly expire?: Duration<S> | 'never' | undefined;
   /** Rate limits. The write must fit within all of them. */
-  readonly limits?: readonly Limit[] | undefined;
+  readonly limits?: readonly Limit<S>[] | undefined;
   /** The IANA time zone of the calendar limits, such as `Europe/Berlin`. Defaults to UTC. */
   readonly zone?: string | undefined;
   /** The day of the month (1 to 31) on which a `month` starts, the day on which a `week` starts, or one of each. */
   readonly anchor?: number | Weekday | readonly (number | Weekday)[] | undefined;
   /** A token bucket, from which the write takes its amount. */
-  readonly rate?: Rate | undefined;
+  readonly rate?: Rate<S> | undefined;
   /** How many closed periods the calendar limits keep, from 1 to 36. */
   readonly history?: number | undefined;
   /** Up to four percentages, such as `80` or `'80%'`. The write that takes a limit's usage across one has it in `thresholds`. */
   readonly warn?: number | string | readonly (number | string)[] | undefined;
 }
 
-export interface KeyOptions {
+export interface KeyOptions<S extends string = string> {
   /**
    * An idempotency key, such as an order ID: 1 to 255 bytes in UTF-8, without control characters. All writes to a counter
    * with the same key are applied once and get the same result, whichever process sends them.
    *
    * By default, the client generates a key that covers only its own retries. With `null`, it sends no key, which is
-   * cheaper, and throws `Unknown` instead of retrying a write that may have been applied.
+   * cheaper, and throws `Unknown` instead of retrying a write that may have been applied. In a browser, `null` is ignored.
    */
   readonly key?: string | null | undefined;
   /** How long the cluster remembers `key`: from 2 minutes up to the nodes' `--key-retention`, which is the default. */
-  readonly retention?: Duration | undefined;
+  readonly retention?: Duration<S> | undefined;
 }
 
-export interface AddOptions extends Bounds, KeyOptions {
+export interface AddOptions<S extends string = string> extends Bounds<S>, KeyOptions<S> {
   /** Adds as much as `min` and `max` allow instead of rejecting the write. */
   readonly saturate?: boolean | undefined;
 }
 
-export interface SetOptions extends KeyOptions {
+export interface SetOptions<S extends string = string> extends KeyOptions<S> {
   /** The counter expires after this duration. Without it, the counter never expires, even if it had a TTL. */
-  readonly ttl?: Duration | undefined;
+  readonly ttl?: Duration<S> | undefined;
 }
 
 /** One of the counters in an all-or-nothing call. */
-export interface Charge extends Bounds {
+export interface Charge<S extends string = string> extends Bounds<S> {
   readonly name: string;
   readonly amount: Integer;
 }
@@ -176,9 +174,14 @@ export function durationOf(duration: Duration | undefined): string | undefined {
   return duration === undefined || typeof duration === 'string' ? duration : `${duration}ms`;
 }
 
+/** Unlike `instanceof`, this recognizes objects from another realm, such as an iframe or the outside of Jest's sandbox. */
+export function isBuiltIn(value: unknown, type: 'Date' | 'Error'): boolean {
+  return value instanceof globalThis[type] || Object.prototype.toString.call(value) === `[object ${type}]`;
+}
+
 export function instantOf(what: string, instant: Date | string): string {
   if (typeof instant === 'string') return instant;
-  if (instant instanceof Date && !Number.isNaN(instant.getTime())) return instant.toISOString();
+  if (isBuiltIn(instant, 'Date') && !Number.isNaN(instant.getTime())) return instant.toISOString();
   throw invalid(`${what} must be a valid Date or an RFC 3339 string; got ${show(instant)}`);
 }
 

@@ -6,7 +6,6 @@ import {
   bodyOf,
   type Charge,
   checkOptions,
-  type Duration,
   durationOf,
   holdPathOf,
   type Integer,
@@ -17,6 +16,7 @@ import {
   retentionHeaders,
   show,
 } from './arguments.ts';
+import type { Duration } from './durations.ts';
 import { HoldEnded, type HoldStatus, NotCounted, OutOfBounds, QuorateError, Unknown } from './errors.ts';
 import { serializable } from './json.ts';
 import { randomId } from './keys.ts';
@@ -28,13 +28,13 @@ import { RecentSet } from './recent-set.ts';
 import type { Target } from './write.ts';
 import type { Writes } from './writes.ts';
 
-export interface HoldOptions {
+export interface HoldOptions<S extends string = string> {
   /** Identifies the hold at its counter: 1 to 255 bytes in UTF-8. An ID is admitted once. Defaults to a random one. */
   readonly id?: string | undefined;
   /** The hold expires after this duration, from 1 second to 24 hours. Defaults to 60 seconds. */
-  readonly ttl?: Duration | undefined;
+  readonly ttl?: Duration<S> | undefined;
   /** How long the cluster remembers the ID after the hold's expiry, with the same range as for a key. */
-  readonly retention?: Duration | undefined;
+  readonly retention?: Duration<S> | undefined;
 }
 
 export const HOLD_OPTIONS = ['id', 'ttl', 'retention'] as const;
@@ -45,12 +45,12 @@ export interface CommitOptions {
 }
 
 /** Identifies a hold, in any process. A `Hold` is one too. */
-export interface HoldRef {
+export interface HoldRef<S extends string = string> {
   /** The name of the counter. */
   readonly name: string;
   readonly id: string;
   /** Each change renews the ID's retention, so a shorter one has to be repeated. */
-  readonly retention?: Duration | undefined;
+  readonly retention?: Duration<S> | undefined;
 }
 
 /** A hold and its counter, as of one response. */

@@ -9,6 +9,7 @@ import {
   MAX_BACKOFF_MS,
   MIN_ATTEMPT_MS,
 } from './limits.ts';
+import { causeOf, isBeforeSending, withoutResending } from './runtime.ts';
 
 export interface Request {
   readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE';
@@ -53,11 +54,6 @@ interface Node {
   /** After returning stale data, the node is tried after the healthy ones until this time. */
   staleUntil: number;
 }
-
-/** Node.js errors that occur before a connection is established. */
-const NOT_CONNECTED = ['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN', 'UND_ERR_CONNECT_TIMEOUT', 'bad port'];
-/** Errors that mean the client rejected the node's certificate and sent nothing. */
-const NOT_TRUSTED = /^CERT_|SELF_SIGNED_CERT|^UNABLE_TO_(?:GET_ISSUER|VERIFY_LEAF)|^ERR_TLS_CERT_ALTNAME/;
 
 /** The counter's plan is not in the node's policy file. Another node may have it. */
 export const PLAN_UNKNOWN = 'plan-unknown';
@@ -181,7 +177,8 @@ export class Nodes {
     try {
       // A redirect would turn a POST into a GET, whose response looks like that of a successful write.
       const headers = { ...request.headers, ...this.#headers };
-      const init = { ...request, headers, redirect: 'manual', signal } as const;
+      const once = request.method === 'GET' ? {} : withoutResending(request.body);
+      const init = { ...request, ...once, headers, redirect: 'manual', signal } as const;
       const response = await this.#fetch(`${node.url}${path}`, init);
       // A node that lacks one customer's plan still serves all others.
       const isHealthy = response.status < 500 || codeOf(response.headers) === PLAN_UNKNOWN;
@@ -227,22 +224,6 @@ function hash(text: string): number {
   let value = 0x811c_9dc5;
   for (let at = 0; at < text.length; at += 1) value = Math.imul(value ^ text.charCodeAt(at), 0x0100_0193);
   return value >>> 0;
-}
-
-function isBeforeSending(error: unknown): boolean {
-  if (NOT_CONNECTED.includes(causeOf(error)) || NOT_TRUSTED.test(causeOf(error))) return true;
-  // Check the syscall, because EHOSTUNREACH can also occur on an open connection. A host with several addresses has one
-  // error per address.
-  type Cause = { readonly syscall?: string; readonly errors?: readonly Cause[] };
-  const { cause } = error as { readonly cause?: Cause };
-  return (cause?.errors?.at(-1) ?? cause)?.syscall === 'connect';
-}
-
-/** Node's `fetch` wraps the underlying error in `cause`. */
-function causeOf(error: unknown): string {
-  const { cause = error } = error as { readonly cause?: unknown };
-  const { code, message } = cause as { readonly code?: unknown; readonly message?: unknown };
-  return String(code ?? message);
 }
 
 /** How much of a response body an error message quotes. */

@@ -1,19 +1,22 @@
 /** A customer's plan and overrides. Their fields have the names and the syntax that they have in the policy file. */
 import { type Bounds, checkOptions, type Integer, instantOf, integerOf } from './arguments.ts';
+import type { CalendarUnit, DurationLiteral, Dynamic } from './durations.ts';
 import { QuorateError } from './errors.ts';
 import { jsonReplacer } from './json.ts';
 import type { Reply } from './nodes.ts';
 
-export interface Assignment {
+type LimitText<S extends string> = `${bigint | 'unlimited'}/${DurationLiteral | CalendarUnit}` | Dynamic<S>;
+
+export interface Assignment<S extends string = string> {
   /** One of the policy's plans. Defaults to the policy's `default`. */
   readonly plan?: string | undefined;
   readonly zone?: string | undefined;
   readonly anchor?: Bounds['anchor'] | readonly string[];
   /** Such as `2000000/month` or `unlimited/day`. Each replaces the plan's limit with the same period, or adds one. */
-  readonly limit?: string | readonly string[] | undefined;
+  readonly limit?: LimitText<S> | readonly LimitText<S>[] | undefined;
   readonly max?: Integer | string | undefined;
   /** Such as `100/1s`. */
-  readonly rate?: string | undefined;
+  readonly rate?: `${bigint}/${DurationLiteral}` | Dynamic<S> | undefined;
   readonly burst?: Integer | string | undefined;
   /** Such as `80%`. */
   readonly warn?: string | readonly string[] | undefined;

@@ -8,7 +8,6 @@ import {
   bodyOf,
   type Charge,
   checkOptions,
-  type Duration,
   durationOf,
   type Integer,
   integerOf,
@@ -23,6 +22,7 @@ import {
   show,
 } from './arguments.ts';
 import { brand } from './brand.ts';
+import type { Duration } from './durations.ts';
 import { QuorateError } from './errors.ts';
 import {
   type CommitOptions,
@@ -39,6 +39,7 @@ import { integerIn, isMissing, isReplayed, Nodes, type Reply, ttlOf } from './no
 import { type Notices, noticesOf, noticesOfShare } from './notices.ts';
 import { type Assignment, assignmentBody, type Plan, planOf } from './plans.ts';
 import { type Counter, type Entry, type ListOptions, type Quota, Reads } from './reads.ts';
+import { NEEDS_KEYS } from './runtime.ts';
 import { type Usage, type UsageReportOptions, type UsageRow, usageOf, usageReport } from './usage.ts';
 import { type State, watch } from './watch.ts';
 import { type WithHoldOptions, type Work, withHolds } from './with-holds.ts';
@@ -50,7 +51,6 @@ export type {
   AddOptions,
   Bounds,
   Charge,
-  Duration,
   Integer,
   KeyOptions,
   Limit,
@@ -58,6 +58,7 @@ export type {
   SetOptions,
   Weekday,
 } from './arguments.ts';
+export type { Duration } from './durations.ts';
 export {
   HoldEnded,
   type HoldStatus,
@@ -152,7 +153,11 @@ export class Quorate {
    *
    * Throws `OutOfBounds` or `NotCounted` if nothing was changed, and `Unknown` if the outcome could not be determined.
    */
-  async add(name: string, amount: Integer = 1, options: AddOptions = {}): Promise<Added> {
+  async add<S extends string = string>(
+    name: string,
+    amount: Integer = 1,
+    options: AddOptions<S> = {},
+  ): Promise<Added> {
     checkOptions(options, [...BOUNDS, 'saturate', ...KEY_OPTIONS]);
     const parameters = parametersOf(options);
     const target = targetOf(name, 'POST', queryOf(parameters, { saturate: options.saturate }), options);
@@ -176,9 +181,9 @@ export class Quorate {
    * Throws `OutOfBounds` or `NotCounted` if nothing was changed. After `Unknown`, the cluster counts all amounts or none
    * by itself. To learn which, call again with the error's `key` within its retention.
    */
-  async addAll(
-    counters: readonly Charge[],
-    options: KeyOptions & { readonly key?: string | undefined } = {},
+  async addAll<S extends string = string>(
+    counters: readonly Charge<S>[],
+    options: KeyOptions<S> & { readonly key?: string | undefined } = {},
   ): Promise<(Counter & Notices & Replayable)[]> {
     checkOptions(options, KEY_OPTIONS);
     if (options.key === null) throw invalid('addAll always uses a key, so key cannot be null');
@@ -212,7 +217,11 @@ export class Quorate {
    *
    * Throws `NotCounted` if nothing was changed, and `Unknown` if the outcome could not be determined.
    */
-  async set(name: string, value: Integer, options: SetOptions = {}): Promise<Entry & Replayable> {
+  async set<S extends string = string>(
+    name: string,
+    value: Integer,
+    options: SetOptions<S> = {},
+  ): Promise<Entry & Replayable> {
     checkOptions(options, ['ttl', ...KEY_OPTIONS]);
     const target = targetOf(name, 'PUT', queryOf({ ttl: durationOf(options.ttl) }), options);
     const reply = await this.#writes.one(target, `${integerOf('the value', value)}`);
@@ -239,19 +248,19 @@ export class Quorate {
   }
 
   /** How much an `add` with these bounds could add now (linearizable read). Without a policy, they need `max`, a limit or a rate. */
-  async quota(name: string, bounds: Bounds = {}): Promise<Quota> {
+  async quota<S extends string = string>(name: string, bounds: Bounds<S> = {}): Promise<Quota> {
     checkOptions(bounds, BOUNDS);
     return this.#reads.quota(name, `${pathOf(name)}/quota${queryOf(parametersOf(bounds))}`);
   }
 
   /** Resets a counter to 0 and returns its previous value. */
-  async reset(name: string, options: KeyOptions = {}): Promise<bigint> {
+  async reset<S extends string = string>(name: string, options: KeyOptions<S> = {}): Promise<bigint> {
     const reply = await this.#delete(name, options);
     return integerIn(reply.json.value, reply);
   }
 
   /** Like `reset`, but returns whether the counter existed. */
-  async delete(name: string, options: KeyOptions = {}): Promise<boolean> {
+  async delete<S extends string = string>(name: string, options: KeyOptions<S> = {}): Promise<boolean> {
     return !isMissing((await this.#delete(name, options)).headers);
   }
 
@@ -266,12 +275,19 @@ export class Quorate {
    * Throws `OutOfBounds` if the amount doesn't fit, and `HoldEnded` if the ID belongs to a hold that is no longer live.
    * If an attempt went unanswered before the rejection, the client first voids the ID, and throws `Unknown` if it can't.
    */
-  hold(name: string, amount: Integer, options: Bounds & HoldOptions = {}): Promise<Hold & Allowance> {
+  hold<S extends string = string>(
+    name: string,
+    amount: Integer,
+    options: Bounds<S> & HoldOptions<S> = {},
+  ): Promise<Hold & Allowance> {
     return this.#holds.place(name, amount, options);
   }
 
   /** Like `hold` for up to 16 counters, all or nothing. Each of the holds is then committed or voided on its own. */
-  holdAll(counters: readonly Charge[], options: HoldOptions = {}): Promise<Hold[]> {
+  holdAll<S extends string = string>(
+    counters: readonly Charge<S>[],
+    options: HoldOptions<S> = {},
+  ): Promise<Hold[]> {
     return this.#holds.placeAll(counters, options);
   }
 
@@ -280,22 +296,29 @@ export class Quorate {
    *
    * Throws `OutOfBounds` if the part that a live hold doesn't cover is over a bound, and `HoldEnded` if the hold was voided.
    */
-  commit(hold: HoldRef, amount?: Integer, options: CommitOptions = {}): Promise<Hold> {
+  commit<S extends string = string>(
+    hold: HoldRef<S>,
+    amount?: Integer,
+    options: CommitOptions = {},
+  ): Promise<Hold> {
     return this.#holds.commit(hold, amount, options);
   }
 
   /** Releases a hold without counting it. It is safe to repeat. Throws `HoldEnded` if the hold was committed. */
-  void(hold: HoldRef): Promise<Hold> {
+  void<S extends string = string>(hold: HoldRef<S>): Promise<Hold> {
     return this.#holds.void(hold);
   }
 
   /** Moves a hold's expiry to `ttl` from now (default 60 seconds), if that is later. Throws `HoldEnded` unless it is live. */
-  extend(hold: HoldRef, ttl?: Duration): Promise<Hold> {
+  extend<S extends string = string, R extends string = string>(
+    hold: HoldRef<R>,
+    ttl?: Duration<S>,
+  ): Promise<Hold> {
     return this.#holds.extend(hold, ttl);
   }
 
   /** A hold's current status (linearizable read), or null if the counter has no hold with this ID. */
-  getHold(hold: HoldRef): Promise<Hold | null> {
+  getHold<S extends string = string>(hold: HoldRef<S>): Promise<Hold | null> {
     return this.#holds.get(hold);
   }
 
@@ -306,10 +329,10 @@ export class Quorate {
    *
    * Throws like `hold` if `work` was not run, and `CommitFailed` if it was run but the commit failed.
    */
-  async withHold<T>(
+  async withHold<T, S extends string = string>(
     name: string,
     amount: Integer,
-    options: Bounds & WithHoldOptions,
+    options: Bounds<S> & WithHoldOptions<S>,
     work: Work<T>,
   ): Promise<T> {
     checkOptions(options, [...BOUNDS, ...WITH_HOLD_OPTIONS]);
@@ -318,7 +341,11 @@ export class Quorate {
   }
 
   /** Like `withHold` for up to 16 counters. `work` runs only if all of them admit their amounts. */
-  async withHolds<T>(counters: readonly Charge[], options: WithHoldOptions, work: Work<T>): Promise<T> {
+  async withHolds<T, S extends string = string>(
+    counters: readonly Charge<S>[],
+    options: WithHoldOptions<S>,
+    work: Work<T>,
+  ): Promise<T> {
     checkOptions(options, WITH_HOLD_OPTIONS);
     const { force: _force, ...placement } = options;
     return withHolds(this.#holds, () => this.holdAll(counters, placement), options, work);
@@ -330,7 +357,11 @@ export class Quorate {
    *
    * Throws `NotCounted` if nothing was changed, and `Unknown` if the outcome could not be determined.
    */
-  async setPlan(name: string, assignment: Assignment, options: KeyOptions = {}): Promise<Plan> {
+  async setPlan<S extends string = string>(
+    name: string,
+    assignment: Assignment<S>,
+    options: KeyOptions<S> = {},
+  ): Promise<Plan> {
     checkOptions(options, KEY_OPTIONS);
     const target = targetOf(name, 'PUT', '/plan', options);
     const headers = { ...target.headers, 'Content-Type': 'application/json' };
@@ -338,7 +369,7 @@ export class Quorate {
   }
 
   /** Removes a counter's assignment, so that its policy's default applies. The usage stays. Throws like `setPlan`. */
-  async clearPlan(name: string, options: KeyOptions = {}): Promise<Plan> {
+  async clearPlan<S extends string = string>(name: string, options: KeyOptions<S> = {}): Promise<Plan> {
     checkOptions(options, KEY_OPTIONS);
     return planOf(await this.#writes.one(targetOf(name, 'DELETE', '/plan', options)));
   }
@@ -389,7 +420,7 @@ function addedOf(reply: Reply, value: bigint, applied: bigint, max?: unknown): A
 }
 
 function targetOf(name: string, method: Target['method'], suffix: string, options: KeyOptions): Target {
-  const { key } = options;
+  const key = options.key === null && NEEDS_KEYS ? undefined : options.key;
   return {
     name,
     method,

@@ -1,12 +1,13 @@
 /** Usage by calendar period: of one counter, and as a streamed report of many. */
 import { checkOptions, instantOf, queryOf } from './arguments.ts';
+import type { CalendarUnit } from './durations.ts';
 import { QuorateError } from './errors.ts';
 import { serializable } from './json.ts';
 import { MAX_EVENT_LENGTH, REPORT_IDLE_TIMEOUT_MS } from './limits.ts';
 import { type Attempt, codeOf, integerIn, isFinal, type Nodes, parseObject, type Reply } from './nodes.ts';
 
 export interface Period {
-  readonly unit: 'hour' | 'day' | 'week' | 'month' | 'year';
+  readonly unit: CalendarUnit;
   readonly zone: string;
   readonly start: Date;
   readonly end: Date;

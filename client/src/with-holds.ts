@@ -1,13 +1,14 @@
 /** Runs a function under holds: places them, keeps them live while it runs, and then commits or voids them. */
-import { type Duration, type Integer, invalid, isExactInteger, show } from './arguments.ts';
+import { type Integer, invalid, isBuiltIn, isExactInteger, show } from './arguments.ts';
 import { brand } from './brand.ts';
+import type { Duration } from './durations.ts';
 import { HoldEnded, NotCounted, QuorateError, Unknown } from './errors.ts';
 import type { CommitOptions, Hold, HoldOptions, HoldRef, Holds } from './holds.ts';
 import { serializable } from './json.ts';
 import { EXTENSIONS_PER_TTL, HOLD_TTL_MS } from './limits.ts';
 import { sleep } from './nodes.ts';
 
-export type WithHoldOptions = HoldOptions & CommitOptions;
+export type WithHoldOptions<S extends string = string> = HoldOptions<S> & CommitOptions;
 
 /** What the function gets while it runs. */
 export interface Holding {
@@ -49,7 +50,7 @@ export class CommitFailed extends QuorateError {
   /** The errors of HTTP libraries often have cycles, which `JSON.stringify` rejects. */
   override toJSON(): Record<string, unknown> {
     const { thrown } = this;
-    return { ...super.toJSON(), thrown: thrown instanceof Error ? String(thrown) : undefined };
+    return { ...super.toJSON(), thrown: isBuiltIn(thrown, 'Error') ? String(thrown) : undefined };
   }
 }
 brand(CommitFailed, 'CommitFailed');

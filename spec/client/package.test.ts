@@ -86,6 +86,50 @@ test('the installed package runs, and its types work in a browser program', asyn
   t.is(stdout, '2true\n');
 });
 
+/** Compiled as an ES module and as CommonJS. `quorate` stands for that package's copy of the client. */
+const EXPORTS = ['quorate', 'quorate-client'].map((name) =>
+  ['', '/express-rate-limit', '/rate-limiter-flexible']
+    .map((path) => `export * from '${name}${path}';`)
+    .join('\n'),
+);
+const COPIES = `
+import * as a from './copy0.mjs';
+import * as b from './copy0.cjs';
+import * as c from './copy1.mjs';
+import * as d from './copy1.cjs';
+
+const copies: Omit<typeof a, 'default'>[] = [a, b, c, d];
+const quorate: d.Quorate = new a.Quorate({ nodes: ['http://a'] });
+new b.QuorateStore(quorate);
+new c.RateLimiterQuorate({ storeClient: quorate, points: 1, duration: 1 });
+// @ts-expect-error
+() => quorate.add('a', 1, { window: 'monht' });
+
+const names = Object.keys(a).filter((name) => /^[A-Z]/.test(name));
+for (const maker of copies as any[]) for (const checker of copies as any[]) for (const made of names) for (const checked of names) {
+  const instance = Object.create(maker[made].prototype);
+  if (instance instanceof checker[checked] !== maker[checked].prototype.isPrototypeOf(instance)) console.log(made, checked);
+}
+class Mine extends a.Unknown {}
+console.log(new Mine('') instanceof d.Unknown, new Mine('') instanceof Mine, new a.Unknown('') instanceof Mine);
+console.log([null, 'text', Object.create(null), { ...new a.Unknown('') }].some((value) => value instanceof a.Unknown));
+`;
+
+test('classes and types are interchangeable between two packages, and between ES modules and CommonJS', async (t) => {
+  const modules = join(directory, 'node_modules');
+  await cp(join(modules, 'quorate-client'), join(modules, 'quorate'), { recursive: true });
+  // TypeScript would merge two packages with the same name and version.
+  const manifest = join(modules, 'quorate/package.json');
+  await writeFile(manifest, (await readFile(manifest, 'utf8')).replace('quorate-client', 'quorate'));
+  for (const name of ['express-rate-limit', 'rate-limiter-flexible'])
+    await symlink(join(root, 'node_modules', name), join(modules, name));
+  for (const [at, text] of EXPORTS.entries())
+    for (const extension of ['mts', 'cts']) await writeFile(join(directory, `copy${at}.${extension}`), text);
+  await writeFile(join(directory, 'copies.ts'), COPIES);
+  await shell(`'${tsc}' --strict --skipLibCheck --module node16 --target es2022 copies.ts`);
+  t.is((await shell('node --no-experimental-require-module copies.js')).stdout, 'true true false\nfalse\n');
+});
+
 test('the client has no dependencies, and each adapter imports only its own library', async (t) => {
   const source = join(root, 'client/src');
   for (const file of await readdir(source)) {

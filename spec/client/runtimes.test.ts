@@ -20,7 +20,10 @@ const observer = new Quorate({ nodes: urls.slice(1), ...PATIENT });
 /** Resolves to `ok` or to the name of the error. */
 type Call = (options: QuorateOptions, method: keyof Quorate, ...args: unknown[]) => Promise<string>;
 
-function onEachRuntime(title: string, body: (t: ExecutionContext, call: Call, prefix: string) => Promise<void>) {
+function onEachRuntime(
+  title: string,
+  body: (t: ExecutionContext, call: Call, prefix: string) => Promise<void>,
+) {
   for (const [runtime, flags] of Object.entries(RUNTIMES)) {
     const isInstalled = spawnSync(runtime, ['--version']).status === 0;
     (isInstalled ? test.serial : test.serial.skip)(`${runtime}: ${title}`, (t) => {
@@ -69,7 +72,8 @@ async function proxies(t: ExecutionContext) {
 
 /** A name for which a client tries `victim` first. */
 async function nameAtVictim(prefix: string): Promise<string> {
-  const fetch = async (url: unknown) => new Response(String(url).startsWith(`${victim.url}/`) ? '1' : '0');
+  const fetch = async (url: unknown) =>
+    Response.json({ value: String(url).startsWith(`${victim.url}/`) ? '1' : '0' });
   const probe = new Quorate({ nodes: urls, fetch });
   for (let at = 0; ; at += 1) if ((await probe.value(`${prefix} ${at}`)) === 1n) return `${prefix} ${at}`;
 }
@@ -94,7 +98,11 @@ onEachRuntime('a write whose response is lost is resent only with a key', async 
   const [actual, expected]: [string[], string[]] = [[], []];
   for (const fault of ['reset', 'close', 'crash'])
     for (const key of [null, undefined])
-      for (const [method, args, value] of [['add', [5], 6], ['set', [5], 5], ['reset', [], 0]] as const) {
+      for (const [method, args, value] of [
+        ['add', [5], 6],
+        ['set', [5], 5],
+        ['reset', [], 0],
+      ] as const) {
         const label = `${fault}, ${method}, key ${key}`;
         const name = `${prefix} ${label}`;
         const network = await proxies(t);
@@ -124,7 +132,8 @@ onEachRuntime('calls fail over from a dead node, even without a key', async (t, 
   const name = await nameAtVictim(prefix);
   await victim.stop('SIGKILL');
   const options = { nodes: urls, ...PATIENT };
-  for (const method of ['add', 'get', 'watch'] as const) t.is(await call(options, method, name), 'ok', method);
+  for (const method of ['add', 'get', 'watch'] as const)
+    t.is(await call(options, method, name), 'ok', method);
   t.is(await call(options, 'add', name, 1, { key: null }), 'ok');
   t.is(await call({ nodes: [victim.url], timeout: 1_000 }, 'add', name), 'NotCounted');
   t.is(await observer.consistentValue(name), 2n);

@@ -1,0 +1,68 @@
+/** The differences between the `fetch` of Node.js, Deno, Bun and browsers that decide whether a write may have been applied. */
+
+const { Bun, Deno, navigator } = globalThis as {
+  readonly Bun?: { readonly version: string };
+  readonly Deno?: unknown;
+  readonly navigator?: { readonly userAgent?: string };
+};
+
+/** A browser resends a request if a reused connection breaks, and a page can't turn that off. Only a key makes it harmless. */
+export const NEEDS_KEYS = navigator?.userAgent?.startsWith('Mozilla/') === true;
+
+/**
+ * The `fetch` options that keep Deno and Bun from resending a write if a reused connection breaks. They would report only the
+ * second attempt, even as a refused connection. They can't replay a stream, so that is how the body travels.
+ */
+export function withoutResending(body = ''): object {
+  if (Bun === undefined && Deno === undefined) return {};
+  // Before 1.4, Bun retries even with a stream, so each write needs a new connection.
+  if (/^1\.[0-3]\./.test(Bun?.version ?? '')) return { keepalive: false };
+  const stream = new ReadableStream({
+    start(controller) {
+      if (body !== '') controller.enqueue(new TextEncoder().encode(body));
+      controller.close();
+    },
+  });
+  return { body: stream, duplex: 'half' };
+}
+
+/** The codes or messages of errors that occur before a connection is established. */
+const NOT_CONNECTED = [
+  // Node.js and Bun
+  /^(?:ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UND_ERR_CONNECT_TIMEOUT|bad port)$/,
+  /^CERT_|^[A-Z_]*SELF_SIGNED_CERT|^UNABLE_TO_(?:GET_ISSUER|VERIFY_LEAF)|^ERR_TLS_CERT_ALTNAME/,
+  // Bun before 1.5
+  /^(?:ConnectionRefused|FailedToOpenSocket)$/,
+  // Deno has no codes. Its messages quote the URL, so these must not match a counter's name.
+  /^error sending request for url \(\S+\): client error \(Connect\)/,
+  /^Fetch failed: Requests to port [0-9]+ are blocked|^Requires net access to /,
+];
+
+/** Errors are matched by their fields, because in Jest's sandbox, those of `fetch` aren't instances of `Error`. */
+interface Failure {
+  readonly code?: unknown;
+  readonly message?: unknown;
+  readonly syscall?: string;
+  readonly cause?: Failure;
+  readonly errors?: readonly Failure[];
+}
+
+/** Whether an error of `fetch` proves that the request never left. A browser's errors never do. */
+export function isBeforeSending(error: unknown): boolean {
+  if (NOT_CONNECTED.some((pattern) => pattern.test(causeOf(error)))) return true;
+  // Check the syscall, because EHOSTUNREACH can also occur on an open connection. A host with several addresses has one
+  // error per address.
+  const cause = unwrap(error);
+  return (cause.errors?.at(-1) ?? cause).syscall === 'connect';
+}
+
+/** The code of an error of `fetch`, or else its message. */
+export function causeOf(error: unknown): string {
+  const { code, message } = unwrap(error);
+  return String(code ?? message);
+}
+
+function unwrap(error: unknown): Failure {
+  const failure: Failure = Object(error);
+  return failure.cause ?? failure;
+}
