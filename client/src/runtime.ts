@@ -20,8 +20,9 @@ export function withoutResending(body = ''): object {
   const stream = new ReadableStream({
     start(controller) {
       if (body !== '') controller.enqueue(new TextEncoder().encode(body));
-      controller.close();
     },
+    // Bun would replay a stream that is empty and already closed.
+    pull: (controller) => controller.close(),
   });
   return { body: stream, duplex: 'half' };
 }

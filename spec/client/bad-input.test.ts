@@ -50,7 +50,7 @@ for (const [what, call, message] of [
   ['a retention but no key', (q) => q.add('a', 1, { retention: '10m' }), /^retention requires a key$/],
   [
     'an invalid retention',
-    (q) => q.add('a', 1, { key: 'k', retention: '1\n' }),
+    (q) => q.add('a', 1, { key: 'k', retention: '1\n' as string }),
     /^retention must be a duration/,
   ],
   [
@@ -89,7 +89,11 @@ for (const [what, call, message] of [
 
 for (const [what, call, message] of [
   ['a negative amount without min', (q) => q.add('a', -1), /a negative amount requires a lower bound/],
-  ['an invalid window', (q) => q.add('a', 1, { max: 5, window: '1 hour' }), /window must be a duration/],
+  [
+    'an invalid window',
+    (q) => q.add('a', 1, { max: 5, window: '1 hour' as string }),
+    /window must be a duration/,
+  ],
 ] satisfies [string, (quorate: Quorate) => Promise<unknown>, RegExp][]) {
   test(`${what} is rejected by the node, and the error includes its message`, async (t) => {
     const { urls, received } = await FakeCluster.start(t, 1);
