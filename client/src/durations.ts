@@ -1,19 +1,23 @@
 /**
- * The types of durations and periods. Each method infers `S` from the strings that it is given, which lets TypeScript reject a
- * mistyped literal and still accept a `string`, such as one from a configuration file. With `never`, as in `Bounds<never>`, only
- * valid literals are accepted.
+ * The types of durations and periods. A plain union of valid literals would reject every `string`, such as one from a
+ * configuration file. So each method has a type parameter `S`, in which TypeScript collects the literals of a call.
  */
 
-/** The members of `S` that aren't literals, so that only the node can validate them. */
-export type Dynamic<S extends string> = S extends unknown
-  ? Record<never, never> extends Record<S, 0>
-    ? S
-    : never
-  : never;
+/** The literals in `S` that aren't `Valid`. Only a literal, unlike a pattern, makes a key of a record required. */
+type Typos<S extends string, Valid> = S extends Valid
+  ? never
+  : Record<never, never> extends Record<S, 0>
+    ? never
+    : S;
+
+/** Any string, unless `S` has a typo. The template keeps numbers and `string` out of `S`, where they would hide a typo. */
+export type Checked<S extends string, Valid> =
+  | Valid
+  | ([Typos<S, Valid>] extends [never] ? `${S}` | (string & {}) : never);
 
 export type DurationLiteral = `${bigint}${'ms' | 's' | 'm' | 'h' | 'd'}`;
 
 export type CalendarUnit = 'hour' | 'day' | 'week' | 'month' | 'year';
 
 /** A number of milliseconds, or a string such as `500ms`, `60s`, `5m`, `1h` or `1d`. */
-export type Duration<S extends string = string> = number | DurationLiteral | Dynamic<S>;
+export type Duration<S extends string = string> = number | Checked<S, DurationLiteral>;

@@ -1,13 +1,13 @@
 /** A customer's plan and overrides. Their fields have the names and the syntax that they have in the policy file. */
 import { type Bounds, checkOptions, type Integer, instantOf, integerOf } from './arguments.ts';
-import type { CalendarUnit, DurationLiteral, Dynamic } from './durations.ts';
+import type { CalendarUnit, Checked, DurationLiteral } from './durations.ts';
 import { QuorateError } from './errors.ts';
 import { jsonReplacer } from './json.ts';
 import type { Reply } from './nodes.ts';
 
-type LimitText<S extends string> = `${bigint | 'unlimited'}/${DurationLiteral | CalendarUnit}` | Dynamic<S>;
+type LimitText<S extends string> = Checked<S, `${bigint | 'unlimited'}/${DurationLiteral | CalendarUnit}`>;
 
-export interface Assignment<S extends string = string> {
+export interface Assignment<S extends string = string, R extends string = string> {
   /** One of the policy's plans. Defaults to the policy's `default`. */
   readonly plan?: string | undefined;
   readonly zone?: string | undefined;
@@ -16,7 +16,7 @@ export interface Assignment<S extends string = string> {
   readonly limit?: LimitText<S> | readonly LimitText<S>[] | undefined;
   readonly max?: Integer | string | undefined;
   /** Such as `100/1s`. */
-  readonly rate?: `${bigint}/${DurationLiteral}` | Dynamic<S> | undefined;
+  readonly rate?: Checked<R, `${bigint}/${DurationLiteral}`> | undefined;
   readonly burst?: Integer | string | undefined;
   /** Such as `80%`. */
   readonly warn?: string | readonly string[] | undefined;

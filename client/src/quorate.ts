@@ -357,9 +357,9 @@ export class Quorate {
    *
    * Throws `NotCounted` if nothing was changed, and `Unknown` if the outcome could not be determined.
    */
-  async setPlan<S extends string = string>(
+  async setPlan<L extends string = string, R extends string = string, S extends string = string>(
     name: string,
-    assignment: Assignment<S>,
+    assignment: Assignment<L, R>,
     options: KeyOptions<S> = {},
   ): Promise<Plan> {
     checkOptions(options, KEY_OPTIONS);

@@ -43,17 +43,20 @@ export function rejectsMistypedLiterals(quorate: Quorate, hold: Hold, text: stri
   // @ts-expect-error
   void quorate.setPlan('a', { rate: '5/s' });
   // @ts-expect-error
-  void ({ limits: [{ max: 1, window: 'monht' }] } satisfies Bounds<never>);
+  void quorate.hold('a', 1, { window: text, ttl: '1mn' });
+  // @ts-expect-error
+  void quorate.hold('a', 1, { window: 5_000, ttl: '1mn' });
+  // @ts-expect-error
+  void quorate.hold('a', 1, { window: undefined, ttl: '1mn' });
 }
 
-export function acceptsValidLiterals(quorate: Quorate, strict: Bounds<never>): void {
+export function acceptsValidLiterals(quorate: Quorate): void {
   void quorate.add('a', 1, { limits: [{ max: 1, window: 'month' }], expire: 'never', retention: '10m' });
   void quorate.hold('a', 1, { window: '500ms', ttl: 5_000, rate: { count: 1, period: '1d' } });
   void quorate.setPlan('a', { limit: ['unlimited/day', '5/60s'], rate: '5/1s' });
-  void quorate.add('a', 1, strict);
 }
 
-/** These compiled with version 1.0. */
+/** Version 1.0 accepted any `string`. */
 export function acceptsStrings<O extends AddOptions, D extends Duration>(
   quorate: Quorate,
   text: string,
@@ -63,6 +66,11 @@ export function acceptsStrings<O extends AddOptions, D extends Duration>(
   const plan = { limits: [{ max: 1, window: 'month' }] };
   const annotated: Bounds = { window: text };
   void quorate.add('a', 1, plan);
+  void quorate.add('a', 1, { window: '1m', retention: text as string & { brand: 'duration' } });
+  void quorate.hold('a', 1, { limits: [{ max: 1, window: 'month' }], expire: 'never', ttl: text });
+  void quorate.hold('a', 1, { limits: [{ max: 1, window: text ? 'month' : '1h' }], ttl: generic });
+  void quorate.add('a', 1, { limits: [{ max: 1, window: 'month' }], expire: annotated.expire });
+  void quorate.setPlan('a', { limit: '5/month', rate: text }, { key: 'k', retention: text });
   void quorate.add('a', 1, annotated);
   void quorate.add('a', 1, options);
   void quorate.add('a', 1, { window: generic });
