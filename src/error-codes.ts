@@ -93,6 +93,9 @@ export const ERRORS = {
     'hold-ended':
       'The hold has expired, or was committed, voided or rejected, and "holdStatus" says which. The counter was ' +
       'not changed. An ID is admitted only once, so a new hold needs a new ID.',
+    'resize-superseded':
+      'The hold has a higher revision, so this request changed nothing, but an earlier attempt may have been applied. ' +
+      'The response has the current amount and revision.',
     'too-many-holds':
       "The counter's holds have too many different expiry times, which happens only after clocks were set back. " +
       'Nothing was changed. Retry when some of the holds have ended.',
@@ -122,8 +125,8 @@ export const ERRORS = {
       'The Idempotency-Key was already used for a different operation or amount, which may have been applied. This ' +
       'request changed nothing. Use a new key only if it is a new request.',
     'hold-mismatch':
-      'The ID belongs to a hold with a different amount, the hold was already committed with a different amount, or ' +
-      'the commit has the opposite sign of the hold. This request changed nothing, but the hold may be held or committed.',
+      'The ID belongs to a hold with a different amount, its commit or this revision had a different amount, or ' +
+      'the amount has the opposite sign of the hold. This request changed nothing, but the hold may be held or committed.',
   }),
   ...withStatus(428, {
     'epoch-required':

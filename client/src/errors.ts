@@ -74,6 +74,7 @@ brand(NotCounted, 'NotCounted');
 /**
  * The key or the hold's ID belongs to a different operation or amount. This call changed nothing, but that other write may
  * have been counted. The code is `key-reused` or `hold-mismatch`, and a retry gets the same error.
+ * With `resize-superseded`, a later resize has replaced this one, whether or not it was applied.
  */
 export class Mismatch extends QuorateError {
   override name = 'Mismatch';

@@ -20,12 +20,13 @@ import type { Duration } from './durations.ts';
 import { HoldEnded, type HoldStatus, NotCounted, OutOfBounds, QuorateError, Unknown } from './errors.ts';
 import { serializable } from './json.ts';
 import { randomId } from './keys.ts';
-import { MAX_HOLDS_IN_DOUBT } from './limits.ts';
+import { MAX_CALLS, MAX_HOLDS_IN_DOUBT } from './limits.ts';
 import { integerIn, isReplayed, type Reply } from './nodes.ts';
 import { type Notices, noticesOf } from './notices.ts';
+import { Queue } from './queue.ts';
 import type { Reads } from './reads.ts';
 import { RecentSet } from './recent-set.ts';
-import type { Target } from './write.ts';
+import { notCounted, type Target, unknown } from './write.ts';
 import type { Writes } from './writes.ts';
 
 export interface HoldOptions<S extends string = string> {
@@ -44,6 +45,14 @@ export interface CommitOptions {
   readonly force?: boolean | undefined;
 }
 
+export interface ResizeOptions {
+  /**
+   * Orders the hold's resizes, like the version of a cart. It must be higher than the hold's, except in a retry. By default,
+   * the client reads the hold first, which takes the `read` permission, and uses the next one.
+   */
+  readonly revision?: Integer | undefined;
+}
+
 /** Identifies a hold, in any process. A `Hold` is one too. */
 export interface HoldRef<S extends string = string> {
   /** The name of the counter. */
@@ -60,6 +69,8 @@ export interface Hold extends HoldRef, Notices {
   readonly amount: bigint;
   /** When the hold expires or would have, by the cluster's clock; null if it was never placed. */
   readonly expiresAt: Date | null;
+  /** The revision of its latest resize, even a rejected one, or 0. */
+  readonly revision: number;
   /** The counter's value, which doesn't include its holds. */
   readonly value: bigint;
   /** The sum of the counter's live holds. */
@@ -73,6 +84,9 @@ export class Holds {
   readonly #reads: Reads;
   /** The holds that the client has tried to withdraw, without a confirmation. */
   readonly #withdrawing = new RecentSet<[name: string, id: string]>(MAX_HOLDS_IN_DOUBT);
+  /** The pending resizes, by the path of their hold. */
+  readonly #resizes = new Map<string, Queue>();
+  #pendingResizes = 0;
 
   constructor(writes: Writes, reads: Reads) {
     this.#writes = writes;
@@ -165,10 +179,44 @@ export class Holds {
     return holdOf(hold, await this.#writes.one({ ...target, forgetsRejection: true }));
   }
 
-  async get(hold: HoldRef): Promise<Hold | null> {
+  async resize(hold: HoldRef, amount: Integer, options: ResizeOptions): Promise<Hold> {
+    checkOptions(options, ['revision']);
+    const body = `${integerOf('the amount', amount)}`;
+    const chosen = options.revision === undefined ? null : integerOf('revision', options.revision);
+    const target = targetOf(hold, 'POST', '/resize');
+    if (this.#pendingResizes >= MAX_CALLS) {
+      const reason = `${MAX_CALLS} resizes are already pending`;
+      throw unknown(target, reason, new QuorateError('too-many-calls', reason));
+    }
+    const since = performance.now();
+    const queue = this.#resizes.get(target.path) ?? new Queue(1);
+    this.#resizes.set(target.path, queue);
+    this.#pendingResizes += 1;
+    try {
+      return await queue.run(async () => {
+        const path = `${target.path}?revision=${chosen ?? (await this.#nextRevision(hold, target, since))}`;
+        return holdOf(hold, await this.#writes.one({ ...target, path }, body, since));
+      });
+    } finally {
+      this.#pendingResizes -= 1;
+      if (queue.size === 0) this.#resizes.delete(target.path);
+    }
+  }
+
+  /** No client skips a revision, so no unanswered attempt of an earlier call, from any process, has a higher one. */
+  async #nextRevision(hold: HoldRef, target: Target, since: number): Promise<number> {
+    const current = await this.get(hold, since).catch((error: QuorateError) => {
+      // This call may be the retry of one that took effect.
+      throw unknown(target, `the hold's revision could not be read: ${error.message}`, error);
+    });
+    if (current !== null) return current.revision + 1;
+    throw notCounted('hold-not-found', `${show(hold.name)} has no hold with the ID ${show(hold.id)}`);
+  }
+
+  async get(hold: HoldRef, since?: number): Promise<Hold | null> {
     const path = pathOf(hold);
     try {
-      return holdOf(hold, await this.#reads.get(hold.name, path));
+      return holdOf(hold, await this.#reads.get(hold.name, path, undefined, since));
     } catch (error) {
       if (error instanceof QuorateError && error.code === 'hold-not-found') return null;
       throw error;
@@ -197,7 +245,7 @@ function pathOf(hold: HoldRef): string {
 }
 
 function holdOf({ name, id, retention }: HoldRef, reply: Reply): Hold {
-  const { status, amount, expiresAt, value, held } = reply.json;
+  const { status, amount, expiresAt, revision = 0, value, held } = reply.json;
   return serializable({
     name,
     id,
@@ -205,6 +253,7 @@ function holdOf({ name, id, retention }: HoldRef, reply: Reply): Hold {
     status: status as HoldStatus,
     amount: integerIn(amount, reply),
     expiresAt: typeof expiresAt === 'string' ? new Date(expiresAt) : null,
+    revision: Number(revision),
     value: integerIn(value, reply),
     held: integerIn(held, reply),
     replayed: isReplayed(reply),

@@ -31,6 +31,7 @@ import {
   type HoldOptions,
   type HoldRef,
   Holds,
+  type ResizeOptions,
 } from './holds.ts';
 import { serializable } from './json.ts';
 import { randomId } from './keys.ts';
@@ -69,7 +70,7 @@ export {
   QuorateError,
   Unknown,
 } from './errors.ts';
-export type { CommitOptions, Hold, HoldOptions, HoldRef } from './holds.ts';
+export type { CommitOptions, Hold, HoldOptions, HoldRef, ResizeOptions } from './holds.ts';
 export { jsonReplacer } from './json.ts';
 export type { Notices, Threshold } from './notices.ts';
 export type { Assignment, Plan, PlanBounds } from './plans.ts';
@@ -315,6 +316,16 @@ export class Quorate {
     ttl?: Duration<S>,
   ): Promise<Hold> {
     return this.#holds.extend(hold, ttl);
+  }
+
+  /**
+   * Changes a live hold's amount, but not its sign or its expiry. This client's calls for one hold apply in order.
+   *
+   * Throws `OutOfBounds` if a larger amount doesn't fit, in which case the hold keeps its old one, `HoldEnded` unless the hold
+   * is live, and `Mismatch` if another resize got ahead of this one. After `Unknown`, call it again with the amount you want.
+   */
+  resize(hold: HoldRef, amount: Integer, options: ResizeOptions = {}): Promise<Hold> {
+    return this.#holds.resize(hold, amount, options);
   }
 
   /** A hold's current status (linearizable read), or null if the counter has no hold with this ID. */

@@ -117,11 +117,11 @@ export class Reads {
     }
   }
 
-  /** Throws a QuorateError unless a node responds with 200. */
-  get(name: string, path: string, accept = 'application/json'): Promise<Reply> {
+  /** Throws a QuorateError unless a node responds with 200. The timeout counts from `since`, on the `performance.now()` clock. */
+  get(name: string, path: string, accept = 'application/json', since = performance.now()): Promise<Reply> {
     if (this.#queue.size >= MAX_CALLS)
       throw new QuorateError('too-many-calls', `${MAX_CALLS} reads are already pending`);
-    const deadline = performance.now() + this.#timeoutMs;
+    const deadline = since + this.#timeoutMs;
     return this.#queue.run(() => this.#retry(name, path, accept, deadline));
   }
 

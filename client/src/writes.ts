@@ -196,7 +196,7 @@ function requestOf({ method, path, headers }: Target, body: string, key: Key | n
   return body === '' ? request : { ...request, body };
 }
 
-const MISMATCHES = ['key-reused', 'hold-mismatch'];
+const MISMATCHES = ['key-reused', 'hold-mismatch', 'resize-superseded'];
 /** Rejections that no bound or limit has caused. */
 const NOT_BOUNDS = ['hold-not-found', 'too-many-holds', 'request-aborted', 'ttl-conflict', 'hold-too-long'];
 

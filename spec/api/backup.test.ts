@@ -58,7 +58,7 @@ const DAY: Limit = {
 };
 
 const anyStep = fc.record({
-  type: fc.constantFrom('add', 'hold', 'hold', 'commit', 'void'),
+  type: fc.constantFrom('add', 'hold', 'hold', 'resize', 'commit', 'void'),
   amount: fc.bigInt(1n, 9n),
   min: fc.constantFrom(null, -5n),
   max: fc.constantFrom(null, 20n),
@@ -95,7 +95,9 @@ const anyCounter = fc.array(anyStep, { minLength: 1, maxLength: 12 }).map((steps
         ? { type, ttl, scope: 'part', ...bounds }
         : type === 'void'
           ? { type: 'void-hold', isAbort: false }
-          : { type: 'commit-hold', amount: bounds.amount, force: true };
+          : type === 'resize'
+            ? { type: 'resize-hold', revision: 1 + at, ...bounds }
+            : { type: 'commit-hold', amount: bounds.amount, force: true };
     const content = type === 'hold' ? null : (contents.pop() ?? null);
     const { result, write } = applyEntryOperation(value, operation, {
       now,

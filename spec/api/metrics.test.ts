@@ -31,6 +31,7 @@ test('operations on holds are counted by kind and outcome, and a lookup is a rea
   t.deepEqual(metrics.holds, {
     place: { ...NONE, counted: 1, refused: 1 },
     extend: { ...NONE, counted: 1 },
+    resize: NONE,
     commit: { ...NONE, counted: 1 },
     void: { ...NONE, refused: 1 },
   });

@@ -81,6 +81,8 @@ test.serial(
   async (t) => {
     await post('e', '9');
     for (const id of ['cart', 'order']) t.is((await run(`hold place e ${id} -3 --min 0`))[1], 0);
+    t.like(await json('hold resize e cart -6'), { amount: '-6', held: '-9', revision: 1 });
+    t.like(await json('hold resize e cart -3 --revision 7'), { held: '-6', revision: 7 });
     t.deepEqual(await run('hold void e cart'), ['voided -3 (counter: value 9, held -3)', 0]);
     t.deepEqual(await run('hold commit e order'), ['committed -3 (counter: value 6, held 0)', 0]);
     t.deepEqual(await run('hold show e nope'), ['quorate: "e" has no hold with the ID "nope"', 1]);

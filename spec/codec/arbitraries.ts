@@ -19,6 +19,7 @@ import { NO_ENTRIES, type RecentEntries, stamped, withEntry } from '../../src/co
 import {
   HOLD_STATUSES,
   type OperationResult,
+  RESULT_TYPES,
   rejected,
   succeeded,
   withHold,
@@ -175,7 +176,7 @@ const plainResult: fc.Arbitrary<OperationResult> = fc.oneof(
     .map((fields) => rejected(...fields)),
 );
 const report = fc.record(
-  { status: fc.constantFrom(...HOLD_STATUSES), amount, expiresAt: time, placedAt: time },
+  { status: fc.constantFrom(...HOLD_STATUSES), amount, expiresAt: time, placedAt: time, revision: natural },
   { requiredKeys: ['status', 'amount', 'expiresAt'] },
 );
 const others = fc.array(fc.string({ minLength: 1 }), { maxLength: 3 });
@@ -253,6 +254,13 @@ const digest = fc.oneof(
   hash,
   fc.tuple(hash, hash).map((pair) => digestFrom(...pair)),
 );
+const revision = fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER });
+const resize = fc.record({
+  revision,
+  amount,
+  result: fc.constantFrom(...RESULT_TYPES),
+  retryAt: fc.option(time),
+});
 export const content: fc.Arbitrary<Content> = fc.oneof(
   fc.record({ type: fc.constant('response'), digest, number: natural, time, result }),
   fc
@@ -279,6 +287,7 @@ export const content: fc.Arbitrary<Content> = fc.oneof(
       internal: fc.record(
         {
           id: fc.string({ unit: 'binary' }),
+          resize,
           placedAt: time,
           request: fc.record({ others, digest, retention: fc.nat(MAX_RETENTION_MS) }),
         },
@@ -376,6 +385,7 @@ export const entryOperations: Generators<EntryOperation> = {
   ),
   'void-hold': fc.record({ type: fc.constant('void-hold'), isAbort: fc.boolean() }),
   'extend-hold': fc.record({ type: fc.constant('extend-hold'), ttl }),
+  'resize-hold': fc.record({ type: fc.constant('resize-hold'), amount, revision, ...bounds }),
   'fence-hold': fc.constant(FENCE),
   'get-hold': fc.constant(GET_HOLD),
   'restore-entry': fc.record({

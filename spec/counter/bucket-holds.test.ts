@@ -7,7 +7,7 @@ import { zero } from '../../src/counter/state.ts';
 import { valueAt } from '../../src/counter/value.ts';
 import { V1_0, V1_1 } from '../../src/counter/version.ts';
 import { FakeRows, runOn } from './batches.ts';
-import { add, commit, hold, rate, voidHold } from './operations.ts';
+import { add, commit, hold, rate, resize, voidHold } from './operations.ts';
 
 /** Holds 100 tokens, and gains one every 10 ms. */
 const BUCKET = rate(100n, 1_000);
@@ -41,6 +41,21 @@ test('a hold cannot bank tokens', (t) => {
   t.true(send(900, { ...add(90n), limits }));
   send(900, voidHold('h'));
   t.is(tokensAt(900), 10n);
+});
+
+test('a resize takes or returns the difference, but never tokens that were refilled', (t) => {
+  for (const now of [500, 5_000]) {
+    const { send, tokensAt } = setUp();
+    send(0, hold('h', 60n, { limits }));
+    const unrefilled = 100n - tokensAt(now);
+    t.true(send(now, resize('h', 130n, 1)));
+    t.true(send(now, { ...add(30n - unrefilled), limits }));
+    t.false(send(now, resize('h', 131n, 2)));
+    send(now, resize('h', 20n, 3));
+    t.is(tokensAt(now), 50n + unrefilled);
+    send(now, voidHold('h'));
+    t.is(tokensAt(now), 70n + unrefilled);
+  }
 });
 
 test('concurrent holds get full refunds while the refill pays off other debt', (t) => {

@@ -2,6 +2,7 @@
 import { deepStrictEqual } from 'node:assert/strict';
 import fc from 'fast-check';
 import { holdKey, withKey } from '../../src/api/keys.ts';
+import { UNBOUNDED } from '../../src/counter/bounds.ts';
 import type { Limit } from '../../src/counter/meters.ts';
 import type { EntryOperation, KeyedOperation, Operation } from '../../src/counter/operation.ts';
 import type { Add } from '../../src/counter/ops/add.ts';
@@ -64,6 +65,8 @@ export function commit(id: string, amount: bigint | null = null, force = false):
 
 export const voidHold = (id: string) => onHold(id, { type: 'void-hold', isAbort: false });
 export const extend = (id: string, ttl: number) => onHold(id, { type: 'extend-hold', ttl });
+export const resize = (id: string, amount: bigint, revision: number) =>
+  onHold(id, { type: 'resize-hold', amount, revision, ...UNBOUNDED });
 
 const small = fc.bigInt(-6n, 12n);
 const expiry: fc.Arbitrary<Expiry> = fc.oneof(

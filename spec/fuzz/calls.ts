@@ -48,6 +48,7 @@ function writes(token?: string) {
       http(`PUT /counter/${NAME}/holds/h?max=999&ttl=1s`, `${field}Idempotency-TTL: 2m\r\n`, '123'),
       http(`POST /counter/${NAME}/holds/h/commit?force`, field, '123'),
       http(`POST /counter/${NAME}/holds/h/extend?ttl=1s`, field),
+      http(`POST /counter/${NAME}/holds/h/resize?revision=1`, field, '123'),
       http(`DELETE /counter/${NAME}/holds/h`, field),
       http('POST /counters', field, `${NAME} 1\n${NAME}-2 23\n`),
       `${http(`POST /counter/${NAME}`, `${field}Transfer-Encoding: chunked\r\n`)}1\r\n1\r\n2\r\n23\r\n0\r\n\r\n`,

@@ -130,6 +130,7 @@ test('writing a hold requires the add permission, and reading one the read permi
   for (const [method, path, body] of [
     ['PUT', 'a', '1'],
     ['POST', 'a/extend'],
+    ['POST', 'a/resize?revision=1', '2'],
     ['GET', 'a'],
     ['POST', 'a/commit'],
     ['DELETE', 'b'],

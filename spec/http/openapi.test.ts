@@ -202,6 +202,7 @@ const EXAMPLES: Readonly<Record<string, Sent>> = {
   'DELETE /counter/{name}/holds/{id}': { after: [PLACE] },
   'POST /counter/{name}/holds/{id}/commit': { after: [PLACE] },
   'POST /counter/{name}/holds/{id}/extend': { after: [PLACE] },
+  'POST /counter/{name}/holds/{id}/resize': { after: [PLACE], query: 'revision=1' },
 };
 
 const allOf = (bounds: object) => JSON.stringify({ counters: [{ name: 'a', amount: 1, ...bounds }] });
@@ -264,6 +265,7 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
   'DELETE /counter/{name}/holds/{id}': [...HOLD_WRITES, ...NO_BODY],
   'POST /counter/{name}/holds/{id}/commit': [...HOLD_WRITES, { body: '6' }],
   'POST /counter/{name}/holds/{id}/extend': HOLD_WRITES,
+  'POST /counter/{name}/holds/{id}/resize': [...HOLD_WRITES, { body: '6' }, { body: '-1' }],
   'POST /counters': [
     ...['all', 'all&hold=cart&ttl=5s'].flatMap((query) => [
       { query, body: allOf({}) },

@@ -48,6 +48,7 @@ async function simulation({
   isOfTime,
   isOfLifecycle,
   isOfEntries,
+  isOfResizes,
   isOfScripts,
   isOfPolicies,
   isPartial,
@@ -55,6 +56,7 @@ async function simulation({
   if (isPartial === true) return seeded((await import('../simulation/partial/run.ts')).PARTIAL);
   if (isOfPolicies === true) return seeded((await import('../simulation/policies/run.ts')).POLICIES);
   if (isOfScripts === true) return seeded((await import('../simulation/lifecycle/run.ts')).SCRIPTS);
+  if (isOfResizes === true) return seeded((await import('../simulation/lifecycle/run.ts')).RESIZES);
   if (isOfEntries === true) return seeded((await import('../simulation/lifecycle/run.ts')).ENTRIES);
   if (isOfLifecycle === true) return seeded((await import('../simulation/lifecycle/run.ts')).LIFECYCLE);
   if (isOfTime === true) return seeded((await import('../simulation/time.ts')).TIME);

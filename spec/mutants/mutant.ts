@@ -19,6 +19,8 @@ export interface Mutant {
   readonly isOfLifecycle?: boolean;
   /** Whether to use the simulation of keys, holds, limits and all-or-nothing requests. */
   readonly isOfEntries?: boolean;
+  /** Whether to use the simulation of resized holds. */
+  readonly isOfResizes?: boolean;
   /** Whether to use the simulation of scripts. */
   readonly isOfScripts?: boolean;
   /** Whether to use the simulation of plan changes and closed periods. */

@@ -16,6 +16,7 @@ const MUTANTS: Record<SimulationName, string> = {
   partial: 'reads wait for slow nodes',
   lifecycle: 'a purge does not raise the purge point',
   entries: 'a stored response is not marked as a replay',
+  resizes: 'a rejected resize is not stored',
   scripts: 'the net effect of scripts has only their last addition',
   policies: 'a replayed plan change is applied again',
 };

@@ -7,6 +7,7 @@ import { PARTIAL_MUTANTS, SCRIPTED_PARTIAL_MUTANTS } from './of-partial-failures
 import { PAXOS_MUTANTS } from './of-paxos.ts';
 import { POLICIES_MUTANTS, SCRIPTED_POLICIES_MUTANTS } from './of-policies.ts';
 import { RECOVERY_MUTANTS, SCRIPTED_RECOVERY_MUTANTS } from './of-recovery.ts';
+import { RESIZES_MUTANTS } from './of-resizes.ts';
 import { SCRIPTED_SCRIPTS_MUTANTS, SCRIPTS_MUTANTS } from './of-scripts.ts';
 import { SCRIPTED_SHORTCUT_MUTANTS, SHORTCUT_MUTANTS } from './of-shortcuts.ts';
 import { SCRIPTED_TERMS_MUTANTS, TERMS_MUTANTS } from './of-terms.ts';
@@ -22,6 +23,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...TIME_MUTANTS,
   ...ENTRIES_MUTANTS,
   ...RECOVERY_MUTANTS,
+  ...RESIZES_MUTANTS,
   ...SHORTCUT_MUTANTS,
   ...SCRIPTS_MUTANTS,
   ...POLICIES_MUTANTS,

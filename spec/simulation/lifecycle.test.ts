@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import { isFull } from '../extent.ts';
-import { ENTRIES, LIFECYCLE, SCRIPTS } from './lifecycle/run.ts';
+import { ENTRIES, LIFECYCLE, RESIZES, SCRIPTS } from './lifecycle/run.ts';
 
 const SEEDS = isFull ? 2_000 : 25;
 const LOST_DISK_SEEDS = isFull ? 300 : 4;
@@ -113,3 +113,10 @@ for (const scenario of SCENARIOS) {
   const losses = ['disk lost', 'forgotten', ...(isFull ? ['disk replaced'] : [])];
   testSeeds(scenario, { seeds: LOST_DISK_SEEDS, losesDisks: true }, losses);
 }
+
+const covered = ['growth counted', 'growth out of bounds', 'shrink counted', 'resize superseded'];
+testSeeds(
+  { option: '--resizes', title: 'holds are resized in order', simulation: RESIZES, covered },
+  { seeds: isFull ? SEEDS : 8, losesDisks: false },
+  covered,
+);

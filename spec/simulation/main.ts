@@ -41,7 +41,7 @@ const program = new Command('sim')
   .option('--tries <count>', 'maximum number of runs for shrinking', integer(0, 1_000_000), DEFAULT_TRIES)
   .option('--replay <file>', 'repeat a shrunk run')
   .option('--messages', 'print every event and message of the run (with --seed or --replay)', false)
-  .option('--lost-disks', 'add lost disks to --lifecycle, --entries or --scripts', false);
+  .option('--lost-disks', 'add lost disks to --lifecycle, --entries, --resizes or --scripts', false);
 for (const name of SIMULATION_NAMES) {
   const others = SIMULATION_NAMES.filter((other) => other !== name);
   program.addOption(new Option(`--${name}`, SIMULATIONS[name].help).conflicts(others));

@@ -1,4 +1,4 @@
-import { ENTRIES, LIFECYCLE, SCRIPTS } from './lifecycle/run.ts';
+import { ENTRIES, LIFECYCLE, RESIZES, SCRIPTS } from './lifecycle/run.ts';
 import { PARTIAL } from './partial/run.ts';
 import { drawChangingPlan, drawExportingPlan } from './plan.ts';
 import { POLICIES } from './policies/run.ts';
@@ -19,6 +19,7 @@ const TABLE = {
   partial: { ...PARTIAL, help: 'check progress while a partial failure lasts' },
   lifecycle: { ...LIFECYCLE, help: 'delete, expire, purge and re-create counters' },
   entries: { ...ENTRIES, help: 'the same with keys, holds, limits and all-or-nothing requests' },
+  resizes: { ...RESIZES, help: 'the same with holds that are resized' },
   scripts: { ...SCRIPTS, help: 'the same with scripts, which must also be fair under contention' },
   policies: { ...POLICIES, help: 'change plans and bill closed periods' },
 };

@@ -83,6 +83,7 @@ export const models = {
   'entries/five-nodes': large(1_151, 11_696, 15),
   'entries/purges': large(3_630, 23_607, 18),
   'entries/expiry': large(6_160, 36_123, 16),
+  'holds/resize': small(187, 828, 8),
   'scripts/contention': small(716, 1_177, 16),
   'scripts/timeouts': large(6_212, 8_981, 23),
   'scripts/four-nodes': large(329_276, 571_559, 22),
@@ -113,6 +114,7 @@ export const walks = ['terms/walk-three', 'terms/walk-five', 'terms/walk-epochs'
 /** The module that a model instantiates. */
 export function moduleOf(model: string): string {
   if (model.startsWith('entries/')) return 'entries/Entries';
+  if (model.startsWith('holds/')) return 'holds/Resize';
   if (model.startsWith('scripts/')) return 'scripts/Scripts';
   if (model.startsWith('recovery/')) return 'recovery/Recovery';
   if (model.startsWith('policies/plans')) return 'policies/Assignments';

@@ -1,4 +1,5 @@
 import { entryMutations } from './entries/mutations.ts';
+import { holdMutations } from './holds/mutations.ts';
 import type { ModelName } from './models.ts';
 import { policyMutations } from './policies/mutations.ts';
 import { recoveryMutations } from './recovery/mutations.ts';
@@ -300,4 +301,5 @@ export const mutations: readonly Mutation[] = [
   ...recoveryMutations,
   ...shortcutMutations,
   ...policyMutations,
+  ...holdMutations,
 ];

@@ -5,7 +5,7 @@ import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { Store } from '../../src/store/store.ts';
 import type { TraceEvent } from '../../src/trace/events.ts';
 import { TraceRecorder } from '../../src/trace/recorder.ts';
-import { ENTRIES, LIFECYCLE, SCRIPTS } from '../simulation/lifecycle/run.ts';
+import { ENTRIES, LIFECYCLE, RESIZES, SCRIPTS } from '../simulation/lifecycle/run.ts';
 import { drawPlan, type Plan } from '../simulation/plan.ts';
 import { POLICIES } from '../simulation/policies/run.ts';
 import { run } from '../simulation/run.ts';
@@ -33,6 +33,11 @@ export function recordLifecycle(seed: number): Recorded {
 /** The same with keys, sequences, holds, limits and all-or-nothing requests. */
 export function recordEntriesSeed(seed: number): Recorded {
   return recordRun(ENTRIES, seed);
+}
+
+/** The same with resized holds. */
+export function recordResizesSeed(seed: number): Recorded {
+  return recordRun(RESIZES, seed);
 }
 
 /** The same with scripts. */

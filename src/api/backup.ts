@@ -298,8 +298,19 @@ const HoldRecord = z
     /** The tags of its group, or 0 if it has none, and of the counter's limits that it uses. */
     group: z.int().min(0),
     tags: arrayOfAtMost(MAX_LIMITS, Tag).refine(areDistinct, 'expected no duplicate tags'),
-    prepaid: arrayOfAtMost(MAX_LIMITS, z.strictObject({ tag: Tag, overflow: Sum })).optional(),
+    prepaid: arrayOfAtMost(
+      MAX_LIMITS,
+      z.strictObject({ tag: Tag, overflow: digits('-?', MAX_IMPORT_SUM_DIGITS) }),
+    ).optional(),
     hasRejectedCommit: z.boolean(),
+    resize: z
+      .strictObject({
+        revision: z.int().min(1),
+        amount: Amount,
+        result: z.enum(RESULT_TYPES),
+        retryAt: Time.nullable(),
+      })
+      .optional(),
     /** For a committed part of an all-or-nothing request: when the request's last hold was placed. */
     placedAt: Time.optional(),
     min: Amount.nullable(),
@@ -357,6 +368,7 @@ function isNewEntry({ hold, response }: EntryRecord): boolean {
   if (hold?.amount.startsWith('-') && hold.tags.length + hold.limits.length > 0) return true;
   if ((hold?.prepaid ?? hold?.placedAt ?? hold?.mode ?? hold?.warn ?? response?.notices) !== undefined)
     return true;
+  if (hold?.resize !== undefined) return true;
   if (response !== undefined) return RESULT_TYPES.indexOf(response.result) >= RESULT_TYPES.indexOf('no plan');
   return hold?.limits.some((limit) => 'history' in limit) === true;
 }
@@ -534,6 +546,7 @@ function holdRecordOf(hold: Hold): z.infer<typeof HoldRecord> {
       prepaid: hold.prepaid.map(({ tag, overflow }) => ({ tag, overflow: `${overflow}` })),
     }),
     hasRejectedCommit,
+    ...(hold.resize && { resize: { ...hold.resize, amount: `${hold.resize.amount}` } }),
     ...(hold.placedAt !== undefined && { placedAt: hold.placedAt }),
     min: textOf(min),
     max: textOf(max),
@@ -591,6 +604,7 @@ function restoredHold(record: z.infer<typeof HoldRecord>): Hold {
     group,
     meters,
     hasRejectedCommit,
+    ...(record.resize && { resize: { ...record.resize, amount: BigInt(record.resize.amount) } }),
     ...(record.prepaid && {
       prepaid: record.prepaid.map(({ tag, overflow }) => ({ tag, overflow: BigInt(overflow) })),
     }),

@@ -24,7 +24,13 @@ export class ProtocolMetrics {
   /** Increments and all other writes, by outcome. An all-or-nothing request is one write. */
   readonly changes = { counted: 0, recorded: 0, refused: 0, 'not-counted': 0, unknown: 0 };
   /** The writes among `changes` that act on one hold, and those that are all-or-nothing requests. */
-  readonly holds = { place: noOutcomes(), commit: noOutcomes(), void: noOutcomes(), extend: noOutcomes() };
+  readonly holds = {
+    place: noOutcomes(),
+    commit: noOutcomes(),
+    void: noOutcomes(),
+    extend: noOutcomes(),
+    resize: noOutcomes(),
+  };
   readonly allOrNothing = noOutcomes();
   readonly reads = { local: { answered: 0, failed: 0 }, linearizable: { answered: 0, failed: 0 } };
   readonly changeTimes = new Histogram();

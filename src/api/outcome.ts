@@ -54,7 +54,10 @@ export function outcomeOfFailure({ type }: Unavailable | Unknown): FailureOutcom
 export function promisedOutcome(result: Result, isKeyed: boolean): Outcome {
   const outcome = outcomeOf(result);
   if (!isKeyed) return outcome;
-  return outcome === 'not-counted' || decisionIn(result)?.type === 'hold mismatch' ? 'unknown' : outcome;
+  const decision = decisionIn(result)?.type;
+  return outcome === 'not-counted' || decision === 'hold mismatch' || decision === 'resize superseded'
+    ? 'unknown'
+    : outcome;
 }
 
 function decisionIn(result: Result): OperationResult | null {

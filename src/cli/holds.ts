@@ -1,4 +1,4 @@
-/** `quorate hold place`, `commit`, `void`, `extend` and `show`. */
+/** `quorate hold place`, `commit`, `void`, `extend`, `resize` and `show`. */
 import { type Hold, type Quorate, QuorateError } from '../../client/src/quorate.ts';
 import { quote } from '../observe/quote.ts';
 import { type BoundOptions, boundsOf, type RequestOptions, reportNotices, withClient } from './counters.ts';
@@ -6,6 +6,7 @@ import { type BoundOptions, boundsOf, type RequestOptions, reportNotices, withCl
 export interface HoldOptions extends RequestOptions {
   readonly ttl?: string;
   readonly force?: true;
+  readonly revision?: bigint;
   readonly retention?: string;
 }
 
@@ -40,6 +41,11 @@ export function extend(name: string, id: string, options: HoldOptions): Promise<
   return printHold(options, (quorate) => quorate.extend({ name, id, retention }, ttl));
 }
 
+export function resize(name: string, id: string, amount: bigint, options: HoldOptions): Promise<void> {
+  const { revision, retention } = options;
+  return printHold(options, (quorate) => quorate.resize({ name, id, retention }, amount, { revision }));
+}
+
 export function show(name: string, id: string, options: RequestOptions): Promise<void> {
   return printHold(options, async (quorate) => {
     const hold = await quorate.getHold({ name, id });
@@ -50,7 +56,8 @@ export function show(name: string, id: string, options: RequestOptions): Promise
 
 function printHold(options: RequestOptions, request: (quorate: Quorate) => Promise<Hold>): Promise<void> {
   return withClient(options, async (quorate, print) => {
-    const { name, id, status, amount, expiresAt, value, held, replayed, ...notices } = await request(quorate);
+    const { name, id, status, amount, expiresAt, revision, value, held, replayed, ...notices } =
+      await request(quorate);
     const until = status === 'held' ? ` until ${expiresAt?.toISOString()}` : '';
     const text = `${status} ${amount}${until} (counter: value ${value}, held ${held})`;
     print(text, {
@@ -61,6 +68,7 @@ function printHold(options: RequestOptions, request: (quorate: Quorate) => Promi
       status,
       amount,
       expiresAt,
+      revision,
       ...(replayed && { replayed }),
       ...reportNotices(notices),
     });

@@ -246,6 +246,15 @@ function addHoldCommands(program: Command): void {
     .description("Postpone a live hold's expiry.")
     .option('--ttl <duration>', 'keep the hold for at least this long from now (default: 60s)')
     .action(lazy(() => import('./holds.ts'), 'extend'));
+  withWriteOptions(command('resize'))
+    .description("Change a live hold's amount. If the new one doesn't fit, it keeps the old one.")
+    .argument('<amount>', 'integer to reserve instead, with the same sign', parseInteger)
+    .option(
+      '--revision <number>',
+      "orders the hold's resizes (default: its current revision plus 1)",
+      parseInteger,
+    )
+    .action(lazy(() => import('./holds.ts'), 'resize'));
   withRetryOptions(command('show'))
     .description("Print a hold's status (linearizable read).")
     .action(lazy(() => import('./holds.ts'), 'show'));

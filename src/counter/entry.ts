@@ -13,7 +13,7 @@ import {
 } from '../limits.ts';
 import { type Bounds, decodeBounds, encodeBounds } from './bounds.ts';
 import { decodeDigest } from './digest.ts';
-import { decodeResult, encodeResult, type HoldStatus, type OperationResult } from './result.ts';
+import { decodeResult, encodeResult, type HoldStatus, type OperationResult, RESULT_TYPES } from './result.ts';
 
 /** An entry's ID has one character for its namespace, and 132 bits of a SHA-256 hash in base64url. */
 export const ID_LENGTH = 23;
@@ -70,10 +70,20 @@ export interface Hold {
   readonly prepaid?: readonly { readonly tag: number; readonly overflow: bigint }[];
   /** Once a commit was rejected, a delayed duplicate of it must not count. */
   readonly hasRejectedCommit: boolean;
+  /** Its latest resize. Since cluster version 1.1. */
+  readonly resize?: Resize;
   /** When an unfinished hold was placed. Once it is committed: when the last hold of its request was. */
   readonly placedAt?: number;
   /** Only an unfinished hold has this. `retention` is that of its key. */
   readonly request?: WholeRequest & { readonly retention: number };
+}
+
+/** A request to resize a hold, and its outcome. */
+export interface Resize {
+  readonly revision: number;
+  readonly amount: bigint;
+  readonly result: OperationResult['type'];
+  readonly retryAt: number | null;
 }
 
 /** What recovery needs to know about an all-or-nothing request. */
@@ -93,7 +103,7 @@ export const STORED_STATUSES = ['held', 'committed', 'voided', 'rejected'] as co
 
 /** A hold starts with 1, plus these flags, plus ONE_STATUS times the index of its status. A response starts with 0. */
 const [HAS_DIGEST, HAS_REJECTED_COMMIT, ONE_STATUS, HAS_PREPAID] = [1, 2, 4, 16];
-const [HAS_PLACEMENT, HAS_REQUEST, HAS_ID, HOLD_HEADS] = [32, 64, 128, 256];
+const [HAS_PLACEMENT, HAS_REQUEST, HAS_ID, HAS_RESIZE, HOLD_HEADS] = [32, 64, 128, 256, 512];
 
 const writer = new ByteWriter();
 
@@ -114,6 +124,7 @@ export function encodeContent(content: Content): string {
     (digest === null ? 0 : HAS_DIGEST) +
     (hasRejectedCommit ? HAS_REJECTED_COMMIT : 0) +
     (prepaid === undefined ? 0 : HAS_PREPAID) +
+    (content.resize === undefined ? 0 : HAS_RESIZE) +
     (placedAt === undefined ? 0 : HAS_PLACEMENT) +
     (request === undefined ? 0 : HAS_REQUEST);
   to.natural(1 + flags + ONE_STATUS * STORED_STATUSES.indexOf(status));
@@ -131,6 +142,7 @@ export function encodeContent(content: Content): string {
       to.natural(tag);
       to.integer(overflow);
     });
+  if (content.resize !== undefined) encodeResize(to, content.resize);
   if (placedAt !== undefined) to.natural(placedAt);
   if (request !== undefined) {
     encodeRequest(to, request);
@@ -212,10 +224,27 @@ export function readContent(from: ByteReader): Content {
         overflow: from.integer('overflow'),
       })),
     }),
+    ...((head & HAS_RESIZE) !== 0 && { resize: decodeResize(from) }),
     ...((head & HAS_PLACEMENT) !== 0 && { placedAt: from.choice(MAX_TIME_MS, 'time of a hold') }),
     ...((head & HAS_REQUEST) !== 0 && {
       request: { ...decodeRequest(from), retention: from.choice(MAX_RETENTION_MS + 1, 'retention') },
     }),
+  };
+}
+
+function encodeResize(to: ByteWriter, { revision, amount, result, retryAt }: Resize): void {
+  to.natural(revision - 1);
+  to.integer(amount);
+  to.natural(RESULT_TYPES.indexOf(result));
+  to.optional(retryAt, (time) => to.natural(time));
+}
+
+function decodeResize(from: ByteReader): Resize {
+  return {
+    revision: 1 + from.choice(Number.MAX_SAFE_INTEGER, 'revision'),
+    amount: from.integer('amount of a resize'),
+    result: from.oneOf(RESULT_TYPES, 'result of a resize'),
+    retryAt: from.optional('retry time', () => from.natural('retry time')),
   };
 }
 

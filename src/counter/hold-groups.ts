@@ -195,6 +195,12 @@ export function moved(holds: Holds | null, group: HoldGroup, hold: Reservation, 
   );
 }
 
+/** Like `moved`, for an amount of a hold that stays in the group with this tag. */
+export function adjusted(holds: Holds, tag: number, part: Reservation, sign: 1 | -1): Holds {
+  const group = holds.groups.find((one) => one.tag === tag) as HoldGroup;
+  return moved(holds, { ...group, count: group.count - sign }, part, sign) as Holds;
+}
+
 type Tagged = readonly { readonly tag: number }[];
 
 /** Added to a meter's position for a prepaid amount. Positions from PREPAID on skip that range. */

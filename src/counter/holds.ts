@@ -60,7 +60,8 @@ export function released(value: Value, hold: Hold, used = 0n): Value {
   return valueWith(value.total, value.exists, value.period, meters, holds);
 }
 
-function settled(meter: Meter, hold: Hold, used: bigint): Meter {
+/** The meter after `used` of the hold is counted, and the rest is returned. */
+export function settled(meter: Meter, hold: Hold, used: bigint): Meter {
   if (!hold.meters.includes(meter.tag)) return meter;
   const prepaid = hold.prepaid?.find(({ tag }) => tag === meter.tag);
   return prepaid === undefined ? charged(meter, used) : refunded(meter, hold.amount - used, prepaid.overflow);
@@ -74,6 +75,7 @@ export function reported(result: OperationResult, hold: Hold): OperationResult {
     amount: hold.status === 'committed' ? hold.committed : hold.amount,
     expiresAt: hold.status === 'rejected' ? 0 : hold.ends,
     ...(hold.placedAt !== undefined && { placedAt: hold.placedAt }),
+    ...(hold.resize && { revision: hold.resize.revision }),
   };
   return withHold(result, report);
 }

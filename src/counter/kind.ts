@@ -92,7 +92,7 @@ export interface EntryKind<O extends { readonly type: string }> extends AnyKind<
   /** Whether a success releases a hold. Neither an allowance nor a full disk may prevent that. */
   readonly endsHold: boolean;
   /** Its label in the metrics of holds, or null if they don't count it. */
-  readonly holdMetric: 'place' | 'commit' | 'void' | 'extend' | null;
+  readonly holdMetric: 'place' | 'commit' | 'void' | 'extend' | 'resize' | null;
   /** The form in which to send the operation while the cluster version is 1.0. */
   downgraded(operation: O): O;
   /** `value` has already been expired as of `input.now`. */

@@ -243,6 +243,23 @@ export function refunded(one: Meter, amount: bigint, overflow: bigint): Meter {
   return meter(one, one.from, one.ends, atLeastZero(one.used - refund));
 }
 
+/**
+ * The `overflow` to pass to `refunded` after a prepaid hold has changed its amount. The tokens that it adds are refundable,
+ * but those that have overflowed are not. The result may be negative.
+ *
+ * @param overflow The previous one, or null if the hold took `before` from a meter that is gone.
+ */
+export function overflowAfterResize(
+  one: Meter,
+  overflow: bigint | null,
+  before: bigint,
+  after: bigint,
+): bigint {
+  const taken = before * unitOf(one);
+  const refundable = overflow === null ? 0n : atLeastZero(taken - atLeastZero(one.overflow - overflow));
+  return one.overflow - atLeastZero((after < before ? after * unitOf(one) : taken) - refundable);
+}
+
 function atLeastZero(amount: bigint): bigint {
   return amount > 0n ? amount : 0n;
 }

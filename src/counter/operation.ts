@@ -17,6 +17,7 @@ import { get } from './ops/get.ts';
 import { getHold } from './ops/get-hold.ts';
 import { hold } from './ops/hold.ts';
 import { ifUnchanged } from './ops/if-unchanged.ts';
+import { resizeHold } from './ops/resize-hold.ts';
 import { restore } from './ops/restore.ts';
 import { restoreEntry } from './ops/restore-entry.ts';
 import { set } from './ops/set.ts';
@@ -49,6 +50,7 @@ const ENTRY_KINDS = {
   'commit-hold': commitHold,
   'void-hold': voidHold,
   'extend-hold': extendHold,
+  'resize-hold': resizeHold,
   'fence-hold': fenceHold,
   'get-hold': getHold,
   'restore-entry': restoreEntry,

@@ -21,7 +21,7 @@ export const RESULT_TYPES = [
   'hold not found',
   /** The hold's status doesn't allow the operation. */
   'hold ended',
-  /** The hold was placed by another request, or committed with another amount, or the commit has the wrong sign. */
+  /** The hold was placed by another request, or committed or resized with another amount, or the amount has the wrong sign. */
   'hold mismatch',
   /** The counter has MAX_HOLD_GROUPS groups, which happens only after a clock was set back. */
   'too many holds',
@@ -33,6 +33,8 @@ export const RESULT_TYPES = [
   'fixed ttl',
   /** The extension would end more than MAX_HOLD_OVERRUN_MS after a period with history. */
   'hold too long',
+  /** The hold has a higher revision, so it is no longer known whether this resize was applied. */
+  'resize superseded',
 ] as const;
 
 export type Rejection = Exclude<(typeof RESULT_TYPES)[number], 'counted'>;
@@ -49,6 +51,8 @@ export interface HoldReport {
   readonly expiresAt: number;
   /** See `Hold.placedAt`. */
   readonly placedAt?: number;
+  /** That of its latest resize, even a rejected one. Omitted if there was none. */
+  readonly revision?: number;
 }
 
 /** A share of a limit that a write has reached. */
@@ -96,6 +100,9 @@ const [HAS_BEFORE, HAS_RETRY, HAS_METADATA, HAS_HOLD, ONE_TYPE] = [1, 2, 4, 8, 1
 /** Takes the place of the first byte if notices precede the result. A success has no retry time, so it is unambiguous. */
 const NOTICES = HAS_RETRY;
 
+/** A report starts with the index of its status, plus these flags times the number of statuses. */
+const [HAS_PLACEMENT, HAS_REVISION] = [1, 2];
+
 function encodeNotices(to: ByteWriter, { isOverLimit, thresholds }: Notices): void {
   to.natural(NOTICES);
   to.natural(Number(isOverLimit));
@@ -133,10 +140,13 @@ export function encodeResult(to: ByteWriter, result: OperationResult): void {
   if (before !== null) to.integer(value.total - before);
   if (retryAt !== null) to.natural(retryAt);
   if (hold === undefined) return;
-  to.natural(HOLD_STATUSES.indexOf(hold.status) + (hold.placedAt === undefined ? 0 : HOLD_STATUSES.length));
+  const extras =
+    (hold.placedAt === undefined ? 0 : HAS_PLACEMENT) + (hold.revision === undefined ? 0 : HAS_REVISION);
+  to.natural(HOLD_STATUSES.indexOf(hold.status) + extras * HOLD_STATUSES.length);
   to.integer(hold.amount);
   to.natural(hold.expiresAt);
   if (hold.placedAt !== undefined) to.natural(hold.placedAt);
+  if (hold.revision !== undefined) to.natural(hold.revision);
 }
 
 export function decodeResult(from: ByteReader): OperationResult {
@@ -164,12 +174,14 @@ function readResult(from: ByteReader, head: number): OperationResult {
       ? { type, before, value, applied: value.total - (before ?? 0n) }
       : { type, before, value, retryAt };
   if ((head & HAS_HOLD) === 0) return result;
-  const status = from.choice(2 * HOLD_STATUSES.length, 'hold status');
+  const status = from.choice(2 * HAS_REVISION * HOLD_STATUSES.length, 'hold status');
+  const extras = Math.floor(status / HOLD_STATUSES.length);
   return withHold(result, {
     status: HOLD_STATUSES[status % HOLD_STATUSES.length] as HoldStatus,
     amount: from.integer('hold amount'),
     expiresAt: from.natural('hold expiry'),
-    ...(status >= HOLD_STATUSES.length && { placedAt: from.natural('time of a hold') }),
+    ...((extras & HAS_PLACEMENT) !== 0 && { placedAt: from.natural('time of a hold') }),
+    ...((extras & HAS_REVISION) !== 0 && { revision: from.natural('revision') }),
   });
 }
 

@@ -191,7 +191,7 @@ export type CounterEvent =
     }
   /**
    * The response to an operation, which is at `position` in its batch. 409 means that a condition or bound rejected
-   * it, and 422 that its key caused `error`. `hold` is the hold's status, amount and expiry.
+   * it, and 422 that its key caused `error`. `hold` is the hold's status, amount, expiry and any revision.
    */
   | {
       readonly event: 'operations answered';
@@ -298,8 +298,8 @@ export function rowText({ id, stamp, expiresAt, content }: EntryRow): string {
   return `${id} ${idText(stamp)} ${expiresAt} ${hash(content)}`;
 }
 
-export function holdText({ status, amount, expiresAt }: HoldReport): string {
-  return `${status} ${amountText(amount)} ${expiresAt}`;
+export function holdText({ status, amount, expiresAt, revision }: HoldReport): string {
+  return `${status} ${amountText(amount)} ${expiresAt}${revision === undefined ? '' : ` ${revision}`}`;
 }
 
 export function nullable<T>(value: T | null, text: (value: T) => string): string | null {

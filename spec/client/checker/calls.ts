@@ -106,6 +106,7 @@ async function hold({ quorate, random, shared: [name], own, unit }: Context): Pr
     [() => quorate.commit(result, 3n * unit), 'counted 3, held 0'],
     [() => quorate.void(result), NOTHING],
     [() => quorate.extend(result, '2h'), HELD],
+    [() => quorate.resize(result, 3n * unit), 'counted 0, held 3'],
   ]);
   return claimOf(await retrying(random, finish), [name], HELD, effect);
 }

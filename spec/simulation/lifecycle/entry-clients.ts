@@ -1,10 +1,11 @@
 import { digestOf, holdKey, type KeyName, parseKey, plainKey, withKey } from '../../../src/api/keys.ts';
-import type { Bounds } from '../../../src/counter/bounds.ts';
+import { type Bounds, UNBOUNDED } from '../../../src/counter/bounds.ts';
 import { isSameRequest } from '../../../src/counter/digest.ts';
 import type { Limit } from '../../../src/counter/meters.ts';
 import type { AnyOperation, EntryOperation, Operation } from '../../../src/counter/operation.ts';
 import { DELETE } from '../../../src/counter/ops/delete.ts';
 import { GET } from '../../../src/counter/ops/get.ts';
+import { V1_1 } from '../../../src/counter/version.ts';
 import { uuidAt } from '../../counter/uuids.ts';
 import type { SeededRandom } from '../../history/random.ts';
 import type { Cluster } from '../cluster.ts';
@@ -71,6 +72,7 @@ export class EntryClients {
       if (kind === 'key') this.#send(host, counter, this.#plainKey(), this.#operation(counter));
       else if (kind === 'sequence') this.#continueSequence(host, counter);
       else if (kind === 'hold') this.#hold(host, counter);
+      else if (kind === 'resize') this.#resize(host, counter);
       else if (kind === 'several') this.#several(host);
       else if (kind === 'no key')
         this.#clients.apply(host, counter, this.#asOfNow(host, this.#operation(counter)));
@@ -145,7 +147,7 @@ export class EntryClients {
   }
 
   /** A hold with no further step is abandoned. */
-  #hold(host: Host, counter: string): void {
+  #hold(host: Host, counter: string): { readonly key: KeyName; readonly amount: bigint } {
     const { random } = this;
     const key = holdKey(this.#name(), random.pick(RETENTIONS));
     const hold = {
@@ -169,6 +171,25 @@ export class EntryClients {
         { type: 'get-hold' },
       ]);
       this.#later(random.pick([200, 2_000]), () => this.#send(this.#anyHost(), counter, key, step));
+    }
+    return { key, amount: hold.amount };
+  }
+
+  /** The resizes race with the hold's other steps, and some share a revision. */
+  #resize(host: Host, counter: string): void {
+    const { random } = this;
+    const { key, amount: placed } = this.#hold(host, counter);
+    for (let step = 1; step <= 4; step += 1) {
+      const amount = random.pick([1n, 2n, 4n, 6n, 9n, 15n, 30n, -1n]) * (placed > 0n ? 1n : -1n);
+      const resize = {
+        type: 'resize-hold',
+        amount,
+        revision: step + Number(random.chance(0.2)),
+        ...UNBOUNDED,
+      } as const;
+      this.#world.agenda.after(100 * step, () =>
+        this.#later(300 * step, () => this.#send(this.#anyHost(), counter, key, resize)),
+      );
     }
   }
 
@@ -197,6 +218,7 @@ export class EntryClients {
   }
 
   #attempt(host: Host, keyed: Keyed): void {
+    if (keyed.operation.type === 'resize-hold' && (host.proc?.core.version ?? 0) < V1_1) return;
     const { counter, key } = keyed;
     const operation = 'limits' in keyed.operation ? this.#replanned(keyed.operation) : keyed.operation;
     if (!isSameRequest(digestOf(operation), digestOf(keyed.operation)))

@@ -9,6 +9,7 @@ import type { AnyOperation, KeyedOperation } from '../../../src/counter/operatio
 import type { CommitHold } from '../../../src/counter/ops/commit-hold.ts';
 import type { PlaceHold } from '../../../src/counter/ops/hold.ts';
 import type { IfUnchanged } from '../../../src/counter/ops/if-unchanged.ts';
+import type { ResizeHold } from '../../../src/counter/ops/resize-hold.ts';
 import type { HoldReport, OperationResult } from '../../../src/counter/result.ts';
 import { LATEST_VERSION, V1_1 } from '../../../src/counter/version.ts';
 import { type Admission, Usage, visible } from './usage.ts';
@@ -36,6 +37,10 @@ export interface Hold {
   readonly hasRejectedCommit: boolean;
   /** Whether it took its tokens when it was placed. */
   readonly isPrepaid?: boolean;
+  /** The resizes that were decided, oldest first. */
+  readonly resizes?: readonly (ResizeHold & { readonly outcome: Outcome['type'] })[];
+  /** The bounds of its last growth. */
+  readonly bounds?: Bounds;
 }
 
 type Content = Response | Hold;
@@ -182,12 +187,16 @@ export class Model {
     if (type === 'fence-hold') return this.#fence(key.digest, content);
     if (content?.type === 'response') return { type: 'hold mismatch' };
     if (content === null)
-      return { type: 'hold not found', write: type === 'commit-hold' ? unplaced(null) : undefined };
+      return {
+        type: 'hold not found',
+        write: type === 'commit-hold' || type === 'resize-hold' ? unplaced(null) : undefined,
+      };
     if (operation.type === 'commit-hold')
       return {
         ...this.#commit(operation, content, now),
         keepUntil: (operation.placedAt ?? 0) + key.retention,
       };
+    if (operation.type === 'resize-hold') return this.#resize(operation, content, now);
     if (operation.type !== 'extend-hold') return { type: 'counted', hold: content };
     if (!this.#isLive(content)) return { type: 'hold ended', hold: content };
     const ends = roundedExpiry(now, operation.ttl);
@@ -253,7 +262,8 @@ export class Model {
   #commit({ amount: requested, force }: CommitHold, hold: Hold, now: number): Outcome {
     if (hold.placedBy === null || hold.status === 'voided' || hold.status === 'rejected')
       return { type: 'hold ended', hold };
-    const amount = requested ?? hold.placedBy.amount;
+    const amount =
+      requested ?? (hold.resizes?.findLast(({ outcome }) => outcome === 'counted') ?? hold.placedBy).amount;
     if (hold.status === 'committed')
       return amount === hold.amount
         ? { type: 'counted', hold, isReplay: true }
@@ -264,9 +274,9 @@ export class Model {
     const covered = amount ** 2n < hold.amount ** 2n ? amount : hold.amount;
     const reserved = isLive ? covered : 0n;
     const tokens = amount - (hold.isPrepaid ? covered : reserved);
-    if (isLive) usage.commit(hold.reservation, reserved, hold.placedBy, now);
+    if (isLive) usage.commit(hold.reservation, reserved, hold.bounds ?? hold.placedBy, now);
     if (amount !== reserved && !isUnfinished(hold)) {
-      const bounds = asOf(hold.placedBy, now);
+      const bounds = asOf(hold.bounds ?? hold.placedBy, now);
       const type = hold.hasRejectedCommit
         ? 'out of bounds'
         : usage.judge(amount - reserved, bounds, now, tokens);
@@ -279,6 +289,46 @@ export class Model {
     return written({ ...hold, status: 'committed', amount });
   }
 
+  #resize(operation: ResizeHold, hold: Hold, now: number): Outcome {
+    const { amount, revision } = operation;
+    const { resizes = [] } = hold;
+    if (resizes.some((one) => one.revision > revision)) {
+      this.#count('resize superseded');
+      return { type: 'resize superseded', hold };
+    }
+    const first = resizes.find((one) => one.revision === revision);
+    if (first?.amount === amount) return { type: first.outcome, hold, isReplay: true };
+    if (first !== undefined) return { type: 'hold mismatch', hold };
+    if (!this.#isLive(hold)) return { type: 'hold ended', hold };
+    if (amount > 0n !== hold.amount > 0n) return { type: 'hold mismatch', hold };
+    const grows = amount ** 2n > hold.amount ** 2n;
+    if (!grows) this.usage.shrink(hold.reservation, amount);
+    const { type, hold: next = hold } = grows
+      ? this.#grow(operation, hold, now)
+      : written({ ...hold, amount });
+    this.#count(`${grows ? 'growth' : 'shrink'} ${type}`);
+    return { ...written({ ...next, resizes: [...resizes, { ...operation, outcome: type }] }), type };
+  }
+
+  /** An operation with an expiry has the bounds of a plan. */
+  #grow(operation: ResizeHold, hold: Hold, now: number): Outcome {
+    if (hold.hasRejectedCommit) return { type: 'not met' };
+    const { amount } = operation;
+    const own = hold.bounds ?? (hold.placedBy as Bounds);
+    const [max = null] = [own.max, operation.max].filter((one) => one !== null).sort((a, b) => Number(a - b));
+    const bounds = operation.expiry === null ? asOf(own, now) : { ...operation, min: own.min, max };
+    const paid = hold.isPrepaid && own.limits.some(({ type }) => type === 'bucket') ? hold.amount : 0n;
+    const without = this.usage.copy();
+    without.holds.delete(hold.reservation);
+    const type = without.judge(amount, bounds, now, amount - paid);
+    if (type !== 'counted') {
+      this.usage.raiseRates(bounds);
+      return { type };
+    }
+    this.usage.grow(hold.reservation, amount, paid, bounds, now);
+    return written({ ...hold, amount, bounds, isPrepaid: true });
+  }
+
   #isLive({ reservation }: Hold): boolean {
     return this.usage.holds.has(reservation);
   }
@@ -288,7 +338,13 @@ export class Model {
     if (hold === undefined) return answer(type, total, held, undefined, time);
     const status = hold.status === 'held' && !this.#isLive(hold) ? 'expired' : hold.status;
     const expiresAt = status === 'rejected' ? 0 : hold.ends;
-    return answer(type, total, held, { status, amount: hold.amount, expiresAt }, time);
+    return answer(
+      type,
+      total,
+      held,
+      { status, amount: hold.amount, expiresAt, revision: hold.resizes?.at(-1)?.revision ?? 0 },
+      time,
+    );
   }
 }
 
@@ -352,6 +408,9 @@ function answer(
   hold: HoldReport | undefined,
   time: number,
 ): Answer {
-  const report = hold === undefined ? '' : `, ${hold.status} ${hold.amount} until ${hold.expiresAt}`;
+  const report =
+    hold === undefined
+      ? ''
+      : `, ${hold.status} ${hold.amount} until ${hold.expiresAt} at revision ${hold.revision ?? 0}`;
   return `${type} at ${time} with the total ${total} and ${held} held${report}`;
 }

@@ -31,7 +31,7 @@ const ENTRY_REQUESTS = ['key', 'sequence', 'hold', 'several', 'retry', 'no key',
 export interface EntryWorkload {
   readonly counters: readonly string[];
   readonly pace: number;
-  readonly kinds: readonly (typeof ENTRY_REQUESTS)[number][];
+  readonly kinds: readonly ((typeof ENTRY_REQUESTS)[number] | 'resize')[];
   readonly bursts: number;
   /** The retention of an all-or-nothing request's key, in milliseconds. */
   readonly retention: number;
@@ -219,6 +219,14 @@ export function drawEntries(random: SeededRandom): Scenario {
     },
     slowType: random.chance(0.3) ? random.pick(['durable', 'catchUpEntries', 'entriesPage']) : plan.slowType,
   };
+}
+
+/** Like `drawEntries`, but about half of the requests place a hold and resize it. */
+export function drawResizes(random: SeededRandom): Scenario {
+  const plan = drawEntries(random);
+  const entries = plan.entries as EntryWorkload;
+  const kinds = entries.kinds.flatMap((kind) => [kind, 'resize'] as const);
+  return { ...plan, entries: { ...entries, kinds, pace: 2 * entries.pace } };
 }
 
 /** The same faults, with scripts that compete with each other, with plain writes, and in half of the runs with holds. */

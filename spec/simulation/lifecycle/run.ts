@@ -26,6 +26,7 @@ import {
   DAY_MS,
   drawEntries,
   drawLifecycle,
+  drawResizes,
   drawScripts,
   type Lag,
   type LifecyclePlan,
@@ -52,6 +53,8 @@ const ANSWER_TIMEOUT_MS = 20_000;
 export const LIFECYCLE = simulationOf(drawLifecycle, 'lifecycle');
 /** Adds keys, sequences, holds, limits and all-or-nothing requests. */
 export const ENTRIES = simulationOf(drawEntries, 'plan with entries');
+/** Adds resizes of holds. */
+export const RESIZES = simulationOf(drawResizes, 'plan with resizes');
 /** Adds scripts. A run ends with all nodes contending for one counter. */
 export const SCRIPTS = simulationOf(drawScripts, 'plan with scripts');
 

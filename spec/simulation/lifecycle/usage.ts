@@ -190,6 +190,30 @@ export class Usage {
     return hold;
   }
 
+  /** Lowers the amount of a live hold. Buckets get back what a commit of that amount would return. */
+  shrink(hold: symbol, amount: bigint): void {
+    const old = this.holds.get(hold) as Reservation;
+    this.#release(hold, amount);
+    const refundable = new Map<symbol, bigint>();
+    for (const { account, scale } of this.#meters.values()) {
+      const left = old.refundable.get(account);
+      if (left !== undefined) refundable.set(account, clamp(left, 0n, amount * scale));
+    }
+    this.holds.set(hold, { ...old, amount, refundable });
+  }
+
+  /** Replaces a live hold with a larger one, for which `paid` tokens were already taken. */
+  grow(hold: symbol, amount: bigint, paid: bigint, bounds: Bounds, now: number): void {
+    const old = this.holds.get(hold) as Reservation;
+    const extra = this.hold(amount - paid, old.ends, bounds, now, true);
+    const added = this.holds.get(extra) as Reservation;
+    const refundable = new Map(added.refundable);
+    for (const [account, tokens] of added.refundable)
+      refundable.set(account, tokens + clamp(old.refundable.get(account) ?? 0n, 0n, null));
+    this.holds.delete(extra);
+    this.holds.set(hold, { ...added, amount, refundable });
+  }
+
   /** Releases a live hold, and counts `amount` in those of its accounts that are still open. */
   commit(hold: symbol, amount: bigint, bounds: Bounds, now: number): void {
     const { accounts } = this.holds.get(hold) as Reservation;

@@ -17,6 +17,7 @@ import { amountOf, ballotOf, nameOf, sentOf, type Voted, votedOf, votedOrNone } 
 import { type Content, type CounterSpec, hasApplied, laneOf, type Site } from '../state.ts';
 import { demand } from '../violation.ts';
 import { keyContextOf, rebased, withStamps } from './entries.ts';
+import { checkHolds } from './holds.ts';
 import { operationsSealed } from './operations.ts';
 import { isSealed } from './origin.ts';
 import { checkTransition } from './policies.ts';
@@ -221,6 +222,7 @@ function applied(
     demand(hasApplied(before, batch) !== true, 'a batch is applied once', () => `${text} went into the base`);
     const next = state && command && apply(state, command, context);
     if (state && command && next) checkTransition(state, command, next, context.now);
+    if (state && command && next) checkHolds(state, command, next, context);
     state = next;
     lanes?.set(laneOf(batch), number);
   }

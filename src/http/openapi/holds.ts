@@ -14,7 +14,7 @@ const REJECTED: readonly Header[] = ['Counter-Outcome', 'Counter-Held', 'Hold-St
 
 function example(status: (typeof HOLD_STATUSES)[number]) {
   const [value, held] = [status === 'committed' ? '5' : '0', status === 'held' ? '5' : '0'];
-  const hold = { id: 'job-7', status, amount: '5', expiresAt: '2026-01-31T12:01:00.000Z' };
+  const hold = { id: 'job-7', status, amount: '5', expiresAt: '2026-01-31T12:01:00.000Z', revision: 0 };
   return { json: { name: 'apples', value, held, slot: SLOT, ...hold }, schema: schema('Hold') };
 }
 
@@ -157,6 +157,39 @@ const extend = {
   },
 };
 
+const resize = {
+  operationId: 'resizeHold',
+  description:
+    'Changes the amount of a live hold, but not its expiry. The amount must not be 0, and must keep its sign. Shrinking ' +
+    "always succeeds. A larger amount must fit within the hold's bounds and limits, or those of the current plan, and " +
+    'moves the hold to the current windows. Requires cluster version 1.1.',
+  parameters: [idempotencyTtl],
+  responses: {
+    ...ERRORS,
+    200: success("The hold was resized, now or earlier. The text is the counter's value.", {
+      ...example('held'),
+      headers: ['Counter-Outcome', ...HEADERS, 'Hold-TTL-Ms?', 'Idempotent-Replayed?', 'Counter-Over-Limit?'],
+    }),
+    404: commit.responses[404],
+    409: errorResponse(
+      'out-of-bounds',
+      'The amount does not fit, and the hold keeps its old one. To try again, use a higher revision. This status is also ' +
+        'returned if the hold is no longer live (`hold-ended`), or has a higher revision (`resize-superseded`).',
+      'the hold "job-7" stays at 5, because its bounds and limits did not admit 6; the counter was not changed',
+      {
+        headers: [...REJECTED, 'Retry-After?', 'Idempotent-Replayed?'],
+        fields: { ...FIELDS, held: '5', holdStatus: 'held', amount: '5', revision: 1 },
+      },
+    ),
+    422: errorResponse(
+      'hold-mismatch',
+      'The revision was already used for a different amount, or the amount has the opposite sign.',
+      'revision 1 of the hold "job-7" was already used for a different amount; this request changed nothing',
+      { headers: REJECTED, fields: { ...FIELDS, held: '5', holdStatus: 'held', amount: '5', revision: 1 } },
+    ),
+  },
+};
+
 const read = {
   operationId: 'readHold',
   description: 'Returns the status of the hold. The read is linearizable, and costs as much as a write.',
@@ -178,4 +211,4 @@ const read = {
   },
 };
 
-export const holdDocs = { place, read, release, commit, extend };
+export const holdDocs = { place, read, release, commit, extend, resize };

@@ -20,6 +20,12 @@ export const NAME = { type: 'string', minLength: 1, maxLength: MAX_NAME_BYTES };
 
 const HOLD_STATUS = { enum: [...HOLD_STATUSES] };
 
+const REVISION = {
+  type: 'integer',
+  minimum: 0,
+  description: "The revision of the hold's latest resize, even a rejected one, or 0.",
+};
+
 const CODES = Object.keys(ERRORS) as ErrorCode[];
 
 function header(description: string, schema: Json, example?: unknown) {
@@ -31,7 +37,7 @@ const HEADERS = {
   'Counter-Outcome': header(
     `The outcome of a write.
 
-- \`counted\`: applied, and durable on a majority of the nodes. For a hold: placed, committed, voided or extended.
+- \`counted\`: applied, and durable on a majority of the nodes. For a hold: placed, committed, voided, extended or resized.
 - \`recorded\`: durable on this node, and applied once a majority is reachable.
 - \`refused\`: rejected by a bound, a limit or the status of a hold. Nothing was changed.
 - \`not-counted\`: failed. Nothing was changed.
@@ -377,6 +383,7 @@ export const SCHEMAS = {
       slot: SLOT,
       id: TEXT,
       status: HOLD_STATUS,
+      revision: REVISION,
       amount: {
         ...INTEGER,
         description: 'The amount that was committed, or else the amount that was requested.',
@@ -460,6 +467,7 @@ export const SCHEMAS = {
       held: HELD,
       id: TEXT,
       holdStatus: HOLD_STATUS,
+      revision: REVISION,
       amount: INTEGER,
       min: INTEGER,
       max: INTEGER,
@@ -502,6 +510,7 @@ export const SCHEMAS = {
         time: TIME,
         id: TEXT,
         status: { anyOf: [PROBLEM.status, HOLD_STATUS] },
+        revision: REVISION,
         amount: INTEGER,
         expiresAt: { type: ['string', 'null'], format: 'date-time' },
       },

@@ -2,16 +2,20 @@
 import type { AppliedReply, PartResult } from '../../api/execute.ts';
 import { withHoldId } from '../../api/keys.ts';
 import { promisedOutcome } from '../../api/outcome.ts';
-import { admissionFailure } from '../../api/quotas.ts';
+import { admissionFailure, secondsOf } from '../../api/quotas.ts';
 import { unavailable } from '../../api/reasons.ts';
+import { UNBOUNDED } from '../../counter/bounds.ts';
 import type { EntryOperation } from '../../counter/operation.ts';
 import type { CommitHold } from '../../counter/ops/commit-hold.ts';
 import { GET_HOLD } from '../../counter/ops/get-hold.ts';
 import type { PlaceHold } from '../../counter/ops/hold.ts';
+import type { ResizeHold } from '../../counter/ops/resize-hold.ts';
 import type { VoidHold } from '../../counter/ops/void-hold.ts';
 import type { HoldReport, Rejected } from '../../counter/result.ts';
+import { V1_1 } from '../../counter/version.ts';
 import type { ErrorCode } from '../../error-codes.ts';
 import { quote } from '../../observe/quote.ts';
+import { invalid } from '../errors.ts';
 import { holdDocs } from '../openapi/holds.ts';
 import { flag } from '../query.ts';
 import { type HttpResponse, problem, type Respond, withOutcome } from '../response.ts';
@@ -26,6 +30,7 @@ import {
   checkHoldAmount,
   HOLD_TTL,
   holdTtlOf,
+  REVISION,
 } from './parameters.ts';
 import { annotate, headroomOf, rejectionResponse } from './quotas.ts';
 import { failureResponse, heldOf, type NodeInfo, operationResponse } from './values.ts';
@@ -87,6 +92,17 @@ export const holdRoutes: readonly Route[] = [
     docs: holdDocs.extend,
     serve: (call, done) => serveHold(call, { type: 'extend-hold', ttl: holdTtlOf(call.args) }, done),
   },
+  {
+    method: 'POST',
+    path: '/counter/{name}/holds/{id}/resize',
+    summary: 'Resize a hold',
+    permission: 'add',
+    parameters: [REVISION],
+    integer: { field: 'amount' },
+    isKeyed: () => true,
+    docs: holdDocs.resize,
+    serve: serveResize,
+  },
 ];
 
 function placeOf({ app, args, body, field }: Call): PlaceHold {
@@ -102,6 +118,22 @@ function commitOf({ args, body, field }: Call): CommitHold {
     amount: body === '' ? null : bodyInteger(body, field),
     force: args.has(FORCE),
   };
+}
+
+const NOT_UPGRADED = unavailable(
+  'resizing a hold requires every node to run version 1.1 or later; this request changed nothing',
+);
+
+function serveResize(call: Call, done: Respond): void {
+  const [amount, revision] = [bodyInteger(call.body, call.field), call.args.get(REVISION)];
+  if (amount === 0n) throw invalid('the amount must not be 0; to release the hold, void it with DELETE');
+  if (revision === null)
+    throw invalid(
+      'revision is required: send ?revision=1 with the first resize of a hold, and a higher one with each later resize',
+    );
+  const { self, clusterVersion } = call.app.service;
+  if (clusterVersion >= V1_1) serveHold(call, { type: 'resize-hold', amount, revision, ...UNBOUNDED }, done);
+  else done(withOutcome(failureResponse(self, NOT_UPGRADED), promisedOutcome(NOT_UPGRADED, true)));
 }
 
 /** Reading a hold takes a vote, but it changes nothing even if the outcome of that vote is unknown. */
@@ -144,14 +176,15 @@ export function holdResponse(
   const { result, vote, time, resolved } = reply;
   if (result.type !== 'counted') {
     const applied = operation.type === 'hold' ? { ...operation, ...resolved } : operation;
-    return holdRejection({ name, id }, applied, result, time);
+    const rejection = holdRejection({ name, id }, applied, result, time);
+    return reply.isReplay && operation.type === 'resize-hold' ? replayed(rejection) : rejection;
   }
   const { hold, value } = result;
   if (hold === undefined) throw new TypeError('the result of an operation on a hold must report the hold');
   const counted = operationResponse(name, node.self, value, vote, time);
   annotate(counted, resolved?.plan, result.notices);
   const { headers, text, json } = counted;
-  const { status, amount, expiresAt } = hold;
+  const { status, amount, expiresAt, revision = 0 } = hold;
   // These objects are new, and adding to them is several times faster than spreading them.
   headers['Counter-Held'] = json.held;
   headers['Hold-Status'] = status;
@@ -159,7 +192,7 @@ export function holdResponse(
   const headroom = operation.type === 'hold' ? headroomOf(resolved ?? operation, value, time) : null;
   if (headroom !== null) Object.assign(headers, headroom.headers);
   const isRead = operation.type === 'get-hold';
-  const details = { id, status, amount: `${amount}`, expiresAt: isoTime(expiresAt) };
+  const details = { id, status, amount: `${amount}`, expiresAt: isoTime(expiresAt), revision };
   const response = {
     status: 200,
     headers,
@@ -197,9 +230,17 @@ function holdRejection(
   const [code, reason] = admissionFailure(result) ?? holdFailure(quote(id), operation, result);
   const headers: Record<string, string> = { 'Counter-Held': held };
   if (hold !== undefined) headers['Hold-Status'] = hold.status;
+  if (operation.type === 'resize-hold' && result.retryAt !== null)
+    headers['Retry-After'] = `${secondsOf(result.retryAt - now)}`;
   const known = type === 'too large' ? {} : { value: `${value.total}`, held };
-  const status = hold === undefined ? {} : { holdStatus: hold.status, amount: `${hold.amount}` };
-  const effect = code === 'hold-mismatch' ? 'this request changed nothing' : 'the counter was not changed';
+  const status =
+    hold === undefined
+      ? {}
+      : { holdStatus: hold.status, amount: `${hold.amount}`, revision: hold.revision ?? 0 };
+  const effect =
+    code === 'hold-mismatch' || code === 'resize-superseded'
+      ? 'this request changed nothing'
+      : 'the counter was not changed';
   return problem(code, `${reason}; ${effect}`, headers, { name, ...known, id, ...status });
 }
 
@@ -222,9 +263,34 @@ function holdFailure(
       'hold-mismatch',
       `the ID ${id} was already used for a different hold, which may be held or committed`,
     ];
+  if (type !== 'hold ended' && operation.type === 'resize-hold')
+    return resizeFailure(id, operation, type, hold);
   if (type === 'hold ended' || operation.type !== 'commit-hold')
     return ['hold-ended', `the hold ${id} ${ENDINGS[hold.status]}`];
   return commitFailure(id, operation.amount ?? hold.amount, type, hold);
+}
+
+function resizeFailure(
+  id: string,
+  { amount, revision }: ResizeHold,
+  type: Rejected['type'],
+  hold: HoldReport,
+): readonly [ErrorCode, string] {
+  if (type === 'resize superseded')
+    return ['resize-superseded', `the hold ${id} is already at revision ${hold.revision}`];
+  if (type === 'hold mismatch')
+    return revision === hold.revision
+      ? ['hold-mismatch', `revision ${revision} of the hold ${id} was already used for a different amount`]
+      : oppositeSign(id, amount, hold);
+  const reason =
+    type === 'not met'
+      ? 'it cannot grow after a rejected commit'
+      : `its bounds and limits did not admit ${amount}`;
+  return ['out-of-bounds', `the hold ${id} stays at ${hold.amount}, because ${reason}`];
+}
+
+function oppositeSign(id: string, amount: bigint, hold: HoldReport): readonly [ErrorCode, string] {
+  return ['hold-mismatch', `the hold ${id} is for ${hold.amount}, and ${amount} has the opposite sign`];
 }
 
 /** Waiting never helps a rejected commit, so there is no `quota-exceeded` and no Retry-After. */
@@ -236,8 +302,7 @@ function commitFailure(
 ): readonly [ErrorCode, string] {
   if (hold.status === 'committed')
     return ['hold-mismatch', `the hold ${id} was already committed with a different amount, ${hold.amount}`];
-  if (type === 'hold mismatch')
-    return ['hold-mismatch', `the hold ${id} is for ${hold.amount}, and ${amount} has the opposite sign`];
+  if (type === 'hold mismatch') return oppositeSign(id, amount, hold);
   const reason =
     hold.status === 'held'
       ? `reserves ${hold.amount}, and its bounds and limits did not admit more: commit at most that, or use ?force`

@@ -70,7 +70,7 @@ function holdMetrics({ holds, allOrNothing }: ProtocolMetrics): readonly Metric[
   return [
     counter(
       'quorate_hold_operations_total',
-      'Total number of requests to place, commit, void or extend a hold, by outcome.',
+      'Total number of requests to place, commit, void, extend or resize a hold, by outcome.',
       Object.entries(holds).flatMap(([operation, outcomes]) => byOutcome(outcomes, { operation })),
     ),
     counter(

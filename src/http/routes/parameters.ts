@@ -182,6 +182,18 @@ export const HOLD_TTL: Parameter<number> = {
   example: '60s',
 };
 
+export const REVISION: Parameter<number> = {
+  name: 'revision',
+  parse(text) {
+    if (/^[1-9][0-9]*$/.test(text) && Number.isSafeInteger(Number(text))) return Number(text);
+    throw invalid(`revision must be a number from 1 to ${Number.MAX_SAFE_INTEGER}; got ${quote(text)}`);
+  },
+  description:
+    "Required, as a query parameter or a field. It must be higher than the hold's `revision`, which starts at 0. A retry repeats it.",
+  schema: { type: 'integer', minimum: 1, maximum: Number.MAX_SAFE_INTEGER },
+  example: 1,
+};
+
 export const ALL = flag('all', 'Makes the request all or nothing, with a JSON body.');
 
 export const HOLD_ID: Parameter<string> = {

@@ -1,0 +1,173 @@
+import {
+  admit,
+  type Bounds,
+  boundsAt,
+  boundsOnly,
+  decodeBounds,
+  encodeBounds,
+  fitsNoWindow,
+  succeededWithin,
+  ttlAfter,
+  UNBOUNDED,
+  withHigherRates,
+} from '../bounds.ts';
+import type { Hold, Resize } from '../entry.ts';
+import { adjusted, type Holds } from '../hold-groups.ts';
+import { groupOf, noHold, rejectedHold, reported, reservationOf, settled } from '../holds.ts';
+import type { EntryInput, EntryKind, EntryOutcome } from '../kind.ts';
+import { charged, overflowAfterResize, tagged } from '../meters.ts';
+import { type OperationResult, rejected, succeeded } from '../result.ts';
+import { type Value, valueWith } from '../value.ts';
+
+/**
+ * Changes the amount of a live hold, or leaves the hold as it is (docs/protocol.md, "Holds", rules 7 and 8). Its bounds are
+ * UNBOUNDED unless a policy supplies them. Since cluster version 1.1.
+ */
+export interface ResizeHold extends Bounds {
+  readonly type: 'resize-hold';
+  /** The new amount, which must have the sign of the old one. */
+  readonly amount: bigint;
+  /** Orders the resizes of one hold, starting at 1. */
+  readonly revision: number;
+}
+
+export const resizeHold: EntryKind<ResizeHold> = {
+  code: 17,
+  right: 'add',
+  isWrite: () => true,
+  bounds: (operation) => operation,
+  underPolicy: ({ amount }) => (amount < 0n ? 'needs assign' : 'allowed'),
+  identity: (operation) => ({ ...operation, ...UNBOUNDED }),
+  mayCreateEntry: true,
+  ignoresMaxKeys: false,
+  endsHold: false,
+  holdMetric: 'resize',
+  downgraded: (operation) => operation,
+  apply,
+  encode(to, operation) {
+    to.integer(operation.amount);
+    to.natural(operation.revision - 1);
+    encodeBounds(to, operation);
+  },
+  decode: (from) => ({
+    type: 'resize-hold',
+    amount: from.integer('amount'),
+    revision: 1 + from.choice(Number.MAX_SAFE_INTEGER, 'revision'),
+    ...decodeBounds(from),
+  }),
+};
+
+function apply(value: Value, operation: ResizeHold, input: EntryInput): EntryOutcome {
+  const { amount, revision } = operation;
+  const { content: hold } = input;
+  // Otherwise a duplicate could take effect after a delayed hold has arrived.
+  if (hold === null) return { ...noHold(value, hold), write: rejectedHold(null) };
+  if (hold.type !== 'hold') return noHold(value, hold);
+  const unchanged = (result: OperationResult) => ({ result: reported(result, hold) });
+  const last = hold.resize;
+  if (last !== undefined && revision < last.revision) return unchanged(rejected('resize superseded', value));
+  if (last?.revision === revision)
+    return amount === last.amount
+      ? { ...unchanged(replay(value, last)), isReplay: true }
+      : unchanged(rejected('hold mismatch', value));
+  if (groupOf(value, hold) === null) return unchanged(rejected('hold ended', value));
+  if (amount * hold.amount <= 0n) return unchanged(rejected('hold mismatch', value));
+
+  const grows = amount > 0n ? amount > hold.amount : amount < hold.amount;
+  const [result, next] = grows ? grow(value, hold, operation, input) : shrink(value, hold, amount);
+  if (result.type === 'plan unknown') return unchanged(result);
+  const retryAt = result.type === 'counted' ? null : result.retryAt;
+  const write = { ...next, resize: { revision, amount, result: result.type, retryAt } };
+  return { result: reported(result, write), write };
+}
+
+function replay(value: Value, { result, retryAt }: Resize): OperationResult {
+  return result === 'counted' ? succeeded(value, value) : rejected(result, value, retryAt);
+}
+
+type Resized = readonly [OperationResult, Hold];
+
+/** The hold stays in its windows and its generation, and buckets refund what a commit of `amount` would. */
+function shrink(value: Value, hold: Hold, amount: bigint): Resized {
+  const holds = adjusted(
+    value.holds as Holds,
+    hold.group,
+    { ...reservationOf(value, hold), amount: hold.amount - amount },
+    -1,
+  );
+  const meters = value.meters.map((meter) =>
+    hold.prepaid?.some(({ tag }) => tag === meter.tag) ? settled(meter, hold, amount) : meter,
+  );
+  const prepaid = hold.prepaid?.map(({ tag, overflow }) => {
+    const meter = meters.find((one) => one.tag === tag);
+    return { tag, overflow: meter ? overflowAfterResize(meter, overflow, hold.amount, amount) : overflow };
+  });
+  const after = valueWith(value.total, value.exists, value.period, meters, holds);
+  return [succeeded(value, after), { ...hold, amount, ...(prepaid && { prepaid }) }];
+}
+
+/** Admits the whole amount in place of the old one. Growing in a window that has ended would bypass the current one. */
+function grow(value: Value, hold: Hold, operation: ResizeHold, { now, version, tag }: EntryInput): Resized {
+  // A larger hold could cover a delayed duplicate of that commit.
+  if (hold.hasRejectedCommit) return [rejected('not met', value), hold];
+  const { amount } = operation;
+  const { prepaid: before, ...rest } = hold;
+  const bounds = boundsFor(hold, operation, now);
+  const paid = before === undefined ? 0n : hold.amount;
+  const others = adjusted(value.holds as Holds, hold.group, reservationOf(value, hold), -1);
+  const admitted = admit({ ...value, holds: others }, amount, bounds, now, version, {
+    force: false,
+    prepaid: paid,
+  });
+  if (admitted.type !== 'admitted') {
+    const limits = bounds.limits.map((one) =>
+      one.type === 'bucket' ? { ...one, max: one.max + paid } : one,
+    );
+    const retryAt = fitsNoWindow(amount, { ...bounds, limits }, value) ? null : admitted.retryAt;
+    return [rejected(admitted.type, withHigherRates(value, bounds.limits, version), retryAt), hold];
+  }
+  const own = admitted.meters.map((meter, at) => tagged(meter, tag + at));
+  const buckets = own.filter(({ type }) => type === 'bucket' && amount > 0n);
+  const meters = own.map((meter) => (buckets.includes(meter) ? charged(meter, amount - paid) : meter));
+  const prepaid = buckets.map((meter) => {
+    const overflow = before?.find((one) => one.tag === meter.tag)?.overflow ?? null;
+    return { tag: meter.tag, overflow: overflowAfterResize(meter, overflow, paid, amount) };
+  });
+  const grown: Hold = {
+    ...rest,
+    amount,
+    bounds,
+    generation: others.generation,
+    meters: meters.map((meter) => meter.tag),
+    ...(prepaid.length > 0 && { prepaid }),
+  };
+  const holds = adjusted(
+    admitted.holds as Holds,
+    hold.group,
+    reservationOf({ holds: others, meters }, grown),
+    1,
+  );
+  const exists = value.exists || bounds.expiry?.type === 'window';
+  const after = valueWith(
+    value.total,
+    exists,
+    ttlAfter(value, bounds, now),
+    [...admitted.others, ...meters],
+    holds,
+  );
+  return [succeededWithin(value, after, bounds, admitted.isOverLimit), grown];
+}
+
+/** The hold's bounds or, under a policy, those of the current plan. The hold's `max` may be its caller's, so it still applies. */
+function boundsFor({ bounds }: Hold, plan: Bounds, now: number): Bounds {
+  // Every policy has an expiry.
+  if (plan.expiry === null) return boundsAt(bounds, now);
+  const keepsLimits = plan.mode === 'shadow' && bounds.mode === undefined && bounds.limits.length > 0;
+  const max = plan.max === null || (bounds.max !== null && bounds.max < plan.max) ? bounds.max : plan.max;
+  return boundsOnly({
+    ...(keepsLimits ? boundsAt(bounds, now) : plan),
+    min: bounds.min,
+    max,
+    expiry: plan.expiry,
+  });
+}
