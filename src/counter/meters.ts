@@ -239,8 +239,11 @@ export function charged(one: Meter, amount: bigint): Meter {
  * @param overflow The meter's `overflow` when the hold was placed.
  */
 export function refunded(one: Meter, amount: bigint, overflow: bigint): Meter {
-  const refund = atLeastZero(amount * unitOf(one) - atLeastZero(one.overflow - overflow));
-  return meter(one, one.from, one.ends, atLeastZero(one.used - refund));
+  return meter(one, one.from, one.ends, atLeastZero(one.used - refundOf(one, amount, overflow)));
+}
+
+function refundOf(one: Meter, amount: bigint, overflow: bigint): bigint {
+  return atLeastZero(amount * unitOf(one) - atLeastZero(one.overflow - overflow));
 }
 
 /**
@@ -255,9 +258,8 @@ export function overflowAfterResize(
   before: bigint,
   after: bigint,
 ): bigint {
-  const taken = before * unitOf(one);
-  const refundable = overflow === null ? 0n : atLeastZero(taken - atLeastZero(one.overflow - overflow));
-  return one.overflow - atLeastZero((after < before ? after * unitOf(one) : taken) - refundable);
+  const refundable = overflow === null ? 0n : refundOf(one, before, overflow);
+  return one.overflow - atLeastZero((after < before ? after : before) * unitOf(one) - refundable);
 }
 
 function atLeastZero(amount: bigint): bigint {
