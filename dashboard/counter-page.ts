@@ -22,6 +22,19 @@ interface Windows {
   readonly peer: string | null;
 }
 
+/** The response of `GET /counter/NAME/holds`. */
+interface Holds {
+  readonly value: string;
+  readonly available: string;
+  readonly holds: readonly {
+    readonly id: string | null;
+    readonly amount: string;
+    readonly expiresAt: string;
+  }[];
+  readonly next: string | null;
+}
+
+const SHOWN_HOLDS = 20;
 const ROUTE = '#/counter/';
 const TOKEN_FIELD = {
   name: 'token',
@@ -56,6 +69,7 @@ export class CounterPage {
   /** The query of the quota that the user asked for. */
   #limits = '';
   #quota: Loaded<Quota> | null = null;
+  #holds: Loaded<Holds> | null = null;
   /** The outcome of the last increment, as shown to the user. */
   #outcome = '';
   /** The browser's saved login is read-only, so the form prompts for a token once the node requires one. */
@@ -146,6 +160,7 @@ export class CounterPage {
       plot(chart, () => this.#show()),
       section('Plan', body && planSection(body)),
       section('Windows', plan && meters.length === 0 ? null : [h('h3', {}, title), windows]),
+      section('Holds', body?.holds.count ? this.#holdsSection() : null),
       section('Usage history', body && historySection(body)),
       // A policy would replace the limit that the user enters.
       section('Remaining quota', plan && plan.mode !== 'shadow' ? null : this.#quotaSection()),
@@ -167,6 +182,34 @@ export class CounterPage {
       tile('Value', null, [wrappable(details?.value ?? null), ''], note, isStale),
       tile('Held', null, [wrappable(details?.held ?? null), ''], holds, false),
       tile('TTL', null, [ttl, ''], '', false),
+    ];
+  }
+
+  /** A list may have to scan many ended holds, so it is loaded only on request. */
+  #holdsSection(): Child {
+    const submit = async (event: SubmitEvent) => {
+      event.preventDefault();
+      this.#holds = await load(`${this.#path}/holds?limit=${SHOWN_HOLDS}`);
+      this.#show();
+    };
+    const { body = null, failure = null } = this.#holds ?? {};
+    const rows = body?.holds.map(({ id, amount, expiresAt }) => [
+      id === null ? '–' : escapeName(id),
+      wrappable(amount),
+      new Date(expiresAt).toLocaleString(),
+    ]);
+    const stock =
+      body && body.available !== body.value ? [h('b', {}, wrappable(body.available)), ' available'] : null;
+    return [
+      h('h3', {}, 'Holds'),
+      h(
+        'form',
+        { onsubmit: submit },
+        h('button', { type: 'submit' }, body === null ? 'List holds' : 'Refresh'),
+        h('output', {}, failure === null ? stock : `Could not list the holds: ${failure}.`),
+      ),
+      rows?.length ? textTable(['ID', 'Amount', 'Expires'], rows) : null,
+      body?.next ? h('small', {}, 'This is the first page. To list all holds, run quorate hold ls.') : null,
     ];
   }
 

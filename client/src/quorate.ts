@@ -39,10 +39,18 @@ import { ATTEMPT_TIMEOUT_MS, MAX_TIMEOUT_MS, MIN_ATTEMPT_MS, MIN_TIMEOUT_MS, TIM
 import { integerIn, isMissing, isReplayed, Nodes, type Reply, ttlOf } from './nodes.ts';
 import { type Notices, noticesOf, noticesOfShare } from './notices.ts';
 import { type Assignment, assignmentBody, type Plan, planOf } from './plans.ts';
-import { type Counter, type Entry, type ListOptions, type Quota, Reads } from './reads.ts';
+import {
+  type Counter,
+  type Entry,
+  type ListOptions,
+  type LiveHold,
+  type Quota,
+  Reads,
+  type Stock,
+} from './reads.ts';
 import { NEEDS_KEYS } from './runtime.ts';
 import { type Usage, type UsageReportOptions, type UsageRow, usageOf, usageReport } from './usage.ts';
-import { type State, watch } from './watch.ts';
+import { STOCK, type State, VALUE, watch } from './watch.ts';
 import { type WithHoldOptions, type Work, withHolds } from './with-holds.ts';
 import type { Target } from './write.ts';
 import { Writes } from './writes.ts';
@@ -74,7 +82,7 @@ export type { CommitOptions, Hold, HoldOptions, HoldRef, ResizeOptions } from '.
 export { jsonReplacer } from './json.ts';
 export type { Notices, Threshold } from './notices.ts';
 export type { Assignment, Plan, PlanBounds } from './plans.ts';
-export type { Counter, Entry, LimitQuota, ListOptions, Quota } from './reads.ts';
+export type { Counter, Entry, LimitQuota, ListOptions, LiveHold, Quota, Stock } from './reads.ts';
 export type { Period, Usage, UsageReportOptions, UsageRow } from './usage.ts';
 export type { State } from './watch.ts';
 export { CommitFailed, type Holding, type WithHoldOptions, type Work } from './with-holds.ts';
@@ -248,6 +256,11 @@ export class Quorate {
     return (await this.get(name))?.value ?? 0n;
   }
 
+  /** A counter's value, and how much of it is held and available (linearizable read). */
+  async available(name: string): Promise<Stock> {
+    return this.#reads.stock(name, `${pathOf(name)}/consistent_value`);
+  }
+
   /** How much an `add` with these bounds could add now (linearizable read). Without a policy, they need `max`, a limit or a rate. */
   async quota<S extends string = string>(name: string, bounds: Bounds<S> = {}): Promise<Quota> {
     checkOptions(bounds, BOUNDS);
@@ -334,6 +347,18 @@ export class Quorate {
   }
 
   /**
+   * Iterates over a counter's live holds, in no particular order. Each page is a linearizable read, and a hold that stays
+   * live appears exactly once.
+   */
+  async *listHolds(
+    name: string,
+    options: { readonly limit?: number | undefined } = {},
+  ): AsyncGenerator<LiveHold> {
+    checkOptions(options, ['limit']);
+    yield* this.#reads.listHolds(name, `${pathOf(name)}/holds`, options);
+  }
+
+  /**
    * Holds `amount`, runs `work` while extending the hold, and returns its result. It then commits the amount that `work`
    * has reported, or else all of it. If `work` throws, it commits the last report, or voids the hold if there was none,
    * and rethrows.
@@ -408,9 +433,22 @@ export class Quorate {
     return this.#reads.list(options);
   }
 
+  /** Like `list`, with each counter's held and available amounts. */
+  listAvailable(options: ListOptions = {}): AsyncGenerator<Counter & Stock> {
+    return this.#reads.listAvailable(options);
+  }
+
   /** Yields the current value and then every change, until `signal` aborts. Rapid changes may be coalesced. */
   watch(name: string, { signal }: { readonly signal?: AbortSignal | undefined } = {}): AsyncGenerator<State> {
-    return watch(this.#nodes, name, pathOf(name), this.#timeoutMs, signal);
+    return watch(VALUE, this.#nodes, name, pathOf(name), this.#timeoutMs, signal);
+  }
+
+  /** Like `watch`, but also yields when a hold is placed, is resized, ends or expires. */
+  watchAvailable(
+    name: string,
+    { signal }: { readonly signal?: AbortSignal | undefined } = {},
+  ): AsyncGenerator<State & Stock> {
+    return watch(STOCK, this.#nodes, name, pathOf(name), this.#timeoutMs, signal);
   }
 }
 brand(Quorate, 'Quorate');

@@ -21,6 +21,24 @@ export interface Counter {
   readonly value: bigint;
 }
 
+export interface Stock {
+  readonly value: bigint;
+  /** The sum of the counter's live holds. Those that take stock are negative. */
+  readonly held: bigint;
+  /** The value minus what negative holds reserve, which is the most that `min: 0` would let you take. */
+  readonly available: bigint;
+}
+
+export interface LiveHold {
+  /** The name of the counter. */
+  readonly name: string;
+  /** Null if the hold was placed before cluster version 1.1. */
+  readonly id: string | null;
+  readonly amount: bigint;
+  /** By the cluster's clock. */
+  readonly expiresAt: Date;
+}
+
 export interface Entry {
   readonly value: bigint;
   /** Milliseconds until the counter expires; null if it has no TTL. */
@@ -77,6 +95,11 @@ export class Reads {
     return isMissing(reply.headers) ? null : serializable({ value, ttlMs: ttlOf(reply.headers) });
   }
 
+  async stock(name: string, path: string): Promise<Stock> {
+    const reply = await this.get(name, path);
+    return serializable(stockIn(reply.json, reply));
+  }
+
   async quota(name: string, path: string): Promise<Quota> {
     const reply = await this.get(name, path);
     const { plan, value, held, remaining, limits } = reply.json;
@@ -99,17 +122,54 @@ export class Reads {
     });
   }
 
-  async *list({ prefix, after, limit = Number.POSITIVE_INFINITY }: ListOptions): AsyncGenerator<Counter> {
+  list(options: ListOptions): AsyncGenerator<Counter> {
+    return this.#paged(options.prefix ?? '', '/counters', options, 'text/plain', (reply) =>
+      reply.text
+        .split('\n')
+        .filter((line) => line !== '')
+        .map((line) => {
+          const [name = '', value = ''] = line.split(' ');
+          return { name: decodeURIComponent(name), value: integerIn(value, reply) };
+        }),
+    );
+  }
+
+  listAvailable(options: ListOptions): AsyncGenerator<Counter & Stock> {
+    return this.#paged(options.prefix ?? '', '/counters', options, 'application/json', (reply) =>
+      (reply.json.counters as readonly Reply['json'][]).map((one) => ({
+        name: String(one.name),
+        ...stockIn(one, reply),
+      })),
+    );
+  }
+
+  listHolds(name: string, path: string, options: Pick<ListOptions, 'limit'>): AsyncGenerator<LiveHold> {
+    return this.#paged(name, path, options, 'application/json', (reply) =>
+      (reply.json.holds as readonly Reply['json'][]).map(({ id, amount, expiresAt }) => ({
+        name,
+        id: id === null ? null : String(id),
+        amount: integerIn(amount, reply),
+        expiresAt: new Date(String(expiresAt)),
+      })),
+    );
+  }
+
+  async *#paged<T extends object>(
+    name: string,
+    path: string,
+    { prefix, after, limit = Number.POSITIVE_INFINITY }: ListOptions,
+    accept: string,
+    itemsOf: (reply: Reply) => readonly T[],
+  ): AsyncGenerator<T> {
     if (!(limit >= 1)) throw new QuorateError('invalid-argument', `limit must be at least 1; got ${limit}`);
     const query = new URLSearchParams({ limit: String(Math.min(PAGE_SIZE, limit)) });
     if (prefix !== undefined) query.set('prefix', prefix);
     if (after !== undefined) query.set('after', after);
     let left = limit;
     for (let next: string | null = `?${query}`; next !== null; ) {
-      const reply: Reply = await this.get(prefix ?? '', `/counters${next}`, 'text/plain');
-      for (const line of reply.text.split('\n').filter((one) => one !== '')) {
-        const [name = '', value = ''] = line.split(' ');
-        yield serializable({ name: decodeURIComponent(name), value: integerIn(value, reply) });
+      const reply: Reply = await this.get(name, `${path}${next}`, accept);
+      for (const item of itemsOf(reply)) {
+        yield serializable(item);
         left -= 1;
         if (left <= 0) return;
       }
@@ -141,6 +201,16 @@ export class Reads {
     if (code === PLAN_UNKNOWN) throw new QuorateError(code, reason);
     throw new QuorateError(code, `no node responded within ${this.#timeoutMs} ms: ${reason}`);
   }
+}
+
+function stockIn({ value, held, available }: Reply['json'], reply: Reply): Stock {
+  if (available === undefined)
+    throw new QuorateError('not-found', 'available stock needs nodes of version 1.1 or later');
+  return {
+    value: integerIn(value, reply),
+    held: integerIn(held, reply),
+    available: integerIn(available, reply),
+  };
 }
 
 /** The query string of the next page, which any node can serve. Null after the last page. */

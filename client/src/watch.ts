@@ -2,7 +2,8 @@
 import { QuorateError } from './errors.ts';
 import { serializable } from './json.ts';
 import { BACKOFF_MS, MAX_EVENT_LENGTH, WATCH_IDLE_TIMEOUT_MS } from './limits.ts';
-import { type Attempt, codeOf, isFinal, type Nodes, sleep } from './nodes.ts';
+import { type Attempt, codeOf, isFinal, type Nodes, type Reply, sleep } from './nodes.ts';
+import type { Stock } from './reads.ts';
 
 export interface State {
   readonly value: bigint;
@@ -13,32 +14,64 @@ export interface State {
   readonly slot: string;
 }
 
+/** What a watch reports about its counter. */
+interface View<T extends State> {
+  readonly route: string;
+  of(json: Reply['json']): T;
+  isSame(a: T, b: T): boolean;
+  /** Whether `state` is what `last` becomes when something expires, which takes no new slot. */
+  isExpiry(state: T, last: T): boolean;
+}
+
+export const VALUE: View<State> = {
+  route: 'value',
+  of: ({ value, slot }) => ({ value: BigInt(String(value)), slot: String(slot) }),
+  isSame: (a, b) => a.value === b.value,
+  isExpiry: ({ value }) => value === 0n,
+};
+
+export const STOCK: View<State & Stock> = {
+  route: 'available',
+  of: (json) => ({
+    ...VALUE.of(json),
+    held: BigInt(String(json.held)),
+    available: BigInt(String(json.available)),
+  }),
+  isSame: (a, b) => a.value === b.value && a.held === b.held && a.available === b.available,
+  // The difference between `held` and `available` falls when a positive hold expires.
+  isExpiry: (state, last) =>
+    state.value === last.value &&
+    (state.available > last.available || state.held - state.available < last.held - last.available),
+};
+
 /**
- * Yields the current state of the counter at `path`, then each change of its value. A state that seems older than the last one comes
+ * Yields the current state of the counter at `path`, then each change. A state that seems older than the last one comes
  * from a lagging node, or from a cluster that was restored from a backup, where slots start over. A linearizable read
  * resolves both cases.
  */
-export async function* watch(
+export async function* watch<T extends State>(
+  view: View<T>,
   nodes: Nodes,
   name: string,
   path: string,
   timeoutMs: number,
   signal?: AbortSignal,
-): AsyncGenerator<State, void, void> {
-  for (let last: State | null = null; !signal?.aborted; await sleep(BACKOFF_MS, signal)) {
+): AsyncGenerator<T, void, void> {
+  for (let last: T | null = null; !signal?.aborted; await sleep(BACKOFF_MS, signal)) {
     let hasReceived = false;
     let reason = '';
     for await (const attempt of nodes.attempts(name, performance.now() + timeoutMs, { signal })) {
       try {
-        for await (const event of states(nodes, attempt, `${path}/value`, signal)) {
-          const state: State =
-            last === null || follows(event, last) ? event : await latest(nodes, attempt, path);
+        for await (const json of states(nodes, attempt, `${path}/${view.route}`, signal)) {
+          const event = view.of(json);
+          const state: T =
+            last === null || follows(view, event, last) ? event : view.of(await latest(nodes, attempt, path));
           hasReceived = true;
-          const hasChanged = state.value !== last?.value;
+          const hasChanged = last === null || !view.isSame(state, last);
           last = state;
           if (hasChanged && !signal?.aborted) yield serializable(state);
           // The node sends only values that differ from its previous event, so it wouldn't report a return to that value.
-          if (state.value !== event.value) break;
+          if (!view.isSame(state, event)) break;
         }
       } catch (error) {
         if (error instanceof QuorateError) throw error;
@@ -51,13 +84,12 @@ export async function* watch(
   }
 }
 
-function follows(state: State, last: State): boolean {
+function follows<T extends State>(view: View<T>, state: T, last: T): boolean {
   if (state.slot !== last.slot) return state.slot > last.slot;
-  // When a window expires, the value drops to 0 without a new slot.
-  return state.value === last.value || state.value === 0n;
+  return view.isSame(state, last) || view.isExpiry(state, last);
 }
 
-async function latest(nodes: Nodes, attempt: Attempt, path: string): Promise<State> {
+async function latest(nodes: Nodes, attempt: Attempt, path: string): Promise<Reply['json']> {
   const headers = { Accept: 'application/json' };
   // The watch has outlived the deadline for opening it.
   const renewed = { ...attempt, deadline: performance.now() + attempt.timeoutMs };
@@ -67,7 +99,7 @@ async function latest(nodes: Nodes, attempt: Attempt, path: string): Promise<Sta
     headers,
   });
   if (status !== 200) throw new Error(reason);
-  return { value: BigInt(String(json.value)), slot: String(json.slot) };
+  return json;
 }
 
 /** Yields the states that one node sends, until the connection closes or stays idle for too long. */
@@ -76,7 +108,7 @@ async function* states(
   { node, timeoutMs }: Attempt,
   path: string,
   signal?: AbortSignal,
-): AsyncGenerator<State> {
+): AsyncGenerator<Reply['json']> {
   const controller = new AbortController();
   const end = () => controller.abort();
   signal?.addEventListener('abort', end);
@@ -112,8 +144,9 @@ async function* states(
 }
 
 /** Returns no state for a comment, which is only a heartbeat. */
-function stateOf(event: string): State[] {
+function stateOf(event: string): Reply['json'][] {
   const [, slot] = /^id: ?(\S+)$/m.exec(event) ?? [];
-  const [, value] = /^data: ?(-?[0-9]+)$/m.exec(event) ?? [];
-  return slot === undefined || value === undefined ? [] : [{ value: BigInt(value), slot }];
+  const [, data] = /^data: ?(-?[0-9]+|\{.*\})$/m.exec(event) ?? [];
+  if (slot === undefined || data === undefined) return [];
+  return [data.startsWith('{') ? { ...JSON.parse(data), slot } : { value: data, slot }];
 }

@@ -49,6 +49,6 @@ test('a node that restarts without a majority still serves a stale list of count
   await survivor.start();
   t.like(await survivor.request('GET', '/counters?stale'), {
     status: 200,
-    body: '{"counters":[{"name":"calls","value":"5"}],"next":null}',
+    body: '{"counters":[{"name":"calls","value":"5","held":"0","available":"5"}],"next":null}',
   });
 });

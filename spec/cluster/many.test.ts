@@ -14,11 +14,13 @@ test('counters can be incremented in bulk, listed, summed, deleted and watched',
   const list = async (query: string) =>
     JSON.parse((await node.request('GET', `/counters?${query}`)).body).counters;
   t.deepEqual(await list('prefix=shop/7&limit=2'), [
-    { name: 'shop/70', value: '70' },
-    { name: 'shop/700', value: '700' },
+    { name: 'shop/70', value: '70', held: '0', available: '70' },
+    { name: 'shop/700', value: '700', held: '0', available: '700' },
   ]);
   t.is((await node.request('POST', '/counter/shop%2F7', '1')).body, '1');
-  t.deepEqual(await list('prefix=shop/7&limit=1'), [{ name: 'shop/7', value: '1' }]);
+  t.deepEqual(await list('prefix=shop/7&limit=1'), [
+    { name: 'shop/7', value: '1', held: '0', available: '1' },
+  ]);
 
   t.is((await node.request('POST', '/counter/rejected?max=0', '1')).status, 409);
   t.deepEqual(await list('prefix=rejected'), [], 'nothing was ever added');

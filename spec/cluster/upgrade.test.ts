@@ -169,6 +169,9 @@ withRelease(
     const session = await read(first(), '/counter/session/consistent_value');
     t.deepEqual([session.body, session.headers.has('counter-ttl-ms')], ['7', true]);
     t.regex(await retry(first(), 'POST /counter/stock?max=10', '7', 'too many'), /^409 /);
+    t.is(await retry(first(), 'PUT /counter/stock/holds/new?ttl=1h', '1', 'hold'), '200 0');
+    const { holds } = JSON.parse((await read(first(), '/counter/stock/holds')).body);
+    t.deepEqual(holds.map(({ id }: { id: unknown }) => id).sort(), ['new', null]);
     t.is(await retry(first(), 'POST /counter/stock/holds/cart/commit', '', 'commit'), '200 4');
     t.like(await quorate('import', '--overwrite', backup, '--node', first().node), { code: 0 });
     t.is((await read(first(), '/counter/orders/consistent_value')).body, '3');

@@ -56,7 +56,7 @@ export function onHold(id: string, operation: EntryOperation): KeyedOperation {
 
 export function hold(id: string, amount: bigint, options: Partial<PlaceHold> = {}): KeyedOperation {
   const bounds = { min: null, max: null, limits: [], expiry: null };
-  return onHold(id, { type: 'hold', amount, ttl: 60_000, scope: 'single', ...bounds, ...options });
+  return onHold(id, { type: 'hold', id, amount, ttl: 60_000, scope: 'single', ...bounds, ...options });
 }
 
 export function commit(id: string, amount: bigint | null = null, force = false): KeyedOperation {

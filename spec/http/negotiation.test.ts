@@ -30,7 +30,7 @@ for (const [accept, json] of [
       t.is(reply.status, 200);
       t.is(reply.headers['content-type'], json ? 'application/json' : 'text/plain; charset=utf-8');
       t.truthy(reply.headers['counter-slot']);
-      const held = reply === counted ? {} : { held: '0' };
+      const held = reply === counted ? {} : { held: '0', available: '12345678901234567890' };
       if (json)
         t.deepEqual(JSON.parse(reply.text), {
           name: 'c',

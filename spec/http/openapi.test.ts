@@ -236,6 +236,12 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
   'DELETE /counter/{name}': [...NO_BODY, ...CHANGES, answering({ type: 'unknown' })],
   'GET /counter/{name}': [...READS, { after: [PLACE] }],
   'GET /counter/{name}/value': [...READS, { path: '/counter/%zz/value' }],
+  'GET /counter/{name}/available': [...READS, { after: [PLACE] }],
+  'GET /counter/{name}/holds': [
+    { query: 'after=job-7' },
+    { query: 'limit=1', after: [PLACE, ['PUT', `${HOLD}b`, '1']] },
+    answering(UNAVAILABLE),
+  ],
   'GET /counter/{name}/consistent_value': [
     { query: 'nodes=some' },
     answering(UNAVAILABLE),

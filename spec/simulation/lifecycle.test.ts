@@ -50,6 +50,7 @@ const SCENARIOS = [
       ...(isFull ? ['commit forced', 'key expired by the horizon'] : []),
       'hold extended',
       'hold voided',
+      'hold ID stored',
       'coordinator: all',
       'coordinator: none',
       'coordinator: ended',

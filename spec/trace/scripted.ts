@@ -85,7 +85,7 @@ export function recordEntries(): Recorded {
   send('b', 'paid', order('1'), order('2'), order('3'));
   cluster.settle();
   settle('c', 'paid', order('4'), order('1'), order('1', 6n));
-  const hold = onJob({ type: 'hold', amount: 40n, ttl: 60_000, scope: 'single', ...UNBOUNDED });
+  const hold = onJob({ type: 'hold', id: 'job', amount: 40n, ttl: 60_000, scope: 'single', ...UNBOUNDED });
   const commit = onJob({ type: 'commit-hold', amount: 32n, force: false });
   settle('b', 'stock', hold, commit, commit);
   settle('b', 'gone', order('1'));

@@ -9,6 +9,7 @@ import type { OperationReply } from '../counter/operation-batcher.ts';
 import type { Governed, Resolved } from '../counter/policy.ts';
 import type { OperationResult } from '../counter/result.ts';
 import type { CounterState } from '../counter/state.ts';
+import type { HoldPage, HoldRange } from '../engine/hold-lists.ts';
 import type { Vote, VoteId } from '../paxos/ballot.ts';
 import type { Backup } from './export.ts';
 import type { KeyName } from './keys.ts';
@@ -30,6 +31,8 @@ export type Request = CounterRequest | AllOrNothingRequest | BackupRequest;
 
 export type CounterRequest =
   | CounterWrite
+  /** Returns one linearizable page of the counter's live holds. */
+  | ({ readonly type: 'holds' } & HoldRange)
   /** Returns the latest value that this node knows to be chosen, without contacting other nodes. */
   | { readonly type: 'local read'; readonly counter: string }
   /** Returns the latest value in the cluster. With `all`, it waits for every node instead of a majority. */
@@ -96,6 +99,7 @@ export type Result<T extends Request['type'] = Request['type']> =
       'local read': Read | Unknown;
       'linearizable read': Read | Unknown;
       'all or nothing': AllOrNothingResult;
+      holds: HoldPage;
       export: Export;
       finalize: { readonly type: 'finalized' };
       report: Report;

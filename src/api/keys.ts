@@ -7,6 +7,7 @@ import { ID_LENGTH, type Key, NAMESPACES } from '../counter/entry.ts';
 import {
   type AnyOperation,
   boundsIn,
+  downgraded,
   encodeOperation,
   identityOf,
   type KeyedOperation,
@@ -60,7 +61,9 @@ export function holdKey(id: string, retention: number): KeyName {
 const writer = new ByteWriter();
 
 /** The digest of a request for one counter. See src/counter/digest.ts. */
-export function digestOf(operation: AnyOperation): string {
+export function digestOf(request: AnyOperation): string {
+  // A retry must match its first attempt, even if a node of version 1.0 received that.
+  const operation = downgraded(request);
   const legacy = hashOf([operation]);
   const bare = identityOf(operation);
   return bare === operation ? legacy : digestFrom(hashOf([bare]), legacy);
@@ -98,10 +101,4 @@ export function withKey(
   const { id, retention, sequence, mustExist } = name;
   const key = { id, digest, retention, sequence };
   return { ...operation, key: mustExist ? { ...name, digest } : key };
-}
-
-/** An operation on the hold with the decoded `id`. Only the one that places it carries the ID itself. */
-export function withHoldId(operation: AnyOperation, id: string, retention: number): KeyedOperation {
-  const named = operation.type === 'hold' ? { ...operation, id } : operation;
-  return withKey(named, holdKey(id, retention), digestOf(operation));
 }

@@ -135,8 +135,8 @@ export function metered(execute: Execute, metrics: ProtocolMetrics, onThreshold?
       const readCount = readsIn(request);
       const writeCount = count - readCount;
       if (readCount > 0) {
-        reads.linearizable[result.type === 'read' || result.type === 'applied' ? 'answered' : 'failed'] +=
-          readCount;
+        const isAnswered = result.type === 'read' || result.type === 'applied' || result.type === 'holds';
+        reads.linearizable[isAnswered ? 'answered' : 'failed'] += readCount;
         readTimes.add(seconds, readCount);
       }
       if (
@@ -186,7 +186,8 @@ function commandsIn(request: Request): number {
 
 /** How many of those commands are linearizable reads. A transaction can have both reads and writes. */
 function readsIn(request: Request): number {
-  if (request.type !== 'operations') return request.type === 'linearizable read' ? 1 : 0;
+  if (request.type !== 'operations')
+    return request.type === 'linearizable read' || request.type === 'holds' ? 1 : 0;
   let reads = 0;
   for (const operation of request.operations) if (!isWriteOperation(operation)) reads += 1;
   return reads * (request.merged ?? 1);

@@ -30,6 +30,7 @@ export function outcomeOf(result: Result): Outcome {
       return 'unknown';
     case 'too many keys':
     case 'read':
+    case 'holds':
     case 'export':
     case 'report':
     case 'finalized':

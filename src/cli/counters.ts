@@ -96,7 +96,11 @@ export interface SetOptions extends WriteOptions {
   readonly ttl?: string;
 }
 
-export interface ListOptions extends RequestOptions {
+export interface ReadOptions extends RequestOptions {
+  readonly available?: true;
+}
+
+export interface ListOptions extends ReadOptions {
   readonly limit?: number;
   readonly sum?: true;
 }
@@ -125,8 +129,12 @@ export function set(name: string, value: bigint, options: SetOptions): Promise<v
   });
 }
 
-export function get(name: string, options: RequestOptions & { readonly local?: true }): Promise<void> {
+export function get(name: string, options: ReadOptions & { readonly local?: true }): Promise<void> {
   return withClient(options, async (quorate, print) => {
+    if (options.available) {
+      const stock = await quorate.available(name);
+      return print(`${stock.available}`, { name, ...stock });
+    }
     const value = await (options.local ? quorate.value(name) : quorate.consistentValue(name));
     print(`${value}`, { name, value });
   });
@@ -151,26 +159,33 @@ export function quota(name: string, options: RequestOptions & BoundOptions): Pro
 export function list(prefix: string, options: ListOptions): Promise<void> {
   return withClient(options, async (quorate, print) => {
     let [counters, sum] = [0, 0n];
-    for await (const { name, value } of quorate.list({ prefix, limit: options.limit })) {
+    const range = { prefix, limit: options.limit };
+    for await (const counter of options.available ? quorate.listAvailable(range) : quorate.list(range)) {
+      const value = shownOf(counter);
       counters += 1;
       sum += value;
-      if (!options.sum) print(`${`${value}`.padStart(VALUE_WIDTH)}  ${escapeName(name)}`, { name, value });
+      if (!options.sum) print(`${`${value}`.padStart(VALUE_WIDTH)}  ${escapeName(counter.name)}`, counter);
     }
     if (options.sum) print(`${sum}`, { sum, counters });
     else if (counters === 0 && process.stderr.isTTY) console.error('No counters found.');
   });
 }
 
+function shownOf({ value, available }: { readonly value: bigint; readonly available?: bigint }): bigint {
+  return available ?? value;
+}
+
 /** Width of the value column. Longer values push their names to the right. */
-const VALUE_WIDTH = 12;
+export const VALUE_WIDTH = 12;
 
 /** Runs until the process is interrupted. */
-export function watch(name: string, options: RequestOptions): Promise<void> {
+export function watch(name: string, options: ReadOptions): Promise<void> {
   return withClient(options, async (quorate, print) => {
-    for await (const { value } of quorate.watch(name)) {
+    const states = options.available ? quorate.watchAvailable(name) : quorate.watch(name);
+    for await (const { slot: _slot, ...state } of states) {
       const at = new Date();
       const time = process.stdout.isTTY ? `${at.toLocaleTimeString('en-GB')}  ` : '';
-      print(`${time}${value}`, { name, value, at: at.toISOString() });
+      print(`${time}${shownOf(state)}`, { name, ...state, at: at.toISOString() });
     }
   });
 }

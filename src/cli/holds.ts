@@ -1,7 +1,15 @@
-/** `quorate hold place`, `commit`, `void`, `extend`, `resize` and `show`. */
+/** `quorate hold place`, `commit`, `void`, `extend`, `resize`, `show` and `ls`. */
 import { type Hold, type Quorate, QuorateError } from '../../client/src/quorate.ts';
+import { escapeName } from '../../dashboard/format.ts';
 import { quote } from '../observe/quote.ts';
-import { type BoundOptions, boundsOf, type RequestOptions, reportNotices, withClient } from './counters.ts';
+import {
+  type BoundOptions,
+  boundsOf,
+  type RequestOptions,
+  reportNotices,
+  VALUE_WIDTH,
+  withClient,
+} from './counters.ts';
 
 export interface HoldOptions extends RequestOptions {
   readonly ttl?: string;
@@ -51,6 +59,18 @@ export function show(name: string, id: string, options: RequestOptions): Promise
     const hold = await quorate.getHold({ name, id });
     if (hold !== null) return hold;
     throw new QuorateError('hold-not-found', `${quote(name)} has no hold with the ID ${quote(id)}`);
+  });
+}
+
+export function list(name: string, options: RequestOptions & { readonly limit?: number }): Promise<void> {
+  return withClient(options, async (quorate, print) => {
+    let isEmpty = true;
+    for await (const hold of quorate.listHolds(name, { limit: options.limit })) {
+      isEmpty = false;
+      const id = hold.id === null ? '(placed by 1.0)' : escapeName(hold.id);
+      print(`${`${hold.amount}`.padStart(VALUE_WIDTH)}  ${hold.expiresAt.toISOString()}  ${id}`, hold);
+    }
+    if (isEmpty && process.stderr.isTTY) console.error('No live holds found.');
   });
 }
 

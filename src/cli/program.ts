@@ -36,6 +36,10 @@ function lazy<Name extends string>(
   };
 }
 
+const AVAILABLE_FLAG = [
+  '--available',
+  'print the available stock: the value minus what negative holds reserve',
+] as const;
 const JSON_FLAG = ['--json', 'print the result as JSON'] as const;
 
 /** Adds the options shared by all commands that connect to a node. */
@@ -189,6 +193,7 @@ function addCounterCommands(program: Command): void {
     .description("Print a counter's value (linearizable read).")
     .argument('<name>', NAME)
     .option('--local', "read the node's local copy, which is faster and needs no majority but may be stale")
+    .addOption(new Option(...AVAILABLE_FLAG).conflicts('local'))
     .action(lazy(() => import('./counters.ts'), 'get'));
   withKeyOptions(program.command('reset'))
     .description('Reset a counter to 0 and print its previous value.')
@@ -205,10 +210,12 @@ function addCounterCommands(program: Command): void {
     .argument('[prefix]', 'only list names that start with this prefix', '')
     .option('--limit <count>', 'maximum number of counters to list', parseCount(1_000_000_000))
     .option('--sum', 'print only the sum of the values')
+    .option(...AVAILABLE_FLAG)
     .action(lazy(() => import('./counters.ts'), 'list'));
   withRetryOptions(program.command('watch'))
     .description("Print a counter's current value, and then every change.")
     .argument('<name>', NAME)
+    .option(...AVAILABLE_FLAG)
     .action(lazy(() => import('./counters.ts'), 'watch'));
 }
 
@@ -258,6 +265,11 @@ function addHoldCommands(program: Command): void {
   withRetryOptions(command('show'))
     .description("Print a hold's status (linearizable read).")
     .action(lazy(() => import('./holds.ts'), 'show'));
+  withRetryOptions(hold.command('ls'))
+    .description("List a counter's live holds: the amount, expiry and ID of each.")
+    .argument('<name>', NAME)
+    .option('--limit <count>', 'maximum number of holds to list', parseCount(1_000_000_000))
+    .action(lazy(() => import('./holds.ts'), 'list'));
 }
 
 function addPlanCommands(program: Command): void {

@@ -4,7 +4,7 @@ import type { EntryRow } from '../counter/recent-entries.ts';
 import type { ClusterVersion } from '../counter/version.ts';
 import { compareVotes, higherVote, type NodeId, type VoteId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
-import { type EntryWrite, entryKey, type Store } from '../store/store.ts';
+import { type EntryPage, type EntryWrite, entryKey, type Store } from '../store/store.ts';
 import type { SharedRegisters } from './shared.ts';
 
 interface EntryRowsOptions {
@@ -34,6 +34,7 @@ export class EntryRows implements StoredEntries {
   readonly #reported = new Map<NodeId, VoteId>();
   /** `evictionPoint` as last computed, with the voters and the own commit point that it depends on. */
   #cached: { nodes: readonly NodeId[]; own: VoteId | null; point: VoteId | null } | null = null;
+  readonly #followers = new Set<(row: EntryRow) => void>();
 
   constructor(options: EntryRowsOptions) {
     this.#options = options;
@@ -100,6 +101,24 @@ export class EntryRows implements StoredEntries {
     return row;
   }
 
+  /** The latest versions of the store's rows after the key `after`. Only `follow` reports those that it doesn't have yet. */
+  page(after: string, limit: number): EntryPage {
+    const { rows, until } = this.#options.store.entriesAbove(null, after, limit);
+    const latest = (row: EntryRow) => {
+      const key = entryKey(row);
+      return (this.#next.get(key) ?? this.#flushing?.get(key))?.row ?? row;
+    };
+    return { rows: rows.map(latest), until };
+  }
+
+  /** Reports the rows that are on their way to the store, and all later ones until the returned function is called. */
+  follow(follower: (row: EntryRow) => void): () => void {
+    for (const writes of [this.#flushing, this.#next])
+      for (const { row } of writes?.values() ?? []) if (row !== null) follower(row);
+    this.#followers.add(follower);
+    return () => this.#followers.delete(follower);
+  }
+
   /** Stores an entry of a chosen vote, unless this node has it already, or a later one. */
   learn(row: EntryRow): void {
     // The commit point vouches for the row even after it was purged.
@@ -110,6 +129,7 @@ export class EntryRows implements StoredEntries {
     if (current !== null && compareVotes(current.stamp, row.stamp) >= 0) return;
     this.highestStamp = higherVote(this.highestStamp, row.stamp);
     this.#change({ key, row, replaces: write === undefined ? (current?.expiresAt ?? null) : write.replaces });
+    for (const follower of this.#followers) follower(row);
   }
 
   /** Deletes a row that was just read from the store. Returns false if it is about to change. */

@@ -11,6 +11,7 @@ import { type CounterState, dependsOnTime, zero } from '../counter/state.ts';
 import { type ClusterVersion, LATEST_VERSION } from '../counter/version.ts';
 import { Engine, type Schedule } from '../engine/engine.ts';
 import type { GroupCommitOptions } from '../engine/group-commit.ts';
+import { HoldLists, type HoldRange, type PageDone } from '../engine/hold-lists.ts';
 import type { LoadedCounter, LoadedCounters } from '../engine/loaded-counters.ts';
 import { Overload } from '../engine/overload.ts';
 import { Prefetcher } from '../engine/prefetcher.ts';
@@ -113,6 +114,7 @@ export class Core implements LocalNode {
   readonly #purge: Purge;
   readonly #resubmission: Resubmission;
   readonly #values: Values;
+  readonly #holdLists: HoldLists;
   readonly #snapshots: Snapshots;
   readonly #horizon: Horizon;
   readonly #recovery: Recovery;
@@ -147,6 +149,7 @@ export class Core implements LocalNode {
         turn: () => {
           this.#election.turn();
           this.#snapshots.review();
+          this.#holdLists.turn();
         },
       },
       requests: this.#requests,
@@ -179,6 +182,7 @@ export class Core implements LocalNode {
     });
     engine.shared.passedTarget = (name) => this.#catchUp.passedTarget(name);
     this.#values = new Values(engine, options.clock, (counter, done) => this.read(counter, false, done));
+    this.#holdLists = new HoldLists(engine, options.readTimeout);
     this.#snapshots = new Snapshots({
       ...options,
       engine,
@@ -369,6 +373,13 @@ export class Core implements LocalNode {
 
   read(counter: string, all: boolean, done: Done): void {
     this.#readExpiring(counter, all, this.#environment.now + this.#options.readTimeout, done);
+  }
+
+  /** Reads one linearizable page of a counter's live holds. */
+  listHolds(range: HoldRange, done: PageDone): void {
+    this.read(range.counter, false, (reply) =>
+      reply.type === 'read' ? this.#holdLists.begin(range, reply, done) : done(reply),
+    );
   }
 
   /** Opens a linearizable snapshot of all counters and their entries. See `Snapshots.take`. With `all`, every voter finalizes first. */
@@ -619,6 +630,7 @@ export class Core implements LocalNode {
 
   #interrupt(error: Error): void {
     this.#snapshots.interrupt(error);
+    this.#holdLists.interrupt(error);
     this.#prefetcher.clear();
   }
 }

@@ -447,6 +447,9 @@ function dispatch(
     case 'linearizable read':
       core.read(counter, request.all, respond);
       break;
+    case 'holds':
+      core.listHolds(request, (reply) => done(reply.type === 'holds' ? reply : failureOf(reply, reasons)));
+      break;
     default:
       request satisfies never;
   }

@@ -50,9 +50,18 @@ export class EntryClients {
   readonly #policies: ReadonlyMap<string, Bounds>;
   readonly #sent: Keyed[] = [];
   readonly #sequences: { readonly counter: string; readonly uuid: string; number: number }[] = [];
+  /** The IDs that holds are placed with, by their entries. Null in the runs whose holds have none, like those of 1.0. */
+  readonly #holdIds: Map<string, string> | null;
   #ids = 0;
 
-  constructor(world: LifecycleWorld, cluster: Cluster, clients: Clients, workload: EntryWorkload) {
+  constructor(
+    world: LifecycleWorld,
+    cluster: Cluster,
+    clients: Clients,
+    workload: EntryWorkload,
+    hasIds: boolean,
+  ) {
+    this.#holdIds = hasIds ? new Map() : null;
     this.#world = world;
     this.#cluster = cluster;
     this.#clients = clients;
@@ -116,6 +125,12 @@ export class EntryClients {
     return plainKey(this.#name(), retention);
   }
 
+  #holdKey(id: string, retention: number): KeyName {
+    const key = holdKey(id, retention);
+    this.#holdIds?.set(key.id, id);
+    return key;
+  }
+
   #name(): string {
     if (!this.random.chance(0.15)) this.#ids += 1;
     return `order ${this.#ids}`;
@@ -149,7 +164,7 @@ export class EntryClients {
   /** A hold with no further step is abandoned. */
   #hold(host: Host, counter: string): { readonly key: KeyName; readonly amount: bigint } {
     const { random } = this;
-    const key = holdKey(this.#name(), random.pick(RETENTIONS));
+    const key = this.#holdKey(this.#name(), random.pick(RETENTIONS));
     const hold = {
       type: 'hold',
       ...this.#charge(counter),
@@ -201,9 +216,17 @@ export class EntryClients {
     const holdTtl = random.chance(0.3) ? random.pick(HOLD_TTLS) : null;
     // The ID of a hold is never shared with a single hold, whose client would commit or void it.
     const key =
-      holdTtl === null ? this.#plainKey(this.#workload.retention) : holdKey(`all of ${this.#name()}`, DAY_MS);
+      holdTtl === null
+        ? this.#plainKey(this.#workload.retention)
+        : this.#holdKey(`all of ${this.#name()}`, DAY_MS);
+    const holdId = this.#holdIds?.get(key.id);
     const attempt = (at: Host) =>
-      this.#coordinators.attempt(at, { parts: parts.map((part) => this.#replanned(part)), key, holdTtl });
+      this.#coordinators.attempt(at, {
+        parts: parts.map((part) => this.#replanned(part)),
+        key,
+        holdTtl,
+        ...(holdId && { holdId }),
+      });
     attempt(host);
     for (const most of [10, 100, 3_000])
       if (random.chance(0.4)) this.#later(most, () => attempt(this.#anyHost()));
@@ -226,7 +249,8 @@ export class EntryClients {
     const sent = withKey(this.#asOfNow(host, operation), key);
     if (sent.key.digest !== withKey(operation, key).key.digest)
       throw new Violation('digest', `a retry of ${operation.type} in a later period has another digest`);
-    this.#clients.apply(host, counter, sent, ({ type }) => {
+    const id = this.#holdIds?.get(key.id);
+    this.#clients.apply(host, counter, sent.type === 'hold' && id ? { ...sent, id } : sent, ({ type }) => {
       keyed.isAnswered ||= type === 'applied' || type === 'key error';
     });
   }

@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { ackOf } from '../../../src/counter/acks.ts';
+import { decodeContent } from '../../../src/counter/entry.ts';
 import { decodeVerdicts } from '../../../src/counter/keys.ts';
 import type { AnyOperation } from '../../../src/counter/operation.ts';
 import type { OperationReply } from '../../../src/counter/operation-batcher.ts';
@@ -171,7 +172,22 @@ export class Ledger extends History {
         throw new Violation('evicted', `${name} evicts ${describeRow(row)}, which is above its entry floor`);
     }
     checkFormat(name, vote, by.maxRecentBytes);
+    this.#checkHoldIds(name, proposal);
     this.#proposals.set(name, proposal);
+  }
+
+  /** A hold keeps the ID that it was placed with until it ends. Version 1.0 has none. */
+  #checkHoldIds(name: string, proposal: Proposal): void {
+    for (const row of rowsAbove(proposal.state.entries, '', null)) {
+      const modeled = proposal.model.entries.get(row.id)?.content;
+      if (modeled?.type !== 'hold') continue;
+      const hold = decodeContent(row.content);
+      if (hold.type !== 'hold') continue;
+      const isNamed = hold.status === 'held' && proposal.model.version !== V1_0;
+      if (hold.id !== (isNamed ? modeled.placedBy?.id : undefined))
+        proposal.violation ??= new Violation('hold ID', `${name} has the ID ${hold.id} in ${row.id}`);
+      if (hold.id !== undefined) this.count('hold ID stored');
+    }
   }
 
   /** The state shows how many of the operations with a key the proposer applied. The model says what they must do. */

@@ -138,7 +138,7 @@ function schedule(
   const plain = new Clients(world, cluster, plan);
   const all = {
     plain,
-    entries: plan.entries && new EntryClients(world, cluster, plain, plan.entries),
+    entries: plan.entries && new EntryClients(world, cluster, plain, plan.entries, storesHoldIds(plan)),
     scripts: plan.scripts && new ScriptClients(world, cluster, plain, plan.scripts),
   };
   const lags: Lag[] = [];
@@ -316,4 +316,9 @@ function isSubmitAfterPurge(ledger: Ledger, cluster: Cluster, to: NodeId, sent: 
   const { origin, number } = sent.message.command;
   const isApplied = ledger.truth(sent.counter).some(({ write }) => write === batchWrite(origin, number));
   return isApplied && !cluster.host(to).disk.counters.has(sent.counter);
+}
+
+/** With room for either one recent entry or all, the size of an entry doesn't affect what a seed does. */
+function storesHoldIds({ settings: { maxRecentBytes = Infinity } }: LifecyclePlan): boolean {
+  return maxRecentBytes === 1 || maxRecentBytes >= 10_000;
 }

@@ -37,7 +37,7 @@ export interface PlaceHold extends Bounds {
   readonly scope: (typeof SCOPES)[number];
   /** An `internal` hold has this from cluster version 1.1 on, and then ignores `ttl`. */
   readonly request?: WholeRequest;
-  /** The ID whose hash is in the key. It is added after the digest is computed, which must stay that of version 1.0. */
+  /** The ID whose hash is in the key. Neither digests nor cluster version 1.0 have it. */
   readonly id?: string;
 }
 

@@ -19,6 +19,7 @@ import {
   fieldsOf,
   type Header,
   NAME,
+  NEXT,
   object,
   REPLAYED,
   schema,
@@ -64,6 +65,13 @@ const COUNTED: readonly Header[] = [
   'Idempotent-Replayed?',
 ];
 const STATE: readonly Header[] = ['Counter-TTL-Ms?', 'Counter-Exists?', 'Counter-Held?'];
+const LOCAL: readonly Header[] = [
+  'Counter-Slot?',
+  'Counter-Consistency?',
+  'Counter-Node?',
+  'Counter-Stale?',
+  ...STATE,
+];
 export const LIMITS: readonly Header[] = ['RateLimit-Policy?', 'RateLimit?'];
 export const NOTICES: readonly Header[] = ['Counter-Over-Limit?', 'Counter-Threshold?'];
 
@@ -196,7 +204,7 @@ const read = (operationId: string) => ({
     200: success('The value. An event stream has none of these headers.', {
       ...VALUE,
       text: '5',
-      headers: ['Counter-Slot?', 'Counter-Consistency?', 'Counter-Node?', 'Counter-Stale?', ...STATE],
+      headers: LOCAL,
       more: { 'text/event-stream': { schema: TEXT, example: 'id: 1\ndata: 5\n\n' } },
     }),
     503: errorResponse(
@@ -208,7 +216,29 @@ const read = (operationId: string) => ({
   },
 });
 
-function noMajority(headers: readonly Header[]) {
+const available = {
+  operationId: 'readAvailable',
+  description:
+    'Like a local read, but the text is the value minus what negative holds reserve. With `Accept: text/event-stream`, ' +
+    'there is an event whenever `value`, `held` or `available` changes, even if a hold has only expired.',
+  responses: {
+    ...read('read').responses,
+    200: success('The available stock. An event stream has none of these headers.', {
+      ...VALUE,
+      json: { ...VALUE.json, held: '-2', available: '3' },
+      text: '3',
+      headers: LOCAL,
+      more: {
+        'text/event-stream': {
+          schema: TEXT,
+          example: `id: ${SLOT}\ndata: {"value":"5","held":"-2","available":"3"}\n\n`,
+        },
+      },
+    }),
+  },
+};
+
+export function noMajority(headers: readonly Header[]) {
   const detail = 'too few nodes responded in time; no response from 10.0.0.2, 10.0.0.3';
   return errorResponse('unavailable', 'Too few nodes replied in time.', detail, { headers });
 }
@@ -260,12 +290,8 @@ const quota = {
   },
 };
 
-const NEXT = {
-  type: ['string', 'null'],
-  description: 'The `after` value for the next page, or null on the last page.',
-};
-const APPLES = { name: 'apples', value: '5' };
-const PEARS = { name: 'pears', value: '7' };
+const APPLES = { name: 'apples', value: '5', held: '-2', available: '3' };
+const PEARS = { name: 'pears', value: '7', held: '0', available: '7' };
 
 const addMany = {
   operationId: 'addMany',
@@ -359,4 +385,4 @@ const sum = {
   },
 };
 
-export const counterDocs = { add, set, reset, read, consistentRead, quota, addMany, list, sum };
+export const counterDocs = { add, set, reset, read, available, consistentRead, quota, addMany, list, sum };

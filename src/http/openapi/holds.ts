@@ -1,5 +1,5 @@
 import { HOLD_STATUSES } from '../../counter/result.ts';
-import { idempotencyTtl, LIMITS, NOTICES, SLOT, WRITE_ERRORS } from './counters.ts';
+import { idempotencyTtl, LIMITS, NOTICES, noMajority, SLOT, WRITE_ERRORS } from './counters.ts';
 import { errorResponse, type Header, schema, success } from './parts.ts';
 
 const HEADERS: readonly Header[] = [
@@ -211,4 +211,26 @@ const read = {
   },
 };
 
-export const holdDocs = { place, read, release, commit, extend, resize };
+const list = {
+  operationId: 'listHolds',
+  description:
+    'Each page is linearizable, and a hold that stays live is on exactly one. The order is arbitrary but stable. Among ' +
+    'many ended holds, a page can be short or empty, so continue until `next` is null.',
+  responses: {
+    200: success('A page of live holds. As text, each is a line with its ID, amount and expiry.', {
+      headers: ['Counter-Consistency', 'Counter-Node?', 'Link?'],
+      json: {
+        name: 'apples',
+        value: '5',
+        held: '-2',
+        available: '3',
+        holds: [{ id: 'cart-7', amount: '-2', expiresAt: '2026-01-31T12:01:00.000Z' }],
+        next: null,
+      },
+      schema: schema('Holds'),
+    }),
+    503: noMajority(['Counter-Node?', 'Retry-After']),
+  },
+};
+
+export const holdDocs = { list, place, read, release, commit, extend, resize };

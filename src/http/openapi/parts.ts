@@ -243,6 +243,14 @@ const HELD = {
   ...INTEGER,
   description: "The sum of the counter's live holds, which `value` does not include.",
 };
+const AVAILABLE = {
+  ...INTEGER,
+  description: 'The value minus what negative holds reserve. Only reads and lists have it.',
+};
+export const NEXT = {
+  type: ['string', 'null'],
+  description: 'The `after` value for the next page, or null on the last page.',
+};
 const PROBLEM = {
   type: {
     description: 'A link to `GET /problems/{name}`, which describes the error.',
@@ -371,10 +379,27 @@ export const SCHEMAS = {
     ...INTEGER,
     description: 'An integer encoded as a string, because it can exceed the precision of a JSON number.',
   },
-  Counter: object(COUNTER),
+  Counter: object({ ...COUNTER, held: HELD, available: AVAILABLE }),
+  Holds: object({
+    ...COUNTER,
+    held: HELD,
+    available: AVAILABLE,
+    holds: {
+      type: 'array',
+      items: object({
+        id: {
+          type: ['string', 'null'],
+          description: 'Null if the hold was placed before cluster version 1.1.',
+        },
+        amount: INTEGER,
+        expiresAt: { type: 'string', format: 'date-time' },
+      }),
+    },
+    next: NEXT,
+  }),
   Value: object(
     { ...COUNTER, slot: SLOT },
-    { held: HELD, applied: INTEGER, ...ADMISSION, replayed: REPLAYED },
+    { held: HELD, available: AVAILABLE, applied: INTEGER, ...ADMISSION, replayed: REPLAYED },
   ),
   Hold: object(
     {

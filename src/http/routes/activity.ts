@@ -33,7 +33,7 @@ export const activityRoutes: readonly Route[] = [
       const result = await new Promise<Result<'local read'>>((done) =>
         execute({ type: 'local read', counter: name }, done),
       );
-      const response = localReadResponse(name, service, result);
+      const response = localReadResponse(name, service, result, 'value');
       if (result.type !== 'read') return response;
       return jsonResponse(
         detailsOf(name, result, service.policyOf(name), metrics.activity.boundsOf(name)),

@@ -11,7 +11,7 @@ import { invalid } from '../errors.ts';
 import { counterDocs } from '../openapi/counters.ts';
 import { choice, type Parameter } from '../query.ts';
 import { type HttpResponse, type Respond, withOutcome } from '../response.ts';
-import type { Call, Route } from '../route.ts';
+import type { Call, Route, RouteDocs } from '../route.ts';
 import { keyOf } from './keys.ts';
 import {
   addOperationOf,
@@ -26,7 +26,7 @@ import {
 } from './operations.ts';
 import { ADD_PARAMETERS, bodyInteger, DURATION_SCHEMA, INTEGER_SCHEMA, parseAmount } from './parameters.ts';
 import { quotaResponse } from './quotas.ts';
-import { failureResponse, localReadResponse, readResponse } from './values.ts';
+import { type Amount, failureResponse, localReadResponse, readResponse } from './values.ts';
 import { EVENT_STREAM, watch } from './watch.ts';
 
 const TTL: Parameter<number> = {
@@ -57,17 +57,23 @@ function isCacheBuster(name: string, value: string): boolean {
   return !/^\W*(?:node|consisten|lineariz|quorum|all$)/i.test(name) && !/^all$/i.test(value);
 }
 
-function localReads(path: string, operationId: string): Route[] {
+function localReads(path: string, docs: RouteDocs, shown: Amount = 'value'): Route[] {
   const shared = { method: 'GET', path, permission: 'read', ignores: isCacheBuster } as const;
   return [
     // OpenAPI describes the stream as another media type of the plain read.
-    { ...shared, summary: 'Watch a counter', accepts: EVENT_STREAM, docs: 'unlisted', handle: startWatch },
     {
       ...shared,
-      summary: 'Read a counter locally',
+      summary: 'Watch a counter',
+      accepts: EVENT_STREAM,
+      docs: 'unlisted',
+      handle: (call, ctx) => startWatch(call, ctx, shown),
+    },
+    {
+      ...shared,
+      summary: shown === 'value' ? 'Read a counter locally' : 'Read the available stock locally',
       lane: () => 'local read',
-      docs: counterDocs.read(operationId),
-      serve: readLocally,
+      docs,
+      serve: (call, done) => readLocally(call, shown, done),
     },
   ];
 }
@@ -103,8 +109,10 @@ export const counterRoutes: readonly Route[] = [
     docs: counterDocs.reset,
     serve: (call, done) => write(call, DELETE, deleteResponse, done),
   },
-  ...localReads('/counter/{name}', 'read'),
-  ...localReads('/counter/{name}/value', 'readValue'),
+  ...localReads('/counter/{name}', counterDocs.read('read')),
+  ...localReads('/counter/{name}/value', counterDocs.read('readValue')),
+  // Reads ignore unknown parameters, so with `?available`, a node of version 1.0 would pass off the value as available.
+  ...localReads('/counter/{name}/available', counterDocs.available, 'available'),
   {
     method: 'GET',
     path: '/counter/{name}/consistent_value',
@@ -166,15 +174,15 @@ function write<O extends Operation>(
   });
 }
 
-function readLocally({ app, client, name }: Call, done: Respond): void {
+function readLocally({ app, client, name }: Call, shown: Amount, done: Respond): void {
   client.limit(app)({ type: 'local read', counter: name }, (result) =>
-    done(localReadResponse(name, app.service, result)),
+    done(localReadResponse(name, app.service, result, shown)),
   );
 }
 
-function startWatch(call: Call, { method, req, res }: Context): Promise<HttpResponse> | null {
-  if (method === 'HEAD') return new Promise((done) => readLocally(call, done));
-  watch(call.app.service, call.client, call.name, req, res);
+function startWatch(call: Call, { method, req, res }: Context, shown: Amount): Promise<HttpResponse> | null {
+  if (method === 'HEAD') return new Promise((done) => readLocally(call, shown, done));
+  watch(call.app.service, call.client, call.name, shown, req, res);
   return null;
 }
 
@@ -183,7 +191,7 @@ function readLinearizably({ app, client, name, args }: Call, done: Respond): voi
     const { self } = app.service;
     done(
       result.type === 'read'
-        ? readResponse(name, self, result, 'linearizable')
+        ? readResponse(name, self, result, 'linearizable', 'value')
         : failureResponse(self, result),
     );
   });

@@ -1,6 +1,6 @@
 /** The routes of a hold (docs/protocol.md, "Holds"). */
 import type { AppliedReply, PartResult } from '../../api/execute.ts';
-import { withHoldId } from '../../api/keys.ts';
+import { holdKey, withKey } from '../../api/keys.ts';
 import { promisedOutcome } from '../../api/outcome.ts';
 import { admissionFailure, secondsOf } from '../../api/quotas.ts';
 import { unavailable } from '../../api/reasons.ts';
@@ -21,6 +21,7 @@ import { flag } from '../query.ts';
 import { type HttpResponse, problem, type Respond, withOutcome } from '../response.ts';
 import { type Call, isWrite, type Route } from '../route.ts';
 import { decodeHoldId } from '../target.ts';
+import { holdListRoute } from './hold-lists.ts';
 import { keyProblem, replayed, retentionOf } from './keys.ts';
 import { onlyReply } from './operations.ts';
 import {
@@ -42,6 +43,7 @@ const FORCE = flag('force', 'Counts the part that is not reserved even if it doe
 const VOID: VoidHold = { type: 'void-hold', isAbort: false };
 
 export const holdRoutes: readonly Route[] = [
+  holdListRoute,
   {
     method: 'PUT',
     path: '/counter/{name}/holds/{id}',
@@ -143,7 +145,8 @@ const READ_TIMED_OUT = unavailable('the read was not confirmed in time; retry');
 function serveHold({ app, client, raw, name }: Call, operation: HoldOperation, done: Respond): void {
   const { service } = app;
   const id = decodeHoldId(raw.segments[1] ?? '');
-  const keyed = withHoldId(operation, id, retentionOf(raw.fields.headers, service));
+  const named = operation.type === 'hold' ? { ...operation, id } : operation;
+  const keyed = withKey(named, holdKey(id, retentionOf(raw.fields.headers, service)));
   const reads = !isWrite(raw.route);
   client.limit(app)({ type: 'operations', counter: name, operations: [keyed] }, (result) => {
     const response =

@@ -11,7 +11,7 @@ import { type Arguments, flag, type Parameter, pageLimit } from '../query.ts';
 import { defaultTo, type HttpResponse } from '../response.ts';
 import { type Call, perApp, type Route } from '../route.ts';
 import { RoundRobin } from './round-robin.ts';
-import { unavailableResponse } from './values.ts';
+import { availableOf, stockOf, unavailableResponse } from './values.ts';
 
 function nameParameter(name: string, description: string, example: string): Parameter<string> {
   const parse = (text: string) => {
@@ -34,6 +34,10 @@ const STALE = flag(
   'stale',
   'Returns possibly stale data instead of 503 if the node has no majority or is catching up.',
 );
+const AVAILABLE = flag(
+  'available',
+  'Uses the available stock instead of the value in plain text and in a sum.',
+);
 
 export const LIST_PARAMETERS = [PREFIX, AFTER, LIMIT, SUM];
 
@@ -44,7 +48,7 @@ export const listRoutes: readonly Route[] = [
     summary: 'List counters',
     permission: 'read',
     scope: PREFIX,
-    parameters: [...LIST_PARAMETERS, STALE],
+    parameters: [...LIST_PARAMETERS, STALE, AVAILABLE],
     form: 'json',
     docs: counterDocs.list,
     handle(call, ctx) {
@@ -59,7 +63,7 @@ export const listRoutes: readonly Route[] = [
     summary: 'Sum counters',
     permission: 'read',
     scope: PREFIX,
-    parameters: [PREFIX, STALE],
+    parameters: [PREFIX, STALE, AVAILABLE],
     form: 'json',
     docs: counterDocs.sum,
     handle: (call) => serveList(call, { isSum: true }),
@@ -75,6 +79,7 @@ function listRequest(args: Arguments) {
     limit: args.get(LIMIT) ?? COUNTERS_PER_LIST,
     isSum: args.has(SUM),
     allowsStale: args.has(STALE),
+    shown: args.has(AVAILABLE) ? ('available' as const) : ('value' as const),
   };
 }
 
@@ -98,7 +103,8 @@ async function sum(service: NodeService, turns: RoundRobin, request: ListRequest
   let count = 0;
   for await (const page of pagesOf(service, turns, request)) {
     if (page.type === 'unavailable') return unavailableResponse(page, {});
-    for (const [, value] of page.values) total += value.total;
+    for (const [, value] of page.values)
+      total += request.shown === 'value' ? value.total : availableOf(value);
     count += page.values.length;
   }
   const text = total.toString();
@@ -106,21 +112,22 @@ async function sum(service: NodeService, turns: RoundRobin, request: ListRequest
 }
 
 async function list(service: NodeService, turns: RoundRobin, request: ListRequest): Promise<HttpResponse> {
-  const { prefix, limit } = request;
-  const found: (readonly [string, bigint])[] = [];
+  const { prefix, limit, shown } = request;
+  const found: ({ name: string } & ReturnType<typeof stockOf>)[] = [];
   for await (const page of pagesOf(service, turns, request)) {
     if (page.type === 'unavailable') return unavailableResponse(page, {});
-    for (const [name, { total }] of page.values) found.push([name, total]);
+    for (const [name, value] of page.values) found.push({ name, ...stockOf(value) });
     if (found.length > limit) break;
   }
-  const values = found.slice(0, limit);
-  const next = found.length > limit ? (values.at(-1)?.[0] ?? null) : null;
-  const link = `</counters?${new URLSearchParams({ prefix, after: next ?? '', limit: `${limit}` })}${request.allowsStale ? '&stale' : ''}>; rel="next"`;
+  const counters = found.slice(0, limit);
+  const next = found.length > limit ? (counters.at(-1)?.name ?? null) : null;
+  const flags = `${request.allowsStale ? '&stale' : ''}${shown === 'value' ? '' : '&available'}`;
+  const link = `</counters?${new URLSearchParams({ prefix, after: next ?? '', limit: `${limit}` })}${flags}>; rel="next"`;
   return {
     status: 200,
     headers: next === null ? LOCAL : { ...LOCAL, Link: link },
-    text: values.map(([name, value]) => `${encodeURIComponent(name)} ${value}\n`).join(''),
-    json: { counters: values.map(([name, value]) => ({ name, value: `${value}` })), next },
+    text: counters.map((one) => `${encodeURIComponent(one.name)} ${one[shown]}\n`).join(''),
+    json: { counters, next },
   };
 }
 

@@ -31,11 +31,30 @@ export function heldOf({ holds }: Value): string {
   return holds === null ? '0' : `${held(holds, 'up') + held(holds, 'down')}`;
 }
 
+/** What `min=0` would let a client take. A positive hold may still be voided, so it adds nothing. */
+export function availableOf({ total, holds }: Value): bigint {
+  return total + held(holds, 'down');
+}
+
+export function stockOf(value: Value): Record<'value' | 'held' | 'available', string> {
+  const total = `${value.total}`;
+  return {
+    value: total,
+    held: heldOf(value),
+    available: value.holds === null ? total : `${availableOf(value)}`,
+  };
+}
+
+/** Which amount a response has as its text. */
+export type Amount = 'value' | 'available';
+
+/** With `shown`, the JSON has `available` too. Quotas leave it out, because it would be mistaken for `remaining`. */
 export function readResponse(
   name: string,
   self: Address | null,
   { vote, time, unresponsive }: Read,
   consistency: Consistency,
+  shown?: Amount,
 ): HttpResponse {
   const value = valueAt(vote?.state ?? NOTHING, time);
   const slot = slotToken(vote);
@@ -43,16 +62,21 @@ export function readResponse(
   if (self !== null) headers['Counter-Node'] = self;
   if (unresponsive.length > 0) headers['Counter-Unreachable'] = unresponsive.join(', ');
   if (!value.exists) Object.assign(headers, MISSING);
-  return valueResponse(name, value, time, slot, headers);
+  const response = valueResponse(name, value, time, slot, headers);
+  if (shown === undefined) return response;
+  const available = value.holds === null ? response.text : `${availableOf(value)}`;
+  Object.assign(response.json, { available });
+  return shown === 'value' ? response : { ...response, text: available };
 }
 
 export function localReadResponse(
   name: string,
   service: NodeService,
   result: Result<'local read'>,
+  shown: Amount,
 ): HttpResponse {
   if (result.type !== 'read') return failureResponse(service.self, result);
-  const response = readResponse(name, service.self, result, 'local');
+  const response = readResponse(name, service.self, result, 'local', shown);
   const isStale = service.isolation()?.isLasting === true;
   return isStale ? { ...response, headers: { ...response.headers, 'Counter-Stale': 'true' } } : response;
 }

@@ -3,11 +3,11 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { NodeService } from '../../api/service.ts';
 import type { Client } from '../../auth/access.ts';
-import { totalAt } from '../../counter/state.ts';
+import { NOTHING, valueAt } from '../../counter/value.ts';
 import { WATCH_HEARTBEAT_INTERVAL_MS } from '../../limits.ts';
 import { sendResponse } from '../response.ts';
 import { slotToken } from './slot.ts';
-import { failureResponse } from './values.ts';
+import { type Amount, failureResponse, stockOf } from './values.ts';
 
 export const EVENT_STREAM = 'text/event-stream';
 /** `X-Accel-Buffering` tells nginx to forward each event immediately. */
@@ -17,15 +17,19 @@ const STREAM_HEADERS = {
   'X-Accel-Buffering': 'no',
 };
 
-/** Streams the current value and each later change as server-sent events (WHATWG HTML). The event ID is the slot token. */
+/**
+ * Streams the current value and each later change as server-sent events (WHATWG HTML). The event ID is the slot token. For
+ * `available`, the data is JSON with the value and the held and available amounts.
+ */
 export function watch(
   service: NodeService,
   client: Client,
   name: string,
+  shown: Amount,
   request: IncomingMessage,
   response: ServerResponse,
 ): void {
-  let last: bigint | null = null;
+  let last: bigint | string | null = null;
   const beat = setInterval(() => response.write(': keep-alive\n\n'), WATCH_HEARTBEAT_INTERVAL_MS);
   const finish = () => {
     clearInterval(beat);
@@ -51,13 +55,14 @@ export function watch(
       return;
     }
     const { vote, time } = result;
-    const value = vote === null ? 0n : totalAt(vote.state, time);
-    // The vote's ID also changes with writes to other counters, so only the value is compared.
+    const value = valueAt(vote?.state ?? NOTHING, time);
+    const data = shown === 'value' ? value.total : JSON.stringify(stockOf(value));
+    // The vote's ID also changes with writes to other counters, so only the data is compared.
     // Skip updates while a slow client is backed up. It gets the latest value later.
-    if (value === last || response.writableNeedDrain) return;
-    last = value;
+    if (data === last || response.writableNeedDrain) return;
+    last = data;
     if (!response.headersSent) response.writeHead(200, STREAM_HEADERS);
-    response.write(`id: ${slotToken(vote)}\ndata: ${value}\n\n`);
+    response.write(`id: ${slotToken(vote)}\ndata: ${data}\n\n`);
   });
   const { socket } = request;
   // Treat a half-close as the end of the stream, because it usually means that the client is gone.

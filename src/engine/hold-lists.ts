@@ -1,0 +1,190 @@
+import { decodeContent, type Hold, NAMESPACES, unlessMalformed } from '../counter/entry.ts';
+import { groupOf } from '../counter/holds.ts';
+import { compareNames } from '../counter/name-order.ts';
+import { type EntryRow, rowsAbove } from '../counter/recent-entries.ts';
+import { type CounterState, type CounterTypes, zero } from '../counter/state.ts';
+import { type Value, valueAt } from '../counter/value.ts';
+import { counterVote } from '../counter/vote.ts';
+import { HOLD_SCAN_ROWS_PER_TURN, HOLD_SCAN_TICKS, MAX_CONCURRENT_LISTS } from '../limits.ts';
+import { compareVotes, higherVote, type Vote, type VoteId } from '../paxos/ballot.ts';
+import { effectiveVote } from '../paxos/learner.ts';
+import type { Engine } from './engine.ts';
+import type { CoreReply } from './requests.ts';
+
+/** A position is what follows the counter's name and the namespace in an `entryKey`. The first one is empty. */
+export interface HoldRange {
+  readonly counter: string;
+  readonly after: string;
+  readonly limit: number;
+}
+
+/** The holds in a range of positions that are live in `value`. */
+export interface HoldPage {
+  readonly type: 'holds';
+  readonly holds: readonly Hold[];
+  readonly value: Value;
+  /** The `after` of the next page, or null if this is the last one. Even an empty page can have one. */
+  readonly next: string | null;
+}
+
+export type PageDone = (reply: HoldPage | CoreReply) => void;
+type Read = Extract<CoreReply, { readonly type: 'read' }>;
+type Chosen = Vote<CounterState> | null;
+
+/**
+ * Lists live holds, a linearizable page at a time (docs/protocol.md, "Listing holds").
+ *
+ * The rows of live holds lie among those of a day's ended ones, so a scan takes many turns. It follows the changes to the
+ * rows meanwhile, and so ends with the holds of a single chosen vote, without pausing writes or pinning a snapshot.
+ */
+export class HoldLists {
+  readonly #engine: Engine;
+  readonly #timeout: number;
+  /** In the order of their next turns. */
+  readonly #scans = new Map<Scan, PageDone>();
+
+  /** `timeout` is in ticks. */
+  constructor(engine: Engine, timeout: number) {
+    this.#engine = engine;
+    this.#timeout = timeout;
+  }
+
+  /** `read` is a linearizable read of the counter, which the page must not be older than. */
+  begin(range: HoldRange, read: Read, done: PageDone): void {
+    const { failure } = this.#engine;
+    const value = valueAt(read.vote?.state ?? zero, read.time);
+    if (value.holds === null) done({ type: 'holds', holds: [], value, next: null });
+    else if (failure !== null) done({ type: 'failed', error: failure });
+    else if (this.#scans.size >= MAX_CONCURRENT_LISTS) done({ type: 'overloaded' });
+    else {
+      this.#scans.set(new Scan(this.#engine, range, read, value), done);
+      this.#engine.schedule();
+    }
+  }
+
+  /** Takes one step of one scan. Every tick has a turn, so those that wait need no timer. */
+  turn(): void {
+    if (this.#scans.size === 0) return;
+    for (const [scan, done] of this.#scans) {
+      if (scan.isReading) {
+        scan.step();
+        this.#scans.delete(scan);
+        this.#scans.set(scan, done);
+      } else {
+        const page = scan.page();
+        if (page === null && scan.age < HOLD_SCAN_TICKS + this.#timeout) continue;
+        this.#end(scan, page ?? { type: 'no majority', unresponsive: [], began: null });
+      }
+      this.#engine.schedule();
+      return;
+    }
+  }
+
+  /** Fails all requests in flight. */
+  interrupt(error: Error): void {
+    for (const scan of this.#scans.keys()) this.#end(scan, { type: 'failed', error });
+  }
+
+  #end(scan: Scan, reply: HoldPage | CoreReply): void {
+    const done = this.#scans.get(scan);
+    this.#scans.delete(scan);
+    scan.unfollow();
+    done?.(reply);
+  }
+}
+
+class Scan {
+  readonly unfollow: () => void;
+  readonly #engine: Engine;
+  readonly #range: HoldRange;
+  readonly #read: Read;
+  readonly #value: Value;
+  readonly #began: number;
+  /** The holds that may be live, by position. */
+  readonly #found = new Map<string, Hold>();
+  /** How far the rows have been read, and where the page ends. Null is past the counter's last hold. */
+  #position: string | null;
+  #until: string | null = null;
+  #highestStamp: VoteId | null = null;
+
+  constructor(engine: Engine, range: HoldRange, read: Read, value: Value) {
+    this.#engine = engine;
+    this.#range = range;
+    this.#read = read;
+    this.#value = value;
+    this.#began = engine.environment.now;
+    this.#position = range.after;
+    this.unfollow = engine.entries.follow((row) => this.#observe(row));
+  }
+
+  /** In ticks. */
+  get age(): number {
+    return this.#engine.environment.now - this.#began;
+  }
+
+  get isReading(): boolean {
+    return this.#position !== null && (this.#until === null || compareNames(this.#position, this.#until) < 0);
+  }
+
+  step(): void {
+    const prefix = this.#range.counter + NAMESPACES.hold;
+    const { rows, until } = this.#engine.entries.page(prefix + this.#position, HOLD_SCAN_ROWS_PER_TURN);
+    for (const row of rows) this.#observe(row);
+    this.#position = until?.startsWith(prefix) ? until.slice(prefix.length) : null;
+    // With one more than fits, a full page can tell whether it is the last.
+    this.#trim(this.#range.limit + 1);
+    if (this.isReading && this.age >= HOLD_SCAN_TICKS) this.#until = this.#position;
+  }
+
+  /** Null while this node's rows are older or newer than the latest chosen vote that it knows. */
+  page(): HoldPage | null {
+    const { counter, limit } = this.#range;
+    const vote = this.#latestVote();
+    const state = vote?.state ?? zero;
+    if (compareVotes(state.entries.floor, this.#engine.shared.commitPoint) > 0) return null;
+    if (compareVotes(this.#highestStamp, vote) > 0) return null;
+    for (const row of rowsAbove(state.entries, counter, null)) this.#observe(row);
+    const value = valueAt(state, this.#read.time);
+    for (const [position, hold] of this.#found)
+      if (!this.#covers(position) || groupOf(value, hold) === null) this.#found.delete(position);
+    this.#trim(limit);
+    const holds = [...this.#found.keys()].sort().map((position) => this.#found.get(position) as Hold);
+    return { type: 'holds', holds, value, next: this.#until };
+  }
+
+  #latestVote(): Chosen {
+    const { counters, shared } = this.#engine;
+    const chosen = counters.chosen(this.#range.counter);
+    const own = effectiveVote<CounterTypes>({ zero, vote: counterVote }, chosen, shared.commitPoint);
+    return compareVotes(own, this.#read.vote) > 0 ? own : this.#read.vote;
+  }
+
+  #covers(position: string): boolean {
+    return position > this.#range.after && (this.#until === null || position <= this.#until);
+  }
+
+  #observe({ counter, id, stamp, content }: EntryRow): void {
+    // Keys have no separator, so the rows of `cash` lie among the holds of `cas`.
+    if (counter !== this.#range.counter || id[0] !== NAMESPACES.hold) return;
+    const position = id.slice(1);
+    if (!this.#covers(position)) return;
+    this.#highestStamp = higherVote(this.#highestStamp, stamp);
+    const hold = unlessMalformed(decodeContent, content);
+    const mayBeLive =
+      hold?.type === 'hold' &&
+      hold.status === 'held' &&
+      (compareVotes(stamp, this.#read.vote) > 0 || groupOf(this.#value, hold) !== null);
+    if (mayBeLive) this.#found.set(position, hold);
+    else this.#found.delete(position);
+    if (this.#found.size > 2 * this.#range.limit) this.#trim(this.#range.limit + 1);
+  }
+
+  /** Ends the page early enough for it to have at most `count` holds. */
+  #trim(count: number): void {
+    if (this.#found.size <= count) return;
+    const positions = [...this.#found.keys()].sort();
+    for (const position of positions.slice(count)) this.#found.delete(position);
+    const last = positions[count - 1] as string;
+    if (this.#covers(last)) this.#until = last;
+  }
+}
