@@ -23,7 +23,7 @@ const BURN_IN_SECONDS = 15;
 const RATE = 500;
 const LIMIT = 1_000_000;
 /** The benchmarks that take too long for `all`. */
-const LONG = ['tail', 'churn', 'soak'];
+const LONG = ['tail', 'churn', 'upgrade', 'soak'];
 
 interface Options
   extends Omit<Settings, 'durabilities' | 'isBrief' | 'isTraced' | 'seconds' | 'burnIn' | 'rate' | 'limit'> {
@@ -55,7 +55,7 @@ const program = new Command('bench')
   .description('Benchmark a cluster of real processes against baselines measured in the same run.')
   .argument(
     '[command...]',
-    'benchmarks to run; "all" runs everything except tail, churn and soak',
+    'benchmarks to run; "all" runs everything except tail, churn, upgrade and soak',
     named(names, { all: names.filter((name) => !LONG.includes(name)) }),
   )
   .option(
@@ -80,17 +80,17 @@ const program = new Command('bench')
   .option('--brief', 'run only what the targets need', false)
   .option(
     '--limit <count>',
-    'number of counters for capacity, join and tail, or of keys for entries (default: 1000000; tail: 3000000)',
+    'number of counters for capacity, join, upgrade and tail, or of keys for entries (default: 1000000; tail: 3000000)',
     integer(10, 100_000_000),
   )
   .option(
     '--rate <count>',
-    'operations per second for soak (default: 500), tail (3000) and recipes (20)',
+    'operations per second for soak (default: 500), upgrade (200), tail (3000) and recipes (20)',
     integer(1, 100_000),
   )
   .option(
     '--against <commit>',
-    'commit, or directory of a checkout, for keyspace, failover, tail, pairs and routes to compare with (last two: HEAD)',
+    'commit, or directory of a checkout, for keyspace, failover, tail, pairs and routes to compare with (last two: HEAD), or to upgrade from',
   )
   .option('--counters <list>', 'rows of keyspace: numbers of counters, or "new"', listOf(keySpaceSize), SIZES)
   .option('--modes <list>', 'columns of keyspace', listOf(oneOf(MODE_NAMES)), MODE_NAMES)
@@ -98,7 +98,11 @@ const program = new Command('bench')
   .option('--rows <list>', 'rows of tail, each as NAME[@RATE][:SECONDS]', listOf(validRow), ALL_ROWS)
   .option('--every-second', 'print the latency of each second of tail', false)
   .option('--node-flags <flags>', 'Node.js flags for the nodes, separated by spaces')
-  .option('--keyed', 'send a fresh idempotency key with each increment of churn and failover', false)
+  .option(
+    '--keyed',
+    'send a fresh idempotency key with each increment of churn and failover, and each counter of upgrade',
+    false,
+  )
   .option('--outage', 'keep one node down until the load of churn ends', false)
   .option('--traced', 'check traces and responses against the specification (slow)', false)
   .addOption(

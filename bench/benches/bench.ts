@@ -27,17 +27,17 @@ export interface Settings {
   readonly durabilities: readonly QuorateOptions['durability'][];
   /** Whether to run only the parameter values that the targets need. */
   readonly isBrief: boolean;
-  /** The number of counters in `capacity`, `join` and `tail`, and of keys in `entries`. */
+  /** The number of counters in `capacity`, `join`, `upgrade` and `tail`, and of keys in `entries`. */
   readonly limit: number;
-  /** Operations per second in `soak`, `tail` and `recipes`. */
+  /** Operations per second in `soak`, `upgrade`, `tail` and `recipes`. */
   readonly rate: number;
-  /** The commit or checkout that `pairs`, `routes`, `keyspace`, `failover` and `tail` compare against. */
+  /** The commit or checkout that `pairs`, `routes`, `keyspace`, `failover` and `tail` compare against, or `upgrade` starts from. */
   readonly against?: string;
   /** The rows, columns and other databases of `keyspace`. */
   readonly counters: readonly KeySpaceSize[];
   readonly modes: readonly string[];
   readonly peers: readonly string[];
-  /** Whether `churn` and `failover` send idempotency keys. */
+  /** Whether `churn` and `failover` send idempotency keys, and `upgrade` stores one on every counter. */
   readonly keyed: boolean;
   /** Whether `churn` keeps one node down until the load ends. */
   readonly outage: boolean;

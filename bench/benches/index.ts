@@ -25,6 +25,7 @@ import { secured } from './secured.ts';
 import { soak } from './soak.ts';
 import { tail } from './tail.ts';
 import { throughput } from './throughput.ts';
+import { upgrade } from './upgrade.ts';
 
 export const benches: readonly Bench[] = [
   latency,
@@ -54,5 +55,6 @@ export const benches: readonly Bench[] = [
   check,
   tail,
   churn,
+  upgrade,
   soak,
 ];

@@ -1,7 +1,4 @@
 /** What policies, usage history and usage reports cost. */
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { Client, type LoadResponse } from '../../src/cli/load-client.ts';
 import { alternate } from '../load/alternate.ts';
 import { CLIENTS, KeySpace } from '../load/key-space.ts';
@@ -10,7 +7,7 @@ import { openLoop } from '../load/open-loop.ts';
 import { cpuOf } from '../load/process-stats.ts';
 import type { RunningQuorate } from '../load/quorate.ts';
 import { batch, type Kind, MAX, plain, Requests } from '../load/requests.ts';
-import { withResource } from '../resources.ts';
+import { PolicyFile } from '../soak/policy-file.ts';
 import { type Bench, reportAll, type Settings, verify, withQuorate } from './bench.ts';
 
 const [POLICIES, COUNTERS, ROUNDS, HISTORY] = [1_000, 100, 60, 12];
@@ -32,15 +29,8 @@ function withPolicies(
     `policy${at}`,
     { prefix: `k${at}/`, expire: 'never', limit: LIMIT, ...own[at] },
   ]);
-  return withResource(
-    mkdtemp(join(tmpdir(), 'policies-')),
-    (directory) => rm(directory, { recursive: true, force: true }),
-    async (directory) => {
-      const file = join(directory, 'policies.yaml');
-      await writeFile(file, JSON.stringify({ policies: Object.fromEntries(policies) }));
-      const extraFlags = ['--policies', file];
-      await withQuorate(settings, { nodes: settings.nodes, durability: 'disk', extraFlags }, use);
-    },
+  return PolicyFile.with(Object.fromEntries(policies), ({ flags }) =>
+    withQuorate(settings, { nodes: settings.nodes, durability: 'disk', extraFlags: flags }, use),
   );
 }
 

@@ -8,6 +8,8 @@ import type { Report } from '../report/report.ts';
 import { interruptible } from '../resources.ts';
 import { Certificates } from '../soak/certificates.ts';
 import { faults, type Stage } from '../soak/faults.ts';
+import { Plans } from '../soak/plans.ts';
+import { PolicyFile } from '../soak/policy-file.ts';
 import { Traffic } from '../soak/traffic.ts';
 import { SETTLED, trendOf } from '../soak/trend.ts';
 import { Workload } from '../soak/workload.ts';
@@ -28,31 +30,34 @@ type Part = LineOf<'part'>;
 
 export const soak: Bench = {
   name: 'soak',
-  description: 'hours of counters, keys, holds and faults: the values must be exact, and nothing may grow',
+  description:
+    'hours of counters, keys, holds, plans and faults: the values must be exact, and nothing may grow',
   seconds: 4 * 3_600,
   run: (settings, report) =>
     Certificates.with((certificates) =>
-      withQuorate(
-        settings,
-        {
-          nodes: settings.nodes,
-          durability: 'disk',
-          extraFlags: [...certificates.flags, ...SHORT_RETENTION],
-        },
-        ({ cluster }) =>
-          interruptible((interrupted) => runSoak({ cluster, certificates }, settings, report, interrupted)),
-      ),
+      PolicyFile.with({}, (file) => {
+        const plans = new Plans(file, settings.seconds, settings.seed);
+        const extraFlags = [...certificates.flags, ...file.flags, ...SHORT_RETENTION];
+        return withQuorate(
+          settings,
+          { nodes: settings.nodes, durability: 'disk', extraFlags },
+          ({ cluster }) =>
+            interruptible((interrupted) =>
+              runSoak({ cluster, certificates, plans }, settings, report, interrupted),
+            ),
+        );
+      }),
     ),
 };
 
 async function runSoak(
-  { cluster, certificates }: Pick<Stage, 'cluster' | 'certificates'>,
+  { cluster, certificates, plans }: Pick<Stage, 'cluster' | 'certificates' | 'plans'>,
   { seconds, seed, rate, isBrief }: Settings,
   report: Report,
   interrupted: AbortSignal,
 ): Promise<void> {
   const serving = new Set(cluster.nodes);
-  const workload = new Workload(isBrief ? FEW_COUNTERS : COUNTERS, seed);
+  const workload = new Workload(isBrief ? FEW_COUNTERS : COUNTERS, seed, plans);
   const traffic = new Traffic(workload, () => [...serving], seed);
   const problems: string[] = [];
   const injected: string[] = [];
@@ -66,6 +71,7 @@ async function runSoak(
     });
 
   report.progress.show(`creating ${workload.permanent} counters`);
+  await plans.reload(cluster.nodes);
   await traffic.begin();
   const since = performance.now();
   const now = () => (performance.now() - since) / 1_000;
@@ -86,7 +92,7 @@ async function runSoak(
     }
     over.abort();
   };
-  const injecting = inject({ cluster, certificates, serving }, seconds, injected, isOver);
+  const injecting = inject({ cluster, certificates, plans, serving }, seconds, injected, isOver);
   await Promise.all([injecting, watch(), traffic.run(rate, isOver)].map(noted));
 
   const watched = now();
@@ -102,7 +108,7 @@ async function runSoak(
   const trends = trendsOf(parts, cluster.nodes[0]?.id ?? '');
   const logged = eventsOf(cluster.nodes);
   report.flatness({ seconds: watched, faults: injected.length, trends, problems, logged });
-  if (problems.length === 0) reportTotals(workload, report);
+  if (problems.length === 0) reportTotals(workload, plans, report);
   const growing = trends.filter(({ grows }) => grows).map(({ name }) => `${name} grows`);
   if (growing.length + problems.length > 0) throw new Violated([...problems, ...growing].join('; '));
 }
@@ -151,10 +157,12 @@ async function awaitPurge(
     report.figure('time until only permanent counters are stored', (performance.now() - since) / 1_000, 's');
 }
 
-function reportTotals({ pools, shortLived, unknown }: Workload, report: Report): void {
+function reportTotals({ pools, shortLived, unknown }: Workload, plans: Plans, report: Report): void {
   for (const { title, sums } of pools) report.sums(title, sums);
   report.figure('plain increments with an unknown outcome', unknown, 'requests');
   report.figure('short-lived counters, all gone', shortLived, 'counters');
+  report.figure('plan changes', plans.total('assigned'), 'requests');
+  report.figure('rejections under a plan, all checked', plans.total('rejected'), 'requests');
 }
 
 async function storedAt({ url }: NodeProcess) {

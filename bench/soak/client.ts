@@ -14,6 +14,8 @@ const REQUESTS_PER_CONNECTION = 200;
 const RETRY_MS = 50;
 const TIMEOUT_MS = 60_000;
 
+export const ACCEPT_JSON = 'Accept: application/json\r\n';
+
 /** Returns the nodes that clients may currently use. */
 export type AvailableNodes = () => readonly NodeProcess[];
 
@@ -49,6 +51,11 @@ export class FailoverClient implements PeerClient {
   /** Sends an idempotent request until it has an outcome, and returns the body. Throws on an unexpected status. */
   async retry(send: Send, expected: readonly number[] = [200]): Promise<string> {
     return (await this.#served(send, expected, true)).body;
+  }
+
+  /** Like `retry` for a request that is not idempotent, so it can throw an UnknownOutcome. */
+  async once(send: Send): Promise<string> {
+    return (await this.#served(send, [200], false)).body;
   }
 
   /** The next request, if any, goes to a random node. */

@@ -3,6 +3,7 @@ import { rm } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { eventually, type NodeProcess, type ProcessCluster } from '../../spec/cluster/processes.ts';
 import { type Certificates, operate } from './certificates.ts';
+import type { Plans } from './plans.ts';
 
 /** How long each fault lasts, in milliseconds. */
 const FOR_MS = 5_000;
@@ -10,6 +11,7 @@ const FOR_MS = 5_000;
 export interface Stage {
   readonly cluster: ProcessCluster;
   readonly certificates: Certificates;
+  readonly plans: Plans;
   /** The nodes that clients may use. A fault can remove one temporarily. */
   readonly serving: Set<NodeProcess>;
   /** The node that is never restarted, so that leaks become visible there. */
@@ -83,6 +85,7 @@ const changed: Fault = {
 
 export const faults: readonly Fault[] = [
   killed,
+  { name: 'policies reloaded', inject: ({ cluster, plans }) => plans.reload(cluster.nodes) },
   stopped('SIGSTOP', ({ victim }) => victim),
   lost,
   changed,

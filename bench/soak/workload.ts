@@ -4,47 +4,33 @@ import { eventually, type NodeProcess } from '../../spec/cluster/processes.ts';
 import { SeededRandom } from '../../spec/history/random.ts';
 import { localSum } from '../load/quorate.ts';
 import { keyHeader, MAX } from '../load/requests.ts';
-import { Sums } from '../load/sums.ts';
-import { type FailoverClient, type Send, UnknownOutcome } from './client.ts';
+import { ACCEPT_JSON, type FailoverClient, type Send, UnknownOutcome } from './client.ts';
+import { type Plans, VISITOR } from './plans.ts';
+import { Pool, TTL } from './pool.ts';
 
-/** The TTL of holds and of short-lived counters. A fault can outlast it, so some commits are late. */
-const TTL = '3s';
 const SHORT_LIVED = 'short-';
 /** A hold reserves more than is committed, so that counting the wrong one of the two shows in the sum. */
 const [HELD, COMMITTED] = [3, 2];
-/** The number of counters in each pool besides the plain one. They are few, so that requests contend for them. */
-const POOL_SIZE = 20;
-
-/** Counters without a TTL that one kind of operation writes. */
-class Pool {
-  readonly sums = new Sums();
-  readonly title: string;
-  readonly prefix: string;
-  readonly counters: readonly string[];
-
-  constructor(title: string, prefix: string, size: number) {
-    this.title = title;
-    this.prefix = prefix;
-    this.counters = Array.from({ length: size }, (_, index) => `${prefix}${index}`);
-  }
-}
 
 export class Workload {
   readonly #plain: Pool;
-  readonly #keyed = new Pool('idempotency keys', 'keyed-', POOL_SIZE);
-  readonly #held = new Pool('holds', 'held-', POOL_SIZE);
-  readonly #together = new Pool('all-or-nothing requests', 'together-', POOL_SIZE);
+  readonly #keyed = new Pool('idempotency keys', 'keyed-');
+  readonly #held = new Pool('holds', 'held-');
+  readonly #together = new Pool('all-or-nothing requests', 'together-');
+  readonly #plans: Plans | null;
   readonly #random: SeededRandom;
   #shortLived = 0;
   #unknown = 0;
 
-  constructor(plainCounters: number, seed: number) {
+  /** Without `plans`, it uses only what version 1.0 supports. */
+  constructor(plainCounters: number, seed: number, plans: Plans | null) {
+    this.#plans = plans;
     this.#plain = new Pool('plain increments', 'plain-', plainCounters);
     this.#random = new SeededRandom(seed);
   }
 
   get pools(): readonly Pool[] {
-    return [this.#plain, this.#keyed, this.#held, this.#together];
+    return [this.#plain, this.#keyed, this.#held, this.#together, ...(this.#plans ? [this.#plans.pool] : [])];
   }
 
   /** The number of counters that have no TTL. */
@@ -77,6 +63,7 @@ export class Workload {
   async operate(client: FailoverClient): Promise<void> {
     const percentile = this.#random.below(100);
     if (percentile < 10) await client.read(this.#random.pick(this.#plain.counters));
+    else if (percentile < 25 && this.#plans) await this.#plans.operate(client);
     else if (percentile < 60) await this.#increment(client);
     else if (percentile < 75) await this.#incrementWithKey(client);
     else if (percentile < 85) await this.#hold(client);
@@ -88,7 +75,7 @@ export class Workload {
   async verify(clients: readonly FailoverClient[], nodes: readonly NodeProcess[]): Promise<void> {
     for (const { sums } of this.pools) await sums.verify(clients);
     for (const node of nodes) {
-      for (const { prefix, sums } of [this.#keyed, this.#held, this.#together]) {
+      for (const { prefix, sums } of this.pools.filter((pool) => pool !== this.#plain)) {
         await eventually(`the sum of ${prefix} at node ${node.id} is ${sums.total}`, async () =>
           (await localSum(node, prefix)) === sums.total ? true : null,
         );
@@ -97,13 +84,15 @@ export class Workload {
         const { status, body } = await node.request('GET', `/counters?prefix=${SHORT_LIVED}`);
         return status === 200 && JSON.parse(body).counters.length === 0 ? true : null;
       });
-      for (const counter of this.#held.counters) {
+      for (const counter of [...this.#held.counters, ...this.#together.counters]) {
         await eventually(`${counter} has no holds at node ${node.id}`, async () => {
           const { status, headers } = await node.request('GET', `/counter/${counter}/consistent_value`);
           return status === 200 && !headers.has('counter-held') ? true : null;
         });
       }
     }
+    for (const { counters } of this.pools)
+      await this.#plans?.verifyUsage(this.#random.pick(clients), counters);
   }
 
   async #increment(client: FailoverClient): Promise<void> {
@@ -145,16 +134,24 @@ export class Workload {
     const names = new Set([1, 2, 3].map(() => this.#random.pick(this.#together.counters)));
     const body = JSON.stringify({ counters: [...names].map((name) => ({ name, amount: 1, max: MAX })) });
     const key = keyHeader(randomUUID());
-    await client.retry((to) => to.post('/counters?all', body, key));
+    const response = await client.retry(
+      (to) => to.post('/counters?all', body, ACCEPT_JSON + key),
+      [200, 409],
+    );
+    const { code } = JSON.parse(response);
+    // The cluster aborts a request whose node has stalled or died.
+    if (code === 'request-aborted') return;
+    if (code !== undefined) throw new Error(`unexpected response: ${response}`);
     for (const name of names) this.#together.sums.acknowledge(name, 1);
   }
 
   /** Creates a counter that either expires or is deleted. */
   async #createShortLived(client: FailoverClient): Promise<void> {
     this.#shortLived += 1;
-    const path = `/counter/${SHORT_LIVED}${this.#shortLived}`;
+    const isVisitor = this.#plans !== null && this.#random.chance(0.3);
+    const path = `/counter/${isVisitor ? VISITOR : SHORT_LIVED}${this.#shortLived}`;
     const isDeleted = this.#random.chance(0.25);
-    const query = isDeleted ? '' : `?expire=${TTL}`;
+    const query = isDeleted || isVisitor ? '' : `?expire=${TTL}`;
     const values = [await client.retry((to) => to.post(path + query, '1', keyHeader('create')))];
     if (isDeleted) values.push(await client.retry((to) => to.delete(path, keyHeader('delete'))));
     if (values.some((value) => value !== '1')) throw new Error(`${path} returned ${values} instead of 1`);

@@ -113,7 +113,7 @@ measuring('an interrupted soak prints a verdict for the time it ran', async (t) 
   t.is(await ended, 0, said());
   t.regex(said(), /too short to show a trend, after .* minutes and 0 faults/);
   t.regex(said(), /sums verified: \d+ acknowledged in 100 counters/);
-  for (const kind of ['idempotency keys', 'holds', 'all-or-nothing requests'])
+  for (const kind of ['idempotency keys', 'holds', 'all-or-nothing requests', 'customers with a plan'])
     t.true(said().includes(` acknowledged in 20 counters: ${kind}`), kind);
   const [plot = ''] = (await readdir(directory)).filter((name) => name.endsWith('.svg'));
   const svg = await readFile(join(directory, plot), 'utf8');

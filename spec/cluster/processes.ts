@@ -93,17 +93,18 @@ export class NodeProcess {
   protocol: 'http:' | 'https:';
   /** Additional flags for the next start. */
   extraFlags: readonly string[] = [];
+  /** The entry point for the next start. */
+  program: string;
   readonly #port: number;
   readonly #data: string;
   readonly #flags: readonly string[];
-  readonly #program: string;
   #child: ChildProcess | null = null;
   /** Resolves once the process has exited and all of its output has been read. */
   #closed: Promise<unknown> = Promise.resolve();
   #log = '';
 
   constructor(id: string, port: number, data: string, flags: readonly string[], program = LAUNCHER) {
-    this.#program = program;
+    this.program = program;
     this.id = id;
     this.node = port === 7777 ? '127.0.0.1' : `127.0.0.1:${port}`;
     this.protocol = flags.includes('--tls-cert') ? 'https:' : 'http:';
@@ -135,7 +136,7 @@ export class NodeProcess {
   /** Starts the node and waits until it responds. `before` is a shell command to run first, such as a ulimit. */
   async start(before = 'true'): Promise<void> {
     const node = [process.execPath, ...NODE_FLAGS, ...NodeProcess.nodeFlags];
-    const command = [...node, this.#program, 'start', this.id, '--data', this.#data];
+    const command = [...node, this.program, 'start', this.id, '--data', this.#data];
     const shell = [
       '-c',
       `${before} && exec "$@"`,

@@ -45,8 +45,8 @@ export class Client {
     return this.#write('POST', path, body, headers);
   }
 
-  put(path: string, body: string): Promise<LoadResponse> {
-    return this.#write('PUT', path, body, '');
+  put(path: string, body: string, headers = ''): Promise<LoadResponse> {
+    return this.#write('PUT', path, body, headers);
   }
 
   delete(path: string, headers = ''): Promise<LoadResponse> {
