@@ -1,7 +1,7 @@
 /** Concurrent clients whose requests all have a key or a hold's ID, so that their responses determine the totals. */
 import { deepStrictEqual, equal } from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
-import { eventually, type NodeProcess, type Response } from './processes.ts';
+import { eventually, type NodeProcess, type Response, TIMEOUT_MS } from './processes.ts';
 
 /** A method and a path like `POST /counter/c`, a body, and an idempotency key. */
 export type Keyed = readonly [request: string, body: string, key: string];
@@ -16,11 +16,13 @@ export function settle(
   let next = first;
   return eventually(`${request} has an outcome`, async () => {
     const { url } = nodes[next++ % nodes.length] as NodeProcess;
+    const signal = AbortSignal.timeout(TIMEOUT_MS);
     try {
-      const response = await fetch(url + path, { method, body, headers: { 'Idempotency-Key': key } });
+      const response = await fetch(url + path, { method, body, headers: { 'Idempotency-Key': key }, signal });
       const settled = { status: response.status, headers: response.headers, body: await response.text() };
       return [503, 520].includes(settled.status) ? null : settled;
     } catch {
+      if (signal.aborted) throw new Error(`${request} got no response from ${url}`);
       // The node is restarting.
       return null;
     }

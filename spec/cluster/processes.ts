@@ -14,7 +14,7 @@ const POLL_MS = 10;
 /** The pause between attempts, as a share of the time waited so far: the awaited process may need the CPU. */
 const POLL_SHARE = 0.05;
 /** Twenty-one nodes are slow to start on two busy cores. */
-const TIMEOUT_MS = 60_000;
+export const TIMEOUT_MS = 60_000;
 /** A longer gap between two attempts means that the machine was suspended. It does not count as waiting. */
 const SUSPENDED_MS = 30_000;
 
@@ -167,7 +167,17 @@ export class NodeProcess {
 
   /** Sends `signal` and waits for the exit. Returns the exit code, or null if the signal killed the process. */
   async stop(signal: 'SIGKILL' | 'SIGTERM' | 'SIGINT' | 'SIGHUP'): Promise<number | null> {
-    this.#child?.kill(signal);
+    const child = this.#child;
+    child?.kill(signal);
+    if (child !== null && signal !== 'SIGKILL') {
+      await eventually(
+        `node ${this.id} exits on ${signal}`,
+        async () => child.exitCode ?? child.signalCode,
+      ).catch((error: Error) => {
+        error.message += `\n${this.#log}`;
+        throw error;
+      });
+    }
     return this.exited();
   }
 

@@ -116,6 +116,8 @@ async function checkCannotJoin(
 withRelease(
   'a rolling upgrade keeps serving, and keeps all data (needs an earlier release of this major version)',
   async (t) => {
+    // On a busy machine, this test alone can outlast AVA's idle timeout. Its steps have their own.
+    t.timeout(900_000);
     const directory = await mkdtemp(join(tmpdir(), 'quorate-upgrade-'));
     t.teardown(() => rm(directory, { recursive: true }));
     const program = join(checkOut(from ?? '', directory), 'src/quorate.mjs');
