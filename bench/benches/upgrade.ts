@@ -38,8 +38,8 @@ export const upgrade: Bench = {
   rate: 200,
   nodes: 3,
   run(settings, report) {
-    const from = settings.against ?? previousRelease(join(import.meta.dirname, '../..'));
-    if (from === null) throw new Error('the git history has no previous release, so pass --against');
+    const from = settings.against ?? previousRelease(join(import.meta.dirname, '../..'))?.slice(0, 8);
+    if (from === undefined) throw new Error('the git history has no previous release, so pass --against');
     const { name, program } = otherCode(from);
     const options = { nodes: settings.nodes, durability: 'disk', program } as const;
     return PolicyFile.with({}, (file) =>

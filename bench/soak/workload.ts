@@ -123,11 +123,29 @@ export class Workload {
     const hold = `/counter/${counter}/holds/${randomUUID()}`;
     // A retry gets a 409 if the hold has expired since the first attempt.
     await client.retry((to) => to.put(`${hold}?max=${MAX}&ttl=${TTL}`, String(HELD)), [200, 409]);
+    if (this.#plans !== null && this.#random.chance(0.3)) return this.#resize(client, counter, hold);
     const percentile = this.#random.below(100);
     if (percentile < 60) {
       await client.retry((to) => to.post(`${hold}/commit`, String(COMMITTED)));
       this.#held.sums.acknowledge(counter, COMMITTED);
     } else if (percentile < 80) await client.retry((to) => to.delete(hold));
+  }
+
+  /** Resizes a hold twice, repeats the first resize as if it had been delayed, and commits whatever is held. */
+  async #resize(client: FailoverClient, counter: string, hold: string): Promise<void> {
+    const [first, second] = [HELD + 2, this.#random.pick([HELD - 2, HELD + 4])];
+    const resize = async (revision: number, amount: number, expected?: string) => {
+      const send: Send = (to) => to.post(`${hold}/resize?revision=${revision}`, `${amount}`, ACCEPT_JSON);
+      const body = await client.retry(send, [200, 409]);
+      const { code } = JSON.parse(body);
+      if (code !== expected && code !== 'hold-ended') throw new Error(`a resize of ${hold} got ${body}`);
+      return code === expected;
+    };
+    // A hold that has expired in the meantime is abandoned.
+    if (!((await resize(1, first)) && (await resize(2, second)))) return;
+    await resize(1, first, 'resize-superseded');
+    await client.retry((to) => to.post(`${hold}/commit`, ''));
+    this.#held.sums.acknowledge(counter, second);
   }
 
   async #allOrNothing(client: FailoverClient): Promise<void> {
