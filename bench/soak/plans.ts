@@ -127,8 +127,10 @@ export class Plans {
       return;
     }
     const most = customer.started - rejected;
+    const isOver = code === 'quota-exceeded' && most > Math.min(...limits);
+    const isSuspended = code === 'out-of-bounds' && limits.includes(0);
     // A retry gets `hold-ended` if the hold has expired since the first attempt.
-    if (code !== 'hold-ended' && (code !== 'quota-exceeded' || most <= Math.min(...limits)))
+    if (!isOver && !isSuspended && code !== 'hold-ended')
       throw new Error(`${name} got ${code} for at most ${most} with a limit of ${limits}`);
     customer.rejected += 1;
   }
