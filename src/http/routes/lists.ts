@@ -24,7 +24,7 @@ function nameParameter(name: string, description: string, example: string): Para
 /** The OpenAPI document of version 1.0 typed these flags as strings, so generated clients send a value. */
 function lenientFlag(name: string, description: string): Parameter<true> {
   const strict = flag(name, description);
-  return { ...strict, parse: (text) => /^(true|1)$/i.test(text) || strict.parse(text) };
+  return { ...strict, parse: (text, ...rest) => /^(true|1)$/i.test(text) || strict.parse(text, ...rest) };
 }
 
 /** The permission must cover the whole prefix, because silently skipping counters would make a sum wrong. */
