@@ -194,7 +194,7 @@ export class CounterPage {
     };
     const { body = null, failure = null } = this.#holds ?? {};
     const rows = body?.holds.map(({ id, amount, expiresAt }) => [
-      id === null ? '–' : escapeName(id),
+      id === null ? '–' : h('span', { class: 'hold-id' }, escapeName(id)),
       wrappable(amount),
       new Date(expiresAt).toLocaleString(),
     ]);
