@@ -75,6 +75,24 @@ test('a node that lacks rows waits for them, and includes the writes made meanwh
   t.deepEqual(result.ids, ['kept', 'late', 'missed']);
 });
 
+test('a node whose catch-up brings rows of a later vote waits for that vote', (t) => {
+  const cluster = withLaggingNode();
+  const result = list(cluster, 'c');
+  const resume = cluster.delay((_from, _to, message) => message.type === 'catchUpEntries');
+  cluster.disconnect('a', 'c');
+  cluster.connectAll();
+  while (cluster.routes('catchUpEntries').length === 0) cluster.tick(1);
+  cluster.isLost = (_from, to) => to === 'c';
+  send(cluster, [extend('kept', 600_000)]);
+  cluster.tick(5);
+  resume();
+  t.deepEqual(result, {});
+  cluster.disconnect('a', 'c');
+  cluster.connectAll();
+  cluster.settle();
+  t.deepEqual(result.ids, ['kept', 'missed']);
+});
+
 test('a node that cannot get its missing rows fails the list', (t) => {
   const cluster = withLaggingNode();
   const result = list(cluster, 'c');
