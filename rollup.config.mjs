@@ -1,4 +1,4 @@
-// Bundles Quorate into dist/: the entry points quorate.mjs and server.mjs, the program, LMDB's native addon, and the
+// Bundles Quorate into dist/: the entry points of the command and of embedded nodes, the program, LMDB's native addon, and the
 // licenses and SBOM of all bundled packages. The result needs only Node.js, not node_modules.
 
 import { globSync, readFileSync } from 'node:fs';
@@ -14,7 +14,7 @@ import { installedPackage, SBOM_FILE, sbomOf } from './scripts/sbom.ts';
 import { BUILD } from './src/observe/build.ts';
 
 // Node.js uses the same function to run the sources, so the bundle cannot behave differently.
-const typescript = {
+export const typescript = {
   name: 'strip-types',
   transform: (code, id) => (id.endsWith('.ts') ? { code: stripTypeScriptTypes(code), map: null } : null),
 };
@@ -179,7 +179,7 @@ function onwarn(warning, warn) {
 const GRPC_CODE = /\/(?:src\/grpc|node_modules\/(?:@grpc|@js-sdsl|@?protobufjs|lodash\.camelcase|long))\//;
 
 export default {
-  input: { quorate: 'src/quorate.mjs', server: 'src/server/index.ts' },
+  input: { quorate: 'src/quorate.mjs', embedded: 'src/server/embedded.ts', child: 'src/server/child.ts' },
   output: {
     dir: 'dist',
     format: 'es',
@@ -190,7 +190,9 @@ export default {
     // version error. So is certificate generation, which takes as long to load as everything else combined, and the
     // command line, which runs when it is loaded.
     manualChunks(id) {
-      if (id.endsWith('/src/quorate.mjs') || id.endsWith('/src/server/index.ts')) return null;
+      if (/\/src\/(?:quorate\.mjs|server\/\w+\.ts)$/.test(id)) return null;
+      // child.mjs must load without the program, to report why that failed to load.
+      if (id.endsWith('/src/limits.ts')) return 'limits';
       const isCertificateCode =
         /\/(?:src\/cli\/cert|node_modules\/(?:@peculiar|asn1js|reflect-metadata|tslib|tsyringe)\/)/;
       if (isCertificateCode.test(id)) return 'certificates';

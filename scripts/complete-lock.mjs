@@ -40,7 +40,7 @@ function stub(name, version, parent) {
 const lock = JSON.parse(readFileSync(LOCK, 'utf8'));
 const added = [];
 for (const [path, parent] of Object.entries(lock.packages)) {
-  delete parent.resolved;
+  if (!parent.link) delete parent.resolved;
   for (const [name, version] of Object.entries(parent.optionalDependencies ?? {})) {
     const hoisted = `node_modules/${name}`;
     const known = lock.packages[`${path}/${hoisted}`] ?? lock.packages[hoisted];

@@ -7,16 +7,16 @@ import { createHash } from 'node:crypto';
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import manifest from '../package.json' with { type: 'json' };
 import { buildArchive, type Entry, skeleton } from './archive.ts';
+import { PACKAGE_VERSION, pack } from './pack.ts';
 import { componentsIn, npmRuntime, SBOM_FILE, sbomOf } from './sbom.ts';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const client = join(root, 'client');
 const target = join(root, 'dist/release');
-const folder = `quorate-${manifest.version}-linux-x64`;
+const folder = `quorate-${PACKAGE_VERSION}-linux-x64`;
 
-const README = `Quorate ${manifest.version}: a replicated counter database. This directory runs as is on x86-64 Linux, because it includes its own
+const README = `Quorate ${PACKAGE_VERSION}: a replicated counter database. This directory runs as is on x86-64 Linux, because it includes its own
 Node.js and C library.
 
     bin/quorate cluster      start a three-node demo cluster on this machine
@@ -56,9 +56,9 @@ await mkdir(target, { recursive: true });
 npm(root, 'run', 'build');
 // Run it explicitly, because .npmrc disables lifecycle scripts.
 npm(client, 'run', 'prepack');
-for (const directory of [root, client]) npm(directory, 'pack', '--pack-destination', target);
+for (const directory of [root, client]) pack(directory, target);
 const bundled = componentsIn(await readFile(join(root, 'dist', SBOM_FILE), 'utf8'));
-await writeFile(join(target, `quorate-${manifest.version}.cdx.json`), sbomOf([...bundled, ...npmRuntime()]));
+await writeFile(join(target, `quorate-${PACKAGE_VERSION}.cdx.json`), sbomOf([...bundled, ...npmRuntime()]));
 const contents = { folder, input: 'src/main.ts', files: await files() };
 const sbom = await buildArchive(join(target, `${folder}.tar.gz`), contents);
 await writeFile(join(target, `${folder}.cdx.json`), sbom);

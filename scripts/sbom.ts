@@ -9,6 +9,7 @@ import { readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import manifest from '../package.json' with { type: 'json' };
 import { BUILD } from '../src/observe/build.ts';
+import { nodeBinary } from './native.ts';
 
 export const SBOM_FILE = 'sbom.cdx.json';
 
@@ -71,16 +72,17 @@ export function installedPackage(directory: string): Component {
   };
 }
 
-/** What the npm package has besides the bundle: a shared library, and the binaries that npm installs with it. */
+/** What the npm package has besides the bundle: Node.js, a shared library, and the binaries that npm installs with it. */
 export function npmRuntime(): Component[] {
   const optional = Object.entries(manifest.optionalDependencies).map(
     ([name, version]): Component => ({ ...npmPackage(name, version), scope: 'optional' }),
   );
-  return [...optional, sharedLibrary(join(NATIVE, 'libatomic.so.1'))];
+  return [...optional, nodeRuntime().node, sharedLibrary(join(NATIVE, 'libatomic.so.1'))];
 }
 
-/** What an archive has besides the bundle: the Node.js at `binary`, and the shared libraries at the paths `libraries`. */
-export function archiveRuntime(binary: string, libraries: readonly string[]): Component[] {
+/** The Node.js that we ship, and the version of glibc that it loads on this machine. */
+function nodeRuntime(): { node: Component; glibc: string } {
+  const binary = nodeBinary();
   const script = 'JSON.stringify([process.versions, process.report.getReport().header.glibcVersionRuntime])';
   const output = execFileSync(binary, ['--print', script], { env: { LD_LIBRARY_PATH: NATIVE } });
   const [versions, glibc]: [Record<string, string>, string] = JSON.parse(output.toString());
@@ -88,8 +90,15 @@ export function archiveRuntime(binary: string, libraries: readonly string[]): Co
   const components = Object.entries(versions)
     .filter(([name, version]) => !['node', 'modules', 'napi'].includes(name) && version !== '')
     .map(([name, version]): Component => ({ type: 'library', name, version }));
+  const installed = installedPackage(dirname(dirname(binary)));
+  return { node: { ...installed, type: 'platform', name: 'Node.js', components }, glibc };
+}
+
+/** What an archive has besides the bundle: Node.js, and the shared libraries at the paths `libraries`. */
+export function archiveRuntime(libraries: readonly string[]): Component[] {
+  const { node, glibc } = nodeRuntime();
   return [
-    { ...installedPackage(dirname(dirname(binary))), type: 'platform', name: 'Node.js', components },
+    node,
     {
       ...library('glibc', 'LGPL-2.1-or-later', glibc),
       components: libraries.filter(isGlibc).map(sharedLibrary),

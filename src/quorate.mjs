@@ -6,8 +6,8 @@ import { basename, join } from 'node:path';
 const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
 if (major < 24 || (major === 24 && minor < 9)) {
   console.error(
-    `quorate needs Node.js 24.9 or newer, this is ${process.version}. On Linux x64 with glibc, npm installs it with ` +
-      'quorate, unless it leaves out optional packages. Elsewhere, install it from https://nodejs.org',
+    `quorate needs Node.js 24.9 or newer, this is ${process.version}. On Linux x64 with glibc, bin/quorate uses ` +
+      'its own. Elsewhere, install it from https://nodejs.org',
   );
   process.exit(1);
 }

@@ -1,25 +1,31 @@
-/** `quorate/server`. Once its types are stripped, this file runs on an old Node.js, so that it can report that. */
+/**
+ * `quorate/server`. This file and its static imports must run on Node.js 20, as CommonJS, and inside an application's bundle.
+ * They load everything else from the installed package.
+ */
+import { pathToFileURL } from 'node:url';
+import { canRunInProcess, findPackage, runtimeOf } from './installation.ts';
+import { startChild } from './parent.ts';
 import type { Server, ServerOptions } from './types.ts';
 
 export type { LogEntry, Server, ServerNode, ServerOptions } from './types.ts';
 
 /**
- * Starts a node or a small cluster inside this process, on 127.0.0.1, and resolves once it is ready. It keeps the process
- * alive until it is stopped. On failure, it leaves nothing running, and rejects with an error whose `code` is
- * `invalid-argument`, `unsupported-platform` or `start-failed`.
+ * Starts a node or a small cluster on 127.0.0.1, and resolves once it is ready. It runs inside this process, or in a child
+ * process under Jest and before Node.js 24.9. Either way, it keeps this process alive until it is stopped, and ends with it.
+ * On failure, it leaves nothing running, and rejects with an error whose `code` is `invalid-argument`, `unsupported-platform`
+ * or `start-failed`.
  *
  * @example
  * await using server = await startNode();
  * await fetch(`${server.url}/counter/apples`, { method: 'POST', body: '5' });
  */
 export async function startNode(options: ServerOptions = {}): Promise<Server> {
-  const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
-  if (major < 24 || (major === 24 && minor < 9)) {
-    const message =
-      `quorate/server needs Node.js 24.9 or newer, this is ${process.version}. Upgrade Node.js, or run ` +
-      '`npx quorate cluster --nodes 1` as a separate process.';
-    throw Object.assign(new Error(message), { code: 'unsupported-platform' });
-  }
-  const { startServer } = await import('./server.ts');
-  return startServer(options);
+  const { home, pathOf, original } = findPackage();
+  if (original !== null) return original.startNode(options);
+  if (!canRunInProcess()) return startChild(runtimeOf(home), pathOf('child'), options);
+  const { href } = pathToFileURL(pathOf('embedded'));
+  const embedded: typeof import('./embedded.ts') = await import(
+    /* webpackIgnore: true */ /* @vite-ignore */ href
+  );
+  return embedded.startServer(options);
 }

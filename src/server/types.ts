@@ -62,7 +62,7 @@ export interface Server {
   advanceTime(byOrTo: number | string | Date): Promise<Date>;
   /**
    * Gives requests in flight up to 3 seconds, shuts down all nodes, and deletes the data if it is temporary. It is safe
-   * to call more than once. Rejects only if the disk fails.
+   * to call more than once. Rejects only if the disk fails, or if the child process that ran the nodes was killed.
    */
   stop(): Promise<void>;
   /** Calls `stop`, for `await using`. */

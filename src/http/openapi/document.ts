@@ -1,4 +1,5 @@
 import manifest from '../../../package.json' with { type: 'json' };
+import { BUILD } from '../../observe/build.ts';
 import { SECTIONS } from '../routes/table.ts';
 import { RESPONSES, SCHEMAS } from './parts.ts';
 import { pathsOf } from './paths.ts';
@@ -7,7 +8,7 @@ export const DOCUMENT = {
   openapi: '3.1.1',
   info: {
     title: 'Quorate',
-    version: manifest.version,
+    version: BUILD.release,
     summary: manifest.description,
     description: `Every node serves every path.
 

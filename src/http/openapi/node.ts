@@ -1,8 +1,8 @@
 /** The OpenAPI descriptions of the routes for cluster administration, monitoring and API documentation. */
 
-import manifest from '../../../package.json' with { type: 'json' };
 import { ERRORS, problemType } from '../../error-codes.ts';
 import { DEFAULT_MAX_ENTRIES, MAX_CONFIG_BODY, MAX_NODES, MAX_PENDING_SCAN } from '../../limits.ts';
+import { BUILD } from '../../observe/build.ts';
 import { BOUNDS } from '../../observe/prometheus.ts';
 import {
   CONFIG as CONFIG_FIELDS,
@@ -121,7 +121,7 @@ const TIMES_EXAMPLE = BOUNDS.map(() => 0);
 
 const STATUS = {
   node: '10.0.0.1',
-  version: manifest.version,
+  version: BUILD.release,
   clusterVersion: '1.1',
   policies: null,
   policiesRejected: false,

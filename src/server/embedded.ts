@@ -9,10 +9,15 @@ import { type RunningNode, startNode } from '../node/node.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
 import { defaultSettings } from '../settings.ts';
+import { memoized } from './memoized.ts';
 import { advancedTime, type Options, parseOptions } from './options.ts';
 import type { Server, ServerOptions } from './types.ts';
 
-export async function startServer(given: ServerOptions): Promise<Server> {
+/** `onTemporary` receives the path of a temporary data directory as soon as it exists. */
+export async function startServer(
+  given: ServerOptions,
+  onTemporary?: (path: string) => void,
+): Promise<Server> {
   const options = parseOptions(given);
   const running: RunningNode[] = [];
   let temporary: string | null = null;
@@ -32,6 +37,7 @@ export async function startServer(given: ServerOptions): Promise<Server> {
   try {
     const data = resolve(options.data ?? (await mkdtemp(join(tmpdir(), 'quorate-'))));
     if (options.data === undefined) temporary = data;
+    if (temporary !== null) onTemporary?.(temporary);
     const required = await requiredPorts(options);
     // One at a time, so that none is still starting if another fails.
     for (let index = 0; index < options.nodes; index += 1) {
@@ -158,14 +164,5 @@ function urlsOf({ port, redisPort, grpcPort }: RunningNode) {
     url: `http://${LOOPBACK}:${port}`,
     redisUrl: `redis://${LOOPBACK}:${redisPort}`,
     grpcAddress: grpcPort === null ? null : `${LOOPBACK}:${grpcPort}`,
-  };
-}
-
-/** Every call returns the promise of the first. */
-function memoized(action: () => Promise<void>): () => Promise<void> {
-  let result: Promise<void> | undefined;
-  return () => {
-    result ??= action();
-    return result;
   };
 }

@@ -1,0 +1,28 @@
+/** Packs the npm packages under the version of this build. */
+import { execFileSync } from 'node:child_process';
+import { cpSync, globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { BUILD, packageVersionOf } from '../src/observe/build.ts';
+
+export const PACKAGE_VERSION = packageVersionOf(BUILD);
+
+/** Packs the built package in `source`, except the `exclude` entries of its `files`. Returns the tarball's path in `target`. */
+export function pack(source: string, target: string, exclude: readonly string[] = []): string {
+  const { scripts, devDependencies, overrides, ...manifest } = JSON.parse(
+    readFileSync(join(source, 'package.json'), 'utf8'),
+  );
+  // npm takes the version from package.json, and editing that would make the checkout dirty.
+  const copy = mkdtempSync(join(tmpdir(), 'quorate-pack-'));
+  try {
+    const files = [...manifest.files, 'README.md', 'LICENSE'].filter((path) => !exclude.includes(path));
+    for (const path of globSync(files, { cwd: source }))
+      cpSync(join(source, path), join(copy, path), { recursive: true, dereference: true });
+    const text = JSON.stringify({ ...manifest, version: PACKAGE_VERSION }, null, 2);
+    writeFileSync(join(copy, 'package.json'), `${text}\n`);
+    execFileSync('npm', ['pack', '--loglevel=error', '--pack-destination', target], { cwd: copy });
+  } finally {
+    rmSync(copy, { recursive: true, force: true });
+  }
+  return join(target, `${manifest.name}-${PACKAGE_VERSION}.tgz`);
+}

@@ -1,0 +1,1 @@
+require('./scenario.cjs')(require('quorate/server'), require('quorate-client')).then(console.log);

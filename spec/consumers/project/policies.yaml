@@ -1,0 +1,2 @@
+policies:
+  api: { prefix: "api:", expire: never, limit: 10/month }
