@@ -11,7 +11,8 @@ module.exports = async function scenario({ startNode }, { OutOfBounds, Quorate }
     onLog: ({ message }) => log.push(message),
   });
   try {
-    const quorate = new Quorate({ nodes: server.urls });
+    // After an attempt has timed out, the client can't safely adapt its key to the cluster's time.
+    const quorate = new Quorate({ nodes: server.urls, timeout: 60_000, attemptTimeout: 60_000 });
     await quorate.add('api:acme', 10);
     await assert.rejects(quorate.add('api:acme', 1), OutOfBounds);
     assert.equal((await server.advanceTime('1d')).getUTCMonth(), 1);
