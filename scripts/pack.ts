@@ -26,3 +26,7 @@ export function pack(source: string, target: string, exclude: readonly string[] 
   }
   return join(target, `${manifest.name}-${PACKAGE_VERSION}.tgz`);
 }
+
+// `npm run pack:client` packs into the directory in which npm was started.
+if (import.meta.main)
+  console.log(pack(join(import.meta.dirname, '../client'), process.env.INIT_CWD ?? process.cwd()));

@@ -47,6 +47,10 @@ test.before(async () => {
     'client/build.mjs',
     'client/package.json',
     'client/tsconfig.json',
+    'native/env.sh',
+    'package.json',
+    'scripts/pack.ts',
+    'src/observe/build.ts',
     'tsconfig.json',
   ])
     await cp(join(root, path), join(clone, path), { recursive: true });
