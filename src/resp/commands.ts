@@ -42,9 +42,19 @@ function plan(args: readonly string[], session: Session, context: CommandContext
   // Of these, only EXEC has actions, which it checks itself.
   if (!command.isQueued) return command.prepare(args, session, context);
   const { transaction } = session;
+  if (!session.hasDatabase && !transaction?.hasDatabase && usesDatabase(command))
+    throw new CommandError(NO_DATABASE);
   // Otherwise a queued command would keep its whole packet alive.
   const prepared = command.prepare(transaction === null ? args : args.map(ownString), session, context);
   return admit(prepared, args, session, transaction, context);
+}
+
+/** Not ERR, which phpredis turns into `false`, so that Laravel's limiter would silently admit everything. */
+const NO_DATABASE =
+  'NODB this connection selected a database other than 0, which is the only one; nothing was changed';
+
+function usesDatabase({ flags }: Command): boolean {
+  return flags.some((flag) => flag === 'write' || flag === 'readonly' || flag === 'movablekeys');
 }
 
 /** Checks a command's actions, and queues it if there is a `transaction`. */

@@ -21,6 +21,7 @@ import { Glob } from './glob.ts';
 import { dbsize, type Keyspace, keys, keysForInfo, scan } from './keyspace.ts';
 import { role, wait, waitaof } from './replication-commands.ts';
 import { array, bulk, integer, map, OK, simple, verbatim, type Work } from './reply.ts';
+import { select } from './scriptable-commands.ts';
 import { DEFAULTS, type Session } from './session.ts';
 
 type RunSlowly = (
@@ -175,6 +176,22 @@ function auth([, ...words]: readonly string[], session: Session, { access }: Com
   return OK;
 }
 
+/** Replaces the handler that scripts use, which has no connection to update. */
+const selectForSession: Prepare = (args, session) => {
+  try {
+    select(args);
+  } catch (thrown) {
+    session.hasDatabase = false;
+    throw thrown;
+  }
+  if (session.transaction !== null) session.transaction.hasDatabase = true;
+  const join = () => {
+    session.hasDatabase = true;
+    return OK;
+  };
+  return { actions: [], join };
+};
+
 function quit(_: readonly string[], session: Session): string {
   session.isOver = true;
   return OK;
@@ -205,6 +222,7 @@ export const SERVER_COMMANDS: ByName<Command> = {
   AUTH: { ...PLAIN, arity: -2, isPublic: true, prepare: replying(auth) },
   QUIT: { ...PLAIN, arity: -1, isPublic: true, isQueued: false, prepare: replying(quit) },
   RESET: { ...PLAIN, arity: 1, isPublic: true, isQueued: false, prepare: replying(reset) },
+  SELECT: { ...PLAIN, arity: 2, prepare: selectForSession },
   READONLY: { ...PLAIN, arity: 1, prepare: reading(true) },
   READWRITE: { ...PLAIN, arity: 1, prepare: reading(false) },
   ROLE: { ...PLAIN, arity: 1, prepare: replying((_, __, { service }) => role(service)) },

@@ -17,6 +17,8 @@ export interface Session {
   name: string;
   /** After READONLY, reads return this node's local value. */
   readsLocally: boolean;
+  /** False after a rejected SELECT. The client may not have noticed, so its commands are meant for another database. */
+  hasDatabase: boolean;
   transaction: Transaction | null;
   /** The connection closes after the next reply. */
   isOver: boolean;
@@ -32,10 +34,18 @@ export interface Transaction {
   bytes: number;
   /** A command was rejected, so EXEC will abort. */
   isBroken: boolean;
+  /** SELECT 0 is queued. It applies to the commands after it, but to the connection only if EXEC runs. */
+  hasDatabase: boolean;
 }
 
 /** The state of a new connection, which RESET restores. */
-export const DEFAULTS = { version: 2, name: '', readsLocally: false, transaction: null } as const;
+export const DEFAULTS = {
+  version: 2,
+  name: '',
+  readsLocally: false,
+  hasDatabase: true,
+  transaction: null,
+} as const;
 
 let last = 0;
 

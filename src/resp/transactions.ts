@@ -41,7 +41,7 @@ export const TRANSACTION_COMMANDS: ByName<Command> = {
 function multi(_: readonly string[], session: Session): Prepared {
   // This error doesn't abort the transaction, as in Redis.
   if (session.transaction !== null) return immediate(error('ERR MULTI calls can not be nested'));
-  session.transaction = { commands: [], keys: 0, size: 0, bytes: 0, isBroken: false };
+  session.transaction = { commands: [], keys: 0, size: 0, bytes: 0, isBroken: false, hasDatabase: false };
   return immediate(OK);
 }
 

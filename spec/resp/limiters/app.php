@@ -25,8 +25,8 @@ function redis(): RedisManager
     return new RedisManager(null, $isPredis ? 'predis' : 'phpredis', [
         'options' => ['prefix' => 'laravel-database-'],
         'default' => $server + ['database' => '0'],
-        // Predis needs REDIS_CACHE_DB=0. phpredis stays in database 0 when SELECT fails.
-        'cache' => $server + ['database' => $isPredis ? '0' : '1'],
+        // REDIS_CACHE_DB=0
+        'cache' => $server + ['database' => '0'],
     ]);
 }
 

@@ -73,9 +73,10 @@ export class Draft {
       return replyTo(command, results);
     } catch (thrown) {
       if (thrown instanceof InvalidName) return { reason: thrown.message };
-      if (thrown instanceof NotACounter) return { reason: thrown.message.slice('ERR '.length) };
-      if (thrown instanceof CommandError) return error(thrown.message);
-      throw thrown;
+      if (!(thrown instanceof CommandError)) throw thrown;
+      // A script that caught the error of a SELECT would go on in the wrong database.
+      const halts = thrown instanceof NotACounter || name === 'SELECT';
+      return halts ? { reason: thrown.message.slice('ERR '.length) } : error(thrown.message);
     }
   }
 
