@@ -44,8 +44,9 @@ spec:
             - name: backup
               image: quorate:1.0.0
               env:
+                # The Service covers any further pods. It comes last, because it routes to a hung pod until its probe fails.
                 - name: QUORATE_NODE
-                  value: quorate
+                  value: quorate-0.quorate-nodes,quorate-1.quorate-nodes,quorate-2.quorate-nodes,quorate
                 - name: QUORATE_TOKEN
                   valueFrom:
                     secretKeyRef:

@@ -72,7 +72,7 @@ test('an export that fails halfway leaves the previous backup in place', async (
     intercept: ({ respond }) => respond(exported([record('b', '1'), record('a', '1')])),
   });
   const output = await fileWith(t, 'previous');
-  await t.throwsAsync(exportCounters({ node: `127.0.0.1:${port}`, output }), { message: /out of order/ });
+  await t.throwsAsync(exportCounters({ node: [`127.0.0.1:${port}`], output }), { message: /out of order/ });
   t.is(await readFile(output, 'utf8'), 'previous');
   t.deepEqual(await readdir(dirname(output)), ['counters.ndjson']);
 });

@@ -20,7 +20,7 @@ test('bench reports an unknown outcome if its node dies', async (t) => {
     if (method === 'POST') socket.destroy();
     else response.end(url === '/config' ? JSON.stringify({ nodes: [{ address: headers.host }] }) : '0');
   });
-  const failure = await t.throwsAsync(bench({ node, seconds: 1, clients: 1, counters: 1 }));
+  const failure = await t.throwsAsync(bench({ node: [node], seconds: 1, clients: 1, counters: 1 }));
   t.like(failure, { kind: 'unknown' });
 });
 
@@ -34,7 +34,9 @@ test('hints for the command line depend on the error code, not on the message', 
       response.writeHead(status, { 'Quorate-Error': code }).end('any text'),
     );
     // A 503 is retried until the timeout, which must leave a busy machine time for one response.
-    await t.throwsAsync(add('a', 1n, { node, timeout: status === 503 ? 3_000 : 60_000 }), { message });
+    await t.throwsAsync(add('a', 1n, { node: [node], timeout: status === 503 ? 3_000 : 60_000 }), {
+      message,
+    });
   }
 });
 

@@ -37,7 +37,7 @@ console.log = console.error = (line: string) => void printed.push(line);
 
 async function restore(file: string, node: string, options: Partial<ImportOptions> = {}) {
   printed = [];
-  await importCounters(file, { node, json: true, ...options });
+  await importCounters(file, { node: [node], json: true, ...options });
   return JSON.parse(printed.at(-1) ?? '');
 }
 
@@ -54,7 +54,7 @@ test.serial('a restore keeps spent quota and TTLs, and never adds to an existing
   await old.ask('/counter/login?max=3&window=1h', '3');
   await old.ask('/counter/quota?limit=10/1d', '8');
   const file = await fileWith(t, '');
-  await exportCounters({ node: other.address, output: file });
+  await exportCounters({ node: [other.address], output: file });
 
   await fresh.ask('/counter/a', '3');
   t.deepEqual(await restore(file, fresh.address), {
@@ -97,7 +97,7 @@ test.serial(
     );
     const file = await fileWith(t, await backupOf(expired));
     t.like(await restore(file, first.address, { overwrite: true }), { expired: 2 });
-    await exportCounters({ node: first.address, output: file });
+    await exportCounters({ node: [first.address], output: file });
     t.like(await restore(file, second.address), { created: 1, expired: 1 });
     t.deepEqual(await recordsOf(second), [
       { name: 'a', value: '5' },
@@ -150,7 +150,7 @@ test.serial('arbitrary names and states survive import at one node and export at
       await restore(file, a.address, overwrite ? { overwrite } : {});
       for (const record of records)
         if (overwrite || !expected.has(record.name)) expected.set(record.name, record);
-      await exportCounters({ node: b.address, output: file });
+      await exportCounters({ node: [b.address], output: file });
       t.deepEqual(await recordsIn(await readFile(file, 'utf8')), sorted(expected.values()));
     }),
     { numRuns: 12 },
@@ -239,7 +239,7 @@ test.serial(
     // One of them leads, one is in its quorum, and one gets only advances.
     for (const { address } of old) {
       const [acknowledged, output] = [log.length, await fileWith(t, '')];
-      await exportCounters({ node: address, output });
+      await exportCounters({ node: [address], output });
       backups.push({ acknowledged, output });
     }
     isRunning = false;
@@ -295,7 +295,7 @@ test.serial(
     await send(old[0], { method: 'DELETE', path: 'gone' });
     await send(old[0], { method: 'PUT', path: 'stock/holds/cart?max=10&ttl=1h', body: '6' });
     const output = await fileWith(t, '');
-    await exportCounters({ node: old[1].address, output });
+    await exportCounters({ node: [old[1].address], output });
     t.like(await restore(output, fresh[0].address), {
       counters: 4,
       created: 4,
@@ -325,7 +325,7 @@ test.serial('an all-or-nothing request keeps its decision after a restore', asyn
   await send(a, { method: 'PUT', path: 'team', body: '1' });
   await send(a, { method: 'PUT', path: 'user', body: '1' });
   const output = await fileWith(t, '');
-  await exportCounters({ node: a.address, output });
+  await exportCounters({ node: [a.address], output });
   await b.configure([b]);
   await restore(output, b.address);
   t.deepEqual([await charge(b, 'first'), await charge(b, 'second')], [200, 409]);
@@ -354,9 +354,9 @@ test.serial('a hold is live after a restore only if its counter includes it', as
     );
   const [early, late] = [await fileWith(t, ''), await fileWith(t, '')];
   await hold('first');
-  await exportCounters({ node: a.address, output: early });
+  await exportCounters({ node: [a.address], output: early });
   await hold('second');
-  await exportCounters({ node: a.address, output: late });
+  await exportCounters({ node: [a.address], output: late });
   await a.ask('/counter/stock/holds/first/commit', '');
 
   // The commit is undone along with the counter, and the later hold has left its group.

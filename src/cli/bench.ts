@@ -5,15 +5,16 @@
 import { createHistogram } from 'node:perf_hooks';
 import * as z from 'zod';
 import { count, time } from '../../dashboard/format.ts';
-import type { Address } from '../cluster/configuration.ts';
 import { explain } from '../observe/explain.ts';
 import { Failure } from './exit.ts';
+import { failOver } from './failover.ts';
 import { Client } from './load-client.ts';
 import { Progress } from './output.ts';
-import { requestOk, token, urlOf } from './request.ts';
+import { peerOf, requestOk, token, urlOf } from './request.ts';
+import type { Target, Targets } from './targets.ts';
 
 export interface BenchOptions {
-  readonly node: Address;
+  readonly node: Targets;
   readonly seconds: number;
   readonly clients: number;
   readonly counters: number;
@@ -30,14 +31,12 @@ const WARMUP_SECONDS = 1;
 export async function bench(options: BenchOptions): Promise<void> {
   const { seconds, clients, counters, json } = options;
   const names = Array.from({ length: counters }, (_, index) => `bench/${index}`);
-  const { nodes } = Report.parse(JSON.parse((await requestOk(options.node, '/config')).body));
-  const reachable = nodes.filter(({ unreachableSince }) => unreachableSince === undefined);
-  if (reachable.length === 0) throw new Error(`${options.node} does not belong to a cluster yet`);
+  const reachable = await failOver(options.node, reachableFrom);
   const progress = new Progress();
   progress.show(`Incrementing ${counters} counters for ${seconds + WARMUP_SECONDS} seconds`);
   const connected = await Promise.all(
     Array.from({ length: clients }, (_, index) =>
-      Client.open(urlOf(reachable[index % reachable.length]?.address ?? options.node), token),
+      Client.open(urlOf(reachable[index % reachable.length] as Target), token),
     ),
   );
   let hasStarted = false;
@@ -67,6 +66,13 @@ export async function bench(options: BenchOptions): Promise<void> {
     progress.end();
     for (const client of connected) client.close();
   }
+}
+
+async function reachableFrom(node: Target): Promise<Targets> {
+  const { nodes } = Report.parse(JSON.parse((await requestOk(node, '/config')).body));
+  const reachable = nodes.filter(({ unreachableSince }) => unreachableSince === undefined);
+  if (reachable.length === 0) throw new Error(`${node} does not belong to a cluster yet`);
+  return reachable.map(({ address }) => peerOf(node, address));
 }
 
 /** Each client sends one increment at a time. `counted` includes the warm-up; `elapsed`, `median` and `p99` are in seconds. */

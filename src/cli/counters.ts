@@ -1,4 +1,6 @@
 /** `quorate add`, `set`, `get`, `reset`, `quota`, `ls` and `watch`. */
+
+import { ATTEMPT_TIMEOUT_MS } from '../../client/src/limits.ts';
 import {
   type Bounds,
   HoldEnded,
@@ -13,15 +15,16 @@ import {
   Unknown,
 } from '../../client/src/quorate.ts';
 import { escapeName } from '../../dashboard/format.ts';
-import type { Address } from '../cluster/configuration.ts';
-import { ERROR_HEADER, type ErrorCode } from '../error-codes.ts';
+import type { ErrorCode } from '../error-codes.ts';
 import { explain } from '../observe/explain.ts';
 import { exitOnOutputError, Failure } from './exit.ts';
+import { type Probe, probe } from './failover.ts';
 import { Progress } from './output.ts';
 import { fetchNode, token, urlOf } from './request.ts';
+import type { Targets } from './targets.ts';
 
 export interface RequestOptions {
-  readonly node: Address;
+  readonly node: Targets;
   /** Time limit in milliseconds, including retries. */
   readonly timeout: number;
   readonly json?: true;
@@ -202,27 +205,30 @@ export const HINTS: Readonly<Record<string, string>> = {
 /** How long a failed command waits for /readyz to explain the failure. */
 const PROBE_MS = 500;
 
-/** A read without a majority times out before the node explains why. Null if the node is ready or doesn't respond. */
-async function whyNotReady(node: Address): Promise<{ code: string; detail: string } | null> {
-  try {
-    const response = await fetchNode(urlOf(node, '/readyz'), { signal: AbortSignal.timeout(PROBE_MS) });
-    const code = response.headers.get(ERROR_HEADER) ?? '';
-    return response.status === 503 ? { code, detail: (await response.text()).trim() } : null;
-  } catch {
-    return null;
-  }
+/** A read without a majority times out before the node explains why. Null if a node is ready, or none can tell. */
+async function whyNotReady(nodes: Targets): Promise<{ code: ErrorCode; detail: string } | null> {
+  const probes = await Promise.all(nodes.map((node) => probe(node, AbortSignal.timeout(PROBE_MS))));
+  const first = (state: Probe['state']) => probes.find((one) => one.state === state);
+  // One empty node is no reason to suggest a new cluster.
+  const isNew = probes.every(({ state }) => state === 'unconfigured');
+  const witness = isNew ? probes[0] : (first('not ready') ?? first('rejected'));
+  if (witness === undefined || first('ready') !== undefined) return null;
+  return {
+    code: isNew ? 'not-configured' : 'not-ready',
+    detail: `${witness.node} reports: ${witness.reason}`,
+  };
 }
 
-async function failureOf(error: unknown, node: Address): Promise<Failure> {
+async function failureOf(error: unknown, nodes: Targets): Promise<Failure> {
   const message = explain(error).trim();
   if (error instanceof OutOfBounds || error instanceof HoldEnded) return new Failure(message, 'refused');
   const source = error instanceof Unknown ? (error.cause ?? error) : error;
   const code = source instanceof QuorateError ? source.code : '';
   const why = ['unavailable', 'no-response', 'outcome-unknown'].includes(code)
-    ? await whyNotReady(node)
+    ? await whyNotReady(nodes)
     : null;
-  // A 503 already has the node's explanation.
-  const report = why === null || code === 'unavailable' ? '' : `; the node reports: ${why.detail}`;
+  // A 503 already has its own node's explanation.
+  const report = why === null || (code === 'unavailable' && nodes.length === 1) ? '' : `; ${why.detail}`;
   const hint = HINTS[why?.code ?? code];
   const text = `${message}${report}${hint === undefined ? '' : `\n${hint}`}`;
   return new Failure(text, error instanceof Unknown || error instanceof Mismatch ? 'unknown' : 'not changed');
@@ -236,13 +242,16 @@ export async function withClient(
 ): Promise<void> {
   process.stdout.on('error', exitOnOutputError);
   const progress = new Progress();
-  const timer = setTimeout(() => progress.show(`Waiting for ${node}`), SHOW_WAITING_AFTER_MS);
+  const timer = setTimeout(() => progress.show(`Waiting for ${node.join(', ')}`), SHOW_WAITING_AFTER_MS);
   const clearProgress = () => {
     clearTimeout(timer);
     progress.end();
   };
+  const nodes = node.map((one) => urlOf(one));
+  // A hung node must not use up a short --timeout.
+  const attemptTimeout = Math.min(ATTEMPT_TIMEOUT_MS, Math.ceil(timeout / nodes.length));
   try {
-    await use(new Quorate({ fetch: fetchNode, nodes: [urlOf(node)], timeout, token }), (text, content) => {
+    await use(new Quorate({ fetch: fetchNode, nodes, timeout, attemptTimeout, token }), (text, content) => {
       clearProgress();
       // `console.log` would swallow write errors, such as a full disk.
       process.stdout.write(`${json ? JSON.stringify(content, jsonReplacer) : text}\n`);

@@ -2,6 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { createWriteStream, rmSync } from 'node:fs';
 import { open, realpath, rename, stat } from 'node:fs/promises';
+import type { IncomingHttpHeaders } from 'node:http';
 import { dirname } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { setImmediate } from 'node:timers/promises';
@@ -10,12 +11,14 @@ import { backupOf } from '../api/export.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { explain } from '../observe/explain.ts';
 import { syncDirectory } from '../store/directory.ts';
-import { waitForTransfer } from './members.ts';
+import { failOver } from './failover.ts';
+import { hasAllCounters, waitForTransfer } from './members.ts';
 import { formatCounters, formatRecords, Progress } from './output.ts';
 import { streamFrom, UnavailableError, withRetries } from './request.ts';
+import type { Target, Targets } from './targets.ts';
 
 export interface ExportOptions {
-  readonly node: Address;
+  readonly node: Targets;
   readonly output?: string;
   readonly json?: true;
   readonly local?: true;
@@ -26,14 +29,16 @@ export interface ExportOptions {
 type File = AsyncIterable<Buffer | string>;
 
 interface Exported {
+  /** The node or the data directory. */
+  readonly source: string;
   readonly summary: BackupParser['summary'];
   /** Nodes that did not respond. */
   readonly unreachable: readonly Address[];
 }
 
 export async function exportCounters(options: ExportOptions): Promise<void> {
-  const { output, node, data } = options;
-  const { summary, unreachable } = await (data === undefined
+  const { output, data } = options;
+  const { source, summary, unreachable } = await (data === undefined
     ? fromNode(options)
     : fromDirectory(data, output));
   const { counters, entries, incomplete } = summary;
@@ -41,7 +46,7 @@ export async function exportCounters(options: ExportOptions): Promise<void> {
     console.log(JSON.stringify({ counters, entries, incomplete, output, unreachable }));
   console.error(`Exported ${formatRecords(summary)}.`);
   if (options.local || data !== undefined)
-    console.error(`This is the local data of ${data ?? node}, which may be stale.`);
+    console.error(`This is the local data of ${source}, which may be stale.`);
   if (incomplete > 0)
     console.error(
       `The node lacks recent keys or holds of ${formatCounters(incomplete)}, so a retry may count again after a restore.`,
@@ -112,33 +117,61 @@ function explainClosed(error: unknown): never {
   throw isClosed ? new Error('the output was closed before all counters were written') : error;
 }
 
-/** The node or a proxy closed the connection in the middle of the backup. */
-class InterruptedError extends UnavailableError {}
-
-async function fromNode({ node, local, output }: ExportOptions): Promise<Exported> {
-  const attempt = async () => {
-    const response = await streamFrom(node, local ? '/export?consistency=local' : '/export');
+/**
+ * Streams `path` from one of the nodes to `write`. A snapshot doesn't outlive its connection, so an interrupted download
+ * has to start over. A pipe can't, so it fails instead of getting parts of two snapshots.
+ */
+export async function download<T>(
+  { node: nodes, output }: Pick<ExportOptions, 'node' | 'output'>,
+  { what, path }: { readonly what: string; readonly path: string },
+  write: (body: File, node: Target, headers: IncomingHttpHeaders) => Promise<T>,
+): Promise<T> {
+  const isFile = output !== undefined && (await stat(output).catch(() => null))?.isFile() !== false;
+  let firstNode: Target | undefined;
+  let wasInterrupted = false;
+  const attempt = async (node: Target, signal?: AbortSignal) => {
+    firstNode ??= node;
+    const response = await streamFrom(node, path, isFile ? signal : undefined);
+    const interrupted = (error: unknown) => {
+      wasInterrupted = true;
+      const cause = isFile && signal?.aborted ? 'the node stopped responding' : explain(error);
+      const message = `the ${what} from ${node} was interrupted and is incomplete: ${cause}; the node's log may have the cause`;
+      return isFile ? new UnavailableError(message) : new Error(message);
+    };
     async function* body() {
       try {
         yield* response.body;
       } catch (error) {
-        throw new InterruptedError(
-          `the export from ${node} was interrupted: ${explain(error)}; the node's log may have the cause`,
-        );
+        throw interrupted(error);
       }
     }
-    const summary = await save(body(), output).finally(() => response.body.destroy());
-    const unreachable = String(response.headers['counter-unreachable'] ?? '').split(', ');
-    return { summary, unreachable: unreachable.filter(Boolean) };
+    try {
+      return await write(body(), node, response.headers);
+    } catch (error) {
+      // A proxy can end its response normally after the node's has broken off.
+      throw (error as { code?: unknown }).code === 'truncated' ? interrupted(error) : error;
+    } finally {
+      response.body.destroy();
+    }
   };
-  // A snapshot doesn't outlive its connection, so an interrupted export has to start over, which a pipe can't.
-  const isFile = output !== undefined && (await stat(output).catch(() => null))?.isFile() !== false;
-  return attempt().catch(async (error: unknown) => {
-    if (!(error instanceof UnavailableError)) throw error;
+  const tryAll = () => failOver(nodes, attempt);
+  return tryAll().catch(async (error: unknown) => {
+    if (!(error instanceof UnavailableError) || firstNode === undefined) throw error;
     // Nodes can't take a snapshot while a state transfer is in progress.
-    const mayRetry = error instanceof InterruptedError ? isFile : await waitForTransfer(node);
-    if (!mayRetry) throw error;
-    return isFile ? withRetries(attempt) : attempt();
+    if (!wasInterrupted && !(await waitForTransfer(firstNode))) throw error;
+    return isFile ? withRetries(tryAll) : tryAll();
+  });
+}
+
+function fromNode(options: ExportOptions): Promise<Exported> {
+  const { node: nodes, local, output } = options;
+  const path = local ? '/export?consistency=local' : '/export';
+  return download(options, { what: 'export', path }, async (body, source, headers) => {
+    // A node that is empty or still joining would serve its local copy too, which would then replace a good backup.
+    if (local && nodes.length > 1 && !(await hasAllCounters(source)))
+      throw new UnavailableError(`${source} may lack counters; to export it anyway, list no other node`);
+    const unreachable = String(headers['counter-unreachable'] ?? '').split(', ');
+    return { source, summary: await save(body, output), unreachable: unreachable.filter(Boolean) };
   });
 }
 
@@ -148,6 +181,6 @@ async function fromDirectory(directory: string, output: string | undefined): Pro
   return withStoredSnapshot(directory, damaged, async (snapshot, self) => {
     const backup = backupOf(snapshot, { self, now: Date.now(), isSynchronized: false });
     const file = writeBackup({ consistency: 'local', source: directory }, backup, () => setImmediate());
-    return { summary: await save(file, output), unreachable: [] };
+    return { source: directory, summary: await save(file, output), unreachable: [] };
   });
 }

@@ -13,18 +13,19 @@ import {
   versionFor,
 } from '../api/backup.ts';
 import { BackupParser } from '../api/backup-file.ts';
-import type { Address } from '../cluster/configuration.ts';
 import { tryParseJson } from '../codec/configuration.ts';
 import { type ClusterVersion, V1_0, VERSION_NAMES } from '../counter/version.ts';
 import { COUNTERS_PER_IMPORT } from '../limits.ts';
 import { explain } from '../observe/explain.ts';
 import { quote } from '../observe/quote.ts';
 import { Failure } from './exit.ts';
+import { Failover } from './failover.ts';
 import { formatCounters, formatEntries, formatRecords, Progress } from './output.ts';
-import { expectOk, NoResponseError, requestNode, withRetries } from './request.ts';
+import { expectOk, isInDoubt, NoResponseError, requestNode, withRetries } from './request.ts';
+import type { Target, Targets } from './targets.ts';
 
 export interface ImportOptions {
-  readonly node: Address;
+  readonly node: Targets;
   readonly overwrite?: true;
   readonly listSkipped?: true;
   readonly check?: true;
@@ -75,7 +76,26 @@ async function run(file: string, options: ImportOptions, files: AsyncDisposableS
     progress.end();
   }
   console.error(restore.summary(summary));
+  await reportAbandoned(restore.abandoned, options);
   if (options.json) console.log(JSON.stringify(restore.report(summary)));
+}
+
+/** A node that was hung or cut off can apply its request when it recovers, after clients have resumed. A dead one can't. */
+async function reportAbandoned(nodes: Iterable<Target>, { overwrite }: ImportOptions): Promise<void> {
+  const running: Target[] = [];
+  for (const node of nodes) {
+    const isDead = await requestNode(node, '/livez').then(
+      () => false,
+      ({ code }) => code === 'ECONNREFUSED',
+    );
+    if (!isDead) running.push(node);
+  }
+  if (running.length === 0) return;
+  const message =
+    `the backup is restored, but ${running.join(', ')} may still apply a part of it, which would ` +
+    `${overwrite ? 'overwrite newer writes' : 'bring back deleted counters'}. Restart it before you let clients write.`;
+  if (overwrite) throw new Failure(message, 'unknown');
+  console.error(`Warning: ${message}`);
 }
 
 /** Reads the whole backup once. A pipe cannot be read again, so it is copied to a temporary file on the way. */
@@ -159,7 +179,10 @@ const TAGS = 2 ** 52;
 
 /** Sends records until each has a final outcome, and counts the outcomes. */
 class Restore {
+  /** The nodes that have not completed a request since one whose outcome is unknown. */
+  readonly abandoned = new Set<Target>();
   readonly #options: ImportOptions;
+  readonly #failover: Failover;
   readonly #counters = { created: 0, overwritten: 0, skipped: 0, expired: 0 };
   readonly #entries = { ...this.#counters };
   /** The number of skipped counters whose state differs from the backup, and a description of the first few. */
@@ -178,6 +201,7 @@ class Restore {
 
   constructor(options: ImportOptions) {
     this.#options = options;
+    this.#failover = new Failover(options.node);
   }
 
   get mayHaveWritten(): boolean {
@@ -193,23 +217,26 @@ class Restore {
 
   async send(records: readonly BackupRecord[]): Promise<void> {
     let left = records.map((record) => this.#retagged(record));
-    while (left.length > 0) left = await withRetries(() => this.#attempt(left));
+    while (left.length > 0) left = await this.#retry((node, signal) => this.#attempt(left, node, signal));
   }
 
   async finish(): Promise<void> {
     this.#clientWrites = Math.max(0, (await this.#raiseHorizon(this.#horizon)) - this.#writesBefore);
   }
 
+  readonly #retry: Failover['run'] = (attempt) => withRetries(() => this.#failover.run(attempt));
+
+  #doubt(node: Target): void {
+    this.#hasLostResults = true;
+    this.abandoned.add(node);
+  }
+
   /** Returns the number of writes that clients have sent to the cluster. */
   #raiseHorizon(horizon: number, requirement = {}): Promise<number> {
-    const { node, overwrite = false } = this.#options;
-    return withRetries(async () => {
-      const response = await requestNode(
-        node,
-        '/import',
-        { horizon, overwrite, ...requirement },
-        'application/json',
-      );
+    const { overwrite = false } = this.#options;
+    const json = { horizon, overwrite, ...requirement };
+    return this.#retry(async (node, signal) => {
+      const response = await requestNode(node, '/import', { json, accept: 'application/json', signal });
       const stored = tryParseJson(HorizonStored, expectOk(node, response).body);
       if (stored === null) throw unexpectedResponse(node);
       return stored.clientWrites;
@@ -236,15 +263,21 @@ class Restore {
   }
 
   /** Returns the records that need a retry. Rejects if no record got a final outcome. */
-  async #attempt(records: readonly BackupRecord[]): Promise<BackupRecord[]> {
-    const { node, overwrite = false } = this.#options;
+  async #attempt(
+    records: readonly BackupRecord[],
+    node: Target,
+    signal?: AbortSignal,
+  ): Promise<BackupRecord[]> {
+    const { overwrite = false } = this.#options;
     const body = { [records.some(isEntry) ? 'entries' : 'counters']: records, overwrite };
-    const response = await requestNode(node, '/import', body, 'application/json').catch((error: unknown) => {
-      this.#hasLostResults ||= error instanceof NoResponseError && error.mayHaveArrived;
+    const request = { json: body, accept: 'application/json', signal };
+    const response = await requestNode(node, '/import', request).catch((error: unknown) => {
+      if (error instanceof NoResponseError && error.mayHaveArrived) this.#doubt(node);
       throw error;
     });
     const results = resultsIn(response.body, records.length);
-    if (results === null) this.#hasLostResults ||= response.status >= 500 && response.status !== 503;
+    if (results?.some(({ outcome }) => outcome === 'unknown') ?? isInDoubt(response)) this.#doubt(node);
+    else if (response.status === 200) this.abandoned.delete(node);
     const left: BackupRecord[] = [];
     for (const [at, record] of records.entries()) {
       const result = results?.[at];
@@ -257,7 +290,6 @@ class Restore {
 
   /** Returns whether the outcome is final. */
   async #settle(record: BackupRecord, { outcome, existing }: RestoreResult): Promise<boolean> {
-    this.#hasLostResults ||= outcome === 'unknown';
     if (outcome === 'unknown' || outcome === 'unavailable') return false;
     if (isEntry(record)) {
       this.#entries[outcome] += 1;
@@ -333,6 +365,6 @@ class Restore {
 
 type Outcomes = Record<Exclude<RestoreResult['outcome'], 'unavailable' | 'unknown'>, number>;
 
-function unexpectedResponse(node: Address): Error {
+function unexpectedResponse(node: Target): Error {
   return new Error(`${node} returned an unexpected response; is it a Quorate node?`);
 }

@@ -5,11 +5,24 @@ import { parseNode } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { majority } from '../paxos/environment.ts';
 import { Failure } from './exit.ts';
+import { failOver, probe } from './failover.ts';
 import { Progress, table } from './output.ts';
-import { jsonOf, NoResponseError, requestNode, requestOk } from './request.ts';
+import {
+  expectOk,
+  isInDoubt,
+  jsonOf,
+  NoResponseError,
+  peerOf,
+  reasonIn,
+  requestNode,
+  requestOk,
+  UnavailableError,
+  urlOf,
+} from './request.ts';
+import type { Target, Targets } from './targets.ts';
 
 export interface MembersOptions {
-  readonly node: Address;
+  readonly node: Targets;
   /** Prints the response of GET /config instead of a table. */
   readonly json?: true;
   /** Confirms a change that keeps less than a majority of the current nodes. */
@@ -39,7 +52,7 @@ const CONNECT_WAIT_MS = 3_000;
 const SHORT_ID = 8;
 
 export async function showMembers(options: MembersOptions): Promise<void> {
-  print(await reportOf(options.node), options);
+  await failOver(options.node, async (node) => print(await clusterAt(node, options.node), node, options));
 }
 
 export function addMembers(addresses: readonly Address[], options: MembersOptions): Promise<void> {
@@ -59,9 +72,6 @@ export async function replaceMember(
   next: Address,
   options: MembersOptions,
 ): Promise<void> {
-  // A node that lost its data doesn't know its cluster, but it knows which member rejected it.
-  const { rejectedBy } = jsonOf(await requestNode(options.node, '/readyz', undefined, 'application/json'));
-  const node = typeof rejectedBy === 'string' ? rejectedBy : options.node;
   const plan = (report: Report) => {
     expectMember(report, previous);
     return { actors: [...report.actors.filter((actor) => actor !== previous && actor !== next), next] };
@@ -72,7 +82,11 @@ export async function replaceMember(
     if (isDown && after.epoch === before.epoch)
       throw new Error(`${next} is not responding, so it was not replaced. Start a node there first.`);
   };
-  return change({ ...options, node }, plan, verify);
+  return failOver(options.node, async (node) => {
+    // A node that lost its data doesn't know its cluster, but it knows which member rejected it.
+    const { rejectedBy } = jsonOf(await requestNode(node, '/readyz', { accept: 'application/json' }));
+    await changeAt(typeof rejectedBy === 'string' ? peerOf(node, rejectedBy) : node, options, plan, verify);
+  });
 }
 
 /** Each name is an address, or a full or abbreviated ID. */
@@ -97,16 +111,33 @@ function expectMember({ actors, leavers }: Report, address: Address): void {
   throw new Error(`${address} is not a member of this cluster. Members: ${actors.join(', ')}.`);
 }
 
-async function reportOf(node: Address): Promise<Report> {
+async function reportOf(node: Target): Promise<Report> {
   const { body } = await requestOk(node, '/config');
   return Report.parse(JSON.parse(body));
+}
+
+/** Like `reportOf`, but reports that there is no cluster, which lets `members add` create one, only if all `listed` nodes agree. */
+async function clusterAt(node: Target, listed: Targets): Promise<Report> {
+  const report = await reportOf(node);
+  if (report.epoch > 0 || listed.length === 1) return report;
+  const probes = await Promise.all(listed.map((one) => probe(one)));
+  if (probes.every(({ state }) => state === 'unconfigured')) return report;
+  throw new UnavailableError(`${node} is not a member, but a cluster may exist`);
+}
+
+/** Whether the node is a member whose state transfer has finished. */
+export async function hasAllCounters(node: Target): Promise<boolean> {
+  const status = jsonOf(await requestOk(node, '/status'));
+  return Report.parse(status).nodes.some(
+    ({ address, carriedOver }) => address === status.node && carriedOver === 1,
+  );
 }
 
 /** `waitForTransfer` gives up after this long without progress. */
 const STALLED_MS = 30_000;
 
 /** Waits for a state transfer to finish. Returns false if none is running, it stalls, or the node doesn't respond. */
-export async function waitForTransfer(node: Address): Promise<boolean> {
+export async function waitForTransfer(node: Target): Promise<boolean> {
   let [shares, deadline] = ['', Infinity];
   while (performance.now() < deadline) {
     const report = await reportOf(node).catch(() => null);
@@ -121,25 +152,31 @@ export async function waitForTransfer(node: Address): Promise<boolean> {
   return false;
 }
 
+function change(options: MembersOptions, plan: (report: Report) => Change): Promise<void> {
+  return failOver(options.node, (node) => changeAt(node, options, plan));
+}
+
 /** Requests a membership change and waits for the state transfer to finish. `verify` throws if the result is unacceptable. */
-async function change(
+async function changeAt(
+  node: Target,
   options: MembersOptions,
   plan: (report: Report) => Change,
   verify?: (before: Report, after: Report) => void,
 ): Promise<void> {
-  const before = await reportOf(options.node);
+  const before = await clusterAt(node, options.node);
   const { epoch } = before;
   const wanted = { ...plan(before), ...(epoch === 0 ? {} : { epoch }) };
   if (!options.force) expectMajorityRemains(before, wanted);
-  const after = await follow(options.node, before, wanted);
+  const after = await follow(node, before, wanted);
   verify?.(before, after);
-  print(after, options);
+  print(after, node, options);
   if (options.json) return;
   for (const id of wanted.forget ?? [])
     console.log(`\nForgot ${shortId(id)}. Any increments still pending on it (status 202) were discarded.`);
   // The printed command must not point at a node that was just removed.
-  const [node = options.node] = after.actors.includes(options.node) ? [] : after.actors;
-  for (const leaver of after.leavers) console.log(`\n${advice(leaver, after, node)}`);
+  const members = after.actors.map((actor) => peerOf(node, actor));
+  const [next = node] = members.some((one) => urlOf(one) === urlOf(node)) ? [] : members;
+  for (const leaver of after.leavers) console.log(`\n${advice(leaver, after, next)}`);
 }
 
 /**
@@ -154,7 +191,7 @@ function expectMajorityRemains({ actors }: Report, wanted: Change): void {
   );
 }
 
-async function follow(node: Address, before: Report, wanted: Change): Promise<Report> {
+async function follow(node: Target, before: Report, wanted: Change): Promise<Report> {
   const progress = new Progress();
   // The initial configuration is acknowledged before the nodes have connected.
   const meetUntil = before.epoch === 0 ? performance.now() + CONNECT_WAIT_MS : 0;
@@ -167,7 +204,8 @@ async function follow(node: Address, before: Report, wanted: Change): Promise<Re
     for (;;) {
       await Promise.race([posted, pause(POLL_MS)]);
       const hasAnswered = status !== null;
-      latest = await latestOf([node, ...latest.actors, ...wanted.actors], latest);
+      const peers = [...latest.actors, ...wanted.actors].map((actor) => peerOf(node, actor));
+      latest = await latestOf([node, ...peers], latest);
       const isDone =
         status === 200 ? performance.now() > meetUntil || areConnected(latest) : isTransferred(latest);
       if (hasAnswered && isDone) return latest;
@@ -181,19 +219,22 @@ async function follow(node: Address, before: Report, wanted: Change): Promise<Re
 
 /**
  * Resolves once the change is committed: with 200 if the state transfer has finished, and with 202 if it is still
- * running.
+ * running. A change whose outcome is unknown doesn't fail over, because the next node's error would hide that.
  */
-async function post(node: Address, wanted: Change): Promise<number> {
-  const { status, body } = await requestNode(node, '/config', wanted).catch((error: unknown) => {
-    const hint = 'The outcome is unknown; check `quorate members`.';
-    throw error instanceof NoResponseError ? new Failure(`${error.message}. ${hint}`, 'unknown') : error;
+async function post(node: Target, wanted: Change): Promise<number> {
+  const unknown = (reason: string) =>
+    new Failure(`${reason}. The outcome is unknown; check \`quorate members\`.`, 'unknown');
+  const response = await requestNode(node, '/config', { json: wanted }).catch((error: unknown) => {
+    throw error instanceof NoResponseError && error.mayHaveArrived ? unknown(error.message) : error;
   });
-  if (status === 200 || status === 202) return status;
-  throw status === 520 ? new Failure(body.trim(), 'unknown') : new Error(body.trim());
+  const { status, code } = response;
+  if (code === 'outcome-unknown') throw new Failure(reasonIn(response), 'unknown');
+  if (isInDoubt(response)) throw unknown(`${node} returned ${status}`);
+  return status === 202 ? status : expectOk(node, response).status;
 }
 
 /** The original node may have been removed and exited, so fall back to the others for progress. */
-async function latestOf(nodes: readonly Address[], known: Report): Promise<Report> {
+async function latestOf(nodes: Targets, known: Report): Promise<Report> {
   for (const node of nodes) {
     const report = await reportOf(node).catch(() => null);
     if (report !== null && report.epoch >= known.epoch) return report;
@@ -217,7 +258,7 @@ function isTransferred(report: Report): boolean {
   return 2 * shares.length > report.nodes.length && shares.every((share) => share === 1);
 }
 
-function advice({ address, id, drained }: DepartingNode, { actors }: Report, node: Address): string {
+function advice({ address, id, drained }: DepartingNode, { actors }: Report, node: Target): string {
   const name = `${address} (${shortId(id)})`;
   if (drained) return `${name} was removed and has no pending increments. It will exit on its own.`;
   return [
@@ -229,7 +270,7 @@ function advice({ address, id, drained }: DepartingNode, { actors }: Report, nod
   ].join('\n');
 }
 
-function print(report: Report, { node, json }: MembersOptions): void {
+function print(report: Report, node: Target, { json }: MembersOptions): void {
   if (json) {
     console.log(JSON.stringify(report));
     return;

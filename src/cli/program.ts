@@ -24,6 +24,7 @@ import type { ClusterOptions } from './local-cluster.ts';
 import type { MembersOptions } from './members.ts';
 import { runNode } from './run.ts';
 import type { StatusOptions } from './status.ts';
+import { parseTargets } from './targets.ts';
 import type { TokenGrant } from './tokens.ts';
 
 /** An action that imports a module and calls its function `name` with the command's arguments and options. */
@@ -46,16 +47,17 @@ const JSON_FLAG = ['--json', 'print the result as JSON'] as const;
 const withNodeOptions = (command: Command) =>
   command
     .addOption(
-      new Option('--node <address>', 'address of the node to connect to')
+      new Option('--node <nodes>', 'address or URL of a node, or a comma-separated list for failover')
         .env('QUORATE_NODE')
-        .default('127.0.0.1', '127.0.0.1:7777')
-        .argParser(parseAddress),
+        .default(['127.0.0.1'], '127.0.0.1:7777')
+        .argParser(parseTargets),
     )
     .addOption(tlsCaOption('CA certificate used to verify the node (enables TLS)'))
     .hook('preAction', async (target) => {
       const { tlsCa } = target.opts<{ readonly tlsCa?: string }>();
       if (tlsCa !== undefined) await (await import('./request.ts')).useTls(tlsCa);
-    });
+    })
+    .hook('postAction', async () => (await import('./request.ts')).disconnect());
 
 const OPEN_NODE_ADVICE =
   'Other machines can read and write every counter. Either block the port with a firewall, or start the node with ' +

@@ -1,49 +1,81 @@
 /** HTTP requests from CLI commands to a node. */
+
+import type { Agent } from 'node:http';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Address } from '../cluster/configuration.ts';
 import { ERROR_HEADER, type ErrorCode, isErrorCode } from '../error-codes.ts';
 import { PeerAuthError } from '../net/challenge-response.ts';
-import { checkCredentials, readCredentials } from '../net/credentials.ts';
+import { checkCredentials, NO_CREDENTIALS, readCredentials } from '../net/credentials.ts';
+import { clientContext } from '../net/handshake.ts';
 import { type HttpResponse, httpRequest, httpStream, type StreamedResponse } from '../net/http-client.ts';
 import { OPEN, Security } from '../net/security.ts';
 import { peerUrl } from '../transport/peer-client.ts';
+import { isUrl, type Target } from './targets.ts';
 
 /** In milliseconds. A membership change can take 15 seconds to respond. */
 const TIMEOUT = { connect: 5_000, request: 60_000 };
 /** A node serves these paths from memory, so a slow response means that it is hung. */
-const FAST = { paths: ['/config', '/readyz', '/dashboard/nodes', '/top'], timeout: { request: 5_000 } };
+const FAST = {
+  paths: ['/config', '/livez', '/readyz', '/dashboard/nodes', '/top'],
+  timeout: { request: 5_000 },
+};
 
-let agent = OPEN.agent({ keepAlive: true });
+const plainAgent = OPEN.agent({ keepAlive: true });
+let tlsAgent: Agent | undefined;
+/** The scheme of an address that is not a URL. */
+let defaultScheme = 'http:';
 
-let usesTls = false;
-
-/** Switches all later requests to TLS. Nodes must present a certificate issued by the CA in the file `tlsCa`. */
+/** Makes TLS the default. Nodes must present a certificate issued by the CA in the file `tlsCa`. */
 export async function useTls(tlsCa: string): Promise<void> {
-  const security = new Security(checkCredentials(await readCredentials({ tlsCa })));
-  agent = security.agent({ keepAlive: true });
-  usesTls = true;
+  tlsAgent = new Security(checkCredentials(await readCredentials({ tlsCa }))).agent({ keepAlive: true });
+  defaultScheme = 'https:';
+}
+
+/** Otherwise a handshake with a hung node would delay the exit. */
+export function disconnect(): void {
+  tlsAgent?.destroy();
 }
 
 /** A node's URL, for display and for `fetchNode`. */
-export function urlOf(node: Address, path = ''): string {
-  const url = peerUrl(node, path);
-  return usesTls ? url.replace('http:', 'https:') : url;
+export function urlOf(node: Target, path = ''): string {
+  return isUrl(node) ? `${node}${path}` : peerUrl(node, path).replace('http:', defaultScheme);
+}
+
+/** How to reach a member that `source` has named. It gets the same scheme, so that the token stays encrypted. */
+export function peerOf(source: Target, member: Address): Target {
+  return isUrl(source) ? peerUrl(member, '').replace('http:', new URL(source).protocol) : member;
+}
+
+/** The agent for a URL, and the URL to use with it. That always starts with `http:`, because the agent adds TLS. */
+function routeTo(url: string): { readonly url: string; readonly agent: Agent } {
+  const { protocol, hostname, port, pathname, search } = new URL(url);
+  if (protocol === 'http:') return { url, agent: plainAgent };
+  // Without --tls-ca, trust the CAs that Node.js trusts.
+  tlsAgent ??= new Security({
+    ...NO_CREDENTIALS,
+    tls: { pem: {}, context: clientContext({}), expiresAt: null },
+  }).agent({ keepAlive: true });
+  return { url: `http://${hostname}:${port || 443}${pathname}${search}`, agent: tlsAgent };
 }
 
 /** `Response` throws if one of these statuses comes with a body. */
 const WITHOUT_BODY = [204, 205, 304];
 
 /** `fetch` for the npm client, with URLs from `urlOf`. The global one can't use an intermediate CA as a trust anchor. */
-export const fetchNode: typeof fetch = async (url, init = {}) => {
-  // The agent adds TLS.
-  const { status, headers, body } = await httpStream(String(url).replace(/^https:/, 'http:'), {
+export const fetchNode: typeof fetch = async (input, init = {}) => {
+  const { url, agent } = routeTo(String(input));
+  const { status, headers, body } = await httpStream(url, {
     agent,
     method: init.method,
     headers: Object.fromEntries(new Headers(init.headers)),
     body: init.body?.toString(),
     signal: init.signal ?? undefined,
+  }).catch((error: unknown) => {
+    // This is how the client recognizes a request that was never sent.
+    if (error instanceof PeerAuthError) Object.assign(error.cause ?? {}, { syscall: 'connect' });
+    throw error;
   });
   const isEmpty = WITHOUT_BODY.includes(status);
   if (isEmpty) body.resume();
@@ -63,9 +95,11 @@ export class NoResponseError extends Error {
   override readonly name = 'NoResponseError';
   /** False if no connection was made, so the node cannot have acted on the request. */
   readonly mayHaveArrived: boolean;
+  readonly code: string;
 
-  constructor(node: Address, code: string) {
-    super(`${node} did not respond (${code}); use --node ADDRESS to try another node`);
+  constructor(node: Target, code: string) {
+    super(`${node} did not respond (${code})`);
+    this.code = code;
     this.mayHaveArrived = !['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN'].includes(code);
   }
 }
@@ -74,18 +108,26 @@ export class NoResponseError extends Error {
 export const token = process.env.QUORATE_TOKEN?.trim() || undefined;
 const AUTHORIZATION = token === undefined ? {} : { Authorization: `Bearer ${token}` };
 
+interface NodeRequest {
+  readonly json?: unknown;
+  readonly accept?: string;
+  /** Gives up on the node, which is reported as a timeout. */
+  readonly signal?: AbortSignal | undefined;
+}
+
 /**
  * Sends a GET, or a POST if `json` is given. Rejects with a NoResponseError, or if the node's certificate is not
  * trusted.
  */
 export async function requestNode(
-  node: Address,
+  node: Target,
   path: string,
-  json?: unknown,
-  accept = 'text/plain',
+  { json, accept = 'text/plain', signal }: NodeRequest = {},
 ): Promise<NodeResponse> {
+  const { url, agent } = routeTo(urlOf(node, path));
   try {
-    const response = await httpRequest(peerUrl(node, path), {
+    const response = await httpRequest(url, {
+      signal,
       agent,
       json,
       headers: { ...AUTHORIZATION, accept },
@@ -102,16 +144,22 @@ function withCode(response: HttpResponse): NodeResponse {
   return { ...response, code: isErrorCode(code) ? code : undefined };
 }
 
-function requestError(node: Address, error: unknown): Error {
+function requestError(node: Target, error: unknown): Error {
   if (error instanceof PeerAuthError) return new Error(`${node} failed authentication: ${error.message}`);
-  return new NoResponseError(node, (error as NodeJS.ErrnoException).code ?? String(error));
+  const { code = String(error) } = error as NodeJS.ErrnoException;
+  return new NoResponseError(node, code === 'ERR_ABORTED' ? 'ETIMEDOUT' : code);
 }
 
 /** Like `requestOk` for a GET, but resolves as soon as the headers arrive. The timeout applies to each silence. */
-export async function streamFrom(node: Address, path: string): Promise<StreamedResponse> {
+export async function streamFrom(
+  node: Target,
+  path: string,
+  signal?: AbortSignal,
+): Promise<StreamedResponse> {
+  const { url, agent } = routeTo(urlOf(node, path));
   const fail = (error: unknown) => Promise.reject(requestError(node, error));
-  const options = { agent, headers: AUTHORIZATION, idleTimeout: TIMEOUT.request };
-  const response = await httpStream(peerUrl(node, path), options).catch(fail);
+  const options = { agent, signal, headers: AUTHORIZATION, idleTimeout: TIMEOUT.request };
+  const response = await httpStream(url, options).catch(fail);
   if (response.status !== 200)
     expectOk(node, withCode({ ...response, body: await text(response.body).catch(fail) }));
   return response;
@@ -122,16 +170,26 @@ export class UnavailableError extends Error {
   override readonly name = 'Unavailable';
 }
 
+/** Whether a later attempt or another node may succeed. */
+export function isTransient(error: unknown): error is NoResponseError | UnavailableError {
+  return error instanceof NoResponseError || error instanceof UnavailableError;
+}
+
+/** Whether a write may have been applied despite this error. Only a node's own 503 rules that out, not a proxy's. */
+export function isInDoubt({ status, code }: NodeResponse): boolean {
+  return status >= 500 && (status !== 503 || code === undefined);
+}
+
 /** Like `requestNode`, but rejects with the node's message unless the status is 200. */
-export async function requestOk(node: Address, path: string, json?: unknown): Promise<NodeResponse> {
-  return expectOk(node, await requestNode(node, path, json));
+export async function requestOk(node: Target, path: string, request?: NodeRequest): Promise<NodeResponse> {
+  return expectOk(node, await requestNode(node, path, request));
 }
 
 /** Statuses that are worth retrying. A node never sends 429, 502 or 504, but a proxy in front of it can. */
 const TRANSIENT = [408, 429, 502, 503, 504, 520];
 
 /** Throws an UnavailableError if a retry may succeed. */
-export function expectOk(node: Address, response: NodeResponse): NodeResponse {
+export function expectOk(node: Target, response: NodeResponse): NodeResponse {
   if (response.status === 200) return response;
   if (response.status === 401) throw new Error(`${node} requires a valid token: set QUORATE_TOKEN`);
   const reason = reasonIn(response) || `${node} returned ${response.status}`;
@@ -148,7 +206,7 @@ export function jsonOf({ body }: NodeResponse): Record<string, unknown> {
 }
 
 /** The error message in a response. Empty for a proxy's HTML error page. */
-function reasonIn({ body, headers }: NodeResponse): string {
+export function reasonIn({ body, headers }: NodeResponse): string {
   const type = String(headers['content-type']);
   if (type.startsWith('text/html')) return '';
   return type === 'application/problem+json' ? String(JSON.parse(body).detail) : body.trim();
@@ -165,8 +223,7 @@ export async function withRetries<T>(attempt: () => Promise<T>): Promise<T> {
     try {
       return await attempt();
     } catch (error) {
-      const isTransient = error instanceof NoResponseError || error instanceof UnavailableError;
-      if (!isTransient || attempts === MAX_ATTEMPTS) throw error;
+      if (!isTransient(error) || attempts === MAX_ATTEMPTS) throw error;
       if (error.message !== lastMessage) console.error(`Waiting: ${error.message}`);
       lastMessage = error.message;
     }

@@ -3,13 +3,14 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { ago, count, time } from '../../dashboard/format.ts';
 import { diagnose } from '../../dashboard/health.ts';
 import { type ClusterStatus, Model, type NodeView, roleOf, type View } from '../../dashboard/model.ts';
-import type { Address } from '../cluster/configuration.ts';
 import { exitOnOutputError } from './exit.ts';
+import { Failover, failOver } from './failover.ts';
 import { table } from './output.ts';
-import { jsonOf, type NodeResponse, NoResponseError, requestNode, requestOk, urlOf } from './request.ts';
+import { isTransient, jsonOf, type NodeResponse, requestNode, requestOk, urlOf } from './request.ts';
+import { isUrl, type Target, type Targets } from './targets.ts';
 
 export interface StatusOptions {
-  readonly node: Address;
+  readonly node: Targets;
   readonly json?: true;
   /** Refreshes until the process is interrupted. */
   readonly watch?: true;
@@ -21,18 +22,23 @@ const POLLS = 3;
 /** The node has to read every record to count the live counters. */
 const MAX_COUNTED_RECORDS = 100_000;
 
-/** Resolves with the exit code, which is 1 if the node is not ready. */
-export async function showStatus({ node, json, watch }: StatusOptions): Promise<number> {
+/** Resolves with the exit code, which is 1 if none of the nodes is ready. */
+export async function showStatus({ node: nodes, json, watch }: StatusOptions): Promise<number> {
   process.stdout.on('error', exitOnOutputError);
-  const model = new Model();
-  const poll = async () => {
-    const { body } = await requestOk(node, '/dashboard/nodes');
+  const failover = new Failover(nodes);
+  const silence = `${nodes.join(', ')} did not respond`;
+  let [node, model] = ['', new Model()];
+  const poll = async (target: Target) => {
+    const { body } = await requestOk(target, '/dashboard/nodes');
     const status: ClusterStatus = JSON.parse(body);
+    // A model follows one node's view.
+    if (target !== node) [node, model] = [target, new Model()];
+    if (watch && !status.own.ready) failover.reset();
     return model.update(status, performance.now());
   };
   for (let polls = 1; ; polls += 1) {
-    const view = await poll().catch((error: unknown) => {
-      if (watch && error instanceof NoResponseError) return null;
+    const view = await failover.run(poll).catch((error: unknown) => {
+      if (watch && isTransient(error)) return null;
       throw error;
     });
     const isLast = json || view?.nodes.length === 0 || polls >= POLLS;
@@ -42,9 +48,8 @@ export async function showStatus({ node, json, watch }: StatusOptions): Promise<
       );
       return view.cluster.own.ready ? 0 : 1;
     }
-    if (json) console.log(JSON.stringify(view?.cluster ?? { error: `${node} did not respond` }));
-    else if (watch && polls >= POLLS)
-      redraw(view === null ? `${node} did not respond.` : formatStatus(view, node, null));
+    if (json) console.log(JSON.stringify(view?.cluster ?? { error: silence }));
+    else if (watch && polls >= POLLS) redraw(view === null ? `${silence}.` : formatStatus(view, node, null));
     await pause(POLL_INTERVAL_MS);
   }
 }
@@ -55,13 +60,13 @@ function redraw(text: string): void {
 }
 
 /** Null if the node can't list its counters, the token may not read all of them, or counting would take too long. */
-async function countLive({ cluster: { own } }: View, node: Address): Promise<number | null> {
+async function countLive({ cluster: { own } }: View, node: Target): Promise<number | null> {
   if (!own.ready || own.records > MAX_COUNTED_RECORDS) return null;
-  const response = await requestNode(node, '/counters?sum', undefined, 'application/json').catch(() => null);
+  const response = await requestNode(node, '/counters?sum', { accept: 'application/json' }).catch(() => null);
   return response?.status === 200 ? Number(jsonOf(response).counters) : null;
 }
 
-function formatStatus(view: View, node: Address, live: number | null): string {
+function formatStatus(view: View, node: Target, live: number | null): string {
   const findings = diagnose(view);
   const [{ headline, detail, advice }] = findings;
   if (view.cluster.own.rejectedBy !== undefined) return `${headline}. ${detail}\n${advice}`;
@@ -93,8 +98,12 @@ function formatStatus(view: View, node: Address, live: number | null): string {
 }
 
 /** `quorate` without a command: suggests the next steps. */
-export async function welcome(node: Address, version: string): Promise<void> {
-  const response = await requestNode(node, '/config').catch(() => null);
+export async function welcome(nodes: Targets, version: string): Promise<void> {
+  const ask = async (node: Target) => ({ node, response: await requestNode(node, '/config') });
+  const { node, response } = await failOver(nodes, ask).catch(() => ({
+    node: nodes.join(', '),
+    response: null,
+  }));
   const next = nextSteps(response, node);
   console.log(
     [
@@ -106,7 +115,7 @@ export async function welcome(node: Address, version: string): Promise<void> {
   );
 }
 
-function nextSteps(response: NodeResponse | null, node: Address): string[][] {
+function nextSteps(response: NodeResponse | null, node: Target): string[][] {
   if (response === null)
     return [
       ['quorate cluster', 'run a local three-node cluster'],
@@ -117,7 +126,7 @@ function nextSteps(response: NodeResponse | null, node: Address): string[][] {
   if (response.code === 'tls-required') return [['export QUORATE_TLS_CA=ca.pem', 'the node requires TLS']];
   if (jsonOf(response).epoch === 0)
     return [
-      [`quorate members add ${node}`, 'create a single-node cluster'],
+      [`quorate members add ${isUrl(node) ? new URL(node).host : node}`, 'create a single-node cluster'],
       ['quorate members add ADDRESS…', 'create a cluster from several running nodes'],
     ];
   return [

@@ -2,30 +2,35 @@
 import { count, escapeName, restriction } from '../../dashboard/format.ts';
 import type { ConfigReport } from '../api/service.ts';
 import { mergeRankings, type Ranked } from '../api/top.ts';
-import type { Address } from '../cluster/configuration.ts';
 import type { TopReport } from '../http/routes/activity.ts';
 import { MAX_TOP } from '../limits.ts';
 import { exitOnOutputError } from './exit.ts';
+import { failOver } from './failover.ts';
 import { table } from './output.ts';
-import { requestOk } from './request.ts';
+import { peerOf, requestOk } from './request.ts';
+import type { Target, Targets } from './targets.ts';
 
 interface TopOptions {
-  readonly node: Address;
+  readonly node: Targets;
   readonly limit: number;
   readonly json?: true;
 }
 
 /** Asks for the longest lists, because a counter can lead overall without leading on any node. */
-async function reportOf(node: Address): Promise<TopReport> {
+async function reportOf(node: Target): Promise<TopReport> {
   return JSON.parse((await requestOk(node, `/top?limit=${MAX_TOP}`)).body);
 }
 
-export async function showTop({ node, limit, json }: TopOptions): Promise<void> {
+export function showTop(options: TopOptions): Promise<void> {
   process.stdout.on('error', exitOnOutputError);
+  return failOver(options.node, (node) => showFrom(node, options));
+}
+
+async function showFrom(node: Target, { limit, json }: TopOptions): Promise<void> {
   const own = await reportOf(node);
   const { actors }: ConfigReport = JSON.parse((await requestOk(node, '/config')).body);
   const peers = actors.filter((address) => address !== own.node);
-  const others = await Promise.all(peers.map((peer) => reportOf(peer).catch(() => null)));
+  const others = await Promise.all(peers.map((peer) => reportOf(peerOf(node, peer)).catch(() => null)));
   const reports = [own, ...others.filter((report) => report !== null)];
   const unreachable = peers.filter((_, at) => others[at] === null);
   const merged = (kind: 'hottest' | 'rejected') =>

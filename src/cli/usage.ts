@@ -1,15 +1,16 @@
 /** `quorate usage`: shows one counter's periods, or writes a report for a prefix. */
-import type { Address } from '../cluster/configuration.ts';
+
 import type { periodJson } from '../http/routes/usage.ts';
-import { explain } from '../observe/explain.ts';
-import { writeOutput } from './export.ts';
+import { download, writeOutput } from './export.ts';
+import { failOver } from './failover.ts';
 import { table } from './output.ts';
-import { expectOk, requestNode, streamFrom, UnavailableError } from './request.ts';
+import { requestOk } from './request.ts';
+import type { Targets } from './targets.ts';
 
 const PARAMETERS = ['prefix', 'unit', 'at', 'ended', 'format'] as const;
 
 export interface UsageOptions extends Partial<Record<(typeof PARAMETERS)[number], string>> {
-  readonly node: Address;
+  readonly node: Targets;
   readonly output?: string;
   readonly json?: true;
 }
@@ -21,7 +22,9 @@ export async function usage(name: string | undefined, options: UsageOptions): Pr
     throw new Error(`--${misplaced} is for a report, so use --prefix instead of a counter's name`);
   const { node, json } = options;
   const path = `/counter/${encodeURIComponent(name)}/usage`;
-  const { body } = expectOk(node, await requestNode(node, path, undefined, 'application/json'));
+  const { body } = await failOver(node, (one, signal) =>
+    requestOk(one, path, { accept: 'application/json', signal }),
+  );
   const found: { plan: string | null; periods: ReturnType<typeof periodJson>[] } = JSON.parse(body);
   if (json) return console.log(JSON.stringify(found));
   if (found.plan !== null) console.log(`Plan: ${found.plan}`);
@@ -34,16 +37,8 @@ export async function usage(name: string | undefined, options: UsageOptions): Pr
 }
 
 async function report(options: UsageOptions): Promise<void> {
-  const { node, output, json } = options;
+  const { output, json } = options;
   const query = new URLSearchParams({ format: json ? 'ndjson' : 'csv' });
   for (const name of PARAMETERS) if (options[name] !== undefined) query.set(name, options[name]);
-  const response = await streamFrom(node, `/usage?${query}`);
-  async function* body() {
-    try {
-      yield* response.body;
-    } catch (error) {
-      throw new UnavailableError(`the report from ${node} is incomplete: ${explain(error)}`);
-    }
-  }
-  await writeOutput(body(), output).finally(() => response.body.destroy());
+  await download(options, { what: 'report', path: `/usage?${query}` }, (body) => writeOutput(body, output));
 }

@@ -15,7 +15,7 @@ export interface HttpRequest {
   readonly timeout?: { readonly connect?: number; readonly request: number };
   /** The request is aborted if the response body is longer. */
   readonly maxBytes?: number;
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 }
 
 export interface HttpResponse {

@@ -207,6 +207,8 @@ async function openWith(
       ? connect(to)
       : connectTls({
           ...to,
+          // A proxy needs the name to choose its certificate, and node:tls doesn't send it by default.
+          ...(to.host !== undefined && isIP(to.host) === 0 && { servername: to.host }),
           secureContext: tls.context,
           // The challenge-response is bound to the TLS session, so with a secret any certificate will do.
           rejectUnauthorized: tls.pem.ca !== undefined || secret === null,

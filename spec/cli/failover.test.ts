@@ -1,0 +1,213 @@
+/** `--node` with URLs and lists, against three real nodes. */
+import { once } from 'node:events';
+import { readdir, readFile } from 'node:fs/promises';
+import { createServer, type ServerResponse } from 'node:http';
+import { createServer as createTlsServer } from 'node:https';
+import type { AddressInfo } from 'node:net';
+import { dirname, join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import type { TLSSocket } from 'node:tls';
+import test, { type ExecutionContext } from 'ava';
+import { parseTargets } from '../../src/cli/targets.ts';
+import { eventually, freePorts, type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
+import { backupOf, countersIn, fileWith } from './backups.ts';
+import { quorate } from './quorate.ts';
+
+let cluster: ProcessCluster;
+let a: NodeProcess, b: NodeProcess, c: NodeProcess, empty: NodeProcess;
+let dead: string;
+
+test.before(async () => {
+  cluster = await ProcessCluster.start(3);
+  await cluster.add(1);
+  [a, b, c, empty] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess, NodeProcess];
+  dead = `127.0.0.1:${await freePorts(1)}`;
+  await a.request('POST', '/counter/apples?limit=100/month&history=1', '5');
+});
+test.after.always(() => cluster.dispose());
+
+const run = (nodes: readonly string[], line: string) => quorate(...line.split(' '), '--node', nodes.join());
+
+async function succeeds(t: ExecutionContext, nodes: readonly string[], line: string, expected = /^/) {
+  const result = await run(nodes, line);
+  t.is(result.code, 0, `${line}: ${result.errors}`);
+  t.regex(result.output, expected, line);
+  return result;
+}
+
+/** Forwards to `node` under a path prefix. `fault` handles the response if the method, path and body match `pattern`. */
+async function proxy(
+  t: ExecutionContext,
+  node: NodeProcess,
+  pattern: RegExp,
+  fault: (response: ServerResponse, body: string) => void,
+) {
+  const server = createServer(async (request, response) => {
+    const { method = '', url = '' } = request;
+    const [path, sent] = [url.slice('/db'.length), await text(request)];
+    const headers = request.headers as Record<string, string>;
+    const upstream = await fetch(`${node.url}${path}`, { method, headers, body: sent || null }).catch(
+      () => null,
+    );
+    if (upstream === null) return void response.destroy();
+    const body = await upstream.text();
+    if (pattern.test(`${method} ${path} ${sent}`)) fault(response, body);
+    else response.writeHead(upstream.status, Object.fromEntries(upstream.headers)).end(body);
+  }).listen(0, '127.0.0.1');
+  t.teardown(() => server.close().closeAllConnections());
+  await once(server, 'listening');
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}/db/`;
+}
+
+const breakOff = (response: ServerResponse, body: string) =>
+  response.write(body.slice(0, -20), () => response.destroy());
+
+test('a list can mix addresses and URLs', (t) => {
+  t.deepEqual(parseTargets('DB1:7777, db1,::1,HTTPS://db2:443/q/,http://[::1]:1'), [
+    'db1',
+    '::1',
+    'https://db2/q',
+    'http://[::1]:1',
+  ]);
+  for (const list of [
+    '',
+    'a,,b',
+    'a b',
+    'redis://a',
+    'http://',
+    'http://a?',
+    'http://:secret@a',
+    'http://a/ http://b/',
+  ])
+    t.throws(() => parseTargets(list), { code: 'commander.invalidArgument' }, list);
+});
+
+test.serial('commands skip a dead and an unconfigured node', async (t) => {
+  const nodes = [dead, empty.url, b.url];
+  await succeeds(t, nodes, 'get apples', /^5\n$/);
+  await succeeds(t, nodes, 'usage apples', /month/);
+  await succeeds(t, nodes, 'top', /on 3 of 3 nodes/);
+  await succeeds(t, nodes, 'export --local', /apples/);
+  await succeeds(t, nodes, `members add ${a.node}`, new RegExp(c.node));
+  process.env.QUORATE_NODE = nodes.join();
+  t.teardown(() => void delete process.env.QUORATE_NODE);
+  const { output, errors } = await quorate('status', '--json');
+  t.is(JSON.parse(output).own.node, b.node);
+  t.regex(errors, /ECONNREFUSED.*\n.*not configured/);
+});
+
+test.serial('an unconfigured node never stands in for a dead one', async (t) => {
+  for (const line of [`members add ${empty.node}`, 'export --local', 'add apples --timeout 2s']) {
+    const { code, output, errors } = await run([empty.node, dead], line);
+    t.deepEqual({ code, output }, { code: 1, output: '' }, errors);
+    t.notRegex(errors, /To create/);
+  }
+  t.is(JSON.parse((await empty.request('GET', '/config')).body).epoch, 0);
+});
+
+test.serial('a write whose response is lost counts once', async (t) => {
+  let attempts = 0;
+  const lose = (response: ServerResponse, body: string) =>
+    ++attempts === 1
+      ? response.destroy()
+      : response.writeHead(200, { 'Counter-Outcome': 'counted' }).end(body);
+  await succeeds(
+    t,
+    [await proxy(t, a, /^POST/, lose), await proxy(t, b, /^POST/, lose)],
+    'add once 3',
+    /^3\n$/,
+  );
+  t.true(attempts > 1);
+  t.is((await c.request('GET', '/counter/once/consistent_value')).body, '3');
+});
+
+test.serial('a membership change whose response is lost has an unknown outcome', async (t) => {
+  const lossy = await proxy(t, a, /^POST/, (response) => response.writeHead(502).end());
+  t.like(await run([lossy, b.node], `members add ${a.node}`), { code: 3 });
+});
+
+test.serial('a broken download starts over at another node for a file, and fails for a pipe', async (t) => {
+  const broken = await proxy(t, a, /^GET \/(export|usage)/, breakOff);
+  const shortened = await proxy(t, b, /^GET \/export/, (response, body) => response.end(body.slice(0, -20)));
+  const file = await fileWith(t, 'previous');
+  const { errors } = await succeeds(t, [broken, shortened, c.node], `export --output ${file}`);
+  t.is(errors.match(/interrupted/g)?.length, 2);
+  t.like(await countersIn(await readFile(file, 'utf8')), [{ name: 'apples', value: '5' }]);
+  await succeeds(t, [broken, c.node], `usage --prefix apples --output ${file}`);
+  t.regex(await readFile(file, 'utf8'), /^name[^\n]*\napples[^\n]*\n$/);
+  t.deepEqual(await readdir(dirname(file)), ['counters.ndjson']);
+  const piped = await run([broken, c.node], 'export');
+  t.is(piped.code, 1);
+  await t.throwsAsync(countersIn(piped.output), { code: 'truncated' });
+});
+
+test.serial('an import continues at another node, and names the one that may still write', async (t) => {
+  const nodes = [empty.node, await proxy(t, a, /"counters"/, breakOff), b.node];
+  const file = await fileWith(t, await backupOf([{ name: 'pears', value: '7' }]));
+  t.regex(
+    (await succeeds(t, nodes, `import ${file}`)).errors,
+    /were retried.*Warning: .*\/db may still apply/s,
+  );
+  t.like(await run(nodes, `import --overwrite ${file}`), { code: 3 });
+  t.is((await c.request('GET', '/counter/pears/consistent_value')).body, '7');
+});
+
+test.serial('commands leave a node that freezes, and its delayed write does not count again', async (t) => {
+  const freezing = await proxy(t, a, /^GET \/export/, (response, body) => {
+    a.signal('SIGSTOP');
+    response.write(body.slice(0, -20));
+  });
+  const { errors } = await succeeds(t, [freezing, b.node], `export --output ${await fileWith(t, '')}`);
+  t.regex(errors, /stopped responding/);
+  await succeeds(t, [a.node, b.node], 'members', /no, since/);
+  // The client starts at a different node for each of these names.
+  const names = ['x0', 'x1'];
+  for (const name of names) await succeeds(t, [a.node, b.node], `add ${name}`, /^1\n$/);
+  a.signal('SIGCONT');
+  for (const name of names) await succeeds(t, [a.node], `add ${name} --timeout 1m`, /^2\n$/);
+});
+
+test.serial('an emptied node is skipped, and can be replaced through the same list', async (t) => {
+  await a.stop('SIGKILL');
+  await cluster.lose(a);
+  await a.start();
+  await eventually('the node is rejected', async () => a.log.includes('"rejected"') || null);
+  await succeeds(t, [a.url, b.url], 'export', /apples/);
+  t.like(await run([empty.url, a.url], `members add ${empty.node}`), { code: 1 });
+  await succeeds(t, [a.url, b.url], `members replace ${a.node} ${a.node}`, new RegExp(`--node ${b.url}\n`));
+});
+
+test.serial('without a majority, a member is preferred to an empty node', async (t) => {
+  await Promise.all([a.stop('SIGKILL'), b.stop('SIGKILL')]);
+  await eventually(
+    'the majority is lost',
+    async () => (await c.request('GET', '/readyz')).status === 503 || null,
+  );
+  const { code, output } = await run([empty.node, a.node, c.node], 'status --json');
+  t.deepEqual([code, JSON.parse(output).own.node], [1, c.node]);
+});
+
+test.serial('a cluster is created if all listed nodes are unconfigured', async (t) => {
+  await succeeds(t, [empty.url, empty.node], `members add ${empty.node}`, /yes +100%/);
+});
+
+test.serial('an https URL sends the host name, and requires a trusted certificate', async (t) => {
+  const path = (name: string) => join(cluster.directory, 'certs', name);
+  await quorate('certs', 'localhost', '--dir', path(''));
+  const [cert, key] = await Promise.all([
+    readFile(path('localhost.pem')),
+    readFile(path('localhost-key.pem')),
+  ]);
+  const names: unknown[] = [];
+  const server = createTlsServer({ cert, key }, ({ socket }, response) => {
+    names.push((socket as TLSSocket).servername);
+    response.end('{"value":"4"}');
+  }).listen(0, '127.0.0.1');
+  t.teardown(() => server.close().closeAllConnections());
+  await once(server, 'listening');
+  const url = `https://localhost:${(server.address() as AddressInfo).port}`;
+  t.regex((await run([url], 'members')).errors, /failed authentication/);
+  t.deepEqual(names, []);
+  await succeeds(t, [dead, url], `get a --tls-ca ${path('ca.pem')}`, /^4\n$/);
+  t.is(names[0], 'localhost');
+});

@@ -1,0 +1,136 @@
+/** Chooses among the nodes of `--node`, for the commands that the npm client doesn't cover. */
+import { setTimeout as pause } from 'node:timers/promises';
+import { isTransient, NoResponseError, reasonIn, requestNode, UnavailableError } from './request.ts';
+import type { Target, Targets } from './targets.ts';
+
+/** How long a ready node waits for the probes of the nodes that are listed before it. */
+const HEAD_START_MS = 500;
+/** How often a node must show that it is alive during a long request. */
+const LIVENESS_INTERVAL_MS = 1_000;
+
+export interface Probe {
+  readonly node: Target;
+  /** A `rejected` node has usually lost its data. */
+  readonly state: 'ready' | 'not ready' | 'rejected' | 'unconfigured' | 'unreachable';
+  /** Why the node is in that state. */
+  readonly reason: string;
+}
+
+/** Never rejects. */
+export async function probe(node: Target, signal?: AbortSignal): Promise<Probe> {
+  try {
+    const response = await requestNode(node, '/readyz', { signal });
+    const { status, code } = response;
+    const reason = reasonIn(response) || `it returned ${status}`;
+    if (code === 'not-configured') return { node, state: 'unconfigured', reason: 'it is not configured yet' };
+    if (code === 'node-rejected') return { node, state: 'rejected', reason };
+    return { node, state: status === 200 ? 'ready' : 'not ready', reason };
+  } catch (error) {
+    return { node, state: 'unreachable', reason: (error as Error).message };
+  }
+}
+
+/** Probes all nodes at once. The results are in the order of `nodes`, and end with the first one that is ready. */
+async function probeUntilReady(nodes: Targets): Promise<Probe[]> {
+  const controller = new AbortController();
+  const pending = nodes.map(async (node) => {
+    const result = await probe(node, AbortSignal.any([controller.signal]));
+    if (result.state === 'ready') setTimeout(() => controller.abort(), HEAD_START_MS).unref();
+    return result;
+  });
+  const results: Probe[] = [];
+  for await (const result of pending) {
+    results.push(result);
+    if (result.state === 'ready') break;
+  }
+  controller.abort();
+  return results;
+}
+
+/** `signal` aborts if the node hangs and there are others to try. */
+type Attempt<T> = (node: Target, signal?: AbortSignal) => Promise<T>;
+
+/** A snapshot can take long to start, so silence alone doesn't show that a node is hung. */
+async function whileAlive<T>(node: Target, attempt: Attempt<T>): Promise<T> {
+  const [finished, hung] = [new AbortController(), new AbortController()];
+  const { signal } = finished;
+  const monitor = async () => {
+    for (;;) {
+      await pause(LIVENESS_INTERVAL_MS, null, { signal });
+      await requestNode(node, '/livez', { signal });
+    }
+  };
+  // A node that is shutting down refuses new connections, but may still finish the request.
+  monitor().catch((error) => !signal.aborted && error.code === 'ETIMEDOUT' && hung.abort());
+  return attempt(node, hung.signal).finally(() => finished.abort());
+}
+
+export class Failover {
+  readonly #nodes: Targets;
+  /** The node that served the last request, which gets the next one without a probe. */
+  #current: Target | undefined;
+  /** The nodes whose failure has been printed. */
+  readonly #reported = new Set<Target>();
+
+  constructor(nodes: Targets) {
+    this.#nodes = nodes;
+  }
+
+  /**
+   * Runs `attempt` at most once per node, until it succeeds or fails with an error that is not `isTransient`. So it must
+   * throw a transient error only if it is safe to repeat. Rejects with a transient error if no node is left.
+   */
+  async run<T>(attempt: Attempt<T>): Promise<T> {
+    if (this.#nodes.length === 1) return attempt(this.#nodes[0] as Target).catch(suggestAnother);
+    const failures = new Map<Target, string>();
+    for (;;) {
+      const node = this.#current ?? (await this.#choose(failures));
+      this.#current = node;
+      try {
+        return await whileAlive(node, attempt);
+      } catch (error) {
+        if (!isTransient(error)) throw error;
+        failures.set(node, error.message);
+        this.reset();
+      }
+    }
+  }
+
+  /** Makes the next request choose its node again. */
+  reset(): void {
+    this.#current = undefined;
+  }
+
+  /** `failures` has the reason for each node that was already tried. */
+  async #choose(failures: ReadonlyMap<Target, string>): Promise<Target> {
+    const probes = await probeUntilReady(this.#nodes.filter((node) => !failures.has(node)));
+    const first = (state: Probe['state']) => probes.find((one) => one.state === state)?.node;
+    // An empty node would report that there is no cluster, so it never stands in for one that may be a member.
+    const areAllEmpty = failures.size === 0 && first('unreachable') === undefined;
+    const empty = areAllEmpty ? (first('rejected') ?? first('unconfigured')) : undefined;
+    const chosen = first('ready') ?? first('not ready') ?? empty;
+    const reasons = [...failures, ...probes.map(({ node, reason }) => [node, reason] as const)];
+    if (chosen === undefined)
+      throw new UnavailableError(['no node could serve the request:', ...reasons.map(describe)].join('\n  '));
+    for (const [node, reason] of reasons) {
+      if (node === chosen) break;
+      if (!this.#reported.has(node)) console.error(`Trying ${chosen}, because ${describe([node, reason])}`);
+      this.#reported.add(node);
+    }
+    return chosen;
+  }
+}
+
+function suggestAnother(error: unknown): never {
+  if (error instanceof NoResponseError) error.message += '; use --node ADDRESS to try another node';
+  throw error;
+}
+
+function describe([node, reason]: readonly [Target, string]): string {
+  return reason.startsWith(`${node} `) ? reason : `${node} is unavailable: ${reason}`;
+}
+
+/** `Failover.run` for a command that makes one attempt. */
+export function failOver<T>(nodes: Targets, attempt: Attempt<T>): Promise<T> {
+  return new Failover(nodes).run(attempt);
+}

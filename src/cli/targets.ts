@@ -1,0 +1,35 @@
+/** The value of `--node`. */
+import { InvalidArgumentError } from 'commander';
+import { parseNode } from '../cluster/addresses.ts';
+import { MAX_NODES } from '../limits.ts';
+
+/** A node or a proxy to connect to: a normalized address, or a URL without a trailing slash. */
+export type Target = string;
+export type Targets = readonly Target[];
+
+export function isUrl(target: Target): boolean {
+  return target.includes('://');
+}
+
+/** Parses a comma-separated list, and drops duplicates. */
+export function parseTargets(text: string): Targets {
+  const targets = new Set(text.split(',').map((item) => parseTarget(item.trim())));
+  if (targets.size > MAX_NODES) throw new InvalidArgumentError(`Expected at most ${MAX_NODES} nodes.`);
+  return [...targets];
+}
+
+function parseTarget(text: string): Target {
+  if (!isUrl(text)) {
+    const parsed = parseNode(text);
+    if (parsed.kind === 'node') return parsed.node;
+    throw new InvalidArgumentError(`${JSON.stringify(text)} ${parsed.reason}.`);
+  }
+  const url = URL.parse(text);
+  if (url === null || !/^https?:$/.test(url.protocol) || /[?#\s]/.test(text))
+    throw new InvalidArgumentError(
+      'Expected URLs without a query, such as http://db1:7777,https://db2:7777.',
+    );
+  if (url.username + url.password !== '')
+    throw new InvalidArgumentError('Expected a URL without credentials. Put the token in QUORATE_TOKEN.');
+  return url.href.replace(/\/+$/, '');
+}
