@@ -9,7 +9,6 @@ import { setImmediate } from 'node:timers/promises';
 import { BackupParser, writeBackup } from '../api/backup-file.ts';
 import { backupOf } from '../api/export.ts';
 import type { Address } from '../cluster/configuration.ts';
-import { explain } from '../observe/explain.ts';
 import { syncDirectory } from '../store/directory.ts';
 import { failOver } from './failover.ts';
 import { hasAllCounters, waitForTransfer } from './members.ts';
@@ -134,7 +133,7 @@ export async function download<T>(
     const response = await streamFrom(node, path, isFile ? signal : undefined);
     const interrupted = (error: unknown) => {
       wasInterrupted = true;
-      const cause = isFile && signal?.aborted ? 'the node stopped responding' : explain(error);
+      const cause = isFile && signal?.aborted ? 'the node stopped responding' : (error as Error).message;
       const message = `the ${what} from ${node} was interrupted and is incomplete: ${cause}; the node's log may have the cause`;
       return isFile ? new UnavailableError(message) : new Error(message);
     };

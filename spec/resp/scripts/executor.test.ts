@@ -316,7 +316,8 @@ for (const [name, command] of Object.entries(SCRIPTABLE_COMMANDS)) {
       const { jobs, effect } = slow.run(roundOf([jobOf(1, call)], { value }));
       const text = shown(jobs[0] as JobOutcome);
       const committed = applyOperation(value, ifUnchanged(value, ...writesOf(effect)), NOW).value;
-      const isStopped = /(not supported in scripts|may access only one key).*nothing was changed/.test(text);
+      const mayStop = name === 'SELECT' || /not supported in scripts|may access only one key/.test(text);
+      const isStopped = mayStop && text.includes('nothing was changed');
       deepStrictEqual(
         [text, valueAt(committed, NOW)],
         isStopped ? [text, value] : directly(command, args, value),
