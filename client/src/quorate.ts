@@ -337,7 +337,11 @@ export class Quorate {
    * Throws `OutOfBounds` if a larger amount doesn't fit, in which case the hold keeps its old one, `HoldEnded` unless the hold
    * is live, and `Mismatch` if another resize got ahead of this one. After `Unknown`, call it again with the amount you want.
    */
-  resize(hold: HoldRef, amount: Integer, options: ResizeOptions = {}): Promise<Hold> {
+  resize<S extends string = string>(
+    hold: HoldRef<S>,
+    amount: Integer,
+    options: ResizeOptions = {},
+  ): Promise<Hold> {
     return this.#holds.resize(hold, amount, options);
   }
 

@@ -35,6 +35,8 @@ export function rejectsMistypedLiterals(quorate: Quorate, hold: Hold, text: stri
   // @ts-expect-error
   void quorate.commit({ name: 'a', id: 'b', retention: 'm' });
   // @ts-expect-error
+  void quorate.resize({ name: 'a', id: 'b', retention: 'm' }, 2);
+  // @ts-expect-error
   void quorate.withHold('a', 1, { ttl: '1h30m' }, () => 1);
   // @ts-expect-error
   void quorate.withHolds([{ name: 'a', amount: 1, window: 'monht' }], {}, () => 1);
