@@ -2,12 +2,13 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { quotaOf, remainingIn } from '../../src/api/quotas.ts';
+import { type Bounds, UNBOUNDED } from '../../src/counter/bounds.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { zero } from '../../src/counter/state.ts';
 import { valueAt } from '../../src/counter/value.ts';
 import { V1_0, V1_1 } from '../../src/counter/version.ts';
 import { FakeRows, runOn } from './batches.ts';
-import { add, commit, hold, rate, resize, voidHold } from './operations.ts';
+import { add, commit, hold, onHold, rate, resize, voidHold } from './operations.ts';
 
 /** Holds 100 tokens, and gains one every 10 ms. */
 const BUCKET = rate(100n, 1_000);
@@ -55,6 +56,43 @@ test('a resize takes or returns the difference, but never tokens that were refil
     t.is(tokensAt(now), 50n + unrefilled);
     send(now, voidHold('h'));
     t.is(tokensAt(now), 70n + unrefilled);
+  }
+});
+
+/** A resize with the bounds that a policy supplies. */
+function resizeUnder(plan: Partial<Bounds>, amount: bigint, revision: number) {
+  return onHold('h', {
+    type: 'resize-hold',
+    amount,
+    revision,
+    ...UNBOUNDED,
+    expiry: { type: 'never' },
+    ...plan,
+  });
+}
+
+test('a bucket from a new plan refunds only what the hold took from it', (t) => {
+  const { send, tokensAt } = setUp();
+  send(0, hold('h', 60n, { limits: [rate(100n, 2_000)] }));
+  send(0, { ...add(90n), limits });
+  t.true(send(0, resizeUnder({ limits }, 65n, 1)));
+  send(0, resize('h', 2n, 2));
+  t.is(tokensAt(0), 8n);
+  send(0, voidHold('h'));
+  t.is(tokensAt(0), 10n);
+});
+
+test('a hold that grows out of its bucket does not pay twice when it returns', (t) => {
+  const shadow = { limits, mode: 'shadow' } as const;
+  for (const plan of [shadow, { limits: [] }]) {
+    const { send, tokensAt } = setUp();
+    send(0, hold('h', 60n, shadow));
+    t.true(send(0, resizeUnder(plan, 200n, 1)));
+    send(0, resize('h', 20n, 2));
+    t.true(send(0, resizeUnder(shadow, 30n, 3)));
+    t.is(tokensAt(0), 70n);
+    send(0, voidHold('h'));
+    t.is(tokensAt(0), 100n);
   }
 });
 

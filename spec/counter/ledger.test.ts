@@ -17,7 +17,7 @@ import { isFull } from '../extent.ts';
 import { SeededRandom } from '../history/random.ts';
 import { at, FakeRows, keyed, type Replayed, runOn, sumBatch } from './batches.ts';
 import { Ledger } from './ledger.ts';
-import { commit, extend, hold, limit, onHold, PLAIN, rate, voidHold, window } from './operations.ts';
+import { commit, extend, hold, limit, onHold, PLAIN, rate, resize, voidHold, window } from './operations.ts';
 
 const SEEDS = isFull ? 2_000 : 200;
 const STEPS = 100;
@@ -50,10 +50,11 @@ class Clients {
     this.#changesPlans = random.chance(0.3);
   }
 
-  next(now: number): BatchedOperation {
+  next(now: number, canResize: boolean): BatchedOperation {
     const random = this.#random;
     const sent = this.#sent;
-    if (sent.length === 0 || random.chance(0.7)) sent.push(this.#fresh());
+    if (sent.length === 0 || random.chance(0.7))
+      sent.push(canResize && random.chance(0.2) ? this.#resize() : this.#fresh());
     const age = random.chance(0.7) ? 0 : random.below(random.pick([5, 40]));
     const operation = sent[Math.max(0, sent.length - 1 - age)] as BatchedOperation;
     if (!('limits' in operation)) return operation;
@@ -80,6 +81,14 @@ class Clients {
       all.push(...[1, 2, 3].map((hours) => limit(40n, hours * HOUR + 1_001 * random.below(4) + 7 * hours)));
     const limits = amount < 0n ? [] : all.filter(() => random.chance(0.35)).slice(0, 4);
     return { min: -10n, max: 20n, limits, expiry: random.pick(this.#expiries) };
+  }
+
+  /** Resizes one of the latest holds. Revisions mostly rise, but can collide. */
+  #resize(): BatchedOperation {
+    const random = this.#random;
+    const { length } = this.#sent;
+    const amount = random.pick([1n, 2n, 3n, 4n, 6n, 9n, -1n, -7n]);
+    return resize(`${(length >> 2) + 1 - random.below(3)}`, amount, 1 + length + random.below(4));
   }
 
   #fresh(): BatchedOperation {
@@ -169,6 +178,8 @@ class Checker {
         return ledger.void(id);
       case 'extend-hold':
         return ledger.extend(id, operation.ttl);
+      case 'resize-hold':
+        return ledger.resize(id, operation.amount, operation.revision);
       case 'get-hold':
         return ledger.holds.has(id) ? 'counted' : 'hold not found';
       default:
@@ -198,7 +209,9 @@ function compare(seed: number, seen: Set<string>): void {
       checker.ledger.increment(2n);
     }
     if (random.chance(0.5)) stored.evictionPoint = null;
-    const drawn = Array.from({ length: 1 + random.below(3) }, () => clients.next(now));
+    const drawn = Array.from({ length: 1 + random.below(3) }, () =>
+      clients.next(now, stored.version === V1_1),
+    );
     const batch = [
       ...drawn.filter(({ key }) => key === undefined),
       ...drawn.filter(({ key }) => key !== undefined),
@@ -226,6 +239,11 @@ const RARE = [
   'commit-hold while expired: too many windows',
   'commit-hold while committed: hold mismatch',
   'extend-hold while held: counted',
+  'resize-hold while held: counted',
+  'resize-hold while held: out of bounds',
+  'resize-hold while held: not met',
+  'resize-hold while held: resize superseded',
+  'resize-hold while expired: hold ended',
   'void-hold while held: counted',
   'retry: out of bounds',
   'retry: reused',

@@ -30,10 +30,13 @@ interface Meter extends Account, Interval {
 
 interface Held {
   /** Null if a void or a commit came first. */
-  readonly request: PlaceHold | null;
-  readonly accounts: readonly Account[];
+  request: PlaceHold | null;
+  /** The first amount, once a resize has replaced it in `request`. */
+  placed?: bigint;
+  resize?: { readonly revision: number; readonly amount: bigint; readonly outcome: Outcome };
+  accounts: readonly Account[];
   /** The buckets from which it took its tokens, and how much of each it could still get back. */
-  readonly refundable?: Map<Account, bigint>;
+  refundable?: Map<Account, bigint>;
   status: HoldStatus;
   ends: number;
   committed?: bigint;
@@ -165,7 +168,10 @@ export class Ledger {
   /** `isSame` says whether two requests have the same content. */
   hold(id: string, request: PlaceHold): Outcome {
     const old = this.holds.get(id);
-    if (old?.request && (old.request.amount !== request.amount || old.request.scope !== request.scope))
+    if (
+      old?.request &&
+      ((old.placed ?? old.request.amount) !== request.amount || old.request.scope !== request.scope)
+    )
       return 'hold mismatch';
     if (old?.status === 'rejected' && old.request !== null) return 'out of bounds';
     if (old !== undefined) return old.status === 'held' ? 'counted' : 'hold ended';
@@ -197,6 +203,51 @@ export class Ledger {
     if (hold.status !== 'held') return 'hold ended';
     hold.ends = Math.max(hold.ends, expiryOf(this.#now, ttl));
     return 'counted';
+  }
+
+  resize(id: string, amount: bigint, revision: number): Outcome {
+    const hold = this.holds.get(id);
+    if (hold === undefined) {
+      this.#preempt(id);
+      return 'hold not found';
+    }
+    const { request, resize: last } = hold;
+    if (revision < (last?.revision ?? 0)) return 'resize superseded';
+    if (revision === last?.revision) return amount === last.amount ? last.outcome : 'hold mismatch';
+    if (request === null || hold.status !== 'held') return 'hold ended';
+    if (amount * request.amount < 0n) return 'hold mismatch';
+    const outcome =
+      abs(amount) > abs(request.amount) ? this.#grow(hold, request, amount) : this.#shrink(hold, amount);
+    hold.resize = { revision, amount, outcome };
+    hold.placed ??= request.amount;
+    if (outcome === 'counted') hold.request = { ...request, amount };
+    return outcome;
+  }
+
+  #shrink({ refundable }: Held, amount: bigint): Outcome {
+    for (const [bucket, paid] of refundable ?? []) {
+      const kept = lower(paid, amount * bucket.scale);
+      bucket.used -= paid - kept;
+      refundable?.set(bucket, kept);
+    }
+    return 'counted';
+  }
+
+  #grow(hold: Held, request: PlaceHold, amount: bigint): Outcome {
+    if (hold.hasRejectedCommit) return 'not met';
+    const { accounts, refundable } = hold;
+    const tokens = refundable?.size ? amount - request.amount : amount;
+    hold.accounts = [];
+    const outcome = this.#request(amount, request, tokens);
+    hold.accounts = outcome === 'counted' ? this.#open(request) : accounts;
+    if (outcome !== 'counted') return outcome;
+    this.#exists ||= request.expiry?.type === 'window';
+    hold.refundable = new Map();
+    for (const bucket of hold.accounts.filter(({ scale }) => scale > 1n)) {
+      bucket.used += tokens * bucket.scale;
+      hold.refundable.set(bucket, higher(0n, refundable?.get(bucket) ?? 0n) + tokens * bucket.scale);
+    }
+    return outcome;
   }
 
   void(id: string): Outcome {
@@ -297,9 +348,9 @@ export class Ledger {
     );
   }
 
-  /** Judges an add or a hold. If waiting can help, a rejection gives the counter the TTL that it lacks. */
-  #request(amount: bigint, bounds: Bounds): Outcome {
-    const outcome = this.#judge(amount, bounds);
+  /** Judges an add, a hold or its growth. If waiting can help, a rejection gives the counter the TTL that it lacks. */
+  #request(amount: bigint, bounds: Bounds, tokens = amount): Outcome {
+    const outcome = this.#judge(amount, bounds, tokens);
     const { min, max, limits, expiry } = bounds;
     const fitsEmptyCounter =
       amount >= (min ?? amount) && amount <= (max ?? amount) && limits.every((limit) => amount <= limit.max);

@@ -79,6 +79,18 @@ testBothPaths(
   },
 );
 
+testBothPaths('a rejected resize starts the window that its Retry-After refers to', async (t, session) => {
+  const { send, clock } = session;
+  await send(`PUT ${HOLD}?max=10&window=1m&ttl=1h`, '2');
+  await send('PUT /counter/c', '8');
+  t.like(await send(`POST ${HOLD}/resize?revision=1`, '3'), {
+    status: 409,
+    headers: { 'retry-after': '60' },
+  });
+  clock.now += 60_000;
+  t.is(await resizer(session)(2, 3), 'held counted 3');
+});
+
 testBothPaths('growing takes the current plan, and shrinking takes none', async (t, session) => {
   const [{ send, service }, resize] = [session, resizer(session, '/counter/api:a/holds/a')];
   service.policies = POLICIES;

@@ -321,10 +321,12 @@ export class Model {
     const without = this.usage.copy();
     without.holds.delete(hold.reservation);
     const type = without.judge(amount, bounds, now, amount - paid);
-    if (type !== 'counted') {
+    if (type === 'out of bounds') {
+      without.reject(amount, bounds, now);
+      this.usage.ttl = without.ttl;
       this.usage.raiseRates(bounds);
-      return { type };
     }
+    if (type !== 'counted') return { type };
     this.usage.grow(hold.reservation, amount, paid, bounds, now);
     return written({ ...hold, amount, bounds, isPrepaid: true });
   }

@@ -210,6 +210,7 @@ export class Usage {
     const refundable = new Map(added.refundable);
     for (const [account, tokens] of added.refundable)
       refundable.set(account, tokens + clamp(old.refundable.get(account) ?? 0n, 0n, null));
+    if (refundable.size === 0) this.#release(hold, 0n);
     this.holds.delete(extra);
     this.holds.set(hold, { ...added, amount, refundable });
   }

@@ -9,13 +9,12 @@ import {
   succeededWithin,
   ttlAfter,
   UNBOUNDED,
-  withHigherRates,
 } from '../bounds.ts';
 import type { Hold, Resize } from '../entry.ts';
 import { adjusted, type Holds } from '../hold-groups.ts';
 import { groupOf, noHold, rejectedHold, reported, reservationOf, settled } from '../holds.ts';
 import type { EntryInput, EntryKind, EntryOutcome } from '../kind.ts';
-import { charged, overflowAfterResize, tagged } from '../meters.ts';
+import { charged, type Meter, overflowAfterResize, tagged } from '../meters.ts';
 import { type OperationResult, rejected, succeeded } from '../result.ts';
 import { type Value, valueWith } from '../value.ts';
 
@@ -87,6 +86,13 @@ function replay(value: Value, { result, retryAt }: Resize): OperationResult {
 
 type Resized = readonly [OperationResult, Hold];
 
+/** The meters after the hold has returned its prepaid tokens, except for `kept`. */
+function withRefunds(meters: readonly Meter[], hold: Hold, kept: bigint): Meter[] {
+  return meters.map((meter) =>
+    hold.prepaid?.some(({ tag }) => tag === meter.tag) ? settled(meter, hold, kept) : meter,
+  );
+}
+
 /** The hold stays in its windows and its generation, and buckets refund what a commit of `amount` would. */
 function shrink(value: Value, hold: Hold, amount: bigint): Resized {
   const holds = adjusted(
@@ -95,9 +101,7 @@ function shrink(value: Value, hold: Hold, amount: bigint): Resized {
     { ...reservationOf(value, hold), amount: hold.amount - amount },
     -1,
   );
-  const meters = value.meters.map((meter) =>
-    hold.prepaid?.some(({ tag }) => tag === meter.tag) ? settled(meter, hold, amount) : meter,
-  );
+  const meters = withRefunds(value.meters, hold, amount);
   const prepaid = hold.prepaid?.map(({ tag, overflow }) => {
     const meter = meters.find((one) => one.tag === tag);
     return { tag, overflow: meter ? overflowAfterResize(meter, overflow, hold.amount, amount) : overflow };
@@ -124,7 +128,8 @@ function grow(value: Value, hold: Hold, operation: ResizeHold, { now, version, t
       one.type === 'bucket' ? { ...one, max: one.max + paid } : one,
     );
     const retryAt = fitsNoWindow(amount, { ...bounds, limits }, value) ? null : admitted.retryAt;
-    return [rejected(admitted.type, withHigherRates(value, bounds.limits, version), retryAt), hold];
+    // The rejection may have started the window that `retryAt` refers to.
+    return [rejected(admitted.type, { ...admitted.value, holds: value.holds }, retryAt), hold];
   }
   const own = admitted.meters.map((meter, at) => tagged(meter, tag + at));
   const buckets = own.filter(({ type }) => type === 'bucket' && amount > 0n);
@@ -147,14 +152,10 @@ function grow(value: Value, hold: Hold, operation: ResizeHold, { now, version, t
     reservationOf({ holds: others, meters }, grown),
     1,
   );
+  // Without a bucket, the hold forgets what it has paid, so this is its last chance for a refund.
+  const unused = buckets.length === 0 ? withRefunds(admitted.others, hold, 0n) : admitted.others;
   const exists = value.exists || bounds.expiry?.type === 'window';
-  const after = valueWith(
-    value.total,
-    exists,
-    ttlAfter(value, bounds, now),
-    [...admitted.others, ...meters],
-    holds,
-  );
+  const after = valueWith(value.total, exists, ttlAfter(value, bounds, now), [...unused, ...meters], holds);
   return [succeededWithin(value, after, bounds, admitted.isOverLimit), grown];
 }
 
