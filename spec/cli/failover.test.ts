@@ -1,6 +1,6 @@
 /** `--node` with URLs and lists, against three real nodes. */
 import { once } from 'node:events';
-import { readdir, readFile } from 'node:fs/promises';
+import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { createServer, type ServerResponse } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
@@ -10,6 +10,7 @@ import type { TLSSocket } from 'node:tls';
 import test, { type ExecutionContext } from 'ava';
 import { parseTargets } from '../../src/cli/targets.ts';
 import { eventually, freePorts, type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
+import { authority, foreignAuthority, identity } from '../net/credentials.ts';
 import { backupOf, countersIn, fileWith } from './backups.ts';
 import { quorate } from './quorate.ts';
 
@@ -210,4 +211,28 @@ test.serial('an https URL sends the host name, and requires a trusted certificat
   t.deepEqual(names, []);
   await succeeds(t, [dead, url], `get a --tls-ca ${path('ca.pem')}`, /^4\n$/);
   t.is(names[0], 'localhost');
+});
+
+test.serial('bench sends nothing to a member with an untrusted certificate', async (t) => {
+  let member = '';
+  const serve = async (by: typeof authority) => {
+    const { certificate: cert, key } = await identity(by);
+    const paths: unknown[] = [];
+    const server = createTlsServer({ cert, key }, ({ url }, response) => {
+      paths.push(url);
+      response.end(JSON.stringify({ nodes: [{ address: member }] }));
+    }).listen(0, '127.0.0.1');
+    t.teardown(() => server.close().closeAllConnections());
+    await once(server, 'listening');
+    return { address: `127.0.0.1:${(server.address() as AddressInfo).port}`, paths };
+  };
+  const [trusted, impostor] = [await serve(authority), await serve(foreignAuthority)];
+  const ca = join(cluster.directory, 'bench-ca.pem');
+  await writeFile(ca, authority.certificate);
+  for (const { address } of [impostor, trusted]) {
+    member = address;
+    await run([trusted.address], `bench --clients 1 --tls-ca ${ca}`);
+  }
+  t.deepEqual(impostor.paths, []);
+  t.regex(trusted.paths.join(), /consistent_value/);
 });

@@ -10,7 +10,7 @@ import { Failure } from './exit.ts';
 import { failOver } from './failover.ts';
 import { Client } from './load-client.ts';
 import { Progress } from './output.ts';
-import { peerOf, requestOk, token, urlOf } from './request.ts';
+import { peerOf, requestOk, secureContext, token, urlOf } from './request.ts';
 import type { Target, Targets } from './targets.ts';
 
 export interface BenchOptions {
@@ -36,7 +36,7 @@ export async function bench(options: BenchOptions): Promise<void> {
   progress.show(`Incrementing ${counters} counters for ${seconds + WARMUP_SECONDS} seconds`);
   const connected = await Promise.all(
     Array.from({ length: clients }, (_, index) =>
-      Client.open(urlOf(reachable[index % reachable.length] as Target), token),
+      Client.open(urlOf(reachable[index % reachable.length] as Target), token, { secureContext }),
     ),
   );
   let hasStarted = false;

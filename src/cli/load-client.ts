@@ -1,5 +1,5 @@
-import { connect, type Socket } from 'node:net';
-import { connect as connectTls } from 'node:tls';
+import { connect, isIP, type Socket } from 'node:net';
+import { type ConnectionOptions, connect as connectTls } from 'node:tls';
 
 export interface LoadResponse {
   readonly status: number;
@@ -20,22 +20,23 @@ export class Client {
   readonly #port: number;
   /** The headers that every request carries. */
   readonly #headers: string;
-  readonly #usesTls: boolean;
+  readonly #tls: ConnectionOptions | null;
   #socket: Socket | null = null;
   #received = '';
   #waiting: Waiting | null = null;
 
   /** Connects lazily, on the first request. */
-  constructor(url: string, token?: string) {
+  constructor(url: string, token?: string, tls: ConnectionOptions = {}) {
     const { hostname, port, host, protocol } = new URL(url);
-    this.#usesTls = protocol === 'https:';
-    this.#hostname = hostname;
-    this.#port = Number(port);
+    this.#hostname = hostname.replace(/^\[|]$/g, '');
+    this.#tls =
+      protocol === 'https:' ? { ...(isIP(this.#hostname) === 0 && { servername: hostname }), ...tls } : null;
+    this.#port = Number(port || (this.#tls === null ? 80 : 443));
     this.#headers = `Host: ${host}\r\n${token === undefined ? '' : `Authorization: Bearer ${token}\r\n`}`;
   }
 
-  static async open(url: string, token?: string): Promise<Client> {
-    const client = new Client(url, token);
+  static async open(url: string, token?: string, tls?: ConnectionOptions): Promise<Client> {
+    const client = new Client(url, token, tls);
     client.#socket = await client.#connect();
     return client;
   }
@@ -80,10 +81,10 @@ export class Client {
   #connect(): Promise<Socket> {
     return new Promise((resolve, reject) => {
       const to = { host: this.#hostname, port: this.#port, noDelay: true };
-      const socket = this.#usesTls ? connectTls({ ...to, rejectUnauthorized: false }) : connect(to);
+      const socket = this.#tls === null ? connect(to) : connectTls({ ...to, ...this.#tls });
       let reason = new Error('the connection was closed');
       socket.setEncoding('latin1');
-      socket.once('connect', () => resolve(socket));
+      socket.once(this.#tls === null ? 'connect' : 'secureConnect', () => resolve(socket));
       socket.on('data', (chunk: string) => {
         this.#received += chunk;
         this.#parse();

@@ -4,6 +4,7 @@ import type { Agent } from 'node:http';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
+import type { SecureContext } from 'node:tls';
 import type { Address } from '../cluster/configuration.ts';
 import { ERROR_HEADER, type ErrorCode, isErrorCode } from '../error-codes.ts';
 import { PeerAuthError } from '../net/challenge-response.ts';
@@ -24,12 +25,16 @@ const FAST = {
 
 const plainAgent = OPEN.agent({ keepAlive: true });
 let tlsAgent: Agent | undefined;
+/** Trusts the CA in --tls-ca, if there is one. */
+export let secureContext: SecureContext | undefined;
 /** The scheme of an address that is not a URL. */
 let defaultScheme = 'http:';
 
 /** Makes TLS the default. Nodes must present a certificate issued by the CA in the file `tlsCa`. */
 export async function useTls(tlsCa: string): Promise<void> {
-  tlsAgent = new Security(checkCredentials(await readCredentials({ tlsCa }))).agent({ keepAlive: true });
+  const credentials = checkCredentials(await readCredentials({ tlsCa }));
+  secureContext = credentials.tls?.context;
+  tlsAgent = new Security(credentials).agent({ keepAlive: true });
   defaultScheme = 'https:';
 }
 
