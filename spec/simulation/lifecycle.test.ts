@@ -121,3 +121,7 @@ testSeeds(
   { seeds: isFull ? SEEDS : 8, losesDisks: false },
   covered,
 );
+
+test.serial('seed 67300237: operations count once if their own vote drops their verdicts', (t) => {
+  t.truthy(RESIZES.run(RESIZES.draw(67_300_237)).counts['verdicts dropped in their own vote']);
+});

@@ -6,6 +6,7 @@ import type { AnyOperation } from '../../../src/counter/operation.ts';
 import type { OperationReply } from '../../../src/counter/operation-batcher.ts';
 import { type EntryRow, recentEntry, rowsAbove } from '../../../src/counter/recent-entries.ts';
 import {
+  type AppliedBatch,
   type BatchNumber,
   type Command,
   type CounterState,
@@ -25,6 +26,7 @@ import {
   type VoteId,
 } from '../../../src/paxos/ballot.ts';
 import type { Derivation } from '../../../src/paxos/effects.ts';
+import type { Machine } from '../../../src/paxos/environment.ts';
 import { compareNumbers, EMPTY_REGISTER } from '../../../src/paxos/message.ts';
 import { type CounterRegister, entryKey, type SharedState } from '../../../src/store/store.ts';
 import type { MemoryDisk } from '../../store/memory-store.ts';
@@ -142,6 +144,7 @@ export class Ledger extends History {
     vote: Vote<CounterState>,
     derivation: Derivation<CounterTypes>,
     by: Proposer,
+    machine: Machine<CounterTypes>,
   ): void {
     const { base, commands, time } = derivation;
     // The base is either a proposal, chosen or not, or an effective chosen vote that only shares its ID.
@@ -158,9 +161,18 @@ export class Ledger extends History {
     }
     const name = nameOf(counter, vote);
     proposal.model.version = vote.state.batches.at(-1)?.version ?? model.version;
-    for (const command of commands) {
+    for (const [at, command] of commands.entries()) {
       replay(proposal, command, time);
-      if (command.type === 'ops') this.#replayKeyed(proposal, command, time, by);
+      if (command.type !== 'ops') continue;
+      let outcome = outcomeOf(vote.state, command);
+      // Later batches of this vote may have pushed its verdicts out, although its operations were applied.
+      if (outcome?.verdicts === '' && command.keyed.length > 0 && at < commands.length - 1) {
+        let after = machine.rebased(state, state === by.chosen);
+        for (const one of commands.slice(0, at + 1)) after = machine.apply(after, one, time, counter);
+        outcome = outcomeOf(after, command);
+        if (outcome?.verdicts) this.count('verdicts dropped in their own vote');
+      }
+      this.#replayKeyed(proposal, command, outcome, time, by);
     }
     const [actual, expected] = [summaryOf(vote.state), proposal.model.usage.summary];
     if (actual !== expected)
@@ -190,10 +202,15 @@ export class Ledger extends History {
     }
   }
 
-  /** The state shows how many of the operations with a key the proposer applied. The model says what they must do. */
-  #replayKeyed(proposal: Proposal, batch: OperationBatch, now: number, { horizon, isFull }: Proposer): void {
+  /** `outcome` shows how many of the operations with a key the proposer applied. The model says what they must do. */
+  #replayKeyed(
+    proposal: Proposal,
+    batch: OperationBatch,
+    outcome: AppliedBatch | null,
+    now: number,
+    { horizon, isFull }: Proposer,
+  ): void {
     const { state, model, lineage } = proposal;
-    const outcome = outcomeOf(state, batch);
     const verdicts = decodeVerdicts(outcome?.verdicts ?? '');
     const time = Math.max(now, horizon);
     model.horizon = horizon;

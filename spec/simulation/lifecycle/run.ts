@@ -1,10 +1,12 @@
 /** Runs in which counters are deleted, expire, are purged and come back, under every kind of fault. */
 import type { PeerMessage } from '../../../src/cluster/messages.ts';
 import type { CounterEffect } from '../../../src/counter/counter.ts';
-import { zero } from '../../../src/counter/state.ts';
+import { counterMachine } from '../../../src/counter/machine.ts';
+import { type CounterTypes, zero } from '../../../src/counter/state.ts';
 import { valueAt } from '../../../src/counter/value.ts';
 import type { LoadedCounter } from '../../../src/engine/loaded-counters.ts';
 import type { NodeId } from '../../../src/paxos/ballot.ts';
+import type { Machine } from '../../../src/paxos/environment.ts';
 import type { TraceRecorder } from '../../../src/trace/recorder.ts';
 import type { SeededRandom } from '../../history/random.ts';
 import { EventQueue } from '../agenda.ts';
@@ -260,13 +262,19 @@ function proposalsTo(
 ): TraceRecorder {
   const record = recorder?.executed.bind(recorder);
   const same = <T>(wrapped: T) => wrapped;
+  const recordStart = recorder?.restored.bind(recorder);
+  let machine: Machine<CounterTypes>;
+  const restored: TraceRecorder['restored'] = (engine) => {
+    recordStart?.(engine);
+    machine = counterMachine(engine.entries);
+  };
   const executed = (loaded: LoadedCounter, effect: CounterEffect) => {
     record?.(loaded, effect);
     if (effect.type !== 'proposed' || effect.derivation === null) return;
-    ledger.proposed(loaded.name, effect.vote, effect.derivation, proposerOf(loaded));
+    ledger.proposed(loaded.name, effect.vote, effect.derivation, proposerOf(loaded), machine);
   };
-  if (recorder !== undefined) return Object.assign(recorder, { executed });
-  return Object.setPrototypeOf({ store: same, transport: same, executed }, IGNORING);
+  if (recorder !== undefined) return Object.assign(recorder, { restored, executed });
+  return Object.setPrototypeOf({ store: same, transport: same, restored, executed }, IGNORING);
 }
 
 const ignore = () => {};
