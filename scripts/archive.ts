@@ -63,7 +63,7 @@ export async function buildArchive(
   return sbom;
 }
 
-/** GNU gzip compresses Node.js 3% better than node:zlib does, which keeps the challenge tarball under 48 MB. */
+/** GNU gzip compresses Node.js 3% better than node:zlib does, and the challenge tarball must stay under 50 MB. */
 async function gzip(bytes: Uint8Array): Promise<Buffer> {
   const running = promisify(execFile)('gzip', ['-n'], { encoding: 'buffer', maxBuffer: Infinity });
   // If gzip fails, `running` rejects with a better error than EPIPE.

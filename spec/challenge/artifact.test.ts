@@ -1,4 +1,4 @@
-import { chmod, copyFile, mkdir, readFile, rename, stat, writeFile } from 'node:fs/promises';
+import { chmod, copyFile, mkdir, readdir, readFile, rename, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
@@ -9,7 +9,7 @@ import { command } from '../resp/harness.ts';
 import { type Environment, type Network, obstacle, type Program, Site, UID } from './isolation.ts';
 
 const EXECUTABLE = './challenge/bin/challenge-executable';
-const LIMIT_BYTES = 48_000_000;
+const LIMIT_BYTES = 50_000_000;
 
 const archive = hasArtifact ? await artifact() : '';
 const built = hasArtifact ? test.serial : test.serial.skip;
@@ -137,7 +137,7 @@ isolated(
   'the same layout with the full CLI, as in the release archive, can start a cluster',
   async (t, site) => {
     const lib = site.path('/challenge/lib');
-    for (const file of ['quorate.mjs', 'cli.mjs', 'program.mjs'])
+    for (const file of (await readdir(bundle())).filter((name) => name.endsWith('.mjs')))
       await copyFile(join(bundle(), file), join(lib, file));
     await writeFile(join(lib, 'quorate.cjs'), "import('./quorate.mjs')");
     // The child nodes need /dev/null for their standard streams.
