@@ -244,3 +244,13 @@ test('a delete with an unknown outcome is in the audit trail', (t) => {
   for (const name of ['api:a', 'free']) execute(write(name, DELETE), () => {});
   t.deepEqual(lines, [['counter deleted', 'unknown']]);
 });
+
+test('a node outside of a cluster gives that reason, instead of asking for an upgrade', (t) => {
+  const reason = 'this node is not configured yet';
+  const execute = withPolicies(() => t.fail(), {
+    policyOf: (name) => POLICIES.match(name),
+    clusterVersion: V1_0,
+    isolation: () => ({ reason, isLasting: true }),
+  });
+  execute(sum('api:a', 1n), (result) => t.like(result, { reason, isIsolated: true }));
+});

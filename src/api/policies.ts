@@ -32,29 +32,27 @@ import type {
   Unavailable,
   WriteRequest,
 } from './execute.ts';
-import { unavailable } from './reasons.ts';
+import { notUpgraded, unavailable } from './reasons.ts';
 import type { NodeService } from './service.ts';
 
 type Policies = Pick<NodeService, 'policyOf'>;
 type Governed = Exclude<WriteRequest, { readonly type: 'sum' }>;
 
-const NOT_UPGRADED = unavailable(
-  'policies, plans, history and warn require every node to run version 1.1 or later; this request changed nothing',
-);
 const JUST_LOADED = unavailable("the counter's policy was loaded while this request was waiting; retry");
 const PLAN_ADVICE = "Add the plan to this node's policy file, or assign another one with `quorate plan set`.";
 
 /** Wraps `execute` in the policies of `node`. A write without one passes through as it is. */
 export function withPolicies(
   execute: Execute,
-  node: Pick<NodeService, 'policyOf' | 'clusterVersion'>,
+  node: Pick<NodeService, 'policyOf' | 'clusterVersion' | 'isolation'>,
   log: Log = () => {},
 ): Execute {
   const throttledLog = throttled(log, { by: ['policy'] });
   return (request, done, principal) => {
     if (!isWrite(request)) return execute(request, done);
     const write = governed(request, node);
-    if (node.clusterVersion < V1_1 && needsUpgrade(write ?? request)) return done(NOT_UPGRADED);
+    if (node.clusterVersion < V1_1 && needsUpgrade(write ?? request))
+      return done(notUpgraded('policies, plans, history and warn', node.isolation()));
     if (write === null) return execute(request, done);
     const rejection = rejectionOf(request, node, principal);
     if (rejection !== null) return done(rejection);

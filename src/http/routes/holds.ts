@@ -3,7 +3,7 @@ import type { AppliedReply, PartResult } from '../../api/execute.ts';
 import { holdKey, withKey } from '../../api/keys.ts';
 import { promisedOutcome } from '../../api/outcome.ts';
 import { admissionFailure, secondsOf } from '../../api/quotas.ts';
-import { unavailable } from '../../api/reasons.ts';
+import { notUpgraded, unavailable } from '../../api/reasons.ts';
 import { UNBOUNDED } from '../../counter/bounds.ts';
 import type { EntryOperation } from '../../counter/operation.ts';
 import type { CommitHold } from '../../counter/ops/commit-hold.ts';
@@ -122,10 +122,6 @@ function commitOf({ args, body, field }: Call): CommitHold {
   };
 }
 
-const NOT_UPGRADED = unavailable(
-  'resizing a hold requires every node to run version 1.1 or later; this request changed nothing',
-);
-
 function serveResize(call: Call, done: Respond): void {
   const [amount, revision] = [bodyInteger(call.body, call.field), call.args.get(REVISION)];
   if (amount === 0n) throw invalid('the amount must not be 0; to release the hold, void it with DELETE');
@@ -135,7 +131,10 @@ function serveResize(call: Call, done: Respond): void {
     );
   const { self, clusterVersion } = call.app.service;
   if (clusterVersion >= V1_1) serveHold(call, { type: 'resize-hold', amount, revision, ...UNBOUNDED }, done);
-  else done(withOutcome(failureResponse(self, NOT_UPGRADED), promisedOutcome(NOT_UPGRADED, true)));
+  else {
+    const failure = notUpgraded('resizes', call.app.service.isolation());
+    done(withOutcome(failureResponse(self, failure), promisedOutcome(failure, true)));
+  }
 }
 
 /** Reading a hold takes a vote, but it changes nothing even if the outcome of that vote is unknown. */
