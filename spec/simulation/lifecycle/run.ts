@@ -268,12 +268,20 @@ function proposalsTo(
     recordStart?.(engine);
     machine = counterMachine(engine.entries);
   };
+  const recordLookup = recorder?.lookedUp.bind(recorder);
+  let isChecking = false;
+  // The ledger's own lookups would end up in the trace of the node's next proposal.
+  const lookedUp: TraceRecorder['lookedUp'] = (id, row) => {
+    if (!isChecking) recordLookup?.(id, row);
+  };
   const executed = (loaded: LoadedCounter, effect: CounterEffect) => {
     record?.(loaded, effect);
     if (effect.type !== 'proposed' || effect.derivation === null) return;
+    isChecking = true;
     ledger.proposed(loaded.name, effect.vote, effect.derivation, proposerOf(loaded), machine);
+    isChecking = false;
   };
-  if (recorder !== undefined) return Object.assign(recorder, { restored, executed });
+  if (recorder !== undefined) return Object.assign(recorder, { restored, lookedUp, executed });
   return Object.setPrototypeOf({ store: same, transport: same, restored, executed }, IGNORING);
 }
 
