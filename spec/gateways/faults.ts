@@ -107,7 +107,7 @@ export const FAULTS: readonly Fault[] = [
     name: 'unconfigured',
     restarts: true,
     async inject(cluster, victim) {
-      // Otherwise its peers would tell the node that it has lost its data.
+      // Otherwise its peers would reject the node for having lost its data.
       await announce(cluster, { cutOff: victim.node });
       await restartEmpty(cluster, victim);
       await untilError(victim, 'GET', '/readyz', /not-configured/);

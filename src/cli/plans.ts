@@ -76,7 +76,7 @@ function keepUnknownPlan(error: unknown): QuorateError {
   throw error;
 }
 
-/** The node can't tell the limits, but the usage is stored with the counter. */
+/** The node can't resolve the limits, but the usage is stored with the counter. */
 function showUnknownPlan({ message }: QuorateError, usage: Usage, print: Print): void {
   const { isExhausted, text } = UNKNOWN_PLAN;
   const tables = [
