@@ -1,8 +1,7 @@
 /** The rolling upgrade that docs/compatibility.md promises, at full size. */
 import { deepStrictEqual, equal, notEqual } from 'node:assert/strict';
-import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { previousRelease } from '../../spec/check-out.ts';
+import { PREVIOUS_RELEASE } from '../../spec/check-out.ts';
 import { settle } from '../../spec/cluster/keyed-load.ts';
 import { eventually, type NodeProcess } from '../../spec/cluster/processes.ts';
 import { SeededRandom } from '../../spec/history/random.ts';
@@ -38,9 +37,7 @@ export const upgrade: Bench = {
   rate: 200,
   nodes: 3,
   run(settings, report) {
-    const from = settings.against ?? previousRelease(join(import.meta.dirname, '../..'))?.slice(0, 8);
-    if (from === undefined) throw new Error('the git history has no previous release, so pass --against');
-    const { name, program } = otherCode(from);
+    const { name, program } = otherCode(settings.against ?? PREVIOUS_RELEASE);
     const options = { nodes: settings.nodes, durability: 'disk', program } as const;
     return PolicyFile.with({}, (file) =>
       withQuorate({ ...settings, isTraced: false }, options, async ({ cluster: { nodes } }) => {

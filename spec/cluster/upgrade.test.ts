@@ -4,13 +4,13 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { checkOut, previousRelease } from '../check-out.ts';
+import { checkOut, hasCommit, PREVIOUS_RELEASE } from '../check-out.ts';
 import { quorate } from '../cli/quorate.ts';
 import { chargeBoth, type Keyed, KeyedLoad, PLAN, settle } from './keyed-load.ts';
 import { configOf, eventually, freePorts, NodeProcess, ProcessCluster } from './processes.ts';
 
-const from = process.env.QUORATE_UPGRADE_FROM ?? previousRelease(join(import.meta.dirname, '../..'));
-const withRelease = from === null ? test.skip : test;
+const from = process.env.QUORATE_UPGRADE_FROM ?? PREVIOUS_RELEASE;
+const withRelease = hasCommit(PREVIOUS_RELEASE) ? test : test.skip;
 
 const ORDERS = '/counter/orders?limit=1000/1d';
 
@@ -113,72 +113,68 @@ async function checkCannotJoin(
   t.regex(`${status} ${body}`, /^409 .* runs Quorate 1.0, but the cluster version is 1.1/);
 }
 
-withRelease(
-  'a rolling upgrade keeps serving, and keeps all data (needs an earlier release of this major version)',
-  async (t) => {
-    // On a busy machine, this test alone can outlast AVA's idle timeout. Its steps have their own.
-    t.timeout(900_000);
-    const directory = await mkdtemp(join(tmpdir(), 'quorate-upgrade-'));
-    t.teardown(() => rm(directory, { recursive: true }));
-    const program = join(checkOut(from ?? '', directory), 'src/quorate.mjs');
-    const cluster = await ProcessCluster.start(3, [], false, program);
-    t.teardown(() => cluster.dispose());
-    const { nodes } = cluster;
-    const first = () => nodes[0] as NodeProcess;
+withRelease('a rolling upgrade keeps serving, and keeps all data (needs the git history)', async (t) => {
+  // On a busy machine, this test alone can outlast AVA's idle timeout. Its steps have their own.
+  t.timeout(900_000);
+  const directory = await mkdtemp(join(tmpdir(), 'quorate-upgrade-'));
+  t.teardown(() => rm(directory, { recursive: true }));
+  const program = join(checkOut(from, directory), 'src/quorate.mjs');
+  const cluster = await ProcessCluster.start(3, [], false, program);
+  t.teardown(() => cluster.dispose());
+  const { nodes } = cluster;
+  const first = () => nodes[0] as NodeProcess;
 
-    let placed = await order(t, nodes, 0);
-    t.is(await retry(first(), 'PUT /counter/stock/holds/cart?max=10&ttl=1h', '4', 'hold'), '200 0');
-    t.is(await retry(first(), 'PUT /counter/session?ttl=1h', '7', 'set'), '200 7');
-    t.is(await outcomes(first(), 'old'), '200');
-    const backup = join(directory, 'backup.ndjson');
-    await writeFile(backup, (await first().request('GET', '/export')).body);
+  let placed = await order(t, nodes, 0);
+  t.is(await retry(first(), 'PUT /counter/stock/holds/cart?max=10&ttl=1h', '4', 'hold'), '200 0');
+  t.is(await retry(first(), 'PUT /counter/session?ttl=1h', '7', 'set'), '200 7');
+  t.is(await outcomes(first(), 'old'), '200');
+  const backup = join(directory, 'backup.ndjson');
+  await writeFile(backup, (await first().request('GET', '/export')).body);
 
-    const policies = join(directory, 'policies.yaml');
-    await writeFile(policies, POLICIES);
+  const policies = join(directory, 'policies.yaml');
+  await writeFile(policies, POLICIES);
 
-    const load = new KeyedLoad(nodes);
-    t.teardown(() => load.stop());
-    for (const [index, old] of [...nodes].entries()) {
-      await load.progress();
-      t.is(await replanned(first()), '422');
-      if (index > 0) t.deepEqual(new Set(await policyStatuses(first())), new Set([503]));
-      t.is(await old.stop('SIGTERM'), 0);
-      // With the second node down, the only majority has one node of each version.
-      placed = await order(t, nodes.toSpliced(index, 1), placed);
-      await load.progress();
-      if (index > 0)
-        t.is(await replanned(first()), '422', 'a member that is down holds the version back too');
-      const port = Number(new URL(old.url).port);
-      const upgraded = new NodeProcess(old.id, port, cluster.directory, ['--policies', policies]);
-      nodes[index] = upgraded;
-      await upgraded.start();
-      await upgraded.ready();
-      t.regex(`${(await upgraded.request('POST', '/counter/plain', '1')).status}`, /^20[02]$/);
-      placed = await order(t, nodes, placed);
-    }
-
-    for (const node of nodes) {
-      await eventually('the cluster version rises', async () => (await replanned(node)) === 'replay' || null);
-      t.is(await outcomes(node, 'old'), 'replay');
-    }
+  const load = new KeyedLoad(nodes);
+  t.teardown(() => load.stop());
+  for (const [index, old] of [...nodes].entries()) {
     await load.progress();
-    await load.stop();
-    await checkTotals(t, first(), load);
-    t.deepEqual(await policyStatuses(first()), [200, 200, 409, 200, 200, 200, 200]);
+    t.is(await replanned(first()), '422');
+    if (index > 0) t.deepEqual(new Set(await policyStatuses(first())), new Set([503]));
+    t.is(await old.stop('SIGTERM'), 0);
+    // With the second node down, the only majority has one node of each version.
+    placed = await order(t, nodes.toSpliced(index, 1), placed);
+    await load.progress();
+    if (index > 0) t.is(await replanned(first()), '422', 'a member that is down holds the version back too');
+    const port = Number(new URL(old.url).port);
+    const upgraded = new NodeProcess(old.id, port, cluster.directory, ['--policies', policies]);
+    nodes[index] = upgraded;
+    await upgraded.start();
+    await upgraded.ready();
+    t.regex(`${(await upgraded.request('POST', '/counter/plain', '1')).status}`, /^20[02]$/);
+    placed = await order(t, nodes, placed);
+  }
 
-    t.is((await read(first(), '/counter/plain/consistent_value?nodes=all')).body, '3');
-    t.is((await read(first(), '/counter/orders/quota?limit=1000/1d')).body, `${1_000 - placed}`);
-    const session = await read(first(), '/counter/session/consistent_value');
-    t.deepEqual([session.body, session.headers.has('counter-ttl-ms')], ['7', true]);
-    t.regex(await retry(first(), 'POST /counter/stock?max=10', '7', 'too many'), /^409 /);
-    t.is(await retry(first(), 'PUT /counter/stock/holds/new?ttl=1h', '1', 'hold'), '200 0');
-    const { holds } = JSON.parse((await read(first(), '/counter/stock/holds')).body);
-    t.deepEqual(holds.map(({ id }: { id: unknown }) => id).sort(), ['new', null]);
-    t.is(await retry(first(), 'POST /counter/stock/holds/cart/commit', '', 'commit'), '200 4');
-    t.like(await quorate('import', '--overwrite', backup, '--node', first().node), { code: 0 });
-    t.is((await read(first(), '/counter/orders/consistent_value')).body, '3');
-    t.is(await outcomes(first(), 'old'), 'replay');
-    await checkCannotJoin(t, cluster, program);
-    await checkOffline(t, cluster, first());
-  },
-);
+  for (const node of nodes) {
+    await eventually('the cluster version rises', async () => (await replanned(node)) === 'replay' || null);
+    t.is(await outcomes(node, 'old'), 'replay');
+  }
+  await load.progress();
+  await load.stop();
+  await checkTotals(t, first(), load);
+  t.deepEqual(await policyStatuses(first()), [200, 200, 409, 200, 200, 200, 200]);
+
+  t.is((await read(first(), '/counter/plain/consistent_value?nodes=all')).body, '3');
+  t.is((await read(first(), '/counter/orders/quota?limit=1000/1d')).body, `${1_000 - placed}`);
+  const session = await read(first(), '/counter/session/consistent_value');
+  t.deepEqual([session.body, session.headers.has('counter-ttl-ms')], ['7', true]);
+  t.regex(await retry(first(), 'POST /counter/stock?max=10', '7', 'too many'), /^409 /);
+  t.is(await retry(first(), 'PUT /counter/stock/holds/new?ttl=1h', '1', 'hold'), '200 0');
+  const { holds } = JSON.parse((await read(first(), '/counter/stock/holds')).body);
+  t.deepEqual(holds.map(({ id }: { id: unknown }) => id).sort(), ['new', null]);
+  t.is(await retry(first(), 'POST /counter/stock/holds/cart/commit', '', 'commit'), '200 4');
+  t.like(await quorate('import', '--overwrite', backup, '--node', first().node), { code: 0 });
+  t.is((await read(first(), '/counter/orders/consistent_value')).body, '3');
+  t.is(await outcomes(first(), 'old'), 'replay');
+  await checkCannotJoin(t, cluster, program);
+  await checkOffline(t, cluster, first());
+});
