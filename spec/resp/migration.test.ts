@@ -15,6 +15,7 @@ const guide = await readFile(new URL('../../docs/redis.md', import.meta.url), 'u
 const [section = ''] = /\n## Move counters from Redis\n.*?\n## /s.exec(guide) ?? [];
 const RECIPE = [...section.matchAll(/```bash\n(.*?)```/gs)].map(([, block]) => block).join('');
 const KEYS = 30_000;
+const TIMEOUT_SECONDS = 300;
 const POLICIES =
   'policies: { api: { prefix: "api:", expire: never, default: free, plans: { free: { limit: 100/month } } } }';
 
@@ -34,6 +35,8 @@ async function start() {
     '0',
     '--unixsocket',
     socket,
+    '--databases',
+    '32',
     '--appendonly',
     'yes',
     '--repl-diskless-sync',
@@ -52,16 +55,22 @@ async function start() {
   const bash = async (script: string) => {
     const cwd = await mkdtemp(join(directory, 'move-'));
     const child = spawn(
-      'bash',
-      ['-ec', `exec 2>&1; trap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n${script}`],
+      'timeout',
+      [
+        String(TIMEOUT_SECONDS),
+        'bash',
+        '-ec',
+        `exec 2>&1; trap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n${script}`,
+      ],
       { cwd, stdio: ['ignore', 'pipe', 'ignore'] },
     );
     const [output, [code]] = await Promise.all([text(child.stdout), once(child, 'close')]);
     return { code, output, cwd };
   };
-  const move = (database: number) =>
+  const move = (database: number, recipe = RECIPE) =>
     bash(
-      RECIPE.replace('-h redis.internal -p 6379', `-s ${socket}`)
+      recipe
+        .replace('-h redis.internal -p 6379', `-s ${socket}`)
         .replace('-h quorate.internal -p 6379', `-p ${port}`)
         .replace('database=0', `database=${database}`)
         .replaceAll('sleep 1', 'sleep 0.05'),
@@ -127,4 +136,42 @@ installed('under a policy, a TTL is rejected, and only an increment carries usag
   for (const _ of [1, 2])
     t.deepEqual(await quorate.call('INCREX', 'api:added', 'BYINT', 90, 'IDMP', 'moved'), [90, 90]);
   await t.throwsAsync(quorate.incrby('api:added', 11), { message: /^OVERLIMIT/ });
+});
+
+installed('the recipe skips and lists names that are empty or too long', async (t) => {
+  const { redis, quorate, move } = await servers();
+  const [longest, invalid] = ['é'.repeat(256), ['', 'x'.repeat(513), 'x'.repeat(70_000)]];
+  await redis
+    .pipeline()
+    .flushall()
+    .select(0)
+    .mset([longest, ...invalid].flatMap((key) => [key, 1]))
+    .exec();
+  const { code, output, cwd } = await move(0);
+  t.is(code, 0, output.slice(-2_000));
+  t.is(await quorate.get(longest), '1');
+  const skipped = await readFile(join(cwd, 'skipped.txt'), 'utf8');
+  t.deepEqual(skipped.split('\n').slice(0, -1).sort(), invalid);
+});
+
+installed('the recipe verifies counters whose names have control characters', async (t) => {
+  const { redis, move } = await servers();
+  await redis.pipeline().flushall().select(0).mset('new\nline', 3, 'nul\0byte', 4).exec();
+  const { output } = await move(0, RECIPE.replace(/^new --pipe.*/m, ''));
+  t.regex(output, /< "new\\nline"\t3/);
+  t.regex(output, /< "nul\\x00byte"\t4/);
+  t.is((await move(0)).code, 0);
+});
+
+installed('the recipe works for a Redis with more than 16 databases', async (t) => {
+  const { redis, quorate, move } = await servers();
+  await redis.pipeline().select(20).set('high', 20).select(31).set('high', 31).exec();
+  t.is((await move(20)).code, 0);
+  t.is(await quorate.get('high'), '20');
+});
+
+installed("the recipe shows why the copy can't load a newer snapshot", async (t) => {
+  const { move } = await servers();
+  const { output } = await move(0, RECIPE.replace('old --rdb', 'echo REDIS9999 >'));
+  t.regex(output, /Can't handle RDB format version|Wrong signature/);
 });
