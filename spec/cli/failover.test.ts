@@ -52,6 +52,7 @@ async function proxy(
     );
     if (upstream === null) return void response.destroy();
     const body = await upstream.text();
+    response.setHeader('Content-Type', upstream.headers.get('Content-Type') ?? 'text/plain');
     if (pattern.test(`${method} ${path} ${sent}`)) fault(response, body);
     else response.writeHead(upstream.status, Object.fromEntries(upstream.headers)).end(body);
   }).listen(0, '127.0.0.1');
@@ -140,6 +141,33 @@ test.serial('a broken download starts over at another node for a file, and fails
   const piped = await run([broken, c.node], 'export');
   t.is(piped.code, 1);
   await t.throwsAsync(countersIn(piped.output), { code: 'truncated' });
+});
+
+test.serial('a web page or a partial row never replaces a report', async (t) => {
+  const page = await proxy(t, a, /^/, (response) =>
+    response.setHeader('Content-Type', 'text/html').end('<p>Sign in\n'),
+  );
+  const shortened = await proxy(t, a, /^GET \/usage/, (response, body) => response.end(body.slice(0, -20)));
+  const file = await fileWith(t, 'previous');
+  t.like(await run([page], `usage --output ${file}`), { code: 1 });
+  t.is(await readFile(file, 'utf8'), 'previous');
+  await succeeds(t, [shortened, b.node], `usage --output ${file}`);
+  t.regex(await readFile(file, 'utf8'), /\napples.*\n$/);
+  await succeeds(t, [page, b.node], 'export', /apples/);
+});
+
+test.serial('backups, restores and membership changes reject nodes of different clusters', async (t) => {
+  const other = await ProcessCluster.start(1);
+  t.teardown(() => other.dispose());
+  const nodes = [...other.nodes.map(({ url }) => url), dead, b.node];
+  const backup = await backupOf([{ name: 'plums', value: '7' }]);
+  const file = await fileWith(t, backup);
+  for (const line of [`export --output ${file}`, `import ${file}`, `members add ${empty.node}`]) {
+    const { code, errors } = await run(nodes, line);
+    t.is(code, 1, line);
+    t.regex(errors, /different clusters/);
+  }
+  t.is(await readFile(file, 'utf8'), backup);
 });
 
 test.serial('an import continues at another node, and names the one that may still write', async (t) => {

@@ -9,7 +9,7 @@ test.serial('a node returns 503 with a reason until it is configured, and serves
   for (const path of ['/counter/a/value', '/counter/a/consistent_value', '/readyz']) {
     const { status, body } = await node.request('GET', path);
     t.is(status, 503);
-    t.regex(body, /not configured/);
+    t.regex(body, /not configured.*quorate members add/);
   }
   t.is((await node.request('GET', '/livez')).status, 200);
   t.is((await node.request('POST', '/config', cluster.config)).status, 200);

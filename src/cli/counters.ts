@@ -18,9 +18,9 @@ import { escapeName } from '../../dashboard/format.ts';
 import type { ErrorCode } from '../error-codes.ts';
 import { explain } from '../observe/explain.ts';
 import { exitOnOutputError, Failure } from './exit.ts';
-import { type Probe, probe } from './failover.ts';
+import { describe, probe } from './failover.ts';
 import { Progress } from './output.ts';
-import { fetchNode, token, urlOf } from './request.ts';
+import { explainNotFound, fetchNode, token, urlOf } from './request.ts';
 import type { Targets } from './targets.ts';
 
 export interface RequestOptions {
@@ -185,7 +185,11 @@ export const VALUE_WIDTH = 12;
 export function watch(name: string, options: ReadOptions): Promise<void> {
   return withClient(options, async (quorate, print) => {
     const states = options.available ? quorate.watchAvailable(name) : quorate.watch(name);
+    let last: bigint | undefined;
     for await (const { slot: _slot, ...state } of states) {
+      // Committing a hold changes only fields that the text omits.
+      if (!options.json && shownOf(state) === last) continue;
+      last = shownOf(state);
       const at = new Date();
       const time = process.stdout.isTTY ? `${at.toLocaleTimeString('en-GB')}  ` : '';
       print(`${time}${shownOf(state)}`, { name, ...state, at: at.toISOString() });
@@ -205,18 +209,24 @@ export const HINTS: Readonly<Record<string, string>> = {
 /** How long a failed command waits for /readyz to explain the failure. */
 const PROBE_MS = 500;
 
-/** A read without a majority times out before the node explains why. Null if a node is ready, or none can tell. */
-async function whyNotReady(nodes: Targets): Promise<{ code: ErrorCode; detail: string } | null> {
+/** The error codes for which the state of the nodes may be the cause. */
+const OUTAGES = ['unavailable', 'not-configured', 'no-response', 'bad-response', 'outcome-unknown'];
+
+/** The client reports only its last attempt, and a read without a majority times out before the node explains why. */
+async function diagnose(nodes: Targets, code: string): Promise<{ report: string; hint: string | undefined }> {
+  if (!OUTAGES.includes(code)) return { report: '', hint: HINTS[code] };
   const probes = await Promise.all(nodes.map((node) => probe(node, AbortSignal.timeout(PROBE_MS))));
-  const first = (state: Probe['state']) => probes.find((one) => one.state === state);
+  const reports = probes.map(({ node, state, reason }) => {
+    if (state === 'ready') return '';
+    if (nodes.length > 1) return `\n  ${describe([node, reason])}`;
+    // A 503 already has its own node's explanation.
+    return state === 'unreachable' || code === 'unavailable' ? '' : `; ${node} reports: ${reason}`;
+  });
   // One empty node is no reason to suggest a new cluster.
-  const isNew = probes.every(({ state }) => state === 'unconfigured');
-  const witness = isNew ? probes[0] : (first('not ready') ?? first('rejected'));
-  if (witness === undefined || first('ready') !== undefined) return null;
-  return {
-    code: isNew ? 'not-configured' : 'not-ready',
-    detail: `${witness.node} reports: ${witness.reason}`,
-  };
+  const isNew =
+    probes.every(({ state }) => state === 'unconfigured') ||
+    (nodes.length === 1 && code === 'not-configured');
+  return { report: reports.join(''), hint: isNew ? HINTS['not-configured'] : undefined };
 }
 
 async function failureOf(error: unknown, nodes: Targets): Promise<Failure> {
@@ -224,13 +234,9 @@ async function failureOf(error: unknown, nodes: Targets): Promise<Failure> {
   if (error instanceof OutOfBounds || error instanceof HoldEnded) return new Failure(message, 'refused');
   const source = error instanceof Unknown ? (error.cause ?? error) : error;
   const code = source instanceof QuorateError ? source.code : '';
-  const why = ['unavailable', 'no-response', 'outcome-unknown'].includes(code)
-    ? await whyNotReady(nodes)
-    : null;
-  // A 503 already has its own node's explanation.
-  const report = why === null || (code === 'unavailable' && nodes.length === 1) ? '' : `; ${why.detail}`;
-  const hint = HINTS[why?.code ?? code];
-  const text = `${message}${report}${hint === undefined ? '' : `\n${hint}`}`;
+  const { report, hint } = await diagnose(nodes, code);
+  const reason = code === 'not-found' ? explainNotFound(message) : message;
+  const text = `${reason}${report}${hint === undefined ? '' : `\n${hint}`}`;
   return new Failure(text, error instanceof Unknown || error instanceof Mismatch ? 'unknown' : 'not changed');
 }
 

@@ -11,7 +11,7 @@ import { backupOf } from '../api/export.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { syncDirectory } from '../store/directory.ts';
 import { failOver } from './failover.ts';
-import { hasAllCounters, waitForTransfer } from './members.ts';
+import { expectOneCluster, hasAllCounters, waitForTransfer } from './members.ts';
 import { formatCounters, formatRecords, Progress } from './output.ts';
 import { streamFrom, UnavailableError, withRetries } from './request.ts';
 import type { Target, Targets } from './targets.ts';
@@ -125,6 +125,7 @@ export async function download<T>(
   { what, path }: { readonly what: string; readonly path: string },
   write: (body: File, node: Target, headers: IncomingHttpHeaders) => Promise<T>,
 ): Promise<T> {
+  await expectOneCluster(nodes);
   const isFile = output !== undefined && (await stat(output).catch(() => null))?.isFile() !== false;
   let firstNode: Target | undefined;
   let wasInterrupted = false;

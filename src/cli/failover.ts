@@ -24,6 +24,9 @@ export async function probe(node: Target, signal?: AbortSignal): Promise<Probe> 
     const reason = reasonIn(response) || `it returned ${status}`;
     if (code === 'not-configured') return { node, state: 'unconfigured', reason: 'it is not configured yet' };
     if (code === 'node-rejected') return { node, state: 'rejected', reason };
+    // Many web servers respond to any path with 200.
+    if (status === 200 && !reason.startsWith('ready'))
+      return { node, state: 'not ready', reason: 'it does not respond like a Quorate node' };
     return { node, state: status === 200 ? 'ready' : 'not ready', reason };
   } catch (error) {
     return { node, state: 'unreachable', reason: (error as Error).message };
@@ -126,7 +129,7 @@ function suggestAnother(error: unknown): never {
   throw error;
 }
 
-function describe([node, reason]: readonly [Target, string]): string {
+export function describe([node, reason]: readonly [Target, string]): string {
   return reason.startsWith(`${node} `) ? reason : `${node} is unavailable: ${reason}`;
 }
 

@@ -20,6 +20,7 @@ import { explain } from '../observe/explain.ts';
 import { quote } from '../observe/quote.ts';
 import { Failure } from './exit.ts';
 import { Failover } from './failover.ts';
+import { expectOneCluster } from './members.ts';
 import { formatCounters, formatEntries, formatRecords, Progress } from './output.ts';
 import { expectOk, isInDoubt, NoResponseError, requestNode, withRetries } from './request.ts';
 import type { Target, Targets } from './targets.ts';
@@ -210,6 +211,7 @@ class Restore {
   }
 
   async begin({ horizon, clusterVersion }: Summary): Promise<void> {
+    await expectOneCluster(this.#options.node);
     // Nodes of version 1.0 reject the field.
     const requirement = clusterVersion === V1_0 ? {} : { clusterVersion: VERSION_NAMES[clusterVersion] };
     this.#writesBefore = await this.#raiseHorizon(horizon, requirement);

@@ -111,9 +111,30 @@ function expectMember({ actors, leavers }: Report, address: Address): void {
   throw new Error(`${address} is not a member of this cluster. Members: ${actors.join(', ')}.`);
 }
 
-async function reportOf(node: Target): Promise<Report> {
-  const { body } = await requestOk(node, '/config');
+async function reportOf(node: Target, signal?: AbortSignal): Promise<Report> {
+  const { body } = await requestOk(node, '/config', { signal });
   return Report.parse(JSON.parse(body));
+}
+
+/** How long a hung node can delay `expectOneCluster`. */
+const COMPARE_MS = 2_000;
+
+/** Rejects if two ready nodes have no member in common. One that isn't ready may just have an old configuration. */
+export async function expectOneCluster(listed: Targets): Promise<void> {
+  if (listed.length === 1) return;
+  const viewOf = async (node: Target) => {
+    const signal = AbortSignal.timeout(COMPARE_MS);
+    if ((await probe(node, signal)).state !== 'ready') return [];
+    const { nodes, leavers } = await reportOf(node, signal);
+    return [{ node, ids: [...nodes, ...leavers].map(({ id }) => id) }];
+  };
+  const [first, ...others] = (await Promise.all(listed.map((node) => viewOf(node).catch(() => [])))).flat();
+  if (first === undefined) return;
+  const foreign = others.find(({ ids }) => !ids.some((id) => first.ids.includes(id)));
+  if (foreign !== undefined)
+    throw new Error(
+      `${first.node} and ${foreign.node} belong to different clusters; list the nodes of only one`,
+    );
 }
 
 /** Like `reportOf`, but reports that there is no cluster, which lets `members add` create one, only if all `listed` nodes agree. */
@@ -163,6 +184,7 @@ async function changeAt(
   plan: (report: Report) => Change,
   verify?: (before: Report, after: Report) => void,
 ): Promise<void> {
+  await expectOneCluster(options.node);
   const before = await clusterAt(node, options.node);
   const { epoch } = before;
   const wanted = { ...plan(before), ...(epoch === 0 ? {} : { epoch }) };

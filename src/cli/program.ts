@@ -24,7 +24,7 @@ import type { ClusterOptions } from './local-cluster.ts';
 import type { MembersOptions } from './members.ts';
 import { runNode } from './run.ts';
 import type { StatusOptions } from './status.ts';
-import { parseTargets } from './targets.ts';
+import { DEFAULT_TARGETS, parseNodeOption } from './targets.ts';
 import type { TokenGrant } from './tokens.ts';
 
 /** An action that imports a module and calls its function `name` with the command's arguments and options. */
@@ -49,8 +49,8 @@ const withNodeOptions = (command: Command) =>
     .addOption(
       new Option('--node <nodes>', 'address or URL of a node, or a comma-separated list for failover')
         .env('QUORATE_NODE')
-        .default(['127.0.0.1'], '127.0.0.1:7777')
-        .argParser(parseTargets),
+        .default(DEFAULT_TARGETS, '127.0.0.1:7777')
+        .argParser(parseNodeOption),
     )
     .addOption(tlsCaOption('CA certificate used to verify the node (enables TLS)'))
     .hook('preAction', async (target) => {

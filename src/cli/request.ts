@@ -211,10 +211,19 @@ export function jsonOf({ body }: NodeResponse): Record<string, unknown> {
 }
 
 /** The error message in a response. Empty for a proxy's HTML error page. */
-export function reasonIn({ body, headers }: NodeResponse): string {
+export function reasonIn({ body, headers, code }: NodeResponse): string {
   const type = String(headers['content-type']);
   if (type.startsWith('text/html')) return '';
-  return type === 'application/problem+json' ? String(JSON.parse(body).detail) : body.trim();
+  const reason = type === 'application/problem+json' ? String(JSON.parse(body).detail) : body.trim();
+  return code === 'not-found' ? explainNotFound(reason) : reason;
+}
+
+/** Replaces a node's advice on how to spell a path, because commands spell theirs correctly. */
+export function explainNotFound(message: string): string {
+  return message.replace(
+    /(no such path: "[^"]*").*/s,
+    '$1; either the node needs an upgrade for this command, or its URL in --node is wrong',
+  );
 }
 
 /** Enough attempts for a node to restart or join, which takes seconds. */

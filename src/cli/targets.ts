@@ -11,6 +11,17 @@ export function isUrl(target: Target): boolean {
   return target.includes('://');
 }
 
+export const DEFAULT_TARGETS: Targets = ['127.0.0.1'];
+
+/** The last `--node` wins, as in 1.0. A script may override one cluster with another, so merging them would be unsafe. */
+export function parseNodeOption(text: string, previous: Targets): Targets {
+  if (previous !== DEFAULT_TARGETS)
+    console.error(
+      `quorate: ignoring --node ${previous.join()}, because only the last --node applies. For failover, separate nodes with commas.`,
+    );
+  return parseTargets(text);
+}
+
 /** Parses a comma-separated list, and drops duplicates. */
 export function parseTargets(text: string): Targets {
   const targets = new Set(text.split(',').map((item) => parseTarget(item.trim())));

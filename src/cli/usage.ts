@@ -4,7 +4,7 @@ import type { periodJson } from '../http/routes/usage.ts';
 import { download, writeOutput } from './export.ts';
 import { failOver } from './failover.ts';
 import { table } from './output.ts';
-import { requestOk } from './request.ts';
+import { requestOk, UnavailableError } from './request.ts';
 import type { Targets } from './targets.ts';
 
 const PARAMETERS = ['prefix', 'unit', 'at', 'ended', 'format'] as const;
@@ -40,5 +40,17 @@ async function report(options: UsageOptions): Promise<void> {
   const { output, json } = options;
   const query = new URLSearchParams({ format: json ? 'ndjson' : 'csv' });
   for (const name of PARAMETERS) if (options[name] !== undefined) query.set(name, options[name]);
-  await download(options, { what: 'report', path: `/usage?${query}` }, (body) => writeOutput(body, output));
+  await download(options, { what: 'report', path: `/usage?${query}` }, (body, node, headers) => {
+    // Unlike a backup, a report has no header or checksum that would tell it from a proxy's sign-in page.
+    if (!/csv|ndjson/.test(headers['content-type'] ?? ''))
+      throw new UnavailableError(`${node} did not return a report; is it a Quorate node?`);
+    return writeOutput(wholeRows(body), output);
+  });
+}
+
+async function* wholeRows(body: AsyncIterable<Buffer | string>): AsyncGenerator<Buffer | string> {
+  let last: Buffer | string = '\n';
+  for await (last of body) yield last;
+  if (!String(last).endsWith('\n'))
+    throw Object.assign(new Error('it ended in the middle of a row'), { code: 'truncated' });
 }

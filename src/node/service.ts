@@ -60,7 +60,8 @@ import type { Core } from './core.ts';
 import { HealthLog } from './health.ts';
 import { Watches } from './watches.ts';
 
-const UNCONFIGURED = 'this node is not configured yet: POST /config {"actors": ["10.0.0.1", …]} first';
+const UNCONFIGURED =
+  'this node is not configured yet: add it to a cluster with `quorate members add` or POST /config {"actors": ["10.0.0.1", …]}';
 
 /** The statistics of a node that has no core. */
 const NO_STATS = {

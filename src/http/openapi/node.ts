@@ -310,7 +310,7 @@ const ready = {
     503: errorResponse(
       'not-ready',
       'The node is not ready, and the body explains why.',
-      'this node is not configured yet: POST /config {"actors": ["10.0.0.1", …]} first',
+      'this node is not configured yet: add it to a cluster with `quorate members add` or POST /config {"actors": ["10.0.0.1", …]}',
     ),
   },
 };
