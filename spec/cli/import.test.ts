@@ -370,6 +370,21 @@ test.serial('a hold is live after a restore only if its counter includes it', as
   t.deepEqual(await statusesAt(b), ['200 held', '200 expired']);
 });
 
+test.serial('an import warns if it brings back a counter whose holds the cluster still has', async (t) => {
+  const [a, b] = await machines(t, 1);
+  await b.configure([b]);
+  for (const node of [a, b]) await send(node, { method: 'PUT', path: 'stock/holds/cart?ttl=1d', body: '4' });
+  await a.ask('/counter/stock/holds/cart/commit', '');
+  const file = await fileWith(t, '');
+  await exportCounters({ node: [a.address], output: file });
+  await restore(file, a.address);
+  t.notRegex(printed.join('\n'), /Warning/);
+
+  await fetch(`http://${b.address}/counter/stock`, { method: 'DELETE' });
+  t.like(await restore(file, b.address), { skipped: 0, entries: { skipped: 1 } });
+  t.regex(printed.join('\n'), /Warning: .* holds .* --overwrite/);
+});
+
 test.serial(
   'a restored horizon keeps a forgotten sequence from counting again, even after a restart',
   async (t) => {

@@ -191,6 +191,7 @@ class Restore {
   readonly #examples: string[] = [];
   /** Those of them that have holds in the backup. */
   readonly #withoutGroups = new Set<string>();
+  #hasSkippedHolds = false;
   readonly #tagOffset = randomInt(1, 2 ** 47);
   /** The latest expiry of an entry that wasn't restored because it has expired. */
   #horizon = 0;
@@ -295,6 +296,7 @@ class Restore {
     if (outcome === 'unknown' || outcome === 'unavailable') return false;
     if (isEntry(record)) {
       this.#entries[outcome] += 1;
+      if (outcome === 'skipped' && record.hold !== undefined) this.#hasSkippedHolds = true;
       if (outcome === 'expired') this.#horizon = Math.max(this.#horizon, record.expiresAt);
       return true;
     }
@@ -340,7 +342,7 @@ class Restore {
         : `${skipped} skipped (already exist)`;
       return `Read ${what}: ${created} created, ${existing}, ${expired} expired.`;
     };
-    const { skipped } = this.#counters;
+    const { created, skipped } = this.#counters;
     const hasExisting = [this.#counters, this.#entries].some((one) => one.skipped + one.overwritten > 0);
     const lines = [line(formatCounters(counters), this.#counters)];
     if (entries > 0) lines.push(line(formatEntries(entries), this.#entries));
@@ -356,6 +358,12 @@ class Restore {
         'If clients wrote during the restore, stop them and run the import with --overwrite. Use --list-skipped for the full list.',
       );
     }
+    // Counters are restored before holds, so resuming an interrupted import never causes this.
+    if (created > 0 && this.#hasSkippedHolds)
+      lines.push(
+        "Warning: some holds already existed, and may differ from the backup's. If their counters had been deleted, " +
+          'a retried commit can count again. To replace them, run the import with --overwrite.',
+      );
     if (this.#clientWrites > 0)
       lines.push(
         `Warning: clients sent ${this.#clientWrites === 1 ? '1 write' : `${this.#clientWrites} writes`} to the cluster during the restore. ` +
