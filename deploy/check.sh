@@ -149,6 +149,7 @@ services() {
   export DOCKER_HOST=unix:///run/podman.sock
   eventually docker-compose --file deploy/compose.yaml up --no-build --detach
   eventually value
+  eventually curl -fsS http://127.0.0.1:7779/readyz
   expect 5 "$(curl -fsS -d 5 http://127.0.0.1:7779/counter/apples)"
   docker-compose --file deploy/compose.yaml down --volumes
 }
