@@ -243,6 +243,9 @@ export class Kubelet {
   async run(): Promise<never> {
     for (;;) {
       const { items } = await api<{ items: Pod[] }>('GET', 'pods');
+      // The API server removes a finished pod at once, so it may never be seen terminating.
+      for (const name of this.#containers.keys())
+        if (!items.some(({ metadata }) => metadata.name === name)) this.#containers.delete(name);
       await Promise.all(items.map((pod) => this.#sync(pod)));
       await pause(SYNC_MS);
     }

@@ -75,6 +75,13 @@ const bootstrapped = () =>
     () => kubelet.container('quorate-bootstrap')?.state === 'succeeded',
   );
 
+/** Does its own waiting, because kubectl 1.34.3 can hang (kubernetes/kubernetes#135562). */
+async function deletePods(...names: string[]): Promise<void> {
+  const old = names.map((name) => kubelet.container(name));
+  await kubectl('delete', 'pods', ...names, '--wait=false');
+  await until('the old pods are gone', () => names.every((name, at) => kubelet.container(name) !== old[at]));
+}
+
 /** Runs a step, then checks that every pod is ready, is a member, and has every increment so far. */
 async function step(title: string, action: () => Promise<unknown>): Promise<void> {
   console.log(title);
@@ -136,7 +143,7 @@ await step('A broken image takes down one pod, and can be rolled back', async ()
 
 await step('All pods restart at once, and two serve without quorate-0', async () => {
   kubelet.down.add('quorate-0');
-  await kubectl('delete', 'pods', '--selector', 'app.kubernetes.io/name=quorate');
+  await deletePods('quorate-0', 'quorate-1', 'quorate-2');
   await until('two pods are ready', () => pod(1)?.state === 'ready' && pod(2)?.state === 'ready');
   kubelet.down.clear();
 });
@@ -150,7 +157,7 @@ await step('Scale up', async () => {
 await step('A new bootstrap pod leaves the membership alone, even if quorate-0 lost its volume', async () => {
   const before = await config(1);
   await kubectl('delete', 'persistentvolumeclaim/data-quorate-0', '--wait=false');
-  await kubectl('delete', 'pod/quorate-0', 'pod/quorate-bootstrap');
+  await deletePods('quorate-0', 'quorate-bootstrap');
   await waitsToJoin(0);
   await apply();
   await bootstrapped();
@@ -187,7 +194,7 @@ console.log('Add TLS to the running cluster in two rollouts');
 const ca = join(directory, 'certs/ca.pem');
 const service = await targetOf('quorate', 'quorate');
 await runHeader('kustomization.yaml', /^(?!kubectl apply)/, directory);
-await kubectl('delete', 'pod/quorate-bootstrap');
+await deletePods('quorate-bootstrap');
 await applyTls((text) => text.replace('value: reject', 'value: accept'));
 await rollout();
 await checkLimit(service, desired.limit);
@@ -199,7 +206,8 @@ await checkRejected(service);
 assert.equal(await curl({ ...service, ca }, '/counter/apples/consistent_value'), `${total}`);
 
 console.log('Bootstrap a new cluster that requires TLS and tokens');
-await kubectl('delete', 'statefulset/quorate', 'pod/quorate-bootstrap');
+await kubectl('delete', 'statefulset/quorate');
+await deletePods('quorate-bootstrap');
 await Promise.all([0, 1, 2, 3, 4].map(isGone));
 await kubectl('delete', 'persistentvolumeclaims', '--all');
 const [secret, tokens] = [join(directory, 'secret'), join(directory, 'quorate-tokens.json')];
