@@ -75,7 +75,7 @@ const bootstrapped = () =>
     () => kubelet.container('quorate-bootstrap')?.state === 'succeeded',
   );
 
-/** Does its own waiting, because kubectl 1.34.3 can hang (kubernetes/kubernetes#135562). */
+/** Polls until the pods are gone, because kubectl 1.34.3 can hang (kubernetes/kubernetes#135562). */
 async function deletePods(...names: string[]): Promise<void> {
   const old = names.map((name) => kubelet.container(name));
   await kubectl('delete', 'pods', ...names, '--wait=false');

@@ -41,7 +41,7 @@ async function report(options: UsageOptions): Promise<void> {
   const query = new URLSearchParams({ format: json ? 'ndjson' : 'csv' });
   for (const name of PARAMETERS) if (options[name] !== undefined) query.set(name, options[name]);
   await download(options, { what: 'report', path: `/usage?${query}` }, (body, node, headers) => {
-    // Unlike a backup, a report has no header or checksum that would tell it from a proxy's sign-in page.
+    // Reports have no checksum, so check the content type to detect a proxy's sign-in page.
     if (!/csv|ndjson/.test(headers['content-type'] ?? ''))
       throw new UnavailableError(`${node} did not return a report; is it a Quorate node?`);
     return writeOutput(wholeRows(body), output);
