@@ -5,6 +5,7 @@ import { existsSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
+import { startServer } from '../../src/server/embedded.ts';
 import { decodeArgument, encodeArgument } from '../../src/server/messages.ts';
 import { parseOptions } from '../../src/server/options.ts';
 import { startChild } from '../../src/server/parent.ts';
@@ -108,6 +109,14 @@ test('the child survives a signal that its parent handles, but not its parent', 
 
 test('the child ends if its parent is killed while it starts', async (t) => {
   t.is(await application(t, `process.kill(process.pid, 'SIGKILL')`), 'SIGKILL');
+});
+
+test('no event can end the child between creating its temporary directory and learning its path', async (t) => {
+  const reported: string[] = [];
+  const starting = startServer({}, (path) => reported.push(path));
+  const beforeAnyEvent = [...reported];
+  await using server = await starting;
+  t.deepEqual(beforeAnyEvent, [server.data]);
 });
 
 test('a child without running nodes does not keep its parent alive', async (t) => {

@@ -1,5 +1,6 @@
 /** Runs nodes inside an application's process. Signals, V8 flags and the exit code remain the application's. */
-import { mkdtemp, realpath, rm } from 'node:fs/promises';
+import { mkdtempSync } from 'node:fs';
+import { realpath, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -35,7 +36,8 @@ export async function startServer(
     for (const result of results) if (result.status === 'rejected') throw result.reason;
   });
   try {
-    const data = resolve(options.data ?? (await mkdtemp(join(tmpdir(), 'quorate-'))));
+    // Synchronous, because a child whose parent died in the meantime would end without knowing what to delete.
+    const data = resolve(options.data ?? mkdtempSync(join(tmpdir(), 'quorate-')));
     if (options.data === undefined) temporary = data;
     if (temporary !== null) onTemporary?.(temporary);
     const required = await requiredPorts(options);
