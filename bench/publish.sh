@@ -32,7 +32,10 @@ bench() {
 # The rows of the README's plot run longest. See "tail" in bench/README.md for how to find this machine's stall rate.
 rows=new,new-against,valkey-quickack,valkey:30,existing:30,script:60,ttl60:75,incr:20,mix:20
 rows+=,unkeyed:45,keyed:60,full:30,full-ttl:60,warm:20,evicted:20
-bench tail --against $baseline --rate "${STALL_RATE:-3000}" --seconds 150 --rows $rows
+rate=${STALL_RATE:-3000}
+# `script` and `ttl60` always run at 3,000/s, and need a baseline at that rate.
+((rate == 3000)) || rows=${rows/script/new@3000:60,script}
+bench tail --against $baseline --rate "$rate" --seconds 150 --rows $rows
 bench keyspace scale latency reads hot --seconds 3 --warm-up 0.3
 bench throughput --brief
 bench changes secured grpc --seconds 8
