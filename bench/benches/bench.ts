@@ -1,6 +1,7 @@
 import { chmod, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { NodeProcess } from '../../spec/cluster/processes.ts';
 import { explain } from '../../src/observe/explain.ts';
 import type { ExternalLoad, Load, Verifiable } from '../load/alternate.ts';
@@ -11,7 +12,7 @@ import { type QuorateOptions, quorate, type RunningQuorate } from '../load/quora
 import type { Peer, RunningPeer } from '../peers/peer.ts';
 import type { Params } from '../report/line.ts';
 import type { Report } from '../report/report.ts';
-import { NotStarted, requireDisk, withResource } from '../resources.ts';
+import { isStopping, NotStarted, requireDisk, withResource } from '../resources.ts';
 
 export interface Settings {
   /** The duration of each measurement, in seconds. */
@@ -79,7 +80,10 @@ export async function withQuorate<T>(
     quorate({ ...options, isTraced }).start(),
     (running) => running.stop(),
     async (running) => {
-      const result = await use(running);
+      const result = await use(running).catch(async (error: unknown) => {
+        await printLogs(running.cluster.nodes);
+        throw error;
+      });
       const violations = await running.examine();
       if (violations.length > 0) throw new Violated(violations.join('\n'));
       // Node.js writes its profiles only on a clean exit.
@@ -88,6 +92,19 @@ export async function withQuorate<T>(
       return result;
     },
   );
+}
+
+/** A failing node closes its port before it logs the reason. */
+const LOG_TAIL = { waitMs: 2_000, lines: 40 };
+
+/** Clients see only a refused connection, and a crash may be too rare to reproduce. */
+async function printLogs(nodes: readonly NodeProcess[]): Promise<void> {
+  if (isStopping) return;
+  await pause(LOG_TAIL.waitMs);
+  for (const { id, unexpectedExit, log } of nodes) {
+    console.error(`node ${id}${unexpectedExit === null ? '' : ` exited with ${unexpectedExit}`}:`);
+    console.error(log.split('\n').slice(-LOG_TAIL.lines).join('\n'));
+  }
 }
 
 /** Reports a server that fails to start as skipped, so that the run can continue. */

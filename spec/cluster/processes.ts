@@ -133,6 +133,11 @@ export class NodeProcess {
     return pid;
   }
 
+  /** The exit code or signal of a process that has ended without `stop` or `exited`, and otherwise null. */
+  get unexpectedExit(): number | string | null {
+    return this.#child?.exitCode ?? this.#child?.signalCode ?? null;
+  }
+
   /** Starts the node and waits until it responds. `before` is a shell command to run first, such as a ulimit. */
   async start(before = 'true'): Promise<void> {
     const node = [process.execPath, ...NODE_FLAGS, ...NodeProcess.nodeFlags];
@@ -208,9 +213,7 @@ export class NodeProcess {
 
   async #until(what: string, path: string): Promise<void> {
     await eventually(`node ${this.id} ${what}`, async () => {
-      const child = this.#child;
-      if (child !== null && (child.exitCode ?? child.signalCode) !== null)
-        throw new Error(`node ${this.id} exited with ${child.exitCode ?? child.signalCode}`);
+      if (this.unexpectedExit !== null) throw new Error(`node ${this.id} exited with ${this.unexpectedExit}`);
       return this.request('GET', path).then(
         ({ status }) => (status === 200 ? true : null),
         () => null,
