@@ -20,6 +20,7 @@ const MAP_BYTES = 2 ** 34;
  * Makes every transaction read the free list anew and write it back in full, as upstream LMDB does. By default, lmdb-js
  * 3.5.6 keeps it in memory and rewrites only parts of it. With 10,000,000 counters, we have seen a commit fail in that
  * code with MDB_BAD_TXN ("reserved freelist had a data entry with zero-size"). The option is missing from its types.
+ * It makes another defect more likely, which writer.worker.ts retries, but the default can abort the process.
  */
 const FREE_LIST = { maxFreeSpaceToRetain: 0 };
 
