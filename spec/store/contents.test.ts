@@ -28,11 +28,15 @@ const untimed: Timed = (transaction) => transaction;
 
 async function opened(t: ExecutionContext) {
   const database = openDatabase(join(await temporaryDirectory(t), 'data.mdb'), 'process');
-  t.teardown(() => database.writer.close().then(() => database.root.close()));
+  const cleanup = new AsyncDisposableStack();
+  cleanup.defer(() => database.writer.close().then(() => database.root.close()));
+  const close = () => cleanup.disposeAsync();
+  t.teardown(close);
   const contents = new Contents(database);
   const index = database.root.openDB<Buffer, Buffer>('due', { encoding: 'binary', keyEncoding: 'binary' });
   return {
     database,
+    close,
     contents,
     write: (...counters: NamedRegister[]) => contents.prepare(writeOf(...counters), null).apply(),
     checkpoint(timed = untimed) {
@@ -188,14 +192,14 @@ test.serial('due returns to an old candidate, even while new ones keep coming du
 });
 
 test.serial('due does not read LMDB while nothing is due', async (t) => {
-  const { database, write, checkpoint, due } = await opened(t);
+  const { close, write, checkpoint, due } = await opened(t);
   write(counterWrite('purged', expiring(1, T)), counterWrite('later', expiring(1, T + 9)));
   await checkpoint();
   t.deepEqual(await due(T), ['purged']);
   write(deletion('purged'));
   for (const _ of [1, 2]) await due(T);
   // From here on, every read of LMDB throws.
-  await database.root.close();
+  await close();
   t.deepEqual(await due(T + 8), []);
   await t.throwsAsync(due(T + 9), { message: /LMDB cannot read it/ });
 });

@@ -343,9 +343,9 @@ test('a file or a dangling symlink in place of the data directory is reported', 
 
 test('a check that skips leaves, as at startup, accepts an intact file and still detects truncation', async (t) => {
   const { file, content } = await copy(t);
-  for (const leaves of [0, 1]) t.notThrows(() => verifyDataFile(file, leaves));
+  for (const leaves of [0, 1]) t.notThrows(() => verifyDataFile(file, { maxLeaves: leaves }));
   await writeFile(file, content.subarray(0, content.length - PAGE));
-  t.throws(() => verifyDataFile(file, 0), { instanceOf: StoreError, message: /truncated/ });
+  t.throws(() => verifyDataFile(file, { maxLeaves: 0 }), { instanceOf: StoreError, message: /truncated/ });
 });
 
 test('startup reads no leaves after its deadline, even if the file lacks its trailing free pages', async (t) => {
@@ -360,5 +360,5 @@ test('startup reads no leaves after its deadline, even if the file lacks its tra
   for (const meta of [0, PAGE]) content.writeUInt32LE(content.length / PAGE, meta + lastPageOffset);
   await writeFile(file, content);
   t.throws(() => verifyDataFile(file), { message: /invalid header/ });
-  t.notThrows(() => verifyDataFile(file, Infinity, 0));
+  t.notThrows(() => verifyDataFile(file, { deadline: 0 }));
 });

@@ -16,7 +16,7 @@ export async function mountDisk(t: ExecutionContext, directory: string, options:
     t.pass();
     return false;
   }
-  // LMDB doesn't set close-on-exec on its data file (lmdb 3.5.6; see mdb_env_get_fd in lmdb.h). A process that another test
+  // LMDB doesn't set close-on-exec on its data file (see mdb_env_get_fd in lmdb.h). A process that another test
   // starts while a store is open therefore keeps the disk busy, and only a lazy unmount succeeds.
   t.teardown(async () => {
     await execute('umount', ['--lazy', directory]);

@@ -9,17 +9,49 @@ import { StoreError } from './errors.ts';
 const MAGIC = 0xbeefc0de;
 const DATA_VERSION = 2;
 const META_BYTES = 160;
-const PAGE_HEADER_BYTES = 24;
-const NODE_HEADER_BYTES = 8;
-const POINTER_BYTES = 2;
+export const PAGE_HEADER_BYTES = 24;
+export const NODE_HEADER_BYTES = 8;
+export const POINTER_BYTES = 2;
+export const WORD_BYTES = 8;
+const META_PAGES = 2;
 const EMPTY_TREE = 0xffff_ffff_ffff_ffffn;
 
 const BRANCH = 0x01;
-const LEAF = 0x02;
+export const LEAF = 0x02;
+export const OVERFLOW = 0x04;
 const META = 0x08;
 
-const ON_OVERFLOW_PAGES = 0x01;
+export const ON_OVERFLOW_PAGES = 0x01;
 const NAMED_DATABASE = 0x02;
+
+/** Byte offsets in LMDB's MDB_meta, MDB_db, MDB_page_header, MDB_node and MDB_ovpage (mdb.c). */
+export const AT = {
+  meta: { version: 4, pageSize: 24, freePages: 24, main: 72, lastPage: 120, transaction: 128 },
+  tree: { depth: 6, branchPages: 8, leafPages: 16, overflowPages: 24, entries: 32, root: 40 },
+  page: { transaction: 8, flags: 18, lower: 20, upper: 22, overflowPages: 20 },
+  node: { flags: 4, keyBytes: 6 },
+  overflow: { transaction: 8, pages: 16 },
+} as const;
+
+/** What a page is used for. */
+export const Use = { Unknown: 0, Data: 1, FreeList: 2 } as const;
+
+/** What verification has learned about the latest transaction. */
+export interface Layout {
+  readonly meta: ReturnType<typeof readMeta>;
+  /** The `Use` of each page. It covers the overflow pages of tables only if `findsOverflow` is set. */
+  readonly uses: Uint8Array;
+  readonly freeRecords: readonly Buffer[];
+}
+
+interface Extent {
+  /** How many leaves of named databases may be read. The others are only checked to be within the file. */
+  readonly maxLeaves?: number;
+  /** No more of them are read after this time, by `performance.now()`. */
+  readonly deadline?: number;
+  /** Reads every leaf of a table that has overflow pages, regardless of those limits. */
+  readonly findsOverflow?: boolean;
+}
 
 interface DataFile {
   readonly name: string;
@@ -33,13 +65,10 @@ interface Pages {
   readonly file: DataFile;
   readonly size: number;
   readonly count: number;
-  /**
-   * The file ends before its last page. That alone is not corruption, because LMDB doesn't write trailing free pages.
-   */
-  readonly short: boolean;
-  /** How many more leaves of named databases may be read. The others are only checked to be within the file. */
+  readonly uses: Uint8Array;
+  /** The use of the tree that is being visited. */
+  use: number;
   leavesLeft: number;
-  /** No more of them are read after this time, by `performance.now()`. */
   readonly deadline: number;
 }
 
@@ -52,7 +81,7 @@ export const LEAVES_AT_STARTUP = 8_192;
 export const LEAVES_AT_STARTUP_MS = 1_000;
 
 /** Throws a StoreError that names the file. */
-export function verifyDataFile(name: string, maxLeaves = Infinity, deadline = Infinity): void {
+export function verifyDataFile(name: string, extent: Extent = {}): Layout {
   let descriptor: number;
   try {
     descriptor = openSync(name, 'r');
@@ -60,7 +89,7 @@ export function verifyDataFile(name: string, maxLeaves = Infinity, deadline = In
     throw new StoreError(`${name}: the data file cannot be opened`, { cause });
   }
   try {
-    verify({ name, descriptor, bytes: fstatSync(descriptor).size }, maxLeaves, deadline);
+    return verify({ name, descriptor, bytes: fstatSync(descriptor).size }, extent);
   } catch (cause) {
     if (cause instanceof StoreError) throw cause;
     throw corruption(name, 'it cannot be read', { cause });
@@ -69,7 +98,10 @@ export function verifyDataFile(name: string, maxLeaves = Infinity, deadline = In
   }
 }
 
-function verify(file: DataFile, leavesLeft: number, deadline: number): void {
+function verify(
+  file: DataFile,
+  { maxLeaves = Infinity, deadline = Infinity, findsOverflow }: Extent,
+): Layout {
   if (file.bytes === 0) throw corruption(file.name, 'it is empty');
   const first = readMeta(file, 0);
   const second = readMeta(file, first.pageSize);
@@ -77,36 +109,57 @@ function verify(file: DataFile, leavesLeft: number, deadline: number): void {
     throw corruption(file.name, 'its meta pages have different page sizes');
   const latest = second.transaction > first.transaction ? second : first;
   const count = Math.floor(file.bytes / latest.pageSize);
-  const pages = { file, size: latest.pageSize, count, short: count <= latest.lastPage, leavesLeft, deadline };
-  visitTree(pages, latest.freePages, (node) => visitOverflow(pages, node));
+  const uses = new Uint8Array(Number(latest.lastPage) + 1).fill(Use.Data, 0, META_PAGES);
+  const pages: Pages = {
+    file,
+    size: latest.pageSize,
+    count,
+    uses,
+    use: Use.FreeList,
+    leavesLeft: maxLeaves,
+    deadline,
+  };
+  const freeRecords: Buffer[] = [];
+  visitTree(pages, latest.freePages, (node) => {
+    visitOverflow(pages, node);
+    freeRecords.push(readValue(pages, node));
+  });
+  // Values on overflow pages have checksums, so they need a check only if the file ends before its last page. That alone
+  // is not corruption, because LMDB doesn't write trailing free pages.
+  const visitNode =
+    findsOverflow || count < uses.length ? (node: Buffer) => visitOverflow(pages, node) : null;
+  pages.use = Use.Data;
   visitTree(pages, latest.main, (node) => {
     visitOverflow(pages, node);
-    if ((node.readUInt16LE(4) & NAMED_DATABASE) === 0) return;
+    if ((node.readUInt16LE(AT.node.flags) & NAMED_DATABASE) === 0) return;
     const named = tree(data(node), 0);
-    visitTree(pages, named, visitOverflowIfShort(pages, named));
+    visitTree(pages, named, named.overflowPages > 0n ? visitNode : null);
   });
+  return { meta: latest, uses, freeRecords };
 }
 
 function readMeta(file: DataFile, offset: number) {
   const page = readInto(Buffer.alloc(PAGE_HEADER_BYTES + META_BYTES), file, offset);
   const meta = page.subarray(PAGE_HEADER_BYTES);
-  if ((page.readUInt16LE(18) & META) === 0 || meta.readUInt32LE(0) !== MAGIC) {
+  if ((page.readUInt16LE(AT.page.flags) & META) === 0 || meta.readUInt32LE(0) !== MAGIC) {
     throw corruption(file.name, `no LMDB meta page at byte ${offset}`);
   }
-  const version = meta.readUInt32LE(4) & 0xffff;
+  const version = meta.readUInt32LE(AT.meta.version) & 0xffff;
   if (version !== DATA_VERSION) {
     throw corruption(file.name, `expected LMDB data version ${DATA_VERSION}, found ${version}`);
   }
-  const pageSize = meta.readUInt32LE(24);
+  const pageSize = meta.readUInt32LE(AT.meta.pageSize);
   if (pageSize < 512 || pageSize > 65_536 || (pageSize & (pageSize - 1)) !== 0) {
     throw corruption(file.name, `invalid page size ${pageSize}`);
   }
   return {
+    bytes: meta,
+    position: offset + PAGE_HEADER_BYTES,
     pageSize,
-    freePages: tree(meta, 24),
-    main: tree(meta, 72),
-    lastPage: meta.readBigUInt64LE(120),
-    transaction: meta.readBigUInt64LE(128),
+    freePages: tree(meta, AT.meta.freePages),
+    main: tree(meta, AT.meta.main),
+    lastPage: meta.readBigUInt64LE(AT.meta.lastPage),
+    transaction: meta.readBigUInt64LE(AT.meta.transaction),
   };
 }
 
@@ -125,6 +178,7 @@ function visitTree(pages: Pages, { root, depth, entries }: Tree, visitNode: Visi
 function visitPage(pages: Pages, number: number, height: number, visitNode: VisitNode | null): number {
   if (height < 1) throw corruption(pages.file.name, `page ${number} is below the depth of its tree`);
   assertInBounds(pages, number);
+  pages.uses[number] = pages.use;
   // Most leaves need only their header, so they share one buffer.
   const needsOnlyHeader = height === 1 && visitNode === null;
   if (needsOnlyHeader && (pages.leavesLeft <= 0 || performance.now() > pages.deadline)) return Number.NaN;
@@ -134,7 +188,7 @@ function visitPage(pages: Pages, number: number, height: number, visitNode: Visi
   const kind = height === 1 ? LEAF : BRANCH;
   if (
     page.readUInt32LE(0) + page.readUInt32LE(4) * 2 ** 32 !== number ||
-    (page.readUInt16LE(18) & kind) === 0
+    (page.readUInt16LE(AT.page.flags) & kind) === 0
   ) {
     throw corruption(pages.file.name, `page ${number} has an invalid header`);
   }
@@ -144,18 +198,27 @@ function visitPage(pages: Pages, number: number, height: number, visitNode: Visi
     return entries;
   }
   if (visitNode !== null) for (const at of nodeOffsets(page)) visitNode(page.subarray(at));
-  return page.readUInt16LE(20) / POINTER_BYTES;
-}
-
-/** Values on overflow pages have checksums. They need a check only if the file may be truncated, and that reads every leaf. */
-function visitOverflowIfShort(pages: Pages, { overflowPages }: Tree): VisitNode | null {
-  return pages.short && overflowPages > 0n ? (node) => visitOverflow(pages, node) : null;
+  return page.readUInt16LE(AT.page.lower) / POINTER_BYTES;
 }
 
 function visitOverflow(pages: Pages, node: Buffer): void {
-  if ((node.readUInt16LE(4) & ON_OVERFLOW_PAGES) === 0) return;
-  const overflow = data(node);
-  assertInBounds(pages, Number(overflow.readBigUInt64LE(0) + overflow.readBigUInt64LE(16) - 1n));
+  if (!isOverflow(node)) return;
+  const first = Number(data(node).readBigUInt64LE(0));
+  const end = first + Number(data(node).readBigUInt64LE(AT.overflow.pages));
+  assertInBounds(pages, end - 1);
+  pages.uses.fill(pages.use, first, end);
+}
+
+const isOverflow = (node: Buffer) => (node.readUInt16LE(AT.node.flags) & ON_OVERFLOW_PAGES) !== 0;
+
+function readValue({ file, size }: Pages, node: Buffer): Buffer {
+  const length = node.readUInt32LE(0);
+  if (!isOverflow(node)) return data(node).subarray(0, length);
+  return readInto(
+    Buffer.alloc(length),
+    file,
+    Number(data(node).readBigUInt64LE(0)) * size + PAGE_HEADER_BYTES,
+  );
 }
 
 function assertInBounds({ file, count }: Pages, number: number): void {
@@ -165,23 +228,23 @@ function assertInBounds({ file, count }: Pages, number: number): void {
 
 function tree(bytes: Buffer, offset: number) {
   return {
-    depth: bytes.readUInt16LE(offset + 6),
-    overflowPages: bytes.readBigUInt64LE(offset + 24),
-    entries: bytes.readBigUInt64LE(offset + 32),
-    root: bytes.readBigUInt64LE(offset + 40),
+    depth: bytes.readUInt16LE(offset + AT.tree.depth),
+    overflowPages: bytes.readBigUInt64LE(offset + AT.tree.overflowPages),
+    entries: bytes.readBigUInt64LE(offset + AT.tree.entries),
+    root: bytes.readBigUInt64LE(offset + AT.tree.root),
   };
 }
 
 function nodeOffsets(page: Buffer): number[] {
   const offsets: number[] = [];
-  const pointers = page.readUInt16LE(20);
+  const pointers = page.readUInt16LE(AT.page.lower);
   for (let at = 0; at < pointers; at += POINTER_BYTES)
     offsets.push(PAGE_HEADER_BYTES + page.readUInt16LE(PAGE_HEADER_BYTES + at));
   return offsets;
 }
 
 function data(node: Buffer): Buffer {
-  return node.subarray(NODE_HEADER_BYTES + node.readUInt16LE(6));
+  return node.subarray(NODE_HEADER_BYTES + node.readUInt16LE(AT.node.keyBytes));
 }
 
 /** A branch node has no flags: that field holds the high bits of the page number. */

@@ -1,4 +1,7 @@
-/** Opens the store's LMDB file. */
+/**
+ * Opens the store's LMDB file. We stay on lmdb-js 2, which has LMDB's own page allocator, because that of version 3 can fail
+ * valid commits and damage the file. See "The version of lmdb-js" in docs/reliability.md.
+ */
 import { type Key, open, type RootDatabase } from 'lmdb';
 import { isAddressSpaceLimited } from '../observe/ulimit.ts';
 import { DueIndex } from './due-index.ts';
@@ -17,14 +20,6 @@ export type Database = Readonly<ReturnType<typeof openDatabase>>;
 const MAP_BYTES = 2 ** 34;
 
 /**
- * Makes every transaction read the free list anew and write it back in full, as upstream LMDB does. By default, lmdb-js
- * 3.5.6 keeps it in memory and rewrites only parts of it. With 10,000,000 counters, we have seen a commit fail in that
- * code with MDB_BAD_TXN ("reserved freelist had a data entry with zero-size"). The option is missing from its types.
- * It makes another defect more likely, which writer.worker.ts retries, but the default can abort the process.
- */
-const FREE_LIST = { maxFreeSpaceToRetain: 0 };
-
-/**
  * @param readOnlyLink Opens the file read-only through this symlink, so that LMDB puts its lock file next to the link.
  */
 export function openDatabase(file: string, durability: Durability, readOnlyLink: string | null = null) {
@@ -40,7 +35,6 @@ export function openDatabase(file: string, durability: Durability, readOnlyLink:
       eventTurnBatching: false,
       // Read-ahead turns each page fault into a read of 128 kB or more, and pushes useful pages out of the cache.
       ...{ noReadAhead: readOnlyLink === null },
-      ...FREE_LIST,
       noSync: durability === 'process',
       ...(isAddressSpaceLimited() ? {} : { mapSize: MAP_BYTES }),
     } as const;

@@ -275,10 +275,8 @@ export class DueIndex {
   /** The entries after `#last`. */
   *#entries(): Generator<Entry, void> {
     try {
-      yield* this.#database.getKeys({
-        start: this.#last ?? [0, ''],
-        exclusiveStart: true,
-      }) as Iterable<Entry>;
+      const range = { start: this.#last ?? [0, ''], exclusiveStart: true };
+      yield* this.#database.getKeys(range) as Iterable<Entry>;
     } catch (cause) {
       throw unreadable(this.#table.file, this.#name, cause);
     }

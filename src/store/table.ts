@@ -232,10 +232,8 @@ export class Table {
 
   /** Not a generator, which would cost as much as the LMDB cursor itself. */
   #stored(after: string | null, transaction?: Transaction): IterableIterator<{ key: string; value: Buffer }> {
-    // Without `start`, lmdb-js 3.5.6 leaves out keys that begin with a byte below 5.
     const start = {
-      start: (after ?? undefined) as string,
-      exclusiveStart: after !== null,
+      ...(after !== null && { start: after, exclusiveStart: true }),
       ...(transaction && { transaction }),
     };
     const cursor = this.#query(null, () => this.#database.getRange(start)[Symbol.iterator]());

@@ -47,20 +47,10 @@ export type Reply = Committed | { readonly error: string; readonly code: unknown
 
 const NO_VALUE = Buffer.alloc(0);
 
-/**
- * Writes up to `limit` rows to the current transaction, and returns whether none are left. A retry starts at the same row as
- * the call before it.
- */
-type Step = (limit: number, isRetry: boolean) => boolean;
+/** Writes up to `limit` rows to the current transaction, and returns whether none are left. */
+type Step = (limit: number) => boolean;
 
-/**
- * lmdb-js 3.5.6 can read its free list in the middle of rewriting it, and then fails a valid commit with this code. The
- * transaction has changed nothing, and one of another size usually succeeds. See "A known defect" in docs/reliability.md.
- */
-const MDB_BAD_VALSIZE = -30_781;
-const MAX_RETRIES = 7;
-
-export class OpenFile {
+class OpenFile {
   readonly root: RootDatabase<Buffer, Key>;
   readonly #tables = new Map<string, Database<Buffer, Key>>();
   #copy: Step | null = null;
@@ -74,20 +64,10 @@ export class OpenFile {
   commit(writes: Writes, limit: number): Committed {
     const step = this.#stepOf(writes);
     const before = bytesWritten();
-    const isDone = this.#transact(step, limit);
+    const isDone = this.root.transactionSync(() => step(limit));
     // A copy can't continue after a failed transaction, whose rows it has passed.
     if (!isDone) this.#copy = step;
     return { isDone, bytes: bytesWritten() - before };
-  }
-
-  #transact(step: Step, limit: number): boolean {
-    for (let retries = 0; ; retries += 1) {
-      try {
-        return this.root.transactionSync(() => step(Math.ceil(limit / 2 ** retries), retries > 0));
-      } catch (error) {
-        if ((error as { code?: unknown }).code !== MDB_BAD_VALSIZE || retries === MAX_RETRIES) throw error;
-      }
-    }
   }
 
   #stepOf(writes: Writes): Step {
@@ -158,14 +138,12 @@ function move(index: Database<Buffer, Key>, moves: readonly Move[]): void {
 
 function inSteps(rows: Iterator<number, void>, write: (row: number) => void): Step {
   let next = rows.next();
-  const uncommitted: number[] = [];
-  let written = 0;
-  return (limit, isRetry) => {
-    if (!isRetry) uncommitted.splice(0, written);
-    for (; next.done !== true && uncommitted.length < limit; next = rows.next()) uncommitted.push(next.value);
-    written = Math.min(limit, uncommitted.length);
-    for (const row of uncommitted.slice(0, written)) write(row);
-    return next.done === true && written === uncommitted.length;
+  return (limit) => {
+    for (let count = 0; next.done !== true && count < limit; count += 1) {
+      write(next.value);
+      next = rows.next();
+    }
+    return next.done === true;
   };
 }
 

@@ -6,7 +6,7 @@ import type { Readable, Writable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import type { ExecutionContext } from 'ava';
 
-export type Program = 'open' | 'hold' | 'write' | 'fill' | 'block';
+export type Program = 'open' | 'hold' | 'write' | 'fill' | 'block' | 'fragment';
 export type Child = ChildProcessByStdio<Writable, Readable, null>;
 
 /** The process is killed when the test ends. */
