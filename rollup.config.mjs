@@ -114,6 +114,10 @@ const addonOf = (platform, arch) =>
 // bundle to the copy.
 const lmdbAddon = (directory) => ({
   name: 'lmdb-addon',
+  // Through its globals, an application's own copy of lmdb-js would replace our list of open files with its own. The writer
+  // thread would then open the data file a second time, and overwrite pages that snapshots are reading.
+  transform: (code, id) =>
+    id.includes('/node_modules/lmdb/') ? code.replaceAll('globalThis.__lmdb_', 'Object().__lmdb_') : null,
   resolveId: (source) => (source === 'node-gyp-build-optional-packages' ? `\0${source}` : null),
   load(id) {
     if (id !== '\0node-gyp-build-optional-packages') return null;

@@ -102,6 +102,18 @@ const APPLICATION = `
   console.log(String(listeners()) === before || listeners());
 `;
 
+// Copies of lmdb-js 2.9.4 and 3.5.6 find each other through a global (open.js), and then lose track of open files.
+test("an embedded node is hidden from the application's own copy of lmdb-js", async (t) => {
+  const script = `
+    import { startNode } from 'quorate/server';
+    await using server = await startNode();
+    console.log(Object.keys(globalThis).filter((name) => name.includes('lmdb')));`;
+  const { stdout } = await execute(process.execPath, ['--input-type=module', '--eval', script], {
+    cwd: home,
+  });
+  t.is(stdout, '[]\n');
+});
+
 test('an embedded node from the package runs Lua, prints nothing, and leaves nothing behind', async (t) => {
   const env = { TMPDIR: await mkdtemp(join(directory, 'tmp-')) };
   const args = ['--input-type=module', '--eval', APPLICATION];
