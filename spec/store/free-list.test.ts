@@ -1,16 +1,21 @@
 /** lmdb-js 3.5.6 writes a free list that LMDB's own allocator can't read (`mdb_midl_insert` in its midl.c). */
 import { open, readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
 import { mock } from 'node:test';
 import test, { type ExecutionContext } from 'ava';
-import { Use, verifyDataFile } from '../../src/store/data-file.ts';
+import { AT, Use, verifyDataFile } from '../../src/store/data-file.ts';
 import { openDatabase } from '../../src/store/database.ts';
 import { StoreError } from '../../src/store/errors.ts';
 import { hasValidFreeList, rebuildFreeList } from '../../src/store/free-list.ts';
 import { DATA_FILE, openLmdbStore } from '../../src/store/lmdb-store.ts';
+import { FORMAT, MANIFEST_FILE } from '../../src/store/manifest.ts';
+import { checkStore } from '../../src/store/offline.ts';
 import { run } from './programs/child.ts';
 import { chosen, counterWrite, deletion, persist, writeOf } from './samples.ts';
 import { temporaryDirectory } from './temporary.ts';
+
+const FORMAT_OF_1_0 = 13;
 
 /** Writes and deletes enough for several checkpoints. */
 async function churn(directory: string): Promise<void> {
@@ -23,12 +28,14 @@ async function churn(directory: string): Promise<void> {
   await store.close();
 }
 
-async function fragmented(t: ExecutionContext, values: number) {
+async function fragmented(t: ExecutionContext, values: number, format = FORMAT_OF_1_0) {
   const directory = await temporaryDirectory(t);
   const file = join(directory, DATA_FILE);
   await churn(directory);
   t.is((await run(t, 'fragment', file, `${values}`)).end, 0);
   t.false(hasValidFreeList(verifyDataFile(file)));
+  using manifest = new DatabaseSync(join(directory, MANIFEST_FILE));
+  manifest.exec(`PRAGMA user_version = ${format}`);
   return { directory, file };
 }
 
@@ -94,6 +101,38 @@ test.serial('a rebuild that stops after any flush leaves a file that opens', asy
   await churn(directory);
   assertEveryPageIsUsedOrFree(t, file);
 });
+
+test('`check` accepts the free list of 1.0, and reports that format', async (t) => {
+  const { directory } = await fragmented(t, 8);
+  const { contents, damages } = await checkStore(directory);
+  t.deepEqual([contents?.format, damages], [FORMAT_OF_1_0, []]);
+});
+
+test('an invalid free list in the current format is damage, which a rebuild would hide', async (t) => {
+  const { directory } = await fragmented(t, 8, FORMAT);
+  t.regex(String((await checkStore(directory)).damages), /damaged: its free list/);
+  await t.throwsAsync(churn(directory), { instanceOf: StoreError, message: /damaged: its free list/ });
+});
+
+const DAMAGED_META: Record<string, (meta: Buffer) => void> = {
+  'a last page that is too low': (meta) => meta.writeUInt32LE(1, AT.meta.lastPage),
+  'a last page far beyond its end': (meta) => meta.writeUInt32LE(200_000, AT.meta.lastPage),
+  'no tables': (meta) => {
+    meta.writeBigInt64LE(0n, AT.meta.main + AT.tree.entries);
+    meta.writeBigInt64LE(-1n, AT.meta.main + AT.tree.root);
+  },
+};
+
+for (const [what, damage] of Object.entries(DAMAGED_META)) {
+  test(`a file of 1.0 with ${what} is rejected and left unchanged`, async (t) => {
+    const { directory, file } = await fragmented(t, 8);
+    const bytes = await readFile(file);
+    damage(bytes.subarray(verifyDataFile(file).meta.position));
+    await writeFile(file, bytes);
+    await t.throwsAsync(churn(directory), { instanceOf: StoreError });
+    t.true(bytes.equals(await readFile(file)));
+  });
+}
 
 test('a free list is valid only if LMDB can allocate every page in it', (t) => {
   const uses = new Uint8Array([Use.Data, Use.Data, Use.Unknown, Use.Unknown, Use.FreeList, Use.Unknown]);

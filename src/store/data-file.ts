@@ -14,6 +14,8 @@ export const NODE_HEADER_BYTES = 8;
 export const POINTER_BYTES = 2;
 export const WORD_BYTES = 8;
 const META_PAGES = 2;
+/** LMDB doesn't write trailing free pages. This is the most pages that a transaction can have in memory (MDB_IDL_UM_SIZE). */
+const MAX_UNWRITTEN_PAGES = 2 ** 17;
 const EMPTY_TREE = 0xffff_ffff_ffff_ffffn;
 
 const BRANCH = 0x01;
@@ -109,6 +111,7 @@ function verify(
     throw corruption(file.name, 'its meta pages have different page sizes');
   const latest = second.transaction > first.transaction ? second : first;
   const count = Math.floor(file.bytes / latest.pageSize);
+  if (latest.lastPage > count + MAX_UNWRITTEN_PAGES) throw truncated(file, count, latest.lastPage);
   const uses = new Uint8Array(Number(latest.lastPage) + 1).fill(Use.Data, 0, META_PAGES);
   const pages: Pages = {
     file,
@@ -124,8 +127,7 @@ function verify(
     visitOverflow(pages, node);
     freeRecords.push(readValue(pages, node));
   });
-  // Values on overflow pages have checksums, so they need a check only if the file ends before its last page. That alone
-  // is not corruption, because LMDB doesn't write trailing free pages.
+  // Values on overflow pages have checksums, so they need a check only if the file ends before its last page.
   const visitNode =
     findsOverflow || count < uses.length ? (node: Buffer) => visitOverflow(pages, node) : null;
   pages.use = Use.Data;
@@ -221,9 +223,13 @@ function readValue({ file, size }: Pages, node: Buffer): Buffer {
   );
 }
 
-function assertInBounds({ file, count }: Pages, number: number): void {
-  if (number < count) return;
-  throw corruption(file.name, `it has ${count} pages and refers to page ${number}: it was truncated`);
+function assertInBounds({ file, count, uses }: Pages, number: number): void {
+  if (number >= count) throw truncated(file, count, number);
+  if (number >= uses.length) throw corruption(file.name, `page ${number} is after its last page`);
+}
+
+function truncated({ name }: DataFile, count: number, number: number | bigint): StoreError {
+  return corruption(name, `it has ${count} pages and refers to page ${number}: it was truncated`);
 }
 
 function tree(bytes: Buffer, offset: number) {
@@ -261,6 +267,6 @@ function readInto(buffer: Buffer, file: DataFile, offset: number): Buffer {
   );
 }
 
-function corruption(name: string, what: string, options?: ErrorOptions): StoreError {
+export function corruption(name: string, what: string, options?: ErrorOptions): StoreError {
   return new StoreError(`${name}: the data file is damaged: ${what}`, options);
 }

@@ -7,6 +7,7 @@ import { type FileHandle, open } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import {
   AT,
+  corruption,
   type Layout,
   LEAF,
   NODE_HEADER_BYTES,
@@ -20,6 +21,16 @@ import {
 } from './data-file.ts';
 import { assertFreeSpace } from './directory.ts';
 import { StoreError } from './errors.ts';
+
+/** Whether a store format has the free list of lmdb-js 3. */
+export const needsRebuild = (format: number) => format < 15;
+
+/** Null if the list is valid. After a lost write, for example, a tree can refer to an outdated page that is listed as free. */
+export function freeListDamage(file: string, layout: Layout): StoreError | null {
+  return hasValidFreeList(layout)
+    ? null
+    : corruption(file, 'its free list is invalid, or has a page that is in use');
+}
 
 /** Whether each record is a count followed by unused pages in descending order, and no page is listed twice. */
 export function hasValidFreeList({ uses, freeRecords }: Omit<Layout, 'meta'>): boolean {

@@ -14,10 +14,11 @@ import { verifyDataFile } from './data-file.ts';
 import { openDatabase } from './database.ts';
 import { assertFreeSpace } from './directory.ts';
 import { FullDiskError, NoStoreError, StoreError, StoreInUseError, withoutManifest } from './errors.ts';
+import { freeListDamage, needsRebuild } from './free-list.ts';
 import { JOURNAL_BYTES, recover } from './journal.ts';
 import { damaged } from './lmdb-format.ts';
 import { DATA_FILE } from './lmdb-store.ts';
-import { assertNotFormat7, FORMAT, type Identification, MANIFEST_FILE, Manifest } from './manifest.ts';
+import { assertNotFormat7, type Identification, MANIFEST_FILE, Manifest } from './manifest.ts';
 import { takeSnapshot } from './snapshot.ts';
 import type { Snapshot } from './store.ts';
 
@@ -28,6 +29,7 @@ type OnDamage = (error: StoreError) => void;
 
 /** No node can start on the store until it is closed. */
 interface ReadOnlyStore {
+  readonly format: number;
   readonly identification: Identification;
   readonly contents: Contents;
   close(): Promise<void>;
@@ -48,7 +50,9 @@ async function openReadOnly(path: string, onDamage: OnDamage): Promise<ReadOnlyS
       throw new NoStoreError(`${directory}: the first start of this node did not finish. Start it again`);
     }
     const { identity } = identification;
-    verifyDataFile(file);
+    const { format } = lock;
+    const damage = freeListDamage(file, verifyDataFile(file));
+    if (damage !== null && !needsRebuild(format)) onDamage(damage);
     const parent = existsSync(TMPFS) ? TMPFS : tmpdir();
     await assertFreeSpace(parent);
     const lockDirectory = await mkdtemp(join(parent, 'quorate-read-'));
@@ -67,7 +71,7 @@ async function openReadOnly(path: string, onDamage: OnDamage): Promise<ReadOnlyS
     if (recovered === null) contents.restore();
     else restore(contents, journal, recovered);
     contents.findUnfinished(onDamage);
-    return { identification, contents, close: () => opened.disposeAsync() };
+    return { format, identification, contents, close: () => opened.disposeAsync() };
   } catch (error) {
     await opened.disposeAsync();
     throw error;
@@ -128,9 +132,9 @@ export async function checkStore(path: string): Promise<Checked> {
   const onDamage = (error: StoreError) => void damages.push(error);
   let contents: StoreContents | null = null;
   try {
-    const { identification, contents: stored, close } = await openReadOnly(directory, onDamage);
+    const { format, identification, contents: stored, close } = await openReadOnly(directory, onDamage);
     try {
-      contents = { format: FORMAT, identification, ...scan(stored, onDamage) };
+      contents = { format, identification, ...scan(stored, onDamage) };
     } finally {
       await close();
     }
