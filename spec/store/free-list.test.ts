@@ -7,7 +7,7 @@ import test, { type ExecutionContext } from 'ava';
 import { AT, Use, verifyDataFile } from '../../src/store/data-file.ts';
 import { openDatabase } from '../../src/store/database.ts';
 import { StoreError } from '../../src/store/errors.ts';
-import { hasValidFreeList, rebuildFreeList } from '../../src/store/free-list.ts';
+import { findRun, hasValidFreeList, rebuildFreeList } from '../../src/store/free-list.ts';
 import { DATA_FILE, openLmdbStore } from '../../src/store/lmdb-store.ts';
 import { FORMAT, MANIFEST_FILE } from '../../src/store/manifest.ts';
 import { checkStore } from '../../src/store/offline.ts';
@@ -100,6 +100,13 @@ test.serial('a rebuild that stops after any flush leaves a file that opens', asy
   t.deepEqual(rebuilt, [false, false, true]);
   await churn(directory);
   assertEveryPageIsUsedOrFree(t, file);
+});
+
+test("a rebuild doesn't overwrite the old free list, which the file needs after a crash", (t) => {
+  const { Data, FreeList, Unknown } = Use;
+  const uses = new Uint8Array([Data, Data, Unknown, FreeList, Unknown, Unknown, FreeList]);
+  t.is(findRun(uses, 2), 4);
+  t.is(findRun(uses, 3), uses.length);
 });
 
 test('`check` accepts the free list of 1.0, and reports that format', async (t) => {

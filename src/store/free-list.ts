@@ -89,7 +89,7 @@ export async function rebuildFreeList(file: string): Promise<void> {
 }
 
 /** The first of `length` consecutive unused pages. They extend the file only if necessary, because the disk may be full. */
-function findRun(uses: Uint8Array, length: number): number {
+export function findRun(uses: Uint8Array, length: number): number {
   let start = 0;
   for (let page = 0; page < uses.length && page < start + length; page += 1)
     if (uses[page] !== Use.Unknown) start = page + 1;
