@@ -7,6 +7,8 @@ import {
   MAX_DIGITS,
   UNPACED_PAGES,
 } from '../../src/limits.ts';
+import { keyed } from '../counter/batches.ts';
+import { add } from '../counter/operations.ts';
 import { about } from '../engine/messages.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 import { commitPoints, holders, names, purge, remove, write } from './steps.ts';
@@ -133,6 +135,52 @@ test('a long catch-up pauses between pages only while clients are writing', (t) 
   };
   t.deepEqual(pagesPerTick(false), [3 * UNPACED_PAGES + 1, 0]);
   t.deepEqual(pagesPerTick(true), [UNPACED_PAGES, 1]);
+});
+
+for (const [what, operationOf] of Object.entries({
+  counters: () => add(1n),
+  'idempotency keys': (key: string) => keyed(add(1n), key),
+})) {
+  test(`a catch-up finishes although clients create ${what} faster than its paced pages arrive`, (t) => {
+    const cluster = behind([]);
+    let next = 10_000;
+    // The names ascend, like timestamps, so each new one is ahead of the catch-up.
+    const create = (count: number) => {
+      for (const key of names(count))
+        cluster.testNode('a').core.apply(`order:${next++}`, operationOf(key), () => {});
+      cluster.quiet();
+    };
+    create(3 * UNPACED_PAGES);
+    cluster.settle();
+    const { core } = cluster.testNode('c');
+    const before = core.stats.catchUps;
+    write(cluster, 'c', 'busy');
+    cluster.connectAll();
+    for (let tick = 0; tick < 10 * UNPACED_PAGES; tick += 1) {
+      create(2);
+      cluster.tick(1);
+    }
+    t.is(core.stats.catchUps, before + 1);
+  });
+}
+
+test('a few hot counters among many idle ones do not end the pauses', (t) => {
+  const counters = names(30 * UNPACED_PAGES).sort();
+  const hot = counters.filter((_, at) => at % 10 === 0);
+  const cluster = behind(counters, 10);
+  cluster.connectAll();
+  cluster.settle();
+  cluster.isolate('c');
+  write(cluster, 'a', ...hot);
+  cluster.settle();
+  write(cluster, 'c', 'busy');
+  cluster.sent.length = 0;
+  cluster.connectAll();
+  for (let tick = 0; tick < 5; tick += 1) {
+    write(cluster, 'a', ...hot);
+    cluster.tick(1);
+  }
+  t.is(pagesOf(cluster).length, UNPACED_PAGES + 5);
 });
 
 test('a node whose disk hangs stops asking for pages, so that they do not pile up in memory', (t) => {

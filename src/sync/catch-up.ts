@@ -49,6 +49,7 @@ interface Run {
   awaited: NodeId | null;
   /** The last peer that didn't respond in time, perhaps because its disk hangs. */
   silent: NodeId | null;
+  /** The number of pages since the start, or since the last one that was mostly newer than the target. */
   pages: number;
   /** The number of counters on the pages so far, and the number of records that the peer has. */
   counters: number;
@@ -270,8 +271,9 @@ export class CatchUp {
     }
     for (const entry of page.entries) this.#engine.entries.learn(entry);
     this.#options.election.term?.progressed();
+    const stamps = page.entries.map(({ stamp }) => stamp);
     if (page.until === null) this.#finish(run, run.target);
-    else this.#continue(run, page.until);
+    else this.#continue(run, page.until, stamps);
   }
 
   #received(page: Page): void {
@@ -295,11 +297,12 @@ export class CatchUp {
     this.#options.election.term?.progressed();
     run.counters += page.votes.length + page.others.length;
     run.size = page.size;
-    if (until !== null) this.#continue(run, until);
+    const votes = page.votes.map(({ vote }) => vote);
+    if (until !== null) this.#continue(run, until, votes);
     else if (!page.hasEntries) this.#finish(run, target);
     else {
       run.stage = 'entries';
-      this.#continue(run, '');
+      this.#continue(run, '', votes);
     }
   }
 
@@ -318,12 +321,19 @@ export class CatchUp {
     return until;
   }
 
-  /** While clients are writing, a long catch-up pauses after each page for twice as long as that page took. */
-  #continue(run: Run, until: string): void {
+  /**
+   * While clients are writing, a long catch-up pauses after each page for twice as long as that page took. It hurries once
+   * most of a page was written after the target, because writes can add names ahead of it faster than paced pages cover them.
+   */
+  #continue(run: Run, until: string, received: readonly VoteId[]): void {
     const { now } = this.#engine.environment;
     run.after = until;
     run.awaited = null;
     run.pages += 1;
+    const newer = received.filter((id) => compareVotes(id, run.target) > 0).length;
+    // A few hot counters on an otherwise empty page don't make the catch-up any longer.
+    if (2 * newer > Math.max(received.length, this.#options.pageSize ?? COUNTERS_PER_SLOW_PAGE))
+      run.pages = 0;
     const isPaced = run.pages >= UNPACED_PAGES && this.#options.isInUse();
     run.askAt = isPaced ? now + Math.min(CATCH_UP_DELAY_TICKS, Math.max(1, 2 * (now - run.askedAt))) : now;
     this.review();

@@ -399,7 +399,7 @@ export class Election {
   /**
    * An established leader's commit point covers everything that was chosen before its term, and nearly everything since.
    * A single peer may be as far behind as this node, so the target is the highest commit point among a majority. Later
-   * writes don't extend it, so a node becomes current under any load.
+   * writes don't extend it, so a node can become current under load.
    */
   #reviewFreshness(): void {
     if (this.#isCurrent || !this.#canLead) return;
