@@ -53,9 +53,10 @@ export async function restoreCounter(api: Api, record: CounterRecord, overwrite:
     if (isNew || hasData(value)) return { name, outcome: 'created' };
   }
   const existing = recordOf(name, summaryOf(result.value), previous);
+  // Not `value`: this node's clock may be ahead of the proposer's, and `valueAt` can't go back.
   const matches = isDeepStrictEqual(
     existing,
-    recordOf(name, summaryOf(valueAt(value, time, clusterVersion)), assignment),
+    recordOf(name, summaryOf(valueAt(stored, time, clusterVersion)), assignment),
   );
   return matches ? { name, outcome: 'skipped' } : { name, outcome: 'skipped', existing };
 }
