@@ -7,13 +7,14 @@ import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
-import { type CounterRecord, isEntry } from '../../src/api/backup.ts';
+import { type BackupRecord, type CounterRecord, isEntry } from '../../src/api/backup.ts';
 import type { Result } from '../../src/api/execute.ts';
 import { exportCounters } from '../../src/cli/export.ts';
 import { type ImportOptions, importCounters } from '../../src/cli/import.ts';
 import { compareNames } from '../../src/counter/name-order.ts';
 import { V1_0 } from '../../src/counter/version.ts';
 import {
+  COUNTERS_PER_IMPORT,
   MAX_IMPORT_DIGITS,
   MAX_METERS,
   MAX_NAME_BYTES,
@@ -24,7 +25,7 @@ import {
 } from '../../src/limits.ts';
 import { LAUNCHER } from '../built.ts';
 import { eventually } from '../cluster/processes.ts';
-import { serve } from '../http/harness.ts';
+import { ask, serve } from '../http/harness.ts';
 import { type Machine, machines } from '../membership/machines.ts';
 import { responding } from '../node/test-service.ts';
 import { backupOf, fileWith, HOLD, RESPONSE, recordsIn } from './backups.ts';
@@ -370,6 +371,114 @@ test.serial('a hold is live after a restore only if its counter includes it', as
   t.deepEqual(await statusesAt(b), ['200 held', '200 expired']);
 });
 
+/** A node with a clock that the test controls. */
+async function nodeAt(t: ExecutionContext, now = Date.now()) {
+  const clock = { now };
+  const { port } = await serve(t, { clock });
+  const request = async (method: string, path: string, body?: string, headers = {}) =>
+    (await ask(port, method, path, { headers, ...(body !== undefined && { body }) })).text;
+  return {
+    clock,
+    request,
+    address: `127.0.0.1:${port}`,
+    backUp: async () => recordsIn(await request('GET', '/export')),
+    liveHolds: async (name: string) =>
+      JSON.parse(await request('GET', `/counter/${name}/holds`)).holds.map(({ id }: { id: string }) => id),
+  };
+}
+
+async function fileOf(t: ExecutionContext, records: readonly BackupRecord[]): Promise<string> {
+  return fileWith(t, await backupOf(records));
+}
+
+for (const when of ['before', 'after']) {
+  test.serial(
+    `--overwrite keeps the keys and holds of a counter that expired ${when} the backup`,
+    async (t) => {
+      const { clock, request, address, backUp } = await nodeAt(t);
+      const time = clock.now.toString(16).padStart(12, '0');
+      const sequence = `${time.slice(0, 8)}-${time.slice(8)}-7000-8000-000000000000`;
+      const add = (number: number, query = '') =>
+        request('POST', `/counter/job${query}`, '1', { 'Idempotency-Key': `${sequence}/${number}` });
+      await add(1, '?expire=3s');
+      await request('PUT', '/counter/job/holds/h?max=10&ttl=3s', '4');
+      if (when === 'before') clock.now += 10_000;
+      const file = await fileOf(t, await backUp());
+      clock.now += 10_000;
+      const writeOnce = async () => {
+        await request('POST', '/counter/job/holds/h/commit');
+        await add(2);
+        t.is(await request('GET', '/counter/job/consistent_value'), '5');
+      };
+
+      await writeOnce();
+      await restore(file, address, { overwrite: true });
+      await writeOnce();
+      t.regex(printed.join('\n'), /Read 2 keys and holds: 0 created, 0 overwritten, 2 skipped/);
+    },
+  );
+}
+
+for (const [cause, query, ahead, assignment] of [
+  ['the first run restarted its window', 'limit=10/1h', 20_000, undefined],
+  ['the first run restarted its token bucket', 'rate=1/1h&burst=10', 20_000, undefined],
+  ['it has another assignment', 'max=10', 0, 'plan=free'],
+] as const) {
+  test.serial(`a resumed import keeps a counter's holds live, although ${cause}`, async (t) => {
+    const fresh = await nodeAt(t);
+    const old = await nodeAt(t, fresh.clock.now + ahead);
+    await old.request('PUT', `/counter/a/holds/h?${query}&ttl=1h`, '4');
+    const [counter, hold] = (await old.backUp()) as [CounterRecord, BackupRecord];
+    await restore(await fileOf(t, [{ ...counter, ...(assignment && { assignment }) }]), fresh.address);
+    fresh.clock.now += 1_000;
+    const file = await fileOf(t, [{ ...counter, ...(assignment && { assignment: 'plan=pro' }) }, hold]);
+    t.like(await restore(file, fresh.address), { skipped: 1, entries: { created: 1 } });
+    t.deepEqual(await fresh.liveHolds('a'), ['h']);
+  });
+}
+
+test.serial('a hold does not take over the reservation of another that has the same amount', async (t) => {
+  const old = await nodeAt(t);
+  await old.request('PUT', '/counter/a/holds/h?max=10&ttl=1h', '4');
+  const [counter, hold] = (await old.backUp()) as [CounterRecord, BackupRecord];
+  // The backup's counter has another value, or is missing.
+  for (const records of [[counter, hold], [hold]]) {
+    const fresh = await nodeAt(t, old.clock.now);
+    await restore(await fileOf(t, [{ ...counter, value: '4' }]), fresh.address);
+    await restore(await fileOf(t, records), fresh.address);
+    t.deepEqual(await fresh.liveHolds('a'), []);
+  }
+});
+
+test.serial('a counter matches the backup that overwrote it, although its holds have new tags', async (t) => {
+  const { request, address, backUp } = await nodeAt(t);
+  await request('PUT', '/counter/a/holds/h?max=10&ttl=1h', '4');
+  const file = await fileOf(t, await backUp());
+  await restore(file, address, { overwrite: true });
+  t.like(await restore(file, address), { skipped: 1, conflicts: 0 });
+});
+
+test.serial('holds stay live if other counters sort between them and their counter', async (t) => {
+  const old = await nodeAt(t);
+  const fresh = await nodeAt(t, old.clock.now);
+  // The ID of a hold's entry starts with "h".
+  const between = Array.from({ length: 2 * COUNTERS_PER_IMPORT }, (_, at) => `a1${10_000 + at}`);
+  const names = ['a', 'a1', between[COUNTERS_PER_IMPORT - 3] as string, 'b'];
+  await restore(
+    await fileOf(
+      t,
+      between.map((name) => ({ name, value: '1' })),
+    ),
+    old.address,
+  );
+  for (const name of names) await old.request('PUT', `/counter/${name}/holds/h?ttl=1h`, '4');
+  t.like(await restore(await fileOf(t, await old.backUp()), fresh.address), {
+    created: between.length + 3,
+    entries: { created: names.length },
+  });
+  for (const name of names) t.deepEqual(await fresh.liveHolds(name), ['h']);
+});
+
 test.serial('an import warns if it brings back a counter whose holds the cluster still has', async (t) => {
   const [a, b] = await machines(t, 1);
   await b.configure([b]);
@@ -486,6 +595,24 @@ test.serial(
     t.false('kind' in (await t.throwsAsync(restore(file, node), { message: 'not allowed' })));
   },
 );
+
+test.serial('an import that gives up names the node that may still write', async (t) => {
+  let isInDoubt = false;
+  const server = createServer(async (request, response) => {
+    if (!(await text(request)).includes('counters')) response.end('{"clientWrites":0}');
+    else if (isInDoubt) response.writeHead(403).end('not allowed');
+    else {
+      isInDoubt = true;
+      response.destroy();
+    }
+  });
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  t.teardown(() => server.close().closeAllConnections());
+  const node = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  await t.throwsAsync(restore(await fileWith(t, TWO), node, { overwrite: true }), {
+    message: new RegExp(`${node} may still apply a part of it, which would overwrite newer writes`),
+  });
+});
 
 test.serial('a truncated backup is rejected before anything is written, from a file or a pipe', async (t) => {
   const { port, service } = await serve(t);

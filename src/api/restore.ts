@@ -54,11 +54,17 @@ export async function restoreCounter(api: Api, record: CounterRecord, overwrite:
   }
   const existing = recordOf(name, summaryOf(result.value), previous);
   // Not `value`: this node's clock may be ahead of the proposer's, and `valueAt` can't go back.
-  const matches = isDeepStrictEqual(
-    existing,
-    recordOf(name, summaryOf(valueAt(stored, time, clusterVersion)), assignment),
-  );
-  return matches ? { name, outcome: 'skipped' } : { name, outcome: 'skipped', existing };
+  const expected = recordOf(name, summaryOf(valueAt(stored, time, clusterVersion)), assignment);
+  const holdsMatch = isDeepStrictEqual(reservationsIn(existing), reservationsIn(expected));
+  if (holdsMatch && isDeepStrictEqual({ ...existing, holds: null }, { ...expected, holds: null }))
+    return { name, outcome: 'skipped' };
+  const isLive = holdsMatch && existing.holds !== undefined && existing.value === expected.value;
+  return { name, outcome: 'skipped', existing, ...(isLive && { holdsMatch }) };
+}
+
+/** Leaves out the tags, which an overwrite changes, and the shares in windows, which a restore may have restarted. */
+function reservationsIn({ holds }: CounterRecord) {
+  return holds && [holds.generation, holds.groups.map(({ tag: _, limits: __, ...totals }) => totals)];
 }
 
 /** Without `overwrite`, an entry that exists is left alone. */

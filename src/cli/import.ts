@@ -1,4 +1,4 @@
-/** `quorate import`: verifies a backup, then restores its horizon, its counters and its entries, in that order. */
+/** `quorate import`: verifies a backup, then restores its horizon, and each counter before its entries. */
 import { randomInt, randomUUID } from 'node:crypto';
 import { type FileHandle, open, unlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -7,6 +7,7 @@ import * as z from 'zod';
 import {
   type BackupRecord,
   type CounterRecord,
+  type EntryRecord,
   isEntry,
   jsonLine,
   RestoreResult,
@@ -14,6 +15,7 @@ import {
 } from '../api/backup.ts';
 import { BackupParser } from '../api/backup-file.ts';
 import { tryParseJson } from '../codec/configuration.ts';
+import { compareNames } from '../counter/name-order.ts';
 import { type ClusterVersion, V1_0, VERSION_NAMES } from '../counter/version.ts';
 import { COUNTERS_PER_IMPORT } from '../limits.ts';
 import { explain } from '../observe/explain.ts';
@@ -37,6 +39,7 @@ export interface ImportOptions {
 const REQUEST_BYTES = 524_288;
 /** The maximum number of conflicts listed in the summary. */
 const CONFLICTS_SHOWN = 10;
+const CHUNK_BYTES = 65_536;
 
 /**
  * Rejects with a Failure of kind `unknown` if part of the backup may have been restored. Any other error means that
@@ -62,7 +65,7 @@ async function run(file: string, options: ImportOptions, files: AsyncDisposableS
   let done = 0;
   try {
     await restore.begin(summary);
-    for await (const records of requestsOf(new BackupParser().records(chunksOf(backup)))) {
+    for await (const records of batchesOf(mergedRecords(backup, summary))) {
       progress.show(`${done} records`, done / (counters + entries));
       await restore.send(records);
       done += records.length;
@@ -71,18 +74,21 @@ async function run(file: string, options: ImportOptions, files: AsyncDisposableS
   } catch (error) {
     if (!restore.mayHaveWritten) throw error;
     const advice =
-      'Part of the backup may have been restored. It is safe to run the command again, on any node.';
-    throw new Failure(`${explain(error)}. ${advice}`, 'unknown');
+      'Part of the backup may have been restored. It is safe to run the command again, on any node';
+    const risk = await riskOf(restore.abandoned, options);
+    throw new Failure(`${explain(error)}. ${advice}${risk === null ? '.' : `, but ${risk}`}`, 'unknown');
   } finally {
     progress.end();
   }
   console.error(restore.summary(summary));
-  await reportAbandoned(restore.abandoned, options);
+  const risk = await riskOf(restore.abandoned, options);
+  if (risk !== null && options.overwrite) throw new Failure(`the backup is restored, but ${risk}`, 'unknown');
+  if (risk !== null) console.error(`Warning: the backup is restored, but ${risk}`);
   if (options.json) console.log(JSON.stringify(restore.report(summary)));
 }
 
 /** A node that was hung or cut off can apply its request when it recovers, after clients have resumed. A dead one can't. */
-async function reportAbandoned(nodes: Iterable<Target>, { overwrite }: ImportOptions): Promise<void> {
+async function riskOf(nodes: Iterable<Target>, { overwrite }: ImportOptions): Promise<string | null> {
   const running: Target[] = [];
   for (const node of nodes) {
     const isDead = await requestNode(node, '/livez').then(
@@ -91,12 +97,9 @@ async function reportAbandoned(nodes: Iterable<Target>, { overwrite }: ImportOpt
     );
     if (!isDead) running.push(node);
   }
-  if (running.length === 0) return;
-  const message =
-    `the backup is restored, but ${running.join(', ')} may still apply a part of it, which would ` +
-    `${overwrite ? 'overwrite newer writes' : 'bring back deleted counters'}. Restart it before you let clients write.`;
-  if (overwrite) throw new Failure(message, 'unknown');
-  console.error(`Warning: ${message}`);
+  if (running.length === 0) return null;
+  const effect = overwrite ? 'overwrite newer writes' : 'bring back deleted counters';
+  return `${running.join(', ')} may still apply a part of it, which would ${effect}. Restart it before you let clients write.`;
 }
 
 /** Reads the whole backup once. A pipe cannot be read again, so it is copied to a temporary file on the way. */
@@ -122,8 +125,14 @@ async function openVerified(path: string, files: AsyncDisposableStack) {
   return { backup: copy, summary: await verify(copied()) };
 }
 
-function chunksOf(file: FileHandle): AsyncIterable<Buffer> {
-  return file.createReadStream({ start: 0, autoClose: false });
+/** Not a stream, which would close the file for the other readers if it stopped early. */
+async function* chunksOf(file: FileHandle): AsyncGenerator<Buffer> {
+  for (let position = 0; ; ) {
+    const { buffer, bytesRead } = await file.read({ buffer: Buffer.allocUnsafe(CHUNK_BYTES), position });
+    if (bytesRead === 0) return;
+    position += bytesRead;
+    yield buffer.subarray(0, bytesRead);
+  }
 }
 
 /** `clusterVersion` is the lowest one that can store all records. */
@@ -137,20 +146,43 @@ async function verify(chunks: AsyncIterable<Buffer>): Promise<Summary> {
   return { ...parser.summary, clusterVersion };
 }
 
-/** A request has either counters or entries, because the outcome of a counter determines how its holds are restored. */
-async function* requestsOf(records: AsyncIterable<BackupRecord>): AsyncGenerator<BackupRecord[]> {
-  let request: BackupRecord[] = [];
+function sortKeyOf(record: BackupRecord): string {
+  return isEntry(record) ? record.name + record.id : record.name;
+}
+
+/**
+ * Merges the file's counters with its entries. A counter's outcome determines how its entries are restored, and in this
+ * order it can soon be forgotten: only names that start with the counter's come between them.
+ */
+async function* mergedRecords(file: FileHandle, summary: Summary): AsyncGenerator<BackupRecord> {
+  const read = () => new BackupParser().records(chunksOf(file));
+  if (summary.entries === 0) return yield* read();
+  const counters = read();
+  let counter = (await counters.next()).value as BackupRecord;
+  for await (const entry of read()) {
+    if (!isEntry(entry)) continue;
+    while (!isEntry(counter) && compareNames(counter.name, sortKeyOf(entry)) <= 0) {
+      yield counter;
+      counter = (await counters.next()).value;
+    }
+    yield entry;
+  }
+  for (; !isEntry(counter); counter = (await counters.next()).value) yield counter;
+}
+
+/** Each batch fits in one request. */
+async function* batchesOf(records: AsyncIterable<BackupRecord>): AsyncGenerator<BackupRecord[]> {
+  let batch: BackupRecord[] = [];
   let bytes = 0;
   for await (const record of records) {
-    const isFull = request.length >= COUNTERS_PER_IMPORT || bytes >= REQUEST_BYTES;
-    if (isFull || isEntry(record) !== isEntry(request[0] ?? record)) {
-      yield request;
-      [request, bytes] = [[], 0];
+    if (batch.length >= COUNTERS_PER_IMPORT || bytes >= REQUEST_BYTES) {
+      yield batch;
+      [batch, bytes] = [[], 0];
     }
-    request.push(record);
+    batch.push(record);
     bytes += Buffer.byteLength(JSON.stringify(record));
   }
-  if (request.length > 0) yield request;
+  if (batch.length > 0) yield batch;
 }
 
 /** Rejects if stdout is closed or full. */
@@ -189,8 +221,9 @@ class Restore {
   /** The number of skipped counters whose state differs from the backup, and a description of the first few. */
   #conflicts = 0;
   readonly #examples: string[] = [];
-  /** Those of them that have holds in the backup. */
-  readonly #withoutGroups = new Set<string>();
+  /** The outcomes of the counters that have the backup's value and holds, as long as their entries may still follow. */
+  readonly #restored = new Map<string, RestoreResult['outcome']>();
+  /** Set if a counter was created, but one of its holds already existed. */
   #hasSkippedHolds = false;
   readonly #tagOffset = randomInt(1, 2 ** 47);
   /** The latest expiry of an entry that wasn't restored because it has expired. */
@@ -218,9 +251,25 @@ class Restore {
     this.#writesBefore = await this.#raiseHorizon(horizon, requirement);
   }
 
+  /** Takes the next of `mergedRecords`. */
   async send(records: readonly BackupRecord[]): Promise<void> {
+    const { overwrite = false } = this.#options;
+    await this.#sendAll(
+      records.filter((record) => !isEntry(record)),
+      overwrite,
+    );
+    // If an entry went back in time without its counter, a retry would count again.
+    const overwrites = ({ name }: EntryRecord) => overwrite && this.#restored.has(name);
+    for (const [flag, entries] of Map.groupBy(records.filter(isEntry), overwrites))
+      await this.#sendAll(entries, flag);
+    const last = sortKeyOf(records.at(-1) as BackupRecord);
+    for (const name of this.#restored.keys()) if (!last.startsWith(name)) this.#restored.delete(name);
+  }
+
+  async #sendAll(records: readonly BackupRecord[], overwrite: boolean): Promise<void> {
     let left = records.map((record) => this.#retagged(record));
-    while (left.length > 0) left = await this.#retry((node, signal) => this.#attempt(left, node, signal));
+    while (left.length > 0)
+      left = await this.#retry((node, signal) => this.#attempt(left, overwrite, node, signal));
   }
 
   async finish(): Promise<void> {
@@ -248,8 +297,8 @@ class Restore {
 
   /**
    * A hold is live if its counter has a group with its tag, so it must not find a group that doesn't include it. An
-   * overwritten counter gets new tags, which the cluster's other holds don't have. If a counter was skipped and differs,
-   * the backup's holds get no group.
+   * overwritten counter gets new tags, which the cluster's other holds don't have. Unless its counter is as in the
+   * backup, a hold gets no group.
    */
   #retagged(record: BackupRecord): BackupRecord {
     const { overwrite } = this.#options;
@@ -258,7 +307,7 @@ class Restore {
     if (isEntry(record)) {
       const { name, hold } = record;
       if (hold?.status !== 'held') return record;
-      return { ...record, hold: { ...hold, group: this.#withoutGroups.has(name) ? 0 : tagOf(hold.group) } };
+      return { ...record, hold: { ...hold, group: this.#restored.has(name) ? tagOf(hold.group) : 0 } };
     }
     if (record.holds === undefined) return record;
     const groups = record.holds.groups.map((group) => ({ ...group, tag: tagOf(group.tag) }));
@@ -268,10 +317,10 @@ class Restore {
   /** Returns the records that need a retry. Rejects if no record got a final outcome. */
   async #attempt(
     records: readonly BackupRecord[],
+    overwrite: boolean,
     node: Target,
     signal?: AbortSignal,
   ): Promise<BackupRecord[]> {
-    const { overwrite = false } = this.#options;
     const body = { [records.some(isEntry) ? 'entries' : 'counters']: records, overwrite };
     const request = { json: body, accept: 'application/json', signal };
     const response = await requestNode(node, '/import', request).catch((error: unknown) => {
@@ -292,27 +341,27 @@ class Restore {
   }
 
   /** Returns whether the outcome is final. */
-  async #settle(record: BackupRecord, { outcome, existing }: RestoreResult): Promise<boolean> {
+  async #settle(record: BackupRecord, result: RestoreResult): Promise<boolean> {
+    const { outcome, existing, holdsMatch } = result;
     if (outcome === 'unknown' || outcome === 'unavailable') return false;
     if (isEntry(record)) {
       this.#entries[outcome] += 1;
-      if (outcome === 'skipped' && record.hold !== undefined) this.#hasSkippedHolds = true;
+      if (outcome === 'skipped' && record.hold !== undefined && this.#restored.get(record.name) === 'created')
+        this.#hasSkippedHolds = true;
       if (outcome === 'expired') this.#horizon = Math.max(this.#horizon, record.expiresAt);
       return true;
     }
     this.#counters[outcome] += 1;
+    if (outcome !== 'expired' && (existing === undefined || holdsMatch))
+      this.#restored.set(record.name, outcome);
     if (existing !== undefined) this.#conflict(record, existing);
     if (outcome === 'skipped' && this.#options.listSkipped) await print(jsonLine({ ...record, existing }));
     return true;
   }
 
-  #conflict(
-    { name, value, holds, assignment }: CounterRecord,
-    found: NonNullable<RestoreResult['existing']>,
-  ): void {
+  #conflict({ name, value, assignment }: CounterRecord, found: NonNullable<RestoreResult['existing']>): void {
     const existing = found.value;
     this.#conflicts += 1;
-    if (holds !== undefined) this.#withoutGroups.add(name);
     const difference =
       found.assignment === assignment
         ? 'has a different TTL, different rate limit windows or different holds'
@@ -337,12 +386,12 @@ class Restore {
 
   summary({ counters, entries }: Summary): string {
     const line = (what: string, { created, overwritten, skipped, expired }: Outcomes) => {
-      const existing = this.#options.overwrite
-        ? `${overwritten} overwritten`
-        : `${skipped} skipped (already exist)`;
-      return `Read ${what}: ${created} created, ${existing}, ${expired} expired.`;
+      const parts = [`${created} created`];
+      if (this.#options.overwrite) parts.push(`${overwritten} overwritten`);
+      if (!this.#options.overwrite || skipped > 0) parts.push(`${skipped} skipped (already exist)`);
+      return `Read ${what}: ${parts.join(', ')}, ${expired} expired.`;
     };
-    const { created, skipped } = this.#counters;
+    const { skipped } = this.#counters;
     const hasExisting = [this.#counters, this.#entries].some((one) => one.skipped + one.overwritten > 0);
     const lines = [line(formatCounters(counters), this.#counters)];
     if (entries > 0) lines.push(line(formatEntries(entries), this.#entries));
@@ -358,8 +407,8 @@ class Restore {
         'If clients wrote during the restore, stop them and run the import with --overwrite. Use --list-skipped for the full list.',
       );
     }
-    // Counters are restored before holds, so resuming an interrupted import never causes this.
-    if (created > 0 && this.#hasSkippedHolds)
+    // A counter is restored before its holds, so resuming an interrupted import never causes this.
+    if (this.#hasSkippedHolds)
       lines.push(
         "Warning: some holds already existed, and may differ from the backup's. If their counters had been deleted, " +
           'a retried commit can count again. To replace them, run the import with --overwrite.',

@@ -87,7 +87,13 @@ const importRecords = {
           {
             counters: {
               type: 'array',
-              items: object({ name: NAME, outcome: OUTCOME }, { existing: COUNTER }),
+              items: object(
+                { name: NAME, outcome: OUTCOME },
+                {
+                  existing: COUNTER,
+                  holdsMatch: { const: true, description: "`existing` has the record's value and holds." },
+                },
+              ),
             },
             entries: {
               type: 'array',
