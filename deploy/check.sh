@@ -199,6 +199,7 @@ checklist() {
   # Every command but the build, which has already run.
   eval "$(sed -n '/^```sh$/,/^```$/p' docs/production.md | grep -v -e '^```' -e '^npm ci')"
 
+  grep -q '^Read 1 counter: 1 created' /check.log
   expect 2 "$(quorate get api:test)"
   expect 401 "$(curl -s -o /dev/null -w '%{http_code}' --cacert certs/ca.pem -d 1 https://10.0.0.2:7777/counter/api:test)"
   grep -q '"name":"api:test","value":"2"' /var/lib/quorate-backup/*.ndjson
