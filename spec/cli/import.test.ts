@@ -393,7 +393,7 @@ async function fileOf(t: ExecutionContext, records: readonly BackupRecord[]): Pr
 
 for (const when of ['before', 'after']) {
   test.serial(
-    `--overwrite keeps the keys and holds of a counter that expired ${when} the backup`,
+    `--overwrite does not reopen a hold or a sequence whose counter expired ${when} the backup`,
     async (t) => {
       const { clock, request, address, backUp } = await nodeAt(t);
       const time = clock.now.toString(16).padStart(12, '0');
@@ -419,46 +419,46 @@ for (const when of ['before', 'after']) {
   );
 }
 
-for (const [cause, query, ahead, assignment] of [
-  ['the first run restarted its window', 'limit=10/1h', 20_000, undefined],
-  ['the first run restarted its token bucket', 'rate=1/1h&burst=10', 20_000, undefined],
-  ['it has another assignment', 'max=10', 0, 'plan=free'],
-] as const) {
-  test.serial(`a resumed import keeps a counter's holds live, although ${cause}`, async (t) => {
-    const fresh = await nodeAt(t);
-    const old = await nodeAt(t, fresh.clock.now + ahead);
-    await old.request('PUT', `/counter/a/holds/h?${query}&ttl=1h`, '4');
-    const [counter, hold] = (await old.backUp()) as [CounterRecord, BackupRecord];
-    await restore(await fileOf(t, [{ ...counter, ...(assignment && { assignment }) }]), fresh.address);
-    fresh.clock.now += 1_000;
-    const file = await fileOf(t, [{ ...counter, ...(assignment && { assignment: 'plan=pro' }) }, hold]);
-    t.like(await restore(file, fresh.address), { skipped: 1, entries: { created: 1 } });
-    t.deepEqual(await fresh.liveHolds('a'), ['h']);
-  });
-}
+test.serial(
+  '--overwrite ends a hold that ended in the backup, even if its counter has expired',
+  async (t) => {
+    const old = await nodeAt(t);
+    const fresh = await nodeAt(t, old.clock.now);
+    await old.request('PUT', '/counter/job/holds/h?max=10&ttl=3s&expire=3s', '4');
+    await restore(await fileOf(t, await old.backUp()), fresh.address);
+    await old.request('POST', '/counter/job/holds/h/commit');
+    for (const { clock } of [old, fresh]) clock.now += 20_000;
+    await restore(await fileOf(t, await old.backUp()), fresh.address, { overwrite: true });
+    await fresh.request('POST', '/counter/job/holds/h/commit');
+    t.is(await fresh.request('GET', '/counter/job/consistent_value'), '0');
+  },
+);
 
-test.serial('a hold does not take over the reservation of another that has the same amount', async (t) => {
+test.serial("a resumed import keeps holds live if only their counter's assignment differs", async (t) => {
   const old = await nodeAt(t);
   await old.request('PUT', '/counter/a/holds/h?max=10&ttl=1h', '4');
   const [counter, hold] = (await old.backUp()) as [CounterRecord, BackupRecord];
-  // The backup's counter has another value, or is missing.
-  for (const records of [[counter, hold], [hold]]) {
+  const file = await fileOf(t, [{ ...counter, assignment: 'plan=pro' }, hold]);
+  for (const [value, live] of [
+    [null, ['h']],
+    ['1', []],
+  ] as const) {
     const fresh = await nodeAt(t, old.clock.now);
-    await restore(await fileOf(t, [{ ...counter, value: '4' }]), fresh.address);
-    await restore(await fileOf(t, records), fresh.address);
-    t.deepEqual(await fresh.liveHolds('a'), []);
+    await restore(await fileOf(t, [{ ...counter, value, assignment: 'plan=free' }]), fresh.address);
+    t.like(await restore(file, fresh.address), { conflicts: 1, entries: { created: 1 } });
+    t.deepEqual(await fresh.liveHolds('a'), live);
   }
 });
 
-test.serial('a counter matches the backup that overwrote it, although its holds have new tags', async (t) => {
-  const { request, address, backUp } = await nodeAt(t);
-  await request('PUT', '/counter/a/holds/h?max=10&ttl=1h', '4');
-  const file = await fileOf(t, await backUp());
-  await restore(file, address, { overwrite: true });
-  t.like(await restore(file, address), { skipped: 1, conflicts: 0 });
+test.serial('a hold whose counter is not in the backup does not take over a reservation', async (t) => {
+  const old = await nodeAt(t);
+  const fresh = await nodeAt(t, old.clock.now);
+  await old.request('PUT', '/counter/a/holds/h?max=10&ttl=1h', '4');
+  for (const record of await old.backUp()) await restore(await fileOf(t, [record]), fresh.address);
+  t.deepEqual(await fresh.liveHolds('a'), []);
 });
 
-test.serial('holds stay live if other counters sort between them and their counter', async (t) => {
+test.serial('a hold follows its own counter, even if other counters sort between them', async (t) => {
   const old = await nodeAt(t);
   const fresh = await nodeAt(t, old.clock.now);
   // The ID of a hold's entry starts with "h".
@@ -472,11 +472,12 @@ test.serial('holds stay live if other counters sort between them and their count
     old.address,
   );
   for (const name of names) await old.request('PUT', `/counter/${name}/holds/h?ttl=1h`, '4');
+  await fresh.request('POST', '/counter/a1', '1');
   t.like(await restore(await fileOf(t, await old.backUp()), fresh.address), {
-    created: between.length + 3,
+    conflicts: 1,
     entries: { created: names.length },
   });
-  for (const name of names) t.deepEqual(await fresh.liveHolds(name), ['h']);
+  for (const name of names) t.deepEqual(await fresh.liveHolds(name), name === 'a1' ? [] : ['h']);
 });
 
 test.serial('an import warns if it brings back a counter whose holds the cluster still has', async (t) => {

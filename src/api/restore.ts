@@ -54,17 +54,10 @@ export async function restoreCounter(api: Api, record: CounterRecord, overwrite:
   }
   const existing = recordOf(name, summaryOf(result.value), previous);
   // Not `value`: this node's clock may be ahead of the proposer's, and `valueAt` can't go back.
-  const expected = recordOf(name, summaryOf(valueAt(stored, time, clusterVersion)), assignment);
-  const holdsMatch = isDeepStrictEqual(reservationsIn(existing), reservationsIn(expected));
-  if (holdsMatch && isDeepStrictEqual({ ...existing, holds: null }, { ...expected, holds: null }))
-    return { name, outcome: 'skipped' };
-  const isLive = holdsMatch && existing.holds !== undefined && existing.value === expected.value;
-  return { name, outcome: 'skipped', existing, ...(isLive && { holdsMatch }) };
-}
-
-/** Leaves out the tags, which an overwrite changes, and the shares in windows, which a restore may have restarted. */
-function reservationsIn({ holds }: CounterRecord) {
-  return holds && [holds.generation, holds.groups.map(({ tag: _, limits: __, ...totals }) => totals)];
+  const expected = recordOf(name, summaryOf(valueAt(stored, time, clusterVersion)), previous);
+  if (!isDeepStrictEqual(existing, expected)) return { name, outcome: 'skipped', existing };
+  if (previous === (assignment ?? NO_ASSIGNMENT)) return { name, outcome: 'skipped' };
+  return { name, outcome: 'skipped', existing, onlyAssignmentDiffers: true };
 }
 
 /** Without `overwrite`, an entry that exists is left alone. */

@@ -1,4 +1,4 @@
-/** `quorate import`: verifies a backup, then restores its horizon, and each counter before its entries. */
+/** `quorate import`: verifies a backup, then restores its horizon, its counters and its entries, in that order. */
 import { randomInt, randomUUID } from 'node:crypto';
 import { type FileHandle, open, unlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -15,7 +15,6 @@ import {
 } from '../api/backup.ts';
 import { BackupParser } from '../api/backup-file.ts';
 import { tryParseJson } from '../codec/configuration.ts';
-import { compareNames } from '../counter/name-order.ts';
 import { type ClusterVersion, V1_0, VERSION_NAMES } from '../counter/version.ts';
 import { COUNTERS_PER_IMPORT } from '../limits.ts';
 import { explain } from '../observe/explain.ts';
@@ -25,6 +24,7 @@ import { Failover } from './failover.ts';
 import { expectOneCluster } from './members.ts';
 import { formatCounters, formatEntries, formatRecords, Progress } from './output.ts';
 import { expectOk, isInDoubt, NoResponseError, requestNode, withRetries } from './request.ts';
+import { RestoredCounters } from './restored-counters.ts';
 import type { Target, Targets } from './targets.ts';
 
 export interface ImportOptions {
@@ -60,12 +60,13 @@ async function run(file: string, options: ImportOptions, files: AsyncDisposableS
     if (options.json) console.log(JSON.stringify({ counters, entries }));
     return;
   }
-  const restore = new Restore(options);
+  const read = () => new BackupParser().records(chunksOf(backup));
+  const restore = new Restore(options, new RestoredCounters(counters, read()));
   const progress = new Progress();
   let done = 0;
   try {
     await restore.begin(summary);
-    for await (const records of batchesOf(mergedRecords(backup, summary))) {
+    for await (const records of requestsOf(read())) {
       progress.show(`${done} records`, done / (counters + entries));
       await restore.send(records);
       done += records.length;
@@ -125,7 +126,7 @@ async function openVerified(path: string, files: AsyncDisposableStack) {
   return { backup: copy, summary: await verify(copied()) };
 }
 
-/** Not a stream, which would close the file for the other readers if it stopped early. */
+/** Not a stream, because one that isn't read to its end keeps the file from closing. */
 async function* chunksOf(file: FileHandle): AsyncGenerator<Buffer> {
   for (let position = 0; ; ) {
     const { buffer, bytesRead } = await file.read({ buffer: Buffer.allocUnsafe(CHUNK_BYTES), position });
@@ -146,43 +147,20 @@ async function verify(chunks: AsyncIterable<Buffer>): Promise<Summary> {
   return { ...parser.summary, clusterVersion };
 }
 
-function sortKeyOf(record: BackupRecord): string {
-  return isEntry(record) ? record.name + record.id : record.name;
-}
-
-/**
- * Merges the file's counters with its entries. A counter's outcome determines how its entries are restored, and in this
- * order it can soon be forgotten: only names that start with the counter's come between them.
- */
-async function* mergedRecords(file: FileHandle, summary: Summary): AsyncGenerator<BackupRecord> {
-  const read = () => new BackupParser().records(chunksOf(file));
-  if (summary.entries === 0) return yield* read();
-  const counters = read();
-  let counter = (await counters.next()).value as BackupRecord;
-  for await (const entry of read()) {
-    if (!isEntry(entry)) continue;
-    while (!isEntry(counter) && compareNames(counter.name, sortKeyOf(entry)) <= 0) {
-      yield counter;
-      counter = (await counters.next()).value;
-    }
-    yield entry;
-  }
-  for (; !isEntry(counter); counter = (await counters.next()).value) yield counter;
-}
-
-/** Each batch fits in one request. */
-async function* batchesOf(records: AsyncIterable<BackupRecord>): AsyncGenerator<BackupRecord[]> {
-  let batch: BackupRecord[] = [];
+/** A request has either counters or entries, because the outcome of a counter determines how its holds are restored. */
+async function* requestsOf(records: AsyncIterable<BackupRecord>): AsyncGenerator<BackupRecord[]> {
+  let request: BackupRecord[] = [];
   let bytes = 0;
   for await (const record of records) {
-    if (batch.length >= COUNTERS_PER_IMPORT || bytes >= REQUEST_BYTES) {
-      yield batch;
-      [batch, bytes] = [[], 0];
+    const isFull = request.length >= COUNTERS_PER_IMPORT || bytes >= REQUEST_BYTES;
+    if (isFull || isEntry(record) !== isEntry(request[0] ?? record)) {
+      yield request;
+      [request, bytes] = [[], 0];
     }
-    batch.push(record);
+    request.push(record);
     bytes += Buffer.byteLength(JSON.stringify(record));
   }
-  if (batch.length > 0) yield batch;
+  if (request.length > 0) yield request;
 }
 
 /** Rejects if stdout is closed or full. */
@@ -210,6 +188,11 @@ function resultsIn(body: string, expected: number): RestoreResult[] | null {
 
 const TAGS = 2 ** 52;
 
+/** Whether later requests can change the entry: it belongs to a hold that hasn't ended, or to a sequence. */
+function isOpen({ hold, response }: EntryRecord): boolean {
+  return hold?.status === 'held' || (response?.number ?? 0) > 0;
+}
+
 /** Sends records until each has a final outcome, and counts the outcomes. */
 class Restore {
   /** The nodes that have not completed a request since one whose outcome is unknown. */
@@ -221,9 +204,9 @@ class Restore {
   /** The number of skipped counters whose state differs from the backup, and a description of the first few. */
   #conflicts = 0;
   readonly #examples: string[] = [];
-  /** The outcomes of the counters that have the backup's value and holds, as long as their entries may still follow. */
-  readonly #restored = new Map<string, RestoreResult['outcome']>();
-  /** Set if a counter was created, but one of its holds already existed. */
+  readonly #restored: RestoredCounters;
+  /** The counters of the current request that have expired, or were skipped and have other values or holds. */
+  readonly #leftAlone = new Set<string>();
   #hasSkippedHolds = false;
   readonly #tagOffset = randomInt(1, 2 ** 47);
   /** The latest expiry of an entry that wasn't restored because it has expired. */
@@ -234,8 +217,9 @@ class Restore {
   /** Set if an attempt may have written records without reporting them. The retry then sees them as existing. */
   #hasLostResults = false;
 
-  constructor(options: ImportOptions) {
+  constructor(options: ImportOptions, restored: RestoredCounters) {
     this.#options = options;
+    this.#restored = restored;
     this.#failover = new Failover(options.node);
   }
 
@@ -251,23 +235,24 @@ class Restore {
     this.#writesBefore = await this.#raiseHorizon(horizon, requirement);
   }
 
-  /** Takes the next of `mergedRecords`. */
+  /** Takes the file's next counters, or its next entries. */
   async send(records: readonly BackupRecord[]): Promise<void> {
     const { overwrite = false } = this.#options;
-    await this.#sendAll(
-      records.filter((record) => !isEntry(record)),
-      overwrite,
-    );
-    // If an entry went back in time without its counter, a retry would count again.
-    const overwrites = ({ name }: EntryRecord) => overwrite && this.#restored.has(name);
-    for (const [flag, entries] of Map.groupBy(records.filter(isEntry), overwrites))
-      await this.#sendAll(entries, flag);
-    const last = sortKeyOf(records.at(-1) as BackupRecord);
-    for (const name of this.#restored.keys()) if (!last.startsWith(name)) this.#restored.delete(name);
+    const regular: BackupRecord[] = [];
+    // These never overwrite: if an entry went back in time without its counter, a retry would count again.
+    const orphans: BackupRecord[] = [];
+    for (const record of records) {
+      const isOrphan = isEntry(record) && isOpen(record) && !(await this.#restored.hasCounterOf(record));
+      (isOrphan ? orphans : regular).push(this.#retagged(record, !isOrphan));
+    }
+    await this.#sendAll(regular, overwrite);
+    await this.#sendAll(orphans, false);
+    for (const record of records) if (!isEntry(record)) this.#restored.add(!this.#leftAlone.has(record.name));
+    this.#leftAlone.clear();
   }
 
   async #sendAll(records: readonly BackupRecord[], overwrite: boolean): Promise<void> {
-    let left = records.map((record) => this.#retagged(record));
+    let left = records;
     while (left.length > 0)
       left = await this.#retry((node, signal) => this.#attempt(left, overwrite, node, signal));
   }
@@ -297,17 +282,17 @@ class Restore {
 
   /**
    * A hold is live if its counter has a group with its tag, so it must not find a group that doesn't include it. An
-   * overwritten counter gets new tags, which the cluster's other holds don't have. Unless its counter is as in the
-   * backup, a hold gets no group.
+   * overwritten counter gets new tags, which the cluster's other holds don't have. A hold whose counter
+   * wasn't restored gets no group.
    */
-  #retagged(record: BackupRecord): BackupRecord {
+  #retagged(record: BackupRecord, hasCounter = true): BackupRecord {
     const { overwrite } = this.#options;
     const tagOf = (tag: number) =>
       overwrite && tag > 0 ? 1 + (((tag % TAGS) + this.#tagOffset) % TAGS) : tag;
     if (isEntry(record)) {
-      const { name, hold } = record;
+      const { hold } = record;
       if (hold?.status !== 'held') return record;
-      return { ...record, hold: { ...hold, group: this.#restored.has(name) ? tagOf(hold.group) : 0 } };
+      return { ...record, hold: { ...hold, group: hasCounter ? tagOf(hold.group) : 0 } };
     }
     if (record.holds === undefined) return record;
     const groups = record.holds.groups.map((group) => ({ ...group, tag: tagOf(group.tag) }));
@@ -342,18 +327,17 @@ class Restore {
 
   /** Returns whether the outcome is final. */
   async #settle(record: BackupRecord, result: RestoreResult): Promise<boolean> {
-    const { outcome, existing, holdsMatch } = result;
+    const { outcome, existing, onlyAssignmentDiffers } = result;
     if (outcome === 'unknown' || outcome === 'unavailable') return false;
     if (isEntry(record)) {
       this.#entries[outcome] += 1;
-      if (outcome === 'skipped' && record.hold !== undefined && this.#restored.get(record.name) === 'created')
-        this.#hasSkippedHolds = true;
+      if (outcome === 'skipped' && record.hold !== undefined) this.#hasSkippedHolds = true;
       if (outcome === 'expired') this.#horizon = Math.max(this.#horizon, record.expiresAt);
       return true;
     }
     this.#counters[outcome] += 1;
-    if (outcome !== 'expired' && (existing === undefined || holdsMatch))
-      this.#restored.set(record.name, outcome);
+    if (outcome === 'expired' || (existing !== undefined && !onlyAssignmentDiffers))
+      this.#leftAlone.add(record.name);
     if (existing !== undefined) this.#conflict(record, existing);
     if (outcome === 'skipped' && this.#options.listSkipped) await print(jsonLine({ ...record, existing }));
     return true;
@@ -391,7 +375,7 @@ class Restore {
       if (!this.#options.overwrite || skipped > 0) parts.push(`${skipped} skipped (already exist)`);
       return `Read ${what}: ${parts.join(', ')}, ${expired} expired.`;
     };
-    const { skipped } = this.#counters;
+    const { created, skipped } = this.#counters;
     const hasExisting = [this.#counters, this.#entries].some((one) => one.skipped + one.overwritten > 0);
     const lines = [line(formatCounters(counters), this.#counters)];
     if (entries > 0) lines.push(line(formatEntries(entries), this.#entries));
@@ -407,8 +391,8 @@ class Restore {
         'If clients wrote during the restore, stop them and run the import with --overwrite. Use --list-skipped for the full list.',
       );
     }
-    // A counter is restored before its holds, so resuming an interrupted import never causes this.
-    if (this.#hasSkippedHolds)
+    // Counters are restored before holds, so resuming an interrupted import never causes this.
+    if (created > 0 && this.#hasSkippedHolds && !this.#options.overwrite)
       lines.push(
         "Warning: some holds already existed, and may differ from the backup's. If their counters had been deleted, " +
           'a retried commit can count again. To replace them, run the import with --overwrite.',

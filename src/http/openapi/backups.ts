@@ -91,7 +91,10 @@ const importRecords = {
                 { name: NAME, outcome: OUTCOME },
                 {
                   existing: COUNTER,
-                  holdsMatch: { const: true, description: "`existing` has the record's value and holds." },
+                  onlyAssignmentDiffers: {
+                    const: true,
+                    description: 'The rest of `existing` matches the record.',
+                  },
                 },
               ),
             },
