@@ -472,12 +472,14 @@ test.serial('a hold follows its own counter, even if other counters sort between
     old.address,
   );
   for (const name of names) await old.request('PUT', `/counter/${name}/holds/h?ttl=1h`, '4');
-  await fresh.request('POST', '/counter/a1', '1');
-  t.like(await restore(await fileOf(t, await old.backUp()), fresh.address), {
+  const records = await old.backUp();
+  const differing = { ...(records[1] as CounterRecord), value: '1' };
+  await restore(await fileOf(t, [differing]), fresh.address);
+  t.like(await restore(await fileOf(t, records), fresh.address), {
     conflicts: 1,
     entries: { created: names.length },
   });
-  for (const name of names) t.deepEqual(await fresh.liveHolds(name), name === 'a1' ? [] : ['h']);
+  for (const name of names) t.deepEqual(await fresh.liveHolds(name), name === differing.name ? [] : ['h']);
 });
 
 test.serial('an import warns if it brings back a counter whose holds the cluster still has', async (t) => {
