@@ -53,6 +53,10 @@ test.serial('the same seed produces the same run', (t) => {
   for (const seed of [4, 5]) t.deepEqual(run(drawChangingPlan(seed)), run(drawChangingPlan(seed)));
 });
 
+test('a leader that waits for the commit point of a lost node recovers in its next term', (t) => {
+  t.notThrows(() => run(drawChangingPlan(71_000_956)));
+});
+
 test('a batch that is resent seconds after the faults stop is not mistaken for a cluster that never settles', (t) => {
   t.notThrows(() => run(drawChangingPlan(9_006_402)));
   t.notThrows(() => run(drawPlan(9_002_948)));

@@ -1,3 +1,4 @@
+import { STUCK_TERM_TICKS, TICK_MS } from '../../src/limits.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import { isWithin } from '../history/digits.ts';
 import { describe, InvariantViolation, type Operation } from '../history/operation.ts';
@@ -59,6 +60,11 @@ export function settle(world: World, cluster: Cluster, within = QUIESCE_MS): voi
   const { latest } = world.history;
   const unsettled = () => checkSettled(cluster, world.history);
   if (waitUntil(world, within, () => unsettled() === null)) return;
+  // A new leader may wait for a commit point that only a lost node had, until it gives up on its term.
+  const isLeaderWaiting = [...cluster.hosts].some(
+    ({ proc }) => proc?.core.stats.isLeader && proc.core.stats.commitLag > 0,
+  );
+  if (isLeaderWaiting && waitUntil(world, STUCK_TERM_TICKS * TICK_MS, () => unsettled() === null)) return;
   // An abandoned membership change may be decided at any time.
   if (world.history.latest === latest) throw new InvariantViolation(unsettled() as string);
   settle(world, cluster);
