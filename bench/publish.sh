@@ -50,5 +50,5 @@ bench churn --seconds 150
 bench churn --seconds 300 --keyed
 step harness -- all --seed 1 --scale 0.5 --results "$results/harness.jsonl" >"$results/harness.txt"
 step harness:partial -- --seconds 15 >"$results/partial.txt"
-step fuzz -- --seed 1 --seconds 300 >"$results/fuzz.txt"
+step fuzz -- --seed 1 >"$results/fuzz.txt"
 exit $status

@@ -1,5 +1,5 @@
 /** Three nodes on loopback. The fuzzer targets the last one while a client writes to it. */
-import { readdirSync } from 'node:fs';
+import { readdirSync, readlinkSync } from 'node:fs';
 import { rssOf } from '../../bench/load/process-stats.ts';
 import type { Tokens } from '../../bench/load/tokens.ts';
 import { withResource } from '../../bench/resources.ts';
@@ -109,8 +109,16 @@ export class Site {
     }
   }
 
+  /** Counts sockets and files. The rest belongs to event loops, and the store starts its thread only when it needs one. */
   #open(): number {
-    return readdirSync(`/proc/${this.#node.pid}/fd`).length;
+    const directory = `/proc/${this.#node.pid}/fd`;
+    return readdirSync(directory).filter((fd) => {
+      try {
+        return /^(socket:|\/)/.test(readlinkSync(`${directory}/${fd}`));
+      } catch {
+        return false; // It was closed after the directory was read.
+      }
+    }).length;
   }
 
   #service(): Finding {
@@ -149,7 +157,7 @@ export class Site {
     const isBack = async () => (this.#open() <= before + SPARE_DESCRIPTORS ? true : null);
     const holds = await eventually('descriptors are closed', isBack).catch(() => false);
     const most = Math.max(...this.#descriptors);
-    return [holds, `descriptors: ${before} before, at most ${most}, ${this.#open()} after`];
+    return [holds, `sockets and files: ${before} before, at most ${most}, ${this.#open()} after`];
   }
 
   #log(): Finding {
