@@ -110,7 +110,7 @@ spec:
       terminationGracePeriodSeconds: 10
       containers:
         - name: quorate
-          image: quorate:1.0.0
+          image: quorate:1.1.0
           env:
             - name: POD_NAME
               valueFrom:
@@ -199,7 +199,7 @@ spec:
       type: RuntimeDefault
   containers:
     - name: bootstrap
-      image: quorate:1.0.0
+      image: quorate:1.1.0
       env:
         # Needed only if the nodes require tokens.
         - name: QUORATE_TOKEN
