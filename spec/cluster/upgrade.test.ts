@@ -110,7 +110,7 @@ async function checkCannotJoin(
   nodes.push(outdated);
   await outdated.start();
   const { status, body } = await settle(nodes.slice(0, 1), ['POST /config', configOf(nodes), 'join']);
-  t.regex(`${status} ${body}`, /^409 .* runs Quorate 1.0, but the cluster version is 1.1/);
+  t.regex(`${status} ${body}`, /^409 .* runs Quorate 1.0, but the cluster version is 1.2/);
 }
 
 withRelease('a rolling upgrade keeps serving, and keeps all data (needs the git history)', async (t) => {

@@ -33,7 +33,7 @@ import {
   stateOf,
 } from '../../src/counter/state.ts';
 import { COMPARISONS, CONDITIONS, NOTHING, type Period, type Value } from '../../src/counter/value.ts';
-import { V1_0, V1_1 } from '../../src/counter/version.ts';
+import { V1_0, V1_1, V1_2 } from '../../src/counter/version.ts';
 import { counterVote } from '../../src/counter/vote.ts';
 import { MAX_HOLD_TTL_MS, MAX_RETENTION_MS } from '../../src/limits.ts';
 import { type Ballot, compareVotes, type Vote, type VoteId } from '../../src/paxos/ballot.ts';
@@ -202,7 +202,7 @@ const appliedBatch: fc.Arbitrary<AppliedBatch> = fc.record({
   number: batchNumber,
   before: value,
   time: natural,
-  version: fc.constantFrom(V1_0, V1_1),
+  version: fc.constantFrom(V1_0, V1_1, V1_2),
   verdicts: fc.oneof(fc.constant(''), verdicts.map(encodeVerdicts)),
 });
 const expiry = fc.option(
@@ -466,7 +466,7 @@ export const acks: fc.Arbitrary<Acks> = fc.record({
   origins: fc.uniqueArray(fc.record({ origin: uuidOrText, number: batchNumber }), {
     selector: ({ origin }) => origin,
   }),
-  version: fc.constantFrom(V1_0, V1_1),
+  version: fc.constantFrom(V1_0, V1_1, V1_2),
   horizon: natural,
   floor: fc.option(voteId, { nil: null }),
 });

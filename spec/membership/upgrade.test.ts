@@ -1,5 +1,5 @@
 import test from 'ava';
-import { V1_0, V1_1 } from '../../src/counter/version.ts';
+import { V1_0, V1_2 } from '../../src/counter/version.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 
 const OLD = { supportedVersion: V1_0 };
@@ -17,7 +17,7 @@ test('the cluster version rises when the last member is upgraded, and survives a
     cluster.settle();
   }
   cluster.crash('a', 'b', 'c');
-  t.deepEqual(versionsOf(cluster), [V1_1, V1_1, V1_1]);
+  t.deepEqual(versionsOf(cluster), [V1_2, V1_2, V1_2]);
 });
 
 test('a member that is unreachable holds back the version, but one node that reaches all others is enough', (t) => {
@@ -28,7 +28,7 @@ test('a member that is unreachable holds back the version, but one node that rea
   t.deepEqual(versionsOf(cluster), [V1_0, V1_0, V1_0]);
   cluster.connect(['a', 'c']);
   cluster.tick(200);
-  t.deepEqual(versionsOf(cluster), [V1_1, V1_1, V1_1]);
+  t.deepEqual(versionsOf(cluster), [V1_2, V1_2, V1_2]);
 });
 
 test('a removed node holds back the version while it may have pending increments', (t) => {
@@ -43,5 +43,5 @@ test('a removed node holds back the version while it may have pending increments
   cluster.tick(300);
   cluster.isolate('c');
   cluster.settle();
-  t.deepEqual(versionsOf(cluster), [V1_1, V1_1, V1_0]);
+  t.deepEqual(versionsOf(cluster), [V1_2, V1_2, V1_0]);
 });

@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import * as z from 'zod';
 import { compareNames } from '../counter/name-order.ts';
-import { type ClusterVersion, LATEST_VERSION, V1_0, V1_1 } from '../counter/version.ts';
+import { type ClusterVersion, LATEST_VERSION, V1_0, V1_1, V1_2 } from '../counter/version.ts';
 import { BYTES_PER_PAGE, EXPORTED_PER_TURN, MAX_BACKUP_LINE_BYTES } from '../limits.ts';
 import { quote } from '../observe/quote.ts';
 import {
@@ -24,7 +24,7 @@ const FORMAT = 'quorate-backup';
  * The format that each cluster version writes, so that the previous release can import a backup until the upgrade is
  * complete. Add one when records gain a field or a new kind of line appears. Each extends the previous one.
  */
-const VERSIONS: Readonly<Record<ClusterVersion, number>> = { [V1_0]: 2, [V1_1]: 3 };
+const VERSIONS: Readonly<Record<ClusterVersion, number>> = { [V1_0]: 2, [V1_1]: 3, [V1_2]: 3 };
 const VERSION = VERSIONS[LATEST_VERSION];
 
 const Versioned = z.looseObject({ format: z.literal(FORMAT), version: z.int() });

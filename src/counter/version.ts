@@ -4,10 +4,10 @@
  */
 
 /** The release that introduced each version. */
-export const VERSION_NAMES = ['1.0', '1.1'] as const;
+export const VERSION_NAMES = ['1.0', '1.1', '1.2'] as const;
 
-export const [V1_0, V1_1] = [0, 1] as const;
-export type ClusterVersion = typeof V1_0 | typeof V1_1;
+export const [V1_0, V1_1, V1_2] = [0, 1, 2] as const;
+export type ClusterVersion = typeof V1_0 | typeof V1_1 | typeof V1_2;
 
 /** The highest version that this node supports. */
-export const LATEST_VERSION: ClusterVersion = V1_1;
+export const LATEST_VERSION: ClusterVersion = V1_2;

@@ -122,7 +122,7 @@ const TIMES_EXAMPLE = BOUNDS.map(() => 0);
 const STATUS = {
   node: '10.0.0.1',
   version: BUILD.release,
-  clusterVersion: '1.1',
+  clusterVersion: '1.2',
   policies: null,
   policiesRejected: false,
   tzdata: '2026e',
