@@ -340,3 +340,14 @@ tests:
         expr: count by (cluster) (ALERTS{alertname="QuoratePoliciesDiffer", alertstate="firing"})
         exp_samples:
           - { labels: '{cluster="x"}', value: 1 }
+
+  - name: A policy file stays invalid, while a certificate mismatches its key only for a moment
+    interval: 1m
+    input_series:
+      - { series: 'quorate_file_rejected{instance="a", file="policies"}', values: "0 1x5" }
+      - { series: 'quorate_file_rejected{instance="a", file="credentials"}', values: "0 0 0 0 1 0" }
+    promql_expr_test:
+      - eval_time: 4m
+        expr: count by (file) (ALERTS{alertname="QuorateFileRejected", alertstate="firing"})
+        exp_samples:
+          - { labels: '{file="policies"}', value: 1 }

@@ -199,6 +199,14 @@ groups:
         annotations:
           summary: The nodes have different policies
           description: A request's limits depend on its node. Run `quorate status`, and check the logs for "policies not read".
+      # With a shared file, all nodes keep the same earlier version, so QuoratePoliciesDiffer stays silent.
+      - alert: QuorateFileRejected
+        expr: quorate_file_rejected == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot reload its {{ $labels.file }}"
+          description: It keeps using the previous version, but a restart would fail. Its log gives the reason.
       # A stall is one sample however long it lasts, so a quantile would hide it.
       - alert: QuorateEventLoopStalls
         expr: |

@@ -28,6 +28,7 @@ test('the reference documents exactly the metrics that a node exports', async (t
   metrics.space = { available: 2_500, reserve: 500, isFull: false };
   metrics.policies.decisions.set('api', new Map([['free', { admitted: 1, rejected: 0, 'over-limit': 0 }]]));
   metrics.policies.countThreshold('api');
+  metrics.files = { policies: { isRejected: true }, tokens: null };
   const { port } = await serve(t, {
     metrics,
     certificateExpiry: () => new Date(1_800_000_000_000),
@@ -54,6 +55,7 @@ test('the reference documents exactly the metrics that a node exports', async (t
   if (process.platform !== 'linux') return t.true(answered.length > 0);
   t.deepEqual([...documented()], answered);
   t.true(text.includes('\nquorate_tls_certificate_expiry_timestamp_seconds 1800000000\n'));
+  t.deepEqual(text.match(/^quorate_file_rejected.*/gm), ['quorate_file_rejected{file="policies"} 1']);
   t.true(text.includes('quorate_link_up{peer="10.0.0.2"} 0\n'));
   t.true(text.includes('quorate_link_changed_timestamp_seconds{peer="10.0.0.2"} 1796126401.5\n'));
 });

@@ -147,6 +147,10 @@ for (const [what, contents, reason] of invalid) {
     t.regex(warning, reason);
     t.deepEqual(more, []);
     t.is(inUse(), first.certificate);
+    t.true(reloader.isRejected);
+    await mount(filesOf(first));
+    await reloader.reload();
+    t.deepEqual([reloader.isRejected, ...takeLog()], [false, 'credentials reloaded ']);
     await mount({ cert: second.certificate, key: second.key, ca });
     await reloader.reload();
     t.is(inUse(), second.certificate);

@@ -75,5 +75,7 @@ test('a node needs a valid policy file to start, reloads it, and reports its dig
   const digest = await read.promise;
   t.true(await add());
   t.is(JSON.parse(await get(`${server.url}/status`)).policies, digest);
-  t.true((await get(`${server.url}/metrics`)).includes(`quorate_policies_info{digest="${digest}"} 1`));
+  const metrics = await get(`${server.url}/metrics`);
+  t.true(metrics.includes(`quorate_policies_info{digest="${digest}"} 1`));
+  t.deepEqual(metrics.match(/^quorate_file_rejected.*/gm), ['quorate_file_rejected{file="policies"} 0']);
 });

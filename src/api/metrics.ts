@@ -93,6 +93,8 @@ export class Metrics {
   disk: { readonly used: number | null; readonly free: number | null } = { used: null, free: null };
   /** The bytes that the store can still use, how many of them are its reserve, and whether it is down to those. */
   space: { readonly available: number; readonly reserve: number; readonly isFull: boolean } | null = null;
+  /** The files that the node reloads, by their label. Those that it doesn't use are null or false. */
+  files: Readonly<Record<string, { readonly isRejected: boolean } | null | false>> = {};
 
   /** Ends an interval of `history` at `time`, which is Unix time in milliseconds. */
   sample(time: number): void {

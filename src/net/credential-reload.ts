@@ -84,6 +84,8 @@ export class CredentialReloader extends FileReloader<LoadedFiles> {
   protected onFailure(reason: string, isRepeated: boolean): void {
     // A certificate and its key are never replaced at the same instant, so a mismatch may be gone by the next reload.
     if (!isRepeated) return;
+    // Log the recovery even if the files go back to their previous contents.
+    this.applied = null;
     const advice = 'The node keeps using the previous credentials. Fix the files before you restart it.';
     this.#throttledLog('warn', 'credentials reload failed', { reason, advice });
   }

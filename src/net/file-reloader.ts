@@ -17,6 +17,11 @@ export abstract class FileReloader<Contents> {
     this.applied = applied;
   }
 
+  /** Whether the last reload found the files missing, unreadable or invalid, so that earlier contents are in effect. */
+  get isRejected(): boolean {
+    return this.#failure !== null;
+  }
+
   protected abstract read(): Promise<Contents>;
 
   /** Throws, and changes nothing, if `contents` is invalid. */

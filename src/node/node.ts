@@ -128,6 +128,7 @@ export async function startNode(
       new Links({ ...linkOptions, id: store.identity, listener, gauges: gaugesOf(() => service) }),
   });
   const policyFile = policies && new PolicyReloader(policies, service, log);
+  metrics.files = { policies: policyFile, tokens: tokenFile, credentials: security.isEnabled && credentials };
   credentials.peers = peersOf(service);
   const servers = createServers({ ...parts, settings, service, access, metrics, log, grpcModule });
   await listen(servers, service, bound).catch(async (error: unknown) => {
@@ -138,8 +139,7 @@ export async function startNode(
   });
   phases.end('rejoin');
   policyFile?.start();
-  const checkDisk = diskMonitor(log, directory, () => measureDisk(directory, metrics));
-  const timers = startTimers(service, metrics, servers, checkDisk);
+  const timers = startTimers(service, metrics, servers, directory, log);
   return {
     started: { listen: hostAndPort(bound.listen), directory, ...identityOf(store), ...phases.durations },
     port: bound.listen.port,
@@ -238,7 +238,8 @@ async function measureDisk(directory: string, metrics: Metrics): Promise<number 
   return free;
 }
 
-function startTimers(service: Service, metrics: Metrics, servers: Servers, checkDisk: () => Promise<void>) {
+function startTimers(service: Service, metrics: Metrics, servers: Servers, directory: string, log: Log) {
+  const checkDisk = diskMonitor(log, directory, () => measureDisk(directory, metrics));
   void checkDisk();
   const tick = recordingDelay(metrics.loopDelays, TICK_MS, () => service.tick());
   return [

@@ -20,6 +20,7 @@ export function metricsOf(service: NodeService, metrics: Metrics): readonly Metr
     ...decisionMetrics(metrics),
     ...scriptMetrics(metrics.scripts),
     ...nodeMetrics(service, metrics),
+    fileMetric(metrics),
     ...replicationMetrics(stats),
     ...storeMetrics(stats, metrics),
     ...processMetrics(metrics),
@@ -221,6 +222,16 @@ function peerMetrics(peers: ConfigReport['nodes']): readonly Metric[] {
       has('lookupError'),
     ),
   ];
+}
+
+function fileMetric({ files }: Metrics): Metric {
+  return gauge(
+    'quorate_file_rejected',
+    'Whether a file that the node reloads is missing, unreadable or invalid.',
+    Object.entries(files).flatMap(([file, one]) =>
+      one ? [[{ file }, Number(one.isRejected)] as const] : [],
+    ),
+  );
 }
 
 function replicationMetrics({ isLeader, term, commitLag, catchUps }: NodeStats): readonly Metric[] {
