@@ -9,6 +9,8 @@ const RELATIONS = {
   'a key outlasts every delayed command that has it':
     limits.KEYED_COMMAND_TIMEOUT_MS < limits.MIN_RETENTION_MS,
   'a generated key has a valid retention': limits.GENERATED_KEY_RETENTION_MS >= limits.MIN_RETENTION_MS,
+  'exports and reports leave surveys to imports and purging':
+    2 * (limits.EXPORT_SLOTS.together[0] + limits.REPORT_SLOTS.together[0]) <= limits.MAX_CONCURRENT_SURVEYS,
   'a claim outlasts every gossip interval':
     limits.CLAIM_TTL_TICKS > Math.max(slowest.gossipInterval, slowest.gossipIntervalAfterLink),
   'an outbox has room for many pages': 8 * limits.BYTES_PER_PAGE <= limits.MAX_OUTBOX_BYTES,

@@ -5,7 +5,7 @@ import type { Client } from '../../src/auth/access.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
-import { MAX_RETENTION_MS, MAX_WAITING_PER_TOKEN, MAX_WATCHERS_PER_TOKEN } from '../../src/limits.ts';
+import { MAX_RETENTION_MS, MAX_WAITING, MAX_WATCHERS } from '../../src/limits.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 import { apiOf, responding, TestService } from '../node/test-service.ts';
 import { listOf, tokensOf } from './access.ts';
@@ -54,13 +54,13 @@ test('a token has a limit on concurrent requests, which does not affect other to
   const { as, waiting } = shared();
   const results: Result[] = [];
   const increment = (name: string) => as(name).increment('a', 1n, (result) => results.push(result));
-  for (let count = 0; count < MAX_WAITING_PER_TOKEN; count += 1) increment('greedy');
+  for (let count = 0; count < MAX_WAITING / 2; count += 1) increment('greedy');
   t.deepEqual(results, []);
   increment('greedy');
   t.true(isRejected(results.pop()));
-  t.is(waiting.length, MAX_WAITING_PER_TOKEN);
+  t.is(waiting.length, MAX_WAITING / 2);
   increment('other');
-  t.is(waiting.length, MAX_WAITING_PER_TOKEN + 1);
+  t.is(waiting.length, MAX_WAITING / 2 + 1);
   waiting[0]?.();
   increment('greedy');
   t.deepEqual(results, [{ type: 'recorded' }]);
@@ -70,7 +70,7 @@ test('a token has a limit on event streams, which does not affect other tokens',
   const { as } = shared();
   const results: Result[] = [];
   const watch = (name: string) => as(name).watch('a', (result) => results.push(result));
-  const [end] = Array.from({ length: MAX_WATCHERS_PER_TOKEN }, () => watch('greedy'));
+  const [end] = Array.from({ length: MAX_WATCHERS / 2 }, () => watch('greedy'));
   watch('other');
   t.deepEqual(results, []);
   watch('greedy');
@@ -113,14 +113,14 @@ test("a token's allowances are shared by HTTP and Redis", (t) => {
   const results: Result[] = [];
   const collect = (result: Result) => results.push(result);
   const [http, redis] = [as('greedy'), limited(tokens.authenticate('greedy', null), service)];
-  for (let count = 0; count < MAX_WATCHERS_PER_TOKEN; count += 1) http.watch('a', collect);
+  for (let count = 0; count < MAX_WATCHERS / 2; count += 1) http.watch('a', collect);
   redis.watch('a', collect);
   t.true(isRejected(results.pop()), 'streams');
   tokens.replace(listOf({ greedy: { ...ALL, newCounters: 1 } }));
   http.increment('a', 1n, collect);
   redis.increment('b', 1n, collect);
   t.true(isRejected(results.pop()), 'new counters');
-  for (let count = 1; count < MAX_WAITING_PER_TOKEN; count += 1) http.increment('a', 1n, collect);
+  for (let count = 1; count < MAX_WAITING / 2; count += 1) http.increment('a', 1n, collect);
   redis.increment('a', 1n, collect);
   t.true(isRejected(results.pop()), 'requests');
   t.deepEqual(results, []);
@@ -128,7 +128,7 @@ test("a token's allowances are shared by HTTP and Redis", (t) => {
 
 test("a transaction that would exceed a token's limit is rejected as a whole", (t) => {
   const { as, service } = shared();
-  for (let count = 1; count < MAX_WAITING_PER_TOKEN; count += 1) as('greedy').increment('a', 1n, () => {});
+  for (let count = 1; count < MAX_WAITING / 2; count += 1) as('greedy').increment('a', 1n, () => {});
   const results: Result[] = [];
   as('greedy').apply('b', [DELETE, DELETE], (result) => results.push(result));
   t.deepEqual(results.map(isRejected), [true]);

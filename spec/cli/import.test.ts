@@ -19,7 +19,6 @@ import {
   MAX_METERS,
   MAX_NAME_BYTES,
   MAX_OPERATION_DIGITS,
-  MAX_SNAPSHOTS,
   MAX_TIME_MS,
   MAX_WINDOW_MS,
 } from '../../src/limits.ts';
@@ -331,17 +330,6 @@ test.serial('an all-or-nothing request keeps its decision after a restore', asyn
   await restore(output, b.address);
   t.deepEqual([await charge(b, 'first'), await charge(b, 'second')], [200, 409]);
   t.deepEqual(await stateOf(b, 'team'), { value: 1, held: 0 });
-});
-
-test.serial('a node runs only a few exports at a time', async (t) => {
-  const [a] = await machines(t, 1);
-  const start = () =>
-    new Promise<Result<'export'>>((done) => a.service?.execute({ type: 'export', isLocal: false }, done));
-  const results = await Promise.all(Array.from({ length: MAX_SNAPSHOTS + 1 }, start));
-  t.regex(await a.ask('/export?consistency=local'), /^503 this node is already running/);
-  t.is(results.filter(({ type }) => type === 'unavailable').length, 1);
-  for (const result of results) if (result.type === 'export') result.close();
-  t.regex(await a.ask('/export'), /^200/);
 });
 
 test.serial('a hold is live after a restore only if its counter includes it', async (t) => {

@@ -5,6 +5,7 @@ import { setImmediate } from 'node:timers/promises';
 import type Router from '@koa/router';
 import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
+import { Authenticator } from '../../src/http/authenticator.ts';
 import { Exchange } from '../../src/http/wire/exchange.ts';
 import {
   ALL_HTTP_BYTES_PER_TURN,
@@ -12,6 +13,7 @@ import {
   MAX_HTTP_BUFFERED_BYTES,
   MAX_PIPELINED,
 } from '../../src/limits.ts';
+import { tokensOf } from '../auth/access.ts';
 import { runs } from '../extent.ts';
 import { type Call, delayedWrites, type TestServiceOptions } from '../node/test-service.ts';
 import { ask, connectRaw, get, post, serve, TO_NODE_HTTP, withoutSlots } from './harness.ts';
@@ -217,16 +219,17 @@ test('serving pipelined requests does not read further ahead', async (t) => {
   t.true((sockets[0]?.bytesRead ?? Infinity) <= served + HTTP_BYTES_PER_TURN + 65_536);
 });
 
-test('when all connections together buffer too much, the one that has been stuck longest is closed', async (t) => {
-  const { peerRoutes, sockets, requested } = largeResponses(0.4 * MAX_HTTP_BUFFERED_BYTES);
-  const { port } = await serve(t, { peerRoutes });
-  for (const count of [1, 2, 3]) {
-    (await connectDeaf(t, port)).write(get('/large'));
-    await requested(count);
+test('when all connections together buffer too much, the least privileged that has been stuck longest is closed', async (t) => {
+  const { peerRoutes, sockets, requested } = largeResponses(0.3 * MAX_HTTP_BUFFERED_BYTES);
+  const authenticator = new Authenticator(tokensOf({ billing: { read: ['a'] }, customer: { read: ['ab'] } }));
+  const { port } = await serve(t, { peerRoutes, authenticator });
+  for (const [at, token] of ['billing', 'customer', 'customer', 'customer'].entries()) {
+    (await connectDeaf(t, port)).write(get('/large', `Authorization: Bearer ${token}`));
+    await requested(at + 1);
   }
   t.deepEqual(
     sockets.map(({ destroyed }) => destroyed),
-    [true, false, false],
+    [false, true, false, false],
   );
 });
 

@@ -4,7 +4,7 @@ import type { Policy } from '../../src/counter/policy.ts';
 import { zero } from '../../src/counter/state.ts';
 import { V1_0 } from '../../src/counter/version.ts';
 import { Authenticator } from '../../src/http/authenticator.ts';
-import { EXPORTED_PER_TURN, FINAL_AFTER_MS, MAX_SNAPSHOTS } from '../../src/limits.ts';
+import { EXPORTED_PER_TURN, FINAL_AFTER_MS } from '../../src/limits.ts';
 import { assignmentOf } from '../../src/policy/assignment.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
 import { ALL, tokensOf } from '../auth/access.ts';
@@ -207,13 +207,6 @@ test('a report needs the read permission for its whole prefix', async (t) => {
     ['', 403],
   ] as const)
     t.like(await ask(port, 'GET', `/usage?prefix=${prefix}`, { headers }), { status });
-});
-
-test('open reports are limited, and leave room for an export', async (t) => {
-  const { port, service } = await start(t);
-  for (let at = 0; at < MAX_SNAPSHOTS; at += 1) service.run({ type: 'report', prefix: '', all: false });
-  t.is((await ask(port, 'GET', '/usage')).status, 503);
-  t.is((await ask(port, 'GET', '/export')).status, 200);
 });
 
 test('a report that fails midway aborts the connection, and closes its snapshot', async (t) => {

@@ -5,7 +5,8 @@ import type { Execute, Request, Result, Unavailable } from '../api/execute.ts';
 import { unavailable } from '../api/reasons.ts';
 import type { Api, NodeService, Watcher } from '../api/service.ts';
 import { compareNames } from '../counter/name-order.ts';
-import { MAX_WAITING_PER_TOKEN, MAX_WATCHERS_PER_TOKEN } from '../limits.ts';
+import { MAX_CONCURRENT_LISTS, MAX_WAITING, MAX_WATCHERS, RANKS, sharesOf } from '../limits.ts';
+import { type Holder, Pool, type Rank } from '../net/pool.ts';
 import { quote } from '../observe/quote.ts';
 import { type Allowance, CreationAllowances } from './allowances.ts';
 
@@ -20,23 +21,29 @@ export interface Permissions extends Allowance {
   readonly admin: boolean;
 }
 
+/** What the tokens of one node share, across protocols. A node without tokens enforces only the totals. */
+export class Pools {
+  readonly requests = new Pool('concurrent requests', sharesOf(MAX_WAITING));
+  readonly watches = new Pool('event streams', sharesOf(MAX_WATCHERS));
+  readonly holdLists = new Pool('concurrent lists of holds', sharesOf(MAX_CONCURRENT_LISTS));
+}
+
 /** All callers that use the same token, or all callers if the node has no tokens. */
-export class Client {
+export class Client implements Holder {
   /** The name of the token. */
   readonly name: string;
   /** Null once the token is revoked. Permissions can change while connections and streams are using this client. */
   permissions: Permissions | null;
-  /** List and sum requests in flight. */
-  lists = 0;
-  /** This token's usage on this node, across protocols. */
-  #requests = 0;
-  #watches = 0;
+  /** It depends on the other tokens, so a reload can change it. */
+  rank: Rank = RANKS.global;
+  readonly #pools: Pools;
   readonly #creations = new CreationAllowances((limit) => ({
     ...this.#exceeded(limit),
     isOverAllowance: true,
   }));
 
-  constructor(name: string, permissions: Permissions) {
+  constructor(name: string, permissions: Permissions, pools = new Pools()) {
+    this.#pools = pools;
     this.name = name;
     this.permissions = permissions;
   }
@@ -54,12 +61,7 @@ export class Client {
   /** The prefixes of all names that the client may read, in byte order. None of them starts with another. */
   readablePrefixes(): string[] {
     if (this.may('read', '')) return [''];
-    const prefixes: string[] = [];
-    for (const prefix of this.permissions?.read.toSorted(compareNames) ?? []) {
-      const last = prefixes.at(-1);
-      if (prefix.isWellFormed() && (last === undefined || !prefix.startsWith(last))) prefixes.push(prefix);
-    }
-    return prefixes;
+    return outermost(this.permissions?.read ?? []);
   }
 
   /** Whether the client may read or write any counter at all. */
@@ -72,14 +74,17 @@ export class Client {
 
   /** Counts `count` more requests as in flight until they are released, or returns the rejection if that is too many. */
   acquire(count: number): Unavailable | null {
-    if (this !== anonymous && this.#requests + count > MAX_WAITING_PER_TOKEN)
-      return this.#exceeded(`${MAX_WAITING_PER_TOKEN} concurrent requests`);
-    this.#requests += count;
-    return null;
+    return this === anonymous ? null : this.take(this.#pools.requests, count);
   }
 
   release(count: number): void {
-    this.#requests -= count;
+    if (this !== anonymous) this.#pools.requests.release(this, count);
+  }
+
+  /** Takes `count` units of `pool`, or returns the rejection. */
+  take(pool: Pool, count = 1): Unavailable | null {
+    const refusal = pool.acquire(this, count);
+    return refusal && unavailable(refusal.reason);
   }
 
   /** Wraps `execute` in this token's allowances, so that its clients cannot exhaust the node. */
@@ -89,10 +94,11 @@ export class Client {
     return (request, done) => {
       if (request.type === 'local read') return execute(request, done);
       const count = operationsIn(request);
-      const rejection = this.acquire(count);
+      const pool = request.type === 'holds' ? this.#pools.holdLists : this.#pools.requests;
+      const rejection = this.take(pool, count);
       if (rejection !== null) return done(rejection);
       this.executeAcquired(api, request, (result) => {
-        this.release(count);
+        pool.release(this, count);
         done(result);
       });
     };
@@ -110,14 +116,15 @@ export class Client {
 
   /** `service.watch` within this token's allowance. */
   watch(service: NodeService, counter: string, watcher: Watcher): () => void {
-    if (this !== anonymous && this.#watches >= MAX_WATCHERS_PER_TOKEN) {
-      watcher(this.#exceeded(`${MAX_WATCHERS_PER_TOKEN} event streams`));
+    if (this === anonymous) return service.watch(counter, watcher);
+    const rejection = this.take(this.#pools.watches);
+    if (rejection !== null) {
+      watcher(rejection);
       return () => {};
     }
-    this.#watches += 1;
     const stop = service.watch(counter, watcher);
     return () => {
-      this.#watches -= 1;
+      this.#pools.watches.release(this);
       stop();
     };
   }
@@ -125,6 +132,16 @@ export class Client {
   #exceeded(limit: string): Unavailable {
     return unavailable(`token ${quote(this.name)} reached its limit of ${limit} on this node; retry later`);
   }
+}
+
+/** Those of `prefixes` that start with no other, in byte order. */
+export function outermost(prefixes: readonly string[]): string[] {
+  const found: string[] = [];
+  for (const prefix of prefixes.toSorted(compareNames)) {
+    const last = found.at(-1);
+    if (prefix.isWellFormed() && (last === undefined || !prefix.startsWith(last))) found.push(prefix);
+  }
+  return found;
 }
 
 function operationsIn(request: Request): number {

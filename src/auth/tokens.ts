@@ -7,6 +7,7 @@ import {
   MAX_PREFIXES,
   MAX_TOKENS,
   MAX_TOKENS_FILE_BYTES,
+  RANKS,
   TOKENS_RELOAD_INTERVAL_MS,
 } from '../limits.ts';
 import { FileReloader, readSmallFile } from '../net/file-reloader.ts';
@@ -14,7 +15,7 @@ import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
 import { quote } from '../observe/quote.ts';
 import { throttled } from '../observe/throttle.ts';
-import { type Access, Client, type FailedAuthentication } from './access.ts';
+import { type Access, Client, type FailedAuthentication, outermost, Pools } from './access.ts';
 
 /**
  * The prefix that matches all names. The file may not use an empty prefix, which usually comes from an unset
@@ -114,6 +115,7 @@ export class Tokens implements Access {
   /** The names of the last MAX_TOKENS tokens that were removed while this node was running, by hash. */
   readonly #revoked = new Map<string, string>();
   #names: ReadonlySet<string | null> = new Set();
+  readonly #pools = new Pools();
   readonly #log: Log;
 
   constructor(log: Log = () => {}) {
@@ -154,11 +156,12 @@ export class Tokens implements Access {
         assign: written.assign?.map(prefixOf),
       };
       const known = previous.get(sha256);
-      if (known?.name !== name) return [sha256, new Client(name, permissions)] as const;
+      if (known?.name !== name) return [sha256, new Client(name, permissions, this.#pools)] as const;
       known.permissions = permissions;
       return [sha256, known] as const;
     });
     this.#clients = new Map(clients);
+    assignRanks([...this.#clients.values()]);
     this.#names = new Set(tokens.map(({ name }) => name));
     for (const [hash, client] of previous) {
       if (this.#clients.get(hash) === client) continue;
@@ -166,6 +169,19 @@ export class Tokens implements Access {
       this.#revoked.set(hash, client.name);
     }
     for (const hash of this.#revoked.keys()) if (this.#revoked.size > MAX_TOKENS) this.#revoked.delete(hash);
+  }
+}
+
+/** See `RANKS`. */
+function assignRanks(clients: readonly Client[]): void {
+  const scopes = clients.map(({ permissions: has }) =>
+    outermost(has?.admin ? [''] : [has?.read ?? [], has?.add ?? [], has?.assign ?? []].flat()),
+  );
+  const top = new Set(outermost(scopes.flat().filter((prefix) => prefix !== '')));
+  for (const [at, client] of clients.entries()) {
+    const scope = scopes[at] ?? [];
+    if (scope[0] === '') client.rank = RANKS.global;
+    else client.rank = scope.every((prefix) => top.has(prefix)) ? RANKS.service : RANKS.nested;
   }
 }
 

@@ -11,7 +11,9 @@ import {
   MAX_GRPC_IN_FLIGHT_BYTES,
   MAX_GRPC_MESSAGE_BYTES,
   MAX_GRPC_VARINTS,
+  sharesOf,
 } from '../limits.ts';
+import { Pool } from '../net/pool.ts';
 import type { Log } from '../observe/log.ts';
 import { throttled } from '../observe/throttle.ts';
 import { CALL_BYTES, type Failure } from './call.ts';
@@ -116,28 +118,22 @@ function healthChecker({ service }: Api): Handler<{ service: string }> {
 function rateLimiter(options: MethodOptions): Handler<RateLimitRequest> {
   const { service, inFlightLimit = MAX_GRPC_IN_FLIGHT_BYTES } = options;
   const log = throttled(options.log, { by: ['policy'] });
-  const shares = new WeakMap<Client, { bytes: number }>();
-  let total = 0;
+  const pool = new Pool('bytes in flight', sharesOf(inFlightLimit));
   return (request, done, caller, length) => {
     const client = caller as Client;
-    const share = shares.get(client) ?? { bytes: 0 };
-    shares.set(client, share);
-    const isToken = client.name !== '';
-    if (total >= inFlightLimit || (isToken && share.bytes >= inFlightLimit / 2)) return done(OVERLOADED);
+    if (pool.refusal(client) !== null) return done(OVERLOADED);
     const descriptors = Math.min(request.descriptors.length, MAX_DESCRIPTORS_PER_CALL);
     const bytes = CALL_BYTES + 2 * length + descriptors * DESCRIPTOR_BYTES;
     shouldRateLimit(
       request,
       { service, client, execute: client.limit(options), log },
       (failure, response) => {
-        total -= bytes;
-        share.bytes -= bytes;
+        pool.release(client, bytes);
         // The library throws on half of a surrogate pair, with which a shortened name can end.
         done(failure && { code: failure.code, details: failure.details.toWellFormed() }, response);
       },
     );
     // Last, so that a call that throws doesn't stay charged.
-    total += bytes;
-    share.bytes += bytes;
+    pool.add(client, bytes);
   };
 }

@@ -143,8 +143,7 @@ export class GrpcServer {
     } catch (error) {
       return { code: status.UNAUTHENTICATED, details: explain(error) };
     }
-    if (!this.#authenticator.requiresToken || this.#options.clients.claim(socket, call.client.name))
-      return null;
+    if (!this.#authenticator.requiresToken || this.#options.clients.claim(socket, call.client)) return null;
     this.#connections.get(socket)?.end();
     return tooManyConnections('token');
   }

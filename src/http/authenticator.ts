@@ -54,9 +54,9 @@ export class Authenticator {
     this.#access.reportFailure({ protocol: this.#protocol, from: socket?.remoteAddress, secret, name });
   }
 
-  /** The token's name, or null if the token is unknown or authentication is disabled. */
-  tokenIn(authorization: string): string | null {
-    return this.#access.anonymous === null ? (this.#known(authorization)?.client.name ?? null) : null;
+  /** Null if the token is unknown or authentication is disabled. */
+  tokenIn(authorization: string): Client | null {
+    return this.#access.anonymous === null ? (this.#known(authorization)?.client ?? null) : null;
   }
 
   #known(authorization: string): Known | null {

@@ -124,6 +124,7 @@ export class HttpServer {
       claim: (socket, authorization) => this.#claim(socket, authorization),
       connectHttp: (socket) => interceptInput(socket, connectHttp),
       evicted,
+      rankOf: (socket) => clients.rankOf(socket),
       busy: (socket) => clients.busy(socket),
       idle: (socket) => clients.idle(socket),
       settled: () => this.#checkDrained(),

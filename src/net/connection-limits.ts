@@ -3,11 +3,12 @@
  * the limit, a new connection evicts the one that has been idle longest, so a client that leaks connections loses the
  * leaked ones.
  *
- * A connection counts against its source address until it presents a token. A token can hold at most half of all
- * connections. An address can hold all of them, since it may be a proxy, but must give up half when others need them.
+ * A connection counts against its source address until it presents a token. Tokens share the connections
+ * as they do any `Pool`. An address can hold all of them, since it may be a proxy, but must give up half when others need them.
  */
 import type { Socket } from 'node:net';
-import { MIN_IDLE_MS, SPARE_CONNECTIONS } from '../limits.ts';
+import { MIN_IDLE_MS, RANKS, SPARE_CONNECTIONS, sharesOf } from '../limits.ts';
+import { type Holder, Pool, type Rank } from './pool.ts';
 
 export interface ConnectionLimitsOptions {
   /** The maximum number of open connections. */
@@ -22,14 +23,15 @@ const LOW_WATERMARK = 0.9;
 
 /** The connections of one source address or one token. */
 interface Share {
-  readonly owner: string;
+  readonly owner: string | Holder;
   readonly sockets: Set<Socket>;
 }
 
 export class ConnectionLimits {
   readonly #options: ConnectionLimitsOptions;
   readonly #connected = new Map<Socket, Share>();
-  readonly #shares = new Map<string, Share>();
+  readonly #shares = new Map<Share['owner'], Share>();
+  readonly #tokens: Pool;
   /** The address that holds more than half of the connections, if any. */
   #greedy: Share | null = null;
   /** Connections with no request in flight and when they became idle, longest idle first. */
@@ -38,6 +40,9 @@ export class ConnectionLimits {
 
   constructor(options: ConnectionLimitsOptions) {
     this.#options = options;
+    const { together, ...shares } = sharesOf(options.limit);
+    // `enter` enforces the total, and allows for spare connections.
+    this.#tokens = new Pool('connections', { ...shares, together: [Infinity, together[1], together[2]] });
   }
 
   /**
@@ -58,18 +63,32 @@ export class ConnectionLimits {
   }
 
   /**
-   * Assigns a connection to a token. Returns false if the token is at its limit and has no idle connection to evict.
+   * Assigns a connection to a token. At a limit, it evicts an idle connection that counts against the same limit, and returns
+   * false if there is none.
    */
-  claim(socket: Socket, token: string): boolean {
-    const owner = `token ${token}`;
+  claim(socket: Socket, token: Holder): boolean {
     const previous = this.#connected.get(socket);
-    if (previous === undefined || previous.owner === owner) return true;
-    const share = this.#shares.get(owner);
-    if (share !== undefined && share.sockets.size >= this.#half && !this.#closeLongestIdle(share))
-      return false;
+    if (previous === undefined || previous.owner === token) return true;
+    const refusal = this.#tokens.refusal(token);
+    const isEvictable = (other: Socket) => {
+      const owner = this.#tokenOf(other);
+      if (other === socket || owner === null) return false;
+      return refusal?.isOwnLimit ? owner === token : owner.rank >= token.rank;
+    };
+    if (refusal !== null && !this.#closeLongestIdle(isEvictable)) return false;
     this.#release(socket);
-    this.#assign(socket, owner);
+    this.#assign(socket, token);
     return true;
+  }
+
+  /** A connection without a token is among the least privileged. */
+  rankOf(socket: Socket): Rank {
+    return this.#tokenOf(socket)?.rank ?? RANKS.nested;
+  }
+
+  #tokenOf(socket: Socket): Holder | null {
+    const owner = this.#connected.get(socket)?.owner;
+    return typeof owner === 'object' ? owner : null;
   }
 
   /** Marks the connection as having a request in flight. */
@@ -92,7 +111,8 @@ export class ConnectionLimits {
     return Math.ceil(this.#options.limit / 2);
   }
 
-  #assign(socket: Socket, owner: string): void {
+  #assign(socket: Socket, owner: Share['owner']): void {
+    if (typeof owner !== 'string') this.#tokens.add(owner, 1);
     const share = this.#shares.get(owner) ?? { owner, sockets: new Set() };
     this.#shares.set(owner, share);
     this.#connected.set(socket, share);
@@ -104,13 +124,15 @@ export class ConnectionLimits {
     if (share === undefined) return;
     this.#connected.delete(socket);
     share.sockets.delete(socket);
+    if (typeof share.owner !== 'string') this.#tokens.release(share.owner);
     if (share.sockets.size === 0) this.#shares.delete(share.owner);
     if (share === this.#greedy && share.sockets.size <= this.#half) this.#greedy = null;
   }
 
   #evictFor(owner: string): boolean {
     const { limit } = this.#options;
-    while (this.#connected.size >= limit) if (!this.#closeLongestIdle(this.#greedy)) break;
+    const isEvictable = (socket: Socket) => this.#greedy?.sockets.has(socket) ?? true;
+    while (this.#connected.size >= limit) if (!this.#closeLongestIdle(isEvictable)) break;
     if (this.#connected.size < limit) return true;
     if (this.#greedy === null || this.#greedy.owner === owner) return false;
     // Use up the spare connections first, because closing a busy one leaves the outcome of its request unknown.
@@ -119,12 +141,11 @@ export class ConnectionLimits {
     return true;
   }
 
-  /** Closes the longest idle connection of `share`, or of any share if that is null. */
-  #closeLongestIdle(share: Share | null): boolean {
+  #closeLongestIdle(isEvictable: (socket: Socket) => boolean): boolean {
     const latest = performance.now() - MIN_IDLE_MS;
     for (const [socket, since] of this.#idle) {
       if (since > latest) break;
-      if (share !== null && !share.sockets.has(socket)) continue;
+      if (!isEvictable(socket)) continue;
       this.#close(socket);
       return true;
     }

@@ -47,7 +47,7 @@ import { hasTtl, valueIn } from '../counter/state.ts';
 import { latestValue, valueAt } from '../counter/value.ts';
 import { type ClusterVersion, V1_1 } from '../counter/version.ts';
 import type { CoreReply } from '../engine/requests.ts';
-import { ISOLATION_GRACE_TICKS, MAX_PENDING_SCAN, MAX_SNAPSHOTS, STATS_MAX_AGE_MS } from '../limits.ts';
+import { ISOLATION_GRACE_TICKS, MAX_PENDING_SCAN, STATS_MAX_AGE_MS } from '../limits.ts';
 import { stalenessOf } from '../membership/report.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
@@ -116,8 +116,6 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   /** Consecutive ticks in which this node was not part of a majority, or was too slow to serve. */
   #isolatedFor = 0;
 
-  /** The number of open snapshots. Reports have their own limit, so that they can't hold up backups. */
-  readonly #snapshots = { exports: 0, reports: 0 };
   #pending = 0;
   #pendingAt = -Infinity;
   /** Null during shutdown. */
@@ -237,7 +235,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   #export(isLocal: boolean, done: (result: Result<'export'>) => void): void {
     const { core } = this.node;
     const open = () =>
-      this.#open('exports', (snapshot) => {
+      this.#open((snapshot) => {
         const { now, isSynchronized } = this.node.clock;
         return {
           type: 'export',
@@ -251,10 +249,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
 
   #report(core: Core, prefix: string, all: boolean, done: (result: Result<'report'>) => void): void {
     const open = () =>
-      this.#open(
-        'reports',
-        (snapshot) => ({ type: 'report', counters: statesUnder(snapshot, prefix) }) as const,
-      );
+      this.#open((snapshot) => ({ type: 'report', counters: statesUnder(snapshot, prefix) }) as const);
     if (core.version < V1_1)
       done(unavailable('usage reports need cluster version 1.1; upgrade all nodes first'));
     else if (all) this.#awaitSnapshot(core, open, done, true);
@@ -293,17 +288,10 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     core.awaitSnapshot(reopen, finish, all);
   }
 
-  #open<T>(kind: 'exports' | 'reports', read: (snapshot: Snapshot) => T): (T & OpenSnapshot) | Unavailable {
-    if (this.#snapshots[kind] >= MAX_SNAPSHOTS)
-      return unavailable(`this node is already running ${MAX_SNAPSHOTS} ${kind}; retry later`);
+  #open<T>(read: (snapshot: Snapshot) => T): (T & OpenSnapshot) | Unavailable {
     return scanned(() => {
       const snapshot = this.#store.snapshot();
-      this.#snapshots[kind] += 1;
-      const close = () => {
-        this.#snapshots[kind] -= 1;
-        snapshot.close();
-      };
-      return { ...read(snapshot), unresponsive: [], close };
+      return { ...read(snapshot), unresponsive: [], close: () => snapshot.close() };
     });
   }
 

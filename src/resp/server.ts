@@ -78,7 +78,7 @@ export function createRespServer(options: RespServerOptions): RespServer {
     reportFailure: (attempt) => access.reportFailure(attempt),
     authenticate(secret, name) {
       const client = access.authenticate(secret, name);
-      if (client === null || client === access.anonymous || clients.claim(socket, client.name)) return client;
+      if (client === null || client === access.anonymous || clients.claim(socket, client)) return client;
       throw new CommandError('ERR max number of clients reached for this token');
     },
   });

@@ -1,7 +1,7 @@
 /** EVAL and SCRIPT from the socket to consensus. The tests share one cluster, because each node has to start Lua. */
 import test from 'ava';
 import type { Client } from '../../../src/auth/access.ts';
-import { MAX_WAITING_PER_TOKEN } from '../../../src/limits.ts';
+import { MAX_WAITING } from '../../../src/limits.ts';
 import { scriptOf } from '../../../src/resp/scripts/cache.ts';
 import { ALL, listOf, tokensOf } from '../../auth/access.ts';
 import { eventually } from '../../cluster/processes.ts';
@@ -138,10 +138,10 @@ test.serial('a script that fails in a transaction changes nothing, and the other
 test.serial('overload while a script is queued aborts its transaction instead of splitting it', async (t) => {
   const { raw, send } = await b.connect(t, 'shop');
   const client = tokens.authenticate('shop', null) as Client;
-  t.is(client.acquire(MAX_WAITING_PER_TOKEN), null);
+  t.is(client.acquire(MAX_WAITING / 2), null);
   raw.write(bytesOf('MULTI', 'INCR shop/split', ['EVAL', CALL, '0', 'EXPIRE', 'shop/split', '60']));
   await raw.received((text) => /QUEUED\r\n.+\r\n$/.test(text));
-  client.release(MAX_WAITING_PER_TOKEN);
+  client.release(MAX_WAITING / 2);
   t.regex(await send('EXEC', 'GET shop/split'), /\+QUEUED -NOREPLICAS .* -EXECABORT .* \$-1$/);
 });
 

@@ -11,7 +11,6 @@ import type { IfUnchanged } from '../../../src/counter/ops/if-unchanged.ts';
 import {
   MAX_RESERVING_ROUND_MS,
   MAX_WAITING,
-  MAX_WAITING_PER_TOKEN,
   SCRIPT_QUEUE_TIMEOUT_MS,
   SCRIPTS_PER_ROUND,
 } from '../../../src/limits.ts';
@@ -354,7 +353,7 @@ test('an internal error fails only the round that it happens in', async (t) => {
 
 test("waiting scripts count toward their token's limit, and their rounds don't", async (t) => {
   const { submit, running, run, commit, ended, client } = setUp();
-  t.is(client.acquire(MAX_WAITING_PER_TOKEN - 2), null);
+  t.is(client.acquire(MAX_WAITING / 2 - 2), null);
   submit('a b c');
   await running();
   run();

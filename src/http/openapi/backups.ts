@@ -3,7 +3,7 @@
 import * as z from 'zod';
 import { CounterRecord, EntryRecord, RESTORE_OUTCOMES } from '../../api/backup.ts';
 import { VERSION_NAMES } from '../../counter/version.ts';
-import { COUNTERS_PER_IMPORT, MAX_IMPORT_BODY, MAX_SNAPSHOTS } from '../../limits.ts';
+import { COUNTERS_PER_IMPORT, EXPORT_SLOTS, MAX_IMPORT_BODY } from '../../limits.ts';
 import { errorResponse, headersOf, NAME, object, success, TEXT } from './parts.ts';
 
 function schemaOf(record: z.ZodType) {
@@ -37,8 +37,8 @@ const exportBackup = {
     },
     503: errorResponse(
       'unavailable',
-      `No majority is reachable, or the node is already running ${MAX_SNAPSHOTS} exports.`,
-      `this node is already running ${MAX_SNAPSHOTS} exports; retry later`,
+      'No majority is reachable, or too many exports are running.',
+      `this node reached its limit of ${EXPORT_SLOTS.anonymous} concurrent exports; retry later`,
       { headers: ['Retry-After'] },
     ),
   },

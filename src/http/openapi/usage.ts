@@ -1,6 +1,5 @@
 /** The OpenAPI descriptions of the routes for usage. */
 import { CALENDAR_UNITS } from '../../counter/calendar.ts';
-import { MAX_SNAPSHOTS } from '../../limits.ts';
 import { errorResponse, headersOf, NAME, object, schema, success, TEXT } from './parts.ts';
 
 const TIME = { type: 'string', format: 'date-time' };
@@ -61,7 +60,7 @@ const report = {
     },
     503: errorResponse(
       'unavailable',
-      `Too few nodes responded, or the node is already running ${MAX_SNAPSHOTS} reports.`,
+      'Too few nodes responded, or too many reports are running.',
       'a report of ended periods needs every node; no response from 10.0.0.3',
       { headers: ['Retry-After'] },
     ),

@@ -17,7 +17,13 @@ import type { Result } from '../../api/execute.ts';
 import { type Restored, restoreCounter, restoreEntry } from '../../api/restore.ts';
 import type { Api, NodeService } from '../../api/service.ts';
 import { VERSION_NAMES } from '../../counter/version.ts';
-import { COUNTERS_PER_IMPORT, MAX_CLOCK_SKEW_MS, MAX_IMPORT_BODY, MAX_WINDOW_MS } from '../../limits.ts';
+import {
+  COUNTERS_PER_IMPORT,
+  EXPORT_SLOTS,
+  MAX_CLOCK_SKEW_MS,
+  MAX_IMPORT_BODY,
+  MAX_WINDOW_MS,
+} from '../../limits.ts';
 import { quote } from '../../observe/quote.ts';
 import { badRequest, invalid } from '../errors.ts';
 import { expecting, type JsonFormat, parseObject } from '../json.ts';
@@ -27,7 +33,7 @@ import { type HttpResponse, problem } from '../response.ts';
 import { type Call, perApp, type Route } from '../route.ts';
 import { textOf } from '../wire/body.ts';
 import { RoundRobin } from './round-robin.ts';
-import { snapshotTurns, streamSnapshot } from './snapshots.ts';
+import { inSlot, snapshotTurns, streamSnapshot } from './snapshots.ts';
 import { unavailableResponse } from './values.ts';
 
 const CONSISTENCY = choice(
@@ -44,7 +50,7 @@ export const backupRoutes: readonly Route[] = [
     permission: 'read',
     parameters: [CONSISTENCY],
     docs: backupDocs.exportBackup,
-    handle: serveExport,
+    handle: inSlot('concurrent exports', EXPORT_SLOTS, serveExport),
   },
   {
     method: 'POST',

@@ -11,11 +11,13 @@ import {
   DEFAULT_TOP,
   MAX_CONCURRENT_DASHBOARD_QUERIES,
   MAX_DASHBOARD_RESPONSE_BYTES,
+  sharesOf,
 } from '../../limits.ts';
 import { httpRequest } from '../../net/http-client.ts';
+import { Pool } from '../../net/pool.ts';
 import { peerUrl } from '../../transport/peer-client.ts';
 import { HttpProblem } from '../errors.ts';
-import type { Arguments, Parameter } from '../query.ts';
+import type { Parameter } from '../query.ts';
 import { fileResponse, type Headers, type HttpResponse } from '../response.ts';
 import { type App, type Call, perApp, type Route } from '../route.ts';
 import { historyOf, type TopReport } from './activity.ts';
@@ -124,54 +126,50 @@ export const dashboardRoutes: readonly Route[] = [
     permission: 'token',
     parameters: [TO, PATH],
     docs: 'unlisted',
-    handle: async ({ app, args }, ctx) =>
-      onlyJson(await queriesOf(app).relay(args, ctx.req.headers.authorization)),
+    handle: async (call) => onlyJson(await queriesOf(call.app).relay(call)),
   },
 ];
 
 const queriesOf = perApp(peerQueries);
 
-function queryPeers({ app, raw }: Call, path: string): Promise<object> {
-  return queriesOf(app).queryAll(path, raw.fields.headers.authorization);
+function queryPeers(call: Call, path: string): Promise<object> {
+  return queriesOf(call.app).queryAll(path, call);
 }
 
 /** The queries forward the browser's token, so the responses reveal no more than a direct request would. */
 function peerQueries({ service, agent }: App) {
-  let inFlight = 0;
+  const pool = new Pool('concurrent dashboard queries', sharesOf(MAX_CONCURRENT_DASHBOARD_QUERIES));
   const peers = () => service.configuration().nodes.filter(({ address }) => address !== service.self);
 
-  function fetchAll(urls: readonly (string | null)[], authorization: string | undefined): Promise<unknown[]> {
-    if (inFlight >= MAX_CONCURRENT_DASHBOARD_QUERIES)
-      throw new HttpProblem('unavailable', 'too many dashboard queries are in flight', {
-        headers: { 'Retry-After': '1' },
-      });
-    inFlight += 1;
+  function fetchAll(urls: readonly (string | null)[], { client, raw }: Call): Promise<unknown[]> {
+    const refusal = pool.acquire(client);
+    if (refusal !== null)
+      throw new HttpProblem('unavailable', refusal.reason, { headers: { 'Retry-After': '1' } });
+    const { authorization } = raw.fields.headers;
     return Promise.all(
       urls.map((url) => (url === null ? null : fetchJson(agent, url, authorization))),
-    ).finally(() => {
-      inFlight -= 1;
-    });
+    ).finally(() => pool.release(client));
   }
 
   return {
     /** Sends a GET for `path` to all reachable peers, by the same route as this node's other messages. */
-    async queryAll(path: string, authorization: string | undefined): Promise<object> {
+    async queryAll(path: string, call: Call): Promise<object> {
       const others = peers();
       const urls = others.map(({ address: to, reachableSince, via }) => {
         if (reachableSince === undefined) return null;
         if (via === undefined) return peerUrl(to, path);
         return peerUrl(via, `/dashboard/relay?${new URLSearchParams({ to, path })}`);
       });
-      const responses = await fetchAll(urls, authorization);
+      const responses = await fetchAll(urls, call);
       return Object.fromEntries(others.map(({ address }, index) => [address, responses[index]]));
     },
 
     /** Queries one peer for a node whose direct link to it is broken. */
-    async relay(args: Arguments, authorization: string | undefined): Promise<object> {
-      const [to, path] = [args.get(TO) ?? '', args.get(PATH) ?? ''];
+    async relay(call: Call): Promise<object> {
+      const [to, path] = [call.args.get(TO) ?? '', call.args.get(PATH) ?? ''];
       if (!RELAYED_PATH.test(path) || !peers().some(({ address }) => address === to))
         throw new HttpProblem('not-found', 'only dashboard queries to other members are relayed');
-      const [response] = await fetchAll([peerUrl(to, path)], authorization);
+      const [response] = await fetchAll([peerUrl(to, path)], call);
       if (!response) throw new HttpProblem('unavailable', `${to} did not respond`);
       return response;
     },

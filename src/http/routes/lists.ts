@@ -2,9 +2,14 @@
 
 import type { Unavailable } from '../../api/execute.ts';
 import type { Listing, NodeService } from '../../api/service.ts';
-import { NO_TOKENS } from '../../auth/access.ts';
-import { COUNTERS_PER_LIST, LISTED_PER_TURN, MAX_CONCURRENT_LISTS, MAX_NAME_BYTES } from '../../limits.ts';
-import { quote } from '../../observe/quote.ts';
+import {
+  COUNTERS_PER_LIST,
+  LISTED_PER_TURN,
+  MAX_CONCURRENT_LISTS,
+  MAX_NAME_BYTES,
+  sharesOf,
+} from '../../limits.ts';
+import { Pool } from '../../net/pool.ts';
 import { invalid } from '../errors.ts';
 import { counterDocs } from '../openapi/counters.ts';
 import { type Arguments, flag, type Parameter, pageLimit } from '../query.ts';
@@ -143,6 +148,7 @@ async function list(service: NodeService, turns: RoundRobin, request: ListReques
 const LOCAL = { 'Counter-Consistency': 'local' };
 
 const turnsOf = perApp(() => new RoundRobin());
+const poolOf = perApp(() => new Pool('concurrent list and sum requests', sharesOf(MAX_CONCURRENT_LISTS)));
 
 /** Serves a list or a sum. Each scans a whole prefix, so only a few run at a time and they take turns. */
 export async function serveList(
@@ -150,21 +156,12 @@ export async function serveList(
   overrides: Partial<ListRequest> = {},
 ): Promise<HttpResponse> {
   const request = { ...listRequest(args), ...overrides };
-  const turns = turnsOf(app);
-  if (turns.inFlight >= MAX_CONCURRENT_LISTS) {
-    const reason = `this node reached its limit of ${MAX_CONCURRENT_LISTS} concurrent list and sum requests; retry later`;
-    return unavailableResponse({ type: 'unavailable', reason }, {});
-  }
-  if (client !== NO_TOKENS.anonymous && client.lists >= MAX_CONCURRENT_LISTS / 2) {
-    const reason = `the token ${quote(client.name)} reached its limit of ${client.lists} concurrent list and sum requests; retry later`;
-    return unavailableResponse({ type: 'unavailable', reason }, {});
-  }
-  turns.inFlight += 1;
-  client.lists += 1;
+  const pool = poolOf(app);
+  const rejection = client.take(pool);
+  if (rejection !== null) return unavailableResponse(rejection, {});
   try {
-    return await (request.isSum ? sum : list)(app.service, turns, request);
+    return await (request.isSum ? sum : list)(app.service, turnsOf(app), request);
   } finally {
-    turns.inFlight -= 1;
-    client.lists -= 1;
+    pool.release(client);
   }
 }

@@ -5,8 +5,6 @@ import { badRequest } from '../errors.ts';
 export class RoundRobin {
   readonly #queue = new Set<() => void>();
   #isScheduled = false;
-  /** The number of multi-page requests in progress. */
-  inFlight = 0;
 
   /**
    * Resolves on the caller's turn. Rejects with an HttpProblem as soon as `socket` closes: the limits on connections and

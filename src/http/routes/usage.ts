@@ -8,7 +8,7 @@ import type { NodeService } from '../../api/service.ts';
 import { CALENDAR_UNITS, partsOf } from '../../counter/calendar.ts';
 import { type CounterState, zero } from '../../counter/state.ts';
 import { type UsagePeriod, usageOf } from '../../counter/usage.ts';
-import { BYTES_PER_PAGE, EXPORTED_PER_TURN, FINAL_AFTER_MS } from '../../limits.ts';
+import { BYTES_PER_PAGE, EXPORTED_PER_TURN, FINAL_AFTER_MS, REPORT_SLOTS } from '../../limits.ts';
 import { quote } from '../../observe/quote.ts';
 import { invalid } from '../errors.ts';
 import { usageDocs } from '../openapi/usage.ts';
@@ -16,7 +16,7 @@ import { type Arguments, choice, type Parameter } from '../query.ts';
 import { type HttpResponse, jsonResponse, MAX_ACCEPT } from '../response.ts';
 import { type App, type Call, perApp, type Route } from '../route.ts';
 import { PREFIX } from './lists.ts';
-import { snapshotTurns, streamSnapshot } from './snapshots.ts';
+import { inSlot, snapshotTurns, streamSnapshot } from './snapshots.ts';
 import { failureResponse, unavailableResponse } from './values.ts';
 
 function parseTime(text: string, name: string): number {
@@ -77,7 +77,7 @@ export const usageRoutes: readonly Route[] = [
     scope: PREFIX,
     parameters: [PREFIX, UNIT, AT, ENDED, FORMAT],
     docs: usageDocs.report,
-    handle: serveReport,
+    handle: inSlot('concurrent reports', REPORT_SLOTS, serveReport),
   },
 ];
 

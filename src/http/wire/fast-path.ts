@@ -21,8 +21,10 @@ import {
   KEEP_ALIVE_MS,
   MAX_HTTP_BUFFERED_BYTES,
   MAX_PIPELINED,
+  RANKS,
   SEND_TIMEOUT_MS,
 } from '../../limits.ts';
+import type { Rank } from '../../net/pool.ts';
 import { Scheduler, TimeSlice } from '../../net/scheduler.ts';
 import { receive, stopReceiving } from '../../net/sockets.ts';
 import { authorizationOf, defaultFormOf } from '../dispatch.ts';
@@ -61,6 +63,8 @@ export interface HttpConnectionsOptions {
   readonly settled: () => void;
   /** Called when a connection is closed because all connections together buffer too much. */
   readonly evicted?: (socket: Socket) => void;
+  /** The rank of the connection's token. */
+  readonly rankOf?: (socket: Socket) => Rank;
   /** The timeout in milliseconds for the first request to arrive, and for each request to arrive in full. */
   readonly requestTimeoutMs: number;
 }
@@ -94,8 +98,8 @@ export class HttpConnections {
     maxMs: HTTP_TURN_MS,
   });
   readonly #connections = new Map<Socket, HttpConnection>();
-  /** The bytes that each connection buffers. The connection that has been buffering longest comes first. */
-  readonly #buffering = new Map<HttpConnection, number>();
+  /** By rank, the bytes that each connection buffers. The connection that has been buffering longest comes first. */
+  readonly #buffering = Object.values(RANKS).map(() => new Map<HttpConnection, number>());
   #bufferedBytes = 0;
   readonly #timer: NodeJS.Timeout;
 
@@ -135,7 +139,7 @@ export class HttpConnections {
 
   forget(socket: Socket, connection: HttpConnection): void {
     this.#connections.delete(socket);
-    this.account(connection, 0);
+    this.account(connection, socket, 0);
   }
 
   /** Records that `count` responses were sent or can no longer be sent. */
@@ -148,18 +152,21 @@ export class HttpConnections {
     for (const connection of this.#connections.values()) connection.closeIfIdle();
   }
 
-  /** Records what `connection` buffers now. Over budget, the connections that have been stuck longest are closed. */
-  account(connection: HttpConnection, bytes: number): void {
-    this.#bufferedBytes += bytes - (this.#buffering.get(connection) ?? 0);
-    if (bytes === 0) {
-      this.#buffering.delete(connection);
-      return;
+  /** Records what `connection` buffers now. Over budget, it closes the least privileged ones that have been stuck longest. */
+  account(connection: HttpConnection, socket: Socket, bytes: number): void {
+    const own = this.#buffering[this.options.rankOf?.(socket) ?? 0];
+    for (const ofRank of this.#buffering) {
+      this.#bufferedBytes -= ofRank.get(connection) ?? 0;
+      if (ofRank === own && bytes > 0) ofRank.set(connection, bytes);
+      else ofRank.delete(connection);
     }
-    this.#buffering.set(connection, bytes);
-    for (const oldest of this.#buffering.keys()) {
-      if (this.#bufferedBytes <= MAX_HTTP_BUFFERED_BYTES) break;
-      oldest.evict();
-    }
+    this.#bufferedBytes += bytes;
+    if (bytes === 0) return;
+    for (const ofRank of this.#buffering.toReversed())
+      for (const oldest of ofRank.keys()) {
+        if (this.#bufferedBytes <= MAX_HTTP_BUFFERED_BYTES) return;
+        oldest.evict();
+      }
   }
 }
 
@@ -303,7 +310,7 @@ class HttpConnection {
     const bytes = total < SMALL_BYTES ? 0 : total;
     if (bytes === this.#bufferedBytes) return;
     this.#bufferedBytes = bytes;
-    this.#all.account(this, bytes);
+    this.#all.account(this, this.#socket, bytes);
   };
 
   #consume(length: number): void {
