@@ -216,7 +216,7 @@ export class Holds {
   async get(hold: HoldRef, since?: number): Promise<Hold | null> {
     const path = pathOf(hold);
     try {
-      return holdOf(hold, await this.#reads.get(hold.name, path, undefined, since));
+      return holdOf(hold, await this.#reads.get(hold.name, path, since));
     } catch (error) {
       if (error instanceof QuorateError && error.code === 'hold-not-found') return null;
       throw error;

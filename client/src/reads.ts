@@ -123,74 +123,73 @@ export class Reads {
   }
 
   list(options: ListOptions): AsyncGenerator<Counter> {
-    return this.#paged(options.prefix ?? '', '/counters', options, 'text/plain', (reply) =>
-      reply.text
-        .split('\n')
-        .filter((line) => line !== '')
-        .map((line) => {
-          const [name = '', value = ''] = line.split(' ');
-          return { name: decodeURIComponent(name), value: integerIn(value, reply) };
-        }),
-    );
+    return this.#paged(options.prefix ?? '', '/counters', options, 'counters', ({ name, value }, reply) => ({
+      name: String(name),
+      value: integerIn(value, reply),
+    }));
   }
 
   listAvailable(options: ListOptions): AsyncGenerator<Counter & Stock> {
-    return this.#paged(options.prefix ?? '', '/counters', options, 'application/json', (reply) =>
-      (reply.json.counters as readonly Reply['json'][]).map((one) => ({
-        name: String(one.name),
-        ...stockIn(one, reply),
-      })),
-    );
+    return this.#paged(options.prefix ?? '', '/counters', options, 'counters', (one, reply) => ({
+      name: String(one.name),
+      ...stockIn(one, reply),
+    }));
   }
 
   listHolds(name: string, path: string, options: Pick<ListOptions, 'limit'>): AsyncGenerator<LiveHold> {
-    return this.#paged(name, path, options, 'application/json', (reply) =>
-      (reply.json.holds as readonly Reply['json'][]).map(({ id, amount, expiresAt }) => ({
-        name,
-        id: id === null ? null : String(id),
-        amount: integerIn(amount, reply),
-        expiresAt: new Date(String(expiresAt)),
-      })),
-    );
+    return this.#paged(name, path, options, 'holds', ({ id, amount, expiresAt }, reply) => ({
+      name,
+      id: id === null ? null : String(id),
+      amount: integerIn(amount, reply),
+      expiresAt: new Date(String(expiresAt)),
+    }));
   }
 
+  /** Reads pages as JSON, and their cursors from the body, so that nothing that a proxy cuts off goes unnoticed. */
   async *#paged<T extends object>(
     name: string,
     path: string,
     { prefix, after, limit = Number.POSITIVE_INFINITY }: ListOptions,
-    accept: string,
-    itemsOf: (reply: Reply) => readonly T[],
+    field: string,
+    itemOf: (json: Reply['json'], reply: Reply) => T,
   ): AsyncGenerator<T> {
     if (!(limit >= 1)) throw new QuorateError('invalid-argument', `limit must be at least 1; got ${limit}`);
     const query = new URLSearchParams({ limit: String(Math.min(PAGE_SIZE, limit)) });
     if (prefix !== undefined) query.set('prefix', prefix);
-    if (after !== undefined) query.set('after', after);
     let left = limit;
-    for (let next: string | null = `?${query}`; next !== null; ) {
-      const reply: Reply = await this.get(name, `${path}${next}`, accept);
-      for (const item of itemsOf(reply)) {
-        yield serializable(item);
+    for (let next: unknown = after; next !== null; ) {
+      if (next !== undefined) query.set('after', String(next));
+      const reply = await this.get(name, `${path}?${query}`);
+      const items = reply.json[field];
+      next = reply.json.next;
+      if (!Array.isArray(items) || next === undefined)
+        throw new QuorateError('bad-response', `expected a whole page, but ${reply.reason}`);
+      for (const item of items) {
+        yield serializable(itemOf(item, reply));
         left -= 1;
         if (left <= 0) return;
       }
-      next = nextOf(reply.headers.get('Link'));
     }
   }
 
   /** Throws a QuorateError unless a node responds with 200. The timeout counts from `since`, on the `performance.now()` clock. */
-  get(name: string, path: string, accept = 'application/json', since = performance.now()): Promise<Reply> {
+  get(name: string, path: string, since = performance.now()): Promise<Reply> {
     if (this.#queue.size >= MAX_CALLS)
       throw new QuorateError('too-many-calls', `${MAX_CALLS} reads are already pending`);
     const deadline = since + this.#timeoutMs;
-    return this.#queue.run(() => this.#retry(name, path, accept, deadline));
+    return this.#queue.run(() => this.#retry(name, path, deadline));
   }
 
-  async #retry(name: string, path: string, accept: string, deadline: number): Promise<Reply> {
+  async #retry(name: string, path: string, deadline: number): Promise<Reply> {
     let reason = 'the request was queued behind others';
     let code = 'no-response';
     let stale: Reply | null = null;
     for await (const attempt of this.#nodes.attempts(name, deadline)) {
-      const reply = await this.#nodes.request(attempt, { method: 'GET', path, headers: { Accept: accept } });
+      const reply = await this.#nodes.request(attempt, {
+        method: 'GET',
+        path,
+        headers: { Accept: 'application/json' },
+      });
       if (reply.status === 200 && !isStale(reply.headers)) return reply;
       if (reply.status === 200) stale = reply;
       if (stale !== null && !this.#nodes.hasHealthy) return stale;
@@ -211,10 +210,4 @@ function stockIn({ value, held, available }: Reply['json'], reply: Reply): Stock
     held: integerIn(held, reply),
     available: integerIn(available, reply),
   };
-}
-
-/** The query string of the next page, which any node can serve. Null after the last page. */
-function nextOf(link: string | null): string | null {
-  const [, target = null] = /<([^>]*)>\s*;\s*rel="?next"?/.exec(link ?? '') ?? [];
-  return target === null ? null : new URL(target, 'http://any').search;
 }

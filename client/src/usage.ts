@@ -69,17 +69,15 @@ export async function* usageReport(
     let hasRows = false;
     const stream = new Stream();
     try {
-      const response = await stream.open(nodes, attempt, path);
+      const { response, hasTrailer, detail } = await stream.open(nodes, attempt, path);
       const { status, headers } = response;
-      if (status === 200 && headers.get('Content-Type')?.includes('ndjson')) {
-        for await (const line of stream.lines(response)) {
-          const row = parsed<UsageRow>(parseObject(line), 'a row has none');
+      if (detail === null) {
+        for await (const row of rowsOf(stream.lines(response), hasTrailer)) {
           hasRows = true;
           yield row;
         }
         return;
       }
-      const { detail = 'no report' } = parseObject(await stream.within(response.text()));
       failure = new QuorateError(codeOf(headers), `${url} returned ${status}: ${detail}`);
       if (isFinal(status)) break;
     } catch (cause) {
@@ -93,6 +91,35 @@ export async function* usageReport(
   }
   throw failure ?? new QuorateError('no-response', `no node responded within ${timeoutMs} ms`);
 }
+
+/** Throws unless the last line is a trailer that counts the others. A proxy can end a broken response as if it were whole. */
+async function* rowsOf(lines: AsyncIterable<string>, hasTrailer: boolean): AsyncGenerator<UsageRow> {
+  let [rows, isComplete] = [0, !hasTrailer];
+  for await (const line of lines) {
+    const json = parseObject(line);
+    isComplete = !hasTrailer || json.rows === rows;
+    if ('rows' in json) continue;
+    rows += 1;
+    yield parsed<UsageRow>(json, 'a row has none');
+  }
+  if (!isComplete) throw new Error('its trailer is missing or does not match');
+}
+
+/** Whether this error message is that of a 1.1 node that was asked for a trailer. */
+export function lacksTrailers(detail: string): boolean {
+  return detail.includes('unknown query parameter "trailer"');
+}
+
+/**
+ * Whether no proxy has handled a node's response, so that HTTP's own framing proves it complete. A proxy must drop the
+ * Keep-Alive header, and one that sends its own names itself in Server.
+ */
+export function isDirect(header: (name: string) => unknown): boolean {
+  return header('keep-alive') === 'timeout=65' && !header('server') && !header('via');
+}
+
+export const UNPROVABLE =
+  'a node of version 1.1 cannot prove through a proxy that a report is complete; upgrade it, or connect to it directly';
 
 function pathOf(options: UsageReportOptions): string {
   checkOptions(options, ['prefix', 'unit', 'at', 'ended']);
@@ -111,12 +138,24 @@ function pathOf(options: UsageReportOptions): string {
 class Stream {
   readonly #controller = new AbortController();
 
-  async open(nodes: Nodes, attempt: Attempt, path: string): Promise<Response> {
+  /** `detail` is the error message, or null if the response is a report. */
+  async open(nodes: Nodes, attempt: Attempt, path: string) {
     // A report can take long to start, so only a cheap request can tell in time that the node is hung.
     const { status, reason } = await nodes.request(attempt, { method: 'GET', path: '/livez', headers: {} });
     if (status === 0) throw new Error(reason);
-    const headers = { Accept: 'application/json' };
-    return this.within(nodes.open(attempt.node, { method: 'GET', path, headers }, this.#controller.signal));
+    const first = await this.#get(nodes, attempt, `${path}&trailer`);
+    if (!lacksTrailers(first.detail ?? '')) return { ...first, hasTrailer: true };
+    if (!isDirect((name) => first.response.headers.get(name))) throw new Error(UNPROVABLE);
+    return { ...(await this.#get(nodes, attempt, path)), hasTrailer: false };
+  }
+
+  async #get(nodes: Nodes, { node }: Attempt, path: string) {
+    const request = { method: 'GET', path, headers: { Accept: 'application/json' } } as const;
+    const response = await this.within(nodes.open(node, request, this.#controller.signal));
+    if (response.status === 200 && response.headers.get('Content-Type')?.includes('ndjson'))
+      return { response, detail: null };
+    const { detail = 'no report' } = parseObject(await this.within(response.text()));
+    return { response, detail: String(detail) };
   }
 
   async *lines({ body }: Response): AsyncGenerator<string> {

@@ -69,10 +69,20 @@ class Quorate:
 
     def usage_report(self, **query):
         """Iterates over the rows of GET /usage. It reads the whole report first, so that a truncated one is retried."""
-        report = self._request("GET", "/usage", {**query, "format": "ndjson"}, parse=str)
-        return (json.loads(line) for line in report.split("\n") if line)
+        query = {**query, "format": "ndjson"}
+        for _ in range(len(self._connections)):
+            try:
+                return self._request("GET", "/usage", {**query, "trailer": ""}, parse=_verified_rows)
+            except Rejected as error:
+                if 'unknown query parameter "trailer"' not in str(error):
+                    raise
+            rows = self._request("GET", "/usage", query, parse=_direct_rows)
+            if rows is not None:
+                return rows
+            self._connections.append(self._connections.pop(0))
+        raise Unknown("a node of version 1.1 cannot prove through a proxy that a report is complete")
 
-    def _request(self, method, path, query=None, amount="", headers=None, parse=int):
+    def _request(self, method, path, query=None, amount="", headers=None, parse=lambda body, _: int(body)):
         """Sends the same request to one node after another, until one of them gives a definite response."""
         target = f"{path}?{urlencode(query, doseq=True)}" if query else path
         deadline = time.monotonic() + self._timeout
@@ -84,13 +94,13 @@ class Quorate:
                 connection.request(method, target, str(amount), {**self._headers, **(headers or {})})
                 response = connection.getresponse()
                 body = response.read().decode(errors="replace").strip()
-            except (OSError, http.client.HTTPException) as error:
+                if response.status == 200:
+                    return parse(body, response)
+            except (OSError, http.client.HTTPException, ValueError) as error:
                 # The node may have applied the request before the connection broke.
                 failure = repr(error)
                 in_doubt |= not isinstance(error, ConnectionRefusedError)
             else:
-                if response.status == 200:
-                    return parse(body)
                 code, failure = response.getheader("Quorate-Error"), f"{response.status} {body}"
                 # 503 means "not applied" and 520 means "unknown". With a key, both are safe to retry.
                 if response.status < 500 and response.status not in (408, 429):
@@ -106,6 +116,19 @@ class Quorate:
                 raise Unknown(f"{method} {path} timed out; last attempt, at {node}: {failure}")
             time.sleep(random.uniform(0, backoff))
             backoff = min(2 * backoff, 1)
+
+
+def _verified_rows(body, _):
+    *lines, trailer = body.split("\n")
+    if json.loads(trailer or "{}").get("rows") != len(lines):
+        raise ValueError("the report is truncated")
+    return map(json.loads, lines)
+
+
+def _direct_rows(body, response):
+    """Version 1.1 has no trailer, and HTTP detects a cut only without a proxy, which would change these headers."""
+    is_direct = [response.getheader(name) for name in ("Keep-Alive", "Server", "Via")] == ["timeout=65", None, None]
+    return (json.loads(line) for line in body.split("\n") if line) if is_direct else None
 
 
 def _connection(node, timeout):

@@ -24,8 +24,7 @@ async function serveReport(t: ExecutionContext, rows: readonly ReturnType<typeof
     const [from = '', to = ''] =
       new URL(`http://node${request.url}`).searchParams.get('ended')?.split('..') ?? [];
     const lines = rows.filter(({ end }) => from < end && end <= to).map((one) => `${JSON.stringify(one)}\n`);
-    if (report.isTruncated) response.write(lines[0], () => response.destroy());
-    else response.end(lines.join(''));
+    response.end(report.isTruncated ? lines[0] : `${lines.join('')}{"rows":${lines.length}}\n`);
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   t.teardown(() => server.close());

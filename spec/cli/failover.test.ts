@@ -143,11 +143,13 @@ test.serial('a broken download starts over at another node for a file, and fails
   await t.throwsAsync(countersIn(piped.output), { code: 'truncated' });
 });
 
-test.serial('a web page or a partial row never replaces a report', async (t) => {
+test.serial('a web page or a report that a proxy cut short never replaces a report', async (t) => {
   const page = await proxy(t, a, /^/, (response) =>
     response.setHeader('Content-Type', 'text/html').end('<p>Sign in\n'),
   );
-  const shortened = await proxy(t, a, /^GET \/usage/, (response, body) => response.end(body.slice(0, -20)));
+  const shortened = await proxy(t, a, /^GET \/usage/, (response, body) =>
+    response.end(body.replace(/\n.*/s, '\n')),
+  );
   const file = await fileWith(t, 'previous');
   t.like(await run([page], `usage --output ${file}`), { code: 1 });
   t.is(await readFile(file, 'utf8'), 'previous');

@@ -81,12 +81,11 @@ const listing: Handler = (request, response) => {
     return response.writeHead(400).end();
   const rest = names.filter((name) => name > after);
   const page = rest.slice(0, limit);
-  const next = new URLSearchParams({ prefix: 'shop/', after: page.at(-1) ?? '', limit: `${limit}` });
-  if (rest.length > limit) response.setHeader('Link', `</counters?${next}>; rel="next"`);
-  response.end(page.map((name) => `${encodeURIComponent(name)} ${name.slice(-5)}\n`).join(''));
+  const counters = page.map((name) => ({ name, value: name.slice(-5) }));
+  response.end(JSON.stringify({ counters, next: rest.length > limit ? page.at(-1) : null }));
 };
 
-test('list follows pagination links', async (t) => {
+test('list reads every page', async (t) => {
   const quorate = await clientOf(t, listing, listing);
   const counters = await all(quorate.list({ prefix: 'shop/' }));
   t.is(counters.length, 2_500);

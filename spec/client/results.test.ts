@@ -39,7 +39,9 @@ test('every result can be serialized as JSON, with exact integers', async (t) =>
   const watch = quorate.watch('plain');
   t.like(roundTrip((await watch.next()).value), { value: '2' });
   await watch.return(undefined);
-  const listing = scripted(() => new Response('a 1\n')).quorate;
+  const listing = scripted(() =>
+    Response.json({ counters: [{ name: 'a', value: '1' }], next: null }),
+  ).quorate;
   t.deepEqual(roundTrip(await Array.fromAsync(listing.list())), [{ name: 'a', value: '1' }]);
 });
 

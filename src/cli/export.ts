@@ -1,7 +1,7 @@
 /** `quorate export`: writes a backup of all counters. */
 import { randomUUID } from 'node:crypto';
 import { createWriteStream, rmSync } from 'node:fs';
-import { open, realpath, rename, stat } from 'node:fs/promises';
+import { open as openFile, realpath, rename, stat } from 'node:fs/promises';
 import type { IncomingHttpHeaders } from 'node:http';
 import { dirname } from 'node:path';
 import { pipeline } from 'node:stream/promises';
@@ -9,6 +9,7 @@ import { setImmediate } from 'node:timers/promises';
 import { BackupParser, writeBackup } from '../api/backup-file.ts';
 import { backupOf } from '../api/export.ts';
 import type { Address } from '../cluster/configuration.ts';
+import type { StreamedResponse } from '../net/http-client.ts';
 import { syncDirectory } from '../store/directory.ts';
 import { failOver } from './failover.ts';
 import { expectOneCluster, hasAllCounters, waitForTransfer } from './members.ts';
@@ -100,7 +101,7 @@ async function replaceFile(output: string, content: File): Promise<void> {
   };
   for (const signal of SIGNALS) process.once(signal, interrupted);
   try {
-    const file = await open(part, 'wx', previous?.mode);
+    const file = await openFile(part, 'wx', previous?.mode);
     await pipeline(content, file.createWriteStream({ flush: true }));
     await rename(part, path);
     await syncDirectory(dirname(path));
@@ -116,13 +117,18 @@ function explainClosed(error: unknown): never {
   throw isClosed ? new Error('the output was closed before all counters were written') : error;
 }
 
+interface Download {
+  readonly what: string;
+  readonly open: (node: Target, signal?: AbortSignal) => Promise<StreamedResponse>;
+}
+
 /**
- * Streams `path` from one of the nodes to `write`. A snapshot doesn't outlive its connection, so an interrupted download
+ * Streams a response from one of the nodes to `write`. A snapshot doesn't outlive its connection, so an interrupted download
  * has to start over. A pipe can't, so it fails instead of getting parts of two snapshots.
  */
 export async function download<T>(
   { node: nodes, output }: Pick<ExportOptions, 'node' | 'output'>,
-  { what, path }: { readonly what: string; readonly path: string },
+  { what, open }: Download,
   write: (body: File, node: Target, headers: IncomingHttpHeaders) => Promise<T>,
 ): Promise<T> {
   await expectOneCluster(nodes);
@@ -131,7 +137,7 @@ export async function download<T>(
   let wasInterrupted = false;
   const attempt = async (node: Target, signal?: AbortSignal) => {
     firstNode ??= node;
-    const response = await streamFrom(node, path, isFile ? signal : undefined);
+    const response = await open(node, isFile ? signal : undefined);
     const interrupted = (error: unknown) => {
       wasInterrupted = true;
       const cause = isFile && signal?.aborted ? 'the node stopped responding' : (error as Error).message;
@@ -166,7 +172,8 @@ export async function download<T>(
 function fromNode(options: ExportOptions): Promise<Exported> {
   const { node: nodes, local, output } = options;
   const path = local ? '/export?consistency=local' : '/export';
-  return download(options, { what: 'export', path }, async (body, source, headers) => {
+  const open: Download['open'] = (node, signal) => streamFrom(node, path, signal);
+  return download(options, { what: 'export', open }, async (body, source, headers) => {
     // A node that is empty or still joining would serve its local copy too, which would then replace a good backup.
     if (local && nodes.length > 1 && !(await hasAllCounters(source)))
       throw new UnavailableError(`${source} may lack counters; to export it anyway, list no other node`);

@@ -1,11 +1,15 @@
 /** `quorate usage`: shows one counter's periods, or writes a report for a prefix. */
 
+import { createHash } from 'node:crypto';
+import { parseObject } from '../../client/src/nodes.ts';
+import { isDirect, lacksTrailers, UNPROVABLE } from '../../client/src/usage.ts';
 import type { periodJson } from '../http/routes/usage.ts';
+import { MAX_BACKUP_LINE_BYTES } from '../limits.ts';
 import { download, writeOutput } from './export.ts';
 import { failOver } from './failover.ts';
 import { table } from './output.ts';
-import { requestOk, UnavailableError } from './request.ts';
-import type { Targets } from './targets.ts';
+import { requestOk, streamFrom, UnavailableError } from './request.ts';
+import type { Target, Targets } from './targets.ts';
 
 const PARAMETERS = ['prefix', 'unit', 'at', 'ended', 'format'] as const;
 
@@ -40,17 +44,40 @@ async function report(options: UsageOptions): Promise<void> {
   const { output, json } = options;
   const query = new URLSearchParams({ format: json ? 'ndjson' : 'csv' });
   for (const name of PARAMETERS) if (options[name] !== undefined) query.set(name, options[name]);
-  await download(options, { what: 'report', path: `/usage?${query}` }, (body, node, headers) => {
-    // Reports have no checksum, so check the content type to detect a proxy's sign-in page.
+  let hasTrailer = true;
+  const open = async (node: Target, signal?: AbortSignal) => {
+    hasTrailer = true;
+    try {
+      return await streamFrom(node, `/usage?${query}&trailer`, signal);
+    } catch (error) {
+      if (!lacksTrailers((error as Error).message)) throw error;
+    }
+    hasTrailer = false;
+    const response = await streamFrom(node, `/usage?${query}`, signal);
+    if (isDirect((name) => response.headers[name])) return response;
+    response.body.destroy();
+    throw new UnavailableError(`${node} failed: ${UNPROVABLE}`);
+  };
+  await download(options, { what: 'report', open }, (body, node, headers) => {
+    // Don't print a proxy's sign-in page.
     if (!/csv|ndjson/.test(headers['content-type'] ?? ''))
       throw new UnavailableError(`${node} did not return a report; is it a Quorate node?`);
-    return writeOutput(wholeRows(body), output);
+    return writeOutput(hasTrailer ? verified(body) : body, output);
   });
 }
 
-async function* wholeRows(body: AsyncIterable<Buffer | string>): AsyncGenerator<Buffer | string> {
-  let last: Buffer | string = '\n';
-  for await (last of body) yield last;
-  if (!String(last).endsWith('\n'))
-    throw Object.assign(new Error('it ended in the middle of a row'), { code: 'truncated' });
+/** Passes a report through, except for its last line. Throws unless that is the trailer of the rest. */
+async function* verified(body: AsyncIterable<Buffer | string>): AsyncGenerator<Buffer> {
+  const hash = createHash('sha256');
+  let last = Buffer.alloc(0);
+  for await (const chunk of body) {
+    const bytes = Buffer.concat([last, Buffer.from(chunk)]);
+    const lines = bytes.subarray(0, bytes.subarray(0, -1).lastIndexOf('\n') + 1);
+    last = bytes.subarray(lines.length);
+    if (last.length > MAX_BACKUP_LINE_BYTES) break;
+    hash.update(lines);
+    yield lines;
+  }
+  if (parseObject(last.toString()).sha256 !== hash.digest('hex'))
+    throw Object.assign(new Error('its trailer is missing or does not match'), { code: 'truncated' });
 }

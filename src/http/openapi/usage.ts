@@ -48,7 +48,8 @@ const usage = {
 
 const report = {
   operationId: 'usageReport',
-  description: 'Reads one linearizable snapshot. A report that fails midway aborts the connection.',
+  description:
+    'Reads one linearizable snapshot. A report that fails midway aborts the connection, which a proxy can hide, so ask for `trailer`.',
   responses: {
     200: {
       description: 'One row per period, ordered by name and then by end.',

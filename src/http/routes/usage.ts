@@ -1,4 +1,5 @@
 /** Reports usage by calendar period, for one counter or for a prefix. Times are Unix times in milliseconds. */
+import { createHash } from 'node:crypto';
 import type { Context } from 'koa';
 import { Temporal } from 'temporal-polyfill';
 import { jsonLine } from '../../api/backup.ts';
@@ -12,7 +13,7 @@ import { BYTES_PER_PAGE, EXPORTED_PER_TURN, FINAL_AFTER_MS, REPORT_SLOTS } from 
 import { quote } from '../../observe/quote.ts';
 import { invalid } from '../errors.ts';
 import { usageDocs } from '../openapi/usage.ts';
-import { type Arguments, choice, type Parameter } from '../query.ts';
+import { type Arguments, choice, flag, type Parameter } from '../query.ts';
 import { type HttpResponse, jsonResponse, MAX_ACCEPT } from '../response.ts';
 import { type App, type Call, perApp, type Route } from '../route.ts';
 import { PREFIX } from './lists.ts';
@@ -59,6 +60,11 @@ const FORMAT = choice(
   'The default is `ndjson`, or `csv` if `Accept` prefers `text/csv`.',
 );
 
+const TRAILER = flag(
+  'trailer',
+  'Ends the report with the line `{"rows":N,"sha256":"…"}`, in either format. A response without it was truncated.',
+);
+
 export const usageRoutes: readonly Route[] = [
   {
     method: 'GET',
@@ -75,7 +81,7 @@ export const usageRoutes: readonly Route[] = [
     summary: 'Stream the usage of all counters under a prefix',
     permission: 'read',
     scope: PREFIX,
-    parameters: [PREFIX, UNIT, AT, ENDED, FORMAT],
+    parameters: [PREFIX, UNIT, AT, ENDED, FORMAT, TRAILER],
     docs: usageDocs.report,
     handle: inSlot('concurrent reports', REPORT_SLOTS, serveReport),
   },
@@ -205,20 +211,24 @@ async function serveReport(call: Call, ctx: Context): Promise<HttpResponse | nul
   const report = await run(call, { type: 'report', prefix, all: args.has(ENDED) });
   if (report.type === 'unavailable') return unavailableResponse(report, {});
   async function* pieces({ counters }: Report) {
-    let [piece, work] = [format.header, 0];
+    const hash = args.has(TRAILER) ? createHash('sha256') : null;
+    let [piece, work, rows] = [format.header, 0, 0];
     for (const [name, state] of counters) {
       const periods = usageOf(state, now).filter(isSelected);
       const plan = periods.length === 0 ? null : planOf(app.service, name, state);
       for (const period of periods) piece += format.line({ name, plan, ...periodJson(period) });
+      rows += periods.length;
       work += Math.max(1, periods.length);
       if (work < EXPORTED_PER_TURN && piece.length < BYTES_PER_PAGE) continue;
+      hash?.update(piece);
       yield piece;
       [piece, work] = ['', 0];
       await snapshotTurns(app).next();
       // A token can be revoked while its report is running.
       if (!client.may('read', prefix)) ctx.res.destroy();
     }
-    yield piece;
+    // No name can imitate the trailer: NDJSON escapes its newlines, and CSV doubles its quotes.
+    yield hash === null ? piece : piece + jsonLine({ rows, sha256: hash.update(piece).digest('hex') });
   }
   await streamSnapshot(ctx, report, pieces(report), {
     'Content-Type': format.type,

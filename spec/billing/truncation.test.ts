@@ -1,0 +1,101 @@
+/** Whatever a proxy does to a response, no client takes a part of it for the whole. */
+import { once } from 'node:events';
+import { readFile } from 'node:fs/promises';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { Quorate } from '../../client/src/quorate.ts';
+import { usage } from '../../src/cli/usage.ts';
+import { KEEP_ALIVE_MS } from '../../src/limits.ts';
+import { ask, serve } from '../http/harness.ts';
+import { temporaryDirectory } from '../store/temporary.ts';
+import { hasPython, invoicesIn, runJob } from './job.ts';
+
+const FEBRUARY = Date.UTC(2027, 1, 1);
+const ENDED = '2027-01-01..2027-02-01';
+/** The second name would end a report early if it could pass for the trailer. */
+const NAMES = ['api:a', 'api:b\n{"rows":1}\n', 'api:ü'];
+
+interface Front {
+  /** Changes the body of a report or a list. */
+  readonly damage?: (lines: string[]) => string[];
+  /** Rejects `trailer`, as version 1.1 does. */
+  readonly isOld?: boolean;
+  readonly headers?: Record<string, string>;
+}
+
+/** Serves three customers' usage, and frames every response anew, as a proxy does. */
+async function start(t: ExecutionContext, { damage = (lines) => lines, isOld, headers }: Front) {
+  const clock = { now: FEBRUARY - 1 };
+  const { port } = await serve(t, { clock });
+  for (const name of NAMES)
+    await ask(port, 'POST', `/counter/${encodeURIComponent(name)}?limit=9/month&history=1`, { body: '5' });
+  clock.now += 3_600_000;
+  const front = createServer({ keepAliveTimeout: KEEP_ALIVE_MS }, async (request, response) => {
+    const [url = '', accept = '*/*'] = [request.url, request.headers.accept];
+    const reply = await ask(port, 'GET', isOld ? url.replace('trailer', 'trailer_') : url, {
+      headers: { accept },
+    });
+    const text = reply.text.replace('trailer_', 'trailer');
+    const isDamaged = reply.status === 200 && /^\/(usage|counters)/.test(url);
+    response.writeHead(reply.status, { 'Content-Type': reply.headers['content-type'], ...headers });
+    response.end(isDamaged ? damage(text.split(/(?<=\n)/)).join('') : text);
+  });
+  await once(front.listen(0, '127.0.0.1'), 'listening');
+  t.teardown(() => front.close().closeAllConnections());
+  return `http://127.0.0.1:${(front.address() as AddressInfo).port}`;
+}
+
+/** The number of customers that each client reports, or null where it fails. */
+async function customersSeen(t: ExecutionContext, url: string, isWhole: boolean): Promise<(number | null)[]> {
+  const directory = await temporaryDirectory(t);
+  const cli = async (format: string) => {
+    // With a file, the command would keep retrying.
+    const output = isWhole ? join(directory, format) : '/dev/null';
+    await usage(undefined, { node: [url], ended: ENDED, format, output });
+    const text = await readFile(output, 'utf8');
+    t.notRegex(text, /sha256/);
+    return text.match(/api:/g)?.length ?? 0;
+  };
+  const client = async () =>
+    (
+      await Array.fromAsync(
+        new Quorate({ nodes: [url], timeout: isWhole ? 60_000 : 1_000 }).usageReport({ ended: ENDED }),
+      )
+    ).length;
+  const job = async () => {
+    const database = join(await temporaryDirectory(t), 'invoices.db');
+    const { code } = await runJob({ database, url, plans: ['none'], until: FEBRUARY });
+    return code === 75 && invoicesIn(database).length === 0 ? null : invoicesIn(database).length;
+  };
+  const runs = [cli('csv'), cli('ndjson'), client(), ...(hasPython ? [job()] : [])];
+  return Promise.all(runs.map((run) => (isWhole ? run : run.catch(() => null))));
+}
+
+const NGINX = { Server: 'nginx' };
+const CASES: Record<string, readonly [Front, number | null]> = {
+  'a whole report is accepted': [{ headers: NGINX }, 3],
+  'an empty body is rejected': [{ damage: () => [] }, null],
+  'a report that ends after a row is rejected': [{ damage: (lines) => lines.slice(0, 2) }, null],
+  'a report that ends inside its trailer is rejected': [
+    { damage: (lines) => [lines.join('').slice(0, -3)] },
+    null,
+  ],
+  'a report that lacks a row is rejected': [{ damage: (lines) => lines.toSpliced(1, 1) }, null],
+  'a report from version 1.1 is accepted directly': [{ isOld: true }, 3],
+  'a report from version 1.1 is rejected behind a proxy': [{ isOld: true, headers: NGINX }, null],
+};
+
+for (const [title, [front, expected]] of Object.entries(CASES))
+  test(title, async (t) => {
+    t.deepEqual(
+      new Set(await customersSeen(t, await start(t, front), expected !== null)),
+      new Set([expected]),
+    );
+  });
+
+test('a page of a list that is cut off is rejected', async (t) => {
+  const nodes = [await start(t, { damage: (lines) => lines.slice(0, -1) })];
+  await t.throwsAsync(Array.fromAsync(new Quorate({ nodes }).list()), { code: 'bad-response' });
+});
