@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import type { OutgoingHttpHeaders } from 'node:http';
 import test from 'ava';
+import { V1_1 } from '../../src/counter/version.ts';
 import { FakeCluster } from '../client/fake-cluster.ts';
 import { uuidAt } from '../counter/uuids.ts';
 import { responding } from '../node/test-service.ts';
@@ -57,7 +58,7 @@ testBothPaths(
     for (const [name, ttl, retention] of [
       ['default', {}, 3_600_000],
       ['shorter', { 'Idempotency-TTL': '2m' }, 120_000],
-      ['longer', { 'Idempotency-TTL': '7d' }, 3_600_000],
+      ['longest', { 'Idempotency-TTL': '1h' }, 3_600_000],
     ] as const) {
       await send(`POST /counter/${name}`, '1', { ...keyed('a'), ...ttl });
       clock.now += retention - 1;
@@ -69,6 +70,45 @@ testBothPaths(
   },
   { keyRetention: 3_600_000 },
 );
+
+testBothPaths(
+  'an Idempotency-TTL that the node cannot honor is rejected, and the error names the longest that it can',
+  async (t, { send }) => {
+    const all = '{"counters": [{"name": "c", "amount": 1}]}';
+    const sequence = `${uuidAt(START, 7)}/1`;
+    const attempt = async (request: string, body: string, key: string, ttl: string) => {
+      const sent = { ...keyed(key), 'Idempotency-TTL': ttl, Accept: 'application/json' };
+      const { status, headers, text } = await send(request, body, sent);
+      return `${status} ${headers['counter-outcome']} ${JSON.parse(text).maxRetention}`;
+    };
+    for (const [request, body] of [
+      ['POST /counter/c', '1'],
+      ['PUT /counter/c', '1'],
+      ['DELETE /counter/c', ''],
+      ['PUT /counter/c/holds/h', '1'],
+      ['POST /counter/c/holds/h/commit', ''],
+      ['POST /counters', 'c 1'],
+      ['POST /counters?all', all],
+      ['POST /counters?all&hold=h', all],
+    ] as const) {
+      t.is(await attempt(request, body, 'a', '3d'), '400 not-counted 2m', request);
+      // Another node may have a longer retention.
+      t.is(await attempt(request, body, 'a', '120001ms'), '400 unknown 2m', request);
+    }
+    t.is(await attempt('POST /counter/c', '1', sequence, '61m'), '400 not-counted 1h');
+    t.is(await attempt('POST /counter/c', '1', sequence, '1h'), '200 counted undefined');
+    t.is((await send('POST /counter/c', '1', keyed('a'))).text, '2');
+  },
+  { keyRetention: 120_000 },
+);
+
+test('a rejected Idempotency-TTL has an unknown outcome while a node of version 1.1 may have accepted it', async (t) => {
+  const { port } = await serve(t, { clusterVersion: V1_1 });
+  const headers = { ...keyed('a'), 'Idempotency-TTL': '3d' };
+  const reply = await ask(port, 'POST', '/counter/c', { headers, body: '1' });
+  t.like(reply, { status: 400, headers: { 'counter-outcome': 'unknown' } });
+  t.regex(reply.text, /at most 24h/);
+});
 
 testBothPaths('a batch applies its key and Idempotency-TTL to each counter', async (t, { send, clock }) => {
   const batch = async (body: string) =>

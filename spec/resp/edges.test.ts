@@ -47,3 +47,12 @@ test('peers and the store can decode the operations and states that extreme argu
     });
   }
 });
+
+test('a TTL of more than ten years is not shortened', async (t) => {
+  const { client } = await serveResp(t);
+  const century = 3_153_600_000;
+  const writes = ['SET a 1 EX N', 'SETEX a N 1', 'EXPIRE a N', 'GETEX a EX N', 'INCREX a EX N'];
+  const lines = writes.flatMap((line) => ['SET a 1', line.replace(/\bN\b/, `${century}`), 'TTL a']);
+  client.write([...lines, 'PING'].map(command).join(''));
+  t.is((await client.received('+PONG')).split(`:${century}\r\n`).length - 1, writes.length);
+});

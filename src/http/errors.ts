@@ -11,6 +11,8 @@ interface ProblemOptions {
   readonly cause?: unknown;
   /** Ends the message by assuring the client that there was no effect. */
   readonly saysUnchanged?: boolean;
+  /** Another node may have accepted an earlier attempt of the same write. */
+  readonly dependsOnNode?: boolean;
 }
 
 /** Rejects a request before it has changed anything. The message is sent to the client. */
@@ -18,14 +20,16 @@ export class HttpProblem extends Error {
   override readonly name = 'HttpProblem';
   readonly code: ErrorCode;
   readonly response: HttpResponse;
+  readonly dependsOnNode: boolean;
 
   constructor(
     code: ErrorCode,
     detail: string,
-    { headers, members, cause, saysUnchanged }: ProblemOptions = {},
+    { headers, members, cause, saysUnchanged, dependsOnNode = false }: ProblemOptions = {},
   ) {
     super(detail, { cause });
     this.code = code;
+    this.dependsOnNode = dependsOnNode;
     this.response = problem(
       code,
       saysUnchanged ? `${detail}; nothing was changed` : detail,
@@ -60,10 +64,9 @@ const NOT_TRIED = [401, 403, 408, 503];
 
 /** Like `promisedOutcome`, for a write that ended with a thrown error instead of a result. */
 export function outcomeOfError(error: unknown, isKeyed: boolean): FailureOutcome {
-  const code = problemOf(error)?.code;
-  // A node with a different clock may have accepted the key.
-  if (code === undefined || code === 'key-ahead') return 'unknown';
-  return isKeyed && NOT_TRIED.includes(ERRORS[code].status) ? 'unknown' : 'not-counted';
+  const known = problemOf(error);
+  if (known === null || known.dependsOnNode) return 'unknown';
+  return isKeyed && NOT_TRIED.includes(ERRORS[known.code].status) ? 'unknown' : 'not-counted';
 }
 
 /** A client disconnecting mid-request is not a server error. */

@@ -86,20 +86,21 @@ export function isExpiry(word: string): boolean {
 
 /**
  * Parses an expiry. `word` is EX, PX, EXAT or PXAT, and `command` is used in the error message. Like Redis, it rejects a
- * time that overflows 64 bits of milliseconds. A valid one beyond our maximum is clamped, because libraries ask for huge
- * TTLs when they mean "forever".
+ * time that overflows 64 bits of milliseconds. Libraries ask for huge TTLs when they mean "forever". An operation can't carry
+ * such a duration, so it becomes a time, counted from `now` in Unix milliseconds.
  */
 export function expiryOf(
   word: string,
   text: string,
   command: string,
+  { now }: { readonly now: number },
   isPositive = true,
 ): Extract<Expiry, { readonly keepsFirst: boolean }> {
   const [type, unit] = UNITS[word] ?? (['in', 1n] as const);
   const time = integerIn(text) * unit;
-  const latest = type === 'in' ? MAX_WINDOW_MS : LATEST;
-  const overflows = time > latest && time + BigInt(type === 'in' ? Date.now() : 0) > HIGHEST;
-  if (overflows || time < (isPositive ? 1n : LOWEST))
+  const isLong = type === 'in' && time > MAX_WINDOW_MS;
+  const end = isLong ? time + BigInt(Math.floor(now)) : time;
+  if (end > HIGHEST || time < (isPositive ? 1n : LOWEST))
     throw new CommandError(`ERR invalid expire time in '${command}' command`);
-  return { type, time: Math.min(Number(time), latest), keepsFirst: false };
+  return { type: isLong ? 'at' : type, time: Math.min(Number(end), LATEST), keepsFirst: false };
 }

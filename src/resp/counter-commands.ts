@@ -120,7 +120,11 @@ const set: Prepare = (args, { version }, context) => {
     else throw new CommandError(SYNTAX);
   }
   const expiry =
-    ttl.word === null ? NEVER : ttl.word === 'KEEPTTL' ? null : expiryOf(ttl.word, ttl.argument, 'set');
+    ttl.word === null
+      ? NEVER
+      : ttl.word === 'KEEPTTL'
+        ? null
+        : expiryOf(ttl.word, ttl.argument, 'set', context.service);
   const only = condition.word === null ? [] : conditionsOf(condition.word, condition.argument);
   const unkeyed: SetValue = { type: 'set', total: counterValue(value), expiry, only };
   const operation = idempotencyKey === null ? unkeyed : withKey(unkeyed, idempotencyKey);
@@ -155,8 +159,8 @@ const mset: Prepare = (args) => {
 };
 
 function setExpiring(command: string, unit: string): Prepare {
-  return ([, key = '', time = '', value]) => {
-    const expiry = expiryOf(unit, time, command);
+  return ([, key = '', time = '', value], _, { service }) => {
+    const expiry = expiryOf(unit, time, command, service);
     return write(key, { type: 'set', total: counterValue(value), expiry, only: [] }, () => OK);
   };
 }
@@ -225,7 +229,7 @@ const increx: Prepare = (args, _, { service }) => {
       ? null
       : unit === 'PERSIST'
         ? NEVER
-        : { ...expiryOf(unit, time, 'increx'), keepsFirst: seen.has('ENX') };
+        : { ...expiryOf(unit, time, 'increx', service), keepsFirst: seen.has('ENX') };
   const operation: Add = { ...int64Add(amount), min, max, saturates: seen.has('SATURATE'), expiry, only };
   const reply = (result: OperationResult) => {
     if (result.type === 'too large') return OVERFLOW;
@@ -248,7 +252,7 @@ const EXPIRES_IF: Readonly<Record<string, readonly Condition[]>> = {
 };
 
 function expire(command: string, unit: string): Prepare {
-  return (args) => {
+  return (args, _, { service }) => {
     const [, key = '', time = ''] = args;
     const words = args.slice(3).map((word) => word.toUpperCase());
     const unknown = args.slice(3).find((word) => !/^(?:NX|XX|GT|LT)$/i.test(word));
@@ -258,7 +262,7 @@ function expire(command: string, unit: string): Prepare {
       const which = words.includes('NX') ? 'NX and XX, GT or LT' : 'GT and LT';
       throw new CommandError(`ERR ${which} options at the same time are not compatible`);
     }
-    const expiry = expiryOf(unit, time, command, false);
+    const expiry = expiryOf(unit, time, command, service, false);
     // A time in the past deletes the key.
     const isPast = expiry.time <= 0;
     const expires: Expiry = isPast ? { type: 'at', time: 0, keepsFirst: false } : expiry;
@@ -269,7 +273,7 @@ function expire(command: string, unit: string): Prepare {
 const persist: Prepare = ([, key = '']) =>
   write(key, { type: 'expire', expiry: NEVER, only: ['ending'] }, isDone);
 
-const getex: Prepare = (args, { version }) => {
+const getex: Prepare = (args, { version }, { service }) => {
   const options = new Options(args, 2);
   const ttl = new Choice();
   while (options.areLeft) {
@@ -279,7 +283,11 @@ const getex: Prepare = (args, { version }) => {
     else throw new CommandError(SYNTAX);
   }
   const expiry =
-    ttl.word === null ? null : ttl.word === 'PERSIST' ? NEVER : expiryOf(ttl.word, ttl.argument, 'getex');
+    ttl.word === null
+      ? null
+      : ttl.word === 'PERSIST'
+        ? NEVER
+        : expiryOf(ttl.word, ttl.argument, 'getex', service);
   return write(args[1] ?? '', expiry === null ? GET : { type: 'expire', expiry, only: [] }, valueIn(version));
 };
 

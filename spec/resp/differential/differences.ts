@@ -1,5 +1,5 @@
 /** Every way in which a reply may differ from that of Redis. docs/redis.md describes each one under "Differences". */
-import { MAX_TIME_MS, MAX_WINDOW_MS } from '../../../src/limits.ts';
+import { MAX_TIME_MS } from '../../../src/limits.ts';
 import type { Reply } from './client.ts';
 
 /** Commands that are never generated, with spaces between their arguments. */
@@ -71,8 +71,8 @@ export const DIFFERENCES: Readonly<Record<string, (comparison: Comparison) => bo
   'an unsupported command ends a script with its own error': ({ redis, quorate }) =>
     /^-ERR (Unknown Redis command called|This Redis command is not allowed) from script/.test(redis.text) &&
     quorate.text.startsWith('-ERR Unknown Redis command called from script'),
-  'long TTLs are clamped': (comparison) => {
+  'no key expires after 2^52 milliseconds': (comparison) => {
     const [redis = 0, quorate = 0] = ttlsIn(comparison);
-    return redis > quorate && (isNear(quorate, MAX_WINDOW_MS) || isNear(quorate, MAX_TIME_MS - Date.now()));
+    return redis > quorate && isNear(quorate, MAX_TIME_MS - Date.now());
   },
 };

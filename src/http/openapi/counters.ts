@@ -45,7 +45,7 @@ export const idempotencyTtl = {
   in: 'header',
   description:
     `Asks the cluster to remember the key or the hold for a shorter time, at least \`${spanOf(MIN_RETENTION_MS)}\`. ` +
-    "A duration above the node's `--key-retention` is capped. It has no effect on a sequence.",
+    "A duration above the node's `--key-retention` gets 400, and so does one above `1h` for a sequence.",
   schema: DURATION_SCHEMA,
   example: '10m',
 };

@@ -6,8 +6,9 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { type KeyName, parseKey } from '../../api/keys.ts';
 import type { KeyError } from '../../counter/keys.ts';
+import { V1_2 } from '../../counter/version.ts';
 import type { ErrorCode } from '../../error-codes.ts';
-import { MAX_KEY_BYTES, MIN_RETENTION_MS } from '../../limits.ts';
+import { MAX_KEY_BYTES, MAX_RETENTION_MS, MIN_RETENTION_MS, SEQUENCE_RETENTION_MS } from '../../limits.ts';
 import { quote } from '../../observe/quote.ts';
 import { millisecondsIn, spanOf } from '../../policy/bounds.ts';
 import { HttpProblem, invalid } from '../errors.ts';
@@ -30,12 +31,19 @@ export function keyOf(headers: IncomingHttpHeaders, node: NodeInfo): KeyName | n
     throw invalid('Idempotency-TTL requires an Idempotency-Key');
   }
   const now = node.keyTime;
-  const found = parseKey(text, retentionOf(headers, node), now);
-  if (typeof found !== 'string') return found;
+  const found = parseKey(text, node.keyRetention, now);
+  if (typeof found !== 'string') {
+    if (headers['idempotency-ttl'] === undefined) return found;
+    if (found.sequence === null) return { ...found, retention: retentionOf(headers, node) };
+    // A sequence always has the same retention, which honors any shorter one.
+    retentionOf(headers, node, true);
+    return found;
+  }
   const time = new Date(now).toISOString();
   const detail = `the Idempotency-Key's timestamp is ahead of this node's clock (${time}): check the client's clock`;
   throw new HttpProblem('key-ahead', `${detail}; this request changed nothing`, {
     members: { time },
+    dependsOnNode: true,
   });
 }
 
@@ -65,16 +73,24 @@ export function withoutTrailingSpace(field: string): string {
   return field.slice(0, end);
 }
 
-/** For how many milliseconds a key or a hold is remembered: the request's Idempotency-TTL, up to the node's retention. */
-export function retentionOf(headers: IncomingHttpHeaders, { keyRetention }: NodeInfo): number {
+/** For how many milliseconds a key or a hold is remembered. Throws if the node can't honor the request's Idempotency-TTL. */
+export function retentionOf(headers: IncomingHttpHeaders, node: NodeInfo, isSequence = false): number {
+  const longest = isSequence ? SEQUENCE_RETENTION_MS : node.keyRetention;
   const field = headers['idempotency-ttl'];
-  if (field === undefined) return keyRetention;
+  if (field === undefined) return longest;
   const text = withoutTrailingSpace(String(field));
   const retention = millisecondsIn(text);
-  if (retention >= MIN_RETENTION_MS) return Math.min(retention, keyRetention);
-  throw invalid(
-    `Idempotency-TTL must be a duration of at least ${spanOf(MIN_RETENTION_MS)}, like 10m or 1h; got ${quote(text)}`,
-  );
+  if (!(retention >= MIN_RETENTION_MS))
+    throw invalid(
+      `Idempotency-TTL must be a duration of at least ${spanOf(MIN_RETENTION_MS)}, like 10m or 1h; got ${quote(text)}`,
+    );
+  if (retention <= longest) return retention;
+  const maxRetention = spanOf(longest).replace(/^1d$/, '24h');
+  const limit = isSequence ? 'the retention of a sequence' : "this node's --key-retention";
+  const detail = `Idempotency-TTL must be at most ${maxRetention}, ${limit}; got ${quote(text)}; this request changed nothing`;
+  // Another node may allow more, and version 1.1 accepts any duration.
+  const dependsOnNode = node.clusterVersion < V1_2 || (!isSequence && retention <= MAX_RETENTION_MS);
+  throw new HttpProblem('bad-request', detail, { members: { maxRetention }, dependsOnNode });
 }
 
 /** node:http joins repeated headers with a comma, which would make two keys look like a third. */
