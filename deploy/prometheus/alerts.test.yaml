@@ -327,6 +327,20 @@ tests:
           - { labels: '{instance="b", severity="warning"}', value: 1 }
           - { labels: '{instance="b", severity="critical"}', value: 1 }
 
+  - name: One request gets plan-unknown
+    interval: 1m
+    input_series:
+      - { series: 'quorate_plan_unknown_total{instance="a"}', values: "0 0 1x15" }
+      - { series: 'quorate_plan_unknown_total{instance="b"}', values: "0x17" }
+    promql_expr_test:
+      - eval_time: 3m
+        expr: count by (instance) (ALERTS{alertname="QuoratePlanUnknown", alertstate="firing"})
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+      - eval_time: 15m
+        expr: ALERTS{alertname="QuoratePlanUnknown"}
+        exp_samples: []
+
   - name: One cluster has a node without policies, while another finishes rolling out a new file
     interval: 1m
     input_series:

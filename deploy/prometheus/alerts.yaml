@@ -207,6 +207,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot reload its {{ $labels.file }}"
           description: It keeps using the previous version, but a restart would fail. Its log gives the reason.
+      - alert: QuoratePlanUnknown
+        expr: increase(quorate_plan_unknown_total[10m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "Customers get 503 at {{ $labels.instance }}, because its policy file lacks their plan"
+          description: Run `quorate policies check FILE --node NODE` to list them. Then add the plan, or assign another one.
       # A stall is one sample however long it lasts, so a quantile would hide it.
       - alert: QuorateEventLoopStalls
         expr: |

@@ -4,6 +4,7 @@ import { executeUnlessCreating } from '../../src/api/disk-full.ts';
 import type { Execute, Request, Result, WriteRequest } from '../../src/api/execute.ts';
 import { metered, ProtocolMetrics } from '../../src/api/metrics.ts';
 import { withPolicies } from '../../src/api/policies.ts';
+import { PolicyMetrics } from '../../src/api/policy-metrics.ts';
 import { Client, type Permissions } from '../../src/auth/access.ts';
 import type { Operation } from '../../src/counter/operation.ts';
 import { int64Add, plainAdd } from '../../src/counter/ops/add.ts';
@@ -249,6 +250,7 @@ test('a node outside of a cluster gives that reason, instead of asking for an up
   const reason = 'this node is not configured yet';
   const execute = withPolicies(() => t.fail(), {
     policyOf: (name) => POLICIES.match(name),
+    policyMetrics: new PolicyMetrics(),
     clusterVersion: V1_0,
     isolation: () => ({ reason, isLasting: true }),
   });

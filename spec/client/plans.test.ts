@@ -34,6 +34,10 @@ const clientOf = (nodes = cluster.nodes) =>
 const quorate = clientOf();
 test.before(async () => {
   await Promise.all(cluster.nodes.map((node) => clientOf([node]).add('api:first')));
+  for (const { url } of cluster.nodes)
+    await eventually('the cluster version is 1.2', async () =>
+      /"clusterVersion": ?"1.2"/.exec(await (await fetch(`${url}/status`)).text()),
+    );
   await dead.stop('SIGKILL');
 });
 
@@ -70,6 +74,8 @@ test.serial('concurrent plain adds get exactly the limit, and only one of them a
     marked.map(({ value, thresholds }) => [value, thresholds]),
     [[8n, [{ policy: 'year', percent: 80 }]]],
   );
+  // Shadow mode judges a sum as a whole, but this response makes the client stop combining.
+  await quorate.add('shadow:a', 0);
   for (const name of ['soft:a', 'shadow:a'])
     t.deepEqual(
       (await Promise.all(burst(name, 5))).map(({ overLimit }) => overLimit),
@@ -185,4 +191,27 @@ test.serial('quorate status reports a peer that rejected its policy file', async
   t.like(JSON.parse((await outdated.request('GET', '/dashboard/nodes')).body).own, {
     policiesRejected: true,
   });
+});
+
+test.serial('the CLI lists the customers of a plan, and says whom a file would break', async (t) => {
+  const client = clientOf([updated]);
+  // They fill more than a page, and sort before the others.
+  await Promise.all(Array.from({ length: 1_100 }, (_, at) => client.add(`api:z:${at}`)));
+  await client.setPlan('api:z:idle', { plan: 'metered', zone: 'Asia/Tokyo' });
+  await client.setPlan('api:z:new', { plan: 'new' });
+  const node = ['--node', updated.url];
+  const listed = await cli('plan', 'ls', 'metered', '--prefix', 'api:z:', ...node);
+  t.like(listed, { code: 0, output: 'api:z:idle metered zone=Asia/Tokyo\n' });
+  const file = join(directory, 'edited.yaml');
+  await writeFile(
+    file,
+    'policies: { z: { prefix: "api:z:", expire: never, plans: { metered: { limit: 9/1h } } } }',
+  );
+  const { code, output } = await cli('policies', 'check', file, ...node);
+  t.is(code, 1);
+  t.regex(
+    output,
+    /ignored:\n {2}api:z:idle: zone\n\nIt would break 1101 of 1102 counters:\n {2}api:z:0: no-plan/,
+  );
+  t.regex(output, /api:z:new: plan-unknown, because the policy z has no plan new\n$/);
 });

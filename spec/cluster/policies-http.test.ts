@@ -143,9 +143,9 @@ test.serial("a policy replaces a request's limits and expiry, but not its min an
   for (const bound of ['max=5', 'min=7']) t.is((await add(c, `api:own?${bound}`)).code, 'out-of-bounds');
 });
 
-test.serial('a fixed TTL conflicts with a policy, even in shadow mode', async (t) => {
+test.serial('a fixed TTL conflicts with a policy', async (t) => {
   const conflict = { status: 400, code: 'policy-conflict' };
-  for (const name of ['api:ttl', 'shadow:ttl']) {
+  for (const name of ['api:ttl', 'soft:ttl']) {
     for (const request of [
       `POST /counter/${name}?window=1s`,
       `PUT /counter/${name}?ttl=1s`,
@@ -179,8 +179,8 @@ test.serial('soft mode charges what exceeds the limit, and shadow mode only adds
 
 test.serial("shadow mode still enforces a request's own limits", async (t) => {
   const { headers } = await add(a, 'shadow:own?limit=5/1d&expire=never', 5);
-  t.like(headers, { 'ratelimit-policy': '"1d";q=5;w=86400', 'counter-over-limit': undefined });
-  t.truthy(headers['counter-ttl-ms']);
+  t.like(headers, { 'ratelimit-policy': '"1d";q=5;w=86400', 'counter-over-limit': 'true' });
+  t.falsy(headers['counter-ttl-ms']);
   t.is((await add(b, 'shadow:own?limit=5/1d')).code, 'quota-exceeded');
 });
 
@@ -357,11 +357,12 @@ test.serial(
       'the majority is lost',
       async () => (await send(a, 'GET /readyz')).status === 503 || null,
     );
-    for (const name of ['api:alone', 'shadow:alone', 'paid:alone']) {
+    for (const name of ['api:alone', 'paid:alone']) {
       t.is((await add(a, name)).code, 'unavailable', name);
       t.like(await send(a, 'POST /counters', listing(name)), { counters: [{ outcome: 'not-counted' }] });
     }
     t.is((await send(a, 'PUT /counter/api:alone/plan', { plan: 'pro' }, BILLING)).status, 503);
+    t.is((await add(a, 'shadow:alone')).status, 202);
     t.is((await add(a, 'late:x', 7)).status, 202);
     await reload([a], `${POLICIES}  late: { prefix: "late:", expire: never, limit: 5/1h }\n`);
     await b.start();

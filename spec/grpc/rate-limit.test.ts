@@ -143,7 +143,7 @@ test("a shadow policy admits every amount and shows no limit, but a descriptor's
   const { call, hit, total } = await start(t);
   for (const amount of [0, 1, 1, 0])
     t.deepEqual(await call([descriptor('shadow=a', amount)]), { code: 'OK', statuses: ['OK'], headers: {} });
-  t.is(total('shadow=a'), 2n);
+  t.is(total('shadow=a'), null);
   t.is(await hit('shadow=b', 2, '2/MINUTE'), 'OK 0 of 2/MINUTE (1m) 60s');
   for (const amount of [1, 0])
     t.is(await hit('shadow=b', amount, '2/MINUTE'), 'OVER_LIMIT 0 of 2/MINUTE (1m) 60s');

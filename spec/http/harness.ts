@@ -78,7 +78,7 @@ export async function serve(t: ExecutionContext, options: ServeOptions = {}): Pr
     security,
     ...serviceOptions
   } = options;
-  const service = new TestService(serviceOptions);
+  const service = new TestService({ ...(metrics && { policyMetrics: metrics.policies }), ...serviceOptions });
   const errors: unknown[] = [];
   const onError = (error: unknown) => errors.push(error);
   const handler = createHandler({

@@ -320,6 +320,7 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
     },
   ],
   'GET /counters/sum': [{ query: 'limit=0' }, { service: { list: () => UNAVAILABLE } }],
+  'GET /plans': [{ service: { list: () => UNAVAILABLE } }],
   'GET /export': [
     { query: 'limit=0' },
     answering(UNAVAILABLE),

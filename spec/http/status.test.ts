@@ -28,6 +28,7 @@ test('the reference documents exactly the metrics that a node exports', async (t
   metrics.space = { available: 2_500, reserve: 500, isFull: false };
   metrics.policies.decisions.set('api', new Map([['free', { admitted: 1, rejected: 0, 'over-limit': 0 }]]));
   metrics.policies.countThreshold('api');
+  metrics.policies.countConflicts('api', 1);
   metrics.files = { policies: { isRejected: true }, tokens: null };
   const { port } = await serve(t, {
     metrics,

@@ -63,7 +63,12 @@ export class TestService extends Service<ServedNode> {
     } = options;
     const calls: string[] = [];
     const settings = { keyRetention: MAX_RETENTION_MS, maxKeys };
-    super(servedNode(cluster, node, calls), { settings, store: cluster.testNode(node).store, log: () => {} });
+    super(servedNode(cluster, node, calls), {
+      settings,
+      store: cluster.testNode(node).store,
+      log: () => {},
+      policyMetrics: replaced.policyMetrics,
+    });
     this.cluster = cluster;
     this.calls = calls;
     this.#intercept = intercept;

@@ -4,6 +4,7 @@ import { MAX_CACHED_PLANS } from '../../src/limits.ts';
 import { assignmentJson, assignmentOf } from '../../src/policy/assignment.ts';
 import { boundsJson, InvalidBounds } from '../../src/policy/bounds.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
+import { parseAssignment } from '../../src/policy/parsed-assignment.ts';
 
 const policies = parsePolicies(`policies:
   api:
@@ -103,8 +104,7 @@ test('an invalid assignment is rejected with the reason', (t) => {
 test("an assignment that this node can't use never falls back to the default", (t) => {
   for (const assignment of [
     '{"plan":"gold"}',
-    '{"anchor":2}',
-    '{"max":"1"}',
+    '{"limit":["1/1s","1/2s","1/3s","1/4s"]}',
     '{"zone":"Mars"}',
     '{"new":1}',
     '{',
@@ -113,6 +113,28 @@ test("an assignment that this node can't use never falls back to the default", (
     t.is(soft.resolve(assignment, 0).bounds.mode, 'plan unknown', assignment);
   t.is(assignmentJson('{'), null);
   t.like(api.resolve('', 0), { name: null, bounds: { mode: 'no plan' } });
+});
+
+test('an override that has nothing to apply to is ignored, and the others stay', (t) => {
+  const weekly = { limit: ['250/week'], anchor: ['wed'] };
+  for (const [plan, overrides, bounds, ignored] of [
+    ['limit: 250/week, anchor: wed', { anchor: 15 }, weekly, ['anchor']],
+    [
+      'limit: 250/week',
+      { anchor: [15, 'wed'], zone: 'Asia/Tokyo' },
+      { ...weekly, zone: 'Asia/Tokyo' },
+      ['anchor'],
+    ],
+    ['limit: 9/1h', { zone: 'Asia/Tokyo', burst: 5 }, { limit: ['9/1h'] }, ['zone', 'burst']],
+    ['rate: 9/1s', { warn: 80, burst: 5 }, { rate: '9/1s', burst: '5' }, ['warn']],
+    ['limit: 9/1h, mode: soft', { max: 5 }, { limit: ['9/1h'] }, ['max']],
+    ['rate: 9/1s', { limit: '5/month', anchor: 2 }, { limit: ['5/month'], anchor: ['2'], rate: '9/1s' }, []],
+  ] as const) {
+    const policy = parsePolicies(`policies: { a: { prefix: a, expire: never, ${plan} } }`).match('a');
+    const resolved = policy?.resolve(JSON.stringify(overrides), 0).bounds;
+    t.deepEqual<unknown, unknown>(resolved && boundsJson(resolved), { ...bounds, expire: 'never' }, plan);
+    t.like(policy?.explain(parseAssignment(overrides), 0), { ignored }, plan);
+  }
 });
 
 test('a plan is cached until its period ends, within one budget for all policies', (t) => {

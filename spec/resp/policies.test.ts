@@ -38,8 +38,8 @@ test.before(async () => {
   const flags = files.flatMap(([name]) => [`--${name}`, join(directory, name)]);
   cluster = await RedisCluster.start(flags, 'ops');
   for (const node of [0, 1, 2])
-    await eventually('the cluster version is 1.1', async () =>
-      /^\d/.exec(await send(['INCRBY api:ready 0'], 'shop', node)),
+    await eventually('the cluster version is 1.2', async () =>
+      /"clusterVersion": "1.2"/.exec((await nodeAt(node).request('GET', '/status', undefined, 'ops')).body),
     );
 });
 
@@ -130,7 +130,7 @@ test.serial('even an admin cannot change a TTL, throttle, or write from a script
     ...['INCREX K PX 1', 'INCREX K PERSIST', 'CL.THROTTLE K 9 9 9', 'CL.THROTTLE K 9 9 9 0'],
     ...["EVAL redis.pcall('INCR',KEYS[1]) 1 K", "EVAL redis.call('DEL',ARGV[1]) 0 K"],
   ];
-  for (const key of ['api:c', 'shadow:c']) {
+  for (const key of ['api:c', 'soft:c']) {
     const read = `EVAL return(redis.call('GET',KEYS[1])) 1 ${key}`;
     await send([`INCR ${key}`]);
     const all = await replies([...conflicts.map((one) => one.replace(' K', ` ${key}`)), read], 'ops');

@@ -22,7 +22,7 @@ export type LocalView = Pick<NodeService, 'clusterVersion' | 'peek'>;
 const NO_VIEW: LocalView = { clusterVersion: LATEST_VERSION, peek: () => null };
 
 /** Always rejected, so it only reads. Unlike a get, it doesn't wait for the nodes beyond a majority. */
-const PROBE: Add = { ...int64Add(0n), only: ['new', 'existing'] };
+export const PROBE: Add = { ...int64Add(0n), only: ['new', 'existing'] };
 
 type Done = (result: AllOrNothingResult) => void;
 

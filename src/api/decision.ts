@@ -8,8 +8,7 @@ import type { Decided, Read } from './execute.ts';
 import { admissionFailure, type Charge, explainRejection } from './quotas.ts';
 
 export type Decision =
-  /** `shadow` admits too, but must not show its limits: clients that honor the RateLimit headers would enforce them. */
-  | { readonly type: 'admitted' | 'shadow' | 'no plan' }
+  | { readonly type: 'admitted' | 'no plan' }
   | ({ readonly type: 'over limit' } & Pick<
       ReturnType<typeof explainRejection>,
       'headers' | 'quotas' | 'retryAt'
@@ -28,7 +27,6 @@ export function decide(
     if (failure !== null) return { type: 'failed', code: failure[0], reason: failure[1] };
     return { type: 'over limit', ...explainRejection({ ...charge, ...resolved }, result, time) };
   }
-  if (resolved?.mode === 'shadow') return { type: 'shadow' };
   if (resolved?.mode !== 'soft' || !result.notices?.isOverLimit) return { type: 'admitted' };
   // This request was charged, so the wait is that of the next one.
   const enforced = { ...charge, ...resolved, mode: undefined };

@@ -7,7 +7,7 @@ import type { Bounds } from '../counter/bounds.ts';
 import type { BatchedOperation } from '../counter/operation.ts';
 import type { OperationReply } from '../counter/operation-batcher.ts';
 import type { Governed, Resolved } from '../counter/policy.ts';
-import type { OperationResult } from '../counter/result.ts';
+import type { Notices, OperationResult } from '../counter/result.ts';
 import type { CounterState } from '../counter/state.ts';
 import type { HoldPage, HoldRange } from '../engine/hold-lists.ts';
 import type { Vote, VoteId } from '../paxos/ballot.ts';
@@ -115,6 +115,8 @@ interface Counted {
   readonly value: bigint;
   /** The chosen vote that includes the sum. */
   readonly vote: VoteId | null;
+  /** Set if a shadow policy has judged the sum. */
+  readonly notices?: Notices;
 }
 
 /** The sum is durable on this node, and will be counted exactly once when a majority is reachable. */

@@ -10,6 +10,7 @@ import { openVote } from '../paxos/learner.ts';
 import { type CounterRegister, entryKey, type Snapshot, type StoredCounter } from '../store/store.ts';
 import { type BackupRecord, entryRecordOf, hasState, recordOf } from './backup.ts';
 import { FinishedRequests } from './finished-requests.ts';
+import { isShadowName } from './names.ts';
 
 export interface Backup {
   /** No record needs a higher one. */
@@ -52,7 +53,7 @@ export function* statesUnder(snapshot: Snapshot, prefix: string): Generator<read
   if (prefix !== '') yield [prefix, snapshot.register(prefix)?.chosen?.state ?? zero];
   for (const [name, { register }] of snapshot.counters(prefix || null)) {
     if (!name.startsWith(prefix)) return;
-    yield [name, register.chosen?.state ?? zero];
+    yield [name, (isShadowName(name) ? null : register.chosen?.state) ?? zero];
   }
 }
 
@@ -87,7 +88,7 @@ function* recordsOf(snapshot: Snapshot, options: ExportOptions): Backup['records
     for (const { number, amount } of self === null ? [] : batchesOf(pending))
       if (!counts(state, self as NodeId, number)) value = incremented(value, amount, now, acks.version);
     const record = recordOf(name, value, state.assignment);
-    yield hasState(record) ? record : null;
+    yield hasState(record) && !isShadowName(name) ? record : null;
   }
   unstored.sort(compareRows);
   for (const stored of merged(snapshot.entries(), unstored)) {

@@ -1,4 +1,5 @@
 /** Validates and decodes the counter names that clients send. */
+import { hash } from 'node:crypto';
 import { MAX_NAME_BYTES } from '../limits.ts';
 import { quote } from '../observe/quote.ts';
 
@@ -51,4 +52,16 @@ function copyOfShortAscii(text: string): string | null {
     codes[at] = code;
   }
   return String.fromCharCode(...codes);
+}
+
+/** Starts with a noncharacter, which Unicode reserves for internal use. */
+const SHADOW_PREFIX = '\u{10ffff}shadow:';
+
+/** The name of the shadow counter of `counter` (see shadow.ts). It is a hash, because `counter` may already have the maximum length. */
+export function shadowName(counter: string): string {
+  return SHADOW_PREFIX + hash('sha256', counter, 'base64url').slice(0, 22);
+}
+
+export function isShadowName(name: string): boolean {
+  return name.startsWith(SHADOW_PREFIX);
 }

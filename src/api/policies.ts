@@ -32,6 +32,7 @@ import type {
   Unavailable,
   WriteRequest,
 } from './execute.ts';
+import type { PolicyMetrics } from './policy-metrics.ts';
 import { notUpgraded, unavailable } from './reasons.ts';
 import type { NodeService } from './service.ts';
 
@@ -44,7 +45,7 @@ const PLAN_ADVICE = "Add the plan to this node's policy file, or assign another 
 /** Wraps `execute` in the policies of `node`. A write without one passes through as it is. */
 export function withPolicies(
   execute: Execute,
-  node: Pick<NodeService, 'policyOf' | 'clusterVersion' | 'isolation'>,
+  node: Pick<NodeService, 'policyOf' | 'clusterVersion' | 'isolation' | 'policyMetrics'>,
   log: Log = () => {},
 ): Execute {
   const throttledLog = throttled(log, { by: ['policy'] });
@@ -58,7 +59,9 @@ export function withPolicies(
     if (rejection !== null) return done(rejection);
     execute(write, (result) => {
       if (write.type === 'operations') auditWrites(log, write, result, principal);
-      (done as (result: Result) => void)(unknownPlanIn(write, result, throttledLog) ?? result);
+      (done as (result: Result) => void)(
+        unknownPlanIn(write, result, node.policyMetrics, throttledLog) ?? result,
+      );
     });
   };
 }
@@ -148,14 +151,20 @@ export function planUnknown(counter: string): Unavailable {
   return { type: 'unavailable', reason, policyError: 'plan-unknown' };
 }
 
-/** Logs an unknown plan, and returns the error for it unless the request is a transaction with other results. */
-function unknownPlanIn(request: Governed, result: Result, log: Log): Unavailable | null {
+/** Counts and logs an unknown plan, and returns the error for it unless the request is a transaction with other results. */
+function unknownPlanIn(
+  request: Governed,
+  result: Result,
+  metrics: PolicyMetrics,
+  log: Log,
+): Unavailable | null {
   if (result.type !== 'applied' && result.type !== 'none') return null;
   const replies: readonly (AppliedReply | PartResult)[] =
     result.type === 'none' ? [result.cause] : result.replies;
   const first = replies.find(hasUnknownPlan);
   if (first === undefined) return null;
   const counter = request.type === 'operations' ? request.counter : (first as PartResult).part.name;
+  metrics.unknownPlans += replies.filter(hasUnknownPlan).length;
   logUnknownPlan(log, counter, first.resolved?.plan);
   return replies.every(hasUnknownPlan) ? planUnknown(counter) : null;
 }

@@ -1,42 +1,62 @@
 /** What the policies have decided on this node since it started. */
 
 import { partsOf } from '../counter/calendar.ts';
+import type { Policy } from '../counter/policy.ts';
 import type { Threshold } from '../counter/result.ts';
 import { MAX_PLAN_METRICS } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
 import { spanOf } from '../policy/bounds.ts';
 import type { Decided } from './execute.ts';
-import type { NodeService } from './service.ts';
 
 /** `over-limit` is a write that only `soft` or `shadow` mode let through. It is not also `admitted`. */
-export type Decisions = Record<'admitted' | 'rejected' | 'over-limit', number>;
+export type Decisions = Record<'admitted' | 'rejected' | 'over-limit', number> & {
+  /** The writes that a shadow policy couldn't judge. */
+  unjudged?: number;
+};
 
 export class PolicyMetrics {
   /** By policy, and then by plan. Counters without a plan have the empty name. */
   readonly decisions = new Map<string, Map<string, Decisions>>();
   /** The thresholds that were crossed, by policy. Counters without one have the empty name. */
   readonly thresholds = new Map<string, number>();
+  /** The writes that a shadow policy would rule out whatever their amounts, by policy. */
+  readonly conflicts = new Map<string, number>();
+  /** The requests that failed with `plan-unknown`. */
+  unknownPlans = 0;
   #plans = 0;
 
   countDecision({ result, resolved }: Decided): void {
-    // In shadow mode, a request with its own limits says nothing about those of the policy.
-    if (resolved === undefined || resolved.limits !== resolved.plan.bounds.limits) return;
+    if (resolved === undefined) return;
     const isRejected = result.type === 'out of bounds' || result.type === 'no plan';
     if (!isRejected && result.type !== 'counted') return;
     const outcome = isRejected ? 'rejected' : result.notices?.isOverLimit ? 'over-limit' : 'admitted';
     const { policy, name } = resolved.plan;
-    (this.decisions.get(policy)?.get(name ?? '') ?? this.#add(policy, name ?? ''))[outcome] += 1;
+    this.#countsOf(policy, name ?? '')[outcome] += 1;
+  }
+
+  countShadow(policy: string, plan: string | null, outcome: keyof Decisions, count = 1): void {
+    const counts = this.#countsOf(policy, plan ?? '');
+    counts.unjudged ??= 0;
+    counts[outcome] = (counts[outcome] ?? 0) + count;
+    this.countConflicts(policy, 0);
+  }
+
+  countConflicts(policy: string, count: number): void {
+    this.conflicts.set(policy, (this.conflicts.get(policy) ?? 0) + count);
   }
 
   countThreshold(policy: string): void {
     this.thresholds.set(policy, (this.thresholds.get(policy) ?? 0) + 1);
   }
 
-  #add(policy: string, plan: string): Decisions {
+  #countsOf(policy: string, plan: string): Decisions {
+    const known = this.decisions.get(policy)?.get(plan);
+    if (known !== undefined) return known;
     // Only reloads with ever new names get here. To Prometheus, starting over looks like a restart.
     if (this.#plans === MAX_PLAN_METRICS) {
       this.decisions.clear();
       this.thresholds.clear();
+      this.conflicts.clear();
       this.#plans = 0;
     }
     const counts = { admitted: 0, rejected: 0, 'over-limit': 0 };
@@ -52,7 +72,11 @@ export class PolicyMetrics {
 export type OnThreshold = (counter: string, threshold: Threshold, reply: Decided) => void;
 
 /** Counts and logs thresholds. The log is not throttled, because each line may be a customer's only notice. */
-export function thresholdReporter(service: NodeService, metrics: PolicyMetrics, log: Log): OnThreshold {
+export function thresholdReporter(
+  service: { policyOf(counter: string): Policy | null },
+  metrics: PolicyMetrics,
+  log: Log,
+): OnThreshold {
   return (counter, { window, percent }, { resolved }) => {
     // A commit has the bounds of its hold, so nothing was resolved for it.
     const policy = resolved?.plan.policy ?? service.policyOf(counter)?.name;

@@ -8,7 +8,7 @@ import { compareNames } from '../counter/name-order.ts';
 import { MAX_CONCURRENT_LISTS, MAX_WAITING, MAX_WATCHERS, RANKS, sharesOf } from '../limits.ts';
 import { type Holder, Pool, type Rank } from '../net/pool.ts';
 import { quote } from '../observe/quote.ts';
-import { type Allowance, CreationAllowances } from './allowances.ts';
+import { type Allowance, Charges, CreationAllowances } from './allowances.ts';
 
 export interface Permissions extends Allowance {
   /** Prefixes of the counters that the client may read. The empty prefix matches all names. */
@@ -37,6 +37,7 @@ export class Client implements Holder {
   /** It depends on the other tokens, so a reload can change it. */
   rank: Rank = RANKS.global;
   readonly #pools: Pools;
+  readonly #shadows = new Charges();
   readonly #creations = new CreationAllowances((limit) => ({
     ...this.#exceeded(limit),
     isOverAllowance: true,
@@ -112,6 +113,12 @@ export class Client implements Holder {
       const own: Api = { service: api.service, execute: (one, respond) => api.execute(one, respond, this) };
       this.#creations.execute(own, permissions, request, done as (result: Result) => void);
     } else api.execute(request, done, this);
+  }
+
+  /** Charges a shadow counter that has no real one. These are counted apart, so that they never use up `newCounters`. */
+  mayCreateShadow(counter: string): boolean {
+    const allowance = this.permissions?.newCounters;
+    return allowance === undefined || this.#shadows.add([counter], allowance);
   }
 
   /** `service.watch` within this token's allowance. */

@@ -73,7 +73,7 @@ export class CreationAllowances {
 }
 
 /** The distinct things that were charged to one allowance in the current period. */
-class Charges {
+export class Charges {
   #names = new Set<string>();
   /** By `performance.now()`. */
   #periodStart = -Infinity;

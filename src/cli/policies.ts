@@ -1,30 +1,96 @@
-/** `quorate policies check`, which reads the file as a node would, without contacting one. */
+/** `quorate policies check`, which reads the file as a node would. It contacts one only with `--node`. */
+import type { Command } from 'commander';
 import { boundsJson } from '../policy/bounds.ts';
+import { parseAssignment } from '../policy/parsed-assignment.ts';
 import { type Policies, planBounds } from '../policy/policies.ts';
 import { loadPolicies } from '../policy/reload.ts';
-import { table } from './output.ts';
+import { customersOf, printable } from './customers.ts';
+import { formatCounters, table } from './output.ts';
+import type { Targets } from './targets.ts';
 
 export async function checkPolicies(
   file: string,
   names: readonly string[],
-  { json }: { readonly json?: true },
+  { json, node }: { readonly json?: true; readonly node: Targets },
+  command: Command,
 ): Promise<void> {
   const { policies } = await loadPolicies(file);
   const { all, planCount: plans, digest } = policies;
   const matches = names.map((name) => matchOf(policies, name));
-  if (json) return console.log(JSON.stringify({ file, digest, policies: all.length, plans, names: matches }));
+  // QUORATE_NODE must not make an offline check depend on a cluster.
+  const impact = command.getOptionValueSource('node') === 'cli' ? await impactOf(policies, node) : null;
+  if (impact !== null && impact.broken.length > 0) process.exitCode = 1;
+  if (json)
+    return console.log(
+      JSON.stringify({ file, digest, policies: all.length, plans, names: matches, ...impact }),
+    );
   const counts = `${all.length} ${all.length === 1 ? 'policy' : 'policies'}, ${plans} ${plans === 1 ? 'plan' : 'plans'}`;
-  console.log([`${file} is valid: ${counts}, digest ${digest}`, ...matches.map(formatMatch)].join('\n\n'));
+  console.log(
+    [
+      `${file} is valid: ${counts}, digest ${digest}`,
+      ...matches.map(formatMatch),
+      ...(impact ? formatImpact(impact) : []),
+    ].join('\n\n'),
+  );
+}
+
+interface Impact {
+  /** How many counters the file would govern. */
+  checked: number;
+  readonly broken: { name: string; code: 'plan-unknown' | 'no-plan'; reason: string }[];
+  readonly ignored: { name: string; overrides: readonly string[] }[];
+}
+
+/** What the file would do to the counters that a cluster has now. */
+async function impactOf(policies: Policies, nodes: Targets): Promise<Impact> {
+  const impact: Impact = { checked: 0, broken: [], ignored: [] };
+  // A shadow policy breaks nobody.
+  for (const policy of policies.all.filter(({ mode }) => mode !== 'shadow'))
+    for await (const { name, mode, plan, assignment } of customersOf(nodes, policy.prefix)) {
+      if (policies.match(name) !== policy) continue;
+      impact.checked += 1;
+      const found = policy.explain(parseAssignment(assignment ?? {}), Date.now());
+      const isRejectedAlready = plan === null && mode !== null && mode !== 'shadow';
+      if ('ignored' in found) {
+        if (found.ignored.length > 0) impact.ignored.push({ name, overrides: found.ignored });
+      } else if (found.mode === 'plan unknown')
+        impact.broken.push({ name, code: 'plan-unknown', reason: found.reason });
+      else if (!isRejectedAlready) impact.broken.push({ name, code: 'no-plan', reason: found.reason });
+    }
+  return impact;
+}
+
+function formatImpact({ checked, broken, ignored }: Impact): string[] {
+  const unused = ignored.map(({ name, overrides }) => `  ${printable(name)}: ${overrides.join(', ')}`);
+  const failing = broken.map(({ name, code, reason }) => `  ${printable(name)}: ${code}, because ${reason}`);
+  return [
+    ...(unused.length > 0
+      ? [['These overrides would have nothing to apply to, and be ignored:', ...unused].join('\n')]
+      : []),
+    [
+      `It would break ${broken.length || 'none'} of ${formatCounters(checked)}${broken.length > 0 ? ':' : '.'}`,
+      ...failing,
+    ].join('\n'),
+  ];
 }
 
 function matchOf(policies: Policies, name: string) {
-  const policy = policies.match(name);
+  const policy = policies.match(name) ?? policies.matchShadow(name);
   if (policy === null) return { name, policy };
   const { prefix, mode, defaultPlan } = policy;
   const plans = policy.plans
     .keys()
     .map((plan) => [plan, boundsJson(planBounds(policy, policy.fieldsOf(plan) ?? {}))] as const);
-  return { name, policy: policy.name, prefix, mode, default: defaultPlan, plans: Object.fromEntries(plans) };
+  const shadow = mode === 'shadow' ? undefined : policies.matchShadow(name)?.name;
+  return {
+    name,
+    policy: policy.name,
+    prefix,
+    mode,
+    default: defaultPlan,
+    plans: Object.fromEntries(plans),
+    shadow,
+  };
 }
 
 function formatMatch(match: ReturnType<typeof matchOf>): string {
@@ -40,5 +106,6 @@ function formatMatch(match: ReturnType<typeof matchOf>): string {
     `${match.name} has the policy ${match.policy} (prefix ${JSON.stringify(match.prefix)}, mode ${match.mode})`,
     table(rows),
     ...(match.default === null ? ['  There is no default, so it needs an assignment.'] : []),
+    ...(match.shadow === undefined ? [] : [`  The shadow policy ${match.shadow} runs beside it.`]),
   ].join('\n');
 }

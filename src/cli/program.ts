@@ -305,6 +305,12 @@ function addPlanCommands(program: Command): void {
   withRetryOptions(command('show'))
     .description('Explain whether a customer is blocked: the plan, its limits, the usage and past periods.')
     .action(lazy(() => import('./plans.ts'), 'show'));
+  withNodeOptions(plan.command('ls'))
+    .description("List a plan's customers, or those of all plans, including the ones without usage.")
+    .argument('[plan]', 'name of a plan, which need not be in the policy file anymore')
+    .option('--prefix <prefix>', 'only counters whose names start with this, such as api:')
+    .option('--json', 'print one JSON object per customer')
+    .action(lazy(() => import('./customers.ts'), 'list'));
   withKeyOptions(command('clear'))
     .description("Remove the assignment, so that the policy's default applies. The usage stays.")
     .action(lazy(() => import('./plans.ts'), 'clear'));
@@ -479,11 +485,11 @@ const fileOption = () =>
 const collect = (text: string, previous: string[] = []) => [...previous, text];
 
 function addPoliciesCommand(program: Command): void {
-  program
-    .command('policies')
-    .description('Work with a policy file.')
-    .command('check')
-    .description('Validate a policy file, and show the policy and the plans that each name gets.')
+  const policies = program.command('policies').description('Work with a policy file.');
+  withNodeOptions(policies.command('check'))
+    .description(
+      'Validate a policy file, and show the policy and the plans that each name gets. With --node, also list the customers whom it would break.',
+    )
     .argument('<file>', 'the YAML file')
     .argument('[names...]', 'counter names, such as api:acme')
     .option(...JSON_FLAG)

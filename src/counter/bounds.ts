@@ -44,7 +44,10 @@ export interface Bounds {
   readonly warn?: readonly number[] | undefined;
 }
 
-/** An amount over a limit is added and charged (`soft`), or only added (`shadow`). The other two reject every amount. */
+/**
+ * An amount over a limit is added and charged (`soft`), or only added (`shadow`). The other two reject every amount. Only
+ * nodes of version 1.1, and the holds that they placed, still put `shadow` in an operation.
+ */
 export const MODES = ['soft', 'shadow', 'no plan', 'plan unknown'] as const;
 
 /** Just the bounds of an operation or a part. */

@@ -48,9 +48,7 @@ export function underPlan<C extends Bounds & Governed & { readonly amount: bigin
   plan: Plan,
 ): C & Resolved {
   const { bounds } = plan;
-  // Trying a policy out must not lift the limits that callers enforce today.
-  const { limits, mode, warn } =
-    charge.policy?.mode === 'shadow' && charge.limits.length > 0 ? charge : bounds;
+  const { limits, mode, warn } = bounds;
   // A counter that is above a lowered `max` must be able to come down in steps.
   const keepsMax =
     bounds.max === null || charge.amount < 0n || (charge.max !== null && charge.max < bounds.max);

@@ -2,6 +2,7 @@
 import { status } from '@grpc/grpc-js';
 import { type Decision, decide, decideCheck } from '../api/decision.ts';
 import type { Decided, Execute, Read, Unavailable, Unknown } from '../api/execute.ts';
+import { shadowName } from '../api/names.ts';
 import { logUnknownPlan, planUnknown, policyRejection } from '../api/policies.ts';
 import type { NodeService } from '../api/service.ts';
 import type { Client } from '../auth/access.ts';
@@ -99,8 +100,7 @@ function hitsOf(
     const { entries, limit, isNegativeHits } = descriptor;
     const counter = counterName(prefix, entries);
     const policy = service.policyOf(counter);
-    const isReplaced = policy !== null && policy.mode !== 'shadow';
-    const bounds = limit === null || isReplaced ? UNBOUNDED : overrideBounds(limit, service.now);
+    const bounds = limit === null || policy !== null ? UNBOUNDED : overrideBounds(limit, service.now);
     if (bounds === null)
       return invalid(`the limit of ${quote(counter)} needs a unit from SECOND to YEAR; got ${limit?.unit}`);
     const amount = descriptor.hitsAddend?.value ?? BigInt(hitsAddend || 1);
@@ -135,7 +135,7 @@ function whyForbidden(counter: string, add: Add, { client, service }: RateLimitC
 function perform(hit: Hit, context: RateLimitContext, done: (verdict: Verdict | CallError) => void): void {
   const { counter, policy, add } = hit;
   const { service, execute } = context;
-  if (policy === null && add.limits.length === 0) return void done(ADMITTED);
+  if (policy === null && add.limits.length === 0) return void unlimited(hit, context, () => done(ADMITTED));
   const isolation = service.isolation();
   // A read, or a write at a slow node, would wait for its timeout while another node could respond.
   if (isolation !== null) done({ code: status.UNAVAILABLE, details: isolation.reason });
@@ -151,6 +151,13 @@ function perform(hit: Hit, context: RateLimitContext, done: (verdict: Verdict | 
           : failed(hit, result, context),
       ),
     );
+}
+
+/** A descriptor without a limit leaves its counter alone, but a shadow policy still judges it. */
+function unlimited({ counter, add }: Hit, { service, client }: RateLimitContext, done: () => void): void {
+  if (service.shadowOf(counter) === null || isCheck(add)) return void done();
+  const mayWrite = service.peek(shadowName(counter))?.value.exists || client.mayCreateShadow(counter);
+  service.shadow.judgeOnly(counter, add, mayWrite, client, done);
 }
 
 function charged(hit: Hit, reply: Decided, context: RateLimitContext): Verdict | CallError {
@@ -170,6 +177,7 @@ function checked(hit: Hit, read: Read, context: RateLimitContext): Verdict | Cal
   const { vote, time } = read;
   const check = decideCheck(add, policy, read, service.clusterVersion);
   if (check === null) {
+    service.policyMetrics.unknownPlans += 1;
     logUnknownPlan(log, counter, policy?.resolve(vote?.state.assignment ?? NO_ASSIGNMENT, time));
     return failed(hit, planUnknown(counter), context);
   }
@@ -190,8 +198,6 @@ function verdictOf(
   switch (decision.type) {
     case 'admitted':
       return withinLimit(state);
-    case 'shadow':
-      return ADMITTED;
     case 'no plan':
       return isRefund(hit.add) ? ADMITTED : REJECTED;
     case 'over limit':

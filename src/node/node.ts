@@ -101,8 +101,7 @@ export async function startNode(
   phases.end('credentials');
   const store = await openStore(directory, settings.durability, log, metrics, phases);
   const trace = openTrace(settings, store.incarnation, log);
-  const failed = Promise.withResolvers<Error>();
-  const left = Promise.withResolvers<void>();
+  const [failed, left] = [Promise.withResolvers<Error>(), Promise.withResolvers<void>()];
   let hasLeft = false;
   const bound: BoundSettings = { ...settings };
   const boot = randomUUID();
@@ -113,6 +112,7 @@ export async function startNode(
   const service: Service = createService({
     settings: bound,
     store,
+    policyMetrics: metrics.policies,
     isDiskFull: () => metrics.space?.isFull === true,
     boot,
     log,

@@ -16,7 +16,9 @@ import type {
   Unavailable,
 } from '../api/execute.ts';
 import { backupOf, statesUnder } from '../api/export.ts';
+import { isShadowName } from '../api/names.ts';
 import { withPolicies } from '../api/policies.ts';
+import { PolicyMetrics } from '../api/policy-metrics.ts';
 import {
   failureOf,
   isolated,
@@ -38,11 +40,12 @@ import type {
   Readiness,
   Watcher,
 } from '../api/service.ts';
+import { Shadow } from '../api/shadow.ts';
 import type { ClusterTime } from '../cluster/clocks.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { membersOf } from '../cluster/membership.ts';
 import type { BatchedOperation, Operation } from '../counter/operation.ts';
-import type { Policy } from '../counter/policy.ts';
+import type { Assignment, Policy } from '../counter/policy.ts';
 import { hasTtl, valueIn } from '../counter/state.ts';
 import { latestValue, valueAt } from '../counter/value.ts';
 import { type ClusterVersion, V1_1 } from '../counter/version.ts';
@@ -92,9 +95,10 @@ interface ServiceOptions {
   readonly settings: Pick<Settings, 'keyRetention' | 'maxKeys'>;
   readonly store: Pick<NodeStore, 'snapshot' | 'size' | 'entryCount' | 'allPending'>;
   readonly log: Log;
+  readonly policyMetrics?: PolicyMetrics | undefined;
 }
 
-export function createService(options: ClusterNodeOptions): Service {
+export function createService(options: ClusterNodeOptions & Pick<ServiceOptions, 'policyMetrics'>): Service {
   return new Service(new ClusterNode(options), options);
 }
 
@@ -102,6 +106,8 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   readonly node: Node;
   readonly execute: Execute;
   readonly keyRetention: number;
+  readonly shadow: Shadow;
+  readonly policyMetrics: PolicyMetrics;
   policies: Policies | null = null;
   isPolicyFileRejected = false;
   readonly #maxKeys: number;
@@ -126,7 +132,9 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     this.#maxKeys = options.settings.maxKeys;
     this.#store = options.store;
     this.node = node;
-    this.execute = withPolicies(this.#executeIfSpace, this, options.log);
+    this.policyMetrics = options.policyMetrics ?? new PolicyMetrics();
+    this.shadow = new Shadow(this, this.#executeIfSpace);
+    this.execute = this.shadow.wrap(withPolicies(this.#executeIfSpace, this, options.log));
     this.#health = new HealthLog(options.log, () => this.readiness());
     this.#reasons = {
       addressOf: (id) => this.node.addressOf(id),
@@ -208,6 +216,10 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     return this.policies?.match(counter) ?? null;
   }
 
+  shadowOf(counter: string): Policy | null {
+    return this.policies?.matchShadow(counter) ?? null;
+  }
+
   watch(counter: string, watcher: Watcher): () => void {
     return this.#watches.begin(counter, watcher);
   }
@@ -224,10 +236,13 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
         return unavailable(NO_TIME);
       const values = registers.flatMap(({ counter, register: { chosen } }) => {
         const value = chosen === null ? null : valueAt(valueIn(chosen.state), now);
-        return value?.exists ? [[counter, value] as const] : [];
+        return value?.exists && !isShadowName(counter) ? [[counter, value] as const] : [];
       });
       const records = registers.map(({ counter }) => counter);
-      return { type: 'page', values, records, next: records[limit - 1] ?? null };
+      const assignments = new Map<string, Assignment>();
+      for (const { counter, register } of registers)
+        if (register.chosen?.state.assignment) assignments.set(counter, register.chosen.state.assignment);
+      return { type: 'page', values, assignments, records, next: records[limit - 1] ?? null };
     });
   }
 

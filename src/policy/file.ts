@@ -186,19 +186,37 @@ function definitionsOf(json: unknown): Definition[] {
   for (const [name, written] of Object.entries(checked(FILE, json, []).policies)) {
     const path = ['policies', name];
     const definition = definitionOf(name, written, path);
-    const other = byPrefix.get(definition.prefix);
+    // A shadow policy may share its prefix with the one that it is meant to replace.
+    const slot = `${definition.mode === 'shadow'} ${definition.prefix}`;
+    const other = byPrefix.get(slot);
     if (other !== undefined)
       throw new Mistake(
         [...path, 'prefix'],
         `the policy ${other.name} already has the prefix ${quote(other.prefix)}`,
       );
-    byPrefix.set(definition.prefix, definition);
+    byPrefix.set(slot, definition);
     plans += definition.plans.size;
     if (byPrefix.size > MAX_POLICIES)
       throw new Mistake(path, `a file may have at most ${MAX_POLICIES} policies`);
     if (plans > MAX_PLANS) throw new Mistake(path, `a file may have at most ${MAX_PLANS} plans`);
   }
-  return [...byPrefix.values()];
+  const definitions = [...byPrefix.values()];
+  checkShadowPlans(definitions);
+  return definitions;
+}
+
+/** A counter has one assignment, so a shadow policy can only judge the customers whose plans it has too. */
+function checkShadowPlans(definitions: readonly Definition[]): void {
+  const policies = new Policies({ definitions, digest: '' });
+  for (const { name, prefix, mode, plans } of definitions) {
+    const enforced = mode === 'shadow' ? policies.match(prefix) : null;
+    const missing = enforced?.plans.keys().find((plan) => plan !== ONLY_PLAN && !plans.has(plan));
+    if (missing !== undefined)
+      throw new Mistake(
+        ['policies', name, 'plans'],
+        `the shadow policy ${name} runs beside ${enforced?.name} and shares its assignments, so it needs the plan ${missing} too`,
+      );
+  }
 }
 
 function definitionOf(name: string, json: unknown, path: Path): Definition {

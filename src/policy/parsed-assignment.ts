@@ -1,6 +1,6 @@
 /** The parsed form of an assignment, and how it combines with a plan. */
 import * as z from 'zod';
-import { type Assignment, NO_ASSIGNMENT } from '../counter/policy.ts';
+import { type Assignment, NO_ASSIGNMENT, type Policy } from '../counter/policy.ts';
 import { quote } from '../observe/quote.ts';
 import { type Fields, fieldsJson, InvalidBounds, lengthOf, parseFields } from './bounds.ts';
 
@@ -105,14 +105,32 @@ export function overridden(base: Fields, overrides: Fields): Fields {
   };
 }
 
-/** The fields that apply at `now`. */
-export function fieldsUnder(plan: Fields, { overrides, until }: ParsedAssignment, now: number): Fields {
-  if (now < until) return overridden(plan, overrides);
-  // A zone or an anchor may have been meant for a limit that only the overrides had.
-  const periods = plan.limit?.map(({ period }) => period) ?? [];
+/**
+ * The fields that apply at `now`, and the overrides that are ignored because they have nothing to apply to. That happens when
+ * the plan has changed since it was assigned, or when a zone or an anchor was meant for a limit that `until` has ended.
+ */
+export function fieldsUnder(
+  plan: Fields,
+  mode: Policy['mode'],
+  { overrides, until }: ParsedAssignment,
+  now: number,
+): { readonly fields: Fields; readonly ignored: readonly string[] } {
+  const given: Fields = now < until ? overrides : { zone: overrides.zone, anchor: overrides.anchor };
+  const { limit = [], rate } = overridden(plan, given);
+  const periods = limit.map(({ period }) => period);
+  const anchors = given.anchor?.filter(({ unit }) => periods.includes(unit));
+  const applicable: Fields = {
+    ...given,
+    max: mode === 'enforce' ? given.max : undefined,
+    zone: periods.some((period) => typeof period === 'string') ? given.zone : undefined,
+    anchor: anchors?.length ? anchors : undefined,
+    burst: rate && given.burst,
+    warn: limit.length > 0 ? given.warn : undefined,
+  };
+  const sizeIn = (fields: Fields, name: keyof Fields) => [fields[name] ?? []].flat().length;
+  const kept = Object.entries(applicable).filter(([, value]) => value !== undefined);
   return {
-    ...plan,
-    zone: periods.some((period) => typeof period === 'string') ? (overrides.zone ?? plan.zone) : undefined,
-    anchor: overrides.anchor?.filter(({ unit }) => periods.includes(unit)) ?? plan.anchor,
+    fields: overridden(plan, Object.fromEntries(kept)),
+    ignored: OVERRIDES.filter((name) => sizeIn(applicable, name) < sizeIn(given, name)),
   };
 }

@@ -46,29 +46,33 @@ export function planBounds({ mode, expiry }: Pick<Policy, 'mode' | 'expiry'>, fi
 export class Policies {
   readonly digest: string;
   readonly all: readonly DefinedPolicy[];
-  readonly #root: Branch | undefined;
+  readonly #enforced: Branch | undefined;
+  readonly #shadows: Branch | undefined;
   #cached = 0;
 
   constructor({ definitions, digest }: PolicyFile) {
     this.digest = digest;
     this.all = definitions.map((definition) => new DefinedPolicy(definition, () => this.#makeRoom()));
-    this.#root = this.all.length === 0 ? undefined : branchOf(this.all, 0);
+    const { enforced, shadows } = Object.groupBy(this.all, ({ mode }) =>
+      mode === 'shadow' ? 'shadows' : 'enforced',
+    );
+    this.#enforced = enforced && branchOf(enforced, 0);
+    this.#shadows = shadows && branchOf(shadows, 0);
   }
 
   get planCount(): number {
     return this.all.reduce((sum, { plans }) => sum + plans.size, 0);
   }
 
-  /** The policy with the longest prefix of `name`. */
+  /** The policy with the longest prefix of `name`, apart from those in shadow mode. */
   match(name: string): DefinedPolicy | null {
-    let found: DefinedPolicy | null = null;
-    let at = 0;
-    for (let branch = this.#root; branch !== undefined && name.startsWith(branch.label, at); ) {
-      found = branch.policy ?? found;
-      at += branch.label.length;
-      branch = at < name.length ? branch.children.get(name.charCodeAt(at)) : undefined;
-    }
-    return found;
+    return longestIn(this.#enforced, name);
+  }
+
+  /** The shadow policy with the longest prefix of `name`, unless that of `match` is longer. */
+  matchShadow(name: string): DefinedPolicy | null {
+    const shadow = longestIn(this.#shadows, name);
+    return shadow !== null && shadow.prefix.length >= (this.match(name)?.prefix.length ?? 0) ? shadow : null;
   }
 
   /** The policies share one budget, since most of the customers usually belong to one of them. */
@@ -85,6 +89,17 @@ interface Branch {
   readonly label: string;
   readonly policy: DefinedPolicy | undefined;
   readonly children: ReadonlyMap<number, Branch>;
+}
+
+function longestIn(root: Branch | undefined, name: string): DefinedPolicy | null {
+  let found: DefinedPolicy | null = null;
+  let at = 0;
+  for (let branch = root; branch !== undefined && name.startsWith(branch.label, at); ) {
+    found = branch.policy ?? found;
+    at += branch.label.length;
+    branch = at < name.length ? branch.children.get(name.charCodeAt(at)) : undefined;
+  }
+  return found;
 }
 
 /** `policies` is not empty, and their prefixes agree in the first `from` characters. */
@@ -155,21 +170,33 @@ export class DefinedPolicy implements Policy, Definition {
     this.#cache.clear();
   }
 
-  #planOf(parsed: ParsedAssignment, now: number): Plan {
+  /** The bounds that an assignment gets at `now` and the overrides that they ignore, or else why it gets none. */
+  explain(
+    parsed: ParsedAssignment,
+    now: number,
+  ):
+    | { readonly bounds: Bounds; readonly ignored: readonly string[] }
+    | { readonly mode: 'no plan' | 'plan unknown'; readonly reason: string } {
     const name = parsed.plan ?? this.defaultPlan;
-    if (name === null) return this.#unusable(null, 'no plan');
-    const fields = this.fieldsOf(name);
-    if (fields === undefined) return this.#unusable(name, 'plan unknown');
+    if (name === null) return { mode: 'no plan', reason: `the policy ${this.name} has no default` };
+    const plan = this.fieldsOf(name);
+    if (plan === undefined)
+      return { mode: 'plan unknown', reason: `the policy ${this.name} has no plan ${name}` };
+    const { fields, ignored } = fieldsUnder(plan, this.mode, parsed, now);
     try {
-      return {
-        policy: this.name,
-        name,
-        bounds: boundsAt(planBounds(this, fieldsUnder(fields, parsed, now)), now),
-      };
+      return { bounds: boundsAt(planBounds(this, fields), now), ignored };
     } catch (error) {
-      if (error instanceof InvalidBounds) return this.#unusable(name, 'plan unknown');
+      if (error instanceof InvalidBounds) return { mode: 'plan unknown', reason: error.message };
       throw error;
     }
+  }
+
+  #planOf(parsed: ParsedAssignment, now: number): Plan {
+    const name = parsed.plan ?? this.defaultPlan;
+    const found = this.explain(parsed, now);
+    return 'bounds' in found
+      ? { policy: this.name, name, bounds: found.bounds }
+      : this.#unusable(name, found.mode);
   }
 
   #unusable(name: string | null, mode: 'no plan' | 'plan unknown'): Plan {

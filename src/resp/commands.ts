@@ -77,9 +77,18 @@ function admit(
   }
   authorize(session, command, context.service);
   checkBatchSize(command.actions);
+  countShadowConflict(command, context);
   if (transaction === null) return command;
   enqueue(transaction, command, args);
   return immediate(QUEUED);
+}
+
+/** To `execute`, CL.THROTTLE looks like any other addition, so it can't tell that a shadow policy would rule it out. */
+function countShadowConflict({ actions: [action] }: Prepared, { service }: CommandContext): void {
+  if (action === undefined || action.type === 'script' || action.conflictsWithPolicy !== 'CL.THROTTLE')
+    return;
+  const policy = service.shadowOf(action.counter);
+  if (policy !== null) service.policyMetrics.countConflicts(policy.name, 1);
 }
 
 /**

@@ -1,5 +1,6 @@
-import { idempotency, KEY_LOST, WRITE_ERRORS } from './counters.ts';
-import { errorResponse, type Header, schema, success } from './parts.ts';
+import { POLICY_MODES } from '../../counter/policy.ts';
+import { counterDocs, idempotency, KEY_LOST, WRITE_ERRORS } from './counters.ts';
+import { errorResponse, type Header, NAME, NEXT, object, schema, success } from './parts.ts';
 
 const PLAN = {
   schema: schema('Plan'),
@@ -63,4 +64,30 @@ const read = {
   },
 };
 
-export const planDocs = { set, read, clear };
+const OPTIONAL_TEXT = { type: ['string', 'null'] };
+
+const CUSTOMER = object({
+  name: NAME,
+  policy: OPTIONAL_TEXT,
+  mode: { enum: [...POLICY_MODES, null] },
+  plan: OPTIONAL_TEXT,
+  assignment: { oneOf: [schema('Assignment'), { type: 'null' }] },
+});
+
+const { bounds: _, ...ACME } = PLAN.json;
+
+const list = {
+  operationId: 'listPlans',
+  description:
+    "Returns the counters that exist or have an assignment, by name in byte order, from this node's local state. A page can be short or empty, so continue until `next` is null.",
+  responses: {
+    ...counterDocs.list.responses,
+    200: success('A page of counters.', {
+      headers: ['Counter-Consistency'],
+      json: { counters: [ACME], next: null },
+      schema: object({ counters: { type: 'array', items: CUSTOMER }, next: NEXT }),
+    }),
+  },
+};
+
+export const planDocs = { set, read, clear, list };

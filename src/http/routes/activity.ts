@@ -3,7 +3,9 @@
 import type { Top, UpperBounds } from '../../api/activity.ts';
 import type { Read, Result } from '../../api/execute.ts';
 import type { Metrics } from '../../api/metrics.ts';
+import { shadowName } from '../../api/names.ts';
 import { quotaOf, remainingIn, type Usage } from '../../api/quotas.ts';
+import { assignablePolicy } from '../../api/shadow.ts';
 import type { Address } from '../../cluster/configuration.ts';
 import { held } from '../../counter/hold-groups.ts';
 import { isClosed, isMeterOf, type Limit, type Meter, UNLIMITED } from '../../counter/meters.ts';
@@ -18,7 +20,7 @@ import { jsonResponse } from '../response.ts';
 import type { Route } from '../route.ts';
 import { planJson } from './plans.ts';
 import { periodJson } from './usage.ts';
-import { heldOf, localReadResponse } from './values.ts';
+import { failureResponse, heldOf, localReadResponse } from './values.ts';
 
 const LIMIT = pageLimit(MAX_TOP, DEFAULT_TOP, 'The maximum number of counters per list.');
 
@@ -30,13 +32,16 @@ export const activityRoutes: readonly Route[] = [
     permission: 'read',
     docs: activityDocs.details,
     async handle({ app: { execute, service, metrics }, name }) {
-      const result = await new Promise<Result<'local read'>>((done) =>
-        execute({ type: 'local read', counter: name }, done),
-      );
+      const read = (counter: string) =>
+        new Promise<Result<'local read'>>((done) => execute({ type: 'local read', counter }, done));
+      const result = await read(name);
       const response = localReadResponse(name, service, result, 'value');
       if (result.type !== 'read') return response;
+      const policy = assignablePolicy(service, name);
+      const charged = policy?.mode === 'shadow' ? await read(shadowName(name)) : result;
+      if (charged.type !== 'read') return failureResponse(service.self, charged);
       return jsonResponse(
-        detailsOf(name, result, service.policyOf(name), metrics.activity.boundsOf(name)),
+        detailsOf(name, result, charged, policy, metrics.activity.boundsOf(name)),
         response.headers,
       );
     },
@@ -83,13 +88,19 @@ function topReport(node: Address | null, { hottest, rejected }: Top, prefixes: r
 /** The response of `GET /top`. */
 export type TopReport = ReturnType<typeof topReport>;
 
-function detailsOf(name: string, { vote, time }: Read, policy: Policy | null, requested: UpperBounds | null) {
+/** `charged` is the counter that has the meters of `policy`. */
+function detailsOf(
+  name: string,
+  { vote, time }: Read,
+  charged: Read,
+  policy: Policy | null,
+  requested: UpperBounds | null,
+) {
   const stored = vote?.state ?? NOTHING;
   const value = valueAt(stored, time);
   const assignment = vote?.state.assignment ?? NO_ASSIGNMENT;
   const planned = policy?.resolve(assignment, time).bounds;
-  // Only in shadow mode do the limits of a request apply under a policy.
-  const own = policy === null || policy.mode === 'shadow' ? requested : null;
+  const enforced = policy?.mode === 'shadow' ? undefined : planned;
   return {
     name,
     value: `${value.total}`,
@@ -98,8 +109,10 @@ function detailsOf(name: string, { vote, time }: Read, policy: Policy | null, re
     held: heldOf(value),
     holds: { count: value.holds?.groups.reduce((sum, { count }) => sum + count, 0) ?? 0 },
     meters: [
-      ...(planned ? planMeters(value, planned, time) : []),
-      ...otherMeters(value, own, planned?.limits ?? [], time),
+      ...(planned
+        ? planMeters(valueAt(charged.vote?.state ?? NOTHING, charged.time), planned, charged.time)
+        : []),
+      ...otherMeters(value, enforced ? null : requested, enforced?.limits ?? [], time),
     ],
     plan: policy && planJson(name, policy, assignment, time),
     ...(planned?.mode === 'plan unknown' && { planUnknown: true }),

@@ -1,10 +1,14 @@
 /** The routes that write and read a single counter. */
 
 import type { Context } from 'koa';
+import type { Read } from '../../api/execute.ts';
+import { shadowName } from '../../api/names.ts';
 import { promisedOutcome } from '../../api/outcome.ts';
+import { assignablePolicy } from '../../api/shadow.ts';
 import type { Operation } from '../../counter/operation.ts';
 import { DELETE } from '../../counter/ops/delete.ts';
 import type { SetValue } from '../../counter/ops/set.ts';
+import { NOTHING } from '../../counter/value.ts';
 import { MAX_WINDOW_MS } from '../../limits.ts';
 import { duration, integer, spanOf } from '../../policy/bounds.ts';
 import { invalid } from '../errors.ts';
@@ -200,14 +204,19 @@ function readLinearizably({ app, client, name, args }: Call, done: Respond): voi
 function readQuota({ app, client, name, args }: Call, done: Respond): void {
   const { service } = app;
   const bounds = addOperationOf(name, args, 0n, service);
-  const policy = service.policyOf(name) ?? undefined;
-  if (policy === undefined && bounds.max === null && bounds.limits.length === 0)
+  const hasBounds = bounds.max !== null || bounds.limits.length > 0;
+  // A shadow policy only answers the requests that would be invalid without it.
+  const policy = (hasBounds ? service.policyOf(name) : assignablePolicy(service, name)) ?? undefined;
+  if (policy === undefined && !hasBounds)
     throw invalid('a quota requires max, limit or rate, like ?limit=1000/month');
-  client.limit(app)({ type: 'linearizable read', counter: name, all: false }, (result) => {
-    done(
-      result.type === 'read'
-        ? quotaResponse(name, service, bounds, policy, result)
-        : failureResponse(service.self, result),
+  const read = (counter: string, then: (result: Read) => void) =>
+    client.limit(app)({ type: 'linearizable read', counter, all: false }, (result) =>
+      result.type === 'read' ? then(result) : done(failureResponse(service.self, result)),
+    );
+  read(name, (result) => {
+    if (policy?.mode !== 'shadow') return done(quotaResponse(name, service, bounds, policy, result));
+    read(shadowName(name), ({ vote, time }) =>
+      done(quotaResponse(name, service, bounds, policy, { ...result, time }, vote?.state ?? NOTHING)),
     );
   });
 }

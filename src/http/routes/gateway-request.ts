@@ -106,7 +106,7 @@ export function gatewayRequestOf({
   const prefix = identity === null ? name : decodeName(`${segments[0]}/${identity}`);
   const add = addOperationOf(prefix, options, cost, service);
   const policy = service.policyOf(prefix);
-  if (policy === null && add.limits.length === 0)
+  if (policy === null && add.limits.length === 0 && service.shadowOf(prefix) === null)
     throw invalid('Quorate-Limit requires limit or rate, like limit=100/1m, unless the counter has a policy');
   const counter = id === '' ? prefix : withId(prefix, id);
   // An ID that completes a longer prefix would let the end user choose a policy.

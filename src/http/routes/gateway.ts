@@ -130,16 +130,14 @@ function keyFailureOf(result: Result<'operations'>): string | null {
 
 function chargeResponse(check: Check, reply: Applied): HttpResponse {
   const { app, counter, request } = check;
-  const { result, resolved } = reply;
+  const { result } = reply;
   const decision = decide(request.add, reply, app.service.clusterVersion);
   const rejection = rejectionOf(check, decision);
   if (rejection !== null) {
     if (result.type !== 'counted') return rejection;
     return withOutcome({ ...rejection, headers: { ...rejection.headers, ...OVER_LIMIT } }, 'counted');
   }
-  const shown =
-    resolved && decision.type === 'shadow' ? { ...reply, resolved: { ...resolved, limits: [] } } : reply;
-  return withOutcome(addResponse(counter, app.service, request.add, shown), 'counted');
+  return withOutcome(addResponse(counter, app.service, request.add, reply), 'counted');
 }
 
 /** The response for a cost of 0. */
@@ -150,11 +148,14 @@ function checkResponse(check: Check, read: Read): HttpResponse {
     request,
   } = check;
   const checked = decideCheck(request.add, service.policyOf(counter), read, service.clusterVersion);
-  if (checked === null) return unchecked(check, planUnknown(counter));
+  if (checked === null) {
+    service.policyMetrics.unknownPlans += 1;
+    return unchecked(check, planUnknown(counter));
+  }
   const { decision, bounds, value } = checked;
   const rejection = rejectionOf(check, decision);
   if (rejection !== null) return rejection;
-  const headroom = decision.type === 'shadow' ? null : headroomOf(bounds, value, read.time);
+  const headroom = headroomOf(bounds, value, read.time);
   const { status, headers, text, json } = readResponse(counter, service.self, read, 'linearizable');
   return {
     status,
@@ -169,7 +170,6 @@ function checkResponse(check: Check, read: Read): HttpResponse {
 function rejectionOf(check: Check, decision: Decision): HttpResponse | null {
   switch (decision.type) {
     case 'admitted':
-    case 'shadow':
       return null;
     case 'no plan':
       return denied(check.request, 'no plan allows this request');

@@ -2,6 +2,7 @@
 
 import type { Unavailable } from '../../api/execute.ts';
 import type { Listing, NodeService } from '../../api/service.ts';
+import { NO_ASSIGNMENT } from '../../counter/policy.ts';
 import {
   COUNTERS_PER_LIST,
   LISTED_PER_TURN,
@@ -12,9 +13,11 @@ import {
 import { Pool } from '../../net/pool.ts';
 import { invalid } from '../errors.ts';
 import { counterDocs } from '../openapi/counters.ts';
+import { planDocs } from '../openapi/plans.ts';
 import { type Arguments, flag, type Parameter, pageLimit } from '../query.ts';
-import { defaultTo, type HttpResponse } from '../response.ts';
+import { defaultTo, type HttpResponse, jsonResponse } from '../response.ts';
 import { type Call, perApp, type Route } from '../route.ts';
+import { type Customer, customerOf } from './plans.ts';
 import { RoundRobin } from './round-robin.ts';
 import { availableOf, stockOf, unavailableResponse } from './values.ts';
 
@@ -82,6 +85,17 @@ export const listRoutes: readonly Route[] = [
     docs: counterDocs.sum,
     handle: (call) => serveList(call, { isSum: true }),
   },
+  {
+    method: 'GET',
+    path: '/plans',
+    summary: "List counters' plans and assignments",
+    permission: 'read',
+    scope: PREFIX,
+    parameters: [PREFIX, AFTER],
+    form: 'json',
+    docs: planDocs.list,
+    handle: (call) => serveList(call, {}, listPlans),
+  },
 ];
 
 type ListRequest = ReturnType<typeof listRequest>;
@@ -145,6 +159,27 @@ async function list(service: NodeService, turns: RoundRobin, request: ListReques
   };
 }
 
+/** A page reads a fixed number of records, so its work is bounded however many of them are deleted. */
+async function listPlans(
+  service: NodeService,
+  turns: RoundRobin,
+  request: ListRequest,
+): Promise<HttpResponse> {
+  const counters: Customer[] = [];
+  let [read, next]: [number, string | null] = [0, null];
+  for await (const page of pagesOf(service, turns, request)) {
+    if (page.type === 'unavailable') return unavailableResponse(page, {});
+    const { records, values, assignments } = page;
+    const existing = new Set(values.map(([name]) => name));
+    for (const name of records)
+      if (existing.has(name) || assignments?.has(name))
+        counters.push(customerOf(service, name, assignments?.get(name) ?? NO_ASSIGNMENT));
+    [read, next] = [read + records.length, page.next];
+    if (read >= COUNTERS_PER_LIST) break;
+  }
+  return jsonResponse({ counters, next }, LOCAL);
+}
+
 const LOCAL = { 'Counter-Consistency': 'local' };
 
 const turnsOf = perApp(() => new RoundRobin());
@@ -154,13 +189,14 @@ const poolOf = perApp(() => new Pool('concurrent list and sum requests', sharesO
 export async function serveList(
   { app, client, args }: Call,
   overrides: Partial<ListRequest> = {},
+  serve = list,
 ): Promise<HttpResponse> {
   const request = { ...listRequest(args), ...overrides };
   const pool = poolOf(app);
   const rejection = client.take(pool);
   if (rejection !== null) return unavailableResponse(rejection, {});
   try {
-    return await (request.isSum ? sum : list)(app.service, turnsOf(app), request);
+    return await (request.isSum ? sum : serve)(app.service, turnsOf(app), request);
   } finally {
     pool.release(client);
   }

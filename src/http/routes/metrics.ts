@@ -82,7 +82,8 @@ function holdMetrics({ holds, allOrNothing }: ProtocolMetrics): readonly Metric[
   ];
 }
 
-function decisionMetrics({ policies: { decisions, thresholds } }: Metrics): readonly Metric[] {
+function decisionMetrics({ policies }: Metrics): readonly Metric[] {
+  const { decisions, thresholds, conflicts, unknownPlans } = policies;
   return [
     counter(
       'quorate_policy_decisions_total',
@@ -92,6 +93,16 @@ function decisionMetrics({ policies: { decisions, thresholds } }: Metrics): read
           Object.entries(counts).map(([outcome, count]) => [{ policy, plan, outcome }, count] as const),
         ),
       ),
+    ),
+    counter(
+      'quorate_shadow_conflicts_total',
+      'Total number of writes that a shadow policy would rule out whatever their amounts, by policy.',
+      [...conflicts].map(([policy, count]) => [{ policy }, count] as const),
+    ),
+    counter(
+      'quorate_plan_unknown_total',
+      'Total number of requests that failed with plan-unknown.',
+      unknownPlans,
     ),
     counter(
       'quorate_thresholds_crossed_total',

@@ -66,7 +66,11 @@ export function sumResponse(name: string, node: NodeInfo, result: Result<'sum'>)
       result,
       addResponse,
     );
-  if (result.type === 'counted') return countedResponse(name, self, result.value, result.vote);
+  if (result.type === 'counted') {
+    const response = countedResponse(name, self, result.value, result.vote);
+    annotate(response, undefined, result.notices);
+    return response;
+  }
   return result.type === 'recorded' ? recordedResponse(name, self) : failureResponse(self, result);
 }
 

@@ -1,11 +1,14 @@
 /** The routes of a counter's assignment: its plan and overrides under a policy. See docs/policies.md. */
 
 import { promisedOutcome } from '../../api/outcome.ts';
+import type { NodeService } from '../../api/service.ts';
+import { assignablePolicy } from '../../api/shadow.ts';
 import { type Assignment, NO_ASSIGNMENT, type Policy } from '../../counter/policy.ts';
 import { MAX_INCREMENT_BODY } from '../../limits.ts';
 import { quote } from '../../observe/quote.ts';
 import { assignmentJson, assignmentOf } from '../../policy/assignment.ts';
 import { boundsJson, InvalidBounds } from '../../policy/bounds.ts';
+import { planIn } from '../../policy/parsed-assignment.ts';
 import { invalid } from '../errors.ts';
 import { expecting, type JsonObject, parseObject, writeFormat } from '../json.ts';
 import { planDocs } from '../openapi/plans.ts';
@@ -63,13 +66,27 @@ export function planJson(name: string, policy: Policy, assignment: Assignment, n
   };
 }
 
+/** An item of `GET /plans`. It doesn't resolve the bounds, which would flush the cache of plans. */
+export function customerOf({ policies }: NodeService, name: string, assignment: Assignment) {
+  const policy = policies?.match(name) ?? policies?.matchShadow(name);
+  return {
+    name,
+    policy: policy?.name ?? null,
+    mode: policy?.mode ?? null,
+    plan: policy?.planName(assignment) ?? planIn(assignment) ?? null,
+    assignment: assignmentJson(assignment),
+  };
+}
+
+export type Customer = ReturnType<typeof customerOf>;
+
 function noPolicy(name: string): HttpResponse {
   return problem('no-policy', `no policy on this node matches ${quote(name)}; nothing was changed`);
 }
 
 function readPlan({ app, client, name }: Call, done: Respond): void {
   const { service } = app;
-  const policy = service.policyOf(name);
+  const policy = assignablePolicy(service, name);
   if (policy === null) return void done(noPolicy(name));
   client.limit(app)({ type: 'linearizable read', counter: name, all: false }, (result) => {
     if (result.type !== 'read') return done(failureResponse(service.self, result));
@@ -77,7 +94,7 @@ function readPlan({ app, client, name }: Call, done: Respond): void {
     const isUnknown = policy.resolve(assignment, result.time).bounds.mode === 'plan unknown';
     done(
       isUnknown
-        ? planUnknownResponse(service.self, assignment)
+        ? planUnknownResponse(service, assignment)
         : jsonResponse(planJson(name, policy, assignment, result.time), byNode(service.self)),
     );
   });
@@ -89,7 +106,7 @@ function assign({ app, client, raw, name }: Call, fields: JsonObject | null, don
   const key = keyOf(raw.fields.headers, service);
   // An earlier attempt with the key may have succeeded under other policies.
   const reject = (error: HttpResponse) => done(withOutcome(error, key === null ? 'not-counted' : 'unknown'));
-  const policy = service.policyOf(name);
+  const policy = assignablePolicy(service, name);
   if (policy === null) return void reject(noPolicy(name));
   let assignment = NO_ASSIGNMENT;
   try {

@@ -56,13 +56,14 @@ export const OVER_LIMIT: Headers = { 'Counter-Over-Limit': 'true' };
 
 /** Adds the plan that admitted a write, and the write's notices, to its response. */
 export function annotate(
-  { headers, json }: ValueResponse,
+  { headers, json }: Pick<ValueResponse, 'headers'> & Pick<HttpResponse, 'json'>,
   plan: Plan | undefined,
   notices: Notices | undefined,
 ): void {
-  const fields: Record<string, unknown> = json;
+  const fields = json as Record<string, unknown>;
   if (plan !== undefined) fields.plan = plan.name;
   if (notices === undefined) return;
+  if (notices.shadowPlan !== undefined) fields.plan = notices.shadowPlan;
   if (notices.isOverLimit) {
     Object.assign(headers, OVER_LIMIT);
     fields.overLimit = true;
@@ -76,21 +77,23 @@ export function annotate(
   fields.thresholds = thresholds;
 }
 
-/** The response of the quota route, for the bounds that an addition with the `requested` ones would get. */
+/** The response of the quota route, for the bounds that an addition with the `requested` ones would get. `charged` has their meters. */
 export function quotaResponse(
   name: string,
-  { self, clusterVersion: version }: NodeInfo,
+  node: NodeInfo,
   requested: Charge,
   policy: Policy | undefined,
   read: Read,
+  charged: Value = read.vote?.state ?? NOTHING,
 ): HttpResponse {
+  const { self, clusterVersion: version } = node;
   const { time: now } = read;
   const assignment = read.vote?.state.assignment ?? NO_ASSIGNMENT;
   const plan = policy?.resolve(assignment, now);
-  const bounds = boundsAt(plan ? underPlan({ ...requested, policy }, plan) : requested, now);
+  const bounds = boundsAt(plan ? underPlan(requested, plan) : requested, now);
   if (bounds.mode === 'no plan') return problem('no-plan', NO_PLAN, NO_HEADERS, { name });
-  if (bounds.mode === 'plan unknown') return planUnknownResponse(self, assignment);
-  const value = valueAt(read.vote?.state ?? NOTHING, now, version);
+  if (bounds.mode === 'plan unknown') return planUnknownResponse(node, assignment);
+  const value = valueAt(charged, now, version);
   const headroom = headroomOf(bounds, value, now);
   // Admission has more rules than these, such as the lower bound.
   const admitted = (room: bigint) =>

@@ -20,7 +20,7 @@ export type Consistency = 'local' | 'linearizable';
 /** The responding node. */
 export type NodeInfo = Pick<
   NodeService,
-  'self' | 'now' | 'keyTime' | 'keyRetention' | 'clusterVersion' | 'policyOf'
+  'self' | 'now' | 'keyTime' | 'keyRetention' | 'clusterVersion' | 'policyOf' | 'policyMetrics'
 >;
 
 /** Distinguishes a counter that doesn't exist from one whose value is 0. */
@@ -108,7 +108,7 @@ export function countedResponse(
   self: Address | null,
   value: bigint,
   vote: VoteId | null,
-): HttpResponse {
+): HttpResponse & Pick<ValueResponse, 'headers'> {
   const slot = slotToken(vote);
   const text = value.toString();
   return { status: 200, headers: countedHeaders(self, slot), text, json: { name, value: text, slot } };
@@ -163,8 +163,9 @@ export function unavailableResponse(
   return isIsolated ? { ...response, closes: true } : response;
 }
 
-/** The response to a read that needs the counter's bounds, if this node can't resolve its assignment. */
-export function planUnknownResponse(self: Address | null, assignment: Assignment): HttpResponse {
+/** Counts and builds the response to a read that needs the counter's bounds, if this node can't resolve its assignment. */
+export function planUnknownResponse({ self, policyMetrics }: NodeInfo, assignment: Assignment): HttpResponse {
+  policyMetrics.unknownPlans += 1;
   const reason = `this node's policies have no plan that fits the assignment ${JSON.stringify(assignmentJson(assignment))}`;
   return failureResponse(self, { type: 'unavailable', reason, policyError: 'plan-unknown' });
 }

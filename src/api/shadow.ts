@@ -1,0 +1,274 @@
+/**
+ * Shadow policies (docs/policies.md, "Shadow mode"). A write runs exactly as it would without the policy. Once it has
+ * succeeded, its amount is added under the policy's limits to a shadow counter: an ordinary counter that clients can't see.
+ * So nothing that the policy does can affect the real counter's value, TTL, limits or history.
+ */
+import { admit, type Bounds, UNBOUNDED } from '../counter/bounds.ts';
+import type { Limit } from '../counter/meters.ts';
+import {
+  type AnyOperation,
+  boundsIn,
+  isEntryOperation,
+  isOptimistic,
+  isWriteOperation,
+  mayAssign,
+  type Operation,
+  policyRuleOf,
+} from '../counter/operation.ts';
+import { type Add, plainAdd } from '../counter/ops/add.ts';
+import { DELETE } from '../counter/ops/delete.ts';
+import { NO_ASSIGNMENT, type Policy } from '../counter/policy.ts';
+import type { Notices, OperationResult } from '../counter/result.ts';
+import { isTooLarge } from '../counter/value.ts';
+import { V1_2 } from '../counter/version.ts';
+import { OPERATIONS_PER_BATCH } from '../limits.ts';
+import { PROBE } from './all-or-nothing.ts';
+import { countersOf, isWrite } from './creations.ts';
+import type { AppliedReply, Execute, Principal, Result, Unavailable, WriteRequest } from './execute.ts';
+import { isShadowName, shadowName } from './names.ts';
+import type { NodeService } from './service.ts';
+
+const RESERVED: Unavailable = {
+  type: 'unavailable',
+  reason: 'names that start with U+10FFFF and "shadow:" are reserved; this request changed nothing',
+  policyError: 'policy-conflict',
+};
+
+/** What a write means for the shadow counter. */
+interface Step {
+  /**
+   * A `hold` is judged but not charged, because mirroring it would use up --max-keys. Its `commit` is charged but, as under
+   * an enforced policy, is not a decision. A `script` stands for several whose amounts were added up.
+   */
+  readonly kind: 'addition' | 'hold' | 'commit' | 'reset' | 'script';
+  readonly amount: bigint;
+  /** The position of its reply or part. */
+  readonly at: number;
+}
+
+type Verdict = 'admitted' | 'over-limit' | 'unjudged';
+
+/** What a response says about each reply or part, by its position. */
+type Findings = Map<number, Omit<Notices, 'thresholds'>>;
+
+type Node = Pick<NodeService, 'policyOf' | 'shadowOf' | 'clusterVersion' | 'isolation' | 'policyMetrics'>;
+
+export class Shadow {
+  readonly #node: Node;
+  readonly #execute: Execute;
+
+  /** `execute` must not apply policies, whose prefixes may match a shadow counter. */
+  constructor(node: Node, execute: Execute) {
+    this.#node = node;
+    this.#execute = execute;
+  }
+
+  /** Wraps `execute`. A response waits for its shadow counter, which bounds the work in flight. */
+  wrap(execute: Execute): Execute {
+    return (request, done, principal) => {
+      if (!isWrite(request)) return execute(request, done, principal);
+      const counters = countersOf(request);
+      if (counters.some(isShadowName)) return done(RESERVED);
+      if (counters.every((name) => this.#node.shadowOf(name) === null))
+        return execute(request, done, principal);
+      const respond = done as (result: Result) => void;
+      execute(request, (result) => this.#follow(request, result, respond, principal), principal);
+    };
+  }
+
+  /** See `NodeService.shadow`. */
+  judgeOnly(counter: string, add: Add, mayWrite: boolean, principal: Principal, done: () => void): void {
+    this.#checkRules(counter, add, 1, principal);
+    if (mayWrite) this.#judge(counter, [{ kind: 'addition', amount: add.amount, at: 0 }], done);
+    else {
+      this.#countUnjudged(counter, 1);
+      done();
+    }
+  }
+
+  #follow(
+    request: WriteRequest,
+    result: Result,
+    done: (result: Result) => void,
+    principal?: Principal,
+  ): void {
+    const writes = succeeded(request, result);
+    if (result.type === 'recorded' || result.type === 'unknown' || result.type === 'unfinished')
+      for (const counter of countersOf(request)) this.#countUnjudged(counter, 1);
+    const merged = request.type === 'operations' ? (request.merged ?? 1) : 1;
+    for (const { counter, operation } of writes) this.#checkRules(counter, operation, merged, principal);
+    const byCounter = Map.groupBy(writes, ({ counter }) => counter);
+    if (byCounter.size === 0) return void done(result);
+    const findings: Findings = new Map();
+    let waiting = byCounter.size;
+    for (const [counter, own] of byCounter) {
+      const steps = own.flatMap((write) => stepsOf(write, merged));
+      this.#judge(counter, steps, (found) => {
+        // Under an enforced policy, they would be taken for that policy's.
+        if (this.#node.policyOf(counter) === null) for (const [at, one] of found) findings.set(at, one);
+        waiting -= 1;
+        if (waiting === 0) done(withFindings(result, findings));
+      });
+    }
+  }
+
+  /** Counts the writes that the policy would rule out whatever their amounts. */
+  #checkRules(counter: string, operation: AnyOperation, count: number, principal?: Principal): void {
+    const policy = this.#node.shadowOf(counter);
+    const rule = policyRuleOf(operation);
+    const isRuledOut =
+      rule === 'conflict' || (rule === 'needs assign' && principal?.may('assign', counter) === false);
+    if (policy !== null && isRuledOut) this.#node.policyMetrics.countConflicts(policy.name, count);
+  }
+
+  #countUnjudged(counter: string, count: number): void {
+    const policy = this.#node.shadowOf(counter);
+    if (policy !== null) this.#node.policyMetrics.countShadow(policy.name, null, 'unjudged', count);
+  }
+
+  /** Applies `steps` to the shadow counter, and counts the verdicts. */
+  #judge(counter: string, steps: readonly Step[], done: (findings: Findings) => void): void {
+    const node = this.#node;
+    const policy = node.shadowOf(counter);
+    if (policy === null || steps.length === 0) return void done(new Map());
+    const finish = (plan: string | null, verdictOf: (step: Step, at: number) => Verdict) => {
+      const findings: Findings = new Map();
+      for (const [index, step] of steps.entries()) {
+        if (step.kind === 'reset') continue;
+        const verdict = verdictOf(step, index);
+        const isOverLimit = verdict === 'over-limit';
+        if (step.kind !== 'commit') node.policyMetrics.countShadow(policy.name, plan, verdict);
+        findings.set(step.at, step.kind === 'commit' ? { isOverLimit } : { isOverLimit, shadowPlan: plan });
+      }
+      done(findings);
+    };
+    // A node of version 1.1 would list and export shadow counters.
+    if (node.clusterVersion < V1_2 || node.isolation() !== null) return void finish(null, () => 'unjudged');
+    this.#execute({ type: 'local read', counter }, (read) => {
+      if (read.type !== 'read') return finish(null, () => 'unjudged');
+      const { name, bounds } = policy.resolve(read.vote?.state.assignment ?? NO_ASSIGNMENT, read.time);
+      if (bounds.mode === 'plan unknown' || steps.every(({ kind }) => kind === 'script'))
+        return finish(name, () => 'unjudged');
+      if (bounds.mode === 'no plan') return finish(name, () => 'over-limit');
+      const limits = shadowBounds(bounds);
+      const operations = steps.map((step) => operationOf(step, limits));
+      this.#apply(shadowName(counter), operations, (replies) =>
+        finish(name, (step, at) => verdictOf(step, limits, replies[at], node)),
+      );
+    });
+  }
+
+  /** Calls `done` with the replies by position. Those of a batch that has failed are missing. */
+  #apply(counter: string, all: readonly Operation[], done: (replies: AppliedReply[]) => void): void {
+    const replies: AppliedReply[] = [];
+    let waiting = Math.ceil(all.length / OPERATIONS_PER_BATCH);
+    for (let start = 0; start < all.length; start += OPERATIONS_PER_BATCH) {
+      const operations = all.slice(start, start + OPERATIONS_PER_BATCH);
+      this.#execute({ type: 'operations', counter, operations }, (result) => {
+        if (result.type === 'applied')
+          for (const [at, one] of result.replies.entries()) replies[start + at] = one;
+        waiting -= 1;
+        if (waiting === 0) done(replies);
+      });
+    }
+  }
+}
+
+interface Write {
+  readonly counter: string;
+  readonly operation: AnyOperation;
+  /** By how much it changed the value. */
+  readonly applied: bigint;
+  readonly at: number;
+}
+
+/** The writes of `request` that took effect in this attempt. */
+function succeeded(request: WriteRequest, result: Result): Write[] {
+  if (request.type === 'sum' && result.type === 'counted')
+    return [
+      { counter: request.counter, operation: plainAdd(request.amount), applied: request.amount, at: 0 },
+    ];
+  const replies = result.type === 'applied' ? result.replies : result.type === 'all' ? result.results : [];
+  return replies.flatMap((reply, at) => {
+    if (!('result' in reply) || reply.isReplay || reply.result.type !== 'counted') return [];
+    const [counter, operation] = operationAt(request, at);
+    return isWriteOperation(operation) ? [{ counter, operation, applied: reply.result.applied, at }] : [];
+  });
+}
+
+function operationAt(request: WriteRequest, at: number): [string, AnyOperation] {
+  if (request.type === 'sum') return [request.counter, plainAdd(request.amount)];
+  if (request.type === 'operations') return [request.counter, request.operations[at] as AnyOperation];
+  const { name, amount, expiry } = request.parts[at] as (typeof request.parts)[number];
+  const { holdTtl: ttl } = request;
+  const add = { ...plainAdd(amount), expiry };
+  return [name, ttl === null ? add : { ...add, type: 'hold', ttl, scope: 'part' }];
+}
+
+function stepsOf({ operation, applied, at }: Write, merged: number): Step[] {
+  const repeated = (kind: Step['kind'], amount: bigint, times = 1) =>
+    new Array<Step>(times).fill({ kind, amount, at });
+  const charge = boundsIn(operation) as { readonly amount: bigint } | null;
+  if (isEntryOperation(operation))
+    return charge !== null
+      ? repeated('hold', charge.amount)
+      : applied === 0n
+        ? []
+        : repeated('commit', applied);
+  if (isOptimistic(operation)) return repeated('script', 0n, merged);
+  if (charge === null)
+    return policyRuleOf(operation) === 'needs assign' && !mayAssign(operation) ? repeated('reset', 0n) : [];
+  if (merged === 1 || applied === 0n) return repeated('addition', applied, merged);
+  return repeated('addition', charge.amount, Number(applied / charge.amount));
+}
+
+/** A shadow counter enforces the plan's limits, keeps no history, and expires as soon as its windows have ended. */
+function shadowBounds({ limits }: Bounds): Bounds {
+  const withoutHistory = (limit: Limit): Limit =>
+    limit.type === 'calendar'
+      ? { type: limit.type, max: limit.max, calendar: limit.calendar, ends: limit.ends }
+      : limit;
+  return { ...UNBOUNDED, limits: limits.map(withoutHistory), expiry: { type: 'idle', time: 1 } };
+}
+
+function operationOf({ kind, amount }: Step, bounds: Bounds): Operation {
+  if (kind === 'reset') return DELETE;
+  return kind === 'hold' || isTooLarge(amount) ? PROBE : { ...plainAdd(amount), ...bounds };
+}
+
+function verdictOf(
+  { kind, amount }: Step,
+  bounds: Bounds,
+  reply: AppliedReply | undefined,
+  node: Node,
+): Verdict {
+  if (reply?.type !== 'applied' || kind === 'script' || isTooLarge(amount)) return 'unjudged';
+  const { result, time } = reply;
+  const { type } = kind === 'hold' ? admit(result.value, amount, bounds, time, node.clusterVersion) : result;
+  if (type === 'out of bounds') return 'over-limit';
+  return type === 'counted' || type === 'admitted' ? 'admitted' : 'unjudged';
+}
+
+/** `result` with the findings on its replies or parts. */
+function withFindings(result: Result, findings: Findings): Result {
+  const noticed = <R extends { readonly result: OperationResult }>(reply: R, at: number): R => {
+    const finding = findings.get(at);
+    if (finding === undefined) return reply;
+    const notices = { thresholds: [], ...reply.result.notices, ...finding };
+    return { ...reply, result: { ...reply.result, notices } };
+  };
+  const first = findings.get(0);
+  if (result.type === 'counted' && first !== undefined)
+    return { ...result, notices: { thresholds: [], ...first } };
+  if (result.type === 'all') return { ...result, results: result.results.map(noticed) };
+  if (result.type !== 'applied') return result;
+  return {
+    ...result,
+    replies: result.replies.map((one, at) => (one.type === 'applied' ? noticed(one, at) : one)),
+  };
+}
+
+/** The policy that a counter's assignment belongs to: the enforced one if there is one. */
+export function assignablePolicy(node: Pick<Node, 'policyOf' | 'shadowOf'>, counter: string): Policy | null {
+  return node.policyOf(counter) ?? node.shadowOf(counter);
+}
