@@ -79,7 +79,7 @@ export const ERRORS = {
       'contention. Nothing was counted. Send it again with a new Idempotency-Key.',
     'too-many-windows':
       'The counter already has the maximum number of rate limit windows. Nothing was changed. This happens only ' +
-      'while the cluster version is 1.0, so finish the upgrade, or wait until a window expires.',
+      'at cluster version 1.0, or for an assigned counter whose policy the node lacks. Wait until a window expires.',
     'value-too-large':
       'Plain increments have made the value too large for bounds, holds and idempotency keys. Nothing was changed. Add' +
       ' without them, or reset the counter.',
@@ -101,7 +101,8 @@ export const ERRORS = {
       'Nothing was changed. Retry when some of the holds have ended.',
     'period-ended':
       'A calendar limit could not be applied, because its current and next periods had both ended by then. ' +
-      "Nothing was changed. Check the nodes' clocks, and retry with a new Idempotency-Key if there was one.",
+      "Nothing was changed. Check the nodes' clocks, and retry with a new Idempotency-Key if there was one. From " +
+      'cluster version 1.2 on, a request with a key or a hold ID gets a 503 instead, and can keep it.',
     'config-conflict':
       'The node list conflicts with the current configuration, or with the state of a listed node. Nothing was ' +
       'changed.',

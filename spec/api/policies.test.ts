@@ -97,7 +97,7 @@ test('every write that lowers usage needs assign, also behind an allowance', (t)
     t.is(send(request, token({ newCounters: 9, newKeys: 9 })), 'forbidden');
     t.regex(send(request, token({ assign: [''] })), /^(counted|all)/);
   }
-  for (const request of lowering('free')) t.regex(send(request, token({})), /^(counted|all)/);
+  for (const request of lowering('plain')) t.regex(send(request, token({})), /^(counted|all)/);
 });
 
 test('a cluster at version 1.0 gets none of the new forms', (t) => {
@@ -251,6 +251,7 @@ test('a node outside of a cluster gives that reason, instead of asking for an up
   const execute = withPolicies(() => t.fail(), {
     policyOf: (name) => POLICIES.match(name),
     policyMetrics: new PolicyMetrics(),
+    peek: () => null,
     clusterVersion: V1_0,
     isolation: () => ({ reason, isLasting: true }),
   });

@@ -420,9 +420,11 @@ export const command: fc.Arbitrary<Command> = fc.oneof(
       operations: fc.array(operation, { maxLength: 4 }),
       keyed: fc.array(keyed, { maxLength: 3 }),
       time: natural,
-      assumed: fc.option(fc.string()),
+      assumption: fc.option(
+        fc.record({ assumed: fc.string(), assumesHistory: fc.boolean() }, { requiredKeys: ['assumed'] }),
+      ),
     })
-    .map(({ assumed, ...batch }) => (assumed === null ? batch : { ...batch, assumed }))
+    .map(({ assumption, ...batch }) => ({ ...batch, ...assumption }))
     .map((batch) => (batch.keyed.length === 0 ? { ...batch, time: 0 } : batch)),
 );
 const stamp: fc.Arbitrary<VoteId> = fc.oneof(

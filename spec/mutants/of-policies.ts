@@ -61,6 +61,20 @@ export const POLICIES_MUTANTS: readonly Mutant[] = [
     to: "assigns: { after: () => '' }",
   },
   {
+    name: 'a proposer does not check the assumed history',
+    breaks: 'Protected counters, 2',
+    file: 'counter/state.ts',
+    from: '|| hasOtherHistory',
+    to: '',
+  },
+  {
+    name: 'an assignment does not protect a counter',
+    breaks: 'Protected counters, 3',
+    file: 'counter/guard.ts',
+    from: '!== NO_ASSIGNMENT ||',
+    to: '!== NO_ASSIGNMENT &&',
+  },
+  {
     name: 'shadow mode charges an amount over the limit',
     breaks: 'Assignments, 7',
     file: 'counter/bounds.ts',
@@ -140,6 +154,22 @@ export const POLICIES_MUTANTS: readonly Mutant[] = [
 ].map((mutant) => ({ ...mutant, isOfPolicies: true }));
 
 export const SCRIPTED_POLICIES_MUTANTS: readonly TestedMutant[] = [
+  {
+    name: "restricted limits push out a plan's meters",
+    breaks: 'Protected counters, 4',
+    file: 'counter/bounds.ts',
+    from: '<= MAX_METERS - MAX_LIMITS',
+    to: '<= MAX_METERS',
+    test: ['api/guards.test.ts', 'without assign, the parameters'],
+  },
+  {
+    name: 'a key stores period-ended',
+    breaks: 'Idempotency keys, 6',
+    file: 'counter/keys.ts',
+    from: 'isTransient(result, version)',
+    to: "result.type === 'plan unknown'",
+    test: ['api/guards.test.ts', 'period-ended uses up no key'],
+  },
   {
     name: 'finalizing ignores a higher ballot',
     breaks: 'Closed periods, 6',

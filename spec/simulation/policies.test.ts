@@ -21,7 +21,17 @@ test(`seeds 1 to ${SEEDS}: every write uses the current plan, and is billed once
   const failures = ['out of bounds', 'no plan', 'plan unknown', 'operation unknown'].map(
     (type) => `add ${type}`,
   );
-  for (const kind of [...writes, ...failures, 'skipped', 'billed', 'purged', 'crash', 'cut', 'wall clock'])
+  for (const kind of [
+    ...writes,
+    ...failures,
+    'delete plan unknown',
+    'skipped',
+    'billed',
+    'purged',
+    'crash',
+    'cut',
+    'wall clock',
+  ])
     t.true((happened.get(kind) ?? 0) >= SEEDS / 20, kind);
 });
 

@@ -134,6 +134,7 @@ const COUNTER_FORMS: Forms<
     operations: text,
     at: natural,
     assumed: (value) => value === undefined || typeof value === 'string',
+    assumesHistory: (value) => value === undefined || typeof value === 'boolean',
   },
   'operations submitted': { to: node, origin: node, batch: number },
   'read begun': { round: number, asked: number, reads: positive },

@@ -2,18 +2,18 @@
  * The coordinator of a request that adds to several counters, all or nothing (docs/protocol.md, "Several counters"). If it
  * crashes or times out, recovery.ts finishes the request.
  */
-import { admit, fitsNoWindow } from '../counter/bounds.ts';
+import { admit, boundsAt, fitsNoWindow } from '../counter/bounds.ts';
 import { legacyDigest } from '../counter/digest.ts';
 import { type Add, int64Add } from '../counter/ops/add.ts';
 import type { PlaceHold } from '../counter/ops/hold.ts';
-import { type Governed, NO_ASSIGNMENT, underPlan } from '../counter/policy.ts';
+import { type Governed, NO_ASSIGNMENT, type Plan, type Policy, underPlan } from '../counter/policy.ts';
 import type { Rejection } from '../counter/result.ts';
 import { isSameValue } from '../counter/value.ts';
 import { LATEST_VERSION, V1_1 } from '../counter/version.ts';
 import { Attempt, type Send } from './attempt.ts';
 import type { AllOrNothing, AllOrNothingResult, Execute, Part, PartResult, Unavailable } from './execute.ts';
 import { digestOfParts } from './keys.ts';
-import { lacksKey } from './reasons.ts';
+import { lacksKey, unavailable } from './reasons.ts';
 import type { NodeService } from './service.ts';
 
 /** What the coordinator's node knows without asking its peers. */
@@ -23,6 +23,8 @@ const NO_VIEW: LocalView = { clusterVersion: LATEST_VERSION, peek: () => null };
 
 /** Always rejected, so it only reads. Unlike a get, it doesn't wait for the nodes beyond a majority. */
 export const PROBE: Add = { ...int64Add(0n), only: ['new', 'existing'] };
+
+const NOT_READ = unavailable('a counter could not be read in time; this request changed nothing');
 
 type Done = (result: AllOrNothingResult) => void;
 
@@ -38,6 +40,8 @@ class Coordinator {
   readonly #done: Done;
   readonly #names: readonly string[];
   readonly #digest: string;
+  /** The plans that a linearizable read has found since the request arrived, by counter. */
+  readonly #plans = new Map<string, Plan>();
   /** False while it is certain that no operation of this coordinator was applied or ever will be. */
   #hasStarted = false;
   #unavailable: Unavailable | null = null;
@@ -52,13 +56,11 @@ class Coordinator {
   }
 
   start(): void {
-    const { isKeyGenerated } = this.#request;
     const doubtful = this.#request.parts.filter(({ name, policy }) => {
-      // If it isn't in memory, it may be made up and must not get a record, or have an unknown plan and must not use up the key.
-      if (policy !== undefined && this.#view.peek(name) === null) return true;
-      return isKeyGenerated
-        ? this.#looksFull(name)
-        : policy !== undefined && this.#guess(name) === 'plan unknown';
+      // An unknown plan must not use up the key, and only a read can tell: this node may have missed a plan change.
+      if (!this.#request.isKeyGenerated) return policy !== undefined;
+      // If it isn't in memory, it may be made up and must not get a record.
+      return (policy !== undefined && this.#view.peek(name) === null) || this.#looksFull(name);
     });
     if (doubtful.length === 0) this.#attempt();
     else this.#confirmRejection(doubtful);
@@ -67,6 +69,7 @@ class Coordinator {
   /** Rejects the request without a write if a linearizable read shows that these parts don't fit. */
   #confirmRejection(parts: readonly Part[]): void {
     const rejections = new Map<string, PartResult>();
+    let failure: Unavailable | null = null;
     let waiting = parts.length;
     for (const part of parts) {
       const { name: counter, policy } = part;
@@ -77,15 +80,18 @@ class Coordinator {
           if (read?.type === 'applied') {
             const [{ value }, { vote, time }] = [read.result, read];
             const resolved = read.resolved && underPlan(part, read.resolved.plan);
+            if (resolved) this.#plans.set(counter, resolved.plan);
             const result = admit(value, part.amount, resolved ?? part, time, this.#view.clusterVersion);
             if (result.type !== 'admitted' && isSameValue(value, result.value))
               rejections.set(counter, { part, resolved, result, vote, time, isReplay: false });
-          }
+          } else failure ??= reply.type === 'unavailable' ? reply : NOT_READ;
           waiting -= 1;
           if (waiting > 0) return;
           const causes = this.#inOrder(rejections);
-          if (causes.length < parts.length && !causes.some(({ resolved }) => resolved)) this.#attempt();
-          else this.#reject(longestWait(causes));
+          if (failure !== null) this.#done(failure);
+          else if (causes.length < parts.length && !causes.some(({ resolved }) => resolved)) this.#attempt();
+          else
+            this.#reject(causes.find(({ result }) => result.type === 'plan unknown') ?? longestWait(causes));
         },
       );
     }
@@ -152,14 +158,18 @@ class Coordinator {
       else if (!lacksKey(reply)) this.#hasStarted = true;
       const one = reply.type === 'applied' ? reply.replies[0] : undefined;
       if (one?.type !== 'applied') return done(null);
-      const { resolved, result, vote, time, startedAt, isReplay = false } = one;
-      done({ part: this.#partOf(counter), resolved, result, vote, time, startedAt, isReplay });
+      const { resolved, result, vote, time, startedAt, isReplay = false, isProtected } = one;
+      done({ part: this.#partOf(counter), resolved, result, vote, time, startedAt, isReplay, isProtected });
     });
 
   readonly #holdOn = (name: string): PlaceHold => {
     const { key, holdTtl, holdId } = this.#request;
     // Without recovery, an internal hold must outlast every retry, or its capacity could be gone after another has committed.
-    const hold = holdOf(this.#partOf(name), holdTtl ?? key.retention, holdTtl === null);
+    const hold = holdOf(
+      withFallback(this.#partOf(name), this.#plans.get(name)),
+      holdTtl ?? key.retention,
+      holdTtl === null,
+    );
     if (this.#view.clusterVersion < V1_1) return hold;
     if (holdTtl !== null) return holdId === undefined ? hold : { ...hold, id: holdId };
     return {
@@ -202,11 +212,22 @@ class Coordinator {
   }
 }
 
+/** If the counter gets an unknown plan while the request is running, the request counts as the earlier of the two. */
+function withFallback(part: Part, earlier: Plan | undefined): Part {
+  const { policy } = part;
+  if (policy === undefined || earlier === undefined) return part;
+  const resolve: Policy['resolve'] = (assignment, now) => {
+    const plan = policy.resolve(assignment, now);
+    return plan.bounds.mode === 'plan unknown' ? { ...earlier, bounds: boundsAt(earlier.bounds, now) } : plan;
+  };
+  return { ...part, policy: { name: policy.name, mode: policy.mode, expiry: policy.expiry, resolve } };
+}
+
 function holdOf(part: Part, ttl: number, isInternal: boolean): PlaceHold & Governed {
-  const { amount, min, max, limits, expiry, warn, policy } = part;
+  const { amount, min, max, limits, expiry, warn, policy, guard } = part;
   const scope = isInternal ? 'internal' : 'part';
   const hold = { type: 'hold', amount, ttl, scope, min, max, limits, expiry } as const;
-  return warn === undefined && policy === undefined ? hold : { ...hold, warn, policy };
+  return (warn ?? policy ?? guard) === undefined ? hold : { ...hold, warn, policy, guard };
 }
 
 /** Covers only what the client sent. The TTL of an internal hold is left out, because it depends on the node. */

@@ -1,10 +1,27 @@
-/** The part of the audit trail that covers counters with a policy (docs/security.md, "Audit trail"). */
-import { type AnyOperation, boundsIn, isEntryOperation, kindOf, policyRuleOf } from '../counter/operation.ts';
+/** The part of the audit trail that covers counters with a policy, an assignment or history (docs/security.md, "Audit trail"). */
+import {
+  type AnyOperation,
+  type BatchedOperation,
+  boundsIn,
+  effectInScript,
+  isEntryOperation,
+  kindOf,
+  type Operation,
+  policyRuleOf,
+} from '../counter/operation.ts';
+import { writesIn } from '../counter/ops/if-unchanged.ts';
 import { NO_ASSIGNMENT } from '../counter/policy.ts';
 import type { Log } from '../observe/log.ts';
 import type { CounterWrite, Principal, Result } from './execute.ts';
 
-/** Logs the assignments, sets and deletes in `request` that were applied, or may have been. */
+/** Refunds need `assign` too, but there can be one for every request. */
+export function isAudited(operation: AnyOperation): operation is Operation {
+  return (
+    policyRuleOf(operation) !== 'allowed' && boundsIn(operation) === null && !isEntryOperation(operation)
+  );
+}
+
+/** Logs the assignments, sets, deletes and changes of TTL in `request` that were applied, or may have been. */
 export function auditWrites(
   log: Log,
   { counter, operations }: CounterWrite & { readonly type: 'operations' },
@@ -12,14 +29,8 @@ export function auditWrites(
   principal?: Principal,
 ): void {
   for (let at = 0; at < operations.length; at += 1) {
-    const operation = operations[at] as AnyOperation;
-    // Refunds need `assign` too, but there can be one for every request.
-    if (
-      policyRuleOf(operation) !== 'needs assign' ||
-      boundsIn(operation) !== null ||
-      isEntryOperation(operation)
-    )
-      continue;
+    const requested = operations[at] as BatchedOperation;
+    if (requested.guard === 'deny' || !isAudited(requested)) continue;
     const reply = result.type === 'applied' ? result.replies[at] : undefined;
     const applied = reply?.type === 'applied' && reply.result.type === 'counted' ? reply : null;
     if (applied === null && result.type !== 'unknown') continue;
@@ -27,13 +38,16 @@ export function auditWrites(
     const outcome = applied === null ? 'unknown' : applied.isReplay ? 'replayed' : 'applied';
     const fields = { counter, token: tokenOf(principal), outcome };
     const previous = applied?.result.before?.toString();
-    const { assigns, freesSpace } = kindOf(operation);
-    if (assigns !== null) {
-      const assignment = assigns.after(operation, NO_ASSIGNMENT);
-      if (assignment === NO_ASSIGNMENT) log('info', 'plan cleared', fields);
-      else log('info', 'plan assigned', { ...fields, assignment });
-    } else if (freesSpace) log('info', 'counter deleted', { ...fields, previous });
-    else log('info', 'counter set', { ...fields, previous, value: applied?.result.value.total.toString() });
+    for (const operation of writesIn<Operation>(requested).filter(isAudited)) {
+      const { assigns, freesSpace } = kindOf(operation);
+      if (assigns !== null) {
+        const assignment = assigns.after(operation, NO_ASSIGNMENT);
+        if (assignment === NO_ASSIGNMENT) log('info', 'plan cleared', fields);
+        else log('info', 'plan assigned', { ...fields, assignment });
+      } else if (freesSpace) log('info', 'counter deleted', { ...fields, previous });
+      else if (effectInScript(operation)?.total === 'kept') log('info', 'TTL changed', fields);
+      else log('info', 'counter set', { ...fields, previous, value: applied?.result.value.total.toString() });
+    }
   }
 }
 

@@ -21,7 +21,7 @@ import { NO_ASSIGNMENT } from '../counter/policy.ts';
 import type { EntryRow } from '../counter/recent-entries.ts';
 import { RESULT_TYPES } from '../counter/result.ts';
 import { type Value, valueWith } from '../counter/value.ts';
-import { type ClusterVersion, V1_0, V1_1 } from '../counter/version.ts';
+import { type ClusterVersion, V1_0, V1_1, V1_2 } from '../counter/version.ts';
 import {
   MAX_ASSIGNMENT_BYTES,
   MAX_CALENDAR_BYTES,
@@ -356,6 +356,7 @@ export function isEntry(record: object): record is EntryRecord {
 
 /** The lowest cluster version that can store the record. */
 export function versionFor(record: BackupRecord): ClusterVersion {
+  if (isEntry(record) && record.hold?.mode === 'restricted') return V1_2;
   if (isEntry(record) ? isNewEntry(record) : record.assignment !== undefined) return V1_1;
   const { limits = [], holds } = (isEntry(record) ? record.response?.after : record) ?? {};
   const isNew = (one: MeterRecord) => 'overflow' in one || outlivesValue(one);

@@ -144,6 +144,8 @@ export interface PartResult {
   readonly startedAt?: number | undefined;
   /** Whether an earlier attempt had already decided this. */
   readonly isReplay: boolean;
+  /** Whether the part has a guard, and the counter was protected. */
+  readonly isProtected?: true | undefined;
 }
 
 /** An operation or a part that has a result. */

@@ -3,6 +3,7 @@
  * resolved later, when a batch is sealed, because they depend on the counter's assignment.
  */
 import { type Bounds, hasHistory } from '../counter/bounds.ts';
+import { isProtected } from '../counter/guard.ts';
 import {
   type AnyOperation,
   type BatchedOperation,
@@ -32,6 +33,7 @@ import type {
   Unavailable,
   WriteRequest,
 } from './execute.ts';
+import { deniedCounter, withGuards } from './guards.ts';
 import type { PolicyMetrics } from './policy-metrics.ts';
 import { notUpgraded, unavailable } from './reasons.ts';
 import type { NodeService } from './service.ts';
@@ -40,30 +42,44 @@ type Policies = Pick<NodeService, 'policyOf'>;
 type Governed = Exclude<WriteRequest, { readonly type: 'sum' }>;
 
 const JUST_LOADED = unavailable("the counter's policy was loaded while this request was waiting; retry");
+const LOWERING = 'lower or reset the usage of';
 const PLAN_ADVICE = "Add the plan to this node's policy file, or assign another one with `quorate plan set`.";
 
 /** Wraps `execute` in the policies of `node`. A write without one passes through as it is. */
 export function withPolicies(
   execute: Execute,
-  node: Pick<NodeService, 'policyOf' | 'clusterVersion' | 'isolation' | 'policyMetrics'>,
+  node: Pick<NodeService, 'policyOf' | 'clusterVersion' | 'isolation' | 'policyMetrics' | 'peek'>,
   log: Log = () => {},
 ): Execute {
   const throttledLog = throttled(log, { by: ['policy'] });
+  const isGoverned = (counter: string) => node.policyOf(counter) !== null;
   return (request, done, principal) => {
     if (!isWrite(request)) return execute(request, done);
-    const write = governed(request, node);
+    const rewritten = governed(request, node);
+    const write =
+      (request.type === 'sum' ? null : withGuards(rewritten ?? request, isGoverned, principal)) ?? rewritten;
     if (node.clusterVersion < V1_1 && needsUpgrade(write ?? request))
       return done(notUpgraded('policies, plans, history and warn', node.isolation()));
     if (write === null) return execute(request, done);
-    const rejection = rejectionOf(request, node, principal);
+    const rejection = rewritten && rejectionOf(request, node, principal);
     if (rejection !== null) return done(rejection);
     execute(write, (result) => {
-      if (write.type === 'operations') auditWrites(log, write, result, principal);
+      const denied = deniedCounter(write, result);
+      if (denied !== null) return done(forbidden(principal as Principal, LOWERING, denied));
+      if (write.type === 'operations' && (rewritten !== null || wasProtected(write.counter, result, node)))
+        auditWrites(log, write, result, principal);
       (done as (result: Result) => void)(
         unknownPlanIn(write, result, node.policyMetrics, throttledLog) ?? result,
       );
     });
   };
+}
+
+/** A write that has timed out was sent on the assumption that this node's state is current. */
+function wasProtected(counter: string, result: Result, node: Pick<NodeService, 'peek'>): boolean {
+  if (result.type === 'applied') return result.replies.some((reply) => reply.isProtected);
+  const local = result.type === 'unknown' ? node.peek(counter) : null;
+  return local !== null && isProtected({ ...local.value, ...local });
 }
 
 /** `request` as its counters' policies rewrite it, or null if it involves neither a policy nor an assignment. */
@@ -135,7 +151,10 @@ export function policyRejection(
   if (rule === 'allowed' || (node.policyOf(counter) === null && !isAssign(operation))) return null;
   if (rule === 'conflict') return policyConflict(counter, 'window, TTL changes and scripts that write');
   if (principal === undefined || principal.may('assign', counter)) return null;
-  const what = isAssign(operation) ? 'change the plan of' : 'lower or reset the usage of';
+  return forbidden(principal, isAssign(operation) ? 'change the plan of' : LOWERING, counter);
+}
+
+function forbidden(principal: Principal, what: string, counter: string): Unavailable {
   const reason = `the token ${quote(principal.name)} needs the assign permission to ${what} ${quote(counter)}`;
   return { type: 'unavailable', reason, policyError: 'forbidden' };
 }

@@ -10,6 +10,7 @@ import { expiresAt, type Value, withoutUnfinished } from '../counter/value.ts';
 import type { ErrorCode } from '../error-codes.ts';
 import { MAX_METERS_V1_0, MAX_OPERATION_DIGITS, MAX_WINDOW_MS } from '../limits.ts';
 import { spanOf } from '../policy/bounds.ts';
+import { PERIOD_ENDED } from './reasons.ts';
 
 type Headers = Readonly<Record<string, string>>;
 
@@ -164,7 +165,7 @@ export function admissionFailure({ type, value }: Rejected): readonly [ErrorCode
     case 'too many windows':
       return [
         'too-many-windows',
-        `this counter has ${value.meters.length} active limits with other windows, and the maximum is ${MAX_METERS_V1_0} until all nodes run version 1.1`,
+        `this counter has ${value.meters.length} active limits with other windows, and this request may not add any beyond ${MAX_METERS_V1_0}`,
       ];
     case 'too many holds':
       return ['too-many-holds', "this counter's holds have too many different expiry times"];
@@ -181,10 +182,7 @@ export function admissionFailure({ type, value }: Rejected): readonly [ErrorCode
         'a hold cannot be extended to more than a day past the end of a period with history',
       ];
     case 'period ended':
-      return [
-        'period-ended',
-        'the calendar periods that the receiving node computed had ended when the request was applied: check the clocks',
-      ];
+      return ['period-ended', PERIOD_ENDED];
     default:
       return null;
   }

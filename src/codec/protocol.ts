@@ -179,10 +179,15 @@ export function decodeAcks(from: ByteReader, nodes: NodeCodec): Acks {
 }
 
 /** A command starts with the index of its type. */
-const [SUM, OPERATIONS, WITH_ASSUMPTION] = [0, 1, 2];
+const [SUM, OPERATIONS, WITH_ASSUMPTION, WITHOUT_HISTORY, WITH_HISTORY] = [0, 1, 2, 3, 4];
+
+function formOf({ assumed, assumesHistory }: OperationBatch): number {
+  if (assumed === undefined) return OPERATIONS;
+  return assumesHistory === undefined ? WITH_ASSUMPTION : assumesHistory ? WITH_HISTORY : WITHOUT_HISTORY;
+}
 
 export function encodeCommand(to: ByteWriter, command: Command, nodes: NodeCodec): void {
-  to.natural(command.type === 'sum' ? SUM : command.assumed === undefined ? OPERATIONS : WITH_ASSUMPTION);
+  to.natural(command.type === 'sum' ? SUM : formOf(command));
   nodes.encode(to, command.origin);
   encodeNumber(to, command.number);
   if (command.type === 'sum') to.integer(command.amount);
@@ -190,7 +195,7 @@ export function encodeCommand(to: ByteWriter, command: Command, nodes: NodeCodec
 }
 
 export function decodeCommand(from: ByteReader, nodes: NodeCodec): Command {
-  const form = from.choice(WITH_ASSUMPTION + 1, 'batch type');
+  const form = from.choice(WITH_HISTORY + 1, 'batch type');
   const origin = nodes.decode(from, 'batch origin');
   const number = decodeNumber(from);
   if (form === SUM) return { type: 'sum', origin, number, amount: from.integer('batch amount') };
@@ -210,9 +215,9 @@ export function decodeCommand(from: ByteReader, nodes: NodeCodec): Command {
     keyed,
     time: keyed.length === 0 ? 0 : from.natural('batch time'),
   };
-  return form === OPERATIONS
-    ? batch
-    : Object.assign(batch, { assumed: from.text('assignment', MAX_ASSIGNMENT_BYTES) });
+  if (form === OPERATIONS) return batch;
+  Object.assign(batch, { assumed: from.text('assignment', MAX_ASSIGNMENT_BYTES) });
+  return form === WITH_ASSUMPTION ? batch : Object.assign(batch, { assumesHistory: form === WITH_HISTORY });
 }
 
 function encodeOperations(to: ByteWriter, { operations, keyed, time, assumed }: OperationBatch): void {

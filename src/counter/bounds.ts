@@ -14,6 +14,7 @@ import {
   type Limit,
   type Meter,
   meterFor,
+  noWeakerThan,
   roomAt,
   usedIn,
   withHigherRate,
@@ -45,10 +46,11 @@ export interface Bounds {
 }
 
 /**
- * An amount over a limit is added and charged (`soft`), or only added (`shadow`). The other two reject every amount. Only
- * nodes of version 1.1, and the holds that they placed, still put `shadow` in an operation.
+ * An amount over a limit is added and charged (`soft`), or only added (`shadow`). `no plan` and `plan unknown` reject every
+ * amount. `restricted` limits are enforced, but can't weaken the meters of others. That mode needs cluster version 1.2.
+ * Only nodes of version 1.1, and the holds that they placed, still put `shadow` in an operation.
  */
-export const MODES = ['soft', 'shadow', 'no plan', 'plan unknown'] as const;
+export const MODES = ['soft', 'shadow', 'no plan', 'plan unknown', 'restricted'] as const;
 
 /** Just the bounds of an operation or a part. */
 export function boundsOnly({ min, max, limits, expiry, mode, warn }: Bounds): Bounds {
@@ -171,7 +173,8 @@ function check(
   version: ClusterVersion,
   exemptions: Exemptions,
 ): Admitted | Rejected {
-  const { limits, expiry, mode } = bounds;
+  const { expiry, mode } = bounds;
+  const limits = mode === 'restricted' ? noWeakerThan(value.meters, bounds.limits) : bounds.limits;
   const { force } = exemptions;
   if (mode === 'no plan' || mode === 'plan unknown') return rejected(mode, value);
   if (!force && isTooLarge(value.total)) return rejected('too large', value);
@@ -206,11 +209,24 @@ function check(
   const others = value.meters.filter((meter) => !limits.some((limit) => isMeterOf(meter, limit)));
   const admitted: Admitted = { type: 'admitted', meters, others, holds: value.holds };
   if (retryAt !== null) return { ...withinMaxMeters(admitted), isOverLimit: true };
-  if (version >= V1_1) return withinMaxMeters(admitted);
+  if (mode === 'restricted' ? leavesRoomForPlan(value.meters, limits) : version >= V1_1)
+    return withinMaxMeters(admitted);
   if (others.length + meters.length <= MAX_METERS_V1_0) return admitted;
   // Work that is already done must count, so it is charged to the meters that the counter has.
   if (force) return { ...admitted, meters: value.meters.filter((one) => !others.includes(one)) };
-  return rejected('too many windows', value, Math.min(...others.map(({ ends }) => ends)));
+  return rejected(
+    'too many windows',
+    value,
+    Math.min(...others.filter((one) => !isClosedPeriod(one)).map(({ ends }) => ends)),
+  );
+}
+
+/** Whether a plan could still add its meters after those of `limits`, without dropping any. */
+function leavesRoomForPlan(meters: readonly Meter[], limits: readonly Limit[]): boolean {
+  const added = limits.filter((limit) => !meters.some((one) => isMeterOf(one, limit))).length;
+  return (
+    added === 0 || added + meters.filter((one) => !isClosedPeriod(one)).length <= MAX_METERS - MAX_LIMITS
+  );
 }
 
 /** Makes room for the request's meters, by dropping those of the others that end first. */

@@ -180,6 +180,16 @@ export function withHigherRate(one: Meter, limits: readonly Limit[]): Meter {
   return limit?.type === 'bucket' && limit.count > one.count ? withCount(one, limit.count) : one;
 }
 
+/** `limits`, except that they neither refill one of `meters` faster nor keep its history for less time. */
+export function noWeakerThan(meters: readonly Meter[], limits: readonly Limit[]): Limit[] {
+  return limits.map((limit) => {
+    const { count, history } = meters.find((one) => isMeterOf(one, limit)) ?? {};
+    if (limit.type === 'bucket' && count !== undefined && count < limit.count) return { ...limit, count };
+    const isShorter = limit.type === 'calendar' && history && history.periods > (limit.history ?? Infinity);
+    return isShorter ? { ...limit, history: history.periods } : limit;
+  });
+}
+
 /** Like `meterFor`, to report times after a request that may not have stored its higher rate, such as a read. */
 export function reportedMeter(meters: readonly Meter[], limit: Limit, now: number): Meter | null {
   const isSlower = (one: Meter) =>

@@ -11,6 +11,7 @@ import {
   submit,
   timesOut,
 } from './delivery.ts';
+import { guarded, isProtected, keepsHistory } from './guard.ts';
 import { decodeVerdicts, type KeyError, keyedAt } from './keys.ts';
 import {
   type AnyOperation,
@@ -30,7 +31,7 @@ import {
   setsExpiry,
 } from './operation.ts';
 import { type Governed, NO_ASSIGNMENT, type Resolved } from './policy.ts';
-import type { OperationResult } from './result.ts';
+import { isTransient, type OperationResult } from './result.ts';
 import {
   type AppliedBatch,
   type BatchNumber,
@@ -44,7 +45,7 @@ import {
   zero,
 } from './state.ts';
 import { hasTimes, isFromFuture, latestTime } from './value.ts';
-import type { ClusterVersion } from './version.ts';
+import { type ClusterVersion, V1_1, V1_2 } from './version.ts';
 
 interface Applied {
   readonly type: 'applied';
@@ -59,6 +60,10 @@ interface Applied {
   readonly isReplay?: boolean;
   /** The bounds that the operation's policy gave this attempt. Omitted if it has none. */
   readonly resolved?: Resolved;
+  /** Set if the operation has a guard, and the counter was protected. */
+  readonly isProtected?: true;
+  /** Set if `result` is transient, so that the operation's key is still usable. */
+  readonly isUndecided?: true;
 }
 
 /** Identifies an operation in traces: its batch, and its zero-based position in `operations`, followed by `keyed`. */
@@ -73,7 +78,7 @@ export type OperationReply =
   /** The operation changes nothing, so it was evaluated against a linearizable read. */
   | (Applied & { readonly number: null; readonly operation: Operation })
   /** The operation was not applied because of its key. */
-  | ({ readonly type: 'key error'; readonly error: KeyError } & Position)
+  | ({ readonly type: 'key error'; readonly error: KeyError } & Position & Pick<Applied, 'isProtected'>)
   /** The operation timed out after it was sent. It is applied at most once. */
   | ({ readonly type: 'operation unknown' } & Position)
   /** No majority was reachable. The operation was never sent, and will not be applied. */
@@ -108,6 +113,8 @@ const NONE: readonly never[] = [];
 
 interface InFlight extends Delivery {
   readonly command: OperationBatch;
+  /** Whether it has a guard, and assumes that the counter is protected. */
+  readonly isProtected: boolean;
   /** One per operation of the command. */
   readonly requests: readonly Request[];
   readonly keyed: readonly KeyedRequest[];
@@ -222,7 +229,7 @@ export class OperationBatcher {
     // The proposer checks the assignment, but not the time, which decides whether an override has ended.
     if (!environment.isSynchronized && (queue?.some(hasPolicy) || this.#keyed?.some(hasPolicy))) return;
     const { self, now } = environment;
-    const keyed = this.#keyed === null || now < this.#resumeAt ? NONE : this.#takeKeyed(this.#keyed);
+    const keyed = this.#keyed === null || this.#keysWait(this.#keyed) ? NONE : this.#takeKeyed(this.#keyed);
     const size = queue === null ? 0 : nextBatchSize(queue);
     if (keyed.length === 0 && (queue === null || this.#readsFirst(queue, size))) return;
     this.#queue = queue === null || size === queue.length ? null : queue.splice(size);
@@ -235,8 +242,11 @@ export class OperationBatcher {
       keyed: keyed === NONE ? NONE : keyed.map(({ operation }) => keyedAt(operation, environment.version)),
       time: keyed === NONE ? 0 : Math.min(...keyed.map(({ time }) => time)),
     };
+    const isGuarded = environment.version >= V1_1 && (requests.some(hasGuard) || keyed.some(hasGuard));
+    const assumes = isGuarded || requests.some(hasPolicy) || keyed.some(hasPolicy);
     this.#inFlight = {
-      command: requests.some(hasPolicy) || keyed.some(hasPolicy) ? this.#resolve(command) : command,
+      command: assumes ? this.#resolve(command, isGuarded) : command,
+      isProtected: isGuarded && isProtected(this.#state),
       requests,
       keyed,
       timedOut: 0,
@@ -249,20 +259,36 @@ export class OperationBatcher {
     this.#submit(this.#inFlight);
   }
 
-  /** This node's state may be stale, so the batch names the assignment for the proposer to check. */
-  #resolve({ type, origin, number, operations, keyed, time }: OperationBatch): OperationBatch {
-    const assumed = this.#replica.register.chosen?.state.assignment ?? NO_ASSIGNMENT;
-    const now = this.#context.environment.time;
-    const resolve = <O extends AnyOperation>(operation: O) => resolved(operation, assumed, now);
-    return {
+  get #state(): CounterState {
+    return this.#replica.register.chosen?.state ?? zero;
+  }
+
+  /** This node's state may be stale, so the batch says what it assumed for the proposer to check. */
+  #resolve(
+    { type, origin, number, operations, keyed, time }: OperationBatch,
+    isGuarded: boolean,
+  ): OperationBatch {
+    const state = this.#state;
+    const { time: now, version } = this.#context.environment;
+    const resolve = <O extends AnyOperation>(operation: O) => resolvedFor(state, operation, now, version);
+    const batch = {
       type,
       origin,
       number,
       operations: operations.map(resolve),
       keyed: keyed.map(resolve),
       time,
-      assumed,
+      assumed: state.assignment,
     };
+    return isGuarded && version >= V1_2
+      ? Object.assign(batch, { assumesHistory: keepsHistory(state) })
+      : batch;
+  }
+
+  /** An import in the same batch would protect the counter after the proposer has checked that. */
+  #keysWait(keyed: readonly KeyedRequest[]): boolean {
+    if (this.#context.environment.now < this.#resumeAt) return true;
+    return this.#queue?.some(({ operation }) => mayAssign(operation)) === true && keyed.some(hasGuard);
   }
 
   #takeKeyed(queue: KeyedRequest[]): readonly KeyedRequest[] {
@@ -326,12 +352,10 @@ export class OperationBatcher {
     // The state may have been written after the round began.
     const time = latestTime(state, read.time);
     for (const { request, operation: requested } of requests) {
-      const operation = resolved(requested, state.assignment, read.time);
+      const operation = resolvedFor(state, requested, read.time, environment.version);
       const result = applyOperation(valueIn(state), operation, time, environment.version);
-      effects.reply(
-        request,
-        replyTo(operation, { type: 'applied', result, vote, time, number: null, operation }),
-      );
+      const reply = { type: 'applied', result, vote, time, number: null, operation } as const;
+      effects.reply(request, replyTo(operation, reply, requested.guard !== undefined && isProtected(state)));
     }
   }
 
@@ -385,7 +409,8 @@ export class OperationBatcher {
       const result = applyOperation(value, operation, time, version);
       value = result.value;
       if (position < batch.timedOut) continue;
-      effects.reply(request, replyTo(operation, { type: 'applied', result, vote, time, number, position }));
+      const reply = { type: 'applied', result, vote, time, number, position } as const;
+      effects.reply(request, replyTo(operation, reply, batch.isProtected));
       if (reserves(operation) && result.type === 'not met')
         this.#reservedUntil = environment.now + environment.reservation;
     }
@@ -401,7 +426,7 @@ export class OperationBatcher {
   /** Replies to the operations that have a verdict, and queues the others again. Their keys make that safe. */
   #settleKeyed(
     batch: InFlight,
-    { number, verdicts: encoded, time: appliedAt }: AppliedBatch,
+    { number, verdicts: encoded, time: appliedAt, version }: AppliedBatch,
     vote: VoteId,
   ): void {
     const { environment, effects } = this.#context;
@@ -411,17 +436,22 @@ export class OperationBatcher {
       const keyed = batch.keyed[at] as KeyedRequest;
       const verdict = verdicts[at];
       const position = batch.requests.length + at;
+      const respond = (reply: OperationReply) =>
+        effects.reply(
+          keyed.request,
+          replyTo(batch.command.keyed[at] as KeyedOperation, reply, batch.isProtected),
+        );
       if (verdict === undefined) {
         keyed.sent = { number, position };
         unanswered.push(keyed);
       } else if (typeof verdict === 'string')
-        effects.reply(keyed.request, { type: 'key error', error: verdict, number, position });
+        respond({ type: 'key error', error: verdict, number, position });
       else {
         const [{ result, time }, { time: startedAt }] = [verdict, keyed];
         // At version 1.0, only its time reveals a stored response.
         const isReplay = verdict.isReplay || time !== appliedAt;
         const reply = { type: 'applied', result, vote, time, startedAt, isReplay, number, position } as const;
-        effects.reply(keyed.request, replyTo(batch.command.keyed[at] as KeyedOperation, reply));
+        respond(!isReplay && isTransient(result, version) ? { ...reply, isUndecided: true } : reply);
       }
     }
     if (unanswered.length > 0) this.#keyed = [...unanswered, ...(this.#keyed ?? NONE)];
@@ -465,7 +495,22 @@ function hasPolicy({ operation }: Request | KeyedRequest): boolean {
   return operation.policy !== undefined;
 }
 
-function replyTo(operation: AnyOperation, reply: OperationReply): OperationReply {
+function hasGuard({ operation }: Request | KeyedRequest): boolean {
+  return operation.guard !== undefined;
+}
+
+/** `operation` as its policy or its guard has it for a counter with `state`. */
+function resolvedFor<O extends AnyOperation>(
+  state: CounterState,
+  operation: O,
+  now: number,
+  version: ClusterVersion,
+): O {
+  return guarded(resolved(operation, state.assignment, now), state, version);
+}
+
+function replyTo(operation: AnyOperation, reply: OperationReply, isProtected: boolean): OperationReply {
+  if (isProtected) Object.assign(reply, { isProtected });
   return isResolved(operation) ? Object.assign(reply, { resolved: operation }) : reply;
 }
 
@@ -488,7 +533,7 @@ function changesNothing(
   version: ClusterVersion,
 ): boolean {
   if (state.assignment !== NO_ASSIGNMENT && kindOf(requested).assigns !== null) return false;
-  const operation = resolved(requested, state.assignment, time);
+  const operation = resolvedFor(state, requested, time, version);
   if (!state.exists && !hasTimes(state)) return createsNothing(operation, time);
   if (isFromFuture(state, time) || isExpiring(state, latestTime(state, time))) return false;
   return isReadOnly(operation) || isPureRejection(state, operation, latestTime(state, time), version);

@@ -31,9 +31,11 @@ export interface Plan {
   readonly bounds: Bounds;
 }
 
-/** Marks an operation or a part whose bounds are yet to be resolved. The mark is never encoded. */
+/** Marks an operation or a part whose bounds are yet to be resolved. The marks are never encoded. */
 export interface Governed {
   readonly policy?: Policy | undefined;
+  /** Without a policy: what becomes of it if the counter turns out to be protected. See guard.ts. */
+  readonly guard?: 'audit' | 'restrict' | 'deny' | undefined;
 }
 
 /** The bounds that a request was admitted or rejected by. `plan` is never encoded. */

@@ -3,6 +3,7 @@ import type { ByteReader, ByteWriter } from '../bytes.ts';
 import { MAX_CALENDAR_BYTES } from '../limits.ts';
 import type { Meter } from './meters.ts';
 import { decodeValue, encodeMetadata, hasTimes, NOTHING, type Value } from './value.ts';
+import { type ClusterVersion, V1_2 } from './version.ts';
 
 export const RESULT_TYPES = [
   /** The operation succeeded. */
@@ -27,7 +28,7 @@ export const RESULT_TYPES = [
   'too many holds',
   /** The counter's policy has no default plan, and none is assigned. */
   'no plan',
-  /** The origin's policies lack the assigned plan. Another node may know it, so a key doesn't store this result. */
+  /** The origin's policies lack the assigned plan. */
   'plan unknown',
   /** A limit has `history`, but the counter has a fixed TTL. */
   'fixed ttl',
@@ -38,6 +39,11 @@ export const RESULT_TYPES = [
 ] as const;
 
 export type Rejection = Exclude<(typeof RESULT_TYPES)[number], 'counted'>;
+
+/** Whether another node, or a later attempt, may well get another result. A key doesn't store such a result. */
+export function isTransient({ type }: OperationResult, version: ClusterVersion): boolean {
+  return type === 'plan unknown' || (type === 'period ended' && version >= V1_2);
+}
 
 export const HOLD_STATUSES = ['held', 'expired', 'committed', 'voided', 'rejected'] as const;
 export type HoldStatus = (typeof HOLD_STATUSES)[number];

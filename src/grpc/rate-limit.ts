@@ -211,6 +211,8 @@ function verdictOf(
 
 function failed(hit: Hit, failure: Unavailable | Unknown, context: RateLimitContext): Verdict | CallError {
   const { reason = 'the commit was not confirmed in time, so the hits may or may not be counted' } = failure;
+  if (failure.type === 'unavailable' && failure.policyError === 'forbidden')
+    return { code: status.PERMISSION_DENIED, details: reason };
   // A node that is catching up takes existing counters for new ones.
   if (failure.type === 'unavailable' && failure.isOverAllowance && context.service.readiness().ready)
     return uncountable(hit, reason, context);

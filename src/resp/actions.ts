@@ -280,20 +280,23 @@ function appliedResultOf(action: CounterAction, reply: AppliedReply): ActionResu
   if (reply.type !== 'applied') return { reply: error(`ERR ${KEY_ERRORS[reply.error]}`), outcome: 'unknown' };
   const { result, time, resolved } = reply;
   return {
-    reply: planErrorOf(action.counter, result) ?? action.reply(result, time, resolved),
+    reply: planErrorOf(action, result) ?? action.reply(result, time, resolved),
     outcome: 'answered',
     result,
   };
 }
 
 /** The rejections that only a policy can cause, and that are errors for every command. */
-function planErrorOf(counter: string, { type }: OperationResult): string | null {
+function planErrorOf(action: CounterAction, { type }: OperationResult): string | null {
+  const { counter } = action;
   if (type === 'no plan')
     return error(`ERR ${quote(counter)} has no plan, and its policy has no default; nothing was changed`);
   if (type === 'plan unknown') return error(messageOf(planUnknown(counter)));
   if (type !== 'period ended') return null;
+  // A key has this result only if it was stored at cluster version 1.1, so a retry won't help.
+  const code = operationOf(action).key === undefined ? 'NOREPLICAS' : 'ERR';
   return error(
-    "NOREPLICAS the nodes disagree about the period of the plan's limit; check their clocks and time zone data",
+    `${code} the nodes disagree about the period of the plan's limit; check their clocks and time zone data`,
   );
 }
 

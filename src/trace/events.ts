@@ -180,8 +180,9 @@ export type CounterEvent =
       readonly batch: string;
       readonly operations: string;
       readonly at: number;
-      /** The assignment that the origin resolved a policy against. Omitted if there was no policy. */
+      /** The assignment that the origin resolved a policy against. Omitted without a policy or a guard. */
       readonly assumed?: string;
+      readonly assumesHistory?: boolean;
     }
   | {
       readonly event: 'operations submitted';

@@ -320,13 +320,14 @@ export class TraceRecorder implements EngineTracer {
       const batch = numberText(command.number);
       if (isSealed) {
         const operations = operationsText([...command.operations, ...command.keyed]);
-        const { time: at, assumed } = command;
+        const { time: at, assumed, assumesHistory } = command;
         note({
           event: 'operations sealed',
           batch,
           operations,
           at,
           ...(assumed !== undefined && { assumed }),
+          ...(assumesHistory !== undefined && { assumesHistory }),
         });
       }
       if (to !== this.#self) note({ event: 'operations submitted', to, origin, batch });

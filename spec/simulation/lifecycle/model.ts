@@ -11,7 +11,7 @@ import type { PlaceHold } from '../../../src/counter/ops/hold.ts';
 import type { IfUnchanged } from '../../../src/counter/ops/if-unchanged.ts';
 import type { ResizeHold } from '../../../src/counter/ops/resize-hold.ts';
 import type { HoldReport, OperationResult } from '../../../src/counter/result.ts';
-import { LATEST_VERSION, V1_1 } from '../../../src/counter/version.ts';
+import { LATEST_VERSION, V1_1, V1_2 } from '../../../src/counter/version.ts';
 import { type Admission, Usage, visible } from './usage.ts';
 
 /** A response, as text that is equal if and only if the responses are. */
@@ -145,6 +145,7 @@ export class Model {
       return this.wasReplay ? content.answer : 'reused';
     }
     const answer = this.apply(operation, now);
+    if (this.#isTransient(answer)) return answer;
     this.#write(
       key,
       { type: 'response', digest: key.digest, number, answer },
@@ -152,6 +153,11 @@ export class Model {
       createdAt + key.retention,
     );
     return answer;
+  }
+
+  /** `outcome` is the type of a result, or an answer. */
+  #isTransient(outcome: string): boolean {
+    return this.version >= V1_2 && outcome.startsWith('period ended');
   }
 
   contentOf(id: string, time: number): Content | null {
@@ -218,6 +224,7 @@ export class Model {
       return { type, hold: content, write, isReplay: type !== 'hold ended' };
     }
     const type = this.#admit(amount, operation, now);
+    if (this.#isTransient(type)) return { type };
     const hold = { ...unplaced(digest), placedBy: operation, amount };
     if (type === 'out of bounds' && scope === 'internal' && this.#fitsOnceAborted(operation, now)) {
       this.#count('contention');
@@ -280,6 +287,7 @@ export class Model {
       const type = hold.hasRejectedCommit
         ? 'out of bounds'
         : usage.judge(amount - reserved, bounds, now, tokens);
+      if (this.#isTransient(type)) return { type, hold };
       if (type !== 'counted') this.#count(force ? 'commit forced' : 'commit rejected');
       if (type !== 'counted' && !force) return { ...written({ ...hold, hasRejectedCommit: true }), type };
       usage.add(amount - reserved, bounds, now, tokens);
@@ -306,6 +314,7 @@ export class Model {
     const { type, hold: next = hold } = grows
       ? this.#grow(operation, hold, now)
       : written({ ...hold, amount });
+    if (this.#isTransient(type)) return { type, hold };
     this.#count(`${grows ? 'growth' : 'shrink'} ${type}`);
     return { ...written({ ...next, resizes: [...resizes, { ...operation, outcome: type }] }), type };
   }

@@ -113,6 +113,12 @@ export class Clients {
       }
       case 'delete':
         return { operation: keyed({ type: 'delete' }) };
+      case 'intrude': {
+        // If it erases history, the bills won't add up.
+        const start = agenda.now;
+        const succeeded = () => account.uses.push({ assignment: '', start, end: agenda.now });
+        return { operation: keyed({ type: 'delete', guard: 'deny' }), succeeded };
+      }
       case 'refund':
         return { operation: keyed({ ...ADD, amount: -UNIT, policy }) };
       default: {

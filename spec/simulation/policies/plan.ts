@@ -21,6 +21,8 @@ interface Later {
 
 type Action =
   | { readonly type: 'add' | 'refund' | 'set' | 'delete' | 'read' }
+  /** A delete by a token without `assign`, at a node without the policy. */
+  | { readonly type: 'intrude' }
   | { readonly type: 'assign'; readonly assignment: string }
   | {
       readonly type: 'hold';
@@ -64,10 +66,32 @@ export function drawPolicyPlan(seed: number): PolicyPlan {
   const steps: PolicyStep[] = [];
   for (let at = WARM_UP_MS; at < FAULT_PHASE_MS; at += ROUND_MS)
     steps.push(...drawRound(random, { nodes, customers }, at));
+  steps.push(...drawIntrusions(rng(seed, 'intrusions'), nodes, steps));
   const faultRates = random.chance(0.3)
     ? drawFaultRates(random)
     : { loss: 0, duplication: 0, delay: random.pick([2, 20]), flush: random.pick([1, 10]) };
   return { seed, nodes, customers, faultRates, steps: steps.sort((a, b) => a.at - b.at) };
+}
+
+/** Each one follows a request so closely that its node may not know that the counter is now protected. */
+function drawIntrusions(
+  random: SeededRandom,
+  nodes: readonly NodeId[],
+  steps: readonly PolicyStep[],
+): PolicyStep[] {
+  if (!random.chance(0.2)) return [];
+  return steps.flatMap((step) => {
+    if (step.kind !== 'request' || random.chance(0.5)) return [];
+    const { kind, counter, retry, at } = step;
+    return {
+      kind,
+      counter,
+      retry,
+      type: 'intrude',
+      node: random.pick(nodes),
+      at: at + random.pick([0, 5, 20]),
+    } as const;
+  });
 }
 
 function drawCustomer(random: SeededRandom, name: string): Customer {

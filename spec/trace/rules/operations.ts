@@ -59,7 +59,7 @@ export const operationRules: Rules<
     const all = operationsOf(line.operations);
     const operations = all.filter((one) => one.key === undefined);
     const keyed = all.filter((one) => one.key !== undefined);
-    const { at: time, assumed } = line;
+    const { at: time, assumed, assumesHistory } = line;
     demand(
       assumed !== undefined || !all.some(isResolved),
       'a batch with a plan names the assignment that it assumed',
@@ -73,6 +73,7 @@ export const operationRules: Rules<
       keyed,
       time,
       ...(assumed !== undefined && { assumed }),
+      ...(assumesHistory !== undefined && { assumesHistory }),
     };
     seals.add(number, { text: line.operations, batch, verdicts: '', answered: new Set() });
   },

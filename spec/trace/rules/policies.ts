@@ -20,7 +20,9 @@ export function checkTransition(
   if (after === before) return;
   const operations = command.type === 'ops' ? [...command.operations, ...command.keyed] : [];
   if (command.type === 'ops') {
-    const isStale = (command.assumed ?? before.assignment) !== before.assignment;
+    const hasHistory = before.meters.some(({ history }) => history !== undefined);
+    const { assumed = before.assignment, assumesHistory = hasHistory } = command;
+    const isStale = assumed !== before.assignment || assumesHistory !== hasHistory;
     const isSkipped = lastAppliedBatch(after, command.origin)?.isSkipped === true;
     demand(
       isSkipped === isStale &&

@@ -3,7 +3,7 @@ import { addWithin, boundsAt, succeededWithin, ttlAfter } from '../bounds.ts';
 import type { Hold } from '../entry.ts';
 import { finished, groupOf, noHold, rejectedHold, released, reported, reservationOf } from '../holds.ts';
 import type { EntryInput, EntryKind, EntryOutcome } from '../kind.ts';
-import { type OperationResult, rejected, succeeded } from '../result.ts';
+import { isTransient, type OperationResult, rejected, succeeded } from '../result.ts';
 import { type Value, valueWith } from '../value.ts';
 
 /**
@@ -86,7 +86,9 @@ function apply(
         : addWithin(after, amount - reserved, boundsAt(hold.bounds, now), now, version, exemptions);
     if (rest.type !== 'counted') {
       const result = reported(rejected(rest.type, value, rest.retryAt), hold);
-      return { result, write: { ...hold, hasRejectedCommit: true } };
+      return isTransient(result, version)
+        ? { result }
+        : { result, write: { ...hold, hasRejectedCommit: true } };
     }
     after = rest.value;
     isOverLimit = rest.notices?.isOverLimit ?? false;

@@ -16,7 +16,7 @@ import { groupOf, isOwnHold, rejectedHold, reported, reservationOf, withoutId } 
 import type { EntryInput, EntryKind, EntryOutcome } from '../kind.ts';
 import { charged, tagged } from '../meters.ts';
 import { unlessFixedTtl } from '../policy.ts';
-import { type OperationResult, type Rejected, rejected, succeeded } from '../result.ts';
+import { isTransient, type OperationResult, type Rejected, rejected, succeeded } from '../result.ts';
 import { type Value, valueWith } from '../value.ts';
 import { V1_1 } from '../version.ts';
 
@@ -99,6 +99,8 @@ function apply(
   const group = groupFor(value.holds, ends, tag);
   if (group === null) return decline(rejected('too many holds', value), operation, key.digest, now);
   const admitted = admit(value, amount, operation, now, version);
+  // Unlike this, an unknown plan has to abort a part. Its coordinator avoids that wherever a retry could use the key.
+  if (admitted.type === 'period ended' && isTransient(admitted, version)) return { result: admitted };
   if (admitted.type !== 'admitted') return decline(admitted, operation, key.digest, now);
   const own = admitted.meters.map((meter, at) => tagged(meter, tag + at));
   // A bucket doesn't refill what is only reserved. An internal hold is too brief for that to matter, and its abort must be free.

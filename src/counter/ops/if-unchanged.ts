@@ -69,6 +69,11 @@ function kindOf({ type }: Write): Kind<Write> {
   return KINDS[type];
 }
 
+/** The writes that scripts commit with `operation`. Any other operation stands for itself. */
+export function writesIn<O extends { readonly type: string }>(operation: O): readonly (O | Write)[] {
+  return operation.type === 'if-unchanged' ? (operation as O & IfUnchanged).writes : [operation];
+}
+
 export const ifUnchanged: Kind<IfUnchanged> = {
   code: 14,
   right: 'add',

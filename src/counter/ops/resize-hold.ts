@@ -15,7 +15,7 @@ import { adjusted, type Holds } from '../hold-groups.ts';
 import { groupOf, noHold, rejectedHold, reported, reservationOf, settled } from '../holds.ts';
 import type { EntryInput, EntryKind, EntryOutcome } from '../kind.ts';
 import { charged, type Meter, overflowAfterResize, tagged } from '../meters.ts';
-import { type OperationResult, rejected, succeeded } from '../result.ts';
+import { isTransient, type OperationResult, rejected, succeeded } from '../result.ts';
 import { type Value, valueWith } from '../value.ts';
 
 /**
@@ -74,7 +74,7 @@ function apply(value: Value, operation: ResizeHold, input: EntryInput): EntryOut
 
   const grows = amount > 0n ? amount > hold.amount : amount < hold.amount;
   const [result, next] = grows ? grow(value, hold, operation, input) : shrink(value, hold, amount);
-  if (result.type === 'plan unknown') return unchanged(result);
+  if (isTransient(result, input.version)) return unchanged(result);
   const retryAt = result.type === 'counted' ? null : result.retryAt;
   const write = { ...next, resize: { revision, amount, result: result.type, retryAt } };
   return { result: reported(result, write), write };
