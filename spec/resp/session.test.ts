@@ -1,4 +1,6 @@
-import test from 'ava';
+import { connect } from 'node:net';
+import { text as readText } from 'node:stream/consumers';
+import test, { type ExecutionContext } from 'ava';
 import { COMMANDS } from '../../src/resp/table.ts';
 import { command, replies, serveResp } from './harness.ts';
 
@@ -331,19 +333,53 @@ for (const [name, { arity }] of COMMANDS) {
   });
 }
 
-test('CLUSTER reports this node as the owner of all slots, and the others as its replicas', async (t) => {
-  const nodes = [
-    { address: '10.0.0.1', id: 'a', carriedOver: 1, reachableSince: '', redis: '10.0.0.1:6379' },
-    { address: '10.0.0.2', id: 'b', carriedOver: 1, reachableSince: '', redis: '10.0.0.2:6380' },
-    { address: '10.0.0.3', id: 'c', carriedOver: 1, unreachableSince: '' },
-  ];
+/** Serves the node `self` of four, of which one is unreachable. Returns a function that sends a command from an IP address. */
+async function memberOfFour(t: ExecutionContext, self: string, slow?: string) {
+  const reachable = ['10.0.0.1', '10.0.0.2', '10.0.0.3'].map((address) => ({
+    ...{ address, id: address, carriedOver: 1, redis: `${address}:6379` },
+    ...(address === slow && { slow: true as const }),
+  }));
+  const nodes = [...reachable, { address: '10.0.0.4', id: 'd', carriedOver: 1 }];
   const configuration = () => ({ actors: [], epoch: 1, nodes, leavers: [] });
-  const { client } = await serveResp(t, { self: '10.0.0.2', configuration });
-  client.write(command('CLUSTER SLOTS') + command('CLUSTER NODES') + command('CLUSTER FLY'));
-  const text = await client.received(/FLY.*\r\n$/);
-  t.regex(text, /^\*1\r\n\*4\r\n:0\r\n:16383\r\n\*4\r\n\$8\r\n10\.0\.0\.2\r\n:6380\r\n/);
-  t.regex(text, / 10\.0\.0\.2:6380@7777 myself,master - .* 0-16383\n\w{40} 10\.0\.0\.1:6379@7777 slave /);
-  t.false(text.includes('10.0.0.3'));
+  const { port } = await serveResp(t, { self, configuration });
+  return async (line: string, localAddress = '127.0.0.1') =>
+    replies(await readText(connect({ port, host: '127.0.0.1', localAddress }).end(command(line))));
+}
+
+test('every node gives a client the same topology, whose primary depends on the client', async (t) => {
+  const nodes = await Promise.all([1, 2, 3].map((at) => memberOfFour(t, `10.0.0.${at}`)));
+  const primaries = new Set<string | undefined>();
+  for (let at = 1; at <= 9; at += 1) {
+    for (const line of ['CLUSTER SLOTS', 'CLUSTER SHARDS', 'CLUSTER NODES']) {
+      const all = await Promise.all(nodes.map((send) => send(line, `127.0.0.${at}`)));
+      t.is(new Set(all.map((reply) => reply.replace('myself,', ''))).size, 1, line);
+      primaries.add(/10\.0\.0\.\d/.exec(all[0] ?? '')?.[0]);
+    }
+  }
+  t.is(primaries.size, 3);
+});
+
+test('CLUSTER lists the reachable nodes, marks this one, and does not make a slow one the primary', async (t) => {
+  for (const self of ['10.0.0.1', '10.0.0.2', '10.0.0.3']) {
+    const send = await memberOfFour(t, self, self);
+    const [, id] = (await send('CLUSTER MYID')).split(' ');
+    const nodes = await send('CLUSTER NODES');
+    const [, primary] = /(\w{40}) \S+ master - .* 0-16383\n/.exec(nodes) ?? [];
+    t.true(nodes.includes(`${id} ${self}:6379@7777 myself,slave ${primary} `), nodes);
+    t.regex(await send('CLUSTER SLOTS'), /^\*1 \*5 :0 :16383 \*4 \$8 10\.0\.0\.[123] :6379 /);
+  }
+});
+
+test('INFO has the fields of redis-cli --stat, and counts every connection and command', async (t) => {
+  const { client, connect } = await serveResp(t);
+  const other = await connect();
+  other.write([...Array(5).fill('INCR a'), 'MULTI', 'GET a', 'EXEC', 'QUIT'].map(command).join(''));
+  await other.closed();
+  client.write(['PING', 'INFO', 'QUIT'].map(command).join(''));
+  const info = replies(await client.closed());
+  t.regex(info, / total_connections_received:2 total_commands_processed:11 /);
+  for (const field of ['blocked_clients', 'rdb_bgsave_in_progress', 'aof_rewrite_in_progress', 'loading'])
+    t.true(info.includes(` ${field}:0 `), field);
 });
 
 test('a command that hits a bug gets an error, and its connection is closed', async (t) => {

@@ -1,13 +1,14 @@
 /**
  * CLUSTER subcommands, which let cluster-aware clients discover other nodes and fail over to them. Every node can
- * serve every counter, so each one reports itself as the owner of all slots, and the others as its replicas.
+ * serve every counter, so the topology has one shard, and its primary is merely the node that the client should use.
  */
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import type { NodeService } from '../api/service.ts';
 import { nodeEndpoint } from '../cluster/addresses.ts';
 import { CommandError } from './arguments.ts';
 import { container, type Prepare, replying } from './definition.ts';
-import { array, bulk, integer, map, type Version, verbatim } from './reply.ts';
+import { array, bulk, integer, map, verbatim } from './reply.ts';
+import type { Session } from './session.ts';
 
 const LAST_SLOT = 16_383;
 
@@ -18,35 +19,41 @@ interface Node {
   readonly port: number;
   /** The port that other nodes connect to. */
   readonly busPort: number;
+  readonly isSelf: boolean;
+  readonly isSlow: boolean;
 }
 
-/** The reachable nodes that serve the Redis protocol, starting with this one. */
+/** The reachable nodes that serve the Redis protocol. */
 export function nodesOf(service: NodeService): readonly Node[] {
-  const { self } = service;
-  return service
-    .configuration()
-    .nodes.toSorted((a, b) => Number(b.address === self) - Number(a.address === self))
-    .flatMap(({ id, address, redis }) =>
-      redis === undefined
-        ? []
-        : [
-            {
-              id: createHash('sha1').update(id).digest('hex'),
-              ...nodeEndpoint(redis),
-              busPort: nodeEndpoint(address).port,
-            },
-          ],
-    );
+  return service.configuration().nodes.flatMap(({ id, address, redis, slow }) =>
+    redis === undefined
+      ? []
+      : [
+          {
+            id: hash('sha1', id),
+            ...nodeEndpoint(redis),
+            busPort: nodeEndpoint(address).port,
+            isSelf: address === service.self,
+            isSlow: slow === true,
+          },
+        ],
+  );
 }
 
 /**
- * The topology to report. Throws a CommandError on a node without a majority: a client replaces its node list with
- * the reply, so it would forget the nodes that still work. After an error, it tries the next node.
+ * The topology to report, starting with the primary. A client must get the same one from every node, because valkey-glide
+ * waits for a majority of equal replies. Rendezvous hashing of the client's IP address does that, and still spreads the clients.
+ *
+ * Throws a CommandError on a node without a majority: a client replaces its node list with the reply, so it would forget
+ * the nodes that still work. After an error, it tries the next node.
  */
-function topologyOf(service: NodeService): readonly Node[] {
+function topologyOf(service: NodeService, { socket }: Session): readonly Node[] {
   const isolation = service.isolation();
   if (isolation !== null) throw new CommandError(`CLUSTERDOWN ${isolation.reason}`);
-  return nodesOf(service);
+  // A node that listens on `::` sees IPv4 addresses in their mapped form.
+  const client = socket.remoteAddress?.replace(/^::ffff:/, '');
+  const rank = ({ id, isSlow }: Node) => `${Number(isSlow)}${hash('sha1', `${id} ${client}`)}`;
+  return nodesOf(service).toSorted((a, b) => (rank(a) < rank(b) ? -1 : 1));
 }
 
 /**
@@ -63,14 +70,15 @@ function slotOf(key: string): number {
   return crc & LAST_SLOT;
 }
 
-function clusterSlots(service: NodeService): string {
-  const nodes = topologyOf(service);
+function clusterSlots(service: NodeService, session: Session): string {
+  const nodes = topologyOf(service, session);
   const owners = nodes.map(({ id, host, port }) => array([bulk(host), integer(port), bulk(id), array([])]));
   return array(nodes.length === 0 ? [] : [array([integer(0), integer(LAST_SLOT), ...owners])]);
 }
 
-function clusterShards(service: NodeService, version: Version): string {
-  const nodes = topologyOf(service).map(({ id, host, port }, index) =>
+function clusterShards(service: NodeService, session: Session): string {
+  const { version } = session;
+  const nodes = topologyOf(service, session).map(({ id, host, port }, index) =>
     map(
       {
         id: bulk(id),
@@ -88,17 +96,17 @@ function clusterShards(service: NodeService, version: Version): string {
   return array([map({ slots, nodes: array(nodes) }, version)]);
 }
 
-function clusterNodes(service: NodeService, version: Version): string {
-  const [own, ...others] = topologyOf(service);
-  if (own === undefined) return verbatim('', version);
+function clusterNodes(service: NodeService, session: Session): string {
+  const nodes = topologyOf(service, session);
   const { epoch } = service.configuration();
-  const line = ({ id, host, port, busPort }: Node, role: string, primary: string, slots: string) =>
-    `${id} ${host}:${port}@${busPort} ${role} ${primary} 0 0 ${epoch} connected${slots}\n`;
-  const lines = others.map((node) => line(node, 'slave', own.id, ''));
-  return verbatim(line(own, 'myself,master', '-', ` 0-${LAST_SLOT}`) + lines.join(''), version);
+  const lines = nodes.map(({ id, host, port, busPort, isSelf }, index) => {
+    const [role, slots] = index === 0 ? ['master -', ` 0-${LAST_SLOT}`] : [`slave ${nodes[0]?.id}`, ''];
+    return `${id} ${host}:${port}@${busPort} ${isSelf ? 'myself,' : ''}${role} 0 0 ${epoch} connected${slots}\n`;
+  });
+  return verbatim(lines.join(''), session.version);
 }
 
-function clusterInfo(service: NodeService, version: Version): string {
+function clusterInfo(service: NodeService, { version }: Session): string {
   const { nodes, epoch } = service.configuration();
   const { ready } = service.readiness();
   const slots = nodes.length === 0 ? 0 : LAST_SLOT + 1;
@@ -119,8 +127,8 @@ function clusterInfo(service: NodeService, version: Version): string {
   );
 }
 
-function reporting(report: (service: NodeService, version: Version) => string): Prepare {
-  return replying((_, { version }, { service }) => report(service, version));
+function reporting(report: (service: NodeService, session: Session) => string): Prepare {
+  return replying((_, session, { service }) => report(service, session));
 }
 
 export const CLUSTER = container({
@@ -128,6 +136,9 @@ export const CLUSTER = container({
   SHARDS: { arity: 2, prepare: reporting(clusterShards) },
   NODES: { arity: 2, prepare: reporting(clusterNodes) },
   INFO: { arity: 2, prepare: reporting(clusterInfo) },
-  MYID: { arity: 2, prepare: reporting((service) => bulk(nodesOf(service)[0]?.id ?? '')) },
+  MYID: {
+    arity: 2,
+    prepare: reporting((service) => bulk(nodesOf(service).find(({ isSelf }) => isSelf)?.id ?? '')),
+  },
   KEYSLOT: { arity: 3, prepare: replying(([, , key = '']) => integer(slotOf(key))) },
 });

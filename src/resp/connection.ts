@@ -148,6 +148,7 @@ export class Connection implements Consumer {
     this.#output = new Output(socket, () => this.#checkMemory());
     this.#timeSlice = new TimeSlice(options.scheduler, () => this.#serve());
     options.memory.add(this);
+    options.totals.connections += 1;
     socket.setNoDelay(true).setKeepAlive(true, TCP_KEEP_ALIVE_MS);
     receive(socket, (bytes) => {
       if (this.#hasEnded) return;
@@ -328,6 +329,7 @@ export class Connection implements Consumer {
     // is an operation of its own, so each must count toward MAX_PIPELINED.
     const mayRepeat = isIncrement && this.#options.service.policyOf((actions[0] as Action).counter) === null;
     const waiting = this.#expect(mayRepeat ? 1 + this.#reader.skipRepeats() : 1);
+    this.#options.totals.commands += waiting.count;
     // EXEC takes over the memory of its transaction.
     const queued = this.#session.transaction === null ? transaction?.bytes : undefined;
     if (isIncrement) this.#charge(waiting, INTEGER_REPLY_BYTES * waiting.count);

@@ -27,6 +27,8 @@ export interface CommandContext extends Api {
   readonly port: number;
   readonly durability: Settings['durability'];
   readonly clients: () => number;
+  /** The connections and commands that this server has accepted since it started. */
+  readonly totals: { connections: number; commands: number };
 }
 
 /** Validates a command and plans its actions, or throws a CommandError. `args` starts with the command's name. */

@@ -47,9 +47,9 @@ export function waitaof(args: readonly string[], service: NodeService, isFlushed
   return array([integer(Math.min(1, copies)), integer(Math.max(0, copies - 1))]);
 }
 
-/** Like CLUSTER SLOTS, every node reports itself as the primary. There are no replication offsets. */
+/** Every node accepts writes, so each reports itself as the primary. There are no replication offsets. */
 export function role(service: NodeService): string {
-  const replicas = nodesOf(service).slice(1);
+  const replicas = nodesOf(service).filter(({ isSelf }) => !isSelf);
   const listed = replicas.map(({ host, port }) => array([host, `${port}`, '0'].map(bulk)));
   return array([bulk('master'), integer(0), array(listed)]);
 }

@@ -124,7 +124,7 @@ function* info(
   [, ...sections]: readonly string[],
   keyspace: Keyspace,
   { version }: Session,
-  { service, port, clients, scripts: { metrics } }: CommandContext,
+  { service, port, clients, totals, scripts: { metrics } }: CommandContext,
 ): Work {
   const wanted = sections.map((section) => section.toLowerCase());
   const isAll = wanted.length === 0 || wanted.some((one) => ['all', 'default', 'everything'].includes(one));
@@ -140,15 +140,19 @@ function* info(
       process_id: process.pid,
       tcp_port: port,
     },
-    clients: { connected_clients: clients() },
+    clients: { connected_clients: clients(), blocked_clients: 0 },
     memory: {
       used_memory: process.memoryUsage.rss(),
       maxmemory: 0,
       number_of_cached_scripts: metrics.cached,
       used_memory_scripts: metrics.cachedBytes,
     },
-    persistence: { loading: 0, aof_enabled: 1 },
-    stats: { evicted_scripts: metrics.evicted },
+    persistence: { loading: 0, rdb_bgsave_in_progress: 0, aof_enabled: 1, aof_rewrite_in_progress: 0 },
+    stats: {
+      total_connections_received: totals.connections,
+      total_commands_processed: totals.commands,
+      evicted_scripts: metrics.evicted,
+    },
     replication: { role: 'master', connected_slaves: peers.length },
     cluster: { cluster_enabled: 0 },
     keyspace: db0 === null ? {} : { db0 },

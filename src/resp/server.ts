@@ -69,6 +69,7 @@ export function createRespServer(options: RespServerOptions): RespServer {
       return port;
     },
     clients: () => connections.size,
+    totals: { connections: 0, commands: 0 },
     busy: (socket: Socket) => clients.busy(socket),
     idle: (socket: Socket) => clients.idle(socket),
   };

@@ -1,8 +1,9 @@
-import { execFile } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
+import { isDeepStrictEqual, promisify } from 'node:util';
 import { GlideClusterClient, Logger } from '@valkey/valkey-glide';
 import test from 'ava';
 import { Cluster, Redis } from 'ioredis';
@@ -15,41 +16,9 @@ import { RedisCluster } from '../nodes.ts';
 const run = promisify(execFile);
 const here = (file: string) => fileURLToPath(new URL(file, import.meta.url));
 
-/** Clients in cluster mode, which discover the other nodes from the first one. */
-const LEARNING: Readonly<Record<string, (port: number, ports: readonly number[]) => Promise<Learning>>> = {
-  async ioredis(port) {
-    const client = new Cluster([{ host: '127.0.0.1', port }]);
-    client.on('error', () => {});
-    return { increment: (key) => client.incr(key), close: () => client.disconnect() };
-  },
-  async 'node-redis'(_, ports) {
-    const client = createCluster({
-      rootNodes: ports.map((port) => ({ url: `redis://127.0.0.1:${port}` })),
-      // By default it waits five seconds for the failed node.
-      topologyRefreshOnReconnectionAttemptStrategy: 1,
-    });
-    client.on('error', () => {});
-    await client.connect();
-    return { increment: (key) => client.incr(key), close: () => client.destroy() };
-  },
-  async 'valkey-glide'(port) {
-    Logger.setLoggerConfig('off');
-    const client = await GlideClusterClient.createClient({
-      addresses: [{ host: '127.0.0.1', port }],
-      requestTimeout: 5_000,
-    });
-    return { increment: (key) => client.incr(key), close: () => client.close() };
-  },
-};
-
-interface Learning {
-  increment(key: string): Promise<number>;
-  close(): void;
-}
-
 /** The directory that `install.sh` installed the clients in. */
-const others = process.env.REDIS_CLIENTS;
-const installed = (path: string) => join(others ?? '', path);
+const directory = process.env.REDIS_CLIENTS;
+const installed = (path: string) => join(directory ?? '', path);
 
 interface Client {
   /** Omitted for npm clients. */
@@ -69,6 +38,11 @@ const CLIENTS: Readonly<Record<string, Client>> = {
   },
 };
 
+function isInstalled(name: string): boolean {
+  const needs = CLIENTS[name]?.needs;
+  return needs === undefined || (directory !== undefined && existsSync(installed(needs)));
+}
+
 const ATTEMPTS = 10_000;
 
 let cluster: RedisCluster;
@@ -78,9 +52,10 @@ test.before(async () => {
 });
 test.after.always(() => cluster?.dispose());
 
-for (const [name, { needs, command }] of Object.entries(CLIENTS)) {
-  const isInstalled = needs === undefined || (others !== undefined && existsSync(installed(needs)));
-  const [declare, why] = isInstalled ? [test.serial, ''] : [test.serial.skip, ' (see spec/resp/README.md)'];
+for (const [name, { command }] of Object.entries(CLIENTS)) {
+  const [declare, why] = isInstalled(name)
+    ? [test.serial, '']
+    : [test.serial.skip, ' (see spec/resp/README.md)'];
   declare(`${name} keeps counting when its node is killed, and counts nothing twice${why}`, async (t) => {
     const [first, second] = cluster.nodes;
     if (first === undefined || second === undefined) throw new Error('no nodes');
@@ -120,21 +95,97 @@ test.serial('ioredis retries commands when its node is killed, and IDMP makes ea
   t.is(await client.get('exact'), `${workers * each}`);
 });
 
-test.serial('clients in cluster mode fail over when their node is killed', async (t) => {
-  await killed?.start();
-  await killed?.ready();
-  killed = null;
-  const [first] = cluster.nodes;
-  if (first === undefined) throw new Error('no nodes');
-  const ports = cluster.nodes.map(({ redisPort }) => redisPort);
-  const clients = await Promise.all(
-    Object.entries(LEARNING).map(async ([name, open]) => [name, await open(first.redisPort, ports)] as const),
-  );
-  for (const [name, { increment }] of clients) t.is(await increment(`${name}:cluster`), 1, name);
-  await first.process.stop('SIGKILL');
-  for (const [name, { increment, close }] of clients) {
-    const value = await eventually(`${name} goes on`, () => increment(`${name}:cluster`).catch(() => null));
-    t.true(value >= 2, name);
-    close();
-  }
-});
+/** A client in cluster mode that increments one key. */
+interface Counting {
+  increment(): Promise<number>;
+  close(): void;
+}
+
+type Open = (key: string, ports: readonly number[]) => Promise<Counting>;
+
+/** The program increments the key for each line of input, and prints the value or the error. */
+function program(file: string, ...args: string[]): Open {
+  return async (key, ports) => {
+    const child = spawn(file, [...args, key, ...ports.map(String)], { stdio: ['pipe', 'pipe', 'inherit'] });
+    const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
+    const increment = async () => {
+      child.stdin.write('\n');
+      const { value } = await lines.next();
+      if (!/^\d+$/.test(value)) throw new Error(value);
+      return Number(value);
+    };
+    return { increment, close: () => child.stdin.end() };
+  };
+}
+
+const addressesOf = (ports: readonly number[]) => ports.map((port) => ({ host: '127.0.0.1', port }));
+
+/** The clients of the table in docs/redis.md, with its settings. */
+const CLUSTER_MODES: Readonly<Record<string, Open>> = {
+  async ioredis(key, ports) {
+    const client = new Cluster(addressesOf(ports)).on('error', () => {});
+    return { increment: () => client.incr(key), close: () => client.disconnect() };
+  },
+  async 'node-redis'(key, ports) {
+    const rootNodes = addressesOf(ports).map((socket) => ({ socket }));
+    const client = createCluster({ rootNodes, topologyRefreshOnReconnectionAttemptStrategy: 1 });
+    await client.on('error', () => {}).connect();
+    return { increment: () => client.incr(key), close: () => client.destroy() };
+  },
+  async 'valkey-glide'(key, ports) {
+    Logger.setLoggerConfig('off');
+    const client = await GlideClusterClient.createClient({
+      addresses: addressesOf(ports),
+      requestTimeout: 5_000,
+    });
+    return { increment: () => client.incr(key), close: () => client.close() };
+  },
+  'redis-py': program(installed('python/bin/python'), here('cluster.py')),
+  'go-redis': program('go', 'run', '-C', installed('go'), here('cluster.go')),
+  jedis: program('java', '-cp', installed('jedis/*'), here('Cluster.java')),
+};
+
+/** Waits until `nodes` report one topology that lists exactly them, and returns its primary. */
+function primaryOf(nodes: RedisCluster['nodes']) {
+  const topologyAt = ({ redisPort }: (typeof nodes)[number]) => {
+    const client = new Redis(redisPort, '127.0.0.1');
+    return client.cluster('SLOTS').finally(() => client.disconnect());
+  };
+  return eventually('the nodes agree on the topology', async () => {
+    const all = await Promise.all(nodes.map(topologyAt));
+    const [, , ...listed] = all[0]?.[0] ?? [];
+    if (listed.length !== nodes.length || !all.every((one) => isDeepStrictEqual(one, all[0]))) return null;
+    return nodes.find(({ redisPort }) => redisPort === listed[0]?.[1]) ?? null;
+  });
+}
+
+// valkey-glide 2.5.3 waits for a majority of equal topologies: see findings/glide-waits-for-equal-topologies.sh.
+test.serial(
+  'cluster clients start with any addresses, and fail over when the primary is killed',
+  async (t) => {
+    await killed?.start();
+    await killed?.ready();
+    killed = null;
+    const primary = await primaryOf(cluster.nodes);
+    const others = cluster.nodes.filter((node) => node !== primary);
+    const ports = [primary, ...others].map(({ redisPort }) => redisPort);
+    const openAll = async (what: string, given: readonly number[]) => {
+      const clients = [];
+      for (const [name, open] of Object.entries(CLUSTER_MODES).filter(([name]) => isInstalled(name))) {
+        const key = `${name} with ${what}`;
+        const { increment, close } = await open(key, given);
+        t.teardown(close);
+        t.is(await increment(), 1, key);
+        clients.push({ key, increment });
+      }
+      return clients;
+    };
+    const one = await openAll('one address', ports.slice(-1));
+    const all = await openAll('all addresses', ports);
+    await primary.process.stop('SIGKILL');
+    for (const { key, increment } of [...one, ...all])
+      t.true((await eventually(`${key} goes on`, () => increment().catch(() => null))) >= 2, key);
+    await primaryOf(others);
+    await openAll('a dead first address', ports);
+  },
+);
