@@ -412,10 +412,10 @@ function exampleOf({ path, parameters, json }: Operation, isFull: boolean): Sent
 const PLAIN =
   /^(?:cache-control|connection|content-length|content-type|date|keep-alive|transfer-encoding|x-accel-buffering|content-security-policy|x-content-type-options)$/;
 
-/** These are always text. */
-const EARLY = [417, 431];
+/** These are sent before the route is known. */
+const EARLY = [414, 417, 431];
 
-async function checkReply(t: ExecutionContext, operation: Operation, accept: unknown, reply: Reply) {
+async function checkReply(t: ExecutionContext, operation: Operation, asksForText: boolean, reply: Reply) {
   const { title, method, path, json } = operation;
   const { status, headers, text } = reply;
   const what = `${title} ${status} ${text.slice(0, 200)}`;
@@ -425,12 +425,10 @@ async function checkReply(t: ExecutionContext, operation: Operation, accept: unk
   const location = shared ?? ['paths', path, method.toLowerCase(), 'responses', `${status}`];
   const response = shared === undefined ? found : document.components.responses[shared.at(-1)];
 
-  const sentType = String(headers['content-type']).split(';')[0] ?? '';
-  // The text form of some responses is indented JSON, which a generated client parses like any other.
-  const type = sentType === 'text/plain' && text.startsWith('{\n') ? 'application/json' : sentType;
+  const type = String(headers['content-type']).split(';')[0] ?? '';
   const content = response.content[type];
   // The document lists text only for the successful responses that a generated client gets as text.
-  const isUnlisted = type === 'text/plain' && (`${accept}`.startsWith('text/') || EARLY.includes(status));
+  const isUnlisted = type === 'text/plain' && (asksForText || EARLY.includes(status));
   if (content === undefined && !isUnlisted) return t.fail(`${type} is not in the document: ${what}`);
   if (content !== undefined) {
     const body =
@@ -460,26 +458,29 @@ for (const operation of operations) {
   if (ROUTES.some((route) => `${route.method} ${route.path}` === title && route.docs === undefined)) continue;
   test(`${title} responds as documented`, async (t) => {
     const seen = new Set<string>();
+    const isJsonOnly = `${Object.keys(json.responses[200].content)}` === 'application/json';
     const example = { ...exampleOf(operation, false), ...EXAMPLES[title] };
     const send = async (
       { service = {}, authenticator = new Authenticator(NO_TOKENS), ...sent }: Sent,
-      accepts = ['text/plain', 'application/json'],
+      accepts = ['text/plain', 'application/json', '*/*'],
     ) => {
       const { path, query, body, after = [] } = { ...example, ...sent };
       for (const Accept of accepts) {
         const { port, service: node } = await serve(t, { ...service, authenticator });
         node.policies = POLICIES;
         for (const [method, path, body] of after) await ask(port, method, path, { body });
-        const headers = { Accept, ...sent.headers };
+        // Generated clients accept any type, and label their bodies. @hey-api/openapi-ts 0.99.0 then parses by Content-Type.
+        const isJson = body?.startsWith('{') ?? false;
+        const headers = { Accept, ...(isJson && { 'Content-Type': 'application/json' }), ...sent.headers };
+        const defaultsToText = body === undefined ? !isJsonOnly : !isJson;
+        const asksForText = headers.Accept === '*/*' ? defaultsToText : headers.Accept.startsWith('text/');
         const target = query === '' ? path : `${path}?${query}`;
         const reply = await ask(port, method, target, { headers, ...(body === undefined ? {} : { body }) });
         seen.add(`${reply.status}`);
-        await checkReply(t, operation, headers.Accept, reply);
+        await checkReply(t, operation, asksForText, reply);
       }
     };
     await send(example);
-    // This is how a generated client sends it.
-    await send({ ...example, headers: { ...example.headers, 'Content-Type': 'application/json' } }, ['*/*']);
     await send({ ...exampleOf(operation, true), path: example.path });
     t.true([...seen].every((status) => status === '200'));
     const damaged = json.requestBody === undefined ? DAMAGED : [...DAMAGED, ...DAMAGED_BODY];

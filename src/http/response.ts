@@ -54,7 +54,8 @@ export function problem(
   return { status, headers: { [ERROR_HEADER]: code, ...headers }, text: `${detail}\n`, json };
 }
 
-export type Form = 'text' | 'json';
+/** `indented` is JSON too, for a route whose text form is indented JSON. Its errors are those of `json`. */
+export type Form = 'text' | 'json' | 'indented';
 
 /** A typical Accept header has about 100 characters. Negotiating one with 16,000 takes milliseconds. */
 export const MAX_ACCEPT = 1_024;
@@ -117,7 +118,8 @@ export function sendResponse(
 }
 
 export function bodyOf(response: HttpResponse, form: Form): string {
-  return form === 'json' ? JSON.stringify(response.json) : response.text;
+  const isText = form === 'text' || (form === 'indented' && response.status < 400);
+  return isText ? response.text : JSON.stringify(response.json);
 }
 
 export function contentType(status: number, form: Form): string {

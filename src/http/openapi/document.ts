@@ -16,7 +16,8 @@ Requests and responses are JSON, and errors are RFC 9457 problem details. Intege
 exact beyond 2^53.
 
 Responses also have a plain-text form, in which an error is just its message. The \`Accept\` header selects the form. Without
-a preference, you get text from the operations that list a \`text/plain\` response, and for a request with a plain-text body.
+a preference, you get JSON for a JSON body with \`Content-Type: application/json\`, and from an operation without a body that
+lists only JSON. All other requests get their values and errors as text.
 
 \`HEAD\` works wherever \`GET\` does, and \`OPTIONS\` lists a path's methods. Unsupported methods return 405, and unknown
 paths return 404. A query parameter that is unknown, repeated or malformed gets a 400, except that reads of a counter's value

@@ -30,6 +30,7 @@ export const activityRoutes: readonly Route[] = [
     path: '/counter/{name}/details',
     summary: "Read a counter's TTL, holds, limits and plan",
     permission: 'read',
+    form: 'indented',
     docs: activityDocs.details,
     async handle({ app: { execute, service, metrics }, name }) {
       const read = (counter: string) =>
@@ -52,6 +53,7 @@ export const activityRoutes: readonly Route[] = [
     summary: 'List the hottest and the most rejected counters',
     permission: 'token',
     parameters: [LIMIT],
+    form: 'indented',
     docs: activityDocs.top,
     handle({ app, client, args }) {
       const top = app.metrics.activity.top(args.get(LIMIT) ?? DEFAULT_TOP, (name) =>
@@ -65,6 +67,7 @@ export const activityRoutes: readonly Route[] = [
     path: '/status/history',
     summary: "Get the node's request counts for the last ten minutes",
     permission: 'token',
+    form: 'indented',
     docs: activityDocs.history,
     handle: ({ app }) => jsonResponse(historyOf(app.metrics)),
   },

@@ -38,6 +38,7 @@ export const configRoutes: readonly Route[] = [
     path: '/config',
     summary: 'Get the membership and state transfer progress',
     permission: 'token',
+    form: 'indented',
     docs: nodeDocs.configuration,
     handle: ({ app }) => jsonResponse({ ...app.service.configuration() }),
   },

@@ -99,6 +99,7 @@ export const docsRoutes: readonly Route[] = [
     path: '/openapi.json',
     summary: 'Get the OpenAPI document',
     permission: 'public',
+    form: 'json',
     docs: nodeDocs.openapi,
     handle: ({ app }) => fileResponse('application/json', plainDocument(app)),
   },

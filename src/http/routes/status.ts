@@ -34,6 +34,7 @@ export const statusRoutes: readonly Route[] = [
     path: '/status',
     summary: 'Get the node status and statistics',
     permission: 'token',
+    form: 'indented',
     docs: nodeDocs.status,
     handle: ({ app }) => statusResponse(statusOf(app.service, app.metrics)),
   },
