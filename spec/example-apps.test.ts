@@ -110,10 +110,13 @@ pythonTest('the metering job skips invalid events and counts the others (needs p
     event({ units: 2 }),
     event({ id: undefined }),
     event({ id: 'b', units: 1.5 }),
+    event({ id: 'c', time: undefined }),
     event({ id: 'c', time: '2026-01-01T00:00:00' }),
     event({ id: 'd'.repeat(256) }),
   ];
-  const input = [event({}), ...invalid, '', event({ id: 'ü\n', units: 4 })].join('\n');
+  // Each queue of BullMQ 6.9.0 numbers its jobs from 1.
+  const queued = ['exports', 'uploads', 'exports'].map((source) => event({ source, id: '1', units: 10 }));
+  const input = [event({}), ...invalid, '', event({ id: 'ü\n', units: 4 }), ...queued].join('\n');
   const { output, code } = await shell(
     t,
     'python3 examples/python/meter.py -',
@@ -125,7 +128,7 @@ pythonTest('the metering job skips invalid events and counts the others (needs p
       .trim()
       .split('\n')
       .map((line) => /^skipped line \d+/.exec(line)?.[0] ?? line),
-    [...invalid.map((_, at) => `skipped line ${at + 2}`), 'usage:müller/eu:2026-01 5'],
+    [...invalid.map((_, at) => `skipped line ${at + 2}`), 'usage:müller/eu:2026-01 25'],
   );
   t.is(code, 1);
 });
@@ -170,6 +173,7 @@ curlTest('the Express app charges each request once, and reports the quota (need
   const rejected = await get('/hello', 'key-1');
   t.is(rejected.headers.get('X-RateLimit-Remaining'), '0');
   t.regex(rejected.headers.get('Retry-After') ?? '', /^\d+$/);
+  t.is(rejected.headers.get('X-Should-Retry'), null);
   t.is((await get('/hello', 'key-2')).headers.get('X-RateLimit-Remaining'), '4');
   t.like(await (await get('/quota', 'key-1')).json(), { value: '5', remaining: '0' });
   t.is((await get('/hello', 'wrong')).status, 401);

@@ -19,6 +19,9 @@ def parse(line):
         raise ValueError("id, customer and time must be non-empty strings")
     if type(units) is not int or units < 0:
         raise ValueError("units must be a non-negative integer")
+    # An ID may be unique only within its source, such as one queue.
+    if "source" in event:
+        key = json.dumps([event["source"], key], ensure_ascii=False, separators=(",", ":"))
     # Keys are scoped to a counter, so the month must come from the event and not from this machine's clock.
     moment = datetime.fromisoformat(time.replace("Z", "+00:00"))
     if moment.tzinfo is None:
