@@ -54,6 +54,8 @@ const handleError: ErrorRequestHandler = (error, _request, response, next) => {
   if (error instanceof OutOfBounds) {
     setRemaining(response, error);
     if (error.retryAfter !== null) response.set('Retry-After', `${error.retryAfter}`);
+    // Some SDKs would otherwise retry a spent quota, or sleep until it renews.
+    if ((error.retryAfter ?? Infinity) > 60) response.set('X-Should-Retry', 'false');
     response.status(429).json({ error: error.code });
   } else if (error instanceof QuorateError) {
     // This fails closed. To serve requests during an outage instead, catch the error in the limiter.

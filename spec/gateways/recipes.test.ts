@@ -56,7 +56,8 @@ async function startRelay(t: ExecutionContext, port: number) {
 /** Starts the gateway with three addresses of one node, which requires a token. */
 async function start(t: ExecutionContext, gateway: Gateway, setup: Setup = {}) {
   const tokens = tokensOf({ YOUR_TOKEN: { add: ['api/'] }, ops: { admin: true, read: ['*'] } });
-  const { port } = await serve(t, { authenticator: new Authenticator(tokens) });
+  const clock = { now: Date.now() };
+  const { port } = await serve(t, { clock, authenticator: new Authenticator(tokens) });
   const relays = await Promise.all([1, 2, 3].map(() => startRelay(t, port)));
   const read = async (path: string) =>
     (await ask(port, 'GET', path, { headers: { Authorization: 'Bearer ops' } })).text;
@@ -67,7 +68,7 @@ async function start(t: ExecutionContext, gateway: Gateway, setup: Setup = {}) {
     relays.map(({ address }) => address),
     setup,
   );
-  return { ...running, tokens, relays, read, counted };
+  return { ...running, tokens, relays, read, counted, clock };
 }
 
 for (const gateway of GATEWAYS) {
@@ -83,7 +84,7 @@ for (const gateway of GATEWAYS) {
   };
 
   check(`${name} admits exactly the limit, whatever the end user sends`, async (t) => {
-    const { send, received, read, counted, relays } = await start(t, gateway);
+    const { send, received, read, counted, relays, clock } = await start(t, gateway);
     const order = (headers = {}) =>
       send({ path: '/orders?limit=999/1m', headers: { ...HOSTILE, ...headers }, body: 'pears' });
 
@@ -101,9 +102,13 @@ for (const gateway of GATEWAYS) {
       `${rejected.headers.ratelimit} ${rejected.headers['retry-after']}`,
       /^"1h";r=0;t=(\d+);a=0;w=\1 \1$/,
     );
+    t.deepEqual([first.headers['x-should-retry'], rejected.headers['x-should-retry']], [undefined, 'false']);
     const connections = relays.reduce((sum, { sockets }) => sum + sockets.size, 0);
     t.true(connections < LIMIT, `${connections} connections were opened`);
     t.deepEqual([received.length, await counted()], [LIMIT, LIMIT]);
+
+    clock.now += 3_590_000;
+    t.like(await order(), { status: 429, headers: { 'retry-after': '10', 'x-should-retry': undefined } });
 
     t.is((await order({ 'X-Api-Key': 'secret' })).status, 200);
     t.notRegex(await read('/counters'), /secret/);
@@ -190,7 +195,7 @@ for (const gateway of GATEWAYS) {
     t.is((await order()).status, 429);
     await assign('free');
     t.is((await order()).status, 200);
-    t.like(await order(), { status: 429, headers: { 'retry-after': '3600' } });
+    t.like(await order(), { status: 429, headers: { 'retry-after': '3600', 'x-should-retry': 'false' } });
     await assign('pro');
     t.like(await order(), { status: 200, headers: { 'ratelimit-policy': '"1h";q=9;w=3600' } });
     t.deepEqual(

@@ -64,6 +64,8 @@ async function start(
   };
 }
 
+const NO_RETRY = { 'X-Should-Retry': 'false' };
+
 test('a policy limits a descriptor, in place of its own limit', async (t) => {
   const { call, hit, total } = await start(t);
   const headers = { 'RateLimit-Policy': '"1h";q=5;w=3600', RateLimit: '"1h";r=1;t=3600;a=1;w=3600' };
@@ -75,9 +77,13 @@ test('a policy limits a descriptor, in place of its own limit', async (t) => {
   t.deepEqual(await call([descriptor('user=a', 2, '100/DAY')]), {
     code: 'OVER_LIMIT',
     statuses: ['OVER_LIMIT 1 of 5/HOUR (1h) 3600s'],
-    headers: { ...headers, 'Retry-After': '3600' },
+    headers: { ...headers, 'Retry-After': '3600', ...NO_RETRY },
   });
-  t.deepEqual((await call([descriptor('user=a', 6)])).headers, headers, 'waiting would not help');
+  t.deepEqual(
+    (await call([descriptor('user=a', 6)])).headers,
+    { ...headers, ...NO_RETRY },
+    'waiting would not help',
+  );
   t.is(await hit('user=a', 1, '0/UNKNOWN'), 'OK 0 of 5/HOUR (1h) 3600s');
   t.is(total('user=a'), 5n);
 });
@@ -216,10 +222,18 @@ test('descriptors are charged independently, even repeated ones, and share one s
         'OK',
         'OK 998 of 1000/DAY (day) 5400s',
       ],
-      headers: { RateLimit: '"1h";r=1;t=3600;a=1;w=3600', 'Retry-After': '3600' },
+      headers: { RateLimit: '"1h";r=1;t=3600;a=1;w=3600', 'Retry-After': '3600', ...NO_RETRY },
     },
   );
   t.is((await call([descriptor('user=a', 3), descriptor('soft=a', 999)])).headers['Retry-After'], '5400');
+});
+
+test('SDKs may retry only if every rejected descriptor has room within a minute', async (t) => {
+  const { call } = await start(t);
+  const short = descriptor('other=a', 1, '1/MINUTE');
+  await call([short]);
+  t.like((await call([short])).headers, { 'Retry-After': '60', 'X-Should-Retry': undefined });
+  t.like((await call([short, descriptor('user=a', 6)])).headers, NO_RETRY);
 });
 
 test('64 descriptors are in flight at once', async (t) => {

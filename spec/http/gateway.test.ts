@@ -53,6 +53,24 @@ test('a limit of 0 rejects every request, without Retry-After', async (t) => {
   t.like(await check('limit=0/1m&unavailable=allow'), { status: 429, headers: { 'retry-after': undefined } });
 });
 
+// openai 7.79.0 and @anthropic-ai/sdk 1.25.0 obey this header: see findings/llm-sdks-ignore-a-long-retry-after.sh.
+test('a rejection tells SDKs not to retry, unless a wait of up to a minute helps', async (t) => {
+  for (const [options, expected] of [
+    ['limit=1/1m', undefined],
+    ['rate=1/10s&burst=1', undefined],
+    ['limit=1/61s', 'false'],
+    ['limit=1/1s&limit=1/1d&status=403', 'false'],
+    ['rate=1/1h&burst=1', 'false'],
+    ['limit=1/1s&cost=2', 'false'],
+    ['limit=1/1s&id=X-Customer', 'false'],
+  ] as const) {
+    const { check } = await start(t);
+    await check(options);
+    const { headers } = await check(options, { 'X-Customer': 'not,valid' });
+    t.like(headers, { 'quorate-error': 'rate-limited', 'x-should-retry': expected }, options);
+  }
+});
+
 test('a counter expires after its limits have reset, and no sooner', async (t) => {
   for (const [policy, resetMs] of [
     ['limit=1/1h', 3_600_000],

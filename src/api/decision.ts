@@ -4,6 +4,7 @@ import { NO_ASSIGNMENT, type Policy, underPlan } from '../counter/policy.ts';
 import { NOTHING, valueAt } from '../counter/value.ts';
 import type { ClusterVersion } from '../counter/version.ts';
 import type { ErrorCode } from '../error-codes.ts';
+import { MAX_SDK_WAIT_MS } from '../limits.ts';
 import type { Decided, Read } from './execute.ts';
 import { admissionFailure, type Charge, explainRejection } from './quotas.ts';
 
@@ -15,6 +16,14 @@ export type Decision =
     >)
   /** The addition was rejected for a reason that is not the end user's. */
   | { readonly type: 'failed'; readonly code: ErrorCode; readonly reason: string };
+
+/**
+ * The header that keeps the SDKs of OpenAI and Anthropic from retrying a rejection, unless a short wait helps. `waitMs` is
+ * Infinity if no wait does.
+ */
+export function retryAdvice(waitMs: number): Readonly<Record<string, string>> {
+  return waitMs > MAX_SDK_WAIT_MS ? { 'X-Should-Retry': 'false' } : {};
+}
 
 export function decide(
   charge: Charge,

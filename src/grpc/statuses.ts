@@ -1,4 +1,5 @@
 /** Builds a RateLimitResponse: one status for each descriptor, and one set of headers for all of them. */
+import { retryAdvice } from '../api/decision.ts';
 import { type Quota, quotasOf, rateLimitHeaders, remainingIn, secondsOf } from '../api/quotas.ts';
 import type { Bounds } from '../counter/bounds.ts';
 import { held } from '../counter/hold-groups.ts';
@@ -126,6 +127,7 @@ export function responseOf(verdicts: readonly Verdict[]): RateLimitResponse {
   if (isRejected) {
     const wait = Math.max(...rejections.map(({ retryAt, time }) => (retryAt ?? Infinity) - time));
     if (wait < Infinity) headers.push({ key: 'Retry-After', value: `${secondsOf(wait)}` });
+    for (const [key, value] of Object.entries(retryAdvice(wait))) headers.push({ key, value });
   }
   return {
     overallCode: isRejected ? Code.OVER_LIMIT : Code.OK,

@@ -25,6 +25,7 @@ const token = {
 
 const DENIED = [
   'Retry-After?',
+  'X-Should-Retry?',
   'Counter-Outcome?',
   'Counter-Over-Limit?',
   'Idempotent-Replayed?',

@@ -100,6 +100,9 @@ const HEADERS = {
     const: 'false',
   }),
   'Retry-After': header('Seconds to wait before retrying.', { type: 'integer', minimum: 1 }),
+  'X-Should-Retry': header('Tells SDKs not to retry, because a wait of up to a minute would not help.', {
+    const: 'false',
+  }),
   'RateLimit-Policy': header(
     'With `window`, `limit` or `rate`, each quota (`q`) and its window in seconds (`w`). A token bucket reports its ' +
       'capacity, and the time that it takes to fill.',

@@ -6,7 +6,7 @@
  * headers that the gateway overwrites. The response may reach the end user, so an error reveals nothing about the cluster.
  */
 
-import { type Decision, decide, decideCheck } from '../../api/decision.ts';
+import { type Decision, decide, decideCheck, retryAdvice } from '../../api/decision.ts';
 import type { Read, Result, Unavailable, Unknown } from '../../api/execute.ts';
 import type { KeyName } from '../../api/keys.ts';
 import { outcomeOfFailure } from '../../api/outcome.ts';
@@ -200,7 +200,11 @@ function uncountable({ app, counter, request }: Check, reason: string, headers =
 }
 
 function denied({ status }: GatewayRequest, detail: string, headers = NO_HEADERS): HttpResponse {
-  return { ...problem('rate-limited', detail, headers, { status, title: reasonPhrase(status) }), status };
+  const advice = retryAdvice(1_000 * Number(headers['Retry-After'] ?? Infinity));
+  return {
+    ...problem('rate-limited', detail, { ...headers, ...advice }, { status, title: reasonPhrase(status) }),
+    status,
+  };
 }
 
 /** This node could not check the limit. A 503 makes the gateway try another one. */
