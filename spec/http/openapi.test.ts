@@ -470,7 +470,7 @@ for (const operation of operations) {
         node.policies = POLICIES;
         for (const [method, path, body] of after) await ask(port, method, path, { body });
         // Generated clients accept any type, and label their bodies. @hey-api/openapi-ts 0.99.0 then parses by Content-Type.
-        const isJson = body?.startsWith('{') ?? false;
+        const isJson = `${body}`.startsWith('{');
         const headers = { Accept, ...(isJson && { 'Content-Type': 'application/json' }), ...sent.headers };
         const defaultsToText = body === undefined ? !isJsonOnly : !isJson;
         const asksForText = headers.Accept === '*/*' ? defaultsToText : headers.Accept.startsWith('text/');

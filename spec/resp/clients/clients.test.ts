@@ -110,7 +110,7 @@ function program(file: string, ...args: string[]): Open {
     const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
     const increment = async () => {
       child.stdin.write('\n');
-      const { value } = await lines.next();
+      const { value = 'the program has exited' } = await lines.next();
       if (!/^\d+$/.test(value)) throw new Error(value);
       return Number(value);
     };
