@@ -7,6 +7,7 @@ export function synchronizedClock(now: () => number = () => 0) {
     isSet: true,
     isSynchronized: true,
     hasFailed: false,
+    isSetBackFrom: (_passed: { readonly time: number }) => true,
     wallOffset: 0,
   };
 }

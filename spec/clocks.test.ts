@@ -169,6 +169,19 @@ test('a delay is not mistaken for skew, and slow replies are not used to synchro
   t.deepEqual(clocks.errors, [0, 0, null]);
 });
 
+test('only a later probe of the wall clocks shows that they were set back', (t) => {
+  const clocks = new Clocks([0, 0, 0]);
+  clocks.run(2_000);
+  const clock = clocks.at(0).clock as ClusterClock;
+  const passed = { time: clock.now + HOUR / 2 };
+  for (const node of [1, 2]) clocks.at(node).error = HOUR;
+  // This node's last round shows the old wall clocks. In the next one, its peers still share its cluster time.
+  for (let left = 3_000; left > 0; left -= TICK_MS, clocks.run(TICK_MS)) t.false(clock.isSetBackFrom(passed));
+  for (const node of [1, 2]) clocks.at(node).error = 0;
+  clocks.run(1_100);
+  t.true(clock.isSetBackFrom(passed));
+});
+
 test('a large cluster accepts longer round trips', (t) => {
   const clocks = new Clocks(new Array(25).fill(0), { delay: 500 });
   clocks.run(3_000);

@@ -20,7 +20,7 @@ const RELATIONS = {
   'the sum of two times is a safe integer': Number.isSafeInteger(2 * (limits.MAX_TIME_MS - 1)),
   'the verdicts of one batch fit in a state': limits.MAX_BATCH_VERDICTS_BYTES <= limits.MAX_VERDICTS_BYTES,
   'a purge waits for twice the difference between two synchronized clocks':
-    limits.EARLY_PURGE_DELAY_MS >= 4 * limits.MAX_CLOCK_SKEW_MS,
+    limits.CLOSING_DELAY_MS >= 4 * limits.MAX_CLOCK_SKEW_MS,
   'the longest increment fits in its body': limits.MAX_DIGITS < limits.MAX_INCREMENT_BODY,
   'two percent-encoded names fit in a URL': 2 * 3 * limits.MAX_NAME_BYTES < limits.MAX_URL_BYTES,
   'the longest URL fits in the headers': limits.MAX_URL_BYTES < limits.MAX_HEADER_BYTES,

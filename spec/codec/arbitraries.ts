@@ -459,16 +459,20 @@ export const state: fc.Arbitrary<CounterState> = fc
     fc.oneof(fc.constant(NO_ENTRIES), entries),
     fc.uniqueArray(appliedBatch, { maxLength: 5, selector: ({ origin }) => origin }),
     fc.oneof(fc.constant(''), fc.string()),
+    fc.oneof(fc.constant(0), natural),
   )
   .map((parts) => stateOf(...parts));
 export const vote: fc.Arbitrary<Vote<CounterState>> = fc
   .tuple(ballot, natural, state)
   .map((parts) => counterVote(...parts));
-export const acks: fc.Arbitrary<Acks> = fc.record({
-  origins: fc.uniqueArray(fc.record({ origin: uuidOrText, number: batchNumber }), {
-    selector: ({ origin }) => origin,
-  }),
-  version: fc.constantFrom(V1_0, V1_1, V1_2),
-  horizon: natural,
-  floor: fc.option(voteId, { nil: null }),
-});
+export const acks: fc.Arbitrary<Acks> = fc
+  .record({
+    origins: fc.uniqueArray(fc.record({ origin: uuidOrText, number: batchNumber }), {
+      selector: ({ origin }) => origin,
+    }),
+    version: fc.constantFrom(V1_0, V1_1, V1_2),
+    horizon: natural,
+    floor: fc.option(voteId, { nil: null }),
+    closed: fc.array(fc.record({ era: natural, time: natural }), { maxLength: 3 }),
+  })
+  .map((one) => (one.version < V1_2 ? { ...one, closed: [] } : one));

@@ -9,7 +9,7 @@ import { rowsAbove } from '../../src/counter/recent-entries.ts';
 import { apply, type CounterState, deadAt, zero } from '../../src/counter/state.ts';
 import { decodeState, dueTimeOf, encodeState, skipState } from '../../src/counter/state-format.ts';
 import { counterVote, dueAt, encodedState, readVote, withId } from '../../src/counter/vote.ts';
-import { MAX_ENTRY_BYTES, MAX_HOLD_GROUPS } from '../../src/limits.ts';
+import { MAX_ENTRY_BYTES, MAX_HOLD_GROUPS, MAX_TIME_MS } from '../../src/limits.ts';
 import { EMPTY_REGISTER } from '../../src/paxos/message.ts';
 import { digest } from '../../src/trace/events.ts';
 import { at, NO_ROWS, opsBatch } from '../counter/batches.ts';
@@ -159,7 +159,7 @@ for (const [what, bytes, message] of [
     fields(TWO, 4, 0, origin, 1, 1, 2, 1, Buffer.from(origin.replaceAll('-', ''), 'hex'), 1, 2, 4),
     /^state origins: expected each origin once/,
   ],
-  ['more than 512 records', fields(2 * 513 * ONE, 4), /^state head: expected an integer below 16416/],
+  ['more than 512 records', fields(4 * 513 * ONE, 4), /^state head: expected an integer below 32832/],
   ['a zero-length total', fields(0, 1), /^state total: expected a minimal integer encoding/],
   ['a total that is longer than the input', fields(0, 2_000_001, 0), /^state total: expected more bytes/],
   ['a TTL beyond MAX_TIME_MS', fields(2, 0, 5, 5, 2 ** 52), /^length of a TTL: expected an integer below/],
@@ -260,4 +260,10 @@ test('a record is due when its chosen state may be dead, or at once if it has no
       t.is(dueAt({ ...EMPTY_REGISTER, chosen: received(state) }), deadAt(state));
     }),
   );
+});
+
+test('the due time of a long state is read correctly after the longest head', (t) => {
+  const period = { from: 0, ends: MAX_TIME_MS - 1 };
+  const state = { ...zero, total: 10n ** 1_000n, exists: true, period, era: 1 };
+  t.is(dueTimeOf(encodeState(state)), deadAt(state));
 });

@@ -1,7 +1,9 @@
 /** Ack numbers, and the batch records that they let a state drop (docs/protocol.md, "Ack numbers"). */
+
 import test from 'ava';
 import fc from 'fast-check';
 import { type Acks, ackOf, mergeAcks, NO_ACKS } from '../../src/counter/acks.ts';
+import { closedFor, currentOf } from '../../src/counter/closed-time.ts';
 import { GET } from '../../src/counter/ops/get.ts';
 import { apply, compacted, lastAppliedBatch, zero } from '../../src/counter/state.ts';
 import { V1_0, V1_1 } from '../../src/counter/version.ts';
@@ -25,19 +27,27 @@ const someAcks: fc.Arbitrary<Acks> = fc.record({
   ),
   version: fc.constantFrom(V1_0, V1_1),
   horizon: fc.nat(3),
+  closed: fc.array(fc.record({ era: fc.nat(3), time: fc.nat(5) })),
   floor: fc.option(
     fc.nat(3).map((slot) => id(`t1.a/${slot}`)),
     { nil: null },
   ),
 });
 
-test('merging keeps the highest ack number of every origin, the highest horizon and the highest entry floor', (t) => {
+test('merging keeps the highest ack number of every origin, and the highest horizon, entry floor and closed times', (t) => {
   holds(
     fc.property(fc.array(someAcks), (all) => {
       const merged = all.reduce(mergeAcks, NO_ACKS);
       t.true(merged.version === Math.max(V1_0, ...all.map(({ version }) => version)));
       t.is(merged.horizon, Math.max(0, ...all.map(({ horizon }) => horizon)));
       t.is(merged.floor?.slot ?? -1, Math.max(-1, ...all.map(({ floor }) => floor?.slot ?? -1)));
+      const closed = all.flatMap((acks) => acks.closed);
+      t.is(currentOf(merged.closed).era, Math.max(0, ...closed.map(({ era }) => era)));
+      for (const since of [0, 1, 2, 3]) {
+        const times = closed.filter(({ era }) => era >= since).map(({ time }) => time);
+        t.is(closedFor(merged.closed, since), Math.max(0, ...times));
+      }
+      t.is(new Set(merged.closed.map(({ time }) => time)).size, merged.closed.length, 'no era is redundant');
       for (const origin of ['a', 'b', 'c']) {
         const numbers = all.flatMap((acks) => ackOf(acks, origin) ?? []).sort(compareNumbers);
         t.deepEqual(ackOf(merged, origin), numbers.at(-1) ?? null);

@@ -1,5 +1,7 @@
 /** Builds batches, and runs them through a state as the proposer and the origin would. */
+
 import { parseKey, withKey } from '../../src/api/keys.ts';
+import type { ClosedTimes } from '../../src/counter/closed-time.ts';
 import {
   decodeVerdicts,
   type KeyContext,
@@ -49,6 +51,7 @@ export class FakeRows implements StoredEntries {
   commitPoint: VoteId | null = null;
   floor: VoteId | null = null;
   horizon = 0;
+  closed: ClosedTimes = [];
   version = LATEST_VERSION;
   evictionPoint: VoteId | null = null;
   isFull = false;

@@ -216,7 +216,7 @@ test('a report that fails midway aborts the connection, and closes its snapshot'
   }
   const { promise: closed, resolve: close } = Promise.withResolvers<void>();
   const { port } = await serve(t, {
-    intercept: responding(() => ({ type: 'report', counters: counters(), unresponsive: [], close })),
+    intercept: responding(() => ({ type: 'report', era: 0, counters: counters(), unresponsive: [], close })),
   });
   const { code, errors } = await quorate('usage', '--node', `127.0.0.1:${port}`);
   t.regex(`${code} ${errors}`, /^1 .*is incomplete/);

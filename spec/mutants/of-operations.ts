@@ -16,8 +16,8 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
     name: 'a batch forgets how much of each limit was used',
     breaks: 'Operations, 1',
     file: 'counter/state.ts',
-    from: 'const initial = valueAt(valueIn(state), time, version);',
-    to: 'const initial = { ...valueAt(valueIn(state), time, version), meters: [] };',
+    from: 'const initial = currentValue(state, context);',
+    to: 'const initial = { ...currentValue(state, context), meters: [] };',
     isOfOperations,
   },
   {

@@ -127,8 +127,8 @@ export const POLICIES_MUTANTS: readonly Mutant[] = [
     name: 'a period is final as soon as it ends',
     breaks: 'Closed periods, 5',
     file: 'counter/usage.ts',
-    from: 'finalizedAt - FINAL_AFTER_MS',
-    to: 'finalizedAt',
+    from: 'Math.min(finalized.time, now - FINAL_AFTER_MS)',
+    to: 'now',
   },
   {
     name: 'a report reads a snapshot from a majority without finalizing',

@@ -1,8 +1,8 @@
-import type { Mutant } from './mutant.ts';
+import type { Mutant, TestedMutant } from './mutant.ts';
 
-const isOfTime = true;
+const [isOfTime, isOfLifecycle, isOfPolicies] = [true, true, true];
 
-/** Rules of docs/protocol.md, "Time". */
+/** Rules of docs/protocol.md, "Time" and "Closed time". */
 export const TIME_MUTANTS: readonly Mutant[] = [
   {
     name: 'cluster time follows the local wall clock',
@@ -48,16 +48,157 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     name: 'a proposer applies windows with a clock that is not synchronized',
     breaks: 'Time, 6',
     file: 'paxos/proposer.ts',
-    from: '&& !environment.isSynchronized',
-    to: '&& false',
+    from: '!environment.isSynchronized || ',
+    to: '',
     isOfTime,
   },
   {
     name: 'a read reports an expiry without committing it',
     breaks: 'Time, 7',
     file: 'node/core.ts',
-    from: 'if (reply.isSynchronized && reply.time < ends)',
-    to: 'if (reply.isSynchronized)',
+    from: 'if (reply.isSynchronized && reply.time < ends && !isClosed)',
+    to: 'if (reply.isSynchronized && !isClosed)',
     isOfTime,
+  },
+  {
+    name: 'a counter is purged by the clock alone',
+    breaks: 'Closed time, 6',
+    file: 'sync/purge.ts',
+    from: 'return this.#closing.finalizedTime;',
+    to: 'return this.#closable;',
+    isOfLifecycle,
+  },
+  {
+    name: 'the closed time leaves no room for clock skew',
+    breaks: 'Closed time, 2',
+    file: 'sync/purge.ts',
+    from: '(time - CLOSING_DELAY_MS * scale)',
+    to: 'time',
+    isOfTime,
+  },
+  {
+    name: 'the closed time is not raised before finalizing',
+    breaks: 'Closed time, 2',
+    file: 'sync/closing.ts',
+    from: 'environment.version >= V1_2',
+    to: 'false',
+    isOfPolicies,
+  },
+  {
+    name: 'a proposer does not wait while it is behind the closed time',
+    breaks: 'Closed time, 3',
+    file: 'paxos/proposer.ts',
+    from: ' || time < environment.closedTime',
+    to: '',
+    isOfPolicies,
+  },
+  {
+    name: 'a write revives a state that the closed time has ended',
+    breaks: 'Closed time, 5',
+    file: 'counter/state.ts',
+    from: 'if (visibleState(state, closed) !== state) return NOTHING;',
+    to: '',
+    isOfLifecycle,
+  },
+  {
+    name: 'the closed time ends no period',
+    breaks: 'Closed time, 5',
+    file: 'counter/value.ts',
+    from: "withStatus(one, 'ended') : one",
+    to: 'one : one',
+    isOfPolicies,
+  },
+  {
+    name: 'the closed time ends no hold',
+    breaks: 'Closed time, 5',
+    file: 'counter/value.ts',
+    from: 'const holds = holdsAt(value.holds, time);',
+    to: 'const { holds } = value;',
+    isOfPolicies,
+  },
+  {
+    name: 'a write does not record its era',
+    breaks: 'Closed time, 5',
+    file: 'counter/state.ts',
+    from: 'hasTimes(value) ? currentOf(stored.closed).era : 0',
+    to: '0',
+    isOfLifecycle,
+  },
+  {
+    name: 'a new era forgets the closed time of the previous one',
+    breaks: 'Closed time, 4',
+    file: 'counter/closed-time.ts',
+    from: 'era < added.era && time > added.time',
+    to: 'false',
+    isOfLifecycle,
+  },
+  {
+    name: 'a linearizable read disregards the closed time',
+    breaks: 'Closed time, 5',
+    file: 'node/core.ts',
+    from: 'closedValue(state, this.closed, reply.time) !== null',
+    to: 'false',
+    isOfLifecycle,
+  },
+];
+
+const CLOSING = 'sync/closing.test.ts';
+
+export const SCRIPTED_TIME_MUTANTS: readonly TestedMutant[] = [
+  {
+    name: 'a voter replies before the closed time is durable',
+    breaks: 'Closed time, 2',
+    file: 'sync/snapshots.ts',
+    from: ' && environment.closed === closed',
+    to: '',
+    test: [CLOSING, 'a purge waits until'],
+  },
+  {
+    name: 'a counter is purged before finalizing has succeeded',
+    breaks: 'Closed time, 6',
+    file: 'sync/closing.ts',
+    from: 'if (failure === null) this.#finalized',
+    to: 'this.#finalized',
+    test: ['sync/purge.test.ts', 'a ballot above the term'],
+  },
+  {
+    name: 'a purge relies on the closed time of an earlier era',
+    breaks: 'Closed time, 6',
+    file: 'sync/closing.ts',
+    from: 'era === currentOf(this.#engine.environment.closed).era ? time : 0',
+    to: 'time',
+    test: [CLOSING, 'after the clocks are set back, new TTLs'],
+  },
+  {
+    name: 'a period is final by the closed time of an earlier era',
+    breaks: 'Closed time, 6',
+    file: 'counter/usage.ts',
+    from: '(stored.era ?? 0) > finalized.era',
+    to: 'false',
+    test: [CLOSING, 'a period from a later era'],
+  },
+  {
+    name: 'a node that is merely behind begins an era',
+    breaks: 'Closed time, 4',
+    file: 'sync/closing.ts',
+    from: 'if (!this.#clock.isSetBackFrom(current)) return;',
+    to: '',
+    test: [CLOSING, 'a leader whose clock is the last'],
+  },
+  {
+    name: 'a probe from before a step forward begins an era',
+    breaks: 'Closed time, 4',
+    file: 'cluster/clocks.ts',
+    from: ' || round.number <= this.#asked.round',
+    to: '',
+    test: ['clocks.test.ts', 'only a later probe'],
+  },
+  {
+    name: 'a read serves a rejection by a state that the closed time has ended',
+    breaks: 'Closed time, 5',
+    file: 'counter/operation-batcher.ts',
+    from: 'if (closedValue(state, closed, time) !== null) return false;',
+    to: '',
+    test: [CLOSING, 'an increment that the old value'],
   },
 ];

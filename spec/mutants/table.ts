@@ -11,7 +11,7 @@ import { RESIZES_MUTANTS } from './of-resizes.ts';
 import { SCRIPTED_SCRIPTS_MUTANTS, SCRIPTS_MUTANTS } from './of-scripts.ts';
 import { SCRIPTED_SHORTCUT_MUTANTS, SHORTCUT_MUTANTS } from './of-shortcuts.ts';
 import { SCRIPTED_TERMS_MUTANTS, TERMS_MUTANTS } from './of-terms.ts';
-import { TIME_MUTANTS } from './of-time.ts';
+import { SCRIPTED_TIME_MUTANTS, TIME_MUTANTS } from './of-time.ts';
 
 /** After adding a mutant, or changing the protocol or the simulation, run `npm run mutants` to update seeds.json. */
 export const MUTANTS: readonly Mutant[] = [
@@ -32,6 +32,7 @@ export const MUTANTS: readonly Mutant[] = [
 
 export const SCRIPTED_MUTANTS: readonly TestedMutant[] = [
   ...SCRIPTED_TERMS_MUTANTS,
+  ...SCRIPTED_TIME_MUTANTS,
   ...SCRIPTED_ENTRIES_MUTANTS,
   ...SCRIPTED_RECOVERY_MUTANTS,
   ...SCRIPTED_SHORTCUT_MUTANTS,

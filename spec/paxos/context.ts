@@ -39,6 +39,8 @@ export function worldOf(self: NodeId, ...nodes: NodeId[]): World {
     reservation: 20,
     minority: 'accept',
     horizon: 0,
+    closed: [],
+    closedTime: 0,
     version: LATEST_VERSION,
     commitTimeout: 100,
     nextRandom: 0,

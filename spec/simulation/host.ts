@@ -167,7 +167,14 @@ export class Host {
       network: this.#options.mesh?.(),
       tracing,
       random: this.#rngs.core.next,
-      clock: clock ?? synchronizedClock(() => this.time),
+      clock:
+        clock ??
+        Object.assign(
+          synchronizedClock(() => this.time),
+          {
+            isSetBackFrom: ({ time }: { time: number }) => (this.#world.clusterTime?.() ?? this.time) < time,
+          },
+        ),
       schedule: (run) => this.#world.agenda.after(0, () => this.run(current(), run)),
       delay: (run) => this.#world.agenda.after(GROUP_COMMIT_DELAY_MS, () => this.run(current(), run)),
       flushGroup: this.#flushGroup,

@@ -49,7 +49,13 @@ export function sharedAt(slot: number): SharedState {
     highest,
     commitPoint: idOf(slot),
     purgePoint: null,
-    acks: { origins, horizon: slot, version: LATEST_VERSION, floor: idOf(slot) },
+    acks: {
+      origins,
+      horizon: slot,
+      closed: [{ era: 1, time: slot }],
+      version: LATEST_VERSION,
+      floor: idOf(slot),
+    },
   };
 }
 

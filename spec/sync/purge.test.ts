@@ -2,6 +2,7 @@ import test from 'ava';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
+import { V1_1 } from '../../src/counter/version.ts';
 import {
   ABSENT_VOTER_TIMEOUT_MS,
   LAZY_FLUSH_TICKS,
@@ -57,47 +58,33 @@ test('a counter whose increments add up to zero still exists', (t) => {
   t.is(holders(cluster, 'x'), 'abc');
 });
 
-test('an idle cluster purges a counter a minute after it expires, and only on the nodes that know the time', (t) => {
+test('a counter is purged two seconds after it expires, and only on the nodes that know the time', (t) => {
   const cluster = TestCluster.led();
   apply(cluster, 'a', 'x', expiring(1_000));
-  cluster.setTime(1_000 + PURGE_DELAY_MS - 1);
-  purge(cluster);
+  purgeAt(cluster, 2_999);
   t.is(holders(cluster, 'x'), 'abc');
   cluster.testNode('c').clock.isSynchronized = false;
-  cluster.setTime(1_000 + PURGE_DELAY_MS);
-  purge(cluster);
+  purgeAt(cluster, 3_000);
   t.is(holders(cluster, 'x'), 'c');
 });
 
-/** Moves the time, and then writes another counter that depends on it. */
-function busyAt(cluster: TestCluster, time: number): void {
+test('before cluster version 1.2, a counter is purged a minute after it expires, and no time is closed', (t) => {
+  const cluster = TestCluster.led(['a', 'b', 'c'], { supportedVersion: V1_1 });
+  apply(cluster, 'a', 'x', expiring(1_000));
+  purgeAt(cluster, 1_000 + PURGE_DELAY_MS - 1);
+  t.is(holders(cluster, 'x'), 'abc');
+  purgeAt(cluster, 1_000 + PURGE_DELAY_MS);
+  t.is(holders(cluster, 'x'), '');
+  cluster.testNode('a').core.closeTime(1_000);
+  t.deepEqual(cluster.testNode('a').core.closed, []);
+});
+
+function purgeAt(cluster: TestCluster, time: number): void {
   cluster.setTime(time);
-  apply(cluster, 'a', 'busy', expiring(PURGE_DELAY_MS));
   purge(cluster);
 }
 
-test('a busy cluster purges a counter two seconds after it expires', (t) => {
-  const cluster = TestCluster.led();
-  apply(cluster, 'a', 'x', expiring(1_000));
-  busyAt(cluster, 2_999);
-  t.is(holders(cluster, 'x'), 'abc');
-  busyAt(cluster, 3_000);
-  t.is(holders(cluster, 'x'), '');
-});
-
-test('a clock that is ahead does not purge a counter early', (t) => {
-  for (const node of ['a', 'c']) {
-    const cluster = TestCluster.led();
-    apply(cluster, 'a', 'x', expiring(1_000));
-    cluster.testNode(node).time = 30_000;
-    apply(cluster, 'a', 'busy', expiring(PURGE_DELAY_MS));
-    purge(cluster);
-    // By the leader's own clock, the counter has expired for all writes anyway.
-    t.is(holders(cluster, 'x'), node === 'a' ? 'bc' : 'abc');
-  }
-});
-
-test('a renewal in flight keeps its counter from being purged early', (t) => {
+test('a renewal in flight keeps its counter from being purged', (t) => {
   const cluster = TestCluster.led();
   apply(cluster, 'a', 'x', expiring(1_000));
   cluster.settle();
@@ -105,9 +92,7 @@ test('a renewal in flight keeps its counter from being purged early', (t) => {
     (_from, _to, message) => message.type === 'counter' && message.counter === 'x',
   );
   apply(cluster, 'a', 'x', { type: 'expire', expiry: { type: 'never' }, only: [] });
-  cluster.setTime(10_000);
-  apply(cluster, 'c', 'busy', expiring(PURGE_DELAY_MS));
-  purge(cluster);
+  purgeAt(cluster, 10 * PURGE_DELAY_MS);
   // Otherwise a read of b and c would find the counter missing, and a later one would find it again.
   t.is(holders(cluster, 'x'), 'abc');
   deliver();
@@ -115,42 +100,15 @@ test('a renewal in flight keeps its counter from being purged early', (t) => {
   t.deepEqual(cluster.values('x'), [7, 7, 7]);
 });
 
-test('a ballot above the term keeps counters from being purged early', (t) => {
+test('a ballot above the term keeps counters from being purged', (t) => {
   const cluster = TestCluster.led();
   apply(cluster, 'a', 'x', expiring(1_000));
   cluster.settle();
   // The leader must not hear of the ballot, or it would reclaim the register.
   cluster.isLost = (_from, to, message) => to === 'a' && ['heartbeat', 'promise'].includes(typeOf(message));
-  cluster.testNode('b').core.receive('a', [prepare('x', 't1r1.a')]);
-  busyAt(cluster, 10_000);
+  for (const node of ['b', 'c']) cluster.testNode(node).core.receive('a', [prepare('x', 't1r1.a')]);
+  purgeAt(cluster, 10_000);
   t.is(holders(cluster, 'x'), 'abc');
-});
-
-test('a higher ballot in a heartbeat from a later epoch keeps counters from being purged early', (t) => {
-  const cluster = TestCluster.led();
-  apply(cluster, 'a', 'x', expiring(1_000));
-  cluster.settle();
-  cluster.isLost = (_from, _to, message) => ['heartbeat', 'promise'].includes(typeOf(message));
-  cluster.testNode('b').core.receive('a', [prepare('x', 't1r1.a')]);
-  busyAt(cluster, 10_000);
-  for (const { from, message } of cluster.sent)
-    if (from === 'b' && message.type === 'heartbeat')
-      cluster.testNode('c').core.receive(from, [{ ...message, epoch: 2 }]);
-  purge(cluster);
-  t.is(holders(cluster, 'x'), 'abc');
-});
-
-test('the voters of a new epoch do not close a time of the previous one', (t) => {
-  const cluster = TestCluster.led(['a', 'b', 'c', 'd', 'e']);
-  apply(cluster, 'a', 'x', expiring(1_000));
-  cluster.settle();
-  // For all that b knows, c, d and e have renewed the counter in a higher ballot.
-  cluster.isLost = (from, _to, { type }) => from !== 'a' && type === 'heartbeat';
-  busyAt(cluster, 10_000);
-  cluster.isLost = (_from, _to, { type }) => type === 'heartbeat' || type === 'prepareAll';
-  cluster.change('a', ['a', 'b']);
-  purge(cluster);
-  t.true(holders(cluster, 'x').includes('b'));
 });
 
 test('a record that holds only an abandoned promise or vote is purged once the commit point has passed it', (t) => {
@@ -335,7 +293,8 @@ test('a tick stops purging when its time is up', (t) => {
     node.time += 1;
     return load(counter);
   };
-  for (let tick = 0; tick <= PURGE_PAUSE_TICKS && node.core.stats.purged === 0; tick += 1) cluster.tick(1);
+  for (let tick = 0; tick <= 2 * PURGE_PAUSE_TICKS && node.core.stats.purged === 0; tick += 1)
+    cluster.tick(1);
   t.is(node.core.stats.purged, PURGES_PER_STEP);
 });
 

@@ -96,9 +96,9 @@ export const models = {
   'recovery/overlap': large(817, 10_291, 11),
   'recovery/upgrade': large(8_787, 125_718, 23),
   'recovery/upgrade-race': large(55_354, 874_112, 27),
-  'shortcuts/term': large(6_398, 39_528, 15),
-  'shortcuts/ballots': large(4_071, 34_728, 14),
-  'shortcuts/shrink': large(2_080, 14_889, 14),
+  'time/steps': small(3_692, 45_426, 14),
+  'time/crashes': large(160_664, 2_471_037, 20),
+  'time/ballots': large(261_770, 3_873_024, 20),
   'shortcuts/rejections': small(757, 1_722, 8),
   'policies/plans': small(448, 1_065, 13),
   'policies/plans-large': large(315_361, 1_265_646, 30),
@@ -120,7 +120,7 @@ export function moduleOf(model: string): string {
   if (model.startsWith('policies/plans')) return 'policies/Assignments';
   if (model.startsWith('policies/')) return 'policies/Periods';
   if (model === 'shortcuts/rejections') return 'shortcuts/Rejections';
-  if (model.startsWith('shortcuts/')) return 'shortcuts/ClosedTime';
+  if (model.startsWith('time/')) return 'time/ClosedTime';
   if (!model.startsWith('terms/')) return 'Quorate';
   return model.includes('acks') ? 'terms/Acks' : 'terms/Scenarios';
 }

@@ -15,7 +15,7 @@ test('every mutation still applies to its module', (t) => {
 
 /** tla-checker catches each mutation of these models in about a second. */
 const IN_CI = ['holds/resize', 'recovery/race', 'policies/plans', 'policies/periods'];
-const CHEAP = [...IN_CI, 'recovery/expiry', 'recovery/overlap'];
+const CHEAP = [...IN_CI, 'recovery/expiry', 'recovery/overlap', 'time/steps'];
 
 for (const mutation of mutations.filter(({ model }) => CHEAP.includes(model))) {
   const { name, model, caughtBy } = mutation;

@@ -6,6 +6,7 @@ import { recoveryMutations } from './recovery/mutations.ts';
 import { scriptMutations } from './scripts/mutations.ts';
 import { shortcutMutations } from './shortcuts/mutations.ts';
 import { termMutations } from './terms/mutations.ts';
+import { timeMutations } from './time/mutations.ts';
 
 /** A deliberate bug in the specification, and the invariant or property that must catch it. */
 export interface Mutation {
@@ -300,6 +301,7 @@ export const mutations: readonly Mutation[] = [
   ...scriptMutations,
   ...recoveryMutations,
   ...shortcutMutations,
+  ...timeMutations,
   ...policyMutations,
   ...holdMutations,
 ];

@@ -138,6 +138,7 @@ const ofLookups: readonly Case[] = [
       counter: undefined,
       acks: [],
       horizon: 0,
+      closed: [],
       clusterVersion: 1,
       floor: idIn(vote),
     })),

@@ -39,9 +39,13 @@ export function nameOf(one: Ballot | VoteId | null): string {
   return 'slot' in one ? idText(one) : ballotText(one);
 }
 
-export function acksOf({ acks, horizon, floor, clusterVersion }: AcksText): Acks {
+export function acksOf({ acks, horizon, floor, closed: times, clusterVersion }: AcksText): Acks {
   const origins = acks.map(sentOf).map(({ origin, number }) => ({ origin, number }));
-  return { origins, horizon, floor: votedOrNone(floor), version: clusterVersion };
+  const closed = times.map((text) => {
+    const [era = 0, time = 0] = text.split(' ').map(Number);
+    return { era, time };
+  });
+  return { origins, horizon, floor: votedOrNone(floor), closed, version: clusterVersion };
 }
 
 export function ballotOrNone(text: string | null): Ballot | null {

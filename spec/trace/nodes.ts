@@ -1,8 +1,10 @@
 /** The trace checker's state for whole nodes: what their registers share, their terms, and the write in progress. */
+
 import { type Acks, ackOf, NO_ACKS } from '../../src/counter/acks.ts';
+import { closedFor } from '../../src/counter/closed-time.ts';
 import type { BatchNumber } from '../../src/counter/state.ts';
 import { type Ballot, compareVotes, type NodeId, type VoteId } from '../../src/paxos/ballot.ts';
-import { isMajority } from '../../src/paxos/environment.ts';
+import { isMajority, majority } from '../../src/paxos/environment.ts';
 import { compareNumbers } from '../../src/paxos/message.ts';
 import { Epochs } from './epochs.ts';
 import type { Stamped } from './names.ts';
@@ -112,6 +114,13 @@ export class ClusterSpec {
     const { nodes } = this.epochs.viewOf(node.id);
     const isThere = (voter: NodeId) => compareVotes(this.nodes.get(voter)?.disk.commitPoint ?? null, id) >= 0;
     return isMajority(nodes, nodes.filter(isThere));
+  }
+
+  /** The closed time that a majority of the voters has on disk, for the states of `era`. */
+  closedAtMajority(node: NodeSpec, era = 0): number {
+    const { nodes } = this.epochs.viewOf(node.id);
+    const times = nodes.map((voter) => closedFor(this.nodes.get(voter)?.disk.acks.closed ?? [], era));
+    return times.sort((a, b) => a - b).at(-majority(nodes.length)) ?? 0;
   }
 
   /** The ack numbers of `node`, as the state machine takes them. */

@@ -186,6 +186,7 @@ test('the listener gets the ack numbers of each send, and a new link starts with
   const acks = {
     origins: [{ origin: a.node, number: { incarnation: 1, sequence: 7 } }],
     horizon: 5,
+    closed: [{ era: 1, time: 9 }],
     version: LATEST_VERSION,
     floor,
   };

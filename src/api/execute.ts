@@ -83,10 +83,13 @@ export interface AllOrNothing {
 export type BackupRequest =
   /** Takes a linearizable snapshot. With `isLocal`, it takes this node's data as it is, which works without a majority. */
   | { readonly type: 'export'; readonly isLocal: boolean }
-  /** Makes sure that each write in flight either is in all later linearizable reads, or never counts. */
-  | { readonly type: 'finalize' }
+  /**
+   * Closes `time`, a Unix time in milliseconds. Each write at an earlier time then either is in all later linearizable reads,
+   * or never counts. That holds for the states of the result's `era` and earlier ones.
+   */
+  | { readonly type: 'finalize'; readonly time: number }
   /** Finalizes, with every node if `all` is set, and then takes a linearizable snapshot of the counters under `prefix`. */
-  | { readonly type: 'report'; readonly prefix: string; readonly all: boolean }
+  | { readonly type: 'report'; readonly time: number; readonly prefix: string; readonly all: boolean }
   /** Raises the cluster's horizon to at least this Unix time in milliseconds. */
   | { readonly type: 'horizon'; readonly horizon: number };
 
@@ -101,7 +104,7 @@ export type Result<T extends Request['type'] = Request['type']> =
       'all or nothing': AllOrNothingResult;
       holds: HoldPage;
       export: Export;
-      finalize: { readonly type: 'finalized' };
+      finalize: { readonly type: 'finalized'; readonly era: number };
       report: Report;
       horizon: HorizonStored;
     }[T]
@@ -190,6 +193,7 @@ export interface Export extends Backup, OpenSnapshot {
 
 export interface Report extends OpenSnapshot {
   readonly type: 'report';
+  readonly era: number;
   /** In byte order of their names, including those that are deleted or have expired. */
   readonly counters: Iterable<readonly [name: string, state: CounterState]>;
 }

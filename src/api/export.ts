@@ -1,7 +1,7 @@
 /** Turns a snapshot of one node's store into the records of a backup, or the states for a report. */
 import { compareNames } from '../counter/name-order.ts';
 import { type EntryRow, rowsAbove } from '../counter/recent-entries.ts';
-import { type CounterState, counts, zero } from '../counter/state.ts';
+import { type CounterState, counts, visibleState, zero } from '../counter/state.ts';
 import { periodAfter, type Value, valueAt } from '../counter/value.ts';
 import type { ClusterVersion } from '../counter/version.ts';
 import { MAX_CLOCK_SKEW_MS } from '../limits.ts';
@@ -49,11 +49,13 @@ export function backupOf(snapshot: Snapshot, options: ExportOptions): Backup {
 
 /** The chosen states of the counters whose names start with `prefix`, in byte order. */
 export function* statesUnder(snapshot: Snapshot, prefix: string): Generator<readonly [string, CounterState]> {
+  const stateOf = (register: CounterRegister | null) =>
+    visibleState(register?.chosen?.state ?? zero, snapshot.shared.acks.closed);
   // A range excludes its start, and the prefix can be a name itself.
-  if (prefix !== '') yield [prefix, snapshot.register(prefix)?.chosen?.state ?? zero];
+  if (prefix !== '') yield [prefix, stateOf(snapshot.register(prefix))];
   for (const [name, { register }] of snapshot.counters(prefix || null)) {
     if (!name.startsWith(prefix)) return;
-    yield [name, (isShadowName(name) ? null : register.chosen?.state) ?? zero];
+    yield [name, stateOf(isShadowName(name) ? null : register)];
   }
 }
 
@@ -69,7 +71,7 @@ function* recordsOf(snapshot: Snapshot, options: ExportOptions): Backup['records
   const unstored: EntryRow[] = [];
   const openVoteOf = (register: CounterRegister) => (self === null ? null : openVote(register, commitPoint));
   const stateOf = (register: CounterRegister | null) =>
-    (register && (openVoteOf(register) ?? register.chosen)?.state) ?? zero;
+    visibleState((register && (openVoteOf(register) ?? register.chosen)?.state) ?? zero, acks.closed);
   const requests = new FinishedRequests(snapshot, (name) => stateOf(snapshot.register(name)));
   const time = isSynchronized ? now : null;
   for (const row of snapshot.unfinished) {

@@ -77,7 +77,10 @@ interface Round {
 }
 
 /** The part of the clock that the core uses. */
-export type ClusterTime = Pick<ClusterClock, 'now' | 'isSet' | 'isSynchronized' | 'hasFailed'>;
+export type ClusterTime = Pick<
+  ClusterClock,
+  'now' | 'isSet' | 'isSynchronized' | 'hasFailed' | 'isSetBackFrom'
+>;
 
 const UNBOUNDED: Interval = { low: -Infinity, high: Infinity };
 /** Following a step of a majority's clocks takes two rounds, so only a longer outage is reported. */
@@ -101,6 +104,8 @@ export class ClusterClock {
   /** Consecutive rounds that probed a majority and ended without synchronization. */
   #failures = 0;
   #isWrong = false;
+  /** The latest argument of `isSetBackFrom`, and the last round that began before it. */
+  #asked: { readonly about: object; readonly round: number } | null = null;
 
   constructor(options: ClusterClockOptions) {
     this.#options = options;
@@ -136,6 +141,18 @@ export class ClusterClock {
   /** Milliseconds by which the local wall clock is ahead of cluster time; negative if it is behind. */
   get wallOffset(): number {
     return this.#options.wall() - this.#unshifted;
+  }
+
+  /**
+   * Whether a majority of the wall clocks is certainly before a time that some node's clock has passed. Earlier rounds may
+   * predate a step forward, so this is false until one that began after the first call with this object has enough replies.
+   */
+  isSetBackFrom(passed: { readonly time: number }): boolean {
+    const { monotonic, shift } = this.#options;
+    const round = this.#round;
+    if (this.#asked?.about !== passed) this.#asked = { about: passed, round: this.#rounds };
+    if (round === null || round.number <= this.#asked.round) return false;
+    return monotonic() + this.#boundsOf(round).high + (shift?.() ?? 0) < passed.time;
   }
 
   /** Call this when a link opens or closes, and when the voters change. */

@@ -3,10 +3,12 @@ import {
   ackOf,
   mergeAcks,
   withAck,
+  withClosed,
   withFloor,
   withHorizon,
   withVersion,
 } from '../counter/acks.ts';
+import { type ClosedTime, type ClosedTimes, currentOf } from '../counter/closed-time.ts';
 import { assertOwnBatch, type Minority, type OriginEnvironment } from '../counter/delivery.ts';
 import type { BatchNumber } from '../counter/state.ts';
 import type { ClusterVersion } from '../counter/version.ts';
@@ -252,6 +254,14 @@ export class NodeEnvironment implements OriginEnvironment {
     return this.#acks.horizon;
   }
 
+  get closed(): ClosedTimes {
+    return this.#acks.closed;
+  }
+
+  get closedTime(): number {
+    return currentOf(this.#acks.closed).time;
+  }
+
   get version(): ClusterVersion {
     return this.#acks.version;
   }
@@ -269,14 +279,18 @@ export class NodeEnvironment implements OriginEnvironment {
   receiveAcks(received: Acks): void {
     const own = ackOf(received, this.self);
     if (own !== null) assertOwnBatch(this, { incarnation: own.incarnation, sequence: own.sequence - 1 });
-    const { origins, horizon, floor, version } = received;
+    const { origins, horizon, floor, closed, version } = received;
     const present =
       this.gone.length === 0 ? origins : origins.filter(({ origin }) => !this.gone.includes(origin));
-    this.#acks = mergeAcks(this.#acks, { origins: present, horizon, floor, version });
+    this.#acks = mergeAcks(this.#acks, { origins: present, horizon, floor, closed, version });
   }
 
   raiseHorizon(horizon: number): void {
     this.#acks = withHorizon(this.#acks, horizon);
+  }
+
+  raiseClosedTime(closed: ClosedTime): void {
+    this.#acks = withClosed(this.#acks, closed);
   }
 
   raiseVersion(version: ClusterVersion): void {

@@ -1,7 +1,7 @@
 /** Encodes ballots, votes, batches and ack numbers, for both records and messages. Decoders throw a MalformedError. */
 
 import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
-import type { Acks } from '../counter/acks.ts';
+import { type Acks, NO_ACKS } from '../counter/acks.ts';
 import { decodeDigest } from '../counter/digest.ts';
 import { ID_LENGTH, type Key } from '../counter/entry.ts';
 import {
@@ -13,7 +13,7 @@ import {
 } from '../counter/operation.ts';
 import { type EntryRow, skipEntryId } from '../counter/recent-entries.ts';
 import type { BatchNumber, Command, CounterState, OperationBatch } from '../counter/state.ts';
-import { type ClusterVersion, LATEST_VERSION } from '../counter/version.ts';
+import { type ClusterVersion, LATEST_VERSION, V1_2 } from '../counter/version.ts';
 import { encodedState, readVote } from '../counter/vote.ts';
 import {
   KEYS_PER_BATCH,
@@ -152,12 +152,17 @@ export function decodeOrSame<T>(from: ByteReader, what: string, same: T | null, 
 /** The version shares a byte with the floor's presence, so that version 1.0 keeps its original encoding. */
 export function encodeAcks(
   to: ByteWriter,
-  { origins, horizon, floor, version }: Acks,
+  { origins, horizon, floor, closed, version }: Acks,
   nodes: NodeCodec,
 ): void {
   to.natural(horizon);
   to.natural(2 * version + (floor === null ? 0 : 1));
   if (floor !== null) encodeVoteId(to, floor, nodes);
+  if (version >= V1_2)
+    to.list(closed, ({ era, time }) => {
+      to.natural(era);
+      to.natural(time);
+    });
   to.list(origins, ({ origin, number }) => {
     nodes.encode(to, origin);
     encodeNumber(to, number);
@@ -168,6 +173,11 @@ export function decodeAcks(from: ByteReader, nodes: NodeCodec): Acks {
   const horizon = from.natural('horizon');
   const head = from.choice(2 * (LATEST_VERSION + 1), 'cluster version');
   const floor = head & 1 ? decodeVoteId(from, nodes) : null;
+  const version = (head >> 1) as ClusterVersion;
+  const closed =
+    version >= V1_2
+      ? from.list('closed times', () => ({ era: from.natural('era'), time: from.natural('closed time') }))
+      : NO_ACKS.closed;
   const seen = new Set<NodeId>();
   const origins = from.list('ack numbers', () => {
     const origin = nodes.decode(from, 'ack origin');
@@ -175,7 +185,7 @@ export function decodeAcks(from: ByteReader, nodes: NodeCodec): Acks {
     seen.add(origin);
     return { origin, number: decodeNumber(from) };
   });
-  return { origins, horizon, floor, version: (head >> 1) as ClusterVersion };
+  return { origins, horizon, floor, closed, version };
 }
 
 /** A command starts with the index of its type. */

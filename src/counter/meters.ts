@@ -165,7 +165,7 @@ export function closedEarly(meters: readonly Meter[]): Meter[] {
     .map((one) => (isClosedPeriod(one) ? one : withStatus(one, 'cut')));
 }
 
-function withStatus(one: Meter, status: History['status']): Meter {
+export function withStatus(one: Meter, status: History['status']): Meter {
   const history = one.history as History;
   return history.status === status ? one : { ...one, history: { periods: history.periods, status } };
 }

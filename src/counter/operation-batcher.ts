@@ -8,6 +8,7 @@ import {
   type Delivery,
   type LocalReplica,
   type OriginContext,
+  type OriginEnvironment,
   submit,
   timesOut,
 } from './delivery.ts';
@@ -37,6 +38,7 @@ import {
   type BatchNumber,
   type CounterState,
   type CounterTypes,
+  closedValue,
   dependsOnTime,
   lastAppliedBatch,
   type OperationBatch,
@@ -315,8 +317,7 @@ export class OperationBatcher {
         !isReadOnly(operation) &&
         !mayBeRejected(operation);
       if (stage === 'read' || isWrite) return false;
-      if (!changesNothing(chosen?.state ?? zero, operation, environment.time, environment.version))
-        return false;
+      if (!changesNothing(chosen?.state ?? zero, operation, environment.time, environment)) return false;
     }
     const requests = queue.slice(0, size);
     for (const request of requests) request.stage = 'reading';
@@ -342,7 +343,7 @@ export class OperationBatcher {
     const requests = (this.#queue ?? []).filter(({ stage }) => stage === 'reading');
     const needsTime = dependsOnTime(state) || requests.some(({ operation }) => setsExpiry(operation));
     const isRead = requests.every(({ operation }) =>
-      changesNothing(state, operation, read.time, environment.version),
+      changesNothing(state, operation, read.time, environment),
     );
     if (!isRead || (needsTime && !read.isSynchronized)) {
       for (const request of requests) request.stage = 'read';
@@ -530,8 +531,9 @@ function changesNothing(
   state: CounterState,
   requested: Operation,
   time: number,
-  version: ClusterVersion,
+  { version, closed }: OriginEnvironment,
 ): boolean {
+  if (closedValue(state, closed, time) !== null) return false;
   if (state.assignment !== NO_ASSIGNMENT && kindOf(requested).assigns !== null) return false;
   const operation = resolvedFor(state, requested, time, version);
   if (!state.exists && !hasTimes(state)) return createsNothing(operation, time);

@@ -2,7 +2,7 @@
  * The binary format of a counter's state. It refers to no table of node IDs, so the proposer encodes a state once, and
  * links and stores only copy the bytes.
  *
- *   state     head, [due time], [assignment], total, [metadata], [recent entries], the sums' records, the batches' records
+ *   state     head, [due time], [assignment], [era], total, [metadata], [recent entries], the sums' records, the batches' records
  *   sum       tag, origin, batch number, total
  *   batch     tag, origin, batch number, [total before], [metadata before], time, [verdicts]
  *
@@ -41,6 +41,8 @@ const [IS_UUID, IS_BATCH, HAS_TOTAL_BEFORE, HAS_METADATA_BEFORE, HAS_VERDICTS, O
 const MAX_RECORDS = 4 * MAX_NODES;
 /** Added to the head. The flags left no room for it. */
 const HAS_ASSIGNMENT = ONE_RECORD * (MAX_RECORDS + 1);
+/** Added to the head, from cluster version 1.2 on. */
+const HAS_ERA = 2 * HAS_ASSIGNMENT;
 /** In a tag, this has no other meaning without HAS_TOTAL_BEFORE. */
 const IS_SKIPPED = HAS_METADATA_BEFORE;
 
@@ -57,7 +59,7 @@ const writer = new ByteWriter();
 
 /** Returns a Latin-1 string, which is cheaper to create and to keep than a Buffer. */
 export function encodeState(state: CounterState): string {
-  const { origins, batches, entries, assignment } = state;
+  const { origins, batches, entries, assignment, era } = state;
   const to = writer.begin();
   const due = deadAt(state);
   const hasMetadata = !isPlain(state);
@@ -66,11 +68,13 @@ export function encodeState(state: CounterState): string {
   to.natural(
     flags +
       ONE_RECORD * (origins.size + batches.length) +
-      (assignment === NO_ASSIGNMENT ? 0 : HAS_ASSIGNMENT),
+      (assignment === NO_ASSIGNMENT ? 0 : HAS_ASSIGNMENT) +
+      (era === 0 ? 0 : HAS_ERA),
   );
   // A time and a duration from the wire can add up to more than a natural can hold.
   if (due !== null) to.natural(Math.min(due, Number.MAX_SAFE_INTEGER));
   if (assignment !== NO_ASSIGNMENT) to.text(assignment);
+  if (era !== 0) to.natural(era);
   to.integer(state.total);
   if (hasMetadata) encodeMetadata(to, state);
   if (entryFlags !== 0) encodeEntries(to, entries);
@@ -143,8 +147,8 @@ export function skipState(from: ByteReader): string {
 /** The `deadAt` of an encoded state. */
 export function dueTimeOf(encoded: string): number | null {
   if ((encoded.charCodeAt(0) & HAS_DUE_TIME) === 0) return null;
-  // The head and the time are at most ten bytes.
-  const from = readerOf(encoded.length <= SCRATCH_BYTES ? encoded : encoded.slice(0, 10));
+  // The head and the time are at most eleven bytes.
+  const from = readerOf(encoded.length <= SCRATCH_BYTES ? encoded : encoded.slice(0, 11));
   from.natural('state head');
   return from.natural('due time');
 }
@@ -163,9 +167,11 @@ const seenTags: number[] = [];
  * and its helpers return placeholders.
  */
 function readState(from: ByteReader, builds: boolean): CounterState {
-  const head = from.choice(2 * HAS_ASSIGNMENT, 'state head');
+  const head = from.choice(2 * HAS_ERA, 'state head');
   if (head & HAS_DUE_TIME) from.natural('due time');
-  const assignment = head < HAS_ASSIGNMENT ? NO_ASSIGNMENT : from.text('assignment', MAX_ASSIGNMENT_BYTES);
+  const assignment =
+    head % HAS_ERA < HAS_ASSIGNMENT ? NO_ASSIGNMENT : from.text('assignment', MAX_ASSIGNMENT_BYTES);
+  const era = head < HAS_ERA ? 0 : from.natural('era');
   const value = readValue(from, builds, (head & HAS_METADATA) !== 0, 'state total');
   const entries = head & (HAS_FLOOR | HAS_RECENT) ? readEntries(from, builds) : NO_ENTRIES;
   let origins = NO_ORIGINS;
@@ -192,7 +198,7 @@ function readState(from: ByteReader, builds: boolean): CounterState {
     const isSkipped = (tag & (HAS_TOTAL_BEFORE | IS_SKIPPED)) === IS_SKIPPED;
     batches = appended<AppliedBatch>(batches, isSkipped ? { ...batch, isSkipped } : batch);
   }
-  return builds ? stateOf(value, origins, entries, batches, assignment) : zero;
+  return builds ? stateOf(value, origins, entries, batches, assignment, era) : zero;
 }
 
 /** Reads the origin of the record at `index`. */

@@ -1,6 +1,8 @@
 /** A counter's usage by calendar period (docs/protocol.md, "Closed periods"). Times are Unix times in milliseconds. */
+
 import { FINAL_AFTER_MS, MAX_CLOSED_PERIODS } from '../limits.ts';
 import { type Calendar, longestPeriodOf, periodStart } from './calendar.ts';
+import type { ClosedTime } from './closed-time.ts';
 import { heldIn, heldOnlyIn, holdsAt } from './hold-groups.ts';
 import { isClosed, isClosedPeriod, type Meter } from './meters.ts';
 import { type Value, valueAt, valueWith } from './value.ts';
@@ -20,12 +22,15 @@ export interface UsagePeriod {
 /**
  * The open and the closed periods, by their ends. Pass the value as it is stored, and a time from before it was read.
  *
- * @param finalizedAt The value includes all writes up to this time that will ever count.
+ * @param finalized The time that was closed and finalized before the value was read. The default shows what finalizing would yield.
  */
-export function usageOf(stored: Value, now: number, finalizedAt = now): UsagePeriod[] {
+export function usageOf(
+  stored: Value & { readonly era?: number },
+  now: number,
+  finalized: ClosedTime = { era: Infinity, time: now },
+): UsagePeriod[] {
   const { meters, holds } = valueAt(stored, now);
-  // A proposer whose clock is behind may still charge a period that has just ended, or commit a hold that has just expired.
-  const settledAt = finalizedAt - FINAL_AFTER_MS;
+  const settledAt = (stored.era ?? 0) > finalized.era ? 0 : Math.min(finalized.time, now - FINAL_AFTER_MS);
   const unsettled = holdsAt(stored.holds, settledAt);
   const periods: UsagePeriod[] = [];
   for (const meter of meters) {

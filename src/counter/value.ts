@@ -30,6 +30,7 @@ import {
   type Meter,
   meterAt,
   periodAt,
+  withStatus,
 } from './meters.ts';
 import { type ClusterVersion, V1_0, V1_1 } from './version.ts';
 
@@ -106,6 +107,19 @@ export function valueAt(value: Value, now: number, version: ClusterVersion = V1_
   const current = valueWith(value.total, value.exists, period, meters, holds);
   if (current.period === null || now < current.period.ends) return current;
   return meters.length === 0 ? NOTHING : { ...NOTHING, meters };
+}
+
+/**
+ * The value with the periods and holds that end by `time` marked as over, or `value` itself if it has none. Unlike `valueAt`,
+ * it drops no history, because `time` may come from clocks that were far ahead.
+ */
+export function withEndsUntil(value: Value, time: number): Value {
+  const holds = holdsAt(value.holds, time);
+  const ends = ({ history, ends }: Meter) =>
+    history !== undefined && history.status !== 'ended' && ends <= time;
+  if (holds === value.holds && !value.meters.some(ends)) return value;
+  const meters = value.meters.map((one) => (ends(one) ? withStatus(one, 'ended') : one));
+  return valueWith(value.total, value.exists, value.period, meters, holds);
 }
 
 /** The holds no longer reserve anything, so the closed periods drop their tags. */

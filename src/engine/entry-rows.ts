@@ -1,4 +1,5 @@
 import type { NodeEnvironment } from '../cluster/environment.ts';
+import type { ClosedTimes } from '../counter/closed-time.ts';
 import type { StoredEntries } from '../counter/keys.ts';
 import type { EntryRow } from '../counter/recent-entries.ts';
 import type { ClusterVersion } from '../counter/version.ts';
@@ -56,6 +57,10 @@ export class EntryRows implements StoredEntries {
 
   get horizon(): number {
     return this.#options.environment.horizon;
+  }
+
+  get closed(): ClosedTimes {
+    return this.#options.environment.closed;
   }
 
   get version(): ClusterVersion {

@@ -1,5 +1,5 @@
 import type { ClusterTime } from '../cluster/clocks.ts';
-import { type CounterTypes, hasTtl, zero } from '../counter/state.ts';
+import { type CounterTypes, hasTtl, visibleState, zero } from '../counter/state.ts';
 import { counterVote } from '../counter/vote.ts';
 import { isCaughtUp } from '../paxos/environment.ts';
 import { effectiveVote } from '../paxos/learner.ts';
@@ -60,7 +60,9 @@ export class Values {
       // Right after startup, the only time available is the local wall clock, which may be wrong.
       if (!isSet && hasTtl(vote?.state)) return this.#readConsistent(name, done);
       engine.tracing?.shown(name, vote);
-      done({ type: 'read', vote, time, isSynchronized: isSet, unresponsive: [], began: null });
+      const state = visibleState(vote?.state ?? zero, engine.environment.closed);
+      const shown = vote === null || state === vote.state ? vote : counterVote(vote.ballot, vote.slot, state);
+      done({ type: 'read', vote: shown, time, isSynchronized: isSet, unresponsive: [], began: null });
     };
     const counter = engine.counters.peek(name)?.counter;
     if (counter === undefined || counter.register.chosen === counter.durable.chosen) respond();

@@ -5,9 +5,10 @@ import type { Instance } from '../cluster/instance.ts';
 import type { Membership, PeerMemory } from '../cluster/membership.ts';
 import type { PeerMessage, Transport } from '../cluster/messages.ts';
 import { type Acks, NO_ACKS } from '../counter/acks.ts';
+import type { ClosedTimes } from '../counter/closed-time.ts';
 import { type BatchedOperation, type Operation, rightFor, setsExpiry } from '../counter/operation.ts';
 import { GET } from '../counter/ops/get.ts';
-import { type CounterState, dependsOnTime, zero } from '../counter/state.ts';
+import { type CounterState, closedValue, dependsOnTime, visibleState, zero } from '../counter/state.ts';
 import { type ClusterVersion, LATEST_VERSION } from '../counter/version.ts';
 import { Engine, type Schedule } from '../engine/engine.ts';
 import type { GroupCommitOptions } from '../engine/group-commit.ts';
@@ -26,6 +27,7 @@ import { isTermBallot, type NodeId } from '../paxos/ballot.ts';
 import { hasResponsiveMajority, majority } from '../paxos/environment.ts';
 import { withReadErrors } from '../store/store.ts';
 import { CatchUp } from '../sync/catch-up.ts';
+import { Closing } from '../sync/closing.ts';
 import { Election, type Freshness } from '../sync/election.ts';
 import { Follower } from '../sync/follower.ts';
 import { Horizon } from '../sync/horizon.ts';
@@ -117,6 +119,7 @@ export class Core implements LocalNode {
   readonly #holdLists: HoldLists;
   readonly #snapshots: Snapshots;
   readonly #horizon: Horizon;
+  readonly #closing: Closing;
   readonly #recovery: Recovery;
   readonly #requests = new Requests();
   /** The last tick in which this node saw a write, from a client or from the leader. */
@@ -193,7 +196,8 @@ export class Core implements LocalNode {
       clientWrites: () => this.#clientWrites,
     });
     this.#horizon = new Horizon(engine, this.#snapshots);
-    this.#purge = new Purge({ ...options, engine, horizon: this.#horizon, isInUse });
+    this.#closing = new Closing(engine, this.#snapshots, options.clock);
+    this.#purge = new Purge({ ...options, engine, horizon: this.#horizon, closing: this.#closing, isInUse });
     this.#recovery = this.#createRecovery();
     this.#resubmission = new Resubmission(engine);
     options.tracing?.entered(this.#environment);
@@ -295,6 +299,10 @@ export class Core implements LocalNode {
     return this.#environment.horizon;
   }
 
+  get closed(): ClosedTimes {
+    return this.#environment.closed;
+  }
+
   get version(): ClusterVersion {
     return this.#environment.version;
   }
@@ -390,6 +398,11 @@ export class Core implements LocalNode {
     else take(this.#rejection());
   }
 
+  /** See `Closing.close`. */
+  closeTime(time: number): number {
+    return this.#closing.close(time);
+  }
+
   /** See `Snapshots.finalize`. */
   finalize(all: boolean, done: (failure: Failure | null) => void): void {
     const rejection = this.#rejection();
@@ -411,7 +424,9 @@ export class Core implements LocalNode {
 
   /** The latest state that this node knows to be chosen, even if it isn't durable yet. Null if the store has failed. */
   peek(counter: string): CounterState | null {
-    return this.#engine.attempt(() => this.counters.chosen(counter)?.state ?? zero);
+    return this.#engine.attempt(() =>
+      visibleState(this.counters.chosen(counter)?.state ?? zero, this.closed),
+    );
   }
 
   value(counter: string, done: Done): void {
@@ -449,7 +464,7 @@ export class Core implements LocalNode {
       case 'heartbeat': {
         const isNewLink = !this.#election.heartbeats.has(from);
         this.#peers.reported(from, message.position);
-        this.#purge.heard(from, message);
+        this.#purge.heard(from, message.commitPoint);
         this.#election.receive(from, message);
         this.#catchUp.review(isNewLink);
         break;
@@ -518,6 +533,7 @@ export class Core implements LocalNode {
       this.#catchUp.review();
       this.#resubmission.tick();
       this.#recovery.tick();
+      this.#closing.tick();
       this.#purge.tick();
       this.#snapshots.tick();
     });
@@ -543,21 +559,24 @@ export class Core implements LocalNode {
    *
    * A read round can't conclude that a counter has expired: a renewal that was applied in time may still be in flight, and
    * the next proposer's clock may be slightly behind. So the first read that finds it expired commits the expiry, and
-   * reads again if the proposer finds the counter alive. A read on a node whose clock is not synchronized does the same.
+   * reads again if the proposer finds the counter alive. A read on a node whose clock is not synchronized does the same, and
+   * so does one that finds something alive that the closed time has ended.
    */
   #readExpiring(counter: string, all: boolean, deadline: number, done: Done): void {
     this.#readRound(counter, all, deadline, (reply) => {
       if (reply.type !== 'read' || !dependsOnTime(reply.vote?.state)) return done(reply);
-      const { from = 0, ends = Infinity } = reply.vote?.state.period ?? {};
+      const state = reply.vote?.state ?? zero;
+      const { from = 0, ends = Infinity } = state.period ?? {};
+      const isClosed = closedValue(state, this.closed, reply.time) !== null;
       // The TTL may have been set after the round began.
-      if (reply.isSynchronized && reply.time < ends)
+      if (reply.isSynchronized && reply.time < ends && !isClosed)
         return done({ ...reply, time: Math.max(reply.time, from) });
       // Like any operation, a get removes an expired value from the state.
       this.apply(counter, GET, (checked) => {
         const isGone = checked.type === 'applied' && !checked.result.value.exists;
         // An assignment and closed periods outlive the value, so the time of the expiry would be too early for them.
         const time = reply.isSynchronized ? reply.time : ends;
-        if (isGone && ends !== Infinity) done({ ...reply, time });
+        if (isGone && ends !== Infinity && !isClosed) done({ ...reply, time });
         else if (checked.type === 'no time') done(checked);
         else if (this.#environment.now < deadline) this.#readExpiring(counter, all, deadline, done);
         else done({ type: 'no majority', unresponsive: [], began: null });

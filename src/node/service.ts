@@ -46,7 +46,7 @@ import type { Address } from '../cluster/configuration.ts';
 import { membersOf } from '../cluster/membership.ts';
 import type { BatchedOperation, Operation } from '../counter/operation.ts';
 import type { Assignment, Policy } from '../counter/policy.ts';
-import { hasTtl, valueIn } from '../counter/state.ts';
+import { hasTtl, valueIn, visibleState } from '../counter/state.ts';
 import { latestValue, valueAt } from '../counter/value.ts';
 import { type ClusterVersion, V1_1 } from '../counter/version.ts';
 import type { CoreReply } from '../engine/requests.ts';
@@ -101,6 +101,8 @@ interface ServiceOptions {
 export function createService(options: ClusterNodeOptions & Pick<ServiceOptions, 'policyMetrics'>): Service {
   return new Service(new ClusterNode(options), options);
 }
+
+type ReportRequest = BackupRequest & { readonly type: 'report' };
 
 export class Service<Node extends ServedNode = ClusterNode> implements NodeService {
   readonly node: Node;
@@ -188,12 +190,13 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     const { core } = this.node;
     if (request.type === 'export') this.#export(request.isLocal, respond);
     else if (core === null) respond(isolated(this.#unavailableReason));
-    else if (request.type === 'report') this.#report(core, request.prefix, request.all, respond);
-    else if (request.type === 'finalize')
+    else if (request.type === 'report') this.#report(core, request, respond);
+    else if (request.type === 'finalize') {
+      const era = core.closeTime(request.time);
       core.finalize(false, (failure) =>
-        respond(failure === null ? { type: 'finalized' } : failureOf(failure, this.#reasons)),
+        respond(failure === null ? { type: 'finalized', era } : failureOf(failure, this.#reasons)),
       );
-    else if (request.type !== 'horizon') submit(core, request, this.#reasons, respond);
+    } else if (request.type !== 'horizon') submit(core, request, this.#reasons, respond);
     else
       core.raiseHorizon(request.horizon, (reply) =>
         respond(
@@ -235,7 +238,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
       if (!isSet && !allowsStale && registers.some(({ register }) => hasTtl(register.chosen?.state)))
         return unavailable(NO_TIME);
       const values = registers.flatMap(({ counter, register: { chosen } }) => {
-        const value = chosen === null ? null : valueAt(valueIn(chosen.state), now);
+        const value = chosen === null ? null : valueAt(valueIn(visibleState(chosen.state, core.closed)), now);
         return value?.exists && !isShadowName(counter) ? [[counter, value] as const] : [];
       });
       const records = registers.map(({ counter }) => counter);
@@ -262,9 +265,10 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     else this.#awaitSnapshot(core, open, done, false);
   }
 
-  #report(core: Core, prefix: string, all: boolean, done: (result: Result<'report'>) => void): void {
+  #report(core: Core, { prefix, all, time }: ReportRequest, done: (result: Result<'report'>) => void): void {
+    const era = core.closeTime(time);
     const open = () =>
-      this.#open((snapshot) => ({ type: 'report', counters: statesUnder(snapshot, prefix) }) as const);
+      this.#open((snapshot) => ({ type: 'report', era, counters: statesUnder(snapshot, prefix) }) as const);
     if (core.version < V1_1)
       done(unavailable('usage reports need cluster version 1.1; upgrade all nodes first'));
     else if (all) this.#awaitSnapshot(core, open, done, true);

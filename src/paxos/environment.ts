@@ -64,6 +64,8 @@ export interface Environment extends Acknowledged {
   readonly time: number;
   /** Whether a majority has confirmed `time`. If not, it may be arbitrarily wrong, and no result may depend on it. */
   readonly isSynchronized: boolean;
+  /** This node has promised not to apply anything that depends on the time before this one. */
+  readonly closedTime: number;
   /** The voters that are not suspected to be down, including this node if it is a voter. */
   readonly alive: ReadonlySet<NodeId>;
   isLinked(node: NodeId): boolean;

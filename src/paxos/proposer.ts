@@ -326,8 +326,8 @@ export class Proposer<T extends TypeConfig> {
 
   /**
    * Applies all queued commands to `base`. Acknowledged commands are dropped only now, because the base may have lost
-   * their records while they were queued. If the clock is not synchronized, commands that need it are dropped like
-   * lost messages. Their origins resend them, and take over if this node still doesn't reply.
+   * their records while they were queued. If the clock is not synchronized, or is behind the closed time, commands that
+   * need it are dropped like lost messages. Their origins resend them, and take over if this node still doesn't reply.
    *
    * Only the first command that conflicts is applied. The others wait for a vote in which they can get the reservation.
    */
@@ -337,7 +337,7 @@ export class Proposer<T extends TypeConfig> {
     for (const command of this.#commands) {
       const isDropped =
         machine.isAcknowledged(command, environment) ||
-        (machine.needsTime(state, command) && !environment.isSynchronized);
+        (machine.needsTime(state, command) && (!environment.isSynchronized || time < environment.closedTime));
       if (isDropped) this.#commands = this.#commands.filter((other) => other !== command);
       else if (!machine.counts(state, command)) {
         // Other writers would wait in vain for a retry that can't arrive in time.

@@ -1,14 +1,14 @@
-import type { Heartbeat } from '../cluster/messages.ts';
 import { finalFloor } from '../counter/recent-entries.ts';
-import { dependsOnTime, isDead } from '../counter/state.ts';
+import { isDead } from '../counter/state.ts';
+import { V1_2 } from '../counter/version.ts';
 import type { Engine } from '../engine/engine.ts';
 import {
   ABSENT_VOTER_TIMEOUT_MS,
   BUSY_PURGE_PAUSE_TICKS,
-  EARLY_PURGE_DELAY_MS,
+  CLOSING_DELAY_MS,
+  CLOSING_INTERVAL_MS,
   LAZY_FLUSH_SIZE,
   LAZY_FLUSH_TICKS,
-  MAX_CLOCK_SKEW_MS,
   MAX_PURGES_PER_TICK,
   MIN_PURGES_PER_BUSY_TICK,
   MIN_PURGES_PER_TICK,
@@ -20,21 +20,15 @@ import {
   scaleOf,
   TICK_MS,
 } from '../limits.ts';
-import {
-  type Ballot,
-  compareBallots,
-  compareVotes,
-  higherBallot,
-  higherVote,
-  type NodeId,
-  type VoteId,
-} from '../paxos/ballot.ts';
-import { type Environment, isMajority } from '../paxos/environment.ts';
+import { compareVotes, higherVote, type NodeId, type VoteId } from '../paxos/ballot.ts';
+import type { Environment } from '../paxos/environment.ts';
+import type { Closing } from './closing.ts';
 import type { Horizon } from './horizon.ts';
 
 interface PurgeOptions {
   readonly engine: Engine;
   readonly horizon: Horizon;
+  readonly closing: Closing;
   /** Whether clients have written lately, through any node. */
   readonly isInUse: () => boolean;
   /** Milliseconds after which an unreachable voter no longer holds up purging. */
@@ -92,8 +86,9 @@ class Pace {
 }
 
 /**
- * Deletes the records of dead counters (docs/protocol.md, "Purging"). That needs no message: once the commit point has
- * passed a record, having no record means the same as holding its dead state. It also deletes expired entries.
+ * Deletes the records of dead counters (docs/protocol.md, "Purging"). That needs no message per counter: once the commit
+ * point and the closed time have passed a record, having no record means the same as holding its dead state. It also deletes
+ * expired entries.
  */
 export class Purge {
   /** The number of records, and of entries, that were purged since the node started. */
@@ -101,20 +96,22 @@ export class Purge {
   purgedEntries = 0;
   readonly #engine: Engine;
   readonly #horizon: Horizon;
+  readonly #closing: Closing;
   readonly #isInUse: () => boolean;
   readonly #timeout: number;
   readonly #heard = new Map<NodeId, Heard>();
-  /** The highest ballot in any heartbeat. `shared.highest` leaves out those from a later epoch or over a closed link. */
-  #reported: Ballot | null = null;
   readonly #paces: { readonly records: Pace; readonly entries: Pace };
-  /** A recent chosen vote, and a time at or before its proposal. It becomes `#closedAt` once a majority has passed it. */
-  #witness: { readonly vote: VoteId; readonly time: number } | null = null;
-  /** The closed time (docs/protocol.md, "Purging"): no vote that was proposed before it can still be chosen. */
-  #closedAt = 0;
 
-  constructor({ engine, horizon, isInUse, absentVoterTimeout = ABSENT_VOTER_TIMEOUT_MS }: PurgeOptions) {
+  constructor({
+    engine,
+    horizon,
+    closing,
+    isInUse,
+    absentVoterTimeout = ABSENT_VOTER_TIMEOUT_MS,
+  }: PurgeOptions) {
     this.#engine = engine;
     this.#horizon = horizon;
+    this.#closing = closing;
     this.#isInUse = isInUse;
     this.#timeout = absentVoterTimeout;
     this.#paces = {
@@ -123,12 +120,7 @@ export class Purge {
     };
   }
 
-  heard(node: NodeId, { commitPoint, highest }: Heartbeat): void {
-    this.#reported = higherBallot(this.#reported, highest);
-    this.#note(node, commitPoint);
-  }
-
-  #note(node: NodeId, commitPoint: VoteId | null): void {
+  heard(node: NodeId, commitPoint: VoteId | null): void {
     const { network, time } = this.#engine.environment;
     const last = this.#heard.get(node);
     // A voter that is too slow to make progress counts as absent, or it would hold up purging forever.
@@ -140,60 +132,33 @@ export class Purge {
   tick(): void {
     const { environment, groupCommit } = this.#engine;
     if (!environment.isVoter || groupCommit.backlog >= 2 * LAZY_FLUSH_SIZE) return;
-    this.#close();
     this.#paces.records.run(groupCommit.created.records, this.#isInUse());
     this.#paces.entries.run(groupCommit.created.entries, this.#isInUse());
   }
 
-  /** Moves the closed time forward. Compare CockroachDB's closed timestamps (Taft et al., 2020, section 3.5). */
-  #close(): void {
-    const { environment, groupCommit, shared } = this.#engine;
-    const { nodes, self, time } = environment;
-    const witness = this.#witness;
-    if (!environment.isSynchronized || time < Math.max(this.#closedAt, witness?.time ?? 0)) {
-      // Once the clocks are set back, new votes have earlier times.
-      [this.#witness, this.#closedAt] = [null, 0];
-      return;
-    }
-    if (witness !== null) {
-      const hasPassed = (node: NodeId) =>
-        compareVotes(
-          node === self ? shared.commitPoint : (this.#heard.get(node)?.commitPoint ?? null),
-          witness.vote,
-        ) >= 0;
-      if (!hasPassed(self) || !isMajority(nodes, nodes.filter(hasPassed))) return;
-      // The commit point says nothing about votes in a higher ballot, but one of these nodes would have reported it,
-      // provided that they are the voters of its epoch.
-      const { ballot } = witness.vote;
-      const highest = higherBallot(shared.highest, this.#reported);
-      if (ballot.epoch === environment.epoch && compareBallots(highest, ballot) === 0)
-        this.#closedAt = witness.time;
-    }
-    const vote = groupCommit.highestChosen;
-    // Only a synchronized proposer writes a state that depends on the time.
-    const batch = dependsOnTime(vote?.state) ? vote?.state.batches.at(-1) : undefined;
-    this.#witness =
-      vote && batch && batch.time <= time + MAX_CLOCK_SKEW_MS
-        ? { vote, time: Math.max(this.#closedAt, Math.min(time, batch.time)) }
-        : null;
+  /** The time by which a counter must have ended for this node to purge it now. */
+  get #endedBy(): number {
+    const { isSynchronized, time, version } = this.#engine.environment;
+    if (version >= V1_2) return this.#closing.finalizedTime;
+    return isSynchronized ? time - PURGE_DELAY_MS : 0;
   }
 
-  /** The time to compare with `deadAt`, which includes the full PURGE_DELAY_MS because it is part of the stored format. */
-  get #time(): number {
-    const { isSynchronized, time, nodes } = this.#engine.environment;
-    if (!isSynchronized) return 0;
-    const delay = EARLY_PURGE_DELAY_MS * scaleOf(nodes.length);
-    return Math.max(time, Math.floor(this.#closedAt - delay) + PURGE_DELAY_MS);
+  /** The time that this node could close now, or 0. All nodes round it alike, so that one flush serves them all. */
+  get #closable(): number {
+    const { isSynchronized, time, version, nodes } = this.#engine.environment;
+    if (version < V1_2 || !isSynchronized || !this.#closing.mayFinalize) return 0;
+    const scale = scaleOf(nodes.length);
+    const interval = Math.round(CLOSING_INTERVAL_MS * scale);
+    return interval * Math.floor((time - CLOSING_DELAY_MS * scale) / interval);
   }
 
+  /** Due times include PURGE_DELAY_MS, which is part of the stored format. Those of deleted counters are 0. */
   #purgeRecords(budget: number): number | null {
-    const { store } = this.#engine;
-    const time = this.#time;
-    const limit = this.#limit;
+    const [endedBy, closable, limit] = [this.#endedBy, this.#closable, this.#limit];
     const before = this.purged;
-    const due = store.due(time, budget);
+    const due = this.#engine.store.due(Math.max(endedBy, closable) + PURGE_DELAY_MS, budget);
     for (const { counter, register } of due)
-      if (compareVotes(register.chosen, limit) <= 0) this.#purge(counter, limit, time);
+      if (compareVotes(register.chosen, limit) <= 0) this.#purge(counter, limit, endedBy, closable);
     return due.length === 0 ? null : this.purged - before;
   }
 
@@ -219,14 +184,14 @@ export class Purge {
       if (node === self) continue;
       const heard = this.#heard.get(node);
       // A voter that is new, or was last heard from before a restart or a step of the clock, gets the full timeout.
-      if (heard === undefined || heard.time > time) this.#note(node, null);
+      if (heard === undefined || heard.time > time) this.heard(node, null);
       const { commitPoint, time: last } = this.#heard.get(node) as Heard;
       if (time - last < this.#timeout && compareVotes(commitPoint, limit) < 0) limit = commitPoint;
     }
     return limit;
   }
 
-  #purge(name: string, limit: VoteId | null, time: number): void {
+  #purge(name: string, limit: VoteId | null, endedBy: number, closable: number): void {
     const engine = this.#engine;
     const { environment, shared, counters, entries } = engine;
     // A counter is in memory because it is in use, or has changed since the store listed it.
@@ -234,15 +199,18 @@ export class Purge {
     const loaded = engine.load(name);
     const { counter } = loaded;
     const { chosen } = counter.register;
-    const isGone =
-      chosen === null ||
-      (compareVotes(chosen, limit) <= 0 && isDead(chosen.state, time, environment, entries.evictionPoint));
-    if (isGone && counter.isCovered) {
+    const isGoneBy = (time: number) =>
+      counter.isCovered &&
+      (chosen === null ||
+        (compareVotes(chosen, limit) <= 0 &&
+          isDead(chosen.state, time + PURGE_DELAY_MS, environment, entries.evictionPoint)));
+    if (isGoneBy(endedBy)) {
       counter.purge();
       shared.raisePurgePoint(chosen);
       if (chosen !== null) environment.raiseFloor(finalFloor(chosen.state.entries));
       this.purged += 1;
-    }
+    } else if (closable > endedBy && this.#closing.mayFinalize && isGoneBy(closable))
+      this.#closing.finalize(closable);
     engine.stepped(loaded);
   }
 }

@@ -200,7 +200,8 @@ export class Snapshots {
   receive(from: NodeId, message: PageMessage): void {
     const { environment, shared, groupCommit } = this.#engine;
     if (message.type === 'readPage') {
-      const isStored = environment.horizon <= shared.durable.acks.horizon;
+      const { horizon, closed } = shared.durable.acks;
+      const isStored = environment.horizon <= horizon && environment.closed === closed;
       if (isStored) this.#respond(from, message);
       else {
         groupCommit.persistShared('later');

@@ -17,6 +17,7 @@
  * Amounts are decimal, or hexadecimal with `0x` if they are large. Operations are JSON, with big integers like `5n` and
  * infinity as `Infinity`, both in quotes.
  */
+
 import type { Address, View } from '../cluster/configuration.ts';
 import type { Ack, Acks } from '../counter/acks.ts';
 import type { KeyError } from '../counter/keys.ts';
@@ -99,6 +100,8 @@ export interface AcksText {
   /** Each is `origin 1.7`. */
   readonly acks: readonly string[];
   readonly horizon: number;
+  /** Each is an era and its closed time, as in `0 1767225600000`. */
+  readonly closed: readonly string[];
   readonly clusterVersion: ClusterVersion;
   /** The node's entry floor. */
   readonly floor: string | null;
@@ -290,9 +293,10 @@ export function sharedText({ standing, commitPoint, purgePoint }: SharedState): 
   };
 }
 
-export function acksText({ horizon, floor, version }: Acks, origins: readonly Ack[]): AcksText {
+export function acksText({ horizon, floor, closed, version }: Acks, origins: readonly Ack[]): AcksText {
   const acks = origins.map(({ origin, number }) => `${origin} ${numberText(number)}`);
-  return { acks, horizon, clusterVersion: version, floor: nullable(floor, idText) };
+  const times = closed.map(({ era, time }) => `${era} ${time}`);
+  return { acks, horizon, closed: times, clusterVersion: version, floor: nullable(floor, idText) };
 }
 
 export function rowText({ id, stamp, expiresAt, content }: EntryRow): string {
@@ -361,9 +365,9 @@ export function digest(state: CounterState): string {
   const origins = [...state.origins].map(
     ([origin, { number, total }]) => `${origin} ${numberText(number)} ${remainder(total)}`,
   );
-  // Without an assignment, the digest is the same as in version 1.0.
-  const assignment = state.assignment || undefined;
-  const ops = [JSON.stringify({ ...state, total: 0, origins: 0, assignment }, withBigInts)];
+  // Without an assignment and an era, the digest is the same as in version 1.0.
+  const [assignment, era] = [state.assignment || undefined, state.era || undefined];
+  const ops = [JSON.stringify({ ...state, total: 0, origins: 0, assignment, era }, withBigInts)];
   const text = hash([remainder(state.total), ...origins.sort(), ...ops].join('\n'));
   digests.set(state, text);
   return text;

@@ -105,7 +105,7 @@ export class Clients {
   }
 
   read(host: Host, counter: string): void {
-    const check = this.#beginRead(host, counter);
+    const [check, checkPurged] = [this.#beginRead(host, counter), this.#ledger.beginRead(counter)];
     this.#ask(
       host,
       `read of ${counter}`,
@@ -114,6 +114,7 @@ export class Clients {
         if (reply.type !== 'read') return;
         this.#ledger.vouch(host.node, counter, reply.vote);
         check(this.#ledger.upTo(counter, reply.vote), reply.unresponsive);
+        checkPurged(reply.vote, reply.time);
       },
     );
   }

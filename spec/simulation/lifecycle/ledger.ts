@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { ackOf } from '../../../src/counter/acks.ts';
+import type { ClosedTimes } from '../../../src/counter/closed-time.ts';
 import { decodeContent } from '../../../src/counter/entry.ts';
 import { decodeVerdicts } from '../../../src/counter/keys.ts';
 import type { AnyOperation } from '../../../src/counter/operation.ts';
@@ -16,7 +17,8 @@ import {
   zero,
 } from '../../../src/counter/state.ts';
 import { decodeState } from '../../../src/counter/state-format.ts';
-import { V1_0 } from '../../../src/counter/version.ts';
+import { hasTimes, valueAt } from '../../../src/counter/value.ts';
+import { V1_0, V1_2 } from '../../../src/counter/version.ts';
 import { encodedState } from '../../../src/counter/vote.ts';
 import {
   compareBallots,
@@ -67,6 +69,18 @@ interface Proposal {
    * have rows from later votes, but then its own vote will lose.
    */
   violation: Violation | null;
+  /** The latest write that led to this state. A proposal that applies nothing shares it with its base. */
+  readonly write: Write;
+}
+
+/** A proposal that applied commands. */
+interface Write {
+  readonly base: Write | null;
+  readonly era: number;
+  /** Whether it found anything left of its base. */
+  readonly isContinued: boolean;
+  /** How many purges preceded the first one of its state. Infinite until then. */
+  purgedAfter: number;
 }
 
 /** What a proposer knows besides the derivation of its vote. */
@@ -74,6 +88,7 @@ export interface Proposer {
   /** The state of its chosen vote. */
   readonly chosen: CounterState;
   readonly horizon: number;
+  readonly closed: ClosedTimes;
   /** Whether it may have as many rows as it is allowed to. */
   readonly isFull: boolean;
   readonly maxRecentBytes: number;
@@ -94,6 +109,7 @@ export class Ledger extends History {
   readonly #proposals = new Map<string, Proposal>();
   readonly #disks = new Map<NodeId, MemoryDisk>();
   readonly #start: Proposal;
+  #purges = 0;
 
   constructor(nodes: readonly NodeId[], latestTime: () => number) {
     super(nodes.length, (state) => isDead(state, latestTime()));
@@ -104,6 +120,7 @@ export class Ledger extends History {
       lineage: [],
       model: new Model((event) => this.count(event)),
       violation: null,
+      write: { base: null, era: 0, isContinued: false, purgedAfter: Infinity },
     };
   }
 
@@ -120,6 +137,17 @@ export class Ledger extends History {
   /** The model after the highest vote that is chosen so far. */
   modelOf(counter: string): Model {
     return this.#chosenUpTo(counter, this.chosen.get(counter)?.at(-1) ?? null).model;
+  }
+
+  /** Call this when a linearizable read begins. The result checks that it finds nothing of a state that is purged by now. */
+  beginRead(counter: string): (vote: Vote<CounterState> | null, time: number) => void {
+    const purges = this.#purges;
+    return (vote, time) => {
+      if (this.#chosenUpTo(counter, vote).write.purgedAfter >= purges) return;
+      const value = valueAt(vote?.state ?? zero, time);
+      if (value.exists || hasTimes(value))
+        throw new Violation('purge is final', `a read finds a state of ${counter} that was purged`);
+    };
   }
 
   /** An operation that was served by a read must get the answer that a write would have, and that write must change nothing. */
@@ -153,7 +181,13 @@ export class Ledger extends History {
     const parent =
       base !== null && 'state' in base && named?.state === state ? named : this.#chosenUpTo(counter, base);
     const { lineage, model, violation } = parent;
-    const proposal = { state: vote.state, lineage: [...lineage], model: model.copy(), violation };
+    const proposal = {
+      state: vote.state,
+      lineage: [...lineage],
+      model: model.copy(),
+      violation,
+      write: parent.write,
+    };
     // A purge is final, even if the clocks go back to before the counter expired.
     if (state === zero && model.usage.emptyAt + EXPIRED_FOR_MS <= this.latestTime()) {
       proposal.model.usage = new Usage();
@@ -161,8 +195,26 @@ export class Ledger extends History {
     }
     const name = nameOf(counter, vote);
     proposal.model.version = vote.state.batches.at(-1)?.version ?? model.version;
+    const closed = Math.max(
+      0,
+      ...by.closed.filter(({ era }) => era >= parent.write.era).map((one) => one.time),
+    );
+    if (commands.length > 0) {
+      const found = proposal.model.usage.copy();
+      if (closed > time) found.close(closed);
+      found.passTo(time);
+      const isContinued = found.emptyAt > -Infinity;
+      proposal.write = {
+        base: parent.write,
+        era: by.closed.at(-1)?.era ?? 0,
+        isContinued,
+        purgedAfter: Infinity,
+      };
+      if (parent.write.purgedAfter < Infinity && state !== zero && closed > time)
+        this.count('written after a purge and a step back');
+    }
     for (const [at, command] of commands.entries()) {
-      replay(proposal, command, time);
+      replay(proposal, command, time, at === 0 ? closed : 0);
       if (command.type !== 'ops') continue;
       let outcome = outcomeOf(vote.state, command);
       // Later batches of this vote may have pushed its verdicts out, although its operations were applied.
@@ -273,7 +325,7 @@ export class Ledger extends History {
     if (violation !== null) throw violation;
   }
 
-  /** Checks that the chosen states form one chain, in which no write counts twice. */
+  /** Checks that the chosen states form one chain, in which no write counts twice or revives a purged state. */
   checkChain(): void {
     for (const [counter, votes] of this.chosen) {
       let lower: Lineage = [];
@@ -283,6 +335,13 @@ export class Ledger extends History {
           throw new Violation('chain', `${nameOf(counter, vote)} does not extend the chosen vote below it`);
         lower = lineage;
       }
+      for (
+        let { write } = this.#chosenUpTo(counter, votes.at(-1) ?? null);
+        write.base !== null;
+        write = write.base
+      )
+        if (write.isContinued && write.base.purgedAfter < Infinity)
+          throw new Violation('purge is final', `a write to ${counter} continues a state that was purged`);
       const twice = lower.find(({ write }, at) => lower.findIndex((other) => other.write === write) < at);
       if (twice !== undefined) throw new Violation('once', `${counter} counts ${twice.write} twice`);
     }
@@ -302,6 +361,8 @@ export class Ledger extends History {
     if (write.entries?.some(({ row }) => row === null)) this.count('row purged');
     if (shared.acks.horizon + ENTRY_EXPIRED_FOR_MS > this.latestTime())
       throw new Violation('purged', `${node} stores a horizon that is less than a minute old`);
+    if (shared.acks.closed.some(({ time }) => time + EXPIRED_FOR_MS > this.latestTime()))
+      throw new Violation('purged', `${node} closes a time that is less than two seconds old`);
     super.stored(node, write, disk);
     // A peer that catches up from this node must either get each chosen vote, or be told to run a full resync.
     for (const [counter, votes] of this.chosen) {
@@ -322,6 +383,10 @@ export class Ledger extends History {
     if (compareBallots(promise, commitPoint?.ballot ?? null) > 0)
       throw new Violation('purged', `${what}, and forgets a promise`);
     if (!isDead(state, this.latestTime())) throw new Violation('purged', `${what}, which is not dead`);
+    if (acks.version >= V1_2 && hasTimes(state)) {
+      const { write } = this.#chosenUpTo(counter, chosen);
+      write.purgedAfter = Math.min(write.purgedAfter, this.#purges++);
+    }
     const rows = rowsAbove(state.entries, counter, null);
     for (const row of rows) this.#checkEvicted(`${what} with`, row);
     if (
@@ -366,14 +431,15 @@ function checkFormat(name: string, vote: Vote<CounterState>, maxRecentBytes: num
 }
 
 /** Applies a sum, or a batch's operations without a key. */
-function replay({ lineage, model }: Proposal, command: Command, time: number): void {
+function replay({ lineage, model }: Proposal, command: Command, time: number, closed: number): void {
   const { origin, number } = command;
+  const { expiresAt } = model.usage;
+  if (closed > time) model.usage.close(closed);
   if (command.type === 'sum') {
     model.sum(command.amount, time);
     lineage.push(appliedOf(batchWrite(origin, number), null, '', model));
     return;
   }
-  const { expiresAt } = model.usage;
   model.usage.passTo(time);
   // A batch moves or ends the TTL even if all of its operations have to wait.
   if (model.usage.expiresAt !== expiresAt)

@@ -10,7 +10,7 @@ import { bridge, ring } from '../term-profiles.ts';
 import { type FaultRates, rng } from '../world.ts';
 import type { ScriptFaults } from './script-host.ts';
 
-/** The most by which a node's time is off, in milliseconds. Purging tolerates a minute between any two nodes. */
+/** The most by which a node's time is off, in milliseconds. */
 export const MAX_ERROR_MS = 25_000;
 
 export const DAY_MS = 86_400_000;
@@ -149,6 +149,13 @@ export function drawLifecycle(random: SeededRandom): Scenario {
     kinds.length === 0 ? [] : times(random, often).flatMap((at) => random.pick(kinds)(random, machines, at));
   if (random.chance(0.4)) steps.push(...times(random, 700).map((at) => drawLeaderFailure(random, at)));
   if (spares.length > 0) steps.push(...changes(random, nodes, spares));
+  // Counters expire and are purged on some nodes, and then the clocks return.
+  const returns = random.pick([0, 0, 0.7]);
+  const leaps = times(random, random.pick([200, 800])).flatMap((at) => {
+    const by = random.pick([5_000, 70_000, 200_000]);
+    const back = { at: Math.min(FAULT_PHASE_MS, at + random.between(50, 600)), by: -by };
+    return random.chance(returns) ? [{ at, by }, back] : [{ at, by }];
+  });
   return {
     nodes,
     spares,
@@ -164,15 +171,12 @@ export function drawLifecycle(random: SeededRandom): Scenario {
     steps: steps
       .filter(({ kind }) => kind !== 'wipe')
       .map((step) => (step.kind === 'change' ? { ...step, forgets: false } : step)),
-    leaps: times(random, random.pick([200, 800])).map((at) => ({
-      at,
-      by: random.pick([5_000, 70_000, 200_000]),
-    })),
+    leaps,
     counters: named(random.pick([2, 3, 5]), 'counter'),
     pace: random.pick([30, 60, 120]),
     reads: random.pick([0.1, 0.4]),
     deletes: random.pick([0.3, 0.6]),
-    ttls: random.pick([0, 0.3]),
+    ttls: returns > 0 ? 0.7 : random.pick([0, 0.3]),
     keys: random.pick([0, 0.2, 0.5]),
     late: random.pick([0, 0.02, 0.1]),
     replayed: random.pick([0, 0.05, 0.3]),

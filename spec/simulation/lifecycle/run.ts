@@ -102,6 +102,7 @@ function run(plan: LifecyclePlan, { log, tracing }: Observer = {}, pinned: Lifec
     return {
       chosen: counter.register.chosen?.state ?? zero,
       horizon: proc?.core.horizon ?? 0,
+      closed: proc?.core.closed ?? [],
       isFull: disk.entries.size >= (settings.maxEntries ?? Infinity),
       maxRecentBytes: settings.maxRecentBytes ?? Infinity,
     };

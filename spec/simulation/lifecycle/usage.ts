@@ -79,6 +79,12 @@ export class Usage {
     return this.ttl?.kind === 'bucket' ? Infinity : copy.expiresAt;
   }
 
+  /** Ends the holds that end by a closed time, and the counter if nothing of it outlives that time. */
+  close(time: number): void {
+    if (this.emptyAt <= time) this.clear();
+    for (const [hold, { ends }] of this.holds) if (ends <= time) this.holds.delete(hold);
+  }
+
   /** Forgets whatever has ended by `now`. A period that starts in the future starts now instead. */
   passTo(now: number): void {
     for (const [hold, { ends }] of [...this.holds].sort(([, a], [, b]) => a.ends - b.ends)) {

@@ -81,16 +81,20 @@ export class Account {
     }
   }
 
-  /** Checks everything against the last report, which must come after all periods and holds have ended. */
-  checkBills(): void {
+  /**
+   * Checks everything against the last report, which must come after all periods and holds have ended. After the clocks
+   * are set back, a period can get another row. While one is far behind, a write can go to the period after its time.
+   */
+  checkBills(clocks: 'close' | 'far apart' | 'set back'): void {
     const { lowersBy } = this.customer;
     const periods = this.reports.at(-1)?.periods ?? [];
     for (const period of periods) this.#demand(period.isFinal, 'final', `${rowOf(period)} is never final`);
     if (lowersBy === 'delete') return;
-    this.#checkFinal(periods);
+    this.#checkFinal(periods, clocks === 'set back');
     const restarts = periods.length - new Set(periods.map(({ end }) => end)).size;
     const calendars = new Set(periods.map(({ calendar }) => calendar)).size;
-    this.#demand(restarts <= calendars * this.sets.possible, 'limit', 'a period started over without a set');
+    const mayRestart = clocks === 'set back' || restarts <= calendars * this.sets.possible;
+    this.#demand(mayRestart, 'limit', 'a period started over without a set');
     for (const { bit, possible, mustBeBilled } of this.charges) {
       const times = periods.filter(({ used }) => used & bit).length;
       // A refund stops at 0, which erases the bits.
@@ -98,21 +102,25 @@ export class Account {
       const isRight = least <= times && times <= Math.min(possible, 1);
       this.#demand(isRight, 'adds up', `write 0x${bit.toString(16)} is billed ${times} times`);
     }
-    if (lowersBy !== 'refund') for (const period of periods) this.#checkPeriod(period);
+    if (lowersBy !== 'refund') for (const period of periods) this.#checkPeriod(period, clocks === 'close');
   }
 
-  #checkFinal(last: readonly UsagePeriod[]): void {
+  #checkFinal(last: readonly UsagePeriod[], mayAppear: boolean): void {
     const rows = last.map(rowOf);
     for (const { time, periods } of this.reports) {
       for (const row of periods.filter(({ isFinal }) => isFinal).map(rowOf))
         this.#demand(rows.includes(row), 'final', `${row} changed after the report of ${time}`);
       const isBillable = ({ end }: UsagePeriod) => end <= time - FINAL_AFTER_MS;
       const isComplete = periods.filter(isBillable).length === last.filter(isBillable).length;
-      this.#demand(isComplete, 'final', `a period appeared or vanished after the report of ${time}`);
+      this.#demand(
+        isComplete || mayAppear,
+        'final',
+        `a period appeared or vanished after the report of ${time}`,
+      );
     }
   }
 
-  #checkPeriod(period: UsagePeriod): void {
+  #checkPeriod(period: UsagePeriod, checksTime: boolean): void {
     const { calendar, start, end, used } = period;
     const charges = this.charges.filter(({ bit }) => used & bit);
     this.#demand(used / UNIT === BigInt(charges.length), 'adds up', `${rowOf(period)} has a write twice`);
@@ -122,7 +130,7 @@ export class Account {
       const terms = known !== null && typeof known === 'object' ? known : { size: Infinity, calendar };
       size = Math.max(size, terms.size);
       this.#demand(
-        terms.calendar === calendar && start - MAX_CLOCK_SKEW_MS <= time && time < end,
+        terms.calendar === calendar && (!checksTime || (start - MAX_CLOCK_SKEW_MS <= time && time < end)),
         'right period',
         `write 0x${bit.toString(16)} of ${time} is in ${rowOf(period)}`,
       );

@@ -6,9 +6,9 @@ import type { BatchedOperation, Operation } from '../../../src/counter/operation
 import type { Governed } from '../../../src/counter/policy.ts';
 import { zero } from '../../../src/counter/state.ts';
 import { usageOf } from '../../../src/counter/usage.ts';
-import { V1_1 } from '../../../src/counter/version.ts';
+import { V1_2 } from '../../../src/counter/version.ts';
 import type { CoreReply } from '../../../src/engine/requests.ts';
-import { MAX_CLOCK_SKEW_MS, MAX_RETENTION_MS } from '../../../src/limits.ts';
+import { FINAL_AFTER_MS, MAX_CLOCK_SKEW_MS, MAX_RETENTION_MS } from '../../../src/limits.ts';
 import type { NodeId } from '../../../src/paxos/ballot.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Host } from '../host.ts';
@@ -72,12 +72,13 @@ export class Clients {
     const { agenda, history, journal } = this.#world;
     const [host, start] = [this.#cluster.host(node), agenda.now];
     const { time } = host;
+    const closed = { era: 0, time: time - FINAL_AFTER_MS };
     const done = (result: SnapshotResult) => {
       history.count(result.type === 'snapshot' ? 'report served' : 'report failed');
       if (result.type !== 'snapshot') return;
       for (const [counter, { reports, uses }] of this.accounts) {
         const state = result.snapshot.register(counter)?.chosen?.state ?? zero;
-        const periods = usageOf(state, time);
+        const periods = usageOf(state, time, closed);
         journal?.note(`${node} reports ${counter} as of ${time}: ${periods.map(rowOf).join(', ')}`);
         reports.push({ time, periods });
         reports.sort((a, b) => a.time - b.time);
@@ -87,6 +88,7 @@ export class Clients {
       succeeded?.();
     };
     host.run(host.proc, ({ core }) => {
+      closed.era = core.closeTime(closed.time);
       if (all) readSnapshot(core, host.disk, done, true);
       else core.finalize(false, (failure) => (failure ? done(failure) : readSnapshot(core, host.disk, done)));
     });
@@ -197,7 +199,7 @@ export class Clients {
       if (amount > 0n) account.checkDecision(assignment, reply.result);
     };
     host.run(host.proc, ({ core }) => {
-      if (core.version < V1_1) return void this.#inFlight.delete(sent);
+      if (core.version < V1_2) return void this.#inFlight.delete(sent);
       attempts.possible += 1;
       core.apply(name, operation, done);
     });

@@ -106,8 +106,21 @@ function drawCustomer(random: SeededRandom, name: string): Customer {
 
 function* drawRound(random: SeededRandom, cast: Cast, start: number): Generator<PolicyStep> {
   const { nodes, customers } = cast;
-  const scene = random.pick([null, null, null, signUp, lateVote, lateVote, clocksStepBack]);
-  const before = scene === lateVote ? WRITING_MS : random.pick([450, 600, WRITING_MS]);
+  const scene = random.pick([
+    null,
+    null,
+    null,
+    signUp,
+    lateVote,
+    lateVote,
+    clocksStepBack,
+    lateClock,
+    clocksReturn,
+  ]);
+  const before =
+    scene === lateVote || scene === lateClock || scene === clocksReturn
+      ? WRITING_MS
+      : random.pick([450, 600, WRITING_MS]);
   yield { kind: 'period ends', at: start, every: random.pick([1, 2, 2]) * HALF_HOUR, before };
   yield { kind: 'leap', at: start + WRITING_MS, by: FINAL_AFTER_MS + random.pick([-300, 0, 5_000, 5_000]) };
   for (const after of [before + random.between(0, 100), WRITING_MS + random.pick([1, 30, 400])])
@@ -179,6 +192,23 @@ function* clocksStepBack({ random, nodes, request, start, end }: Scene): Generat
   if (random.chance(0.5)) yield { kind: 'report', at: end - by + 1, node: random.pick(nodes), all: true };
   else yield { ...request, at: end - by + 10, type: 'assign', assignment: `8 ${CALENDARS[0]} ${start}` };
   yield { ...request, at: end - by + 110, type: 'add' };
+}
+
+/** One node misses the leap over the end of the period, and keeps writing while the others bill it. */
+function* lateClock({ random, nodes, request, end }: Scene): Generator<PolicyStep> {
+  const node = random.pick(nodes);
+  yield { ...request, at: end - 300, type: 'add' };
+  yield { kind: 'wall clock', at: end - 1, for: 550, node, by: -FINAL_AFTER_MS - 6_000 };
+  for (const after of [200, 400]) yield { ...request, at: end + after, node, type: 'add' };
+}
+
+/** The period is billed, and then all clocks are set back into it. A hold from it may be live again. */
+function* clocksReturn({ random, nodes, request, end }: Scene): Generator<PolicyStep> {
+  const ending = { after: 700, node: random.pick(nodes), with: 'commit' } as const;
+  yield { ...request, at: end - 350, type: 'add' };
+  yield { ...request, at: end - 300, type: 'hold', ttl: 1_000, isRefund: false, ending };
+  yield { kind: 'leap', at: end + 250, by: -FINAL_AFTER_MS - random.pick([10_000, 200_000]) };
+  yield { ...request, at: end + 300, type: 'add' };
 }
 
 function drawRequest(random: SeededRandom, { nodes, customers }: Cast, id: string): Request {

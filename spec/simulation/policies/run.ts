@@ -1,5 +1,7 @@
 /** Runs in which plans change while clients write and a job bills them (docs/protocol.md, "Assignments" and "Closed periods"). */
+
 import type { CounterState } from '../../../src/counter/state.ts';
+import { FINAL_AFTER_MS } from '../../../src/limits.ts';
 import type { NodeId, Vote } from '../../../src/paxos/ballot.ts';
 import { EventQueue } from '../agenda.ts';
 import { Cluster } from '../cluster.ts';
@@ -81,7 +83,7 @@ function run(
   must('converges', () => converge(world, cluster));
   must('settles', () => settle(world, cluster, TIMEOUT_MS));
   const convergedIn = Math.round(agenda.now - FAULT_PHASE_MS);
-  must('no exceptions', () => closeBooks(world, cluster, clients, clock));
+  must('no exceptions', () => closeBooks(world, cluster, clients, clock, steps));
   const counts = {
     ...Object.fromEntries(history.eventCounts),
     ...countByName(steps.map(({ kind }) => kind)),
@@ -90,7 +92,13 @@ function run(
 }
 
 /** Bills all periods, and then lets them expire. Only the assignments must remain. */
-function closeBooks(world: World, cluster: Cluster, clients: Clients, clock: Clock): void {
+function closeBooks(
+  world: World,
+  cluster: Cluster,
+  clients: Clients,
+  clock: Clock,
+  steps: readonly PolicyStep[],
+): void {
   const eventually = (invariant: string, isTrue: () => boolean) => {
     if (!waitUntil(world, TIMEOUT_MS, isTrue)) throw new Violation(invariant, 'not after the faults stopped');
   };
@@ -102,9 +110,11 @@ function closeBooks(world: World, cluster: Cluster, clients: Clients, clock: Clo
     isBilled = true;
   });
   eventually('reports', () => isBilled);
+  const stepsBack = (kind: string) =>
+    steps.some((step) => step.kind === kind && 'by' in step && step.by < -FINAL_AFTER_MS);
   for (const account of clients.accounts.values()) {
     account.checkAssignments();
-    account.checkBills();
+    account.checkBills(stepsBack('leap') ? 'set back' : stepsBack('wall clock') ? 'far apart' : 'close');
   }
   clock.leap(HISTORY * HOUR);
   for (const [counter, account] of clients.accounts) {

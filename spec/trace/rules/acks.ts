@@ -1,5 +1,7 @@
 /** Rules for ack numbers (docs/protocol.md, "Ack numbers"). The rules for proposers check how they are used. */
+
 import { ackOf, mergeAcks } from '../../../src/counter/acks.ts';
+import { closedFor } from '../../../src/counter/closed-time.ts';
 import type { BatchNumber } from '../../../src/counter/state.ts';
 import { compareVotes } from '../../../src/paxos/ballot.ts';
 import { compareNumbers } from '../../../src/paxos/message.ts';
@@ -14,6 +16,11 @@ export const ackRules: NodeRules<'acks'> = {
   acks(cluster, node, line) {
     const [known, changed] = [node.memory.acks, acksOf(line)];
     demand(changed.horizon >= known.horizon, 'the horizon never decreases', () => `it was ${known.horizon}`);
+    demand(
+      known.closed.every(({ era, time }) => closedFor(changed.closed, era) >= time),
+      'the closed time never decreases',
+      () => `it was ${JSON.stringify(known.closed)}`,
+    );
     demand(
       changed.version >= known.version,
       'the cluster version never decreases',

@@ -165,6 +165,7 @@ export function keyContextOf(site: Site, base: CounterState | null, line: Accept
     commitPoint,
     floor: acks.floor,
     horizon: acks.horizon,
+    closed: acks.closed,
     version: acks.version,
     evictionPoint: null,
     isFull,

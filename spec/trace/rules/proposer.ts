@@ -1,6 +1,8 @@
 /** Rules for proposers (docs/protocol.md, "Phase 1", "Phase 2", "Terms" and "Ack numbers"). */
+
+import { currentOf } from '../../../src/counter/closed-time.ts';
 import type { KeyContext } from '../../../src/counter/keys.ts';
-import { apply, type Command, compacted } from '../../../src/counter/state.ts';
+import { apply, type Command, compacted, needsTime } from '../../../src/counter/state.ts';
 import {
   type Ballot,
   compareBallots,
@@ -220,6 +222,12 @@ function applied(
       () => `${host.id} knows that ${text} is acknowledged`,
     );
     demand(hasApplied(before, batch) !== true, 'a batch is applied once', () => `${text} went into the base`);
+    demand(
+      !(state && command && needsTime(state, command)) ||
+        context.now >= currentOf(context.stored.closed).time,
+      'nothing that depends on the time is applied before the closed time',
+      () => `${text} is applied at ${context.now}`,
+    );
     const next = state && command && apply(state, command, context);
     if (state && command && next) checkTransition(state, command, next, context.now);
     if (state && command && next) checkHolds(state, command, next, context);

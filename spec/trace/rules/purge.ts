@@ -1,7 +1,9 @@
 /** Rules for deleting dead records (docs/protocol.md, "Purging"). */
+
 import { finalFloor, NO_ENTRIES } from '../../../src/counter/recent-entries.ts';
 import { isDead } from '../../../src/counter/state.ts';
-import { EARLY_PURGE_DELAY_MS, PURGE_DELAY_MS } from '../../../src/limits.ts';
+import { V1_2 } from '../../../src/counter/version.ts';
+import { PURGE_DELAY_MS } from '../../../src/limits.ts';
 import { compareBallots, compareVotes } from '../../../src/paxos/ballot.ts';
 import { nameOf, votedOf } from '../names.ts';
 import { demand } from '../violation.ts';
@@ -25,16 +27,12 @@ export const purgeRules: Rules<'purged'> = {
       'an assignment is never purged',
       () => `${nameOf(chosen)} has "${state?.assignment}"`,
     );
+    const time =
+      acks.version < V1_2 ? line.at : spec.cluster.closedAtMajority(host, state?.era) + PURGE_DELAY_MS;
     demand(
-      state === null ||
-        isDead(
-          state,
-          line.at + PURGE_DELAY_MS - EARLY_PURGE_DELAY_MS,
-          spec.cluster.acknowledgedAt(host),
-          chosen,
-        ),
+      state === null || isDead(state, time, spec.cluster.acknowledgedAt(host), chosen),
       'a purged state is dead',
-      () => `${nameOf(chosen)} has a value, a hold or an unacknowledged batch record`,
+      () => `${nameOf(chosen)} has an unacknowledged batch record, or outlives the closed time of a majority`,
     );
     demand(
       compareVotes(chosen, purgePoint) <= 0,

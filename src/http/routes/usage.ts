@@ -7,6 +7,7 @@ import type { Read, Report, Request, Result } from '../../api/execute.ts';
 import { NO_TIME, unavailable } from '../../api/reasons.ts';
 import type { NodeService } from '../../api/service.ts';
 import { CALENDAR_UNITS, partsOf } from '../../counter/calendar.ts';
+import { NOTHING_CLOSED } from '../../counter/closed-time.ts';
 import { type CounterState, zero } from '../../counter/state.ts';
 import { type UsagePeriod, usageOf } from '../../counter/usage.ts';
 import { BYTES_PER_PAGE, EXPORTED_PER_TURN, FINAL_AFTER_MS, REPORT_SLOTS } from '../../limits.ts';
@@ -112,19 +113,19 @@ function run<R extends Request>({ app, client }: Call, request: R): Promise<Resu
 /** Remembers when this node last finalized, so that only the first read after the end of a period has to. */
 class Finality {
   /** A linearizable read that starts now includes all writes up to this time that will ever count. */
-  time = 0;
+  closed = NOTHING_CLOSED;
   #running: Promise<void> | null = null;
 
-  /** Leaves `time` as it is if the cluster can't finalize. */
+  /** Leaves `closed` as it is if the cluster can't finalize. */
   advance({ execute, service }: App): Promise<void> {
-    const { now } = service;
+    const time = service.now - FINAL_AFTER_MS;
     if (!service.clockStatus().isSynchronized) return Promise.resolve();
-    this.#running ??= new Promise<Result<'finalize'>>((done) => execute({ type: 'finalize' }, done)).then(
-      ({ type }) => {
-        this.#running = null;
-        if (type === 'finalized') this.time = now;
-      },
-    );
+    this.#running ??= new Promise<Result<'finalize'>>((done) =>
+      execute({ type: 'finalize', time }, done),
+    ).then((result) => {
+      this.#running = null;
+      if (result.type === 'finalized') this.closed = { era: result.era, time };
+    });
     return this.#running;
   }
 }
@@ -139,12 +140,12 @@ type UsageRead =
 async function readUsage(call: Call, mayFinalize = true): Promise<UsageRead> {
   const finality = finalityOf(call.app);
   // The clocks were set back, so there may be new writes with earlier times.
-  if (finality.time > call.app.service.now) finality.time = 0;
-  const finalizedAt = finality.time;
+  if (finality.closed.time > call.app.service.now) finality.closed = NOTHING_CLOSED;
+  const { closed } = finality;
   const read = await run(call, { type: 'linearizable read', counter: call.name, all: false });
   if (read.type !== 'read') return read;
   const state = read.vote?.state ?? zero;
-  const periods = usageOf(state, read.time, Math.min(read.time, finalizedAt));
+  const periods = usageOf(state, read.time, closed);
   const isDue = usageOf(state, read.time).some(({ isFinal }, at) => isFinal !== periods[at]?.isFinal);
   if (!isDue || !mayFinalize) return { ...read, periods };
   await finality.advance(call.app);
@@ -208,13 +209,14 @@ async function serveReport(call: Call, ctx: Context): Promise<HttpResponse | nul
   const { now } = app.service;
   if (!app.service.clockStatus().isSynchronized) return unavailableResponse(unavailable(NO_TIME), {});
   const isSelected = selectionOf(args, now);
-  const report = await run(call, { type: 'report', prefix, all: args.has(ENDED) });
+  const time = now - FINAL_AFTER_MS;
+  const report = await run(call, { type: 'report', time, prefix, all: args.has(ENDED) });
   if (report.type === 'unavailable') return unavailableResponse(report, {});
-  async function* pieces({ counters }: Report) {
+  async function* pieces({ counters, era }: Report) {
     const hash = args.has(TRAILER) ? createHash('sha256') : null;
     let [piece, work, rows] = [format.header, 0, 0];
     for (const [name, state] of counters) {
-      const periods = usageOf(state, now).filter(isSelected);
+      const periods = usageOf(state, now, { era, time }).filter(isSelected);
       const plan = periods.length === 0 ? null : planOf(app.service, name, state);
       for (const period of periods) piece += format.line({ name, plan, ...periodJson(period) });
       rows += periods.length;
