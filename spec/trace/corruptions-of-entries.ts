@@ -1,4 +1,5 @@
 /** Corruptions of the scripted trace with keys and holds (scripted.ts), for the rules of entries. */
+import { LATEST_VERSION } from '../../src/counter/version.ts';
 import {
   about,
   any,
@@ -28,6 +29,7 @@ const looksUp = (line: Forged) => listIn(line.lookups).length > 0;
 const findsRow = (line: Forged) => listIn(line.lookups).some((row) => row !== entryIdOf(row));
 const hasFloor = (line: Forged) => line.floor != null;
 const hasHorizon = (line: Forged) => line.horizon !== 0;
+const hasClosedTime = (line: Forged) => listIn(line.closed).length > 0;
 const hasTwoStamps = (line: Forged) => listIn(line.stamps).length > 1;
 
 /** Builds a corruption from the rows that the node has stored for `counter`. */
@@ -139,7 +141,7 @@ const ofLookups: readonly Case[] = [
       acks: [],
       horizon: 0,
       closed: [],
-      clusterVersion: 1,
+      clusterVersion: LATEST_VERSION,
       floor: idIn(vote),
     })),
     /a row is looked up only at or above the entry floor/,
@@ -219,6 +221,25 @@ const ofPurges: readonly Case[] = [
     'purging a row does not raise the horizon',
     omit('acks', hasHorizon),
     /the horizon covers every purged row/,
+  ],
+  [
+    'a closed time decreases',
+    repeat('acks', hasClosedTime, () => ({ closed: [] })),
+    /the closed time never decreases/,
+  ],
+  [
+    'a counter is purged before a time is closed',
+    (_lines, _node, all) =>
+      [...all.values()]
+        .flat()
+        .filter(hasClosedTime)
+        .map((line) => Object.assign(line, { closed: [] })).length > 0,
+    /a purged state is dead/,
+  ],
+  [
+    'a TTL starts before the closed time',
+    change('accept', about('later'), () => ({ at: START })),
+    /nothing that depends on the time is applied before the closed time/,
   ],
   ['a horizon decreases', repeat('acks', hasHorizon, () => ({ horizon: 0 })), /the horizon never decreases/],
   [

@@ -1,5 +1,7 @@
 /** Corruptions of the scripted trace (scripted.ts), for the rules of terms, commit points, purging and ack numbers. */
+
 import { zero } from '../../src/counter/state.ts';
+import { LATEST_VERSION } from '../../src/counter/version.ts';
 import { digest } from '../../src/trace/events.ts';
 import {
   about,
@@ -383,7 +385,7 @@ const ofAcks: readonly Case[] = [
       acks: [`${node} 1.99`],
       horizon: 0,
       closed: [],
-      clusterVersion: 1,
+      clusterVersion: LATEST_VERSION,
       floor: null,
     })),
     /an ack number never passes a pending batch/,
@@ -399,7 +401,7 @@ const ofAcks: readonly Case[] = [
         acks: [`${node} 1.99`],
         horizon: 0,
         closed: [],
-        clusterVersion: 1,
+        clusterVersion: LATEST_VERSION,
         floor: null,
       }),
     ),

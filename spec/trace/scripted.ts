@@ -62,7 +62,8 @@ const UNBOUNDED = { min: null, max: null, limits: [], expiry: null };
 
 /**
  * `a` leads. Keys of `paid` are evicted and retried, and a hold on `stock` is committed. While `c` is cut off, `missed` gets
- * keys, and `gone` is purged with its key. `a` then crashes with a key for `open` in flight. Finally all entries expire.
+ * keys, and `gone` is purged with its key. `a` then crashes with a key for `open` in flight. Finally all entries expire,
+ * and so does `brief`.
  */
 export function recordEntries(): Recorded {
   const { lines, tracing } = recording(NODES);
@@ -108,8 +109,16 @@ export function recordEntries(): Recorded {
   cluster.connectAll();
   settle('a', 'open', order('1'));
 
+  const expiring = {
+    type: 'set',
+    total: 1n,
+    expiry: { type: 'in', time: HOUR, keepsFirst: false },
+    only: [],
+  } as const;
+  settle('a', 'brief', expiring);
   cluster.setTime(START + 2 * HOUR);
   purge(cluster);
   settle('c', 'paid', order('1'));
+  settle('c', 'later', expiring);
   return lines;
 }
