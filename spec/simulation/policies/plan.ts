@@ -194,12 +194,15 @@ function* clocksStepBack({ random, nodes, request, start, end }: Scene): Generat
   yield { ...request, at: end - by + 110, type: 'add' };
 }
 
-/** One node misses the leap over the end of the period, and keeps writing while the others bill it. */
+/** Some nodes miss the leap over the end of the period, and clients keep writing while another one bills it. */
 function* lateClock({ random, nodes, request, end }: Scene): Generator<PolicyStep> {
-  const node = random.pick(nodes);
+  const reporter = random.pick(nodes);
+  const by = -FINAL_AFTER_MS - random.pick([6_000, 200_000]);
   yield { ...request, at: end - 300, type: 'add' };
-  yield { kind: 'wall clock', at: end - 1, for: 550, node, by: -FINAL_AFTER_MS - 6_000 };
-  for (const after of [200, 400]) yield { ...request, at: end + after, node, type: 'add' };
+  for (const node of nodes)
+    if (node !== reporter) yield { kind: 'wall clock', at: end - 1, for: 550, node, by };
+  yield { kind: 'report', at: end + 310, node: reporter, all: random.chance(0.5) };
+  for (const after of [200, 450]) yield { ...request, at: end + after, type: 'add' };
 }
 
 /** The period is billed, and then all clocks are set back into it. A hold from it may be live again. */
