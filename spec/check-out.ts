@@ -5,8 +5,8 @@ import { join } from 'node:path';
 
 const root = join(import.meta.dirname, '..');
 
-/** Version 1.0.0. The upgrade tests check what differs between two cluster versions, so this moves only when we add one. */
-export const PREVIOUS_RELEASE = '082e23d9';
+/** Version 1.1.0. The upgrade tests check what differs between two cluster versions, so this moves only when we add one. */
+export const PREVIOUS_RELEASE = '795c081e';
 
 export function hasCommit(commit: string): boolean {
   return spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: root }).status === 0;

@@ -1,5 +1,4 @@
-/** The rolling upgrade that docs/compatibility.md promises. `QUORATE_UPGRADE_FROM=COMMIT` starts from any commit of 1.0. */
-import { randomUUID } from 'node:crypto';
+/** The rolling upgrade that docs/compatibility.md promises. `QUORATE_UPGRADE_FROM=COMMIT` starts from any commit of 1.1. */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -56,11 +55,16 @@ async function outcomes(node: NodeProcess, key: string, limit = '100000/month'):
   return [...new Set(all)].join();
 }
 
-/** What a retry after a plan upgrade gets, which shows the cluster version: 422 at 1.0, and a replay at 1.1. */
-async function replanned(node: NodeProcess): Promise<string> {
-  const key = randomUUID();
-  await outcomes(node, key);
-  return outcomes(node, key, '200000/month');
+async function versionAt(node: NodeProcess): Promise<string> {
+  return JSON.parse((await node.request('GET', '/status')).body).clusterVersion;
+}
+
+async function awaitVersion(nodes: readonly NodeProcess[], version: string): Promise<void> {
+  for (const node of nodes)
+    await eventually(
+      `the cluster version is ${version}`,
+      async () => (await versionAt(node)) === version || null,
+    );
 }
 
 async function checkTotals(t: ExecutionContext, node: NodeProcess, { totals }: KeyedLoad): Promise<void> {
@@ -75,20 +79,12 @@ async function checkTotals(t: ExecutionContext, node: NodeProcess, { totals }: K
 
 const POLICIES = 'policies: { api: { prefix: "api:", expire: never, limit: 1/year, history: 2 } }';
 
-/** The statuses of requests that need cluster version 1.1. */
-async function policyStatuses(node: NodeProcess): Promise<number[]> {
-  const requests: [method: 'GET' | 'POST' | 'PUT', path: string, body?: string][] = [
-    ['PUT', '/counter/api:acme/plan', '{"limit": "5/year"}'],
-    ['POST', '/counter/api:acme', '5'],
-    ['POST', '/counter/api:acme', '1'],
-    ['POST', '/counter/kept?limit=9/year&history=2', '1'],
-    ['POST', '/counter/warned?limit=9/year&warn=10%25', '1'],
-    ['POST', '/import', '{"counters": [{"name": "assigned", "value": null, "assignment": "opaque"}]}'],
-    ['GET', '/usage?ended=2020-01-01..2020-02-01'],
-  ];
-  const statuses = [];
-  for (const request of requests) statuses.push((await node.request(...request)).status);
-  return statuses;
+/** Charges a customer at each of `nodes`, and returns the billed total according to the last one. */
+async function bill(t: ExecutionContext, nodes: readonly NodeProcess[], round: number): Promise<string> {
+  for (const node of nodes)
+    t.regex(await retry(node, 'POST /counter/api:acme', '1', `${round} ${node.id}`), /^200/);
+  const { body } = await read(nodes.at(-1) as NodeProcess, '/usage?prefix=api:');
+  return JSON.parse(body).used;
 }
 
 /** The data directory of a stopped node passes the check, and has the assignment and the history. */
@@ -96,8 +92,7 @@ async function checkOffline(t: ExecutionContext, cluster: ProcessCluster, node: 
   t.is(await node.stop('SIGTERM'), 0);
   t.like(await quorate('check', node.id, '--data', cluster.directory), { code: 0 });
   const { output } = await quorate('export', '--data', cluster.home(node));
-  t.regex(output, /"api:acme","value":"5".*"history":.*"assignment":/);
-  t.regex(output, /"assigned","value":null,"assignment":"opaque"/);
+  t.regex(output, /"api:acme","value":"9".*"history":.*"assignment":/);
 }
 
 async function checkCannotJoin(
@@ -110,7 +105,7 @@ async function checkCannotJoin(
   nodes.push(outdated);
   await outdated.start();
   const { status, body } = await settle(nodes.slice(0, 1), ['POST /config', configOf(nodes), 'join']);
-  t.regex(`${status} ${body}`, /^409 .* runs Quorate 1.0, but the cluster version is 1.2/);
+  t.regex(`${status} ${body}`, /^409 .* runs Quorate 1.1, but the cluster version is 1.2/);
 }
 
 withRelease('a rolling upgrade keeps serving, and keeps all data (needs the git history)', async (t) => {
@@ -119,11 +114,14 @@ withRelease('a rolling upgrade keeps serving, and keeps all data (needs the git 
   const directory = await mkdtemp(join(tmpdir(), 'quorate-upgrade-'));
   t.teardown(() => rm(directory, { recursive: true }));
   const program = join(checkOut(from, directory), 'src/quorate.mjs');
-  const cluster = await ProcessCluster.start(3, [], false, program);
+  const policies = join(directory, 'policies.yaml');
+  await writeFile(policies, POLICIES);
+  const cluster = await ProcessCluster.start(3, ['--policies', policies], false, program);
   t.teardown(() => cluster.dispose());
   const { nodes } = cluster;
   const first = () => nodes[0] as NodeProcess;
 
+  await awaitVersion(nodes, '1.1');
   let placed = await order(t, nodes, 0);
   t.is(await retry(first(), 'PUT /counter/stock/holds/cart?max=10&ttl=1h', '4', 'hold'), '200 0');
   t.is(await retry(first(), 'PUT /counter/session?ttl=1h', '7', 'set'), '200 7');
@@ -131,20 +129,17 @@ withRelease('a rolling upgrade keeps serving, and keeps all data (needs the git 
   const backup = join(directory, 'backup.ndjson');
   await writeFile(backup, (await first().request('GET', '/export')).body);
 
-  const policies = join(directory, 'policies.yaml');
-  await writeFile(policies, POLICIES);
+  t.regex(await retry(first(), 'PUT /counter/api:acme/plan', '{"limit": "9/year"}', 'plan'), /^200/);
 
   const load = new KeyedLoad(nodes);
   t.teardown(() => load.stop());
   for (const [index, old] of [...nodes].entries()) {
     await load.progress();
-    t.is(await replanned(first()), '422');
-    if (index > 0) t.deepEqual(new Set(await policyStatuses(first())), new Set([503]));
     t.is(await old.stop('SIGTERM'), 0);
     // With the second node down, the only majority has one node of each version.
     placed = await order(t, nodes.toSpliced(index, 1), placed);
     await load.progress();
-    if (index > 0) t.is(await replanned(first()), '422', 'a member that is down holds the version back too');
+    if (index > 0) t.is(await versionAt(first()), '1.1', 'a member that is down holds the version back too');
     const port = Number(new URL(old.url).port);
     const upgraded = new NodeProcess(old.id, port, cluster.directory, ['--policies', policies]);
     nodes[index] = upgraded;
@@ -152,16 +147,21 @@ withRelease('a rolling upgrade keeps serving, and keeps all data (needs the git 
     await upgraded.ready();
     t.regex(`${(await upgraded.request('POST', '/counter/plain', '1')).status}`, /^20[02]$/);
     placed = await order(t, nodes, placed);
+    t.is(await bill(t, nodes, index), `${3 * (index + 1)}`);
+    t.is(await retry(upgraded, 'PUT /counter/brief?ttl=1ms', '1', `brief ${index}`), '200 1');
   }
 
+  await awaitVersion(nodes, '1.2');
   for (const node of nodes) {
-    await eventually('the cluster version rises', async () => (await replanned(node)) === 'replay' || null);
-    t.is(await outcomes(node, 'old'), 'replay');
+    t.is(await outcomes(node, 'old', '200000/month'), 'replay');
+    await eventually('an expired counter is purged', async () =>
+      /^quorate_purged_total [1-9]/m.exec((await node.request('GET', '/metrics')).body),
+    );
   }
   await load.progress();
   await load.stop();
   await checkTotals(t, first(), load);
-  t.deepEqual(await policyStatuses(first()), [200, 200, 409, 200, 200, 200, 200]);
+  t.regex(await retry(first(), 'POST /counter/api:acme', '1', 'over the limit'), /^409 /);
 
   t.is((await read(first(), '/counter/plain/consistent_value?nodes=all')).body, '3');
   t.is((await read(first(), '/counter/orders/quota?limit=1000/1d')).body, `${1_000 - placed}`);
@@ -170,7 +170,7 @@ withRelease('a rolling upgrade keeps serving, and keeps all data (needs the git 
   t.regex(await retry(first(), 'POST /counter/stock?max=10', '7', 'too many'), /^409 /);
   t.is(await retry(first(), 'PUT /counter/stock/holds/new?ttl=1h', '1', 'hold'), '200 0');
   const { holds } = JSON.parse((await read(first(), '/counter/stock/holds')).body);
-  t.deepEqual(holds.map(({ id }: { id: unknown }) => id).sort(), ['new', null]);
+  t.deepEqual(holds.map(({ id }: { id: unknown }) => id).sort(), ['cart', 'new']);
   t.is(await retry(first(), 'POST /counter/stock/holds/cart/commit', '', 'commit'), '200 4');
   t.like(await quorate('import', '--overwrite', backup, '--node', first().node), { code: 0 });
   t.is((await read(first(), '/counter/orders/consistent_value')).body, '3');
