@@ -4,7 +4,7 @@
 #
 #     deploy/check.sh               the systemd unit, the image and compose.yaml, after `npm run release`
 #     deploy/check.sh compose       both Compose files, with real nodes but no container engine
-#     deploy/check.sh kubernetes    the manifests, TLS and the rollout script, with real controllers and real nodes
+#     deploy/check.sh kubernetes    the manifests, TLS and the rollout script, with the real scheduler, controllers and nodes
 #     deploy/check.sh prometheus    the alert rules and every dashboard query, with Prometheus scraping real nodes
 #     deploy/check.sh production    the commands of docs/production.md on four systemd machines, after `npm run release`
 #
@@ -14,9 +14,9 @@
 #       podman buildah crun netavark aardvark-dns iptables busybox-static docker-compose
 #
 # The second needs busybox-static, and grpcurl and docker-compose 2 or later in PATH (both are on conda-forge). The third
-# needs grpcurl, etcd, kube-apiserver, kube-controller-manager and kubectl (conda-forge: etcd, kubernetes-server,
-# kubernetes-client). The fourth needs prometheus and promtool. The fifth needs the first line of packages above, and
-# Debian's prometheus.
+# needs grpcurl, etcd, kube-apiserver, kube-controller-manager, kube-scheduler and kubectl (conda-forge: etcd,
+# kubernetes-server, kubernetes-client). The fourth needs prometheus and promtool. The fifth needs the first line of packages
+# above, and Debian's prometheus.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -223,7 +223,9 @@ compose() {
 }
 
 kubernetes() {
-  missing etcd kube-apiserver kube-controller-manager kubectl grpcurl || isolated kubernetes
+  missing etcd kube-apiserver kube-controller-manager kube-scheduler kubectl grpcurl && return
+  isolated scheduler
+  isolated kubernetes
 }
 
 prometheus() {

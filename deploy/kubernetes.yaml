@@ -91,10 +91,18 @@ spec:
     metadata:
       labels: *labels
     spec:
-      # Spread the pods so that a failed machine takes down only one of them.
       topologySpreadConstraints:
+        # No machine may run a majority, so a drained pod waits for a free one. Kubernetes would never move it back.
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: DoNotSchedule
+          # To try Quorate on a single machine, as with kind or minikube, remove this line.
+          minDomains: 3
+          labelSelector:
+            matchLabels: *labels
+        # DoNotSchedule would rule out every machine without a zone label. Use it if all of yours have one.
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: *labels
@@ -107,7 +115,8 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       automountServiceAccountToken: false
-      terminationGracePeriodSeconds: 10
+      # This includes the preStop pause.
+      terminationGracePeriodSeconds: 15
       containers:
         - name: quorate
           image: quorate:1.1.0
@@ -154,6 +163,11 @@ spec:
               path: /readyz
               port: http
             periodSeconds: 2
+          # Proxies learn only after a moment that a pod is terminating, and a node stops listening soon after SIGTERM.
+          lifecycle:
+            preStop:
+              sleep:
+                seconds: 5
           resources:
             requests:
               cpu: 500m

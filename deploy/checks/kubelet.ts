@@ -58,7 +58,7 @@ interface Files {
   readonly data: Readonly<Record<string, string>>;
 }
 
-interface Pod {
+export interface Pod {
   readonly metadata: { readonly name: string; readonly uid: string; readonly deletionTimestamp?: string };
   readonly spec: {
     readonly nodeName?: string;
@@ -80,15 +80,19 @@ interface Pod {
         readonly startupProbe?: Probe;
         readonly livenessProbe?: Probe;
         readonly readinessProbe?: Probe;
+        readonly lifecycle?: { readonly preStop: { readonly sleep: { readonly seconds: number } } };
       },
     ];
   };
+  readonly status: { readonly conditions?: readonly object[] };
 }
 
 export interface Container {
   readonly image: string;
   process: ChildProcess | null;
   starts: number;
+  /** When its preStop hook ends, by `performance.now()`. */
+  stopsAt?: number;
   /** The state last written to the pod's status. */
   state: 'pending' | 'unready' | 'ready' | 'succeeded';
 }
@@ -127,7 +131,7 @@ export async function startControlPlane(directory: string): Promise<void> {
   daemon(`kube-apiserver --etcd-servers http://127.0.0.1:2379 --cert-dir . --token-auth-file tokens
     --service-account-issuer https://localhost --service-account-key-file key --service-account-signing-key-file key
     --bind-address 127.0.0.1 --advertise-address 127.0.0.1 --endpoint-reconciler-type none
-    --service-cluster-ip-range 10.0.0.0/24 --disable-admission-plugins ServiceAccount`);
+    --service-cluster-ip-range 10.0.0.0/24 --disable-admission-plugins ServiceAccount,TaintNodesByCondition`);
   daemon('kubectl proxy');
   await eventually('the API server is up', async () => ((await succeeds(NAMESPACE)) ? true : null), 300_000);
   daemon(`kube-controller-manager --kubeconfig kubeconfig --leader-elect=false --secure-port 0
@@ -142,7 +146,7 @@ function succeeds(url: string): Promise<boolean> {
   );
 }
 
-async function api<T>(method: string, path: string, body?: object): Promise<T> {
+export async function api<T>(method: string, path: string, body?: object): Promise<T> {
   const type = method === 'PATCH' ? 'application/merge-patch+json' : 'application/json';
   const content = body === undefined ? {} : { body: JSON.stringify(body), headers: { 'Content-Type': type } };
   return (await fetch(`${NAMESPACE}/${path}`, { method, ...content })).json() as Promise<T>;
@@ -261,7 +265,7 @@ export class Kubelet {
     const [{ image }] = pod.spec.containers;
     const container = this.#containers.get(name) ?? { image, process: null, starts: 0, state: 'pending' };
     this.#containers.set(name, container);
-    if (deletionTimestamp !== undefined) return this.#terminate(name, container);
+    if (deletionTimestamp !== undefined) return this.#terminate(pod, container);
     if (container.state === 'succeeded') return;
     if (this.down.has(name)) container.process?.kill('SIGKILL');
     else if (container.process === null) await this.#start(pod, container);
@@ -309,14 +313,17 @@ export class Kubelet {
     container.starts += 1;
   }
 
-  async #terminate(name: string, container: Container): Promise<void> {
+  async #terminate({ metadata: { name }, spec }: Pod, container: Container): Promise<void> {
+    container.stopsAt ??=
+      performance.now() + 1_000 * (spec.containers[0].lifecycle?.preStop.sleep.seconds ?? 0);
     if (container.state === 'ready') {
       const isDown = ([other, { state }]: [string, Container]) => NODE_POD.test(other) && state !== 'ready';
       if ([...this.#containers].some(isDown)) this.unsafeDeletions.push(name);
       await this.#report(name, container, 'unready');
     }
     if (isRunning(container)) {
-      if (!container.process?.killed) container.process?.kill('SIGTERM');
+      if (performance.now() >= container.stopsAt && !container.process?.killed)
+        container.process?.kill('SIGTERM');
       return;
     }
     this.#containers.delete(name);

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { globSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { checkLimit, checkRejected, curl, EXAMPLE_LIMIT, runHeader, type Target, until } from './clients.ts';
 import { BROKEN_IMAGE, Kubelet, kubectl, startControlPlane } from './kubelet.ts';
 import { execute, root } from './runtime.ts';
@@ -10,6 +11,8 @@ import { execute, root } from './runtime.ts';
 const directory = process.argv[2] ?? assert.fail('usage: kubernetes.ts WORK_DIRECTORY');
 const kubelet = await Kubelet.start(directory);
 const desired = { image: 'quorate:1', replicas: 3, limit: EXAMPLE_LIMIT };
+/** How long a proxy may keep sending new connections to a pod that is terminating. */
+const PROXY_DELAY_MS = 2_000;
 let total = 0;
 
 const host = (ordinal: number) => `quorate-${ordinal}.quorate-nodes`;
@@ -118,6 +121,17 @@ await step('All ports enforce the policies, and an edit takes effect without a r
     pods().map((container) => container?.process?.pid),
     processes,
   );
+});
+
+await step('A deleted pod keeps serving while proxies learn that it is gone', async () => {
+  const target = await targetOf('quorate', host(2));
+  const deleted = deletePods('quorate-2');
+  await until('quorate-2 is terminating', () => pod(2)?.stopsAt !== undefined);
+  const { process: terminating } = pod(2) ?? assert.fail();
+  await pause(PROXY_DELAY_MS);
+  assert.equal(await curl(target, '/counter/apples/consistent_value'), `${total}`);
+  await deleted;
+  assert.equal(terminating?.exitCode, 0);
 });
 
 await step('A rollout waits while a pod is down, and finishes when it is back', async () => {
