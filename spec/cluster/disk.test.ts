@@ -95,8 +95,8 @@ test('a node exits with a clear error when another program fills its disk, and r
     for (const reason of reasons) t.regex(reason, /this node's store has failed/);
     const { message, reason = '', advice = '' } = lastLine(victim);
     t.is(message, 'exiting after a failure');
-    t.true(reason.startsWith(`${disk}: a write failed`), reason);
-    t.regex(advice, /has free space, then restart the node/);
+    t.true(reason.startsWith(`${disk}: the disk is full`), reason);
+    t.regex(advice, /^The data is intact/);
 
     t.is((await other.request('POST', '/counter/after', '1')).status, 200);
     const read = async (counter: string) =>

@@ -107,6 +107,10 @@ const damages: Record<string, { damage: (content: Buffer) => Buffer; message: Re
     damage: () => Buffer.from('hello '.repeat(9_999)),
     message: /no LMDB meta page/,
   },
+  'marked with a flag that LMDB never stores': {
+    damage: (content) => content.fill(0x41, 53, 54),
+    message: /the meta page at byte 0 has unknown flags/,
+  },
   'from another LMDB version': {
     damage(content) {
       content.writeUInt32LE(1, 28);

@@ -1,6 +1,11 @@
+import fs, { readdir } from 'node:fs/promises';
+import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
+import { mock } from 'node:test';
 import test, { type ExecutionContext } from 'ava';
-import { StoreError } from '../../src/store/errors.ts';
+import { openDatabase } from '../../src/store/database.ts';
+import { freeBytes } from '../../src/store/directory.ts';
+import { isOutOfSpace, StoreError } from '../../src/store/errors.ts';
 import { JOURNAL_BYTES } from '../../src/store/journal.ts';
 import { openLmdbStore } from '../../src/store/lmdb-store.ts';
 import { mountDisk, resizeDisk } from './disk.ts';
@@ -24,7 +29,10 @@ test('a full disk fails writes but not reads, and loses nothing acknowledged', (
     t.is(filled.end, 0, 'no unhandled rejection and no LMDB crash');
     const report = JSON.parse(filled.lines.join());
     t.true(report.acknowledged > 0);
-    t.regex(report.message, /accepts no more writes: (Input\/output error|No space left on device|ENOSPC)/);
+    t.regex(
+      report.message,
+      /: the disk is full, so the store accepts no more writes: .*no space left on device/i,
+    );
     t.true(report.sameErrorNext);
     t.is(report.readSlot, report.acknowledged);
     t.is(report.position, report.acknowledged);
@@ -36,6 +44,17 @@ test('a full disk fails writes but not reads, and loses nothing acknowledged', (
     const store = await openLmdbStore({ directory, durability: 'disk' });
     t.is(store.names(null, Infinity).length, counters);
     await store.close();
+  }));
+
+test('a checkpoint that fits only in part is reported as a full disk, although the LMDB of lmdb-js 2.9.4 calls that EIO', (t) =>
+  withDisk(t, 'size=1m', async (disk) => {
+    const { root, writer, meta } = openDatabase(join(disk, 'data.mdb'), 'disk');
+    const records = new Map([['large', Buffer.alloc(2_000_000)]]);
+    const error = await t.throwsAsync(writer.commit({ kind: 'put', table: meta.name, records }));
+    await writer.close();
+    await root.close();
+    t.true(isOutOfSpace(error), error.message);
+    t.deepEqual(await readdir(disk), ['data.mdb', 'data.mdb-lock']);
   }));
 
 for (const [disk, needed] of [
@@ -52,6 +71,21 @@ for (const [disk, needed] of [
       t.true(message.startsWith(`${directory}: the disk is full: expected at least ${needed}`), message);
     }));
 }
+
+test('a disk without space for the data directory is reported as full', (t) =>
+  withDisk(t, 'nr_inodes=1', async (disk) => {
+    const directory = join(disk, 'data');
+    const opened = openLmdbStore({ directory, durability: 'disk' });
+    await t.throwsAsync(opened, { message: `${directory}: the disk is full` });
+  }));
+
+test.serial('the blocks that ext4 withholds even from root do not count as free', async (t) => {
+  t.teardown(syncBuiltinESMExports);
+  t.teardown(() => mock.restoreAll());
+  mock.method(fs, 'statfs', async () => ({ blocks: 250_000, bsize: 4_096, bfree: 4_096, bavail: 0 }));
+  syncBuiltinESMExports();
+  t.is(await freeBytes('.'), 0);
+});
 
 test('reopening a store on a full disk reports the full disk', (t) =>
   withDisk(t, 'size=24m', async (disk) => {

@@ -9,10 +9,13 @@ import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
 import { drainStdio } from '../observe/stdio.ts';
 import type { Settings } from '../settings.ts';
-import { FullDiskError, StoreError, StoreInUseError } from '../store/errors.ts';
+import { FullDiskError, isOutOfSpace, StoreError, StoreInUseError } from '../store/errors.ts';
 
 const BUG_ADVICE =
   'This is a bug. Please report this log line and keep a copy of the data, then restart the node.';
+
+const FULL_DISK_ADVICE =
+  'The data is intact, so keep it. Free at least 128 MB, then restart the node. Check the free space of the other nodes too.';
 
 const SYSTEMD_ADVICE =
   'systemd will kill this node because it received no readiness notification. Install systemd-notify, or set Type=exec.';
@@ -67,8 +70,8 @@ function superviseNode(node: RunningNode, settings: Settings, log: Log, diskAdvi
         return false;
       },
     );
-    if (failure !== null)
-      log('error', 'exiting after a failure', { reason: explain(failure), advice: diskAdvice });
+    const advice = isOutOfSpace(failure) ? FULL_DISK_ADVICE : diskAdvice;
+    if (failure !== null) log('error', 'exiting after a failure', { reason: explain(failure), advice });
     if (hasStopped) process.exit(failure === null ? 0 : 74);
     // process.exit() would block on the hung disk.
     drainStdio();

@@ -8,6 +8,8 @@ import { StoreError } from './errors.ts';
 
 const MAGIC = 0xbeefc0de;
 const DATA_VERSION = 2;
+/** MDB_INTEGERKEY, MDB_OVERLAPPINGSYNC and MDB_NOSUBDIR. */
+const KNOWN_META_FLAGS = 0x08 | 0x1000 | 0x4000;
 const META_BYTES = 160;
 export const PAGE_HEADER_BYTES = 24;
 export const NODE_HEADER_BYTES = 8;
@@ -28,7 +30,7 @@ const NAMED_DATABASE = 0x02;
 
 /** Byte offsets in LMDB's MDB_meta, MDB_db, MDB_page_header, MDB_node and MDB_ovpage (mdb.c). */
 export const AT = {
-  meta: { version: 4, pageSize: 24, freePages: 24, main: 72, lastPage: 120, transaction: 128 },
+  meta: { version: 4, pageSize: 24, flags: 28, freePages: 24, main: 72, lastPage: 120, transaction: 128 },
   tree: { depth: 6, branchPages: 8, leafPages: 16, overflowPages: 24, entries: 32, root: 40 },
   page: { transaction: 8, flags: 18, lower: 20, upper: 22, overflowPages: 20 },
   node: { flags: 4, keyBytes: 6 },
@@ -150,6 +152,8 @@ function readMeta(file: DataFile, offset: number) {
   if (version !== DATA_VERSION) {
     throw corruption(file.name, `expected LMDB data version ${DATA_VERSION}, found ${version}`);
   }
+  if ((meta.readUInt16LE(AT.meta.flags) & ~KNOWN_META_FLAGS) !== 0)
+    throw corruption(file.name, `the meta page at byte ${offset} has unknown flags`);
   const pageSize = meta.readUInt32LE(AT.meta.pageSize);
   if (pageSize < 512 || pageSize > 65_536 || (pageSize & (pageSize - 1)) !== 0) {
     throw corruption(file.name, `invalid page size ${pageSize}`);

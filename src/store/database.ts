@@ -6,6 +6,7 @@ import { type Key, open, type RootDatabase } from 'lmdb';
 import { isAddressSpaceLimited } from '../observe/ulimit.ts';
 import { DueIndex } from './due-index.ts';
 import { StoreError } from './errors.ts';
+import { assertOpenable } from './preflight.ts';
 import { type Durability, MAX_ENTRY_KEY_BYTES } from './store.ts';
 import { Table } from './table.ts';
 import { Writer } from './writer.ts';
@@ -14,8 +15,8 @@ export type Database = Readonly<ReturnType<typeof openDatabase>>;
 
 /**
  * The address space (not memory) reserved for the data file. lmdb-js doubles a map that is too small but keeps the old
- * one, and a page read through several maps counts several times toward RSS. A map that exceeds the process's address
- * space limit kills the process.
+ * one, and a page read through several maps counts several times toward RSS. Under an address space limit, the map
+ * starts at the size of the file instead.
  */
 const MAP_BYTES = 2 ** 34;
 
@@ -23,6 +24,7 @@ const MAP_BYTES = 2 ** 34;
  * @param readOnlyLink Opens the file read-only through this symlink, so that LMDB puts its lock file next to the link.
  */
 export function openDatabase(file: string, durability: Durability, readOnlyLink: string | null = null) {
+  assertOpenable(readOnlyLink ?? file, readOnlyLink !== null);
   let root: RootDatabase<Buffer, Key> | null = null;
   try {
     const encoding = 'binary';

@@ -1,12 +1,16 @@
 /** File system helpers for the data directory: permissions, free space and fsync. */
-import { constants } from 'node:fs';
+import { randomBytes } from 'node:crypto';
+import { constants, existsSync, unlinkSync, writeFileSync } from 'node:fs';
 import { access, mkdir, open, readdir, rename, rm, stat, statfs } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
-import { FullDiskError, StoreError } from './errors.ts';
+import { FullDiskError, isOutOfSpace, StoreError } from './errors.ts';
 
 /** What a new store needs, with some margin. */
 const MIN_FREE_BYTES = 16_777_216;
 const MIN_FREE_INODES = 8;
+/** ext4 counts up to this many blocks as free that not even root can use (`reserved_clusters` in ext4's admin guide). */
+const UNUSABLE_BLOCKS = 4_096;
+const TRIAL_BYTES = 1_048_576;
 
 export async function prepareDirectory(path: string): Promise<string> {
   const directory = resolve(path);
@@ -15,6 +19,7 @@ export async function prepareDirectory(path: string): Promise<string> {
     await access(directory, constants.R_OK | constants.W_OK | constants.X_OK);
     if (created !== undefined) await syncAncestors(directory, dirname(created));
   } catch (cause) {
+    if (isOutOfSpace(cause)) throw fullDisk(directory, cause);
     throw new StoreError(`${directory}: expected a directory that this user can read and write`, { cause });
   }
   return directory;
@@ -46,7 +51,8 @@ async function syncAncestors(directory: string, highest: string): Promise<void> 
 /** The free space available to this process, in bytes. Null if the file system doesn't report it. */
 export async function freeBytes(directory: string): Promise<number | null> {
   const { blocks, bavail, bfree, bsize } = await statfs(directory);
-  return blocks === 0 ? null : (process.geteuid?.() === 0 ? bfree : bavail) * bsize;
+  const usable = process.geteuid?.() === 0 ? Math.max(bavail, bfree - UNUSABLE_BLOCKS) : bavail;
+  return blocks === 0 ? null : usable * bsize;
 }
 
 /** The disk space that the directory's files use, in bytes. Like `du`, it doesn't count the holes in sparse files. */
@@ -66,4 +72,24 @@ export async function assertFreeSpace(directory: string, cause?: unknown): Promi
   // Some file systems don't track blocks or inodes, and report a total of 0.
   if (free !== null && free < MIN_FREE_BYTES) throw diskFull(`${MIN_FREE_BYTES} bytes of free space`, free);
   if (files > 0 && ffree < MIN_FREE_INODES) throw diskFull(`${MIN_FREE_INODES} free inodes`, ffree);
+  if (isOutOfSpace(cause) || (cause !== undefined && lackOfSpace(directory) !== null))
+    throw fullDisk(directory, cause);
+}
+
+/** The error of a trial write if it runs out of space, and otherwise null. Unlike statfs, this detects quotas. */
+export function lackOfSpace(directory: string): Error | null {
+  const trial = join(directory, 'trial');
+  try {
+    // Some file systems need no space for zeros.
+    writeFileSync(trial, randomBytes(TRIAL_BYTES));
+    return null;
+  } catch (error) {
+    return isOutOfSpace(error) ? (error as Error) : null;
+  } finally {
+    if (existsSync(trial)) unlinkSync(trial);
+  }
+}
+
+function fullDisk(directory: string, cause: unknown): FullDiskError {
+  return new FullDiskError(`${directory}: the disk is full`, { cause });
 }

@@ -1,3 +1,5 @@
+import { constants } from 'node:os';
+
 /** The store cannot be opened, or has failed permanently. The message is meant for the operator. */
 export class StoreError extends Error {
   override readonly name: string = 'StoreError';
@@ -6,6 +8,14 @@ export class StoreError extends Error {
 /** The disk has too little free space for a store. */
 export class FullDiskError extends StoreError {
   override readonly name = 'FullDiskError';
+}
+
+/** Whether `error` or one of its causes is a full disk or an exceeded quota. */
+export function isOutOfSpace(error: unknown): boolean {
+  if (!(error instanceof Error)) return false;
+  // This goes by number, because `code` has no name for EDQUOT.
+  const { errno = 0 } = error as NodeJS.ErrnoException;
+  return [constants.errno.ENOSPC, constants.errno.EDQUOT].includes(-errno) || isOutOfSpace(error.cause);
 }
 
 /** The store has closed a snapshot that pinned too much disk space. The store itself keeps working. */
@@ -18,7 +28,7 @@ export function withoutManifest(file: string): StoreError {
   return new StoreError(`${file}: quorate.sqlite is missing from its directory`);
 }
 
-/** The directory has no store that this version can read, but isn't damaged. The message says what to do. */
+/** The directory has no store that this process can read, but isn't damaged. The message says what to do. */
 export class NoStoreError extends StoreError {
   override readonly name = 'NoStoreError';
 }

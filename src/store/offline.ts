@@ -54,7 +54,6 @@ async function openReadOnly(path: string, onDamage: OnDamage): Promise<ReadOnlyS
     const damage = freeListDamage(file, verifyDataFile(file));
     if (damage !== null && !needsRebuild(format)) onDamage(damage);
     const parent = existsSync(TMPFS) ? TMPFS : tmpdir();
-    await assertFreeSpace(parent);
     const lockDirectory = await mkdtemp(join(parent, 'quorate-read-'));
     opened.defer(() => rm(lockDirectory, { recursive: true }));
     await symlink(file, join(lockDirectory, DATA_FILE));

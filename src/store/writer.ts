@@ -64,7 +64,7 @@ class Thread {
   #receive(reply: Reply): void {
     const waiting = this.#waiting.shift();
     if (this.#waiting.length === 0) this.#worker.unref();
-    if ('error' in reply) waiting?.reject(Object.assign(new Error(reply.error), { code: reply.code }));
+    if ('error' in reply) waiting?.reject(Object.assign(new Error(reply.error), { errno: reply.errno }));
     else waiting?.resolve(reply);
   }
 

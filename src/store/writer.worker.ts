@@ -2,9 +2,12 @@
  * The thread that makes all writes to LMDB after startup. Each request is one transaction, so the main thread decides on
  * their order, pace and timeouts. Keep the imports few: each costs memory and startup time.
  */
-import { readFileSync } from 'node:fs';
+import { closeSync, openSync, readFileSync } from 'node:fs';
+import { constants } from 'node:os';
+import { dirname } from 'node:path';
 import { parentPort } from 'node:worker_threads';
 import { type Database, type Key, open, type RootDatabase, type RootDatabaseOptions } from 'lmdb';
+import { lackOfSpace } from './directory.ts';
 import { type Entry, encodeRecord, entryKeys, inodesOf, nameKeys } from './lmdb-format.ts';
 import { Memtable, type MemtableImage } from './memtable.ts';
 import { insertRow, mergeRuns } from './sorted-rows.ts';
@@ -43,7 +46,7 @@ export interface Committed {
   readonly bytes: number;
 }
 
-export type Reply = Committed | { readonly error: string; readonly code: unknown };
+export type Reply = Committed | { readonly error: string; readonly errno: number | undefined };
 
 const NO_VALUE = Buffer.alloc(0);
 
@@ -58,6 +61,8 @@ class OpenFile {
   constructor({ file, options, inodes }: Target) {
     // Otherwise LMDB would create new files, which the main thread doesn't see.
     if (inodesOf(file) !== inodes) throw new Error(`${file} or its lock file was deleted or replaced`);
+    // See preflight.ts. The main thread has done the rest, and LMDB shares its map.
+    closeSync(openSync(file, 'r+'));
     this.root = open<Buffer, Key>(file, options);
   }
 
@@ -156,13 +161,25 @@ function bytesWritten(): number {
   }
 }
 
+/** LMDB reports a partial write as EIO (`mdb_page_flush` in mdb.c), so a full disk would look like a broken one. */
+function diagnosed(error: Error & { readonly code?: unknown }, file: string): Error {
+  if (typeof error.code !== 'number') return error;
+  if (error.code !== constants.errno.EIO) return Object.assign(error, { errno: -error.code });
+  const either = 'LMDB could not write its pages: the disk was full for a moment, or has an I/O error';
+  return lackOfSpace(dirname(file)) ?? new Error(either);
+}
+
 let opened: OpenFile | null = null;
 
 /** No request follows `close` before its reply, so replies are in order. */
 async function handle(request: Request): Promise<Committed> {
   if (request !== 'close') {
     opened ??= new OpenFile(request.target);
-    return opened.commit(request.writes, request.limit);
+    try {
+      return opened.commit(request.writes, request.limit);
+    } catch (error) {
+      throw diagnosed(error as Error, request.target.file);
+    }
   }
   await opened?.root.close();
   opened = null;
@@ -172,5 +189,7 @@ async function handle(request: Request): Promise<Committed> {
 const reply = (message: Reply) => parentPort?.postMessage(message);
 
 parentPort?.on('message', (request: Request) => {
-  handle(request).then(reply, ({ message, code }: NodeJS.ErrnoException) => reply({ error: message, code }));
+  handle(request).then(reply, ({ message, errno }: NodeJS.ErrnoException) =>
+    reply({ error: message, errno }),
+  );
 });
