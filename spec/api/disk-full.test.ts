@@ -1,6 +1,6 @@
 /** Which writes are admitted while a disk is full, against real counters and entries. */
 import test from 'ava';
-import { executeUnlessCreating } from '../../src/api/disk-full.ts';
+import { executeUnlessCreating, spareKeys } from '../../src/api/disk-full.ts';
 import type { Request, Result, WriteRequest } from '../../src/api/execute.ts';
 import type { Operation } from '../../src/counter/operation.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
@@ -12,7 +12,7 @@ import { ApiCluster, all, COMMIT, EXTEND, keyed, keyOf, onHold, part, place, VOI
 function setUp(...earlier: Request[]) {
   const api = new ApiCluster();
   for (const request of earlier) api.run(request);
-  const disk = { address: 'b', rows: api.cluster.testNode('b').core, now: 0 };
+  const disk = { address: 'b', rows: api.cluster.testNode('b').core, now: 0, spare: spareKeys() };
   const send = (request: Request) => {
     api.cluster.settle();
     const result = api.run(request, (write, done) =>
@@ -27,7 +27,7 @@ function setUp(...earlier: Request[]) {
     const reply = result.type === 'applied' ? result.replies[0] : undefined;
     return reply?.type === 'applied' ? reply.result.type : result.type;
   };
-  return { api, send };
+  return { api, send, spare: disk.spare };
 }
 
 const ONE = int64Add(1n);
@@ -81,4 +81,31 @@ test('a delete may store a new key only if it deletes something', (t) => {
   t.deepEqual(outcomes, ['counted', 'counted', 'full']);
   t.is(send(plain('x', DELETE)), 'counted');
   t.is(send(plain('x', ONE)), 'full');
+});
+
+const assign = (assignment: string): Operation => ({ type: 'assign', assignment });
+
+test('an existing counter accepts a plan change or a set with a new key, and a retry does not repeat it', (t) => {
+  const { api, send } = setUp(plain('x', ONE), plain('assigned', assign('pro')));
+  const set = { type: 'set', total: 7n, expiry: null, only: [] } as const;
+  for (const counter of ['x', 'assigned']) {
+    const operations = [assign('suspended'), assign('suspended'), assign(''), set];
+    if (counter === 'assigned') operations.reverse();
+    for (const [at, operation] of [...operations.entries(), ...operations.slice(0, 1).entries()])
+      t.is(send(keyed(counter, operation, keyOf(`k${at}`))), 'counted');
+  }
+  t.deepEqual(api.counters('x', 'assigned'), ['7+0', '7+0']);
+  t.is(api.cluster.testNode('a').core.peek('x')?.assignment, '');
+  t.is(send(keyed('new', assign('pro'), keyOf('k'))), 'full');
+  t.is(send(keyed('x', int64Add(-1n), keyOf('k'))), 'full');
+});
+
+test('those keys are bounded, and writes that change no plan cannot use up the share of plan changes', (t) => {
+  const { send, spare } = setUp(plain('x', assign('pro')));
+  Object.assign(spare, { planChanges: 2, others: 1 });
+  const outcomes = (plan: string, ...keys: string[]) =>
+    keys.map((key) => send(keyed('x', assign(plan), keyOf(key))));
+  t.deepEqual(outcomes('pro', 'a', 'b', 'a'), ['counted', 'full', 'counted']);
+  t.deepEqual([...outcomes('free', 'c', 'c'), ...outcomes('pro', 'd')], ['counted', 'counted', 'counted']);
+  t.deepEqual(outcomes('free', 'e', 'c'), ['full', 'counted']);
 });

@@ -1,6 +1,6 @@
 /** The policy wrapper of `execute`, on an in-process cluster. */
 import test from 'ava';
-import { executeUnlessCreating } from '../../src/api/disk-full.ts';
+import { executeUnlessCreating, spareKeys } from '../../src/api/disk-full.ts';
 import type { Execute, Request, Result, WriteRequest } from '../../src/api/execute.ts';
 import { metered, ProtocolMetrics } from '../../src/api/metrics.ts';
 import { withPolicies } from '../../src/api/policies.ts';
@@ -199,7 +199,7 @@ test('on a full disk, only a counter that already has an assignment can be creat
       assignment: assignmentOf(POLICIES.match('api:') as Policy, { plan: 'default' }),
     }),
   );
-  const disk = { address: 'b', rows: api.cluster.testNode('b').core, now: 0 };
+  const disk = { address: 'b', rows: api.cluster.testNode('b').core, now: 0, spare: spareKeys() };
   const full: Execute = (request, done) =>
     executeUnlessCreating(
       api.executeAt('b'),

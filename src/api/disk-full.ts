@@ -2,9 +2,10 @@
  * Admits writes while a node is down to its disk reserve (docs/operations.md, "A full disk"). Only the node that receives
  * a request checks it. Whatever was admitted is then replicated, recovered and purged as usual, out of the reserve.
  */
-import { applyOperation, isEntryOperation, kindOf } from '../counter/operation.ts';
+import { applyOperation, boundsIn, isEntryOperation, kindOf, policyRuleOf } from '../counter/operation.ts';
 import { NO_ASSIGNMENT } from '../counter/policy.ts';
 import type { CounterState } from '../counter/state.ts';
+import { MAX_KEYS_ON_FULL_DISK } from '../limits.ts';
 import { countersOf, endsHold, mayStoreRecord, withExistingKey } from './creations.ts';
 import type { Result, Unavailable, WriteRequest } from './execute.ts';
 import { lacksKey } from './reasons.ts';
@@ -22,6 +23,18 @@ export interface FullDisk {
   readonly rows: LocalRows;
   /** Unix time in milliseconds. */
   readonly now: number;
+  readonly spare: SpareKeys;
+}
+
+/** How many more keys corrections may store. Plan changes have their own share, so that nothing else can block a suspension. */
+export interface SpareKeys {
+  planChanges: number;
+  others: number;
+}
+
+/** Call this each time a disk becomes full. */
+export function spareKeys(): SpareKeys {
+  return { planChanges: MAX_KEYS_ON_FULL_DISK, others: MAX_KEYS_ON_FULL_DISK };
 }
 
 type Done = (result: Result) => void;
@@ -39,12 +52,12 @@ export function executeUnlessCreating(
 }
 
 /** The form of `request` that cannot create rows, or null if there is none. */
-function restricted(request: WriteRequest, { rows, now }: FullDisk): WriteRequest | null {
+function restricted(request: WriteRequest, { rows, now, spare }: FullDisk): WriteRequest | null {
   if (!mayStoreRecord(request, now) || deletesCounter(request, rows, now)) return request;
   const counters = countersOf(request);
   const id = keyIdOf(request);
   if (counters.every((counter) => takesSpace(rows.peek(counter))))
-    return id === undefined ? request : withExistingKey(request);
+    return id === undefined || takesSpareKey(request, rows, spare) ? request : withExistingKey(request);
   // A key outlives its counter. But the proposer can't be asked about every key, because even its verdict takes a record.
   if (id === undefined || !counters.some((counter) => rows.hasEntry(counter, id))) return null;
   return withExistingKey(request, endsHold(request) ? {} : { mustBeRetry: true });
@@ -66,6 +79,24 @@ function deletesCounter(request: WriteRequest, rows: LocalRows, now: number): bo
   if (operation === undefined || isEntryOperation(operation) || !kindOf(operation).freesSpace) return false;
   const value = rows.peek(request.counter);
   return value !== null && hasValue(value) && applyOperation(value, operation, now).type === 'counted';
+}
+
+/**
+ * A correction, such as a plan change or a set, replaces what an existing counter stores. It may have a new key, because the
+ * CLI and the client always send one, and an operator must be able to stop the customer who fills the disk.
+ */
+function takesSpareKey(request: WriteRequest, rows: LocalRows, spare: SpareKeys): boolean {
+  if (request.type !== 'operations' || request.operations.length > 1) return false;
+  const [operation] = request.operations;
+  if (operation?.key === undefined || isEntryOperation(operation) || boundsIn(operation) !== null)
+    return false;
+  if (policyRuleOf(operation) === 'allowed' || rows.hasEntry(request.counter, operation.key.id)) return false;
+  const before = rows.peek(request.counter)?.assignment ?? NO_ASSIGNMENT;
+  const after = kindOf(operation).assigns?.after(operation, before) ?? before;
+  const share = after === before ? 'others' : 'planChanges';
+  if (spare[share] === 0) return false;
+  spare[share] -= 1;
+  return true;
 }
 
 function keyIdOf(request: WriteRequest): string | undefined {

@@ -2,7 +2,7 @@
 
 import { allOrNothing } from '../api/all-or-nothing.ts';
 import { isWrite } from '../api/creations.ts';
-import { executeUnlessCreating } from '../api/disk-full.ts';
+import { executeUnlessCreating, type SpareKeys, spareKeys } from '../api/disk-full.ts';
 import type {
   AppliedReply,
   BackupRequest,
@@ -123,6 +123,8 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   });
   /** Consecutive ticks in which this node was not part of a majority, or was too slow to serve. */
   #isolatedFor = 0;
+  /** Null unless a disk is full. */
+  #spareKeys: SpareKeys | null = null;
 
   #pending = 0;
   #pendingAt = -Infinity;
@@ -172,8 +174,10 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   readonly #executeIfSpace: Execute = (request, done) => {
     const { core } = this.node;
     const full = core?.fullNode ?? null;
+    if (full === null) this.#spareKeys = null;
     if (core === null || full === null || !isWrite(request)) return this.#execute(request, done);
-    const disk = { address: this.node.addressOf(full), rows: core, now: this.now };
+    this.#spareKeys ??= spareKeys();
+    const disk = { address: this.node.addressOf(full), rows: core, now: this.now, spare: this.#spareKeys };
     executeUnlessCreating(this.#execute, request, disk, done as (result: Result) => void);
   };
 
