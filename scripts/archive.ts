@@ -1,17 +1,18 @@
 /**
- * Builds a self-contained archive for Linux x64: the bundled program, LMDB's addon, Node.js, and this machine's C
+ * Builds a self-contained archive for Linux x64: the bundled program, LMDB's addon, Node.js, and a C
  * library. The build is reproducible on the same machine.
  */
 import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
-import { basename, dirname, join, relative } from 'node:path';
+import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { packTar } from 'modern-tar';
 import { type OutputAsset, type RollupOptions, rollup } from 'rollup';
-import { librariesOf, nodeBinary, stripped } from './native.ts';
-import { archiveRuntime, type Component, componentsIn, SBOM_FILE, sbomOf } from './sbom.ts';
+import { STAMP_DIRECTORY } from '../src/cli/challenge/data-directory.ts';
+import { glibcVersion, isRecentGlibc, librariesOf, nodeBinary, stripped } from './native.ts';
+import { archiveRuntime, type Component, componentsIn, isGlibc, SBOM_FILE, sbomOf } from './sbom.ts';
 
 export interface Entry {
   /** Relative to the archive's top-level directory. */
@@ -50,7 +51,11 @@ export async function buildArchive(
   }
   const parts = await Promise.all([program(input), native()]);
   const sbom = sbomOf(parts.flatMap(({ components }) => components));
-  const entries = [...files, ...parts.flatMap((part) => part.entries), { path: SBOM_FILE, content: sbom }];
+  const entries = [
+    ...withRequirements(files, parts[1].glibc),
+    ...parts.flatMap((part) => part.entries),
+    { path: SBOM_FILE, content: sbom },
+  ];
   const archive = await gzip(await pack(folder, entries));
   await mkdir(dirname(target), { recursive: true });
   const draft = `${target}.${randomUUID()}`;
@@ -113,22 +118,34 @@ function asset({ fileName, source }: OutputAsset): Uint8Array | string {
   return fileName === 'lmdb.node' ? stripped(Buffer.from(source)) : source;
 }
 
-async function native(): Promise<Part> {
+async function native(): Promise<Part & { readonly glibc: string }> {
   const binary = nodeBinary();
   const addon = fileURLToPath(import.meta.resolve('@lmdb/lmdb-linux-x64/node.napi.glibc.node'));
-  const libraries = new Set([...(await librariesOf(binary)), ...(await librariesOf(addon))]);
+  const libraries = await librariesOf([binary, addon]);
+  // conda-forge's GCC libraries have over 20 MB of debug information.
+  for (const [name, content] of libraries) if (!isGlibc(name)) libraries.set(name, stripped(content));
+  const glibc = glibcVersion(libraries.get('libc.so.6') as Buffer);
   const entries = [
     { path: 'lib/node', content: stripped(await readFile(binary)), executable: true },
     { path: 'licenses/node', content: await readFile(join(binary, '../../LICENSE')) },
-    ...(await Promise.all(
-      [...libraries].map(async (file) => ({
-        path: `lib/${basename(file)}`,
-        content: await readFile(file),
-        executable: basename(file).startsWith('ld-'),
-      })),
-    )),
+    ...[...libraries].map(([name, content]) => ({
+      path: `lib/${name}`,
+      content,
+      executable: name.startsWith('ld-'),
+    })),
   ];
-  return { entries, components: archiveRuntime([...libraries]) };
+  return { entries, components: archiveRuntime(libraries, glibc), glibc };
+}
+
+/** Adds what a recent glibc needs to the README, and warns of it. */
+function withRequirements(files: readonly Entry[], glibc: string): readonly Entry[] {
+  if (!isRecentGlibc(glibc)) return files;
+  const needs = `This archive bundles glibc ${glibc}, so in a container it needs Docker 20.10.10 or later, or another recent runtime.
+For older ones, build it with micromamba in PATH, which provides glibc 2.28.`;
+  console.warn(needs);
+  return files.map((file) =>
+    file.path === 'README' ? { ...file, content: `${file.content}\n${needs}\n` } : file,
+  );
 }
 
 async function pack(folder: string, entries: readonly Entry[]): Promise<Uint8Array> {
@@ -137,6 +154,7 @@ async function pack(folder: string, entries: readonly Entry[]): Promise<Uint8Arr
     .sort((a, b) => (a.path < b.path ? -1 : 1));
   const owner = { uid: 0, gid: 0, mtime: MTIME };
   const directories = new Set(sorted.flatMap(({ path }) => ancestors(path)));
+  directories.delete(join(folder, STAMP_DIRECTORY));
   return packTar([
     ...[...directories].map((name) => ({
       header: { ...owner, name: `${name}/`, type: 'directory' as const, size: 0, mode: 0o755 },

@@ -5,7 +5,7 @@
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { buildArchive, type Entry, skeleton } from './archive.ts';
 import { PACKAGE_VERSION, pack } from './pack.ts';
@@ -35,7 +35,9 @@ function npm(directory: string, ...args: readonly string[]): void {
 
 /** The release archive reuses the challenge's skeleton, with the launcher renamed. */
 async function files(): Promise<Entry[]> {
-  const shared = (await skeleton()).filter(({ path }) => path !== 'README');
+  const shared = (await skeleton()).filter(
+    ({ path }) => basename(path) !== 'README' || path.startsWith('licenses/'),
+  );
   return [
     ...shared.map((entry) => ({ ...entry, path: entry.path.replace('challenge-executable', 'quorate') })),
     { path: 'README', content: README },

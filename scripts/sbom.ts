@@ -6,7 +6,7 @@
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { dirname, join } from 'node:path';
 import manifest from '../package.json' with { type: 'json' };
 import { BUILD } from '../src/observe/build.ts';
 import { nodeBinary } from './native.ts';
@@ -77,45 +77,46 @@ export function npmRuntime(): Component[] {
   const optional = Object.entries(manifest.optionalDependencies).map(
     ([name, version]): Component => ({ ...npmPackage(name, version), scope: 'optional' }),
   );
-  return [...optional, nodeRuntime().node, sharedLibrary(join(NATIVE, 'libatomic.so.1'))];
+  return [
+    ...optional,
+    nodeRuntime(),
+    sharedLibrary(['libatomic.so.1', readFileSync(join(NATIVE, 'libatomic.so.1'))]),
+  ];
 }
 
-/** The Node.js that we ship, and the version of glibc that it loads on this machine. */
-function nodeRuntime(): { node: Component; glibc: string } {
+/** The Node.js that we ship. */
+function nodeRuntime(): Component {
   const binary = nodeBinary();
-  const script = 'JSON.stringify([process.versions, process.report.getReport().header.glibcVersionRuntime])';
+  const script = 'JSON.stringify(process.versions)';
   const output = execFileSync(binary, ['--print', script], { env: { LD_LIBRARY_PATH: NATIVE } });
-  const [versions, glibc]: [Record<string, string>, string] = JSON.parse(output.toString());
+  const versions: Record<string, string> = JSON.parse(output.toString());
   // `modules` and `napi` are ABI numbers. A library that was left out of the build has an empty version.
   const components = Object.entries(versions)
     .filter(([name, version]) => !['node', 'modules', 'napi'].includes(name) && version !== '')
     .map(([name, version]): Component => ({ type: 'library', name, version }));
   const installed = installedPackage(dirname(dirname(binary)));
-  return { node: { ...installed, type: 'platform', name: 'Node.js', components }, glibc };
+  return { ...installed, type: 'platform', name: 'Node.js', components };
 }
 
-/** What an archive has besides the bundle: Node.js, and the shared libraries at the paths `libraries`. */
-export function archiveRuntime(libraries: readonly string[]): Component[] {
-  const { node, glibc } = nodeRuntime();
+/** What an archive has besides the bundle: Node.js, and these shared libraries, by file name. `glibc` is a version. */
+export function archiveRuntime(libraries: ReadonlyMap<string, Buffer>, glibc: string): Component[] {
+  const all = [...libraries].map(sharedLibrary);
   return [
-    node,
-    {
-      ...library('glibc', 'LGPL-2.1-or-later', glibc),
-      components: libraries.filter(isGlibc).map(sharedLibrary),
-    },
-    ...libraries.filter((file) => !isGlibc(file)).map(sharedLibrary),
+    nodeRuntime(),
+    { ...library('glibc', 'LGPL-2.1-or-later', glibc), components: all.filter(({ name }) => isGlibc(name)) },
+    ...all.filter(({ name }) => !isGlibc(name)),
   ];
 }
 
 /** The other shared libraries belong to GCC. */
-function isGlibc(file: string): boolean {
-  return /^(ld-linux.*|lib(c|m|dl|pthread|rt))\.so/.test(basename(file));
+export function isGlibc(name: string): boolean {
+  return /^(ld-linux.*|lib(c|m|dl|pthread|rt|resolv|nss_\w+))\.so/.test(name);
 }
 
-function sharedLibrary(file: string): Component {
-  const license = isGlibc(file) ? 'LGPL-2.1-or-later' : 'GPL-3.0-or-later WITH GCC-exception-3.1';
-  const content = createHash('sha256').update(readFileSync(file)).digest('hex');
-  return { ...library(basename(file), license), hashes: [{ alg: 'SHA-256', content }] };
+function sharedLibrary([name, bytes]: readonly [string, Buffer]): Component {
+  const license = isGlibc(name) ? 'LGPL-2.1-or-later' : 'GPL-3.0-or-later WITH GCC-exception-3.1';
+  const content = createHash('sha256').update(bytes).digest('hex');
+  return { ...library(name, license), hashes: [{ alg: 'SHA-256', content }] };
 }
 
 function npmPackage(name: string, version: string): Component {

@@ -1,9 +1,12 @@
+import { spawnSync } from 'node:child_process';
 import { chmod, copyFile, mkdir, readdir, readFile, rename, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
 import { unpackTar } from 'modern-tar';
+import { glibcVersion, isRecentGlibc } from '../../scripts/native.ts';
 import { componentsIn } from '../../scripts/sbom.ts';
+import { STAMP_DIRECTORY } from '../../src/cli/challenge/data-directory.ts';
 import { artifact, bundle, hasArtifact } from '../built.ts';
 import { command } from '../resp/harness.ts';
 import { type Environment, type Network, obstacle, type Program, Site, UID } from './isolation.ts';
@@ -42,6 +45,18 @@ built('the tarball is small, has one top-level directory, and is readable by all
     .map(({ name }) => name);
   const libraries = [...names].flatMap((name) => /[^/]+\.so\.\d+$/.exec(name) ?? []);
   for (const name of ['Node.js', 'openssl', 'LMDB', 'Lua', ...libraries]) t.true(listed.includes(name), name);
+  t.false(names.has(`challenge/${STAMP_DIRECTORY}/`));
+
+  // glibc 2.34 and later abort Node.js in old versions of Docker (nodejs/node#48444).
+  const content = (name: string) =>
+    Buffer.from(entries.find(({ header }) => header.name === `challenge/${name}`)?.data ?? []);
+  const glibc = glibcVersion(content('lib/libc.so.6'));
+  if (spawnSync('micromamba', ['--version']).status === 0) t.is(glibc, '2.28');
+  t.is(content('README').includes('needs Docker 20.10.10'), isRecentGlibc(glibc));
+  t.like(
+    componentsIn(content('sbom.cdx.json').toString()).find(({ name }) => name === 'glibc'),
+    { version: glibc },
+  );
 });
 
 let template: Site | undefined;
@@ -112,6 +127,16 @@ isolated(
     t.is(await read(network), '5');
   },
 );
+
+isolated('the bundled C library resolves names', async (t, site) => {
+  await mkdir(site.path('/etc'));
+  await writeFile(site.path('/etc/hosts'), '127.0.0.1 actor\n');
+  await writeFile(site.path('/etc/nsswitch.conf'), 'hosts: files dns\n');
+  const network = await site.network();
+  await start(site, network, '1');
+  await network.request('POST', '/config', '{"actors": ["actor"]}');
+  t.is(await add(network, '5'), '5');
+});
 
 isolated('the node runs Lua scripts', async (t, site) => {
   const network = await site.network();

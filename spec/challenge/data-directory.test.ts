@@ -1,11 +1,25 @@
-import { chmod, copyFile, lstat, mkdir, mkdtemp, rename, rm, symlink, writeFile } from 'node:fs/promises';
+import fs, {
+  chmod,
+  cp,
+  lstat,
+  mkdir,
+  mkdtemp,
+  rename,
+  rm,
+  symlink,
+  utimes,
+  writeFile,
+} from 'node:fs/promises';
+import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { mock } from 'node:test';
 import test, { type ExecutionContext } from 'ava';
 import {
   candidateDirectories,
   chooseDirectory,
-  extractionKey,
+  extractionKeys,
+  STAMP_DIRECTORY,
 } from '../../src/cli/challenge/data-directory.ts';
 
 const uid = process.getuid?.() ?? 0;
@@ -29,25 +43,41 @@ async function given(t: ExecutionContext, failing: readonly string[] = []) {
 
 test('candidates: the extracted directory first, then fixed paths, then paths that can change between starts', (t) => {
   const environment = { TMPDIR: '/with space', HOME: '/home/me' };
-  t.deepEqual(candidateDirectories({ folder: '/x/challenge', key: 'k', uid: 7, environment, cwd: '/x' }), [
-    '/x/challenge/quorate-7-k',
-    '/var/tmp/quorate-7-k',
-    '/tmp/quorate-7-k',
-    '/with space/quorate-7-k',
-    '/home/me/quorate-7-k',
-    '/x/quorate-7-k',
-  ]);
+  t.deepEqual(
+    candidateDirectories({
+      folder: '/x/challenge',
+      folderKey: 'f',
+      key: 'k',
+      uid: 7,
+      environment,
+      cwd: '/x',
+    }),
+    [
+      '/x/challenge/quorate-7-f',
+      '/var/tmp/quorate-7-k',
+      '/tmp/quorate-7-k',
+      '/with space/quorate-7-k',
+      '/home/me/quorate-7-k',
+      '/x/quorate-7-k',
+    ],
+  );
 });
 
 test('candidates: duplicates and relative paths are dropped', (t) => {
   const environment = { TMPDIR: '/tmp', HOME: 'me' };
-  t.deepEqual(candidateDirectories({ folder: '/f', key: 'k', uid: 7, environment, cwd: null }), [
-    '/f/quorate-7-k',
-    '/var/tmp/quorate-7-k',
-    '/tmp/quorate-7-k',
-  ]);
+  t.deepEqual(
+    candidateDirectories({ folder: '/f', folderKey: 'f', key: 'k', uid: 7, environment, cwd: null }),
+    ['/f/quorate-7-f', '/var/tmp/quorate-7-k', '/tmp/quorate-7-k'],
+  );
   t.is(
-    candidateDirectories({ folder: '/f', key: 'k', uid: 7, environment: { TMPDIR: '' }, cwd: '/tmp' }).length,
+    candidateDirectories({
+      folder: '/f',
+      folderKey: 'f',
+      key: 'k',
+      uid: 7,
+      environment: { TMPDIR: '' },
+      cwd: '/tmp',
+    }).length,
     3,
   );
 });
@@ -97,14 +127,40 @@ test('if no candidate works, the error lists each one with the reason', async (t
   t.true(error.message.includes('QUORATE_DATA'));
 });
 
-test('the extraction key survives chmod and rename, but differs for a new copy', async (t) => {
-  const file = join(await temporary(t), 'file');
-  await writeFile(file, 'a');
-  const key = await extractionKey(file);
-  t.regex(key, /^[0-9a-f]{16}$/);
-  await chmod(file, 0o600);
-  await rename(file, `${file}-moved`);
-  t.is(await extractionKey(`${file}-moved`), key);
-  await copyFile(`${file}-moved`, file);
-  t.not(await extractionKey(file), key);
-});
+for (const hasStatx of [true, false]) {
+  test.serial(
+    `the keys survive chmod and rename, but not a new extraction, ${hasStatx ? 'with' : 'without'} statx`,
+    async (t) => {
+      const { stat } = fs;
+      // Node.js 26 on Linux 4.4 (`uv__to_stat` in libuv). The ctime follows the mode, so that no clock has to tick.
+      if (!hasStatx) {
+        mock.method(fs, 'stat', async (path: string) => {
+          const found = await stat(path, { bigint: true });
+          const ctimeNs = found.ctimeNs + found.mode;
+          return { ...found, ctimeNs, birthtimeNs: ctimeNs };
+        });
+      }
+      syncBuiltinESMExports();
+      t.teardown(syncBuiltinESMExports);
+      t.teardown(() => mock.restoreAll());
+      const parent = await temporary(t);
+      const keysOf = (name: string) => extractionKeys(join(parent, name), join(parent, name, 'file'));
+      await mkdir(join(parent, 'a', STAMP_DIRECTORY), { recursive: true });
+      await writeFile(join(parent, 'a/file'), '');
+      await utimes(join(parent, 'a', STAMP_DIRECTORY), 1, 1);
+      const keys = await keysOf('a');
+      for (const name of ['file', STAMP_DIRECTORY, '.']) await chmod(join(parent, 'a', name), 0o700);
+      await rename(join(parent, 'a'), join(parent, 'b'));
+      t.deepEqual(await keysOf('b'), keys);
+
+      await cp(join(parent, 'b'), join(parent, 'copy'), { recursive: true });
+      await utimes(join(parent, 'copy', STAMP_DIRECTORY), 1, 1);
+      t.is((await keysOf('copy')).folderKey, keys.folderKey);
+      t.not((await keysOf('copy')).key, keys.key);
+
+      await utimes(join(parent, 'b', STAMP_DIRECTORY), 2, 2);
+      t.not((await keysOf('b')).folderKey, keys.folderKey);
+      t.not((await keysOf('b')).key, keys.key);
+    },
+  );
+}

@@ -5,21 +5,31 @@ import { dirname, isAbsolute, join } from 'node:path';
 import { explain } from '../../observe/explain.ts';
 import { syncDirectory } from '../../store/directory.ts';
 
-/**
- * Identifies an extracted copy of the program. The key is stable across restarts and changes when the archive is
- * extracted again. It is derived from the inode and creation time of `file`. Linux before 4.11 has no creation time, so
- * there it uses the device number, which can change between mounts.
- */
-export async function extractionKey(file: string): Promise<string> {
-  const { dev, ino, birthtimeNs } = await stat(file, { bigint: true });
-  const identity = birthtimeNs > 0n ? `born ${birthtimeNs}` : `on ${dev}`;
-  return createHash('sha256').update(`${ino} ${identity}`).digest('hex').slice(0, 16);
+/** The archive has no entry for this directory, so tar leaves the time of the extraction as its modification time. */
+export const STAMP_DIRECTORY = 'extracted';
+
+export interface ExtractionKeys {
+  /** Changes only when the archive is extracted again. It is enough for data inside the folder, which moves along with it. */
+  readonly folderKey: string;
+  /** Also differs between copies of one extraction, which may share a directory such as /tmp. */
+  readonly key: string;
 }
 
-export interface Extraction {
+/** Identifies the extracted `folder`, whose program is `file`. Both keys survive restarts, chmod and chown. */
+export async function extractionKeys(folder: string, file: string): Promise<ExtractionKeys> {
+  const read = (path: string) => stat(path, { bigint: true });
+  const { mtimeNs } = await read(join(folder, STAMP_DIRECTORY));
+  const { ino, birthtimeNs } = await read(file);
+  // Without statx, as before Linux 4.11, Node.js reports the ctime as the creation time (`uv__to_stat` in libuv).
+  const directories = await Promise.all([dirname(file), dirname(folder), '/'].map(read));
+  const hasBirthTimes = directories.some((one) => one.birthtimeNs !== one.ctimeNs);
+  const hash = (text: string) => createHash('sha256').update(text).digest('hex').slice(0, 16);
+  return { folderKey: hash(`${mtimeNs}`), key: hash(`${mtimeNs} ${ino} ${hasBirthTimes ? birthtimeNs : 0}`) };
+}
+
+export interface Extraction extends ExtractionKeys {
   /** The extracted folder. */
   readonly folder: string;
-  readonly key: string;
   readonly uid: number;
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** Null if the working directory was deleted. */
@@ -27,11 +37,18 @@ export interface Extraction {
 }
 
 /** In order of preference. Directories that may differ on the next start come last. */
-export function candidateDirectories({ folder, key, uid, environment, cwd }: Extraction): string[] {
+export function candidateDirectories({
+  folder,
+  folderKey,
+  key,
+  uid,
+  environment,
+  cwd,
+}: Extraction): string[] {
   const { TMPDIR, HOME } = environment;
   const parents = [folder, '/var/tmp', '/tmp', TMPDIR, HOME, cwd].filter((parent) => parent != null);
   const absolute = new Set(parents.filter(isAbsolute));
-  return [...absolute].map((parent) => join(parent, `quorate-${uid}-${key}`));
+  return [...absolute].map((parent) => join(parent, `quorate-${uid}-${parent === folder ? folderKey : key}`));
 }
 
 export interface Choice {

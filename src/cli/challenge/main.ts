@@ -9,7 +9,7 @@ import { idArgument, type Settings, settingOptions } from '../../settings.ts';
 import { checkFileSystem } from '../../store/data-directory.ts';
 import { runProgram } from '../exit.ts';
 import { runNode } from '../run.ts';
-import { candidateDirectories, chooseDirectory, extractionKey } from './data-directory.ts';
+import { candidateDirectories, chooseDirectory, extractionKeys } from './data-directory.ts';
 
 interface Options extends Omit<Settings, 'id' | 'data'> {
   readonly data?: string;
@@ -39,9 +39,10 @@ for (const option of settingOptions()) program.addOption(option);
 async function findDirectory(id: string): Promise<string> {
   const uid = process.getuid?.() ?? 0;
   const file = fileURLToPath(import.meta.url);
+  const folder = dirname(dirname(file));
   const candidates = candidateDirectories({
-    folder: dirname(dirname(file)),
-    key: await extractionKey(file),
+    folder,
+    ...(await extractionKeys(folder, file)),
     uid,
     environment: process.env,
     cwd: workingDirectory(),
