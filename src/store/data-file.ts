@@ -8,8 +8,8 @@ import { StoreError } from './errors.ts';
 
 const MAGIC = 0xbeefc0de;
 const DATA_VERSION = 2;
-/** MDB_INTEGERKEY, MDB_OVERLAPPINGSYNC and MDB_NOSUBDIR. */
-const KNOWN_META_FLAGS = 0x08 | 0x1000 | 0x4000;
+/** MDB_INTEGERKEY, MDB_SAFE_RESTORE, MDB_OVERLAPPINGSYNC and MDB_NOSUBDIR. */
+const KNOWN_META_FLAGS = 0x08 | 0x800 | 0x1000 | 0x4000;
 const META_BYTES = 160;
 export const PAGE_HEADER_BYTES = 24;
 export const NODE_HEADER_BYTES = 8;
