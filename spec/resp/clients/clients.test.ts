@@ -137,6 +137,7 @@ const CLUSTER_MODES: Readonly<Record<string, Open>> = {
     const client = await GlideClusterClient.createClient({
       addresses: addressesOf(ports),
       requestTimeout: 5_000,
+      periodicChecks: { duration_in_sec: 1 },
     });
     return { increment: () => client.incr(key), close: () => client.close() };
   },
