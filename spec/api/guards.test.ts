@@ -120,13 +120,19 @@ test('a counter is not protected before it is assigned, or once its assignment i
   t.deepEqual(api.counters('paid:a'), ['0+0']);
 });
 
-test('a delete with a key does not overtake the protection of an import in the same turn', (t) => {
+test('a counter is protected from the same turn in which an import or a write protects it', (t) => {
   const { api, c, stateOf } = setUp();
   const value = { ...valueIn(zero), total: 5n, exists: true };
-  c.execute(write('paid:a', { type: 'restore', value, overwrite: true, assignment: 'pro' }), () => {});
-  c.execute(keyed('paid:a', DELETE, keyOf('k')), () => {}, ADD_ONLY);
-  api.cluster.settle();
-  t.is(stateOf('paid:a').total, 5n);
+  const { limits } = (POLICIES.match('billed:') as Policy).resolve('', c.now).bounds;
+  for (const request of [
+    write('paid:a', { type: 'restore', value, overwrite: true, assignment: 'pro' }),
+    write('billed:a', { ...plainAdd(5n), limits }),
+  ]) {
+    c.execute(request, () => {});
+    c.execute(keyed(request.counter, DELETE, keyOf('k')), () => {}, ADD_ONLY);
+    api.cluster.settle();
+    t.is(stateOf(request.counter).total, 5n);
+  }
 });
 
 test('a node without the policy audits the changes to a protected counter, and to no other', (t) => {

@@ -19,15 +19,14 @@ export function isProtected(state: Stored): boolean {
   return (state.assignment ?? NO_ASSIGNMENT) !== NO_ASSIGNMENT || keepsHistory(state);
 }
 
-/** The operation that a counter with `state` gets in place of `operation`. */
+/** The operation that a protected counter gets in place of `operation`. */
 export function guarded<O extends AnyOperation & Governed>(
   operation: O,
-  state: Stored,
+  assignment: Assignment,
   version: ClusterVersion,
 ): O {
-  if (operation.guard === 'deny')
-    return isProtected(state) ? (denied(operation as BatchedOperation) as O) : operation;
-  const bounds = operation.guard === 'restrict' && state.assignment ? boundsIn(operation) : null;
+  if (operation.guard === 'deny') return denied(operation as BatchedOperation) as O;
+  const bounds = operation.guard === 'restrict' && assignment !== NO_ASSIGNMENT ? boundsIn(operation) : null;
   if (bounds === null) return operation;
   // A plan's `max` applies to the total, which a short `expire` would reset.
   return { ...operation, expiry: null, ...(version >= V1_2 && { mode: 'restricted' }) };

@@ -3,6 +3,7 @@ import type { Vote, VoteId } from '../paxos/ballot.ts';
 import { earlier, majorityAlive } from '../paxos/environment.ts';
 import type { Register } from '../paxos/message.ts';
 import type { ReadReply, ReadRequest } from '../paxos/reader.ts';
+import { hasHistory } from './bounds.ts';
 import {
   assertOwnBatch,
   type Delivery,
@@ -18,6 +19,7 @@ import {
   type AnyOperation,
   applyOperation,
   type BatchedOperation,
+  boundsIn,
   createsNothing,
   isPureRejection,
   isReadOnly,
@@ -246,9 +248,10 @@ export class OperationBatcher {
     };
     const isGuarded = environment.version >= V1_1 && (requests.some(hasGuard) || keyed.some(hasGuard));
     const assumes = isGuarded || requests.some(hasPolicy) || keyed.some(hasPolicy);
+    const sealed = assumes ? this.#resolve(command, isGuarded) : { command, isProtected: false };
     this.#inFlight = {
-      command: assumes ? this.#resolve(command, isGuarded) : command,
-      isProtected: isGuarded && isProtected(this.#state),
+      command: sealed.command,
+      isProtected: sealed.isProtected,
       requests,
       keyed,
       timedOut: 0,
@@ -261,19 +264,21 @@ export class OperationBatcher {
     this.#submit(this.#inFlight);
   }
 
-  get #state(): CounterState {
-    return this.#replica.register.chosen?.state ?? zero;
-  }
-
   /** This node's state may be stale, so the batch says what it assumed for the proposer to check. */
   #resolve(
     { type, origin, number, operations, keyed, time }: OperationBatch,
     isGuarded: boolean,
-  ): OperationBatch {
-    const state = this.#state;
+  ): Pick<InFlight, 'command' | 'isProtected'> {
+    const state = this.#replica.register.chosen?.state ?? zero;
     const { time: now, version } = this.#context.environment;
-    const resolve = <O extends AnyOperation>(operation: O) => resolvedFor(state, operation, now, version);
-    const batch = {
+    let protects = isGuarded && isProtected(state);
+    const resolve = <O extends AnyOperation>(requested: O) => {
+      const operation = resolvedFor(state, requested, now, version, protects);
+      // History that the batch itself starts must be safe from its later operations.
+      if (isGuarded && boundsIn(operation)?.limits.some(hasHistory)) protects = true;
+      return operation;
+    };
+    const command = {
       type,
       origin,
       number,
@@ -282,9 +287,8 @@ export class OperationBatcher {
       time,
       assumed: state.assignment,
     };
-    return isGuarded && version >= V1_2
-      ? Object.assign(batch, { assumesHistory: keepsHistory(state) })
-      : batch;
+    if (isGuarded && version >= V1_2) Object.assign(command, { assumesHistory: keepsHistory(state) });
+    return { command, isProtected: protects };
   }
 
   /** An import in the same batch would protect the counter after the proposer has checked that. */
@@ -506,8 +510,10 @@ function resolvedFor<O extends AnyOperation>(
   operation: O,
   now: number,
   version: ClusterVersion,
+  protects = isProtected(state),
 ): O {
-  return guarded(resolved(operation, state.assignment, now), state, version);
+  const planned = resolved(operation, state.assignment, now);
+  return protects ? guarded(planned, state.assignment, version) : planned;
 }
 
 function replyTo(operation: AnyOperation, reply: OperationReply, isProtected: boolean): OperationReply {
