@@ -43,11 +43,11 @@ const SESSIONS: Readonly<Record<string, readonly (readonly [sent: string, reply:
     ['GETDEL a', '$1 9'],
     ['EXPIRE a 10', ':0'],
   ],
-  'a TTL above the maximum is clamped, unless it overflows in Redis too': [
+  'a TTL ends at the latest supported time at most, and fails only if it overflows in Redis too': [
     ['SET a 1 PX 9007199254740991', '+OK'],
-    ['TTL a', /^:315(360000|359\d{3})$/],
+    ['PEXPIRETIME a', ':4503599627370495'],
     ['INCREX b EX 9000000000000000', '*2 :1 :1'],
-    ['TTL b', /^:315(360000|359\d{3})$/],
+    ['PEXPIRETIME b', ':4503599627370495'],
     ['PEXPIREAT a 9223372036854775807', ':1'],
     ['PEXPIRETIME a', ':4503599627370495'],
     ['PEXPIRE a 9007199254740991', ':1'],
@@ -55,7 +55,7 @@ const SESSIONS: Readonly<Record<string, readonly (readonly [sent: string, reply:
     ['EXPIREAT a 9223372036854776', "-ERR invalid expire time in 'expireat' command"],
     ['SETEX a 9223372036854775 1', "-ERR invalid expire time in 'setex' command"],
     ['EXPIRE a -9223372036854775808', "-ERR invalid expire time in 'expire' command"],
-    ['TTL a', /^:315(360000|359\d{3})$/],
+    ['PEXPIRETIME a', ':4503599627370495'],
     ['PEXPIRE a -9223372036854775808', ':1'],
     ['EXISTS a', ':0'],
   ],

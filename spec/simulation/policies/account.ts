@@ -82,8 +82,8 @@ export class Account {
   }
 
   /**
-   * Checks everything against the last report, which must come after all periods and holds have ended. After the clocks
-   * are set back, a period can get another row. While one is far behind, a write can go to the period after its time.
+   * Checks everything against the last report, which must come after all periods and holds have ended. A clock that
+   * is far behind can start a period over, or write to the next one. A billed one gets another row only once all are set back.
    */
   checkBills(clocks: 'close' | 'far apart' | 'set back'): void {
     const { lowersBy } = this.customer;
@@ -93,7 +93,7 @@ export class Account {
     this.#checkFinal(periods, clocks === 'set back');
     const restarts = periods.length - new Set(periods.map(({ end }) => end)).size;
     const calendars = new Set(periods.map(({ calendar }) => calendar)).size;
-    const mayRestart = clocks === 'set back' || restarts <= calendars * this.sets.possible;
+    const mayRestart = clocks !== 'close' || restarts <= calendars * this.sets.possible;
     this.#demand(mayRestart, 'limit', 'a period started over without a set');
     for (const { bit, possible, mustBeBilled } of this.charges) {
       const times = periods.filter(({ used }) => used & bit).length;

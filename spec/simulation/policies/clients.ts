@@ -32,10 +32,12 @@ export class Clients {
   readonly accounts: ReadonlyMap<string, Account>;
   readonly #world: World;
   readonly #cluster: Cluster;
+  readonly #latestTime: () => number;
   readonly #inFlight = new Set<{ readonly host: Host; readonly proc: Host['proc'] }>();
   #keys = 0;
 
-  constructor(world: World, cluster: Cluster, customers: readonly Customer[]) {
+  constructor(world: World, cluster: Cluster, customers: readonly Customer[], latestTime: () => number) {
+    this.#latestTime = latestTime;
     this.#world = world;
     this.#cluster = cluster;
     this.accounts = new Map(customers.map((customer) => [customer.name, new Account(customer)]));
@@ -150,9 +152,9 @@ export class Clients {
     const finish = (placed: Applied) => {
       if (ending.with === 'void') return send({ operation: { type: 'void-hold', isAbort: false, key } });
       if (ending.with !== 'commit') send({ operation: { type: 'extend-hold', ttl: HALF_HOUR, key } });
-      const succeeded = ({ time, result }: Applied) => {
+      const succeeded = ({ result }: Applied) => {
         // The commit of an expired hold is an addition of its own, which shadow mode may not charge.
-        const wasLive = time + MAX_CLOCK_SKEW_MS < (result.hold?.expiresAt ?? 0);
+        const wasLive = this.#latestTime() + MAX_CLOCK_SKEW_MS < (result.hold?.expiresAt ?? 0);
         if (wasLive) charge.time = placed.time;
         const isCharged = policy.mode !== 'shadow' || (wasLive && !placed.result.notices?.isOverLimit);
         charge.mustBeBilled = isCharged && !isRefund;

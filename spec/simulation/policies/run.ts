@@ -28,6 +28,7 @@ const TIMEOUT_MS = 8_000;
 class Clock {
   readonly #agenda: EventQueue;
   #leaped = 0;
+  #peak = 0;
 
   constructor(agenda: EventQueue) {
     this.#agenda = agenda;
@@ -37,7 +38,13 @@ class Clock {
     return Math.floor(EPOCH + this.#agenda.now + this.#leaped);
   }
 
+  /** The latest time that it has shown. */
+  get latest(): number {
+    return Math.max(this.#peak, this.now);
+  }
+
   leap(by: number): void {
+    this.#peak = this.latest;
     this.#leaped += by;
   }
 }
@@ -57,7 +64,7 @@ function run(
   const history = new PolicyHistory(
     nodes.length,
     ({ assignment, exists, period }) =>
-      assignment === '' && (!exists || (period?.ends ?? Infinity) <= clock.now),
+      assignment === '' && (!exists || (period?.ends ?? Infinity) <= clock.latest),
   );
   const world: World = {
     ...{ nodes, faultRates, agenda, history, tracing },
@@ -69,7 +76,7 @@ function run(
     rng: (purpose) => rng(seed, purpose),
   };
   const cluster = new Cluster(world, { minority: 'accept', late: new Set() });
-  const clients = new Clients(world, cluster, customers);
+  const clients = new Clients(world, cluster, customers, () => clock.latest);
   const take = (step: PolicyStep) => {
     if (step.kind === 'request') clients.request(step);
     else if (step.kind === 'report') clients.report(step.node, step.all);
