@@ -132,14 +132,6 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     to: 'false',
     isOfLifecycle,
   },
-  {
-    name: 'a linearizable read disregards the closed time',
-    breaks: 'Closed time, 5',
-    file: 'node/core.ts',
-    from: 'closedValue(state, this.closed, reply.time) !== null',
-    to: 'false',
-    isOfLifecycle,
-  },
 ];
 
 const CLOSING = 'sync/closing.test.ts';
@@ -200,5 +192,13 @@ export const SCRIPTED_TIME_MUTANTS: readonly TestedMutant[] = [
     from: 'if (closedValue(state, closed, time) !== null) return false;',
     to: '',
     test: [CLOSING, 'an increment that the old value'],
+  },
+  {
+    name: 'a linearizable read disregards the closed time',
+    breaks: 'Closed time, 5',
+    file: 'node/core.ts',
+    from: 'closedValue(state, this.closed, reply.time) !== null',
+    to: 'false',
+    test: [CLOSING, 'a linearizable read finds nothing'],
   },
 ];
