@@ -182,6 +182,19 @@ test('only a later probe of the wall clocks shows that they were set back', (t) 
   t.true(clock.isSetBackFrom(passed));
 });
 
+test('a step back is recognized even if one of the clocks that made it is down', (t) => {
+  const clocks = new Clocks([0, 0, 0]);
+  clocks.run(2_000);
+  const clock = clocks.at(0).clock as ClusterClock;
+  const passed = { time: clock.now };
+  for (const node of [0, 1]) clocks.at(node).error = -HOUR;
+  clocks.run(3_000);
+  clocks.stop(1);
+  t.false(clock.isSetBackFrom(passed));
+  clocks.run(3_100);
+  t.true(clock.isSetBackFrom(passed));
+});
+
 test('a large cluster accepts longer round trips', (t) => {
   const clocks = new Clocks(new Array(25).fill(0), { delay: 500 });
   clocks.run(3_000);

@@ -171,6 +171,12 @@ test('after the clocks are set back, neither a write nor the commit of an expire
   ]);
 });
 
+test('a backup keeps a final period ended after the clocks are set back', (t) => {
+  const { store } = billed().testNode('a');
+  const { records } = backupOf(store.snapshot(), { self: null, now: START, isSynchronized: true });
+  t.regex(JSON.stringify([...records]), /"status":"ended"/);
+});
+
 test('a closed time from clocks that were years ahead drops no history', (t) => {
   const cluster = TestCluster.led();
   cluster.setTime(START);

@@ -1,7 +1,7 @@
 /** Turns a snapshot of one node's store into the records of a backup, or the states for a report. */
 import { compareNames } from '../counter/name-order.ts';
 import { type EntryRow, rowsAbove } from '../counter/recent-entries.ts';
-import { type CounterState, counts, visibleState, zero } from '../counter/state.ts';
+import { type CounterState, closedValue, counts, zero } from '../counter/state.ts';
 import { periodAfter, type Value, valueAt } from '../counter/value.ts';
 import type { ClusterVersion } from '../counter/version.ts';
 import { MAX_CLOCK_SKEW_MS } from '../limits.ts';
@@ -50,7 +50,7 @@ export function backupOf(snapshot: Snapshot, options: ExportOptions): Backup {
 /** The chosen states of the counters whose names start with `prefix`, in byte order. */
 export function* statesUnder(snapshot: Snapshot, prefix: string): Generator<readonly [string, CounterState]> {
   const stateOf = (register: CounterRegister | null) =>
-    visibleState(register?.chosen?.state ?? zero, snapshot.shared.acks.closed);
+    closedState(register?.chosen?.state ?? zero, snapshot, 0);
   // A range excludes its start, and the prefix can be a name itself.
   if (prefix !== '') yield [prefix, stateOf(snapshot.register(prefix))];
   for (const [name, { register }] of snapshot.counters(prefix || null)) {
@@ -71,7 +71,11 @@ function* recordsOf(snapshot: Snapshot, options: ExportOptions): Backup['records
   const unstored: EntryRow[] = [];
   const openVoteOf = (register: CounterRegister) => (self === null ? null : openVote(register, commitPoint));
   const stateOf = (register: CounterRegister | null) =>
-    visibleState((register && (openVoteOf(register) ?? register.chosen)?.state) ?? zero, acks.closed);
+    closedState(
+      (register && (openVoteOf(register) ?? register.chosen)?.state) ?? zero,
+      snapshot,
+      isSynchronized ? now : 0,
+    );
   const requests = new FinishedRequests(snapshot, (name) => stateOf(snapshot.register(name)));
   const time = isSynchronized ? now : null;
   for (const row of snapshot.unfinished) {
@@ -98,6 +102,12 @@ function* recordsOf(snapshot: Snapshot, options: ExportOptions): Backup['records
     yield row !== null && row.expiresAt > acks.horizon ? entryRecordOf(row) : null;
   }
   return incomplete;
+}
+
+/** Ends what the closed time has ended but a clock that shows `now` would not. */
+function closedState(state: CounterState, { shared }: Snapshot, now: number): CounterState {
+  const value = closedValue(state, shared.acks.closed, now);
+  return value === null ? state : { ...state, ...value };
 }
 
 /** A proposer's clock may be slightly ahead of this one, which must not move the windows that it has just started. */

@@ -104,6 +104,8 @@ export class ClusterClock {
   /** Consecutive rounds that probed a majority and ended without synchronization. */
   #failures = 0;
   #isWrong = false;
+  /** The last round that still confirmed the time when it ended. */
+  #lastConfirmed = 0;
   /** The latest argument of `isSetBackFrom`, and the last round that began before it. */
   #asked: { readonly about: object; readonly round: number } | null = null;
 
@@ -144,13 +146,16 @@ export class ClusterClock {
   }
 
   /**
-   * Whether a majority of the wall clocks is certainly before a time that some node's clock has passed. Earlier rounds may
-   * predate a step forward, so this is false until one that began after the first call with this object has enough replies.
+   * Whether the clocks were set back from a time that some node's clock has passed. Earlier rounds
+   * may predate a step forward, so only those count that begin after the first call with this object. One of them must find
+   * a majority of the wall clocks before that time. With a node down there may be no such majority, so it is also enough
+   * that a majority keeps confirming `now`.
    */
   isSetBackFrom(passed: { readonly time: number }): boolean {
     const { monotonic, shift } = this.#options;
     const round = this.#round;
     if (this.#asked?.about !== passed) this.#asked = { about: passed, round: this.#rounds };
+    if (this.#lastConfirmed >= this.#asked.round + FAILS_AFTER_ROUNDS) return this.now < passed.time;
     if (round === null || round.number <= this.#asked.round) return false;
     return monotonic() + this.#boundsOf(round).high + (shift?.() ?? 0) < passed.time;
   }
@@ -338,6 +343,7 @@ export class ClusterClock {
     const isAnswered = this.#samplesOf(round).length >= round.quorum;
     if (isAnswered && this.#offset !== null && !this.#isConfirmed(round, this.#offset))
       this.#isSynchronized = false;
+    if (isAnswered && this.#isSynchronized) this.#lastConfirmed = round.number;
     if (this.#isSynchronized || round.probed < round.quorum) return;
     this.#failures += 1;
     if (this.#failures !== FAILS_AFTER_ROUNDS) return;

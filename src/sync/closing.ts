@@ -51,7 +51,7 @@ export class Closing {
     });
   }
 
-  /** A node that is behind the closed time may just be the last to follow a step forward. Only the wall clocks can tell. */
+  /** A node that is behind the closed time may just be the last to follow a step forward. Only later probes can tell. */
   tick(): void {
     const { environment } = this.#engine;
     const current = currentOf(environment.closed);
