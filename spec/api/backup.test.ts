@@ -12,6 +12,7 @@ import {
 import { ByteReader, ByteWriter } from '../../src/bytes.ts';
 import { MODES } from '../../src/counter/bounds.ts';
 import { type Content, decodeContent, encodeContent, type Key } from '../../src/counter/entry.ts';
+import { isGuardMode } from '../../src/counter/guard.ts';
 import { held, heldIn } from '../../src/counter/hold-groups.ts';
 import type { Limit } from '../../src/counter/meters.ts';
 import { applyEntryOperation, applyOperation, type EntryOperation } from '../../src/counter/operation.ts';
@@ -63,7 +64,7 @@ const anyStep = fc.record({
   min: fc.constantFrom(null, -5n),
   max: fc.constantFrom(null, 20n),
   limits: fc.subarray([limit(30n, 5_000), MONTH, DAY, rate(3n, 7_000, 20n)]),
-  mode: fc.constantFrom(undefined, undefined, undefined, ...MODES),
+  mode: fc.constantFrom(undefined, undefined, undefined, ...MODES.filter((mode) => !isGuardMode(mode))),
   warn: fc.constantFrom(undefined, [10, 50]),
   expiry: fc.constantFrom(
     null,

@@ -164,6 +164,48 @@ test("without assign, the parameters of a write don't weaken the limits or histo
   t.deepEqual(outcomes, ['counted', 'counted', 'too many windows', 'counted']);
 });
 
+test('without assign, new windows push out neither the usage nor the history of a counter on the default plan', (t) => {
+  const { a, atC, behindC, stateOf } = setUp();
+  const name = 'billed:a';
+  behindC(write(name, plainAdd(5n)));
+  const add = (...limits: Limit[]) => atC(write(name, { ...plainAdd(0n), limits }), ADD_ONLY);
+  const { limits } = (POLICIES.match(name) as Policy).resolve('', a.now).bounds;
+  add(...limits.map((one) => (one.type === 'bucket' ? one : { ...one, history: 1 })));
+  for (let years = 1; years <= 8; years += 1) add({ type: 'window', max: 1n, length: years * 3e10 });
+  const month = stateOf(name).meters.find(({ type }) => type === 'calendar');
+  t.like(month, { used: 5n, history: { periods: 3, status: 'open' } });
+  // Its own callers may be the ones that set its limits.
+  add(...limits.map((one) => (one.type === 'bucket' ? { ...one, count: 999n } : one)));
+  t.is(stateOf(name).meters.find(({ type }) => type === 'bucket')?.count, 999n);
+});
+
+test('a hold that was placed without assign before a counter was protected does not reset it', (t) => {
+  const windows = (from: number) =>
+    [1, 2, 3, 4].map((at): Limit => ({ type: 'window', max: 9n, length: (from + at) * 3e10 }));
+  const cases = [
+    ['paid:a', [WINDOW]],
+    ['paid:a', [{ expiry: { type: 'idle', time: 1 } }]],
+    ['billed:a', [WINDOW]],
+    ['billed:a', [{ limits: windows(0) }, { limits: windows(4) }]],
+  ] as const;
+  for (const [name, holds] of cases) {
+    for (const use of [
+      { ...COMMIT, amount: 2n, force: true },
+      { ...UNBOUNDED, type: 'resize-hold', amount: 2n, revision: 1 },
+    ] as const) {
+      const { api, a, atC, stateOf } = setUp();
+      for (const [id, bounds] of holds.entries())
+        t.is(atC(onHold(name, `h${id}`, { ...place(1n), ...bounds }), ADD_ONLY), 'counted');
+      if (name === 'paid:a') a.run(assign(name, 'free'));
+      a.run(write(name, plainAdd(5n)));
+      for (const id of holds.keys()) atC(onHold(name, `h${id}`, use), ADD_ONLY);
+      api.cluster.settle();
+      const { period, meters } = stateOf(name);
+      t.deepEqual([period, meters.filter(({ history }) => history?.status === 'cut')], [null, []]);
+    }
+  }
+});
+
 test('an all-or-nothing request keeps its key at a node that has missed a change to a plan that it lacks', (t) => {
   const { api, a, c, atC, behindC } = setUp();
   c.policies = parsePolicies(FILE.replace('pro:', 'team:'));

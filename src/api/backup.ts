@@ -15,13 +15,14 @@ import {
   type Response,
   STORED_STATUSES,
 } from '../counter/entry.ts';
+import { isGuardMode } from '../counter/guard.ts';
 import type { HoldGroup, Holds } from '../counter/hold-groups.ts';
 import { type Limit, type Meter, PERIOD_STATUSES, restoredMeter } from '../counter/meters.ts';
 import { NO_ASSIGNMENT } from '../counter/policy.ts';
 import type { EntryRow } from '../counter/recent-entries.ts';
 import { RESULT_TYPES } from '../counter/result.ts';
 import { type Value, valueWith } from '../counter/value.ts';
-import { type ClusterVersion, V1_0, V1_1, V1_2 } from '../counter/version.ts';
+import { type ClusterVersion, V1_0, V1_1 } from '../counter/version.ts';
 import {
   MAX_ASSIGNMENT_BYTES,
   MAX_CALENDAR_BYTES,
@@ -321,7 +322,7 @@ const HoldRecord = z
       'expected no duplicate limits',
     ),
     expiry: ExpiryRecord.nullable(),
-    mode: z.enum(MODES).optional(),
+    mode: z.enum(MODES).exclude(['restricted', 'guarded']).optional(),
     warn: arrayOfAtMost(MAX_THRESHOLDS, Percent).optional(),
   })
   .refine(
@@ -356,7 +357,6 @@ export function isEntry(record: object): record is EntryRecord {
 
 /** The lowest cluster version that can store the record. */
 export function versionFor(record: BackupRecord): ClusterVersion {
-  if (isEntry(record) && record.hold?.mode === 'restricted') return V1_2;
   if (isEntry(record) ? isNewEntry(record) : record.assignment !== undefined) return V1_1;
   const { limits = [], holds } = (isEntry(record) ? record.response?.after : record) ?? {};
   const isNew = (one: MeterRecord) => 'overflow' in one || outlivesValue(one);
@@ -553,7 +553,8 @@ function holdRecordOf(hold: Hold): z.infer<typeof HoldRecord> {
     max: textOf(max),
     limits: limits.map(limitRecordOf),
     expiry,
-    ...(mode && { mode }),
+    // The CLI of version 1.1 checks every record of an export, and would take these modes for corruption.
+    ...(mode && !isGuardMode(mode) && { mode }),
     ...(warn && { warn: [...warn] }),
   };
 }

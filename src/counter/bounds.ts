@@ -47,10 +47,11 @@ export interface Bounds {
 
 /**
  * An amount over a limit is added and charged (`soft`), or only added (`shadow`). `no plan` and `plan unknown` reject every
- * amount. `restricted` limits are enforced, but can't weaken the meters of others. That mode needs cluster version 1.2.
+ * amount. `restricted` limits are enforced, but can't weaken the meters of others. The limits of a `guarded` hold are
+ * enforced, and become `restricted` once its counter is protected. These two modes need cluster version 1.2.
  * Only nodes of version 1.1, and the holds that they placed, still put `shadow` in an operation.
  */
-export const MODES = ['soft', 'shadow', 'no plan', 'plan unknown', 'restricted'] as const;
+export const MODES = ['soft', 'shadow', 'no plan', 'plan unknown', 'restricted', 'guarded'] as const;
 
 /** Just the bounds of an operation or a part. */
 export function boundsOnly({ min, max, limits, expiry, mode, warn }: Bounds): Bounds {

@@ -2,7 +2,9 @@
  * Enforces the `assign` permission where the origin has no policy for a counter (docs/protocol.md, "Protected counters").
  * The origin decides by the state that it knows, and the proposer checks that the counter still has such a state.
  */
-import { UNBOUNDED } from './bounds.ts';
+import { type Bounds, UNBOUNDED } from './bounds.ts';
+import type { Content } from './entry.ts';
+import { isMeterOf, type Limit } from './meters.ts';
 import { type AnyOperation, type BatchedOperation, boundsIn, isEntryOperation } from './operation.ts';
 import { plainAdd } from './ops/add.ts';
 import { type Assignment, type Governed, NO_ASSIGNMENT } from './policy.ts';
@@ -19,17 +21,51 @@ export function isProtected(state: Stored): boolean {
   return (state.assignment ?? NO_ASSIGNMENT) !== NO_ASSIGNMENT || keepsHistory(state);
 }
 
-/** The operation that a protected counter gets in place of `operation`. */
+/** The operation that a counter with `state` gets in place of `operation`. Its batch may be what `protects` the counter. */
 export function guarded<O extends AnyOperation & Governed>(
   operation: O,
-  assignment: Assignment,
+  state: Stored,
+  protects: boolean,
   version: ClusterVersion,
 ): O {
-  if (operation.guard === 'deny') return denied(operation as BatchedOperation) as O;
-  const bounds = operation.guard === 'restrict' && assignment !== NO_ASSIGNMENT ? boundsIn(operation) : null;
+  const { guard } = operation;
+  if (guard === 'deny' && protects) return denied(operation as BatchedOperation) as O;
+  const bounds = guard === 'deny' || guard === 'restrict' ? boundsIn(operation) : null;
   if (bounds === null) return operation;
+  if (version < V1_2) return state.assignment ? { ...operation, expiry: null } : operation;
+  return {
+    ...operation,
+    ...(isEntryOperation(operation) && { mode: 'guarded' }),
+    ...restrictions(bounds, state, protects),
+  };
+}
+
+/** An entry's content as a counter with `state` uses it. A hold keeps its bounds, and may be older than the protection. */
+export function guardedContent(content: Content, state: Stored): Content {
+  if (content.type !== 'hold' || !isGuardMode(content.bounds.mode)) return content;
+  return {
+    ...content,
+    bounds: { ...content.bounds, ...restrictions(content.bounds, state, isProtected(state)) },
+  };
+}
+
+export function isGuardMode(mode: Bounds['mode']): mode is 'guarded' | 'restricted' {
+  return mode === 'guarded' || mode === 'restricted';
+}
+
+/** What changes in the bounds of a token without `assign`. */
+function restrictions({ limits, expiry }: Bounds, state: Stored, protects: boolean): Partial<Bounds> | null {
   // A plan's `max` applies to the total, which a short `expire` would reset.
-  return { ...operation, expiry: null, ...(version >= V1_2 && { mode: 'restricted' }) };
+  if (state.assignment || (expiry?.type === 'window' && protects))
+    return { expiry: null, mode: 'restricted' };
+  if (!protects) return null;
+  // Without an assignment, the limits may be the caller's own, so it can still raise their rates.
+  const isHarmless = (limit: Limit) => {
+    const meter = state.meters.find((one) => isMeterOf(one, limit));
+    const periods = (limit.type === 'calendar' && limit.history) || Infinity;
+    return meter !== undefined && periods >= (meter.history?.periods ?? 0);
+  };
+  return limits.every(isHarmless) ? null : { mode: 'restricted' };
 }
 
 /** Bounds that reject every amount, without using up a key. */

@@ -512,8 +512,7 @@ function resolvedFor<O extends AnyOperation>(
   version: ClusterVersion,
   protects = isProtected(state),
 ): O {
-  const planned = resolved(operation, state.assignment, now);
-  return protects ? guarded(planned, state.assignment, version) : planned;
+  return guarded(resolved(operation, state.assignment, now), state, protects, version);
 }
 
 function replyTo(operation: AnyOperation, reply: OperationReply, isProtected: boolean): OperationReply {
