@@ -4,8 +4,10 @@ import fc from 'fast-check';
 import { Redis } from 'ioredis';
 import { shadowName } from '../../src/api/names.ts';
 import { PolicyMetrics } from '../../src/api/policy-metrics.ts';
+import { int64Add } from '../../src/counter/ops/add.ts';
 import { V1_1 } from '../../src/counter/version.ts';
 import { Authenticator } from '../../src/http/authenticator.ts';
+import { MAX_WAITING } from '../../src/limits.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
 import { tokensOf } from '../auth/access.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
@@ -14,6 +16,7 @@ import { serveGrpc } from '../grpc/serve.ts';
 import { ask, serve } from '../http/harness.ts';
 import type { TestServiceOptions } from '../node/test-service.ts';
 import { serveResp } from '../resp/harness.ts';
+import { ApiCluster } from './cluster.ts';
 
 const ENFORCED = `policies:
   outer: { prefix: "edge/outer=", expire: 1h, limit: 20/month, history: 3 }
@@ -205,6 +208,19 @@ test('it counts each write once, although the counter expires and its callers ha
   t.like(JSON.parse((await send(`GET ${path}/details`)).text), { meters: [{ used: '3', inPlan: true }] });
   await redis.del('edge/a=1');
   t.like(JSON.parse((await send(`GET ${path}/quota`)).text), { remaining: '3' });
+});
+
+test('merged increments are judged one by one, but take few of the requests that a node admits', (t) => {
+  const api = new ApiCluster(TestCluster.led());
+  const service = api.serviceAt('a');
+  service.policies = parsePolicies(DAILY.replace('3/day', '2468/day'));
+  const times = 2 * MAX_WAITING;
+  service.run({ type: 'operations', counter: 'edge/a', operations: [int64Add(2n, times)], merged: times });
+  t.like(service.policyMetrics.decisions.get('a')?.get('default'), {
+    admitted: 1234,
+    'over-limit': times - 1234,
+    unjudged: 0,
+  });
 });
 
 test('a hold is judged when it is placed, and charged when it is committed', async (t) => {

@@ -21,7 +21,6 @@ import { NO_ASSIGNMENT, type Policy } from '../counter/policy.ts';
 import type { Notices, OperationResult } from '../counter/result.ts';
 import { isTooLarge } from '../counter/value.ts';
 import { V1_2 } from '../counter/version.ts';
-import { OPERATIONS_PER_BATCH } from '../limits.ts';
 import { PROBE } from './all-or-nothing.ts';
 import { countersOf, isWrite } from './creations.ts';
 import type { AppliedReply, Execute, Principal, Result, Unavailable, WriteRequest } from './execute.ts';
@@ -41,7 +40,9 @@ interface Step {
    * an enforced policy, is not a decision. A `script` stands for several whose amounts were added up.
    */
   readonly kind: 'addition' | 'hold' | 'commit' | 'reset' | 'script';
+  /** The sum of the amounts of `count` writes, which get the same verdict. */
   readonly amount: bigint;
+  readonly count: number;
   /** The position of its reply or part. */
   readonly at: number;
 }
@@ -79,7 +80,7 @@ export class Shadow {
   /** See `NodeService.shadow`. */
   judgeOnly(counter: string, add: Add, mayWrite: boolean, principal: Principal, done: () => void): void {
     this.#checkRules(counter, add, 1, principal);
-    if (mayWrite) this.#judge(counter, [{ kind: 'addition', amount: add.amount, at: 0 }], done);
+    if (mayWrite) this.#judge(counter, [{ kind: 'addition', amount: add.amount, count: 1, at: 0 }], done);
     else {
       this.#countUnjudged(counter, 1);
       done();
@@ -137,7 +138,7 @@ export class Shadow {
         if (step.kind === 'reset') continue;
         const verdict = verdictOf(step, index);
         const isOverLimit = verdict === 'over-limit';
-        if (step.kind !== 'commit') node.policyMetrics.countShadow(policy.name, plan, verdict);
+        if (step.kind !== 'commit') node.policyMetrics.countShadow(policy.name, plan, verdict, step.count);
         findings.set(step.at, step.kind === 'commit' ? { isOverLimit } : { isOverLimit, shadowPlan: plan });
       }
       done(findings);
@@ -152,25 +153,11 @@ export class Shadow {
       if (bounds.mode === 'no plan') return finish(name, () => 'over-limit');
       const limits = shadowBounds(bounds);
       const operations = steps.map((step) => operationOf(step, limits));
-      this.#apply(shadowName(counter), operations, (replies) =>
-        finish(name, (step, at) => verdictOf(step, limits, replies[at], node)),
-      );
-    });
-  }
-
-  /** Calls `done` with the replies by position. Those of a batch that has failed are missing. */
-  #apply(counter: string, all: readonly Operation[], done: (replies: AppliedReply[]) => void): void {
-    const replies: AppliedReply[] = [];
-    let waiting = Math.ceil(all.length / OPERATIONS_PER_BATCH);
-    for (let start = 0; start < all.length; start += OPERATIONS_PER_BATCH) {
-      const operations = all.slice(start, start + OPERATIONS_PER_BATCH);
-      this.#execute({ type: 'operations', counter, operations }, (result) => {
-        if (result.type === 'applied')
-          for (const [at, one] of result.replies.entries()) replies[start + at] = one;
-        waiting -= 1;
-        if (waiting === 0) done(replies);
+      this.#execute({ type: 'operations', counter: shadowName(counter), operations }, (result) => {
+        const replies = result.type === 'applied' ? result.replies : [];
+        finish(name, (step, at) => verdictOf(step, limits, replies[at], node));
       });
-    }
+    });
   }
 }
 
@@ -206,20 +193,25 @@ function operationAt(request: WriteRequest, at: number): [string, AnyOperation] 
 }
 
 function stepsOf({ operation, applied, at }: Write, merged: number): Step[] {
-  const repeated = (kind: Step['kind'], amount: bigint, times = 1) =>
-    new Array<Step>(times).fill({ kind, amount, at });
+  const step = (kind: Step['kind'], amount: bigint, count = 1) => [{ kind, amount, count, at }];
   const charge = boundsIn(operation) as { readonly amount: bigint } | null;
   if (isEntryOperation(operation))
-    return charge !== null
-      ? repeated('hold', charge.amount)
-      : applied === 0n
-        ? []
-        : repeated('commit', applied);
-  if (isOptimistic(operation)) return repeated('script', 0n, merged);
+    return charge !== null ? step('hold', charge.amount) : applied === 0n ? [] : step('commit', applied);
+  if (isOptimistic(operation)) return step('script', 0n, merged);
   if (charge === null)
-    return policyRuleOf(operation) === 'needs assign' && !mayAssign(operation) ? repeated('reset', 0n) : [];
-  if (merged === 1 || applied === 0n) return repeated('addition', applied, merged);
-  return repeated('addition', charge.amount, Number(applied / charge.amount));
+    return policyRuleOf(operation) === 'needs assign' && !mayAssign(operation) ? step('reset', 0n) : [];
+  if (merged === 1 || applied === 0n) return step('addition', applied, merged);
+  return halvesOf(Number(applied / charge.amount)).flatMap((count) =>
+    step('addition', charge.amount * BigInt(count), count),
+  );
+}
+
+/**
+ * Splits merged increments into groups, each half of the rest. Trying them in order admits as many increments as trying
+ * them one by one, which would take the node's capacity away from real writes.
+ */
+function halvesOf(count: number): number[] {
+  return count === 0 ? [] : [Math.ceil(count / 2), ...halvesOf(Math.floor(count / 2))];
 }
 
 /** A shadow counter enforces the plan's limits, keeps no history, and expires as soon as its windows have ended. */
