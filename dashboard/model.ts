@@ -64,7 +64,7 @@ export interface Rates extends Omit<Point, 'at'> {
   readonly flush: number | null;
 }
 
-export const DECISIONS = ['admitted', 'rejected', 'over-limit'] as const;
+const DECISIONS = ['admitted', 'rejected', 'over-limit', 'unjudged', 'conflicts'] as const;
 type Decisions = Record<(typeof DECISIONS)[number], number>;
 
 /** The sum over the nodes that responded. */
@@ -246,7 +246,7 @@ function ratesOf(nodes: readonly (readonly Sample[])[]): Rates {
 /** The rates cover all of each node's samples, because a single policy may see few requests. */
 function policiesOf(nodes: readonly (readonly Sample[])[]): PolicyView[] {
   const views = new Map<string, PolicyView>();
-  const none = () => ({ admitted: 0, rejected: 0, 'over-limit': 0 });
+  const none = () => ({ admitted: 0, rejected: 0, 'over-limit': 0, unjudged: 0, conflicts: 0 });
   for (const samples of nodes) {
     const [first, last] = [samples[0]?.status, samples.at(-1)?.status];
     // A node of version 1.0 reports no decisions.
@@ -258,7 +258,8 @@ function policiesOf(nodes: readonly (readonly Sample[])[]): PolicyView[] {
       views.set(name, view);
       if (!view.modes.includes(mode)) view.modes.push(mode);
       for (const kind of DECISIONS) {
-        view.totals[kind] += latest[kind];
+        // A node of version 1.1 reports only the first three.
+        view.totals[kind] += latest[kind] ?? 0;
         const added = latest[kind] - (earlier.get(name) ?? latest)[kind];
         if (added > 0) view.rates[kind] += added / (last.uptime - first.uptime);
       }

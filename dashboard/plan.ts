@@ -31,11 +31,6 @@ const CONSEQUENCES = {
   shadow: 'Would be blocked (shadow mode)',
 };
 
-const NO_PLAN: Verdict = {
-  isExhausted: true,
-  text: 'Blocked: no plan is assigned, and the policy has no default.',
-};
-
 export const UNKNOWN_PLAN: Verdict = {
   isExhausted: true,
   text: "Failing: the assigned plan is not in this node's policy file, or no longer combines with the overrides.",
@@ -66,7 +61,10 @@ export function verdictOf(
   limits: readonly LimitUsage[],
   periods: readonly Period[],
 ): Verdict {
-  if (plan === null) return NO_PLAN;
+  if (plan === null) {
+    const consequence = CONSEQUENCES[mode === 'soft' ? 'enforce' : mode];
+    return { isExhausted: true, text: `${consequence}: no plan is assigned, and the policy has no default.` };
+  }
   const finite = limits.flatMap(({ remaining }) =>
     remaining === null || remaining === 'unlimited' ? [] : BigInt(remaining),
   );

@@ -1,7 +1,7 @@
 /** What each policy decides across the cluster, which shows what a policy in shadow mode would reject. */
 import { type Child, h, textTable } from './dom.ts';
 import { count } from './format.ts';
-import { DECISIONS, type PolicyView, type View } from './model.ts';
+import type { PolicyView, View } from './model.ts';
 
 const HEADINGS = ['Policy', 'Mode', 'Admitted/s', 'Rejected/s', 'Over limit/s', 'Rejected or over limit'];
 
@@ -26,5 +26,11 @@ function cellsOf({ name, modes, rates, totals }: PolicyView): string[] {
   const over = totals.rejected + totals['over-limit'];
   const share = over === 0 ? '' : ` (${((100 * over) / (over + totals.admitted)).toFixed(1)}%)`;
   const rate = (value: number) => (value > 0 && value < 10 ? value.toFixed(1) : count(value));
-  return [name, modes.join(', '), ...DECISIONS.map((kind) => rate(rates[kind])), `${count(over)}${share}`];
+  const summary = [
+    `${count(over)}${share}`,
+    ...(totals.conflicts > 0 ? [`${count(totals.conflicts)} conflicting`] : []),
+    ...(totals.unjudged > 0 ? [`${count(totals.unjudged)} not judged`] : []),
+  ];
+  const perSecond = [rates.admitted, rates.rejected, rates['over-limit']].map(rate);
+  return [name, modes.join(', '), ...perSecond, summary.join(', ')];
 }

@@ -75,7 +75,7 @@ const pathOf = (entry: string) => `/counter/${encodeURIComponent(`edge/${entry}`
 async function http(node: Node, ...args: Parameters<Node['send']>) {
   const { status, headers, text } = await node.send(...args);
   const volatile = { date: null, 'counter-slot': null, 'counter-over-limit': null, 'content-length': null };
-  const body = text.replace(/,"(slot|plan)":("[^"]*"|null)|,"overLimit":true/g, '');
+  const body = text.replace(/,"slot":("[^"]*"|null)|,"overLimit":true/g, '');
   return { status, headers: { ...headers, ...volatile }, body };
 }
 

@@ -74,13 +74,11 @@ test.serial('concurrent plain adds get exactly the limit, and only one of them a
     marked.map(({ value, thresholds }) => [value, thresholds]),
     [[8n, [{ policy: 'year', percent: 80 }]]],
   );
-  // Shadow mode judges a sum as a whole, but this response makes the client stop combining.
+  const overLimit = async (name: string) => (await Promise.all(burst(name, 5))).map((one) => one.overLimit);
+  t.deepEqual(await overLimit('soft:a'), [false, false, false, true, true]);
+  // The client keeps combining under a shadow policy, which judges the sum as a whole.
   await quorate.add('shadow:a', 0);
-  for (const name of ['soft:a', 'shadow:a'])
-    t.deepEqual(
-      (await Promise.all(burst(name, 5))).map(({ overLimit }) => overLimit),
-      [false, false, false, true, true],
-    );
+  t.deepEqual(await overLimit('shadow:a'), [true, true, true, true, true]);
 });
 
 test.serial('holds, all-or-nothing adds and requests with their own limits report thresholds', async (t) => {

@@ -69,7 +69,9 @@ test('the summary reports unreachable nodes and broken links', (t) => {
 test("a policy's rates add up across the nodes, including one of version 1.0 and one that has restarted", (t) => {
   const at = (number: NodeNumber, uptime: number, admitted: number, mode: 'shadow' | 'enforce') => ({
     ...status(number, [], new Metrics(), uptime),
-    decisions: [{ policy: 'api', mode, admitted, rejected: 1, 'over-limit': 2 * admitted }],
+    decisions: [
+      { policy: 'api', mode, admitted, rejected: 1, 'over-limit': 2 * admitted, unjudged: 3, conflicts: 4 },
+    ],
   });
   const old = JSON.parse(JSON.stringify({ ...status(3, []), decisions: undefined }));
   const model = new Model();
@@ -80,8 +82,8 @@ test("a policy's rates add up across the nodes, including one of version 1.0 and
     {
       name: 'api',
       modes: ['shadow', 'enforce'],
-      rates: { admitted: 15, rejected: 0, 'over-limit': 30 },
-      totals: { admitted: 115, rejected: 2, 'over-limit': 230 },
+      rates: { admitted: 15, rejected: 0, 'over-limit': 30, unjudged: 0, conflicts: 0 },
+      totals: { admitted: 115, rejected: 2, 'over-limit': 230, unjudged: 6, conflicts: 8 },
     },
   ]);
   const restarted = { ...at(2, 1, 3, 'shadow'), started: TIME };

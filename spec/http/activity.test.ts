@@ -187,6 +187,8 @@ test('details show the plan of a counter without a value, and closed periods apa
     return verdictOf(plan, meters, periods).text;
   };
   t.regex(await verdict(), /^Blocked: no plan/);
+  const inShadow = { ...(await details()).plan, mode: 'shadow' };
+  t.regex(verdictOf(inShadow, [], []).text, /^Would be blocked \(shadow mode\): no plan/);
   await ask(port, 'PUT', '/counter/a/plan', { body: '{"plan": "pro", "max": 9}' });
   t.like(await details(), {
     exists: false,
@@ -196,7 +198,7 @@ test('details show the plan of a counter without a value, and closed periods apa
   for (const body of ['5', '1']) await ask(port, 'POST', '/counter/a', { body });
   t.is(await verdict(), 'Blocked: the limit of 5/day is used up until 2026-12-02 00:00:00 UTC (in 12 h).');
   t.deepEqual((await getJson(port, '/status')).decisions, [
-    { policy: 'api', mode: 'enforce', admitted: 1, rejected: 1, 'over-limit': 0 },
+    { policy: 'api', mode: 'enforce', admitted: 1, rejected: 1, 'over-limit': 0, unjudged: 0, conflicts: 0 },
   ]);
   clock.now += 24 * HOUR;
   t.is(await verdict(), 'Not blocked: the plan has room for 4 more now.');

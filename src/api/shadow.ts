@@ -49,7 +49,10 @@ interface Step {
 
 type Verdict = 'admitted' | 'over-limit' | 'unjudged';
 
-/** What a response says about each reply or part, by its position. */
+/**
+ * What a response says about each reply or part, by its position. It names no plan, or clients would stop combining their
+ * additions, and use up their tokens' allowances of keys.
+ */
 type Findings = Map<number, Omit<Notices, 'thresholds'>>;
 
 type Node = Pick<NodeService, 'policyOf' | 'shadowOf' | 'clusterVersion' | 'isolation' | 'policyMetrics'>;
@@ -139,7 +142,7 @@ export class Shadow {
         const verdict = verdictOf(step, index);
         const isOverLimit = verdict === 'over-limit';
         if (step.kind !== 'commit') node.policyMetrics.countShadow(policy.name, plan, verdict, step.count);
-        findings.set(step.at, step.kind === 'commit' ? { isOverLimit } : { isOverLimit, shadowPlan: plan });
+        findings.set(step.at, { isOverLimit });
       }
       done(findings);
     };

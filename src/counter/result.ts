@@ -73,8 +73,6 @@ export interface Notices {
   /** Whether it was admitted only because the mode is `soft` or `shadow`. */
   readonly isOverLimit: boolean;
   readonly thresholds: readonly Threshold[];
-  /** The plan of the shadow policy that judged it. Only its origin knows that, so it is never encoded. */
-  readonly shadowPlan?: string | null;
 }
 
 export type OperationResult = {

@@ -131,7 +131,17 @@ const STATUS = {
   ready: true,
   reason: 'ready, 1 of 1 nodes can be reached',
   ...CONFIG,
-  decisions: [{ policy: 'api', mode: 'enforce', admitted: 100, rejected: 20, 'over-limit': 0 }],
+  decisions: [
+    {
+      policy: 'api',
+      mode: 'enforce',
+      admitted: 100,
+      rejected: 20,
+      'over-limit': 0,
+      unjudged: 0,
+      conflicts: 0,
+    },
+  ],
   records: 100,
   purged: 20,
   keys: { stored: 5_000, max: DEFAULT_MAX_ENTRIES, purged: 300 },
@@ -199,6 +209,8 @@ const status = {
               admitted: COUNT,
               rejected: COUNT,
               'over-limit': COUNT,
+              unjudged: COUNT,
+              conflicts: COUNT,
             }),
           },
           records: {

@@ -63,7 +63,6 @@ export function annotate(
   const fields = json as Record<string, unknown>;
   if (plan !== undefined) fields.plan = plan.name;
   if (notices === undefined) return;
-  if (notices.shadowPlan !== undefined) fields.plan = notices.shadowPlan;
   if (notices.isOverLimit) {
     Object.assign(headers, OVER_LIMIT);
     fields.overLimit = true;

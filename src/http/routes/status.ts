@@ -108,11 +108,12 @@ export function statusOf(
 }
 
 /** The sum over the policy's plans. */
-function decisionsOf({ name, mode }: Policy, { decisions }: Metrics['policies']) {
-  const sum = { policy: name, mode, admitted: 0, rejected: 0, 'over-limit': 0 };
+function decisionsOf({ name, mode }: Policy, { decisions, conflicts }: Metrics['policies']) {
+  const sum = { policy: name, mode, admitted: 0, rejected: 0, 'over-limit': 0, unjudged: 0 };
   for (const counts of decisions.get(name)?.values() ?? [])
-    for (const kind of ['admitted', 'rejected', 'over-limit'] as const) sum[kind] += counts[kind];
-  return sum;
+    for (const kind of ['admitted', 'rejected', 'over-limit', 'unjudged'] as const)
+      sum[kind] += counts[kind] ?? 0;
+  return { ...sum, conflicts: conflicts.get(name) ?? 0 };
 }
 
 export type Status = ReturnType<typeof statusOf>;
