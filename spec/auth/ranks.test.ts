@@ -1,4 +1,6 @@
 /** No number of customers' tokens can use up what billing, backups and administration need. */
+import { once } from 'node:events';
+import { connect } from 'node:net';
 import { mock } from 'node:test';
 import test, { type ExecutionContext } from 'ava';
 import type { Request, Result } from '../../src/api/execute.ts';
@@ -15,6 +17,7 @@ const [CUSTOMERS, TENANTS] = [some('api:c'), some('tenant').map((name) => `${nam
 const TOKENS = {
   ...Object.fromEntries([...CUSTOMERS, ...TENANTS].map((prefix) => [prefix, { read: [prefix] }])),
   billing: { read: ['api:'] },
+  europe: { read: ['api:eu:'] },
   backup: { read: ['*'] },
   ops: { admin: true },
 };
@@ -92,6 +95,42 @@ test.serial('tokens of one rank take turns for reports', async (t) => {
   for (const call of held) call.proceed();
   t.deepEqual((await Promise.all(billing)).sort(), [200, 503]);
 });
+
+function* repeat<T>(items: Iterable<T>): Generator<T> {
+  for (const all = [...items]; ; ) yield* all;
+}
+
+for (const [billing, prefix, stalled] of [
+  ['billing', 'api:', TENANTS.slice(0, 5)],
+  ['europe', 'api:eu:', CUSTOMERS.slice(0, 2)],
+  ['europe', 'api:eu:', TENANTS.slice(0, 5)],
+] as const) {
+  test.serial(
+    `${billing} gets a report although ${stalled.length} customers don't read theirs`,
+    async (t) => {
+      const { port, status } = await start(t, {
+        intercept: ({ request, proceed, respond }) =>
+          proceed((result) => {
+            const isStalled = request.type === 'report' && request.prefix !== prefix;
+            respond(
+              result.type === 'report' && isStalled
+                ? { ...result, counters: repeat(result.counters) }
+                : result,
+            );
+          }),
+      });
+      for (const token of stalled) {
+        const path = `/counter/${encodeURIComponent(token.padEnd(500, 'x'))}?limit=9/month`;
+        await ask(port, 'POST', path, { body: '1', headers: { Authorization: 'Bearer ops' } });
+        const socket = connect(port, '127.0.0.1').on('error', () => {});
+        t.teardown(() => socket.destroy());
+        socket.write(get(`/usage?prefix=${token}`, `Authorization: Bearer ${token}`));
+        await once(socket, 'readable');
+      }
+      t.is(await status(billing, `/usage?prefix=${prefix}`), 200);
+    },
+  );
+}
 
 test.serial("customers' sums leave room for billing's", async (t) => {
   const endless = new Set<string | undefined>(CUSTOMERS);

@@ -73,7 +73,7 @@ export class ConnectionLimits {
     const isEvictable = (other: Socket) => {
       const owner = this.#tokenOf(other);
       if (other === socket || owner === null) return false;
-      return refusal?.isOwnLimit ? owner === token : owner.rank >= token.rank;
+      return refusal?.rank === null ? owner === token : owner.rank >= token.rank;
     };
     if (refusal !== null && !this.#closeLongestIdle(isEvictable)) return false;
     this.#release(socket);

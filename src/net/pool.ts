@@ -12,8 +12,8 @@ export interface Holder {
 }
 
 export interface Refusal {
-  /** Whether the holder is at its own limit, rather than short of what others hold. */
-  readonly isOwnLimit: boolean;
+  /** The holders of this rank and below are in the way. Null if the holder is at its own limit. */
+  readonly rank: Rank | null;
   readonly reason: string;
 }
 
@@ -38,14 +38,14 @@ export class Pool {
     const own = name === '' ? anonymous : each[rank];
     if ((this.#holdings.get(holder)?.count ?? 0) + count > own)
       return this.#refusal(
-        true,
+        null,
         `${name === '' ? 'this node' : `token ${quote(name)}`} reached its limit`,
         own,
       );
-    for (let at = 0 as Rank; at <= rank; at += 1) {
+    for (let at = rank; at >= 0; at -= 1) {
       if (this.#used[at] + count <= together[at]) continue;
       const who = at === RANKS.global ? 'this node reached its' : 'the tokens for prefixes reached their';
-      return this.#refusal(false, `${who} limit`, together[at]);
+      return this.#refusal(at, `${who} limit`, together[at]);
     }
     return null;
   }
@@ -72,7 +72,7 @@ export class Pool {
     for (let at = 0 as Rank; at <= holding.rank; at += 1) this.#used[at] += count;
   }
 
-  #refusal(isOwnLimit: boolean, reached: string, limit: number): Refusal {
-    return { isOwnLimit, reason: `${reached} of ${limit} ${this.#what}; retry later` };
+  #refusal(rank: Rank | null, reached: string, limit: number): Refusal {
+    return { rank, reason: `${reached} of ${limit} ${this.#what}; retry later` };
   }
 }

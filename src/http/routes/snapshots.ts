@@ -1,9 +1,17 @@
 /** What the routes that stream from a snapshot share. */
+import type { ServerResponse } from 'node:http';
 import { pipeline } from 'node:stream/promises';
 import type { Context } from 'koa';
 import type { OpenSnapshot } from '../../api/execute.ts';
 import { unavailable } from '../../api/reasons.ts';
-import { MAX_SNAPSHOT_AGE_MS, type PoolLimits, SLOT_TIMEOUT_MS } from '../../limits.ts';
+import {
+  MAX_SNAPSHOT_AGE_MS,
+  MAX_STALLS,
+  type PoolLimits,
+  RANKS,
+  SLOT_TIMEOUT_MS,
+  STALL_CHECK_INTERVAL_MS,
+} from '../../limits.ts';
 import { type Holder, Pool, type Refusal } from '../../net/pool.ts';
 import type { Headers } from '../response.ts';
 import { type KoaRoute, perApp } from '../route.ts';
@@ -12,15 +20,36 @@ import { unavailableResponse } from './values.ts';
 
 export const snapshotTurns = perApp(() => new RoundRobin());
 
-/** A pool for which tokens queue, so that those of one rank take turns. Each has one place in the queue. */
-class Slots extends Pool {
-  /** In the order of arrival. */
-  readonly #waiting = new Map<Holder, (refusal: Refusal | null) => void>();
+/** A request that has a slot, or waits for one. */
+interface Use {
+  readonly holder: Holder;
+  readonly response: ServerResponse;
+  /** The number of checks at which it was waiting for its client to read. */
+  stalls: number;
+}
 
-  /** Resolves to null once `holder` has a slot. */
-  async wait(holder: Holder): Promise<Refusal | null> {
-    const refusal = this.acquire(holder);
-    if (refusal === null || refusal.isOwnLimit || this.#waiting.has(holder)) return refusal;
+/**
+ * A pool for which tokens queue, with one place each. Ranks can't tell a billing job from a customer with an unrelated prefix,
+ * so a slot is also taken away from a client that keeps others waiting by reading slowly.
+ */
+class Slots extends Pool {
+  readonly #running = new Set<Use>();
+  /** In the order of arrival. */
+  readonly #waiting = new Map<Holder, () => void>();
+  /** When each token last lost a slot, on the `performance.now()` clock. */
+  readonly #evictedAt = new WeakMap<Holder, number>();
+  #checks: NodeJS.Timeout | undefined;
+
+  /** Resolves to null once `use` has a slot. */
+  async enter(use: Use): Promise<Refusal | null> {
+    const { holder } = use;
+    const take = () => {
+      const refusal = this.acquire(holder);
+      if (refusal === null) this.#running.add(use);
+      return refusal;
+    };
+    const refusal = take();
+    if (refusal === null || refusal.rank === null || this.#waiting.has(holder)) return refusal;
     return new Promise((resolve) => {
       const end = (result: Refusal | null) => {
         clearTimeout(timer);
@@ -28,13 +57,40 @@ class Slots extends Pool {
         resolve(result);
       };
       const timer = setTimeout(end, SLOT_TIMEOUT_MS, refusal).unref();
-      this.#waiting.set(holder, end);
+      this.#waiting.set(holder, () => take() ?? end(null));
+      this.#checks ??= setInterval(() => this.#check(), STALL_CHECK_INTERVAL_MS).unref();
     });
   }
 
-  override release(holder: Holder): void {
-    super.release(holder);
-    for (const [next, end] of this.#waiting) if (this.acquire(next) === null) end(null);
+  leave(use: Use): void {
+    if (!this.#running.delete(use)) return;
+    this.release(use.holder);
+    for (const holder of this.#queue) this.#waiting.get(holder)?.();
+  }
+
+  /** Tokens that have lost a slot go last, so that they can't crowd the queue instead. */
+  get #queue(): Holder[] {
+    const time = (holder: Holder) => this.#evictedAt.get(holder) ?? 0;
+    return [...this.#waiting.keys()].sort((a, b) => time(a) - time(b));
+  }
+
+  #check(): void {
+    if (this.#waiting.size === 0) {
+      clearInterval(this.#checks);
+      this.#checks = undefined;
+    }
+    for (const use of this.#running) if (use.response.writableNeedDrain) use.stalls += 1;
+    for (const waiter of this.#queue) {
+      const rank = this.#waiting.has(waiter) ? (this.refusal(waiter)?.rank ?? null) : null;
+      if (rank === null) continue;
+      const [slowest] = [...this.#running]
+        .filter(({ holder, stalls }) => stalls >= MAX_STALLS && holder.rank >= Math.max(rank, RANKS.service))
+        .sort((a, b) => b.holder.rank - a.holder.rank || b.stalls - a.stalls);
+      if (slowest === undefined) continue;
+      this.#evictedAt.set(slowest.holder, performance.now());
+      slowest.response.destroy();
+      this.leave(slowest);
+    }
   }
 }
 
@@ -46,12 +102,13 @@ export function inSlot(what: string, limits: PoolLimits, handle: KoaRoute['handl
   const slotsOf = perApp(() => new Slots(what, limits));
   return async (call, ctx, body) => {
     const slots = slotsOf(call.app);
-    const refusal = await slots.wait(call.client);
+    const use = { holder: call.client, response: ctx.res, stalls: 0 };
+    const refusal = await slots.enter(use);
     if (refusal !== null) return unavailableResponse(unavailable(refusal.reason), {});
     try {
       return await handle(call, ctx, body);
     } finally {
-      slots.release(call.client);
+      slots.leave(use);
     }
   };
 }
