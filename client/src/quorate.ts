@@ -129,13 +129,9 @@ export class Quorate {
   readonly #reads: Reads;
   readonly #holds: Holds;
 
-  constructor({
-    nodes,
-    token,
-    timeout = TIMEOUT_MS,
-    attemptTimeout = ATTEMPT_TIMEOUT_MS,
-    ...options
-  }: QuorateOptions) {
+  constructor(options: QuorateOptions) {
+    checkOptions(options, ['nodes', 'token', 'timeout', 'attemptTimeout', 'fetch']);
+    const { nodes, token, timeout = TIMEOUT_MS, attemptTimeout = ATTEMPT_TIMEOUT_MS, fetch: given } = options;
     if (!Array.isArray(nodes) || nodes.length === 0)
       throw new QuorateError(
         'invalid-argument',
@@ -150,7 +146,7 @@ export class Quorate {
     this.#timeoutMs = timeOf('timeout', timeout, MIN_TIMEOUT_MS, MAX_TIMEOUT_MS);
     const attemptMs = timeOf('attemptTimeout', attemptTimeout, 1, MAX_TIMEOUT_MS);
     // Browsers throw if `fetch` is called as a method of another object.
-    const fetcher = (...request: Parameters<typeof fetch>) => (options.fetch ?? fetch)(...request);
+    const fetcher = (...request: Parameters<typeof fetch>) => (given ?? fetch)(...request);
     this.#nodes = new Nodes(nodes, attemptMs, fetcher, token);
     this.#writes = new Writes(this.#nodes, this.#timeoutMs);
     this.#reads = new Reads(this.#nodes, this.#timeoutMs);

@@ -21,6 +21,7 @@ for (const [what, options, message] of [
     { nodes, attemptTimeout: 900_000 },
     /^attemptTimeout must be 1 to 600000 .*; got 900000$/,
   ],
+  ['an unknown name', { nodes, retention: '3d' } as QuorateOptions, /^unknown option "retention"/],
 ] satisfies [string, QuorateOptions, RegExp][]) {
   test(`the constructor rejects options with ${what}`, (t) => {
     t.throws(() => new Quorate(options), { instanceOf: QuorateError, code: 'invalid-argument', message });
