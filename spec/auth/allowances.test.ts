@@ -1,6 +1,7 @@
 import test from 'ava';
 import type { Execute, Result } from '../../src/api/execute.ts';
 import { plainKey, withKey } from '../../src/api/keys.ts';
+import { lacksKey } from '../../src/api/reasons.ts';
 import type { Client } from '../../src/auth/access.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
@@ -175,4 +176,20 @@ test('a counter that the node cannot look up counts as new', (t) => {
   const results: Result[] = [];
   for (const name of 'ab') client.increment(name, 1n, (result) => results.push(result));
   t.deepEqual(results.map(isRejected), [false, true]);
+});
+
+test('the last keys are left to tokens that can suspend the customer who took the others', (t) => {
+  const service = new TestService({ maxKeys: 500 });
+  const tokens = tokensOf({ greedy: ALL, billing: { assign: ['a'] }, ops: { admin: true } });
+  const isAdmitted = (name: string, key: string) => {
+    const operations = [withKey(int64Add(1n), plainKey(key, MAX_RETENTION_MS))];
+    const execute = tokens.authenticate(name, null)?.limit(apiOf(service));
+    return !lacksKey(service.run({ type: 'operations', counter: 'a', operations }, execute));
+  };
+  const admitted = Array.from({ length: 500 }, (_, at) => isAdmitted('greedy', `${at}`));
+  t.deepEqual([admitted[494], admitted[499]], [true, false]);
+  t.deepEqual(
+    [isAdmitted('greedy', '0'), isAdmitted('billing', 'x'), isAdmitted('ops', 'y')],
+    [true, true, true],
+  );
 });

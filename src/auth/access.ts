@@ -1,11 +1,18 @@
 /** Client permissions and allowances. Each protocol checks permissions before it calls `execute`, which checks `assign`. */
 
-import { isWrite } from '../api/creations.ts';
+import { isWrite, withExistingKey } from '../api/creations.ts';
 import type { Execute, Request, Result, Unavailable } from '../api/execute.ts';
 import { unavailable } from '../api/reasons.ts';
 import type { Api, NodeService, Watcher } from '../api/service.ts';
 import { compareNames } from '../counter/name-order.ts';
-import { MAX_CONCURRENT_LISTS, MAX_WAITING, MAX_WATCHERS, RANKS, sharesOf } from '../limits.ts';
+import {
+  MAX_CONCURRENT_LISTS,
+  MAX_WAITING,
+  MAX_WATCHERS,
+  RANKS,
+  sharesOf,
+  UNRESERVED_KEYS,
+} from '../limits.ts';
 import { type Holder, Pool, type Rank } from '../net/pool.ts';
 import { quote } from '../observe/quote.ts';
 import { type Allowance, Charges, CreationAllowances } from './allowances.ts';
@@ -106,8 +113,11 @@ export class Client implements Holder {
   }
 
   /** Executes a request that `acquire` has counted, within this token's allowances of new counters and keys. */
-  executeAcquired<R extends Request>(api: Api, request: R, done: (result: Result<R['type']>) => void): void {
+  executeAcquired<R extends Request>(api: Api, asked: R, done: (result: Result<R['type']>) => void): void {
     const { permissions } = this;
+    const mayUseReserve = permissions?.admin || permissions?.assign?.length;
+    const isFull = !mayUseReserve && isWrite(asked) && api.service.keyUsage >= UNRESERVED_KEYS;
+    const request = isFull ? (withExistingKey(asked) as R) : asked;
     const hasAllowance = permissions?.newCounters !== undefined || permissions?.newKeys !== undefined;
     if (hasAllowance && isWrite(request)) {
       const own: Api = { service: api.service, execute: (one, respond) => api.execute(one, respond, this) };

@@ -367,8 +367,8 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     return membersOf(membership).voters.some(({ name }) => name === membership.self);
   }
 
-  get hasSpareKeys(): boolean {
-    return this.#store.entryCount() < this.#maxKeys / 2;
+  get keyUsage(): number {
+    return this.#store.entryCount() / this.#maxKeys;
   }
 
   stats(): NodeStats {

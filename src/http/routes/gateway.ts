@@ -92,7 +92,7 @@ function serve(call: Call, done: Respond): void {
       done(result.type === 'read' ? checkResponse(check, result) : unchecked(check, result)),
     );
   // Any end user can make the gateway send IDs, which must not crowd out the keys of other clients.
-  else charge(check, key === null || app.service.hasSpareKeys ? key : { ...key, mustExist: true }, done);
+  else charge(check, key === null || app.service.keyUsage < 0.5 ? key : { ...key, mustExist: true }, done);
 }
 
 function charge(check: Check, key: KeyName | null, done: Respond): void {
