@@ -89,7 +89,10 @@ test('DELETE resets a counter to 0 and returns its previous value', async (t) =>
   await ask(port, 'POST', '/counter/c', { body: '7' });
   t.like(await ask(port, 'DELETE', '/counter/c'), { status: 200, text: '7' });
   t.like(await ask(port, 'DELETE', '/counter/c'), { status: 200, text: '0' });
-  t.deepEqual(service.calls.slice(1), Array(2).fill(`step c ${operationsText([DELETE])}`));
+  t.deepEqual(
+    service.calls.slice(1),
+    Array(2).fill(`step c ${operationsText([{ ...DELETE, guard: 'audit' }])}`),
+  );
 });
 
 test('an operation returns 503 without a majority, and 520 if its outcome is unknown', async (t) => {
@@ -188,7 +191,7 @@ test('PUT sets the value and the TTL in one operation', async (t) => {
   t.is(headers['counter-outcome'], 'counted');
   const expiry = { type: 'in', time: 3_600_000, keepsFirst: false } as const;
   t.deepEqual(service.calls.slice(1), [
-    `step c ${operationsText([{ type: 'set', total: -3n, expiry, only: [] }])}`,
+    `step c ${operationsText([{ type: 'set', total: -3n, expiry, only: [], guard: 'audit' }])}`,
   ]);
 });
 
