@@ -171,7 +171,7 @@ test('a delay is not mistaken for skew, and slow replies are not used to synchro
 
 test('only a later probe of the wall clocks shows that they were set back', (t) => {
   const clocks = new Clocks([0, 0, 0]);
-  clocks.run(2_000);
+  clocks.run(2_500);
   const clock = clocks.at(0).clock as ClusterClock;
   const passed = { time: clock.now + HOUR / 2 };
   for (const node of [1, 2]) clocks.at(node).error = HOUR;

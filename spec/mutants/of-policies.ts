@@ -144,13 +144,6 @@ export const POLICIES_MUTANTS: readonly Mutant[] = [
     from: ' || node === highest?.ballot.node',
     to: '',
   },
-  {
-    name: 'finalizing ignores the slots in flight',
-    breaks: 'Closed periods, 6',
-    file: 'sync/snapshots.ts',
-    from: 'this.#options.term()?.lastProposed',
-    to: 'commitPoint',
-  },
 ].map((mutant) => ({ ...mutant, isOfPolicies: true }));
 
 export const SCRIPTED_POLICIES_MUTANTS: readonly TestedMutant[] = [
@@ -169,6 +162,14 @@ export const SCRIPTED_POLICIES_MUTANTS: readonly TestedMutant[] = [
     from: 'isTransient(result, version)',
     to: "result.type === 'plan unknown'",
     test: ['api/guards.test.ts', 'period-ended uses up no key'],
+  },
+  {
+    name: 'finalizing ignores the slots in flight',
+    breaks: 'Closed periods, 6',
+    file: 'sync/snapshots.ts',
+    from: 'this.#options.term()?.lastProposed',
+    to: 'commitPoint',
+    test: ['sync/purge.test.ts', 'a renewal in flight'],
   },
   {
     name: 'finalizing ignores a higher ballot',

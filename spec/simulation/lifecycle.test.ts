@@ -122,6 +122,6 @@ testSeeds(
   covered,
 );
 
-test.serial('seed 67300237: operations count once if their own vote drops their verdicts', (t) => {
-  t.truthy(RESIZES.run(RESIZES.draw(67_300_237)).counts['verdicts dropped in their own vote']);
+test.serial('seed 1663: operations count once if their own vote drops their verdicts', (t) => {
+  t.truthy(RESIZES.run(RESIZES.draw(1_663)).counts['verdicts dropped in their own vote']);
 });

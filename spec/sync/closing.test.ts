@@ -103,6 +103,8 @@ test('after the clocks are set back, new TTLs last as long as usual, and are pur
   cluster.settle();
   ask(cluster, 'a', applying(expiring(5_000), 'new'));
   cluster.setTime(START + 4_999);
+  purge(cluster);
+  t.is(holders(cluster, 'new'), 'abc');
   t.deepEqual([read('new'), read('live')], [1_000n, 1_000n]);
   cluster.setTime(START + 7_000);
   purge(cluster);

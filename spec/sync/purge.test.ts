@@ -14,6 +14,7 @@ import {
 } from '../../src/limits.ts';
 import { accept, prepare } from '../engine/messages.ts';
 import { TestCluster, typeOf } from '../engine/test-cluster.ts';
+import { READ_TIMEOUT } from '../engine/test-node.ts';
 import { holders, names, purge, remove, write } from './steps.ts';
 
 const expiring = (time: number): BatchedOperation => ({
@@ -108,6 +109,8 @@ test('a ballot above the term keeps counters from being purged', (t) => {
   cluster.isLost = (_from, to, message) => to === 'a' && ['heartbeat', 'promise'].includes(typeOf(message));
   for (const node of ['b', 'c']) cluster.testNode(node).core.receive('a', [prepare('x', 't1r1.a')]);
   purgeAt(cluster, 10_000);
+  cluster.tick(READ_TIMEOUT);
+  purge(cluster);
   t.is(holders(cluster, 'x'), 'abc');
 });
 

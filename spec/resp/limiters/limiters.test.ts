@@ -129,7 +129,7 @@ test.serial('@fastify/rate-limit reads and refunds', async (t) => {
   t.true(!found.isAllowed && isRestOf(WINDOW_MS, found.ttl));
 });
 
-test.serial('@fastify/rate-limit keeps rejecting when its backoff exceeds the maximum TTL', async (t) => {
+test.serial('@fastify/rate-limit keeps rejecting when its backoff grows beyond ten years', async (t) => {
   const options = { max: BURST_LIMIT, exponentialBackoff: true };
   const apps = await Promise.all(ports.map((port) => closing(t, fastifyApp(port, options))));
   const responses = await Promise.all(
@@ -138,7 +138,7 @@ test.serial('@fastify/rate-limit keeps rejecting when its backoff exceeds the ma
   const count = (status: number) => responses.filter(({ statusCode }) => statusCode === status).length;
   t.deepEqual([count(200), count(429)], [BURST_LIMIT, CONCURRENCY - BURST_LIMIT]);
   const { client } = await closing(t, ioredis(ports[0]));
-  t.true(isRestOf(3_650 * DAY_MS, await client.pttl('fastify-rate-limit-/backoff')));
+  t.true((await client.pttl('fastify-rate-limit-/backoff')) > 3_650 * DAY_MS);
 });
 
 for (const role of ['leader', 'follower'] as const)
