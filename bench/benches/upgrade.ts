@@ -1,10 +1,12 @@
 /** The rolling upgrade that docs/compatibility.md promises, at full size. */
+
 import { deepStrictEqual, equal, notEqual } from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
 import { PREVIOUS_RELEASE } from '../../spec/check-out.ts';
 import { settle } from '../../spec/cluster/keyed-load.ts';
 import { eventually, type NodeProcess } from '../../spec/cluster/processes.ts';
 import { SeededRandom } from '../../spec/history/random.ts';
+import { LATEST_VERSION, VERSION_NAMES } from '../../src/counter/version.ts';
 import { meanwhile } from '../load/closed-loop.ts';
 import { otherCode, THIS_CODE } from '../load/code.ts';
 import { caughtUp } from '../load/quorate.ts';
@@ -89,11 +91,12 @@ async function underLoad({ nodes, old, settings, report }: Run, work: () => Prom
 }
 
 async function upgradeNodes({ nodes, file, settings, report }: Run): Promise<void> {
+  const latest = VERSION_NAMES[LATEST_VERSION];
   const versionAt = async (node: NodeProcess) =>
     JSON.parse((await node.request('GET', '/status')).body).clusterVersion;
   for (const node of nodes) {
     await pause(settings.seconds * 1_000);
-    for (const other of nodes) notEqual(await versionAt(other), '1.1', 'the cluster version rose too early');
+    for (const other of nodes) notEqual(await versionAt(other), latest, 'the cluster version rose too early');
     await timed(`node ${node.id}, from SIGTERM until it is upgraded and has caught up`, report, async () => {
       equal(await node.stop('SIGTERM'), 0, node.log);
       node.program = THIS_CODE.program;
@@ -103,7 +106,7 @@ async function upgradeNodes({ nodes, file, settings, report }: Run): Promise<voi
     });
   }
   for (const node of nodes)
-    await eventually('the cluster version rises', async () => (await versionAt(node)) === '1.1' || null);
+    await eventually('the cluster version rises', async () => (await versionAt(node)) === latest || null);
   await pause(settings.seconds * 1_000);
 }
 
