@@ -311,3 +311,13 @@ test('a backup restores the refunds that holds and all-or-nothing requests make 
   await fresh.send('POST', '/counter/api:a/holds/refund/commit');
   t.like(await fresh.usage('api:a'), { periods: [{ used: '4', held: '0' }] });
 });
+
+for (const path of ['/usage', '/counter/api:acme/usage']) {
+  test(`GET ${path} closes the time by which it reports a period as final`, async (t) => {
+    const { service, clock, send, add } = await start(t);
+    await add('api:acme', 1);
+    clock.now = MIDNIGHT + FINAL_AFTER_MS;
+    await send('GET', path);
+    t.deepEqual(service.node.core?.closed, [{ era: 0, time: MIDNIGHT }]);
+  });
+}
