@@ -1,8 +1,8 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { zero } from '../../src/counter/state.ts';
-import { counterVote } from '../../src/counter/vote.ts';
+import { zero } from '../../src/counter/register/state.ts';
+import { counterVote } from '../../src/counter/register/vote.ts';
 import { openLmdbStore } from '../../src/store/lmdb-store.ts';
 import type { Worker } from '../load/measured.ts';
 import { requireDisk, withResource } from '../resources.ts';

@@ -1,6 +1,6 @@
 import type { PeerMessage } from '../../src/cluster/messages.ts';
-import { zero } from '../../src/counter/state.ts';
-import { counterVote } from '../../src/counter/vote.ts';
+import { zero } from '../../src/counter/register/state.ts';
+import { counterVote } from '../../src/counter/register/vote.ts';
 import type { Worker } from '../load/measured.ts';
 import { withResource } from '../resources.ts';
 import { endChild, startChild } from './child.ts';

@@ -10,7 +10,7 @@ import { STOPPED_GAUGES } from '../../spec/clock.ts';
 import { normalizeNode } from '../../src/cluster/addresses.ts';
 import { firstConfiguration } from '../../src/cluster/configuration.ts';
 import type { PeerMessage } from '../../src/cluster/messages.ts';
-import { NO_ACKS } from '../../src/counter/acks.ts';
+import { NO_ACKS } from '../../src/counter/batching/acks.ts';
 import { TICK_MS } from '../../src/limits.ts';
 import { Links } from '../../src/transport/links.ts';
 

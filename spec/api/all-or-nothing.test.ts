@@ -2,7 +2,7 @@
 import test from 'ava';
 import type { Part, Result } from '../../src/api/execute.ts';
 import { holdKey, plainKey } from '../../src/api/keys.ts';
-import type { Limit } from '../../src/counter/meters.ts';
+import type { Limit } from '../../src/counter/limits/meters.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { V1_0 } from '../../src/counter/version.ts';

@@ -10,11 +10,11 @@ import {
   restoredValue,
 } from '../../src/api/backup.ts';
 import { ByteReader, ByteWriter } from '../../src/bytes.ts';
-import { MODES } from '../../src/counter/bounds.ts';
-import { type Content, decodeContent, encodeContent, type Key } from '../../src/counter/entry.ts';
-import { isGuardMode } from '../../src/counter/guard.ts';
-import { held, heldIn } from '../../src/counter/hold-groups.ts';
-import type { Limit } from '../../src/counter/meters.ts';
+import { type Content, decodeContent, encodeContent, type Key } from '../../src/counter/entries/entry.ts';
+import { held, heldIn } from '../../src/counter/holds/hold-groups.ts';
+import { MODES } from '../../src/counter/limits/bounds.ts';
+import { isGuardMode } from '../../src/counter/limits/guard.ts';
+import type { Limit } from '../../src/counter/limits/meters.ts';
 import { applyEntryOperation, applyOperation, type EntryOperation } from '../../src/counter/operation.ts';
 import {
   decodeValue,

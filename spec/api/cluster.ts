@@ -2,7 +2,7 @@
 import type { LocalView } from '../../src/api/all-or-nothing.ts';
 import type { Execute, Part, Request, Result } from '../../src/api/execute.ts';
 import { holdKey, type KeyName, plainKey, withKey } from '../../src/api/keys.ts';
-import { held } from '../../src/counter/hold-groups.ts';
+import { held } from '../../src/counter/holds/hold-groups.ts';
 import type { AnyOperation } from '../../src/counter/operation.ts';
 import type { PlaceHold } from '../../src/counter/ops/hold.ts';
 import { latestValue, NOTHING, valueAt } from '../../src/counter/value.ts';

@@ -1,12 +1,12 @@
 import test from 'ava';
 import { type CounterRecord, isEntry } from '../../src/api/backup.ts';
 import { backupOf, type ExportOptions } from '../../src/api/export.ts';
-import { encodeContent } from '../../src/counter/entry.ts';
-import { rejectedHold } from '../../src/counter/holds.ts';
-import { NO_ENTRIES, stamped, withEntry } from '../../src/counter/recent-entries.ts';
-import { type CounterState, withEntries } from '../../src/counter/state.ts';
+import { encodeContent } from '../../src/counter/entries/entry.ts';
+import { NO_ENTRIES, stamped, withEntry } from '../../src/counter/entries/recent-entries.ts';
+import { rejectedHold } from '../../src/counter/holds/holds.ts';
+import { type CounterState, withEntries } from '../../src/counter/register/state.ts';
+import { counterVote } from '../../src/counter/register/vote.ts';
 import { V1_1 } from '../../src/counter/version.ts';
-import { counterVote } from '../../src/counter/vote.ts';
 import type { VoteId } from '../../src/paxos/ballot.ts';
 import { entryKey } from '../../src/store/store.ts';
 import { MemoryDisk, snapshotOf } from '../store/memory-store.ts';

@@ -1,10 +1,10 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { digestOf, digestOfParts, holdKey, type KeyName, parseKey, plainKey } from '../../src/api/keys.ts';
-import type { Bounds } from '../../src/counter/bounds.ts';
-import { isSameRequest, legacyDigest } from '../../src/counter/digest.ts';
-import { ID_LENGTH } from '../../src/counter/entry.ts';
-import type { Limit } from '../../src/counter/meters.ts';
+import { isSameRequest, legacyDigest } from '../../src/counter/entries/digest.ts';
+import { ID_LENGTH } from '../../src/counter/entries/entry.ts';
+import type { Bounds } from '../../src/counter/limits/bounds.ts';
+import type { Limit } from '../../src/counter/limits/meters.ts';
 import { MAX_KEY_BYTES, MAX_SEQUENCE_LEAD_MS, SEQUENCE_RETENTION_MS } from '../../src/limits.ts';
 import { add } from '../counter/operations.ts';
 import { uuidAt } from '../counter/uuids.ts';

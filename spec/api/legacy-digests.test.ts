@@ -3,7 +3,7 @@ import test from 'ava';
 import { allOrNothing } from '../../src/api/all-or-nothing.ts';
 import type { AllOrNothing, Execute, Result } from '../../src/api/execute.ts';
 import { holdKey } from '../../src/api/keys.ts';
-import { keyedAt } from '../../src/counter/keys.ts';
+import { keyedAt } from '../../src/counter/entries/keys.ts';
 import { type ClusterVersion, V1_0, V1_1 } from '../../src/counter/version.ts';
 import { MAX_RETENTION_MS } from '../../src/limits.ts';
 import { add } from '../counter/operations.ts';

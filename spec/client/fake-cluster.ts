@@ -1,7 +1,7 @@
 /** An in-process cluster: a real HTTP server and service on each node, with faults between them and the cores. */
 import type { ExecutionContext } from 'ava';
 import { NO_TOKENS } from '../../src/auth/access.ts';
-import type { Key } from '../../src/counter/entry.ts';
+import type { Key } from '../../src/counter/entries/entry.ts';
 import type { AnyOperation, BatchedOperation } from '../../src/counter/operation.ts';
 import { Authenticator } from '../../src/http/authenticator.ts';
 import { TestCluster } from '../engine/test-cluster.ts';

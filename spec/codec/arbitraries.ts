@@ -1,13 +1,19 @@
 /** Generators for the protocol's types, including values that never occur in practice. */
 
 import fc from 'fast-check';
-import type { Acks } from '../../src/counter/acks.ts';
-import { HIGHEST, LOWEST, MODES } from '../../src/counter/bounds.ts';
-import { digestFrom, HASH_LENGTH } from '../../src/counter/digest.ts';
-import { type Content, encodeContent, ID_LENGTH, type Key } from '../../src/counter/entry.ts';
-import { type HoldGroup, holdsOf } from '../../src/counter/hold-groups.ts';
-import { KEY_ERRORS, type Verdict, VerdictWriter } from '../../src/counter/keys.ts';
-import { type Limit, type Meter, PERIOD_STATUSES, restoredMeter } from '../../src/counter/meters.ts';
+import type { Acks } from '../../src/counter/batching/acks.ts';
+import { digestFrom, HASH_LENGTH } from '../../src/counter/entries/digest.ts';
+import { type Content, encodeContent, ID_LENGTH, type Key } from '../../src/counter/entries/entry.ts';
+import { KEY_ERRORS, type Verdict, VerdictWriter } from '../../src/counter/entries/keys.ts';
+import {
+  NO_ENTRIES,
+  type RecentEntries,
+  stamped,
+  withEntry,
+} from '../../src/counter/entries/recent-entries.ts';
+import { type HoldGroup, holdsOf } from '../../src/counter/holds/hold-groups.ts';
+import { HIGHEST, LOWEST, MODES } from '../../src/counter/limits/bounds.ts';
+import { type Limit, type Meter, PERIOD_STATUSES, restoredMeter } from '../../src/counter/limits/meters.ts';
 import type { AnyOperation, EntryOperation, KeyedOperation, Operation } from '../../src/counter/operation.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
@@ -15,7 +21,15 @@ import { FENCE } from '../../src/counter/ops/fence-hold.ts';
 import { GET } from '../../src/counter/ops/get.ts';
 import { GET_HOLD } from '../../src/counter/ops/get-hold.ts';
 import type { Write } from '../../src/counter/ops/if-unchanged.ts';
-import { NO_ENTRIES, type RecentEntries, stamped, withEntry } from '../../src/counter/recent-entries.ts';
+import {
+  type AppliedBatch,
+  type BatchNumber,
+  type Command,
+  type Counted,
+  type CounterState,
+  stateOf,
+} from '../../src/counter/register/state.ts';
+import { counterVote } from '../../src/counter/register/vote.ts';
 import {
   HOLD_STATUSES,
   type OperationResult,
@@ -24,17 +38,8 @@ import {
   succeeded,
   withHold,
 } from '../../src/counter/result.ts';
-import {
-  type AppliedBatch,
-  type BatchNumber,
-  type Command,
-  type Counted,
-  type CounterState,
-  stateOf,
-} from '../../src/counter/state.ts';
 import { COMPARISONS, CONDITIONS, NOTHING, type Period, type Value } from '../../src/counter/value.ts';
 import { V1_0, V1_1, V1_2 } from '../../src/counter/version.ts';
-import { counterVote } from '../../src/counter/vote.ts';
 import { MAX_HOLD_TTL_MS, MAX_RETENTION_MS } from '../../src/limits.ts';
 import { type Ballot, compareVotes, type Vote, type VoteId } from '../../src/paxos/ballot.ts';
 import { originsOf } from '../counter/origins.ts';

@@ -7,8 +7,8 @@ import type { PeerMessage } from '../../src/cluster/messages.ts';
 import { FrameDecoder, HEADER_BYTES } from '../../src/codec/frame.ts';
 import * as codec from '../../src/codec/messages.ts';
 import { byName } from '../../src/codec/node-table.ts';
-import { zero } from '../../src/counter/state.ts';
-import { counterVote, withId } from '../../src/counter/vote.ts';
+import { zero } from '../../src/counter/register/state.ts';
+import { counterVote, withId } from '../../src/counter/register/vote.ts';
 import {
   FRAME_TARGET_BYTES,
   MAX_FRAME_BYTES,

@@ -4,8 +4,8 @@ import { ByteReader, type ByteWriter, MalformedError } from '../../src/bytes.ts'
 import { byName } from '../../src/codec/node-table.ts';
 import * as codec from '../../src/codec/protocol.ts';
 import { decodeNumber, encodeNumber } from '../../src/codec/protocol.ts';
-import { decodeContent, encodeContent, ID_LENGTH } from '../../src/counter/entry.ts';
-import { decodeVerdicts } from '../../src/counter/keys.ts';
+import { decodeContent, encodeContent, ID_LENGTH } from '../../src/counter/entries/entry.ts';
+import { decodeVerdicts } from '../../src/counter/entries/keys.ts';
 import { KEYS_PER_BATCH } from '../../src/limits.ts';
 import * as arbitrary from './arbitraries.ts';
 import { fields, written } from './written.ts';

@@ -2,10 +2,10 @@
 
 import test from 'ava';
 import fc from 'fast-check';
-import { type Acks, ackOf, mergeAcks, NO_ACKS } from '../../src/counter/acks.ts';
-import { closedFor, currentOf } from '../../src/counter/closed-time.ts';
+import { type Acks, ackOf, mergeAcks, NO_ACKS } from '../../src/counter/batching/acks.ts';
 import { GET } from '../../src/counter/ops/get.ts';
-import { apply, compacted, lastAppliedBatch, zero } from '../../src/counter/state.ts';
+import { closedFor, currentOf } from '../../src/counter/register/closed-time.ts';
+import { apply, compacted, lastAppliedBatch, zero } from '../../src/counter/register/state.ts';
 import { V1_0, V1_1 } from '../../src/counter/version.ts';
 import { compareNumbers } from '../../src/paxos/message.ts';
 import { worldOf } from '../paxos/context.ts';

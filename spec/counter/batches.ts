@@ -1,29 +1,29 @@
 /** Builds batches, and runs them through a state as the proposer and the origin would. */
 
 import { parseKey, withKey } from '../../src/api/keys.ts';
-import type { ClosedTimes } from '../../src/counter/closed-time.ts';
 import {
   decodeVerdicts,
   type KeyContext,
   type KeyError,
   type StoredEntries,
-} from '../../src/counter/keys.ts';
-import { counterMachine } from '../../src/counter/machine.ts';
+} from '../../src/counter/entries/keys.ts';
+import { type EntryRow, rowsAbove } from '../../src/counter/entries/recent-entries.ts';
 import {
   type AnyOperation,
   applyOperation,
   type BatchedOperation,
   type KeyedOperation,
 } from '../../src/counter/operation.ts';
-import { type EntryRow, rowsAbove } from '../../src/counter/recent-entries.ts';
-import type { OperationResult } from '../../src/counter/result.ts';
+import type { ClosedTimes } from '../../src/counter/register/closed-time.ts';
+import { counterMachine } from '../../src/counter/register/machine.ts';
 import {
   type CounterState,
   lastAppliedBatch,
   type OperationBatch,
   outcomeOf,
   type SumBatch,
-} from '../../src/counter/state.ts';
+} from '../../src/counter/register/state.ts';
+import type { OperationResult } from '../../src/counter/result.ts';
 import { LATEST_VERSION } from '../../src/counter/version.ts';
 import { MAX_RETENTION_MS } from '../../src/limits.ts';
 import type { Ballot, VoteId } from '../../src/paxos/ballot.ts';

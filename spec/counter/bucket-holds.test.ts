@@ -2,9 +2,9 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { quotaOf, remainingIn } from '../../src/api/quotas.ts';
-import { type Bounds, UNBOUNDED } from '../../src/counter/bounds.ts';
+import { type Bounds, UNBOUNDED } from '../../src/counter/limits/bounds.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
-import { zero } from '../../src/counter/state.ts';
+import { zero } from '../../src/counter/register/state.ts';
 import { valueAt } from '../../src/counter/value.ts';
 import { V1_0, V1_1 } from '../../src/counter/version.ts';
 import { FakeRows, runOn } from './batches.ts';

@@ -1,6 +1,6 @@
 /** The tests of calendar periods, which run with both implementations of Temporal. */
 import test from 'ava';
-import { calendarOf, periodEnds } from '../../src/counter/calendar.ts';
+import { calendarOf, periodEnds } from '../../src/counter/limits/calendar.ts';
 
 /** A calendar, a time, and the ends of its period and of the next one. */
 const CASES: Record<string, readonly [string, string, string, string]> = {

@@ -1,11 +1,11 @@
 /** What happens to a counter when its plan, or the time zone data of its nodes, changes (docs/protocol.md, "Limits"). */
 import test from 'ava';
 import fc from 'fast-check';
-import { boundsAt } from '../../src/counter/bounds.ts';
-import type { Limit } from '../../src/counter/meters.ts';
+import { boundsAt } from '../../src/counter/limits/bounds.ts';
+import type { Limit } from '../../src/counter/limits/meters.ts';
 import { applyOperation } from '../../src/counter/operation.ts';
-import { apply, deadAt, isDead, zero } from '../../src/counter/state.ts';
-import { decodeState, encodeState } from '../../src/counter/state-format.ts';
+import { apply, deadAt, isDead, zero } from '../../src/counter/register/state.ts';
+import { decodeState, encodeState } from '../../src/counter/register/state-format.ts';
 import { type Expiry, NOTHING, valueAt } from '../../src/counter/value.ts';
 import { V1_0, V1_1 } from '../../src/counter/version.ts';
 import { rejectionResponse } from '../../src/http/routes/quotas.ts';

@@ -1,9 +1,9 @@
-import { Counter, type CounterEffect, type CounterReply } from '../../src/counter/counter.ts';
-import { counterMachine } from '../../src/counter/machine.ts';
+import { OWN_READ } from '../../src/counter/batching/operation-batcher.ts';
+import type { Pending } from '../../src/counter/batching/sum-batcher.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
-import { OWN_READ } from '../../src/counter/operation-batcher.ts';
-import type { CounterTypes } from '../../src/counter/state.ts';
-import type { Pending } from '../../src/counter/sum-batcher.ts';
+import { Counter, type CounterEffect, type CounterReply } from '../../src/counter/register/counter.ts';
+import { counterMachine } from '../../src/counter/register/machine.ts';
+import type { CounterTypes } from '../../src/counter/register/state.ts';
 import { EMPTY_REGISTER, type Message, type Register } from '../../src/paxos/message.ts';
 import type { ReadReply } from '../../src/paxos/reader.ts';
 import { contextOf, type FakeContext, type FakeShared, type World, worldOf } from '../paxos/context.ts';

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { apply, zero } from '../../src/counter/state.ts';
+import { apply, zero } from '../../src/counter/register/state.ts';
 import { EMPTY_REGISTER } from '../../src/paxos/message.ts';
 import { ballot, id } from '../paxos/notes.ts';
 import { at, sumBatch } from './batches.ts';

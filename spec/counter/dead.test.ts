@@ -2,8 +2,8 @@
 import test from 'ava';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
-import { apply, type CounterState, deadAt, isDead, zero } from '../../src/counter/state.ts';
-import { counterVote, dueAt } from '../../src/counter/vote.ts';
+import { apply, type CounterState, deadAt, isDead, zero } from '../../src/counter/register/state.ts';
+import { counterVote, dueAt } from '../../src/counter/register/vote.ts';
 import { PURGE_DELAY_MS } from '../../src/limits.ts';
 import type { Acknowledged } from '../../src/paxos/environment.ts';
 import { EMPTY_REGISTER } from '../../src/paxos/message.ts';

@@ -1,10 +1,10 @@
 /** Idempotency keys, sequences, and the rules for recent entries (docs/protocol.md, "Entries"). */
 import test from 'ava';
-import { counterMachine } from '../../src/counter/machine.ts';
+import { bytesOf, recentEntry, rowsAbove } from '../../src/counter/entries/recent-entries.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
-import { bytesOf, recentEntry, rowsAbove } from '../../src/counter/recent-entries.ts';
-import { apply, type CounterState, needsTime, zero } from '../../src/counter/state.ts';
+import { counterMachine } from '../../src/counter/register/machine.ts';
+import { apply, type CounterState, needsTime, zero } from '../../src/counter/register/state.ts';
 import {
   KEYED_COMMAND_TIMEOUT_MS,
   MAX_RECENT_ENTRIES_BYTES,

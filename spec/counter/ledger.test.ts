@@ -1,16 +1,16 @@
 /** Runs random requests through the real state machine, and compares every result with the ledger's. */
 import { deepStrictEqual, equal } from 'node:assert/strict';
 import test from 'ava';
-import type { Bounds } from '../../src/counter/bounds.ts';
-import { periodEnds } from '../../src/counter/calendar.ts';
-import { held, heldIn, prepaidIn } from '../../src/counter/hold-groups.ts';
-import type { Limit } from '../../src/counter/meters.ts';
+import { held, heldIn, prepaidIn } from '../../src/counter/holds/hold-groups.ts';
+import type { Bounds } from '../../src/counter/limits/bounds.ts';
+import { periodEnds } from '../../src/counter/limits/calendar.ts';
+import type { Limit } from '../../src/counter/limits/meters.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { GET } from '../../src/counter/ops/get.ts';
 import { GET_HOLD } from '../../src/counter/ops/get-hold.ts';
-import { apply, isDead, zero } from '../../src/counter/state.ts';
-import { decodeState, encodeState } from '../../src/counter/state-format.ts';
+import { apply, isDead, zero } from '../../src/counter/register/state.ts';
+import { decodeState, encodeState } from '../../src/counter/register/state-format.ts';
 import { type Expiry, type Value, valueAt } from '../../src/counter/value.ts';
 import { V1_0, V1_1 } from '../../src/counter/version.ts';
 import { isFull } from '../extent.ts';

@@ -2,8 +2,8 @@
  * What users expect of one counter, computed the slow way and without the code in src/counter: every hold is kept by
  * itself, and refers directly to the total and the meters in which it was placed. There are no groups, tags or generations.
  */
-import type { Bounds } from '../../src/counter/bounds.ts';
-import type { Limit } from '../../src/counter/meters.ts';
+import type { Bounds } from '../../src/counter/limits/bounds.ts';
+import type { Limit } from '../../src/counter/limits/meters.ts';
 import type { Add } from '../../src/counter/ops/add.ts';
 import type { PlaceHold } from '../../src/counter/ops/hold.ts';
 import type { HoldStatus, OperationResult } from '../../src/counter/result.ts';

@@ -1,9 +1,9 @@
 /** Calendar limits, token buckets, and the TTLs that follow them (docs/protocol.md, "Limits"). */
 import test from 'ava';
-import { periodEnds } from '../../src/counter/calendar.ts';
-import type { Limit } from '../../src/counter/meters.ts';
+import { periodEnds } from '../../src/counter/limits/calendar.ts';
+import type { Limit } from '../../src/counter/limits/meters.ts';
 import { applyOperation } from '../../src/counter/operation.ts';
-import { zero } from '../../src/counter/state.ts';
+import { zero } from '../../src/counter/register/state.ts';
 import { type Expiry, NOTHING, type Value, valueAt } from '../../src/counter/value.ts';
 import { CLOCK_SET_BACK_MS } from '../../src/limits.ts';
 import { run } from './batches.ts';

@@ -1,10 +1,10 @@
 import test from 'ava';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { GET } from '../../src/counter/ops/get.ts';
-import { type AppliedBatch, type OperationBatch, stateOf, zero } from '../../src/counter/state.ts';
+import { type AppliedBatch, type OperationBatch, stateOf, zero } from '../../src/counter/register/state.ts';
+import { counterVote } from '../../src/counter/register/vote.ts';
 import { NOTHING } from '../../src/counter/value.ts';
 import { LATEST_VERSION } from '../../src/counter/version.ts';
-import { counterVote } from '../../src/counter/vote.ts';
 import { KEYED_COMMAND_TIMEOUT_MS, KEYS_PER_BATCH, TICK_MS } from '../../src/limits.ts';
 import { EMPTY_REGISTER } from '../../src/paxos/message.ts';
 import { encodeVerdicts } from '../codec/arbitraries.ts';

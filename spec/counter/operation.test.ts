@@ -1,9 +1,9 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { isMeterOf } from '../../src/counter/meters.ts';
+import { isMeterOf } from '../../src/counter/limits/meters.ts';
 import { applyOperation, type Operation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
-import { apply, zero } from '../../src/counter/state.ts';
+import { apply, zero } from '../../src/counter/register/state.ts';
 import { NOTHING, type Value, valueAt } from '../../src/counter/value.ts';
 import { at, keyed, opsBatch, run, sumBatch } from './batches.ts';
 import { anyOperation, changingLeaders, limit, PLAIN, window } from './operations.ts';

@@ -2,15 +2,21 @@
 import { deepStrictEqual } from 'node:assert/strict';
 import fc from 'fast-check';
 import { holdKey, withKey } from '../../src/api/keys.ts';
-import { UNBOUNDED } from '../../src/counter/bounds.ts';
-import type { Limit } from '../../src/counter/meters.ts';
+import { UNBOUNDED } from '../../src/counter/limits/bounds.ts';
+import type { Limit } from '../../src/counter/limits/meters.ts';
 import type { EntryOperation, KeyedOperation, Operation } from '../../src/counter/operation.ts';
 import type { Add } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { GET } from '../../src/counter/ops/get.ts';
 import type { PlaceHold } from '../../src/counter/ops/hold.ts';
 import { type IfUnchanged, observed, type Write } from '../../src/counter/ops/if-unchanged.ts';
-import { apply, type CounterState, type OperationBatch, valueIn, zero } from '../../src/counter/state.ts';
+import {
+  apply,
+  type CounterState,
+  type OperationBatch,
+  valueIn,
+  zero,
+} from '../../src/counter/register/state.ts';
 import { COMPARISONS, CONDITIONS, type Expiry, type Value } from '../../src/counter/value.ts';
 import { MAX_RETENTION_MS } from '../../src/limits.ts';
 import { SeededRandom } from '../history/random.ts';

@@ -1,4 +1,4 @@
-import { type Counted, Origins } from '../../src/counter/state.ts';
+import { type Counted, Origins } from '../../src/counter/register/state.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 
 /** Builds Origins from entries. As in a Map, the last entry for an origin wins. */

@@ -1,14 +1,14 @@
 /** Closed periods, modes and thresholds in the state machine. */
 import test from 'ava';
 import fc from 'fast-check';
-import { boundsAt } from '../../src/counter/bounds.ts';
-import { periodStart } from '../../src/counter/calendar.ts';
-import type { Limit } from '../../src/counter/meters.ts';
+import { boundsAt } from '../../src/counter/limits/bounds.ts';
+import { periodStart } from '../../src/counter/limits/calendar.ts';
+import type { Limit } from '../../src/counter/limits/meters.ts';
+import { usageOf } from '../../src/counter/limits/usage.ts';
 import { applyOperation, type BatchedOperation, type Operation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
-import { deadAt, valueIn, zero } from '../../src/counter/state.ts';
-import { decodeState, encodeState } from '../../src/counter/state-format.ts';
-import { usageOf } from '../../src/counter/usage.ts';
+import { deadAt, valueIn, zero } from '../../src/counter/register/state.ts';
+import { decodeState, encodeState } from '../../src/counter/register/state-format.ts';
 import { summaryOf, valueAt } from '../../src/counter/value.ts';
 import { V1_1 } from '../../src/counter/version.ts';
 import { FINAL_AFTER_MS, MAX_CLOSED_PERIODS, PURGE_DELAY_MS } from '../../src/limits.ts';

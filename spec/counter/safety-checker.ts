@@ -1,4 +1,4 @@
-import type { CounterState } from '../../src/counter/state.ts';
+import type { CounterState } from '../../src/counter/register/state.ts';
 import type { CoreReply } from '../../src/engine/requests.ts';
 import { compareVotes, type NodeId, type Vote } from '../../src/paxos/ballot.ts';
 import { majority } from '../../src/paxos/environment.ts';

@@ -8,8 +8,8 @@ import { int64Add } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { GET } from '../../src/counter/ops/get.ts';
 import { isUnchanged, observed, type Write } from '../../src/counter/ops/if-unchanged.ts';
+import { apply, type CounterState, conflicts, valueIn, zero } from '../../src/counter/register/state.ts';
 import type { OperationResult } from '../../src/counter/result.ts';
-import { apply, type CounterState, conflicts, valueIn, zero } from '../../src/counter/state.ts';
 import {
   COMPARISONS,
   CONDITIONS,

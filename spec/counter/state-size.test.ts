@@ -1,16 +1,16 @@
 /** The bounds on the size of a state, which every vote carries in full. */
 import test from 'ava';
-import { periodEnds } from '../../src/counter/calendar.ts';
-import { expiryOf } from '../../src/counter/hold-groups.ts';
-import type { Limit, Meter } from '../../src/counter/meters.ts';
+import { bytesOf } from '../../src/counter/entries/recent-entries.ts';
+import { expiryOf } from '../../src/counter/holds/hold-groups.ts';
+import { periodEnds } from '../../src/counter/limits/calendar.ts';
+import type { Limit, Meter } from '../../src/counter/limits/meters.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { GET } from '../../src/counter/ops/get.ts';
 import { GET_HOLD } from '../../src/counter/ops/get-hold.ts';
-import { bytesOf } from '../../src/counter/recent-entries.ts';
-import { apply, type Command, type CounterState, zero } from '../../src/counter/state.ts';
-import { decodeState, encodeState } from '../../src/counter/state-format.ts';
-import { counterVote } from '../../src/counter/vote.ts';
+import { apply, type Command, type CounterState, zero } from '../../src/counter/register/state.ts';
+import { decodeState, encodeState } from '../../src/counter/register/state-format.ts';
+import { counterVote } from '../../src/counter/register/vote.ts';
 import {
   MAX_ALL_OR_NOTHING,
   MAX_ASSIGNMENT_BYTES,

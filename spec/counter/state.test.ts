@@ -1,7 +1,14 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { counterMachine } from '../../src/counter/machine.ts';
-import { apply, type CounterState, counts, Origins, type SumBatch, zero } from '../../src/counter/state.ts';
+import { counterMachine } from '../../src/counter/register/machine.ts';
+import {
+  apply,
+  type CounterState,
+  counts,
+  Origins,
+  type SumBatch,
+  zero,
+} from '../../src/counter/register/state.ts';
 import { compareNumbers } from '../../src/paxos/message.ts';
 import { holds } from '../paxos/properties.ts';
 import { at, NO_ROWS } from './batches.ts';

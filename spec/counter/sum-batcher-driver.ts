@@ -1,9 +1,20 @@
 /** Drives a SumBatcher on node a of the cluster a, b, c, and renders its effects as lines of text. */
 
-import type { CounterReply } from '../../src/counter/counter.ts';
-import { counterMachine } from '../../src/counter/machine.ts';
-import { apply, type BatchNumber, type CounterTypes, type SumBatch, zero } from '../../src/counter/state.ts';
-import { type Pending, type RecordedBatch, SumBatcher, watermarkOf } from '../../src/counter/sum-batcher.ts';
+import {
+  type Pending,
+  type RecordedBatch,
+  SumBatcher,
+  watermarkOf,
+} from '../../src/counter/batching/sum-batcher.ts';
+import type { CounterReply } from '../../src/counter/register/counter.ts';
+import { counterMachine } from '../../src/counter/register/machine.ts';
+import {
+  apply,
+  type BatchNumber,
+  type CounterTypes,
+  type SumBatch,
+  zero,
+} from '../../src/counter/register/state.ts';
 import type { Ballot } from '../../src/paxos/ballot.ts';
 import { contextOf, type World, worldOf } from '../paxos/context.ts';
 import { ballot } from '../paxos/notes.ts';

@@ -1,6 +1,6 @@
-import type { CounterEffect, CounterReply } from '../../src/counter/counter.ts';
-import type { CounterTypes } from '../../src/counter/state.ts';
-import type { Pending, RecordedBatch } from '../../src/counter/sum-batcher.ts';
+import type { Pending, RecordedBatch } from '../../src/counter/batching/sum-batcher.ts';
+import type { CounterEffect, CounterReply } from '../../src/counter/register/counter.ts';
+import type { CounterTypes } from '../../src/counter/register/state.ts';
 import { effectWords, idWords, numberWords, readWords, type Words } from '../paxos/words.ts';
 
 export { numberWords };

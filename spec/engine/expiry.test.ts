@@ -1,6 +1,6 @@
 import test from 'ava';
 import type { Operation } from '../../src/counter/operation.ts';
-import { valueIn } from '../../src/counter/state.ts';
+import { valueIn } from '../../src/counter/register/state.ts';
 import { valueAt } from '../../src/counter/value.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import { PLAIN } from '../counter/operations.ts';

@@ -1,8 +1,8 @@
 /** Builders for the counter messages that a core can receive. */
 
 import type { CounterMessage, PeerMessage } from '../../src/cluster/messages.ts';
-import { apply, type CounterState, zero } from '../../src/counter/state.ts';
-import { counterVote } from '../../src/counter/vote.ts';
+import { apply, type CounterState, zero } from '../../src/counter/register/state.ts';
+import { counterVote } from '../../src/counter/register/vote.ts';
 import type { NodeId, Vote } from '../../src/paxos/ballot.ts';
 import { at } from '../counter/batches.ts';
 import { ballot, id as idOf } from '../paxos/notes.ts';

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { NO_ACKS } from '../../src/counter/acks.ts';
+import { NO_ACKS } from '../../src/counter/batching/acks.ts';
 import { Outgoing } from '../../src/engine/outgoing.ts';
 import { chosen, idOf, prepare } from './messages.ts';
 import { peerWords } from './test-node.ts';

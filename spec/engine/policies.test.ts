@@ -1,8 +1,8 @@
 import test from 'ava';
 import { plainKey, withKey } from '../../src/api/keys.ts';
-import { UNBOUNDED } from '../../src/counter/bounds.ts';
+import { UNBOUNDED } from '../../src/counter/limits/bounds.ts';
+import type { Policy } from '../../src/counter/limits/policy.ts';
 import { plainAdd } from '../../src/counter/ops/add.ts';
-import type { Policy } from '../../src/counter/policy.ts';
 import { MAX_RETENTION_MS } from '../../src/limits.ts';
 import { TestCluster } from './test-cluster.ts';
 

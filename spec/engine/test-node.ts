@@ -3,7 +3,7 @@
 import type { Instance } from '../../src/cluster/instance.ts';
 import type { Membership } from '../../src/cluster/membership.ts';
 import type { PeerMessage, Transport } from '../../src/cluster/messages.ts';
-import type { Acks } from '../../src/counter/acks.ts';
+import type { Acks } from '../../src/counter/batching/acks.ts';
 import { type ClusterVersion, LATEST_VERSION } from '../../src/counter/version.ts';
 import type { CoreReply } from '../../src/engine/requests.ts';
 import { ABSENT_VOTER_TIMEOUT_MS, DEFAULT_MAX_ENTRIES, GROUP_COMMIT_SIZE } from '../../src/limits.ts';

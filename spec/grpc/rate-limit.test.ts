@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import test, { type ExecutionContext } from 'ava';
-import type { Policy } from '../../src/counter/policy.ts';
+import type { Policy } from '../../src/counter/limits/policy.ts';
 import { NOTHING, valueAt } from '../../src/counter/value.ts';
 import { SHOULD_RATE_LIMIT } from '../../src/grpc/methods.ts';
 import { assignmentOf } from '../../src/policy/assignment.ts';

@@ -5,7 +5,7 @@ import type { ExecutionContext } from 'ava';
 import type { BackupRecord } from '../../src/api/backup.ts';
 import type { Export, Result } from '../../src/api/execute.ts';
 import { metered } from '../../src/api/metrics.ts';
-import type { KeyError } from '../../src/counter/keys.ts';
+import type { KeyError } from '../../src/counter/entries/keys.ts';
 import { LATEST_VERSION } from '../../src/counter/version.ts';
 import type { AppOptions } from '../../src/http/app.ts';
 import { createHandler } from '../../src/http/app.ts';

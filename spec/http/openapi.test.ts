@@ -3,7 +3,7 @@ import { registerSchema, validate } from '@hyperjump/json-schema/openapi-3-1';
 import test, { type ExecutionContext } from 'ava';
 import type { Result } from '../../src/api/execute.ts';
 import { NO_TOKENS } from '../../src/auth/access.ts';
-import type { KeyError } from '../../src/counter/keys.ts';
+import type { KeyError } from '../../src/counter/entries/keys.ts';
 import { type Rejection, rejected } from '../../src/counter/result.ts';
 import { ERRORS } from '../../src/error-codes.ts';
 import { Authenticator } from '../../src/http/authenticator.ts';

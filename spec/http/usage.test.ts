@@ -1,7 +1,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { isEntry } from '../../src/api/backup.ts';
-import type { Policy } from '../../src/counter/policy.ts';
-import { zero } from '../../src/counter/state.ts';
+import type { Policy } from '../../src/counter/limits/policy.ts';
+import { zero } from '../../src/counter/register/state.ts';
 import { V1_0 } from '../../src/counter/version.ts';
 import { Authenticator } from '../../src/http/authenticator.ts';
 import { EXPORTED_PER_TURN, FINAL_AFTER_MS } from '../../src/limits.ts';

@@ -7,7 +7,7 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
   {
     name: 'results use a different time than the one the batch was applied at',
     breaks: 'Operations, 2',
-    file: 'counter/state.ts',
+    file: 'counter/register/state.ts',
     from: '{ origin, number, before, time, version, verdicts };',
     to: '{ origin, number, before, time: 0, version, verdicts };',
     isOfOperations,
@@ -15,7 +15,7 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
   {
     name: 'a batch forgets how much of each limit was used',
     breaks: 'Operations, 1',
-    file: 'counter/state.ts',
+    file: 'counter/register/state.ts',
     from: 'const initial = currentValue(state, context);',
     to: 'const initial = { ...currentValue(state, context), meters: [] };',
     isOfOperations,
@@ -31,7 +31,7 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
   {
     name: 'an increment does not recreate a deleted counter',
     breaks: 'Operations, 5',
-    file: 'counter/state.ts',
+    file: 'counter/register/state.ts',
     from: '{ total, exists: true, period',
     to: '{ total, exists: state.exists, period',
     isOfOperations,

@@ -46,7 +46,7 @@ const SIMULATED: readonly Mutant[] = [
   {
     name: 'a decision expires by the clock',
     breaks: 'Recovery, 4',
-    file: 'counter/keys.ts',
+    file: 'counter/entries/keys.ts',
     from: 'entry.expiresAt > stored.horizon || ',
     to: '',
   },
@@ -60,7 +60,7 @@ const SIMULATED: readonly Mutant[] = [
   {
     name: 'each round has its own deadline',
     breaks: 'Recovery, 5',
-    file: 'counter/operation-batcher.ts',
+    file: 'counter/batching/operation-batcher.ts',
     from: 'operation.key.startedAt ?? Infinity',
     to: 'Infinity',
   },
@@ -93,7 +93,7 @@ export const SCRIPTED_RECOVERY_MUTANTS: readonly TestedMutant[] = [
   {
     name: 'the horizon ends a hold that still reserves',
     breaks: 'Recovery, 3',
-    file: 'counter/keys.ts',
+    file: 'counter/entries/keys.ts',
     from: ' || isReserving',
     to: '',
     test: [TESTS, '3: a hold is recovered even if'],

@@ -3,7 +3,7 @@ import type { Mutant, TestedMutant } from './mutant.ts';
 const isOfScripts = true;
 const IF_UNCHANGED = 'counter/ops/if-unchanged.ts';
 const NET_EFFECT = 'counter/net-effect.ts';
-const BATCHER = 'counter/operation-batcher.ts';
+const BATCHER = 'counter/batching/operation-batcher.ts';
 const PROPOSER = 'paxos/proposer.ts';
 const RUNNER = 'resp/scripts/runner.ts';
 

@@ -1,7 +1,7 @@
 /** Bugs in the rule that a read can serve a rejection. */
 import type { Mutant, TestedMutant } from './mutant.ts';
 
-const BATCHER = 'counter/operation-batcher.ts';
+const BATCHER = 'counter/batching/operation-batcher.ts';
 const REJECTIONS = 'api/rejections.test.ts';
 
 export const SHORTCUT_MUTANTS: readonly Mutant[] = [

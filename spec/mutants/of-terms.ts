@@ -295,7 +295,7 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
   {
     name: 'a counter is purged as soon as it expires',
     breaks: 'Purging, 2',
-    file: 'counter/state.ts',
+    file: 'counter/register/state.ts',
     from: 'ends + PURGE_DELAY_MS',
     to: 'ends',
     isOfLifecycle,
@@ -303,7 +303,7 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
   {
     name: 'a counter is purged before its batches are acknowledged',
     breaks: 'Purging, 2',
-    file: 'counter/state.ts',
+    file: 'counter/register/state.ts',
     from: 'return origins.size === 0 && batches.length === 0;',
     to: 'return true;',
     isOfLifecycle,
@@ -351,7 +351,7 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
   {
     name: 'an acknowledged batch is applied',
     breaks: 'Ack numbers, 3',
-    file: 'counter/machine.ts',
+    file: 'counter/register/machine.ts',
     from: 'acks.isAcknowledged(origin, number)',
     to: 'false',
     isOfLifecycle,
@@ -507,7 +507,7 @@ export const SCRIPTED_TERMS_MUTANTS: readonly TestedMutant[] = [
   {
     name: 'a batch is acknowledged before the removal of its pending increments is durable',
     breaks: 'Ack numbers, 1',
-    file: 'counter/sum-batcher.ts',
+    file: 'counter/batching/sum-batcher.ts',
     from: '    this.#inFlight = null;\n',
     to: '    this.#inFlight = null;\n    environment.beginPendingScan();\n    environment.endPendingScan();\n',
     test: ['sync/acks.test.ts', 'a pending batch is acknowledged only once'],
@@ -531,7 +531,7 @@ export const SCRIPTED_TERMS_MUTANTS: readonly TestedMutant[] = [
   {
     name: 'a counter whose total is zero does not exist',
     breaks: 'State machine',
-    file: 'counter/state.ts',
+    file: 'counter/register/state.ts',
     from: '{ total, exists: true, period',
     to: '{ total, exists: total !== 0n, period',
     test: ['sync/purge.test.ts', 'a counter whose increments add up to zero'],

@@ -95,7 +95,7 @@ export const TIME_MUTANTS: readonly Mutant[] = [
   {
     name: 'a write revives a state that the closed time has ended',
     breaks: 'Closed time, 5',
-    file: 'counter/state.ts',
+    file: 'counter/register/state.ts',
     from: 'if (visibleState(state, closed) !== state) return NOTHING;',
     to: '',
     isOfLifecycle,
@@ -119,7 +119,7 @@ export const TIME_MUTANTS: readonly Mutant[] = [
   {
     name: 'a write does not record its era',
     breaks: 'Closed time, 5',
-    file: 'counter/state.ts',
+    file: 'counter/register/state.ts',
     from: 'hasTimes(value) ? currentOf(stored.closed).era : 0',
     to: '0',
     isOfLifecycle,
@@ -127,7 +127,7 @@ export const TIME_MUTANTS: readonly Mutant[] = [
   {
     name: 'a new era forgets the closed time of the previous one',
     breaks: 'Closed time, 4',
-    file: 'counter/closed-time.ts',
+    file: 'counter/register/closed-time.ts',
     from: 'era < added.era && time > added.time',
     to: 'false',
     isOfLifecycle,
@@ -164,7 +164,7 @@ export const SCRIPTED_TIME_MUTANTS: readonly TestedMutant[] = [
   {
     name: 'a period is final by the closed time of an earlier era',
     breaks: 'Closed time, 6',
-    file: 'counter/usage.ts',
+    file: 'counter/limits/usage.ts',
     from: '(stored.era ?? 0) > finalized.era',
     to: 'false',
     test: [CLOSING, 'a period from a later era'],
@@ -188,7 +188,7 @@ export const SCRIPTED_TIME_MUTANTS: readonly TestedMutant[] = [
   {
     name: 'a read serves a rejection by a state that the closed time has ended',
     breaks: 'Closed time, 5',
-    file: 'counter/operation-batcher.ts',
+    file: 'counter/batching/operation-batcher.ts',
     from: 'if (closedValue(state, closed, time) !== null) return false;',
     to: '',
     test: [CLOSING, 'an increment that the old value'],

@@ -1,5 +1,5 @@
 /** Stand-ins for what the engine provides to the roles of a register. Tests change their fields directly. */
-import type { OriginEnvironment } from '../../src/counter/delivery.ts';
+import type { OriginEnvironment } from '../../src/counter/batching/delivery.ts';
 import { LATEST_VERSION } from '../../src/counter/version.ts';
 import { type Ballot, higherBallot, isTermBallot, type NodeId, type VoteId } from '../../src/paxos/ballot.ts';
 import { Effects } from '../../src/paxos/effects.ts';

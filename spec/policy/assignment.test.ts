@@ -1,5 +1,5 @@
 import test from 'ava';
-import type { Policy } from '../../src/counter/policy.ts';
+import type { Policy } from '../../src/counter/limits/policy.ts';
 import { MAX_CACHED_PLANS } from '../../src/limits.ts';
 import { assignmentJson, assignmentOf } from '../../src/policy/assignment.ts';
 import { boundsJson, InvalidBounds } from '../../src/policy/bounds.ts';

@@ -1,6 +1,6 @@
 /** Redis commands against a real in-process cluster: atomicity, no-op commands and overflow. */
 import test from 'ava';
-import { HIGHEST, LOWEST } from '../../src/counter/bounds.ts';
+import { HIGHEST, LOWEST } from '../../src/counter/limits/bounds.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import type { CoreReply } from '../../src/engine/requests.ts';

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { Client } from '../../src/auth/access.ts';
-import { HIGHEST } from '../../src/counter/bounds.ts';
+import { HIGHEST } from '../../src/counter/limits/bounds.ts';
 import { OVERFLOW } from '../../src/resp/actions.ts';
 import { type Caller, Increments } from '../../src/resp/increments.ts';
 import { apiOf, TestService } from '../node/test-service.ts';

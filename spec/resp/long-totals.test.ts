@@ -1,5 +1,5 @@
 import test from 'ava';
-import { apply, zero } from '../../src/counter/state.ts';
+import { apply, zero } from '../../src/counter/register/state.ts';
 import { asOperation } from '../../src/resp/actions.ts';
 import { COUNTER_COMMANDS } from '../../src/resp/counter-commands.ts';
 import type { CommandContext } from '../../src/resp/definition.ts';

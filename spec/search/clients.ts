@@ -1,5 +1,5 @@
 /** Client operations and their results. `null` is an operation that has not started. */
-import type { CounterReply } from '../../src/counter/counter.ts';
+import type { CounterReply } from '../../src/counter/register/counter.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import { begin, InvariantViolation, type Operation } from '../history/operation.ts';
 import type { NodeInput } from './node.ts';

@@ -5,8 +5,8 @@
 
 import type { NodeEnvironment } from '../../src/cluster/environment.ts';
 import type { CounterMessage, PeerMessage } from '../../src/cluster/messages.ts';
-import type { Counter, CounterEffect, CounterReply } from '../../src/counter/counter.ts';
-import type { CounterState, CounterTypes } from '../../src/counter/state.ts';
+import type { Counter, CounterEffect, CounterReply } from '../../src/counter/register/counter.ts';
+import type { CounterState, CounterTypes } from '../../src/counter/register/state.ts';
 import type { OutputEffect } from '../../src/engine/group-commit.ts';
 import type { SharedRegisters } from '../../src/engine/shared.ts';
 import type { NodeId, Vote, VoteId } from '../../src/paxos/ballot.ts';

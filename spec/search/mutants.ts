@@ -103,7 +103,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a read ignores pending increments',
     change: {
-      file: 'counter/counter.ts',
+      file: 'counter/register/counter.ts',
       from: 'return watermarkOf(this.durablePending);',
       to: 'return null;',
     },
@@ -114,7 +114,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a read ignores the pending increments that are being removed',
     change: {
-      file: 'counter/counter.ts',
+      file: 'counter/register/counter.ts',
       from: 'return watermarkOf(this.durablePending);',
       to: 'return watermarkOf(this.pending);',
     },
@@ -273,7 +273,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a batch record is dropped before it is acknowledged',
     change: {
-      file: 'counter/state.ts',
+      file: 'counter/register/state.ts',
       from: 'if (acks.isAcknowledged(nodes[at] as NodeId, (counted[at] as Counted).number))',
       to: 'if (at < origins.size - 1)',
     },
@@ -283,7 +283,11 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'a recorded batch is acknowledged while it is still on disk',
-    change: { file: 'counter/sum-batcher.ts', from: '    environment.recordBatch(number);\n', to: '' },
+    change: {
+      file: 'counter/batching/sum-batcher.ts',
+      from: '    environment.recordBatch(number);\n',
+      to: '',
+    },
     configuration: configuration('a 202', {
       operations: [increment('a')],
       setting: { hasAcks: true, commitTimeout: 5 },

@@ -5,9 +5,9 @@
 import type { ClusterTime } from '../../src/cluster/clocks.ts';
 import type { NodeEnvironment } from '../../src/cluster/environment.ts';
 import type { CounterMessage, PeerMessage } from '../../src/cluster/messages.ts';
-import type { Acks } from '../../src/counter/acks.ts';
-import type { CounterReply } from '../../src/counter/counter.ts';
-import type { CounterState } from '../../src/counter/state.ts';
+import type { Acks } from '../../src/counter/batching/acks.ts';
+import type { CounterReply } from '../../src/counter/register/counter.ts';
+import type { CounterState } from '../../src/counter/register/state.ts';
 import type { Engine } from '../../src/engine/engine.ts';
 import type { LoadedCounter as EngineCounter } from '../../src/engine/loaded-counters.ts';
 import {

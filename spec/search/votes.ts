@@ -2,7 +2,7 @@
  * The externally observed history: proposed votes, which nodes persisted them, and the responses to clients.
  * It is part of the search state, because later checks depend on it.
  */
-import type { CounterState } from '../../src/counter/state.ts';
+import type { CounterState } from '../../src/counter/register/state.ts';
 import {
   type Ballot,
   compareVotes,

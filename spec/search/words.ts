@@ -1,6 +1,6 @@
 /** Formats search steps as the lines of a counterexample. */
 
-import type { CounterState } from '../../src/counter/state.ts';
+import type { CounterState } from '../../src/counter/register/state.ts';
 import type { NodeId, Vote, VoteId } from '../../src/paxos/ballot.ts';
 import type { NodeInput, SearchedMessage } from './node.ts';
 import { ballotName, nameOf } from './votes.ts';

@@ -1,6 +1,6 @@
 import type { Configuration } from '../../src/cluster/configuration.ts';
 import type { CounterMessage } from '../../src/cluster/messages.ts';
-import { type CounterState, zero } from '../../src/counter/state.ts';
+import { type CounterState, zero } from '../../src/counter/register/state.ts';
 import {
   type Ballot,
   compareBallots,

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { zero } from '../../src/counter/state.ts';
+import { zero } from '../../src/counter/register/state.ts';
 import { observed } from '../history/fixtures.ts';
 import { InvariantViolation } from '../history/operation.ts';
 import { ballot, id } from '../paxos/notes.ts';

@@ -1,6 +1,6 @@
 import { inspect } from 'node:util';
 import type { PeerMessage } from '../../src/cluster/messages.ts';
-import type { CounterState } from '../../src/counter/state.ts';
+import type { CounterState } from '../../src/counter/register/state.ts';
 import type { Ballot, NodeId, VoteId } from '../../src/paxos/ballot.ts';
 import type { EventQueue } from './agenda.ts';
 

@@ -1,7 +1,7 @@
 import type { ClockMessage } from '../../src/cluster/clocks.ts';
 import { checkInstance, type Instance } from '../../src/cluster/instance.ts';
 import type { PeerMessage } from '../../src/cluster/messages.ts';
-import type { Acks } from '../../src/counter/acks.ts';
+import type { Acks } from '../../src/counter/batching/acks.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { SeededRandom } from '../history/random.ts';
 import type { Host } from './host.ts';

@@ -1,6 +1,6 @@
 import test from 'ava';
 import type { CounterMessage, PeerMessage } from '../../src/cluster/messages.ts';
-import { zero } from '../../src/counter/state.ts';
+import { zero } from '../../src/counter/register/state.ts';
 import type { CounterRegister } from '../../src/store/store.ts';
 import { observed } from '../history/fixtures.ts';
 import { InvariantViolation } from '../history/operation.ts';

@@ -2,7 +2,7 @@
 
 import type { Operation } from '../../src/counter/operation.ts';
 import type { Add } from '../../src/counter/ops/add.ts';
-import { valueIn } from '../../src/counter/state.ts';
+import { valueIn } from '../../src/counter/register/state.ts';
 import { NOTHING, type Value, valueAt } from '../../src/counter/value.ts';
 import type { CoreReply } from '../../src/engine/requests.ts';
 import { CLOCK_PROBE_INTERVAL_MS, MAX_CLOCK_SKEW_MS } from '../../src/limits.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import test, { type ExecutionContext } from 'ava';
 import { open } from 'lmdb';
-import { encodedState } from '../../src/counter/vote.ts';
+import { encodedState } from '../../src/counter/register/vote.ts';
 import { verifyDataFile } from '../../src/store/data-file.ts';
 import { CorruptStoreError, StoreError } from '../../src/store/errors.ts';
 import { openLmdbStore } from '../../src/store/lmdb-store.ts';

@@ -1,8 +1,8 @@
 /** An in-memory store for tests and the simulation. Its MemoryDisk outlives it. */
 import type { Membership } from '../../src/cluster/membership.ts';
-import { isUnfinished } from '../../src/counter/entry.ts';
-import type { EntryRow } from '../../src/counter/recent-entries.ts';
-import { dueAt } from '../../src/counter/vote.ts';
+import { isUnfinished } from '../../src/counter/entries/entry.ts';
+import type { EntryRow } from '../../src/counter/entries/recent-entries.ts';
+import { dueAt } from '../../src/counter/register/vote.ts';
 import { compareVotes, higherVote, type VoteId, voteId } from '../../src/paxos/ballot.ts';
 import { EMPTY_REGISTER } from '../../src/paxos/message.ts';
 import { StoreError } from '../../src/store/errors.ts';

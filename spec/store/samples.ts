@@ -1,10 +1,10 @@
 /** Sample registers and writes for the store tests. */
-import { ID_LENGTH } from '../../src/counter/entry.ts';
-import { type EntryRow, NO_ENTRIES } from '../../src/counter/recent-entries.ts';
-import { type CounterState, Origins, stateOf } from '../../src/counter/state.ts';
+import { ID_LENGTH } from '../../src/counter/entries/entry.ts';
+import { type EntryRow, NO_ENTRIES } from '../../src/counter/entries/recent-entries.ts';
+import { type CounterState, Origins, stateOf } from '../../src/counter/register/state.ts';
+import { counterVote } from '../../src/counter/register/vote.ts';
 import { NOTHING } from '../../src/counter/value.ts';
 import { LATEST_VERSION } from '../../src/counter/version.ts';
-import { counterVote } from '../../src/counter/vote.ts';
 import { PURGE_DELAY_MS } from '../../src/limits.ts';
 import type { Ballot, Vote, VoteId } from '../../src/paxos/ballot.ts';
 import { EMPTY_REGISTER } from '../../src/paxos/message.ts';

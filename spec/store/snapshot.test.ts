@@ -1,6 +1,6 @@
 import test, { type ExecutionContext } from 'ava';
-import { encodeContent } from '../../src/counter/entry.ts';
-import { rejectedHold } from '../../src/counter/holds.ts';
+import { encodeContent } from '../../src/counter/entries/entry.ts';
+import { rejectedHold } from '../../src/counter/holds/holds.ts';
 import { openLmdbStore } from '../../src/store/lmdb-store.ts';
 import { entryKey, type Snapshot, type Store } from '../../src/store/store.ts';
 import { MemoryDisk, MemoryStore } from './memory-store.ts';

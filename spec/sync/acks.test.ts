@@ -1,7 +1,7 @@
 /** Ack numbers (docs/protocol.md, "Ack numbers"). */
 import test from 'ava';
-import { ackOf, NO_ACKS } from '../../src/counter/acks.ts';
-import { StolenIdentity } from '../../src/counter/delivery.ts';
+import { ackOf, NO_ACKS } from '../../src/counter/batching/acks.ts';
+import { StolenIdentity } from '../../src/counter/batching/delivery.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
 import { MAX_CONCURRENT_RESUBMISSIONS, PENDING_SCAN_INTERVAL_TICKS } from '../../src/limits.ts';
 import { TestCluster, typeOf } from '../engine/test-cluster.ts';

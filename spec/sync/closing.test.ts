@@ -2,10 +2,10 @@
 import test from 'ava';
 import { backupOf } from '../../src/api/export.ts';
 import { plainKey, withKey } from '../../src/api/keys.ts';
+import { usageOf } from '../../src/counter/limits/usage.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { GET } from '../../src/counter/ops/get.ts';
-import { zero } from '../../src/counter/state.ts';
-import { usageOf } from '../../src/counter/usage.ts';
+import { zero } from '../../src/counter/register/state.ts';
 import { valueAt } from '../../src/counter/value.ts';
 import type { CoreReply, Done } from '../../src/engine/requests.ts';
 import { FINAL_AFTER_MS } from '../../src/limits.ts';

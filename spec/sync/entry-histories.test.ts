@@ -2,8 +2,8 @@
 import test from 'ava';
 import { plainKey, withKey } from '../../src/api/keys.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
-import { type CounterState, withEntries } from '../../src/counter/state.ts';
-import { counterVote } from '../../src/counter/vote.ts';
+import { type CounterState, withEntries } from '../../src/counter/register/state.ts';
+import { counterVote } from '../../src/counter/register/vote.ts';
 import { MAX_RETENTION_MS } from '../../src/limits.ts';
 import { type Ballot, compareVotes, type NodeId, type Vote, voteId } from '../../src/paxos/ballot.ts';
 import { TestCluster, typeOf } from '../engine/test-cluster.ts';

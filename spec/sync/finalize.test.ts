@@ -1,7 +1,7 @@
 /** Can a write be charged to a period after a report has shown that period as final? */
 import test from 'ava';
 import { plainKey, withKey } from '../../src/api/keys.ts';
-import { usageOf } from '../../src/counter/usage.ts';
+import { usageOf } from '../../src/counter/limits/usage.ts';
 import { NOTHING } from '../../src/counter/value.ts';
 import { SNAPSHOT_TIMEOUT_TICKS } from '../../src/limits.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';

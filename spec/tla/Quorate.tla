@@ -223,7 +223,7 @@ LearnerLearn(a, v) ==
   /\ UNCHANGED <<sent, reads>>
 
 ----------------------------------------------------------------------------------------------
-(* Origin: src/counter/sum-batcher.ts *)
+(* Origin: src/counter/batching/sum-batcher.ts *)
 
 OriginIncrement(a) ==
   LET i == Len(increments) + 1

@@ -1,5 +1,5 @@
 /** The trace checker's state for the entries of one counter (docs/protocol.md, "Entries"). It grows with their number. */
-import { type Entry, type EntryRow, rowsAbove } from '../../src/counter/recent-entries.ts';
+import { type Entry, type EntryRow, rowsAbove } from '../../src/counter/entries/recent-entries.ts';
 import { compareVotes } from '../../src/paxos/ballot.ts';
 import { rowText } from '../../src/trace/events.ts';
 import { nameOf, type Stamped } from './names.ts';

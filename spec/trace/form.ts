@@ -1,6 +1,6 @@
 /** Validates trace lines: field types, and names in the formats that `src/trace/events.ts` writes. */
-import { ID_LENGTH } from '../../src/counter/entry.ts';
-import { KEY_ERRORS } from '../../src/counter/keys.ts';
+import { ID_LENGTH } from '../../src/counter/entries/entry.ts';
+import { KEY_ERRORS } from '../../src/counter/entries/keys.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { CounterEvent, TraceEvent } from '../../src/trace/events.ts';
 import type { Line } from './line.ts';

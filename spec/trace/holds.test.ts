@@ -1,6 +1,6 @@
 import test from 'ava';
-import type { Hold, Resize } from '../../src/counter/entry.ts';
-import { rejectedHold } from '../../src/counter/holds.ts';
+import type { Hold, Resize } from '../../src/counter/entries/entry.ts';
+import { rejectedHold } from '../../src/counter/holds/holds.ts';
 import { check, describe } from './check.ts';
 import { checkResize } from './rules/holds.ts';
 import { recordResizesSeed, tracesOf } from './simulated.ts';

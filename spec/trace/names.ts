@@ -1,9 +1,9 @@
 /** Parses the string formats of `src/trace/events.ts`. */
 
-import type { Acks } from '../../src/counter/acks.ts';
-import { ID_LENGTH } from '../../src/counter/entry.ts';
+import type { Acks } from '../../src/counter/batching/acks.ts';
+import { ID_LENGTH } from '../../src/counter/entries/entry.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
-import type { BatchNumber } from '../../src/counter/state.ts';
+import type { BatchNumber } from '../../src/counter/register/state.ts';
 import type { Ballot, VoteId } from '../../src/paxos/ballot.ts';
 import { type AcksText, ballotText, idText } from '../../src/trace/events.ts';
 import { RuleViolation } from './violation.ts';

@@ -1,8 +1,8 @@
 /** The trace checker's state for whole nodes: what their registers share, their terms, and the write in progress. */
 
-import { type Acks, ackOf, NO_ACKS } from '../../src/counter/acks.ts';
-import { closedFor } from '../../src/counter/closed-time.ts';
-import type { BatchNumber } from '../../src/counter/state.ts';
+import { type Acks, ackOf, NO_ACKS } from '../../src/counter/batching/acks.ts';
+import { closedFor } from '../../src/counter/register/closed-time.ts';
+import type { BatchNumber } from '../../src/counter/register/state.ts';
 import { type Ballot, compareVotes, type NodeId, type VoteId } from '../../src/paxos/ballot.ts';
 import { isMajority, majority } from '../../src/paxos/environment.ts';
 import { compareNumbers } from '../../src/paxos/message.ts';

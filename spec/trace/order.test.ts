@@ -1,7 +1,7 @@
 /** An event must reach the trace before its effect becomes visible to others. */
 import test from 'ava';
 import type { Transport } from '../../src/cluster/messages.ts';
-import { NO_ACKS } from '../../src/counter/acks.ts';
+import { NO_ACKS } from '../../src/counter/batching/acks.ts';
 import type { Store } from '../../src/store/store.ts';
 import type { TraceEvent } from '../../src/trace/events.ts';
 import { TraceRecorder } from '../../src/trace/recorder.ts';

@@ -1,6 +1,6 @@
 import test from 'ava';
-import type { Meter } from '../../src/counter/meters.ts';
-import { type CounterState, type OperationBatch, zero } from '../../src/counter/state.ts';
+import type { Meter } from '../../src/counter/limits/meters.ts';
+import { type CounterState, type OperationBatch, zero } from '../../src/counter/register/state.ts';
 import { LATEST_VERSION } from '../../src/counter/version.ts';
 import { check, describe } from './check.ts';
 import { type Case, type Corruption, change, type Forged, idIn } from './forgery.ts';

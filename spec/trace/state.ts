@@ -6,7 +6,7 @@ import {
   type CounterState,
   type OperationBatch,
   zero,
-} from '../../src/counter/state.ts';
+} from '../../src/counter/register/state.ts';
 import {
   type Ballot,
   compareBallots,

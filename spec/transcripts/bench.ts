@@ -3,7 +3,7 @@
  * exception: they arrive immediately, and are not reported.
  */
 import type { PeerMessage } from '../../src/cluster/messages.ts';
-import type { Acks } from '../../src/counter/acks.ts';
+import type { Acks } from '../../src/counter/batching/acks.ts';
 import type { CoreReply } from '../../src/engine/requests.ts';
 import type { Core } from '../../src/node/core.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';

@@ -1,7 +1,7 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { nodeEndpoint } from '../../src/cluster/addresses.ts';
-import { NO_ACKS } from '../../src/counter/acks.ts';
+import { NO_ACKS } from '../../src/counter/batching/acks.ts';
 import { isDisconnect } from '../../src/http/errors.ts';
 import { LINK_PATH } from '../../src/transport/hello.ts';
 import { linked, numbered, startNode, type TestNode, tick, turn } from './nodes.ts';

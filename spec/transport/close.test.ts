@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer, type Socket } from 'node:net';
 import test from 'ava';
 import { normalizeNode } from '../../src/cluster/addresses.ts';
-import { NO_ACKS } from '../../src/counter/acks.ts';
+import { NO_ACKS } from '../../src/counter/batching/acks.ts';
 import { GOSSIP_DELAY_MS, ticks } from '../../src/limits.ts';
 import { downs, link, numbered, portOf, startNode, tick, turn, until } from './nodes.ts';
 import { call, helloOf } from './raw.ts';

@@ -1,7 +1,7 @@
 import test from 'ava';
 import type { PeerMessage } from '../../src/cluster/messages.ts';
 import { HEARTBEAT } from '../../src/codec/frame.ts';
-import { NO_ACKS } from '../../src/counter/acks.ts';
+import { NO_ACKS } from '../../src/counter/batching/acks.ts';
 import { CONGESTED_BYTES, MAX_OUTBOX_BYTES, MAX_OUTBOX_MESSAGES } from '../../src/limits.ts';
 import { reader } from './messages.ts';
 import { link, numbered, received, startNode, type TestNode, tick, turn, until } from './nodes.ts';

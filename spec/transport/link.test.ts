@@ -2,9 +2,16 @@ import { Duplex } from 'node:stream';
 import test from 'ava';
 import fc from 'fast-check';
 import type { PeerMessage } from '../../src/cluster/messages.ts';
-import { type Acks, ackOf, NO_ACKS, withAck, withFloor, withHorizon } from '../../src/counter/acks.ts';
-import { zero } from '../../src/counter/state.ts';
-import { counterVote } from '../../src/counter/vote.ts';
+import {
+  type Acks,
+  ackOf,
+  NO_ACKS,
+  withAck,
+  withFloor,
+  withHorizon,
+} from '../../src/counter/batching/acks.ts';
+import { zero } from '../../src/counter/register/state.ts';
+import { counterVote } from '../../src/counter/register/vote.ts';
 import { FRAME_TARGET_BYTES, MAX_FRAME_BYTES } from '../../src/limits.ts';
 import { Channel } from '../../src/transport/channel.ts';
 import { Link, type LinkOptions } from '../../src/transport/link.ts';

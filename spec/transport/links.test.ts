@@ -5,10 +5,10 @@ import { nodeEndpoint } from '../../src/cluster/addresses.ts';
 import { HEARTBEAT } from '../../src/codec/frame.ts';
 import { encodeFrame } from '../../src/codec/messages.ts';
 import { byName } from '../../src/codec/node-table.ts';
-import { NO_ACKS } from '../../src/counter/acks.ts';
-import { zero } from '../../src/counter/state.ts';
+import { NO_ACKS } from '../../src/counter/batching/acks.ts';
+import { zero } from '../../src/counter/register/state.ts';
+import { counterVote } from '../../src/counter/register/vote.ts';
 import { LATEST_VERSION } from '../../src/counter/version.ts';
-import { counterVote } from '../../src/counter/vote.ts';
 import { HEARTBEAT_TIMEOUT_MS, MAX_DIAL_BACKOFF_MS, ticks, UNSCALED_NODES } from '../../src/limits.ts';
 import { HELLO_HEADER, LINK_PROTOCOL } from '../../src/transport/hello.ts';
 import {

@@ -3,7 +3,7 @@ import test from 'ava';
 import fc from 'fast-check';
 import { MalformedError } from '../../src/bytes.ts';
 import { decodeMeshFrame } from '../../src/codec/messages.ts';
-import { NO_ACKS } from '../../src/counter/acks.ts';
+import { NO_ACKS } from '../../src/counter/batching/acks.ts';
 import { SLOW_COOLDOWN_MS, SLOW_LINK_COOLDOWN_MS, ticks } from '../../src/limits.ts';
 import { GONE } from '../../src/transport/hello.ts';
 import type { Link } from '../../src/transport/link.ts';

@@ -9,7 +9,7 @@ import { normalizeNode } from '../../src/cluster/addresses.ts';
 import { type Configuration, firstConfiguration } from '../../src/cluster/configuration.ts';
 import type { Instance, RememberedInstance } from '../../src/cluster/instance.ts';
 import type { PeerMessage } from '../../src/cluster/messages.ts';
-import type { Acks } from '../../src/counter/acks.ts';
+import type { Acks } from '../../src/counter/batching/acks.ts';
 import { ConnectionLimits, UNLIMITED } from '../../src/net/connection-limits.ts';
 import { Listener } from '../../src/net/listener.ts';
 import { OPEN, type Security } from '../../src/net/security.ts';

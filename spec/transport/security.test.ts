@@ -4,7 +4,7 @@ import { connect, createServer, Socket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
 import { nodeEndpoint } from '../../src/cluster/addresses.ts';
-import { NO_ACKS } from '../../src/counter/acks.ts';
+import { NO_ACKS } from '../../src/counter/batching/acks.ts';
 import { TICK_MS } from '../../src/limits.ts';
 import { OPEN, type Security } from '../../src/net/security.ts';
 import { createPeerClient } from '../../src/transport/peer-client.ts';

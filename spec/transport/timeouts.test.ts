@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import test from 'ava';
 import { nodeEndpoint, normalizeNode } from '../../src/cluster/addresses.ts';
-import { NO_ACKS } from '../../src/counter/acks.ts';
+import { NO_ACKS } from '../../src/counter/batching/acks.ts';
 import {
   HANDSHAKE_TIMEOUT_MS,
   HEARTBEAT_INTERVAL_MS,

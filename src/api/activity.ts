@@ -1,6 +1,6 @@
 /** What a node remembers about recent writes by counter name. It is in memory, bounded, and only for operators to look at. */
 import { randomInt } from 'node:crypto';
-import { type Bounds, HIGHEST } from '../counter/bounds.ts';
+import { type Bounds, HIGHEST } from '../counter/limits/bounds.ts';
 import { hashName } from '../counter/name-order.ts';
 import { type Named, NameTable } from '../engine/name-table.ts';
 import { REMEMBERED_BOUNDS, TOP_INTERVAL_MS, TOP_SKETCH_SIZE, TOP_WINDOW_MS } from '../limits.ts';

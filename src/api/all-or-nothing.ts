@@ -2,11 +2,12 @@
  * The coordinator of a request that adds to several counters, all or nothing (docs/protocol.md, "Several counters"). If it
  * crashes or times out, recovery.ts finishes the request.
  */
-import { admit, boundsAt, fitsNoWindow } from '../counter/bounds.ts';
-import { legacyDigest } from '../counter/digest.ts';
+
+import { legacyDigest } from '../counter/entries/digest.ts';
+import { admit, boundsAt, fitsNoWindow } from '../counter/limits/bounds.ts';
+import { type Governed, NO_ASSIGNMENT, type Plan, type Policy, underPlan } from '../counter/limits/policy.ts';
 import { type Add, int64Add } from '../counter/ops/add.ts';
 import type { PlaceHold } from '../counter/ops/hold.ts';
-import { type Governed, NO_ASSIGNMENT, type Plan, type Policy, underPlan } from '../counter/policy.ts';
 import type { Rejection } from '../counter/result.ts';
 import { isSameValue } from '../counter/value.ts';
 import { LATEST_VERSION, V1_1 } from '../counter/version.ts';

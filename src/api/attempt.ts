@@ -3,7 +3,7 @@
  * counters"). An attempt decides nothing: each counter stores its own decision under the request's key, and the attempt
  * acts on what it finds. So it may stop at any point, and any number of attempts can run concurrently.
  */
-import { isPair, legacyDigest } from '../counter/digest.ts';
+import { isPair, legacyDigest } from '../counter/entries/digest.ts';
 import type { EntryOperation, KeyedOperation } from '../counter/operation.ts';
 import type { OperationResult } from '../counter/result.ts';
 import type { KeyName } from './keys.ts';

@@ -1,4 +1,6 @@
 /** The part of the audit trail that covers counters with a policy, an assignment or history (docs/security.md, "Audit trail"). */
+
+import { NO_ASSIGNMENT } from '../counter/limits/policy.ts';
 import {
   type AnyOperation,
   type BatchedOperation,
@@ -10,7 +12,6 @@ import {
   policyRuleOf,
 } from '../counter/operation.ts';
 import { writesIn } from '../counter/ops/if-unchanged.ts';
-import { NO_ASSIGNMENT } from '../counter/policy.ts';
 import type { Log } from '../observe/log.ts';
 import type { CounterWrite, Principal, Result } from './execute.ts';
 

@@ -4,9 +4,7 @@
  */
 
 import * as z from 'zod';
-import { boundsOnly, MODES } from '../counter/bounds.ts';
-import { CALENDAR_UNITS } from '../counter/calendar.ts';
-import { DIGEST_PATTERN } from '../counter/digest.ts';
+import { DIGEST_PATTERN } from '../counter/entries/digest.ts';
 import {
   type Content,
   decodeContent,
@@ -14,12 +12,14 @@ import {
   ID_LENGTH,
   type Response,
   STORED_STATUSES,
-} from '../counter/entry.ts';
-import { isGuardMode } from '../counter/guard.ts';
-import type { HoldGroup, Holds } from '../counter/hold-groups.ts';
-import { type Limit, type Meter, PERIOD_STATUSES, restoredMeter } from '../counter/meters.ts';
-import { NO_ASSIGNMENT } from '../counter/policy.ts';
-import type { EntryRow } from '../counter/recent-entries.ts';
+} from '../counter/entries/entry.ts';
+import type { EntryRow } from '../counter/entries/recent-entries.ts';
+import type { HoldGroup, Holds } from '../counter/holds/hold-groups.ts';
+import { boundsOnly, MODES } from '../counter/limits/bounds.ts';
+import { CALENDAR_UNITS } from '../counter/limits/calendar.ts';
+import { isGuardMode } from '../counter/limits/guard.ts';
+import { type Limit, type Meter, PERIOD_STATUSES, restoredMeter } from '../counter/limits/meters.ts';
+import { NO_ASSIGNMENT } from '../counter/limits/policy.ts';
 import { RESULT_TYPES } from '../counter/result.ts';
 import { type Value, valueWith } from '../counter/value.ts';
 import { type ClusterVersion, V1_0, V1_1 } from '../counter/version.ts';

@@ -1,7 +1,7 @@
 /** Which rows a write may create. Both a token's allowances and a full disk restrict that. */
-import type { Key } from '../counter/entry.ts';
+import type { Key } from '../counter/entries/entry.ts';
+import { NO_ASSIGNMENT } from '../counter/limits/policy.ts';
 import { type BatchedOperation, createsNothing, entryKindOf, resolved } from '../counter/operation.ts';
-import { NO_ASSIGNMENT } from '../counter/policy.ts';
 import type { Request, WriteRequest } from './execute.ts';
 
 export function isWrite(request: Request): request is WriteRequest {

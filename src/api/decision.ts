@@ -1,6 +1,6 @@
 /** What the result of an addition means for a gateway's end user. `/gateway` and the rate limit service share it. */
-import { addWithin, admit, boundsAt } from '../counter/bounds.ts';
-import { NO_ASSIGNMENT, type Policy, underPlan } from '../counter/policy.ts';
+import { addWithin, admit, boundsAt } from '../counter/limits/bounds.ts';
+import { NO_ASSIGNMENT, type Policy, underPlan } from '../counter/limits/policy.ts';
 import { NOTHING, valueAt } from '../counter/value.ts';
 import type { ClusterVersion } from '../counter/version.ts';
 import type { ErrorCode } from '../error-codes.ts';

@@ -2,9 +2,10 @@
  * Admits writes while a node is down to its disk reserve (docs/operations.md, "A full disk"). Only the node that receives
  * a request checks it. Whatever was admitted is then replicated, recovered and purged as usual, out of the reserve.
  */
+
+import { NO_ASSIGNMENT } from '../counter/limits/policy.ts';
 import { applyOperation, boundsIn, isEntryOperation, kindOf, policyRuleOf } from '../counter/operation.ts';
-import { NO_ASSIGNMENT } from '../counter/policy.ts';
-import type { CounterState } from '../counter/state.ts';
+import type { CounterState } from '../counter/register/state.ts';
 import { MAX_KEYS_ON_FULL_DISK } from '../limits.ts';
 import { countersOf, endsHold, mayStoreRecord, withExistingKey } from './creations.ts';
 import type { Result, Unavailable, WriteRequest } from './execute.ts';

@@ -3,12 +3,12 @@
  * `execute`, and turn the `Result` into bytes. Policies, metrics and allowances wrap `execute`.
  */
 import type { Address } from '../cluster/configuration.ts';
-import type { Bounds } from '../counter/bounds.ts';
+import type { OperationReply } from '../counter/batching/operation-batcher.ts';
+import type { Bounds } from '../counter/limits/bounds.ts';
+import type { Governed, Resolved } from '../counter/limits/policy.ts';
 import type { BatchedOperation } from '../counter/operation.ts';
-import type { OperationReply } from '../counter/operation-batcher.ts';
-import type { Governed, Resolved } from '../counter/policy.ts';
+import type { CounterState } from '../counter/register/state.ts';
 import type { Notices, OperationResult } from '../counter/result.ts';
-import type { CounterState } from '../counter/state.ts';
 import type { HoldPage, HoldRange } from '../engine/hold-lists.ts';
 import type { Vote, VoteId } from '../paxos/ballot.ts';
 import type { Backup } from './export.ts';

@@ -1,7 +1,8 @@
 /** Turns a snapshot of one node's store into the records of a backup, or the states for a report. */
+
+import { type EntryRow, rowsAbove } from '../counter/entries/recent-entries.ts';
 import { compareNames } from '../counter/name-order.ts';
-import { type EntryRow, rowsAbove } from '../counter/recent-entries.ts';
-import { type CounterState, closedValue, counts, zero } from '../counter/state.ts';
+import { type CounterState, closedValue, counts, zero } from '../counter/register/state.ts';
 import { periodAfter, type Value, valueAt } from '../counter/value.ts';
 import type { ClusterVersion } from '../counter/version.ts';
 import { MAX_CLOCK_SKEW_MS } from '../limits.ts';

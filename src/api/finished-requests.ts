@@ -1,7 +1,7 @@
-import { decodeContent, isUnfinished, unfinishedHold } from '../counter/entry.ts';
-import { applyKeyed, type StoredEntries } from '../counter/keys.ts';
-import { type Entry, type EntryRow, NO_ENTRIES, recentEntry } from '../counter/recent-entries.ts';
-import { type CounterState, valueIn } from '../counter/state.ts';
+import { decodeContent, isUnfinished, unfinishedHold } from '../counter/entries/entry.ts';
+import { applyKeyed, type StoredEntries } from '../counter/entries/keys.ts';
+import { type Entry, type EntryRow, NO_ENTRIES, recentEntry } from '../counter/entries/recent-entries.ts';
+import { type CounterState, valueIn } from '../counter/register/state.ts';
 import { latestValue, type Value, withoutUnfinished } from '../counter/value.ts';
 import { entryKey, type Snapshot } from '../store/store.ts';
 import type { Decision, Send } from './attempt.ts';

@@ -1,11 +1,12 @@
 /**
  * Applies the `assign` permission to counters that have no policy on this node, but an assignment or history. Only the
- * counter's state can tell, so this module marks the writes, and src/counter/guard.ts decides them.
+ * counter's state can tell, so this module marks the writes, and src/counter/limits/guard.ts decides them.
  */
+
+import type { Governed } from '../counter/limits/policy.ts';
 import { type AnyOperation, boundsIn, policyRuleOf } from '../counter/operation.ts';
 import { plainAdd } from '../counter/ops/add.ts';
 import { writesIn } from '../counter/ops/if-unchanged.ts';
-import type { Governed } from '../counter/policy.ts';
 import { isAudited } from './audit.ts';
 import type { AppliedReply, PartResult, Principal, Result, WriteRequest } from './execute.ts';
 

@@ -2,8 +2,8 @@
 
 import { hash } from 'node:crypto';
 import { ByteWriter } from '../bytes.ts';
-import { digestFrom, HASH_LENGTH } from '../counter/digest.ts';
-import { ID_LENGTH, type Key, NAMESPACES } from '../counter/entry.ts';
+import { digestFrom, HASH_LENGTH } from '../counter/entries/digest.ts';
+import { ID_LENGTH, type Key, NAMESPACES } from '../counter/entries/entry.ts';
 import {
   type AnyOperation,
   boundsIn,
@@ -60,7 +60,7 @@ export function holdKey(id: string, retention: number): KeyName {
 
 const writer = new ByteWriter();
 
-/** The digest of a request for one counter. See src/counter/digest.ts. */
+/** The digest of a request for one counter. See src/counter/entries/digest.ts. */
 export function digestOf(request: AnyOperation): string {
   // A retry must match its first attempt, even if a node of version 1.0 received that.
   const operation = downgraded(request);

@@ -2,8 +2,9 @@
  * Puts writes under their counters' policies (docs/policies.md). Every protocol's writes pass through here. The bounds are
  * resolved later, when a batch is sealed, because they depend on the counter's assignment.
  */
-import { type Bounds, hasHistory } from '../counter/bounds.ts';
-import { isProtected } from '../counter/guard.ts';
+import { type Bounds, hasHistory } from '../counter/limits/bounds.ts';
+import { isProtected } from '../counter/limits/guard.ts';
+import type { Plan, Policy } from '../counter/limits/policy.ts';
 import {
   type AnyOperation,
   type BatchedOperation,
@@ -14,7 +15,6 @@ import {
   rightFor,
 } from '../counter/operation.ts';
 import { plainAdd } from '../counter/ops/add.ts';
-import type { Plan, Policy } from '../counter/policy.ts';
 import { isTooLarge } from '../counter/value.ts';
 import { V1_1 } from '../counter/version.ts';
 import { MAX_OPERATION_DIGITS } from '../limits.ts';

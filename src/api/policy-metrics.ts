@@ -1,7 +1,7 @@
 /** What the policies have decided on this node since it started. */
 
-import { partsOf } from '../counter/calendar.ts';
-import type { Policy } from '../counter/policy.ts';
+import { partsOf } from '../counter/limits/calendar.ts';
+import type { Policy } from '../counter/limits/policy.ts';
 import type { Threshold } from '../counter/result.ts';
 import { MAX_PLAN_METRICS } from '../limits.ts';
 import type { Log } from '../observe/log.ts';

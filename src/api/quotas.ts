@@ -1,10 +1,11 @@
 /** How much of a request's limits is left, and why it was rejected. HTTP and gRPC both report it in the RateLimit headers. */
-import { type Bounds, boundsAt, fitsNoWindow, isContention } from '../counter/bounds.ts';
-import { CALENDAR_MS, partsOf } from '../counter/calendar.ts';
-import { held, heldIn, prepaidIn } from '../counter/hold-groups.ts';
-import { isMeterOf, type Limit, reportedMeter, roomAt, UNLIMITED, usedIn } from '../counter/meters.ts';
+
+import { held, heldIn, prepaidIn } from '../counter/holds/hold-groups.ts';
+import { type Bounds, boundsAt, fitsNoWindow, isContention } from '../counter/limits/bounds.ts';
+import { CALENDAR_MS, partsOf } from '../counter/limits/calendar.ts';
+import { isMeterOf, type Limit, reportedMeter, roomAt, UNLIMITED, usedIn } from '../counter/limits/meters.ts';
+import type { Plan } from '../counter/limits/policy.ts';
 import { saturated } from '../counter/ops/add.ts';
-import type { Plan } from '../counter/policy.ts';
 import type { Rejected } from '../counter/result.ts';
 import { expiresAt, type Value, withoutUnfinished } from '../counter/value.ts';
 import type { ErrorCode } from '../error-codes.ts';

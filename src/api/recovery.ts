@@ -2,9 +2,9 @@
  * Finishes the all-or-nothing requests that their coordinators have left behind (docs/protocol.md, "Recovery"). It follows the
  * status recovery of parallel commits (Taft et al., CockroachDB: The Resilient Geo-Distributed SQL Database, 2020, section 3.1.1).
  */
-import { unfinishedHold } from '../counter/entry.ts';
+import { unfinishedHold } from '../counter/entries/entry.ts';
+import type { EntryRow } from '../counter/entries/recent-entries.ts';
 import { FENCE } from '../counter/ops/fence-hold.ts';
-import type { EntryRow } from '../counter/recent-entries.ts';
 import { MAX_RECOVERING_REQUESTS, RECOVERY_DELAY_TICKS, RECOVERY_SCAN_TICKS } from '../limits.ts';
 import type { Horizon } from '../sync/horizon.ts';
 import { Attempt, type Decision, type Send } from './attempt.ts';

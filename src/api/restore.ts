@@ -1,10 +1,10 @@
 /** Restores the records of a backup. Each restore is an ordinary operation, so it is safe to retry at any node. */
 import { isDeepStrictEqual } from 'node:util';
-import { HASH_LENGTH } from '../counter/digest.ts';
-import { isClosed } from '../counter/meters.ts';
+import { HASH_LENGTH } from '../counter/entries/digest.ts';
+import { isClosed } from '../counter/limits/meters.ts';
+import { type Assignment, NO_ASSIGNMENT } from '../counter/limits/policy.ts';
 import type { BatchedOperation } from '../counter/operation.ts';
 import { hasData } from '../counter/ops/restore.ts';
-import { type Assignment, NO_ASSIGNMENT } from '../counter/policy.ts';
 import { hasTimes, summaryOf, valueAt } from '../counter/value.ts';
 import {
   type CounterRecord,

@@ -3,8 +3,9 @@
  * succeeded, its amount is added under the policy's limits to a shadow counter: an ordinary counter that clients can't see.
  * So nothing that the policy does can affect the real counter's value, TTL, limits or history.
  */
-import { admit, type Bounds, UNBOUNDED } from '../counter/bounds.ts';
-import type { Limit } from '../counter/meters.ts';
+import { admit, type Bounds, UNBOUNDED } from '../counter/limits/bounds.ts';
+import type { Limit } from '../counter/limits/meters.ts';
+import { NO_ASSIGNMENT, type Policy } from '../counter/limits/policy.ts';
 import {
   type AnyOperation,
   boundsIn,
@@ -17,7 +18,6 @@ import {
 } from '../counter/operation.ts';
 import { type Add, plainAdd } from '../counter/ops/add.ts';
 import { DELETE } from '../counter/ops/delete.ts';
-import { NO_ASSIGNMENT, type Policy } from '../counter/policy.ts';
 import type { Notices, OperationResult } from '../counter/result.ts';
 import { isTooLarge } from '../counter/value.ts';
 import { V1_2 } from '../counter/version.ts';

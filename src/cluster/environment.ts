@@ -7,10 +7,10 @@ import {
   withFloor,
   withHorizon,
   withVersion,
-} from '../counter/acks.ts';
-import { type ClosedTime, type ClosedTimes, currentOf } from '../counter/closed-time.ts';
-import { assertOwnBatch, type Minority, type OriginEnvironment } from '../counter/delivery.ts';
-import type { BatchNumber } from '../counter/state.ts';
+} from '../counter/batching/acks.ts';
+import { assertOwnBatch, type Minority, type OriginEnvironment } from '../counter/batching/delivery.ts';
+import { type ClosedTime, type ClosedTimes, currentOf } from '../counter/register/closed-time.ts';
+import type { BatchNumber } from '../counter/register/state.ts';
 import type { ClusterVersion } from '../counter/version.ts';
 import {
   ADAPTIVE_TIMEOUT_FACTOR,

@@ -1,8 +1,8 @@
 /** The messages that nodes exchange over their links. src/codec defines the wire format. */
 
-import type { Acks } from '../counter/acks.ts';
-import type { EntryRow } from '../counter/recent-entries.ts';
-import type { CounterState, CounterTypes } from '../counter/state.ts';
+import type { Acks } from '../counter/batching/acks.ts';
+import type { EntryRow } from '../counter/entries/recent-entries.ts';
+import type { CounterState, CounterTypes } from '../counter/register/state.ts';
 import type { Ballot, NodeId, Vote, VoteId } from '../paxos/ballot.ts';
 import type { Message, RoundId } from '../paxos/message.ts';
 import type { Address, Configuration, ConfigurationTypes } from './configuration.ts';

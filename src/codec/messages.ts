@@ -11,7 +11,7 @@ import type {
   PeerMessage,
   ScriptMessage,
 } from '../cluster/messages.ts';
-import type { Acks } from '../counter/acks.ts';
+import type { Acks } from '../counter/batching/acks.ts';
 import { FRAME_TARGET_BYTES, MAX_TIME_MS } from '../limits.ts';
 import { memberMessageSchema, parseJson } from './configuration.ts';
 import { counterCodecs } from './counter-messages.ts';

@@ -4,7 +4,7 @@
  */
 
 import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
-import { asUuid, decodeNodeText, decodeUuid, encodeUuid } from '../counter/node-id.ts';
+import { asUuid, decodeNodeText, decodeUuid, encodeUuid } from '../counter/register/node-id.ts';
 import { NODE_TABLE_SIZE } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import type { NodeCodec } from './protocol.ts';

@@ -1,7 +1,7 @@
 /** The wire format of catch-up and of the listing of pending increments, which both cover a range of counter names. */
 import type { ByteReader, ByteWriter } from '../bytes.ts';
 import type { CatchUpMessage, NamedVote, PageMessage } from '../cluster/messages.ts';
-import { ID_LENGTH } from '../counter/entry.ts';
+import { ID_LENGTH } from '../counter/entries/entry.ts';
 import { MAX_NAME_BYTES } from '../limits.ts';
 import {
   type Codecs,

@@ -1,9 +1,10 @@
 /** Encodes ballots, votes, batches and ack numbers, for both records and messages. Decoders throw a MalformedError. */
 
 import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
-import { type Acks, NO_ACKS } from '../counter/acks.ts';
-import { decodeDigest } from '../counter/digest.ts';
-import { ID_LENGTH, type Key } from '../counter/entry.ts';
+import { type Acks, NO_ACKS } from '../counter/batching/acks.ts';
+import { decodeDigest } from '../counter/entries/digest.ts';
+import { ID_LENGTH, type Key } from '../counter/entries/entry.ts';
+import { type EntryRow, skipEntryId } from '../counter/entries/recent-entries.ts';
 import {
   decodeOperation,
   encodeOperation,
@@ -11,10 +12,9 @@ import {
   type KeyedOperation,
   type Operation,
 } from '../counter/operation.ts';
-import { type EntryRow, skipEntryId } from '../counter/recent-entries.ts';
-import type { BatchNumber, Command, CounterState, OperationBatch } from '../counter/state.ts';
+import type { BatchNumber, Command, CounterState, OperationBatch } from '../counter/register/state.ts';
+import { encodedState, readVote } from '../counter/register/vote.ts';
 import { type ClusterVersion, LATEST_VERSION, V1_2 } from '../counter/version.ts';
-import { encodedState, readVote } from '../counter/vote.ts';
 import {
   KEYS_PER_BATCH,
   MAX_ASSIGNMENT_BYTES,

@@ -3,9 +3,9 @@
  * has a default, so the compiler demands each of them from a new kind.
  */
 import type { ByteReader, ByteWriter } from '../bytes.ts';
-import type { Bounds } from './bounds.ts';
-import type { Content, Key } from './entry.ts';
-import type { Assignment, PolicyRule } from './policy.ts';
+import type { Content, Key } from './entries/entry.ts';
+import type { Bounds } from './limits/bounds.ts';
+import type { Assignment, PolicyRule } from './limits/policy.ts';
 import type { OperationResult } from './result.ts';
 import type { Expiry, Value } from './value.ts';
 import type { ClusterVersion } from './version.ts';

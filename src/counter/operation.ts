@@ -3,9 +3,17 @@
  * total stays at or below 300". Each kind has one file in ops/, and CONTRIBUTING.md describes how to add another.
  */
 import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
-import type { Bounds } from './bounds.ts';
-import type { Key } from './entry.ts';
+import type { Key } from './entries/entry.ts';
 import type { AnyKind, EntryInput, EntryKind, EntryOutcome, Kind, ScriptEffect } from './kind.ts';
+import type { Bounds } from './limits/bounds.ts';
+import {
+  type Assignment,
+  type Governed,
+  NO_ASSIGNMENT,
+  type PolicyRule,
+  type Resolved,
+  underPlan,
+} from './limits/policy.ts';
 import { add } from './ops/add.ts';
 import { assign } from './ops/assign.ts';
 import { commitHold } from './ops/commit-hold.ts';
@@ -22,14 +30,6 @@ import { restore } from './ops/restore.ts';
 import { restoreEntry } from './ops/restore-entry.ts';
 import { set } from './ops/set.ts';
 import { voidHold } from './ops/void-hold.ts';
-import {
-  type Assignment,
-  type Governed,
-  NO_ASSIGNMENT,
-  type PolicyRule,
-  type Resolved,
-  underPlan,
-} from './policy.ts';
 import type { OperationResult } from './result.ts';
 import { isSameValue, NOTHING, type Value, valueAt } from './value.ts';
 import { type ClusterVersion, LATEST_VERSION } from './version.ts';

@@ -1,7 +1,7 @@
 /** The result that all kinds of operations share. */
 import type { ByteReader, ByteWriter } from '../bytes.ts';
 import { MAX_CALENDAR_BYTES } from '../limits.ts';
-import type { Meter } from './meters.ts';
+import type { Meter } from './limits/meters.ts';
 import { decodeValue, encodeMetadata, hasTimes, NOTHING, type Value } from './value.ts';
 import { type ClusterVersion, V1_2 } from './version.ts';
 

@@ -17,7 +17,7 @@ import {
   nextGeneration,
   prepaidIn,
   summarized,
-} from './hold-groups.ts';
+} from './holds/hold-groups.ts';
 import {
   blockedUntil,
   closedAt,
@@ -31,7 +31,7 @@ import {
   meterAt,
   periodAt,
   withStatus,
-} from './meters.ts';
+} from './limits/meters.ts';
 import { type ClusterVersion, V1_0, V1_1 } from './version.ts';
 
 /** A counter's TTL: the half-open interval [from, ends). */

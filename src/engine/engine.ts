@@ -1,10 +1,10 @@
 import type { NodeEnvironment } from '../cluster/environment.ts';
 import type { CounterMessage, PeerMessage, Transport } from '../cluster/messages.ts';
-import type { CounterEffect, CounterReply } from '../counter/counter.ts';
-import { counterMachine } from '../counter/machine.ts';
-import { OWN_READ } from '../counter/operation-batcher.ts';
-import { type EntryRow, rowsAbove } from '../counter/recent-entries.ts';
-import type { CounterState, CounterTypes } from '../counter/state.ts';
+import { OWN_READ } from '../counter/batching/operation-batcher.ts';
+import { type EntryRow, rowsAbove } from '../counter/entries/recent-entries.ts';
+import type { CounterEffect, CounterReply } from '../counter/register/counter.ts';
+import { counterMachine } from '../counter/register/machine.ts';
+import type { CounterState, CounterTypes } from '../counter/register/state.ts';
 import {
   DEFAULT_MAX_ENTRIES,
   INPUTS_PER_TURN,

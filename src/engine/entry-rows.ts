@@ -1,7 +1,7 @@
 import type { NodeEnvironment } from '../cluster/environment.ts';
-import type { ClosedTimes } from '../counter/closed-time.ts';
-import type { StoredEntries } from '../counter/keys.ts';
-import type { EntryRow } from '../counter/recent-entries.ts';
+import type { StoredEntries } from '../counter/entries/keys.ts';
+import type { EntryRow } from '../counter/entries/recent-entries.ts';
+import type { ClosedTimes } from '../counter/register/closed-time.ts';
 import type { ClusterVersion } from '../counter/version.ts';
 import { compareVotes, higherVote, type NodeId, type VoteId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';

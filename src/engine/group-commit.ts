@@ -1,5 +1,5 @@
 import type { Membership } from '../cluster/membership.ts';
-import type { CounterEffect } from '../counter/counter.ts';
+import type { CounterEffect } from '../counter/register/counter.ts';
 import { LAZY_FLUSH_SIZE, LAZY_FLUSH_TICKS, SLOW_DISK_TICKS } from '../limits.ts';
 import { higherVote, type VoteId } from '../paxos/ballot.ts';
 import { EMPTY_REGISTER } from '../paxos/message.ts';

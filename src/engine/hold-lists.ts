@@ -1,10 +1,10 @@
-import { decodeContent, type Hold, NAMESPACES, unlessMalformed } from '../counter/entry.ts';
-import { groupOf } from '../counter/holds.ts';
+import { decodeContent, type Hold, NAMESPACES, unlessMalformed } from '../counter/entries/entry.ts';
+import { type EntryRow, rowsAbove } from '../counter/entries/recent-entries.ts';
+import { groupOf } from '../counter/holds/holds.ts';
 import { compareNames } from '../counter/name-order.ts';
-import { type EntryRow, rowsAbove } from '../counter/recent-entries.ts';
-import { type CounterState, type CounterTypes, zero } from '../counter/state.ts';
+import { type CounterState, type CounterTypes, zero } from '../counter/register/state.ts';
+import { counterVote } from '../counter/register/vote.ts';
 import { type Value, valueAt } from '../counter/value.ts';
-import { counterVote } from '../counter/vote.ts';
 import { HOLD_SCAN_ROWS_PER_TURN, HOLD_SCAN_TICKS, MAX_CONCURRENT_LISTS } from '../limits.ts';
 import { compareVotes, higherVote, type Vote, type VoteId } from '../paxos/ballot.ts';
 import { effectiveVote } from '../paxos/learner.ts';

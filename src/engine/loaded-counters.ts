@@ -1,5 +1,5 @@
-import { Counter, type CounterContext } from '../counter/counter.ts';
 import { compareNames } from '../counter/name-order.ts';
+import { Counter, type CounterContext } from '../counter/register/counter.ts';
 import { type Chosen, type CounterRegister, EMPTY, type NamedRegister, type Store } from '../store/store.ts';
 import { type Named, NameTable } from './name-table.ts';
 

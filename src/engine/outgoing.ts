@@ -1,5 +1,5 @@
 import type { PeerMessage, Transport } from '../cluster/messages.ts';
-import type { Acks } from '../counter/acks.ts';
+import type { Acks } from '../counter/batching/acks.ts';
 import { compareBallots, type NodeId, type VoteId } from '../paxos/ballot.ts';
 
 /** The messages that will make up the next frame to one peer. */

@@ -1,8 +1,8 @@
 import type { PeerMessage } from '../cluster/messages.ts';
+import { rowsAbove } from '../counter/entries/recent-entries.ts';
 import type { BatchedOperation } from '../counter/operation.ts';
-import { rowsAbove } from '../counter/recent-entries.ts';
-import type { CounterState } from '../counter/state.ts';
-import { hasEntries } from '../counter/vote.ts';
+import type { CounterState } from '../counter/register/state.ts';
+import { hasEntries } from '../counter/register/vote.ts';
 import { KEYS_PER_PREFETCH, MAX_PARKED_KEYS, PREFETCH_TIMEOUT_TICKS } from '../limits.ts';
 import type { NodeId, Vote } from '../paxos/ballot.ts';
 import { entryKey, type Store, type StoreKeys } from '../store/store.ts';

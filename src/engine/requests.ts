@@ -1,5 +1,5 @@
 import type { Address } from '../cluster/configuration.ts';
-import type { CounterReply } from '../counter/counter.ts';
+import type { CounterReply } from '../counter/register/counter.ts';
 import { MAX_WAITING } from '../limits.ts';
 
 export type CoreReply =

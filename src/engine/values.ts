@@ -1,6 +1,6 @@
 import type { ClusterTime } from '../cluster/clocks.ts';
-import { type CounterTypes, hasTtl, visibleState, zero } from '../counter/state.ts';
-import { counterVote } from '../counter/vote.ts';
+import { type CounterTypes, hasTtl, visibleState, zero } from '../counter/register/state.ts';
+import { counterVote } from '../counter/register/vote.ts';
 import { isCaughtUp } from '../paxos/environment.ts';
 import { effectiveVote } from '../paxos/learner.ts';
 import { EMPTY } from '../store/store.ts';

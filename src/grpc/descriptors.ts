@@ -1,7 +1,7 @@
 /** Translates Envoy's descriptors into counter names and limits. See docs/envoy.md. */
 import { isUtf8 } from 'node:buffer';
 import { hash } from 'node:crypto';
-import { type Bounds, boundsAt } from '../counter/bounds.ts';
+import { type Bounds, boundsAt } from '../counter/limits/bounds.ts';
 import { MAX_DESCRIPTOR_PART_BYTES, MAX_NAME_BYTES } from '../limits.ts';
 import { boundsFrom } from '../policy/bounds.ts';
 

@@ -1,8 +1,8 @@
 /** Builds a RateLimitResponse: one status for each descriptor, and one set of headers for all of them. */
 import { retryAdvice } from '../api/decision.ts';
 import { type Quota, quotasOf, rateLimitHeaders, remainingIn, secondsOf } from '../api/quotas.ts';
-import type { Bounds } from '../counter/bounds.ts';
-import { held } from '../counter/hold-groups.ts';
+import { held } from '../counter/holds/hold-groups.ts';
+import type { Bounds } from '../counter/limits/bounds.ts';
 import type { Value } from '../counter/value.ts';
 import { spanOf } from '../policy/bounds.ts';
 import { unitOf } from './descriptors.ts';

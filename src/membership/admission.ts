@@ -11,7 +11,7 @@ import {
   membersOf,
   REMOVED,
 } from '../cluster/membership.ts';
-import { counts, zero } from '../counter/state.ts';
+import { counts, zero } from '../counter/register/state.ts';
 import { type ClusterVersion, VERSION_NAMES } from '../counter/version.ts';
 import { CLAIM_LOG_INTERVAL_TICKS, CLAIM_TTL_TICKS, COUNTERS_PER_PAGE } from '../limits.ts';
 import { explain } from '../observe/explain.ts';

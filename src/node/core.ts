@@ -4,11 +4,17 @@ import { NodeEnvironment, type NodeEnvironmentOptions } from '../cluster/environ
 import type { Instance } from '../cluster/instance.ts';
 import type { Membership, PeerMemory } from '../cluster/membership.ts';
 import type { PeerMessage, Transport } from '../cluster/messages.ts';
-import { type Acks, NO_ACKS } from '../counter/acks.ts';
-import type { ClosedTimes } from '../counter/closed-time.ts';
+import { type Acks, NO_ACKS } from '../counter/batching/acks.ts';
 import { type BatchedOperation, type Operation, rightFor, setsExpiry } from '../counter/operation.ts';
 import { GET } from '../counter/ops/get.ts';
-import { type CounterState, closedValue, dependsOnTime, visibleState, zero } from '../counter/state.ts';
+import type { ClosedTimes } from '../counter/register/closed-time.ts';
+import {
+  type CounterState,
+  closedValue,
+  dependsOnTime,
+  visibleState,
+  zero,
+} from '../counter/register/state.ts';
 import { type ClusterVersion, LATEST_VERSION } from '../counter/version.ts';
 import { Engine, type Schedule } from '../engine/engine.ts';
 import type { GroupCommitOptions } from '../engine/group-commit.ts';

@@ -1,5 +1,5 @@
 /** Converts between an assignment and its JSON in the API. */
-import { type Assignment, NO_ASSIGNMENT, type Policy } from '../counter/policy.ts';
+import { type Assignment, NO_ASSIGNMENT, type Policy } from '../counter/limits/policy.ts';
 import { MAX_ASSIGNMENT_BYTES } from '../limits.ts';
 import { quote } from '../observe/quote.ts';
 import { InvalidBounds } from './bounds.ts';

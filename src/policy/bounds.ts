@@ -1,5 +1,5 @@
 /** The syntax and the rules of bounds, which query parameters, the policy file and assignments share. */
-import type { Bounds } from '../counter/bounds.ts';
+import type { Bounds } from '../counter/limits/bounds.ts';
 import {
   CALENDAR_MS,
   CALENDAR_UNITS,
@@ -8,8 +8,8 @@ import {
   calendarOf,
   lastAnchorOf,
   partsOf,
-} from '../counter/calendar.ts';
-import { type Limit, UNLIMITED } from '../counter/meters.ts';
+} from '../counter/limits/calendar.ts';
+import { type Limit, UNLIMITED } from '../counter/limits/meters.ts';
 import type { Expiry } from '../counter/value.ts';
 import { MAX_HISTORY, MAX_LIMITS, MAX_OPERATION_DIGITS, MAX_THRESHOLDS, MAX_WINDOW_MS } from '../limits.ts';
 import { quote } from '../observe/quote.ts';

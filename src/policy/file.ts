@@ -12,8 +12,8 @@ import {
   visit,
 } from 'yaml';
 import * as z from 'zod';
-import { CALENDAR_UNITS, type CalendarUnit } from '../counter/calendar.ts';
-import { POLICY_MODES } from '../counter/policy.ts';
+import { CALENDAR_UNITS, type CalendarUnit } from '../counter/limits/calendar.ts';
+import { POLICY_MODES } from '../counter/limits/policy.ts';
 import { MAX_NAME_BYTES, MAX_PLANS, MAX_POLICIES } from '../limits.ts';
 import { explain } from '../observe/explain.ts';
 import { quote } from '../observe/quote.ts';

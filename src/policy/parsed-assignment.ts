@@ -1,6 +1,6 @@
 /** The parsed form of an assignment, and how it combines with a plan. */
 import * as z from 'zod';
-import { type Assignment, NO_ASSIGNMENT, type Policy } from '../counter/policy.ts';
+import { type Assignment, NO_ASSIGNMENT, type Policy } from '../counter/limits/policy.ts';
 import { quote } from '../observe/quote.ts';
 import { type Fields, fieldsJson, InvalidBounds, lengthOf, parseFields } from './bounds.ts';
 

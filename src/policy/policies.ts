@@ -1,6 +1,6 @@
 /** The policies in effect: which one a counter has, and which bounds it gives an assignment. */
-import { type Bounds, boundsAt, UNBOUNDED } from '../counter/bounds.ts';
-import type { Assignment, Plan, Policy } from '../counter/policy.ts';
+import { type Bounds, boundsAt, UNBOUNDED } from '../counter/limits/bounds.ts';
+import type { Assignment, Plan, Policy } from '../counter/limits/policy.ts';
 import type { Expiry } from '../counter/value.ts';
 import { MAX_CACHED_PLANS } from '../limits.ts';
 import { boundsFrom, type Fields, InvalidBounds, parseFields } from './bounds.ts';

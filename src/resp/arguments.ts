@@ -1,6 +1,6 @@
 /** Parses command arguments, and rejects invalid ones with the same errors as Redis. */
 
-import { HIGHEST, LOWEST } from '../counter/bounds.ts';
+import { HIGHEST, LOWEST } from '../counter/limits/bounds.ts';
 import type { Expiry } from '../counter/value.ts';
 import { MAX_TIME_MS, MAX_WINDOW_MS } from '../limits.ts';
 

@@ -2,7 +2,7 @@
 
 import { type KeyName, parseKey, withKey } from '../api/keys.ts';
 import { nameFromBytes } from '../api/names.ts';
-import { fitsNoWindow, HIGHEST, LOWEST } from '../counter/bounds.ts';
+import { fitsNoWindow, HIGHEST, LOWEST } from '../counter/limits/bounds.ts';
 import type { BatchedOperation } from '../counter/operation.ts';
 import { type Add, int64Add } from '../counter/ops/add.ts';
 import { DELETE } from '../counter/ops/delete.ts';

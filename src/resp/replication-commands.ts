@@ -3,7 +3,7 @@
  * don't track which other nodes have a write, so the replies count only the copies that are certain to exist.
  */
 import type { NodeService } from '../api/service.ts';
-import { HIGHEST } from '../counter/bounds.ts';
+import { HIGHEST } from '../counter/limits/bounds.ts';
 import { majority } from '../paxos/environment.ts';
 import { CommandError, integerIn } from './arguments.ts';
 import { nodesOf } from './cluster-commands.ts';

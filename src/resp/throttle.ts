@@ -1,8 +1,8 @@
 /** CL.THROTTLE, the token bucket command of redis-cell (https://github.com/brandur/redis-cell#usage). */
 import { nameFromBytes } from '../api/names.ts';
-import { HIGHEST, roomIn } from '../counter/bounds.ts';
-import { heldIn } from '../counter/hold-groups.ts';
-import { type Limit, type Meter, reportedMeter, roomAt } from '../counter/meters.ts';
+import { heldIn } from '../counter/holds/hold-groups.ts';
+import { HIGHEST, roomIn } from '../counter/limits/bounds.ts';
+import { type Limit, type Meter, reportedMeter, roomAt } from '../counter/limits/meters.ts';
 import type { Add } from '../counter/ops/add.ts';
 import type { OperationResult } from '../counter/result.ts';
 import { MAX_METERS_V1_0, MAX_WINDOW_MS } from '../limits.ts';

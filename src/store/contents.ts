@@ -5,9 +5,9 @@
  */
 import { ByteReader, ByteWriter } from '../bytes.ts';
 import { decodeVoteId, encodeVoteId } from '../codec/protocol.ts';
-import { ID_LENGTH, isUnfinished } from '../counter/entry.ts';
+import { ID_LENGTH, isUnfinished } from '../counter/entries/entry.ts';
+import type { EntryRow } from '../counter/entries/recent-entries.ts';
 import { upperBound } from '../counter/name-order.ts';
-import type { EntryRow } from '../counter/recent-entries.ts';
 import { compareVotes, higherVote, type VoteId, voteId } from '../paxos/ballot.ts';
 import { EMPTY_REGISTER } from '../paxos/message.ts';
 import {

@@ -4,7 +4,7 @@ import { access, mkdtemp, readdir, rm, stat, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import type { Membership } from '../cluster/membership.ts';
-import { decodeContent } from '../counter/entry.ts';
+import { decodeContent } from '../counter/entries/entry.ts';
 import { explain } from '../observe/explain.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import { pendingRecords } from './codec.ts';

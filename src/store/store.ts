@@ -2,16 +2,16 @@
 
 import type { Address } from '../cluster/configuration.ts';
 import type { Membership } from '../cluster/membership.ts';
-import { type Acks, NO_ACKS } from '../counter/acks.ts';
-import { ID_LENGTH } from '../counter/entry.ts';
-import type { EntryRow } from '../counter/recent-entries.ts';
-import type { CounterTypes } from '../counter/state.ts';
-import type { Pending } from '../counter/sum-batcher.ts';
+import { type Acks, NO_ACKS } from '../counter/batching/acks.ts';
+import type { Pending } from '../counter/batching/sum-batcher.ts';
+import { ID_LENGTH } from '../counter/entries/entry.ts';
+import type { EntryRow } from '../counter/entries/recent-entries.ts';
+import type { CounterTypes } from '../counter/register/state.ts';
 import { MAX_NAME_BYTES } from '../limits.ts';
 import { type Ballot, compareVotes, type VoteId } from '../paxos/ballot.ts';
 import { EMPTY_REGISTER, type Register } from '../paxos/message.ts';
 
-export type { Pending, RecordedBatch } from '../counter/sum-batcher.ts';
+export type { Pending, RecordedBatch } from '../counter/batching/sum-batcher.ts';
 
 /** `disk` survives a power failure. `process` is faster, but survives only a process crash. */
 export type Durability = 'disk' | 'process';

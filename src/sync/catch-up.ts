@@ -1,8 +1,8 @@
 import type { CatchUpMessage, NamedVote } from '../cluster/messages.ts';
+import { sizeOfRow } from '../counter/entries/recent-entries.ts';
 import { compareNames, earliest } from '../counter/name-order.ts';
-import { sizeOfRow } from '../counter/recent-entries.ts';
-import { zero } from '../counter/state.ts';
-import { counterVote, sizeOf } from '../counter/vote.ts';
+import { zero } from '../counter/register/state.ts';
+import { counterVote, sizeOf } from '../counter/register/vote.ts';
 import type { Engine } from '../engine/engine.ts';
 import {
   BYTES_PER_PAGE,

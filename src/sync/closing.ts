@@ -1,5 +1,5 @@
 import type { ClusterTime } from '../cluster/clocks.ts';
-import { type ClosedTime, currentOf, NOTHING_CLOSED } from '../counter/closed-time.ts';
+import { type ClosedTime, currentOf, NOTHING_CLOSED } from '../counter/register/closed-time.ts';
 import { V1_2 } from '../counter/version.ts';
 import type { Engine } from '../engine/engine.ts';
 import { CLOSING_RETRY_TICKS } from '../limits.ts';

@@ -1,6 +1,6 @@
 import type { Advance } from '../cluster/messages.ts';
 import { upperBound } from '../counter/name-order.ts';
-import type { CounterState } from '../counter/state.ts';
+import type { CounterState } from '../counter/register/state.ts';
 import type { Engine } from '../engine/engine.ts';
 import type { LoadedCounter } from '../engine/loaded-counters.ts';
 import { MAX_OPEN_SLOTS } from '../limits.ts';

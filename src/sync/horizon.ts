@@ -1,7 +1,7 @@
-import { isUnfinished, unfinishedHold } from '../counter/entry.ts';
-import { groupOf } from '../counter/holds.ts';
-import type { EntryRow } from '../counter/recent-entries.ts';
-import { zero } from '../counter/state.ts';
+import { isUnfinished, unfinishedHold } from '../counter/entries/entry.ts';
+import type { EntryRow } from '../counter/entries/recent-entries.ts';
+import { groupOf } from '../counter/holds/holds.ts';
+import { zero } from '../counter/register/state.ts';
 import type { Engine } from '../engine/engine.ts';
 import { HORIZON_RETRY_TICKS } from '../limits.ts';
 import { compareVotes, type VoteId } from '../paxos/ballot.ts';

@@ -1,5 +1,5 @@
-import { finalFloor } from '../counter/recent-entries.ts';
-import { isDead } from '../counter/state.ts';
+import { finalFloor } from '../counter/entries/recent-entries.ts';
+import { isDead } from '../counter/register/state.ts';
 import { V1_2 } from '../counter/version.ts';
 import type { Engine } from '../engine/engine.ts';
 import {

@@ -1,7 +1,7 @@
 import type { NamedVote, SlotRange, TermMessage } from '../cluster/messages.ts';
-import { type EntryRow, rowsAbove, sizeOfRow } from '../counter/recent-entries.ts';
-import type { CounterState } from '../counter/state.ts';
-import { hasEntries, sizeOf } from '../counter/vote.ts';
+import { type EntryRow, rowsAbove, sizeOfRow } from '../counter/entries/recent-entries.ts';
+import type { CounterState } from '../counter/register/state.ts';
+import { hasEntries, sizeOf } from '../counter/register/vote.ts';
 import type { Engine } from '../engine/engine.ts';
 import type { LoadedCounter } from '../engine/loaded-counters.ts';
 import {

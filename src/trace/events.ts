@@ -19,12 +19,12 @@
  */
 
 import type { Address, View } from '../cluster/configuration.ts';
-import type { Ack, Acks } from '../counter/acks.ts';
-import type { KeyError } from '../counter/keys.ts';
+import type { Ack, Acks } from '../counter/batching/acks.ts';
+import type { KeyError } from '../counter/entries/keys.ts';
+import type { EntryRow } from '../counter/entries/recent-entries.ts';
 import { type BatchedOperation, isResolved } from '../counter/operation.ts';
-import type { EntryRow } from '../counter/recent-entries.ts';
+import type { BatchNumber, CounterState, SumBatch } from '../counter/register/state.ts';
 import type { HoldReport } from '../counter/result.ts';
-import type { BatchNumber, CounterState, SumBatch } from '../counter/state.ts';
 import type { ClusterVersion } from '../counter/version.ts';
 import type { CommitReason } from '../engine/engine.ts';
 import type { Ballot, NodeId, Vote, VoteId } from '../paxos/ballot.ts';

@@ -1,10 +1,10 @@
 import type { PeerMessage, Transport } from '../cluster/messages.ts';
-import { type Acks, NO_ACKS } from '../counter/acks.ts';
-import type { CounterEffect } from '../counter/counter.ts';
-import { ID_LENGTH } from '../counter/entry.ts';
-import type { OperationReply } from '../counter/operation-batcher.ts';
-import type { EntryRow, RecentEntries } from '../counter/recent-entries.ts';
-import type { Command } from '../counter/state.ts';
+import { type Acks, NO_ACKS } from '../counter/batching/acks.ts';
+import type { OperationReply } from '../counter/batching/operation-batcher.ts';
+import { ID_LENGTH } from '../counter/entries/entry.ts';
+import type { EntryRow, RecentEntries } from '../counter/entries/recent-entries.ts';
+import type { CounterEffect } from '../counter/register/counter.ts';
+import type { Command } from '../counter/register/state.ts';
 import type { CommitReason, Engine, EngineTracer } from '../engine/engine.ts';
 import type { LoadedCounter } from '../engine/loaded-counters.ts';
 import { MAX_RECENT_ENTRIES_BYTES } from '../limits.ts';

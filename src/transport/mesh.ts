@@ -10,7 +10,7 @@ import type { Address } from '../cluster/configuration.ts';
 import type { NetworkHealth } from '../cluster/environment.ts';
 import type { PeerMessage, Probe, ScriptMessage, Segment } from '../cluster/messages.ts';
 import { type LinkState, Suspicion, Topology } from '../cluster/topology.ts';
-import type { Acks } from '../counter/acks.ts';
+import type { Acks } from '../counter/batching/acks.ts';
 import { V1_1 } from '../counter/version.ts';
 import {
   BUSY_DISK_MS,

@@ -1,5 +1,5 @@
-import { type CounterState, zero } from '../../../src/counter/state.ts';
-import { encodeState } from '../../../src/counter/state-format.ts';
+import { type CounterState, zero } from '../../../src/counter/register/state.ts';
+import { encodeState } from '../../../src/counter/register/state-format.ts';
 import { compareVotes, higherVote, type NodeId, type Vote, type VoteId } from '../../../src/paxos/ballot.ts';
 import { describeVote } from '../journal.ts';
 import { Violation } from '../violation.ts';

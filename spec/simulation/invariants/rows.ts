@@ -1,5 +1,5 @@
-import { type EntryRow, rowsAbove } from '../../../src/counter/recent-entries.ts';
-import type { CounterState } from '../../../src/counter/state.ts';
+import { type EntryRow, rowsAbove } from '../../../src/counter/entries/recent-entries.ts';
+import type { CounterState } from '../../../src/counter/register/state.ts';
 import { compareVotes, type NodeId, type Vote } from '../../../src/paxos/ballot.ts';
 import { type EntryWrite, entryKey, type SharedState } from '../../../src/store/store.ts';
 import type { MemoryDisk } from '../../store/memory-store.ts';

@@ -1,7 +1,7 @@
 import { digestOf, holdKey, type KeyName, parseKey, plainKey, withKey } from '../../../src/api/keys.ts';
-import { type Bounds, UNBOUNDED } from '../../../src/counter/bounds.ts';
-import { isSameRequest } from '../../../src/counter/digest.ts';
-import type { Limit } from '../../../src/counter/meters.ts';
+import { isSameRequest } from '../../../src/counter/entries/digest.ts';
+import { type Bounds, UNBOUNDED } from '../../../src/counter/limits/bounds.ts';
+import type { Limit } from '../../../src/counter/limits/meters.ts';
 import type { AnyOperation, EntryOperation, Operation } from '../../../src/counter/operation.ts';
 import { DELETE } from '../../../src/counter/ops/delete.ts';
 import { GET } from '../../../src/counter/ops/get.ts';

@@ -1,11 +1,11 @@
 import { isDeepStrictEqual } from 'node:util';
-import { ackOf } from '../../../src/counter/acks.ts';
-import type { ClosedTimes } from '../../../src/counter/closed-time.ts';
-import { decodeContent } from '../../../src/counter/entry.ts';
-import { decodeVerdicts } from '../../../src/counter/keys.ts';
+import { ackOf } from '../../../src/counter/batching/acks.ts';
+import type { OperationReply } from '../../../src/counter/batching/operation-batcher.ts';
+import { decodeContent } from '../../../src/counter/entries/entry.ts';
+import { decodeVerdicts } from '../../../src/counter/entries/keys.ts';
+import { type EntryRow, recentEntry, rowsAbove } from '../../../src/counter/entries/recent-entries.ts';
 import type { AnyOperation } from '../../../src/counter/operation.ts';
-import type { OperationReply } from '../../../src/counter/operation-batcher.ts';
-import { type EntryRow, recentEntry, rowsAbove } from '../../../src/counter/recent-entries.ts';
+import type { ClosedTimes } from '../../../src/counter/register/closed-time.ts';
 import {
   type AppliedBatch,
   type BatchNumber,
@@ -15,11 +15,11 @@ import {
   type OperationBatch,
   outcomeOf,
   zero,
-} from '../../../src/counter/state.ts';
-import { decodeState } from '../../../src/counter/state-format.ts';
+} from '../../../src/counter/register/state.ts';
+import { decodeState } from '../../../src/counter/register/state-format.ts';
+import { encodedState } from '../../../src/counter/register/vote.ts';
 import { hasTimes, valueAt } from '../../../src/counter/value.ts';
 import { V1_0, V1_2 } from '../../../src/counter/version.ts';
-import { encodedState } from '../../../src/counter/vote.ts';
 import {
   compareBallots,
   compareVotes,

@@ -2,9 +2,10 @@
  * The reference for what each operation does and how it is answered (docs/protocol.md, "Idempotency keys" and "Holds").
  * It stands for a counter that sees all operations in one order, and that never evicts, purges or forgets anything.
  */
-import type { Bounds } from '../../../src/counter/bounds.ts';
-import type { Key } from '../../../src/counter/entry.ts';
-import type { KeyError } from '../../../src/counter/keys.ts';
+
+import type { Key } from '../../../src/counter/entries/entry.ts';
+import type { KeyError } from '../../../src/counter/entries/keys.ts';
+import type { Bounds } from '../../../src/counter/limits/bounds.ts';
 import type { AnyOperation, KeyedOperation } from '../../../src/counter/operation.ts';
 import type { CommitHold } from '../../../src/counter/ops/commit-hold.ts';
 import type { PlaceHold } from '../../../src/counter/ops/hold.ts';

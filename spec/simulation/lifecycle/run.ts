@@ -1,8 +1,8 @@
 /** Runs in which counters are deleted, expire, are purged and come back, under every kind of fault. */
 import type { PeerMessage } from '../../../src/cluster/messages.ts';
-import type { CounterEffect } from '../../../src/counter/counter.ts';
-import { counterMachine } from '../../../src/counter/machine.ts';
-import { type CounterTypes, zero } from '../../../src/counter/state.ts';
+import type { CounterEffect } from '../../../src/counter/register/counter.ts';
+import { counterMachine } from '../../../src/counter/register/machine.ts';
+import { type CounterTypes, zero } from '../../../src/counter/register/state.ts';
 import { valueAt } from '../../../src/counter/value.ts';
 import type { LoadedCounter } from '../../../src/engine/loaded-counters.ts';
 import type { NodeId } from '../../../src/paxos/ballot.ts';

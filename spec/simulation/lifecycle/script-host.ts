@@ -7,7 +7,7 @@ import { type Client, NO_TOKENS } from '../../../src/auth/access.ts';
 import { NO_EFFECT, withOperation, writesOf } from '../../../src/counter/net-effect.ts';
 import { applyOperation, type Operation } from '../../../src/counter/operation.ts';
 import type { Write } from '../../../src/counter/ops/if-unchanged.ts';
-import { valueIn } from '../../../src/counter/state.ts';
+import { valueIn } from '../../../src/counter/register/state.ts';
 import { latestValue, type Value, valueAt } from '../../../src/counter/value.ts';
 import type {
   Interpreter,

@@ -2,8 +2,8 @@
  * What users expect of a counter's value (docs/protocol.md, "Limits" and "Holds"). It shares no code with src/counter, and
  * keeps things the slow way: each hold by itself, with references to the total and the meters that it was placed in.
  */
-import type { Bounds } from '../../../src/counter/bounds.ts';
-import type { Limit } from '../../../src/counter/meters.ts';
+import type { Bounds } from '../../../src/counter/limits/bounds.ts';
+import type { Limit } from '../../../src/counter/limits/meters.ts';
 import type { Value } from '../../../src/counter/value.ts';
 
 /** A calendar window keeps its end if the clock goes back by at most this many milliseconds. */

@@ -1,7 +1,7 @@
 /** What the clients of one customer have seen, and the promises that it must satisfy. It never looks inside a node. */
-import type { Assignment } from '../../../src/counter/policy.ts';
+import type { Assignment } from '../../../src/counter/limits/policy.ts';
+import type { UsagePeriod } from '../../../src/counter/limits/usage.ts';
 import type { OperationResult } from '../../../src/counter/result.ts';
-import type { UsagePeriod } from '../../../src/counter/usage.ts';
 import { FINAL_AFTER_MS, MAX_CLOCK_SKEW_MS } from '../../../src/limits.ts';
 import { Violation } from '../violation.ts';
 import { type Customer, termsOf, UNIT } from './policy.ts';

@@ -1,11 +1,12 @@
 /** Sends requests to the nodes' cores, and records their outcomes in each customer's account. */
-import { UNBOUNDED } from '../../../src/counter/bounds.ts';
-import { HASH_LENGTH } from '../../../src/counter/digest.ts';
-import { ID_LENGTH, type Key, NAMESPACES } from '../../../src/counter/entry.ts';
+
+import { HASH_LENGTH } from '../../../src/counter/entries/digest.ts';
+import { ID_LENGTH, type Key, NAMESPACES } from '../../../src/counter/entries/entry.ts';
+import { UNBOUNDED } from '../../../src/counter/limits/bounds.ts';
+import type { Governed } from '../../../src/counter/limits/policy.ts';
+import { usageOf } from '../../../src/counter/limits/usage.ts';
 import type { BatchedOperation, Operation } from '../../../src/counter/operation.ts';
-import type { Governed } from '../../../src/counter/policy.ts';
-import { zero } from '../../../src/counter/state.ts';
-import { usageOf } from '../../../src/counter/usage.ts';
+import { zero } from '../../../src/counter/register/state.ts';
 import { V1_2 } from '../../../src/counter/version.ts';
 import type { CoreReply } from '../../../src/engine/requests.ts';
 import { FINAL_AFTER_MS, MAX_CLOCK_SKEW_MS, MAX_RETENTION_MS } from '../../../src/limits.ts';

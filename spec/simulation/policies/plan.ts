@@ -1,5 +1,5 @@
 /** Draws runs in which plans change and periods end. The clocks leap from the end of one period to the next. */
-import { POLICY_MODES, type Policy } from '../../../src/counter/policy.ts';
+import { POLICY_MODES, type Policy } from '../../../src/counter/limits/policy.ts';
 import { FINAL_AFTER_MS, MAX_CLOCK_SKEW_MS } from '../../../src/limits.ts';
 import type { NodeId } from '../../../src/paxos/ballot.ts';
 import type { SeededRandom } from '../../history/random.ts';

@@ -1,7 +1,7 @@
 /** A policy whose assignments spell out their own limit, and amounts that show which writes a period contains. */
-import { boundsAt, UNBOUNDED } from '../../../src/counter/bounds.ts';
-import type { Calendar } from '../../../src/counter/calendar.ts';
-import type { Assignment, Policy } from '../../../src/counter/policy.ts';
+import { boundsAt, UNBOUNDED } from '../../../src/counter/limits/bounds.ts';
+import type { Calendar } from '../../../src/counter/limits/calendar.ts';
+import type { Assignment, Policy } from '../../../src/counter/limits/policy.ts';
 
 export const HALF_HOUR = 1_800_000;
 /** In hours, which is longer than a run. */

@@ -1,6 +1,6 @@
 /** Runs in which plans change while clients write and a job bills them (docs/protocol.md, "Assignments" and "Closed periods"). */
 
-import type { CounterState } from '../../../src/counter/state.ts';
+import type { CounterState } from '../../../src/counter/register/state.ts';
 import { FINAL_AFTER_MS } from '../../../src/limits.ts';
 import type { NodeId, Vote } from '../../../src/paxos/ballot.ts';
 import { EventQueue } from '../agenda.ts';

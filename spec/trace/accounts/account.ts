@@ -2,7 +2,7 @@
  * Extra state beyond that of the rules: the earlier events for one counter on one node, which later events
  * on any node must be consistent with.
  */
-import type { BatchNumber } from '../../../src/counter/state.ts';
+import type { BatchNumber } from '../../../src/counter/register/state.ts';
 import type { NodeId } from '../../../src/paxos/ballot.ts';
 import { compareNumbers } from '../../../src/paxos/message.ts';
 import type { CounterEvent } from '../../../src/trace/events.ts';

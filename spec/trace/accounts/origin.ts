@@ -1,5 +1,5 @@
 /** Batches at their origin: each increment is answered once, and the durable records match the 202s. */
-import type { BatchNumber } from '../../../src/counter/state.ts';
+import type { BatchNumber } from '../../../src/counter/register/state.ts';
 import type { NodeId } from '../../../src/paxos/ballot.ts';
 import { compareNumbers } from '../../../src/paxos/message.ts';
 import { numberText } from '../../../src/trace/events.ts';

@@ -1,8 +1,8 @@
 /** Rules for ack numbers (docs/protocol.md, "Ack numbers"). The rules for proposers check how they are used. */
 
-import { ackOf, mergeAcks } from '../../../src/counter/acks.ts';
-import { closedFor } from '../../../src/counter/closed-time.ts';
-import type { BatchNumber } from '../../../src/counter/state.ts';
+import { ackOf, mergeAcks } from '../../../src/counter/batching/acks.ts';
+import { closedFor } from '../../../src/counter/register/closed-time.ts';
+import type { BatchNumber } from '../../../src/counter/register/state.ts';
 import { compareVotes } from '../../../src/paxos/ballot.ts';
 import { compareNumbers } from '../../../src/paxos/message.ts';
 import { numberText } from '../../../src/trace/events.ts';

@@ -1,5 +1,5 @@
 /** Durability rules (docs/protocol.md, "Storage"): each write is an atomic snapshot, and a crash loses at most the last. */
-import { ackOf, mergeAcks } from '../../../src/counter/acks.ts';
+import { ackOf, mergeAcks } from '../../../src/counter/batching/acks.ts';
 import { compareNumbers } from '../../../src/paxos/message.ts';
 import { type CounterEvent, numberText, type SharedText } from '../../../src/trace/events.ts';
 import { acksOf, ballotOrNone, nameOf, type Part, partOf, votedOrNone } from '../names.ts';

@@ -1,7 +1,7 @@
 /** Rules for entries and their rows (docs/protocol.md, "Entries"). The rule numbers refer to that section. */
-import type { KeyContext } from '../../../src/counter/keys.ts';
-import { evicted, restamped, rowsAbove, stamped } from '../../../src/counter/recent-entries.ts';
-import { type CounterState, withEntries } from '../../../src/counter/state.ts';
+import type { KeyContext } from '../../../src/counter/entries/keys.ts';
+import { evicted, restamped, rowsAbove, stamped } from '../../../src/counter/entries/recent-entries.ts';
+import { type CounterState, withEntries } from '../../../src/counter/register/state.ts';
 import { PURGE_DELAY_MS } from '../../../src/limits.ts';
 import { compareVotes, higherVote } from '../../../src/paxos/ballot.ts';
 import { rowText } from '../../../src/trace/events.ts';

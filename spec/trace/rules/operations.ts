@@ -1,6 +1,6 @@
 /** Rules for batches of operations: each result must follow from the chosen state that the response cites. */
 
-import { decodeVerdicts } from '../../../src/counter/keys.ts';
+import { decodeVerdicts } from '../../../src/counter/entries/keys.ts';
 import {
   applyOperation,
   createsNothing,
@@ -10,14 +10,14 @@ import {
   mayBeRejected,
   type Operation,
 } from '../../../src/counter/operation.ts';
-import type { OperationResult } from '../../../src/counter/result.ts';
 import {
   type AppliedBatch,
   type BatchNumber,
   type OperationBatch,
   outcomeOf,
   valueIn,
-} from '../../../src/counter/state.ts';
+} from '../../../src/counter/register/state.ts';
+import type { OperationResult } from '../../../src/counter/result.ts';
 import type { Value } from '../../../src/counter/value.ts';
 import { V1_0 } from '../../../src/counter/version.ts';
 import type { NodeId } from '../../../src/paxos/ballot.ts';

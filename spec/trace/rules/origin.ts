@@ -1,5 +1,5 @@
 /** Rules for sums at their origin, and for responses to clients (docs/protocol.md, "Responses"). */
-import type { CounterState } from '../../../src/counter/state.ts';
+import type { CounterState } from '../../../src/counter/register/state.ts';
 import { compareVotes, type NodeId } from '../../../src/paxos/ballot.ts';
 import { compareNumbers } from '../../../src/paxos/message.ts';
 import { numberText } from '../../../src/trace/events.ts';

@@ -3,10 +3,10 @@
  * machine, so these rules say independently what one batch may do.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { longestPeriodOf } from '../../../src/counter/calendar.ts';
-import type { Meter } from '../../../src/counter/meters.ts';
+import { longestPeriodOf } from '../../../src/counter/limits/calendar.ts';
+import type { Meter } from '../../../src/counter/limits/meters.ts';
 import type { AnyOperation } from '../../../src/counter/operation.ts';
-import { type Command, type CounterState, lastAppliedBatch } from '../../../src/counter/state.ts';
+import { type Command, type CounterState, lastAppliedBatch } from '../../../src/counter/register/state.ts';
 import { MAX_CLOSED_PERIODS } from '../../../src/limits.ts';
 import { demand } from '../violation.ts';
 

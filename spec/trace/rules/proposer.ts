@@ -1,8 +1,8 @@
 /** Rules for proposers (docs/protocol.md, "Phase 1", "Phase 2", "Terms" and "Ack numbers"). */
 
-import { currentOf } from '../../../src/counter/closed-time.ts';
-import type { KeyContext } from '../../../src/counter/keys.ts';
-import { apply, type Command, compacted, needsTime } from '../../../src/counter/state.ts';
+import type { KeyContext } from '../../../src/counter/entries/keys.ts';
+import { currentOf } from '../../../src/counter/register/closed-time.ts';
+import { apply, type Command, compacted, needsTime } from '../../../src/counter/register/state.ts';
 import {
   type Ballot,
   compareBallots,

@@ -1,7 +1,7 @@
 /** Rules for deleting dead records (docs/protocol.md, "Purging"). */
 
-import { finalFloor, NO_ENTRIES } from '../../../src/counter/recent-entries.ts';
-import { isDead } from '../../../src/counter/state.ts';
+import { finalFloor, NO_ENTRIES } from '../../../src/counter/entries/recent-entries.ts';
+import { isDead } from '../../../src/counter/register/state.ts';
 import { V1_2 } from '../../../src/counter/version.ts';
 import { PURGE_DELAY_MS } from '../../../src/limits.ts';
 import { compareBallots, compareVotes } from '../../../src/paxos/ballot.ts';

@@ -1,4 +1,5 @@
 import type { ByteReader, ByteWriter } from '../../bytes.ts';
+import { type Kind, scriptEffect } from '../kind.ts';
 import {
   addWithin,
   type Bounds,
@@ -9,9 +10,8 @@ import {
   roomAbove,
   roomBelow,
   UNBOUNDED,
-} from '../bounds.ts';
-import { type Kind, scriptEffect } from '../kind.ts';
-import { unlessFixedTtl } from '../policy.ts';
+} from '../limits/bounds.ts';
+import { unlessFixedTtl } from '../limits/policy.ts';
 import { type OperationResult, rejected } from '../result.ts';
 import {
   type Condition,

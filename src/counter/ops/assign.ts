@@ -1,6 +1,6 @@
 import { MAX_ASSIGNMENT_BYTES } from '../../limits.ts';
 import type { Kind } from '../kind.ts';
-import type { Assignment } from '../policy.ts';
+import type { Assignment } from '../limits/policy.ts';
 import { succeeded } from '../result.ts';
 
 /** Replaces the counter's assignment, and leaves its value alone. Since cluster version 1.1. */

@@ -1,8 +1,16 @@
 import { MAX_TIME_MS } from '../../limits.ts';
-import { addWithin, boundsAt, succeededWithin, ttlAfter } from '../bounds.ts';
-import type { Hold } from '../entry.ts';
-import { finished, groupOf, noHold, rejectedHold, released, reported, reservationOf } from '../holds.ts';
+import type { Hold } from '../entries/entry.ts';
+import {
+  finished,
+  groupOf,
+  noHold,
+  rejectedHold,
+  released,
+  reported,
+  reservationOf,
+} from '../holds/holds.ts';
 import type { EntryInput, EntryKind, EntryOutcome } from '../kind.ts';
+import { addWithin, boundsAt, succeededWithin, ttlAfter } from '../limits/bounds.ts';
 import { isTransient, type OperationResult, rejected, succeeded } from '../result.ts';
 import { type Value, valueWith } from '../value.ts';
 

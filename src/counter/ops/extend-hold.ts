@@ -1,6 +1,6 @@
 import { MAX_HOLD_OVERRUN_MS, MAX_HOLD_TTL_MS } from '../../limits.ts';
-import { expiryOf, groupFor, moved } from '../hold-groups.ts';
-import { groupOf, noHold, reported, reservationOf } from '../holds.ts';
+import { expiryOf, groupFor, moved } from '../holds/hold-groups.ts';
+import { groupOf, noHold, reported, reservationOf } from '../holds/holds.ts';
 import type { EntryKind } from '../kind.ts';
 import { rejected, succeeded } from '../result.ts';
 import { valueWith } from '../value.ts';

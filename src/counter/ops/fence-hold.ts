@@ -1,4 +1,4 @@
-import { isOwnHold, rejectedHold, reported } from '../holds.ts';
+import { isOwnHold, rejectedHold, reported } from '../holds/holds.ts';
 import type { EntryKind } from '../kind.ts';
 import { rejected, succeeded } from '../result.ts';
 

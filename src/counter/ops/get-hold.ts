@@ -1,4 +1,4 @@
-import { noHold, reported } from '../holds.ts';
+import { noHold, reported } from '../holds/holds.ts';
 import type { EntryKind } from '../kind.ts';
 import { succeeded } from '../result.ts';
 

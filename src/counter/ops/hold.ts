@@ -1,4 +1,8 @@
 import { MAX_HOLD_TTL_MS, MAX_KEY_BYTES } from '../../limits.ts';
+import { decodeRequest, encodeRequest, type Hold, type WholeRequest } from '../entries/entry.ts';
+import { expiryOf, groupFor, moved, unfinishedExpiry } from '../holds/hold-groups.ts';
+import { groupOf, isOwnHold, rejectedHold, reported, reservationOf, withoutId } from '../holds/holds.ts';
+import type { EntryInput, EntryKind, EntryOutcome } from '../kind.ts';
 import {
   admit,
   type Bounds,
@@ -9,13 +13,9 @@ import {
   succeededWithin,
   ttlAfter,
   UNBOUNDED,
-} from '../bounds.ts';
-import { decodeRequest, encodeRequest, type Hold, type WholeRequest } from '../entry.ts';
-import { expiryOf, groupFor, moved, unfinishedExpiry } from '../hold-groups.ts';
-import { groupOf, isOwnHold, rejectedHold, reported, reservationOf, withoutId } from '../holds.ts';
-import type { EntryInput, EntryKind, EntryOutcome } from '../kind.ts';
-import { charged, tagged } from '../meters.ts';
-import { unlessFixedTtl } from '../policy.ts';
+} from '../limits/bounds.ts';
+import { charged, tagged } from '../limits/meters.ts';
+import { unlessFixedTtl } from '../limits/policy.ts';
 import { isTransient, type OperationResult, type Rejected, rejected, succeeded } from '../result.ts';
 import { type Value, valueWith } from '../value.ts';
 import { V1_1 } from '../version.ts';

@@ -1,5 +1,5 @@
 import { MalformedError } from '../../bytes.ts';
-import { held } from '../hold-groups.ts';
+import { held } from '../holds/hold-groups.ts';
 import type { Kind } from '../kind.ts';
 import { rejected, succeeded } from '../result.ts';
 import { type Value, valueAt, withoutUnfinished } from '../value.ts';

@@ -1,3 +1,7 @@
+import type { Hold, Resize } from '../entries/entry.ts';
+import { adjusted, type Holds } from '../holds/hold-groups.ts';
+import { groupOf, noHold, rejectedHold, reported, reservationOf, settled } from '../holds/holds.ts';
+import type { EntryInput, EntryKind, EntryOutcome } from '../kind.ts';
 import {
   admit,
   type Bounds,
@@ -9,12 +13,8 @@ import {
   succeededWithin,
   ttlAfter,
   UNBOUNDED,
-} from '../bounds.ts';
-import type { Hold, Resize } from '../entry.ts';
-import { adjusted, type Holds } from '../hold-groups.ts';
-import { groupOf, noHold, rejectedHold, reported, reservationOf, settled } from '../holds.ts';
-import type { EntryInput, EntryKind, EntryOutcome } from '../kind.ts';
-import { charged, type Meter, overflowAfterResize, tagged } from '../meters.ts';
+} from '../limits/bounds.ts';
+import { charged, type Meter, overflowAfterResize, tagged } from '../limits/meters.ts';
 import { isTransient, type OperationResult, rejected, succeeded } from '../result.ts';
 import { type Value, valueWith } from '../value.ts';
 

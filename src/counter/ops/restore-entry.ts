@@ -1,6 +1,6 @@
 import { MAX_TIME_MS } from '../../limits.ts';
-import { legacyDigest } from '../digest.ts';
-import { type Content, encodeContent, readContent } from '../entry.ts';
+import { legacyDigest } from '../entries/digest.ts';
+import { type Content, encodeContent, readContent } from '../entries/entry.ts';
 import type { EntryKind } from '../kind.ts';
 import { rejected, succeeded } from '../result.ts';
 

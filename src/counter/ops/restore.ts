@@ -1,6 +1,6 @@
 import { MAX_ASSIGNMENT_BYTES } from '../../limits.ts';
 import type { Kind } from '../kind.ts';
-import { type Assignment, NO_ASSIGNMENT } from '../policy.ts';
+import { type Assignment, NO_ASSIGNMENT } from '../limits/policy.ts';
 import { rejected, succeeded } from '../result.ts';
 import { decodeValue, encodeMetadata, hasTimes, type Value } from '../value.ts';
 

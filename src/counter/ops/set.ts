@@ -1,7 +1,7 @@
-import { heldOnlyIn } from '../hold-groups.ts';
+import { heldOnlyIn } from '../holds/hold-groups.ts';
 import { type Kind, scriptEffect } from '../kind.ts';
-import { closedEarly } from '../meters.ts';
-import { unlessFixedTtl } from '../policy.ts';
+import { closedEarly } from '../limits/meters.ts';
+import { unlessFixedTtl } from '../limits/policy.ts';
 import { rejected, succeeded } from '../result.ts';
 import {
   type Condition,

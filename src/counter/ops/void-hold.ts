@@ -1,6 +1,6 @@
-import { isSameRequest } from '../digest.ts';
-import type { Hold } from '../entry.ts';
-import { finished, rejectedHold, released, reported, withoutId } from '../holds.ts';
+import { isSameRequest } from '../entries/digest.ts';
+import type { Hold } from '../entries/entry.ts';
+import { finished, rejectedHold, released, reported, withoutId } from '../holds/holds.ts';
 import type { EntryKind } from '../kind.ts';
 import { rejected, succeeded } from '../result.ts';
 

@@ -1,5 +1,5 @@
 import { OUTCOMES } from '../../api/outcome.ts';
-import { POLICY_MODES } from '../../counter/policy.ts';
+import { POLICY_MODES } from '../../counter/limits/policy.ts';
 import { HOLD_STATUSES } from '../../counter/result.ts';
 import { ERROR_HEADER, ERRORS, type ErrorCode, problemType } from '../../error-codes.ts';
 import {

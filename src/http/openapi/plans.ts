@@ -1,4 +1,4 @@
-import { POLICY_MODES } from '../../counter/policy.ts';
+import { POLICY_MODES } from '../../counter/limits/policy.ts';
 import { counterDocs, idempotency, KEY_LOST, WRITE_ERRORS } from './counters.ts';
 import { errorResponse, type Header, NAME, NEXT, object, schema, success } from './parts.ts';
 

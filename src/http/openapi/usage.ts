@@ -1,5 +1,5 @@
 /** The OpenAPI descriptions of the routes for usage. */
-import { CALENDAR_UNITS } from '../../counter/calendar.ts';
+import { CALENDAR_UNITS } from '../../counter/limits/calendar.ts';
 import { errorResponse, headersOf, NAME, object, schema, success, TEXT } from './parts.ts';
 
 const TIME = { type: 'string', format: 'date-time' };

@@ -5,7 +5,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import type { AllOrNothingRequest, AllOrNothingResult, Part, PartResult } from '../../api/execute.ts';
 import { holdKey, type KeyName, plainKey } from '../../api/keys.ts';
 import { isReplay, promisedOutcome } from '../../api/outcome.ts';
-import { admit } from '../../counter/bounds.ts';
+import { admit } from '../../counter/limits/bounds.ts';
 import { GET_HOLD } from '../../counter/ops/get-hold.ts';
 import type { Rejected } from '../../counter/result.ts';
 import { V1_1 } from '../../counter/version.ts';

@@ -4,7 +4,7 @@ import { holdKey, withKey } from '../../api/keys.ts';
 import { promisedOutcome } from '../../api/outcome.ts';
 import { admissionFailure, secondsOf } from '../../api/quotas.ts';
 import { notUpgraded, unavailable } from '../../api/reasons.ts';
-import { UNBOUNDED } from '../../counter/bounds.ts';
+import { UNBOUNDED } from '../../counter/limits/bounds.ts';
 import type { EntryOperation } from '../../counter/operation.ts';
 import type { CommitHold } from '../../counter/ops/commit-hold.ts';
 import { GET_HOLD } from '../../counter/ops/get-hold.ts';

@@ -5,7 +5,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http';
 import { type KeyName, parseKey } from '../../api/keys.ts';
-import type { KeyError } from '../../counter/keys.ts';
+import type { KeyError } from '../../counter/entries/keys.ts';
 import { V1_2 } from '../../counter/version.ts';
 import type { ErrorCode } from '../../error-codes.ts';
 import { MAX_KEY_BYTES, MAX_RETENTION_MS, MIN_RETENTION_MS, SEQUENCE_RETENTION_MS } from '../../limits.ts';

@@ -2,7 +2,7 @@
 
 import type { Unavailable } from '../../api/execute.ts';
 import type { Listing, NodeService } from '../../api/service.ts';
-import { NO_ASSIGNMENT } from '../../counter/policy.ts';
+import { NO_ASSIGNMENT } from '../../counter/limits/policy.ts';
 import {
   COUNTERS_PER_LIST,
   LISTED_PER_TURN,

@@ -2,11 +2,11 @@
 
 import type { AppliedReply, Result } from '../../api/execute.ts';
 import { type KeyName, withKey } from '../../api/keys.ts';
-import { boundsAt } from '../../counter/bounds.ts';
+import { boundsAt } from '../../counter/limits/bounds.ts';
+import type { Resolved } from '../../counter/limits/policy.ts';
 import { applyOperation, type Operation } from '../../counter/operation.ts';
 import type { Add } from '../../counter/ops/add.ts';
 import type { SetValue } from '../../counter/ops/set.ts';
-import type { Resolved } from '../../counter/policy.ts';
 import type { Comparison } from '../../counter/value.ts';
 import { LATEST_VERSION } from '../../counter/version.ts';
 import { invalid } from '../errors.ts';

@@ -3,8 +3,8 @@
  * `InvalidBounds` that names the parameter if its input is invalid.
  */
 
-import { type Bounds, boundsAt } from '../../counter/bounds.ts';
-import { CALENDAR_UNITS } from '../../counter/calendar.ts';
+import { type Bounds, boundsAt } from '../../counter/limits/bounds.ts';
+import { CALENDAR_UNITS } from '../../counter/limits/calendar.ts';
 import {
   DEFAULT_HOLD_TTL_MS,
   MAX_DIGITS,

@@ -3,7 +3,7 @@
 import { promisedOutcome } from '../../api/outcome.ts';
 import type { NodeService } from '../../api/service.ts';
 import { assignablePolicy } from '../../api/shadow.ts';
-import { type Assignment, NO_ASSIGNMENT, type Policy } from '../../counter/policy.ts';
+import { type Assignment, NO_ASSIGNMENT, type Policy } from '../../counter/limits/policy.ts';
 import { MAX_INCREMENT_BODY } from '../../limits.ts';
 import { quote } from '../../observe/quote.ts';
 import { assignmentJson, assignmentOf } from '../../policy/assignment.ts';

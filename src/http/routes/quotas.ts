@@ -12,9 +12,9 @@ import {
   rateLimitHeaders,
   remainingIn,
 } from '../../api/quotas.ts';
-import { admit, type Bounds, boundsAt, roomBelow } from '../../counter/bounds.ts';
-import { partsOf } from '../../counter/calendar.ts';
-import { NO_ASSIGNMENT, type Plan, type Policy, underPlan } from '../../counter/policy.ts';
+import { admit, type Bounds, boundsAt, roomBelow } from '../../counter/limits/bounds.ts';
+import { partsOf } from '../../counter/limits/calendar.ts';
+import { NO_ASSIGNMENT, type Plan, type Policy, underPlan } from '../../counter/limits/policy.ts';
 import type { Notices, Rejected } from '../../counter/result.ts';
 import { NOTHING, type Value, valueAt } from '../../counter/value.ts';
 import { spanOf } from '../../policy/bounds.ts';

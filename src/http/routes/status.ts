@@ -3,7 +3,7 @@
 import { performance } from 'node:perf_hooks';
 import type { Metrics, ProtocolMetrics } from '../../api/metrics.ts';
 import type { NodeService, Readiness } from '../../api/service.ts';
-import type { Policy } from '../../counter/policy.ts';
+import type { Policy } from '../../counter/limits/policy.ts';
 import { VERSION_NAMES } from '../../counter/version.ts';
 import { BUILD } from '../../observe/build.ts';
 import { BOUNDS, EXPOSITION, exposition, type Histogram } from '../../observe/prometheus.ts';

@@ -3,8 +3,8 @@
 import type { Read, Result, Unavailable, Unknown } from '../../api/execute.ts';
 import type { NodeService } from '../../api/service.ts';
 import type { Address } from '../../cluster/configuration.ts';
-import { held } from '../../counter/hold-groups.ts';
-import type { Assignment } from '../../counter/policy.ts';
+import { held } from '../../counter/holds/hold-groups.ts';
+import type { Assignment } from '../../counter/limits/policy.ts';
 import { expiresAt, NOTHING, type Value, valueAt } from '../../counter/value.ts';
 import type { VoteId } from '../../paxos/ballot.ts';
 import { assignmentJson } from '../../policy/assignment.ts';

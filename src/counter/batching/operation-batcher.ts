@@ -1,20 +1,12 @@
-import { KEYED_COMMAND_TIMEOUT_MS, KEYS_PER_BATCH, OPERATIONS_PER_BATCH, TICK_MS } from '../limits.ts';
-import type { Vote, VoteId } from '../paxos/ballot.ts';
-import { earlier, majorityAlive } from '../paxos/environment.ts';
-import type { Register } from '../paxos/message.ts';
-import type { ReadReply, ReadRequest } from '../paxos/reader.ts';
-import { hasHistory } from './bounds.ts';
-import {
-  assertOwnBatch,
-  type Delivery,
-  type LocalReplica,
-  type OriginContext,
-  type OriginEnvironment,
-  submit,
-  timesOut,
-} from './delivery.ts';
-import { guarded, isProtected, keepsHistory } from './guard.ts';
-import { decodeVerdicts, type KeyError, keyedAt } from './keys.ts';
+import { KEYED_COMMAND_TIMEOUT_MS, KEYS_PER_BATCH, OPERATIONS_PER_BATCH, TICK_MS } from '../../limits.ts';
+import type { Vote, VoteId } from '../../paxos/ballot.ts';
+import { earlier, majorityAlive } from '../../paxos/environment.ts';
+import type { Register } from '../../paxos/message.ts';
+import type { ReadReply, ReadRequest } from '../../paxos/reader.ts';
+import { decodeVerdicts, type KeyError, keyedAt } from '../entries/keys.ts';
+import { hasHistory } from '../limits/bounds.ts';
+import { guarded, isProtected, keepsHistory } from '../limits/guard.ts';
+import { type Governed, NO_ASSIGNMENT, type Resolved } from '../limits/policy.ts';
 import {
   type AnyOperation,
   applyOperation,
@@ -32,9 +24,7 @@ import {
   reserves,
   resolved,
   setsExpiry,
-} from './operation.ts';
-import { type Governed, NO_ASSIGNMENT, type Resolved } from './policy.ts';
-import { isTransient, type OperationResult } from './result.ts';
+} from '../operation.ts';
 import {
   type AppliedBatch,
   type BatchNumber,
@@ -47,9 +37,19 @@ import {
   outcomeOf,
   valueIn,
   zero,
-} from './state.ts';
-import { hasTimes, isFromFuture, latestTime } from './value.ts';
-import { type ClusterVersion, V1_1, V1_2 } from './version.ts';
+} from '../register/state.ts';
+import { isTransient, type OperationResult } from '../result.ts';
+import { hasTimes, isFromFuture, latestTime } from '../value.ts';
+import { type ClusterVersion, V1_1, V1_2 } from '../version.ts';
+import {
+  assertOwnBatch,
+  type Delivery,
+  type LocalReplica,
+  type OriginContext,
+  type OriginEnvironment,
+  submit,
+  timesOut,
+} from './delivery.ts';
 
 interface Applied {
   readonly type: 'applied';

@@ -2,9 +2,15 @@
  * Rate limits, and the meters that record their usage. A limit comes with each request, so it can change at any time. Its
  * meter is part of the counter's value. All times are Unix times in milliseconds.
  */
-import type { ByteReader, ByteWriter } from '../bytes.ts';
-import { MalformedError } from '../bytes.ts';
-import { CLOCK_SET_BACK_MS, MAX_CALENDAR_BYTES, MAX_HISTORY, MAX_TIME_MS, MAX_WINDOW_MS } from '../limits.ts';
+import type { ByteReader, ByteWriter } from '../../bytes.ts';
+import { MalformedError } from '../../bytes.ts';
+import {
+  CLOCK_SET_BACK_MS,
+  MAX_CALENDAR_BYTES,
+  MAX_HISTORY,
+  MAX_TIME_MS,
+  MAX_WINDOW_MS,
+} from '../../limits.ts';
 import { type Calendar, leewayOf, longestPeriodOf, type PeriodEnds } from './calendar.ts';
 
 export type Limit =

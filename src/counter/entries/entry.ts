@@ -3,17 +3,23 @@
  * (docs/protocol.md, "Entries"). This module defines what an entry contains. recent-entries.ts defines how it is replicated.
  */
 
-import { ByteReader, ByteWriter, MalformedError } from '../bytes.ts';
+import { ByteReader, ByteWriter, MalformedError } from '../../bytes.ts';
 import {
   MAX_ALL_OR_NOTHING,
   MAX_KEY_BYTES,
   MAX_NAME_BYTES,
   MAX_RETENTION_MS,
   MAX_TIME_MS,
-} from '../limits.ts';
-import { type Bounds, decodeBounds, encodeBounds } from './bounds.ts';
+} from '../../limits.ts';
+import { type Bounds, decodeBounds, encodeBounds } from '../limits/bounds.ts';
+import {
+  decodeResult,
+  encodeResult,
+  type HoldStatus,
+  type OperationResult,
+  RESULT_TYPES,
+} from '../result.ts';
 import { decodeDigest } from './digest.ts';
-import { decodeResult, encodeResult, type HoldStatus, type OperationResult, RESULT_TYPES } from './result.ts';
 
 /** An entry's ID has one character for its namespace, and 132 bits of a SHA-256 hash in base64url. */
 export const ID_LENGTH = 23;

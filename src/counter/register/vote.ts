@@ -1,8 +1,8 @@
 /** Votes on a counter. A state is encoded once, by its proposer, and decoded only on the nodes that look at it. */
-import type { ByteReader } from '../bytes.ts';
-import type { Ballot, Vote, VoteId } from '../paxos/ballot.ts';
-import type { Register } from '../paxos/message.ts';
-import { NO_ENTRIES, stamped } from './recent-entries.ts';
+import type { ByteReader } from '../../bytes.ts';
+import type { Ballot, Vote, VoteId } from '../../paxos/ballot.ts';
+import type { Register } from '../../paxos/message.ts';
+import { NO_ENTRIES, stamped } from '../entries/recent-entries.ts';
 import { type CounterState, type CounterTypes, withEntries, zero } from './state.ts';
 import { decodeState, dueTimeOf, encodeState, hasRecentEntries, skipState } from './state-format.ts';
 

@@ -3,10 +3,27 @@
  * look the key up in its rows. It records each verdict in the state, where the operation's origin finds it.
  */
 
-import { ByteReader, ByteWriter } from '../bytes.ts';
-import { MAX_RECENT_ENTRIES_BYTES } from '../limits.ts';
-import { compareVotes, higherVote, type VoteId } from '../paxos/ballot.ts';
-import type { ClosedTimes } from './closed-time.ts';
+import { ByteReader, ByteWriter } from '../../bytes.ts';
+import { MAX_RECENT_ENTRIES_BYTES } from '../../limits.ts';
+import { compareVotes, higherVote, type VoteId } from '../../paxos/ballot.ts';
+import { groupOf } from '../holds/holds.ts';
+import type { EntryInput, EntryOutcome } from '../kind.ts';
+import { guardedContent } from '../limits/guard.ts';
+import { type Assignment, NO_ASSIGNMENT } from '../limits/policy.ts';
+import {
+  applyEntryOperation,
+  applyOperation,
+  downgraded,
+  ignoresMaxKeys,
+  isEntryOperation,
+  type KeyedOperation,
+  type Operation,
+} from '../operation.ts';
+import type { ClosedTimes } from '../register/closed-time.ts';
+import { decodeResult, encodeResult, isTransient, type OperationResult, rejected } from '../result.ts';
+import { summaryOf, TOO_LARGE, type Value } from '../value.ts';
+import type { ClusterVersion } from '../version.ts';
+import { V1_1 } from '../version.ts';
 import { isPair, isSameRequest, legacyDigest } from './digest.ts';
 import {
   type Content,
@@ -16,24 +33,7 @@ import {
   NAMESPACES,
   unlessMalformed,
 } from './entry.ts';
-import { guardedContent } from './guard.ts';
-import { groupOf } from './holds.ts';
-import type { EntryInput, EntryOutcome } from './kind.ts';
-import {
-  applyEntryOperation,
-  applyOperation,
-  downgraded,
-  ignoresMaxKeys,
-  isEntryOperation,
-  type KeyedOperation,
-  type Operation,
-} from './operation.ts';
-import { type Assignment, NO_ASSIGNMENT } from './policy.ts';
 import { bytesOf, type Entry, type RecentEntries, recentEntry, withEntry } from './recent-entries.ts';
-import { decodeResult, encodeResult, isTransient, type OperationResult, rejected } from './result.ts';
-import { summaryOf, TOO_LARGE, type Value } from './value.ts';
-import type { ClusterVersion } from './version.ts';
-import { V1_1 } from './version.ts';
 
 /** A proposer's own rows, and how far it can trust them. */
 export interface StoredEntries {

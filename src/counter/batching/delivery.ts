@@ -1,10 +1,10 @@
-import { MAX_ADAPTIVE_TIMEOUT_TICKS } from '../limits.ts';
-import type { Ballot, NodeId } from '../paxos/ballot.ts';
-import type { Release } from '../paxos/effects.ts';
-import { backoff, type Context, type Environment, majorityAlive } from '../paxos/environment.ts';
-import type { ClosedTimes } from './closed-time.ts';
-import type { BatchNumber, Command, CounterTypes } from './state.ts';
-import type { ClusterVersion } from './version.ts';
+import { MAX_ADAPTIVE_TIMEOUT_TICKS } from '../../limits.ts';
+import type { Ballot, NodeId } from '../../paxos/ballot.ts';
+import type { Release } from '../../paxos/effects.ts';
+import { backoff, type Context, type Environment, majorityAlive } from '../../paxos/environment.ts';
+import type { ClosedTimes } from '../register/closed-time.ts';
+import type { BatchNumber, Command, CounterTypes } from '../register/state.ts';
+import type { ClusterVersion } from '../version.ts';
 
 /** What a node needs in order to accept writes from its clients. */
 export interface OriginEnvironment extends Environment, Minority {

@@ -2,14 +2,14 @@
  * What a counter's value knows about its holds: only totals, grouped by expiry (docs/protocol.md, "Holds"). Each hold's
  * details are in its entry. A hold is live exactly as long as the value contains its group.
  */
-import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
+import { type ByteReader, type ByteWriter, MalformedError } from '../../bytes.ts';
 import {
   MAX_EXPIRING_GROUPS,
   MAX_HOLD_GROUPS,
   MAX_STORED_METERS,
   MAX_TIME_MS,
   MIN_RETENTION_MS,
-} from '../limits.ts';
+} from '../../limits.ts';
 
 export interface HoldGroup {
   /** Identifies the group. Its expiry can't, because a clock that is behind may create it again. */

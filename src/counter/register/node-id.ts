@@ -1,7 +1,7 @@
 /** Node IDs inside an encoded state. A cluster has few of them and every state repeats them, so both directions are cached. */
-import type { ByteReader, ByteWriter } from '../bytes.ts';
-import { MAX_NAME_BYTES, NODE_TABLE_SIZE } from '../limits.ts';
-import { interned, type NodeId } from '../paxos/ballot.ts';
+import type { ByteReader, ByteWriter } from '../../bytes.ts';
+import { MAX_NAME_BYTES, NODE_TABLE_SIZE } from '../../limits.ts';
+import { interned, type NodeId } from '../../paxos/ballot.ts';
 
 /** A node ID that is a lowercase UUID, with its 128 bits as four signed 32-bit words. */
 export interface Uuid {

@@ -1,8 +1,8 @@
-import { compareVotes } from '../paxos/ballot.ts';
-import type { Machine } from '../paxos/environment.ts';
-import { compareNumbers } from '../paxos/message.ts';
-import type { StoredEntries } from './keys.ts';
-import { evicted, restamped } from './recent-entries.ts';
+import { compareVotes } from '../../paxos/ballot.ts';
+import type { Machine } from '../../paxos/environment.ts';
+import { compareNumbers } from '../../paxos/message.ts';
+import type { StoredEntries } from '../entries/keys.ts';
+import { evicted, restamped } from '../entries/recent-entries.ts';
 import {
   apply,
   type CounterTypes,

@@ -1,14 +1,14 @@
-import { compareVotes, type NodeId, type Vote } from '../paxos/ballot.ts';
-import type { Effect } from '../paxos/effects.ts';
-import { earlier, majorityAlive } from '../paxos/environment.ts';
-import type { Register } from '../paxos/message.ts';
-import type { ReadReply } from '../paxos/reader.ts';
-import { Replica } from '../paxos/replica.ts';
-import type { OriginContext, OriginEnvironment } from './delivery.ts';
-import type { BatchedOperation } from './operation.ts';
-import { OperationBatcher, type OperationReply } from './operation-batcher.ts';
+import { compareVotes, type NodeId, type Vote } from '../../paxos/ballot.ts';
+import type { Effect } from '../../paxos/effects.ts';
+import { earlier, majorityAlive } from '../../paxos/environment.ts';
+import type { Register } from '../../paxos/message.ts';
+import type { ReadReply } from '../../paxos/reader.ts';
+import { Replica } from '../../paxos/replica.ts';
+import type { OriginContext, OriginEnvironment } from '../batching/delivery.ts';
+import { OperationBatcher, type OperationReply } from '../batching/operation-batcher.ts';
+import { type IncrementReply, type Pending, SumBatcher, watermarkOf } from '../batching/sum-batcher.ts';
+import type { BatchedOperation } from '../operation.ts';
 import type { BatchNumber, CounterState, CounterTypes } from './state.ts';
-import { type IncrementReply, type Pending, SumBatcher, watermarkOf } from './sum-batcher.ts';
 import { hasEntries } from './vote.ts';
 
 export type CounterReply = IncrementReply | OperationReply | ReadReply<CounterTypes>;

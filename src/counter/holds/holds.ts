@@ -1,12 +1,12 @@
 /** What the operations on holds share: finding a hold's group, moving it, and reporting its status. */
 
-import { isPair, isSameRequest } from './digest.ts';
-import type { Content, Hold } from './entry.ts';
+import { isPair, isSameRequest } from '../entries/digest.ts';
+import type { Content, Hold } from '../entries/entry.ts';
+import type { EntryOutcome } from '../kind.ts';
+import { charged, type Meter, refunded } from '../limits/meters.ts';
+import { type HoldReport, type OperationResult, rejected, withHold } from '../result.ts';
+import { type Value, valueWith } from '../value.ts';
 import { type HoldGroup, moved, type Reservation } from './hold-groups.ts';
-import type { EntryOutcome } from './kind.ts';
-import { charged, type Meter, refunded } from './meters.ts';
-import { type HoldReport, type OperationResult, rejected, withHold } from './result.ts';
-import { type Value, valueWith } from './value.ts';
 
 /** The entry of an ID that was decided before any hold was placed under it, so that a delayed hold loses. */
 export function rejectedHold(digest: string | null): Hold {

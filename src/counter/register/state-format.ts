@@ -9,12 +9,14 @@
  * Flags in the head and in the tag say which of the bracketed fields are present. An origin is 16 bytes if it is a UUID,
  * and text otherwise.
  */
-import { ByteReader, ByteWriter, MalformedError } from '../bytes.ts';
-import { MAX_ASSIGNMENT_BYTES, MAX_NODES } from '../limits.ts';
-import type { NodeId } from '../paxos/ballot.ts';
+import { ByteReader, ByteWriter, MalformedError } from '../../bytes.ts';
+import { MAX_ASSIGNMENT_BYTES, MAX_NODES } from '../../limits.ts';
+import type { NodeId } from '../../paxos/ballot.ts';
+import { encodeEntries, NO_ENTRIES, readEntries } from '../entries/recent-entries.ts';
+import { NO_ASSIGNMENT } from '../limits/policy.ts';
+import { decodeValue, encodeMetadata, hasTimes, NOTHING, type Value } from '../value.ts';
+import { type ClusterVersion, LATEST_VERSION } from '../version.ts';
 import { asUuid, decodeNodeText, decodeUuid, encodeUuid } from './node-id.ts';
-import { NO_ASSIGNMENT } from './policy.ts';
-import { encodeEntries, NO_ENTRIES, readEntries } from './recent-entries.ts';
 import {
   type AppliedBatch,
   type BatchNumber,
@@ -26,8 +28,6 @@ import {
   stateOf,
   zero,
 } from './state.ts';
-import { decodeValue, encodeMetadata, hasTimes, NOTHING, type Value } from './value.ts';
-import { type ClusterVersion, LATEST_VERSION } from './version.ts';
 
 /** The head is these flags, plus ONE_RECORD times the number of batch records. */
 const [HAS_DUE_TIME, HAS_METADATA, HAS_FLOOR, HAS_RECENT, ONE_RECORD] = [1, 2, 4, 8, 16];

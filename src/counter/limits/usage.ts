@@ -1,11 +1,11 @@
 /** A counter's usage by calendar period (docs/protocol.md, "Closed periods"). Times are Unix times in milliseconds. */
 
-import { FINAL_AFTER_MS, MAX_CLOSED_PERIODS } from '../limits.ts';
+import { FINAL_AFTER_MS, MAX_CLOSED_PERIODS } from '../../limits.ts';
+import { heldIn, heldOnlyIn, holdsAt } from '../holds/hold-groups.ts';
+import type { ClosedTime } from '../register/closed-time.ts';
+import { type Value, valueAt, valueWith } from '../value.ts';
 import { type Calendar, longestPeriodOf, periodStart } from './calendar.ts';
-import type { ClosedTime } from './closed-time.ts';
-import { heldIn, heldOnlyIn, holdsAt } from './hold-groups.ts';
 import { isClosed, isClosedPeriod, type Meter } from './meters.ts';
-import { type Value, valueAt, valueWith } from './value.ts';
 
 export interface UsagePeriod {
   readonly calendar: Calendar;

@@ -1,6 +1,7 @@
-import type { NodeId, Vote, VoteId } from '../paxos/ballot.ts';
-import { earlier, majorityAlive } from '../paxos/environment.ts';
-import { compareNumbers } from '../paxos/message.ts';
+import type { NodeId, Vote, VoteId } from '../../paxos/ballot.ts';
+import { earlier, majorityAlive } from '../../paxos/environment.ts';
+import { compareNumbers } from '../../paxos/message.ts';
+import type { BatchNumber, CounterState, SumBatch } from '../register/state.ts';
 import {
   assertOwnBatch,
   type Delivery,
@@ -9,7 +10,6 @@ import {
   submit,
   timesOut,
 } from './delivery.ts';
-import type { BatchNumber, CounterState, SumBatch } from './state.ts';
 
 /** The result of one increment. `recorded` is a 202: the increment is durable on this node and will be applied later. */
 export type IncrementReply =

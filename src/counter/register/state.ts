@@ -14,15 +14,17 @@ import {
   MAX_LONG_TOTALS_BYTES,
   MAX_VERDICTS_BYTES,
   PURGE_DELAY_MS,
-} from '../limits.ts';
-import { compareVotes, type NodeId, type VoteId } from '../paxos/ballot.ts';
-import type { Acknowledged } from '../paxos/environment.ts';
-import { compareNumbers, type SequenceNumber } from '../paxos/message.ts';
-import { type ClosedTimes, closedFor, currentOf } from './closed-time.ts';
-import { keepsHistory } from './guard.ts';
-import { applyKeyed, type KeyContext, type Keyed, masked, VerdictWriter } from './keys.ts';
-import { droppedAt, forgottenAt } from './meters.ts';
-import { hashName } from './name-order.ts';
+} from '../../limits.ts';
+import { compareVotes, type NodeId, type VoteId } from '../../paxos/ballot.ts';
+import type { Acknowledged } from '../../paxos/environment.ts';
+import { compareNumbers, type SequenceNumber } from '../../paxos/message.ts';
+import { applyKeyed, type KeyContext, type Keyed, masked, VerdictWriter } from '../entries/keys.ts';
+import { NO_ENTRIES, type RecentEntries } from '../entries/recent-entries.ts';
+import { keepsHistory } from '../limits/guard.ts';
+import { droppedAt, forgottenAt } from '../limits/meters.ts';
+import { type Assignment, NO_ASSIGNMENT } from '../limits/policy.ts';
+import { withinMaxPeriods, withMergedPeriods } from '../limits/usage.ts';
+import { hashName } from '../name-order.ts';
 import {
   applyOperation,
   assignmentAfter,
@@ -31,10 +33,7 @@ import {
   mayAssign,
   type Operation,
   setsExpiry,
-} from './operation.ts';
-import { type Assignment, NO_ASSIGNMENT } from './policy.ts';
-import { NO_ENTRIES, type RecentEntries } from './recent-entries.ts';
-import { withinMaxPeriods, withMergedPeriods } from './usage.ts';
+} from '../operation.ts';
 import {
   hasTimes,
   idleAt,
@@ -46,8 +45,9 @@ import {
   type Value,
   valueAt,
   withEndsUntil,
-} from './value.ts';
-import { type ClusterVersion, V1_1 } from './version.ts';
+} from '../value.ts';
+import { type ClusterVersion, V1_1 } from '../version.ts';
+import { type ClosedTimes, closedFor, currentOf } from './closed-time.ts';
 
 /** Identifies a batch within its origin. One sequence covers all counters. */
 export type BatchNumber = SequenceNumber;

@@ -2,11 +2,11 @@
  * The entries that a counter's state still carries (docs/protocol.md, "Entries"). Every node stores a chosen state's
  * recent entries as rows. Once a majority has them on disk, a proposer evicts them, so the state stays small.
  */
-import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
-import { MAX_ENTRY_BYTES } from '../limits.ts';
-import { type Ballot, compareBallots, compareVotes, higherVote, type VoteId } from '../paxos/ballot.ts';
+import { type ByteReader, type ByteWriter, MalformedError } from '../../bytes.ts';
+import { MAX_ENTRY_BYTES } from '../../limits.ts';
+import { type Ballot, compareBallots, compareVotes, higherVote, type VoteId } from '../../paxos/ballot.ts';
+import { asUuid, decodeNodeText, decodeUuid, encodeUuid } from '../register/node-id.ts';
 import { ID_LENGTH } from './entry.ts';
-import { asUuid, decodeNodeText, decodeUuid, encodeUuid } from './node-id.ts';
 
 export interface Entry {
   readonly id: string;

@@ -1,8 +1,27 @@
 /** Admission: whether an amount fits within a request's bounds and rate limits. Additions and holds share this rule. */
-import type { ByteReader, ByteWriter } from '../bytes.ts';
-import { CONTENTION_RETRY_MS, MAX_LIMITS, MAX_METERS, MAX_METERS_V1_0, MAX_THRESHOLDS } from '../limits.ts';
+import type { ByteReader, ByteWriter } from '../../bytes.ts';
+import {
+  CONTENTION_RETRY_MS,
+  MAX_LIMITS,
+  MAX_METERS,
+  MAX_METERS_V1_0,
+  MAX_THRESHOLDS,
+} from '../../limits.ts';
+import { type Holds, held, heldIn, heldOnlyIn } from '../holds/hold-groups.ts';
+import { type OperationResult, type Rejected, rejected, succeeded, type Threshold } from '../result.ts';
+import {
+  decodeExpiry,
+  type Expiry,
+  encodeExpiry,
+  isTooLarge,
+  type Period,
+  periodAfter,
+  type Value,
+  valueWith,
+  withoutUnfinished,
+} from '../value.ts';
+import { type ClusterVersion, V1_1 } from '../version.ts';
 import { periodEnds, periodStart } from './calendar.ts';
-import { type Holds, held, heldIn, heldOnlyIn } from './hold-groups.ts';
 import {
   charged,
   closedEarly,
@@ -19,19 +38,6 @@ import {
   usedIn,
   withHigherRate,
 } from './meters.ts';
-import { type OperationResult, type Rejected, rejected, succeeded, type Threshold } from './result.ts';
-import {
-  decodeExpiry,
-  type Expiry,
-  encodeExpiry,
-  isTooLarge,
-  type Period,
-  periodAfter,
-  type Value,
-  valueWith,
-  withoutUnfinished,
-} from './value.ts';
-import { type ClusterVersion, V1_1 } from './version.ts';
 
 export interface Bounds {
   readonly min: bigint | null;

@@ -6,7 +6,7 @@
  *
  * A digest is either PAIR followed by both, or just the legacy hash. For a request without bounds, that is its identity too.
  */
-import type { ByteReader } from '../bytes.ts';
+import type { ByteReader } from '../../bytes.ts';
 
 /** Each hash has 66 bits of a SHA-256 hash in base64url. */
 export const HASH_LENGTH = 11;

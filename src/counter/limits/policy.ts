@@ -2,8 +2,9 @@
  * How a policy decides an operation's bounds (docs/protocol.md, "Assignments"). Only the origin knows policies. It resolves
  * one against the assignment that it knows, and the proposer checks that the counter still has that assignment.
  */
+
+import type { Expiry } from '../value.ts';
 import type { Bounds } from './bounds.ts';
-import type { Expiry } from './value.ts';
 
 /** A customer's plan and overrides, as an opaque canonical string of at most MAX_ASSIGNMENT_BYTES. */
 export type Assignment = string;

@@ -3,11 +3,11 @@
  * Latency, 2015). An origin's ack number says that it no longer waits for any batch with a lower number.
  */
 
-import { compareVotes, type NodeId, type VoteId } from '../paxos/ballot.ts';
-import { compareNumbers } from '../paxos/message.ts';
-import { type ClosedTime, type ClosedTimes, withClosedTime } from './closed-time.ts';
-import type { BatchNumber } from './state.ts';
-import { type ClusterVersion, V1_0 } from './version.ts';
+import { compareVotes, type NodeId, type VoteId } from '../../paxos/ballot.ts';
+import { compareNumbers } from '../../paxos/message.ts';
+import { type ClosedTime, type ClosedTimes, withClosedTime } from '../register/closed-time.ts';
+import type { BatchNumber } from '../register/state.ts';
+import { type ClusterVersion, V1_0 } from '../version.ts';
 
 export interface Ack {
   readonly origin: NodeId;

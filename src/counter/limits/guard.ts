@@ -2,14 +2,15 @@
  * Enforces the `assign` permission where the origin has no policy for a counter (docs/protocol.md, "Protected counters").
  * The origin decides by the state that it knows, and the proposer checks that the counter still has such a state.
  */
+
+import type { Content } from '../entries/entry.ts';
+import { type AnyOperation, type BatchedOperation, boundsIn, isEntryOperation } from '../operation.ts';
+import { plainAdd } from '../ops/add.ts';
+import type { Value } from '../value.ts';
+import { type ClusterVersion, V1_2 } from '../version.ts';
 import { type Bounds, UNBOUNDED } from './bounds.ts';
-import type { Content } from './entry.ts';
 import { isMeterOf, type Limit } from './meters.ts';
-import { type AnyOperation, type BatchedOperation, boundsIn, isEntryOperation } from './operation.ts';
-import { plainAdd } from './ops/add.ts';
 import { type Assignment, type Governed, NO_ASSIGNMENT } from './policy.ts';
-import type { Value } from './value.ts';
-import { type ClusterVersion, V1_2 } from './version.ts';
 
 type Stored = Pick<Value, 'meters'> & { readonly assignment?: Assignment };
 
