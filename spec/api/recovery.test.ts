@@ -1,4 +1,4 @@
-/** The counterexample for each rule of docs/protocol.md, "Recovery". Each title starts with the rule's number. */
+/** The counterexample for each rule of docs/internals/protocol.md, "Recovery". Each title starts with the rule's number. */
 import test from 'ava';
 import { allOrNothing } from '../../src/api/all-or-nothing.ts';
 import { isEntry } from '../../src/api/backup.ts';

@@ -1,5 +1,5 @@
 /**
- * Plans and bills under faults, on real processes (docs/testing.md, "Billing under faults"). QUORATE_SEED repeats a run's
+ * Plans and bills under faults, on real processes (docs/internals/testing.md, "Billing under faults"). QUORATE_SEED repeats a run's
  * random choices, but not its timing. The pauses here shape the load and the faults, and no check depends on them.
  */
 import { join } from 'node:path';

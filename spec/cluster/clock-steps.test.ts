@@ -1,4 +1,4 @@
-/** What has expired or was billed stays that way when a majority of the clocks step (docs/protocol.md, "Closed time"). */
+/** What has expired or was billed stays that way when a majority of the clocks step (docs/internals/protocol.md, "Closed time"). */
 import test, { type ExecutionContext } from 'ava';
 import { settle } from './keyed-load.ts';
 import { eventually, type NodeProcess, ProcessCluster } from './processes.ts';

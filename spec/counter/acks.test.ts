@@ -1,4 +1,4 @@
-/** Ack numbers, and the batch records that they let a state drop (docs/protocol.md, "Ack numbers"). */
+/** Ack numbers, and the batch records that they let a state drop (docs/internals/protocol.md, "Ack numbers"). */
 
 import test from 'ava';
 import fc from 'fast-check';

@@ -1,4 +1,4 @@
-/** What happens to a counter when its plan, or the time zone data of its nodes, changes (docs/protocol.md, "Limits"). */
+/** What happens to a counter when its plan, or the time zone data of its nodes, changes (docs/internals/protocol.md, "Limits"). */
 import test from 'ava';
 import fc from 'fast-check';
 import { boundsAt } from '../../src/counter/limits/bounds.ts';

@@ -1,4 +1,4 @@
-/** When a state may be purged (docs/protocol.md, "Purging"). */
+/** When a state may be purged (docs/internals/protocol.md, "Purging"). */
 import test from 'ava';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';

@@ -1,4 +1,4 @@
-/** Idempotency keys, sequences, and the rules for recent entries (docs/protocol.md, "Entries"). */
+/** Idempotency keys, sequences, and the rules for recent entries (docs/internals/protocol.md, "Entries"). */
 import test from 'ava';
 import { bytesOf, recentEntry, rowsAbove } from '../../src/counter/entries/recent-entries.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';

@@ -3,7 +3,7 @@ import { describe, InvariantViolation, type Operation, type Operations } from '.
 
 /**
  * Checks that every 200 and 202 was applied exactly once, every rejected increment never, and every other at most once
- * (see docs/protocol.md). `finals` are the totals after all faults have healed.
+ * (see docs/internals/protocol.md). `finals` are the totals after all faults have healed.
  */
 export function kept({ operations }: Operations, finals: ReadonlyMap<string, bigint>): void {
   for (const [counter, total] of finals) {

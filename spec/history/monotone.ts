@@ -2,7 +2,7 @@ import { describe, InvariantViolation, type Operations } from './operation.ts';
 import { firstDecrease } from './order.ts';
 
 /**
- * Checks that non-overlapping local reads on one node never go backward, even across restarts (see docs/protocol.md).
+ * Checks that non-overlapping local reads on one node never go backward, even across restarts (see docs/internals/protocol.md).
  */
 export function monotone({ operations }: Operations): void {
   const values = operations.filter(({ kind, outcome }) => kind === 'value' && outcome === 'read');

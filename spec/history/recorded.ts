@@ -1,7 +1,7 @@
 import { isWithin } from './digits.ts';
 import { describe, InvariantViolation, type Operation, type Operations } from './operation.ts';
 
-/** Checks that a consistent read includes every earlier 202 of each node that it reached (see docs/protocol.md). */
+/** Checks that a consistent read includes every earlier 202 of each node that it reached (see docs/internals/protocol.md). */
 export function recorded({ operations }: Operations): void {
   for (const ofOne of Map.groupBy(operations, ({ counter }) => counter).values()) {
     const promised = ofOne

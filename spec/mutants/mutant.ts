@@ -3,7 +3,7 @@ import { registerHooks } from 'node:module';
 /** A deliberate bug in the protocol code. */
 export interface Mutant {
   readonly name: string;
-  /** The rule in docs/protocol.md that it breaks. */
+  /** The rule in docs/internals/protocol.md that it breaks. */
   readonly breaks: string;
   /** The file in src/ in which `from` is replaced by `to`. `from` must occur exactly once. */
   readonly file: string;

@@ -430,7 +430,7 @@ const SEMANTICS: readonly Rule[] = [
   },
 ];
 
-/** Rules of docs/protocol.md, from "Limits" to "Several counters". They run in the simulation with entries. */
+/** Rules of docs/internals/protocol.md, from "Limits" to "Several counters". They run in the simulation with entries. */
 export const ENTRIES_MUTANTS: readonly Mutant[] = [...MECHANISM, ...SEMANTICS].map((rule) => ({
   ...rule,
   isOfEntries: true,

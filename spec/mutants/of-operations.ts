@@ -2,7 +2,7 @@ import type { Mutant } from './mutant.ts';
 
 const isOfOperations = true;
 
-/** Rules of docs/protocol.md, "Operations". */
+/** Rules of docs/internals/protocol.md, "Operations". */
 export const OPERATIONS_MUTANTS: readonly Mutant[] = [
   {
     name: 'results use a different time than the one the batch was applied at',

@@ -2,7 +2,7 @@ import type { Mutant, TestedMutant } from './mutant.ts';
 
 const isPartial = true;
 
-/** Rules of docs/protocol.md, "Partial failures". */
+/** Rules of docs/internals/protocol.md, "Partial failures". */
 export const PARTIAL_MUTANTS: readonly Mutant[] = [
   {
     name: 'a missing link is not relayed',

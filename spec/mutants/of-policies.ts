@@ -1,6 +1,6 @@
 import type { Mutant, TestedMutant } from './mutant.ts';
 
-/** Rules of docs/protocol.md, "Assignments" and "Closed periods". */
+/** Rules of docs/internals/protocol.md, "Assignments" and "Closed periods". */
 export const POLICIES_MUTANTS: readonly Mutant[] = [
   {
     name: 'a proposer does not check the assumed assignment',

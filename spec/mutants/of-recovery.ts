@@ -80,7 +80,7 @@ const SIMULATED: readonly Mutant[] = [
   },
 ];
 
-/** The rules of docs/protocol.md, "Recovery". They run in the simulation with entries. */
+/** The rules of docs/internals/protocol.md, "Recovery". They run in the simulation with entries. */
 export const RECOVERY_MUTANTS: readonly Mutant[] = SIMULATED.map((mutant) => ({
   ...mutant,
   isOfEntries: true,

@@ -7,7 +7,7 @@ const BATCHER = 'counter/batching/operation-batcher.ts';
 const PROPOSER = 'paxos/proposer.ts';
 const RUNNER = 'resp/scripts/runner.ts';
 
-/** Rules of docs/protocol.md, "Scripts". */
+/** Rules of docs/internals/protocol.md, "Scripts". */
 export const SCRIPTS_MUTANTS: readonly Mutant[] = [
   {
     name: 'scripts are committed although the total has changed',

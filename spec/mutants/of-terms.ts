@@ -2,7 +2,7 @@ import type { Mutant, TestedMutant } from './mutant.ts';
 
 const isOfLifecycle = true;
 
-/** Rules of docs/protocol.md, from "Terms" to "Ack numbers", and their part in "Membership changes". */
+/** Rules of docs/internals/protocol.md, from "Terms" to "Ack numbers", and their part in "Membership changes". */
 export const TERMS_MUTANTS: readonly Mutant[] = [
   {
     name: 'a promise for all registers is sent before it is durable',

@@ -2,7 +2,7 @@ import type { Mutant, TestedMutant } from './mutant.ts';
 
 const [isOfTime, isOfLifecycle, isOfPolicies] = [true, true, true];
 
-/** Rules of docs/protocol.md, "Time" and "Closed time". */
+/** Rules of docs/internals/protocol.md, "Time" and "Closed time". */
 export const TIME_MUTANTS: readonly Mutant[] = [
   {
     name: 'cluster time follows the local wall clock',

@@ -1,4 +1,4 @@
-/** How one register uses its node's commit point (docs/protocol.md, "Commit points", "Catch-up" and "Purging"). */
+/** How one register uses its node's commit point (docs/internals/protocol.md, "Commit points", "Catch-up" and "Purging"). */
 import test from 'ava';
 import { EMPTY_REGISTER } from '../../src/paxos/message.ts';
 import { ballot, id } from './notes.ts';

@@ -1,4 +1,4 @@
-/** The proposer of one register while a term is in effect (docs/protocol.md, "Terms" and "Ack numbers"). */
+/** The proposer of one register while a term is in effect (docs/internals/protocol.md, "Terms" and "Ack numbers"). */
 import test from 'ava';
 import { ballot, id, vote } from './notes.ts';
 import { ProposerHarness } from './proposer-harness.ts';

@@ -99,7 +99,7 @@ export interface Learned {
   readonly commitPoint: VoteId | null;
 }
 
-/** Checks that a learned vote is chosen, and the commit point invariant (docs/protocol.md, "Commit points"). */
+/** Checks that a learned vote is chosen, and the commit point invariant (docs/internals/protocol.md, "Commit points"). */
 export function checkLearned({ chosen, commitPoint }: Learned, votes: Votes): void {
   // A node may also learn another node's effective chosen vote. With one counter, only slot 0 has no vote of its own.
   const isVote = chosen !== null && !(isTermBallot(chosen.ballot) && chosen.slot === 0);

@@ -1,4 +1,4 @@
-/** Ack numbers (docs/protocol.md, "Ack numbers"). */
+/** Ack numbers (docs/internals/protocol.md, "Ack numbers"). */
 import test from 'ava';
 import { ackOf, NO_ACKS } from '../../src/counter/batching/acks.ts';
 import { StolenIdentity } from '../../src/counter/batching/delivery.ts';

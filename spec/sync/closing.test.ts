@@ -1,4 +1,4 @@
-/** What was purged or billed stays that way, whatever the clocks do (docs/protocol.md, "Closed time"). */
+/** What was purged or billed stays that way, whatever the clocks do (docs/internals/protocol.md, "Closed time"). */
 import test from 'ava';
 import { backupOf } from '../../src/api/export.ts';
 import { plainKey, withKey } from '../../src/api/keys.ts';

@@ -1,4 +1,4 @@
-/** How entries get from a counter's state to every node's rows, and leave both again (docs/protocol.md, "Entries"). */
+/** How entries get from a counter's state to every node's rows, and leave both again (docs/internals/protocol.md, "Entries"). */
 import test from 'ava';
 import { NO_ENTRIES, rowsAbove } from '../../src/counter/entries/recent-entries.ts';
 import { stateOf, zero } from '../../src/counter/register/state.ts';

@@ -1,5 +1,5 @@
 --------------------------------------- MODULE Quorate ---------------------------------------
-(* The protocol of docs/protocol.md for a single counter, using the same terminology.                   *)
+(* The protocol of docs/internals/protocol.md for a single counter, using the same terminology.                   *)
 (*                                                                                                      *)
 (* Each action is one step of a role, and is named after the role and its input. For example,           *)
 (* AcceptorAccept is an acceptor handling an `accept`. A step and the flush that its reply waits for    *)

@@ -1,4 +1,4 @@
-/** The trace checker's state for the entries of one counter (docs/protocol.md, "Entries"). It grows with their number. */
+/** The trace checker's state for the entries of one counter (docs/internals/protocol.md, "Entries"). It grows with their number. */
 import { type Entry, type EntryRow, rowsAbove } from '../../src/counter/entries/recent-entries.ts';
 import { compareVotes } from '../../src/paxos/ballot.ts';
 import { rowText } from '../../src/trace/events.ts';

@@ -1,5 +1,5 @@
 /**
- * One attempt to finish an all-or-nothing request, by its coordinator or by recovery (docs/protocol.md, "Several
+ * One attempt to finish an all-or-nothing request, by its coordinator or by recovery (docs/internals/protocol.md, "Several
  * counters"). An attempt decides nothing: each counter stores its own decision under the request's key, and the attempt
  * acts on what it finds. So it may stop at any point, and any number of attempts can run concurrently.
  */

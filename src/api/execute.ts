@@ -177,7 +177,7 @@ export type AllOrNothingResult =
 export interface Read {
   readonly type: 'read';
   /**
-   * The effective chosen vote (docs/protocol.md, "Commit points"). Its ID rises with the commit point even if the counter
+   * The effective chosen vote (docs/internals/protocol.md, "Commit points"). Its ID rises with the commit point even if the counter
    * doesn't change, and its state may be that of a missing counter. Null also means that the counter is missing.
    */
   readonly vote: Vote<CounterState> | null;

@@ -1,5 +1,5 @@
 /**
- * Cluster time: the time that windows and TTLs are measured in (docs/protocol.md, "Time").
+ * Cluster time: the time that windows and TTLs are measured in (docs/internals/protocol.md, "Time").
  *
  * It is this node's monotonic clock plus an offset, so a step of the local wall clock doesn't change it. Once a second the
  * node probes the other voters. As in NTP (RFC 5905, section 8), a reply bounds the peer's clock to an interval as wide as

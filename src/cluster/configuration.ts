@@ -1,4 +1,4 @@
-/** The numbered configurations of a cluster (docs/protocol.md, "Membership changes"). */
+/** The numbered configurations of a cluster (docs/internals/protocol.md, "Membership changes"). */
 import { interned, type NodeId } from '../paxos/ballot.ts';
 import type { Machine } from '../paxos/environment.ts';
 

@@ -29,7 +29,7 @@ import { compareNumbers } from '../paxos/message.ts';
 import type { ClusterTime } from './clocks.ts';
 import type { View } from './configuration.ts';
 
-/** What the transport has measured (docs/protocol.md, "Partial failures"). It affects only timing and who leads. */
+/** What the transport has measured (docs/internals/protocol.md, "Partial failures"). It affects only timing and who leads. */
 export interface NetworkHealth {
   /** Whether the peer responds to this node much more slowly than a majority does to the best-connected node. */
   isSlow(node: NodeId): boolean;

@@ -42,7 +42,7 @@ export interface Heartbeat {
   readonly position: number;
 }
 
-/** The leader's commit point has moved over a range of slots (docs/protocol.md, "Commit points"). */
+/** The leader's commit point has moved over a range of slots (docs/internals/protocol.md, "Commit points"). */
 export interface Advance extends SlotRange {
   readonly type: 'advance';
   readonly ballot: Ballot;

@@ -1,5 +1,5 @@
 /**
- * What a node concludes from the delays that it and its peers measure on their links (docs/protocol.md, "Partial failures"):
+ * What a node concludes from the delays that it and its peers measure on their links (docs/internals/protocol.md, "Partial failures"):
  * which peer can relay around a bad link, and which nodes are slow. Every verdict is relative to the best-connected node, so
  * that nothing changes when all nodes are equally slow. Safety depends on none of it.
  */

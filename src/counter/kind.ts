@@ -75,7 +75,7 @@ export function scriptEffect(total: ScriptEffect['total'], expiry: Expiry | null
   return expiry?.type === 'window' || expiry?.type === 'idle' ? null : { total, expiry };
 }
 
-/** See docs/protocol.md, "Scripts". */
+/** See docs/internals/protocol.md, "Scripts". */
 export interface Optimistic<O> {
   /** Whether the guess differs from `value`. */
   isOutdated(value: Value, operation: O): boolean;

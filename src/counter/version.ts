@@ -1,5 +1,5 @@
 /**
- * The cluster version selects the formats and rules that nodes use (docs/protocol.md, "Cluster version"). As in etcd, it
+ * The cluster version selects the formats and rules that nodes use (docs/internals/protocol.md, "Cluster version"). As in etcd, it
  * rises once every member supports a higher one, and never decreases.
  */
 

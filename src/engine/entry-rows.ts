@@ -22,7 +22,7 @@ interface EntryRowsOptions {
   readonly lookedUp?: (id: string, row: EntryRow | null) => void;
 }
 
-/** This node's rows of entries (docs/protocol.md, "Entries"): those in the store, and those on their way there. */
+/** This node's rows of entries (docs/internals/protocol.md, "Entries"): those in the store, and those on their way there. */
 export class EntryRows implements StoredEntries {
   /** The highest stamp of any row that this node has had. */
   highestStamp: VoteId | null;

@@ -55,7 +55,7 @@ export interface GroupCommitOptions {
 }
 
 /**
- * Enforces "persist before send" (docs/protocol.md, "Storage"). Each flush atomically writes every change made so far, so
+ * Enforces "persist before send" (docs/internals/protocol.md, "Storage"). Each flush atomically writes every change made so far, so
  * changes become durable in the order they were made, and a crash loses only the latest ones. Only one flush runs at a
  * time. A lazy change doesn't start a flush until it has waited for LAZY_FLUSH_TICKS.
  */

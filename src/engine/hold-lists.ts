@@ -32,7 +32,7 @@ type Read = Extract<CoreReply, { readonly type: 'read' }>;
 type Chosen = Vote<CounterState> | null;
 
 /**
- * Lists live holds, a linearizable page at a time (docs/protocol.md, "Listing holds").
+ * Lists live holds, a linearizable page at a time (docs/internals/protocol.md, "Listing holds").
  *
  * The rows of live holds lie among those of a day's ended ones, so a scan takes many turns. It follows the changes to the
  * rows meanwhile, and so ends with the holds of a single chosen vote, without pausing writes or pinning a snapshot.

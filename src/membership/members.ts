@@ -51,7 +51,7 @@ interface Status {
 
 /**
  * This node's view of the membership. When it learns of the next configuration, it closes the current epoch and
- * notifies the other nodes (docs/protocol.md, "Membership changes").
+ * notifies the other nodes (docs/internals/protocol.md, "Membership changes").
  */
 export class Members {
   readonly #options: MembersOptions;

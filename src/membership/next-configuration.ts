@@ -42,7 +42,7 @@ class ConfigurationReplica extends Replica<ConfigurationTypes> {
 }
 
 /**
- * The Paxos instance in which an epoch's voters choose the next configuration (docs/protocol.md, "Membership changes").
+ * The Paxos instance in which an epoch's voters choose the next configuration (docs/internals/protocol.md, "Membership changes").
  */
 export class NextConfiguration {
   readonly #options: NextConfigurationOptions;

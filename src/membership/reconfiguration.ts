@@ -1,5 +1,5 @@
 /**
- * Coordinates a membership change that an operator has requested (docs/protocol.md, "Membership changes"): probes the
+ * Coordinates a membership change that an operator has requested (docs/internals/protocol.md, "Membership changes"): probes the
  * listed addresses, proposes the new configuration, and waits for the state transfer. A node that can't coordinate
  * the change forwards it to one that can.
  */

@@ -3,7 +3,7 @@ import type { Engine } from '../engine/engine.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 
 /**
- * Raises the cluster version once every member supports this node's (docs/protocol.md, "Cluster version"). That needs no
+ * Raises the cluster version once every member supports this node's (docs/internals/protocol.md, "Cluster version"). That needs no
  * consensus, because what a node supports never decreases: an older release can't open its data directory.
  */
 export class Upgrade {

@@ -561,7 +561,7 @@ export class Core implements LocalNode {
   }
 
   /**
-   * A linearizable read of a counter that may have a TTL (docs/protocol.md, "Time").
+   * A linearizable read of a counter that may have a TTL (docs/internals/protocol.md, "Time").
    *
    * A read round can't conclude that a counter has expired: a renewal that was applied in time may still be in flight, and
    * the next proposer's clock may be slightly behind. So the first read that finds it expired commits the expiry, and

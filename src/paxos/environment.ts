@@ -2,7 +2,7 @@ import type { Ballot, NodeId, VoteId } from './ballot.ts';
 import type { Effects } from './effects.ts';
 import type { SequenceNumber, TypeConfig, VoteOf } from './message.ts';
 
-/** What a node knows about finished commands (docs/protocol.md, "Ack numbers"). */
+/** What a node knows about finished commands (docs/internals/protocol.md, "Ack numbers"). */
 export interface Acknowledged {
   /** Whether `origin` no longer waits for its command with this number. If so, it must never be applied again. */
   isAcknowledged(origin: NodeId, number: SequenceNumber): boolean;
@@ -99,7 +99,7 @@ export interface SharedPromise {
   readonly commitPoint: VoteId | null;
 }
 
-/** The term that this node leads (docs/protocol.md, "Terms"). */
+/** The term that this node leads (docs/internals/protocol.md, "Terms"). */
 export interface OwnTerm {
   readonly ballot: Ballot;
   /** Whether this node's own promise is durable. Until then, the ballot must not be used. */

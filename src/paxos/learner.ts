@@ -3,7 +3,7 @@
  *
  * The commit point acts as a chosen vote for all registers at once. A register's *effective chosen vote* has the higher
  * of the two IDs, and the state of the stored chosen vote, or the zero state if there is none. That is the state of the
- * highest vote, up to that ID, that is or ever will be chosen (docs/protocol.md, "Commit points").
+ * highest vote, up to that ID, that is or ever will be chosen (docs/internals/protocol.md, "Commit points").
  */
 import { compareVotes, type VoteId } from './ballot.ts';
 import type { Machine } from './environment.ts';

@@ -42,7 +42,7 @@ const NONE: readonly never[] = [];
  * Otherwise it backs off, and retries with a per-register ballot.
  *
  * A command that conflicts with the state reserves the next vote for its origin's retry, which a busy register would
- * otherwise starve (docs/protocol.md, "Scripts"). A reservation only delays and reorders commands, as the network may.
+ * otherwise starve (docs/internals/protocol.md, "Scripts"). A reservation only delays and reorders commands, as the network may.
  */
 export class Proposer<T extends TypeConfig> {
   readonly #context: Context<T, unknown>;

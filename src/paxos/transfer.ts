@@ -13,7 +13,7 @@ export interface PriorVote<T extends TypeConfig> {
 }
 
 /**
- * Transfers one register to a new epoch, while the node's commit point is still in an earlier one (docs/protocol.md,
+ * Transfers one register to a new epoch, while the node's commit point is still in an earlier one (docs/internals/protocol.md,
  * "Membership changes"). Afterward, this node holds or has learned a vote at least as high as any that was chosen in
  * an earlier epoch.
  *

@@ -1,5 +1,5 @@
 /**
- * Finds the candidates for purging in one table, of registers or of entries (docs/protocol.md, "Purging").
+ * Finds the candidates for purging in one table, of registers or of entries (docs/internals/protocol.md, "Purging").
  *
  * Every record that has a due time is covered by an index entry at or before that time: either in LMDB, keyed by time and
  * name, or in memory until its generation is checkpointed. A write needs a new entry only if it makes the due time

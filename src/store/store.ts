@@ -32,7 +32,7 @@ export interface NamedRegister {
   readonly register: CounterRegister;
 }
 
-/** The protocol state that all registers share (docs/protocol.md, "Terms"). None of it ever decreases. */
+/** The protocol state that all registers share (docs/internals/protocol.md, "Terms"). None of it ever decreases. */
 export interface SharedState {
   /** The standing promise, which applies to every register. */
   readonly standing: Ballot | null;
@@ -165,7 +165,7 @@ export interface Store {
   entriesAbove(id: VoteId | null, after: string | null, limit: number): EntryPage;
   /** Like `due`, for the entries that expire at or before `time`. */
   dueEntries(time: number, limit: number): EntryRow[];
-  /** The rows of unfinished holds (docs/protocol.md, "Recovery"), by `entryKey`. They are few, and kept in memory. */
+  /** The rows of unfinished holds (docs/internals/protocol.md, "Recovery"), by `entryKey`. They are few, and kept in memory. */
   unfinished(): ReadonlyMap<string, EntryRow>;
   /** The number of entries, whether they have expired or not. */
   entryCount(): number;

@@ -57,7 +57,7 @@ interface Run {
 }
 
 /**
- * Takes this node from its own commit point to a peer's (docs/protocol.md, "Catch-up"). It is how a node enters a new
+ * Takes this node from its own commit point to a peer's (docs/internals/protocol.md, "Catch-up"). It is how a node enters a new
  * term, recovers from a lost message or an outage, and gets its data when it joins. The peer sends all chosen votes
  * above this node's commit point, in pages ordered by name. If it has purged any of them, it also lists the names that it
  * still has, so that this node can delete the rest. That is a full resync. After the counters, it sends all entries that are

@@ -5,7 +5,7 @@ import type { Engine } from '../engine/engine.ts';
 import { CLOSING_RETRY_TICKS } from '../limits.ts';
 import type { Snapshots } from './snapshots.ts';
 
-/** Raises the closed time, and starts a new era after the clocks are set back (docs/protocol.md, "Closed time"). */
+/** Raises the closed time, and starts a new era after the clocks are set back (docs/internals/protocol.md, "Closed time"). */
 export class Closing {
   readonly #engine: Engine;
   readonly #snapshots: Snapshots;

@@ -42,7 +42,7 @@ interface ElectionOptions {
 }
 
 /**
- * Decides who leads (docs/protocol.md, "Terms"). Nodes exchange heartbeats, and one starts a term when both it and a
+ * Decides who leads (docs/internals/protocol.md, "Terms"). Nodes exchange heartbeats, and one starts a term when both it and a
  * majority lack a leader that they trust. Safety doesn't depend on any of this: a term is just a ballot.
  */
 export class Election {

@@ -19,7 +19,7 @@ interface Learned {
 }
 
 /**
- * Follows the leader's commit point (docs/protocol.md, "Commit points"). The commit point passes an advance only once all
+ * Follows the leader's commit point (docs/internals/protocol.md, "Commit points"). The commit point passes an advance only once all
  * of its votes are learned. A node that has missed an earlier advance catches up, and retains the later ones meanwhile.
  */
 export class Follower {

@@ -8,7 +8,7 @@ import { compareVotes, type VoteId } from '../paxos/ballot.ts';
 import type { Snapshots, SurveyReply } from './snapshots.ts';
 
 /**
- * Decides how far this node may raise the horizon (docs/protocol.md, "Recovery", rule 4). Recovery needs the decisions of a
+ * Decides how far this node may raise the horizon (docs/internals/protocol.md, "Recovery", rule 4). Recovery needs the decisions of a
  * request's other counters, so the horizon must not pass the placement of a hold that is still unfinished.
  */
 export class Horizon {

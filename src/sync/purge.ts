@@ -86,7 +86,7 @@ class Pace {
 }
 
 /**
- * Deletes the records of dead counters (docs/protocol.md, "Purging"). That needs no message per counter: once the commit
+ * Deletes the records of dead counters (docs/internals/protocol.md, "Purging"). That needs no message per counter: once the commit
  * point and the closed time have passed a record, having no record means the same as holding its dead state. It also deletes
  * expired entries.
  */

@@ -86,7 +86,7 @@ interface Request {
 }
 
 /**
- * Finds a moment at which this node's store is a linearizable snapshot of the cluster (docs/protocol.md, "Snapshots").
+ * Finds a moment at which this node's store is a linearizable snapshot of the cluster (docs/internals/protocol.md, "Snapshots").
  *
  * Every acknowledged write is a vote on a majority, or a pending increment. So this node surveys its peers, commits their
  * pending increments, and waits until its commit point reaches the highest vote that any of them has. If it then has no
@@ -152,7 +152,7 @@ export class Snapshots {
 
   /**
    * Calls `done` with null once every write that a proposer applied before this call is either chosen, or can never be
-   * (docs/protocol.md, "Finalizing"). A later linearizable read or snapshot misses none of them. It needs cluster version 1.1.
+   * (docs/internals/protocol.md, "Finalizing"). A later linearizable read or snapshot misses none of them. It needs cluster version 1.1.
    *
    * The stored votes don't tell: an accept may be in flight, and a vote below one node's commit point can still be recovered
    * by the others. So the voters confirm that all other ballots are behind them, and the leader names its last slot.

@@ -58,7 +58,7 @@ interface Announced {
 }
 
 /**
- * The leader's side of one term (docs/protocol.md, "Terms" and "Commit points"; Lamport, Paxos Made Simple, section 3).
+ * The leader's side of one term (docs/internals/protocol.md, "Terms" and "Commit points"; Lamport, Paxos Made Simple, section 3).
  * It runs phase 1 for all registers, recovers the votes that earlier ballots left open, and then moves the commit point
  * over its slots as they are chosen. No write waits for any of that.
  */

@@ -1,5 +1,5 @@
 /**
- * The events of a trace, using the terminology of docs/protocol.md. A node records each change of its state in memory,
+ * The events of a trace, using the terminology of docs/internals/protocol.md. A node records each change of its state in memory,
  * each write, and each message or response before any peer or client can see it. The trace therefore covers everything
  * that others may have seen. Sampling omits whole counters, but no events about the node.
  *

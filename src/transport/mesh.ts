@@ -1,5 +1,5 @@
 /**
- * Masks partial network failures (docs/protocol.md, "Partial failures"; Alfatafta et al., Toward a Generic Fault Tolerance
+ * Masks partial network failures (docs/internals/protocol.md, "Partial failures"; Alfatafta et al., Toward a Generic Fault Tolerance
  * Technique for Partial Network Partitioning, OSDI 2020, section 6). It measures the direct links, and relays through a third
  * node where one is down or slow. The rest of the node sees one link per reachable peer, and which peers are slow.
  *

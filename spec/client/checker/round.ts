@@ -1,5 +1,5 @@
 /**
- * One round of the client checker (docs/testing.md, "The client checker"). Each call adds its own power of eight, so the
+ * One round of the client checker (docs/internals/testing.md, "The client checker"). Each call adds its own power of eight, so the
  * octal digits of a counter's final value and holds show what every call did.
  */
 import { setTimeout as pause } from 'node:timers/promises';

@@ -1,4 +1,4 @@
-/** The faults of docs/testing.md, "Partial failures". */
+/** The faults of docs/internals/testing.md, "Partial failures". */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Instance } from '../instance.ts';
 import type { Site } from '../site.ts';

@@ -16,7 +16,7 @@ export type IsDead = (state: CounterState) => boolean;
 
 /**
  * Checks the commit point invariant for one counter: an effective chosen vote has the state of the highest vote, up to
- * its ID, that is or ever will be chosen (docs/protocol.md, "Commit points"). Each claim is checked when it is made, and
+ * its ID, that is or ever will be chosen (docs/internals/protocol.md, "Commit points"). Each claim is checked when it is made, and
  * again whenever a vote at or below it is chosen later.
  */
 export class ChosenVotes {

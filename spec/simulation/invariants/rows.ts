@@ -7,7 +7,7 @@ import { describeVote } from '../journal.ts';
 import { Violation } from '../violation.ts';
 
 /**
- * Checks the commit point invariant for rows (docs/protocol.md, "Entries"): for every entry of every chosen vote up to
+ * Checks the commit point invariant for rows (docs/internals/protocol.md, "Entries"): for every entry of every chosen vote up to
  * its commit point, a disk has that entry or a later one, unless its horizon has passed the entry's expiry.
  */
 export class ChosenEntries {

@@ -52,7 +52,7 @@ const SCRIPTS_PER_CLIENT = 4;
 const EXTRA_VOTES = 12;
 const CONTENTION_TIMEOUT_MS = 5_000;
 
-/** Connections that send scripts, and check that they are atomic and linearizable (docs/protocol.md, "Scripts"). */
+/** Connections that send scripts, and check that they are atomic and linearizable (docs/internals/protocol.md, "Scripts"). */
 export class ScriptClients {
   readonly random: SeededRandom;
   readonly #world: LifecycleWorld;

@@ -1,5 +1,5 @@
 /**
- * What users expect of a counter's value (docs/protocol.md, "Limits" and "Holds"). It shares no code with src/counter, and
+ * What users expect of a counter's value (docs/internals/protocol.md, "Limits" and "Holds"). It shares no code with src/counter, and
  * keeps things the slow way: each hold by itself, with references to the total and the meters that it was placed in.
  */
 import type { Bounds } from '../../../src/counter/limits/bounds.ts';

@@ -1,4 +1,4 @@
-/** Runs in which plans change while clients write and a job bills them (docs/protocol.md, "Assignments" and "Closed periods"). */
+/** Runs in which plans change while clients write and a job bills them (docs/internals/protocol.md, "Assignments" and "Closed periods"). */
 
 import type { CounterState } from '../../../src/counter/register/state.ts';
 import { FINAL_AFTER_MS } from '../../../src/limits.ts';

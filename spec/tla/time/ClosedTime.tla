@@ -1,5 +1,5 @@
 --------------------------------------- MODULE ClosedTime ---------------------------------------
-(* The closed time (docs/protocol.md, "Closed time" and "Finalizing"), with clocks that step forward and back.
+(* The closed time (docs/internals/protocol.md, "Closed time" and "Finalizing"), with clocks that step forward and back.
    One value ends at the time `End`. It stands for a counter with a TTL, which `Closer` purges, and for a period,
    which it bills. Both are called sealing here. *)
 EXTENDS Naturals, Sequences, FiniteSets

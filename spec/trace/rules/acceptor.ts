@@ -1,4 +1,4 @@
-/** Rules for acceptors and learners (docs/protocol.md, "Phase 1", "Phase 2" and "Membership changes"). */
+/** Rules for acceptors and learners (docs/internals/protocol.md, "Phase 1", "Phase 2" and "Membership changes"). */
 import {
   type Ballot,
   compareBallots,

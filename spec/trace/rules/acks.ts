@@ -1,4 +1,4 @@
-/** Rules for ack numbers (docs/protocol.md, "Ack numbers"). The rules for proposers check how they are used. */
+/** Rules for ack numbers (docs/internals/protocol.md, "Ack numbers"). The rules for proposers check how they are used. */
 
 import { ackOf, mergeAcks } from '../../../src/counter/batching/acks.ts';
 import { closedFor } from '../../../src/counter/register/closed-time.ts';

@@ -1,4 +1,4 @@
-/** Durability rules (docs/protocol.md, "Storage"): each write is an atomic snapshot, and a crash loses at most the last. */
+/** Durability rules (docs/internals/protocol.md, "Storage"): each write is an atomic snapshot, and a crash loses at most the last. */
 import { ackOf, mergeAcks } from '../../../src/counter/batching/acks.ts';
 import { compareNumbers } from '../../../src/paxos/message.ts';
 import { type CounterEvent, numberText, type SharedText } from '../../../src/trace/events.ts';

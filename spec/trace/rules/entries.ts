@@ -1,4 +1,4 @@
-/** Rules for entries and their rows (docs/protocol.md, "Entries"). The rule numbers refer to that section. */
+/** Rules for entries and their rows (docs/internals/protocol.md, "Entries"). The rule numbers refer to that section. */
 import type { KeyContext } from '../../../src/counter/entries/keys.ts';
 import { evicted, restamped, rowsAbove, stamped } from '../../../src/counter/entries/recent-entries.ts';
 import { type CounterState, withEntries } from '../../../src/counter/register/state.ts';

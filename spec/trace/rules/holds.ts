@@ -1,4 +1,4 @@
-/** Says independently of the nodes' state machine what one batch may do to a hold (docs/protocol.md, "Holds", rule 7). */
+/** Says independently of the nodes' state machine what one batch may do to a hold (docs/internals/protocol.md, "Holds", rule 7). */
 import { isDeepStrictEqual } from 'node:util';
 import { decodeContent, type Hold } from '../../../src/counter/entries/entry.ts';
 import type { KeyContext } from '../../../src/counter/entries/keys.ts';

@@ -1,4 +1,4 @@
-/** Rules for sums at their origin, and for responses to clients (docs/protocol.md, "Responses"). */
+/** Rules for sums at their origin, and for responses to clients (docs/internals/protocol.md, "Responses"). */
 import type { CounterState } from '../../../src/counter/register/state.ts';
 import { compareVotes, type NodeId } from '../../../src/paxos/ballot.ts';
 import { compareNumbers } from '../../../src/paxos/message.ts';

@@ -1,4 +1,4 @@
-/** Rules for proposers (docs/protocol.md, "Phase 1", "Phase 2", "Terms" and "Ack numbers"). */
+/** Rules for proposers (docs/internals/protocol.md, "Phase 1", "Phase 2", "Terms" and "Ack numbers"). */
 
 import type { KeyContext } from '../../../src/counter/entries/keys.ts';
 import { currentOf } from '../../../src/counter/register/closed-time.ts';

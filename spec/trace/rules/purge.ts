@@ -1,4 +1,4 @@
-/** Rules for deleting dead records (docs/protocol.md, "Purging"). */
+/** Rules for deleting dead records (docs/internals/protocol.md, "Purging"). */
 
 import { finalFloor, NO_ENTRIES } from '../../../src/counter/entries/recent-entries.ts';
 import { isDead } from '../../../src/counter/register/state.ts';

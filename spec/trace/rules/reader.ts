@@ -1,4 +1,4 @@
-/** Rules for linearizable and local reads (docs/protocol.md, "Linearizable reads" and "Local reads"). */
+/** Rules for linearizable and local reads (docs/internals/protocol.md, "Linearizable reads" and "Local reads"). */
 import { compareVotes, higherBallot, higherVote, type NodeId, voteId } from '../../../src/paxos/ballot.ts';
 import { majority } from '../../../src/paxos/environment.ts';
 import { compareNumbers } from '../../../src/paxos/message.ts';

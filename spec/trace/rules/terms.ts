@@ -1,4 +1,4 @@
-/** Rules for terms, commit points and catch-up (docs/protocol.md, "Terms", "Commit points" and "Catch-up"). */
+/** Rules for terms, commit points and catch-up (docs/internals/protocol.md, "Terms", "Commit points" and "Catch-up"). */
 import {
   type Ballot,
   compareBallots,

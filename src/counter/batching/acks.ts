@@ -1,5 +1,5 @@
 /**
- * Ack numbers (docs/protocol.md, "Ack numbers"; Lee et al., Implementing Linearizability at Large Scale and Low
+ * Ack numbers (docs/internals/protocol.md, "Ack numbers"; Lee et al., Implementing Linearizability at Large Scale and Low
  * Latency, 2015). An origin's ack number says that it no longer waits for any batch with a lower number.
  */
 

@@ -143,7 +143,7 @@ export const OWN_READ = 0;
  * with them. So an operation can overtake an earlier one only if exactly one of the two has a key.
  *
  * An `if-unchanged` that asks for a reservation goes to the front of the queue, where the proposer looks for it. If it
- * conflicts, the proposer reserves its next vote for the retry, so the queue waits for that too (docs/protocol.md, "Scripts").
+ * conflicts, the proposer reserves its next vote for the retry, so the queue waits for that too (docs/internals/protocol.md, "Scripts").
  */
 export class OperationBatcher {
   readonly #context: OriginContext<OperationReply>;

@@ -1,5 +1,5 @@
 /**
- * A digest detects a key that is reused for another request (docs/protocol.md, "Idempotency keys"). It has two hashes:
+ * A digest detects a key that is reused for another request (docs/internals/protocol.md, "Idempotency keys"). It has two hashes:
  *
  * - The **identity** covers the operation and its amount.
  * - The **legacy** hash also covers the bounds, limits and expiry. It is all that cluster version 1.0 sends and stores.

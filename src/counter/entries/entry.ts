@@ -1,6 +1,6 @@
 /**
  * An entry is a small record that belongs to a counter: the response to a request with an idempotency key, or a hold
- * (docs/protocol.md, "Entries"). This module defines what an entry contains. recent-entries.ts defines how it is replicated.
+ * (docs/internals/protocol.md, "Entries"). This module defines what an entry contains. recent-entries.ts defines how it is replicated.
  */
 
 import { ByteReader, ByteWriter, MalformedError } from '../../bytes.ts';
@@ -100,7 +100,7 @@ export interface WholeRequest {
   readonly digest: string;
 }
 
-/** A part of an all-or-nothing request that is neither committed nor aborted yet (docs/protocol.md, "Recovery"). */
+/** A part of an all-or-nothing request that is neither committed nor aborted yet (docs/internals/protocol.md, "Recovery"). */
 export type UnfinishedHold = Hold & Required<Pick<Hold, 'placedAt' | 'request'>>;
 
 export type Content = Response | Hold;

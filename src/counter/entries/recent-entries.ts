@@ -1,5 +1,5 @@
 /**
- * The entries that a counter's state still carries (docs/protocol.md, "Entries"). Every node stores a chosen state's
+ * The entries that a counter's state still carries (docs/internals/protocol.md, "Entries"). Every node stores a chosen state's
  * recent entries as rows. Once a majority has them on disk, a proposer evicts them, so the state stays small.
  */
 import { type ByteReader, type ByteWriter, MalformedError } from '../../bytes.ts';

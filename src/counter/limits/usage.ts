@@ -1,4 +1,4 @@
-/** A counter's usage by calendar period (docs/protocol.md, "Closed periods"). Times are Unix times in milliseconds. */
+/** A counter's usage by calendar period (docs/internals/protocol.md, "Closed periods"). Times are Unix times in milliseconds. */
 
 import { FINAL_AFTER_MS, MAX_CLOSED_PERIODS } from '../../limits.ts';
 import { heldIn, heldOnlyIn, holdsAt } from '../holds/hold-groups.ts';

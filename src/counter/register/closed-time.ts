@@ -1,5 +1,5 @@
 /**
- * The closed time (docs/protocol.md, "Closed time"; compare CockroachDB's closed timestamps, Taft et al., 2020, section 3.5).
+ * The closed time (docs/internals/protocol.md, "Closed time"; compare CockroachDB's closed timestamps, Taft et al., 2020, section 3.5).
  * A purged counter and a final period have ended by some node's clock, and the closed time makes them end for all clocks.
  *
  * One number that only rises would end every new TTL at once after the clocks are set back. So that starts a new era, and

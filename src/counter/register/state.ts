@@ -1,5 +1,5 @@
 /**
- * The replicated state of a counter, and the two commands that change it (docs/protocol.md, "State machine").
+ * The replicated state of a counter, and the two commands that change it (docs/internals/protocol.md, "State machine").
  *
  * The origin of a command is the node that received the requests in it. The state records the last batch of each origin
  * until the origin acknowledges it, and acknowledged batches are ignored. A batch is therefore applied at most once,
@@ -215,7 +215,7 @@ function eraOf(value: Value, { stored }: KeyContext): number {
 
 /**
  * What the closed time leaves of a state's value, for a clock that shows `now`. Null if it makes no difference, as is always
- * the case unless that clock is behind it (docs/protocol.md, "Closed time").
+ * the case unless that clock is behind it (docs/internals/protocol.md, "Closed time").
  */
 export function closedValue(state: CounterState, closed: ClosedTimes, now: number): Value | null {
   if (!hasTimes(state)) return null;
@@ -468,7 +468,7 @@ function hasEnded(state: CounterState, time: number): boolean {
 }
 
 /**
- * Whether `state` is equivalent to the zero state, so that its record can be purged (docs/protocol.md, "Purging").
+ * Whether `state` is equivalent to the zero state, so that its record can be purged (docs/internals/protocol.md, "Purging").
  * `time` is the cluster time, or 0 if it isn't known. A majority has the rows of all entries up to `evictionPoint`.
  */
 export function isDead(

@@ -1,4 +1,4 @@
-/** The routes of a hold (docs/protocol.md, "Holds"). */
+/** The routes of a hold (docs/internals/protocol.md, "Holds"). */
 import type { AppliedReply, PartResult } from '../../api/execute.ts';
 import { holdKey, withKey } from '../../api/keys.ts';
 import { promisedOutcome } from '../../api/outcome.ts';

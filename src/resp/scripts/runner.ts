@@ -1,7 +1,7 @@
 /**
  * Makes scripts atomic and linearizable with optimistic concurrency control (Kung and Robinson, On Optimistic Methods for
  * Concurrency Control, 1981). The waiting scripts of a counter run against this node's latest value, and their net effect
- * is committed only if the counter still has that value. Otherwise they run again (docs/protocol.md, "Scripts").
+ * is committed only if the counter still has that value. Otherwise they run again (docs/internals/protocol.md, "Scripts").
  */
 import type { Result, Unavailable, Unknown } from '../../api/execute.ts';
 import type { ScriptMetrics } from '../../api/metrics.ts';
