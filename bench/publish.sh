@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Measures the figures in README.md, docs/performance.md and docs/internals/reliability.md on one commit, except for the soak and the
+# Measures the figures in README.md, docs/performance.md and docs/internals/testing.md on one commit, except for the soak and the
 # CPU profiles. It takes a little over two hours on two cores, and first lists everything that it lacks.
 #
 #     bench/publish.sh [DIRECTORY]    writes the results there; the default is bench/results/COMMIT

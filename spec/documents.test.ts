@@ -44,19 +44,19 @@ test('every relative link in the docs resolves', (t) => {
   }
 });
 
-test('every link to the docs in the source resolves', (t) => {
-  for (const source of files('src', '.ts')) {
-    for (const [link, path = '', anchor = ''] of read(source).matchAll(/(docs\/[\w-]+\.md)#([\w-]+)/g))
-      t.true(anchors(read(path)).includes(anchor), `${source}: ${link}`);
-  }
-});
-
-test('every section that an alert or a message names exists', (t) => {
-  for (const source of [...files('src', '.ts'), ...files('dashboard', '.ts'), ...files('deploy', '.yaml')]) {
-    for (const [mention, heading, path = ''] of read(source).matchAll(
-      /["“]([\w ]+)["”] in (docs\/[\w-]+\.md)/g,
-    ))
-      t.true(read(path).includes(`# ${heading}\n`), `${source}: ${mention}`);
+test('every page and section that the source, an alert or an example names exists', (t) => {
+  const sources = [
+    ...['src', 'dashboard', 'client/src'].flatMap((directory) => files(directory, '.ts')),
+    ...['deploy', 'examples'].flatMap((directory) => files(directory, '.yaml')),
+  ];
+  for (const source of sources) {
+    for (const [mention, heading, path = '', anchor] of read(source).matchAll(
+      /(?:["“]([\w -]+)["”] in )?(docs\/[\w/-]+\.md)(?:#([\w-]+))?/g,
+    )) {
+      const page = read(path);
+      if (heading !== undefined) t.true(page.includes(`# ${heading}\n`), `${source}: ${mention}`);
+      if (anchor !== undefined) t.true(anchors(page).includes(anchor), `${source}: ${mention}`);
+    }
   }
 });
 

@@ -71,7 +71,8 @@ const recipes = read('docs/recipes.md')
 
 test.serial('no example is in a kind of code block that these tests would miss', (t) => {
   const tags = (path: string) => [...new Set(read(path).match(/^```\w+/gm))];
-  t.deepEqual(['docs/recipes.md', 'docs/tutorial.md', 'client/README.md'].map(tags), [
+  t.deepEqual(['docs/recipes.md', 'docs/tutorial.md', 'docs/billing.md', 'client/README.md'].map(tags), [
+    ['```console'],
     ['```console'],
     ['```console'],
     ['```sh', '```js'],
@@ -100,7 +101,7 @@ const hasStack = spawnSync('sh', ['-c', 'command -v nginx && command -v python3'
 const stackTest = hasStack ? shellTest : test.serial.skip;
 
 stackTest(
-  'the recipe from sign-up to invoice prints what the docs say (needs curl, nginx and python3)',
+  'the walk-through from sign-up to invoice prints what the docs say (needs curl, nginx and python3)',
   async (t) => {
     const [clone, ports] = [await temporaryDirectory(t), await freePorts(PORTS.length)];
     for (const directory of ['examples/saas', 'examples/python']) {
@@ -108,7 +109,7 @@ stackTest(
       for (const file of (await readdir(join(root, directory))).filter((name) => name !== '__pycache__'))
         await writeFile(join(clone, directory, file), withPorts(read(join(directory, file)), ports));
     }
-    const { script, session } = sessionOf(withPorts(read('docs/policies.md'), ports));
+    const { script, session } = sessionOf(withPorts(read('docs/billing.md'), ports));
     // The output goes to a file, because a process that a failed script leaves behind would keep a pipe open.
     const setup = `exec > output; export TMPDIR="$PWD" QUORATE_NODE=127.0.0.1:${ports[0]}`;
     const patient = `--import '${import.meta.resolve('./cluster/patient.ts')}'`;

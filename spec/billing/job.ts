@@ -1,4 +1,4 @@
-/** Runs the billing job of the recipe in docs/policies.md. */
+/** Runs the billing job of docs/billing.md. */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';

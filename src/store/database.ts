@@ -1,6 +1,6 @@
 /**
  * Opens the store's LMDB file. We stay on lmdb-js 2, which has LMDB's own page allocator, because that of version 3 can fail
- * valid commits and damage the file. See "The version of lmdb-js" in docs/internals/reliability.md.
+ * valid commits and damage the file. See "The version of lmdb-js" in docs/internals/decisions.md.
  */
 import { type Key, open, type RootDatabase } from 'lmdb';
 import { isAddressSpaceLimited } from '../observe/ulimit.ts';

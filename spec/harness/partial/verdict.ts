@@ -94,7 +94,7 @@ const COLUMNS: Readonly<Record<string, (verdict: Verdict) => string>> = {
   Result: ({ problems }) => (problems.length === 0 ? 'passed' : 'failed'),
 };
 
-/** The table for docs/internals/reliability.md. */
+/** The table at the end of a run. */
 export function markdown(verdicts: readonly Verdict[]): string {
   const columns = Object.entries(COLUMNS).map(([title, cell], index) => {
     const cells = [title, ...verdicts.map(cell)];
