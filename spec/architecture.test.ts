@@ -142,6 +142,14 @@ test('no files import each other in a cycle, not even for types', (t) => {
   t.deepEqual(cycles, []);
 });
 
+test('no two exported types have the same name', (t) => {
+  const names = sources.flatMap(({ code }) => code.match(/(?<=^export (type|interface|class) )\w+/gm) ?? []);
+  t.deepEqual(
+    names.filter((name, at) => names.indexOf(name) < at),
+    [],
+  );
+});
+
 test("only the kinds and the protocol bindings compare an operation's type", (t) => {
   const isKind = ({ path }: Source) => path.startsWith('counter/ops/');
   const types = sources

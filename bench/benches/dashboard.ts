@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { Client } from '../../src/cli/load-client.ts';
+import { LoadClient } from '../../src/cli/load-client.ts';
 import { alternate, type Load } from '../load/alternate.ts';
 import { burnIn } from '../load/burn-in.ts';
 import { Increments } from '../load/increments.ts';
@@ -32,7 +32,7 @@ export const dashboard: Bench = {
         counters: COUNTERS,
         name,
       });
-      const page = POLLS.map(([path, ms]) => ({ path, ms, client: new Client(running.node(0).url) }));
+      const page = POLLS.map(([path, ms]) => ({ path, ms, client: new LoadClient(running.node(0).url) }));
       const background = page.map(
         ({ path, ms, client }): Worker =>
           async () => {

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
-import { Client } from '../../src/cli/load-client.ts';
+import { LoadClient } from '../../src/cli/load-client.ts';
 import { DATA_FILE } from '../../src/store/lmdb-store.ts';
 import { alternate } from '../load/alternate.ts';
 import { CLIENTS, KeySpace, PIPELINE } from '../load/key-space.ts';
@@ -107,7 +107,7 @@ async function placeHolds(
   let left = count;
   report.progress.show('placing holds', () => `${left.toLocaleString('en')} left`);
   const place = async (index: number) => {
-    const client = new Client(running.node(index).url);
+    const client = new LoadClient(running.node(index).url);
     while (left > 0) {
       left -= 1;
       const ttl = Math.round(MIN_TTL + ((MAX_TTL - MIN_TTL) * left) / count);

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { missing } from '../../spec/harness/network.ts';
-import { Client } from '../../src/cli/load-client.ts';
+import { LoadClient } from '../../src/cli/load-client.ts';
 import { meanwhile } from '../load/closed-loop.ts';
 import { type Code, otherCode, THIS_CODE } from '../load/code.ts';
 import { type Gap, Gaps, sorted } from '../load/gaps.ts';
@@ -178,7 +178,7 @@ async function inject(
 
 /** Sends each increment with a fresh idempotency key, and retries it until it has an outcome. */
 function keyedClient(url: string): PeerClient {
-  const client = new Client(url);
+  const client = new LoadClient(url);
   return {
     async add(counter, amount) {
       const headers = keyHeader(randomUUID());

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { configOf, type NodeProcess } from '../../spec/cluster/processes.ts';
-import { Client } from '../../src/cli/load-client.ts';
+import { LoadClient } from '../../src/cli/load-client.ts';
 import { alternate } from '../load/alternate.ts';
 import { serve } from '../load/burn-in.ts';
 import { CLIENTS } from '../load/key-space.ts';
@@ -59,7 +59,7 @@ async function sendAtRate(
   const name = `one counter, ${RATE.toLocaleString('en')} fresh keys per second`;
   report.progress.show(name, () => `of ${seconds}`);
   const responses = new Map<string, string>();
-  const clients = Array.from({ length: MANY_CLIENTS }, (_, index) => new Client(running.node(index).url));
+  const clients = Array.from({ length: MANY_CLIENTS }, (_, index) => new LoadClient(running.node(index).url));
   const workers = clients.map((client) => async () => {
     const key = randomUUID();
     responses.set(key, await add(client, key));
@@ -81,7 +81,7 @@ async function sendAtRate(
   return responses;
 }
 
-async function add(client: Client, key: string): Promise<string> {
+async function add(client: LoadClient, key: string): Promise<string> {
   const { status, body } = await client.post(COUNTER, '1', keyHeader(key));
   if (status !== 200) throw new Violated(`the request with the key ${key} got ${status}: ${body}`);
   return body;
@@ -115,7 +115,7 @@ async function retryAll(
   report.progress.show(`retrying ${responses.size.toLocaleString('en')} requests`);
   const left = responses.entries();
   const retry = async (node: NodeProcess) => {
-    const client = new Client(node.url);
+    const client = new LoadClient(node.url);
     for (const [key, first] of left) {
       const again = await add(client, key);
       if (again !== first) throw new Violated(`the key ${key} got ${first} at first, and ${again} on retry`);

@@ -1,5 +1,5 @@
 /** What policies, usage history and usage reports cost. */
-import { Client, type LoadResponse } from '../../src/cli/load-client.ts';
+import { LoadClient, type LoadResponse } from '../../src/cli/load-client.ts';
 import { alternate } from '../load/alternate.ts';
 import { CLIENTS, KeySpace } from '../load/key-space.ts';
 import { type Measured, type Merged, merge, p99, perSecond, ratioOf } from '../load/measured.ts';
@@ -43,11 +43,11 @@ async function succeed(response: Promise<LoadResponse>): Promise<void> {
 async function forEach(
   running: RunningQuorate,
   count: number,
-  send: (client: Client, at: number) => Promise<void>,
+  send: (client: LoadClient, at: number) => Promise<void>,
 ) {
   let next = 0;
   const work = async (_: unknown, index: number) => {
-    const client = new Client(running.node(index).url);
+    const client = new LoadClient(running.node(index).url);
     while (next < count) await send(client, next++);
     client.close();
   };

@@ -1,4 +1,4 @@
-import { Client } from '../../src/cli/load-client.ts';
+import { LoadClient } from '../../src/cli/load-client.ts';
 import type { Peer, PeerClient } from '../peers/peer.ts';
 import { endChild, startChild } from './child.ts';
 
@@ -23,14 +23,14 @@ export function bareKoa(servers: number): Peer {
 }
 
 class KoaClient implements PeerClient {
-  readonly #client: Client;
+  readonly #client: LoadClient;
 
-  private constructor(client: Client) {
+  private constructor(client: LoadClient) {
     this.#client = client;
   }
 
   static async open(port: number): Promise<KoaClient> {
-    return new KoaClient(await Client.open(`http://127.0.0.1:${port}`));
+    return new KoaClient(await LoadClient.open(`http://127.0.0.1:${port}`));
   }
 
   async add(counter: string, amount: number): Promise<void> {

@@ -1,6 +1,6 @@
 import { eventually, grpcFlags, type NodeProcess, ProcessCluster } from '../../spec/cluster/processes.ts';
 import { begin, type Operation } from '../../spec/history/operation.ts';
-import { Client } from '../../src/cli/load-client.ts';
+import { LoadClient } from '../../src/cli/load-client.ts';
 import type { Peer, PeerClient, RunningPeer } from '../peers/peer.ts';
 import { type Address, openCounting, type RunningResp } from '../peers/resp.ts';
 import { leaderAmong } from './metrics.ts';
@@ -121,11 +121,11 @@ export class RunningQuorate implements RunningPeer {
 }
 
 export class QuorateClient implements PeerClient {
-  readonly #client: Client;
+  readonly #client: LoadClient;
   readonly #node: string;
   readonly #operations: Operation[] | null;
 
-  private constructor(client: Client, node: string, operations: Operation[] | null) {
+  private constructor(client: LoadClient, node: string, operations: Operation[] | null) {
     this.#client = client;
     this.#node = node;
     this.#operations = operations;
@@ -136,7 +136,7 @@ export class QuorateClient implements PeerClient {
     operations: Operation[] | null = null,
     token?: string,
   ) {
-    return new QuorateClient(await Client.open(url, token), node, operations);
+    return new QuorateClient(await LoadClient.open(url, token), node, operations);
   }
 
   /** Returns `recorded` for a 202: the increment is durable, but no majority has applied it yet. */

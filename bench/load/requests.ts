@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { uuidAt } from '../../spec/counter/uuids.ts';
 import { SeededRandom } from '../../spec/history/random.ts';
-import { Client, type LoadResponse } from '../../src/cli/load-client.ts';
+import { LoadClient, type LoadResponse } from '../../src/cli/load-client.ts';
 import type { Load, Verifiable } from './alternate.ts';
 import { CLIENTS, KeySpace } from './key-space.ts';
 import { localSum, type RunningQuorate } from './quorate.ts';
@@ -17,7 +17,7 @@ export interface Kind {
   /** Set if the operation only reads its counters. */
   readonly isRead?: true;
   /** Performs one operation on `size` different counters. */
-  send(client: Client, counters: readonly string[]): Promise<LoadResponse>;
+  send(client: LoadClient, counters: readonly string[]): Promise<LoadResponse>;
 }
 
 export const keyHeader = (key: string): string => `Idempotency-Key: ${key}\r\n`;
@@ -40,7 +40,7 @@ export const freshKey: Kind = {
   send: (client, [counter]) => client.post(`/counter/${counter}?max=${MAX}`, '1', keyHeader(randomUUID())),
 };
 
-const sequences = new WeakMap<Client, { readonly uuid: string; number: number }>();
+const sequences = new WeakMap<LoadClient, { readonly uuid: string; number: number }>();
 let started = 0;
 
 export const sequence: Kind = {
@@ -98,7 +98,7 @@ export class Requests implements Load, Verifiable {
   readonly sums: KeySpace;
   readonly isVerifiable = true;
   readonly #running: RunningQuorate;
-  readonly #clients: readonly Client[];
+  readonly #clients: readonly LoadClient[];
 
   constructor({ name, running, kind, counters, seed, clients = CLIENTS }: RequestsOptions) {
     const sums = typeof counters === 'number' ? new KeySpace(counters) : counters;
@@ -108,7 +108,7 @@ export class Requests implements Load, Verifiable {
     this.pids = running.pids;
     this.sums = sums;
     this.#running = running;
-    this.#clients = Array.from({ length: clients }, (_, index) => new Client(running.node(index).url));
+    this.#clients = Array.from({ length: clients }, (_, index) => new LoadClient(running.node(index).url));
     this.workers = this.#clients.map((client, index) => {
       const random = new SeededRandom(seed * 1_000 + index);
       return async () => {

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { freePorts } from '../../spec/cluster/processes.ts';
-import { Client } from '../../src/cli/load-client.ts';
+import { LoadClient } from '../../src/cli/load-client.ts';
 import { backOff } from './backoff.ts';
 import type { Peer, PeerClient, RunningPeer } from './peer.ts';
 import { findProgram, Servers, startOrStop, versionOf } from './servers.ts';
@@ -36,7 +36,7 @@ const parse = ({ kvs }: Range): Current => ({
  * the two share the CPUs.
  */
 async function client(url: string): Promise<PeerClient> {
-  const http = await Client.open(url);
+  const http = await LoadClient.open(url);
   const request = async <T>(path: string, body: object): Promise<T> => {
     const answer = await http.post(`/v3/kv/${path}`, JSON.stringify(body));
     if (answer.status !== 200) throw new Error(`etcd returned ${answer.status}: ${answer.body}`);

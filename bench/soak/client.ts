@@ -2,7 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { NodeProcess } from '../../spec/cluster/processes.ts';
 import { SeededRandom } from '../../spec/history/random.ts';
-import { Client, type LoadResponse } from '../../src/cli/load-client.ts';
+import { LoadClient, type LoadResponse } from '../../src/cli/load-client.ts';
 import type { PeerClient } from '../peers/peer.ts';
 
 /** A client reconnects to a random node after this many requests. */
@@ -19,7 +19,7 @@ export const ACCEPT_JSON = 'Accept: application/json\r\n';
 /** Returns the nodes that clients may currently use. */
 export type AvailableNodes = () => readonly NodeProcess[];
 
-export type Send = (client: Client) => Promise<LoadResponse>;
+export type Send = (client: LoadClient) => Promise<LoadResponse>;
 
 /** A request that is not safe to retry got no response, or a 520. */
 export class UnknownOutcome extends Error {
@@ -30,7 +30,7 @@ export class FailoverClient implements PeerClient {
   readonly #nodes: AvailableNodes;
   readonly #random: SeededRandom;
   #node: NodeProcess | null = null;
-  #client: Client | null = null;
+  #client: LoadClient | null = null;
   #requests = 0;
 
   constructor(nodes: AvailableNodes, seed: number) {
@@ -81,14 +81,14 @@ export class FailoverClient implements PeerClient {
     }
   }
 
-  #connected(): Client {
+  #connected(): LoadClient {
     const nodes = this.#nodes();
     this.#requests += 1;
     if (this.#node === null || !nodes.includes(this.#node) || this.#requests % REQUESTS_PER_CONNECTION === 0)
       this.close();
     if (this.#client === null) {
       this.#node = this.#random.pick(nodes);
-      this.#client = new Client(this.#node.url);
+      this.#client = new LoadClient(this.#node.url);
     }
     return this.#client;
   }

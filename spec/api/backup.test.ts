@@ -70,7 +70,7 @@ const anyStep = fc.record({
     null,
     null,
     ...([
-      { type: 'window', time: 4_000 },
+      { type: 'reset', time: 4_000 },
       { type: 'idle', time: 2_000 },
     ] as const),
   ),
@@ -118,10 +118,10 @@ const entryOf = (content: Content) =>
   entryRecordOf({ counter: 'a', id: KEY.id, expiresAt: 1, content: encodeContent(content) });
 
 /** Without what a backup doesn't keep: the start of the TTL, and the order of the meters. */
-function comparable({ period, meters, ...rest }: Value) {
+function comparable({ ttl, meters, ...rest }: Value) {
   return {
     ...rest,
-    period: period && { ...period, from: 0 },
+    ttl: ttl && { ...ttl, from: 0 },
     meters: meters.toSorted((a, b) => (a.type + a.id).localeCompare(b.type + b.id)),
   };
 }

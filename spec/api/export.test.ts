@@ -55,7 +55,7 @@ test('a pending increment of an expired counter keeps its closed calendar period
   const meters = [
     { type: 'calendar', id: calendar, from: 1, ends: 50, used: 1n, count: 0n, overflow: 0n, tag: 0 },
   ] as const;
-  const disk = diskWith({ ...state(1n), period: { from: 1, ends: 50, kind: 'idle' }, meters });
+  const disk = diskWith({ ...state(1n), ttl: { from: 1, ends: 50, kind: 'idle' }, meters });
   disk.shared = { ...disk.shared, acks: { ...disk.shared.acks, version: V1_1 } };
   disk.allPending.set('k', pending(1));
   const [record] = exportOf(disk, null, { now: 60, isSynchronized: false }).counters;
@@ -66,7 +66,7 @@ test("an export without cluster time keeps TTLs and windows as stored, whatever 
   const meters = [
     { type: 'window', id: 50, from: 1_000, ends: 1_050, used: 1n, count: 0n, overflow: 0n, tag: 0 },
   ] as const;
-  const disk = diskWith({ ...state(1n), period: { from: 1_000, ends: 1_100 }, meters });
+  const disk = diskWith({ ...state(1n), ttl: { from: 1_000, ends: 1_100 }, meters });
   const at = (now: number, isSynchronized: boolean) => exportOf(disk, null, { now, isSynchronized }).counters;
   const stored = [
     { name: 'k', value: '1', expiresAt: 1_100, limits: [{ window: 50, used: '1', resetsAt: 1_050 }] },

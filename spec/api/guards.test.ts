@@ -26,7 +26,7 @@ const POLICIES = parsePolicies(FILE);
 const [ADD_ONLY, ASSIGN] = [false, true].map((may) => ({ name: 'shop', may: () => may }));
 const SET = { type: 'set', total: 0n, expiry: null, only: [] } as const;
 const EXPIRE = { type: 'expire', expiry: { type: 'in', time: 1, keepsFirst: false }, only: [] } as const;
-const WINDOW = { expiry: { type: 'window', time: 1 } } as const;
+const WINDOW = { expiry: { type: 'reset', time: 1 } } as const;
 
 const write = (counter: string, ...operations: Operation[]) =>
   ({ type: 'operations', counter, operations }) as const;
@@ -98,7 +98,7 @@ for (const [what, name, version] of [
         t.is(api.cluster.testNode('c').core.peek(name)?.exists, !isStale);
         const before = valueIn(stateOf(name));
         t.is(atC(requestFor(name, site), ADD_ONLY), 'forbidden', kind);
-        t.deepEqual([stateOf(name).total, stateOf(name).period], [before.total, before.period], kind);
+        t.deepEqual([stateOf(name).total, stateOf(name).ttl], [before.total, before.ttl], kind);
         t.deepEqual(api.counters(name, 'other'), ['5+-1', '0+0'], kind);
         if (!kind.includes('part')) t.regex(atC(requestFor(name, site), ASSIGN), /^counted/, kind);
       }
@@ -159,7 +159,7 @@ test("without assign, the parameters of a write don't weaken the limits or histo
     one.type === 'bucket' ? { ...one, count: 999n } : { ...one, history: 1 },
   );
   t.is(add(...weaker), 'counted');
-  t.deepEqual([limitsOf(), stateOf(name).period], [before, null]);
+  t.deepEqual([limitsOf(), stateOf(name).ttl], [before, null]);
   const outcomes = [1, 2, 3, 1].map((years) => add({ type: 'window', max: 1n, length: years * 3e10 }));
   t.deepEqual(outcomes, ['counted', 'counted', 'too many windows', 'counted']);
 });
@@ -200,8 +200,8 @@ test('a hold that was placed without assign before a counter was protected does 
       a.run(write(name, plainAdd(5n)));
       for (const id of holds.keys()) atC(onHold(name, `h${id}`, use), ADD_ONLY);
       api.cluster.settle();
-      const { period, meters } = stateOf(name);
-      t.deepEqual([period, meters.filter(({ history }) => history?.status === 'cut')], [null, []]);
+      const { ttl, meters } = stateOf(name);
+      t.deepEqual([ttl, meters.filter(({ history }) => history?.status === 'cut')], [null, []]);
     }
   }
 });

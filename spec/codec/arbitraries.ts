@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import type { Acks } from '../../src/counter/batching/acks.ts';
 import { digestFrom, HASH_LENGTH } from '../../src/counter/entries/digest.ts';
 import { type Content, encodeContent, ID_LENGTH, type Key } from '../../src/counter/entries/entry.ts';
-import { KEY_ERRORS, type Verdict, VerdictWriter } from '../../src/counter/entries/keys.ts';
+import { KEY_ERRORS, type KeyVerdict, VerdictWriter } from '../../src/counter/entries/keys.ts';
 import {
   NO_ENTRIES,
   type RecentEntries,
@@ -38,7 +38,7 @@ import {
   succeeded,
   withHold,
 } from '../../src/counter/result.ts';
-import { COMPARISONS, CONDITIONS, NOTHING, type Period, type Value } from '../../src/counter/value.ts';
+import { COMPARISONS, CONDITIONS, NOTHING, type Ttl, type Value } from '../../src/counter/value.ts';
 import { V1_0, V1_1, V1_2 } from '../../src/counter/version.ts';
 import { MAX_HOLD_TTL_MS, MAX_RETENTION_MS } from '../../src/limits.ts';
 import { type Ballot, compareVotes, type Vote, type VoteId } from '../../src/paxos/ballot.ts';
@@ -89,7 +89,7 @@ const calendar = fc.constantFrom('day/1/UTC', 'month/31/Europe/Berlin', 'no cale
 
 const periods = fc.integer({ min: 1, max: 36 });
 
-const period: fc.Arbitrary<Period> = fc
+const counterTtl: fc.Arbitrary<Ttl> = fc
   .tuple(
     time,
     time,
@@ -136,7 +136,7 @@ function valueWithTotal(total: fc.Arbitrary<bigint>): fc.Arbitrary<Value> {
   const meters = fc.uniqueArray(meter, { maxLength: 8, selector: (one) => one.tag });
   const full = fc
     .tuple(
-      fc.record({ total, exists: fc.boolean(), period: fc.option(period, { nil: null }), meters }),
+      fc.record({ total, exists: fc.boolean(), ttl: fc.option(counterTtl, { nil: null }), meters }),
       fc.nat(),
       groups,
     )
@@ -189,14 +189,14 @@ const result = fc.oneof(
   plainResult,
   fc.tuple(plainResult, report).map((parts) => withHold(...parts)),
 );
-export const verdicts: fc.Arbitrary<Verdict[]> = fc.array(
+export const verdicts: fc.Arbitrary<KeyVerdict[]> = fc.array(
   fc.oneof(fc.constantFrom(...KEY_ERRORS), fc.record({ result, time, isReplay: fc.boolean() })),
   { maxLength: 3 },
 );
 
 const verdictWriter = new VerdictWriter();
 
-export function encodeVerdicts(all: readonly Verdict[]): string {
+export function encodeVerdicts(all: readonly KeyVerdict[]): string {
   verdictWriter.begin();
   for (const verdict of all) verdictWriter.add(verdict);
   return verdictWriter.finish();
@@ -214,7 +214,7 @@ const expiry = fc.option(
   fc.oneof(
     fc.constant({ type: 'never' } as const),
     fc.record({ type: fc.constantFrom('in', 'at'), time, keepsFirst: fc.boolean() }),
-    fc.record({ type: fc.constantFrom('window', 'idle'), time }),
+    fc.record({ type: fc.constantFrom('reset', 'idle'), time }),
   ),
   { nil: null },
 );

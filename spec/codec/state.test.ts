@@ -263,7 +263,7 @@ test('a record is due when its chosen state may be dead, or at once if it has no
 });
 
 test('the due time of a long state is read correctly after the longest head', (t) => {
-  const period = { from: 0, ends: MAX_TIME_MS - 1 };
-  const state = { ...zero, total: 10n ** 1_000n, exists: true, period, era: 1 };
+  const ttl = { from: 0, ends: MAX_TIME_MS - 1 };
+  const state = { ...zero, total: 10n ** 1_000n, exists: true, ttl, era: 1 };
   t.is(dueTimeOf(encodeState(state)), deadAt(state));
 });

@@ -11,7 +11,7 @@ import { V1_0, V1_1 } from '../../src/counter/version.ts';
 import { rejectionResponse } from '../../src/http/routes/quotas.ts';
 import { PURGE_DELAY_MS } from '../../src/limits.ts';
 import { at, FakeRows, run, runOn, sumBatch } from './batches.ts';
-import { add, commit, hold, limit, PLAIN, rate, window } from './operations.ts';
+import { add, commit, hold, limit, PLAIN, rate, resetAfter } from './operations.ts';
 
 const [HOUR, DAY] = [3_600_000, 86_400_000];
 const START = 20_000 * DAY;
@@ -76,7 +76,7 @@ const anyRequest = fc.record({
     maxLength: 4,
     selector: (one) => (one.type === 'calendar' ? one.calendar : one.length),
   }),
-  expiry: fc.constantFrom(null, null, IDLE, window(DAY)),
+  expiry: fc.constantFrom(null, null, IDLE, resetAfter(DAY)),
 });
 
 test('with no other writer, a request that waits out its Retry-After is admitted, whatever limits came before', (t) => {
@@ -169,7 +169,7 @@ test('a closed period delays the purge of an idle counter, but not its expiry', 
   const end = START + LENGTHS.month;
   const { state } = run(zero, START, { ...spend(1n, zoned('month', START, 0)), expiry: IDLE });
   t.deepEqual(valueAt(state, end), NOTHING);
-  t.is(run(state, end, spend(1n, rate(1n, 1_000))).state.period?.kind, 'bucket');
+  t.is(run(state, end, spend(1n, rate(1n, 1_000))).state.ttl?.kind, 'bucket');
   t.is(deadAt(state), end + DAY + PURGE_DELAY_MS);
   t.true(isDead(state, end + DAY + PURGE_DELAY_MS, ALL_ACKED, null));
 });

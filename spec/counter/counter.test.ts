@@ -4,7 +4,7 @@ import { EMPTY_REGISTER } from '../../src/paxos/message.ts';
 import { ballot, id } from '../paxos/notes.ts';
 import { at, sumBatch } from './batches.ts';
 import { CounterHarness, SingleNode } from './counter-harness.ts';
-import { add, window } from './operations.ts';
+import { add, resetAfter } from './operations.ts';
 import { number, recorded } from './sum-batcher-driver.ts';
 import { pendingWords } from './words.ts';
 
@@ -119,7 +119,7 @@ test('the alarm is the earliest deadline of any role', (t) => {
 test('a read that waits for a batch which needs the time does not spin while the clock is not synchronized', (t) => {
   const alone = new SingleNode();
   const { counter, world } = alone;
-  alone.apply({ ...add(1n), expiry: window(60_000) });
+  alone.apply({ ...add(1n), expiry: resetAfter(60_000) });
   world.alive = new Set();
   counter.increment(2, 5n);
   alone.settle();

@@ -9,7 +9,7 @@ import type { Acknowledged } from '../../src/paxos/environment.ts';
 import { EMPTY_REGISTER } from '../../src/paxos/message.ts';
 import { ballot, id } from '../paxos/notes.ts';
 import { at, keyed, run, sumBatch } from './batches.ts';
-import { add, hold, limit, rate, window } from './operations.ts';
+import { add, hold, limit, rate, resetAfter } from './operations.ts';
 
 const NOW = 1_798_000_000_000;
 const NEVER = Number.MAX_SAFE_INTEGER;
@@ -30,7 +30,7 @@ const CASES: Record<string, { state: CounterState; dead: number | null }> = {
   'a counter whose total is back to 0': { state: after(add(5n), add(-5n)), dead: null },
   'a counter that has a rate limit but no TTL': { state: after(LIMITED), dead: null },
   'a counter with a TTL': {
-    state: after({ ...add(5n), expiry: window(1_000) }),
+    state: after({ ...add(5n), expiry: resetAfter(1_000) }),
     dead: NOW + 1_000 + PURGE_DELAY_MS,
   },
   'an idle counter whose rate limit outlasts its TTL': {
@@ -51,7 +51,7 @@ const CASES: Record<string, { state: CounterState; dead: number | null }> = {
     dead: NOW + 5_000 + PURGE_DELAY_MS,
   },
   'a counter whose hold outlasts its window': {
-    state: after(hold('h', 1n, { ttl: 3_000, expiry: window(1_000) })),
+    state: after(hold('h', 1n, { ttl: 3_000, expiry: resetAfter(1_000) })),
     dead: NOW + 3_000 + PURGE_DELAY_MS,
   },
 };

@@ -16,7 +16,7 @@ import { SeededRandom } from '../history/random.ts';
 import { ballot, id } from '../paxos/notes.ts';
 import { idWords } from '../paxos/words.ts';
 import { at, FakeRows, keyed, opsBatch, type Replayed, resultsIn, run, runOn } from './batches.ts';
-import { add, commit, hold, limit, window } from './operations.ts';
+import { add, commit, hold, limit, resetAfter } from './operations.ts';
 import { uuidAt } from './uuids.ts';
 
 const NOW = 1_798_000_000_000;
@@ -39,7 +39,7 @@ function evicted(...operations: BatchedOperation[]) {
 }
 
 test('a retry gets the whole original result and its time, even if it was a rejection, from the state or from a row', (t) => {
-  const limited = { ...add(8n), limits: [limit(10n, 60_000)], expiry: window(90_000) };
+  const limited = { ...add(8n), limits: [limit(10n, 60_000)], expiry: resetAfter(90_000) };
   const operations = [keyed(limited, 'first'), keyed(limited, 'second')];
   const first = run(zero, NOW, ...operations);
   const value = { total: 8n, meters: [{ used: 8n }] };

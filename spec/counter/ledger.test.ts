@@ -17,7 +17,18 @@ import { isFull } from '../extent.ts';
 import { SeededRandom } from '../history/random.ts';
 import { at, FakeRows, keyed, type Replayed, runOn, sumBatch } from './batches.ts';
 import { Ledger } from './ledger.ts';
-import { commit, extend, hold, limit, onHold, PLAIN, rate, resize, voidHold, window } from './operations.ts';
+import {
+  commit,
+  extend,
+  hold,
+  limit,
+  onHold,
+  PLAIN,
+  rate,
+  resetAfter,
+  resize,
+  voidHold,
+} from './operations.ts';
 
 const SEEDS = isFull ? 2_000 : 200;
 const STEPS = 100;
@@ -25,13 +36,13 @@ const [SECOND, MINUTE, HOUR] = [1_000, 60_000, 3_600_000];
 const HOURLY = 'hour/1/UTC';
 const IDLE: Expiry = { type: 'idle', time: 3 * SECOND };
 
-function viewOf({ total, exists, period, meters, holds }: Value): Ledger['view'] {
+function viewOf({ total, exists, ttl, meters, holds }: Value): Ledger['view'] {
   const usage = meters.map(
     ({ type, id, used, tag }) =>
       `${type} ${id}: ${used} used, ${heldIn(holds, tag)} held, ${prepaidIn(holds, tag)} prepaid`,
   );
   const [up, down] = [held(holds, 'up'), held(holds, 'down')];
-  return { total, exists, hasTtl: period !== null, up, down, meters: usage.sort() };
+  return { total, exists, hasTtl: ttl !== null, up, down, meters: usage.sort() };
 }
 
 /** Clients that send each request late, twice or never. Each run has its own mix of features. */
@@ -44,8 +55,8 @@ class Clients {
 
   constructor(random: SeededRandom) {
     this.#random = random;
-    const all = [null, window(30 * SECOND), IDLE, { type: 'never' } as const];
-    this.#expiries = random.pick([[null], [window(30 * SECOND)], [IDLE], [IDLE, null], all]);
+    const all = [null, resetAfter(30 * SECOND), IDLE, { type: 'never' } as const];
+    this.#expiries = random.pick([[null], [resetAfter(30 * SECOND)], [IDLE], [IDLE, null], all]);
     this.#onlyRate = random.pick([0, 0, 0.1, 0.97]);
     this.#changesPlans = random.chance(0.3);
   }
@@ -151,7 +162,7 @@ class Checker {
     equal(result.type, this.#expected(operation), operation.type);
     if (!('value' in result)) return;
     this.#seen.add(`${operation.type}${before === undefined ? '' : ` while ${before}`}: ${result.type}`);
-    this.#seen.add(`TTL: ${result.value.period?.kind}`);
+    this.#seen.add(`TTL: ${result.value.ttl?.kind}`);
     const after = ledger.holds.get(key?.id ?? '');
     if (after !== undefined && result.hold !== undefined) equal(result.hold.status, after.status);
     if (result.hold?.status === 'held') equal(result.hold.expiresAt, after?.ends);

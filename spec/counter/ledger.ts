@@ -73,7 +73,7 @@ export class Ledger {
   #now = 0;
   #total: Account = { used: 0n, scale: 1n };
   #exists = false;
-  #ttl: (Interval & { readonly kind: 'window' | 'idle' | 'bucket' }) | null = null;
+  #ttl: (Interval & { readonly kind: 'reset' | 'idle' | 'bucket' }) | null = null;
   #meters = new Map<string, Meter>();
 
   /** What a client can see. */
@@ -102,7 +102,7 @@ export class Ledger {
     }
     if (this.#ttl === null) return;
     restart(this.#ttl, now);
-    if (now >= this.#ttl.ends && (this.#ttl.kind === 'window' || !this.#isInUse)) this.#reset();
+    if (now >= this.#ttl.ends && (this.#ttl.kind === 'reset' || !this.#isInUse)) this.#reset();
   }
 
   #refill(meter: Meter, time: number): void {
@@ -182,7 +182,7 @@ export class Ledger {
       return outcome;
     }
     const accounts = this.#open(request);
-    this.#exists ||= request.expiry?.type === 'window';
+    this.#exists ||= request.expiry?.type === 'reset';
     const prepays = this.version !== V1_0 && request.scope !== 'internal';
     const buckets = accounts.filter(({ scale }) => prepays && scale > 1n);
     const refundable = new Map(buckets.map((bucket) => [bucket, request.amount * bucket.scale]));
@@ -241,7 +241,7 @@ export class Ledger {
     const outcome = this.#request(amount, request, tokens);
     hold.accounts = outcome === 'counted' ? this.#open(request) : accounts;
     if (outcome !== 'counted') return outcome;
-    this.#exists ||= request.expiry?.type === 'window';
+    this.#exists ||= request.expiry?.type === 'reset';
     hold.refundable = new Map();
     for (const bucket of hold.accounts.filter(({ scale }) => scale > 1n)) {
       bucket.used += tokens * bucket.scale;
@@ -355,7 +355,7 @@ export class Ledger {
     const fitsEmptyCounter =
       amount >= (min ?? amount) && amount <= (max ?? amount) && limits.every((limit) => amount <= limit.max);
     const helps =
-      expiry?.type === 'idle' || (expiry?.type === 'window' && !this.#isWithinBounds(amount, bounds));
+      expiry?.type === 'idle' || (expiry?.type === 'reset' && !this.#isWithinBounds(amount, bounds));
     if (outcome === 'out of bounds' && helps && fitsEmptyCounter && this.#exists && this.#ttl === null)
       this.#expire(expiry);
     for (const limit of this.version === V1_0 ? [] : limits) {
@@ -368,7 +368,7 @@ export class Ledger {
 
   #expire(expiry: Expiry | null): void {
     if (this.#ttl?.kind === 'bucket' || expiry?.type === 'never') this.#ttl = null;
-    if (expiry?.type === 'idle' || (expiry?.type === 'window' && this.#ttl === null))
+    if (expiry?.type === 'idle' || (expiry?.type === 'reset' && this.#ttl === null))
       this.#ttl = { kind: expiry.type, from: this.#now, ends: this.#now + expiry.time };
   }
 

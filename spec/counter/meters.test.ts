@@ -126,7 +126,7 @@ test('a hold extends an idle TTL only for as long as it is live', (t) => {
   const { state } = run(counted, MIDNIGHT, hold('h', 1n, { ttl: DAY }));
   t.is(valueAt(state, MIDNIGHT + DAY - 1).total, 5n);
   for (const release of [voidHold('h'), commit('h')])
-    t.is(run(state, MIDNIGHT + 1_000, release).state.period?.ends, MIDNIGHT + 10_000);
+    t.is(run(state, MIDNIGHT + 1_000, release).state.ttl?.ends, MIDNIGHT + 10_000);
 });
 
 test("a proposer whose clock is slightly behind doesn't let an idle TTL cut a calendar limit short", (t) => {

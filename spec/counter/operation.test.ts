@@ -6,7 +6,7 @@ import { DELETE } from '../../src/counter/ops/delete.ts';
 import { apply, zero } from '../../src/counter/register/state.ts';
 import { NOTHING, type Value, valueAt } from '../../src/counter/value.ts';
 import { at, keyed, opsBatch, run, sumBatch } from './batches.ts';
-import { anyOperation, changingLeaders, limit, PLAIN, window } from './operations.ts';
+import { anyOperation, changingLeaders, limit, PLAIN, resetAfter } from './operations.ts';
 import { compareWithRedis } from './redis.ts';
 
 const of = (total: bigint): Value => ({ ...NOTHING, total, exists: true });
@@ -36,14 +36,14 @@ for (const [what, before, operation, type, total, applied] of [
 }
 
 test('a window starts with the first successful addition, and the value is 0 when it ends', (t) => {
-  const operation = { ...PLAIN, max: 2n, expiry: window(100) };
+  const operation = { ...PLAIN, max: 2n, expiry: resetAfter(100) };
   const first = applyOperation(NOTHING, operation, 1_000);
-  t.deepEqual(first.value.period, { from: 1_000, ends: 1_100 });
+  t.deepEqual(first.value.ttl, { from: 1_000, ends: 1_100 });
   const second = applyOperation(first.value, operation, 1_050);
-  t.deepEqual(second.value.period, { from: 1_000, ends: 1_100 });
+  t.deepEqual(second.value.ttl, { from: 1_000, ends: 1_100 });
   t.like(applyOperation(second.value, operation, 1_099), { type: 'out of bounds', retryAt: 1_100 });
   const next = applyOperation(second.value, operation, 1_100);
-  t.like(next, { type: 'counted', value: { total: 1n, period: { from: 1_100, ends: 1_200 } } });
+  t.like(next, { type: 'counted', value: { total: 1n, ttl: { from: 1_100, ends: 1_200 } } });
   t.deepEqual(
     applyOperation(NOTHING, { ...operation, amount: 3n }, 0).value,
     NOTHING,
@@ -58,13 +58,13 @@ test('a rejection by min or max starts the window of an existing counter that ha
     [9n, { max: 5n }],
     [-5n, { amount: -1n, min: -5n }],
   ] as const) {
-    const result = applyOperation(of(total), { ...PLAIN, ...bounds, expiry: window(100) }, 1_000);
-    t.like(result, { type: 'out of bounds', retryAt: 1_100, value: { total, period: started } });
+    const result = applyOperation(of(total), { ...PLAIN, ...bounds, expiry: resetAfter(100) }, 1_000);
+    t.like(result, { type: 'out of bounds', retryAt: 1_100, value: { total, ttl: started } });
   }
 });
 
 test('a rejection does not start a window if waiting would not help, or if the expiry is a Redis TTL', (t) => {
-  const operation = { ...PLAIN, max: 5n, expiry: window(100) };
+  const operation = { ...PLAIN, max: 5n, expiry: resetAfter(100) };
   for (const other of [
     { amount: 6n },
     { amount: -6n, min: 0n },
@@ -77,16 +77,16 @@ test('a rejection does not start a window if waiting would not help, or if the e
 });
 
 test('a rejection with an idempotency key starts the window, and a retry reports the same end', (t) => {
-  const operation = { ...PLAIN, max: 5n, expiry: window(100) };
+  const operation = { ...PLAIN, max: 5n, expiry: resetAfter(100) };
   const withKey = keyed(operation, 'key');
   const { state } = run(apply(zero, sumBatch('a', 1, 5n), at(0)), 1_000, withKey);
-  t.deepEqual(state.period, { from: 1_000, ends: 1_100 });
+  t.deepEqual(state.ttl, { from: 1_000, ends: 1_100 });
   t.like(run(state, 1_050, withKey).results, [{ type: 'out of bounds', retryAt: 1_100 }]);
 });
 
 test('a window that starts in the future is moved to the present and keeps its length', (t) => {
-  const value = { ...of(1n), period: { from: 1_000, ends: 1_100 } };
-  t.deepEqual(valueAt(value, 400), { ...value, period: { from: 400, ends: 500 } });
+  const value = { ...of(1n), ttl: { from: 1_000, ends: 1_100 } };
+  t.deepEqual(valueAt(value, 400), { ...value, ttl: { from: 400, ends: 500 } });
 });
 
 test('an addition must fit in all of its rate limits, and a negative amount frees quota', (t) => {
@@ -108,7 +108,7 @@ test('an addition must fit in all of its rate limits, and a negative amount free
 });
 
 test('a delete clears the TTL and all windows', (t) => {
-  const { value } = applyOperation(NOTHING, { ...PLAIN, expiry: window(10), limits: [limit(1n, 5)] }, 0);
+  const { value } = applyOperation(NOTHING, { ...PLAIN, expiry: resetAfter(10), limits: [limit(1n, 5)] }, 0);
   t.deepEqual(applyOperation(value, DELETE, 1), {
     type: 'counted',
     before: 1n,
@@ -130,9 +130,9 @@ test('bounds and rate limits hold after every successful addition, and a rejecte
         ({ value } = result);
         if (result.type !== 'counted') {
           const maySetTtl =
-            one.type === 'add' && (one.expiry?.type === 'window' || one.expiry?.type === 'idle');
+            one.type === 'add' && (one.expiry?.type === 'reset' || one.expiry?.type === 'idle');
           t.deepEqual(
-            maySetTtl && before.exists && before.period === null ? { ...value, period: null } : value,
+            maySetTtl && before.exists && before.ttl === null ? { ...value, ttl: null } : value,
             before,
           );
           continue;
@@ -145,7 +145,7 @@ test('bounds and rate limits hold after every successful addition, and a rejecte
           (one.max ?? value.total) >= value.total || (one.saturates && (one.min ?? 0n) > (one.max ?? 0n)),
         );
         if (one.expiry?.type === 'idle')
-          t.is(value.period?.ends, Math.max(now + one.expiry.time, ...value.meters.map(({ ends }) => ends)));
+          t.is(value.ttl?.ends, Math.max(now + one.expiry.time, ...value.meters.map(({ ends }) => ends)));
         if (!one.saturates) t.is(result.applied, one.amount);
         for (const each of one.limits) {
           const meter = value.meters.find((other) => isMeterOf(other, each));
@@ -180,7 +180,7 @@ test("an absolute expiry does not move, regardless of the next leader's clock", 
 });
 
 test('a sum adds to the current value, or to 0 if that has expired', (t) => {
-  const first = opsBatch('a', 1, { ...PLAIN, expiry: window(10) });
+  const first = opsBatch('a', 1, { ...PLAIN, expiry: resetAfter(10) });
   const plain = sumBatch('a', 2, 5n);
   const begun = apply(zero, first, at(0));
   t.is(valueAt(begun, 9).total, 1n);

@@ -34,8 +34,8 @@ export const PLAIN: Add = {
   only: [],
 };
 
-export function window(time: number): Expiry {
-  return { type: 'window', time };
+export function resetAfter(time: number): Expiry {
+  return { type: 'reset', time };
 }
 
 export function limit(max: bigint, length: number): Limit {
@@ -79,7 +79,7 @@ const expiry: fc.Arbitrary<Expiry> = fc.oneof(
   fc.constant({ type: 'never' }),
   fc.record({ type: fc.constant('in'), time: fc.constantFrom(10, 40), keepsFirst: fc.boolean() }),
   fc.record({ type: fc.constant('at'), time: fc.nat(400), keepsFirst: fc.boolean() }),
-  fc.constantFrom(10, 40).map(window),
+  fc.constantFrom(10, 40).map(resetAfter),
   fc.record({ type: fc.constant('idle'), time: fc.constantFrom(10, 40) }),
 );
 const always = {
@@ -128,7 +128,7 @@ export function changingLeaders(seed: number): void {
     inFlight: null as OperationBatch | null,
   }));
   const limited: Operation = random.chance(0.5)
-    ? { ...PLAIN, max: 5n, expiry: window(WINDOW_MS) }
+    ? { ...PLAIN, max: 5n, expiry: resetAfter(WINDOW_MS) }
     : { ...PLAIN, limits: [limit(5n, WINDOW_MS)] };
   const isLimited = random.chance(0.5);
   const draw = (): Operation[] =>

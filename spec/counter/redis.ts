@@ -181,10 +181,10 @@ export function compareWithRedis(seed: number): void {
     const command = drawCommand(random, now);
     const [expected, next]: readonly [string, Entry | null] = runOnModel(entry, command, now);
     const [answer, changed] = runOnCounter(state, command, now, round, random.chance(0.3));
-    const { exists, total, period } = valueAt(valueIn(changed), now);
+    const { exists, total, ttl } = valueAt(valueIn(changed), now);
     const left: Entry | null = next !== null && next.ends <= now ? null : next;
     const held = left === null ? 'nothing' : `${left.total} until ${left.ends}`;
-    const found = exists ? `${total} until ${period?.ends ?? Infinity}` : 'nothing';
+    const found = exists ? `${total} until ${ttl?.ends ?? Infinity}` : 'nothing';
     if (answer !== expected || found !== held) {
       const asked = Object.values(command).join(' ');
       throw new Violation('redis', `${asked}: ${answer}, then ${found}; Redis: ${expected}, then ${held}`);

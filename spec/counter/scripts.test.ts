@@ -21,7 +21,7 @@ import {
 } from '../../src/counter/value.ts';
 import { operations as generators } from '../codec/arbitraries.ts';
 import { at, opsBatch, resultsIn, run, sumBatch } from './batches.ts';
-import { add, hold, ifUnchanged, limit, PLAIN, rate, window } from './operations.ts';
+import { add, hold, ifUnchanged, limit, PLAIN, rate, resetAfter } from './operations.ts';
 
 const START = 10_000;
 const small = fc.bigInt(-3n, 4n);
@@ -30,7 +30,7 @@ const lasting = (time: number): Expiry => ({ type: 'in', time, keepsFirst: false
 /** Operations of the HTTP API, which leave all kinds of TTLs, meters and holds behind. */
 const bounds = fc.record({
   limits: fc.subarray([limit(9n, 3_000), rate(1n, 1_000, 9n)]),
-  expiry: fc.constantFrom<Expiry | null>(null, null, window(2_000), lasting(3_000), {
+  expiry: fc.constantFrom<Expiry | null>(null, null, resetAfter(2_000), lasting(3_000), {
     type: 'idle',
     time: 1_000,
   }),
@@ -133,11 +133,11 @@ test('scripts cannot tell two values apart unless the change between them is det
   const text = (data: unknown) =>
     JSON.stringify(data, (_, one) => (typeof one === 'bigint' ? `${one}` : one));
   const replies = (value: Value, operations: readonly Operation[], now: number) =>
-    runScript(value, operations, now).results.map(({ type, before, value: { total, period } }) => [
+    runScript(value, operations, now).results.map(({ type, before, value: { total, ttl } }) => [
       type,
       before,
       total,
-      period?.ends,
+      ttl?.ends,
     ]);
   fc.assert(
     fc.property(situation, script, ({ value, now }, operations) => {
@@ -205,7 +205,7 @@ test('if-unchanged is rejected once the counter has expired', (t) => {
 test("a duration starts at the proposer's time, and an absolute expiry stays where it is", (t) => {
   const endsOf = (its: Expiry) => {
     const { writes } = runScript(NOTHING, [add(1n), { type: 'expire', expiry: its, only: [] }], START);
-    return applyOperation(NOTHING, ifUnchanged(NOTHING, ...writes), START + 7).value.period?.ends;
+    return applyOperation(NOTHING, ifUnchanged(NOTHING, ...writes), START + 7).value.ttl?.ends;
   };
   t.is(endsOf(lasting(500)), START + 507);
   t.is(endsOf({ type: 'at', time: START + 500, keepsFirst: false }), START + 500);
@@ -218,7 +218,7 @@ test('ENX sets a TTL after an earlier command has made the counter expire', (t) 
   const { writes } = runScript(value, [expire, enx], START);
   t.like(applyOperation(value, ifUnchanged(value, ...writes), START).value, {
     total: 1n,
-    period: { ends: START + 500 },
+    ttl: { ends: START + 500 },
   });
 });
 

@@ -25,7 +25,7 @@ import {
   MAX_WINDOW_MS,
 } from '../../src/limits.ts';
 import { at, FakeRows, keyed, opsBatch, resultsIn, runOn, sumBatch } from './batches.ts';
-import { add, extend, hold, onHold, voidHold, window } from './operations.ts';
+import { add, extend, hold, onHold, resetAfter, voidHold } from './operations.ts';
 import { uuidAt } from './uuids.ts';
 
 /** Early in a month, and a multiple of the coarsest grid of expiries. */
@@ -95,7 +95,7 @@ const LIMITS = [24, 25, 26, 27, 28, 29, 30, 31].map((anchor): Limit => {
   return { type: 'calendar', max: 10n ** 30n - 1n, calendar, ends: periodEnds(calendar, NOW) ?? [0, 0] };
 });
 const OLD_PLAN = LIMITS.slice(4);
-const BOUNDS = { limits: LIMITS.slice(0, 4), expiry: window(MAX_WINDOW_MS) };
+const BOUNDS = { limits: LIMITS.slice(0, 4), expiry: resetAfter(MAX_WINDOW_MS) };
 const AMOUNT = 10n ** 27n;
 const LIMITED = { ...add(AMOUNT), ...BOUNDS };
 const BOTH_PLANS = [{ ...LIMITED, limits: OLD_PLAN }, LIMITED];

@@ -172,7 +172,7 @@ test("without cluster time, an export still succeeds and includes each counter's
     ({ type }) =>
       replies.push(
         type === 'snapshot'
-          ? [...node.disk.counters.values()].map(({ chosen }) => chosen?.state.period?.ends)
+          ? [...node.disk.counters.values()].map(({ chosen }) => chosen?.state.ttl?.ends)
           : type,
       ),
   );

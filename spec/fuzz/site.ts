@@ -4,7 +4,7 @@ import { rssOf } from '../../bench/load/process-stats.ts';
 import type { Tokens } from '../../bench/load/tokens.ts';
 import { withResource } from '../../bench/resources.ts';
 import { type Point, trendOf } from '../../bench/soak/trend.ts';
-import { Client } from '../../src/cli/load-client.ts';
+import { LoadClient } from '../../src/cli/load-client.ts';
 import { eventually, type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
 import type { Target } from './calls.ts';
 import { Tap } from './tap.ts';
@@ -27,7 +27,7 @@ export class Site {
   readonly #node: NodeProcess;
   readonly #token: string | undefined;
   readonly #admin: string | undefined;
-  readonly #client: Client;
+  readonly #client: LoadClient;
   readonly #memory: Point[] = [];
   readonly #descriptors: number[] = [];
   readonly #failures: string[] = [];
@@ -42,7 +42,7 @@ export class Site {
     this.#node = node;
     this.#token = tokens?.client;
     this.#admin = tokens?.admin;
-    this.#client = new Client(node.url, this.#token);
+    this.#client = new LoadClient(node.url, this.#token);
   }
 
   static with<T>(
@@ -103,7 +103,7 @@ export class Site {
   /** Generates traffic for the tap to record: authenticated increments, and the peer messages that they cause. */
   async #record(): Promise<void> {
     for (const url of [`${this.#node.protocol}//${this.tap.address}`, ...this.#cluster.nodes.map(urlOf)]) {
-      const client = new Client(url, this.#token);
+      const client = new LoadClient(url, this.#token);
       for (let count = 0; count < 10; count += 1) await this.count(client);
       client.close();
     }

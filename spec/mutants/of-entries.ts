@@ -229,8 +229,8 @@ const SEMANTICS: readonly Rule[] = [
     name: 'an idle TTL ends before a hold after a clock goes back',
     breaks: 'Limits, 4',
     file: 'counter/value.ts',
-    from: 'valueWith(value.total, value.exists, period, meters, holds);',
-    to: '{ ...value, period, meters, holds };',
+    from: 'valueWith(value.total, value.exists, ttl, meters, holds);',
+    to: '{ ...value, ttl, meters, holds };',
   },
   {
     name: 'positive and negative holds cancel out',

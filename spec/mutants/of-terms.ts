@@ -532,8 +532,8 @@ export const SCRIPTED_TERMS_MUTANTS: readonly TestedMutant[] = [
     name: 'a counter whose total is zero does not exist',
     breaks: 'State machine',
     file: 'counter/register/state.ts',
-    from: '{ total, exists: true, period',
-    to: '{ total, exists: total !== 0n, period',
+    from: '{ total, exists: true, ttl',
+    to: '{ total, exists: total !== 0n, ttl',
     test: ['sync/purge.test.ts', 'a counter whose increments add up to zero'],
   },
   {

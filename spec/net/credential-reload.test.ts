@@ -2,7 +2,7 @@ import { mkdir, mkdtemp, rename, rm, symlink, writeFile } from 'node:fs/promises
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import type { Identity } from '../../src/cli/certificates.ts';
+import type { KeyPair } from '../../src/cli/certificates.ts';
 import { CredentialReloader } from '../../src/net/credential-reload.ts';
 import {
   authority,
@@ -24,7 +24,7 @@ const root = await newCa(null, { validUntil: 30 });
 const expiredCa = await newCa(root, { validUntil: -1 });
 const belowExpired = await identity(expiredCa);
 
-const filesOf = ({ certificate, key }: Identity, trusted = ca) => ({ cert: certificate, key, ca: trusted });
+const filesOf = ({ certificate, key }: KeyPair, trusted = ca) => ({ cert: certificate, key, ca: trusted });
 const changed = async (changes: Parameters<typeof reissued>[2]) =>
   filesOf(await reissued(second, authority, changes));
 

@@ -2,7 +2,7 @@
 import 'reflect-metadata';
 import { createPrivateKey } from 'node:crypto';
 import * as x509 from '@peculiar/x509';
-import { certify, type Identity, newAuthority, newKey } from '../../src/cli/certificates.ts';
+import { certify, type KeyPair, newAuthority, newKey } from '../../src/cli/certificates.ts';
 import { checkCredentials, type LoadedFiles } from '../../src/net/credentials.ts';
 import { Security, type SecurityOptions } from '../../src/net/security.ts';
 
@@ -17,7 +17,7 @@ export const foreignAuthority = await newAuthority(10);
 
 export const HOSTS = ['127.0.0.1', '127.0.0.2'];
 
-export async function identity(by = authority, hosts = HOSTS, days = 10): Promise<Identity> {
+export async function identity(by = authority, hosts = HOSTS, days = 10): Promise<KeyPair> {
   const key = newKey();
   return { key, certificate: await certify(key, hosts, by, days) };
 }
@@ -36,7 +36,7 @@ interface Changes {
 }
 
 /** Reissues a certificate with the same subject and key but different properties, signed by `by`. */
-export async function reissued(own: Identity, by: Identity, changes: Changes): Promise<Identity> {
+export async function reissued(own: KeyPair, by: KeyPair, changes: Changes): Promise<KeyPair> {
   const { validFrom = -2, validUntil = 10, purposes, isCa } = changes;
   const { subjectName, publicKey, extensions } = new x509.X509Certificate(own.certificate);
   const replacements = [
@@ -59,7 +59,7 @@ export async function reissued(own: Identity, by: Identity, changes: Changes): P
 }
 
 /** A CA that may issue other CAs: an intermediate one below `by`, or a root. */
-export async function newCa(by: Identity | null, changes: Changes = {}): Promise<Identity> {
+export async function newCa(by: KeyPair | null, changes: Changes = {}): Promise<KeyPair> {
   const own = await newAuthority(10);
   return reissued(own, by ?? own, { ...changes, isCa: true });
 }
@@ -67,7 +67,7 @@ export async function newCa(by: Identity | null, changes: Changes = {}): Promise
 const named = (file: string, text: string | undefined) => (text === undefined ? null : { file, text });
 
 export interface Given {
-  readonly own?: Identity;
+  readonly own?: KeyPair;
   readonly ca?: string;
   readonly secret?: string;
 }

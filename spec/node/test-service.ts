@@ -120,7 +120,7 @@ export function apiOf(service: TestService): Api {
 
 /** The value of a counter without a TTL or limit windows. */
 export function plain(total: bigint): Value {
-  return { total, exists: true, period: null, meters: [], holds: null };
+  return { total, exists: true, ttl: null, meters: [], holds: null };
 }
 
 /** Responds with the result that `choose` returns, or runs the request if that is null. */

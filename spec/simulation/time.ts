@@ -160,7 +160,7 @@ const PLAIN: Add = {
   only: [],
 };
 const LIMITED: Operation = { ...PLAIN, limits: [{ type: 'window', max: 3n, length: WINDOW }] };
-const WINDOWED: Operation = { ...PLAIN, max: 3n, expiry: { type: 'window', time: WINDOW } };
+const WINDOWED: Operation = { ...PLAIN, max: 3n, expiry: { type: 'reset', time: WINDOW } };
 const RENEW: Operation = { type: 'expire', expiry: TTL, only: [] };
 
 class TimeWorkload {
@@ -295,7 +295,7 @@ function run(
     history: new History(
       nodes.length,
       // Even a node whose clock is behind must see a purged counter as expired.
-      ({ exists, period }) => !exists || (period?.ends ?? Infinity) + MAX_CLOCK_SKEW_MS <= EPOCH + agenda.now,
+      ({ exists, ttl }) => !exists || (ttl?.ends ?? Infinity) + MAX_CLOCK_SKEW_MS <= EPOCH + agenda.now,
     ),
     journal: log === undefined ? null : new Journal(agenda, log),
     tracing,

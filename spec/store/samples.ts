@@ -37,7 +37,7 @@ export function vote(slot: number, total = BigInt(slot)): Vote<CounterState> {
 
 /** A chosen register whose `dueAt` is `due`, which must be above PURGE_DELAY_MS. */
 export function expiring(slot: number, due: number): CounterRegister {
-  const last = counterVote(BALLOT, slot, { ...state(1n), period: { from: 0, ends: due - PURGE_DELAY_MS } });
+  const last = counterVote(BALLOT, slot, { ...state(1n), ttl: { from: 0, ends: due - PURGE_DELAY_MS } });
   return { promise: null, vote: last, chosen: last };
 }
 

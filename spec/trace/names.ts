@@ -114,7 +114,13 @@ export function sentOf(text: string): {
 
 /** The inverse of `operationsText`. */
 export function operationsOf(text: string): BatchedOperation[] {
-  const revive = (_: string, value: unknown) => {
+  const revive = (key: string, value: unknown) => {
+    if (key === 'expiry' && (value as { type: string } | null)?.type === 'window')
+      return { ...(value as object), type: 'reset' };
+    if (value instanceof Object && 'period' in value) {
+      const { period, ...rest } = value;
+      return { ...rest, ttl: period };
+    }
     if (value === 'Infinity') return Infinity;
     return typeof value === 'string' && /^-?\d+n$/.test(value) ? BigInt(value.slice(0, -1)) : value;
   };

@@ -27,10 +27,10 @@ export const PROBE: Add = { ...int64Add(0n), only: ['new', 'existing'] };
 
 const NOT_READ = unavailable('a counter could not be read in time; this request changed nothing');
 
-type Done = (result: AllOrNothingResult) => void;
+type OnResult = (result: AllOrNothingResult) => void;
 
 /** Calls `done` exactly once, normally after two rounds of one operation per counter. */
-export function allOrNothing(execute: Execute, request: AllOrNothing, done: Done, view = NO_VIEW): void {
+export function allOrNothing(execute: Execute, request: AllOrNothing, done: OnResult, view = NO_VIEW): void {
   new Coordinator(execute, request, view, done).start();
 }
 
@@ -38,7 +38,7 @@ class Coordinator {
   readonly #execute: Execute;
   readonly #request: AllOrNothing;
   readonly #view: LocalView;
-  readonly #done: Done;
+  readonly #done: OnResult;
   readonly #names: readonly string[];
   readonly #digest: string;
   /** The plans that a linearizable read has found since the request arrived, by counter. */
@@ -47,7 +47,7 @@ class Coordinator {
   #hasStarted = false;
   #unavailable: Unavailable | null = null;
 
-  constructor(execute: Execute, request: AllOrNothing, view: LocalView, done: Done) {
+  constructor(execute: Execute, request: AllOrNothing, view: LocalView, done: OnResult) {
     this.#execute = execute;
     this.#request = request;
     this.#view = view;
@@ -105,7 +105,7 @@ class Coordinator {
     else {
       // A retry gets its first outcome. A new key stays unused, so that a node that knows the plan can still admit it.
       const retry = { ...this.#request, key: { ...this.#request.key, mustExist: true } };
-      const done: Done = (result) => this.#done(lacksKey(result) ? rejection : result);
+      const done: OnResult = (result) => this.#done(lacksKey(result) ? rejection : result);
       new Coordinator(this.#execute, retry, this.#view, done).#attempt();
     }
   }

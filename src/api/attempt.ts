@@ -9,7 +9,7 @@ import type { OperationResult } from '../counter/result.ts';
 import type { KeyName } from './keys.ts';
 
 /** What a counter replied. */
-export interface Decision {
+export interface PartReply {
   readonly result: OperationResult;
   /** When the operation's timeout started, as Unix time in milliseconds. */
   readonly startedAt?: number | undefined;
@@ -28,7 +28,7 @@ export type Fate = 'commit' | 'abort' | 'mismatch' | 'unknown';
 const ABORT = { type: 'void-hold', isAbort: true } as const;
 const COMMIT = { type: 'commit-hold', amount: null, force: false } as const;
 
-export class Attempt<D extends Decision> {
+export class Attempt<D extends PartReply> {
   /** The replies of the first round, by counter. */
   readonly decisions = new Map<string, D>();
   #digest: string;

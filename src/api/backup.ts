@@ -283,7 +283,8 @@ const LimitRecord = z.discriminatedUnion('type', [
 
 const ExpiryRecord = z.discriminatedUnion('type', [
   z.strictObject({ type: z.literal('never') }),
-  z.strictObject({ type: z.enum(['window', 'idle']), time: Length }),
+  z.strictObject({ type: z.literal('window'), time: Length }),
+  z.strictObject({ type: z.literal('idle'), time: Length }),
   z.strictObject({ type: z.enum(['in', 'at']), time: Time, keepsFirst: z.boolean() }),
 ]);
 
@@ -406,11 +407,11 @@ function timeOf(time: number): number {
   return Math.min(time, MAX_TIME_MS - 1);
 }
 
-function valueRecordOf({ total, exists, period, meters, holds }: Value): ValueRecord {
+function valueRecordOf({ total, exists, ttl, meters, holds }: Value): ValueRecord {
   const record: ValueRecord = { value: exists ? `${total}` : null };
-  if (period !== null) record.expiresAt = timeOf(period.ends);
-  if (period?.kind !== undefined) record.expiry = period.kind;
-  if (period?.extension !== undefined) record.extension = period.extension;
+  if (ttl !== null) record.expiresAt = timeOf(ttl.ends);
+  if (ttl?.kind !== undefined) record.expiry = ttl.kind;
+  if (ttl?.extension !== undefined) record.extension = ttl.extension;
   if (meters.length > 0) record.limits = meters.toSorted(compareMeters).map(meterRecordOf);
   if (holds === null) return record;
   record.holds = { generation: holds.generation, groups: holds.groups.map(groupRecordOf) };
@@ -552,7 +553,7 @@ function holdRecordOf(hold: Hold): z.infer<typeof HoldRecord> {
     min: textOf(min),
     max: textOf(max),
     limits: limits.map(limitRecordOf),
-    expiry,
+    expiry: expiry?.type === 'reset' ? { ...expiry, type: 'window' } : expiry,
     // The CLI of version 1.1 checks every record of an export, and would take these modes for corruption.
     ...(mode && !isGuardMode(mode) && { mode }),
     ...(warn && { warn: [...warn] }),
@@ -590,7 +591,10 @@ function restoredHold(record: z.infer<typeof HoldRecord>): Hold {
     const max = BigInt(limit.max);
     return limit.type === 'bucket' ? { ...limit, max, count: BigInt(limit.count) } : { ...limit, max };
   });
-  const bounds = boundsOnly({ ...record, min: integerOf(record.min), max: integerOf(record.max), limits });
+  const [min, max] = [integerOf(record.min), integerOf(record.max)];
+  const expiry =
+    record.expiry?.type === 'window' ? { ...record.expiry, type: 'reset' as const } : record.expiry;
+  const bounds = boundsOnly({ ...record, min, max, limits, expiry });
   const [amount, committed] = [BigInt(record.amount), BigInt(record.committed)];
   return {
     type: 'hold',

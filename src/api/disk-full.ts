@@ -38,14 +38,14 @@ export function spareKeys(): SpareKeys {
   return { planChanges: MAX_KEYS_ON_FULL_DISK, others: MAX_KEYS_ON_FULL_DISK };
 }
 
-type Done = (result: Result) => void;
+type OnExecuted = (result: Result) => void;
 
 /** Executes `request` unless it would create a counter, an idempotency key or a hold. */
 export function executeUnlessCreating(
-  execute: (request: WriteRequest, done: Done) => void,
+  execute: (request: WriteRequest, done: OnExecuted) => void,
   request: WriteRequest,
   disk: FullDisk,
-  done: Done,
+  done: OnExecuted,
 ): void {
   const admitted = restricted(request, disk);
   if (admitted === null) done(diskFull(disk.address));

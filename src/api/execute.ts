@@ -97,7 +97,7 @@ export type BackupRequest =
 export type Result<T extends Request['type'] = Request['type']> =
   | {
       /** Under a policy, a sum is `Applied` as a `plainAdd`. */
-      sum: Counted | Recorded | Applied | Unknown;
+      sum: CountedSum | Recorded | Applied | Unknown;
       operations: Applied | Unknown;
       'local read': Read | Unknown;
       'linearizable read': Read | Unknown;
@@ -105,7 +105,7 @@ export type Result<T extends Request['type'] = Request['type']> =
       holds: HoldPage;
       export: Export;
       finalize: { readonly type: 'finalized'; readonly era: number };
-      report: Report;
+      report: OpenReport;
       horizon: HorizonStored;
     }[T]
   | Unavailable;
@@ -113,7 +113,7 @@ export type Result<T extends Request['type'] = Request['type']> =
 export type CounterResult = Result<CounterRequest['type']>;
 
 /** The sum is committed. `value` is the counter's value right after it. */
-interface Counted {
+interface CountedSum {
   readonly type: 'counted';
   readonly value: bigint;
   /** The chosen vote that includes the sum. */
@@ -191,7 +191,7 @@ export interface Export extends Backup, OpenSnapshot {
   readonly type: 'export';
 }
 
-export interface Report extends OpenSnapshot {
+export interface OpenReport extends OpenSnapshot {
   readonly type: 'report';
   readonly era: number;
   /** In byte order of their names, including those that are deleted or have expired. */

@@ -3,7 +3,7 @@
 import { type EntryRow, rowsAbove } from '../counter/entries/recent-entries.ts';
 import { compareNames } from '../counter/name-order.ts';
 import { type CounterState, closedValue, counts, zero } from '../counter/register/state.ts';
-import { periodAfter, type Value, valueAt } from '../counter/value.ts';
+import { ttlFrom, type Value, valueAt } from '../counter/value.ts';
 import type { ClusterVersion } from '../counter/version.ts';
 import { MAX_CLOCK_SKEW_MS } from '../limits.ts';
 import { compareVotes, type NodeId } from '../paxos/ballot.ts';
@@ -113,7 +113,7 @@ function closedState(state: CounterState, { shared }: Snapshot, now: number): Co
 
 /** A proposer's clock may be slightly ahead of this one, which must not move the windows that it has just started. */
 function currentValue(value: Value, now: number, version: ClusterVersion): Value {
-  const latest = Math.max(now, value.period?.from ?? 0, ...value.meters.map(({ from }) => from));
+  const latest = Math.max(now, value.ttl?.from ?? 0, ...value.meters.map(({ from }) => from));
   return valueAt(value, Math.min(latest, now + MAX_CLOCK_SKEW_MS), version);
 }
 
@@ -123,9 +123,9 @@ function batchesOf(pending: StoredCounter['pending']) {
 
 /** An increment of an expired counter starts a new one. Only the local clock can decide that here. */
 function incremented(value: Value, amount: bigint, now: number, version: ClusterVersion): Value {
-  const { total, period, meters, holds } =
-    now >= (value.period?.ends ?? Infinity) ? valueAt(value, now, version) : value;
-  return { total: total + amount, exists: true, period: periodAfter(period, null, now), meters, holds };
+  const { total, ttl, meters, holds } =
+    now >= (value.ttl?.ends ?? Infinity) ? valueAt(value, now, version) : value;
+  return { total: total + amount, exists: true, ttl: ttlFrom(ttl, null, now), meters, holds };
 }
 
 function compareRows(a: EntryRow, b: EntryRow): number {

@@ -4,7 +4,7 @@ import { type Entry, type EntryRow, NO_ENTRIES, recentEntry } from '../counter/e
 import { type CounterState, valueIn } from '../counter/register/state.ts';
 import { latestValue, type Value, withoutUnfinished } from '../counter/value.ts';
 import { entryKey, type Snapshot } from '../store/store.ts';
-import type { Decision, Send } from './attempt.ts';
+import type { PartReply, Send } from './attempt.ts';
 import { recover } from './recovery.ts';
 
 /**
@@ -41,7 +41,7 @@ export class FinishedRequests {
   finish(row: EntryRow, now: number | null): void {
     const hold = unfinishedHold((this.#entries.get(entryKey(row)) ?? row).content);
     if (hold === null) return;
-    const send: Send<Decision> = (counter, operation, done) => {
+    const send: Send<PartReply> = (counter, operation, done) => {
       const value = this.#values.get(counter) ?? valueIn(this.#stateOf(counter));
       const context = { counter, stored: this.#stored, now: latestValue(value, now ?? hold.placedAt).time };
       const applied = applyKeyed({ value, entries: NO_ENTRIES }, operation, 0, context);

@@ -13,7 +13,7 @@ interface Counts {
 }
 
 /** Cumulative since the node started. */
-export interface Totals extends Counts {
+export interface ActivityTotals extends Counts {
   /** The writes that a majority decided, and the sum of their latencies. */
   readonly decided: number;
   readonly decidedSeconds: number;
@@ -26,16 +26,16 @@ export interface Sample extends Counts {
   readonly latencyMs: number | null;
 }
 
-export class History {
+export class ActivityHistory {
   /** Oldest first. */
   readonly samples: Sample[] = [];
-  #last: Totals | null = null;
+  #last: ActivityTotals | null = null;
 
   /** Ends an interval. Call this every HISTORY_INTERVAL_MS. */
-  add(time: number, totals: Totals): void {
+  add(time: number, totals: ActivityTotals): void {
     const last = this.#last;
     this.#last = totals;
-    const added = (key: keyof Totals) => totals[key] - (last?.[key] ?? 0);
+    const added = (key: keyof ActivityTotals) => totals[key] - (last?.[key] ?? 0);
     const decided = added('decided');
     this.samples.push({
       time,

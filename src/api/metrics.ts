@@ -10,7 +10,7 @@ import {
 import { Histogram } from '../observe/prometheus.ts';
 import { Activity } from './activity.ts';
 import type { AppliedReply, Decided, Execute, Request, Result } from './execute.ts';
-import { History } from './history.ts';
+import { ActivityHistory } from './history.ts';
 import { type Outcome, outcomeOf, outcomeOfReply } from './outcome.ts';
 import { type OnThreshold, PolicyMetrics } from './policy-metrics.ts';
 import { lacksKey } from './reasons.ts';
@@ -76,7 +76,7 @@ export class ScriptMetrics {
 
 export class Metrics {
   readonly activity = new Activity();
-  readonly history = new History();
+  readonly history = new ActivityHistory();
   readonly policies = new PolicyMetrics();
   readonly http = new ProtocolMetrics(this.activity, this.policies);
   readonly redis = new ProtocolMetrics(this.activity, this.policies);

@@ -38,8 +38,8 @@ import type { PolicyMetrics } from './policy-metrics.ts';
 import { notUpgraded, unavailable } from './reasons.ts';
 import type { NodeService } from './service.ts';
 
-type Policies = Pick<NodeService, 'policyOf'>;
-type Governed = Exclude<WriteRequest, { readonly type: 'sum' }>;
+type PolicySource = Pick<NodeService, 'policyOf'>;
+type GovernedWrite = Exclude<WriteRequest, { readonly type: 'sum' }>;
 
 const JUST_LOADED = unavailable("the counter's policy was loaded while this request was waiting; retry");
 const LOWERING = 'lower or reset the usage of';
@@ -83,7 +83,7 @@ function wasProtected(counter: string, result: Result, node: Pick<NodeService, '
 }
 
 /** `request` as its counters' policies rewrite it, or null if it involves neither a policy nor an assignment. */
-export function governed(request: WriteRequest, node: Policies): Governed | null {
+export function governed(request: WriteRequest, node: PolicySource): GovernedWrite | null {
   if (request.type === 'all or nothing') {
     if (request.parts.every(({ name }) => node.policyOf(name) === null)) return null;
     const parts = request.parts.map((part) => ({ ...part, policy: node.policyOf(part.name) ?? undefined }));
@@ -121,7 +121,7 @@ function hasNewBounds(bounds: Bounds | null): boolean {
   return bounds !== null && (bounds.warn !== undefined || bounds.limits.some(hasHistory));
 }
 
-function rejectionOf(request: WriteRequest, node: Policies, principal?: Principal): Unavailable | null {
+function rejectionOf(request: WriteRequest, node: PolicySource, principal?: Principal): Unavailable | null {
   if (request.type === 'sum') {
     const what = `amounts of more than ${MAX_OPERATION_DIGITS} digits`;
     return isTooLarge(request.amount) ? policyConflict(request.counter, what) : null;
@@ -144,7 +144,7 @@ function rejectionOf(request: WriteRequest, node: Policies, principal?: Principa
 export function policyRejection(
   counter: string,
   operation: AnyOperation,
-  node: Policies,
+  node: PolicySource,
   principal?: Principal,
 ): Unavailable | null {
   const rule = policyRuleOf(operation);
@@ -172,7 +172,7 @@ export function planUnknown(counter: string): Unavailable {
 
 /** Counts and logs an unknown plan, and returns the error for it unless the request is a transaction with other results. */
 function unknownPlanIn(
-  request: Governed,
+  request: GovernedWrite,
   result: Result,
   metrics: PolicyMetrics,
   log: Log,

@@ -7,10 +7,10 @@ import type { EntryRow } from '../counter/entries/recent-entries.ts';
 import { FENCE } from '../counter/ops/fence-hold.ts';
 import { MAX_RECOVERING_REQUESTS, RECOVERY_DELAY_TICKS, RECOVERY_SCAN_TICKS } from '../limits.ts';
 import type { Horizon } from '../sync/horizon.ts';
-import { Attempt, type Decision, type Send } from './attempt.ts';
+import { Attempt, type PartReply, type Send } from './attempt.ts';
 
 /** Makes one attempt to finish the request of the unfinished hold in `row`. `done` gets whether it succeeded. */
-export function recover(send: Send<Decision>, row: EntryRow, done: (isFinished: boolean) => void): void {
+export function recover(send: Send<PartReply>, row: EntryRow, done: (isFinished: boolean) => void): void {
   const hold = unfinishedHold(row.content);
   if (hold === null) return void done(false);
   const counters = [row.counter, ...hold.request.others];
@@ -34,7 +34,7 @@ function requestIdOf({ id, content }: EntryRow): string {
 
 interface RecoveryOptions {
   readonly horizon: Pick<Horizon, 'unfinished'>;
-  readonly send: Send<Decision>;
+  readonly send: Send<PartReply>;
   readonly isLeader: () => boolean;
   /** Whether this node has a majority and cluster time. */
   readonly isAble: () => boolean;

@@ -34,7 +34,7 @@ const RESERVED: Unavailable = {
 };
 
 /** What a write means for the shadow counter. */
-interface Step {
+interface ShadowStep {
   /**
    * A `hold` is judged but not charged, because mirroring it would use up --max-keys. Its `commit` is charged but, as under
    * an enforced policy, is not a decision. A `script` stands for several whose amounts were added up.
@@ -47,7 +47,7 @@ interface Step {
   readonly at: number;
 }
 
-type Verdict = 'admitted' | 'over-limit' | 'unjudged';
+type ShadowVerdict = 'admitted' | 'over-limit' | 'unjudged';
 
 /**
  * What a response says about each reply or part, by its position. It names no plan, or clients would stop combining their
@@ -55,14 +55,17 @@ type Verdict = 'admitted' | 'over-limit' | 'unjudged';
  */
 type Findings = Map<number, Omit<Notices, 'thresholds'>>;
 
-type Node = Pick<NodeService, 'policyOf' | 'shadowOf' | 'clusterVersion' | 'isolation' | 'policyMetrics'>;
+type ShadowHost = Pick<
+  NodeService,
+  'policyOf' | 'shadowOf' | 'clusterVersion' | 'isolation' | 'policyMetrics'
+>;
 
 export class Shadow {
-  readonly #node: Node;
+  readonly #node: ShadowHost;
   readonly #execute: Execute;
 
   /** `execute` must not apply policies, whose prefixes may match a shadow counter. */
-  constructor(node: Node, execute: Execute) {
+  constructor(node: ShadowHost, execute: Execute) {
     this.#node = node;
     this.#execute = execute;
   }
@@ -131,11 +134,11 @@ export class Shadow {
   }
 
   /** Applies `steps` to the shadow counter, and counts the verdicts. */
-  #judge(counter: string, steps: readonly Step[], done: (findings: Findings) => void): void {
+  #judge(counter: string, steps: readonly ShadowStep[], done: (findings: Findings) => void): void {
     const node = this.#node;
     const policy = node.shadowOf(counter);
     if (policy === null || steps.length === 0) return void done(new Map());
-    const finish = (plan: string | null, verdictOf: (step: Step, at: number) => Verdict) => {
+    const finish = (plan: string | null, verdictOf: (step: ShadowStep, at: number) => ShadowVerdict) => {
       const findings: Findings = new Map();
       for (const [index, step] of steps.entries()) {
         if (step.kind === 'reset') continue;
@@ -164,7 +167,7 @@ export class Shadow {
   }
 }
 
-interface Write {
+interface MirroredWrite {
   readonly counter: string;
   readonly operation: AnyOperation;
   /** By how much it changed the value. */
@@ -173,7 +176,7 @@ interface Write {
 }
 
 /** The writes of `request` that took effect in this attempt. */
-function succeeded(request: WriteRequest, result: Result): Write[] {
+function succeeded(request: WriteRequest, result: Result): MirroredWrite[] {
   if (request.type === 'sum' && result.type === 'counted')
     return [
       { counter: request.counter, operation: plainAdd(request.amount), applied: request.amount, at: 0 },
@@ -195,8 +198,8 @@ function operationAt(request: WriteRequest, at: number): [string, AnyOperation] 
   return [name, ttl === null ? add : { ...add, type: 'hold', ttl, scope: 'part' }];
 }
 
-function stepsOf({ operation, applied, at }: Write, merged: number): Step[] {
-  const step = (kind: Step['kind'], amount: bigint, count = 1) => [{ kind, amount, count, at }];
+function stepsOf({ operation, applied, at }: MirroredWrite, merged: number): ShadowStep[] {
+  const step = (kind: ShadowStep['kind'], amount: bigint, count = 1) => [{ kind, amount, count, at }];
   const charge = boundsIn(operation) as { readonly amount: bigint } | null;
   if (isEntryOperation(operation))
     return charge !== null ? step('hold', charge.amount) : applied === 0n ? [] : step('commit', applied);
@@ -226,17 +229,17 @@ function shadowBounds({ limits }: Bounds): Bounds {
   return { ...UNBOUNDED, limits: limits.map(withoutHistory), expiry: { type: 'idle', time: 1 } };
 }
 
-function operationOf({ kind, amount }: Step, bounds: Bounds): Operation {
+function operationOf({ kind, amount }: ShadowStep, bounds: Bounds): Operation {
   if (kind === 'reset') return DELETE;
   return kind === 'hold' || isTooLarge(amount) ? PROBE : { ...plainAdd(amount), ...bounds };
 }
 
 function verdictOf(
-  { kind, amount }: Step,
+  { kind, amount }: ShadowStep,
   bounds: Bounds,
   reply: AppliedReply | undefined,
-  node: Node,
-): Verdict {
+  node: ShadowHost,
+): ShadowVerdict {
   if (reply?.type !== 'applied' || kind === 'script' || isTooLarge(amount)) return 'unjudged';
   const { result, time } = reply;
   const { type } = kind === 'hold' ? admit(result.value, amount, bounds, time, node.clusterVersion) : result;
@@ -264,6 +267,9 @@ function withFindings(result: Result, findings: Findings): Result {
 }
 
 /** The policy that a counter's assignment belongs to: the enforced one if there is one. */
-export function assignablePolicy(node: Pick<Node, 'policyOf' | 'shadowOf'>, counter: string): Policy | null {
+export function assignablePolicy(
+  node: Pick<ShadowHost, 'policyOf' | 'shadowOf'>,
+  counter: string,
+): Policy | null {
   return node.policyOf(counter) ?? node.shadowOf(counter);
 }

@@ -15,7 +15,7 @@ export interface Ranking {
   readonly unlisted: number;
 }
 
-interface Entry extends Named<Entry> {
+interface RankedName extends Named<RankedName> {
   count: number;
   readonly error: number;
 }
@@ -27,7 +27,7 @@ interface Entry extends Named<Entry> {
  */
 export class SpaceSaving {
   readonly #size: number;
-  readonly #entries: NameTable<Entry>;
+  readonly #entries: NameTable<RankedName>;
   /** The highest count that an evicted name can have had. */
   #floor = 0;
 

@@ -15,7 +15,7 @@ export interface Allowance {
   readonly newKeys?: number | undefined;
 }
 
-type Done = (result: Result<WriteRequest['type']>) => void;
+type OnWritten = (result: Result<WriteRequest['type']>) => void;
 
 export class CreationAllowances {
   readonly #counters = new Charges();
@@ -28,7 +28,7 @@ export class CreationAllowances {
   }
 
   /** Executes `request` unless it would create more than `allowance` has left. */
-  execute(api: Api, allowance: Allowance, request: WriteRequest, done: Done): void {
+  execute(api: Api, allowance: Allowance, request: WriteRequest, done: OnWritten): void {
     if (!endsHold(request)) this.#chargeCounters(api, allowance, request, done);
     else {
       // Ending a hold is free. But for an unknown ID it stores a rejection, and only the proposer can tell which it is.
@@ -38,7 +38,12 @@ export class CreationAllowances {
     }
   }
 
-  #chargeCounters(api: Api, { newCounters, newKeys }: Allowance, request: WriteRequest, done: Done): void {
+  #chargeCounters(
+    api: Api,
+    { newCounters, newKeys }: Allowance,
+    request: WriteRequest,
+    done: OnWritten,
+  ): void {
     if (newCounters === undefined) this.#chargeKeys(api.execute, newKeys, request, done);
     else {
       // Writes that create nothing are looked up too: the lookup can wait for the disk, and they must not overtake others.
@@ -53,7 +58,7 @@ export class CreationAllowances {
   }
 
   /** A key outlives its counter, as after a delete, and its retry creates nothing. */
-  #onlyIfRetry(execute: Execute, request: WriteRequest, limit: string, done: Done): void {
+  #onlyIfRetry(execute: Execute, request: WriteRequest, limit: string, done: OnWritten): void {
     if (entriesOf(request).length === 0) done(this.#exceeded(limit));
     else
       execute(withExistingKey(request, { mustBeRetry: true }), (result) =>
@@ -61,7 +66,7 @@ export class CreationAllowances {
       );
   }
 
-  #chargeKeys(execute: Execute, allowance: number | undefined, request: WriteRequest, done: Done): void {
+  #chargeKeys(execute: Execute, allowance: number | undefined, request: WriteRequest, done: OnWritten): void {
     if (allowance === undefined || this.#keys.add(entriesOf(request), allowance)) execute(request, done);
     else {
       // A retry must still get its response, or the allowance would keep clients from resolving unknown outcomes.

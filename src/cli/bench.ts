@@ -6,10 +6,10 @@ import { createHistogram } from 'node:perf_hooks';
 import * as z from 'zod';
 import { count, time } from '../../dashboard/format.ts';
 import { explain } from '../observe/explain.ts';
-import { Failure } from './exit.ts';
+import { CommandFailure } from './exit.ts';
 import { failOver } from './failover.ts';
-import { Client } from './load-client.ts';
-import { Progress } from './output.ts';
+import { LoadClient } from './load-client.ts';
+import { ProgressLine } from './output.ts';
 import { peerOf, requestOk, secureContext, token, urlOf } from './request.ts';
 import type { Target, Targets } from './targets.ts';
 
@@ -32,11 +32,11 @@ export async function bench(options: BenchOptions): Promise<void> {
   const { seconds, clients, counters, json } = options;
   const names = Array.from({ length: counters }, (_, index) => `bench/${index}`);
   const reachable = await failOver(options.node, reachableFrom);
-  const progress = new Progress();
+  const progress = new ProgressLine();
   progress.show(`Incrementing ${counters} counters for ${seconds + WARMUP_SECONDS} seconds`);
   const connected = await Promise.all(
     Array.from({ length: clients }, (_, index) =>
-      Client.open(urlOf(reachable[index % reachable.length] as Target), token, { secureContext }),
+      LoadClient.open(urlOf(reachable[index % reachable.length] as Target), token, { secureContext }),
     ),
   );
   let hasStarted = false;
@@ -61,7 +61,7 @@ export async function bench(options: BenchOptions): Promise<void> {
         `Verified: the bench/ counters include all ${count(counted)} increments, including the warm-up.`,
       );
   } catch (error) {
-    throw hasStarted ? new Failure(`the benchmark failed: ${explain(error)}`, 'unknown') : error;
+    throw hasStarted ? new CommandFailure(`the benchmark failed: ${explain(error)}`, 'unknown') : error;
   } finally {
     progress.end();
     for (const client of connected) client.close();
@@ -76,7 +76,7 @@ async function reachableFrom(node: Target): Promise<Targets> {
 }
 
 /** Each client sends one increment at a time. `counted` includes the warm-up; `elapsed`, `median` and `p99` are in seconds. */
-async function generateLoad(clients: readonly Client[], names: readonly string[], seconds: number) {
+async function generateLoad(clients: readonly LoadClient[], names: readonly string[], seconds: number) {
   const nanoseconds = createHistogram();
   const start = performance.now() + WARMUP_SECONDS * 1_000;
   let end = start + seconds * 1_000;
@@ -104,7 +104,7 @@ async function generateLoad(clients: readonly Client[], names: readonly string[]
   };
 }
 
-async function sumOf(clients: readonly Client[], names: readonly string[]): Promise<bigint> {
+async function sumOf(clients: readonly LoadClient[], names: readonly string[]): Promise<bigint> {
   const sums = clients.map(async (client, first) => {
     let sum = 0n;
     for (let index = first; index < names.length; index += clients.length)
@@ -117,7 +117,7 @@ async function sumOf(clients: readonly Client[], names: readonly string[]): Prom
 const pathOf = (name: string) => `/counter/${encodeURIComponent(name)}`;
 
 /** Throws unless the status is 200. A 202 is applied later, so it could be missing from the final sum. */
-async function bodyOf(response: ReturnType<Client['get']>): Promise<string> {
+async function bodyOf(response: ReturnType<LoadClient['get']>): Promise<string> {
   const { status, body } = await response;
   if (status === 200) return body;
   throw new Error(`a request returned ${status}: ${body.trim()}`);

@@ -17,7 +17,7 @@ import { canonicalHost, nodeEndpoint } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
 
 /** A certificate and its private key, both PEM-encoded. */
-export interface Identity {
+export interface KeyPair {
   readonly certificate: string;
   readonly key: string;
 }
@@ -33,7 +33,7 @@ export function newKey(): string {
   return privateKey.export({ format: 'pem', type: 'pkcs8' }).toString();
 }
 
-export async function newAuthority(days: number): Promise<Identity> {
+export async function newAuthority(days: number): Promise<KeyPair> {
   const key = newKey();
   // The random suffix distinguishes this CA from those of other clusters that a browser may also trust.
   const name = `Quorate cluster ${randomBytes(4).toString('hex')}`;
@@ -45,7 +45,7 @@ export async function newAuthority(days: number): Promise<Identity> {
 }
 
 /** Issues a node certificate for `key` that is valid for `hosts` (DNS names and IP addresses). Returns PEM. */
-export function certify(key: string, hosts: readonly string[], ca: Identity, days: number): Promise<string> {
+export function certify(key: string, hosts: readonly string[], ca: KeyPair, days: number): Promise<string> {
   return issue(key, hosts[0] ?? '', ca, days, [
     new x509.SubjectAlternativeNameExtension(
       hosts.map((value) => ({ type: isIP(value) ? 'ip' : 'dns', value })),
@@ -60,7 +60,7 @@ export function certify(key: string, hosts: readonly string[], ca: Identity, day
 async function issue(
   key: string,
   name: string,
-  ca: Identity | null,
+  ca: KeyPair | null,
   days: number,
   extensions: readonly x509.Extension[],
 ): Promise<string> {
@@ -131,7 +131,7 @@ export async function makeCertificates(
   }
 }
 
-async function loadOrCreateCa(dir: string, print: (line: string) => void): Promise<Identity> {
+async function loadOrCreateCa(dir: string, print: (line: string) => void): Promise<KeyPair> {
   const [certificate, key] = [join(dir, 'ca.pem'), join(dir, 'ca-key.pem')];
   if (!existsSync(certificate) && !existsSync(key)) {
     const issued = await newAuthority(CA_DAYS);

@@ -17,9 +17,9 @@ import {
 import { escapeName } from '../../dashboard/format.ts';
 import type { ErrorCode } from '../error-codes.ts';
 import { explain } from '../observe/explain.ts';
-import { exitOnOutputError, Failure } from './exit.ts';
+import { CommandFailure, exitOnOutputError } from './exit.ts';
 import { describe, probe } from './failover.ts';
-import { Progress } from './output.ts';
+import { ProgressLine } from './output.ts';
 import { explainNotFound, fetchNode, token, urlOf } from './request.ts';
 import type { Targets } from './targets.ts';
 
@@ -229,15 +229,19 @@ async function diagnose(nodes: Targets, code: string): Promise<{ report: string;
   return { report: reports.join(''), hint: isNew ? HINTS['not-configured'] : undefined };
 }
 
-async function failureOf(error: unknown, nodes: Targets): Promise<Failure> {
+async function failureOf(error: unknown, nodes: Targets): Promise<CommandFailure> {
   const message = explain(error).trim();
-  if (error instanceof OutOfBounds || error instanceof HoldEnded) return new Failure(message, 'refused');
+  if (error instanceof OutOfBounds || error instanceof HoldEnded)
+    return new CommandFailure(message, 'refused');
   const source = error instanceof Unknown ? (error.cause ?? error) : error;
   const code = source instanceof QuorateError ? source.code : '';
   const { report, hint } = await diagnose(nodes, code);
   const reason = code === 'not-found' ? explainNotFound(message) : message;
   const text = `${reason}${report}${hint === undefined ? '' : `\n${hint}`}`;
-  return new Failure(text, error instanceof Unknown || error instanceof Mismatch ? 'unknown' : 'not changed');
+  return new CommandFailure(
+    text,
+    error instanceof Unknown || error instanceof Mismatch ? 'unknown' : 'not changed',
+  );
 }
 
 export type Print = (text: string, content: object) => void;
@@ -247,7 +251,7 @@ export async function withClient(
   use: (quorate: Quorate, print: Print) => Promise<void>,
 ): Promise<void> {
   process.stdout.on('error', exitOnOutputError);
-  const progress = new Progress();
+  const progress = new ProgressLine();
   const timer = setTimeout(() => progress.show(`Waiting for ${node.join(', ')}`), SHOW_WAITING_AFTER_MS);
   const clearProgress = () => {
     clearTimeout(timer);

@@ -4,7 +4,7 @@ import { explain } from '../observe/explain.ts';
 /** The exit code for each kind of failure. See "Exit codes" in docs/reference.md. */
 const EXIT_CODES = { 'not changed': 1, refused: 2, unknown: 3 } as const;
 
-export class Failure extends Error {
+export class CommandFailure extends Error {
   readonly kind: keyof typeof EXIT_CODES;
 
   constructor(message: string, kind: keyof typeof EXIT_CODES) {
@@ -27,7 +27,7 @@ export function runProgram(program: Command): void {
   });
   program.parseAsync().catch((error: unknown) => {
     console.error(`${program.name()}: ${explain(error)}`);
-    const outcome = error instanceof Failure ? error.kind : 'not changed';
+    const outcome = error instanceof CommandFailure ? error.kind : 'not changed';
     if (isJson) console.log(JSON.stringify({ outcome, error: explain(error) }));
     process.exit(EXIT_CODES[outcome]);
   });

@@ -13,11 +13,11 @@ import type { StreamedResponse } from '../net/http-client.ts';
 import { syncDirectory } from '../store/directory.ts';
 import { failOver } from './failover.ts';
 import { expectOneCluster, hasAllCounters, waitForTransfer } from './members.ts';
-import { formatCounters, formatRecords, Progress } from './output.ts';
+import { formatCounters, formatRecords, ProgressLine } from './output.ts';
 import { streamFrom, UnavailableError, withRetries } from './request.ts';
 import type { Target, Targets } from './targets.ts';
 
-export interface ExportOptions {
+export interface ExportFlags {
   readonly node: Targets;
   readonly output?: string;
   readonly json?: true;
@@ -36,7 +36,7 @@ interface Exported {
   readonly unreachable: readonly Address[];
 }
 
-export async function exportCounters(options: ExportOptions): Promise<void> {
+export async function exportCounters(options: ExportFlags): Promise<void> {
   const { output, data } = options;
   const { source, summary, unreachable } = await (data === undefined
     ? fromNode(options)
@@ -61,7 +61,7 @@ export async function exportCounters(options: ExportOptions): Promise<void> {
 async function save(file: File, output: string | undefined): Promise<Exported['summary']> {
   const parser = new BackupParser();
   const { summary } = parser;
-  const progress = new Progress();
+  const progress = new ProgressLine();
   async function* shown() {
     for await (const chunk of parser.verified(file)) {
       const share = (summary.counters + summary.entries) / Math.max(1, summary.size);
@@ -127,7 +127,7 @@ interface Download {
  * has to start over. A pipe can't, so it fails instead of getting parts of two snapshots.
  */
 export async function download<T>(
-  { node: nodes, output }: Pick<ExportOptions, 'node' | 'output'>,
+  { node: nodes, output }: Pick<ExportFlags, 'node' | 'output'>,
   { what, open }: Download,
   write: (body: File, node: Target, headers: IncomingHttpHeaders) => Promise<T>,
 ): Promise<T> {
@@ -169,7 +169,7 @@ export async function download<T>(
   });
 }
 
-function fromNode(options: ExportOptions): Promise<Exported> {
+function fromNode(options: ExportFlags): Promise<Exported> {
   const { node: nodes, local, output } = options;
   const path = local ? '/export?consistency=local' : '/export';
   const open: Download['open'] = (node, signal) => streamFrom(node, path, signal);

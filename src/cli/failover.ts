@@ -8,7 +8,7 @@ const HEAD_START_MS = 500;
 /** How often a node must show that it is alive during a long request. */
 const LIVENESS_INTERVAL_MS = 1_000;
 
-export interface Probe {
+export interface NodeProbe {
   readonly node: Target;
   /** A `rejected` node has usually lost its data. */
   readonly state: 'ready' | 'not ready' | 'rejected' | 'unconfigured' | 'unreachable';
@@ -17,7 +17,7 @@ export interface Probe {
 }
 
 /** Never rejects. */
-export async function probe(node: Target, signal?: AbortSignal): Promise<Probe> {
+export async function probe(node: Target, signal?: AbortSignal): Promise<NodeProbe> {
   try {
     const response = await requestNode(node, '/readyz', { signal });
     const { status, code } = response;
@@ -34,14 +34,14 @@ export async function probe(node: Target, signal?: AbortSignal): Promise<Probe> 
 }
 
 /** Probes all nodes at once. The results are in the order of `nodes`, and end with the first one that is ready. */
-async function probeUntilReady(nodes: Targets): Promise<Probe[]> {
+async function probeUntilReady(nodes: Targets): Promise<NodeProbe[]> {
   const controller = new AbortController();
   const pending = nodes.map(async (node) => {
     const result = await probe(node, AbortSignal.any([controller.signal]));
     if (result.state === 'ready') setTimeout(() => controller.abort(), HEAD_START_MS).unref();
     return result;
   });
-  const results: Probe[] = [];
+  const results: NodeProbe[] = [];
   for await (const result of pending) {
     results.push(result);
     if (result.state === 'ready') break;
@@ -51,10 +51,10 @@ async function probeUntilReady(nodes: Targets): Promise<Probe[]> {
 }
 
 /** `signal` aborts if the node hangs and there are others to try. */
-type Attempt<T> = (node: Target, signal?: AbortSignal) => Promise<T>;
+type NodeCall<T> = (node: Target, signal?: AbortSignal) => Promise<T>;
 
 /** A snapshot can take long to start, so silence alone doesn't show that a node is hung. */
-async function whileAlive<T>(node: Target, attempt: Attempt<T>): Promise<T> {
+async function whileAlive<T>(node: Target, attempt: NodeCall<T>): Promise<T> {
   const [finished, hung] = [new AbortController(), new AbortController()];
   const { signal } = finished;
   const monitor = async () => {
@@ -83,7 +83,7 @@ export class Failover {
    * Runs `attempt` at most once per node, until it succeeds or fails with an error that is not `isTransient`. So it must
    * throw a transient error only if it is safe to repeat. Rejects with a transient error if no node is left.
    */
-  async run<T>(attempt: Attempt<T>): Promise<T> {
+  async run<T>(attempt: NodeCall<T>): Promise<T> {
     if (this.#nodes.length === 1) return attempt(this.#nodes[0] as Target).catch(suggestAnother);
     const failures = new Map<Target, string>();
     for (;;) {
@@ -107,7 +107,7 @@ export class Failover {
   /** `failures` has the reason for each node that was already tried. */
   async #choose(failures: ReadonlyMap<Target, string>): Promise<Target> {
     const probes = await probeUntilReady(this.#nodes.filter((node) => !failures.has(node)));
-    const first = (state: Probe['state']) => probes.find((one) => one.state === state)?.node;
+    const first = (state: NodeProbe['state']) => probes.find((one) => one.state === state)?.node;
     // An empty node would report that there is no cluster, so it never stands in for one that may be a member.
     const areAllEmpty = failures.size === 0 && first('unreachable') === undefined;
     const empty = areAllEmpty ? (first('rejected') ?? first('unconfigured')) : undefined;
@@ -134,6 +134,6 @@ export function describe([node, reason]: readonly [Target, string]): string {
 }
 
 /** `Failover.run` for a command that makes one attempt. */
-export function failOver<T>(nodes: Targets, attempt: Attempt<T>): Promise<T> {
+export function failOver<T>(nodes: Targets, attempt: NodeCall<T>): Promise<T> {
   return new Failover(nodes).run(attempt);
 }

@@ -19,10 +19,10 @@ import { type ClusterVersion, V1_0, VERSION_NAMES } from '../counter/version.ts'
 import { COUNTERS_PER_IMPORT } from '../limits.ts';
 import { explain } from '../observe/explain.ts';
 import { quote } from '../observe/quote.ts';
-import { Failure } from './exit.ts';
+import { CommandFailure } from './exit.ts';
 import { Failover } from './failover.ts';
 import { expectOneCluster } from './members.ts';
-import { formatCounters, formatEntries, formatRecords, Progress } from './output.ts';
+import { formatCounters, formatEntries, formatRecords, ProgressLine } from './output.ts';
 import { expectOk, isInDoubt, NoResponseError, requestNode, withRetries } from './request.ts';
 import { RestoredCounters } from './restored-counters.ts';
 import type { Target, Targets } from './targets.ts';
@@ -61,8 +61,8 @@ async function run(file: string, options: ImportOptions, files: AsyncDisposableS
     return;
   }
   const read = () => new BackupParser().records(chunksOf(backup));
-  const restore = new Restore(options, new RestoredCounters(counters, read()));
-  const progress = new Progress();
+  const restore = new Restorer(options, new RestoredCounters(counters, read()));
+  const progress = new ProgressLine();
   let done = 0;
   try {
     await restore.begin(summary);
@@ -77,13 +77,17 @@ async function run(file: string, options: ImportOptions, files: AsyncDisposableS
     const advice =
       'Part of the backup may have been restored. It is safe to run the command again, on any node';
     const risk = await riskOf(restore.abandoned, options);
-    throw new Failure(`${explain(error)}. ${advice}${risk === null ? '.' : `, but ${risk}`}`, 'unknown');
+    throw new CommandFailure(
+      `${explain(error)}. ${advice}${risk === null ? '.' : `, but ${risk}`}`,
+      'unknown',
+    );
   } finally {
     progress.end();
   }
   console.error(restore.summary(summary));
   const risk = await riskOf(restore.abandoned, options);
-  if (risk !== null && options.overwrite) throw new Failure(`the backup is restored, but ${risk}`, 'unknown');
+  if (risk !== null && options.overwrite)
+    throw new CommandFailure(`the backup is restored, but ${risk}`, 'unknown');
   if (risk !== null) console.error(`Warning: the backup is restored, but ${risk}`);
   if (options.json) console.log(JSON.stringify(restore.report(summary)));
 }
@@ -194,7 +198,7 @@ function isOpen({ hold, response }: EntryRecord): boolean {
 }
 
 /** Sends records until each has a final outcome, and counts the outcomes. */
-class Restore {
+class Restorer {
   /** The nodes that have not completed a request since one whose outcome is unknown. */
   readonly abandoned = new Set<Target>();
   readonly #options: ImportOptions;
@@ -369,7 +373,7 @@ class Restore {
   }
 
   summary({ counters, entries }: Summary): string {
-    const line = (what: string, { created, overwritten, skipped, expired }: Outcomes) => {
+    const line = (what: string, { created, overwritten, skipped, expired }: RestoreCounts) => {
       const parts = [`${created} created`];
       if (this.#options.overwrite) parts.push(`${overwritten} overwritten`);
       if (!this.#options.overwrite || skipped > 0) parts.push(`${skipped} skipped (already exist)`);
@@ -406,7 +410,7 @@ class Restore {
   }
 }
 
-type Outcomes = Record<Exclude<RestoreResult['outcome'], 'unavailable' | 'unknown'>, number>;
+type RestoreCounts = Record<Exclude<RestoreResult['outcome'], 'unavailable' | 'unknown'>, number>;
 
 function unexpectedResponse(node: Target): Error {
   return new Error(`${node} returned an unexpected response; is it a Quorate node?`);

@@ -6,7 +6,7 @@ export interface LoadResponse {
   readonly body: string;
 }
 
-interface Waiting {
+interface PendingResponse {
   readonly resolve: (response: LoadResponse) => void;
   readonly reject: (error: Error) => void;
 }
@@ -15,7 +15,7 @@ interface Waiting {
  * A minimal HTTP client: one keep-alive connection, one request at a time, and only responses with a Content-Length.
  * Its low overhead lets a benchmark measure the server. It reconnects if the server closes an idle connection.
  */
-export class Client {
+export class LoadClient {
   readonly #hostname: string;
   readonly #port: number;
   /** The headers that every request carries. */
@@ -23,7 +23,7 @@ export class Client {
   readonly #tls: ConnectionOptions | null;
   #socket: Socket | null = null;
   #received = '';
-  #waiting: Waiting | null = null;
+  #waiting: PendingResponse | null = null;
 
   /** Connects lazily, on the first request. */
   constructor(url: string, token?: string, tls: ConnectionOptions = {}) {
@@ -35,8 +35,8 @@ export class Client {
     this.#headers = `Host: ${host}\r\n${token === undefined ? '' : `Authorization: Bearer ${token}\r\n`}`;
   }
 
-  static async open(url: string, token?: string, tls?: ConnectionOptions): Promise<Client> {
-    const client = new Client(url, token, tls);
+  static async open(url: string, token?: string, tls?: ConnectionOptions): Promise<LoadClient> {
+    const client = new LoadClient(url, token, tls);
     client.#socket = await client.#connect();
     return client;
   }

@@ -30,7 +30,7 @@ export interface ClusterOptions extends LocalCluster {
   readonly policies?: string;
 }
 
-interface Member {
+interface LocalMember {
   readonly id: string;
   readonly node: Address;
   readonly url: string;
@@ -57,7 +57,7 @@ export async function runCluster(options: ClusterOptions): Promise<number> {
   const { data } = options;
   const problem = portsProblem(options);
   if (problem !== null) throw new Error(problem);
-  const members: Member[] = [];
+  const members: LocalMember[] = [];
   const peers = createPeerClient();
   const stopping = new AbortController();
   const stop = () => {
@@ -111,7 +111,7 @@ function spawnMember(
   redisPort: number,
   data: string,
   { policies, grpcPort }: ClusterOptions,
-): Member {
+): LocalMember {
   const id = String(index + 1);
   const grpcAddress = grpcPort === undefined ? null : `${LOOPBACK}:${grpcPort + index}`;
   const address = `${LOOPBACK}:${port}`;
@@ -126,7 +126,7 @@ function spawnMember(
   const child = spawn(command, [...node, 'start', id, ...flags], {
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
   });
-  const member: Member = {
+  const member: LocalMember = {
     id,
     node: loopbackAddress(port),
     url: `http://${address}`,
@@ -144,7 +144,11 @@ function spawnMember(
 }
 
 /** Also configures a member that has just started listening. */
-async function stateOf(member: Member, nodes: readonly Address[], requestPeer: RequestPeer): Promise<string> {
+async function stateOf(
+  member: LocalMember,
+  nodes: readonly Address[],
+  requestPeer: RequestPeer,
+): Promise<string> {
   if (member.stage === 'listening') {
     const result = await requestPeer(member.node, '/config', { json: { actors: nodes } });
     if (result?.status === 200) member.stage = 'configured';
@@ -157,12 +161,12 @@ async function stateOf(member: Member, nodes: readonly Address[], requestPeer: R
   return response.status === 200 ? READY : 'not ready';
 }
 
-function hasExited({ process: { exitCode, signalCode } }: Member): boolean {
+function hasExited({ process: { exitCode, signalCode } }: LocalMember): boolean {
   return exitCode !== null || signalCode !== null;
 }
 
 /** Resolves when all members are ready or `stopping` aborts. Rejects if a member exits or startup stalls. */
-async function untilReady(members: readonly Member[], poll: Poll, stopping: AbortSignal): Promise<void> {
+async function untilReady(members: readonly LocalMember[], poll: Poll, stopping: AbortSignal): Promise<void> {
   const status = new StatusLine(members);
   let previous = '';
   let changedAt = performance.now();
@@ -187,7 +191,7 @@ async function untilReady(members: readonly Member[], poll: Poll, stopping: Abor
 }
 
 /** Returns a function that summarizes the current load, or returns an empty string if no node responds. */
-function ratesOf(members: readonly Member[], requestPeer: RequestPeer): () => Promise<string> {
+function ratesOf(members: readonly LocalMember[], requestPeer: RequestPeer): () => Promise<string> {
   const model = new Model();
   return async () => {
     const member = members.find((one) => !hasExited(one));
@@ -201,7 +205,7 @@ function ratesOf(members: readonly Member[], requestPeer: RequestPeer): () => Pr
 }
 
 async function showStatus(
-  members: readonly Member[],
+  members: readonly LocalMember[],
   poll: Poll,
   rates: () => Promise<string>,
   stopping: AbortSignal,
@@ -222,10 +226,10 @@ async function showStatus(
 
 /** Updates one line in place on a terminal, and otherwise prints one line per change. */
 class StatusLine {
-  readonly #members: readonly Member[];
+  readonly #members: readonly LocalMember[];
   #shown = '';
 
-  constructor(members: readonly Member[]) {
+  constructor(members: readonly LocalMember[]) {
     this.#members = members;
   }
 
@@ -247,7 +251,7 @@ function wait(ms: number, stopping: AbortSignal): Promise<void> {
   return pause(ms, undefined, { signal: stopping }).catch(() => {});
 }
 
-function introduction(members: readonly Member[], { data, policies }: ClusterOptions): string {
+function introduction(members: readonly LocalMember[], { data, policies }: ClusterOptions): string {
   const [first, second] = [members[0]?.url, members.at(1)?.url ?? members[0]?.url];
   const examples: [command: string, comment: string][] = [
     [`curl -d 5 ${first}/counter/apples; echo`, 'add 5 and print the new value'],
@@ -279,6 +283,6 @@ function introduction(members: readonly Member[], { data, policies }: ClusterOpt
   ].join('\n');
 }
 
-function kill(members: readonly Member[], signal: 'SIGTERM' | 'SIGKILL'): void {
+function kill(members: readonly LocalMember[], signal: 'SIGTERM' | 'SIGKILL'): void {
   for (const member of members) if (!hasExited(member)) member.process.kill(signal);
 }

@@ -4,9 +4,9 @@ import * as z from 'zod';
 import { parseNode } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { majority } from '../paxos/environment.ts';
-import { Failure } from './exit.ts';
+import { CommandFailure } from './exit.ts';
 import { failOver, probe } from './failover.ts';
-import { Progress, table } from './output.ts';
+import { ProgressLine, table } from './output.ts';
 import {
   expectOk,
   isInDoubt,
@@ -21,7 +21,7 @@ import {
 } from './request.ts';
 import type { Target, Targets } from './targets.ts';
 
-export interface MembersOptions {
+export interface MembersFlags {
   readonly node: Targets;
   /** Prints the response of GET /config instead of a table. */
   readonly json?: true;
@@ -30,14 +30,14 @@ export interface MembersOptions {
 }
 
 const member = { address: z.string(), id: z.string() };
-const Report = z.object({
+const MembersResponse = z.object({
   actors: z.array(z.string()),
   epoch: z.int(),
   nodes: z.array(z.object({ ...member, carriedOver: z.number(), unreachableSince: z.string().optional() })),
   leavers: z.array(z.object({ ...member, drained: z.boolean() })),
 });
-type Report = z.infer<typeof Report>;
-type DepartingNode = Report['leavers'][number];
+type MembersResponse = z.infer<typeof MembersResponse>;
+type DepartingNode = MembersResponse['leavers'][number];
 
 /** The body of POST /config. */
 interface Change {
@@ -51,15 +51,15 @@ const CONNECT_WAIT_MS = 3_000;
 /** Length of an abbreviated node ID. */
 const SHORT_ID = 8;
 
-export async function showMembers(options: MembersOptions): Promise<void> {
+export async function showMembers(options: MembersFlags): Promise<void> {
   await failOver(options.node, async (node) => print(await clusterAt(node, options.node), node, options));
 }
 
-export function addMembers(addresses: readonly Address[], options: MembersOptions): Promise<void> {
+export function addMembers(addresses: readonly Address[], options: MembersFlags): Promise<void> {
   return change(options, ({ actors }) => ({ actors: [...new Set([...actors, ...addresses])] }));
 }
 
-export function removeMembers(addresses: readonly Address[], options: MembersOptions): Promise<void> {
+export function removeMembers(addresses: readonly Address[], options: MembersFlags): Promise<void> {
   return change(options, (report) => {
     for (const address of addresses) expectMember(report, address);
     return { actors: report.actors.filter((actor) => !addresses.includes(actor)) };
@@ -67,17 +67,13 @@ export function removeMembers(addresses: readonly Address[], options: MembersOpt
 }
 
 /** If `next` equals `previous`, the node at that address has lost its disk. */
-export async function replaceMember(
-  previous: Address,
-  next: Address,
-  options: MembersOptions,
-): Promise<void> {
-  const plan = (report: Report) => {
+export async function replaceMember(previous: Address, next: Address, options: MembersFlags): Promise<void> {
+  const plan = (report: MembersResponse) => {
     expectMember(report, previous);
     return { actors: [...report.actors.filter((actor) => actor !== previous && actor !== next), next] };
   };
   // Posting the current list succeeds while a member is down, but changes nothing.
-  const verify = (before: Report, after: Report) => {
+  const verify = (before: MembersResponse, after: MembersResponse) => {
     const isDown = after.nodes.some((one) => one.address === next && one.unreachableSince !== undefined);
     if (isDown && after.epoch === before.epoch)
       throw new Error(`${next} is not responding, so it was not replaced. Start a node there first.`);
@@ -90,7 +86,7 @@ export async function replaceMember(
 }
 
 /** Each name is an address, or a full or abbreviated ID. */
-export function forgetMembers(names: readonly string[], options: MembersOptions): Promise<void> {
+export function forgetMembers(names: readonly string[], options: MembersFlags): Promise<void> {
   return change(options, ({ actors, leavers }) => {
     const forget = names.flatMap((name) => {
       const parsed = parseNode(name);
@@ -104,16 +100,16 @@ export function forgetMembers(names: readonly string[], options: MembersOptions)
   });
 }
 
-function expectMember({ actors, leavers }: Report, address: Address): void {
+function expectMember({ actors, leavers }: MembersResponse, address: Address): void {
   if ([...actors, ...leavers.map((leaver) => leaver.address)].includes(address)) return;
   if (actors.length === 0)
     throw new Error('This node does not belong to a cluster. Use --node ADDRESS to connect to a member.');
   throw new Error(`${address} is not a member of this cluster. Members: ${actors.join(', ')}.`);
 }
 
-async function reportOf(node: Target, signal?: AbortSignal): Promise<Report> {
+async function reportOf(node: Target, signal?: AbortSignal): Promise<MembersResponse> {
   const { body } = await requestOk(node, '/config', { signal });
-  return Report.parse(JSON.parse(body));
+  return MembersResponse.parse(JSON.parse(body));
 }
 
 /** How long a hung node can delay `expectOneCluster`. */
@@ -138,7 +134,7 @@ export async function expectOneCluster(listed: Targets): Promise<void> {
 }
 
 /** Like `reportOf`, but reports that there is no cluster, which lets `members add` create one, only if all `listed` nodes agree. */
-async function clusterAt(node: Target, listed: Targets): Promise<Report> {
+async function clusterAt(node: Target, listed: Targets): Promise<MembersResponse> {
   const report = await reportOf(node);
   if (report.epoch > 0 || listed.length === 1) return report;
   const probes = await Promise.all(listed.map((one) => probe(one)));
@@ -149,7 +145,7 @@ async function clusterAt(node: Target, listed: Targets): Promise<Report> {
 /** Whether the node is a member whose state transfer has finished. */
 export async function hasAllCounters(node: Target): Promise<boolean> {
   const status = jsonOf(await requestOk(node, '/status'));
-  return Report.parse(status).nodes.some(
+  return MembersResponse.parse(status).nodes.some(
     ({ address, carriedOver }) => address === status.node && carriedOver === 1,
   );
 }
@@ -173,16 +169,16 @@ export async function waitForTransfer(node: Target): Promise<boolean> {
   return false;
 }
 
-function change(options: MembersOptions, plan: (report: Report) => Change): Promise<void> {
+function change(options: MembersFlags, plan: (report: MembersResponse) => Change): Promise<void> {
   return failOver(options.node, (node) => changeAt(node, options, plan));
 }
 
 /** Requests a membership change and waits for the state transfer to finish. `verify` throws if the result is unacceptable. */
 async function changeAt(
   node: Target,
-  options: MembersOptions,
-  plan: (report: Report) => Change,
-  verify?: (before: Report, after: Report) => void,
+  options: MembersFlags,
+  plan: (report: MembersResponse) => Change,
+  verify?: (before: MembersResponse, after: MembersResponse) => void,
 ): Promise<void> {
   await expectOneCluster(options.node);
   const before = await clusterAt(node, options.node);
@@ -204,7 +200,7 @@ async function changeAt(
 /**
  * The command always sends the epoch to detect concurrent changes, which disables the node's own version of this check.
  */
-function expectMajorityRemains({ actors }: Report, wanted: Change): void {
+function expectMajorityRemains({ actors }: MembersResponse, wanted: Change): void {
   const remaining = actors.filter((actor) => wanted.actors.includes(actor)).length;
   if (actors.length === 0 || remaining >= majority(actors.length)) return;
   throw new Error(
@@ -213,8 +209,8 @@ function expectMajorityRemains({ actors }: Report, wanted: Change): void {
   );
 }
 
-async function follow(node: Target, before: Report, wanted: Change): Promise<Report> {
-  const progress = new Progress();
+async function follow(node: Target, before: MembersResponse, wanted: Change): Promise<MembersResponse> {
+  const progress = new ProgressLine();
   // The initial configuration is acknowledged before the nodes have connected.
   const meetUntil = before.epoch === 0 ? performance.now() + CONNECT_WAIT_MS : 0;
   let latest = before;
@@ -245,18 +241,18 @@ async function follow(node: Target, before: Report, wanted: Change): Promise<Rep
  */
 async function post(node: Target, wanted: Change): Promise<number> {
   const unknown = (reason: string) =>
-    new Failure(`${reason}. The outcome is unknown; check \`quorate members\`.`, 'unknown');
+    new CommandFailure(`${reason}. The outcome is unknown; check \`quorate members\`.`, 'unknown');
   const response = await requestNode(node, '/config', { json: wanted }).catch((error: unknown) => {
     throw error instanceof NoResponseError && error.mayHaveArrived ? unknown(error.message) : error;
   });
   const { status, code } = response;
-  if (code === 'outcome-unknown') throw new Failure(reasonIn(response), 'unknown');
+  if (code === 'outcome-unknown') throw new CommandFailure(reasonIn(response), 'unknown');
   if (isInDoubt(response)) throw unknown(`${node} returned ${status}`);
   return status === 202 ? status : expectOk(node, response).status;
 }
 
 /** The original node may have been removed and exited, so fall back to the others for progress. */
-async function latestOf(nodes: Targets, known: Report): Promise<Report> {
+async function latestOf(nodes: Targets, known: MembersResponse): Promise<MembersResponse> {
   for (const node of nodes) {
     const report = await reportOf(node).catch(() => null);
     if (report !== null && report.epoch >= known.epoch) return report;
@@ -265,22 +261,22 @@ async function latestOf(nodes: Targets, known: Report): Promise<Report> {
 }
 
 /** For each reachable node, the fraction of counters transferred to it. */
-function transferProgress({ nodes }: Report): number[] {
+function transferProgress({ nodes }: MembersResponse): number[] {
   return nodes.flatMap(({ carriedOver, unreachableSince }) =>
     unreachableSince === undefined ? [carriedOver] : [],
   );
 }
 
-function areConnected({ nodes }: Report): boolean {
+function areConnected({ nodes }: MembersResponse): boolean {
   return nodes.every(({ unreachableSince }) => unreachableSince === undefined);
 }
 
-function isTransferred(report: Report): boolean {
+function isTransferred(report: MembersResponse): boolean {
   const shares = transferProgress(report);
   return 2 * shares.length > report.nodes.length && shares.every((share) => share === 1);
 }
 
-function advice({ address, id, drained }: DepartingNode, { actors }: Report, node: Target): string {
+function advice({ address, id, drained }: DepartingNode, { actors }: MembersResponse, node: Target): string {
   const name = `${address} (${shortId(id)})`;
   if (drained) return `${name} was removed and has no pending increments. It will exit on its own.`;
   return [
@@ -292,7 +288,7 @@ function advice({ address, id, drained }: DepartingNode, { actors }: Report, nod
   ].join('\n');
 }
 
-function print(report: Report, node: Target, { json }: MembersOptions): void {
+function print(report: MembersResponse, node: Target, { json }: MembersFlags): void {
   if (json) {
     console.log(JSON.stringify(report));
     return;

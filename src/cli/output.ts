@@ -22,7 +22,7 @@ export function formatEntries(count: number): string {
 }
 
 /** A progress line on stderr, shown only on a terminal. */
-export class Progress {
+export class ProgressLine {
   readonly #stream = process.stderr;
 
   /** `share` is the completed fraction, from 0 to 1. Without it, there is no bar. */

@@ -21,7 +21,7 @@ import {
 import type { CheckOptions } from './check.ts';
 import { reportUsageError } from './exit.ts';
 import type { ClusterOptions } from './local-cluster.ts';
-import type { MembersOptions } from './members.ts';
+import type { MembersFlags } from './members.ts';
 import { runNode } from './run.ts';
 import type { StatusOptions } from './status.ts';
 import { DEFAULT_TARGETS, parseNodeOption } from './targets.ts';
@@ -392,7 +392,7 @@ function addMemberCommands(program: Command): void {
     .description("List the cluster's nodes, or change the membership without downtime.")
     .option('--json', 'print the response of GET /config as JSON')
     .action(lazy(() => import('./members.ts'), 'showMembers'));
-  const options = () => members.opts<MembersOptions>();
+  const options = () => members.opts<MembersFlags>();
   members
     .command('add')
     .description('Add nodes to a cluster, or create one. Start the nodes first, with empty data directories.')

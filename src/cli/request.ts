@@ -10,7 +10,7 @@ import { ERROR_HEADER, type ErrorCode, isErrorCode } from '../error-codes.ts';
 import { PeerAuthError } from '../net/challenge-response.ts';
 import { checkCredentials, NO_CREDENTIALS, readCredentials } from '../net/credentials.ts';
 import { clientContext } from '../net/handshake.ts';
-import { type HttpResponse, httpRequest, httpStream, type StreamedResponse } from '../net/http-client.ts';
+import { httpRequest, httpStream, type ReceivedResponse, type StreamedResponse } from '../net/http-client.ts';
 import { OPEN, Security } from '../net/security.ts';
 import { peerUrl } from '../transport/peer-client.ts';
 import { isUrl, type Target } from './targets.ts';
@@ -90,7 +90,7 @@ export const fetchNode: typeof fetch = async (input, init = {}) => {
   });
 };
 
-export interface NodeResponse extends HttpResponse {
+export interface NodeResponse extends ReceivedResponse {
   /** Undefined on success, and for errors that come from a proxy. */
   readonly code: ErrorCode | undefined;
 }
@@ -144,7 +144,7 @@ export async function requestNode(
   }
 }
 
-function withCode(response: HttpResponse): NodeResponse {
+function withCode(response: ReceivedResponse): NodeResponse {
   const code = response.headers[ERROR_HEADER.toLowerCase()];
   return { ...response, code: isErrorCode(code) ? code : undefined };
 }

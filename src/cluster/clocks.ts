@@ -55,14 +55,14 @@ interface Interval {
   readonly high: number;
 }
 
-interface Sample {
+interface ClockSample {
   readonly wall: Interval;
   readonly time: Interval | null;
   readonly isSuspect: boolean;
 }
 
 /** One probe of all voters. Only samples of the same round are compared, so they describe nearly the same moment. */
-interface Round {
+interface ProbeRound {
   readonly number: number;
   /** On the monotonic clock. */
   readonly startedAt: number;
@@ -73,7 +73,7 @@ interface Round {
   readonly quorum: number;
   readonly ownWall: Interval;
   /** The peers' samples, shortest round trip first. */
-  readonly samples: Map<NodeId, Sample>;
+  readonly samples: Map<NodeId, ClockSample>;
 }
 
 /** The part of the clock that the core uses. */
@@ -95,7 +95,7 @@ export class ClusterClock {
   #isSynchronized = false;
   /** Whether the wall clock has jumped relative to the monotonic clock since the last confirmation. */
   #isSuspect = false;
-  #round: Round | null = null;
+  #round: ProbeRound | null = null;
   /** The wall clock minus the monotonic clock, at the start of the last round or after the last jump. */
   #lastWall: number;
   #rounds = 0;
@@ -235,7 +235,7 @@ export class ClusterClock {
     return voters().filter((node) => node === self() || peers.has(node));
   }
 
-  #mayStillSucceed(round: Round): boolean {
+  #mayStillSucceed(round: ProbeRound): boolean {
     return round.probed >= round.quorum && this.#samplesOf(round).length < round.probed;
   }
 
@@ -249,7 +249,7 @@ export class ClusterClock {
     this.#previous = this.#round === null ? UNBOUNDED : this.#boundsOf(this.#round);
     this.#lastWall = middle(ownWall);
     this.#rounds += 1;
-    const round: Round = {
+    const round: ProbeRound = {
       number: this.#rounds,
       startedAt,
       // Like the links' timeouts, it grows with the cluster, so that probes cost each node the same CPU.
@@ -265,19 +265,19 @@ export class ClusterClock {
   }
 
   /** The samples of the voters. This node's own has no cluster time, since that is what is being checked. */
-  #samplesOf({ samples, ownWall }: Round): Sample[] {
+  #samplesOf({ samples, ownWall }: ProbeRound): ClockSample[] {
     const { voters, self } = this.#options;
     const peers = [...samples.values()];
     return voters().includes(self()) ? [...peers, { wall: ownWall, time: null, isSuspect: false }] : peers;
   }
 
   /** A majority of the wall clocks is at or above `low`, and a majority is at or below `high`. */
-  #boundsOf(round: Round): Interval {
+  #boundsOf(round: ProbeRound): Interval {
     const walls = this.#samplesOf(round).map(({ wall }) => wall);
     return majorityBounds(walls, round.quorum);
   }
 
-  #evaluate(round: Round): void {
+  #evaluate(round: ProbeRound): void {
     if (round.samples.size + 1 < round.quorum) return;
     const bounds = this.#boundsOf(round);
     if (this.#offset === null) this.#offset = this.#firstOffset(round, bounds);
@@ -296,7 +296,7 @@ export class ClusterClock {
    * A starting node prefers the time of a running one, which a majority confirmed earlier, to its own wall clock. If no
    * node has a time yet, the wall clocks of a majority must agree. Otherwise no choice is safe, and this returns null.
    */
-  #firstOffset(round: Round, bounds: Interval): number | null {
+  #firstOffset(round: ProbeRound, bounds: Interval): number | null {
     const samples = this.#samplesOf(round);
     const own = middle(round.ownWall);
     const candidates = samples.flatMap(({ time, isSuspect }) => {
@@ -313,11 +313,11 @@ export class ClusterClock {
   }
 
   /** Whether `offset` agrees with the wall clocks of a majority, or with the cluster times of a majority. */
-  #isConfirmed(round: Round, offset: number): boolean {
+  #isConfirmed(round: ProbeRound, offset: number): boolean {
     const isClose = (interval: Interval) => distance(offset, interval) <= MAX_CLOCK_SKEW_MS;
-    const isMajority = (agrees: (sample: Sample) => boolean) =>
+    const isMajority = (agrees: (sample: ClockSample) => boolean) =>
       this.#samplesOf(round).filter(agrees).length >= round.quorum;
-    const sharesTime = ({ wall, time }: Sample) => {
+    const sharesTime = ({ wall, time }: ClockSample) => {
       if (time !== null) return isClose(time);
       // A starting peer counts as agreeing, since it is about to adopt this node's time. But it can't rule out a suspend.
       return wall === round.ownWall || !this.#isSuspect || isClose(wall);
@@ -339,7 +339,7 @@ export class ClusterClock {
   }
 
   /** Late replies alone don't end a synchronization, because the monotonic clock carries on without them. */
-  #finish(round: Round): void {
+  #finish(round: ProbeRound): void {
     const isAnswered = this.#samplesOf(round).length >= round.quorum;
     if (isAnswered && this.#offset !== null && !this.#isConfirmed(round, this.#offset))
       this.#isSynchronized = false;

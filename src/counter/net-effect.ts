@@ -3,7 +3,7 @@ import { type AnyOperation, effectInScript, type Operation } from './operation.t
 import { DELETE } from './ops/delete.ts';
 import type { Write } from './ops/if-unchanged.ts';
 import type { OperationResult } from './result.ts';
-import { type Expiry, periodAfter, type Value, valueAt } from './value.ts';
+import { type Expiry, ttlFrom, type Value, valueAt } from './value.ts';
 
 /** Immutable, so a failed script is rolled back by going back to an earlier one. */
 export interface NetEffect {
@@ -47,8 +47,8 @@ export function withOperation(
   if (own.total === 'deleted') return { ...NO_EFFECT, deletes: true };
   if (own.total === 'kept' && own.expiry === null) return effect;
   const { deletes, expires } = effect;
-  const { total, period } = result.value;
-  if (period !== null && period.ends <= now) return { ...NO_EFFECT, deletes, expires: true };
+  const { total, ttl } = result.value;
+  if (ttl !== null && ttl.ends <= now) return { ...NO_EFFECT, deletes, expires: true };
   const replaces = effect.replaces || own.total === 'replaced';
   const added = own.total === 'kept' ? effect.amount : (effect.amount ?? 0n) + result.applied;
   const expiry = newExpiry(own.expiry, valueAt(before, now), now) ?? effect.expiry;
@@ -56,9 +56,9 @@ export function withOperation(
 }
 
 /** Resolves ENX, because the TTL that it would find later may be one that an earlier operation has removed. */
-function newExpiry(expiry: Expiry | null, { period }: Value, now: number): Expiry | null {
+function newExpiry(expiry: Expiry | null, { ttl }: Value, now: number): Expiry | null {
   if (expiry === null || !('keepsFirst' in expiry) || !expiry.keepsFirst) return expiry;
-  return periodAfter(period, null, now) === null ? { ...expiry, keepsFirst: false } : null;
+  return ttlFrom(ttl, null, now) === null ? { ...expiry, keepsFirst: false } : null;
 }
 
 const EXPIRE_NOW: Write = {

@@ -172,7 +172,7 @@ function readResult(from: ByteReader, head: number): OperationResult {
   const value =
     head & HAS_METADATA
       ? decodeValue(from, total)
-      : { total, exists: true, period: null, meters: NOTHING.meters, holds: null };
+      : { total, exists: true, ttl: null, meters: NOTHING.meters, holds: null };
   const before = head & HAS_BEFORE ? value.total - from.integer('amount of a result') : null;
   const retryAt = head & HAS_RETRY ? from.natural('retry time') : null;
   const result: OperationResult =

@@ -35,7 +35,7 @@ import {
 import { type ClusterVersion, V1_0, V1_1 } from './version.ts';
 
 /** A counter's TTL: the half-open interval [from, ends). */
-export interface Period {
+export interface Ttl {
   readonly from: number;
   readonly ends: number;
   /**
@@ -52,8 +52,8 @@ export interface Value {
   readonly total: bigint;
   /** False until the first write, and again after a delete or an expiry. A missing counter can still have holds. */
   readonly exists: boolean;
-  /** The counter expires at the end of this period. Null if it has no TTL. */
-  readonly period: Period | null;
+  /** The counter expires when it ends. Null if there is none. */
+  readonly ttl: Ttl | null;
   /** At most MAX_METERS, and the closed periods. */
   readonly meters: readonly Meter[];
   readonly holds: Holds | null;
@@ -62,7 +62,7 @@ export interface Value {
 /** A value without its total. */
 export type Metadata = Omit<Value, 'total'>;
 
-export const NOTHING: Value = { total: 0n, exists: false, period: null, meters: [], holds: null };
+export const NOTHING: Value = { total: 0n, exists: false, ttl: null, meters: [], holds: null };
 
 /** From this magnitude on, only plain increments can add to a total. Operations can still read, replace or delete it. */
 export const TOO_LARGE = 10n ** BigInt(MAX_OPERATION_DIGITS);
@@ -73,8 +73,8 @@ export function isTooLarge(total: bigint): boolean {
 }
 
 /** Whether the counter has a TTL, a meter or a hold. */
-export function hasTimes({ period, meters, holds }: Metadata): boolean {
-  return period !== null || meters.length > 0 || holds !== null;
+export function hasTimes({ ttl, meters, holds }: Metadata): boolean {
+  return ttl !== null || meters.length > 0 || holds !== null;
 }
 
 /**
@@ -85,9 +85,9 @@ export function hasTimes({ period, meters, holds }: Metadata): boolean {
  */
 export function valueAt(value: Value, now: number, version: ClusterVersion = V1_0): Value {
   if (!hasTimes(value)) return value;
-  const period = value.period === null ? null : shifted(value.period, now);
+  const ttl = value.ttl === null ? null : shifted(value.ttl, now);
   const live = holdsAt(value.holds, now);
-  if (period !== null && period.kind === undefined && now >= period.ends)
+  if (ttl !== null && ttl.kind === undefined && now >= ttl.ends)
     return afterFixedTtl(value.meters, live, now);
   const meters: Meter[] = [];
   let open = 0;
@@ -104,8 +104,8 @@ export function valueAt(value: Value, now: number, version: ClusterVersion = V1_
   }
   const holds = open === value.meters.length ? live : heldOnlyIn(live, meters);
   // After a clock went back, a TTL, meters and holds move by different amounts, so an `idle` or `bucket` TTL is computed again.
-  const current = valueWith(value.total, value.exists, period, meters, holds);
-  if (current.period === null || now < current.period.ends) return current;
+  const current = valueWith(value.total, value.exists, ttl, meters, holds);
+  if (current.ttl === null || now < current.ttl.ends) return current;
   return meters.length === 0 ? NOTHING : { ...NOTHING, meters };
 }
 
@@ -119,7 +119,7 @@ export function withEndsUntil(value: Value, time: number): Value {
     history !== undefined && history.status !== 'ended' && ends <= time;
   if (holds === value.holds && !value.meters.some(ends)) return value;
   const meters = value.meters.map((one) => (ends(one) ? withStatus(one, 'ended') : one));
-  return valueWith(value.total, value.exists, value.period, meters, holds);
+  return valueWith(value.total, value.exists, value.ttl, meters, holds);
 }
 
 /** The holds no longer reserve anything, so the closed periods drop their tags. */
@@ -156,17 +156,17 @@ export function latestValue(value: Value, now: number): { readonly value: Value;
 }
 
 /** The time of `latestValue`. */
-export function latestTime({ period, meters }: Value, now: number): number {
-  let time = Math.max(now, period?.from ?? 0);
+export function latestTime({ ttl, meters }: Value, now: number): number {
+  let time = Math.max(now, ttl?.from ?? 0);
   for (const { type, from } of meters) if (type !== 'calendar') time = Math.max(time, from);
   return time;
 }
 
 /** Whether a TTL or a meter starts further ahead than clock skew explains. It takes a write to restart it. */
-export function isFromFuture({ period, meters }: Value, now: number): boolean {
+export function isFromFuture({ ttl, meters }: Value, now: number): boolean {
   const limit = now + MAX_CLOCK_SKEW_MS;
   return (
-    (period?.from ?? 0) > limit || meters.some(({ from, history }) => from > limit && history === undefined)
+    (ttl?.from ?? 0) > limit || meters.some(({ from, history }) => from > limit && history === undefined)
   );
 }
 
@@ -177,7 +177,7 @@ export function isSameValue(before: Value, after: Value): boolean {
     before.total === after.total &&
     before.exists === after.exists &&
     before.holds === after.holds &&
-    hasSameFields(before.period, after.period) &&
+    hasSameFields(before.ttl, after.ttl) &&
     before.meters.length === after.meters.length &&
     before.meters.every((meter) => after.meters.some((other) => hasSameFields(meter, other)))
   );
@@ -189,11 +189,11 @@ function hasSameFields<T extends object>(a: T | null, b: T | null): boolean {
 }
 
 /**
- * Restarts a period that begins in the future, so that it doesn't last too long after a majority of the clocks is set back.
- * Only a synchronized node may write the result: a clock that is behind would end the period early for everyone else.
+ * Restarts a TTL that begins in the future, so that it doesn't last too long after a majority of the clocks is set back.
+ * Only a synchronized node may write the result: a clock that is behind would end the TTL early for everyone else.
  */
-function shifted(period: Period, now: number): Period {
-  return now < period.from ? { ...period, from: now, ends: now + period.ends - period.from } : period;
+function shifted(ttl: Ttl, now: number): Ttl {
+  return now < ttl.from ? { ...ttl, from: now, ends: now + ttl.ends - ttl.from } : ttl;
 }
 
 /** When the last meter, closed period and hold end, or 0 if there are none. */
@@ -207,30 +207,30 @@ export function idleAt({ meters, holds }: Pick<Value, 'meters' | 'holds'>): numb
 export function valueWith(
   total: bigint,
   exists: boolean,
-  period: Period | null,
+  ttl: Ttl | null,
   meters: readonly Meter[],
   holds: Holds | null,
 ): Value {
-  if (period?.kind === undefined) return { total, exists, period, meters, holds };
-  const { from, kind, extension = 0 } = period;
-  const own = kind === 'idle' ? period.ends - extension : from;
+  if (ttl?.kind === undefined) return { total, exists, ttl, meters, holds };
+  const { from, kind, extension = 0 } = ttl;
+  const own = kind === 'idle' ? ttl.ends - extension : from;
   const ends = Math.max(own, idleAt({ meters, holds }));
   const next =
     kind === 'idle' && ends > own ? { from, ends, kind, extension: ends - own } : { from, ends, kind };
-  return { total, exists, period: next, meters, holds };
+  return { total, exists, ttl: next, meters, holds };
 }
 
 /** The value as if all its unfinished holds were aborted. Returns `value` itself if it has none. */
 export function withoutUnfinished(value: Value): Value {
-  const { total, exists, period, meters, holds } = value;
+  const { total, exists, ttl, meters, holds } = value;
   const at = holds?.groups.findIndex(isUnfinishedGroup) ?? -1;
   if (holds === null || at < 0) return value;
-  return valueWith(total, exists, period, meters, holdsOf(holds.generation, holds.groups.slice(0, at)));
+  return valueWith(total, exists, ttl, meters, holdsOf(holds.generation, holds.groups.slice(0, at)));
 }
 
 /** When the counter expires, as clients see it, or null if it has no TTL. Unfinished holds can delay that briefly. */
 export function expiresAt(value: Value, now: number): number | null {
-  return value.period && Math.max(now, withoutUnfinished(value).period?.ends ?? now);
+  return value.ttl && Math.max(now, withoutUnfinished(value).ttl?.ends ?? now);
 }
 
 /**
@@ -239,12 +239,12 @@ export function expiresAt(value: Value, now: number): number | null {
  */
 export function summaryOf(value: Value, now = Infinity): Value {
   const holds = summarized(value.holds);
-  const { total, exists, period, meters } = value;
+  const { total, exists, ttl, meters } = value;
   if (!meters.some(isClosedPeriod))
-    return holds === value.holds ? value : { total, exists, period, meters, holds };
+    return holds === value.holds ? value : { total, exists, ttl, meters, holds };
   const last = meters.filter(isClosedPeriod).reduce((a, b) => (droppedAt(b) > droppedAt(a) ? b : a));
   const kept = meters.filter((one) => !isClosedPeriod(one) || one === last || blockedUntil(one, now) > now);
-  return { total, exists, period, meters: kept, holds: heldOnlyIn(holds, kept) };
+  return { total, exists, ttl, meters: kept, holds: heldOnlyIn(holds, kept) };
 }
 
 /** How an operation changes the TTL. Operations use null to leave it unchanged. */
@@ -256,10 +256,10 @@ export type Expiry =
    * HTTP's `window`: expires after the duration `time`, unless the counter already has a TTL. Unlike a Redis TTL, it also
    * starts if the operation is rejected because the counter is full.
    */
-  | { readonly type: 'window'; readonly time: number }
+  | { readonly type: 'reset'; readonly time: number }
   /**
    * HTTP's `expire`: resets the TTL to the duration `time`, or to the end of the last meter or hold if that is later.
-   * Like a `window`, it also sets a missing TTL if the operation is rejected.
+   * Like a `reset`, it also sets a missing TTL if the operation is rejected.
    */
   | { readonly type: 'idle'; readonly time: number };
 
@@ -267,13 +267,13 @@ export function setsTtl(expiry: Expiry | null): boolean {
   return expiry !== null && expiry.type !== 'never';
 }
 
-/** The period that results from applying `expiry`. An absolute expiry starts at time 0, so `shifted` never moves it. */
-export function periodAfter(current: Period | null, expiry: Expiry | null, now: number): Period | null {
-  const period = current?.kind === 'bucket' ? null : current;
-  if (expiry === null) return period;
+/** The TTL that results from applying `expiry`. An absolute expiry starts at time 0, so `shifted` never moves it. */
+export function ttlFrom(current: Ttl | null, expiry: Expiry | null, now: number): Ttl | null {
+  const ttl = current?.kind === 'bucket' ? null : current;
+  if (expiry === null) return ttl;
   if (expiry.type === 'never') return null;
   if (expiry.type === 'idle') return { from: now, ends: now + expiry.time, kind: 'idle' };
-  if (period !== null && (expiry.type === 'window' || expiry.keepsFirst)) return period;
+  if (ttl !== null && (expiry.type === 'reset' || expiry.keepsFirst)) return ttl;
   const from = expiry.type === 'at' ? 0 : now;
   return { from, ends: from + expiry.time };
 }
@@ -296,26 +296,26 @@ export interface Comparison {
 
 export const COMPARISONS = ['equal', 'unequal'] as const;
 
-/** Whether `value` meets all `conditions`. `next` is the period that the operation would set. */
-export function meets(value: Value, conditions: readonly Condition[], next: Period | null): boolean {
+/** Whether `value` meets all `conditions`. `next` is the TTL that the operation would set. */
+export function meets(value: Value, conditions: readonly Condition[], next: Ttl | null): boolean {
   for (const condition of conditions) if (!isMet(condition, value, next)) return false;
   return true;
 }
 
-function isMet(condition: Condition, value: Value, next: Period | null): boolean {
-  const { exists, total, period } = withoutUnfinished(value);
+function isMet(condition: Condition, value: Value, next: Ttl | null): boolean {
+  const { exists, total, ttl } = withoutUnfinished(value);
   if (typeof condition === 'object')
     return condition.type === 'equal' ? total === condition.total : !exists || total !== condition.total;
-  const [ends, after] = [period?.ends ?? Infinity, next?.ends ?? Infinity];
+  const [ends, after] = [ttl?.ends ?? Infinity, next?.ends ?? Infinity];
   switch (condition) {
     case 'new':
       return !exists;
     case 'existing':
       return exists;
     case 'endless':
-      return period === null;
+      return ttl === null;
     case 'ending':
-      return period !== null;
+      return ttl !== null;
     case 'sooner':
       return ends < after;
     case 'later':
@@ -339,7 +339,7 @@ export function decodeConditions(from: ByteReader): Condition[] {
   });
 }
 
-const EXPIRIES = [null, 'never', 'in', 'at', 'window', 'idle'] as const;
+const EXPIRIES = [null, 'never', 'in', 'at', 'reset', 'idle'] as const;
 
 export function encodeExpiry(to: ByteWriter, expiry: Expiry | null): void {
   to.natural(EXPIRIES.indexOf(expiry?.type ?? null));
@@ -353,24 +353,27 @@ export function decodeExpiry(from: ByteReader): Expiry | null {
   if (type === null) return null;
   if (type === 'never') return { type };
   const time = from.choice(MAX_TIME_MS, 'expiry time');
-  if (type === 'window' || type === 'idle') return { type, time };
+  if (type === 'reset' || type === 'idle') return { type, time };
   return { type, time, keepsFirst: from.choice(2, 'expiry flag') === 1 };
 }
 
-const PERIODS = [null, 'fixed', 'idle', 'bucket'] as const;
+const TTL_KINDS = [null, 'fixed', 'idle', 'bucket'] as const;
 
 /** Encoded metadata starts with one byte: two flags, the index of its kind of TTL, and the number of meters. */
-const [EXISTS, HAS_HOLDS, ONE_PERIOD, ONE_METER] = [1, 2, 4, 16];
+const [EXISTS, HAS_HOLDS, ONE_TTL_KIND, ONE_METER] = [1, 2, 4, 16];
 
-export function encodeMetadata(to: ByteWriter, { exists, period, meters, holds }: Metadata): void {
-  const kind = period === null ? 0 : PERIODS.indexOf(period.kind ?? 'fixed');
+export function encodeMetadata(to: ByteWriter, { exists, ttl, meters, holds }: Metadata): void {
+  const kind = ttl === null ? 0 : TTL_KINDS.indexOf(ttl.kind ?? 'fixed');
   to.natural(
-    (exists ? EXISTS : 0) + (holds === null ? 0 : HAS_HOLDS) + ONE_PERIOD * kind + ONE_METER * meters.length,
+    (exists ? EXISTS : 0) +
+      (holds === null ? 0 : HAS_HOLDS) +
+      ONE_TTL_KIND * kind +
+      ONE_METER * meters.length,
   );
-  if (period !== null) {
-    to.natural(period.from);
-    to.natural(period.ends - period.from);
-    if (period.kind === 'idle') to.natural(period.extension ?? 0);
+  if (ttl !== null) {
+    to.natural(ttl.from);
+    to.natural(ttl.ends - ttl.from);
+    if (ttl.kind === 'idle') to.natural(ttl.extension ?? 0);
   }
   let previous: Meter | undefined;
   for (const meter of meters) {
@@ -383,12 +386,12 @@ export function encodeMetadata(to: ByteWriter, { exists, period, meters, holds }
 /** Reads the metadata of a value whose total is already known. */
 export function decodeValue(from: ByteReader, total: bigint): Value {
   const head = from.choice(ONE_METER * (MAX_STORED_METERS + 1), 'flags of a value');
-  const kind = PERIODS[(head % ONE_METER) >> 2] ?? null;
-  const period = kind === null ? null : decodePeriod(from, kind);
+  const kind = TTL_KINDS[(head % ONE_METER) >> 2] ?? null;
+  const ttl = kind === null ? null : decodeTtl(from, kind);
   const length = Math.floor(head / ONE_METER);
   const meters = length === 0 ? NOTHING.meters : decodeMeters(from, length);
   const holds = head & HAS_HOLDS ? decodeHolds(from, meters) : null;
-  return { total, exists: (head & EXISTS) !== 0, period, meters, holds };
+  return { total, exists: (head & EXISTS) !== 0, ttl, meters, holds };
 }
 
 function decodeMeters(from: ByteReader, length: number): Meter[] {
@@ -398,7 +401,7 @@ function decodeMeters(from: ByteReader, length: number): Meter[] {
   return meters;
 }
 
-function decodePeriod(reader: ByteReader, kind: 'fixed' | 'idle' | 'bucket'): Period {
+function decodeTtl(reader: ByteReader, kind: 'fixed' | 'idle' | 'bucket'): Ttl {
   const from = reader.choice(MAX_TIME_MS, 'start of a TTL');
   const ends = from + reader.choice(MAX_TIME_MS, 'length of a TTL');
   const extension = kind === 'idle' ? reader.choice(ends - from + 1, 'extension of a TTL') : 0;

@@ -90,7 +90,7 @@ interface EngineOptions extends Pick<GroupCommitOptions, 'store' | 'delay' | 'fl
 }
 
 /** A received frame. `next` is the index of its first unhandled message. */
-interface Received {
+interface ReceivedFrame {
   readonly from: NodeId;
   readonly messages: readonly PeerMessage[];
   next: number;
@@ -115,7 +115,7 @@ export class Engine {
   /** The messages that the current counter has sent to itself. */
   readonly #loopback: CounterMessage[] = [];
   readonly #outgoing: Outgoing;
-  readonly #inbox: Received[] = [];
+  readonly #inbox: ReceivedFrame[] = [];
   #backlog = 0;
   /** The counters that have had input in the current turn. */
   #touched: LoadedCounter[] = [];
@@ -339,7 +339,7 @@ export class Engine {
   #readInbox(): void {
     const { protocols } = this.#options;
     while (this.#backlog > 0 && this.#inputs < this.#budget && !protocols.isPaused()) {
-      const frame = this.#inbox[0] as Received;
+      const frame = this.#inbox[0] as ReceivedFrame;
       const message = frame.messages[frame.next] as PeerMessage;
       frame.next += 1;
       this.#backlog -= 1;

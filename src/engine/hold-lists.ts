@@ -28,7 +28,7 @@ export interface HoldPage {
 }
 
 export type PageDone = (reply: HoldPage | CoreReply) => void;
-type Read = Extract<CoreReply, { readonly type: 'read' }>;
+type CoreRead = Extract<CoreReply, { readonly type: 'read' }>;
 type Chosen = Vote<CounterState> | null;
 
 /**
@@ -50,7 +50,7 @@ export class HoldLists {
   }
 
   /** `read` is a linearizable read of the counter, which the page must not be older than. */
-  begin(range: HoldRange, read: Read, done: PageDone): void {
+  begin(range: HoldRange, read: CoreRead, done: PageDone): void {
     const { failure } = this.#engine;
     const value = valueAt(read.vote?.state ?? zero, read.time);
     if (value.holds === null) done({ type: 'holds', holds: [], value, next: null });
@@ -97,7 +97,7 @@ class Scan {
   readonly unfollow: () => void;
   readonly #engine: Engine;
   readonly #range: HoldRange;
-  readonly #read: Read;
+  readonly #read: CoreRead;
   readonly #value: Value;
   readonly #began: number;
   /** The holds that may be live, by position. */
@@ -107,7 +107,7 @@ class Scan {
   #until: string | null = null;
   #highestStamp: VoteId | null = null;
 
-  constructor(engine: Engine, range: HoldRange, read: Read, value: Value) {
+  constructor(engine: Engine, range: HoldRange, read: CoreRead, value: Value) {
     this.#engine = engine;
     this.#range = range;
     this.#read = read;

@@ -26,16 +26,16 @@ const NO_KEYS: StoreKeys = { counters: [], entries: [] };
  */
 export class Prefetcher {
   readonly #engine: Engine;
-  readonly #single: Lane;
+  readonly #single: PrefetchQueue;
   /** Advances and catch-up pages name thousands of counters, and no client waits for them. */
-  readonly #bulk: Lane;
+  readonly #bulk: PrefetchQueue;
   /** The number of parked inputs, by counter. */
   readonly #parked = new Map<string, number>();
 
   constructor(engine: Engine) {
     this.#engine = engine;
-    this.#single = new Lane(engine.store);
-    this.#bulk = new Lane(engine.store);
+    this.#single = new PrefetchQueue(engine.store);
+    this.#bulk = new PrefetchQueue(engine.store);
   }
 
   /** If false, inputs can bypass the prefetcher. */
@@ -130,7 +130,7 @@ function sizeOf({ counters, entries }: StoreKeys): number {
 }
 
 /** A FIFO queue of parked inputs. It has one prefetch in flight, because flushes need the same thread pool. */
-class Lane {
+class PrefetchQueue {
   readonly #store: Store;
   readonly #queue: Parked[] = [];
   #size = 0;

@@ -11,14 +11,14 @@ const PREFIX_BYTES = 5;
 const ENCODINGS = ['gzip', 'deflate'];
 const EMPTY = Buffer.alloc(0);
 
-export interface Failure {
+export interface GrpcFailure {
   readonly code: status;
   readonly details: string;
 }
 
-const NOT_UNARY: Failure = { code: status.INTERNAL, details: 'expected exactly one complete message' };
+const NOT_UNARY: GrpcFailure = { code: status.INTERNAL, details: 'expected exactly one complete message' };
 
-export class Call {
+export class GrpcCall {
   readonly stream: ServerHttp2Stream;
   readonly headers: IncomingHttpHeaders;
   /** Null if the method needs no token. */
@@ -47,7 +47,7 @@ export class Call {
   }
 
   /** Copies `chunk`, because even one byte of it would keep a whole read buffer alive. */
-  append(chunk: Buffer): Failure | null {
+  append(chunk: Buffer): GrpcFailure | null {
     const length = this.#length + chunk.length;
     const max = PREFIX_BYTES + this.maxBytes;
     if (length > max) return this.#tooLarge();
@@ -62,7 +62,7 @@ export class Call {
   }
 
   /** Removes the finished request, and returns its decompressed message. */
-  take(): Buffer | Failure {
+  take(): Buffer | GrpcFailure {
     const body = this.#body.subarray(0, this.#length);
     this.#body = EMPTY;
     if (body.length < PREFIX_BYTES || body.readUInt32BE(1) !== body.length - PREFIX_BYTES) return NOT_UNARY;
@@ -79,7 +79,7 @@ export class Call {
   }
 
   /** Responds with an error, and discards the request. */
-  reject({ code, details }: Failure): void {
+  reject({ code, details }: GrpcFailure): void {
     this.#body = EMPTY;
     if (!this.isOpen) return;
     const headers = {
@@ -92,7 +92,7 @@ export class Call {
     this.stream.resume();
   }
 
-  #tooLarge(): Failure {
+  #tooLarge(): GrpcFailure {
     return { code: status.RESOURCE_EXHAUSTED, details: `the message is larger than ${this.maxBytes} bytes` };
   }
 }

@@ -14,46 +14,46 @@ import {
 import type { ConnectionLimits } from '../net/connection-limits.ts';
 import { type Scheduler, TimeSlice } from '../net/scheduler.ts';
 import type { Consumer, MemoryBudget } from '../resp/memory.ts';
-import { CALL_BYTES, Call, type Failure } from './call.ts';
+import { CALL_BYTES, GrpcCall, type GrpcFailure } from './call.ts';
 
-export interface ConnectionOptions {
+export interface GrpcConnectionOptions {
   readonly clients: ConnectionLimits;
   readonly memory: MemoryBudget;
   /** Its unit is one connection's share of a turn. */
   readonly scheduler: Scheduler;
   /** Checks the headers, and sets the call's `client` and `maxBytes`. */
-  admit(call: Call): Failure | null;
+  admit(call: GrpcCall): GrpcFailure | null;
   /** Returns how many descriptors the call has. */
-  run(call: Call, message: Buffer): number;
+  run(call: GrpcCall, message: Buffer): number;
   onEviction(client: { from: string | undefined; token: string | null; bytes: number }): void;
   onError(error: unknown): void;
 }
 
-const TIMED_OUT: Failure = {
+const TIMED_OUT: GrpcFailure = {
   code: status.DEADLINE_EXCEEDED,
   details: `the request did not arrive within ${REQUEST_TIMEOUT_MS / 1_000} s`,
 };
 
-export class Connection implements Consumer {
+export class GrpcConnection implements Consumer {
   client: Client | null = null;
   reportedBytes = 0;
-  readonly calls = new Set<Call>();
+  readonly calls = new Set<GrpcCall>();
   readonly #socket: Socket;
   readonly #session: ServerHttp2Session;
-  readonly #options: ConnectionOptions;
+  readonly #options: GrpcConnectionOptions;
   /** Complete calls that wait for a later turn of the event loop. */
-  readonly #queue = new Set<Call>();
+  readonly #queue = new Set<GrpcCall>();
   readonly #slice: TimeSlice;
   #idleMs = 0;
 
-  constructor(socket: Socket, session: ServerHttp2Session, options: ConnectionOptions) {
+  constructor(socket: Socket, session: ServerHttp2Session, options: GrpcConnectionOptions) {
     this.#socket = socket;
     this.#session = session;
     this.#options = options;
     this.#slice = new TimeSlice(options.scheduler, () => this.#resume());
     options.memory.add(this);
     socket.once('close', () => options.memory.delete(this));
-    session.on('stream', (stream, headers, _, raw) => this.#open(new Call(stream, headers), raw));
+    session.on('stream', (stream, headers, _, raw) => this.#open(new GrpcCall(stream, headers), raw));
   }
 
   /** Sends GOAWAY, which makes the client use a new connection, and lets open calls finish. */
@@ -92,7 +92,7 @@ export class Connection implements Consumer {
     else if (this.#idleMs > (pendingSettingsAck ? REQUEST_TIMEOUT_MS : GRPC_IDLE_MS)) this.end();
   }
 
-  #open(call: Call, rawHeaders: readonly string[]): void {
+  #open(call: GrpcCall, rawHeaders: readonly string[]): void {
     const { clients, admit } = this.#options;
     const { stream } = call;
     if (this.calls.add(call).size === 1) clients.busy(this.#socket);
@@ -113,7 +113,7 @@ export class Connection implements Consumer {
     else call.reject(failure);
   }
 
-  #read(call: Call): void {
+  #read(call: GrpcCall): void {
     const receive = (chunk: Buffer) => {
       if (!call.isOpen) return;
       const failure = call.append(chunk);
@@ -128,7 +128,7 @@ export class Connection implements Consumer {
     });
   }
 
-  #run(call: Call): void {
+  #run(call: GrpcCall): void {
     if (!call.isOpen) return;
     try {
       const message = call.take();
@@ -156,7 +156,7 @@ export class Connection implements Consumer {
   }
 
   /** This can evict any connection, including this one. */
-  #charge(call: Call, bytes: number): void {
+  #charge(call: GrpcCall, bytes: number): void {
     call.bytes += bytes;
     this.#options.memory.report(this, this.reportedBytes + bytes);
   }

@@ -20,16 +20,16 @@ import {
   MAX_HEADER_BYTES,
   REQUEST_TIMEOUT_MS,
 } from '../limits.ts';
-import type { Call, Failure } from './call.ts';
+import type { GrpcCall, GrpcFailure } from './call.ts';
 
-export type Done = (failure: Failure | null, response?: object) => void;
+export type GrpcRespond = (failure: GrpcFailure | null, response?: object) => void;
 
 export interface Method {
   readonly path: string;
   readonly needsToken: boolean;
   readonly maxBytes: number;
   /** Returns how many descriptors the message has. */
-  serve(message: Buffer, client: Client | null, done: Done): number;
+  serve(message: Buffer, client: Client | null, done: GrpcRespond): number;
   serialize(response: object): Buffer;
 }
 
@@ -71,7 +71,7 @@ export class Dispatcher {
   });
   readonly #injector: ConnectionInjector;
   readonly #http2: Http2Server;
-  readonly #start: (stream: Call['stream'], headers: Call['headers']) => void;
+  readonly #start: (stream: GrpcCall['stream'], headers: GrpcCall['headers']) => void;
   readonly #intercepted: ServerInterceptingCallInterface[] = [];
   readonly #methods: Methods;
 
@@ -99,9 +99,9 @@ export class Dispatcher {
   }
 
   /** Runs a call whose request was `message`, and sends the response. Returns how many descriptors it has. */
-  run({ stream, headers, client }: Call, message: Buffer): number {
+  run({ stream, headers, client }: GrpcCall, message: Buffer): number {
     // Other metadata is left out, because the library prints values that it finds invalid, and one is a secret.
-    const used: Call['headers'] = {
+    const used: GrpcCall['headers'] = {
       ':path': headers[':path'],
       'content-type': headers['content-type'],
     };

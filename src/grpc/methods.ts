@@ -16,8 +16,8 @@ import {
 import { Pool } from '../net/pool.ts';
 import type { Log } from '../observe/log.ts';
 import { throttled } from '../observe/throttle.ts';
-import { CALL_BYTES, type Failure } from './call.ts';
-import type { Done, Method } from './dispatcher.ts';
+import { CALL_BYTES, type GrpcFailure } from './call.ts';
+import type { GrpcRespond, Method } from './dispatcher.ts';
 import { type RateLimitRequest, shouldRateLimit } from './rate-limit.ts';
 
 export interface MethodOptions extends Api {
@@ -27,7 +27,12 @@ export interface MethodOptions extends Api {
   onError(error: unknown): void;
 }
 
-type Handler<Request> = (request: Request, done: Done, client: Client | null, length: number) => void;
+type MethodHandler<Request> = (
+  request: Request,
+  done: GrpcRespond,
+  client: Client | null,
+  length: number,
+) => void;
 
 const RATE_LIMIT_SERVICE = 'envoy.service.ratelimit.v3.RateLimitService';
 export const SHOULD_RATE_LIMIT = load<RateLimitRequest>(
@@ -43,12 +48,12 @@ export const HEALTH_CHECK = load<{ service: string }>(
 
 /** Estimated bytes of a descriptor's operation in flight. */
 const DESCRIPTOR_BYTES = 2_048;
-const OVERLOADED: Failure = {
+const OVERLOADED: GrpcFailure = {
   code: status.UNAVAILABLE,
   details: 'too many calls are in flight on this node; nothing was changed',
 };
-const MALFORMED: Failure = { code: status.INTERNAL, details: 'cannot decode the message' };
-const TOO_MANY_FIELDS: Failure = {
+const MALFORMED: GrpcFailure = { code: status.INTERNAL, details: 'cannot decode the message' };
+const TOO_MANY_FIELDS: GrpcFailure = {
   code: status.RESOURCE_EXHAUSTED,
   details: 'the message has too many fields',
 };
@@ -71,12 +76,12 @@ function load<Request>(file: URL, service: string, method: string) {
 export function createMethods(options: MethodOptions): Method[] {
   const bind = <Request>(
     definition: MethodDefinition<object, object, Request>,
-    handle: Handler<Request>,
+    handle: MethodHandler<Request>,
     countDescriptors: (request: Request) => number = () => 0,
   ) => ({
     path: definition.path,
     serialize: definition.responseSerialize,
-    serve(message: Buffer, client: Client | null, done: Done) {
+    serve(message: Buffer, client: Client | null, done: GrpcRespond) {
       const reader = new BoundedReader(message);
       let request: Request;
       try {
@@ -106,7 +111,7 @@ export function createMethods(options: MethodOptions): Method[] {
 }
 
 /** An empty name stands for the whole server. */
-function healthChecker({ service }: Api): Handler<{ service: string }> {
+function healthChecker({ service }: Api): MethodHandler<{ service: string }> {
   return ({ service: name }, done) => {
     if (name === '' || name === RATE_LIMIT_SERVICE)
       done(null, { status: service.readiness().ready ? 'SERVING' : 'NOT_SERVING' });
@@ -115,7 +120,7 @@ function healthChecker({ service }: Api): Handler<{ service: string }> {
 }
 
 /** Canceling a call frees its stream but can't stop its writes, so a call counts as in flight until they end. */
-function rateLimiter(options: MethodOptions): Handler<RateLimitRequest> {
+function rateLimiter(options: MethodOptions): MethodHandler<RateLimitRequest> {
   const { service, inFlightLimit = MAX_GRPC_IN_FLIGHT_BYTES } = options;
   const log = throttled(options.log, { by: ['policy'] });
   const pool = new Pool('bytes in flight', sharesOf(inFlightLimit));

@@ -16,12 +16,12 @@ import { counterName, type Descriptor, namePart, overrideBounds } from './descri
 import {
   bareVerdict,
   Code,
+  type DescriptorVerdict,
   isOverLimit,
   type LimitState,
   overLimit,
   type RateLimitResponse,
   responseOf,
-  type Verdict,
   withinLimit,
 } from './statuses.ts';
 
@@ -132,7 +132,11 @@ function whyForbidden(counter: string, add: Add, { client, service }: RateLimitC
   return `the token ${quote(client.name)} may not ${isCheck(add) ? 'read' : 'add to'} ${quote(counter)}`;
 }
 
-function perform(hit: Hit, context: RateLimitContext, done: (verdict: Verdict | CallError) => void): void {
+function perform(
+  hit: Hit,
+  context: RateLimitContext,
+  done: (verdict: DescriptorVerdict | CallError) => void,
+): void {
   const { counter, policy, add } = hit;
   const { service, execute } = context;
   if (policy === null && add.limits.length === 0) return void unlimited(hit, context, () => done(ADMITTED));
@@ -160,7 +164,7 @@ function unlimited({ counter, add }: Hit, { service, client }: RateLimitContext,
   service.shadow.judgeOnly(counter, add, mayWrite, client, done);
 }
 
-function charged(hit: Hit, reply: Decided, context: RateLimitContext): Verdict | CallError {
+function charged(hit: Hit, reply: Decided, context: RateLimitContext): DescriptorVerdict | CallError {
   const { result, time, resolved: bounds = hit.add } = reply;
   const decision = decide(hit.add, reply, context.service.clusterVersion);
   // A soft limit has charged the amount already, so the limits that it exceeded have nothing left.
@@ -171,7 +175,7 @@ function charged(hit: Hit, reply: Decided, context: RateLimitContext): Verdict |
 const SOFT_ADVICE =
   'If costs are reported afterward, use a policy with `mode: soft`. An enforced limit drops each cost that does not fit, so it may never be reached.';
 
-function checked(hit: Hit, read: Read, context: RateLimitContext): Verdict | CallError {
+function checked(hit: Hit, read: Read, context: RateLimitContext): DescriptorVerdict | CallError {
   const { counter, policy, add } = hit;
   const { service, log } = context;
   const { vote, time } = read;
@@ -194,7 +198,7 @@ function verdictOf(
   state: LimitState,
   needed: bigint,
   context: RateLimitContext,
-): Verdict | CallError {
+): DescriptorVerdict | CallError {
   switch (decision.type) {
     case 'admitted':
       return withinLimit(state);
@@ -209,7 +213,11 @@ function verdictOf(
   }
 }
 
-function failed(hit: Hit, failure: Unavailable | Unknown, context: RateLimitContext): Verdict | CallError {
+function failed(
+  hit: Hit,
+  failure: Unavailable | Unknown,
+  context: RateLimitContext,
+): DescriptorVerdict | CallError {
   const { reason = 'the commit was not confirmed in time, so the hits may or may not be counted' } = failure;
   if (failure.type === 'unavailable' && failure.policyError === 'forbidden')
     return { code: status.PERMISSION_DENIED, details: reason };
@@ -220,7 +228,11 @@ function failed(hit: Hit, failure: Unavailable | Unknown, context: RateLimitCont
 }
 
 /** Rejects a descriptor that a healthy node can't count, as `/gateway` does. After an error, Envoy might fail open. */
-function uncountable({ counter, policy, add }: Hit, reason: string, { log }: RateLimitContext): Verdict {
+function uncountable(
+  { counter, policy, add }: Hit,
+  reason: string,
+  { log }: RateLimitContext,
+): DescriptorVerdict {
   const advice = 'End users are rejected as if they were over the limit until the cause is fixed.';
   log('error', 'gateway request rejected', { counter, policy: policy?.name, reason, advice });
   return isRefund(add) ? ADMITTED : REJECTED;

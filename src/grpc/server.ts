@@ -9,12 +9,14 @@ import { Scheduler } from '../net/scheduler.ts';
 import type { Security } from '../net/security.ts';
 import { explain } from '../observe/explain.ts';
 import { MemoryBudget } from '../resp/memory.ts';
-import type { Call, Failure } from './call.ts';
-import { Connection, type ConnectionOptions } from './connection.ts';
+import type { GrpcCall, GrpcFailure } from './call.ts';
+import { GrpcConnection, type GrpcConnectionOptions } from './connection.ts';
 import { Dispatcher, type Methods } from './dispatcher.ts';
 import { createMethods, type MethodOptions } from './methods.ts';
 
-export interface GrpcServerOptions extends MethodOptions, Pick<ConnectionOptions, 'clients' | 'onEviction'> {
+export interface GrpcServerOptions
+  extends MethodOptions,
+    Pick<GrpcConnectionOptions, 'clients' | 'onEviction'> {
   readonly access: Access;
   readonly security: Security;
   /** Bytes that all open calls may hold together. Defaults to MAX_GRPC_BUFFERED_BYTES. */
@@ -32,8 +34,8 @@ export class GrpcServer {
   readonly #scheduler = new Scheduler({ perConnection: 1, perTurn: GRPC_SHARES_PER_TURN });
   readonly #listener: Listener;
   readonly #server = createServer({ noDelay: true }, (accepted) => this.#listener.enter(accepted));
-  readonly #connections = new Map<Socket, Connection>();
-  readonly #dismissible = new WeakSet<Connection>();
+  readonly #connections = new Map<Socket, GrpcConnection>();
+  readonly #dismissible = new WeakSet<GrpcConnection>();
   readonly #timer = setInterval(() => this.waited(TIMEOUT_CHECK_INTERVAL_MS), TIMEOUT_CHECK_INTERVAL_MS);
 
   constructor(options: GrpcServerOptions) {
@@ -107,7 +109,7 @@ export class GrpcServer {
       this.#refuse(socket, 'the gRPC port requires the ALPN protocol h2');
       return;
     }
-    const connection = new Connection(socket, session, {
+    const connection = new GrpcConnection(socket, session, {
       clients,
       memory: this.#memory,
       scheduler: this.#scheduler,
@@ -125,7 +127,7 @@ export class GrpcServer {
   }
 
   /** A spare connection is over the node's limit. It can make one health check. */
-  #admit(call: Call, socket: Socket, isSpare: boolean): Failure | null {
+  #admit(call: GrpcCall, socket: Socket, isSpare: boolean): GrpcFailure | null {
     if (isSpare) this.#connections.get(socket)?.end();
     const method = this.#methods.get(call.headers[':path']);
     if (method === undefined)
@@ -149,7 +151,7 @@ export class GrpcServer {
   }
 }
 
-function tooManyConnections(owner: 'node' | 'token'): Failure {
+function tooManyConnections(owner: 'node' | 'token'): GrpcFailure {
   return {
     code: status.UNAVAILABLE,
     details: `this ${owner} reached its connection limit, and no connection is idle`,

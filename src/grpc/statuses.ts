@@ -23,7 +23,7 @@ interface DescriptorStatus {
 }
 
 /** What became of one descriptor. Times are Unix times in milliseconds. */
-export interface Verdict {
+export interface DescriptorVerdict {
   readonly status: DescriptorStatus;
   readonly quotas: readonly Quota[];
   readonly time: number;
@@ -39,12 +39,12 @@ export interface LimitState {
 }
 
 /** A verdict that reports no limit. */
-export function bareVerdict(code: number): Verdict {
+export function bareVerdict(code: number): DescriptorVerdict {
   return { status: { code }, quotas: [], time: 0, retryAt: null };
 }
 
 /** Reports the limit with the least remaining. */
-export function withinLimit({ bounds, value, time }: LimitState): Verdict {
+export function withinLimit({ bounds, value, time }: LimitState): DescriptorVerdict {
   const quotas = quotasOf(bounds, value, time);
   const quota = tightest(withMax(quotas, bounds, value));
   return { status: statusOf(Code.OK, bounds, quota, time), quotas, time, retryAt: null };
@@ -54,8 +54,8 @@ export function withinLimit({ bounds, value, time }: LimitState): Verdict {
 export function overLimit(
   { bounds, value, time }: LimitState,
   amount: bigint,
-  { quotas, retryAt }: Pick<Verdict, 'quotas' | 'retryAt'>,
-): Verdict {
+  { quotas, retryAt }: Pick<DescriptorVerdict, 'quotas' | 'retryAt'>,
+): DescriptorVerdict {
   const all = withMax(quotas, bounds, value);
   const full = all.filter((one) => amount > remainingIn(one));
   const quota =
@@ -115,11 +115,11 @@ function uint32(amount: bigint): number {
   return Math.min(Math.max(Number(amount), 0), 0xffff_ffff);
 }
 
-export function isOverLimit({ status }: Verdict): boolean {
+export function isOverLimit({ status }: DescriptorVerdict): boolean {
   return status.code === Code.OVER_LIMIT;
 }
 
-export function responseOf(verdicts: readonly Verdict[]): RateLimitResponse {
+export function responseOf(verdicts: readonly DescriptorVerdict[]): RateLimitResponse {
   const rejections = verdicts.filter(isOverLimit);
   const isRejected = rejections.length > 0;
   // A rejection must not advertise the room that other descriptors have left.
@@ -137,7 +137,7 @@ export function responseOf(verdicts: readonly Verdict[]): RateLimitResponse {
 }
 
 /** Clients pair the items of the two headers by name, so only the tightest limit of each name is listed. */
-function headersOf(verdicts: readonly Verdict[]): { key: string; value: string }[] {
+function headersOf(verdicts: readonly DescriptorVerdict[]): { key: string; value: string }[] {
   const byName = new Map<string, Quota>();
   let now = 0;
   for (const { quotas, time } of verdicts) {

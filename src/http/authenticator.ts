@@ -7,7 +7,7 @@ import { HttpProblem, rejection } from './errors.ts';
 
 export type Remote = Pick<Socket, 'remoteAddress'>;
 
-interface Known {
+interface KnownCredentials {
   readonly client: Client;
   readonly isBasic: boolean;
 }
@@ -22,7 +22,7 @@ const MAX_CACHED = 1_024;
 export class Authenticator {
   readonly #access: Access;
   readonly #protocol: 'http' | 'grpc';
-  readonly #cache = new Map<string, Known>();
+  readonly #cache = new Map<string, KnownCredentials>();
 
   constructor(access: Access, protocol: 'http' | 'grpc' = 'http') {
     this.#protocol = protocol;
@@ -59,7 +59,7 @@ export class Authenticator {
     return this.#access.anonymous === null ? (this.#known(authorization)?.client ?? null) : null;
   }
 
-  #known(authorization: string): Known | null {
+  #known(authorization: string): KnownCredentials | null {
     const cache = this.#cache.get(authorization);
     if (cache !== undefined && cache.client.permissions !== null) return cache;
     const { secret, name, isBasic } = credentialsIn(authorization);

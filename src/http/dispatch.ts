@@ -14,7 +14,7 @@ import { defaultTo, type Form, type HttpResponse, type Respond, withOutcome } fr
 import { type App, type Call, type FastRoute, isWrite, type RawRequest, type Route } from './route.ts';
 import { matchOf } from './router.ts';
 import { hasKey, rejectRepeatedKeys } from './routes/keys.ts';
-import { decodeName, isCounterPath, isRead, splitTarget, type Target, targetOf } from './target.ts';
+import { decodeName, isCounterPath, isRead, type RequestTarget, splitTarget, targetOf } from './target.ts';
 import { readBody } from './wire/body.ts';
 
 /** A request's credentials for this node. In a gateway's request, the Authorization header is the end user's. */
@@ -164,7 +164,7 @@ function rejectPreconditions(headers: IncomingHttpHeaders): void {
   if (header !== undefined) throw invalid(`the ${header} header is not supported`);
 }
 
-interface Head extends Target {
+interface Head extends RequestTarget {
   readonly route: Route | undefined;
   readonly method: string | undefined;
   readonly headers: IncomingHttpHeaders;

@@ -6,14 +6,14 @@ import { MAX_KEY_BYTES, MAX_URL_BYTES } from '../limits.ts';
 import { quote } from '../observe/quote.ts';
 import { badRequest, HttpProblem, invalid } from './errors.ts';
 
-export interface Target {
+export interface RequestTarget {
   /** Still percent-encoded. */
   readonly path: string;
   /** The raw query string, without the question mark. */
   readonly query: string;
 }
 
-export function targetOf(url: string): Target {
+export function targetOf(url: string): RequestTarget {
   if (url.length > MAX_URL_BYTES) {
     throw new HttpProblem(
       'uri-too-long',
@@ -30,7 +30,7 @@ export function targetOf(url: string): Target {
 const SCHEME_AND_HOST = /^https?:\/\/[^/?#]*/i;
 
 /** Like `targetOf`, but accepts any URL. */
-export function splitTarget(url: string): Target {
+export function splitTarget(url: string): RequestTarget {
   const local = url.startsWith('/') ? url : url.replace(SCHEME_AND_HOST, '');
   const mark = local.indexOf('?');
   if (mark === -1) return { path: local, query: '' };

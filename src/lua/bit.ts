@@ -1,6 +1,6 @@
 /** The `bit` library (https://bitop.luajit.org/api.html), which works on signed 32-bit integers like JavaScript's operators. */
-import type { State } from './c-api.ts';
-import type { HostFunction, Machine } from './machine.ts';
+import type { LuaState } from './c-api.ts';
+import type { HostFunction, LuaMachine } from './machine.ts';
 
 /** Adding this constant rounds to the nearest integer, and ties to even, as LuaBitOp does. */
 const ROUNDER = 2 ** 52 + 2 ** 51;
@@ -11,7 +11,7 @@ const scratch = new DataView(new ArrayBuffer(8));
  * Converts an argument to a 32-bit integer as LuaBitOp does: adds ROUNDER, and takes the low 32 bits of that double.
  * JavaScript's own conversion gives other results for fractions and beyond 2^51.
  */
-function bitsAt({ c }: Machine, L: State, index: number): number {
+function bitsAt({ c }: LuaMachine, L: LuaState, index: number): number {
   scratch.setFloat64(0, c.luaL_checknumber(L, index) + ROUNDER);
   return scratch.getInt32(4);
 }

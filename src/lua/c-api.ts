@@ -1,7 +1,7 @@
 /** The exports of the engine's WebAssembly module that we use (https://www.lua.org/manual/5.1/manual.html#3). */
 
 /** A `lua_State *`. Each coroutine has its own. */
-export type State = number;
+export type LuaState = number;
 export type Pointer = number;
 
 export const [NONE, NIL, BOOLEAN, LIGHT_USERDATA, NUMBER, STRING, TABLE] = [-1, 0, 1, 2, 3, 4, 5];
@@ -23,54 +23,54 @@ export interface CApi {
   malloc(bytes: number): Pointer;
   free(pointer: Pointer): void;
 
-  luaL_newstate(): State;
-  luaopen_base(L: State): number;
-  luaopen_debug(L: State): number;
-  luaopen_math(L: State): number;
-  luaopen_string(L: State): number;
-  luaopen_table(L: State): number;
-  luaL_loadbuffer(L: State, text: Pointer, length: number, name: Pointer): number;
-  lua_call(L: State, args: number, results: number): void;
-  lua_pcall(L: State, args: number, results: number, handler: number): number;
-  lua_gc(L: State, what: number, data: number): number;
-  lua_error(L: State): never;
-  luaL_where(L: State, level: number): void;
-  luaL_argerror(L: State, index: number, message: Pointer): never;
-  luaL_checktype(L: State, index: number, type: number): void;
-  luaL_checknumber(L: State, index: number): number;
-  luaL_checklstring(L: State, index: number, length: Pointer): Pointer;
-  luaL_ref(L: State, table: number): number;
+  luaL_newstate(): LuaState;
+  luaopen_base(L: LuaState): number;
+  luaopen_debug(L: LuaState): number;
+  luaopen_math(L: LuaState): number;
+  luaopen_string(L: LuaState): number;
+  luaopen_table(L: LuaState): number;
+  luaL_loadbuffer(L: LuaState, text: Pointer, length: number, name: Pointer): number;
+  lua_call(L: LuaState, args: number, results: number): void;
+  lua_pcall(L: LuaState, args: number, results: number, handler: number): number;
+  lua_gc(L: LuaState, what: number, data: number): number;
+  lua_error(L: LuaState): never;
+  luaL_where(L: LuaState, level: number): void;
+  luaL_argerror(L: LuaState, index: number, message: Pointer): never;
+  luaL_checktype(L: LuaState, index: number, type: number): void;
+  luaL_checknumber(L: LuaState, index: number): number;
+  luaL_checklstring(L: LuaState, index: number, length: Pointer): Pointer;
+  luaL_ref(L: LuaState, table: number): number;
 
-  lua_checkstack(L: State, slots: number): number;
-  lua_gettop(L: State): number;
-  lua_settop(L: State, index: number): void;
-  lua_insert(L: State, index: number): void;
-  lua_replace(L: State, index: number): void;
-  lua_concat(L: State, count: number): void;
+  lua_checkstack(L: LuaState, slots: number): number;
+  lua_gettop(L: LuaState): number;
+  lua_settop(L: LuaState, index: number): void;
+  lua_insert(L: LuaState, index: number): void;
+  lua_replace(L: LuaState, index: number): void;
+  lua_concat(L: LuaState, count: number): void;
 
-  lua_type(L: State, index: number): number;
-  lua_isnumber(L: State, index: number): number;
-  lua_toboolean(L: State, index: number): number;
-  lua_tonumber(L: State, index: number): number;
-  lua_tolstring(L: State, index: number, length: Pointer): Pointer;
-  lua_tocfunction(L: State, index: number): Pointer;
-  lua_topointer(L: State, index: number): Pointer;
-  lua_objlen(L: State, index: number): number;
+  lua_type(L: LuaState, index: number): number;
+  lua_isnumber(L: LuaState, index: number): number;
+  lua_toboolean(L: LuaState, index: number): number;
+  lua_tonumber(L: LuaState, index: number): number;
+  lua_tolstring(L: LuaState, index: number, length: Pointer): Pointer;
+  lua_tocfunction(L: LuaState, index: number): Pointer;
+  lua_topointer(L: LuaState, index: number): Pointer;
+  lua_objlen(L: LuaState, index: number): number;
 
-  lua_pushnil(L: State): void;
-  lua_pushboolean(L: State, value: number): void;
-  lua_pushnumber(L: State, value: number): void;
-  lua_pushlstring(L: State, text: Pointer, length: number): void;
-  lua_pushstring(L: State, text: Pointer): void;
-  lua_pushlightuserdata(L: State, pointer: Pointer): void;
-  lua_pushcclosure(L: State, pointer: Pointer, upvalues: number): void;
-  lua_pushvalue(L: State, index: number): void;
+  lua_pushnil(L: LuaState): void;
+  lua_pushboolean(L: LuaState, value: number): void;
+  lua_pushnumber(L: LuaState, value: number): void;
+  lua_pushlstring(L: LuaState, text: Pointer, length: number): void;
+  lua_pushstring(L: LuaState, text: Pointer): void;
+  lua_pushlightuserdata(L: LuaState, pointer: Pointer): void;
+  lua_pushcclosure(L: LuaState, pointer: Pointer, upvalues: number): void;
+  lua_pushvalue(L: LuaState, index: number): void;
 
-  lua_createtable(L: State, items: number, fields: number): void;
-  lua_next(L: State, table: number): number;
-  lua_rawget(L: State, table: number): void;
-  lua_rawgeti(L: State, table: number, key: number): void;
-  lua_rawset(L: State, table: number): void;
-  lua_rawseti(L: State, table: number, key: number): void;
-  lua_getmetatable(L: State, index: number): number;
+  lua_createtable(L: LuaState, items: number, fields: number): void;
+  lua_next(L: LuaState, table: number): number;
+  lua_rawget(L: LuaState, table: number): void;
+  lua_rawgeti(L: LuaState, table: number, key: number): void;
+  lua_rawset(L: LuaState, table: number): void;
+  lua_rawseti(L: LuaState, table: number, key: number): void;
+  lua_getmetatable(L: LuaState, index: number): number;
 }

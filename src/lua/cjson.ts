@@ -1,7 +1,7 @@
 /** The `cjson` library (https://github.com/mpx/lua-cjson/blob/master/manual.adoc), with its default settings. */
 import { MAX_SCRIPT_STRING_BYTES } from '../limits.ts';
-import { BOOLEAN, LIGHT_USERDATA, NIL, NUMBER, STRING, type State, TABLE } from './c-api.ts';
-import { type HostFunction, LimitExceeded, type Machine } from './machine.ts';
+import { BOOLEAN, LIGHT_USERDATA, type LuaState, NIL, NUMBER, STRING, TABLE } from './c-api.ts';
+import { type HostFunction, LimitExceeded, type LuaMachine } from './machine.ts';
 
 const MAX_DEPTH = 1_000;
 /** An array is too sparse if its highest index is above SPARSE_SAFE and over SPARSE_RATIO times its number of items. */
@@ -17,10 +17,10 @@ const OTHER_TYPES: Readonly<Record<number, string>> = {
 
 class Encoder {
   text = '';
-  readonly #lua: Machine;
-  readonly #L: State;
+  readonly #lua: LuaMachine;
+  readonly #L: LuaState;
 
-  constructor(lua: Machine, L: State) {
+  constructor(lua: LuaMachine, L: LuaState) {
     this.#lua = lua;
     this.#L = L;
   }
@@ -123,7 +123,7 @@ function parse(text: string): unknown {
   }
 }
 
-function push(lua: Machine, L: State, value: unknown, depth: number): void {
+function push(lua: LuaMachine, L: LuaState, value: unknown, depth: number): void {
   const { c } = lua;
   lua.spend(VALUE_STEPS);
   if (value === null) c.lua_pushlightuserdata(L, 0);
@@ -142,7 +142,7 @@ function push(lua: Machine, L: State, value: unknown, depth: number): void {
   }
 }
 
-function checkOneArgument(lua: Machine, L: State): void {
+function checkOneArgument(lua: LuaMachine, L: LuaState): void {
   if (lua.c.lua_gettop(L) !== 1) lua.raiseBadArgument(L, 1, 'expected 1 argument');
 }
 

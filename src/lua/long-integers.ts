@@ -2,8 +2,8 @@
  * C's `long` has 32 bits in WebAssembly and 64 bits in Redis. Without these corrections, `string.format('%d', n)` would
  * garble every timestamp in milliseconds.
  */
-import type { State } from './c-api.ts';
-import type { Machine } from './machine.ts';
+import type { LuaState } from './c-api.ts';
+import type { LuaMachine } from './machine.ts';
 
 /** Converts like a C cast on x86-64, where a number that is out of range becomes the lowest integer. */
 export function toLong(value: number): bigint {
@@ -14,7 +14,7 @@ const DIRECTIVE = /%([-+ #0]{0,5})(\d{0,2})(?:\.(\d{0,2}))?(.)/gs;
 const RADIXES: Readonly<Record<string, number>> = { d: 10, i: 10, u: 10, o: 8, x: 16, X: 16 };
 
 /** Rewrites the arguments of `string.format`, so that it receives its integers as formatted strings. */
-export function formatLongIntegers(lua: Machine, L: State): void {
+export function formatLongIntegers(lua: LuaMachine, L: LuaState): void {
   const { c } = lua;
   let index = 1;
   const format = lua.checkString(L, 1).replace(DIRECTIVE, (directive, flags, width, precision, type) => {
@@ -56,7 +56,7 @@ function formatInteger(
 }
 
 /** Pushes the result of `tonumber(text, base)` and returns true, unless the base is 10 or the arguments are invalid. */
-export function parseLongInteger(lua: Machine, L: State): boolean {
+export function parseLongInteger(lua: LuaMachine, L: LuaState): boolean {
   const base = Math.trunc(lua.c.lua_tonumber(L, 2));
   if (base === 10 || !(base >= 2 && base <= 36)) return false;
   const pattern = base === 16 ? /^([-+]?)(?:0x)?([0-9a-f]+)$/i : /^([-+]?)([0-9a-z]+)$/i;

@@ -5,7 +5,7 @@
  * All strings have one character per byte.
  */
 import { MAX_SCRIPT_STRING_BYTES } from '../limits.ts';
-import { type CApi, FIRST_UPVALUE, type Pointer, REGISTRY, STRING, type State } from './c-api.ts';
+import { type CApi, FIRST_UPVALUE, type LuaState, type Pointer, REGISTRY, STRING } from './c-api.ts';
 import { metered } from './metering.ts';
 
 /** TypeScript declares this global only together with the DOM. */
@@ -35,10 +35,10 @@ export interface Limits {
 }
 
 /** A `lua_CFunction`: it takes its arguments from the stack, pushes its results, and returns their number. */
-export type HostFunction = (lua: Machine, L: State) => number;
+export type HostFunction = (lua: LuaMachine, L: LuaState) => number;
 
 /** The compiled module, which any number of machines can share. */
-export interface Engine {
+export interface LuaModule {
   readonly module: object;
   readonly adapter: object;
 }
@@ -49,7 +49,7 @@ const REFUEL = '_emscripten_get_now_is_monotonic';
 /** `(module (func (export "f") (import "e" "f") (param i32) (result i32)))`, since tables hold only WebAssembly functions. */
 const ADAPTER = '0061736d0100000001060160017f017f02070101650166000007050101660000';
 
-export function compileEngine(wasm: Uint8Array): Engine {
+export function compileEngine(wasm: Uint8Array): LuaModule {
   const refuel = WebAssembly.Module.imports(new WebAssembly.Module(wasm)).findIndex(
     ({ name }) => name === REFUEL,
   );
@@ -76,10 +76,10 @@ const [HOST_CALL_STEPS, THROW_STEPS, COPIED_BYTES_PER_STEP] = [50, 2_000, 8];
 /** Emscripten implements C's `longjmp`, and so Lua's errors, by throwing through the module. */
 const LONGJMP = Symbol('longjmp');
 
-export class Machine {
+export class LuaMachine {
   readonly c: CApi;
   /** The main coroutine. */
-  readonly L: State;
+  readonly L: LuaState;
   /** Null until the machine has been set up, which no script should pay for. */
   #limits: Limits | null = null;
   readonly #stackTop: Pointer;
@@ -90,7 +90,7 @@ export class Machine {
   /** References to interned field names. */
   #names = new Map<string, number>();
 
-  constructor({ module, adapter }: Engine) {
+  constructor({ module, adapter }: LuaModule) {
     const c = new WebAssembly.Instance(module, this.#imports(module)).exports as CApi;
     this.c = c;
     this.#heap = Buffer.from(c.memory.buffer);
@@ -98,7 +98,7 @@ export class Machine {
     this.#stackTop = (c.malloc(STACK_BYTES) + STACK_BYTES) & ~15;
     c.stackRestore(this.#stackTop);
     this.#scratch = c.malloc(SCRATCH_BYTES);
-    const f = (L: State) => {
+    const f = (L: LuaState) => {
       this.spend(HOST_CALL_STEPS);
       return (this.#functions[c.lua_tonumber(L, FIRST_UPVALUE)] as HostFunction)(this, L);
     };
@@ -189,12 +189,12 @@ export class Machine {
     this.#limits?.spend(steps);
   }
 
-  pushFunction(L: State, host: HostFunction): void {
+  pushFunction(L: LuaState, host: HostFunction): void {
     this.c.lua_pushnumber(L, this.#functions.push(host) - 1);
     this.c.lua_pushcclosure(L, this.#dispatcher, 1);
   }
 
-  pushString(L: State, text: string): void {
+  pushString(L: LuaState, text: string): void {
     const { c } = this;
     const { length } = text;
     const pointer = length > SCRATCH_BYTES ? c.malloc(length) : this.#scratch;
@@ -207,7 +207,7 @@ export class Machine {
   }
 
   /** Pushes one of a fixed set of strings, without hashing it again. */
-  pushName(L: State, name: string): void {
+  pushName(L: LuaState, name: string): void {
     let reference = this.#names.get(name);
     if (reference === undefined) {
       this.pushString(L, name);
@@ -218,7 +218,7 @@ export class Machine {
   }
 
   /** Reads a string or a number, which is converted in place. Any other value yields an empty string. */
-  stringAt(L: State, index: number): string {
+  stringAt(L: LuaState, index: number): string {
     const pointer = this.c.lua_tolstring(L, index, this.#scratch);
     const length = this.#heap.readUInt32LE(this.#scratch);
     if (length > MAX_SCRIPT_STRING_BYTES) throw new LimitExceeded('size');
@@ -227,50 +227,50 @@ export class Machine {
   }
 
   /** Reads an argument, and raises Lua's usual error unless it is a string or a number. */
-  checkString(L: State, index: number): string {
+  checkString(L: LuaState, index: number): string {
     this.c.luaL_checklstring(L, index, 0);
     return this.stringAt(L, index);
   }
 
   /** Pushes a field of the table at the absolute index `table`, ignoring metamethods, and returns its type. */
-  pushField(L: State, table: number, name: string): number {
+  pushField(L: LuaState, table: number, name: string): number {
     this.pushName(L, name);
     this.c.lua_rawget(L, table);
     return this.c.lua_type(L, -1);
   }
 
   /** Reads a field like `pushField`. Null unless it is a string. */
-  stringField(L: State, table: number, name: string): string | null {
+  stringField(L: LuaState, table: number, name: string): string | null {
     const text = this.pushField(L, table, name) === STRING ? this.stringAt(L, -1) : null;
     this.pop(L);
     return text;
   }
 
   /** Pops a value, and stores it in the table below it. */
-  setField(L: State, name: string): void {
+  setField(L: LuaState, name: string): void {
     this.pushName(L, name);
     this.c.lua_insert(L, -2);
     this.c.lua_rawset(L, -3);
   }
 
-  pop(L: State, count = 1): void {
+  pop(L: LuaState, count = 1): void {
     this.c.lua_settop(L, -count - 1);
   }
 
   /** Makes room for one more level of a nested value. */
-  reserveSlots(L: State): void {
+  reserveSlots(L: LuaState): void {
     if (this.c.lua_checkstack(L, 8) === 0) throw new LimitExceeded('stack');
   }
 
   /** Raises a Lua error that starts with the caller's position, like `luaL_error`. */
-  raise(L: State, message: string): never {
+  raise(L: LuaState, message: string): never {
     this.c.luaL_where(L, 1);
     this.pushString(L, message);
     this.c.lua_concat(L, 2);
     return this.c.lua_error(L);
   }
 
-  raiseBadArgument(L: State, index: number, message: string): never {
+  raiseBadArgument(L: LuaState, index: number, message: string): never {
     this.pushString(L, message);
     return this.c.luaL_argerror(L, index, this.c.lua_tolstring(L, -1, 0));
   }
@@ -279,7 +279,7 @@ export class Machine {
    * Compiles the string at the absolute index `source`, named by the string at `name`. Pushes the function and returns
    * true, or else pushes the error message. Lua doesn't verify bytecode, so only text is accepted.
    */
-  load(L: State, source: number, name: number): boolean {
+  load(L: LuaState, source: number, name: number): boolean {
     const { c } = this;
     const text = c.lua_tolstring(L, source, 0);
     const isBytecode = this.#heap[text] === 0x1b;

@@ -22,7 +22,7 @@ const OPERANDS = new Uint8Array(LAST_OPCODE + 1)
   .fill(2, 0x28, 0x3f) // loads and stores
   .fill(1, 0x3f, 0x43); // memory.size, memory.grow, integer constants
 
-class Reader {
+class WasmReader {
   readonly bytes: Uint8Array;
   at = 0;
 
@@ -69,12 +69,12 @@ function sized(parts: readonly Uint8Array[]): Uint8Array[] {
  * how many more it may take, or throws. The module must import no globals, and use only WebAssembly 1.0 instructions.
  */
 export function metered(module: Uint8Array, refuel: number): Uint8Array {
-  const from = new Reader(module.subarray(HEADER_BYTES));
+  const from = new WasmReader(module.subarray(HEADER_BYTES));
   const parts = [module.subarray(0, HEADER_BYTES)];
   let step = new Uint8Array();
   while (!from.isDone) {
     const id = from.byte();
-    const section = new Reader(from.sized());
+    const section = new WasmReader(from.sized());
     let content = [section.bytes];
     if (id === GLOBAL_SECTION) {
       const count = section.natural();
@@ -99,7 +99,7 @@ function stepCode(fuel: number, refuel: number): Uint8Array<ArrayBuffer> {
 }
 
 function meteredFunction(body: Uint8Array, step: Uint8Array): Uint8Array[] {
-  const from = new Reader(body);
+  const from = new WasmReader(body);
   // Each declaration of locals has a count and a type.
   for (let left = 2 * from.natural(); left > 0; left -= 1) from.natural();
   const parts = [body.subarray(0, from.at), step];

@@ -1,7 +1,7 @@
 const MAX = 2 ** 31 - 1;
 
 /** The state behind `math.random`. After `math.randomseed`, it yields the same numbers as in Redis, which uses lrand48. */
-export class Random {
+export class LuaRandom {
   #state: bigint | null = null;
 
   /** A seed lasts for one script, so that no script can choose another one's numbers. */

@@ -4,10 +4,10 @@
  */
 import { MAX_RETAINED_SCRIPT_BYTES } from '../limits.ts';
 import { BIT } from './bit.ts';
-import { GC_COUNT, GLOBALS, REGISTRY, type State, TABLE } from './c-api.ts';
+import { GC_COUNT, GLOBALS, type LuaState, REGISTRY, TABLE } from './c-api.ts';
 import { CJSON } from './cjson.ts';
-import { type Engine, type HostFunction, LimitExceeded, type Limits, Machine } from './machine.ts';
-import { Random } from './random.ts';
+import { type HostFunction, LimitExceeded, type Limits, LuaMachine, type LuaModule } from './machine.ts';
+import { LuaRandom } from './random.ts';
 import { patchStandardLibrary } from './standard-library.ts';
 
 /** The members of a global table. Null stands for `cjson.null`. */
@@ -19,7 +19,7 @@ export interface Chunk {
   readonly source: string;
 }
 
-export type Outcome<T> =
+export type LuaOutcome<T> =
   | { readonly type: 'returned'; readonly value: T }
   | { readonly type: 'invalid'; readonly message: string }
   /** `position` looks like `@user_script:1`. `message` is the `err` field of a table, or else has the prefix `ERR`. */
@@ -77,14 +77,14 @@ const [REAL_GLOBALS, ERROR_HANDLER, CHUNK_NAME] = [1, 2, 3];
 const RESULT = 4;
 
 export class Sandbox {
-  readonly #random = new Random();
-  readonly #machine: Machine;
+  readonly #random = new LuaRandom();
+  readonly #machine: LuaMachine;
   readonly #resetMachine: () => void;
   /** References to the machine's compiled chunks, by ID. */
   readonly #compiled = new Map<string, number>();
 
-  constructor(engine: Engine, libraries: Readonly<Record<string, Library>>, limits: Limits) {
-    this.#machine = new Machine(engine);
+  constructor(engine: LuaModule, libraries: Readonly<Record<string, Library>>, limits: Limits) {
+    this.#machine = new LuaMachine(engine);
     setUp(this.#machine, { bit: BIT, cjson: CJSON, ...libraries }, this.#random);
     this.#resetMachine = this.#machine.seal(limits);
   }
@@ -102,9 +102,9 @@ export class Sandbox {
     chunk: Chunk,
     keys: readonly string[],
     args: readonly string[],
-    read: (lua: Machine, L: State) => T,
-  ): Outcome<T> {
-    return this.#use((lua): Outcome<T> => {
+    read: (lua: LuaMachine, L: LuaState) => T,
+  ): LuaOutcome<T> {
+    return this.#use((lua): LuaOutcome<T> => {
       const { c, L } = lua;
       if (!this.#pushChunk(lua, chunk)) return { type: 'invalid', message: lua.stringAt(L, -1) };
       setList(lua, 'KEYS', keys);
@@ -119,7 +119,7 @@ export class Sandbox {
     });
   }
 
-  #use<T>(work: (lua: Machine) => T): T {
+  #use<T>(work: (lua: LuaMachine) => T): T {
     const lua = this.#machine;
     try {
       const result = work(lua);
@@ -141,7 +141,7 @@ export class Sandbox {
   }
 
   /** Pushes the compiled chunk and returns true, or else pushes the syntax error. */
-  #pushChunk(lua: Machine, { id, source }: Chunk): boolean {
+  #pushChunk(lua: LuaMachine, { id, source }: Chunk): boolean {
     const { c, L } = lua;
     let reference = this.#compiled.get(id);
     if (reference === undefined) {
@@ -156,7 +156,7 @@ export class Sandbox {
   }
 }
 
-function setUp(lua: Machine, libraries: Readonly<Record<string, Library>>, random: Random): void {
+function setUp(lua: LuaMachine, libraries: Readonly<Record<string, Library>>, random: LuaRandom): void {
   const { c, L } = lua;
   for (const open of [c.luaopen_base, c.luaopen_table, c.luaopen_string, c.luaopen_math, c.luaopen_debug]) {
     lua.pushFunction(L, () => open(L));
@@ -182,7 +182,7 @@ function setUp(lua: Machine, libraries: Readonly<Record<string, Library>>, rando
   lua.pushString(L, '@user_script');
 }
 
-function pushLibrary(lua: Machine, library: Library): void {
+function pushLibrary(lua: LuaMachine, library: Library): void {
   const { c, L } = lua;
   c.lua_createtable(L, 0, 0);
   for (const [name, member] of Object.entries(library)) {
@@ -194,7 +194,7 @@ function pushLibrary(lua: Machine, library: Library): void {
   }
 }
 
-function setList(lua: Machine, name: string, items: readonly string[]): void {
+function setList(lua: LuaMachine, name: string, items: readonly string[]): void {
   const { c, L } = lua;
   lua.pushName(L, name);
   c.lua_createtable(L, items.length, 0);

@@ -2,18 +2,18 @@
  * Replaces the standard functions that would let scripts affect each other, or that behave differently in Redis. Most
  * replacements go on to call the original in the same stack frame, so that error messages stay the same.
  */
-import { GLOBALS, NIL, NUMBER, type Pointer, REGISTRY, STRING, type State, TABLE } from './c-api.ts';
+import { GLOBALS, type LuaState, NIL, NUMBER, type Pointer, REGISTRY, STRING, TABLE } from './c-api.ts';
 import { formatLongIntegers, parseLongInteger } from './long-integers.ts';
-import type { HostFunction, Machine } from './machine.ts';
-import type { Random } from './random.ts';
+import type { HostFunction, LuaMachine } from './machine.ts';
+import type { LuaRandom } from './random.ts';
 
-type Patch = (lua: Machine, L: State, original: (L: State) => number) => number;
+type Patch = (lua: LuaMachine, L: LuaState, original: (L: LuaState) => number) => number;
 
 /** Lua's own limit on the values that a C function can return. */
 const MAX_RESULTS = 8_000;
 
 /** Returns a function that the prelude calls with each read-only proxy. */
-export function patchStandardLibrary(lua: Machine, random: Random): HostFunction {
+export function patchStandardLibrary(lua: LuaMachine, random: LuaRandom): HostFunction {
   const { c, L } = lua;
   const proxies = new Set<Pointer>();
   const patches = { ...PATCHES, ...randomPatches(random), ...proxyPatches(lua, proxies) };
@@ -78,7 +78,7 @@ const PATCHES: Readonly<Record<string, Patch>> = {
   },
 };
 
-function randomPatches(random: Random): Record<string, Patch> {
+function randomPatches(random: LuaRandom): Record<string, Patch> {
   return {
     'math.random'(lua, L) {
       const { c } = lua;
@@ -101,9 +101,9 @@ function randomPatches(random: Random): Record<string, Patch> {
 }
 
 /** The functions that ignore metamethods, and so would write to a read-only proxy or find it empty. */
-function proxyPatches(lua: Machine, proxies: ReadonlySet<Pointer>): Record<string, Patch> {
+function proxyPatches(lua: LuaMachine, proxies: ReadonlySet<Pointer>): Record<string, Patch> {
   const { c } = lua;
-  const isProxy = (L: State) => proxies.has(c.lua_topointer(L, 1));
+  const isProxy = (L: LuaState) => proxies.has(c.lua_topointer(L, 1));
   const write: Patch = (_, L, original) => {
     if (!isProxy(L)) return original(L);
     lua.pushString(L, 'Attempt to modify a readonly table');

@@ -25,7 +25,7 @@ import {
   GONE,
   type Hello,
   type HelloResult,
-  type Rejection,
+  type LinkRejection,
   TOO_EARLY,
 } from '../transport/hello.ts';
 import type { CloneDetector } from './clone-detection.ts';
@@ -111,7 +111,7 @@ export class Admission {
    * node that has lost its store or is running on an old copy has forgotten its promises. If it voted, committed
    * increments could be lost.
    */
-  check(hello: Hello): Rejection | null {
+  check(hello: Hello): LinkRejection | null {
     if (this.#rejection !== null) return { status: GONE, reason: this.#rejection.reason };
     const { cloneDetector, instance, membership, moved, removed, store } = this.#options;
     const { from, id } = hello;

@@ -18,7 +18,7 @@ import { DECISION_TIMEOUT_MS } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import type { ListenAddress, Settings } from '../settings.ts';
 import type { NodeStore } from '../store/store.ts';
-import { FOREIGN, type Rejection } from '../transport/hello.ts';
+import { FOREIGN, type LinkRejection } from '../transport/hello.ts';
 import type { Links } from '../transport/links.ts';
 import type { Invitation, JoinStatus } from '../transport/peer-routes.ts';
 import { type Admission, hasVotes } from './admission.ts';
@@ -26,7 +26,7 @@ import type { LocalNode } from './members.ts';
 import { isSame, Reconfiguration, relay } from './reconfiguration.ts';
 import { identify } from './self-discovery.ts';
 
-const HAS_CONFIG: Rejection = { status: 200, reason: 'this node is already configured' };
+const HAS_CONFIG: LinkRejection = { status: 200, reason: 'this node is already configured' };
 
 /** The node that is being configured. `ClusterNode` implements it. */
 interface Host {
@@ -104,7 +104,7 @@ export class Bootstrap {
   }
 
   /** Handles a configuration sent by another node. This node may be joining, or may have missed a membership change. */
-  async invited(invitation: Invitation): Promise<Rejection> {
+  async invited(invitation: Invitation): Promise<LinkRejection> {
     const { core, id } = this.#node;
     if (core === null || !isOwnCluster(core.members.membership, invitation))
       return this.#enqueue(() => this.#invited(invitation));
@@ -207,7 +207,7 @@ export class Bootstrap {
     return reconfiguration.change(request);
   }
 
-  async #invited({ address, ...state }: Invitation): Promise<Rejection> {
+  async #invited({ address, ...state }: Invitation): Promise<LinkRejection> {
     const node = this.#node;
     const { epoch, voters } = state.configuration;
     if (this.inactiveReason !== null) return HAS_CONFIG;

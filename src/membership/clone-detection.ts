@@ -27,7 +27,7 @@ interface CloneDetectorOptions {
   readonly cleared: (hello: Hello) => void;
 }
 
-interface Check {
+interface CloneCheck {
   /** The latest handshake from the process being checked. */
   hello: Hello;
   result: CloneReport['other'] | 'asking';
@@ -37,7 +37,7 @@ export class CloneDetector {
   readonly #options: CloneDetectorOptions;
   /** The latest process of each node, as reported by other peers. */
   readonly #reported = new Map<NodeId, PeerMemory>();
-  readonly #checks = new Map<NodeId, Check>();
+  readonly #checks = new Map<NodeId, CloneCheck>();
 
   constructor(options: CloneDetectorOptions) {
     this.#options = options;
@@ -99,7 +99,7 @@ export class CloneDetector {
     return { known, other: response?.body === remembered(id)?.boot ? 'running' : 'linked' };
   }
 
-  async #check(check: Check): Promise<void> {
+  async #check(check: CloneCheck): Promise<void> {
     const { hello } = check;
     const { id } = hello;
     this.#checks.set(id, check);

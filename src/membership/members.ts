@@ -44,7 +44,7 @@ export interface LocalNode {
 }
 
 /** How far a node has caught up with its epoch, from 0 to 1. */
-interface Status {
+interface EpochProgress {
   readonly epoch: number;
   readonly carriedOver: number;
 }
@@ -58,7 +58,7 @@ export class Members {
   readonly #engine: Engine;
   #membership: Membership;
   #next: NextConfiguration;
-  readonly #statuses = new Map<NodeId, Status>();
+  readonly #statuses = new Map<NodeId, EpochProgress>();
   /** The nodes that have acknowledged that this one has drained. */
   readonly #confirmed = new Set<NodeId>();
   /**

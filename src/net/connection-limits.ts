@@ -22,18 +22,18 @@ export const UNLIMITED: ConnectionLimitsOptions = { limit: Infinity, full: () =>
 const LOW_WATERMARK = 0.9;
 
 /** The connections of one source address or one token. */
-interface Share {
+interface OwnedSockets {
   readonly owner: string | Holder;
   readonly sockets: Set<Socket>;
 }
 
 export class ConnectionLimits {
   readonly #options: ConnectionLimitsOptions;
-  readonly #connected = new Map<Socket, Share>();
-  readonly #shares = new Map<Share['owner'], Share>();
+  readonly #connected = new Map<Socket, OwnedSockets>();
+  readonly #shares = new Map<OwnedSockets['owner'], OwnedSockets>();
   readonly #tokens: Pool;
   /** The address that holds more than half of the connections, if any. */
-  #greedy: Share | null = null;
+  #greedy: OwnedSockets | null = null;
   /** Connections with no request in flight and when they became idle, longest idle first. */
   readonly #idle = new Map<Socket, number>();
   #isFull = false;
@@ -111,7 +111,7 @@ export class ConnectionLimits {
     return Math.ceil(this.#options.limit / 2);
   }
 
-  #assign(socket: Socket, owner: Share['owner']): void {
+  #assign(socket: Socket, owner: OwnedSockets['owner']): void {
     if (typeof owner !== 'string') this.#tokens.add(owner, 1);
     const share = this.#shares.get(owner) ?? { owner, sockets: new Set() };
     this.#shares.set(owner, share);

@@ -23,7 +23,7 @@ export interface CredentialReloaderOptions extends SecurityOptions {
 }
 
 /** The peers that reloaded credentials must keep working with. */
-export interface Peers {
+export interface CredentialPeers {
   /** The host name or IP address that peers dial to reach this node. Null if it has no peers. */
   host(): string | null;
   /** The addresses of the peers that accept a new connection made with `security`. Never rejects. */
@@ -33,7 +33,7 @@ export interface Peers {
 export class CredentialReloader extends FileReloader<LoadedFiles> {
   readonly security: Security;
   /** Set once the node knows its cluster. */
-  peers: Peers = { host: () => null, accepting: async () => [] };
+  peers: CredentialPeers = { host: () => null, accepting: async () => [] };
   readonly #options: CredentialReloaderOptions;
   readonly #throttledLog: Log;
 

@@ -18,7 +18,7 @@ export interface HttpRequest {
   readonly signal?: AbortSignal | undefined;
 }
 
-export interface HttpResponse {
+export interface ReceivedResponse {
   readonly status: number;
   readonly headers: IncomingHttpHeaders;
   readonly body: string;
@@ -35,7 +35,7 @@ const ONE_EXCHANGE = {
  * Resolves for any status. Rejects with a PeerAuthError if the node fails authentication, and otherwise with an error
  * that has a `code`, such as ECONNREFUSED or ETIMEDOUT.
  */
-export async function httpRequest(url: string, options: HttpRequest): Promise<HttpResponse> {
+export async function httpRequest(url: string, options: HttpRequest): Promise<ReceivedResponse> {
   const { agent, json, headers, timeout = {}, maxBytes = Infinity, signal } = options;
   const tooLong = new AbortController();
   try {
@@ -64,7 +64,7 @@ export interface StreamRequest extends Pick<HttpRequest, 'agent' | 'headers'> {
   readonly signal?: AbortSignal | undefined;
 }
 
-export interface StreamedResponse extends Omit<HttpResponse, 'body'> {
+export interface StreamedResponse extends Omit<ReceivedResponse, 'body'> {
   /** Read it to the end, or destroy it. */
   readonly body: Readable;
 }

@@ -39,8 +39,8 @@ import { Follower } from '../sync/follower.ts';
 import { Horizon } from '../sync/horizon.ts';
 import { Purge } from '../sync/purge.ts';
 import {
-  type Failure,
   type Opened,
+  type SnapshotFailure,
   type SnapshotReply,
   Snapshots,
   type SurveyReply,
@@ -398,7 +398,7 @@ export class Core implements LocalNode {
 
   /** Opens a linearizable snapshot of all counters and their entries. See `Snapshots.take`. With `all`, every voter finalizes first. */
   awaitSnapshot(open: () => Opened, done: (reply: SnapshotReply) => void, all = false): void {
-    const take = (failure: Failure | null) =>
+    const take = (failure: SnapshotFailure | null) =>
       failure === null ? this.#snapshots.take(open, done) : done(failure);
     if (all) this.finalize(true, take);
     else take(this.#rejection());
@@ -410,7 +410,7 @@ export class Core implements LocalNode {
   }
 
   /** See `Snapshots.finalize`. */
-  finalize(all: boolean, done: (failure: Failure | null) => void): void {
+  finalize(all: boolean, done: (failure: SnapshotFailure | null) => void): void {
     const rejection = this.#rejection();
     if (rejection === null) this.#snapshots.finalize(all, done);
     else done(rejection);
@@ -572,7 +572,7 @@ export class Core implements LocalNode {
     this.#readRound(counter, all, deadline, (reply) => {
       if (reply.type !== 'read' || !dependsOnTime(reply.vote?.state)) return done(reply);
       const state = reply.vote?.state ?? zero;
-      const { from = 0, ends = Infinity } = state.period ?? {};
+      const { from = 0, ends = Infinity } = state.ttl ?? {};
       const isClosed = closedValue(state, this.closed, reply.time) !== null;
       // The TTL may have been set after the round began.
       if (reply.isSynchronized && reply.time < ends && !isClosed)

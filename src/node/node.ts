@@ -25,7 +25,7 @@ import {
   TOP_INTERVAL_MS,
 } from '../limits.ts';
 import { ConnectionLimits } from '../net/connection-limits.ts';
-import { CredentialReloader, type Peers } from '../net/credential-reload.ts';
+import { type CredentialPeers, CredentialReloader } from '../net/credential-reload.ts';
 import { Resolver } from '../net/resolver.ts';
 import type { Security } from '../net/security.ts';
 import { explain } from '../observe/explain.ts';
@@ -373,7 +373,7 @@ class Servers {
 }
 
 /** The other members, for testing reloaded TLS files against them. */
-function peersOf(service: Service): Peers {
+function peersOf(service: Service): CredentialPeers {
   const others = () => service.configuration().actors.filter((address) => address !== service.self);
   return {
     host: () => (service.self === null || others().length === 0 ? null : nodeEndpoint(service.self).host),

@@ -10,8 +10,8 @@ import type {
   CounterResult,
   Execute,
   Export,
+  OpenReport,
   OpenSnapshot,
-  Report,
   Result,
   Unavailable,
 } from '../api/execute.ts';
@@ -284,7 +284,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
       );
   }
 
-  #awaitSnapshot<T extends Export | Report>(
+  #awaitSnapshot<T extends Export | OpenReport>(
     core: Core,
     open: () => T | Unavailable,
     done: (result: T | Unavailable) => void,

@@ -60,7 +60,7 @@ interface Floor {
   watermark: SequenceNumber | null;
 }
 
-interface Round<T extends TypeConfig> extends ClockReading {
+interface ReadRound<T extends TypeConfig> extends ClockReading {
   id: RoundId;
   /** The original ID. Each retry replaces `id`. */
   readonly began: RoundId;
@@ -87,7 +87,7 @@ interface Round<T extends TypeConfig> extends ClockReading {
   wakeAt: number;
 }
 
-export type Verdict<V extends VoteId> =
+export type ReadVerdict<V extends VoteId> =
   /** The register has the state of `vote`, or the zero state if it is null, as of the ID `at`. */
   | { readonly type: 'chosen'; readonly vote: V | null; readonly at: VoteId | null }
   /** The highest vote might not be chosen: a write is in flight, or its proposer has failed. */
@@ -102,9 +102,9 @@ export function judge<V extends VoteId>(
   answers: Iterable<{ readonly vote: V | null; readonly chosen: V | null } & SharedPromise>,
   nodes: number,
   epoch: number,
-): Verdict<V> {
+): ReadVerdict<V> {
   const replies = [...answers];
-  let known: Verdict<V> = { type: 'chosen', vote: null, at: null };
+  let known: ReadVerdict<V> = { type: 'chosen', vote: null, at: null };
   for (const { chosen, commitPoint } of replies) {
     const at = higherVote<VoteId>(chosen, commitPoint);
     if (compareVotes(at, known.at) > 0) known = { type: 'chosen', vote: chosen, at };
@@ -127,7 +127,7 @@ export class Reader<T extends TypeConfig> {
   readonly #context: Context<T, unknown>;
   readonly #environment: Environment;
   readonly #local: Local<T>;
-  #rounds: readonly Round<T>[] = [];
+  #rounds: readonly ReadRound<T>[] = [];
   /** Reads queued for the next round of their kind. */
   #queued: ReadRequest[] = [];
 
@@ -219,7 +219,7 @@ export class Reader<T extends TypeConfig> {
   }
 
   /** Restarts the round under a new ID, so that late replies to the old one are ignored. */
-  #restart(round: Round<T>): void {
+  #restart(round: ReadRound<T>): void {
     round.id = { ...round.id, sequence: this.#environment.nextSequence() };
     round.stage = 'asking';
     round.incomplete = null;
@@ -236,7 +236,7 @@ export class Reader<T extends TypeConfig> {
     this.#queued = this.#queued.filter((request) => request.all !== all);
     const { incarnation } = this.#environment;
     const id = { incarnation, sequence: this.#environment.nextSequence() };
-    const round: Round<T> = {
+    const round: ReadRound<T> = {
       id,
       began: id,
       time: this.#environment.time,
@@ -257,7 +257,7 @@ export class Reader<T extends TypeConfig> {
     this.#sendRequests(round);
   }
 
-  #sendRequests(round: Round<T>): void {
+  #sendRequests(round: ReadRound<T>): void {
     if (round.stage !== 'asking') return;
     const { nodes, leavers, epoch } = this.#environment;
     const unresponsive = [
@@ -273,7 +273,7 @@ export class Reader<T extends TypeConfig> {
    * A majority is sufficient, but until `wakeAt` the round also waits for the other responsive nodes. Returns false if
    * the round still needs replies, or had them all before.
    */
-  #evaluate(round: Round<T>): boolean {
+  #evaluate(round: ReadRound<T>): boolean {
     if (round.stage !== 'asking') return false;
     const { machine, effects } = this.#context;
     const { self, nodes, now, epoch } = this.#environment;
@@ -296,7 +296,7 @@ export class Reader<T extends TypeConfig> {
   }
 
   /** Asks the leader to answer the read with its next accept. On a retry, this node takes over with phase 1. */
-  #piggyback(round: Round<T>, highest: VoteId): void {
+  #piggyback(round: ReadRound<T>, highest: VoteId): void {
     const { self, now, adaptiveTimeout } = this.#environment;
     const leader = round.tries === 0 ? null : this.#local.highest;
     // A distant leader needs one round trip for the read, and up to two for the accept in flight and the next one.
@@ -310,7 +310,7 @@ export class Reader<T extends TypeConfig> {
   }
 
   /** Completes the reads with the chosen `vote`, provided it includes all increments that `floor` requires. */
-  #settle(round: Round<T>, vote: VoteOf<T> | null): void {
+  #settle(round: ReadRound<T>, vote: VoteOf<T> | null): void {
     const { machine, effects } = this.#context;
     let isComplete = true;
     for (const [node, floor] of round.floor) {
@@ -340,7 +340,7 @@ export class Reader<T extends TypeConfig> {
     for (const { request } of round.requests) effects.reply(request, reply);
   }
 
-  #wake(round: Round<T>): void {
+  #wake(round: ReadRound<T>): void {
     if (this.#environment.now < round.wakeAt || !majorityAlive(this.#environment)) return;
     if (this.#evaluate(round)) return;
     if (round.stage === 'settling') {
@@ -369,7 +369,7 @@ export class Reader<T extends TypeConfig> {
     this.#queued = expire(this.#queued, { unresponsive: [], began: null });
   }
 
-  #unresponsive(round: Round<T>): NodeId[] {
+  #unresponsive(round: ReadRound<T>): NodeId[] {
     const { nodes, leavers } = this.#environment;
     return [...nodes, ...leavers].filter((node) => !round.floor.has(node) && !round.drained.includes(node));
   }

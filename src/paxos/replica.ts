@@ -24,7 +24,7 @@ import { type LocalRoles, Proposer } from './proposer.ts';
 import { Reader, type ReadReply, type ReadRequest } from './reader.ts';
 import { type Query, Transfer } from './transfer.ts';
 
-type Work<T extends TypeConfig> = Message<T> & { readonly type: 'submit' | 'piggybackedRead' };
+type Submitted<T extends TypeConfig> = Message<T> & { readonly type: 'submit' | 'piggybackedRead' };
 
 /** The round of a read that only recovers a register. No reader waits for it. */
 const RECOVERY: RoundId = { incarnation: 0, sequence: 0 };
@@ -351,7 +351,7 @@ export class Replica<T extends TypeConfig, A = never, E extends Environment = En
   }
 
   /** Answers the read if this node knows a high enough chosen vote. Otherwise routes it to the leader. */
-  #piggyback(read: Work<T> & PiggybackedRead): void {
+  #piggyback(read: Submitted<T> & PiggybackedRead): void {
     const { reader, round, highest } = read;
     if (this.knows(highest))
       this.#send(reader, { type: 'piggybackedReply', round, vote: this.effectiveVote as VoteOf<T> });
@@ -366,7 +366,7 @@ export class Replica<T extends TypeConfig, A = never, E extends Environment = En
    * leader is alive. If the sender already knew of this leader and still sent the work here, this node takes
    * over by running phase 1.
    */
-  #route(work: Work<T>): void {
+  #route(work: Submitted<T>): void {
     const { environment } = this.context;
     this.see(work.leader);
     const live = this.liveLeader;

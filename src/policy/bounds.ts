@@ -72,7 +72,7 @@ export function spanOf(milliseconds: number): string {
   return `${milliseconds / size}${unit}`;
 }
 
-interface Quota {
+interface ParsedLimit {
   readonly max: bigint;
   /** A calendar unit, or a length in milliseconds. */
   readonly period: CalendarUnit | number;
@@ -94,7 +94,7 @@ export interface Fields {
   readonly max?: bigint | undefined;
   readonly window?: number | undefined;
   readonly expire?: Expiry | undefined;
-  readonly limit?: readonly Quota[] | undefined;
+  readonly limit?: readonly ParsedLimit[] | undefined;
   readonly zone?: string | undefined;
   readonly anchor?: readonly Anchor[] | undefined;
   readonly rate?: Rate | undefined;
@@ -142,7 +142,7 @@ function parseExpire(text: string, name: string): Expiry {
   return text === 'never' ? { type: 'never' } : { type: 'idle', time: duration(text, name) };
 }
 
-function parseLimit(text: string, name: string): Quota {
+function parseLimit(text: string, name: string): ParsedLimit {
   const [, max, per = ''] = AMOUNT_PER_PERIOD.exec(text) ?? [];
   const unit = CALENDAR_UNITS.find((one) => one === per);
   if (max === undefined || (unit === undefined && /^[a-z]+$/i.test(per)))
@@ -275,7 +275,7 @@ export function boundsFrom(fields: Fields): Bounds {
     min,
     max,
     limits,
-    expiry: window === undefined ? expire : { type: 'window', time: window },
+    expiry: window === undefined ? expire : { type: 'reset', time: window },
   };
   if (warn === undefined) return bounds;
   if (fields.limit === undefined)
@@ -286,7 +286,7 @@ export function boundsFrom(fields: Fields): Bounds {
 }
 
 /** In milliseconds. */
-export function lengthOf({ period }: Quota): number {
+export function lengthOf({ period }: ParsedLimit): number {
   return typeof period === 'number' ? period : CALENDAR_MS[period];
 }
 
@@ -378,7 +378,7 @@ export function fieldsJson({
   };
 }
 
-function limitJson({ max, period }: Quota): string {
+function limitJson({ max, period }: ParsedLimit): string {
   return `${max === UNLIMITED ? 'unlimited' : max}/${typeof period === 'number' ? spanOf(period) : period}`;
 }
 

@@ -63,7 +63,7 @@ async function parseInThread(text: string, ...signals: AbortSignal[]): Promise<P
   }
 }
 
-interface Target {
+interface PolicyHolder {
   policies: Policies | null;
   isPolicyFileRejected: boolean;
 }
@@ -71,14 +71,14 @@ interface Target {
 /** Keeps `target.policies` in sync with the file. An invalid file is logged once and changes nothing. */
 export class PolicyReloader extends FileReloader<string> {
   readonly #file: string;
-  readonly #target: Target;
+  readonly #target: PolicyHolder;
   readonly #log: Log;
   readonly #closing = new AbortController();
   #lastRead: string;
   /** An invalid file is applied again on every check, but parsed only once. */
   #lastParsed: { readonly text: string; readonly parsed: Parsed } | null = null;
 
-  constructor({ file, text, policies }: LoadedPolicies, target: Target, log: Log) {
+  constructor({ file, text, policies }: LoadedPolicies, target: PolicyHolder, log: Log) {
     super(text);
     this.#file = file;
     this.#target = target;

@@ -45,7 +45,7 @@ interface ScriptAction {
 }
 
 /** Where a connection's actions run. */
-export interface Target extends Api {
+export interface ActionTarget extends Api {
   /** See `Submission`. */
   runScripts(counter: string | null, steps: Submission['steps'], done: Submission['done']): void;
 }
@@ -75,7 +75,7 @@ export interface Prepared {
    * Set if the command's actions aren't known until a script has been fetched or compiled. It resolves with the command
    * that takes this one's place. The connection starts no later command in the meantime.
    */
-  readonly lookUp?: (target: Target) => Promise<Prepared>;
+  readonly lookUp?: (target: ActionTarget) => Promise<Prepared>;
   /** The memory that it holds besides its arguments, which counts while it is queued in a transaction. */
   readonly bytes?: number;
 }
@@ -138,7 +138,7 @@ export function operationOf(action: CounterAction): BatchedOperation {
  * counter are atomic. With `readsLocally`, reads return this node's local value.
  */
 export function runActions(
-  target: Target,
+  target: ActionTarget,
   actions: readonly Action[],
   readsLocally: boolean,
   done: (results: readonly ActionResult[]) => void,
@@ -194,7 +194,7 @@ function submit(
 
 /** Runs all actions on one counter atomically. At least one is a script. */
 function submitScripts(
-  target: Target,
+  target: ActionTarget,
   group: readonly Action[],
   collect: (results: readonly ActionResult[]) => void,
 ): void {

@@ -33,7 +33,7 @@ export function integerIn(
 }
 
 /** Reads the options that follow a command's positional arguments. */
-export class Options {
+export class OptionReader {
   readonly #words: readonly string[];
   #next: number;
 

@@ -2,7 +2,7 @@
 import { ownString } from '../api/names.ts';
 import { MAX_CLIENT_NAME } from '../limits.ts';
 import { CommandError, excerpt, SYNTAX } from './arguments.ts';
-import { type Command, container, replying } from './definition.ts';
+import { container, type RespCommand, replying } from './definition.ts';
 import { bulk, integer, nil, OK, verbatim } from './reply.ts';
 import type { Session } from './session.ts';
 
@@ -12,7 +12,7 @@ export function clientName(name: string, what = 'Client names'): string {
   throw new CommandError(`ERR ${what} cannot contain spaces, newlines or special characters.`);
 }
 
-export const CLIENT: Command = {
+export const CLIENT: RespCommand = {
   ...container({
     SETNAME: { arity: 3, prepare: replying(setName) },
     GETNAME: {

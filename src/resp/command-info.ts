@@ -1,13 +1,13 @@
 /** COMMAND and its subcommands. Cluster clients use them to find the keys of a command, by which they route it. */
 import { CommandError, SYNTAX } from './arguments.ts';
-import { type Command, container, fitsArity, replying } from './definition.ts';
+import { container, fitsArity, type RespCommand, replying } from './definition.ts';
 import { array, bulk, bulkOfBytes, integer, map, nil, set, simple, type Version } from './reply.ts';
 import type { Session } from './session.ts';
 
-type Table = ReadonlyMap<string, Command>;
+type CommandTable = ReadonlyMap<string, RespCommand>;
 
 /** The record of COMMAND. `table` is a function, because the table includes that record. */
-export function describing(table: () => Table): Command {
+export function describing(table: () => CommandTable): RespCommand {
   // Formatted only once, because one COMMAND INFO can ask for thousands of them.
   const descriptions: { [V in Version]?: ReadonlyMap<string, string> } = {};
   const info = ([, , ...asked]: readonly string[], { version }: Session) => {
@@ -38,10 +38,10 @@ export function describing(table: () => Table): Command {
 /** Where EVAL and its variants have the number of their keys. The keys follow it. */
 const KEY_COUNT = 2;
 
-const countsKeys = ({ flags }: Command) => flags.includes('movablekeys');
+const countsKeys = ({ flags }: RespCommand) => flags.includes('movablekeys');
 
 /** https://redis.io/docs/latest/commands/command-getkeys/. The errors are those of Redis, because redis-py matches them. */
-function keysIn(table: Table, args: readonly string[]): readonly string[] {
+function keysIn(table: CommandTable, args: readonly string[]): readonly string[] {
   const [name = '', subcommand] = args.slice(0, 2).map((word) => word.toUpperCase());
   const info = table.get(name);
   const isUnknownSubcommand =
@@ -58,7 +58,7 @@ function keysIn(table: Table, args: readonly string[]): readonly string[] {
 }
 
 /** https://redis.io/docs/latest/commands/command/ */
-function describe(name: string, info: Command, version: Version): string {
+function describe(name: string, info: RespCommand, version: Version): string {
   const none = set([], version);
   return array([
     bulk(name.toLowerCase()),
@@ -75,7 +75,7 @@ function describe(name: string, info: Command, version: Version): string {
 }
 
 /** https://redis.io/docs/latest/develop/reference/key-specs/ */
-function keySpecOf(info: Command, version: Version): string {
+function keySpecOf(info: RespCommand, version: Version): string {
   const method = (type: string, spec: Readonly<Record<string, number>>) => {
     const fields = Object.entries(spec).map(([name, value]) => [name, integer(value)]);
     return map({ type: bulk(type), spec: map(Object.fromEntries(fields), version) }, version);

@@ -2,7 +2,7 @@
 import { ownString } from '../api/names.ts';
 import { immediate, type Prepared } from './actions.ts';
 import { CommandError, excerpt } from './arguments.ts';
-import { type Command, type CommandContext, checkCount, errorReply } from './definition.ts';
+import { type CommandContext, checkCount, errorReply, type RespCommand } from './definition.ts';
 import { QUEUED } from './reply.ts';
 import { isAuthenticated } from './server-commands.ts';
 import type { Session, Transaction } from './session.ts';
@@ -53,7 +53,7 @@ function plan(args: readonly string[], session: Session, context: CommandContext
 const NO_DATABASE =
   'NODB this connection selected a database other than 0, which is the only one; nothing was changed';
 
-function usesDatabase({ flags }: Command): boolean {
+function usesDatabase({ flags }: RespCommand): boolean {
   return flags.some((flag) => flag === 'write' || flag === 'readonly' || flag === 'movablekeys');
 }
 
@@ -103,9 +103,9 @@ function checkConnectable(session: Session, { service }: CommandContext): void {
 }
 
 /** The last valid command name, as the client spelled it. Comparing a new string is much cheaper than a Map lookup. */
-let last: { readonly given: string; readonly command: Command } | null = null;
+let last: { readonly given: string; readonly command: RespCommand } | null = null;
 
-function commandNamed(given: string): Command | undefined {
+function commandNamed(given: string): RespCommand | undefined {
   if (given === last?.given) return last.command;
   const command = COMMANDS.get(given) ?? COMMANDS.get(given.toUpperCase());
   if (command !== undefined) last = { given, command };

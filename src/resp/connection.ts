@@ -15,12 +15,12 @@ import { receive } from '../net/sockets.ts';
 import {
   type Action,
   type ActionResult,
+  type ActionTarget,
   hasNoScript,
   type Prepared,
   replyTo,
   runActions,
   slicesOf,
-  type Target,
 } from './actions.ts';
 import { prepare } from './commands.ts';
 import type { CommandContext } from './definition.ts';
@@ -53,7 +53,7 @@ export interface Eviction {
   readonly bytes: number;
 }
 
-interface ConnectionOptions extends CommandContext {
+interface RespConnectionOptions extends CommandContext {
   readonly increments: Increments;
   readonly runner: ScriptRunner;
   readonly scheduler: Scheduler;
@@ -65,7 +65,7 @@ interface ConnectionOptions extends CommandContext {
 }
 
 /** A command whose reply has not been written. `reply` is null until it is known. */
-interface Waiting extends Caller, Ordered {
+interface WaitingCommand extends Caller, Ordered {
   /** The command's share of `#inFlightBytes`. */
   bytes: number;
   /** Set from when its actions are known until it starts. */
@@ -81,8 +81,8 @@ interface Waiting extends Caller, Ordered {
 type Steps = Generator<Progress | null, void, void>;
 
 /** A command that is submitting its actions or doing its work. */
-interface Job {
-  readonly waiting: Waiting;
+interface RunningCommand {
+  readonly waiting: WaitingCommand;
   readonly steps: Steps;
 }
 
@@ -93,10 +93,10 @@ interface Job {
  * Unread replies don't pause the connection, because some clients write a whole pipeline before they read. They are
  * buffered up to MAX_OUTPUT_BYTES. All other memory is bounded by pausing the socket.
  */
-export class Connection implements Consumer {
+export class RespConnection implements Consumer {
   reportedBytes = 0;
   readonly #socket: Socket;
-  readonly #options: ConnectionOptions;
+  readonly #options: RespConnectionOptions;
   readonly #session: Session;
   readonly #reader = new CommandReader();
   readonly #output: Output;
@@ -105,11 +105,11 @@ export class Connection implements Consumer {
   /** A command that starts once all earlier ones have finished. */
   #blocked: readonly string[] | null = null;
   /** No other command starts until this one has submitted its actions and finished its work. */
-  #job: Job | null = null;
+  #job: RunningCommand | null = null;
   #isJobWaiting = false;
   /** The memory that the job's work last reported. */
   #workBytes = 0;
-  readonly #waiting: Waiting[] = [];
+  readonly #waiting: WaitingCommand[] = [];
   readonly #order = new CommandOrder(this.#waiting);
   /** How many entries of `#waiting` have been moved to `#replies`. */
   #collected = 0;
@@ -121,7 +121,7 @@ export class Connection implements Consumer {
   /** No later command is parsed until this one's script and key are known. */
   #isLookingUp = false;
   /** A command whose lookup has finished. */
-  #found: { readonly waiting: Waiting; readonly prepared: Prepared } | null = null;
+  #found: { readonly waiting: WaitingCommand; readonly prepared: Prepared } | null = null;
   /** The token of the scripts in flight, if any, and the bytes that were reported as orphaned for it. */
   #scriptToken: string | null = null;
   #orphanedBytes = 0;
@@ -140,7 +140,7 @@ export class Connection implements Consumer {
   /** No more commands are accepted. */
   #hasEnded = false;
 
-  constructor(socket: Socket, options: ConnectionOptions) {
+  constructor(socket: Socket, options: RespConnectionOptions) {
     this.#socket = socket;
     this.#options = options;
     this.#session = createSession(options.access.anonymous, socket);
@@ -176,9 +176,9 @@ export class Connection implements Consumer {
   }
 
   /** The API with the allowances of `client`. */
-  #target(client: Client): Target {
+  #target(client: Client): ActionTarget {
     const { service, runner } = this.#options;
-    const runScripts: Target['runScripts'] = (counter, steps, done) => {
+    const runScripts: ActionTarget['runScripts'] = (counter, steps, done) => {
       const finish: typeof done = (outcome) => {
         done(outcome);
         // A script's reply can be large, and may have to wait for an earlier one.
@@ -265,7 +265,7 @@ export class Connection implements Consumer {
   }
 
   /** Replies to a command with an error, and ends the connection after the commands that it has already accepted. */
-  #fail(waiting: Waiting, thrown: unknown): void {
+  #fail(waiting: WaitingCommand, thrown: unknown): void {
     if (!(thrown instanceof ProtocolError)) this.#options.onError(thrown);
     waiting.reply = error(`ERR ${thrown instanceof ProtocolError ? thrown.message : 'internal error'}`);
     if (this.#job?.waiting === waiting) this.#dropJob();
@@ -338,7 +338,7 @@ export class Connection implements Consumer {
     if (this.#session.isOver) this.#stopReading();
   }
 
-  #dispatch(waiting: Waiting, prepared: Prepared): void {
+  #dispatch(waiting: WaitingCommand, prepared: Prepared): void {
     const { actions, lookUp, work } = prepared;
     try {
       if (lookUp !== undefined) this.#lookUp(waiting, lookUp(this.#target(waiting.client)));
@@ -353,13 +353,13 @@ export class Connection implements Consumer {
     }
   }
 
-  #replyImmediately(waiting: Waiting, reply: string): void {
+  #replyImmediately(waiting: WaitingCommand, reply: string): void {
     waiting.reply = reply;
     this.#charge(waiting, reply.length);
     this.#timeSlice.spend(1 + Math.floor(reply.length / BYTES_PER_UNIT));
   }
 
-  #lookUp(waiting: Waiting, found: Promise<Prepared>): void {
+  #lookUp(waiting: WaitingCommand, found: Promise<Prepared>): void {
     this.#isLookingUp = true;
     const resume = (prepared: Prepared | null) => {
       this.#isLookingUp = false;
@@ -372,7 +372,7 @@ export class Connection implements Consumer {
     });
   }
 
-  #start(waiting: Waiting): void {
+  #start(waiting: WaitingCommand): void {
     const prepared = waiting.prepared as Prepared;
     const first = prepared.actions[0];
     waiting.prepared = null;
@@ -382,7 +382,7 @@ export class Connection implements Consumer {
     } else this.#job = { waiting, steps: this.#execute(prepared, waiting) };
   }
 
-  *#execute(prepared: Prepared, waiting: Waiting): Steps {
+  *#execute(prepared: Prepared, waiting: WaitingCommand): Steps {
     const { actions, work } = prepared;
     // This connection's earlier increments must reach their counters first.
     if (actions.some(({ type }) => type === 'operation')) this.#options.increments.flush();
@@ -419,7 +419,7 @@ export class Connection implements Consumer {
     waiting.reply = '';
   }
 
-  #resume({ steps }: Job): void {
+  #resume({ steps }: RunningCommand): void {
     const { done, value } = steps.next();
     if (done) {
       this.#job = null;
@@ -444,9 +444,9 @@ export class Connection implements Consumer {
     }
   }
 
-  #expect(count = 1): Waiting {
+  #expect(count = 1): WaitingCommand {
     const { client, readsLocally, transaction } = this.#session;
-    const waiting: Waiting = {
+    const waiting: WaitingCommand = {
       reply: null,
       count,
       onReply: this.#finish,
@@ -467,14 +467,14 @@ export class Connection implements Consumer {
     return waiting;
   }
 
-  #charge(waiting: Waiting, bytes: number): void {
+  #charge(waiting: WaitingCommand, bytes: number): void {
     waiting.bytes += bytes;
     this.#inFlightBytes += bytes;
   }
 
   readonly #finish = (caller: Caller): void => {
     const hadReady = this.#order.hasReady;
-    this.#order.finish(caller as Waiting);
+    this.#order.finish(caller as WaitingCommand);
     // Defer this, because the engine may be in the middle of delivering results.
     if (!hadReady && this.#order.hasReady) queueMicrotask(() => this.#serve());
     this.#reply();

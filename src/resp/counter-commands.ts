@@ -22,7 +22,7 @@ import {
   isExpiry,
   NEVER,
   NotACounter,
-  Options,
+  OptionReader,
   SYNTAX,
 } from './arguments.ts';
 import {
@@ -37,7 +37,7 @@ import {
 import { array, bulk, error, integer, nil, OK, simple, type Version } from './reply.ts';
 import { throttle } from './throttle.ts';
 
-type Prepare = ScriptableCommand['prepare'];
+type PrepareScriptable = ScriptableCommand['prepare'];
 
 function read(key: string, reply: CounterAction['reply']): CounterAction {
   return { type: 'read', counter: nameFromBytes(key), reply };
@@ -73,12 +73,12 @@ const sum = together((replies) => integer(replies.filter((reply) => reply === in
 const existed = ({ before }: OperationResult) => integer(before === null ? 0 : 1);
 const isDone = ({ type }: OperationResult) => integer(type === 'counted' ? 1 : 0);
 
-function reading(reply: CounterAction['reply']): Prepare {
+function reading(reply: CounterAction['reply']): PrepareScriptable {
   return ([, key = '']) => ({ actions: [read(key, reply)] });
 }
 
 /** The TTL family of commands. `ends` is the expiry time in milliseconds since 1970. */
-function end(reply: (ends: number, now: number) => number): Prepare {
+function end(reply: (ends: number, now: number) => number): PrepareScriptable {
   return reading(({ value }, now) => {
     if (!value.exists) return integer(-2);
     const ends = expiresAt(value, now);
@@ -89,7 +89,7 @@ function end(reply: (ends: number, now: number) => number): Prepare {
 const CONDITIONS = { NX: 'new', XX: 'existing' } as const;
 
 /** The options of SET and GETEX that exclude each other. As in Redis, an option may be repeated, and the last one counts. */
-class Choice {
+class ExclusiveOption {
   word: string | null = null;
   argument = '';
 
@@ -103,10 +103,10 @@ class Choice {
 
 const COMPARISONS = ['IFEQ', 'IFNE', 'IFDEQ', 'IFDNE'];
 
-const set: Prepare = (args, { version }, context) => {
+const set: PrepareScriptable = (args, { version }, context) => {
   const [, key = '', value] = args;
-  const options = new Options(args, 3);
-  const [ttl, condition] = [new Choice(), new Choice()];
+  const options = new OptionReader(args, 3);
+  const [ttl, condition] = [new ExclusiveOption(), new ExclusiveOption()];
   let returnsOldValue = false;
   let idempotencyKey: KeyName | null = null;
   while (options.areLeft) {
@@ -148,7 +148,7 @@ function conditionsOf(word: string, text: string): readonly Condition[] {
 }
 
 /** All values are validated first, but each key is then set independently, like the keys of a DEL. */
-const mset: Prepare = (args) => {
+const mset: PrepareScriptable = (args) => {
   if (args.length % 2 === 0) throw new CommandError("ERR wrong number of arguments for 'mset' command");
   const actions: Action[] = [];
   for (let at = 1; at < args.length; at += 2) {
@@ -158,7 +158,7 @@ const mset: Prepare = (args) => {
   return { actions, join: allSet };
 };
 
-function setExpiring(command: string, unit: string): Prepare {
+function setExpiring(command: string, unit: string): PrepareScriptable {
   return ([, key = '', time = '', value], _, { service }) => {
     const expiry = expiryOf(unit, time, command, service);
     return write(key, { type: 'set', total: counterValue(value), expiry, only: [] }, () => OK);
@@ -177,7 +177,7 @@ const BAD_SEQUENCE =
  * Reads the arguments of IDMP: an idempotency key, or a UUIDv7 and a sequence number, like the producer ID and number of
  * XADD in Redis 8.6. The two can't be confused, because no option is a number.
  */
-function keyIn(options: Options, { keyRetention, keyTime }: ScriptContext['service']): KeyName {
+function keyIn(options: OptionReader, { keyRetention, keyTime }: ScriptContext['service']): KeyName {
   const text = options.value();
   const isSequence = options.isNumberNext;
   const key = parseKey(isSequence ? `${text}/${options.value()}` : text, keyRetention, keyTime);
@@ -194,8 +194,8 @@ const named = (what: string, text: string) => integerIn(text, `${what} is not an
  * https://redis.io/docs/latest/commands/increx/, plus NX and XX from Valkey 9.2. IDMP makes the command safe
  * to retry.
  */
-const increx: Prepare = (args, _, { service }) => {
-  const options = new Options(args, 2);
+const increx: PrepareScriptable = (args, _, { service }) => {
+  const options = new OptionReader(args, 2);
   let amount = 1n;
   let key: KeyName | null = null;
   let only: readonly Condition[] = [];
@@ -251,7 +251,7 @@ const EXPIRES_IF: Readonly<Record<string, readonly Condition[]>> = {
   'XX LT': ['ending', 'later'],
 };
 
-function expire(command: string, unit: string): Prepare {
+function expire(command: string, unit: string): PrepareScriptable {
   return (args, _, { service }) => {
     const [, key = '', time = ''] = args;
     const words = args.slice(3).map((word) => word.toUpperCase());
@@ -270,12 +270,12 @@ function expire(command: string, unit: string): Prepare {
   };
 }
 
-const persist: Prepare = ([, key = '']) =>
+const persist: PrepareScriptable = ([, key = '']) =>
   write(key, { type: 'expire', expiry: NEVER, only: ['ending'] }, isDone);
 
-const getex: Prepare = (args, { version }, { service }) => {
-  const options = new Options(args, 2);
-  const ttl = new Choice();
+const getex: PrepareScriptable = (args, { version }, { service }) => {
+  const options = new OptionReader(args, 2);
+  const ttl = new ExclusiveOption();
   while (options.areLeft) {
     const word = options.word();
     if (word === 'PERSIST') ttl.choose(word);
@@ -291,7 +291,7 @@ const getex: Prepare = (args, { version }, { service }) => {
   return write(args[1] ?? '', expiry === null ? GET : { type: 'expire', expiry, only: [] }, valueIn(version));
 };
 
-const remove: Prepare = ([, ...keys]) => ({
+const remove: PrepareScriptable = ([, ...keys]) => ({
   actions: keys.flatMap((key) => write(key, DELETE, existed).actions),
   join: sum,
 });
@@ -301,7 +301,7 @@ function removeIf(key: string, word: string, text: string): Prepared {
 }
 
 /** https://redis.io/docs/latest/commands/delex/ */
-const delex: Prepare = ([, key = '', ...condition]) => {
+const delex: PrepareScriptable = ([, key = '', ...condition]) => {
   if (condition.length === 0) return write(key, DELETE, existed);
   if (condition.length !== 2) throw new CommandError("ERR wrong number of arguments for 'delex' command");
   const [word = '', text = ''] = condition;
@@ -310,25 +310,28 @@ const delex: Prepare = ([, key = '', ...condition]) => {
   return removeIf(key, word.toUpperCase(), text);
 };
 
-const decrby: Prepare = ([, key = '', text]) => {
+const decrby: PrepareScriptable = ([, key = '', text]) => {
   const amount = integerIn(text);
   if (amount === LOWEST) throw new CommandError('ERR decrement would overflow');
   return add(key, -amount);
 };
 
-const get: Prepare = ([, key = ''], { version }) => ({ actions: [read(key, valueIn(version))] });
+const get: PrepareScriptable = ([, key = ''], { version }) => ({ actions: [read(key, valueIn(version))] });
 
-const mget: Prepare = ([, ...keys], { version }) => ({
+const mget: PrepareScriptable = ([, ...keys], { version }) => ({
   actions: keys.map((key) => read(key, valueIn(version))),
   join: list,
 });
 
-const exists: Prepare = ([, ...keys]) => ({ actions: keys.map((key) => read(key, existed)), join: sum });
+const exists: PrepareScriptable = ([, ...keys]) => ({
+  actions: keys.map((key) => read(key, existed)),
+  join: sum,
+});
 
-const setnx: Prepare = ([, key = '', value]) =>
+const setnx: PrepareScriptable = ([, key = '', value]) =>
   write(key, { type: 'set', total: counterValue(value), expiry: NEVER, only: ['new'] }, isDone);
 
-const getset: Prepare = ([, key = '', value], { version }) =>
+const getset: PrepareScriptable = ([, key = '', value], { version }) =>
   write(key, { type: 'set', total: counterValue(value), expiry: NEVER, only: [] }, valueIn(version));
 
 /** A script can call any of these, unless the kind of its operation says otherwise. */

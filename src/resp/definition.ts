@@ -44,7 +44,7 @@ export interface Subcommand<P = Prepare> {
   readonly prepare: P;
 }
 
-export interface Command<P = Prepare> extends Subcommand<P> {
+export interface RespCommand<P = Prepare> extends Subcommand<P> {
   /** As reported by COMMAND. Read-only scripts can't call a command that has `write`. */
   readonly flags: readonly string[];
   /** The positions of the first and last key, and the step between keys. A negative position counts from the end. */
@@ -69,7 +69,7 @@ export interface ScriptContext {
 }
 
 /** A command that scripts can call too. They run the same handler, on a thread without a connection or a node. */
-export type ScriptableCommand = Command<Prepare<Pick<Session, 'version'>, ScriptContext>>;
+export type ScriptableCommand = RespCommand<Prepare<Pick<Session, 'version'>, ScriptContext>>;
 
 export const [NO_KEYS, ONE_KEY, ALL_KEYS, KEY_VALUE_PAIRS] = [
   [0, 0, 0],
@@ -78,7 +78,7 @@ export const [NO_KEYS, ONE_KEY, ALL_KEYS, KEY_VALUE_PAIRS] = [
   [1, -1, 2],
 ] as const;
 
-type Template = Omit<Command, keyof Subcommand>;
+type Template = Omit<RespCommand, keyof Subcommand>;
 
 /** What a record starts from: a command without keys, one that reads a key, or one that writes a key. */
 export const PLAIN: Template = {
@@ -110,7 +110,7 @@ export function replying<S = Session, C = CommandContext>(
 }
 
 /** A command whose first argument selects one of `subcommands`, or HELP. Without `fallback`, that argument is required. */
-export function container(subcommands: ByName<Subcommand>, fallback?: string): Command {
+export function container(subcommands: ByName<Subcommand>, fallback?: string): RespCommand {
   const help: Prepare = ([name = '']) =>
     immediate(array(Object.keys(all).map((word) => simple(`${name.toUpperCase()} ${word}`))));
   const all: ByName<Subcommand> = { ...subcommands, HELP: { arity: 2, prepare: help } };

@@ -7,7 +7,7 @@ const COMPARISONS_PER_UNIT = 256;
 
 /** A Redis glob-style pattern: `*`, `?`, `[a-z]`, `[^a]`, and `\` to escape a character. Like Redis, it matches bytes. */
 export class Glob {
-  readonly #parts: readonly Part[];
+  readonly #parts: readonly GlobPart[];
   readonly #length: number;
 
   /** `pattern` is UTF-8, with one character per byte. Throws a CommandError if it is too long. */
@@ -57,14 +57,14 @@ export class Glob {
   }
 }
 
-type Part = '*' | ((character: string) => boolean);
+type GlobPart = '*' | ((character: string) => boolean);
 
 /** As in Redis, a set doesn't have to be closed, and any character can end a range, even `]`. */
 const PART = /\\(.)|\[(\^?)((?:\\.|[^\]]-.|[^\]])*)\]?|(.)/gs;
 const RANGE = /\\(.)|(.)(?:-(.))?/gs;
 
-function partsOf(pattern: string): Part[] {
-  return [...pattern.matchAll(PART)].map(([, escaped, not, set, plain = '']): Part => {
+function partsOf(pattern: string): GlobPart[] {
+  return [...pattern.matchAll(PART)].map(([, escaped, not, set, plain = '']): GlobPart => {
     if (set !== undefined) {
       const ranges = [...set.matchAll(RANGE)].map(([, escaped, from = escaped, to = from]) =>
         [from, to].sort(),

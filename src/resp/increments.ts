@@ -14,7 +14,7 @@ import { OPERATIONS_PER_BATCH } from '../limits.ts';
 import { type Action, OVERFLOW, resultOf } from './actions.ts';
 import { integer } from './reply.ts';
 
-type Increment = Action & { readonly type: 'increment' };
+type IncrementAction = Action & { readonly type: 'increment' };
 
 /** A command, or several identical ones in a row, that is waiting for its reply. */
 export interface Caller {
@@ -24,10 +24,10 @@ export interface Caller {
   readonly onReply: (caller: Caller) => void;
 }
 
-interface Run extends Named<Run> {
+interface IncrementRun extends Named<IncrementRun> {
   /** Each token has its own allowances. */
   readonly client: Client;
-  readonly action: Increment;
+  readonly action: IncrementAction;
   times: number;
   readonly callers: Caller[];
 }
@@ -35,9 +35,9 @@ interface Run extends Named<Run> {
 export class Increments {
   readonly #api: Api;
   readonly #onError: (error: unknown) => void;
-  #runs: Run[] = [];
+  #runs: IncrementRun[] = [];
   /** Merge only into a counter's latest group, or an increment would overtake a different one. */
-  readonly #last = new NameTable<Run>(randomInt(2 ** 32));
+  readonly #last = new NameTable<IncrementRun>(randomInt(2 ** 32));
   #isScheduled = false;
 
   constructor(api: Api, onError: (error: unknown) => void) {
@@ -49,7 +49,7 @@ export class Increments {
    * Applies `action` `caller.count` times. Increments that would overflow are rejected individually. Returns whether it
    * was merged into an earlier operation.
    */
-  add(client: Client, action: Increment, caller: Caller): boolean {
+  add(client: Client, action: IncrementAction, caller: Caller): boolean {
     const name = action.counter;
     const hash = this.#last.hashOf(name);
     const last = this.#last.get(name, hash);
@@ -76,14 +76,14 @@ export class Increments {
     for (const run of runs) this.#submit(run);
   }
 
-  #submit(run: Run): void {
+  #submit(run: IncrementRun): void {
     const { action, times } = run;
     if (times > 1 && this.#api.service.policyOf(action.counter) !== null) this.#submitEach(run);
     else this.#execute(run, [int64Add(action.amount, times)], times, (result) => reply(run, result));
   }
 
   /** A policy admits or rejects each increment by itself. */
-  #submitEach(run: Run): void {
+  #submitEach(run: IncrementRun): void {
     const { action, times, callers } = run;
     const replies = new Array<string>(times);
     let missing = times;
@@ -104,7 +104,7 @@ export class Increments {
   }
 
   #execute(
-    { client, name }: Run,
+    { client, name }: IncrementRun,
     operations: readonly Add[],
     merged: number,
     done: (result: Result<'operations'>) => void,
@@ -124,7 +124,7 @@ export class Increments {
 }
 
 /** Gives each merged increment the total right after it. */
-function reply({ action, times, callers }: Run, result: Result<'operations'>): void {
+function reply({ action, times, callers }: IncrementRun, result: Result<'operations'>): void {
   const { amount } = action;
   const first = result.type === 'applied' ? result.replies[0] : undefined;
   const counted = first?.type === 'applied' && first.result.type === 'counted' ? first.result : null;

@@ -6,7 +6,7 @@ import type { Listing, NodeService } from '../api/service.ts';
 import type { Client } from '../auth/access.ts';
 import { compareNames } from '../counter/name-order.ts';
 import { CACHED_CURSORS, COUNTERS_PER_LIST, LISTED_PER_TURN, MAX_KEYS_LISTED } from '../limits.ts';
-import { CommandError, integerIn, Options, SYNTAX } from './arguments.ts';
+import { CommandError, integerIn, OptionReader, SYNTAX } from './arguments.ts';
 import { Glob } from './glob.ts';
 import { STRING_BYTES } from './memory.ts';
 import { array, bulk, integer, type Progress, type Work } from './reply.ts';
@@ -108,7 +108,7 @@ function* search(
 const memoryOf = (name: string) => name.length + 2 * STRING_BYTES;
 
 function scanOptions(args: readonly string[]) {
-  const options = new Options(args, 2);
+  const options = new OptionReader(args, 2);
   let [pattern, count, wantsStrings] = ['*', 10, true];
   while (options.areLeft) {
     const word = options.word();
@@ -186,10 +186,10 @@ function* countKeys(keyspace: Keyspace) {
     const { now } = keyspace.service;
     counts.keys += page.values.filter(([name]) => !rewound.has(name)).length;
     counts.keys += page.records.filter((name) => rewound.get(name) === true).length;
-    for (const [name, { period }] of page.values) {
-      if (period === null || rewound.get(name) === false) continue;
+    for (const [name, { ttl }] of page.values) {
+      if (ttl === null || rewound.get(name) === false) continue;
       counts.expires += 1;
-      counts.totalTtl += Math.max(0, period.ends - now);
+      counts.totalTtl += Math.max(0, ttl.ends - now);
     }
     yield costOf(page);
   }

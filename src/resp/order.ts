@@ -7,7 +7,7 @@
  */
 import type { Action } from './actions.ts';
 
-type Lane = 'read' | 'write' | 'keyed write' | 'script';
+type CommandLane = 'read' | 'write' | 'keyed write' | 'script';
 
 export interface Ordered {
   /** Empty before the command is added, and after it has finished. */
@@ -20,7 +20,7 @@ export interface Ordered {
 interface Claim<C> {
   readonly command: C;
   readonly lock: Lock<C>;
-  readonly lane: Lane;
+  readonly lane: CommandLane;
   /** The idempotency key. A retry needs its stored result, which the key's next number would replace. */
   readonly key: string | undefined;
   isGranted: boolean;
@@ -39,7 +39,7 @@ function keyOf(action: Action): string | undefined {
   return action.type === 'operation' ? action.operation.key?.id : undefined;
 }
 
-function laneOf(action: Action): Lane {
+function laneOf(action: Action): CommandLane {
   if (action.type === 'read' || action.type === 'script') return action.type;
   return keyOf(action) === undefined ? 'write' : 'keyed write';
 }
@@ -60,7 +60,7 @@ export class CommandOrder<C extends Ordered> {
   readonly #locks = new Map<string, Lock<C>>();
   readonly #ready: C[] = [];
   /** Set while all commands are in this lane. None has to wait then, so a uniform pipeline doesn't pay for locks. */
-  #onlyLane: Lane | null = null;
+  #onlyLane: CommandLane | null = null;
 
   /** `commands` is the connection's own list, oldest first. It must contain every unfinished command. */
   constructor(commands: readonly C[]) {

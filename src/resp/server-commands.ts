@@ -2,11 +2,10 @@
 
 import type { Access } from '../auth/access.ts';
 import { COUNTERS_PER_LIST, MAX_INFO_RECORDS } from '../limits.ts';
-import { CommandError, excerpt, integerIn, Options, SYNTAX } from './arguments.ts';
+import { CommandError, excerpt, integerIn, OptionReader, SYNTAX } from './arguments.ts';
 import { clientName } from './client-commands.ts';
 import {
   type ByName,
-  type Command,
   type CommandContext,
   container,
   errorReply,
@@ -15,6 +14,7 @@ import {
   type Prepare,
   READ,
   REDIS_VERSION,
+  type RespCommand,
   replying,
 } from './definition.ts';
 import { Glob } from './glob.ts';
@@ -32,7 +32,7 @@ type RunSlowly = (
 ) => Work;
 
 function hello(args: readonly string[], session: Session, { access }: CommandContext): string {
-  const options = new Options(args, 1);
+  const options = new OptionReader(args, 1);
   let version = session.version;
   let { name } = session;
   if (options.areLeft) {
@@ -221,7 +221,7 @@ function slowly(run: RunSlowly): Prepare {
   });
 }
 
-export const SERVER_COMMANDS: ByName<Command> = {
+export const SERVER_COMMANDS: ByName<RespCommand> = {
   HELLO: { ...PLAIN, arity: -1, isPublic: true, isHandshake: () => true, prepare: replying(hello) },
   AUTH: { ...PLAIN, arity: -2, isPublic: true, prepare: replying(auth) },
   QUIT: { ...PLAIN, arity: -1, isPublic: true, isQueued: false, prepare: replying(quit) },

@@ -10,7 +10,7 @@ import type { Security } from '../net/security.ts';
 import { endWith } from '../net/sockets.ts';
 import type { Settings } from '../settings.ts';
 import { CommandError } from './arguments.ts';
-import { Connection, type Eviction } from './connection.ts';
+import { type Eviction, RespConnection } from './connection.ts';
 import { Increments } from './increments.ts';
 import { Cursors } from './keyspace.ts';
 import { MemoryBudget } from './memory.ts';
@@ -52,8 +52,8 @@ const NO_TLS = error('ERR this port requires TLS');
 
 export function createRespServer(options: RespServerOptions): RespServer {
   const { service, access, clients, security, memoryLimit = MAX_REDIS_CLIENTS_BYTES, onError } = options;
-  const connections = new Map<Socket, Connection>();
-  const dismissible = new WeakSet<Connection>();
+  const connections = new Map<Socket, RespConnection>();
+  const dismissible = new WeakSet<RespConnection>();
   let port = 0;
   const interpreter = createInterpreter(onError);
   const runner = new ScriptRunner({ ...options, interpreter, metrics: options.scripts.metrics });
@@ -85,7 +85,8 @@ export function createRespServer(options: RespServerOptions): RespServer {
   });
   const serve = (socket: Socket) => {
     const isAdmitted = clients.enter(socket);
-    if (isAdmitted) connections.set(socket, new Connection(socket, { ...shared, access: accessOf(socket) }));
+    if (isAdmitted)
+      connections.set(socket, new RespConnection(socket, { ...shared, access: accessOf(socket) }));
     else endWith(socket.on('error', () => {}).resume(), FULL);
     socket.once('close', () => {
       connections.delete(socket);

@@ -26,12 +26,12 @@ import {
   safeToReport,
 } from './actions.ts';
 import { CommandError } from './arguments.ts';
-import { type ByName, type Command, type CommandContext, PLAIN } from './definition.ts';
+import { type ByName, type CommandContext, PLAIN, type RespCommand } from './definition.ts';
 import { OVERHEAD_BYTES, STRING_BYTES } from './memory.ts';
 import { array, error, OK, type Work } from './reply.ts';
 import type { Session, Transaction } from './session.ts';
 
-export const TRANSACTION_COMMANDS: ByName<Command> = {
+export const TRANSACTION_COMMANDS: ByName<RespCommand> = {
   MULTI: { ...PLAIN, arity: 1, isQueued: false, prepare: multi },
   DISCARD: { ...PLAIN, arity: 1, isQueued: false, prepare: discard },
   // A malformed EXEC still ends the transaction.

@@ -1,14 +1,14 @@
 /** The program that runs the nodes for an application that can't run them itself. parent.ts starts it. */
 import { rmSync } from 'node:fs';
 import { MAX_UNSENT_LOG_ENTRIES } from '../limits.ts';
-import { type Call, decodeArgument, encodeError, type Report } from './messages.ts';
+import { type ChildMessage, decodeArgument, encodeError, type ParentMessage } from './messages.ts';
 import type { LogEntry, Server, ServerOptions } from './types.ts';
 
 let server: Server | undefined;
 let temporary: string | undefined;
 let unsent = 0;
 
-function report(message: Report): void {
+function report(message: ChildMessage): void {
   unsent += 1;
   // The callback also receives the error if the parent is gone.
   process.send?.(message, () => {
@@ -20,7 +20,7 @@ function onLog(entry: LogEntry): void {
   if (unsent < MAX_UNSENT_LOG_ENTRIES) report({ type: 'log', entry });
 }
 
-async function run(call: Call): Promise<unknown> {
+async function run(call: ParentMessage): Promise<unknown> {
   switch (call.method) {
     case 'start': {
       // Imported here, so that the parent learns why LMDB failed to load.
@@ -53,7 +53,7 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => {
 // The kernel closes the channel however the parent ends, which may have happened while this module was loading.
 process.on('disconnect', end);
 if (!process.connected) end();
-process.on('message', ({ id, call }: { id: number; call: Call }) => {
+process.on('message', ({ id, call }: { id: number; call: ParentMessage }) => {
   run(call).then(
     (value) => report({ type: 'result', id, value }),
     (error) => report({ type: 'error', id, error: encodeError(error) }),

@@ -2,13 +2,13 @@
 import { inspect, types } from 'node:util';
 import type { LogEntry, Server, ServerNode } from './types.ts';
 
-export type Call =
+export type ParentMessage =
   | { readonly method: 'start'; readonly options: Argument }
   | { readonly method: 'advanceTime'; readonly byOrTo: Argument }
   | { readonly method: 'stopNode'; readonly index: number }
   | { readonly method: 'stop' };
 
-export type Report =
+export type ChildMessage =
   | { readonly type: 'result'; readonly id: number; readonly value: unknown }
   | { readonly type: 'error'; readonly id: number; readonly error: EncodedError }
   | { readonly type: 'log'; readonly entry: LogEntry };

@@ -3,12 +3,18 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { rm } from 'node:fs/promises';
 import type { Runtime } from './installation.ts';
 import { memoized } from './memoized.ts';
-import { type Call, decodeError, encodeArgument, type Report, type Started } from './messages.ts';
+import {
+  type ChildMessage,
+  decodeError,
+  encodeArgument,
+  type ParentMessage,
+  type Started,
+} from './messages.ts';
 import type { LogEntry, Server, ServerOptions } from './types.ts';
 
 /** Like `startServer`, which `program`, the path of child.ts, calls for it. */
 export async function startChild(runtime: Runtime, program: string, options: ServerOptions): Promise<Server> {
-  const start: Call = { method: 'start', options: encodeArgument(options) };
+  const start: ParentMessage = { method: 'start', options: encodeArgument(options) };
   const child = new Child(runtime, program, (entry) => options.onLog?.(entry));
   const started = await child.call<Started>(start).catch(async (cause) => {
     await child.end();
@@ -49,7 +55,7 @@ export async function startChild(runtime: Runtime, program: string, options: Ser
 
 class Child {
   readonly #process: ChildProcess;
-  readonly #pending = new Map<number, (report: Exclude<Report, { type: 'log' }> | Error) => void>();
+  readonly #pending = new Map<number, (report: Exclude<ChildMessage, { type: 'log' }> | Error) => void>();
   readonly #ended: Promise<void>;
   #failure: Error | null = null;
   #nextId = 0;
@@ -58,7 +64,7 @@ class Child {
   constructor({ path, env }: Runtime, program: string, onLog: (entry: LogEntry) => void) {
     // It prints only if it crashes.
     this.#process = spawn(path, [program], { env, stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
-    this.#process.on('message', (report: Report) => {
+    this.#process.on('message', (report: ChildMessage) => {
       if (report.type === 'log') onLog(report.entry);
       else this.#pending.get(report.id)?.(report);
     });
@@ -72,7 +78,7 @@ class Child {
   }
 
   /** Rejects with the child's error, or with one without a `code` if the child has ended. */
-  call<T>(call: Call): Promise<T> {
+  call<T>(call: ParentMessage): Promise<T> {
     if (this.#failure !== null) return Promise.reject(this.#failure);
     const id = this.#nextId++;
     return new Promise((resolve, reject) => {

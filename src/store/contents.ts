@@ -16,7 +16,6 @@ import {
   dictionaryRecords,
   dueTimeOf,
   dueTimes,
-  type EntryRecord,
   encodeRegister,
   entryRecords,
   generationRecords,
@@ -29,6 +28,7 @@ import {
   type RecordFormat,
   registerRecords,
   registersAbove,
+  type StoredEntry,
   sharedRecords,
   type Totals,
   totalsRecords,
@@ -36,7 +36,7 @@ import {
 import type { Database } from './database.ts';
 import { Search } from './due-index.ts';
 import { type CorruptStoreError, unlessDamaged } from './errors.ts';
-import type { Entry } from './lmdb-format.ts';
+import type { DueKey } from './lmdb-format.ts';
 import { EncodedKey } from './memtable.ts';
 import {
   assertValidName,
@@ -86,7 +86,7 @@ const NO_TOTALS: Totals = { position: 0, size: 0, highest: null, entries: 0, hig
 export type CheckpointStep = (transaction: Promise<Committed>, progress: number) => Promise<Committed>;
 
 /** A write that is encoded but not durable yet. */
-export interface Transaction {
+export interface StoreTransaction {
   /** Valid until the next transaction is prepared. */
   readonly bytes: Buffer;
   /** Makes the write visible. Call this once `bytes` is durable in the journal. */
@@ -146,7 +146,7 @@ export class Contents {
     return this.#registers;
   }
 
-  get entryRecords(): Decoder<EntryRecord> {
+  get entryRecords(): Decoder<StoredEntry> {
     return this.#entries;
   }
 
@@ -266,7 +266,7 @@ export class Contents {
     if (compareVotes(this.#totals.highestStamp, id) <= 0) return { rows: [], until: null };
     const { entries } = this.database;
     const since = this.#since(id);
-    const keyed = (key: string, record: EntryRecord | null) => ({ key, record });
+    const keyed = (key: string, record: StoredEntry | null) => ({ key, record });
     const range = { after, limit };
     const examined =
       since === null
@@ -294,12 +294,12 @@ export class Contents {
   prepare(
     { counters, allPending, entries = [], shared }: Omit<StoreWrite, 'membership'>,
     node: NodeRecord | null,
-  ): Transaction {
+  ): StoreTransaction {
     const to = this.#writer.begin();
     const header = this.#totals.highest;
     this.#sized(() => header && encodeVoteId(to, header, this.#dictionary));
-    const stale: Entry[] = [];
-    const staleEntries: Entry[] = [];
+    const stale: DueKey[] = [];
+    const staleEntries: DueKey[] = [];
     const absent: boolean[] = [];
     let totals = this.#totals;
     if (counters.length > 0 || allPending.length > 0 || entries.length > 0) {
@@ -385,7 +385,7 @@ export class Contents {
    * Encodes the registers and returns the new totals. Adds the due index's entries that they make stale to `stale`, and
    * whether each had no record to `absent`.
    */
-  #putRegisters(counters: readonly RegisterWrite[], stale: Entry[], absent: boolean[]): Totals {
+  #putRegisters(counters: readonly RegisterWrite[], stale: DueKey[], absent: boolean[]): Totals {
     const to = this.#writer;
     let { size, highest } = this.#totals;
     for (const write of counters) {
@@ -410,7 +410,7 @@ export class Contents {
   }
 
   /** Like `#putRegisters`, for entries. */
-  #putEntries(writes: readonly EntryWrite[], totals: Totals, stale: Entry[]): Totals {
+  #putEntries(writes: readonly EntryWrite[], totals: Totals, stale: DueKey[]): Totals {
     let { entries, highestStamp } = totals;
     for (const { key, row, replaces } of writes) {
       assertValidName(key, MAX_ENTRY_KEY_BYTES);
@@ -501,6 +501,6 @@ function encoded<V>(format: RecordFormat<V>, value: V): Buffer {
   return to.written;
 }
 
-export function rowOf(key: string, { stamp, expiresAt, content }: EntryRecord): EntryRow {
+export function rowOf(key: string, { stamp, expiresAt, content }: StoredEntry): EntryRow {
   return { counter: key.slice(0, -ID_LENGTH), id: key.slice(-ID_LENGTH), expiresAt, content, stamp };
 }

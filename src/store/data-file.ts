@@ -65,7 +65,7 @@ interface DataFile {
 
 type Tree = ReturnType<typeof tree>;
 
-interface Pages {
+interface PageReader {
   readonly file: DataFile;
   readonly size: number;
   readonly count: number;
@@ -115,7 +115,7 @@ function verify(
   const count = Math.floor(file.bytes / latest.pageSize);
   if (latest.lastPage > count + MAX_UNWRITTEN_PAGES) throw truncated(file, count, latest.lastPage);
   const uses = new Uint8Array(Number(latest.lastPage) + 1).fill(Use.Data, 0, META_PAGES);
-  const pages: Pages = {
+  const pages: PageReader = {
     file,
     size: latest.pageSize,
     count,
@@ -174,14 +174,14 @@ const leafHeader = Buffer.alloc(PAGE_HEADER_BYTES);
 type VisitNode = (node: Buffer) => void;
 
 /** Checks every page of a tree, and that the tree has as many entries as its header says. */
-function visitTree(pages: Pages, { root, depth, entries }: Tree, visitNode: VisitNode | null): void {
+function visitTree(pages: PageReader, { root, depth, entries }: Tree, visitNode: VisitNode | null): void {
   const found = root === EMPTY_TREE ? 0 : visitPage(pages, Number(root), depth, visitNode);
   if (Number.isNaN(found) || BigInt(found) === entries) return;
   throw corruption(pages.file.name, `expected ${entries} entries under page ${root}, found ${found}`);
 }
 
 /** Checks a page and its descendants, and returns the number of entries in them, or NaN if it has skipped a leaf. */
-function visitPage(pages: Pages, number: number, height: number, visitNode: VisitNode | null): number {
+function visitPage(pages: PageReader, number: number, height: number, visitNode: VisitNode | null): number {
   if (height < 1) throw corruption(pages.file.name, `page ${number} is below the depth of its tree`);
   assertInBounds(pages, number);
   pages.uses[number] = pages.use;
@@ -207,7 +207,7 @@ function visitPage(pages: Pages, number: number, height: number, visitNode: Visi
   return page.readUInt16LE(AT.page.lower) / POINTER_BYTES;
 }
 
-function visitOverflow(pages: Pages, node: Buffer): void {
+function visitOverflow(pages: PageReader, node: Buffer): void {
   if (!isOverflow(node)) return;
   const first = Number(data(node).readBigUInt64LE(0));
   const end = first + Number(data(node).readBigUInt64LE(AT.overflow.pages));
@@ -217,7 +217,7 @@ function visitOverflow(pages: Pages, node: Buffer): void {
 
 const isOverflow = (node: Buffer) => (node.readUInt16LE(AT.node.flags) & ON_OVERFLOW_PAGES) !== 0;
 
-function readValue({ file, size }: Pages, node: Buffer): Buffer {
+function readValue({ file, size }: PageReader, node: Buffer): Buffer {
   const length = node.readUInt32LE(0);
   if (!isOverflow(node)) return data(node).subarray(0, length);
   return readInto(
@@ -227,7 +227,7 @@ function readValue({ file, size }: Pages, node: Buffer): Buffer {
   );
 }
 
-function assertInBounds({ file, count, uses }: Pages, number: number): void {
+function assertInBounds({ file, count, uses }: PageReader, number: number): void {
   if (number >= count) throw truncated(file, count, number);
   if (number >= uses.length) throw corruption(file.name, `page ${number} is after its last page`);
 }

@@ -10,7 +10,7 @@
 import type { Database, Key, RootDatabase } from 'lmdb';
 import { dueTimes, NEVER } from './codec.ts';
 import { StoreError } from './errors.ts';
-import { type Entry, entryKeys } from './lmdb-format.ts';
+import { type DueKey, entryKeys } from './lmdb-format.ts';
 import { EncodedKey, type Memtable } from './memtable.ts';
 import { type Table, unreadable } from './table.ts';
 import type { Timed, Writer } from './writer.ts';
@@ -141,14 +141,14 @@ export class DueIndex {
   /** Which of the three sources the cycle is at: LMDB, `#previous` or `#current`. */
   #source = 0;
   /** The entry in LMDB after which the cycle continues. */
-  #last: Entry | null = null;
+  #last: DueKey | null = null;
   /** How many searches have reached the last due entry since the cycle began. */
   #endsReached = 0;
   /** A lower bound on the times in LMDB. Every read transaction writes to the lock file, so an idle node avoids them. */
   #earliest = 0;
   /** The earliest time that a transaction in flight may add. */
   #earliestAdded = NEVER;
-  #suspects: Entry[] = [];
+  #suspects: DueKey[] = [];
   /** The changes for the next transaction. */
   readonly #moves: Move[] = [];
   readonly #inFlight = new Set<Promise<unknown>>();
@@ -185,7 +185,7 @@ export class DueIndex {
   }
 
   /** Notes entries that a durable write has probably made stale, so that they go before the cycle gets to them. */
-  suspect(entries: readonly Entry[]): void {
+  suspect(entries: readonly DueKey[]): void {
     for (const entry of entries) if (this.#suspects.length < MAX_SUSPECTS) this.#suspects.push(entry);
   }
 
@@ -273,17 +273,17 @@ export class DueIndex {
   }
 
   /** The entries after `#last`. */
-  *#entries(): Generator<Entry, void> {
+  *#entries(): Generator<DueKey, void> {
     try {
       const range = { start: this.#last ?? [0, ''], exclusiveStart: true };
-      yield* this.#database.getKeys(range) as Iterable<Entry>;
+      yield* this.#database.getKeys(range) as Iterable<DueKey>;
     } catch (cause) {
       throw unreadable(this.#table.file, this.#name, cause);
     }
   }
 
   /** Plans to replace each entry that doesn't match its record's due time. */
-  #judge(suspects: readonly Entry[]): void {
+  #judge(suspects: readonly DueKey[]): void {
     for (const [time, key] of suspects) {
       const due = this.#dueTime(key);
       // If the due time is earlier than the entry, another entry already covers it.

@@ -438,9 +438,9 @@ function damaged(
   return new StoreError(`${file}: the journal is damaged: ${what}`, options);
 }
 
-type Preamble = ReturnType<typeof decodePreamble>;
+type JournalPreamble = ReturnType<typeof decodePreamble>;
 
-function encodePreamble(to: ByteWriter, { identity, fileBytes, previousEntries }: Preamble): void {
+function encodePreamble(to: ByteWriter, { identity, fileBytes, previousEntries }: JournalPreamble): void {
   to.text(identity);
   to.natural(fileBytes);
   to.natural(previousEntries);

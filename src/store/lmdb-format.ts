@@ -25,15 +25,15 @@ export const nameKeys = {
 };
 
 /** The key of a due index. */
-export type Entry = [time: number, counter: string];
+export type DueKey = [time: number, counter: string];
 
 const TIME_BYTES = 8;
 
 /** Positive doubles in big-endian order sort like their bytes. */
 export const entryKeys = {
-  writeKey: ([time, counter]: Entry, to: Buffer, start: number) =>
+  writeKey: ([time, counter]: DueKey, to: Buffer, start: number) =>
     nameKeys.writeKey(counter, to, to.writeDoubleBE(time, start)),
-  readKey: (from: Buffer, start: number, end: number): Entry => [
+  readKey: (from: Buffer, start: number, end: number): DueKey => [
     from.readDoubleBE(start),
     nameKeys.readKey(from, start + TIME_BYTES, end),
   ],

@@ -58,7 +58,7 @@ export function pagesOf({ meta, registers, dueIndex, entries, dueEntries, allPen
 }
 
 /** In bytes. `free` is the file system's, or Infinity if it doesn't report any. `journal` covers both files. */
-export interface Usage extends Pages {
+export interface DiskUsage extends Pages {
   readonly free: number;
   readonly journal: number;
 }
@@ -69,9 +69,9 @@ export class Space {
   readonly available: number;
   readonly reserve: number;
   readonly isFull: boolean;
-  readonly #usage: Usage;
+  readonly #usage: DiskUsage;
 
-  constructor(usage: Usage, wasFull = false) {
+  constructor(usage: DiskUsage, wasFull = false) {
     const { free, file, live, journal } = usage;
     this.#usage = usage;
     this.available = free + file - live;

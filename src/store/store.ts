@@ -223,7 +223,7 @@ export class StoreReadError extends Error {
 export function wrapStore(
   store: Store,
   overrides: Partial<Store>,
-  around = <R extends Read>(read: R) => read,
+  around = <R extends ReadMethod>(read: R) => read,
 ): Store {
   return {
     identity: store.identity,
@@ -259,12 +259,12 @@ export function wrapStore(
   };
 }
 
-type Read = (first: never, second: never, third: never) => unknown;
+type ReadMethod = (first: never, second: never, third: never) => unknown;
 
 /** Makes failed reads throw a StoreReadError, so that the engine can distinguish them from bugs. */
 export function withReadErrors(store: Store): Store {
-  return wrapStore(store, {}, <R extends Read>(read: R) => {
-    const guarded: Read = (first, second, third) => {
+  return wrapStore(store, {}, <R extends ReadMethod>(read: R) => {
+    const guarded: ReadMethod = (first, second, third) => {
       try {
         return read(first, second, third);
       } catch (cause) {

@@ -37,7 +37,7 @@ export interface Since {
 }
 
 /** What a range read sees: two memtables over an LMDB read transaction, or over the latest data if there is none. */
-interface View {
+interface TableView {
   readonly current: Memtable;
   /** Null if LMDB has all of it. */
   readonly previous: Memtable | null;
@@ -112,7 +112,7 @@ export class Table {
   }
 
   /** Like `read`, in a view that `freeze` returned. */
-  readFrozen<V>(key: string, decoder: Decoder<V>, { current, previous, ...options }: View): V | null {
+  readFrozen<V>(key: string, decoder: Decoder<V>, { current, previous, ...options }: TableView): V | null {
     for (const memtable of previous === null ? [current] : [current, previous]) {
       const record = memtable.find(EncodedKey.ofText(key));
       if (record !== 0) return this.#decodeRecent(key, memtable, record, decoder);
@@ -177,7 +177,7 @@ export class Table {
   }
 
   /** The table as it is now, regardless of later writes. `transaction` must have begun in the same turn. */
-  freeze(transaction: Transaction, onClose: DisposableStack): View {
+  freeze(transaction: Transaction, onClose: DisposableStack): TableView {
     const { current, previous } = this.#view;
     for (const memtable of [current, previous]) {
       memtable?.pin();
@@ -186,7 +186,7 @@ export class Table {
     return { current: current.view(), previous, transaction };
   }
 
-  get #view(): View {
+  get #view(): TableView {
     return { current: this.current, previous: this.#isCheckpointed ? null : this.previous };
   }
 
@@ -280,7 +280,7 @@ function isTombstone(found: Found): boolean {
 
 /** Overlays the memtables on LMDB's records. The result includes tombstones. */
 function overlay(
-  { current, previous }: View,
+  { current, previous }: TableView,
   stored: Iterable<Found>,
   after: string | null,
 ): Iterable<Found> {

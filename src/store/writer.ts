@@ -2,7 +2,7 @@
 import { Worker } from 'node:worker_threads';
 import type { RootDatabase, RootDatabaseOptions } from 'lmdb';
 import { inodesOf } from './lmdb-format.ts';
-import type { Committed, Reply, Request, Target, Writes } from './writer.worker.ts';
+import type { Committed, Reply, WriterRequest, WriterTarget, Writes } from './writer.worker.ts';
 
 const WORKER = new URL('./writer.worker.ts', import.meta.url);
 
@@ -17,19 +17,19 @@ const SPARE_THREAD_MS = 2_000;
 /** Adds a timeout to a transaction. */
 export type Timed = <T>(transaction: Promise<T>) => Promise<T>;
 
-class Thread {
-  static readonly #spares = new Map<Thread, NodeJS.Timeout>();
+class WriterThread {
+  static readonly #spares = new Map<WriterThread, NodeJS.Timeout>();
   readonly #worker: Worker;
   readonly #waiting: PromiseWithResolvers<Committed>[] = [];
   #failure: unknown = null;
 
-  static take(): Thread {
-    for (const [thread, timer] of Thread.#spares) {
+  static take(): WriterThread {
+    for (const [thread, timer] of WriterThread.#spares) {
       clearTimeout(timer);
-      Thread.#spares.delete(thread);
+      WriterThread.#spares.delete(thread);
       if (thread.#failure === null) return thread;
     }
-    return new Thread();
+    return new WriterThread();
   }
 
   constructor() {
@@ -43,7 +43,7 @@ class Thread {
     this.#worker.unref();
   }
 
-  send(request: Request): Promise<Committed> {
+  send(request: WriterRequest): Promise<Committed> {
     if (this.#failure !== null) return Promise.reject(this.#failure);
     const reply = Promise.withResolvers<Committed>();
     this.#worker.postMessage(request);
@@ -53,11 +53,11 @@ class Thread {
   }
 
   keepAsSpare(): void {
-    Thread.#spares.set(this, setTimeout(() => this.stop(), SPARE_THREAD_MS).unref());
+    WriterThread.#spares.set(this, setTimeout(() => this.stop(), SPARE_THREAD_MS).unref());
   }
 
   async stop(): Promise<void> {
-    Thread.#spares.delete(this);
+    WriterThread.#spares.delete(this);
     await this.#worker.terminate();
   }
 
@@ -83,10 +83,10 @@ export class Writer {
   rowsWhenBehind = ROWS_PER_TRANSACTION;
   /** The sum of `Committed.bytes`. */
   written = 0;
-  readonly target: Target;
+  readonly target: WriterTarget;
   readonly #root: RootDatabase;
   /** Null until it is needed, because many stores never fill a journal file. */
-  #thread: Promise<Thread> | null = null;
+  #thread: Promise<WriterThread> | null = null;
   /** Resolves once the previous thread has closed the file. */
   #released = Promise.resolve();
 
@@ -132,12 +132,12 @@ export class Writer {
     return this.#released;
   }
 
-  #start(): Promise<Thread> {
-    this.#thread ??= this.#released.then(() => Thread.take());
+  #start(): Promise<WriterThread> {
+    this.#thread ??= this.#released.then(() => WriterThread.take());
     return this.#thread;
   }
 
-  #release(dispose: (thread: Thread) => void | Promise<void>): void {
+  #release(dispose: (thread: WriterThread) => void | Promise<void>): void {
     if (this.#thread === null) return;
     this.#released = this.#thread
       .then((thread) =>

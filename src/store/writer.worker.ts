@@ -8,11 +8,11 @@ import { dirname } from 'node:path';
 import { parentPort } from 'node:worker_threads';
 import { type Database, type Key, open, type RootDatabase, type RootDatabaseOptions } from 'lmdb';
 import { lackOfSpace } from './directory.ts';
-import { type Entry, encodeRecord, entryKeys, inodesOf, nameKeys } from './lmdb-format.ts';
+import { type DueKey, encodeRecord, entryKeys, inodesOf, nameKeys } from './lmdb-format.ts';
 import { Memtable, type MemtableImage } from './memtable.ts';
 import { insertRow, mergeRuns } from './sorted-rows.ts';
 
-export interface Target {
+export interface WriterTarget {
   readonly file: string;
   readonly options: RootDatabaseOptions;
   readonly inodes: string;
@@ -37,7 +37,9 @@ export type Writes =
   | { readonly kind: 'put'; readonly table: string; readonly records: ReadonlyMap<string, Uint8Array> };
 
 /** `limit` is the most rows that a copy may write in this transaction. */
-export type Request = { readonly target: Target; readonly writes: Writes; readonly limit: number } | 'close';
+export type WriterRequest =
+  | { readonly target: WriterTarget; readonly writes: Writes; readonly limit: number }
+  | 'close';
 
 export interface Committed {
   /** False if the copy has to be continued. */
@@ -51,14 +53,14 @@ export type Reply = Committed | { readonly error: string; readonly errno: number
 const NO_VALUE = Buffer.alloc(0);
 
 /** Writes up to `limit` rows to the current transaction, and returns whether none are left. */
-type Step = (limit: number) => boolean;
+type WriteStep = (limit: number) => boolean;
 
 class OpenFile {
   readonly root: RootDatabase<Buffer, Key>;
   readonly #tables = new Map<string, Database<Buffer, Key>>();
-  #copy: Step | null = null;
+  #copy: WriteStep | null = null;
 
-  constructor({ file, options, inodes }: Target) {
+  constructor({ file, options, inodes }: WriterTarget) {
     // Otherwise LMDB would create new files, which the main thread doesn't see.
     if (inodesOf(file) !== inodes) throw new Error(`${file} or its lock file was deleted or replaced`);
     // See preflight.ts. The main thread has done the rest, and LMDB shares its map.
@@ -75,7 +77,7 @@ class OpenFile {
     return { isDone, bytes: bytesWritten() - before };
   }
 
-  #stepOf(writes: Writes): Step {
+  #stepOf(writes: Writes): WriteStep {
     if (writes.kind === 'continue') {
       const copy = this.#copy;
       if (copy === null) throw new Error('no copy is in progress');
@@ -103,7 +105,7 @@ class OpenFile {
   }
 }
 
-function copyRecords(table: Database<Buffer, Key>, name: string, memtable: Memtable): Step {
+function copyRecords(table: Database<Buffer, Key>, name: string, memtable: Memtable): WriteStep {
   return inSteps(memtable.from(null), (row) => {
     const record = memtable.recordOf(row);
     const key = memtable.keyOf(record);
@@ -118,7 +120,7 @@ function copyRecords(table: Database<Buffer, Key>, name: string, memtable: Memta
 }
 
 /** Writes in the index's own order. In the order of names, every transaction would dirty pages all over it. */
-function copyIndex(index: Database<Buffer, Key>, memtable: Memtable, times: Float64Array): Step {
+function copyIndex(index: Database<Buffer, Key>, memtable: Memtable, times: Float64Array): WriteStep {
   const compare = (a: number, b: number) =>
     (times[a] as number) - (times[b] as number) || memtable.compareRows(a, b);
   const runs = new Int32Array(times.length);
@@ -129,7 +131,7 @@ function copyIndex(index: Database<Buffer, Key>, memtable: Memtable, times: Floa
     count += 1;
   }
   return inSteps(mergeRuns(runs.subarray(0, count), compare), (row) => {
-    const entry: Entry = [times[row] as number, memtable.keyOf(memtable.recordOf(row))];
+    const entry: DueKey = [times[row] as number, memtable.keyOf(memtable.recordOf(row))];
     index.putSync(entry, NO_VALUE);
   });
 }
@@ -141,7 +143,7 @@ function move(index: Database<Buffer, Key>, moves: readonly Move[]): void {
   }
 }
 
-function inSteps(rows: Iterator<number, void>, write: (row: number) => void): Step {
+function inSteps(rows: Iterator<number, void>, write: (row: number) => void): WriteStep {
   let next = rows.next();
   return (limit) => {
     for (let count = 0; next.done !== true && count < limit; count += 1) {
@@ -172,7 +174,7 @@ function diagnosed(error: Error & { readonly code?: unknown }, file: string): Er
 let opened: OpenFile | null = null;
 
 /** No request follows `close` before its reply, so replies are in order. */
-async function handle(request: Request): Promise<Committed> {
+async function handle(request: WriterRequest): Promise<Committed> {
   if (request !== 'close') {
     opened ??= new OpenFile(request.target);
     try {
@@ -188,7 +190,7 @@ async function handle(request: Request): Promise<Committed> {
 
 const reply = (message: Reply) => parentPort?.postMessage(message);
 
-parentPort?.on('message', (request: Request) => {
+parentPort?.on('message', (request: WriterRequest) => {
   handle(request).then(reply, ({ message, errno }: NodeJS.ErrnoException) =>
     reply({ error: message, errno }),
   );

@@ -18,7 +18,7 @@ import { entryKey } from '../store/store.ts';
 import type { Election } from './election.ts';
 import type { Follower } from './follower.ts';
 
-type Page = CatchUpMessage & { readonly type: 'catchUpPage' };
+type CatchUpPage = CatchUpMessage & { readonly type: 'catchUpPage' };
 type EntriesPage = CatchUpMessage & { readonly type: 'entriesPage' };
 
 interface CatchUpOptions {
@@ -32,7 +32,7 @@ interface CatchUpOptions {
 }
 
 /** A catch-up in progress. */
-interface Run {
+interface CatchUpRun {
   readonly start: VoteId | null;
   /** The commit point on the first page. Null until that arrives. */
   target: VoteId | null;
@@ -68,7 +68,7 @@ export class CatchUp {
   readonly completed = { catchUps: 0, fullResyncs: 0 };
   readonly #options: CatchUpOptions;
   readonly #engine: Engine;
-  #run: Run | null = null;
+  #run: CatchUpRun | null = null;
   /** A commit point that a peer has reported and this node hasn't reached, and the tick of that report. */
   #behind: { readonly commitPoint: VoteId; readonly since: number } | null = null;
 
@@ -152,7 +152,7 @@ export class CatchUp {
   }
 
   /** On a narrow link, a page can take much longer than the timeout. Asking again would only queue a copy behind it. */
-  #isDue({ awaited, askAt }: Run): boolean {
+  #isDue({ awaited, askAt }: CatchUpRun): boolean {
     const { environment } = this.#engine;
     return awaited === null ? environment.now >= askAt : environment.isOverdue(awaited, askAt);
   }
@@ -193,7 +193,7 @@ export class CatchUp {
     return best === null && isChoosy ? this.#source(null, silent !== null) : best;
   }
 
-  #request(run: Run, node: NodeId): void {
+  #request(run: CatchUpRun, node: NodeId): void {
     const { environment, groupCommit } = this.#engine;
     // Let the disk keep up.
     if (groupCommit.backlog >= 4 * LAZY_FLUSH_SIZE) return;
@@ -276,7 +276,7 @@ export class CatchUp {
     else this.#continue(run, page.until, stamps);
   }
 
-  #received(page: Page): void {
+  #received(page: CatchUpPage): void {
     const engine = this.#engine;
     const run = this.#run;
     if (run?.stage !== 'counters' || page.after !== run.after || compareVotes(page.start, run.start) !== 0)
@@ -307,7 +307,7 @@ export class CatchUp {
   }
 
   /** Returns the end of the range that was compared. It is before the page's end if this node has many more records. */
-  #deleteUnlisted({ after, until: end, votes, others }: Page, target: VoteId): string | null {
+  #deleteUnlisted({ after, until: end, votes, others }: CatchUpPage, target: VoteId): string | null {
     const engine = this.#engine;
     const limit = 2 * (this.#options.pageSize ?? COUNTERS_PER_PAGE);
     const stored = engine.store.names(after || null, limit);
@@ -325,7 +325,7 @@ export class CatchUp {
    * While clients are writing, a long catch-up pauses after each page for twice as long as that page took. It hurries once
    * most of a page was written after the target, because writes can add names ahead of it faster than paced pages cover them.
    */
-  #continue(run: Run, until: string, received: readonly VoteId[]): void {
+  #continue(run: CatchUpRun, until: string, received: readonly VoteId[]): void {
     const { now } = this.#engine.environment;
     run.after = until;
     run.awaited = null;
@@ -339,7 +339,7 @@ export class CatchUp {
     this.review();
   }
 
-  #finish({ start, purgePoint }: Run, target: VoteId): void {
+  #finish({ start, purgePoint }: CatchUpRun, target: VoteId): void {
     const { shared } = this.#engine;
     this.#run = null;
     // A third node that catches up from this one must find out about the purges too.

@@ -6,7 +6,7 @@ import type { LoadedCounter } from '../engine/loaded-counters.ts';
 import { MAX_OPEN_SLOTS } from '../limits.ts';
 import { type Ballot, compareBallots, compareVotes, type Vote } from '../paxos/ballot.ts';
 
-interface Received {
+interface ReceivedVote {
   readonly loaded: LoadedCounter;
   readonly vote: Vote<CounterState>;
 }
@@ -27,7 +27,7 @@ export class Follower {
   /** The term ballot of the votes in `#received`. */
   #ballot: Ballot | null = null;
   /** The votes that the leader has sent and no advance has covered yet, in slot order, whether they were accepted or not. */
-  #received: Received[] = [];
+  #received: ReceivedVote[] = [];
   /** The latest run of consecutive advances that the commit point hasn't reached. */
   #retained: Learned | null = null;
 

@@ -42,7 +42,7 @@ interface Heard {
 }
 
 /** Examines up to `budget` candidates. Returns how many it has purged, or null if there were none. */
-type Step = (budget: number) => number | null;
+type PurgeStep = (budget: number) => number | null;
 
 /**
  * Paces the purging of one table. A busy node misses ticks, so a fixed pace could fall behind the rate at which the table
@@ -50,14 +50,14 @@ type Step = (budget: number) => number | null;
  */
 class Pace {
   readonly #environment: Pick<Environment, 'now' | 'time'>;
-  readonly #purge: Step;
+  readonly #purge: PurgeStep;
   #resumeAt = 0;
   #createdBefore = 0;
   /** The moving average of new rows per tick. They are counted when they are flushed, which can be many ticks apart. */
   #growth = 0;
   #ranAt = 0;
 
-  constructor(environment: Pick<Environment, 'now' | 'time'>, purge: Step) {
+  constructor(environment: Pick<Environment, 'now' | 'time'>, purge: PurgeStep) {
     this.#environment = environment;
     this.#purge = purge;
   }

@@ -20,11 +20,13 @@ import {
 import { isDispensable, majority } from '../paxos/environment.ts';
 import type { Term } from './term.ts';
 
-export type Failure = Exclude<CoreReply, { readonly type: 'read' }>;
+export type SnapshotFailure = Exclude<CoreReply, { readonly type: 'read' }>;
 type PageReply = PageMessage & { readonly type: 'readPageReply' };
 
 /** `unresponsive` lists the nodes whose pending increments may be missing. */
-export type SnapshotReply = { readonly type: 'snapshot'; readonly unresponsive: readonly NodeId[] } | Failure;
+export type SnapshotReply =
+  | { readonly type: 'snapshot'; readonly unresponsive: readonly NodeId[] }
+  | SnapshotFailure;
 
 /** The combined replies of at least a majority of the voters. */
 export interface Survey extends Omit<PageReply, 'type' | 'round'> {
@@ -32,7 +34,7 @@ export interface Survey extends Omit<PageReply, 'type' | 'round'> {
   readonly unresponsive: readonly NodeId[];
 }
 
-export type SurveyReply = Survey | Failure;
+export type SurveyReply = Survey | SnapshotFailure;
 
 interface SnapshotsOptions {
   readonly engine: Engine;
@@ -48,7 +50,7 @@ interface SnapshotsOptions {
   readonly readTimeout: number;
 }
 
-interface Round {
+interface SnapshotRound {
   readonly after: string;
   /** For `finalize`: the voters that must reply, besides the leader. */
   readonly finalizes: 'majority' | 'all' | null;
@@ -62,7 +64,7 @@ interface Round {
   readonly answers: Map<NodeId, PageReply>;
 }
 
-type Query = Pick<Round, 'after' | 'finalizes' | 'done' | 'deadline'>;
+type SnapshotQuery = Pick<SnapshotRound, 'after' | 'finalizes' | 'done' | 'deadline'>;
 
 /** What a caller has opened on the store. */
 export interface Opened {
@@ -70,15 +72,15 @@ export interface Opened {
 }
 
 /** Waits for a condition on the durable state. */
-interface Wait {
+interface DurableWait {
   readonly isOver: () => boolean;
   readonly deadline: number;
-  readonly done: (failure: Failure | null) => void;
+  readonly done: (failure: SnapshotFailure | null) => void;
 }
 
-const TIMED_OUT: Failure = { type: 'no majority', unresponsive: [], began: null };
+const TIMED_OUT: SnapshotFailure = { type: 'no majority', unresponsive: [], began: null };
 
-interface Request {
+interface SnapshotRequest {
   /** The commit point that the snapshot must reach. */
   target: VoteId | null;
   readonly unresponsive: Set<NodeId>;
@@ -95,11 +97,11 @@ interface Request {
 export class Snapshots {
   readonly #options: SnapshotsOptions;
   readonly #engine: Engine;
-  readonly #rounds = new Map<number, Round>();
+  readonly #rounds = new Map<number, SnapshotRound>();
   #last = 0;
   /** The requests that are waiting for the commit point, with their deadlines. */
-  readonly #waiting = new Map<Request, number>();
-  readonly #waits = new Set<Wait>();
+  readonly #waiting = new Map<SnapshotRequest, number>();
+  readonly #waits = new Set<DurableWait>();
   #isFlushing = false;
   #pausedUntil = 0;
 
@@ -142,7 +144,7 @@ export class Snapshots {
   }
 
   /** Calls `done` with null once this node's store has every vote that was chosen before this call. */
-  barrier(done: Wait['done']): void {
+  barrier(done: DurableWait['done']): void {
     const { shared } = this.#engine;
     this.survey('', (survey) => {
       if (survey.type !== 'survey') done(survey);
@@ -157,7 +159,7 @@ export class Snapshots {
    * The stored votes don't tell: an accept may be in flight, and a vote below one node's commit point can still be recovered
    * by the others. So the voters confirm that all other ballots are behind them, and the leader names its last slot.
    */
-  finalize(all: boolean, done: Wait['done']): void {
+  finalize(all: boolean, done: DurableWait['done']): void {
     const { environment, shared } = this.#engine;
     const deadline = environment.now + this.#options.readTimeout;
     const attempt = () =>
@@ -180,7 +182,7 @@ export class Snapshots {
   }
 
   /** Checks `isOver` now and on every tick, for at most SNAPSHOT_TIMEOUT_TICKS. */
-  waitUntil(isOver: () => boolean, done: Wait['done']): void {
+  waitUntil(isOver: () => boolean, done: DurableWait['done']): void {
     if (isOver()) done(null);
     else this.#waits.add({ isOver, done, deadline: this.#engine.environment.now + SNAPSHOT_TIMEOUT_TICKS });
   }
@@ -191,7 +193,7 @@ export class Snapshots {
     this.#admit({ after, finalizes: null, done, deadline });
   }
 
-  #admit(query: Query): void {
+  #admit(query: SnapshotQuery): void {
     if (this.#rounds.size + this.#waiting.size + this.#waits.size >= MAX_CONCURRENT_SURVEYS)
       query.done({ type: 'overloaded' });
     else this.#begin(query);
@@ -280,13 +282,13 @@ export class Snapshots {
     for (const { done } of requests) done({ type: 'failed', error });
   }
 
-  #readyAt(commitPoint: VoteId | null, chosen: VoteId | null, stamp: VoteId | null): Request[] {
+  #readyAt(commitPoint: VoteId | null, chosen: VoteId | null, stamp: VoteId | null): SnapshotRequest[] {
     if (compareVotes(higherVote(chosen, stamp), commitPoint) > 0) return [];
     return [...this.#waiting.keys()].filter(({ target }) => compareVotes(target, commitPoint) <= 0);
   }
 
   /** Works through the pending increments after `after`, a page at a time, and then waits for the commit point. */
-  #commitPending(after: string, request: Request): void {
+  #commitPending(after: string, request: SnapshotRequest): void {
     const include = (vote: VoteId | null, unresponsive: readonly NodeId[]) => {
       request.target = higherVote(request.target, vote);
       for (const node of unresponsive) request.unresponsive.add(node);
@@ -294,7 +296,7 @@ export class Snapshots {
     this.survey(after, (survey) => {
       if (survey.type !== 'survey') return request.done(survey);
       include(survey.highest, survey.unresponsive);
-      let failure: Failure | null = null;
+      let failure: SnapshotFailure | null = null;
       let missing = survey.pending.length + 1;
       const proceed = () => {
         missing -= 1;
@@ -314,16 +316,16 @@ export class Snapshots {
     });
   }
 
-  #begin(query: Query): void {
+  #begin(query: SnapshotQuery): void {
     const { epoch, drained, now, adaptiveTimeout } = this.#engine.environment;
     const wakeAt = now + adaptiveTimeout;
-    const round: Round = { ...query, epoch, drained, wakeAt, answers: new Map() };
+    const round: SnapshotRound = { ...query, epoch, drained, wakeAt, answers: new Map() };
     this.#last += 1;
     this.#rounds.set(this.#last, round);
     this.#request(this.#last, round);
   }
 
-  #request(sequence: number, round: Round): void {
+  #request(sequence: number, round: SnapshotRound): void {
     const { incarnation, epoch } = this.#engine.environment;
     const limit = round.finalizes === null ? COUNTERS_PER_READ : FINALIZE;
     const page = { epoch, round: { incarnation, sequence }, after: round.after, limit };
@@ -367,7 +369,7 @@ export class Snapshots {
   }
 
   /** This node's own reply is required, because it covers the votes that it stored before it last started. */
-  #evaluate(sequence: number, round: Round): void {
+  #evaluate(sequence: number, round: SnapshotRound): void {
     const { environment } = this.#engine;
     const { self, nodes, now, epoch } = environment;
     const unresponsive = this.#unresponsive(round);
@@ -394,14 +396,14 @@ export class Snapshots {
   }
 
   /** The nodes that haven't responded: voters, and departing nodes that may have pending increments. */
-  #unresponsive({ answers, drained, finalizes }: Round): NodeId[] {
+  #unresponsive({ answers, drained, finalizes }: SnapshotRound): NodeId[] {
     const { nodes, leavers } = this.#engine.environment;
     const asked = finalizes === null ? [...nodes, ...leavers] : nodes;
     return asked.filter((node) => !answers.has(node) && !drained.includes(node));
   }
 }
 
-function highestIn({ answers }: Round): VoteId | null {
+function highestIn({ answers }: SnapshotRound): VoteId | null {
   return highestVote([...answers.values()].map(({ highest }) => highest));
 }
 

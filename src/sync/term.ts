@@ -26,7 +26,7 @@ import { isCaughtUp, isMajority, type OwnTerm } from '../paxos/environment.ts';
 import { knows } from '../paxos/learner.ts';
 import type { CounterRegister } from '../store/store.ts';
 
-type Page = TermMessage & { readonly type: 'promiseAll' };
+type PromisePage = TermMessage & { readonly type: 'promiseAll' };
 
 /** One node's reply to `prepareAll` so far. */
 interface Promised {
@@ -175,7 +175,7 @@ export class Term implements OwnTerm {
       });
   }
 
-  promised(from: NodeId, page: Page): void {
+  promised(from: NodeId, page: PromisePage): void {
     const promised = this.#promises.get(from);
     if (this.#needs !== null || promised?.after !== page.after) return;
     this.progressed();

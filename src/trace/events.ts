@@ -347,7 +347,13 @@ function withBigInts(_: string, value: unknown): unknown {
   if (typeof value === 'bigint') return `${value}n`;
   if (value === Infinity) return 'Infinity';
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
-  return Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)));
+  return Object.fromEntries(Object.entries(withTraceNames(value)).sort(([a], [b]) => (a < b ? -1 : 1)));
+}
+
+/** Traces keep two older names, so that the nodes of a rolling upgrade record the same texts and digests. */
+function withTraceNames(fields: { type?: unknown; ttl?: unknown }): object {
+  if ('meters' in fields) return { ...fields, ttl: undefined, period: fields.ttl };
+  return fields.type === 'reset' ? { ...fields, type: 'window' } : fields;
 }
 
 /** Decimal below 2^53. Larger amounts are hexadecimal, which is much faster to convert. */

@@ -19,10 +19,10 @@ import {
   type Hello,
   hello,
   LINK_PROTOCOL,
+  type LinkRejection,
   type LinkSettings,
   PADDING,
   type PeerRegistry,
-  type Rejection,
   UNCONFIGURED,
 } from './hello.ts';
 import type { LinkTimings } from './timings.ts';
@@ -35,8 +35,8 @@ export interface LinkHost {
 }
 
 /** The verdict on a hello. `ours` is this node's encoded hello, or null if it has no configuration. */
-export type Verdict = { readonly ours: string | null } & (
-  | { readonly rejection: Rejection }
+export type HelloVerdict = { readonly ours: string | null } & (
+  | { readonly rejection: LinkRejection }
   | { readonly rejection: null; readonly host: LinkHost; readonly hello: Hello }
 );
 
@@ -59,7 +59,7 @@ export class LinkAcceptor {
     this.#security = security;
   }
 
-  check({ headers, socket }: IncomingMessage): Verdict {
+  check({ headers, socket }: IncomingMessage): HelloVerdict {
     const host = this.#host();
     const theirs = decodeHello(headers[HELLO_HEADER]);
     if ('reason' in theirs) return { ours: null, rejection: host === null ? NO_CONFIG : theirs };
@@ -146,16 +146,16 @@ export class LinkAcceptor {
   }
 }
 
-type Fields = Readonly<Record<string, string>>;
+type HelloHeaders = Readonly<Record<string, string>>;
 
-const NO_CONFIG: Rejection = { status: UNCONFIGURED, reason: 'not configured' };
+const NO_CONFIG: LinkRejection = { status: UNCONFIGURED, reason: 'not configured' };
 
-function responseHead(status: number, fields: Fields): string {
+function responseHead(status: number, fields: HelloHeaders): string {
   const lines = Object.entries(fields).map(([name, value]) => `${name}: ${value}\r\n`);
   return `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${lines.join('')}\r\n`;
 }
 
-function reject(socket: Duplex, { status, reason }: Rejection, headers: Fields): void {
+function reject(socket: Duplex, { status, reason }: LinkRejection, headers: HelloHeaders): void {
   const text = `${reason}\n`;
   const fields = {
     Connection: 'close',

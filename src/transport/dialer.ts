@@ -19,11 +19,11 @@ import {
   hello,
   LINK_PATH,
   LINK_PROTOCOL,
+  type LinkRejection,
   type LinkSettings,
   MAX_REASON_LENGTH,
   PADDING,
   type PeerRegistry,
-  type Rejection,
 } from './hello.ts';
 import { peerUrl } from './peer-client.ts';
 import type { LinkTimings } from './timings.ts';
@@ -50,9 +50,9 @@ export interface DialerOptions {
 }
 
 /** `ticks` counts down while backing off or dialing, and up while connected. */
-type State =
+type DialerState =
   | { readonly kind: 'backoff' | 'connected' | 'stopped'; ticks: number }
-  | { readonly kind: 'dialing'; ticks: number; readonly attempt: Attempt };
+  | { readonly kind: 'dialing'; ticks: number; readonly attempt: DialAttempt };
 
 /**
  * Keeps the link to one peer open, and reconnects with exponential backoff. Short timeouts restore a link quickly after a
@@ -61,9 +61,9 @@ type State =
  */
 export class Dialer {
   readonly #options: DialerOptions;
-  #state: State = { kind: 'backoff', ticks: 0 };
+  #state: DialerState = { kind: 'backoff', ticks: 0 };
   #backoff: number;
-  #late: { ticks: number; readonly attempt: Attempt } | null = null;
+  #late: { ticks: number; readonly attempt: DialAttempt } | null = null;
 
   constructor(options: DialerOptions) {
     this.#options = options;
@@ -109,7 +109,7 @@ export class Dialer {
 
   #dial(): void {
     const timings = this.#options.timings();
-    const attempt: Attempt = new Attempt({
+    const attempt: DialAttempt = new DialAttempt({
       ...this.#options,
       progressed: () => {
         if (this.#late?.attempt === attempt) this.#late.ticks = timings.slowHandshakeTimeout;
@@ -142,7 +142,7 @@ interface AttemptOptions extends DialerOptions {
 }
 
 /** One attempt to open a link. Unless canceled, it calls either `established` or `failed`, once, and never from the constructor. */
-class Attempt {
+class DialAttempt {
   readonly #options: AttemptOptions;
   readonly #connecting = new AbortController();
   #isSettled = false;
@@ -240,7 +240,7 @@ class Attempt {
     this.#options.established(channel, result);
   }
 
-  #check(theirs: Hello): Rejection | null {
+  #check(theirs: Hello): LinkRejection | null {
     const { settings, peer, registry } = this.#options;
     if (theirs.from !== peer)
       return { status: 409, reason: `expected ${peer}, but ${theirs.from} responded` };

@@ -37,7 +37,7 @@ import {
   type LinkSettings,
   type PeerRegistry,
 } from './hello.ts';
-import { type Clock, Link } from './link.ts';
+import { type LamportClock, Link } from './link.ts';
 import { DelayHistory, Prober } from './prober.ts';
 import type { LinkTimings } from './timings.ts';
 import { reset, Tunnel } from './tunnel.ts';
@@ -65,7 +65,7 @@ export interface MeshOptions {
   readonly log: Log;
   /** For events that can occur on every message. */
   readonly throttledLog?: Log;
-  readonly clock?: Clock | undefined;
+  readonly clock?: LamportClock | undefined;
   readonly random: Random;
   readonly gauges: Gauges;
   /** A function, because the timings change with the size of the cluster. */
@@ -83,7 +83,7 @@ interface LinkOwner {
   linkDown(): void;
 }
 
-interface Path {
+interface LinkPath {
   readonly link: Link;
   /** Null if the peer runs version 1.0, which neither probes nor relays. */
   readonly prober: Prober | null;
@@ -91,14 +91,14 @@ interface Path {
 }
 
 /** The paths to one peer. Messages are received on both, so changing from one to the other loses none. */
-class Route {
+class PeerPaths {
   readonly address: Address;
   /** The process at the other end of the paths, or the last one that was. */
   hello: Hello | null = null;
-  direct: Path | null = null;
-  relayed: Path | null = null;
+  direct: LinkPath | null = null;
+  relayed: LinkPath | null = null;
   /** The path that this node sends on. */
-  active: Path | null = null;
+  active: LinkPath | null = null;
   /** The connection under `relayed`, or the latest attempt to open one. */
   tunnel: Tunnel | null = null;
   tunnelUsedAt = 0;
@@ -133,8 +133,8 @@ export class Mesh implements NetworkHealth {
   majorityDelay = 0;
   readonly #options: MeshOptions;
   readonly #topology = new Topology((node) => this.#routes.get(node)?.active !== null);
-  readonly #routes = new Map<Address, Route>();
-  readonly #reachable = new Map<NodeId, Route>();
+  readonly #routes = new Map<Address, PeerPaths>();
+  readonly #reachable = new Map<NodeId, PeerPaths>();
   /** Null while this node has no configuration. */
   #settings: LinkSettings | null = null;
   #scale = 1;
@@ -162,7 +162,7 @@ export class Mesh implements NetworkHealth {
     this.#topology.voters = settings ? [settings.self, ...others].filter(settings.isVoter ?? Boolean) : [];
     if (settings === null) this.#topology.states.clear();
     for (const address of others)
-      if (!this.#routes.has(address)) this.#routes.set(address, new Route(address));
+      if (!this.#routes.has(address)) this.#routes.set(address, new PeerPaths(address));
     for (const { address } of removed) {
       this.#routes.delete(address);
       this.#topology.forget(address);
@@ -175,7 +175,7 @@ export class Mesh implements NetworkHealth {
   connect(channel: Connection, theirs: Hello, owner: LinkOwner): void {
     const { log } = this.#options;
     const { from: peer, id, incarnation } = theirs;
-    const route = this.#routes.get(peer) as Route;
+    const route = this.#routes.get(peer) as PeerPaths;
     const isReopened = route.hello?.boot === theirs.boot;
     this.#meet(route, theirs);
     route.direct?.link.close(REPLACED);
@@ -287,7 +287,7 @@ export class Mesh implements NetworkHealth {
     return this.#now;
   }
 
-  #lagOf(path: Path | null | undefined): number {
+  #lagOf(path: LinkPath | null | undefined): number {
     return path?.prober?.lag(this.#now, this.#interval) ?? 0;
   }
 
@@ -300,7 +300,7 @@ export class Mesh implements NetworkHealth {
     for (const { address, active, lostAt } of this.#routes.values())
       if (active === null && this.#now - lostAt > STABLE_LINK_MS) topology.states.delete(address);
     topology.review(elapsed);
-    const delayOf = ({ address, via }: Route) =>
+    const delayOf = ({ address, via }: PeerPaths) =>
       via === undefined ? topology.delay(self, address) : topology.delayVia(self, via, address);
     for (const route of this.#routes.values()) {
       for (const path of [route.direct, route.relayed])
@@ -310,7 +310,7 @@ export class Mesh implements NetworkHealth {
       route.slowness.review(delayOf(route), topology, elapsed);
       this.#logChanges(route);
     }
-    const ticksOfMajority = (of: (route: Route) => number) => {
+    const ticksOfMajority = (of: (route: PeerPaths) => number) => {
       const milliseconds = topology.ofMajority((voter) => {
         const route = this.#routes.get(voter);
         if (route === undefined) return 0;
@@ -337,7 +337,7 @@ export class Mesh implements NetworkHealth {
   }
 
   /** Chooses the path to a peer. Both ends do, but only the one that dials opens and closes the tunnel. */
-  #steer(settings: LinkSettings, route: Route): void {
+  #steer(settings: LinkSettings, route: PeerPaths): void {
     const { self } = settings;
     const { address, tunnel } = route;
     const [now, topology] = [this.#now, this.#topology];
@@ -360,7 +360,7 @@ export class Mesh implements NetworkHealth {
   }
 
   /** The best relay, or null if the direct link is preferable. */
-  #detour(self: Address, route: Route): ReturnType<Topology['bestRelay']> {
+  #detour(self: Address, route: PeerPaths): ReturnType<Topology['bestRelay']> {
     const { address, direct } = route;
     const [now, topology] = [this.#now, this.#topology];
     if (direct === null) return topology.bestRelay(self, address);
@@ -381,7 +381,7 @@ export class Mesh implements NetworkHealth {
   }
 
   /** Activates the preferred path, and tells the listener if the peer has come or gone. */
-  #select(route: Route, reason = ''): void {
+  #select(route: PeerPaths, reason = ''): void {
     const { listener, scripts } = this.#options;
     const { direct, relayed, active: previous, hello: theirs } = route;
     route.active = route.detourSince === null ? (direct ?? relayed) : (relayed ?? direct);
@@ -398,7 +398,7 @@ export class Mesh implements NetworkHealth {
   }
 
   /** Both paths must lead to the same process, so a new one displaces the old one on both, and at its previous address. */
-  #meet(route: Route, theirs: Hello): void {
+  #meet(route: PeerPaths, theirs: Hello): void {
     const elsewhere = this.#reachable.get(theirs.id);
     if (elsewhere !== undefined && elsewhere !== route) this.#disconnect(elsewhere, REPLACED);
     const isOutdated = route.active === null && this.#now - route.lostAt > SLOW_COOLDOWN_MS;
@@ -412,13 +412,18 @@ export class Mesh implements NetworkHealth {
     route.hello = theirs;
   }
 
-  #disconnect(route: Route, reason: string): void {
+  #disconnect(route: PeerPaths, reason: string): void {
     const paths = [route.direct, route.relayed];
     route.direct = route.relayed = null;
     for (const path of paths) path?.link.close(reason);
   }
 
-  #openPath(route: Route, channel: Connection, theirs: Hello, closed: (reason: string) => void): Path {
+  #openPath(
+    route: PeerPaths,
+    channel: Connection,
+    theirs: Hello,
+    closed: (reason: string) => void,
+  ): LinkPath {
     const { log, throttledLog = log, clock, timings, listener, scripts } = this.#options;
     const { id } = theirs;
     const since = this.#readClock();
@@ -451,7 +456,7 @@ export class Mesh implements NetworkHealth {
   }
 
   /** The slower of two paths delivers outdated link states. */
-  #heard(route: Route, { sentAt, state }: Probe): void {
+  #heard(route: PeerPaths, { sentAt, state }: Probe): void {
     const { states } = this.#topology;
     if (state === null || (states.has(route.address) && sentAt < route.stateSentAt)) return;
     route.stateSentAt = sentAt;
@@ -477,7 +482,7 @@ export class Mesh implements NetworkHealth {
   }
 
   /** Returns false unless `segment` opens a tunnel. */
-  #acceptTunnel(route: Route, carrier: Link, { tunnel: id, sequence, payload }: Segment): boolean {
+  #acceptTunnel(route: PeerPaths, carrier: Link, { tunnel: id, sequence, payload }: Segment): boolean {
     const { address } = route;
     const settings = this.#settings as LinkSettings;
     const theirs = sequence === 0 && dials(address, settings.self) ? decodeHello(payload) : null;
@@ -494,7 +499,7 @@ export class Mesh implements NetworkHealth {
     return true;
   }
 
-  #createTunnel(route: Route, carrier: Link, id: number): Tunnel {
+  #createTunnel(route: PeerPaths, carrier: Link, id: number): Tunnel {
     const { address: peer } = route;
     return new Tunnel({
       id,
@@ -515,7 +520,7 @@ export class Mesh implements NetworkHealth {
   }
 
   /** A brief detour needs no attention. One is common while links come up. */
-  #logChanges({ address: peer, via, relayed, logged }: Route): void {
+  #logChanges({ address: peer, via, relayed, logged }: PeerPaths): void {
     const { log, throttledLog = log } = this.#options;
     const isLasting =
       logged.isRelayed || this.#now - (relayed?.since ?? 0) > STABLE_LINK_MS + 8 * this.#interval;

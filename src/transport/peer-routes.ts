@@ -27,7 +27,7 @@ import {
   instanceSchema,
   LINK_PATH,
   LINK_PROTOCOL,
-  type Rejection,
+  type LinkRejection,
 } from './hello.ts';
 import type { RequestPeer } from './peer-client.ts';
 
@@ -90,7 +90,7 @@ export async function queryPeer<T>(
 
 export interface PeerHandlers {
   /** Accepts or rejects an invitation. The result becomes the HTTP response either way. */
-  readonly invited: (invitation: Invitation) => Promise<Rejection>;
+  readonly invited: (invitation: Invitation) => Promise<LinkRejection>;
   readonly onQuery?: (query: PeerQuery) => Promise<JoinStatus | CloneReport>;
 }
 
@@ -153,7 +153,7 @@ async function bodyOf<T>(
   request: IncomingMessage,
   schema: z.ZodType<T>,
   what: string,
-): Promise<T | Rejection> {
+): Promise<T | LinkRejection> {
   // Without a Content-Length, the body could be unbounded.
   const length = Number(request.headers['content-length'] ?? Infinity);
   if (!(length <= MAX_INVITATION_BODY)) {

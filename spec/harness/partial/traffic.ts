@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { Client, type LoadResponse } from '../../../src/cli/load-client.ts';
+import { LoadClient, type LoadResponse } from '../../../src/cli/load-client.ts';
 import type { Instance } from '../instance.ts';
 
 const REQUESTS_PER_SECOND = 600;
@@ -20,7 +20,7 @@ export interface Sample extends LoadResponse {
   readonly end: number;
 }
 
-type Send = (client: Client) => Promise<LoadResponse>;
+type Send = (client: LoadClient) => Promise<LoadResponse>;
 
 /** A request that adds 1 to each of its counters, and is safe to retry. */
 interface Write {
@@ -36,7 +36,7 @@ export class Traffic {
   readonly #prefix: string;
   readonly #nodes: readonly Instance[];
   #targets: readonly Instance[];
-  readonly #idle: ReadonlyMap<Instance, Client[]>;
+  readonly #idle: ReadonlyMap<Instance, LoadClient[]>;
   readonly #inFlight = new Map<Promise<void>, Instance>();
   readonly #totals = new Map<string, { counted: number; unknown: number }>();
   readonly #unfinished: Write[] = [];
@@ -182,8 +182,8 @@ export class Traffic {
 
   /** Opens another connection if all are busy, so that no request waits for an earlier one. */
   async #request(node: Instance, send: Send): Promise<LoadResponse> {
-    const idle = this.#idle.get(node) as Client[];
-    const client = idle.pop() ?? new Client(node.url);
+    const idle = this.#idle.get(node) as LoadClient[];
+    const client = idle.pop() ?? new LoadClient(node.url);
     // This repeats because closing has no effect on a client that is still connecting.
     const timeout = setInterval(() => client.close(), REQUEST_TIMEOUT_MS);
     try {

@@ -13,7 +13,7 @@ import { SCRIPTABLE_COMMANDS } from '../../../src/resp/scriptable-commands.ts';
 import { FastBudget, SlowBudget } from '../../../src/resp/scripts/budget.ts';
 import { scriptOf } from '../../../src/resp/scripts/cache.ts';
 import { Executor } from '../../../src/resp/scripts/executor.ts';
-import type { JobOutcome, Round, ScriptCall } from '../../../src/resp/scripts/round.ts';
+import type { JobOutcome, ScriptCall, ScriptRound } from '../../../src/resp/scripts/round.ts';
 import { ifUnchanged } from '../../counter/operations.ts';
 import { ENGINE } from '../../lua/engine.ts';
 import { replies } from '../harness.ts';
@@ -40,7 +40,7 @@ function shown(job: JobOutcome): string {
   return replies(texts.join('')).replace(/script: \w{40},/, 'script: SHA,');
 }
 
-function reply(source: string, call: Partial<ScriptCall> = {}, round: Partial<Round> = {}): string {
+function reply(source: string, call: Partial<ScriptCall> = {}, round: Partial<ScriptRound> = {}): string {
   return shown(slow.run(roundOf([jobOf(1, callOf(source, call))], round)).jobs[0] as JobOutcome);
 }
 
@@ -235,7 +235,7 @@ test('the slow thread also limits the elapsed time', (t) => {
 function fastExecutor() {
   const clock = { now: 0 };
   const executor = new Executor(ENGINE, 'fast', new FastBudget(() => clock.now));
-  const run = (...jobs: Round['jobs']) => executor.run(roundOf(jobs)).jobs.map(shown);
+  const run = (...jobs: ScriptRound['jobs']) => executor.run(roundOf(jobs)).jobs.map(shown);
   return { clock, executor, run };
 }
 
@@ -306,7 +306,7 @@ function directly({ prepare }: ScriptableCommand, args: readonly string[], befor
 for (const [name, command] of Object.entries(SCRIPTABLE_COMMANDS)) {
   test(`${name} has the same reply and effect in a script, or stops the script`, (t) => {
     const one = { ...NOTHING, exists: true, total: 1n };
-    const values = fc.constantFrom<Value>(NOTHING, one, { ...one, period: { from: NOW, ends: NOW + 9_000 } });
+    const values = fc.constantFrom<Value>(NOTHING, one, { ...one, ttl: { from: NOW, ends: NOW + 9_000 } });
     const count = Math.abs(command.arity);
     const numbers = fc.array(fc.constantFrom('0', '1', '50', '-7'), { minLength: count, maxLength: count });
     const options = fc.constantFrom([], [], ...(command.arity < 0 ? [['NX'], ['EX', '5'], ['PERSIST']] : []));

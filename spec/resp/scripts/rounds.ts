@@ -1,7 +1,7 @@
 /** Builds rounds for the counter `k`. */
 import { NOTHING } from '../../../src/counter/value.ts';
 import { scriptOf } from '../../../src/resp/scripts/cache.ts';
-import type { Job, Round, ScriptCall } from '../../../src/resp/scripts/round.ts';
+import type { Job, ScriptCall, ScriptRound } from '../../../src/resp/scripts/round.ts';
 
 export const NOW = 1_700_000_000_123;
 
@@ -15,7 +15,7 @@ export function jobOf(caller: number, ...steps: (string | Job['steps'][number])[
   return { caller, steps: steps.map((step) => (typeof step === 'string' ? callOf(step) : step)) };
 }
 
-export function roundOf(jobs: readonly Job[], overrides: Partial<Round> = {}): Round {
+export function roundOf(jobs: readonly Job[], overrides: Partial<ScriptRound> = {}): ScriptRound {
   return {
     counter: 'k',
     value: NOTHING,

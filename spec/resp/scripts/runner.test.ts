@@ -14,7 +14,13 @@ import {
   SCRIPT_QUEUE_TIMEOUT_MS,
   SCRIPTS_PER_ROUND,
 } from '../../../src/limits.ts';
-import type { JobOutcome, Round, RoundOutcome, ScriptCall, Thread } from '../../../src/resp/scripts/round.ts';
+import type {
+  JobOutcome,
+  RoundOutcome,
+  ScriptCall,
+  ScriptRound,
+  ThreadName,
+} from '../../../src/resp/scripts/round.ts';
 import { ScriptCaller, ScriptRunner } from '../../../src/resp/scripts/runner.ts';
 import { type Intercept, plain, TestService } from '../../node/test-service.ts';
 
@@ -22,12 +28,12 @@ const tokenNamed = (name: string) => new Client(name, { read: [''], add: [''], a
 const callerNumbered = (id: number) => new ScriptCaller(id, () => {});
 
 /** A script's name is its source. */
-const namesIn = ({ jobs }: Round) => jobs.map(({ steps }) => (steps[0] as ScriptCall).script.source);
+const namesIn = ({ jobs }: ScriptRound) => jobs.map(({ steps }) => (steps[0] as ScriptCall).script.source);
 
 function setUp() {
   // `total` is the counter's real value, and `known` is what this node believes.
   const state = { total: 0n, known: 0n, now: 0 };
-  const rounds: { round: Round; thread: Thread; done: (outcome: RoundOutcome) => void }[] = [];
+  const rounds: { round: ScriptRound; thread: ThreadName; done: (outcome: RoundOutcome) => void }[] = [];
   const requests: { operation: IfUnchanged; done: (result: Result) => void }[] = [];
   const [ended, errors]: [string[], unknown[]] = [[], []];
   const [metrics, protocol] = [new ScriptMetrics(), new ProtocolMetrics()];

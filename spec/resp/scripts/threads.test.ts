@@ -9,23 +9,23 @@ import { FastBudget } from '../../../src/resp/scripts/budget.ts';
 import { scriptOf } from '../../../src/resp/scripts/cache.ts';
 import { Executor } from '../../../src/resp/scripts/executor.ts';
 import {
-  type Message,
   MessageReader,
-  type Request,
   RequestReader,
   RequestWriter,
   readOutcome,
+  type ThreadMessage,
+  type ThreadRequest,
 } from '../../../src/resp/scripts/messages.ts';
-import type { Interpreter, Round, RoundOutcome, Thread } from '../../../src/resp/scripts/round.ts';
-import { Scheduler } from '../../../src/resp/scripts/scheduler.ts';
+import type { Interpreter, RoundOutcome, ScriptRound, ThreadName } from '../../../src/resp/scripts/round.ts';
+import { ScriptScheduler } from '../../../src/resp/scripts/scheduler.ts';
 import { createInterpreter } from '../../../src/resp/scripts/threads.ts';
 import { ENGINE } from '../../lua/engine.ts';
 import { callOf, jobOf, roundOf } from './rounds.ts';
 
 function channel() {
   const [writer, reader] = [new RequestWriter(), new RequestReader()];
-  return (request: Request) => {
-    const message: Message = [];
+  return (request: ThreadRequest) => {
+    const message: ThreadMessage = [];
     writer.write(message, request);
     return { message, received: reader.read(new MessageReader(structuredClone(message))) };
   };
@@ -36,8 +36,8 @@ test('rounds arrive unchanged', (t) => {
   const call = callOf('return 1', { keys: ['a', '\xff'], args: ['', '\0'], version: 3, isReadOnly: true });
   const values: Value[] = [
     NOTHING,
-    { ...NOTHING, exists: true, total: 2n ** 70n, period: { from: 0, ends: 2 } },
-    { ...NOTHING, exists: true, period: { from: 1, ends: 2, kind: 'idle' } },
+    { ...NOTHING, exists: true, total: 2n ** 70n, ttl: { from: 0, ends: 2 } },
+    { ...NOTHING, exists: true, ttl: { from: 1, ends: 2, kind: 'idle' } },
   ];
   for (const value of values) {
     const round = roundOf([jobOf(1, call, int64Add(1n)), jobOf(2, 'return 2')], { value, mayRead: false });
@@ -57,9 +57,9 @@ test('a source is sent only once, until the thread has too many', (t) => {
   t.like(send(first), { message: { 2: first.source }, received: first });
 });
 
-function schedulerWith(callers: readonly number[], now: () => number): Scheduler {
-  const scheduler = new Scheduler(new Executor(ENGINE, 'fast', new FastBudget(() => 0)), now);
-  const [writer, message]: [RequestWriter, Message] = [new RequestWriter(), []];
+function schedulerWith(callers: readonly number[], now: () => number): ScriptScheduler {
+  const scheduler = new ScriptScheduler(new Executor(ENGINE, 'fast', new FastBudget(() => 0)), now);
+  const [writer, message]: [RequestWriter, ThreadMessage] = [new RequestWriter(), []];
   for (const [id, caller] of callers.entries()) {
     message.push(id);
     writer.write(message, roundOf([jobOf(caller, 'return 1')]));
@@ -69,7 +69,7 @@ function schedulerWith(callers: readonly number[], now: () => number): Scheduler
 }
 
 /** The IDs of the requests that were served. Those that timed out are strings. */
-function idsIn(message: Message): (number | string)[] {
+function idsIn(message: ThreadMessage): (number | string)[] {
   const ids = [];
   for (const from = new MessageReader(message); !from.isDone; ) {
     const id = from.next<number>();
@@ -93,7 +93,11 @@ test('a request that has waited too long is not run', (t) => {
   t.deepEqual(idsIn(scheduler.runSlice()), ['0', '1']);
 });
 
-function run(interpreter: Interpreter, round: Round, thread: Thread = 'fast'): Promise<RoundOutcome> {
+function run(
+  interpreter: Interpreter,
+  round: ScriptRound,
+  thread: ThreadName = 'fast',
+): Promise<RoundOutcome> {
   return new Promise((resolve) => interpreter.run(round, thread, resolve));
 }
 

@@ -416,9 +416,9 @@ export class Ledger extends History {
 }
 
 /** Whether nothing has been left of the counter for long enough. Meters end with the TTL, but holds outlive it. */
-function isDead({ exists, period, meters, holds }: CounterState, time: number): boolean {
-  const parts = [...(period === null ? meters : [period]), ...(holds?.groups ?? [])];
-  return (!exists || period !== null) && parts.every(({ ends }) => ends + EXPIRED_FOR_MS <= time);
+function isDead({ exists, ttl, meters, holds }: CounterState, time: number): boolean {
+  const parts = [...(ttl === null ? meters : [ttl]), ...(holds?.groups ?? [])];
+  return (!exists || ttl !== null) && parts.every(({ ends }) => ends + EXPIRED_FOR_MS <= time);
 }
 
 function checkFormat(name: string, vote: Vote<CounterState>, maxRecentBytes: number): void {

@@ -36,7 +36,7 @@ const PROGRAMS: readonly Program[] = [
   INCREMENT,
   () => [],
   // A fixed window, as in rate-limit-redis.
-  ({ period }) => (period === null ? [add(1n), expire(150)] : [add(1n)]),
+  ({ ttl }) => (ttl === null ? [add(1n), expire(150)] : [add(1n)]),
   // A limiter that writes nothing when it rejects.
   ({ total }) => (total % 4n === 3n ? [] : [add(1n)]),
   // It changes only the TTL.

@@ -13,10 +13,10 @@ import type {
   Interpreter,
   Job,
   JobOutcome,
-  Round,
   RoundOutcome,
   ScriptCall,
-  Thread,
+  ScriptRound,
+  ThreadName,
 } from '../../../src/resp/scripts/round.ts';
 import { type ScriptCaller, type ScriptOutcome, ScriptRunner } from '../../../src/resp/scripts/runner.ts';
 import type { SeededRandom } from '../../history/random.ts';
@@ -132,7 +132,7 @@ export class ScriptHost {
     );
   }
 
-  #run({ value, time, jobs }: Round, thread: Thread): RoundOutcome {
+  #run({ value, time, jobs }: ScriptRound, thread: ThreadName): RoundOutcome {
     const attempt: Attempt = { before: value, after: value, writes: [] };
     const limit = this.#happens('postpones') ? 1 + this.#random.below(jobs.length) : Infinity;
     const slowCallers = new Set<number>();

@@ -172,7 +172,7 @@ export class Usage {
   /** A rejected request gives a TTL to a counter that has none, unless an empty counter would reject it too. */
   reject(amount: bigint, bounds: Bounds, now: number): void {
     const { expiry, min, max, limits } = bounds;
-    const starts = expiry?.type === 'idle' || (expiry?.type === 'window' && !this.#isWithin(amount, bounds));
+    const starts = expiry?.type === 'idle' || (expiry?.type === 'reset' && !this.#isWithin(amount, bounds));
     const couldFit = clamp(amount, min, max) === amount && limits.every((limit) => amount <= limit.max);
     if (starts && couldFit && this.exists && this.ttl === null) this.ttl = this.ttlAfter(bounds, now);
   }
@@ -191,7 +191,7 @@ export class Usage {
       if (prepays && type === 'bucket' && all.includes(account)) refundable.set(account, amount * scale);
     this.#charge([...refundable.keys()], amount);
     this.holds.set(hold, { amount, ends, accounts: all.filter((one) => !refundable.has(one)), refundable });
-    this.exists ||= bounds.expiry?.type === 'window';
+    this.exists ||= bounds.expiry?.type === 'reset';
     this.ttl = ttl;
     return hold;
   }
@@ -259,7 +259,7 @@ export class Usage {
     }
     if (expiry.type === 'never') return null;
     if (expiry.type === 'at') return { kind: 'fixed', from: 0, ends: expiry.time };
-    if (expiry.type === 'window' && ttl !== null) return ttl;
+    if (expiry.type === 'reset' && ttl !== null) return ttl;
     return { kind: expiry.type === 'idle' ? 'idle' : 'fixed', from: now, ends: now + expiry.time };
   }
 
@@ -350,7 +350,7 @@ function clamp(value: bigint, min: bigint | null, max: bigint | null): bigint {
 export function summaryOf(value: Value): string {
   const count = (value.holds?.groups ?? []).reduce((sum, group) => sum + group.count, 0);
   const held = [heldBy(value, 'up'), heldBy(value, 'down')];
-  return summary(value, value.period?.ends ?? Infinity, count, held, value.meters);
+  return summary(value, value.ttl?.ends ?? Infinity, count, held, value.meters);
 }
 
 function heldBy({ holds }: Value, side: 'up' | 'down'): bigint {
@@ -359,8 +359,8 @@ function heldBy({ holds }: Value, side: 'up' | 'down'): bigint {
 
 /** Describes what a script sees of a value. */
 export function visibleIn(value: Value): string {
-  const { exists, total, period } = value;
-  return visible(exists ? total : null, period?.ends ?? Infinity, heldBy(value, 'up'), heldBy(value, 'down'));
+  const { exists, total, ttl } = value;
+  return visible(exists ? total : null, ttl?.ends ?? Infinity, heldBy(value, 'up'), heldBy(value, 'down'));
 }
 
 export function visible(total: bigint | null, expiresAt: number, up: bigint, down: bigint): string {

@@ -63,8 +63,8 @@ function run(
   const clock = new Clock(agenda);
   const history = new PolicyHistory(
     nodes.length,
-    ({ assignment, exists, period }) =>
-      assignment === '' && (!exists || (period?.ends ?? Infinity) <= clock.latest),
+    ({ assignment, exists, ttl }) =>
+      assignment === '' && (!exists || (ttl?.ends ?? Infinity) <= clock.latest),
   );
   const world: World = {
     ...{ nodes, faultRates, agenda, history, tracing },

@@ -51,7 +51,7 @@ export function candidateDirectories({
   return [...absolute].map((parent) => join(parent, `quorate-${uid}-${parent === folder ? folderKey : key}`));
 }
 
-export interface Choice {
+export interface DirectoryChoice {
   readonly candidates: readonly string[];
   readonly id: string;
   readonly uid: number;
@@ -60,7 +60,7 @@ export interface Choice {
 }
 
 /** Returns the first candidate that already has data for `id`, or else the first one where a store works. */
-export async function chooseDirectory({ candidates, id, uid, attempt }: Choice): Promise<string> {
+export async function chooseDirectory({ candidates, id, uid, attempt }: DirectoryChoice): Promise<string> {
   for (const directory of candidates) {
     if ((await isOwn(directory, uid)) && (await isOwn(join(directory, id), uid))) return directory;
   }

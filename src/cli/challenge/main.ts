@@ -11,7 +11,7 @@ import { runProgram } from '../exit.ts';
 import { runNode } from '../run.ts';
 import { candidateDirectories, chooseDirectory, extractionKeys } from './data-directory.ts';
 
-interface Options extends Omit<Settings, 'id' | 'data'> {
+interface ChallengeOptions extends Omit<Settings, 'id' | 'data'> {
   readonly data?: string;
 }
 
@@ -31,7 +31,7 @@ Without --data, the data is stored next to the program. If that fails, the node
 tries /var/tmp, /tmp, $TMPDIR, $HOME and the working directory. Each ID and each
 extracted copy of the program has its own data.`,
   )
-  .action(async (id: string, options: Options) => {
+  .action(async (id: string, options: ChallengeOptions) => {
     await runNode({ ...options, id, data: options.data ?? (await findDirectory(id)) });
   });
 for (const option of settingOptions()) program.addOption(option);

@@ -51,7 +51,7 @@ import {
   timesOut,
 } from './delivery.ts';
 
-interface Applied {
+interface AppliedOperation {
   readonly type: 'applied';
   readonly result: OperationResult;
   /** The chosen vote that determined the result. Null if the cluster has none yet. */
@@ -78,22 +78,23 @@ interface Position {
 
 export type OperationReply =
   /** A chosen state includes the operation. Its result may still be a rejection. */
-  | (Applied & Position)
+  | (AppliedOperation & Position)
   /** The operation changes nothing, so it was evaluated against a linearizable read. */
-  | (Applied & { readonly number: null; readonly operation: Operation })
+  | (AppliedOperation & { readonly number: null; readonly operation: Operation })
   /** The operation was not applied because of its key. */
-  | ({ readonly type: 'key error'; readonly error: KeyError } & Position & Pick<Applied, 'isProtected'>)
+  | ({ readonly type: 'key error'; readonly error: KeyError } & Position &
+      Pick<AppliedOperation, 'isProtected'>)
   /** The operation timed out after it was sent. It is applied at most once. */
   | ({ readonly type: 'operation unknown' } & Position)
   /** No majority was reachable. The operation was never sent, and will not be applied. */
   | { readonly type: 'operation rejected' };
 
-interface Replica extends LocalReplica {
+interface BatcherReplica extends LocalReplica {
   readonly register: Register<CounterTypes>;
   read(request: ReadRequest): void;
 }
 
-interface Request {
+interface QueuedOperation {
   readonly request: number;
   readonly operation: Operation & Governed;
   readonly deadline: number;
@@ -115,12 +116,12 @@ interface KeyedRequest {
 
 const NONE: readonly never[] = [];
 
-interface InFlight extends Delivery {
+interface OperationsInFlight extends Delivery {
   readonly command: OperationBatch;
   /** Whether it has a guard, and assumes that the counter is protected. */
   readonly isProtected: boolean;
   /** One per operation of the command. */
-  readonly requests: readonly Request[];
+  readonly requests: readonly QueuedOperation[];
   readonly keyed: readonly KeyedRequest[];
   /** How many requests of each list have timed out. They are always the first ones, because deadlines follow arrival order. */
   timedOut: number;
@@ -147,18 +148,18 @@ export const OWN_READ = 0;
  */
 export class OperationBatcher {
   readonly #context: OriginContext<OperationReply>;
-  readonly #replica: Replica;
+  readonly #replica: BatcherReplica;
   /** Null while it is empty, which saves allocating an array for most counters. */
-  #queue: Request[] | null = null;
+  #queue: QueuedOperation[] | null = null;
   #keyed: KeyedRequest[] | null = null;
   /** The tick before which `#keyed` isn't sent, because the proposer couldn't apply any of it. */
   #resumeAt = 0;
   /** The tick until which nothing is sent unless the retry of a conflicting operation is queued. 0 if none is expected. */
   #reservedUntil = 0;
-  #inFlight: InFlight | null = null;
+  #inFlight: OperationsInFlight | null = null;
   #isReading = false;
 
-  constructor(context: OriginContext<OperationReply>, replica: Replica) {
+  constructor(context: OriginContext<OperationReply>, replica: BatcherReplica) {
     this.#context = context;
     this.#replica = replica;
   }
@@ -211,13 +212,13 @@ export class OperationBatcher {
       return;
     }
     const deadline = environment.now + environment.commitTimeout;
-    const queued: Request = { request, operation, deadline, isLast, stage: 'new' };
+    const queued: QueuedOperation = { request, operation, deadline, isLast, stage: 'new' };
     const goesFirst = reserves(operation);
     if (goesFirst) this.#reservedUntil = 0;
     if (this.#queue === null) this.#queue = [queued];
     else if (!goesFirst) this.#queue.push(queued);
     // Deadlines must stay in order.
-    else this.#queue.unshift({ ...queued, deadline: (this.#queue[0] as Request).deadline });
+    else this.#queue.unshift({ ...queued, deadline: (this.#queue[0] as QueuedOperation).deadline });
   }
 
   /** Sends the queued operations, unless a batch is in flight. Without a majority, rejects them. */
@@ -268,7 +269,7 @@ export class OperationBatcher {
   #resolve(
     { type, origin, number, operations, keyed, time }: OperationBatch,
     isGuarded: boolean,
-  ): Pick<InFlight, 'command' | 'isProtected'> {
+  ): Pick<OperationsInFlight, 'command' | 'isProtected'> {
     const state = this.#replica.register.chosen?.state ?? zero;
     const { time: now, version } = this.#context.environment;
     let protects = isGuarded && isProtected(state);
@@ -309,11 +310,11 @@ export class OperationBatcher {
   }
 
   /** Starts a read for the first `size` queued operations if they may all turn out to change nothing. */
-  #readsFirst(queue: readonly Request[], size: number): boolean {
+  #readsFirst(queue: readonly QueuedOperation[], size: number): boolean {
     const { environment } = this.#context;
     const { chosen } = this.#replica.register;
     for (let at = 0; at < size; at += 1) {
-      const { operation, stage } = queue[at] as Request;
+      const { operation, stage } = queue[at] as QueuedOperation;
       // Don't decode the state for an unconditional write.
       const isWrite =
         chosen !== null &&
@@ -409,7 +410,7 @@ export class OperationBatcher {
     const { number, time, version } = outcome;
     let value = outcome.before;
     for (let position = 0; position < batch.requests.length; position += 1) {
-      const { request } = batch.requests[position] as Request;
+      const { request } = batch.requests[position] as QueuedOperation;
       const operation = batch.command.operations[position] as Operation;
       const result = applyOperation(value, operation, time, version);
       value = result.value;
@@ -423,14 +424,14 @@ export class OperationBatcher {
   }
 
   /** The retry uses the current assignment, which is in the vote that skipped the batch. */
-  #requeue({ requests, timedOut, keyed, keyedTimedOut }: InFlight): void {
+  #requeue({ requests, timedOut, keyed, keyedTimedOut }: OperationsInFlight): void {
     if (timedOut < requests.length) this.#queue = [...requests.slice(timedOut), ...(this.#queue ?? NONE)];
     if (keyedTimedOut < keyed.length) this.#keyed = [...keyed.slice(keyedTimedOut), ...(this.#keyed ?? NONE)];
   }
 
   /** Replies to the operations that have a verdict, and queues the others again. Their keys make that safe. */
   #settleKeyed(
-    batch: InFlight,
+    batch: OperationsInFlight,
     { number, verdicts: encoded, time: appliedAt, version }: AppliedBatch,
     vote: VoteId,
   ): void {
@@ -464,12 +465,12 @@ export class OperationBatcher {
     if (verdicts.length === 0) this.#resumeAt = environment.now + 1;
   }
 
-  #close({ command }: InFlight): void {
+  #close({ command }: OperationsInFlight): void {
     this.#inFlight = null;
     this.#context.environment.closeBatch(command.number);
   }
 
-  #submit(batch: InFlight): void {
+  #submit(batch: OperationsInFlight): void {
     submit(this.#context, this.#replica, batch, batch.command, 'immediately');
   }
 
@@ -490,17 +491,17 @@ export class OperationBatcher {
     this.#keyed = kept.length === 0 ? null : kept;
   }
 
-  #keepQueued(isKept: (request: Request) => boolean): void {
+  #keepQueued(isKept: (request: QueuedOperation) => boolean): void {
     const kept = this.#queue?.filter(isKept) ?? [];
     this.#queue = kept.length === 0 ? null : kept;
   }
 }
 
-function hasPolicy({ operation }: Request | KeyedRequest): boolean {
+function hasPolicy({ operation }: QueuedOperation | KeyedRequest): boolean {
   return operation.policy !== undefined;
 }
 
-function hasGuard({ operation }: Request | KeyedRequest): boolean {
+function hasGuard({ operation }: QueuedOperation | KeyedRequest): boolean {
   return operation.guard !== undefined;
 }
 
@@ -521,10 +522,10 @@ function replyTo(operation: AnyOperation, reply: OperationReply, isProtected: bo
 }
 
 /** The longest prefix of `queue` within the batch limit that neither splits a transaction nor goes past an assignment. */
-function nextBatchSize(queue: readonly Request[]): number {
+function nextBatchSize(queue: readonly QueuedOperation[]): number {
   let size = 0;
   for (let at = 0; at < Math.min(queue.length, OPERATIONS_PER_BATCH); at += 1) {
-    const { isLast, operation } = queue[at] as Request;
+    const { isLast, operation } = queue[at] as QueuedOperation;
     if (isLast) size = at + 1;
     if (isLast && mayAssign(operation)) break;
   }
@@ -547,6 +548,6 @@ function changesNothing(
 }
 
 /** Whether the counter has expired but `state` doesn't say so yet. That has to be committed before any client sees it. */
-function isExpiring({ period }: CounterState, time: number): boolean {
-  return period !== null && time >= period.ends;
+function isExpiring({ ttl }: CounterState, time: number): boolean {
+  return ttl !== null && time >= ttl.ends;
 }

@@ -51,12 +51,12 @@ interface OpenBatch {
   isRecorded: boolean;
 }
 
-interface InFlight extends OpenBatch, Delivery {
+interface SumInFlight extends OpenBatch, Delivery {
   readonly sealedAt: number;
 }
 
 /** Avoids a spread, whose results have unstable hidden classes that make V8 deoptimize their callers. */
-function sealed({ number, amount, increments, isRecorded }: OpenBatch, now: number): InFlight {
+function sealed({ number, amount, increments, isRecorded }: OpenBatch, now: number): SumInFlight {
   return {
     number,
     amount,
@@ -81,7 +81,7 @@ export class SumBatcher {
   readonly #context: OriginContext<IncrementReply>;
   readonly #replica: LocalReplica;
   #open: OpenBatch | null;
-  #inFlight: InFlight | null;
+  #inFlight: SumInFlight | null;
 
   constructor(context: OriginContext<IncrementReply>, pending: Pending | null, replica: LocalReplica) {
     this.#context = context;
@@ -201,7 +201,7 @@ export class SumBatcher {
     this.#submit(this.#inFlight);
   }
 
-  #submit(batch: InFlight): void {
+  #submit(batch: SumInFlight): void {
     const release = batch.isRecorded ? 'after flush' : 'immediately';
     submit(this.#context, this.#replica, batch, this.#command(batch), release);
   }

@@ -70,7 +70,7 @@ export const KEY_ERRORS = [
 export type KeyError = (typeof KEY_ERRORS)[number];
 
 /** What became of an operation with a key. */
-export type Verdict =
+export type KeyVerdict =
   | KeyError
   | {
       readonly result: OperationResult;
@@ -110,7 +110,7 @@ export function applyKeyed(
   operation: KeyedOperation,
   tag: number,
   { counter, stored, now }: KeyContext,
-): (Keyed & { readonly verdict: Verdict }) | null {
+): (Keyed & { readonly verdict: KeyVerdict }) | null {
   const { key } = operation;
   const recent = recentEntry(entries, key.id);
   if (recent === null && compareVotes(higherVote(entries.floor, stored.floor), stored.commitPoint) > 0)
@@ -161,7 +161,7 @@ function contentOf(
 }
 
 /** Why a request with an idempotency key must not be applied, or null if it is new. */
-function earlierVerdict({ key, content, version }: EntryInput, time: number): Verdict | null {
+function earlierVerdict({ key, content, version }: EntryInput, time: number): KeyVerdict | null {
   const number = key.sequence?.number ?? 0;
   if (content === null) return key.sequence !== null && sequenceEnd(key) <= time ? 'too old' : null;
   if (content.type !== 'response') return 'reused';
@@ -209,7 +209,7 @@ export class VerdictWriter {
     return this.#to.length;
   }
 
-  add(verdict: Verdict): void {
+  add(verdict: KeyVerdict): void {
     if (typeof verdict === 'string') this.#to.natural(KEY_ERRORS.indexOf(verdict));
     else {
       this.#to.natural(verdict.isReplay ? REPLAY : RESULT);
@@ -228,13 +228,13 @@ const RESULT = KEY_ERRORS.length;
 const REPLAY = RESULT + 1;
 
 /** Malformed verdicts count as dropped, so their operations are submitted again. */
-export function decodeVerdicts(encoded: string): Verdict[] {
+export function decodeVerdicts(encoded: string): KeyVerdict[] {
   return unlessMalformed(readVerdicts, encoded) ?? [];
 }
 
-function readVerdicts(encoded: string): Verdict[] {
+function readVerdicts(encoded: string): KeyVerdict[] {
   const from = ByteReader.ofLatin1(encoded);
-  const verdicts: Verdict[] = [];
+  const verdicts: KeyVerdict[] = [];
   while (!from.isAtEnd) {
     const head = from.choice(REPLAY + 1, 'verdict');
     const isReplay = head === REPLAY;

@@ -14,8 +14,8 @@ import {
   type Expiry,
   encodeExpiry,
   isTooLarge,
-  type Period,
-  periodAfter,
+  type Ttl,
+  ttlFrom,
   type Value,
   valueWith,
   withoutUnfinished,
@@ -187,11 +187,11 @@ function check(
   if (!force && isTooLarge(value.total)) return rejected('too large', value);
   if (!force && !isWithinBounds(value, amount, bounds)) {
     const after = withHigherRates(afterRejection(value, amount, bounds, now), limits, version);
-    return rejected('out of bounds', after, periodAfter(after.period, null, now)?.ends ?? null);
+    return rejected('out of bounds', after, ttlFrom(after.ttl, null, now)?.ends ?? null);
   }
   if (limits.length === 0)
     return { type: 'admitted', meters: NO_METERS, others: value.meters, holds: value.holds };
-  const keepsFixedTtl = expiry === null && value.period !== null && value.period.kind === undefined;
+  const keepsFixedTtl = expiry === null && value.ttl !== null && value.ttl.kind === undefined;
   if (keepsFixedTtl && !force && limits.some(hasHistory)) return rejected('fixed ttl', value);
   const meters: Meter[] = [];
   let retryAt: number | null = null;
@@ -258,7 +258,7 @@ function withinMaxMeters(admitted: Admitted): Admitted {
 export function withHigherRates(value: Value, limits: readonly Limit[], version: ClusterVersion): Value {
   if (version < V1_1 || !limits.some(({ type }) => type === 'bucket')) return value;
   const meters = value.meters.map((meter) => withHigherRate(meter, limits));
-  return valueWith(value.total, value.exists, value.period, meters, value.holds);
+  return valueWith(value.total, value.exists, value.ttl, meters, value.holds);
 }
 
 /** Whether even a fresh window would reject `amount`, in which case retrying is pointless. */
@@ -312,7 +312,7 @@ export function succeededWithin(
 }
 
 /** The TTL after a request with these bounds is admitted. Pass it to `valueWith`, which sets the end of a `bucket` TTL. */
-export function ttlAfter(value: Value, bounds: Bounds, now: number): Period | null {
+export function ttlAfter(value: Value, bounds: Bounds, now: number): Ttl | null {
   const { min, max, limits, expiry } = bounds;
   const isOnlyRate =
     limits.length > 0 &&
@@ -320,25 +320,25 @@ export function ttlAfter(value: Value, bounds: Bounds, now: number): Period | nu
     max === null &&
     expiry === null &&
     limits.every(({ type }) => type === 'bucket');
-  const staysBucket = isOnlyRate && (value.period?.kind === 'bucket' || isUnused(value));
-  return staysBucket ? { from: now, ends: now, kind: 'bucket' } : periodAfter(value.period, expiry, now);
+  const staysBucket = isOnlyRate && (value.ttl?.kind === 'bucket' || isUnused(value));
+  return staysBucket ? { from: now, ends: now, kind: 'bucket' } : ttlFrom(value.ttl, expiry, now);
 }
 
-function isUnused({ exists, period, meters, holds }: Value): boolean {
-  return !exists && period === null && holds === null && meters.every(isClosed);
+function isUnused({ exists, ttl, meters, holds }: Value): boolean {
+  return !exists && ttl === null && holds === null && meters.every(isClosed);
 }
 
 /** Gives a TTL to a counter that was filled without one, and could otherwise reject this request forever. */
 function afterRejection(value: Value, amount: bigint, bounds: Bounds, now: number): Value {
   const { min, max, limits, expiry } = bounds;
   const lacksTtl =
-    (expiry?.type === 'window' || expiry?.type === 'idle') && value.exists && value.period === null;
+    (expiry?.type === 'reset' || expiry?.type === 'idle') && value.exists && value.ttl === null;
   const fitsEmptyCounter = () =>
     (max === null || amount <= max) &&
     (min === null || amount >= min) &&
     limits.every((limit) => amount <= limit.max);
   if (!lacksTtl || !fitsEmptyCounter()) return value;
-  return valueWith(value.total, true, periodAfter(null, expiry, now), value.meters, value.holds);
+  return valueWith(value.total, true, ttlFrom(null, expiry, now), value.meters, value.holds);
 }
 
 /** Added to the number of limits if `mode` and `warn` follow. */

@@ -67,7 +67,7 @@ export function withMergedPeriods(value: Value): Value {
     meters.splice(at, 1);
   }
   if (meters.length === value.meters.length) return value;
-  return valueWith(value.total, value.exists, value.period, meters, heldOnlyIn(value.holds, meters));
+  return valueWith(value.total, value.exists, value.ttl, meters, heldOnlyIn(value.holds, meters));
 }
 
 function isSamePeriod(a: Meter, b: Meter): boolean {
@@ -84,5 +84,5 @@ export function withinMaxPeriods(value: Value): Value {
     closed.sort((a, b) => unit(a) - unit(b) || a.ends - b.ends).slice(0, -MAX_CLOSED_PERIODS),
   );
   const meters = value.meters.filter((meter) => !dropped.has(meter));
-  return valueWith(value.total, value.exists, value.period, meters, heldOnlyIn(value.holds, meters));
+  return valueWith(value.total, value.exists, value.ttl, meters, heldOnlyIn(value.holds, meters));
 }

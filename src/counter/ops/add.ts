@@ -18,8 +18,8 @@ import {
   decodeConditions,
   encodeConditions,
   meets,
-  periodAfter,
   setsTtl,
+  ttlFrom,
   type Value,
 } from '../value.ts';
 import type { ClusterVersion } from '../version.ts';
@@ -98,7 +98,7 @@ function identity(operation: Add): Add {
 
 function apply(value: Value, operation: Add, now: number, version: ClusterVersion): OperationResult {
   const { only, expiry, saturates } = operation;
-  if (only.length > 0 && !meets(value, only, periodAfter(value.period, expiry, now)))
+  if (only.length > 0 && !meets(value, only, ttlFrom(value.ttl, expiry, now)))
     return rejected('not met', value);
   const amount = repeatedAmount(operation, value.total);
   return addWithin(value, saturates ? saturated(value, amount, operation) : amount, operation, now, version);

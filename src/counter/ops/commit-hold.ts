@@ -117,9 +117,9 @@ function apply(
 function withReserved(value: Value, hold: Hold, amount: bigint, now: number): Value {
   const { affectsTotal } = reservationOf(value, hold);
   const { meters, holds } = released(value, hold, amount);
-  if (!affectsTotal) return valueWith(value.total, value.exists, value.period, meters, holds);
+  if (!affectsTotal) return valueWith(value.total, value.exists, value.ttl, meters, holds);
   // A commit renews an idle TTL, but doesn't start a window or remove a TTL.
   const { expiry } = hold.bounds;
-  const period = expiry === null || expiry.type === 'idle' ? ttlAfter(value, hold.bounds, now) : value.period;
-  return valueWith(value.total + amount, true, period, meters, holds);
+  const ttl = expiry === null || expiry.type === 'idle' ? ttlAfter(value, hold.bounds, now) : value.ttl;
+  return valueWith(value.total + amount, true, ttl, meters, holds);
 }

@@ -8,8 +8,8 @@ import {
   encodeConditions,
   encodeExpiry,
   meets,
-  periodAfter,
   setsTtl,
+  ttlFrom,
   valueWith,
 } from '../value.ts';
 
@@ -34,9 +34,9 @@ export const expire: Kind<Expire> = {
   assigns: null,
   optimistic: null,
   apply(value, { expiry, only }, now) {
-    const period = periodAfter(value.period, expiry, now);
-    if (!value.exists || !meets(value, only, period)) return rejected('not met', value);
-    return succeeded(value, valueWith(value.total, true, period, value.meters, value.holds));
+    const ttl = ttlFrom(value.ttl, expiry, now);
+    if (!value.exists || !meets(value, only, ttl)) return rejected('not met', value);
+    return succeeded(value, valueWith(value.total, true, ttl, value.meters, value.holds));
   },
   setsExpiry: ({ expiry }) => setsTtl(expiry),
   encode(to, { expiry, only }) {

@@ -126,7 +126,7 @@ function apply(
   // Admission may have released some of the group's amounts.
   const current = groupFor(admitted.holds, ends, tag) ?? group;
   const holds = moved(admitted.holds, current, reservationOf({ holds: value.holds, meters }, placed), 1);
-  const exists = value.exists || expiry?.type === 'window';
+  const exists = value.exists || expiry?.type === 'reset';
   const all = meters.length === 0 ? admitted.others : [...admitted.others, ...meters];
   const after = valueWith(value.total, exists, ttlAfter(value, operation, now), all, holds);
   const keepUntil = scope !== 'internal' ? ends + key.retention : request === undefined ? ends : 0;

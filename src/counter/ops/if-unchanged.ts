@@ -28,12 +28,11 @@ export function observed(value: Value): Observed {
   const { exists, total, holds } = value;
   // Unfinished holds extend a TTL indefinitely, but clients don't see that.
   const visible = withoutUnfinished(value);
-  const { period } = visible;
-  const kept =
-    period?.kind === undefined ? period : set.apply(visible, KEEP_TTL, period.from, V1_0).value.period;
+  const { ttl } = visible;
+  const kept = ttl?.kind === undefined ? ttl : set.apply(visible, KEEP_TTL, ttl.from, V1_0).value.ttl;
   return {
     total: exists ? total : null,
-    ends: period?.ends ?? null,
+    ends: ttl?.ends ?? null,
     endsAfterSet: kept?.ends ?? null,
     up: held(holds, 'up'),
     down: held(holds, 'down'),

@@ -106,7 +106,7 @@ function shrink(value: Value, hold: Hold, amount: bigint): Resized {
     const meter = meters.find((one) => one.tag === tag);
     return { tag, overflow: meter ? overflowAfterResize(meter, overflow, hold.amount, amount) : overflow };
   });
-  const after = valueWith(value.total, value.exists, value.period, meters, holds);
+  const after = valueWith(value.total, value.exists, value.ttl, meters, holds);
   return [succeeded(value, after), { ...hold, amount, ...(prepaid && { prepaid }) }];
 }
 
@@ -154,7 +154,7 @@ function grow(value: Value, hold: Hold, operation: ResizeHold, { now, version, t
   );
   // Without a bucket, the hold forgets what it has paid, so this is its last chance for a refund.
   const unused = buckets.length === 0 ? withRefunds(admitted.others, hold, 0n) : admitted.others;
-  const exists = value.exists || bounds.expiry?.type === 'window';
+  const exists = value.exists || bounds.expiry?.type === 'reset';
   const after = valueWith(value.total, exists, ttlAfter(value, bounds, now), [...unused, ...meters], holds);
   return [succeededWithin(value, after, bounds, admitted.isOverLimit), grown];
 }

@@ -11,8 +11,8 @@ import {
   encodeConditions,
   encodeExpiry,
   meets,
-  periodAfter,
   setsTtl,
+  ttlFrom,
   valueWith,
 } from '../value.ts';
 
@@ -38,10 +38,10 @@ export const set: Kind<SetValue> = {
   assigns: null,
   optimistic: null,
   apply(value, { total, expiry, only }, now) {
-    const period = periodAfter(value.period, expiry, now);
-    if (!meets(value, only, period)) return rejected('not met', value);
+    const ttl = ttlFrom(value.ttl, expiry, now);
+    if (!meets(value, only, ttl)) return rejected('not met', value);
     const meters = closedEarly(value.meters);
-    return succeeded(value, valueWith(total, true, period, meters, heldOnlyIn(value.holds, meters)));
+    return succeeded(value, valueWith(total, true, ttl, meters, heldOnlyIn(value.holds, meters)));
   },
   setsExpiry: ({ expiry }) => setsTtl(expiry),
   encode(to, { total, expiry, only }) {

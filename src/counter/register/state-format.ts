@@ -216,7 +216,7 @@ function readOrigin(from: ByteReader, tag: number, index: number): NodeId {
 function readValue(from: ByteReader, builds: boolean, hasMetadata: boolean, what: string): Value {
   const total = readInteger(from, builds, what);
   if (hasMetadata) return decodeValue(from, total);
-  return builds ? { total, exists: true, period: null, meters: NOTHING.meters, holds: null } : NOTHING;
+  return builds ? { total, exists: true, ttl: null, meters: NOTHING.meters, holds: null } : NOTHING;
 }
 
 /** Only the batch's origin decodes them. */

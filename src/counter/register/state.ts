@@ -39,9 +39,9 @@ import {
   idleAt,
   isTooLarge,
   NOTHING,
-  periodAfter,
   summaryOf,
   TOO_LARGE,
+  ttlFrom,
   type Value,
   valueAt,
   withEndsUntil,
@@ -155,14 +155,14 @@ export const NO_ORIGINS = new Origins();
 
 /** Builds every state, so that they all have the same hidden class in V8. */
 export function stateOf(
-  { total, exists, period, meters, holds }: Value,
+  { total, exists, ttl, meters, holds }: Value,
   origins: Origins,
   entries: RecentEntries,
   batches: readonly AppliedBatch[],
   assignment = NO_ASSIGNMENT,
   era = 0,
 ): CounterState {
-  return { total, exists, period, meters, holds, origins, entries, batches, assignment, era };
+  return { total, exists, ttl, meters, holds, origins, entries, batches, assignment, era };
 }
 
 /** The state of a counter that was never written, or that was purged. */
@@ -232,9 +232,9 @@ function applySum(
   context: KeyContext,
 ): CounterState {
   const time = context.now;
-  const { total: before, period, meters, holds } = currentValue(state, context);
+  const { total: before, ttl, meters, holds } = currentValue(state, context);
   const total = before + amount;
-  const value = { total, exists: true, period: periodAfter(period, null, time), meters, holds };
+  const value = { total, exists: true, ttl: ttlFrom(ttl, null, time), meters, holds };
   return stateOf(
     value,
     state.origins.with(origin, { number, total }),
@@ -387,7 +387,7 @@ export function outcomeOf(state: CounterState, { origin, number }: OperationBatc
 
 /** Whether the counter has a TTL or a `window`, which may have expired. */
 export function hasTtl(state: CounterState | undefined): boolean {
-  return state !== undefined && state.period !== null;
+  return state !== undefined && state.ttl !== null;
 }
 
 /** Whether the counter has a TTL, a meter or a hold. */
@@ -414,8 +414,8 @@ export function conflicts(state: CounterState, command: Command, time: number): 
 }
 
 /** A copy of the state's value, which can be kept without keeping the whole state in memory. */
-export function valueIn({ total, exists, period, meters, holds }: CounterState): Value {
-  return { total, exists, period, meters, holds };
+export function valueIn({ total, exists, ttl, meters, holds }: CounterState): Value {
+  return { total, exists, ttl, meters, holds };
 }
 
 /** Empties a state that has ended by the closed time, for a local read. Its record may already be purged on other nodes. */
@@ -442,12 +442,12 @@ export function compacted(state: CounterState, acks: Acknowledged): CounterState
 
 /** The Unix time in milliseconds from which `state` may be dead, or null if it has an assignment, or exists without a TTL. */
 export function deadAt(state: CounterState): number | null {
-  const { exists, period, holds } = state;
+  const { exists, ttl, holds } = state;
   if (state.assignment !== NO_ASSIGNMENT) return null;
-  if (exists && period === null) return null;
+  if (exists && ttl === null) return null;
   if (!hasTimes(state)) return 0;
   // Meters end with the TTL, but holds and history outlive it.
-  let ends = period === null ? idleAt(state) : Math.max(period.ends, holds?.groups.at(-1)?.ends ?? 0);
+  let ends = ttl === null ? idleAt(state) : Math.max(ttl.ends, holds?.groups.at(-1)?.ends ?? 0);
   for (const meter of state.meters) ends = Math.max(ends, droppedAt(meter));
   // This time is part of the encoded state, so it depends on the version. If it is too early, `isDead` says so.
   const keepsClosed = state.batches.some(({ version }) => version >= V1_1);
@@ -455,9 +455,9 @@ export function deadAt(state: CounterState): number | null {
 }
 
 /** Until when an expired counter keeps its record for the sake of closed meters, or 0. A fixed TTL resets all limits. */
-function closedUntil({ period, meters }: Value): number {
+function closedUntil({ ttl, meters }: Value): number {
   let time = 0;
-  if (period === null || period.kind !== undefined)
+  if (ttl === null || ttl.kind !== undefined)
     for (const meter of meters) time = Math.max(time, forgottenAt(meter));
   return time === 0 ? 0 : time + PURGE_DELAY_MS;
 }

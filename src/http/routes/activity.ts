@@ -4,7 +4,7 @@ import type { Top, UpperBounds } from '../../api/activity.ts';
 import type { Read, Result } from '../../api/execute.ts';
 import type { Metrics } from '../../api/metrics.ts';
 import { shadowName } from '../../api/names.ts';
-import { quotaOf, remainingIn, type Usage } from '../../api/quotas.ts';
+import { type QuotaUsage, quotaOf, remainingIn } from '../../api/quotas.ts';
 import { assignablePolicy } from '../../api/shadow.ts';
 import type { Address } from '../../cluster/configuration.ts';
 import { held } from '../../counter/holds/hold-groups.ts';
@@ -129,7 +129,7 @@ function timeUntil(end: number | null, now: number): number | null {
 
 function meterJson(
   type: Meter['type'] | 'max',
-  usage: Usage,
+  usage: QuotaUsage,
   source: 'plan' | 'request' | null,
   now: number,
 ) {
@@ -178,9 +178,9 @@ function limitOf({ type, id, ends, count }: Meter, max: bigint): Limit {
 }
 
 /** A `max` has no meter, because it bounds the value itself. */
-function usageOfMax(value: Value, { max, expiry }: UpperBounds, now: number): Usage | null {
+function usageOfMax(value: Value, { max, expiry }: UpperBounds, now: number): QuotaUsage | null {
   const { total, holds } = value;
   if (max === null) return null;
-  const policy = expiry?.type === 'window' ? spanOf(expiry.time) : 'total';
+  const policy = expiry?.type === 'reset' ? spanOf(expiry.time) : 'total';
   return { policy, max, used: total, held: held(holds, 'up'), resetsAt: expiresAt(value, now) };
 }

@@ -27,7 +27,7 @@ import {
 import { type App, type Call, perApp, type Route } from '../route.ts';
 import { type GatewayRequest, gatewayRequestOf, OPTIONS } from './gateway-request.ts';
 import { replayed } from './keys.ts';
-import { type Applied, addResponse, onlyReply, operationRequest } from './operations.ts';
+import { addResponse, onlyReply, operationRequest, type SuccessfulReply } from './operations.ts';
 import { headroomOf, OVER_LIMIT } from './quotas.ts';
 import { RETRY_AFTER, readResponse } from './values.ts';
 
@@ -108,7 +108,7 @@ function charge(check: Check, key: KeyName | null, done: Respond): void {
       charge(check, null, done);
     } else if (result.type !== 'applied') done(failureResponse(check, result));
     else {
-      const reply = onlyReply(result.replies) as Applied;
+      const reply = onlyReply(result.replies) as SuccessfulReply;
       done(
         reply.isReplay
           ? replayed(chargeResponse(check, { ...reply, vote: null }))
@@ -128,7 +128,7 @@ function keyFailureOf(result: Result<'operations'>): string | null {
   return reply.isReplay && reply.result.type === 'period ended' ? "the first node's clock was wrong" : null;
 }
 
-function chargeResponse(check: Check, reply: Applied): HttpResponse {
+function chargeResponse(check: Check, reply: SuccessfulReply): HttpResponse {
   const { app, counter, request } = check;
   const { result } = reply;
   const decision = decide(request.add, reply, app.service.clusterVersion);

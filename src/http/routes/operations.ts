@@ -25,7 +25,7 @@ import {
   recordedResponse,
 } from './values.ts';
 
-export type Applied = Extract<AppliedReply, { readonly type: 'applied' }>;
+export type SuccessfulReply = Extract<AppliedReply, { readonly type: 'applied' }>;
 
 export const NO_CONDITIONS: Add['only'] = [];
 
@@ -42,7 +42,12 @@ export function addOperationOf(name: string, args: Arguments, amount: bigint, no
 }
 
 /** Builds the response to an operation of type `O` that was applied or rejected. */
-export type Presenter<O> = (name: string, node: NodeInfo, operation: O, reply: Applied) => HttpResponse;
+export type Presenter<O> = (
+  name: string,
+  node: NodeInfo,
+  operation: O,
+  reply: SuccessfulReply,
+) => HttpResponse;
 
 export function operationRequest(counter: string, operation: Operation, key: KeyName | null) {
   const operations = [key === null ? operation : withKey(operation, key)];
@@ -62,7 +67,7 @@ export function sumResponse(name: string, node: NodeInfo, result: Result<'sum'>)
     return writeResponse(
       name,
       node,
-      (onlyReply(result.replies) as Applied).resolved as Add & Resolved,
+      (onlyReply(result.replies) as SuccessfulReply).resolved as Add & Resolved,
       result,
       addResponse,
     );
@@ -94,7 +99,7 @@ export function addResponse(
   name: string,
   { self }: NodeInfo,
   add: Add,
-  { result, vote, time, isReplay, resolved }: Applied,
+  { result, vote, time, isReplay, resolved }: SuccessfulReply,
 ): HttpResponse {
   if (result.type !== 'counted') {
     const charge = resolved === undefined ? add : { ...add, ...resolved };
@@ -122,7 +127,7 @@ export function setResponse(
   name: string,
   { self }: NodeInfo,
   set: SetValue,
-  { result, vote, time }: Applied,
+  { result, vote, time }: SuccessfulReply,
 ): HttpResponse {
   const { value } = result;
   if (result.type === 'counted') return operationResponse(name, self, value, vote, time);
@@ -137,7 +142,7 @@ export function deleteResponse(
   name: string,
   { self }: NodeInfo,
   _: unknown,
-  { result, vote, time }: Applied,
+  { result, vote, time }: SuccessfulReply,
 ): HttpResponse {
   const { before, value } = result;
   const response = operationResponse(name, self, { ...value, total: before ?? 0n }, vote, time);

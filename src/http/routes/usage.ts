@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import type { Context } from 'koa';
 import { Temporal } from 'temporal-polyfill';
 import { jsonLine } from '../../api/backup.ts';
-import type { Read, Report, Request, Result } from '../../api/execute.ts';
+import type { OpenReport, Read, Request, Result } from '../../api/execute.ts';
 import { NO_TIME, unavailable } from '../../api/reasons.ts';
 import type { NodeService } from '../../api/service.ts';
 import { CALENDAR_UNITS, partsOf } from '../../counter/limits/calendar.ts';
@@ -212,7 +212,7 @@ async function serveReport(call: Call, ctx: Context): Promise<HttpResponse | nul
   const time = now - FINAL_AFTER_MS;
   const report = await run(call, { type: 'report', time, prefix, all: args.has(ENDED) });
   if (report.type === 'unavailable') return unavailableResponse(report, {});
-  async function* pieces({ counters, era }: Report) {
+  async function* pieces({ counters, era }: OpenReport) {
     const hash = args.has(TRAILER) ? createHash('sha256') : null;
     let [piece, work, rows] = [format.header, 0, 0];
     for (const [name, state] of counters) {

@@ -10,14 +10,14 @@ import { withoutTrailingSpace } from '../routes/keys.ts';
 import { ROUTES } from '../routes/table.ts';
 
 export interface FastRequest extends RawRequest<FastRoute> {
-  readonly fields: Fields;
+  readonly fields: ParsedHeaders;
   /** Whether the client wants the connection closed after the response. */
   readonly isLast: boolean;
   /** The size of the whole request in bytes. */
   readonly length: number;
 }
 
-class Fields implements HeaderFields {
+class ParsedHeaders implements HeaderFields {
   /** The headers that match `MEANINGFUL` or `FORWARDED`, keyed by lowercase name. */
   readonly headers: Readonly<Record<string, string>>;
   readonly bodyLength: number;
@@ -25,15 +25,20 @@ class Fields implements HeaderFields {
   readonly form: Form | null;
   readonly #text: string;
 
-  constructor(text: string, headers: Fields['headers'], bodyLength: number, form: Form | null) {
+  constructor(text: string, headers: ParsedHeaders['headers'], bodyLength: number, form: Form | null) {
     this.#text = text;
     this.headers = headers;
     this.bodyLength = bodyLength;
     this.form = form;
   }
 
-  withKey(key: string): Fields {
-    return new Fields(this.#text, { ...this.headers, 'idempotency-key': key }, this.bodyLength, this.form);
+  withKey(key: string): ParsedHeaders {
+    return new ParsedHeaders(
+      this.#text,
+      { ...this.headers, 'idempotency-key': key },
+      this.bodyLength,
+      this.form,
+    );
   }
 
   valuesOf(name: string): string[] {
@@ -84,12 +89,12 @@ const KEEP_ALIVE = /(?:^|,)[\t ]*keep-alive[\t ]*(?:,|$)/i;
 const MAX_CACHED_FIELDS = 1_024;
 
 /** A request's header block, split around the idempotency key, which changes with every request. */
-interface Known {
+interface KnownHead {
   readonly before: string;
   /** Empty if there is no key. */
   readonly after: string;
   /** Null if requests with these headers are left to node:http. */
-  readonly fields: Fields | null;
+  readonly fields: ParsedHeaders | null;
 }
 
 /**
@@ -98,7 +103,7 @@ interface Known {
  */
 export class FastParser {
   readonly #allowsHost: (host: string) => boolean;
-  #known: Known | null = null;
+  #known: KnownHead | null = null;
   #lastHost = { host: '', isAllowed: false };
 
   /** `allowsHost` says whether browsers may use a Host header. */
@@ -153,7 +158,7 @@ export class FastParser {
     };
   }
 
-  #lookUp(text: string, at: number): Known | null {
+  #lookUp(text: string, at: number): KnownHead | null {
     if (this.#known !== null && isSame(this.#known, text, at)) return this.#known;
     FIELDS.lastIndex = at;
     const [found] = FIELDS.exec(text) ?? [];
@@ -164,7 +169,7 @@ export class FastParser {
   }
 
   /** A gateway's headers change with every end user, so they are not cached. */
-  #readForwarded(text: string, at: number, line: string): Known | null {
+  #readForwarded(text: string, at: number, line: string): KnownHead | null {
     FIELDS.lastIndex = at;
     if (!FIELDS.test(text)) return null;
     const block = text.slice(at, FIELDS.lastIndex);
@@ -173,7 +178,7 @@ export class FastParser {
     const { host = '', 'content-length': length = '0', 'content-type': type, accept } = headers;
     if (host === '' || length !== '0' || this.#mayBeRebound(host, block)) return null;
     const form = preferredForm(accept) ?? formOfContent(line.slice(0, line.indexOf(' ')), type);
-    return { before: block, after: '', fields: new Fields(block, headers, 0, form) };
+    return { before: block, after: '', fields: new ParsedHeaders(block, headers, 0, form) };
   }
 
   /** Whether a web page may have sent the request through DNS rebinding. */
@@ -186,7 +191,7 @@ export class FastParser {
   }
 }
 
-function isSame({ before, after }: Known, text: string, at: number): boolean {
+function isSame({ before, after }: KnownHead, text: string, at: number): boolean {
   const keyAt = at + before.length;
   // Faster than `startsWith`, which V8 runs one character at a time.
   if (text.slice(at, keyAt) !== before) return false;
@@ -195,7 +200,7 @@ function isSame({ before, after }: Known, text: string, at: number): boolean {
   return KEY.test(text) && text.slice(KEY.lastIndex, KEY.lastIndex + after.length) === after;
 }
 
-function cut(text: string): Known {
+function cut(text: string): KnownHead {
   const fields = read(text);
   const value = fields?.headers['idempotency-key'] ?? '';
   const field = KEY_FIELD.exec(text);
@@ -214,14 +219,14 @@ function isCut(text: string, at: number): boolean {
 }
 
 /** Returns null to leave the request to node:http, for example if a relevant header is repeated. */
-function read(text: string): Fields | null {
+function read(text: string): ParsedHeaders | null {
   if (FOREIGN.test(text)) return null;
   const [headers, hints] = [headersIn(text, MEANINGFUL), headersIn(text, BROWSER_FIELDS)];
   if (headers === null || hints === null) return null;
   const { host = '', 'content-length': length = '0', accept } = headers;
   if (host === '' || !LENGTH.test(length) || Number(length) > MAX_INCREMENT_BODY) return null;
   if (needsGuard(hints, host)) return null;
-  return new Fields(text, headers, Number(length), preferredForm(accept));
+  return new ParsedHeaders(text, headers, Number(length), preferredForm(accept));
 }
 
 /** The fields that `pattern` matches, by their names in lowercase. Null if one of them is repeated. */

@@ -177,7 +177,7 @@ function laneOf({ route, query, fields, body }: FastRequest): Lane {
   return route.lane?.(query) ?? 'alone';
 }
 
-interface Waiting {
+interface PipelinedRequest {
   readonly form: Form;
   response: HttpResponse | null;
 }
@@ -189,7 +189,7 @@ class HttpConnection {
     (host) => this.#all.options.allowsHost?.(this.#socket, host) === true,
   );
   /** The fast path requests in flight, in order of arrival. */
-  readonly #waiting: Waiting[] = [];
+  readonly #waiting: PipelinedRequest[] = [];
   #lane: Lane = 'alone';
   #http: HttpInput | null = null;
   /** The request that node:http serves. `#waiting` is empty meanwhile. */
@@ -349,7 +349,7 @@ class HttpConnection {
   }
 
   #serve(request: FastRequest): void {
-    const waiting: Waiting = { form: request.fields.form ?? defaultFormOf(request), response: null };
+    const waiting: PipelinedRequest = { form: request.fields.form ?? defaultFormOf(request), response: null };
     const { options } = this.#all;
     this.#all.inFlight += 1;
     this.#isOver = request.isLast || this.#all.isStopping;

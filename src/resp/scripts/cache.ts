@@ -29,7 +29,7 @@ export interface ScriptPeers {
   send(to: NodeId, message: ScriptMessage): void;
 }
 
-interface Entry {
+interface CachedScript {
   readonly script: Script;
   /** How often it is in the lists, which have it once for each token. */
   users: number;
@@ -49,7 +49,7 @@ interface Broadcast {
 export class ScriptCache {
   readonly metrics: ScriptMetrics;
   readonly #peers: ScriptPeers;
-  readonly #entries = new Map<string, Entry>();
+  readonly #entries = new Map<string, CachedScript>();
   /** As in Redis 7.4, scripts from EVAL have a list of their own, so that generated scripts evict only each other. */
   readonly #evaluated = new FairLru((script) => this.#release(script));
   /** The scripts from SCRIPT LOAD, and those that were called with EVALSHA. */
@@ -80,7 +80,7 @@ export class ScriptCache {
   /** Records a SCRIPT LOAD or EVALSHA of a script that compiles. If it is pushed, returns a promise for the peers' replies. */
   addReferenced(script: Script, token: string): Promise<unknown> | undefined {
     const isNew = this.#add(this.#referenced, script, token);
-    const entry = this.#entries.get(script.sha) as Entry;
+    const entry = this.#entries.get(script.sha) as CachedScript;
     if (!isNew && !entry.isUnsent) return undefined;
     entry.isUnsent = !this.#spend('load', token, script);
     if (entry.isUnsent) return undefined;
@@ -158,7 +158,7 @@ export class ScriptCache {
   }
 
   #release({ sha, source }: Script): void {
-    const entry = this.#entries.get(sha) as Entry;
+    const entry = this.#entries.get(sha) as CachedScript;
     entry.users -= 1;
     if (entry.users > 0) return;
     this.#entries.delete(sha);

@@ -1,15 +1,15 @@
 /** EVAL, its variants and SCRIPT (https://redis.io/docs/latest/develop/programmability/eval-intro/). */
 import { nameFromBytes, ownString } from '../../api/names.ts';
 import type { Client } from '../../auth/access.ts';
-import { failureOf, immediate, type Prepared, type Target } from '../actions.ts';
+import { type ActionTarget, failureOf, immediate, type Prepared } from '../actions.ts';
 import { CommandError, excerpt, integerIn } from '../arguments.ts';
 import {
   type ByName,
-  type Command,
   type CommandContext,
   container,
   PLAIN,
   type Prepare,
+  type RespCommand,
 } from '../definition.ts';
 import { array, bulk, error, integer, OK } from '../reply.ts';
 import type { Session } from '../session.ts';
@@ -57,9 +57,9 @@ function replyWith(reply: string): Prepared {
 }
 
 /** A script, or a function that resolves with it or with an error reply. */
-type Found = Script | (() => Promise<Script | string>);
+type ScriptSource = Script | (() => Promise<Script | string>);
 
-function withScript(found: Found, prepare: (script: Script) => Prepared): Prepared {
+function withScript(found: ScriptSource, prepare: (script: Script) => Prepared): Prepared {
   if (typeof found !== 'function') return prepare(found);
   return {
     actions: [],
@@ -70,7 +70,7 @@ function withScript(found: Found, prepare: (script: Script) => Prepared): Prepar
   };
 }
 
-function bySource(source: string, { scripts, interpreter }: CommandContext): Found {
+function bySource(source: string, { scripts, interpreter }: CommandContext): ScriptSource {
   const { sha } = scriptOf(source);
   return (
     scripts.get(sha) ??
@@ -81,7 +81,7 @@ function bySource(source: string, { scripts, interpreter }: CommandContext): Fou
   );
 }
 
-function bySha(text: string, token: string, { scripts }: CommandContext): Found {
+function bySha(text: string, token: string, { scripts }: CommandContext): ScriptSource {
   const sha = text.toLowerCase();
   return scripts.get(sha) ?? (async () => (SHA.test(sha) && (await scripts.fetch(sha, token))) || NO_SCRIPT);
 }
@@ -109,7 +109,7 @@ function onCounter(counter: string, call: ScriptCall): Prepared {
 }
 
 /** A script that doesn't declare exactly one key is run until it uses one. If it never does, that run is the real one. */
-async function findKey(call: ScriptCall, target: Target): Promise<Prepared> {
+async function findKey(call: ScriptCall, target: ActionTarget): Promise<Prepared> {
   const outcome = await new Promise<ScriptOutcome>((resolve) => target.runScripts(null, [call], resolve));
   if (outcome.type === 'needs key') return onCounter(outcome.counter, call);
   return outcome.type === 'done' ? replyWith(outcome.results[0] as string) : reject(failureOf(outcome).reply);
@@ -165,7 +165,7 @@ const exists: Prepare = ([, , ...shas], session, { scripts }) => {
 
 const FLAGS = ['noscript', 'stale', 'skip_monitor', 'no_mandatory_keys', 'movablekeys'];
 
-export const SCRIPT_COMMANDS: ByName<Command> = {
+export const SCRIPT_COMMANDS: ByName<RespCommand> = {
   EVAL: { ...PLAIN, arity: -3, flags: FLAGS, prepare: evaluate(false, false) },
   EVAL_RO: { ...PLAIN, arity: -3, flags: ['readonly', ...FLAGS], prepare: evaluate(false, true) },
   EVALSHA: { ...PLAIN, arity: -3, flags: FLAGS, prepare: evaluate(true, false) },

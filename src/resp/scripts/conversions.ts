@@ -3,9 +3,9 @@
  * (https://redis.io/docs/latest/develop/programmability/lua-api/#data-type-conversion). Strings have one character per byte.
  */
 import { MAX_SCRIPT_REPLY_DEPTH, MAX_SCRIPT_STRING_BYTES } from '../../limits.ts';
-import { BOOLEAN, NIL, NUMBER, STRING, type State, TABLE } from '../../lua/c-api.ts';
+import { BOOLEAN, type LuaState, NIL, NUMBER, STRING, TABLE } from '../../lua/c-api.ts';
 import { toLong } from '../../lua/long-integers.ts';
-import { LimitExceeded, type Machine } from '../../lua/machine.ts';
+import { LimitExceeded, type LuaMachine } from '../../lua/machine.ts';
 import { bulkOfBytes, integer, nil, type Version } from '../reply.ts';
 
 /** Formats a number with the fewest digits that identify it, in the notation of Redis's `fpconv_dtoa`. */
@@ -34,14 +34,14 @@ export function errorOf(message: string): string {
 }
 
 /** Pushes a table with one field, like `{ok = 'OK'}`. */
-export function pushWrapped(lua: Machine, L: State, field: 'ok' | 'err', text: string): void {
+export function pushWrapped(lua: LuaMachine, L: LuaState, field: 'ok' | 'err', text: string): void {
   lua.c.lua_createtable(L, 0, 1);
   lua.pushString(L, text);
   lua.setField(L, field);
 }
 
 /** Pushes the reply of a counter command that starts at `from`, and returns where it ends. */
-export function pushReply(lua: Machine, L: State, reply: string, from = 0): number {
+export function pushReply(lua: LuaMachine, L: LuaState, reply: string, from = 0): number {
   const { c } = lua;
   const type = reply[from];
   const lineEnd = reply.indexOf('\r', from);
@@ -69,14 +69,14 @@ const VALUE_STEPS = 30;
 
 /** Formats a script's result. It ignores metamethods, so no Lua code runs. */
 export class ReplyWriter {
-  readonly #lua: Machine;
-  readonly #L: State;
+  readonly #lua: LuaMachine;
+  readonly #L: LuaState;
   readonly #version: Version;
   readonly #scriptVersion: Version;
   #bytes = 0;
 
   /** `version` is the client's, and `scriptVersion` is the one that the script chose with `redis.setresp`. */
-  constructor(lua: Machine, L: State, version: Version, scriptVersion: Version) {
+  constructor(lua: LuaMachine, L: LuaState, version: Version, scriptVersion: Version) {
     this.#lua = lua;
     this.#L = L;
     this.#version = version;

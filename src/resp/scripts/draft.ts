@@ -10,7 +10,7 @@ import { CommandError, NotACounter } from '../arguments.ts';
 import { fitsArity } from '../definition.ts';
 import { error, type Version } from '../reply.ts';
 import { SCRIPTABLE_COMMANDS } from '../scriptable-commands.ts';
-import type { Round } from './round.ts';
+import type { ScriptRound } from './round.ts';
 
 const READ_ONLY = error('ERR Write commands are not allowed from read-only scripts.');
 
@@ -30,9 +30,9 @@ export class Draft {
   effect: NetEffect = NO_EFFECT;
   /** Whether anything has depended on the value since this was last cleared. */
   usedKey = false;
-  readonly #round: Round;
+  readonly #round: ScriptRound;
 
-  constructor(round: Round) {
+  constructor(round: ScriptRound) {
     this.#round = round;
     this.value = round.value;
   }

@@ -9,14 +9,14 @@ import {
   SCRIPT_CPU_LIMIT_MS,
   SCRIPT_STEPS_PER_ROUND,
 } from '../../limits.ts';
-import { type Engine, LimitExceeded } from '../../lua/machine.ts';
-import { type Outcome, Sandbox } from '../../lua/sandbox.ts';
+import { LimitExceeded, type LuaModule } from '../../lua/machine.ts';
+import { type LuaOutcome, Sandbox } from '../../lua/sandbox.ts';
 import { error } from '../reply.ts';
 import type { Budget } from './budget.ts';
 import { errorOf, ReplyWriter } from './conversions.ts';
 import { Draft } from './draft.ts';
 import { type Execution, librariesFor } from './redis-library.ts';
-import type { Failures, Job, JobOutcome, Round, Script, ScriptCall, Thread } from './round.ts';
+import type { Failures, Job, JobOutcome, Script, ScriptCall, ScriptRound, ThreadName } from './round.ts';
 import { programOf } from './shebang.ts';
 
 export interface Executed {
@@ -44,7 +44,7 @@ function syntaxError(message: string): string {
 }
 
 export class Executor {
-  readonly #thread: Thread;
+  readonly #thread: ThreadName;
   readonly #budget: Budget;
   readonly #sandbox: Sandbox;
   #execution: Execution | null = null;
@@ -55,7 +55,7 @@ export class Executor {
   /** The size of the current job's replies. */
   #replyBytes = 0;
 
-  constructor(engine: Engine, thread: Thread, budget: Budget) {
+  constructor(engine: LuaModule, thread: ThreadName, budget: Budget) {
     this.#thread = thread;
     this.#budget = budget;
     this.#sandbox = new Sandbox(
@@ -85,7 +85,7 @@ export class Executor {
     }
   }
 
-  run(round: Round): Executed {
+  run(round: ScriptRound): Executed {
     const draft = new Draft(round);
     let slowCallers: Set<number> | undefined;
     this.#steps = 0;
@@ -156,11 +156,11 @@ export class Executor {
       return 'reason' in halt ? failure(halt.reason) : { type: 'needs key', counter: halt.needsKey };
     if (outcome instanceof LimitExceeded) return this.#thread === 'fast' ? SLOW : outcome;
     if (outcome.type === 'invalid') return syntaxError(outcome.message);
-    const { message, position } = outcome as Outcome<string> & { type: 'raised' };
+    const { message, position } = outcome as LuaOutcome<string> & { type: 'raised' };
     return errorOf(position === null ? message : `${message} script: ${program.id}, on ${position}.`);
   }
 
-  #withinLimits(run: () => Outcome<string>): Outcome<string> | LimitExceeded {
+  #withinLimits(run: () => LuaOutcome<string>): LuaOutcome<string> | LimitExceeded {
     if (this.#exceeded !== null) return this.#exceeded;
     try {
       // Throws if the caller has no budget at all, which spares the machine.

@@ -1,7 +1,7 @@
 import { SCRIPT_CACHE_BYTES, SCRIPT_OVERHEAD_BYTES } from '../../limits.ts';
 import type { Script } from './round.ts';
 
-interface Share {
+interface OwnedScripts {
   /** By SHA-1, starting with the least recently used. */
   readonly scripts: Map<string, Script>;
   bytes: number;
@@ -16,7 +16,7 @@ function sizeOf({ source }: Script): number {
  * token that holds the most, so no token can push another below an equal share. Each user of a script is charged for it.
  */
 export class FairLru {
-  readonly #shares = new Map<string, Share>();
+  readonly #shares = new Map<string, OwnedScripts>();
   readonly #onEviction: (script: Script) => void;
   #bytes = 0;
 

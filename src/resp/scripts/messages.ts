@@ -6,18 +6,18 @@ import { NO_EFFECT, writesOf } from '../../counter/net-effect.ts';
 import { NOTHING, type Value } from '../../counter/value.ts';
 import { MAX_THREAD_SCRIPT_BYTES } from '../../limits.ts';
 import type { Executed } from './executor.ts';
-import type { Job, JobOutcome, Round, RoundOutcome, Script } from './round.ts';
+import type { Job, JobOutcome, RoundOutcome, Script, ScriptRound } from './round.ts';
 
-export type Message = unknown[];
+export type ThreadMessage = unknown[];
 
 /** A round to run, or a script to compile. */
-export type Request = Round | Script;
+export type ThreadRequest = ScriptRound | Script;
 
 export class MessageReader {
-  readonly #message: Message;
+  readonly #message: ThreadMessage;
   #at = 0;
 
-  constructor(message: Message) {
+  constructor(message: ThreadMessage) {
     this.#message = message;
   }
 
@@ -45,7 +45,7 @@ export class RequestWriter {
   readonly #numbers = new Map<string, number>();
   #bytes = 0;
 
-  write(to: Message, request: Request): void {
+  write(to: ThreadMessage, request: ThreadRequest): void {
     if (!('jobs' in request)) {
       to.push(false);
       this.#script(to, request);
@@ -68,7 +68,7 @@ export class RequestWriter {
     }
   }
 
-  #script(to: Message, script: Script): void {
+  #script(to: ThreadMessage, script: Script): void {
     const number = this.#numbers.get(script.sha);
     if (number !== undefined) {
       to.push(number);
@@ -85,7 +85,7 @@ export class RequestWriter {
 export class RequestReader {
   readonly #scripts: Script[] = [];
 
-  read(from: MessageReader): Request {
+  read(from: MessageReader): ThreadRequest {
     if (!from.next<boolean>()) return this.#script(from);
     return {
       counter: from.next(),
@@ -117,22 +117,22 @@ export class RequestReader {
 }
 
 /** Only the values that Redis commands create are flattened. */
-function writeValue(to: Message, value: Value): void {
-  const { total, exists, period, meters, holds } = value;
-  if (meters.length > 0 || holds !== null || period?.kind !== undefined) to.push(value);
-  else if (period === null) to.push(exists, total, null);
-  else to.push(exists, total, period.from, period.ends);
+function writeValue(to: ThreadMessage, value: Value): void {
+  const { total, exists, ttl, meters, holds } = value;
+  if (meters.length > 0 || holds !== null || ttl?.kind !== undefined) to.push(value);
+  else if (ttl === null) to.push(exists, total, null);
+  else to.push(exists, total, ttl.from, ttl.ends);
 }
 
 function readValue(reader: MessageReader): Value {
   const exists = reader.next<boolean | Value>();
   if (typeof exists !== 'boolean') return exists;
   const [total, from] = [reader.next<bigint>(), reader.next<number | null>()];
-  const period = from === null ? null : { from, ends: reader.next<number>() };
-  return { total, exists, period, meters: NOTHING.meters, holds: null };
+  const ttl = from === null ? null : { from, ends: reader.next<number>() };
+  return { total, exists, ttl, meters: NOTHING.meters, holds: null };
 }
 
-export function writeOutcome(to: Message, { jobs, effect }: Executed): void {
+export function writeOutcome(to: ThreadMessage, { jobs, effect }: Executed): void {
   to.push(jobs.length);
   for (const job of jobs) {
     if (job.type === 'done' && job.failures === undefined)

@@ -1,8 +1,8 @@
 /** The `redis` table of scripts (https://redis.io/docs/latest/develop/programmability/lua-api/#redis_object). */
 import { hash } from 'node:crypto';
 import { MAX_ARGUMENTS, MAX_COMMAND_BYTES } from '../../limits.ts';
-import { NUMBER, STRING, type State } from '../../lua/c-api.ts';
-import type { HostFunction, Machine } from '../../lua/machine.ts';
+import { type LuaState, NUMBER, STRING } from '../../lua/c-api.ts';
+import type { HostFunction, LuaMachine } from '../../lua/machine.ts';
 import type { Library } from '../../lua/sandbox.ts';
 import { REDIS_VERSION } from '../definition.ts';
 import { error, type Version } from '../reply.ts';
@@ -22,17 +22,17 @@ export interface Execution {
 const [COMMAND_STEPS, ARGUMENT_STEPS, ERROR_STEPS] = [200, 100, 2_000];
 
 /** Raises an error table, which has no position in its message. */
-function raise(lua: Machine, L: State, message: string): never {
+function raise(lua: LuaMachine, L: LuaState, message: string): never {
   pushWrapped(lua, L, 'err', `ERR ${message}`);
   return lua.c.lua_error(L);
 }
 
-function halt(lua: Machine, L: State, execution: Execution, why: Halt): never {
+function halt(lua: LuaMachine, L: LuaState, execution: Execution, why: Halt): never {
   execution.halt ??= why;
   return raise(lua, L, 'the script was stopped');
 }
 
-function runCommand(lua: Machine, L: State, { draft, version, isReadOnly }: Execution): string | Halt {
+function runCommand(lua: LuaMachine, L: LuaState, { draft, version, isReadOnly }: Execution): string | Halt {
   const { c } = lua;
   const count = c.lua_gettop(L);
   if (count === 0) return error('ERR Please specify at least one argument for this redis lib call');

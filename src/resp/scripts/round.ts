@@ -34,7 +34,7 @@ export interface Job {
   readonly steps: readonly (ScriptCall | Operation)[];
 }
 
-export interface Round {
+export interface ScriptRound {
   /** The only counter that the scripts may access. If it is null, the first access ends the script with `needs key`. */
   readonly counter: string | null;
   /** The counter's value as of `time`, which is Unix time in milliseconds and stands still during the round. */
@@ -77,12 +77,12 @@ export interface RoundOutcome {
 }
 
 /** Nearly all scripts finish on the `fast` thread. The others start over on the `slow` one, where they can't delay them. */
-export type Thread = 'fast' | 'slow';
+export type ThreadName = 'fast' | 'slow';
 
 /** The threads that run Lua. Each starts when it is first needed. */
 export interface Interpreter {
   /** Calls `done` exactly once, in a later turn. A thread that fails produces error replies and no writes. */
-  run(round: Round, thread: Thread, done: (outcome: RoundOutcome) => void): void;
+  run(round: ScriptRound, thread: ThreadName, done: (outcome: RoundOutcome) => void): void;
   /** Resolves with null if the script compiles, and otherwise with the RESP error. Never rejects. */
   compile(script: Script): Promise<string | null>;
   close(): Promise<void>;

@@ -17,7 +17,7 @@ import {
   SCRIPT_QUEUE_TIMEOUT_MS,
   SCRIPTS_PER_ROUND,
 } from '../../limits.ts';
-import type { Failures, Interpreter, Job, JobOutcome, RoundOutcome, Thread } from './round.ts';
+import type { Failures, Interpreter, Job, JobOutcome, RoundOutcome, ThreadName } from './round.ts';
 
 /** A connection that sends scripts. */
 export class ScriptCaller {
@@ -69,9 +69,9 @@ interface Task extends Submission {
 }
 
 /** The tasks of one counter on one thread. It has one round in flight for as long as it exists. */
-interface Lane {
+interface TaskQueue {
   readonly counter: string | null;
-  readonly thread: Thread;
+  readonly thread: ThreadName;
   queue: Task[];
 }
 
@@ -111,9 +111,9 @@ const NO_RESULTS: Results = [];
 export class ScriptRunner {
   readonly #options: RunnerOptions;
   readonly #timing: Timing;
-  readonly #lanes = { fast: new Map<string | null, Lane>(), slow: new Map<string | null, Lane>() };
+  readonly #lanes = { fast: new Map<string | null, TaskQueue>(), slow: new Map<string | null, TaskQueue>() };
   /** The lanes that start at the end of this turn of the event loop, with all the tasks that have arrived by then. */
-  #starting: Lane[] = [];
+  #starting: TaskQueue[] = [];
   #waiting = 0;
   #isClosed = false;
 
@@ -148,7 +148,7 @@ export class ScriptRunner {
     this.#isClosed = true;
   }
 
-  #enqueue(task: Task, thread: Thread): void {
+  #enqueue(task: Task, thread: ThreadName): void {
     const { counter } = task;
     if (thread === 'slow') task.caller.slowTasks += 1;
     const lane = this.#lanes[thread].get(counter);
@@ -161,7 +161,7 @@ export class ScriptRunner {
     this.#startLater(created);
   }
 
-  #startLater(lane: Lane): void {
+  #startLater(lane: TaskQueue): void {
     if (this.#starting.push(lane) === 1) this.#timing.schedule(this.#startLanes);
   }
 
@@ -172,7 +172,7 @@ export class ScriptRunner {
   };
 
   /** Starts a round for the lane's next tasks, or drops the lane if it has none. */
-  #next(lane: Lane, basis: Basis | null): void {
+  #next(lane: TaskQueue, basis: Basis | null): void {
     if (lane.thread === 'slow' && basis === null) this.#returnFollowers(lane);
     const tasks = this.#take(lane);
     if (tasks.length === 0) this.#lanes[lane.thread].delete(lane.counter);
@@ -180,7 +180,7 @@ export class ScriptRunner {
   }
 
   /** Empties a slow lane that has no slow task left. Otherwise a busy connection would keep following itself there. */
-  #returnFollowers(lane: Lane): void {
+  #returnFollowers(lane: TaskQueue): void {
     if (lane.queue.some(({ isSlow }) => isSlow)) return;
     const fast = this.#lanes.fast.get(lane.counter);
     const later = fast?.queue.splice(0) ?? [];
@@ -195,7 +195,7 @@ export class ScriptRunner {
    * Removes the tasks of the next round from the queue, and moves slow ones to their own lane. No task overtakes an earlier
    * one of its caller. A round is one request, so all of its tasks must have the same token, whose allowances apply to it.
    */
-  #take(lane: Lane): Task[] {
+  #take(lane: TaskQueue): Task[] {
     const [taken, left]: [Task[], Task[]] = [[], []];
     const blocked = new Set<ScriptCaller>();
     const counts = new Map<ScriptCaller, number>();
@@ -227,7 +227,7 @@ export class ScriptRunner {
   }
 
   /** Fails the tasks that must not run anymore, and returns the others. */
-  #dropExpired(lane: Lane, tasks: readonly Task[]): Task[] {
+  #dropExpired(lane: TaskQueue, tasks: readonly Task[]): Task[] {
     const now = this.#timing.now();
     const left: Task[] = [];
     for (const task of tasks) {
@@ -238,7 +238,7 @@ export class ScriptRunner {
     return left;
   }
 
-  #run(lane: Lane, tasks: readonly Task[], given: Basis | null): void {
+  #run(lane: TaskQueue, tasks: readonly Task[], given: Basis | null): void {
     const { counter, thread } = lane;
     const { client } = tasks[0] as Task;
     const basis = given ?? this.#guess(counter);
@@ -269,7 +269,7 @@ export class ScriptRunner {
   }
 
   /** Returns the tasks whose results depend on the counter. It ends the others, or queues them again. */
-  #sort(lane: Lane, tasks: readonly Task[], outcomes: readonly JobOutcome[], time: number): Task[] {
+  #sort(lane: TaskQueue, tasks: readonly Task[], outcomes: readonly JobOutcome[], time: number): Task[] {
     const [finished, postponed]: [Task[], Task[]] = [[], []];
     for (const [at, task] of tasks.entries()) {
       const outcome = outcomes[at] as JobOutcome;
@@ -288,7 +288,7 @@ export class ScriptRunner {
   }
 
   #commit(
-    lane: Lane,
+    lane: TaskQueue,
     client: Client,
     tasks: readonly Task[],
     basis: Basis,
@@ -331,13 +331,13 @@ export class ScriptRunner {
     }
   }
 
-  #finish(lane: Lane, tasks: readonly Task[], time: number): void {
+  #finish(lane: TaskQueue, tasks: readonly Task[], time: number): void {
     for (const task of tasks) this.#end(lane, task, { type: 'done', results: task.results, time });
     this.#next(lane, null);
   }
 
   /** Runs `tasks` again after a conflict. `found` is the value that their operation found. */
-  #retry(lane: Lane, tasks: readonly Task[], found: Basis): void {
+  #retry(lane: TaskQueue, tasks: readonly Task[], found: Basis): void {
     const { metrics, service } = this.#options;
     metrics.conflicts += 1;
     for (const task of tasks) setResults(task, NO_RESULTS);
@@ -345,7 +345,7 @@ export class ScriptRunner {
       // Tasks that have arrived since join this attempt, because it is certain to be committed.
       lane.queue = [...tasks, ...lane.queue];
       // If only this node's clock says that the counter has expired, every retry would conflict until the proposer agrees.
-      const isExpiring = service.now >= (found.value.period?.ends ?? Infinity);
+      const isExpiring = service.now >= (found.value.ttl?.ends ?? Infinity);
       // The vote may have gone on to apply other nodes' writes.
       const latest = service.peek(lane.counter as string, isExpiring ? found.time : undefined);
       this.#next(lane, { ...found, ...latest });
@@ -357,7 +357,7 @@ export class ScriptRunner {
     else this.#run(lane, left, found);
   }
 
-  #end({ thread }: Lane, task: Task, outcome: ScriptOutcome): void {
+  #end({ thread }: TaskQueue, task: Task, outcome: ScriptOutcome): void {
     if (thread === 'slow') task.caller.slowTasks -= 1;
     this.#waiting -= task.steps.length;
     task.client.release(task.steps.length);

@@ -1,20 +1,26 @@
 /** The requests that wait for one thread. Callers take turns, so that a deep pipeline delays only its own connection. */
 import { SCRIPT_QUEUE_TIMEOUT_MS, SCRIPT_SLICE_MS } from '../../limits.ts';
 import type { Executor } from './executor.ts';
-import { type Message, MessageReader, type Request, RequestReader, writeOutcome } from './messages.ts';
+import {
+  MessageReader,
+  RequestReader,
+  type ThreadMessage,
+  type ThreadRequest,
+  writeOutcome,
+} from './messages.ts';
 
-interface Waiting {
+interface WaitingRequest {
   readonly id: number;
-  readonly request: Request;
+  readonly request: ThreadRequest;
   readonly deadline: number;
 }
 
-export class Scheduler {
+export class ScriptScheduler {
   readonly #executor: Executor;
   readonly #now: () => number;
   readonly #reader = new RequestReader();
   /** By the caller of a round's first job, in the order of their turns. All compilations share one queue. */
-  readonly #queues = new Map<number | null, Waiting[]>();
+  readonly #queues = new Map<number | null, WaitingRequest[]>();
 
   constructor(executor: Executor, now: () => number) {
     this.#executor = executor;
@@ -26,7 +32,7 @@ export class Scheduler {
   }
 
   /** `message` has an ID and a request, any number of times. */
-  receive(message: Message): void {
+  receive(message: ThreadMessage): void {
     const deadline = this.#now() + SCRIPT_QUEUE_TIMEOUT_MS;
     for (const from = new MessageReader(message); !from.isDone; ) {
       const waiting = { id: from.next<number>(), request: this.#reader.read(from), deadline };
@@ -39,13 +45,13 @@ export class Scheduler {
    * Serves requests for about SCRIPT_SLICE_MS. For each, the returned message has its ID, whether it was run, and if so its
    * outcome. A request that has waited too long is not run.
    */
-  runSlice(): Message {
-    const message: Message = [];
+  runSlice(): ThreadMessage {
+    const message: ThreadMessage = [];
     let now = this.#now();
     const end = now + SCRIPT_SLICE_MS;
     // A Map's iterator also visits the entries that are added meanwhile.
     for (const [caller, queue] of this.#queues) {
-      const { id, request, deadline } = queue.shift() as Waiting;
+      const { id, request, deadline } = queue.shift() as WaitingRequest;
       this.#queues.delete(caller);
       if (queue.length > 0) this.#queues.set(caller, queue);
       message.push(id, now < deadline);

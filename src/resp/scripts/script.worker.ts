@@ -5,11 +5,11 @@ import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from '
 import { compileEngine } from '../../lua/machine.ts';
 import { FastBudget, SlowBudget } from './budget.ts';
 import { Executor } from './executor.ts';
-import type { Message } from './messages.ts';
-import type { Thread } from './round.ts';
-import { Scheduler } from './scheduler.ts';
+import type { ThreadMessage } from './messages.ts';
+import type { ThreadName } from './round.ts';
+import { ScriptScheduler } from './scheduler.ts';
 
-const thread = workerData as Thread;
+const thread = workerData as ThreadName;
 const port = parentPort as MessagePort;
 const now = () => performance.now();
 
@@ -22,7 +22,7 @@ const engine = compileEngine(
   readFileSync(new URL(import.meta.resolve('wasmoon-lua5.1/dist/liblua5.1.wasm'))),
 );
 const budget = thread === 'fast' ? new FastBudget(now) : new SlowBudget(now, cpuTime);
-const scheduler = new Scheduler(new Executor(engine, thread, budget), now);
+const scheduler = new ScriptScheduler(new Executor(engine, thread, budget), now);
 
 // Only on Linux does each thread have its own priority.
 if (thread === 'slow' && process.platform === 'linux') {
@@ -33,7 +33,7 @@ if (thread === 'slow' && process.platform === 'linux') {
   }
 }
 
-port.on('message', (message: Message) => {
+port.on('message', (message: ThreadMessage) => {
   scheduler.receive(message);
   while (!scheduler.isIdle) {
     for (let next = receiveMessageOnPort(port); next !== undefined; next = receiveMessageOnPort(port))

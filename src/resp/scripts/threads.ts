@@ -7,8 +7,14 @@ import {
 } from '../../limits.ts';
 import { freeAddressSpace } from '../../observe/ulimit.ts';
 import { error } from '../reply.ts';
-import { type Message, MessageReader, type Request, RequestWriter, readOutcome } from './messages.ts';
-import type { Interpreter, Job, JobOutcome, Round, RoundOutcome, Script, Thread } from './round.ts';
+import {
+  MessageReader,
+  RequestWriter,
+  readOutcome,
+  type ThreadMessage,
+  type ThreadRequest,
+} from './messages.ts';
+import type { Interpreter, Job, JobOutcome, RoundOutcome, Script, ScriptRound, ThreadName } from './round.ts';
 
 const WORKER = new URL('./script.worker.ts', import.meta.url);
 
@@ -37,10 +43,10 @@ class ScriptThread {
   readonly #callbacks = new Map<number, Callback>();
   /** The limits are enforced inside the thread. This guards against a bug in them. */
   readonly #watchdog: NodeJS.Timeout;
-  #outbox: Message = [];
+  #outbox: ThreadMessage = [];
   #nextId = 0;
 
-  constructor(file: URL, thread: Thread, onError: (error: unknown) => void) {
+  constructor(file: URL, thread: ThreadName, onError: (error: unknown) => void) {
     this.#onError = onError;
     // By default, V8 reserves hundreds of megabytes for code, which count toward `ulimit -v`.
     const resourceLimits = { codeRangeSizeMb: 16 };
@@ -61,7 +67,7 @@ class ScriptThread {
     }, SCRIPT_THREAD_TIMEOUT_MS).unref();
   }
 
-  send(request: Request, callback: Callback): void {
+  send(request: ThreadRequest, callback: Callback): void {
     if (this.#callbacks.size === 0) {
       this.#worker.ref();
       this.#watchdog.refresh();
@@ -78,7 +84,7 @@ class ScriptThread {
     this.#outbox = [];
   }
 
-  #receive(message: Message): void {
+  #receive(message: ThreadMessage): void {
     for (const from = new MessageReader(message); !from.isDone && !this.isStopped; ) {
       const id = from.next<number>();
       const callback = this.#callbacks.get(id) as Callback;
@@ -108,10 +114,10 @@ class ScriptThread {
 
 /** `onError` is called when a thread fails. The next script starts a new one. Only tests pass another `worker`. */
 export function createInterpreter(onError: (error: unknown) => void, worker = WORKER): Interpreter {
-  const threads = new Map<Thread, ScriptThread>();
+  const threads = new Map<ThreadName, ScriptThread>();
   let isClosed = false;
 
-  function send(request: Request, name: Thread, callback: Callback): void {
+  function send(request: ThreadRequest, name: ThreadName, callback: Callback): void {
     let thread = threads.get(name);
     try {
       if (!isClosed && thread?.isStopped !== false) {
@@ -130,7 +136,7 @@ export function createInterpreter(onError: (error: unknown) => void, worker = WO
     else setImmediate(callback, STOPPED);
   }
 
-  function compile(script: Script, thread: Thread): Promise<string | null> {
+  function compile(script: Script, thread: ThreadName): Promise<string | null> {
     return new Promise((resolve) =>
       send(script, thread, (from) => {
         const outcome = typeof from === 'string' ? from : from.next<string | null | { type: 'slow' }>();
@@ -150,7 +156,7 @@ export function createInterpreter(onError: (error: unknown) => void, worker = WO
   };
 }
 
-function failed({ jobs }: Round, reply: string): RoundOutcome {
+function failed({ jobs }: ScriptRound, reply: string): RoundOutcome {
   const outcomeOf = ({ steps }: Job): JobOutcome => ({
     type: 'done',
     results: steps.map(() => reply),
