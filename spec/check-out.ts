@@ -1,6 +1,6 @@
 /** Checks out other commits of this repository. */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
+import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 
 const root = join(import.meta.dirname, '..');
@@ -12,19 +12,11 @@ export function hasCommit(commit: string): boolean {
   return spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: root }).status === 0;
 }
 
-/**
- * Extracts `commit` into a new directory under `parent` and returns its path. It shares this checkout's node_modules,
- * but keeps its major version of lmdb-js, which determines the format of the free list.
- */
+/** Extracts `commit` into a new directory under `parent` and returns its path. It shares this checkout's node_modules. */
 export function checkOut(commit: string, parent: string): string {
   const command = 'git archive --prefix code/ "$1" | tar -x -C "$2"';
   execFileSync('sh', ['-c', command, 'sh', commit, parent], { cwd: root });
   // Link one level up, so that the checkout gets its own compile cache in code/node_modules.
   symlinkSync(join(root, 'node_modules'), join(parent, 'node_modules'));
-  const code = join(parent, 'code');
-  if (readFileSync(join(code, 'package.json'), 'utf8').includes('"lmdb": "3.')) {
-    mkdirSync(join(code, 'node_modules'));
-    symlinkSync(join(root, 'node_modules/lmdb-3'), join(code, 'node_modules/lmdb'));
-  }
-  return code;
+  return join(parent, 'code');
 }

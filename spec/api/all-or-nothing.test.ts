@@ -5,10 +5,19 @@ import { holdKey, plainKey } from '../../src/api/keys.ts';
 import type { Limit } from '../../src/counter/limits/meters.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
-import { V1_0 } from '../../src/counter/version.ts';
 import { MAX_RETENTION_MS } from '../../src/limits.ts';
-import { TestCluster } from '../engine/test-cluster.ts';
-import { ApiCluster, all, COMMIT, faulty, keyed, keyOf, onHold, part, VOID } from './cluster.ts';
+import {
+  ApiCluster,
+  all,
+  asVersion1_0,
+  COMMIT,
+  faulty,
+  keyed,
+  keyOf,
+  onHold,
+  part,
+  VOID,
+} from './cluster.ts';
 
 const three = all('order', part('x', 1n), part('y', 2n), part('z', 3n, { max: 3n }));
 const tooMuch = all('order', part('x', 1n), part('y', 2n), part('z', 4n, { max: 3n }));
@@ -118,9 +127,9 @@ test('concurrent coordinators of one request count it once', (t) => {
   t.deepEqual(api.counters('x', 'y', 'z'), ALL);
 });
 
-test('at version 1.0, a request is stuck if a counter was deleted and refilled before its commit', (t) => {
-  const api = new ApiCluster(TestCluster.led(['a', 'b', 'c'], { supportedVersion: V1_0 }));
-  api.run(three, faulty(api, { 'commit-hold z': 'request lost' }));
+test('a request from 1.0 is stuck if a counter was deleted and refilled before its commit', (t) => {
+  const api = new ApiCluster();
+  api.run(three, asVersion1_0(faulty(api, { 'commit-hold z': 'request lost' })));
   api.run({ type: 'operations', counter: 'z', operations: [DELETE, int64Add(1n)] });
   t.deepEqual(api.run(three), { type: 'unfinished', name: 'z', isStuck: true });
 });

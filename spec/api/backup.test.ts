@@ -22,7 +22,7 @@ import {
   NOTHING,
   summaryOf,
   type Value,
-  valueAt,
+  visibleValue,
 } from '../../src/counter/value.ts';
 import { LATEST_VERSION } from '../../src/counter/version.ts';
 import {
@@ -179,7 +179,7 @@ test('an edited record is either rejected, or yields only states and entries tha
       ({ value: original, contents, now }, picks) => {
         const { data: record } = CounterRecord.safeParse(edited(recordOf('a', original), picks));
         if (record === undefined) return;
-        const value = valueAt(restoredValue(record), now);
+        const value = visibleValue(restoredValue(record), now);
         check(value);
         for (const one of contents) {
           const { data: entry } = EntryRecord.safeParse(edited(entryOf(one), picks));

@@ -1,28 +1,20 @@
-/** Keys across the rise of the cluster version, when some digests have only the legacy hash. */
+/** Keys from version 1.0, whose digests have only the legacy hash. */
 import test from 'ava';
 import { allOrNothing } from '../../src/api/all-or-nothing.ts';
 import type { AllOrNothing, Execute, Result } from '../../src/api/execute.ts';
 import { holdKey } from '../../src/api/keys.ts';
-import { keyedAt } from '../../src/counter/entries/keys.ts';
 import { type ClusterVersion, V1_0, V1_1 } from '../../src/counter/version.ts';
 import { MAX_RETENTION_MS } from '../../src/limits.ts';
 import { add } from '../counter/operations.ts';
-import { TestCluster } from '../engine/test-cluster.ts';
-import { ApiCluster, all, keyed, keyOf, onHold, part, place } from './cluster.ts';
+import { ApiCluster, all, asVersion1_0, keyed, keyOf, onHold, part, place } from './cluster.ts';
 
 const REPLAY = { replies: [{ result: { type: 'counted' }, isReplay: true }] };
 const addition = (max: bigint) => keyed('x', { ...add(1n), max }, keyOf('order'));
 const hold = (max: bigint) => onHold('x', 'cart', place(2n, max));
 
 test('a key that was stored at version 1.0 matches its original request, and no other', (t) => {
-  const api = new ApiCluster(TestCluster.led(undefined, { supportedVersion: V1_0 }));
-  const { cluster } = api;
-  for (const request of [addition, hold]) api.run(request(5n));
-  cluster.setTime(cluster.testNode('a').time + 1);
-  t.like(api.run(addition(5n)), REPLAY);
-  cluster.upgrade('a', 'b', 'c');
-  cluster.connectAll();
-  cluster.settle();
+  const api = new ApiCluster();
+  for (const request of [addition, hold]) api.run(request(5n), asVersion1_0(api.executeAt('a')));
   for (const request of [addition, hold]) t.like(api.run(request(5n)), REPLAY);
   t.like(api.run(addition(6n)), { replies: [{ error: 'reused' }] });
   t.deepEqual(api.counters('x'), ['1+2']);
@@ -32,27 +24,20 @@ test('a retry from an origin that is still at version 1.0 matches a key that was
   const api = new ApiCluster();
   for (const request of [addition(5n), hold(5n)]) {
     api.run(request);
-    t.like(api.run({ ...request, operations: [keyedAt(request.operations[0], V1_0)] }), REPLAY);
+    t.like(api.run(request, asVersion1_0(api.executeAt('a'))), REPLAY);
   }
 });
 
-/** Runs a coordinator that begins at `version`, and learns of 1.1 with its first reply. It reaches only `counters`. */
+/** Runs a coordinator of `version`, which reaches only `counters`. */
 function attempt(api: ApiCluster, version: ClusterVersion, request: AllOrNothing, counters = 'xy') {
-  const view = { clusterVersion: version, peek: () => null };
   let outcome = '';
   const lossy: Execute = (one, done) => {
     if (one.type === 'operations' && counters.includes(one.counter)) api.executeAt('b')(one, done);
     else (done as (result: Result) => void)({ type: 'unknown' });
   };
-  allOrNothing(
-    lossy,
-    request,
-    (result) => {
-      outcome = result.type === 'none' ? result.cause.result.type : result.type;
-    },
-    view,
-  );
-  view.clusterVersion = V1_1;
+  allOrNothing(version === V1_0 ? asVersion1_0(lossy) : lossy, request, (result) => {
+    outcome = result.type === 'none' ? result.cause.result.type : result.type;
+  });
   api.cluster.settle();
   return outcome;
 }
@@ -78,13 +63,5 @@ for (const [kind, options, expected] of [
     attempt(api, V1_1, plan(6n), 'y');
     for (const max of [5n, 6n]) t.is(attempt(api, V1_1, plan(max)), 'hold mismatch');
     t.deepEqual(api.counters('x', 'y'), ['0+0', '0+0']);
-  });
-
-  test(`${kind}: a coordinator that began at 1.0 does not abort holds that match at 1.1`, (t) => {
-    const api = new ApiCluster();
-    attempt(api, V1_1, plan(5n), 'x');
-    attempt(api, V1_1, plan(6n), 'y');
-    t.is(attempt(api, V1_0, plan(5n)), 'all');
-    t.deepEqual(api.counters('x', 'y'), [...expected]);
   });
 }

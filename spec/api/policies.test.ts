@@ -4,13 +4,11 @@ import { executeUnlessCreating, spareKeys } from '../../src/api/disk-full.ts';
 import type { Execute, Request, Result, WriteRequest } from '../../src/api/execute.ts';
 import { metered, ProtocolMetrics } from '../../src/api/metrics.ts';
 import { withPolicies } from '../../src/api/policies.ts';
-import { PolicyMetrics } from '../../src/api/policy-metrics.ts';
 import { Client, type Permissions } from '../../src/auth/access.ts';
 import type { Policy } from '../../src/counter/limits/policy.ts';
 import type { Operation } from '../../src/counter/operation.ts';
 import { int64Add, plainAdd } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
-import { V1_0 } from '../../src/counter/version.ts';
 import { assignmentOf } from '../../src/policy/assignment.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
 import { type Caller, Increments } from '../../src/resp/increments.ts';
@@ -98,22 +96,6 @@ test('every write that lowers usage needs assign, also behind an allowance', (t)
     t.regex(send(request, token({ assign: [''] })), /^(counted|all)/);
   }
   for (const request of lowering('plain')) t.regex(send(request, token({})), /^(counted|all)/);
-});
-
-test('a cluster at version 1.0 gets none of the new forms', (t) => {
-  const { send, service } = setUp({ clusterVersion: V1_0 });
-  const limits = [{ type: 'calendar', max: 1n, calendar: '', ends: [1, 2], history: 1 }] as const;
-  for (const request of [
-    sum('api:a', 1n),
-    onHold('api:a', 'h', place(1n)),
-    all('k', part('api:a', 1n)),
-    all('k', part('free', 1n, { warn: [80] })),
-    write('free', PRO),
-    write('free', { ...plainAdd(1n), limits }),
-  ])
-    t.is(send(request), 'unavailable');
-  t.deepEqual(service.calls, []);
-  t.is(send(sum('free', 1n)), 'counted');
 });
 
 test('an unknown plan uses up no key, and hides neither a stored outcome nor the rest of a transaction', (t) => {
@@ -244,16 +226,4 @@ test('a delete with an unknown outcome is in the audit trail', (t) => {
   );
   for (const name of ['api:a', 'free']) execute(write(name, DELETE), () => {});
   t.deepEqual(lines, [['counter deleted', 'unknown']]);
-});
-
-test('a node outside of a cluster gives that reason, instead of asking for an upgrade', (t) => {
-  const reason = 'this node is not configured yet';
-  const execute = withPolicies(() => t.fail(), {
-    policyOf: (name) => POLICIES.match(name),
-    policyMetrics: new PolicyMetrics(),
-    peek: () => null,
-    clusterVersion: V1_0,
-    isolation: () => ({ reason, isLasting: true }),
-  });
-  execute(sum('api:a', 1n), (result) => t.like(result, { reason, isIsolated: true }));
 });

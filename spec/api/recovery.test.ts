@@ -9,13 +9,12 @@ import { int64Add } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { isUnchanged, observed } from '../../src/counter/ops/if-unchanged.ts';
 import { NOTHING } from '../../src/counter/value.ts';
-import { V1_0 } from '../../src/counter/version.ts';
 import { MAX_ALL_OR_NOTHING, MAX_NAME_BYTES, ticks } from '../../src/limits.ts';
 import type { Snapshot } from '../../src/store/store.ts';
 import { TestCluster, typeOf } from '../engine/test-cluster.ts';
 import { readSnapshot } from '../simulation/snapshot.ts';
 import { snapshotOf } from '../store/memory-store.ts';
-import { ApiCluster, all, faulty, keyed, part } from './cluster.ts';
+import { ApiCluster, all, asVersion1_0, faulty, keyed, part } from './cluster.ts';
 
 const [MINUTE, DAY] = [60_000, 86_400_000];
 const order = {
@@ -244,12 +243,8 @@ for (const [limits, max, expected] of [
   ['other', 3n, NONE],
 ] as const) {
   test(`9: recovery agrees with a request from 1.0 after a retry with ${limits} limits`, (t) => {
-    const api = abandon(new ApiCluster(TestCluster.led(['a', 'b', 'c'], { supportedVersion: V1_0 })), [
-      'hold y',
-    ]);
-    api.cluster.upgrade('a', 'b', 'c');
-    api.cluster.connectAll();
-    api.cluster.tick(ticks(1_000));
+    const api = new ApiCluster();
+    api.run(order, asVersion1_0(faulty(api, { 'hold y': 'request lost' })));
     abandon(api, ['hold x'], { ...order, parts: order.parts.with(0, part('x', 1n, { max })) });
     abandon(api, ['commit-hold y']);
     t.deepEqual(afterTenSeconds(api), [...expected]);

@@ -12,7 +12,6 @@ import type { Result } from '../../src/api/execute.ts';
 import { exportCounters } from '../../src/cli/export.ts';
 import { type ImportOptions, importCounters } from '../../src/cli/import.ts';
 import { compareNames } from '../../src/counter/name-order.ts';
-import { V1_0 } from '../../src/counter/version.ts';
 import {
   COUNTERS_PER_IMPORT,
   MAX_IMPORT_DIGITS,
@@ -27,7 +26,7 @@ import { eventually } from '../cluster/processes.ts';
 import { ask, serve } from '../http/harness.ts';
 import { type Machine, machines } from '../membership/machines.ts';
 import { responding } from '../node/test-service.ts';
-import { backupOf, fileWith, HOLD, RESPONSE, recordsIn } from './backups.ts';
+import { backupOf, fileWith, RESPONSE, recordsIn } from './backups.ts';
 
 const HOUR = 3_600_000;
 
@@ -631,36 +630,4 @@ test.serial('a truncated backup is rejected before anything is written, from a f
   t.is((await piped(TWO)).stdout, '{"name":"b","value":"2","existing":{"name":"b","value":"7"}}\n');
   const listed = service.list(null, 10);
   t.deepEqual(listed.type === 'page' && listed.values.find(([name]) => name === 'a')?.[1].total, 1n);
-});
-
-test.serial('a cluster at version 1.0 restores no part of a backup that needs 1.1', async (t) => {
-  const { port } = await serve(t, { clusterVersion: V1_0 });
-  const post = (body: object) =>
-    fetch(`http://127.0.0.1:${port}/import`, { method: 'POST', body: JSON.stringify(body) });
-  const plain = { name: 'a', value: '5' };
-  const bucket = { bucket: 1_000, rate: '1', debt: '1', updatedAt: 1, tag: 1 };
-  const group = {
-    tag: 1,
-    expiresAt: 1,
-    count: 1,
-    up: '1',
-    down: '0',
-    limits: [{ tag: 1, amount: '1', prepaid: true }],
-  };
-  const values = [
-    { limits: [1, 2, 3, 4, 5].map((window) => ({ window, used: '1', resetsAt: 9 })) },
-    { limits: [{ calendar: 'day/1/Asia/Tokyo', used: '0', startedAt: 9, resetsAt: 9 }] },
-    { limits: [{ ...bucket, overflow: '1' }] },
-    { limits: [bucket], holds: { generation: 0, groups: [group] } },
-  ].map((fields) => ({ value: '1', ...fields }));
-  for (const body of [
-    ...values.map((value) => ({ counters: [plain, { name: 'b', ...value }] })),
-    ...values.map((after) => ({ entries: [{ ...RESPONSE, response: { ...RESPONSE.response, after } }] })),
-    { entries: [{ ...HOLD, hold: { ...HOLD.hold, prepaid: [{ tag: 1, overflow: '0' }] } }] },
-    { clusterVersion: '1.1' },
-  ]) {
-    const response = await post({ counters: [plain], ...body });
-    t.regex(`${response.status} ${await response.text()}`, /^503 the backup needs cluster version 1\.1/);
-  }
-  t.regex(await (await post({ counters: [plain] })).text(), /"created"/);
 });

@@ -5,8 +5,7 @@ import { quotaOf, remainingIn } from '../../src/api/quotas.ts';
 import { type Bounds, UNBOUNDED } from '../../src/counter/limits/bounds.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { zero } from '../../src/counter/register/state.ts';
-import { valueAt } from '../../src/counter/value.ts';
-import { V1_0, V1_1 } from '../../src/counter/version.ts';
+import { visibleValue } from '../../src/counter/value.ts';
 import { FakeRows, runOn } from './batches.ts';
 import { add, commit, hold, onHold, rate, resize, voidHold } from './operations.ts';
 
@@ -22,7 +21,7 @@ function setUp() {
     ({ state } = next);
     return next.results[0]?.type === 'counted';
   };
-  const tokensAt = (now: number) => remainingIn(quotaOf(BUCKET, valueAt(state, now), now));
+  const tokensAt = (now: number) => remainingIn(quotaOf(BUCKET, visibleValue(state, now), now));
   return { stored, send, tokensAt };
 }
 
@@ -117,11 +116,9 @@ test('an expired hold returns nothing, and its late commit takes only the excess
   );
 });
 
-test('a hold from before the upgrade takes its tokens when it is committed', (t) => {
-  const { stored, send, tokensAt } = setUp();
-  stored.version = V1_0;
-  send(0, hold('old', 30n, { limits }));
-  stored.version = V1_1;
+test('a hold that is not prepaid, like those from 1.0, takes its tokens when it is committed', (t) => {
+  const { send, tokensAt } = setUp();
+  send(0, hold('old', 30n, { limits, scope: 'internal' }));
   send(0, hold('new', 50n, { limits }));
   t.is(tokensAt(100), 30n);
   send(100, commit('old', 20n));

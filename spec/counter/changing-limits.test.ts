@@ -6,8 +6,8 @@ import type { Limit } from '../../src/counter/limits/meters.ts';
 import { applyOperation } from '../../src/counter/operation.ts';
 import { apply, deadAt, isDead, zero } from '../../src/counter/register/state.ts';
 import { decodeState, encodeState } from '../../src/counter/register/state-format.ts';
-import { type Expiry, NOTHING, valueAt } from '../../src/counter/value.ts';
-import { V1_0, V1_1 } from '../../src/counter/version.ts';
+import { type Expiry, NOTHING, visibleValue } from '../../src/counter/value.ts';
+import { V1_0 } from '../../src/counter/version.ts';
 import { rejectionResponse } from '../../src/http/routes/quotas.ts';
 import { PURGE_DELAY_MS } from '../../src/limits.ts';
 import { at, FakeRows, run, runOn, sumBatch } from './batches.ts';
@@ -135,21 +135,23 @@ test('each period has one quota, however the origins disagree about its boundari
   const runs = fc.record({
     unit: fc.constantFrom('day', 'week', 'month'),
     expiry: fc.constantFrom(null, IDLE),
-    firstVersion: fc.constantFrom(V1_0, V1_1),
+    isFrom1_0: fc.boolean(),
     hasSums: fc.boolean(),
     shifts: fc.infiniteStream(fc.constantFrom(-HOUR, 0, HOUR / 2, HOUR, 3 * HOUR)),
   });
-  const property = fc.property(runs, ({ unit, expiry, firstVersion, hasSums, shifts }) => {
+  const property = fc.property(runs, ({ unit, expiry, isFrom1_0, hasSums, shifts }) => {
     const around = (period: number) =>
       [-2, -0.5, 0, 0.2, 0.7, 2, 4].map((hours) => START + period * LENGTHS[unit] + hours * HOUR);
     const stored = new FakeRows();
     let [state, admitted] = [zero, 0];
     for (const [step, now] of [1, 2, 3].flatMap(around).entries()) {
-      stored.version = step === 0 ? firstVersion : V1_1;
       if (isDead(state, now, ALL_ACKED, null)) state = zero;
       if (hasSums) state = apply(state, sumBatch('b', step, 1n), at(now, stored));
       const next = runOn(stored, state, now, { ...spend(1n, zoned(unit, now, shifts.next().value)), expiry });
-      state = decodeState(encodeState(next.state));
+      const batches = next.state.batches.map((one) =>
+        isFrom1_0 && step === 0 ? { ...one, version: V1_0 } : one,
+      );
+      state = decodeState(encodeState({ ...next.state, batches }));
       if (next.results[0]?.type === 'counted') admitted += 1;
     }
     return admitted === 4;
@@ -168,7 +170,7 @@ test('a stored end never moves, and a write between the old and the new boundary
 test('a closed period delays the purge of an idle counter, but not its expiry', (t) => {
   const end = START + LENGTHS.month;
   const { state } = run(zero, START, { ...spend(1n, zoned('month', START, 0)), expiry: IDLE });
-  t.deepEqual(valueAt(state, end), NOTHING);
+  t.deepEqual(visibleValue(state, end), NOTHING);
   t.is(run(state, end, spend(1n, rate(1n, 1_000))).state.ttl?.kind, 'bucket');
   t.is(deadAt(state), end + DAY + PURGE_DELAY_MS);
   t.true(isDead(state, end + DAY + PURGE_DELAY_MS, ALL_ACKED, null));

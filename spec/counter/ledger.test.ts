@@ -11,8 +11,7 @@ import { GET } from '../../src/counter/ops/get.ts';
 import { GET_HOLD } from '../../src/counter/ops/get-hold.ts';
 import { apply, isDead, zero } from '../../src/counter/register/state.ts';
 import { decodeState, encodeState } from '../../src/counter/register/state-format.ts';
-import { type Expiry, type Value, valueAt } from '../../src/counter/value.ts';
-import { V1_0, V1_1 } from '../../src/counter/version.ts';
+import { type Expiry, type Value, visibleValue } from '../../src/counter/value.ts';
 import { isFull } from '../extent.ts';
 import { SeededRandom } from '../history/random.ts';
 import { at, FakeRows, keyed, type Replayed, runOn, sumBatch } from './batches.ts';
@@ -168,7 +167,7 @@ class Checker {
     if (result.hold?.status === 'held') equal(result.hold.expiresAt, after?.ends);
     // The counter may have expired by this very operation, for example by voiding its last hold.
     ledger.advance(now);
-    deepStrictEqual(viewOf(valueAt(result.value, now)), ledger.view);
+    deepStrictEqual(viewOf(visibleValue(result.value, now)), ledger.view);
   }
 
   #expected(operation: BatchedOperation): Replayed['type'] {
@@ -205,10 +204,7 @@ function compare(seed: number, seen: Set<string>): void {
   const jumps = random.chance(0.4) ? [-5, -900, -6 * SECOND, 6 * SECOND, -70 * MINUTE, 70 * MINUTE] : [0];
   let now = 499_000 * HOUR - random.below(MINUTE);
   let state = zero;
-  const upgradeAt = random.pick([0, 0, random.below(STEPS), STEPS - 10]);
   for (let step = 1; step <= STEPS; step += 1) {
-    stored.version = step < upgradeAt ? V1_0 : V1_1;
-    checker.ledger.version = stored.version;
     now += random.pick(
       random.chance(0.96) ? [0, 0, 70, 300, 2_100] : [20 * SECOND, 70 * SECOND, 61 * MINUTE],
     );
@@ -220,9 +216,7 @@ function compare(seed: number, seen: Set<string>): void {
       checker.ledger.increment(2n);
     }
     if (random.chance(0.5)) stored.evictionPoint = null;
-    const drawn = Array.from({ length: 1 + random.below(3) }, () =>
-      clients.next(now, stored.version === V1_1),
-    );
+    const drawn = Array.from({ length: 1 + random.below(3) }, () => clients.next(now, true));
     const batch = [
       ...drawn.filter(({ key }) => key === undefined),
       ...drawn.filter(({ key }) => key !== undefined),
@@ -233,7 +227,7 @@ function compare(seed: number, seen: Set<string>): void {
     state = decodeState(encodeState(next.state));
     deepStrictEqual(state, next.state);
     checker.ledger.advance(now);
-    deepStrictEqual(viewOf(valueAt(state, now)), checker.ledger.view);
+    deepStrictEqual(viewOf(visibleValue(state, now)), checker.ledger.view);
   }
   if (checker.ledger.hasDroppedShares) seen.add('a window with holds was dropped');
 }
@@ -241,13 +235,10 @@ function compare(seed: number, seen: Set<string>): void {
 /** Cases that the runs must reach, or they would prove little. */
 const RARE = [
   'a window with holds was dropped',
-  'add: too many windows',
-  'hold: too many windows',
   'hold while expired: hold ended',
   'hold while held: hold mismatch',
   'commit-hold while held: out of bounds',
   'commit-hold while expired: counted',
-  'commit-hold while expired: too many windows',
   'commit-hold while committed: hold mismatch',
   'extend-hold while held: counted',
   'resize-hold while held: counted',

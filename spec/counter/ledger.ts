@@ -8,8 +8,7 @@ import type { Add } from '../../src/counter/ops/add.ts';
 import type { PlaceHold } from '../../src/counter/ops/hold.ts';
 import type { HoldStatus, OperationResult } from '../../src/counter/result.ts';
 import type { Expiry } from '../../src/counter/value.ts';
-import { type ClusterVersion, V1_0 } from '../../src/counter/version.ts';
-import { CLOCK_SET_BACK_MS, MAX_METERS, MAX_METERS_V1_0 } from '../../src/limits.ts';
+import { CLOCK_SET_BACK_MS, MAX_METERS } from '../../src/limits.ts';
 
 type Outcome = OperationResult['type'];
 
@@ -68,7 +67,6 @@ function expiryOf(now: number, ttl: number): number {
 /** Its only calendar is the hour in UTC, and it never forgets a hold. */
 export class Ledger {
   readonly holds = new Map<string, Held>();
-  version: ClusterVersion = V1_0;
   hasDroppedShares = false;
   #now = 0;
   #total: Account = { used: 0n, scale: 1n };
@@ -183,7 +181,7 @@ export class Ledger {
     }
     const accounts = this.#open(request);
     this.#exists ||= request.expiry?.type === 'reset';
-    const prepays = this.version !== V1_0 && request.scope !== 'internal';
+    const prepays = request.scope !== 'internal';
     const buckets = accounts.filter(({ scale }) => prepays && scale > 1n);
     const refundable = new Map(buckets.map((bucket) => [bucket, request.amount * bucket.scale]));
     for (const [bucket, cost] of refundable) bucket.used += cost;
@@ -338,14 +336,7 @@ export class Ledger {
       return cost <= 0n || meter.used + (cost + this.#held(meter)) * meter.scale <= limit.max * meter.scale;
     };
     if (!this.#isWithinBounds(amount, bounds) || !bounds.limits.every(hasRoom)) return 'out of bounds';
-    return this.#hasMetersFor(bounds) ? 'counted' : 'too many windows';
-  }
-
-  #hasMetersFor({ limits }: Bounds): boolean {
-    return (
-      this.version !== V1_0 ||
-      new Set([...this.#meters.keys(), ...limits.map(nameOf)]).size <= MAX_METERS_V1_0
-    );
+    return 'counted';
   }
 
   /** Judges an add, a hold or its growth. If waiting can help, a rejection gives the counter the TTL that it lacks. */
@@ -358,7 +349,7 @@ export class Ledger {
       expiry?.type === 'idle' || (expiry?.type === 'reset' && !this.#isWithinBounds(amount, bounds));
     if (outcome === 'out of bounds' && helps && fitsEmptyCounter && this.#exists && this.#ttl === null)
       this.#expire(expiry);
-    for (const limit of this.version === V1_0 ? [] : limits) {
+    for (const limit of limits) {
       const meter = this.#meters.get(nameOf(limit));
       if (limit.type === 'bucket' && meter?.limit.type === 'bucket' && limit.count > meter.limit.count)
         meter.limit = limit;
@@ -383,9 +374,6 @@ export class Ledger {
   /** Starts the TTL and the meters of an admitted request, and returns the accounts that it uses. */
   #open(bounds: Bounds): Account[] {
     this.#renew(bounds, !this.#exists && this.#ttl === null && !this.#isInUse);
-    // Only a forced commit can lack meters. It is charged to those that the counter has.
-    if (!this.#hasMetersFor(bounds))
-      return [this.#total, ...bounds.limits.flatMap((limit) => this.#meters.get(nameOf(limit)) ?? [])];
     const now = this.#now;
     const meters = bounds.limits.map((limit) => {
       const ends = limit.type === 'calendar' ? now - (now % HOUR) + HOUR : now + limit.length;

@@ -4,7 +4,7 @@ import { periodEnds } from '../../src/counter/limits/calendar.ts';
 import type { Limit } from '../../src/counter/limits/meters.ts';
 import { applyOperation } from '../../src/counter/operation.ts';
 import { zero } from '../../src/counter/register/state.ts';
-import { type Expiry, NOTHING, type Value, valueAt } from '../../src/counter/value.ts';
+import { type Expiry, NOTHING, type Value, visibleValue } from '../../src/counter/value.ts';
 import { CLOCK_SET_BACK_MS } from '../../src/limits.ts';
 import { run } from './batches.ts';
 import { add, commit, hold, rate, voidHold } from './operations.ts';
@@ -46,8 +46,8 @@ test('a changed calendar limit keeps its usage, and another zone has a meter of 
 
 test('a calendar window keeps its end when the clock steps back a little, but does not outlast a period after a jump', (t) => {
   const { value } = spend(NOTHING, MIDNIGHT, 1n, daily(5n, MIDNIGHT));
-  t.is(valueAt(value, MIDNIGHT - CLOCK_SET_BACK_MS).meters[0]?.ends, MIDNIGHT + DAY);
-  t.is(valueAt(value, MIDNIGHT - 9 * DAY).meters[0]?.ends, MIDNIGHT - 8 * DAY);
+  t.is(visibleValue(value, MIDNIGHT - CLOCK_SET_BACK_MS).meters[0]?.ends, MIDNIGHT + DAY);
+  t.is(visibleValue(value, MIDNIGHT - 9 * DAY).meters[0]?.ends, MIDNIGHT - 8 * DAY);
 });
 
 test('the unreserved part of a commit is charged to the calendar period in which it arrives', (t) => {
@@ -114,17 +114,17 @@ test("changing a bucket's count or burst does not refill it", (t) => {
 test('a pure token bucket expires with its total once it is full, unless another kind of write came', (t) => {
   const { value } = spend(NOTHING, 1_000, 5n, rate(10n, 1_000));
   t.deepEqual(
-    [1_499, 1_500].map((now) => valueAt(value, now).total),
+    [1_499, 1_500].map((now) => visibleValue(value, now).total),
     [5n, 0n],
   );
   const written = applyOperation(value, add(1n), 1_100).value;
-  t.is(valueAt(spend(written, 1_200, 1n, rate(10n, 1_000)).value, DAY).total, 7n);
+  t.is(visibleValue(spend(written, 1_200, 1n, rate(10n, 1_000)).value, DAY).total, 7n);
 });
 
 test('a hold extends an idle TTL only for as long as it is live', (t) => {
   const counted = run(zero, MIDNIGHT, { ...add(5n), expiry: IDLE }).state;
   const { state } = run(counted, MIDNIGHT, hold('h', 1n, { ttl: DAY }));
-  t.is(valueAt(state, MIDNIGHT + DAY - 1).total, 5n);
+  t.is(visibleValue(state, MIDNIGHT + DAY - 1).total, 5n);
   for (const release of [voidHold('h'), commit('h')])
     t.is(run(state, MIDNIGHT + 1_000, release).state.ttl?.ends, MIDNIGHT + 10_000);
 });

@@ -4,7 +4,7 @@ import { isMeterOf } from '../../src/counter/limits/meters.ts';
 import { applyOperation, type Operation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { apply, zero } from '../../src/counter/register/state.ts';
-import { NOTHING, type Value, valueAt } from '../../src/counter/value.ts';
+import { NOTHING, type Value, visibleValue } from '../../src/counter/value.ts';
 import { at, keyed, opsBatch, run, sumBatch } from './batches.ts';
 import { anyOperation, changingLeaders, limit, PLAIN, resetAfter } from './operations.ts';
 import { compareWithRedis } from './redis.ts';
@@ -86,7 +86,7 @@ test('a rejection with an idempotency key starts the window, and a retry reports
 
 test('a window that starts in the future is moved to the present and keeps its length', (t) => {
   const value = { ...of(1n), ttl: { from: 1_000, ends: 1_100 } };
-  t.deepEqual(valueAt(value, 400), { ...value, ttl: { from: 400, ends: 500 } });
+  t.deepEqual(visibleValue(value, 400), { ...value, ttl: { from: 400, ends: 500 } });
 });
 
 test('an addition must fit in all of its rate limits, and a negative amount frees quota', (t) => {
@@ -125,7 +125,7 @@ test('bounds and rate limits hold after every successful addition, and a rejecte
       let now = 0;
       for (const [one, later] of all) {
         now += later;
-        const before = valueAt(value, now);
+        const before = visibleValue(value, now);
         const result = applyOperation(value, one, now);
         ({ value } = result);
         if (result.type !== 'counted') {
@@ -172,19 +172,19 @@ test("an absolute expiry does not move, regardless of the next leader's clock", 
     only: [],
   };
   const { value } = applyOperation(NOTHING, operation, 900);
-  t.deepEqual(valueAt(value, 100), value);
-  t.deepEqual(valueAt(value, 1_000), NOTHING);
+  t.deepEqual(visibleValue(value, 100), value);
+  t.deepEqual(visibleValue(value, 1_000), NOTHING);
   const over = applyOperation(value, operation, 1_100);
   t.is(over.value.total, 1n, 'the result has the value from just before it expires');
-  t.deepEqual(valueAt(over.value, 0), value, 'a clock that is behind');
+  t.deepEqual(visibleValue(over.value, 0), value, 'a clock that is behind');
 });
 
 test('a sum adds to the current value, or to 0 if that has expired', (t) => {
   const first = opsBatch('a', 1, { ...PLAIN, expiry: resetAfter(10) });
   const plain = sumBatch('a', 2, 5n);
   const begun = apply(zero, first, at(0));
-  t.is(valueAt(begun, 9).total, 1n);
-  t.is(valueAt(begun, 10).total, 0n);
+  t.is(visibleValue(begun, 9).total, 1n);
+  t.is(visibleValue(begun, 10).total, 0n);
   t.is(apply(begun, plain, at(9)).total, 6n);
   t.is(apply(begun, plain, at(10)).total, 5n);
   t.is(apply(apply(begun, plain, at(9)), plain, at(20)).total, 6n, 'once');

@@ -5,7 +5,7 @@ import { DELETE } from '../../src/counter/ops/delete.ts';
 import { GET } from '../../src/counter/ops/get.ts';
 import { apply, type CounterState, valueIn, zero } from '../../src/counter/register/state.ts';
 import type { OperationResult } from '../../src/counter/result.ts';
-import { type Condition, type Expiry, valueAt } from '../../src/counter/value.ts';
+import { type Condition, type Expiry, visibleValue } from '../../src/counter/value.ts';
 import { SeededRandom } from '../history/random.ts';
 import { Violation } from '../simulation/violation.ts';
 import { at, keyed, run, sumBatch } from './batches.ts';
@@ -181,7 +181,7 @@ export function compareWithRedis(seed: number): void {
     const command = drawCommand(random, now);
     const [expected, next]: readonly [string, Entry | null] = runOnModel(entry, command, now);
     const [answer, changed] = runOnCounter(state, command, now, round, random.chance(0.3));
-    const { exists, total, ttl } = valueAt(valueIn(changed), now);
+    const { exists, total, ttl } = visibleValue(valueIn(changed), now);
     const left: Entry | null = next !== null && next.ends <= now ? null : next;
     const held = left === null ? 'nothing' : `${left.total} until ${left.ends}`;
     const found = exists ? `${total} until ${ttl?.ends ?? Infinity}` : 'nothing';

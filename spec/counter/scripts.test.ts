@@ -17,7 +17,7 @@ import {
   latestValue,
   NOTHING,
   type Value,
-  valueAt,
+  visibleValue,
 } from '../../src/counter/value.ts';
 import { operations as generators } from '../codec/arbitraries.ts';
 import { at, opsBatch, resultsIn, run, sumBatch } from './batches.ts';
@@ -46,7 +46,7 @@ const situation = fc
     );
     const state = operations.reduce<CounterState>((before, one) => run(before, START, one).state, zero);
     const now = START + later;
-    return { state, now, value: valueAt(valueIn(state), now) };
+    return { state, now, value: visibleValue(valueIn(state), now) };
   });
 
 const expiry: fc.Arbitrary<Expiry> = fc.oneof(
@@ -85,7 +85,7 @@ function runScript(initial: Value, operations: readonly Operation[], now: number
     results.push(result);
     value = result.value;
   }
-  return { value: valueAt(value, now), results, writes: writesOf(effect) };
+  return { value: visibleValue(value, now), results, writes: writesOf(effect) };
 }
 
 /** A hold affects the total only if the generation hasn't changed since, so it doesn't matter by how much it has. */
@@ -104,7 +104,7 @@ test('the net effect of any commands leaves the same value as the commands do, i
       const result = applyOperation(value, ifUnchanged(value, ...writes), now);
       t.is(result.type, 'counted');
       t.true(writes.length <= 3);
-      t.deepEqual(comparable(valueAt(result.value, now), value), comparable(expected, value));
+      t.deepEqual(comparable(visibleValue(result.value, now), value), comparable(expected, value));
     }),
     { numRuns: 3_000 },
   );
@@ -120,7 +120,7 @@ for (const [type, generator] of Object.entries<fc.Arbitrary<Operation>>(generato
         if (!isSupported(operation)) return throws(inScript, /scripts cannot run/);
         const { value: direct, writes } = inScript();
         const committed = applyOperation(value, ifUnchanged(value, ...writes), now).value;
-        deepStrictEqual(comparable(valueAt(committed, now), value), comparable(direct, value));
+        deepStrictEqual(comparable(visibleValue(committed, now), value), comparable(direct, value));
       }),
       { numRuns: 300 },
     );

@@ -1,7 +1,7 @@
 import test from 'ava';
 import type { Operation } from '../../src/counter/operation.ts';
 import { valueIn } from '../../src/counter/register/state.ts';
-import { valueAt } from '../../src/counter/value.ts';
+import { visibleValue } from '../../src/counter/value.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import { PLAIN } from '../counter/operations.ts';
 import { TestCluster, typeOf } from './test-cluster.ts';
@@ -30,7 +30,7 @@ function expiring() {
 function begin(cluster: TestCluster, report: (exists: boolean) => void): void {
   cluster.testNode('c').core.read('k', false, (reply) => {
     if (reply.type === 'read')
-      report(reply.vote !== null && valueAt(valueIn(reply.vote.state), reply.time).exists);
+      report(reply.vote !== null && visibleValue(valueIn(reply.vote.state), reply.time).exists);
   });
 }
 

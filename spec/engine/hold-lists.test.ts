@@ -1,6 +1,5 @@
 import test from 'ava';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
-import { V1_0 } from '../../src/counter/version.ts';
 import type { HoldPage } from '../../src/engine/hold-lists.ts';
 import { HOLD_SCAN_ROWS_PER_TURN, HOLD_SCAN_TICKS } from '../../src/limits.ts';
 import { keyed } from '../counter/batches.ts';
@@ -133,17 +132,4 @@ test('a scan stops at the idempotency keys, and is skipped without live holds', 
   t.deepEqual([list(cluster, 'a').ids, reads], [[], 0]);
   send(cluster, [hold('1', 1n)]);
   t.deepEqual([list(cluster, 'a').ids, reads], [['1'], 1]);
-});
-
-test('an ID is stored only from cluster version 1.1 on, and a retry across the upgrade succeeds', (t) => {
-  const cluster = TestCluster.led(['a', 'b', 'c'], { supportedVersion: V1_0 });
-  send(cluster, [hold('old', 1n)]);
-  cluster.upgrade('a', 'b', 'c');
-  cluster.connectAll();
-  cluster.settle();
-  t.plan(2);
-  cluster.testNode('a').core.apply('x', hold('old', 1n), (reply) => t.like(reply, { isReplay: true }));
-  send(cluster, [hold('new', 1n)]);
-  cluster.settle();
-  t.deepEqual(list(cluster, 'b').ids, ['new', undefined]);
 });

@@ -2,7 +2,6 @@ import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
 import test from 'ava';
 import { Client } from '../../src/auth/access.ts';
-import { V1_0 } from '../../src/counter/version.ts';
 import { Authenticator } from '../../src/http/authenticator.ts';
 import { EXPORTED_PER_TURN, MAX_WINDOW_MS } from '../../src/limits.ts';
 import { HOLD, RESPONSE, recordsIn } from '../cli/backups.ts';
@@ -186,15 +185,4 @@ test('an import takes a value as a JSON number, and keeps it exact', async (t) =
     t.deepEqual([text, headers['counter-exists']], [value, undefined]);
   }
   for (const value of ['1.5', '1e3', '05']) t.is((await post('c', value)).status, 400, value);
-});
-
-test('a negative hold with limits is not imported while a node runs version 1.0', async (t) => {
-  const { port } = await serve(t, { clusterVersion: V1_0 });
-  for (const [amount, status] of [
-    ['1', 200],
-    ['-1', 503],
-  ] as const) {
-    const body = JSON.stringify({ entries: [{ ...HOLD, hold: { ...HOLD.hold, amount, tags: [1] } }] });
-    t.is((await ask(port, 'POST', '/import', { body })).status, status);
-  }
 });

@@ -1,4 +1,3 @@
-import { V1_0 } from '../../src/counter/version.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
 import { type Session, testBothPaths } from './both-paths.ts';
 
@@ -37,18 +36,13 @@ testBothPaths('each revision has one outcome, and never undoes a later one', asy
   t.is(await resize(5, -2), 'hold-ended refused 0');
 });
 
-testBothPaths(
-  'a resize needs a revision, an amount and cluster version 1.1',
-  async (t, { send, json, service }) => {
-    await send(`PUT ${HOLD}`, '2');
-    for (const query of ['', 'revision=0', 'revision=1.5', `revision=${2 ** 53}`, 'revision=1&max=9'])
-      t.is((await send(`POST ${HOLD}/resize?${query}`, '3')).status, 400, query);
-    for (const body of ['', '0']) t.is((await send(`POST ${HOLD}/resize?revision=1`, body)).status, 400);
-    Object.defineProperty(service, 'clusterVersion', { value: V1_0 });
-    t.is((await send(`POST ${HOLD}/resize?revision=1`, '3')).status, 503);
-    t.like((await json(`GET ${HOLD}`)).json, { amount: '2', revision: 0 });
-  },
-);
+testBothPaths('a resize needs a revision and an amount', async (t, { send, json }) => {
+  await send(`PUT ${HOLD}`, '2');
+  for (const query of ['', 'revision=0', 'revision=1.5', `revision=${2 ** 53}`, 'revision=1&max=9'])
+    t.is((await send(`POST ${HOLD}/resize?${query}`, '3')).status, 400, query);
+  for (const body of ['', '0']) t.is((await send(`POST ${HOLD}/resize?revision=1`, body)).status, 400);
+  t.like((await json(`GET ${HOLD}`)).json, { amount: '2', revision: 0 });
+});
 
 testBothPaths(
   'a growing hold must fit in the current period, and leaves the closed one',

@@ -2,7 +2,6 @@ import test, { type ExecutionContext } from 'ava';
 import { isEntry } from '../../src/api/backup.ts';
 import type { Policy } from '../../src/counter/limits/policy.ts';
 import { zero } from '../../src/counter/register/state.ts';
-import { V1_0 } from '../../src/counter/version.ts';
 import { Authenticator } from '../../src/http/authenticator.ts';
 import { EXPORTED_PER_TURN, FINAL_AFTER_MS } from '../../src/limits.ts';
 import { assignmentOf } from '../../src/policy/assignment.ts';
@@ -272,12 +271,6 @@ test('a backup restores assignments, closed periods, their holds and the notices
   t.deepEqual(await plans(), ['free', 'pro']);
   t.regex(await restore(true), /,overwritten$/);
   t.deepEqual(await plans(), ['pro', 'free']);
-
-  const { port } = await serve(t, { clusterVersion: V1_0 });
-  for (const record of records) {
-    const body = JSON.stringify({ [isEntry(record) ? 'entries' : 'counters']: [record] });
-    t.is((await ask(port, 'POST', '/import', { body })).status, 503, body);
-  }
 });
 
 test('a counter with only an assignment or history is not purged, and reaches a lagging node and a new one', async (t) => {

@@ -1,8 +1,8 @@
 import test from 'ava';
-import { V1_0, V1_2 } from '../../src/counter/version.ts';
+import { V1_1, V1_2 } from '../../src/counter/version.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 
-const OLD = { supportedVersion: V1_0 };
+const OLD = { supportedVersion: V1_1 };
 
 function versionsOf({ nodes }: TestCluster): number[] {
   return [...nodes.values()].map(({ core }) => core.version);
@@ -11,7 +11,7 @@ function versionsOf({ nodes }: TestCluster): number[] {
 test('the cluster version rises when the last member is upgraded, and survives a restart', (t) => {
   const cluster = TestCluster.led(['a', 'b', 'c'], OLD);
   for (const node of ['a', 'b', 'c']) {
-    t.deepEqual(versionsOf(cluster), [V1_0, V1_0, V1_0]);
+    t.deepEqual(versionsOf(cluster), [V1_1, V1_1, V1_1]);
     cluster.upgrade(node);
     cluster.connectAll();
     cluster.settle();
@@ -25,7 +25,7 @@ test('a member that is unreachable holds back the version, but one node that rea
   cluster.upgrade('a', 'b', 'c');
   cluster.connect(['a', 'b']);
   cluster.settle();
-  t.deepEqual(versionsOf(cluster), [V1_0, V1_0, V1_0]);
+  t.deepEqual(versionsOf(cluster), [V1_1, V1_1, V1_1]);
   cluster.connect(['a', 'c']);
   cluster.tick(200);
   t.deepEqual(versionsOf(cluster), [V1_2, V1_2, V1_2]);
@@ -38,10 +38,10 @@ test('a removed node holds back the version while it may have pending increments
   cluster.tick(200);
   cluster.change('a', ['a', 'b']);
   cluster.tick(200);
-  t.deepEqual(versionsOf(cluster), [V1_0, V1_0, V1_0]);
+  t.deepEqual(versionsOf(cluster), [V1_1, V1_1, V1_1]);
   cluster.connectAll();
   cluster.tick(300);
   cluster.isolate('c');
   cluster.settle();
-  t.deepEqual(versionsOf(cluster), [V1_2, V1_2, V1_0]);
+  t.deepEqual(versionsOf(cluster), [V1_2, V1_2, V1_1]);
 });

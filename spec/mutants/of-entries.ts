@@ -187,7 +187,7 @@ const SEMANTICS: readonly Rule[] = [
     name: 'a stored response is not marked as a replay',
     breaks: 'Idempotency keys, 5',
     file: 'counter/entries/keys.ts',
-    from: 'isReplay: version >= V1_1',
+    from: 'isReplay: true',
     to: 'isReplay: false',
   },
   {

@@ -151,7 +151,7 @@ export const SCRIPTED_POLICIES_MUTANTS: readonly TestedMutant[] = [
     name: "restricted limits push out a plan's meters",
     breaks: 'Protected counters, 4',
     file: 'counter/limits/bounds.ts',
-    from: '<= MAX_METERS - MAX_LIMITS',
+    from: '<= MAX_RESTRICTED_METERS',
     to: '<= MAX_METERS',
     test: ['api/guards.test.ts', 'without assign, the parameters'],
   },

@@ -3,7 +3,7 @@
 import type { Operation } from '../../src/counter/operation.ts';
 import type { Add } from '../../src/counter/ops/add.ts';
 import { valueIn } from '../../src/counter/register/state.ts';
-import { NOTHING, type Value, valueAt } from '../../src/counter/value.ts';
+import { NOTHING, type Value, visibleValue } from '../../src/counter/value.ts';
 import type { CoreReply } from '../../src/engine/requests.ts';
 import { CLOCK_PROBE_INTERVAL_MS, MAX_CLOCK_SKEW_MS } from '../../src/limits.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
@@ -209,7 +209,7 @@ class TimeWorkload {
     host.run(host.proc, ({ core }) =>
       core.read(counter, false, (reply) => {
         if (reply.type === 'read')
-          found(reply.vote ? valueAt(valueIn(reply.vote.state), reply.time) : NOTHING);
+          found(reply.vote ? visibleValue(valueIn(reply.vote.state), reply.time) : NOTHING);
       }),
     );
   }

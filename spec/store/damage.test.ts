@@ -1,14 +1,17 @@
 /** However its files are damaged, the store either reads all its data or fails with an error that names the file. */
-import { cp, mkdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
+import { cp, mkdir, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import test, { type ExecutionContext } from 'ava';
 import { open } from 'lmdb';
+import { NO_ACKS } from '../../src/counter/batching/acks.ts';
 import { encodedState } from '../../src/counter/register/vote.ts';
+import { V1_0 } from '../../src/counter/version.ts';
 import { verifyDataFile } from '../../src/store/data-file.ts';
 import { CorruptStoreError, StoreError } from '../../src/store/errors.ts';
 import { openLmdbStore } from '../../src/store/lmdb-store.ts';
 import { checkStore } from '../../src/store/offline.ts';
+import { INITIAL_SHARED_STATE } from '../../src/store/store.ts';
 import { slowTest } from '../extent.ts';
 import { run } from './programs/child.ts';
 import { chosen, counterWrite, persist, vote, writeOf } from './samples.ts';
@@ -278,14 +281,39 @@ for (const [what, { edit: statements, message }] of Object.entries(manifests)) {
 
 for (const [format, remedy] of [
   [9, /store format 9, .* `quorate export` with the version that wrote it, then `quorate import`/],
+  [13, /is from Quorate 1\.0, so it must be upgraded through Quorate 1\.1/],
+  [14, /must be upgraded through Quorate 1\.1/],
   [99, /store format 99, .* Start this node with the newer version/],
 ] as const) {
   test(`store format ${format} is rejected with a remedy, and not reported as damage`, async (t) => {
     const { directory } = await copy(t);
     edit(directory, `PRAGMA user_version = ${format}`);
-    await t.throwsAsync(checkStore(directory), { message: remedy });
-    await t.throwsAsync(openLmdbStore({ directory, durability: 'disk' }), { message: remedy });
+    await assertRejectedAndUnchanged(t, directory, remedy);
   });
+}
+
+test('a store whose cluster version never rose from 1.0 is rejected with a remedy', async (t) => {
+  const { directory } = await copy(t);
+  const store = await openLmdbStore({ directory, durability: 'disk' });
+  const shared = { ...INITIAL_SHARED_STATE, acks: { ...NO_ACKS, version: V1_0 } } as const;
+  await persist(store, { ...writeOf(), shared });
+  await store.close();
+  edit(directory, 'PRAGMA user_version = 15');
+  await assertRejectedAndUnchanged(
+    t,
+    directory,
+    /is still 1\.0, so it must be upgraded through Quorate 1\.1/,
+  );
+});
+
+async function assertRejectedAndUnchanged(t: ExecutionContext, directory: string, message: RegExp) {
+  const files = (await readdir(directory)).filter((name) => !name.endsWith('-lock'));
+  const read = async () =>
+    Buffer.concat(await Promise.all(files.map((name) => readFile(join(directory, name)))));
+  const before = await read();
+  await t.throwsAsync(checkStore(directory), { message });
+  await t.throwsAsync(openLmdbStore({ directory, durability: 'disk' }), { message });
+  t.true(before.equals(await read()));
 }
 
 test('a manifest that is truncated or not a database is rejected', async (t) => {

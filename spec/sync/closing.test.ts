@@ -6,7 +6,7 @@ import { usageOf } from '../../src/counter/limits/usage.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { GET } from '../../src/counter/ops/get.ts';
 import { zero } from '../../src/counter/register/state.ts';
-import { valueAt } from '../../src/counter/value.ts';
+import { visibleValue } from '../../src/counter/value.ts';
 import type { CoreReply, Done } from '../../src/engine/requests.ts';
 import { FINAL_AFTER_MS } from '../../src/limits.ts';
 import type { Core } from '../../src/node/core.ts';
@@ -33,7 +33,7 @@ function ask(cluster: TestCluster, node: NodeId, request: Request): bigint | str
   request(cluster.testNode(node).core, (reply) => replies.push(reply));
   cluster.settle();
   const [reply] = replies;
-  if (reply?.type === 'read') return valueAt(reply.vote?.state ?? zero, reply.time).total;
+  if (reply?.type === 'read') return visibleValue(reply.vote?.state ?? zero, reply.time).total;
   if (reply?.type === 'counted') return reply.value;
   return reply?.type === 'applied' ? reply.result.value.total : (reply?.type ?? 'no reply');
 }

@@ -3,14 +3,13 @@
  * crashes or times out, recovery.ts finishes the request.
  */
 
-import { legacyDigest } from '../counter/entries/digest.ts';
 import { admit, boundsAt, fitsNoWindow } from '../counter/limits/bounds.ts';
 import { type Governed, NO_ASSIGNMENT, type Plan, type Policy, underPlan } from '../counter/limits/policy.ts';
 import { type Add, int64Add } from '../counter/ops/add.ts';
 import type { PlaceHold } from '../counter/ops/hold.ts';
 import type { Rejection } from '../counter/result.ts';
 import { isSameValue } from '../counter/value.ts';
-import { LATEST_VERSION, V1_1 } from '../counter/version.ts';
+import { LATEST_VERSION } from '../counter/version.ts';
 import { Attempt, type Send } from './attempt.ts';
 import type { AllOrNothing, AllOrNothingResult, Execute, Part, PartResult, Unavailable } from './execute.ts';
 import { digestOfParts } from './keys.ts';
@@ -111,13 +110,9 @@ class Coordinator {
   }
 
   #attempt(): void {
-    const isUpgraded = this.#view.clusterVersion >= V1_1;
-    const digest = isUpgraded ? this.#digest : legacyDigest(this.#digest);
-    const attempt = new Attempt(this.#send, this.#names, this.#request.key, digest);
+    const attempt = new Attempt(this.#send, this.#names, this.#request.key, this.#digest);
     this.#prepare(attempt, () => {
-      // The version may have risen since, and the entries may have the identity of this request.
-      if (!isUpgraded && attempt.hasOtherDigest && this.#view.clusterVersion >= V1_1) this.#attempt();
-      else if (attempt.fallbackDigest === null) this.#finish(attempt);
+      if (attempt.fallbackDigest === null) this.#finish(attempt);
       else {
         attempt.restart(attempt.fallbackDigest);
         this.#prepare(attempt, () => this.#finish(attempt));
@@ -165,13 +160,11 @@ class Coordinator {
 
   readonly #holdOn = (name: string): PlaceHold => {
     const { key, holdTtl, holdId } = this.#request;
-    // Without recovery, an internal hold must outlast every retry, or its capacity could be gone after another has committed.
     const hold = holdOf(
       withFallback(this.#partOf(name), this.#plans.get(name)),
       holdTtl ?? key.retention,
       holdTtl === null,
     );
-    if (this.#view.clusterVersion < V1_1) return hold;
     if (holdTtl !== null) return holdId === undefined ? hold : { ...hold, id: holdId };
     return {
       ...hold,

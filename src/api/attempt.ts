@@ -55,13 +55,13 @@ export class Attempt<D extends PartReply> {
 
   get fate(): Fate {
     const results = [...this.decisions.values()].map(({ result }) => result);
-    if (this.hasOtherDigest || this.#isHalfExpired) return 'mismatch';
+    if (this.#hasOtherDigest || this.#isHalfExpired) return 'mismatch';
     if (results.some(({ hold }) => hold?.status === 'rejected')) return 'abort';
     // A missing reply is never a reason to abort: another attempt may have seen all holds, and be committing them.
     return results.length < this.#counters.length ? 'unknown' : 'commit';
   }
 
-  get hasOtherDigest(): boolean {
+  get #hasOtherDigest(): boolean {
     return this.decisions.values().some(({ result }) => result.type === 'hold mismatch');
   }
 
@@ -70,7 +70,7 @@ export class Attempt<D extends PartReply> {
    * another aborts. They use the identity if every entry has it, and else the legacy hash.
    */
   get fallbackDigest(): string | null {
-    return this.hasOtherDigest && isPair(this.#digest) ? legacyDigest(this.#digest) : null;
+    return this.#hasOtherDigest && isPair(this.#digest) ? legacyDigest(this.#digest) : null;
   }
 
   /** Starts over with another digest, but keeps the deadline, because the mismatch that called for this can expire. */

@@ -22,7 +22,7 @@ import { type Limit, type Meter, PERIOD_STATUSES, restoredMeter } from '../count
 import { NO_ASSIGNMENT } from '../counter/limits/policy.ts';
 import { RESULT_TYPES } from '../counter/result.ts';
 import { type Value, valueWith } from '../counter/value.ts';
-import { type ClusterVersion, V1_0, V1_1 } from '../counter/version.ts';
+import { type ClusterVersion, OLDEST_VERSION } from '../counter/version.ts';
 import {
   MAX_ASSIGNMENT_BYTES,
   MAX_CALENDAR_BYTES,
@@ -33,7 +33,6 @@ import {
   MAX_KEY_BYTES,
   MAX_LIMITS,
   MAX_METERS,
-  MAX_METERS_V1_0,
   MAX_NAME_BYTES,
   MAX_OPERATION_DIGITS,
   MAX_STORED_METERS,
@@ -357,22 +356,8 @@ export function isEntry(record: object): record is EntryRecord {
 }
 
 /** The lowest cluster version that can store the record. */
-export function versionFor(record: BackupRecord): ClusterVersion {
-  if (isEntry(record) ? isNewEntry(record) : record.assignment !== undefined) return V1_1;
-  const { limits = [], holds } = (isEntry(record) ? record.response?.after : record) ?? {};
-  const isNew = (one: MeterRecord) => 'overflow' in one || outlivesValue(one);
-  const hasPrepaid = holds?.groups.some((group) => group.limits?.some(({ prepaid }) => prepaid));
-  return limits.length > MAX_METERS_V1_0 || limits.some(isNew) || hasPrepaid ? V1_1 : V1_0;
-}
-
-function isNewEntry({ hold, response }: EntryRecord): boolean {
-  if (hold?.id !== undefined) return true;
-  if (hold?.amount.startsWith('-') && hold.tags.length + hold.limits.length > 0) return true;
-  if ((hold?.prepaid ?? hold?.placedAt ?? hold?.mode ?? hold?.warn ?? response?.notices) !== undefined)
-    return true;
-  if (hold?.resize !== undefined) return true;
-  if (response !== undefined) return RESULT_TYPES.indexOf(response.result) >= RESULT_TYPES.indexOf('no plan');
-  return hold?.limits.some((limit) => 'history' in limit) === true;
+export function versionFor(_record: BackupRecord): ClusterVersion {
+  return OLDEST_VERSION;
 }
 
 /** Describes the first validation issue on one line. */

@@ -14,6 +14,7 @@ import {
 } from '../counter/operation.ts';
 import { int64Add } from '../counter/ops/add.ts';
 import type { PlaceHold } from '../counter/ops/hold.ts';
+import { V1_0 } from '../counter/version.ts';
 import { MAX_KEY_BYTES, MAX_SEQUENCE_LEAD_MS, MIN_RETENTION_MS, SEQUENCE_RETENTION_MS } from '../limits.ts';
 
 /** A key that isn't attached to a request yet. */
@@ -62,8 +63,8 @@ const writer = new ByteWriter();
 
 /** The digest of a request for one counter. See src/counter/entries/digest.ts. */
 export function digestOf(request: AnyOperation): string {
-  // A retry must match its first attempt, even if a node of version 1.0 received that.
-  const operation = downgraded(request);
+  // A retry must match its first attempt, whichever version stored that.
+  const operation = downgraded(request, V1_0);
   const legacy = hashOf([operation]);
   const bare = identityOf(operation);
   return bare === operation ? legacy : digestFrom(hashOf([bare]), legacy);

@@ -1,8 +1,3 @@
-/**
- * Puts writes under their counters' policies (docs/policies.md). Every protocol's writes pass through here. The bounds are
- * resolved later, when a batch is sealed, because they depend on the counter's assignment.
- */
-import { type Bounds, hasHistory } from '../counter/limits/bounds.ts';
 import { isProtected } from '../counter/limits/guard.ts';
 import type { Plan, Policy } from '../counter/limits/policy.ts';
 import {
@@ -16,7 +11,7 @@ import {
 } from '../counter/operation.ts';
 import { plainAdd } from '../counter/ops/add.ts';
 import { isTooLarge } from '../counter/value.ts';
-import { V1_1 } from '../counter/version.ts';
+import type { ClusterVersion } from '../counter/version.ts';
 import { MAX_OPERATION_DIGITS } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
 import { quote } from '../observe/quote.ts';
@@ -58,8 +53,8 @@ export function withPolicies(
     const rewritten = governed(request, node);
     const write =
       (request.type === 'sum' ? null : withGuards(rewritten ?? request, isGoverned, principal)) ?? rewritten;
-    if (node.clusterVersion < V1_1 && needsUpgrade(write ?? request))
-      return done(notUpgraded('policies, plans, history and warn', node.isolation()));
+    const features = needsUpgrade(write ?? request, node.clusterVersion);
+    if (features !== null) return done(notUpgraded(features, node.isolation()));
     if (write === null) return execute(request, done);
     const rejection = rewritten && rejectionOf(request, node, principal);
     if (rejection !== null) return done(rejection);
@@ -108,17 +103,9 @@ function underPolicy(operation: BatchedOperation, policy: Policy): BatchedOperat
     : kindOf(operation).withPolicyExpiry(operation, policy.expiry);
 }
 
-function needsUpgrade(request: WriteRequest): boolean {
-  if (request.type === 'sum') return false;
-  if (request.type === 'all or nothing')
-    return request.parts.some((part) => part.policy !== undefined || hasNewBounds(part));
-  return request.operations.some(
-    (one) => one.policy !== undefined || isAssign(one) || hasNewBounds(boundsIn(one)),
-  );
-}
-
-function hasNewBounds(bounds: Bounds | null): boolean {
-  return bounds !== null && (bounds.warn !== undefined || bounds.limits.some(hasHistory));
+/** Names what `request` uses that the nodes of a cluster at `version` may lack, or returns null. Nothing does so far. */
+function needsUpgrade(_request: WriteRequest, _version: ClusterVersion): string | null {
+  return null;
 }
 
 function rejectionOf(request: WriteRequest, node: PolicySource, principal?: Principal): Unavailable | null {

@@ -9,7 +9,7 @@ import { saturated } from '../counter/ops/add.ts';
 import type { Rejected } from '../counter/result.ts';
 import { expiresAt, type Value, withoutUnfinished } from '../counter/value.ts';
 import type { ErrorCode } from '../error-codes.ts';
-import { MAX_METERS_V1_0, MAX_OPERATION_DIGITS, MAX_WINDOW_MS } from '../limits.ts';
+import { MAX_OPERATION_DIGITS, MAX_RESTRICTED_METERS, MAX_WINDOW_MS } from '../limits.ts';
 import { spanOf } from '../policy/bounds.ts';
 import { PERIOD_ENDED } from './reasons.ts';
 
@@ -166,7 +166,7 @@ export function admissionFailure({ type, value }: Rejected): readonly [ErrorCode
     case 'too many windows':
       return [
         'too-many-windows',
-        `this counter has ${value.meters.length} active limits with other windows, and this request may not add any beyond ${MAX_METERS_V1_0}`,
+        `this counter has ${value.meters.length} active limits with other windows, and this request may not add any beyond ${MAX_RESTRICTED_METERS}`,
       ];
     case 'too many holds':
       return ['too-many-holds', "this counter's holds have too many different expiry times"];

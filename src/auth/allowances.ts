@@ -5,7 +5,7 @@ import type { Execute, Result, Unavailable, WriteRequest } from '../api/execute.
 import { governed } from '../api/policies.ts';
 import { lacksKey } from '../api/reasons.ts';
 import type { Api } from '../api/service.ts';
-import { NOTHING, valueAt } from '../counter/value.ts';
+import { NOTHING, visibleValue } from '../counter/value.ts';
 import { ALLOWANCE_PERIOD_MS } from '../limits.ts';
 
 /** Each is unlimited by default. */
@@ -100,7 +100,7 @@ function findMissing(execute: Execute, counters: readonly string[], done: (missi
   let waiting = counters.length;
   for (const counter of counters) {
     execute({ type: 'local read', counter }, (found) => {
-      const value = found.type === 'read' ? valueAt(found.vote?.state ?? NOTHING, found.time) : NOTHING;
+      const value = found.type === 'read' ? visibleValue(found.vote?.state ?? NOTHING, found.time) : NOTHING;
       const isAssigned = found.type === 'read' && Boolean(found.vote?.state.assignment);
       if (!value.exists && value.holds === null && !isAssigned) missing.push(counter);
       waiting -= 1;

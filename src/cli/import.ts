@@ -15,7 +15,7 @@ import {
 } from '../api/backup.ts';
 import { BackupParser } from '../api/backup-file.ts';
 import { tryParseJson } from '../codec/configuration.ts';
-import { type ClusterVersion, V1_0, VERSION_NAMES } from '../counter/version.ts';
+import { type ClusterVersion, OLDEST_VERSION, VERSION_NAMES } from '../counter/version.ts';
 import { COUNTERS_PER_IMPORT } from '../limits.ts';
 import { explain } from '../observe/explain.ts';
 import { quote } from '../observe/quote.ts';
@@ -145,7 +145,7 @@ type Summary = BackupParser['summary'] & { readonly clusterVersion: ClusterVersi
 
 async function verify(chunks: AsyncIterable<Buffer>): Promise<Summary> {
   const parser = new BackupParser();
-  let clusterVersion: ClusterVersion = V1_0;
+  let clusterVersion: ClusterVersion = OLDEST_VERSION;
   for await (const record of parser.records(chunks))
     if (versionFor(record) > clusterVersion) clusterVersion = versionFor(record);
   return { ...parser.summary, clusterVersion };
@@ -234,9 +234,7 @@ class Restorer {
 
   async begin({ horizon, clusterVersion }: Summary): Promise<void> {
     await expectOneCluster(this.#options.node);
-    // Nodes of version 1.0 reject the field.
-    const requirement = clusterVersion === V1_0 ? {} : { clusterVersion: VERSION_NAMES[clusterVersion] };
-    this.#writesBefore = await this.#raiseHorizon(horizon, requirement);
+    this.#writesBefore = await this.#raiseHorizon(horizon, { clusterVersion: VERSION_NAMES[clusterVersion] });
   }
 
   /** Takes the file's next counters, or its next entries. */

@@ -36,7 +36,7 @@ export interface Heartbeat {
   readonly leader: Ballot | null;
   /** Whether the sender could lead: it is a voter with fast links to a majority, a working clock and a responsive disk. */
   readonly isCandidate: boolean;
-  /** Set if the sender is down to its disk reserve. Cluster version 1.0 can't encode this. */
+  /** Set if the sender is down to its disk reserve. */
   readonly isDiskFull?: true;
   /** The position of the sender's store. Peers remember it to detect an old copy of that store. */
   readonly position: number;
@@ -109,7 +109,7 @@ export type CatchUpMessage =
       readonly entries: readonly EntryRow[];
     } & NameRange);
 
-/** The `limit` of a `readPage` that asks for no names, but for the receiver's term. Since cluster version 1.1. */
+/** The `limit` of a `readPage` that asks for no names, but for the receiver's term. */
 export const FINALIZE = 0;
 
 export type PageMessage =
@@ -194,7 +194,7 @@ export interface Segment {
   readonly payload: Buffer;
 }
 
-/** The messages between meshes, which bypass the core. Nodes of version 1.0 are never sent any. */
+/** The messages between meshes, which bypass the core. */
 export type MeshMessage = Probe | Segment;
 
 /** Any message that the core sends to a peer. */

@@ -11,7 +11,7 @@ import type { Address } from './configuration.ts';
 export type LinkState = ReadonlyMap<Address, number>;
 
 export class Topology {
-  /** This node's link state, and the latest one of each peer that was reachable lately. Nodes of version 1.0 send none. */
+  /** This node's link state, and the latest one of each peer that was reachable lately. */
   readonly states = new Map<Address, LinkState>();
   voters: readonly Address[] = [];
   /** Longer delays are slow. Infinity while no node is known to have direct links to a majority. */

@@ -93,8 +93,8 @@ export interface EntryKind<O extends { readonly type: string }> extends AnyKind<
   readonly endsHold: boolean;
   /** Its label in the metrics of holds, or null if they don't count it. */
   readonly holdMetric: 'place' | 'commit' | 'void' | 'extend' | 'resize' | null;
-  /** The form in which to send the operation while the cluster version is 1.0. */
-  downgraded(operation: O): O;
+  /** The operation without the fields that were added after `version`. It is sent in that form, and hashed in the form of 1.0. */
+  downgraded(operation: O, version: ClusterVersion): O;
   /** `value` has already been expired as of `input.now`. */
   apply(value: Value, operation: O, input: EntryInput): EntryOutcome;
 }

@@ -3,7 +3,7 @@ import { type AnyOperation, effectInScript, type Operation } from './operation.t
 import { DELETE } from './ops/delete.ts';
 import type { Write } from './ops/if-unchanged.ts';
 import type { OperationResult } from './result.ts';
-import { type Expiry, ttlFrom, type Value, valueAt } from './value.ts';
+import { type Expiry, ttlFrom, type Value, visibleValue } from './value.ts';
 
 /** Immutable, so a failed script is rolled back by going back to an earlier one. */
 export interface NetEffect {
@@ -51,7 +51,7 @@ export function withOperation(
   if (ttl !== null && ttl.ends <= now) return { ...NO_EFFECT, deletes, expires: true };
   const replaces = effect.replaces || own.total === 'replaced';
   const added = own.total === 'kept' ? effect.amount : (effect.amount ?? 0n) + result.applied;
-  const expiry = newExpiry(own.expiry, valueAt(before, now), now) ?? effect.expiry;
+  const expiry = newExpiry(own.expiry, visibleValue(before, now), now) ?? effect.expiry;
   return { deletes, expires, amount: replaces ? total : added, replaces, expiry };
 }
 

@@ -90,10 +90,10 @@ export function ignoresMaxKeys(operation: AnyOperation): boolean {
 }
 
 /** See `EntryKind.downgraded`. */
-export function downgraded(operation: AnyOperation): AnyOperation {
-  if (!isEntryOperation(operation)) return operation;
+export function downgraded<O extends AnyOperation>(operation: O, version: ClusterVersion): O {
+  if (version === LATEST_VERSION || !isEntryOperation(operation)) return operation;
   const kind: EntryKind<EntryOperation> = entryKindsByType[operation.type];
-  return kind.downgraded(operation);
+  return kind.downgraded(operation, version) as O;
 }
 
 export function applyEntryOperation(

@@ -12,7 +12,7 @@ export const RESULT_TYPES = [
   'out of bounds',
   /** A precondition failed. */
   'not met',
-  /** Only at cluster version 1.0: the counter would have more than MAX_METERS_V1_0 meters. */
+  /** A restricted request would give the counter more than MAX_RESTRICTED_METERS meters. */
   'too many windows',
   /** The total has more than MAX_OPERATION_DIGITS digits. This result doesn't report the actual total. */
   'too large',

@@ -32,7 +32,7 @@ import {
   periodAt,
   withStatus,
 } from './limits/meters.ts';
-import { type ClusterVersion, V1_0, V1_1 } from './version.ts';
+import type { ClusterVersion } from './version.ts';
 
 /** A counter's TTL: the half-open interval [from, ends). */
 export interface Ttl {
@@ -78,12 +78,19 @@ export function hasTimes({ ttl, meters, holds }: Metadata): boolean {
 }
 
 /**
- * The value at `now`, without the windows, full buckets and holds that have ended. An expired counter keeps only holds
- * and closed meters.
- *
- * @param version Pass it if the result is stored or charged. Closed meters, which clients don't see, are kept from 1.1 on.
+ * The value at `now`, as it is stored and charged: without the windows, full buckets and holds that have ended. An expired
+ * counter keeps only holds and closed meters.
  */
-export function valueAt(value: Value, now: number, version: ClusterVersion = V1_0): Value {
+export function valueAt(value: Value, now: number, _version: ClusterVersion): Value {
+  return advancedTo(value, now, true);
+}
+
+/** The value that a client sees at `now`. It lacks the closed meters, which only guard against a clock that is set back. */
+export function visibleValue(value: Value, now: number): Value {
+  return advancedTo(value, now, false);
+}
+
+function advancedTo(value: Value, now: number, keepsClosed: boolean): Value {
   if (!hasTimes(value)) return value;
   const ttl = value.ttl === null ? null : shifted(value.ttl, now);
   const live = holdsAt(value.holds, now);
@@ -98,7 +105,7 @@ export function valueAt(value: Value, now: number, version: ClusterVersion = V1_
       one.history !== undefined ||
       (now < one.ends && !isClosed(one)) ||
       (one.type === 'bucket' && heldIn(live, one.tag) > 0n);
-    const kept = keepsHolds ? one : version >= V1_1 ? closedAt(one, now) : null;
+    const kept = keepsHolds ? one : keepsClosed ? closedAt(one, now) : null;
     if (kept !== null) meters.push(kept);
     if (keepsHolds) open += 1;
   }
@@ -152,7 +159,7 @@ function advanced(stored: Meter, holds: Holds | null, now: number): Meter {
  */
 export function latestValue(value: Value, now: number): { readonly value: Value; readonly time: number } {
   const time = latestTime(value, now);
-  return { value: valueAt(value, time), time };
+  return { value: visibleValue(value, time), time };
 }
 
 /** The time of `latestValue`. */

@@ -4,7 +4,7 @@ import { groupOf } from '../counter/holds/holds.ts';
 import { compareNames } from '../counter/name-order.ts';
 import { type CounterState, type CounterTypes, zero } from '../counter/register/state.ts';
 import { counterVote } from '../counter/register/vote.ts';
-import { type Value, valueAt } from '../counter/value.ts';
+import { type Value, visibleValue } from '../counter/value.ts';
 import { HOLD_SCAN_ROWS_PER_TURN, HOLD_SCAN_TICKS, MAX_CONCURRENT_LISTS } from '../limits.ts';
 import { compareVotes, higherVote, type Vote, type VoteId } from '../paxos/ballot.ts';
 import { effectiveVote } from '../paxos/learner.ts';
@@ -52,7 +52,7 @@ export class HoldLists {
   /** `read` is a linearizable read of the counter, which the page must not be older than. */
   begin(range: HoldRange, read: CoreRead, done: PageDone): void {
     const { failure } = this.#engine;
-    const value = valueAt(read.vote?.state ?? zero, read.time);
+    const value = visibleValue(read.vote?.state ?? zero, read.time);
     if (value.holds === null) done({ type: 'holds', holds: [], value, next: null });
     else if (failure !== null) done({ type: 'failed', error: failure });
     else if (this.#scans.size >= MAX_CONCURRENT_LISTS) done({ type: 'overloaded' });
@@ -144,7 +144,7 @@ class Scan {
     if (compareVotes(state.entries.floor, this.#engine.shared.commitPoint) > 0) return null;
     if (compareVotes(this.#highestStamp, vote) > 0) return null;
     for (const row of rowsAbove(state.entries, counter, null)) this.#observe(row);
-    const value = valueAt(state, this.#read.time);
+    const value = visibleValue(state, this.#read.time);
     for (const [position, hold] of this.#found)
       if (!this.#covers(position) || groupOf(value, hold) === null) this.#found.delete(position);
     this.#trim(limit);

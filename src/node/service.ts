@@ -47,8 +47,8 @@ import { membersOf } from '../cluster/membership.ts';
 import type { Assignment, Policy } from '../counter/limits/policy.ts';
 import type { BatchedOperation, Operation } from '../counter/operation.ts';
 import { hasTtl, valueIn, visibleState } from '../counter/register/state.ts';
-import { latestValue, valueAt } from '../counter/value.ts';
-import { type ClusterVersion, V1_1 } from '../counter/version.ts';
+import { latestValue, visibleValue } from '../counter/value.ts';
+import type { ClusterVersion } from '../counter/version.ts';
 import type { CoreReply } from '../engine/requests.ts';
 import { ISOLATION_GRACE_TICKS, MAX_PENDING_SCAN, STATS_MAX_AGE_MS } from '../limits.ts';
 import { stalenessOf } from '../membership/report.ts';
@@ -242,7 +242,8 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
       if (!isSet && !allowsStale && registers.some(({ register }) => hasTtl(register.chosen?.state)))
         return unavailable(NO_TIME);
       const values = registers.flatMap(({ counter, register: { chosen } }) => {
-        const value = chosen === null ? null : valueAt(valueIn(visibleState(chosen.state, core.closed)), now);
+        const value =
+          chosen === null ? null : visibleValue(valueIn(visibleState(chosen.state, core.closed)), now);
         return value?.exists && !isShadowName(counter) ? [[counter, value] as const] : [];
       });
       const records = registers.map(({ counter }) => counter);
@@ -273,9 +274,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     const era = core.closeTime(time);
     const open = () =>
       this.#open((snapshot) => ({ type: 'report', era, counters: statesUnder(snapshot, prefix) }) as const);
-    if (core.version < V1_1)
-      done(unavailable('usage reports need cluster version 1.1; upgrade all nodes first'));
-    else if (all) this.#awaitSnapshot(core, open, done, true);
+    if (all) this.#awaitSnapshot(core, open, done, true);
     else
       core.finalize(false, (failure) =>
         failure === null

@@ -5,7 +5,7 @@ import { HIGHEST, roomIn } from '../counter/limits/bounds.ts';
 import { type Limit, type Meter, reportedMeter, roomAt } from '../counter/limits/meters.ts';
 import type { Add } from '../counter/ops/add.ts';
 import type { OperationResult } from '../counter/result.ts';
-import { MAX_METERS_V1_0, MAX_WINDOW_MS } from '../limits.ts';
+import { MAX_RESTRICTED_METERS, MAX_WINDOW_MS } from '../limits.ts';
 import { OVERFLOW, type Prepared } from './actions.ts';
 import { CommandError, integerIn } from './arguments.ts';
 import { array, error, integer } from './reply.ts';
@@ -50,7 +50,7 @@ function argument(name: string, text: string | undefined, min: bigint, max: bigi
 function replyOf({ type, value }: OperationResult, now: number, limit: Limit, amount: bigint): string {
   if (type === 'too large') return OVERFLOW;
   if (type === 'too many windows')
-    return error(`ERR this key already has ${MAX_METERS_V1_0} rate limits with other periods`);
+    return error(`ERR this key already has ${MAX_RESTRICTED_METERS} rate limits with other periods`);
   // Only a calendar limit can lack a meter.
   const meter = reportedMeter(value.meters, limit, now) as Meter;
   const room = roomIn(value, meter, limit);

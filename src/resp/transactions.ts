@@ -5,7 +5,7 @@ import { policyConflict, policyRejection } from '../api/policies.ts';
 import type { NodeService } from '../api/service.ts';
 import type { Client } from '../auth/access.ts';
 import { isSupported } from '../counter/net-effect.ts';
-import { valueAt } from '../counter/value.ts';
+import { visibleValue } from '../counter/value.ts';
 import {
   MAX_TRANSACTION,
   MAX_TRANSACTION_BYTES,
@@ -138,7 +138,7 @@ function existenceBefore(
     if (result === undefined) continue;
     if (!existed.has(counter)) existed.set(counter, result.before !== null);
     // An expiry in the past deletes a counter too.
-    exists.set(counter, valueAt(result.value, now).exists);
+    exists.set(counter, visibleValue(result.value, now).exists);
   }
   for (const [counter, before] of existed) if (exists.get(counter) === before) existed.delete(counter);
   return existed;

@@ -11,9 +11,9 @@ const DATA_VERSION = 2;
 /** MDB_INTEGERKEY, MDB_SAFE_RESTORE, MDB_OVERLAPPINGSYNC and MDB_NOSUBDIR. */
 const KNOWN_META_FLAGS = 0x08 | 0x800 | 0x1000 | 0x4000;
 const META_BYTES = 160;
-export const PAGE_HEADER_BYTES = 24;
-export const NODE_HEADER_BYTES = 8;
-export const POINTER_BYTES = 2;
+const PAGE_HEADER_BYTES = 24;
+const NODE_HEADER_BYTES = 8;
+const POINTER_BYTES = 2;
 export const WORD_BYTES = 8;
 const META_PAGES = 2;
 /** LMDB doesn't write trailing free pages. This is the most pages that a transaction can have in memory (MDB_IDL_UM_SIZE). */
@@ -21,30 +21,25 @@ const MAX_UNWRITTEN_PAGES = 2 ** 17;
 const EMPTY_TREE = 0xffff_ffff_ffff_ffffn;
 
 const BRANCH = 0x01;
-export const LEAF = 0x02;
-export const OVERFLOW = 0x04;
+const LEAF = 0x02;
 const META = 0x08;
 
-export const ON_OVERFLOW_PAGES = 0x01;
+const ON_OVERFLOW_PAGES = 0x01;
 const NAMED_DATABASE = 0x02;
 
 /** Byte offsets in LMDB's MDB_meta, MDB_db, MDB_page_header, MDB_node and MDB_ovpage (mdb.c). */
-export const AT = {
+const AT = {
   meta: { version: 4, pageSize: 24, flags: 28, freePages: 24, main: 72, lastPage: 120, transaction: 128 },
-  tree: { depth: 6, branchPages: 8, leafPages: 16, overflowPages: 24, entries: 32, root: 40 },
-  page: { transaction: 8, flags: 18, lower: 20, upper: 22, overflowPages: 20 },
+  tree: { depth: 6, overflowPages: 24, entries: 32, root: 40 },
+  page: { flags: 18, lower: 20 },
   node: { flags: 4, keyBytes: 6 },
-  overflow: { transaction: 8, pages: 16 },
+  overflow: { pages: 16 },
 } as const;
-
-/** What a page is used for. */
-export const Use = { Unknown: 0, Data: 1, FreeList: 2 } as const;
 
 /** What verification has learned about the latest transaction. */
 export interface Layout {
-  readonly meta: ReturnType<typeof readMeta>;
-  /** The `Use` of each page. It covers the overflow pages of tables only if `findsOverflow` is set. */
-  readonly uses: Uint8Array;
+  /** 1 for each page that was found to be in use. That may leave out the overflow pages of tables. */
+  readonly isUsed: Uint8Array;
   readonly freeRecords: readonly Buffer[];
 }
 
@@ -53,8 +48,6 @@ interface Extent {
   readonly maxLeaves?: number;
   /** No more of them are read after this time, by `performance.now()`. */
   readonly deadline?: number;
-  /** Reads every leaf of a table that has overflow pages, regardless of those limits. */
-  readonly findsOverflow?: boolean;
 }
 
 interface DataFile {
@@ -69,9 +62,7 @@ interface PageReader {
   readonly file: DataFile;
   readonly size: number;
   readonly count: number;
-  readonly uses: Uint8Array;
-  /** The use of the tree that is being visited. */
-  use: number;
+  readonly isUsed: Uint8Array;
   leavesLeft: number;
   readonly deadline: number;
 }
@@ -102,10 +93,7 @@ export function verifyDataFile(name: string, extent: Extent = {}): Layout {
   }
 }
 
-function verify(
-  file: DataFile,
-  { maxLeaves = Infinity, deadline = Infinity, findsOverflow }: Extent,
-): Layout {
+function verify(file: DataFile, { maxLeaves = Infinity, deadline = Infinity }: Extent): Layout {
   if (file.bytes === 0) throw corruption(file.name, 'it is empty');
   const first = readMeta(file, 0);
   const second = readMeta(file, first.pageSize);
@@ -114,13 +102,12 @@ function verify(
   const latest = second.transaction > first.transaction ? second : first;
   const count = Math.floor(file.bytes / latest.pageSize);
   if (latest.lastPage > count + MAX_UNWRITTEN_PAGES) throw truncated(file, count, latest.lastPage);
-  const uses = new Uint8Array(Number(latest.lastPage) + 1).fill(Use.Data, 0, META_PAGES);
+  const isUsed = new Uint8Array(Number(latest.lastPage) + 1).fill(1, 0, META_PAGES);
   const pages: PageReader = {
     file,
     size: latest.pageSize,
     count,
-    uses,
-    use: Use.FreeList,
+    isUsed,
     leavesLeft: maxLeaves,
     deadline,
   };
@@ -130,16 +117,14 @@ function verify(
     freeRecords.push(readValue(pages, node));
   });
   // Values on overflow pages have checksums, so they need a check only if the file ends before its last page.
-  const visitNode =
-    findsOverflow || count < uses.length ? (node: Buffer) => visitOverflow(pages, node) : null;
-  pages.use = Use.Data;
+  const visitNode = count < isUsed.length ? (node: Buffer) => visitOverflow(pages, node) : null;
   visitTree(pages, latest.main, (node) => {
     visitOverflow(pages, node);
     if ((node.readUInt16LE(AT.node.flags) & NAMED_DATABASE) === 0) return;
     const named = tree(data(node), 0);
     visitTree(pages, named, named.overflowPages > 0n ? visitNode : null);
   });
-  return { meta: latest, uses, freeRecords };
+  return { isUsed, freeRecords };
 }
 
 function readMeta(file: DataFile, offset: number) {
@@ -159,8 +144,6 @@ function readMeta(file: DataFile, offset: number) {
     throw corruption(file.name, `invalid page size ${pageSize}`);
   }
   return {
-    bytes: meta,
-    position: offset + PAGE_HEADER_BYTES,
     pageSize,
     freePages: tree(meta, AT.meta.freePages),
     main: tree(meta, AT.meta.main),
@@ -184,7 +167,7 @@ function visitTree(pages: PageReader, { root, depth, entries }: Tree, visitNode:
 function visitPage(pages: PageReader, number: number, height: number, visitNode: VisitNode | null): number {
   if (height < 1) throw corruption(pages.file.name, `page ${number} is below the depth of its tree`);
   assertInBounds(pages, number);
-  pages.uses[number] = pages.use;
+  pages.isUsed[number] = 1;
   // Most leaves need only their header, so they share one buffer.
   const needsOnlyHeader = height === 1 && visitNode === null;
   if (needsOnlyHeader && (pages.leavesLeft <= 0 || performance.now() > pages.deadline)) return Number.NaN;
@@ -212,7 +195,7 @@ function visitOverflow(pages: PageReader, node: Buffer): void {
   const first = Number(data(node).readBigUInt64LE(0));
   const end = first + Number(data(node).readBigUInt64LE(AT.overflow.pages));
   assertInBounds(pages, end - 1);
-  pages.uses.fill(pages.use, first, end);
+  pages.isUsed.fill(1, first, end);
 }
 
 const isOverflow = (node: Buffer) => (node.readUInt16LE(AT.node.flags) & ON_OVERFLOW_PAGES) !== 0;
@@ -227,9 +210,9 @@ function readValue({ file, size }: PageReader, node: Buffer): Buffer {
   );
 }
 
-function assertInBounds({ file, count, uses }: PageReader, number: number): void {
+function assertInBounds({ file, count, isUsed }: PageReader, number: number): void {
   if (number >= count) throw truncated(file, count, number);
-  if (number >= uses.length) throw corruption(file.name, `page ${number} is after its last page`);
+  if (number >= isUsed.length) throw corruption(file.name, `page ${number} is after its last page`);
 }
 
 function truncated({ name }: DataFile, count: number, number: number | bigint): StoreError {

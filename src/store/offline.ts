@@ -14,7 +14,7 @@ import { verifyDataFile } from './data-file.ts';
 import { openDatabase } from './database.ts';
 import { assertFreeSpace } from './directory.ts';
 import { FullDiskError, NoStoreError, StoreError, StoreInUseError, withoutManifest } from './errors.ts';
-import { freeListDamage, needsRebuild } from './free-list.ts';
+import { freeListDamage } from './free-list.ts';
 import { JOURNAL_BYTES, recover } from './journal.ts';
 import { damaged } from './lmdb-format.ts';
 import { DATA_FILE } from './lmdb-store.ts';
@@ -52,7 +52,7 @@ async function openReadOnly(path: string, onDamage: OnDamage): Promise<ReadOnlyS
     const { identity } = identification;
     const { format } = lock;
     const damage = freeListDamage(file, verifyDataFile(file));
-    if (damage !== null && !needsRebuild(format)) onDamage(damage);
+    if (damage !== null) onDamage(damage);
     const parent = existsSync(TMPFS) ? TMPFS : tmpdir();
     const lockDirectory = await mkdtemp(join(parent, 'quorate-read-'));
     opened.defer(() => rm(lockDirectory, { recursive: true }));

@@ -1,6 +1,5 @@
 import type { ClusterTime } from '../cluster/clocks.ts';
 import type { Heartbeat, TermMessage } from '../cluster/messages.ts';
-import { V1_1 } from '../counter/version.ts';
 import type { Engine } from '../engine/engine.ts';
 import {
   COUNTERS_PER_PAGE,
@@ -210,7 +209,7 @@ export class Election {
   }
 
   get #reportsFullDisk(): boolean {
-    return this.#options.isDiskFull?.() === true && this.#engine.environment.version >= V1_1;
+    return this.#options.isDiskFull?.() === true;
   }
 
   /** Whether something has changed that peers should hear about immediately. */

@@ -1,6 +1,5 @@
 import { FINALIZE, type PageMessage } from '../cluster/messages.ts';
 import { compareNames, earliest } from '../counter/name-order.ts';
-import { V1_1 } from '../counter/version.ts';
 import type { Engine } from '../engine/engine.ts';
 import type { CoreReply, Done } from '../engine/requests.ts';
 import {
@@ -154,7 +153,7 @@ export class Snapshots {
 
   /**
    * Calls `done` with null once every write that a proposer applied before this call is either chosen, or can never be
-   * (docs/internals/protocol.md, "Finalizing"). A later linearizable read or snapshot misses none of them. It needs cluster version 1.1.
+   * (docs/internals/protocol.md, "Finalizing"). A later linearizable read or snapshot misses none of them.
    *
    * The stored votes don't tell: an accept may be in flight, and a vote below one node's commit point can still be recovered
    * by the others. So the voters confirm that all other ballots are behind them, and the leader names its last slot.
@@ -177,8 +176,7 @@ export class Snapshots {
         },
       );
     };
-    if (environment.version >= V1_1) attempt();
-    else done(TIMED_OUT);
+    attempt();
   }
 
   /** Checks `isOver` now and on every tick, for at most SNAPSHOT_TIMEOUT_TICKS. */

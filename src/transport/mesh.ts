@@ -11,7 +11,6 @@ import type { NetworkHealth } from '../cluster/environment.ts';
 import type { PeerMessage, Probe, ScriptMessage, Segment } from '../cluster/messages.ts';
 import { type LinkState, Suspicion, Topology } from '../cluster/topology.ts';
 import type { Acks } from '../counter/batching/acks.ts';
-import { V1_1 } from '../counter/version.ts';
 import {
   BUSY_DISK_MS,
   FLAPPING_LINK_MS,
@@ -85,8 +84,7 @@ interface LinkOwner {
 
 interface LinkPath {
   readonly link: Link;
-  /** Null if the peer runs version 1.0, which neither probes nor relays. */
-  readonly prober: Prober | null;
+  readonly prober: Prober;
   readonly since: number;
 }
 
@@ -250,7 +248,7 @@ export class Mesh implements NetworkHealth {
 
   /** Only the active path counts, because a request that is queued on an abandoned one is worth sending again. */
   echoAge(node: NodeId): number {
-    const echo = this.#reachable.get(node)?.active?.prober?.confirmedAt ?? this.#now;
+    const echo = this.#reachable.get(node)?.active?.prober.confirmedAt ?? this.#now;
     return Math.floor((this.#now - echo) / TICK_MS);
   }
 
@@ -288,7 +286,7 @@ export class Mesh implements NetworkHealth {
   }
 
   #lagOf(path: LinkPath | null | undefined): number {
-    return path?.prober?.lag(this.#now, this.#interval) ?? 0;
+    return path?.prober.lag(this.#now, this.#interval) ?? 0;
   }
 
   #review(settings: LinkSettings, elapsed: number): void {
@@ -303,8 +301,7 @@ export class Mesh implements NetworkHealth {
     const delayOf = ({ address, via }: PeerPaths) =>
       via === undefined ? topology.delay(self, address) : topology.delayVia(self, via, address);
     for (const route of this.#routes.values()) {
-      for (const path of [route.direct, route.relayed])
-        path?.prober?.send(this.#now, this.#work, this.#state);
+      for (const path of [route.direct, route.relayed]) path?.prober.send(this.#now, this.#work, this.#state);
       this.#steer(settings, route);
       if (route.active === null) continue;
       route.slowness.review(delayOf(route), topology, elapsed);
@@ -328,8 +325,8 @@ export class Mesh implements NetworkHealth {
     const state = new Map<Address, number>();
     let hasChanged = false;
     for (const { address, direct, history } of this.#routes.values()) {
-      if (direct === null || direct.prober?.isProven === false) continue;
-      const delay = history.add(disk + (direct.prober?.delay(this.#now, this.#interval, this.#work) ?? 0));
+      if (direct === null || !direct.prober.isProven) continue;
+      const delay = history.add(disk + direct.prober.delay(this.#now, this.#interval, this.#work));
       state.set(address, delay);
       hasChanged ||= delay !== this.#state.get(address);
     }
@@ -428,8 +425,7 @@ export class Mesh implements NetworkHealth {
     const { id } = theirs;
     const since = this.#readClock();
     const isTunnel = channel instanceof Tunnel;
-    const prober =
-      theirs.supportedVersion >= V1_1 ? new Prober(since, (probe) => link.sendMesh(probe)) : null;
+    const prober = new Prober(since, (probe) => link.sendMesh(probe));
     const link: Link = new Link({
       peer: route.address,
       channel,
@@ -444,7 +440,7 @@ export class Mesh implements NetworkHealth {
       },
       receiveMesh: (message) => {
         if (message.type === 'linkProbe') {
-          prober?.receive(this.#readClock(), message);
+          prober.receive(this.#readClock(), message);
           this.#heard(route, message);
         } else if (isTunnel) link.close('protocol error: a tunnel inside a tunnel');
         else if (message.isForwarded) this.#receiveSegment(link, message);
@@ -467,9 +463,7 @@ export class Mesh implements NetworkHealth {
     const to = this.#routes.get(segment.peer)?.direct;
     // Segments bypass the outbox, and would starve this node's own messages in it.
     const isSent =
-      to?.prober &&
-      !to.link.isCongested &&
-      to.link.sendMesh({ ...segment, isForwarded: true, peer: from.peer });
+      to && !to.link.isCongested && to.link.sendMesh({ ...segment, isForwarded: true, peer: from.peer });
     if (!isSent) reset(from, segment);
   }
 

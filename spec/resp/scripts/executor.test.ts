@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import { NO_EFFECT, writesOf } from '../../../src/counter/net-effect.ts';
 import { applyOperation, type Operation } from '../../../src/counter/operation.ts';
 import { int64Add } from '../../../src/counter/ops/add.ts';
-import { NOTHING, type Value, valueAt } from '../../../src/counter/value.ts';
+import { NOTHING, type Value, visibleValue } from '../../../src/counter/value.ts';
 import { FAST_SCRIPT_STEPS, SCRIPT_STEPS_PER_MS, SCRIPT_WALL_LIMIT_MS } from '../../../src/limits.ts';
 import { type CounterAction, operationOf, replyTo } from '../../../src/resp/actions.ts';
 import { errorReply, type ScriptableCommand } from '../../../src/resp/definition.ts';
@@ -294,7 +294,7 @@ function directly({ prepare }: ScriptableCommand, args: readonly string[], befor
     const command = prepare(args, { version: 2 }, { service: { now: NOW, keyTime: NOW, keyRetention: 0 } });
     const results = (command.actions as CounterAction[]).map((action) => {
       const result = applyOperation(value, operationOf(action) as Operation, NOW);
-      value = valueAt(result.value, NOW);
+      value = visibleValue(result.value, NOW);
       return { reply: action.reply(result, NOW), outcome: 'answered' } as const;
     });
     return [replies(replyTo(command, results)), value];
@@ -319,7 +319,7 @@ for (const [name, command] of Object.entries(SCRIPTABLE_COMMANDS)) {
       const mayStop = name === 'SELECT' || /not supported in scripts|may access only one key/.test(text);
       const isStopped = mayStop && text.includes('nothing was changed');
       deepStrictEqual(
-        [text, valueAt(committed, NOW)],
+        [text, visibleValue(committed, NOW)],
         isStopped ? [text, value] : directly(command, args, value),
       );
     });

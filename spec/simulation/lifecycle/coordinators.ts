@@ -29,8 +29,6 @@ interface Request extends AllOrNothing {
   isAnswered: boolean;
   /** Whether its attempts differ in their bounds or TTL. If so, a mismatch speaks only for its own attempt. */
   hasVariants: boolean;
-  /** Whether an attempt ran at cluster version 1.0, which has no recovery. */
-  isLegacy: boolean;
 }
 
 /** The most by which an operation arrives after its coordinator has timed out, in milliseconds. */
@@ -69,7 +67,6 @@ export class Coordinators {
       results: new Set(),
       isAnswered: false,
       hasVariants: false,
-      isLegacy: false,
     };
     this.#requests.set(id, request);
     request.hasVariants ||=
@@ -121,19 +118,8 @@ export class Coordinators {
       const isMismatch = result.type === 'none' && result.cause.result.type === 'hold mismatch';
       if (!(isMismatch && request.hasVariants)) request.results.add(result.type);
       request.isAnswered ||= result.type === 'all' || result.type === 'none' || result.type === 'ended';
-      if (result.type === 'unfinished' && result.isStuck) {
-        if (!request.isLegacy)
-          throw new Violation('all or nothing', `${request.name} is stuck at ${result.name}`);
-        if (
-          request.key.retention === DAY_MS &&
-          !history.truth(result.name).some(({ operation }) => operation?.type === 'delete')
-        )
-          throw new Violation(
-            'all or nothing',
-            `${request.name} is stuck at ${result.name}, which was never deleted`,
-          );
-        request.isAnswered = true;
-      }
+      if (result.type === 'unfinished' && result.isStuck)
+        throw new Violation('all or nothing', `${request.name} is stuck at ${result.name}`);
       this.#check(request);
       if (result.type === 'all' && request.holdTtl !== null && this.#random.chance(0.5))
         for (const { name } of parts) this.#clients.apply(host, name, withKey(COMMIT, request.key));
@@ -156,7 +142,6 @@ export class Coordinators {
       if (life < 0 && !isHealed) return;
       const operation = write.operations[0] as BatchedOperation;
       this.#senders.set(operation, request);
-      request.isLegacy ||= operation.type === 'hold' && operation.request === undefined;
       if (!isHealed && random.chance(0.05)) {
         this.#world.agenda.after(random.between(0, MAX_LATENESS_MS), () =>
           this.#clients.apply(host, write.counter, operation),
@@ -175,7 +160,7 @@ export class Coordinators {
 
   #check(request: Request): void {
     const { name, results, holdTtl } = request;
-    if (!request.isLegacy) this.#checkUses(request);
+    this.#checkUses(request);
     // A response is true only until the key expires.
     if (request.key.retention < DAY_MS) return;
     const statuses = this.#statuses(request);
@@ -211,9 +196,9 @@ export class Coordinators {
     const entries = records.filter((record) => record !== null).filter(isEntry);
     if (snapshot.unfinished.length > 0) this.#world.history.count('request finished in a backup');
     for (const request of this.#requests.values()) {
-      const { name, parts, key, isLegacy } = request;
+      const { name, parts, key } = request;
       const own = this.#statuses(request);
-      if (isLegacy || key.retention < DAY_MS) continue;
+      if (key.retention < DAY_MS) continue;
       const statuses = parts.map((part, at) =>
         own[at] === 'absent'
           ? undefined

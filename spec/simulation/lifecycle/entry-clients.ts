@@ -5,7 +5,6 @@ import type { Limit } from '../../../src/counter/limits/meters.ts';
 import type { AnyOperation, EntryOperation, Operation } from '../../../src/counter/operation.ts';
 import { DELETE } from '../../../src/counter/ops/delete.ts';
 import { GET } from '../../../src/counter/ops/get.ts';
-import { V1_1 } from '../../../src/counter/version.ts';
 import { uuidAt } from '../../counter/uuids.ts';
 import type { SeededRandom } from '../../history/random.ts';
 import type { Cluster } from '../cluster.ts';
@@ -241,7 +240,6 @@ export class EntryClients {
   }
 
   #attempt(host: Host, keyed: Keyed): void {
-    if (keyed.operation.type === 'resize-hold' && (host.proc?.core.version ?? 0) < V1_1) return;
     const { counter, key } = keyed;
     const operation = 'limits' in keyed.operation ? this.#replanned(keyed.operation) : keyed.operation;
     if (!isSameRequest(digestOf(operation), digestOf(keyed.operation)))

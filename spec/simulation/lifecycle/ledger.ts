@@ -18,8 +18,8 @@ import {
 } from '../../../src/counter/register/state.ts';
 import { decodeState } from '../../../src/counter/register/state-format.ts';
 import { encodedState } from '../../../src/counter/register/vote.ts';
-import { hasTimes, valueAt } from '../../../src/counter/value.ts';
-import { V1_0, V1_2 } from '../../../src/counter/version.ts';
+import { hasTimes, visibleValue } from '../../../src/counter/value.ts';
+import { V1_2 } from '../../../src/counter/version.ts';
 import {
   compareBallots,
   compareVotes,
@@ -144,7 +144,7 @@ export class Ledger extends History {
     const purges = this.#purges;
     return (vote, time) => {
       if (this.#chosenUpTo(counter, vote).write.purgedAfter >= purges) return;
-      const value = valueAt(vote?.state ?? zero, time);
+      const value = visibleValue(vote?.state ?? zero, time);
       if (value.exists || hasTimes(value))
         throw new Violation('purge is final', `a read finds a state of ${counter} that was purged`);
     };
@@ -240,14 +240,14 @@ export class Ledger extends History {
     this.#proposals.set(name, proposal);
   }
 
-  /** A hold keeps the ID that it was placed with until it ends. Version 1.0 has none. */
+  /** A hold keeps the ID that it was placed with until it ends. */
   #checkHoldIds(name: string, proposal: Proposal): void {
     for (const row of rowsAbove(proposal.state.entries, '', null)) {
       const modeled = proposal.model.entries.get(row.id)?.content;
       if (modeled?.type !== 'hold') continue;
       const hold = decodeContent(row.content);
       if (hold.type !== 'hold') continue;
-      const isNamed = hold.status === 'held' && proposal.model.version !== V1_0;
+      const isNamed = hold.status === 'held';
       if (hold.id !== (isNamed ? modeled.placedBy?.id : undefined))
         proposal.violation ??= new Violation('hold ID', `${name} has the ID ${hold.id} in ${row.id}`);
       if (hold.id !== undefined) this.count('hold ID stored');
@@ -288,7 +288,7 @@ export class Ledger extends History {
       const answer = isDeclined ? verdict : model.applyKeyed(operation, now, time);
       if (answer !== answerOf(verdict))
         fail('answers', `${write} (${operation.type}) gets "${answerOf(verdict)}" instead of "${answer}"`);
-      if (typeof verdict === 'object' && verdict.isReplay !== (model.wasReplay && outcome?.version !== V1_0))
+      if (typeof verdict === 'object' && verdict.isReplay !== model.wasReplay)
         fail(
           'answers',
           `${write} (${operation.type}) is ${verdict.isReplay ? '' : 'not '}marked as a replay`,

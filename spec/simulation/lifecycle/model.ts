@@ -12,7 +12,7 @@ import type { PlaceHold } from '../../../src/counter/ops/hold.ts';
 import type { IfUnchanged } from '../../../src/counter/ops/if-unchanged.ts';
 import type { ResizeHold } from '../../../src/counter/ops/resize-hold.ts';
 import type { HoldReport, OperationResult } from '../../../src/counter/result.ts';
-import { LATEST_VERSION, V1_1, V1_2 } from '../../../src/counter/version.ts';
+import { LATEST_VERSION, V1_2 } from '../../../src/counter/version.ts';
 import { type Admission, Usage, visible } from './usage.ts';
 
 /** A response, as text that is equal if and only if the responses are. */
@@ -166,7 +166,7 @@ export class Model {
     if (entry === undefined) return null;
     const { content, expiresAt } = entry;
     if (time < expiresAt) return content;
-    if (this.version < V1_1 || content.type !== 'hold' || !id.startsWith('k')) return null;
+    if (content.type !== 'hold' || !id.startsWith('k')) return null;
     return this.horizon < expiresAt || (isUnfinished(content) && this.#isLive(content)) ? content : null;
   }
 
@@ -180,7 +180,7 @@ export class Model {
   #admit(amount: bigint, bounds: Bounds, now: number): Admission {
     const type = this.usage.judge(amount, bounds, now);
     if (type === 'out of bounds') this.usage.reject(amount, bounds, now);
-    if (type === 'out of bounds' && this.version >= V1_1) this.usage.raiseRates(bounds);
+    if (type === 'out of bounds') this.usage.raiseRates(bounds);
     return type;
   }
 
@@ -234,7 +234,7 @@ export class Model {
     if (type !== 'counted') return { type, hold, write: isDecision ? hold : undefined };
     const minute = Math.floor(Math.max(now, this.horizon) / 60_000);
     const ends = operation.request === undefined ? roundedExpiry(now, ttl) : NEVER + minute;
-    const isPrepaid = this.version >= V1_1 && scope !== 'internal';
+    const isPrepaid = scope !== 'internal';
     const reservation = this.usage.hold(amount, ends, operation, now, isPrepaid);
     const keepUntil = ends >= NEVER ? 0 : scope === 'internal' ? ends : ends + retention;
     return { ...written({ ...hold, status: 'held', reservation, ends, isPrepaid }), keepUntil };

@@ -3,7 +3,7 @@ import type { PeerMessage } from '../../../src/cluster/messages.ts';
 import type { CounterEffect } from '../../../src/counter/register/counter.ts';
 import { counterMachine } from '../../../src/counter/register/machine.ts';
 import { type CounterTypes, zero } from '../../../src/counter/register/state.ts';
-import { valueAt } from '../../../src/counter/value.ts';
+import { visibleValue } from '../../../src/counter/value.ts';
 import type { LoadedCounter } from '../../../src/engine/loaded-counters.ts';
 import type { NodeId } from '../../../src/paxos/ballot.ts';
 import type { Machine } from '../../../src/paxos/environment.ts';
@@ -249,7 +249,7 @@ function unpurged(cluster: Cluster, time: number): string | null {
     const { counters, entries } = cluster.host(node).disk;
     if (entries.size > 0) return `${node} keeps ${entries.size} expired rows`;
     for (const [counter, { chosen }] of counters)
-      if (chosen === null || !valueAt(chosen.state, time).exists)
+      if (chosen === null || !visibleValue(chosen.state, time).exists)
         return `${node} keeps the dead record of ${counter}`;
   }
   return null;

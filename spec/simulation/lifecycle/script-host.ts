@@ -8,7 +8,7 @@ import { NO_EFFECT, withOperation, writesOf } from '../../../src/counter/net-eff
 import { applyOperation, type Operation } from '../../../src/counter/operation.ts';
 import type { Write } from '../../../src/counter/ops/if-unchanged.ts';
 import { valueIn } from '../../../src/counter/register/state.ts';
-import { latestValue, type Value, valueAt } from '../../../src/counter/value.ts';
+import { latestValue, type Value, visibleValue } from '../../../src/counter/value.ts';
 import type {
   Interpreter,
   Job,
@@ -145,7 +145,7 @@ export class ScriptHost {
       for (const operation of program(attempt.after)) {
         const result = applyOperation(attempt.after, operation, time);
         effect = withOperation(effect, operation, attempt.after, result, time);
-        attempt.after = valueAt(result.value, time);
+        attempt.after = visibleValue(result.value, time);
       }
       return { type: 'done', results: [`${attempts.push(attempt) - 1}`], usedKey: true };
     };

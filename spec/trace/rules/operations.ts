@@ -19,7 +19,7 @@ import {
 } from '../../../src/counter/register/state.ts';
 import type { OperationResult } from '../../../src/counter/result.ts';
 import type { Value } from '../../../src/counter/value.ts';
-import { V1_0 } from '../../../src/counter/version.ts';
+import { OLDEST_VERSION } from '../../../src/counter/version.ts';
 import type { NodeId } from '../../../src/paxos/ballot.ts';
 import { compareNumbers } from '../../../src/paxos/message.ts';
 import { holdText, numberText } from '../../../src/trace/events.ts';
@@ -223,5 +223,5 @@ export function operationsSealed(
 
 /** The line doesn't say which cluster version its node had. */
 function isRejectedIn(value: Value, operation: Operation, time: number): boolean {
-  return isPureRejection(value, operation, time) || isPureRejection(value, operation, time, V1_0);
+  return isPureRejection(value, operation, time) || isPureRejection(value, operation, time, OLDEST_VERSION);
 }

@@ -30,6 +30,7 @@ export interface Acks {
   readonly version: ClusterVersion;
 }
 
+/** Adds nothing when it is merged, so its version is lower than any node's. */
 export const NO_ACKS: Acks = { origins: [], horizon: 0, floor: null, closed: [], version: V1_0 };
 
 export function ackOf({ origins }: Acks, origin: NodeId): BatchNumber | null {

@@ -3,7 +3,7 @@ import type { Vote, VoteId } from '../../paxos/ballot.ts';
 import { earlier, majorityAlive } from '../../paxos/environment.ts';
 import type { Register } from '../../paxos/message.ts';
 import type { ReadReply, ReadRequest } from '../../paxos/reader.ts';
-import { decodeVerdicts, type KeyError, keyedAt } from '../entries/keys.ts';
+import { decodeVerdicts, type KeyError } from '../entries/keys.ts';
 import { hasHistory } from '../limits/bounds.ts';
 import { guarded, isProtected, keepsHistory } from '../limits/guard.ts';
 import { type Governed, NO_ASSIGNMENT, type Resolved } from '../limits/policy.ts';
@@ -13,6 +13,7 @@ import {
   type BatchedOperation,
   boundsIn,
   createsNothing,
+  downgraded,
   isPureRejection,
   isReadOnly,
   isResolved,
@@ -40,7 +41,7 @@ import {
 } from '../register/state.ts';
 import { isTransient, type OperationResult } from '../result.ts';
 import { hasTimes, isFromFuture, latestTime } from '../value.ts';
-import { type ClusterVersion, V1_1, V1_2 } from '../version.ts';
+import { type ClusterVersion, V1_2 } from '../version.ts';
 import {
   assertOwnBatch,
   type Delivery,
@@ -244,10 +245,10 @@ export class OperationBatcher {
       origin: self,
       number: environment.openBatch(),
       operations: requests.map(({ operation }) => operation),
-      keyed: keyed === NONE ? NONE : keyed.map(({ operation }) => keyedAt(operation, environment.version)),
+      keyed: keyed === NONE ? NONE : keyed.map(({ operation }) => downgraded(operation, environment.version)),
       time: keyed === NONE ? 0 : Math.min(...keyed.map(({ time }) => time)),
     };
-    const isGuarded = environment.version >= V1_1 && (requests.some(hasGuard) || keyed.some(hasGuard));
+    const isGuarded = requests.some(hasGuard) || keyed.some(hasGuard);
     const assumes = isGuarded || requests.some(hasPolicy) || keyed.some(hasPolicy);
     const sealed = assumes ? this.#resolve(command, isGuarded) : { command, isProtected: false };
     this.#inFlight = {
@@ -432,7 +433,7 @@ export class OperationBatcher {
   /** Replies to the operations that have a verdict, and queues the others again. Their keys make that safe. */
   #settleKeyed(
     batch: OperationsInFlight,
-    { number, verdicts: encoded, time: appliedAt, version }: AppliedBatch,
+    { number, verdicts: encoded, version }: AppliedBatch,
     vote: VoteId,
   ): void {
     const { environment, effects } = this.#context;
@@ -453,9 +454,7 @@ export class OperationBatcher {
       } else if (typeof verdict === 'string')
         respond({ type: 'key error', error: verdict, number, position });
       else {
-        const [{ result, time }, { time: startedAt }] = [verdict, keyed];
-        // At version 1.0, only its time reveals a stored response.
-        const isReplay = verdict.isReplay || time !== appliedAt;
+        const [{ result, time, isReplay }, { time: startedAt }] = [verdict, keyed];
         const reply = { type: 'applied', result, vote, time, startedAt, isReplay, number, position } as const;
         respond(!isReplay && isTransient(result, version) ? { ...reply, isUndecided: true } : reply);
       }

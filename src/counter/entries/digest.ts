@@ -2,7 +2,7 @@
  * A digest detects a key that is reused for another request (docs/internals/protocol.md, "Idempotency keys"). It has two hashes:
  *
  * - The **identity** covers the operation and its amount.
- * - The **legacy** hash also covers the bounds, limits and expiry. It is all that cluster version 1.0 sends and stores.
+ * - The **legacy** hash also covers the bounds, limits and expiry. It is all that entries and backups from 1.0 have.
  *
  * A digest is either PAIR followed by both, or just the legacy hash. For a request without bounds, that is its identity too.
  */

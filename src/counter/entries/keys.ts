@@ -13,7 +13,6 @@ import { type Assignment, NO_ASSIGNMENT } from '../limits/policy.ts';
 import {
   applyEntryOperation,
   applyOperation,
-  downgraded,
   ignoresMaxKeys,
   isEntryOperation,
   type KeyedOperation,
@@ -23,8 +22,7 @@ import type { ClosedTimes } from '../register/closed-time.ts';
 import { decodeResult, encodeResult, isTransient, type OperationResult, rejected } from '../result.ts';
 import { summaryOf, TOO_LARGE, type Value } from '../value.ts';
 import type { ClusterVersion } from '../version.ts';
-import { V1_1 } from '../version.ts';
-import { isPair, isSameRequest, legacyDigest } from './digest.ts';
+import { isSameRequest } from './digest.ts';
 import {
   type Content,
   decodeContent,
@@ -76,18 +74,9 @@ export type KeyVerdict =
       readonly result: OperationResult;
       /** When the result was produced. For a stored response, that is the time of the first request. */
       readonly time: number;
-      /** Whether an earlier attempt decided the result. Version 1.0 can't encode this, so it is always false there. */
+      /** Whether an earlier attempt decided the result. */
       readonly isReplay: boolean;
     };
-
-/** The form of `operation` that all members of a cluster with this version can read. */
-export function keyedAt(operation: KeyedOperation, version: ClusterVersion): KeyedOperation {
-  if (version >= V1_1) return operation;
-  const { mustBeRetry, digest, ...rest } = operation.key;
-  const older = downgraded(operation);
-  if (!mustBeRetry && !isPair(digest) && older === operation) return operation;
-  return { ...older, key: { ...rest, digest: legacyDigest(digest) } };
-}
 
 /** The parts of a state that an operation with a key changes. */
 export interface Keyed {
@@ -130,7 +119,7 @@ export function applyKeyed(
     outcome = firstResponse(value, operation, input);
   }
   const { result, write, keepUntil = 0, isReplay = false } = outcome;
-  const verdict = { result: compact(result), time: now, isReplay: isReplay && stored.version >= V1_1 };
+  const verdict = { result: compact(result), time: now, isReplay };
   if (write === undefined) return { value: result.value, entries, verdict };
   if (entry === null && (stored.isFull || key.mustExist) && !ignoresMaxKeys(operation))
     return { value, entries, verdict: 'too many keys' };
@@ -152,7 +141,7 @@ function contentOf(
 ): Content | null | undefined {
   if (entry.expiresAt > time) return unlessMalformed(decodeContent, entry.content);
   // Recovery relies on the decisions of an all-or-nothing request, so only the horizon makes them expire.
-  if (stored.version < V1_1 || entry.id[0] !== NAMESPACES.key) return null;
+  if (entry.id[0] !== NAMESPACES.key) return null;
   const hold = unlessMalformed(decodeContent, entry.content);
   if (hold?.type !== 'hold') return null;
   // Even the horizon can pass an unfinished hold, if its vote is chosen long after it was proposed.
@@ -161,14 +150,14 @@ function contentOf(
 }
 
 /** Why a request with an idempotency key must not be applied, or null if it is new. */
-function earlierVerdict({ key, content, version }: EntryInput, time: number): KeyVerdict | null {
+function earlierVerdict({ key, content }: EntryInput, time: number): KeyVerdict | null {
   const number = key.sequence?.number ?? 0;
   if (content === null) return key.sequence !== null && sequenceEnd(key) <= time ? 'too old' : null;
   if (content.type !== 'response') return 'reused';
   if (number > content.number) return null;
   if (number < content.number) return 'superseded';
   if (!isSameRequest(content.digest, key.digest)) return 'reused';
-  return { result: content.result, time: content.time, isReplay: version >= V1_1 };
+  return { result: content.result, time: content.time, isReplay: true };
 }
 
 /** A sequence's entry lasts at least this long, so a sequence never counts twice, regardless of clocks. */

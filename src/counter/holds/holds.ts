@@ -28,7 +28,7 @@ export function finished({ id: _id, request: _request, placedAt: _placedAt, ...h
   return hold;
 }
 
-/** A hold, or the operation that places it, as cluster version 1.0 has it. */
+/** Takes a hold, or the operation that places it. */
 export function withoutId<T extends { readonly id?: string }>(hold: T): T {
   if (hold.id === undefined) return hold;
   const { id: _id, ...rest } = hold;

@@ -4,7 +4,7 @@ import {
   CONTENTION_RETRY_MS,
   MAX_LIMITS,
   MAX_METERS,
-  MAX_METERS_V1_0,
+  MAX_RESTRICTED_METERS,
   MAX_THRESHOLDS,
 } from '../../limits.ts';
 import { type Holds, held, heldIn, heldOnlyIn } from '../holds/hold-groups.ts';
@@ -20,7 +20,7 @@ import {
   valueWith,
   withoutUnfinished,
 } from '../value.ts';
-import { type ClusterVersion, V1_1 } from '../version.ts';
+import { type ClusterVersion, LATEST_VERSION } from '../version.ts';
 import { periodEnds, periodStart } from './calendar.ts';
 import {
   charged,
@@ -45,7 +45,7 @@ export interface Bounds {
   /** At most MAX_LIMITS, each with a different meter. */
   readonly limits: readonly Limit[];
   readonly expiry: Expiry | null;
-  /** Without it, the limits are enforced. Like `warn`, it needs cluster version 1.1. */
+  /** Without it, the limits are enforced. */
   readonly mode?: (typeof MODES)[number] | undefined;
   /** 1 to MAX_THRESHOLDS whole percentages of each window's limit, which a result reports when it reaches them. */
   readonly warn?: readonly number[] | undefined;
@@ -166,9 +166,10 @@ export function isContention(
   amount: bigint,
   bounds: Bounds,
   now: number,
+  version = LATEST_VERSION,
 ): boolean {
   const settled = withoutUnfinished(value);
-  const fits = (one: Value) => check(one, amount, bounds, now, V1_1, NO_EXEMPTIONS).type === 'admitted';
+  const fits = (one: Value) => check(one, amount, bounds, now, version, NO_EXEMPTIONS).type === 'admitted';
   return type === 'out of bounds' && settled !== value && fits(settled) && !fits(value);
 }
 
@@ -177,7 +178,7 @@ function check(
   amount: bigint,
   bounds: Bounds,
   now: number,
-  version: ClusterVersion,
+  _version: ClusterVersion,
   exemptions: Exemptions,
 ): Admitted | Rejected {
   const { expiry, mode } = bounds;
@@ -186,7 +187,7 @@ function check(
   if (mode === 'no plan' || mode === 'plan unknown') return rejected(mode, value);
   if (!force && isTooLarge(value.total)) return rejected('too large', value);
   if (!force && !isWithinBounds(value, amount, bounds)) {
-    const after = withHigherRates(afterRejection(value, amount, bounds, now), limits, version);
+    const after = withHigherRates(afterRejection(value, amount, bounds, now), limits);
     return rejected('out of bounds', after, ttlFrom(after.ttl, null, now)?.ends ?? null);
   }
   if (limits.length === 0)
@@ -205,20 +206,18 @@ function check(
   }
   if (retryAt !== null && mode === 'shadow') {
     // Charging would run up a debt, which would lock the customer out once the policy is enforced.
-    const { meters: others, holds } = withHigherRates(value, limits, version);
+    const { meters: others, holds } = withHigherRates(value, limits);
     return { type: 'admitted', meters: NO_METERS, others, holds, isOverLimit: true };
   }
   if (retryAt !== null && mode !== 'soft') {
     // A limit resets by itself, so it needs no `window`. But a counter that is only ever rejected must expire too.
     const after = expiry?.type === 'idle' ? afterRejection(value, amount, bounds, now) : value;
-    return rejected('out of bounds', withHigherRates(after, limits, version), retryAt);
+    return rejected('out of bounds', withHigherRates(after, limits), retryAt);
   }
   const others = value.meters.filter((meter) => !limits.some((limit) => isMeterOf(meter, limit)));
   const admitted: Admitted = { type: 'admitted', meters, others, holds: value.holds };
   if (retryAt !== null) return { ...withinMaxMeters(admitted), isOverLimit: true };
-  if (mode === 'restricted' ? leavesRoomForPlan(value.meters, limits) : version >= V1_1)
-    return withinMaxMeters(admitted);
-  if (others.length + meters.length <= MAX_METERS_V1_0) return admitted;
+  if (mode !== 'restricted' || leavesRoomForPlan(value.meters, limits)) return withinMaxMeters(admitted);
   // Work that is already done must count, so it is charged to the meters that the counter has.
   if (force) return { ...admitted, meters: value.meters.filter((one) => !others.includes(one)) };
   return rejected(
@@ -231,9 +230,7 @@ function check(
 /** Whether a plan could still add its meters after those of `limits`, without dropping any. */
 function leavesRoomForPlan(meters: readonly Meter[], limits: readonly Limit[]): boolean {
   const added = limits.filter((limit) => !meters.some((one) => isMeterOf(one, limit))).length;
-  return (
-    added === 0 || added + meters.filter((one) => !isClosedPeriod(one)).length <= MAX_METERS - MAX_LIMITS
-  );
+  return added === 0 || added + meters.filter((one) => !isClosedPeriod(one)).length <= MAX_RESTRICTED_METERS;
 }
 
 /** Makes room for the request's meters, by dropping those of the others that end first. */
@@ -255,8 +252,8 @@ function withinMaxMeters(admitted: Admitted): Admitted {
  * A rejected request still raises the rate of its bucket, which would otherwise stay empty for as long as the old rate
  * takes. It never lowers a rate, so a caller with an outdated plan can't delay the others.
  */
-export function withHigherRates(value: Value, limits: readonly Limit[], version: ClusterVersion): Value {
-  if (version < V1_1 || !limits.some(({ type }) => type === 'bucket')) return value;
+export function withHigherRates(value: Value, limits: readonly Limit[]): Value {
+  if (!limits.some(({ type }) => type === 'bucket')) return value;
   const meters = value.meters.map((meter) => withHigherRate(meter, limits));
   return valueWith(value.total, value.exists, value.ttl, meters, value.holds);
 }

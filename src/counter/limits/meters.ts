@@ -22,7 +22,7 @@ export type Limit =
       readonly max: bigint;
       readonly calendar: Calendar;
       readonly ends: PeriodEnds;
-      /** Keeps each closed period for this many periods. Since cluster version 1.1. */
+      /** Keeps each closed period for this many periods. */
       readonly history?: number;
       /** With `history`: the start of the current period. */
       readonly start?: number;

@@ -3,7 +3,7 @@
 import { FINAL_AFTER_MS, MAX_CLOSED_PERIODS } from '../../limits.ts';
 import { heldIn, heldOnlyIn, holdsAt } from '../holds/hold-groups.ts';
 import type { ClosedTime } from '../register/closed-time.ts';
-import { type Value, valueAt, valueWith } from '../value.ts';
+import { type Value, valueWith, visibleValue } from '../value.ts';
 import { type Calendar, longestPeriodOf, periodStart } from './calendar.ts';
 import { isClosed, isClosedPeriod, type Meter } from './meters.ts';
 
@@ -29,7 +29,7 @@ export function usageOf(
   now: number,
   finalized: ClosedTime = { era: Infinity, time: now },
 ): UsagePeriod[] {
-  const { meters, holds } = valueAt(stored, now);
+  const { meters, holds } = visibleValue(stored, now);
   const settledAt = (stored.era ?? 0) > finalized.era ? 0 : Math.min(finalized.time, now - FINAL_AFTER_MS);
   const unsettled = holdsAt(stored.holds, settledAt);
   const periods: UsagePeriod[] = [];

@@ -3,7 +3,7 @@ import type { Kind } from '../kind.ts';
 import type { Assignment } from '../limits/policy.ts';
 import { succeeded } from '../result.ts';
 
-/** Replaces the counter's assignment, and leaves its value alone. Since cluster version 1.1. */
+/** Replaces the counter's assignment, and leaves its value alone. */
 export interface Assign {
   readonly type: 'assign';
   readonly assignment: Assignment;

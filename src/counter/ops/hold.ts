@@ -35,9 +35,9 @@ export interface PlaceHold extends Bounds {
   readonly amount: bigint;
   readonly ttl: number;
   readonly scope: (typeof SCOPES)[number];
-  /** An `internal` hold has this from cluster version 1.1 on, and then ignores `ttl`. */
+  /** An `internal` hold has this, and then ignores `ttl`. Only a node of 1.1 whose cluster version has yet to rise omits it. */
   readonly request?: WholeRequest;
-  /** The ID whose hash is in the key. Neither digests nor cluster version 1.0 have it. */
+  /** The ID whose hash is in the key. Digests don't cover it. */
   readonly id?: string;
 }
 
@@ -57,7 +57,7 @@ export const hold: EntryKind<PlaceHold> = {
   ignoresMaxKeys: false,
   endsHold: false,
   holdMetric: 'place',
-  downgraded: withoutId,
+  downgraded: (operation, version) => (version < V1_1 ? withoutId(operation) : operation),
   apply,
   encode(to, operation) {
     to.integer(operation.amount);
@@ -80,11 +80,8 @@ export const hold: EntryKind<PlaceHold> = {
   },
 };
 
-function apply(
-  value: Value,
-  operation: PlaceHold,
-  { now, keyTime, version, key, content, tag }: EntryInput,
-): EntryOutcome {
+function apply(value: Value, operation: PlaceHold, input: EntryInput): EntryOutcome {
+  const { now, keyTime, version, key, content, tag } = input;
   const { amount, scope, expiry, request } = operation;
   if (content !== null) {
     const result = isOwnHold(content, key.digest, scope !== 'single')
@@ -97,15 +94,14 @@ function apply(
   }
   const ends = request === undefined ? expiryOf(now, operation.ttl) : unfinishedExpiry(keyTime);
   const group = groupFor(value.holds, ends, tag);
-  if (group === null) return decline(rejected('too many holds', value), operation, key.digest, now);
+  if (group === null) return decline(rejected('too many holds', value), operation, input);
   const admitted = admit(value, amount, operation, now, version);
   // Unlike this, an unknown plan has to abort a part. Its coordinator avoids that wherever a retry could use the key.
   if (admitted.type === 'period ended' && isTransient(admitted, version)) return { result: admitted };
-  if (admitted.type !== 'admitted') return decline(admitted, operation, key.digest, now);
+  if (admitted.type !== 'admitted') return decline(admitted, operation, input);
   const own = admitted.meters.map((meter, at) => tagged(meter, tag + at));
   // A bucket doesn't refill what is only reserved. An internal hold is too brief for that to matter, and its abort must be free.
-  const buckets =
-    version >= V1_1 && scope !== 'internal' && amount > 0n ? own.filter(({ type }) => type === 'bucket') : [];
+  const buckets = scope !== 'internal' && amount > 0n ? own.filter(({ type }) => type === 'bucket') : [];
   const meters = own.map((meter) => (buckets.includes(meter) ? charged(meter, amount) : meter));
   const placed: Hold = {
     type: 'hold',
@@ -134,11 +130,16 @@ function apply(
   return { result: reported(result, placed), write: placed, keepUntil };
 }
 
-function decline(result: Rejected, operation: PlaceHold, digest: string, now: number): EntryOutcome {
+function decline(
+  result: Rejected,
+  operation: PlaceHold,
+  { key: { digest }, now, version }: EntryInput,
+): EntryOutcome {
   const { amount, scope } = operation;
   // Contention is stored like an abort, so that a retry doesn't blame a limit.
   const isAborted =
-    result.type === 'plan unknown' || (scope === 'internal' && isContention(result, amount, operation, now));
+    result.type === 'plan unknown' ||
+    (scope === 'internal' && isContention(result, amount, operation, now, version));
   const decision = isAborted
     ? rejectedHold(digest)
     : { ...rejectedHold(digest), amount, ends: result.retryAt ?? 0 };

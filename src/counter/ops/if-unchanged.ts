@@ -3,7 +3,7 @@ import { held } from '../holds/hold-groups.ts';
 import type { Kind } from '../kind.ts';
 import { rejected, succeeded } from '../result.ts';
 import { type Value, valueAt, withoutUnfinished } from '../value.ts';
-import { V1_0 } from '../version.ts';
+import { OLDEST_VERSION } from '../version.ts';
 import { type Add, add } from './add.ts';
 import { type Delete, remove } from './delete.ts';
 import { type Expire, expire } from './expire.ts';
@@ -29,7 +29,8 @@ export function observed(value: Value): Observed {
   // Unfinished holds extend a TTL indefinitely, but clients don't see that.
   const visible = withoutUnfinished(value);
   const { ttl } = visible;
-  const kept = ttl?.kind === undefined ? ttl : set.apply(visible, KEEP_TTL, ttl.from, V1_0).value.ttl;
+  const kept =
+    ttl?.kind === undefined ? ttl : set.apply(visible, KEEP_TTL, ttl.from, OLDEST_VERSION).value.ttl;
   return {
     total: exists ? total : null,
     ends: ttl?.ends ?? null,

@@ -20,7 +20,7 @@ import { type Value, valueWith } from '../value.ts';
 
 /**
  * Changes the amount of a live hold, or leaves the hold as it is (docs/internals/protocol.md, "Holds", rules 7 and 8). Its bounds are
- * UNBOUNDED unless a policy supplies them. Since cluster version 1.1.
+ * UNBOUNDED unless a policy supplies them.
  */
 export interface ResizeHold extends Bounds {
   readonly type: 'resize-hold';

@@ -1,5 +1,4 @@
 import { MAX_TIME_MS } from '../../limits.ts';
-import { legacyDigest } from '../entries/digest.ts';
 import { type Content, encodeContent, readContent } from '../entries/entry.ts';
 import type { EntryKind } from '../kind.ts';
 import { rejected, succeeded } from '../result.ts';
@@ -27,7 +26,7 @@ export const restoreEntry: EntryKind<RestoreEntry> = {
   ignoresMaxKeys: false,
   endsHold: false,
   holdMetric: null,
-  downgraded,
+  downgraded: (operation) => operation,
   apply: (value, { content, expiresAt, overwrite }, input) => ({
     result: input.content === null ? succeeded(value, value) : rejected('not met', value),
     write: input.content === null || overwrite ? content : undefined,
@@ -45,9 +44,3 @@ export const restoreEntry: EntryKind<RestoreEntry> = {
     overwrite: from.choice(2, 'overwrite flag') === 1,
   }),
 };
-
-function downgraded(operation: RestoreEntry): RestoreEntry {
-  const { content } = operation;
-  if (content.digest === null) return operation;
-  return { ...operation, content: { ...content, digest: legacyDigest(content.digest) } };
-}

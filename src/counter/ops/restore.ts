@@ -9,7 +9,7 @@ export interface Restore {
   readonly type: 'restore';
   readonly value: Value;
   readonly overwrite: boolean;
-  /** Without `overwrite`, an existing one is kept. Since cluster version 1.1. */
+  /** Without `overwrite`, an existing one is kept. */
   readonly assignment?: Assignment;
 }
 

@@ -44,6 +44,7 @@ import {
   ttlFrom,
   type Value,
   valueAt,
+  visibleValue,
   withEndsUntil,
 } from '../value.ts';
 import { type ClusterVersion, V1_1 } from '../version.ts';
@@ -301,9 +302,7 @@ function applyKeys(
   context: KeyContext,
 ) {
   // After a long partition, the entry of an operation that was already applied may have expired.
-  const { version, horizon } = context.stored;
-  const isStale =
-    batch.time + KEYED_COMMAND_TIMEOUT_MS <= Math.max(context.now, version >= V1_1 ? horizon : 0);
+  const isStale = batch.time + KEYED_COMMAND_TIMEOUT_MS <= Math.max(context.now, context.stored.horizon);
   let current: Keyed = initial;
   let { assignment } = initial;
   let tag = firstTagOf(batch);
@@ -410,7 +409,7 @@ export function conflicts(state: CounterState, command: Command, time: number): 
   const first = command.type === 'ops' ? command.operations[0] : undefined;
   if (first === undefined) return false;
   const { optimistic } = kindOf(first);
-  return optimistic?.reserves(first) === true && optimistic.isOutdated(valueAt(state, time), first);
+  return optimistic?.reserves(first) === true && optimistic.isOutdated(visibleValue(state, time), first);
 }
 
 /** A copy of the state's value, which can be kept without keeping the whole state in memory. */
@@ -449,7 +448,7 @@ export function deadAt(state: CounterState): number | null {
   // Meters end with the TTL, but holds and history outlive it.
   let ends = ttl === null ? idleAt(state) : Math.max(ttl.ends, holds?.groups.at(-1)?.ends ?? 0);
   for (const meter of state.meters) ends = Math.max(ends, droppedAt(meter));
-  // This time is part of the encoded state, so it depends on the version. If it is too early, `isDead` says so.
+  // This time is part of the encoded state, so it must not change for a state from 1.0. If it is too early, `isDead` says so.
   const keepsClosed = state.batches.some(({ version }) => version >= V1_1);
   return Math.max(ends + PURGE_DELAY_MS, keepsClosed ? closedUntil(state) : 0);
 }

@@ -11,7 +11,7 @@ import { held } from '../../counter/holds/hold-groups.ts';
 import { isClosed, isMeterOf, type Limit, type Meter, UNLIMITED } from '../../counter/limits/meters.ts';
 import { NO_ASSIGNMENT, type Policy } from '../../counter/limits/policy.ts';
 import { usageOf } from '../../counter/limits/usage.ts';
-import { expiresAt, NOTHING, type Value, valueAt } from '../../counter/value.ts';
+import { expiresAt, NOTHING, type Value, visibleValue } from '../../counter/value.ts';
 import { DEFAULT_TOP, HISTORY_INTERVAL_MS, MAX_TOP, TOP_WINDOW_MS } from '../../limits.ts';
 import { spanOf } from '../../policy/bounds.ts';
 import { activityDocs } from '../openapi/activity.ts';
@@ -100,7 +100,7 @@ function detailsOf(
   requested: UpperBounds | null,
 ) {
   const stored = vote?.state ?? NOTHING;
-  const value = valueAt(stored, time);
+  const value = visibleValue(stored, time);
   const assignment = vote?.state.assignment ?? NO_ASSIGNMENT;
   const planned = policy?.resolve(assignment, time).bounds;
   const enforced = policy?.mode === 'shadow' ? undefined : planned;
@@ -113,7 +113,7 @@ function detailsOf(
     holds: { count: value.holds?.groups.reduce((sum, { count }) => sum + count, 0) ?? 0 },
     meters: [
       ...(planned
-        ? planMeters(valueAt(charged.vote?.state ?? NOTHING, charged.time), planned, charged.time)
+        ? planMeters(visibleValue(charged.vote?.state ?? NOTHING, charged.time), planned, charged.time)
         : []),
       ...otherMeters(value, enforced ? null : requested, enforced?.limits ?? [], time),
     ],

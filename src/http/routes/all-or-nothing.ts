@@ -8,7 +8,6 @@ import { isReplay, promisedOutcome } from '../../api/outcome.ts';
 import { admit } from '../../counter/limits/bounds.ts';
 import { GET_HOLD } from '../../counter/ops/get-hold.ts';
 import type { Rejected } from '../../counter/result.ts';
-import { V1_1 } from '../../counter/version.ts';
 import { GENERATED_KEY_RETENTION_MS, MAX_ALL_OR_NOTHING } from '../../limits.ts';
 import { quote } from '../../observe/quote.ts';
 import { integer } from '../../policy/bounds.ts';
@@ -113,7 +112,7 @@ function responseOf(result: AllOrNothingResult, identity: Identity, node: NodeIn
     case 'ended':
       return holdResponseOf(result.cause, identity.id as string, node);
     case 'unfinished':
-      return unfinishedResponse(result, identity, node);
+      return unfinishedResponse(result, identity);
     case 'too many keys':
       return keyProblem(result.type, node.keyTime);
     case 'unavailable':
@@ -183,7 +182,6 @@ function blaming(name: string, response: HttpResponse): HttpResponse {
 function unfinishedResponse(
   { name, isStuck }: AllOrNothingResult & { readonly type: 'unfinished' },
   { id, canRetry }: Identity,
-  { clusterVersion }: NodeInfo,
 ): HttpResponse {
   const cause = isStuck ? 'lost its hold, and the amount no longer fits' : 'did not confirm in time';
   const state = id === null ? 'some amounts may be counted and others held' : 'some holds may be placed';
@@ -192,7 +190,7 @@ function unfinishedResponse(
     ? `${retry} to end in all or none`
     : 'without an Idempotency-Key, the request cannot be completed';
   if (isStuck) advice = 'a retry cannot complete the request';
-  else if (id === null && clusterVersion >= V1_1)
+  else if (id === null)
     advice = `the cluster will count all or none${canRetry ? `; ${retry} to learn which` : ''}`;
   return problem('outcome-unknown', `counter ${quote(name)} ${cause}, so ${state}; ${advice}`, {}, { name });
 }

@@ -3,7 +3,7 @@ import type { AppliedReply, PartResult } from '../../api/execute.ts';
 import { holdKey, withKey } from '../../api/keys.ts';
 import { promisedOutcome } from '../../api/outcome.ts';
 import { admissionFailure, secondsOf } from '../../api/quotas.ts';
-import { notUpgraded, unavailable } from '../../api/reasons.ts';
+import { unavailable } from '../../api/reasons.ts';
 import { UNBOUNDED } from '../../counter/limits/bounds.ts';
 import type { EntryOperation } from '../../counter/operation.ts';
 import type { CommitHold } from '../../counter/ops/commit-hold.ts';
@@ -12,7 +12,6 @@ import type { PlaceHold } from '../../counter/ops/hold.ts';
 import type { ResizeHold } from '../../counter/ops/resize-hold.ts';
 import type { VoidHold } from '../../counter/ops/void-hold.ts';
 import type { HoldReport, Rejected } from '../../counter/result.ts';
-import { V1_1 } from '../../counter/version.ts';
 import type { ErrorCode } from '../../error-codes.ts';
 import { quote } from '../../observe/quote.ts';
 import { invalid } from '../errors.ts';
@@ -129,12 +128,7 @@ function serveResize(call: Call, done: Respond): void {
     throw invalid(
       'revision is required: send ?revision=1 with the first resize of a hold, and a higher one with each later resize',
     );
-  const { self, clusterVersion } = call.app.service;
-  if (clusterVersion >= V1_1) serveHold(call, { type: 'resize-hold', amount, revision, ...UNBOUNDED }, done);
-  else {
-    const failure = notUpgraded('resizes', call.app.service.isolation());
-    done(withOutcome(failureResponse(self, failure), promisedOutcome(failure, true)));
-  }
+  serveHold(call, { type: 'resize-hold', amount, revision, ...UNBOUNDED }, done);
 }
 
 /** Reading a hold takes a vote, but it changes nothing even if the outcome of that vote is unknown. */

@@ -5,7 +5,7 @@ import type { NodeService } from '../../api/service.ts';
 import type { Address } from '../../cluster/configuration.ts';
 import { held } from '../../counter/holds/hold-groups.ts';
 import type { Assignment } from '../../counter/limits/policy.ts';
-import { expiresAt, NOTHING, type Value, valueAt } from '../../counter/value.ts';
+import { expiresAt, NOTHING, type Value, visibleValue } from '../../counter/value.ts';
 import type { VoteId } from '../../paxos/ballot.ts';
 import { assignmentJson } from '../../policy/assignment.ts';
 import { rejection } from '../errors.ts';
@@ -56,7 +56,7 @@ export function readResponse(
   consistency: Consistency,
   shown?: Amount,
 ): HttpResponse {
-  const value = valueAt(vote?.state ?? NOTHING, time);
+  const value = visibleValue(vote?.state ?? NOTHING, time);
   const slot = slotToken(vote);
   const headers: Record<string, string> = { 'Counter-Slot': slot, 'Counter-Consistency': consistency };
   if (self !== null) headers['Counter-Node'] = self;

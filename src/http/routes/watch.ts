@@ -3,7 +3,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { NodeService } from '../../api/service.ts';
 import type { Client } from '../../auth/access.ts';
-import { NOTHING, valueAt } from '../../counter/value.ts';
+import { NOTHING, visibleValue } from '../../counter/value.ts';
 import { WATCH_HEARTBEAT_INTERVAL_MS } from '../../limits.ts';
 import { sendResponse } from '../response.ts';
 import { slotToken } from './slot.ts';
@@ -55,7 +55,7 @@ export function watch(
       return;
     }
     const { vote, time } = result;
-    const value = valueAt(vote?.state ?? NOTHING, time);
+    const value = visibleValue(vote?.state ?? NOTHING, time);
     const data = shown === 'value' ? value.total : JSON.stringify(stockOf(value));
     // The vote's ID also changes with writes to other counters, so only the data is compared.
     // Skip updates while a slow client is backed up. It gets the latest value later.

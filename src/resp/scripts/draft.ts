@@ -3,7 +3,7 @@ import { InvalidName } from '../../api/names.ts';
 import { isSupported, type NetEffect, NO_EFFECT, withOperation } from '../../counter/net-effect.ts';
 import { applyOperation, type Operation } from '../../counter/operation.ts';
 import type { OperationResult } from '../../counter/result.ts';
-import { type Value, valueAt } from '../../counter/value.ts';
+import { type Value, visibleValue } from '../../counter/value.ts';
 import { quote } from '../../observe/quote.ts';
 import { type CounterAction, operationOf, replyTo, rightOf } from '../actions.ts';
 import { CommandError, NotACounter } from '../arguments.ts';
@@ -41,7 +41,7 @@ export class Draft {
     const { time } = this.#round;
     const result = applyOperation(this.value, operation, time);
     this.effect = withOperation(this.effect, operation, this.value, result, time);
-    this.value = valueAt(result.value, time);
+    this.value = visibleValue(result.value, time);
     this.usedKey = true;
     return result;
   }
