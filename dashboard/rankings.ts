@@ -1,6 +1,7 @@
 /** The hottest and the most rejected counters. */
-import type { Ranked } from '../src/api/top.ts';
+
 import type { ClusterTop } from '../src/http/routes/dashboard.ts';
+import type { Ranked } from '../src/statistics/top.ts';
 import { linkToCounter } from './counter-page.ts';
 import { type Child, h } from './dom.ts';
 import { count, restriction } from './format.ts';

@@ -2,10 +2,11 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import test from 'ava';
 
-/** The folders and top-level files of src. Each may import only the ones after it. */
+/** The folders and top-level files of src, the dashboard and the client. Each may import only the ones after it. */
 const LAYERS = [
   'main',
   'cli',
+  'dashboard',
   'server',
   'node',
   'grpc',
@@ -14,6 +15,8 @@ const LAYERS = [
   'lua',
   'auth',
   'membership',
+  'backup',
+  'statistics',
   'api',
   'settings',
   'sync',
@@ -31,7 +34,13 @@ const LAYERS = [
   'bytes',
   'error-codes',
   'limits',
+  'client',
 ];
+
+const PROTOCOLS = ['grpc', 'http', 'resp'];
+
+/** The files of the dashboard that the CLI shares, so that both describe a cluster and a plan in the same words. */
+const SHARED_WITH_CLI = /^\.\.\/dashboard\/(format|health|model|plan)\.ts$/;
 
 /** Code that only computes, so it behaves the same in the server, the simulator and the trace checker. */
 const PURE = ['paxos', 'counter', 'cluster', 'bytes', 'limits'];
@@ -73,16 +82,22 @@ const sourcesIn = (folder: string): readonly Source[] =>
     });
 
 const sources = sourcesIn('.');
+const layered = [...sources, ...sourcesIn('../dashboard'), ...sourcesIn('../client/src')];
 
-/** `paxos/ballot.ts` is in the layer `paxos`, and `main.ts` is a layer by itself. */
+/** `paxos/ballot.ts` is in the layer `paxos`, `../dashboard/main.ts` in `dashboard`, and `main.ts` is a layer by itself. */
 function layerOf(path: string): string {
-  return path.split('/')[0]?.replace(/\.ts$/, '') ?? path;
+  return path.replace('../', '').split('/')[0]?.replace(/\.ts$/, '') ?? path;
 }
 
-/** The layer of the module that `source` imports as `name`; null for a package or a file outside src. */
+/** The path of the module that the file at `path` imports as `name`. */
+function resolved(path: string, name: string): string {
+  return relative(root, join(root, dirname(path), name));
+}
+
+/** The layer of the module that `source` imports as `name`; null for a package or a JSON file. */
 function importedLayer({ path }: Source, name: string): string | null {
-  const target = relative(root, join(root, dirname(path), name));
-  return name.startsWith('.') && !target.startsWith('..') ? layerOf(target) : null;
+  const target = resolved(path, name);
+  return name.startsWith('.') && target.endsWith('.ts') ? layerOf(target) : null;
 }
 
 test('the import scanner finds the source files and their imports', (t) => {
@@ -91,18 +106,42 @@ test('the import scanner finds the source files and their imports', (t) => {
 });
 
 test('imports only point down the list of layers', (t) => {
-  t.deepEqual([...new Set(sources.map(({ layer }) => layer))].sort(), LAYERS.toSorted());
+  t.deepEqual([...new Set(layered.map(({ layer }) => layer))].sort(), LAYERS.toSorted());
   const importsUpward = (source: Source) =>
     source.imports.some(
       (name) => LAYERS.indexOf(importedLayer(source, name) ?? source.layer) < LAYERS.indexOf(source.layer),
     );
   t.deepEqual(
-    sources
+    layered
       .filter(importsUpward)
       .map(({ path }) => path)
       .sort(),
     [],
   );
+});
+
+/** The imports that reach into another layer. */
+const crossings = layered.flatMap((source) =>
+  source.imports.flatMap((name) => {
+    const [from, to] = [source.layer, importedLayer(source, name)];
+    if (to === null || to === from) return [];
+    const isOfTypes = new RegExp(`^import type [^;]*'${name}';`, 'm').test(source.code);
+    const target = resolved(source.path, name);
+    return [{ from, to, target, isOfTypes, text: `${source.path} imports ${target}` }];
+  }),
+);
+
+test("only the node uses a protocol's code, and clients use only the types of its responses", (t) => {
+  for (const { from, to, isOfTypes, text } of crossings)
+    if (PROTOCOLS.includes(to))
+      t.true(from === 'node' || (isOfTypes && to === 'http' && ['cli', 'dashboard'].includes(from)), text);
+});
+
+test('the dashboard imports only types from src, and the CLI only the files that they share', (t) => {
+  for (const { from, to, target, isOfTypes, text } of crossings) {
+    if (from === 'dashboard') t.true(isOfTypes, text);
+    if (to === 'dashboard') t.regex(target, SHARED_WITH_CLI, text);
+  }
 });
 
 test('other layers load gRPC only with a dynamic import', (t) => {
@@ -125,9 +164,9 @@ test('src imports nothing from bench, spec or scripts', (t) => {
 
 test('no files import each other in a cycle, not even for types', (t) => {
   const imported = new Map(
-    [...sources, ...sourcesIn('../bench')].map(({ path, imports }) => [
+    [...layered, ...sourcesIn('../bench')].map(({ path, imports }) => [
       path,
-      imports.filter((name) => name.startsWith('.')).map((name) => join(dirname(path), name)),
+      imports.filter((name) => name.startsWith('.')).map((name) => resolved(path, name)),
     ]),
   );
   const visited = new Set<string>();

@@ -1,6 +1,5 @@
 /** Reads the remaining quota from the response to a write, so that callers need no second request. */
-import { serializable } from './json.ts';
-import { isInteger } from './nodes.ts';
+import { isInteger, serializable } from './json.ts';
 
 /** How much of one limit is left. The RateLimit headers cap `max` and `remaining` at 10^15 - 1. */
 export interface LimitAllowance {

@@ -1,4 +1,8 @@
-/** Makes results safe for `JSON.stringify`, which throws on a bigint. */
+/** Integers in JSON. They travel as decimal strings, and `JSON.stringify` throws on a bigint. */
+
+export function isInteger(field: unknown): boolean {
+  return /^-?[0-9]+$/.test(String(field));
+}
 
 /**
  * A replacer for `JSON.stringify` that writes each bigint as a decimal string, as the HTTP API does. A JSON number would be

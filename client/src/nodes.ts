@@ -1,5 +1,6 @@
 /** Node selection, failover and single HTTP requests. */
 import { QuorateError } from './errors.ts';
+import { isInteger } from './json.ts';
 import {
   ATTEMPT_SLICES,
   BACKOFF_MS,
@@ -243,10 +244,6 @@ export function supersedes(reply: Reply, code: string): boolean {
 export function integerIn(field: unknown, { reason }: Pick<Reply, 'reason'>): bigint {
   if (isInteger(field)) return BigInt(String(field));
   throw new QuorateError('bad-response', `expected a value, but ${reason}`);
-}
-
-export function isInteger(field: unknown): boolean {
-  return /^-?[0-9]+$/.test(String(field));
 }
 
 /** Milliseconds until the counter in a response expires; null if it has no TTL. */

@@ -1,11 +1,10 @@
 /** Sends reads, retrying each across the nodes until one responds. */
 import { QuorateError } from './errors.ts';
-import { serializable } from './json.ts';
+import { isInteger, serializable } from './json.ts';
 import { MAX_CALLS, MAX_REQUESTS, PAGE_SIZE } from './limits.ts';
 import {
   integerIn,
   isFinal,
-  isInteger,
   isMissing,
   isStale,
   type Nodes,

@@ -10,9 +10,10 @@ import {
   QuorateError,
   Unknown,
 } from './errors.ts';
+import { isInteger } from './json.ts';
 import { type Key, Keys } from './keys.ts';
 import { MAX_CALLS, MAX_DIGITS, MAX_GOVERNED, MAX_HOLDS_IN_DOUBT, MAX_REQUESTS } from './limits.ts';
-import { isFinal, isInteger, isReplayed, type Nodes, type Reply, type Request, supersedes } from './nodes.ts';
+import { isFinal, isReplayed, type Nodes, type Reply, type Request, supersedes } from './nodes.ts';
 import { Queue } from './queue.ts';
 import { RecentSet } from './recent-set.ts';
 import { notCounted, type Share, type Target, unknown, Write } from './write.ts';

@@ -2,7 +2,6 @@
 import test from 'ava';
 import { executeUnlessCreating, spareKeys } from '../../src/api/disk-full.ts';
 import type { Execute, Request, Result, WriteRequest } from '../../src/api/execute.ts';
-import { metered, ProtocolMetrics } from '../../src/api/metrics.ts';
 import { withPolicies } from '../../src/api/policies.ts';
 import { Client, type Permissions } from '../../src/auth/access.ts';
 import type { Policy } from '../../src/counter/limits/policy.ts';
@@ -12,6 +11,8 @@ import { DELETE } from '../../src/counter/ops/delete.ts';
 import { assignmentOf } from '../../src/policy/assignment.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
 import { type Caller, Increments } from '../../src/resp/increments.ts';
+import { metered, ProtocolMetrics } from '../../src/statistics/metrics.ts';
+import { PolicyMetrics } from '../../src/statistics/policy-metrics.ts';
 import { apiOf, type TestServiceOptions } from '../node/test-service.ts';
 import { writesOf } from '../resp/in-process.ts';
 import { ApiCluster, all, COMMIT, keyed, keyOf, onHold, part, place } from './cluster.ts';

@@ -1,10 +1,10 @@
 /** The counterexample for each rule of docs/internals/protocol.md, "Recovery". Each title starts with the rule's number. */
 import test from 'ava';
 import { allOrNothing } from '../../src/api/all-or-nothing.ts';
-import { isEntry } from '../../src/api/backup.ts';
 import type { AllOrNothing, Execute, Request } from '../../src/api/execute.ts';
-import { backupOf } from '../../src/api/export.ts';
 import { plainKey } from '../../src/api/keys.ts';
+import { backupOf } from '../../src/backup/export.ts';
+import { isEntry } from '../../src/backup/records.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { isUnchanged, observed } from '../../src/counter/ops/if-unchanged.ts';

@@ -2,12 +2,12 @@
 import test from 'ava';
 import type { Request } from '../../src/api/execute.ts';
 import { type KeyName, parseKey, plainKey } from '../../src/api/keys.ts';
-import { metered, ProtocolMetrics } from '../../src/api/metrics.ts';
 import type { Client } from '../../src/auth/access.ts';
 import type { Allowance } from '../../src/auth/allowances.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { GET_HOLD } from '../../src/counter/ops/get-hold.ts';
+import { metered, ProtocolMetrics } from '../../src/statistics/metrics.ts';
 import { ApiCluster, all, COMMIT, EXTEND, keyed, keyOf, onHold, part, place, VOID } from '../api/cluster.ts';
 import { uuidAt } from '../counter/uuids.ts';
 import { tokensOf } from './access.ts';

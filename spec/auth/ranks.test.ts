@@ -5,7 +5,7 @@ import { mock } from 'node:test';
 import test, { type ExecutionContext } from 'ava';
 import type { Request, Result } from '../../src/api/execute.ts';
 import type { Client } from '../../src/auth/access.ts';
-import { Authenticator } from '../../src/http/authenticator.ts';
+import { Authenticator } from '../../src/auth/authenticator.ts';
 import { MAX_CONCURRENT_LISTS, MAX_WAITING, MAX_WATCHERS } from '../../src/limits.ts';
 import { ConnectionLimits } from '../../src/net/connection-limits.ts';
 import { ask, connectRaw, get, serve } from '../http/harness.ts';

@@ -2,8 +2,13 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
-import { type BackupRecord, type CounterRecord, type EntryRecord, isEntry } from '../../src/api/backup.ts';
-import { BackupParser, writeBackup } from '../../src/api/backup-file.ts';
+import { BackupParser, writeBackup } from '../../src/backup/file.ts';
+import {
+  type BackupRecord,
+  type CounterRecord,
+  type EntryRecord,
+  isEntry,
+} from '../../src/backup/records.ts';
 import { exported } from '../http/harness.ts';
 
 /** The content of a backup file. `records` must be in the order of the file. */

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { Nodes } from '../../client/src/nodes.ts';
 import { NotCounted, Quorate, QuorateError, Unknown } from '../../client/src/quorate.ts';
-import { Authenticator } from '../../src/http/authenticator.ts';
+import { Authenticator } from '../../src/auth/authenticator.ts';
 import { tokensOf } from '../auth/access.ts';
 import { FakeCluster } from './fake-cluster.ts';
 

@@ -3,9 +3,9 @@ import { bytes, duration, escapeName } from '../../dashboard/format.ts';
 import { diagnose, LOW_DISK_BYTES } from '../../dashboard/health.ts';
 import { mergeHistories } from '../../dashboard/history.ts';
 import { type ClusterStatus, Model, quantile } from '../../dashboard/model.ts';
-import { Metrics } from '../../src/api/metrics.ts';
 import { statusOf } from '../../src/http/routes/status.ts';
 import { LOW_DISK_SPACE_BYTES } from '../../src/limits.ts';
+import { Metrics } from '../../src/statistics/metrics.ts';
 import { TestService } from '../node/test-service.ts';
 
 const ADDRESSES = ['10.0.0.1', '10.0.0.2', '10.0.0.3'] as const;

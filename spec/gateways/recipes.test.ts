@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
-import { Authenticator } from '../../src/http/authenticator.ts';
+import { Authenticator } from '../../src/auth/authenticator.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
 import { tokensOf } from '../auth/access.ts';
 import { isInstalled } from '../cluster/proxies.ts';

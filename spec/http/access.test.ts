@@ -1,10 +1,10 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import test, { type ExecutionContext } from 'ava';
-import { Metrics } from '../../src/api/metrics.ts';
 import { Client } from '../../src/auth/access.ts';
-import { Authenticator } from '../../src/http/authenticator.ts';
+import { Authenticator } from '../../src/auth/authenticator.ts';
 import { WATCH_POLL_INTERVAL_TICKS } from '../../src/limits.ts';
+import { Metrics } from '../../src/statistics/metrics.ts';
 import { ALL, listOf, tokensOf } from '../auth/access.ts';
 import { eventually } from '../cluster/processes.ts';
 import { ask, connectRaw, get, post, serve, TO_NODE_HTTP } from './harness.ts';

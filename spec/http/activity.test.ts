@@ -1,9 +1,9 @@
 /** `GET /top`, `GET /status/history` and `GET /counter/NAME/details`. */
 import test from 'ava';
 import { pastPeriodRows, verdictOf } from '../../dashboard/plan.ts';
-import { Metrics } from '../../src/api/metrics.ts';
-import { Authenticator } from '../../src/http/authenticator.ts';
+import { Authenticator } from '../../src/auth/authenticator.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
+import { Metrics } from '../../src/statistics/metrics.ts';
 import { ALL, tokensOf } from '../auth/access.ts';
 import { ask, serve } from './harness.ts';
 

@@ -1,8 +1,8 @@
 /** POST /counters?all. spec/api/all-or-nothing.test.ts covers the coordinator under faults. */
 import test, { type ExecutionContext } from 'ava';
-import { Metrics } from '../../src/api/metrics.ts';
-import { Authenticator } from '../../src/http/authenticator.ts';
+import { Authenticator } from '../../src/auth/authenticator.ts';
 import { MAX_ALL_OR_NOTHING, MAX_ALL_OR_NOTHING_BODY } from '../../src/limits.ts';
+import { Metrics } from '../../src/statistics/metrics.ts';
 import { ALL, tokensOf } from '../auth/access.ts';
 import { uuidAt } from '../counter/uuids.ts';
 import { responding } from '../node/test-service.ts';

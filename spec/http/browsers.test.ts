@@ -1,6 +1,6 @@
 import type { OutgoingHttpHeaders } from 'node:http';
 import test from 'ava';
-import { Authenticator } from '../../src/http/authenticator.ts';
+import { Authenticator } from '../../src/auth/authenticator.ts';
 import { parseHosts } from '../../src/settings.ts';
 import { ask, connectRaw, echo, get, post, serve } from './harness.ts';
 

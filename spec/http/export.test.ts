@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
 import test from 'ava';
 import { Client } from '../../src/auth/access.ts';
-import { Authenticator } from '../../src/http/authenticator.ts';
+import { Authenticator } from '../../src/auth/authenticator.ts';
 import { EXPORTED_PER_TURN, MAX_WINDOW_MS } from '../../src/limits.ts';
 import { HOLD, RESPONSE, recordsIn } from '../cli/backups.ts';
 import { ask, exported, serve } from './harness.ts';

@@ -3,7 +3,7 @@ import type { OutgoingHttpHeaders } from 'node:http';
 import test, { type ExecutionContext } from 'ava';
 import { planUnknown, policyConflict } from '../../src/api/policies.ts';
 import { NO_TIME, OVERLOADED, unavailable } from '../../src/api/reasons.ts';
-import { Authenticator } from '../../src/http/authenticator.ts';
+import { Authenticator } from '../../src/auth/authenticator.ts';
 import { MAX_NAME_BYTES, MAX_OPERATION_DIGITS, MAX_URL_BYTES, MIN_RETENTION_MS } from '../../src/limits.ts';
 import type { Log } from '../../src/observe/log.ts';
 import { ALL, tokensOf } from '../auth/access.ts';

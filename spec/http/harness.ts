@@ -2,14 +2,14 @@
 import { once } from 'node:events';
 import { request as httpRequest, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http';
 import type { ExecutionContext } from 'ava';
-import type { BackupRecord } from '../../src/api/backup.ts';
 import type { Export, Result } from '../../src/api/execute.ts';
-import { metered } from '../../src/api/metrics.ts';
+import type { BackupRecord } from '../../src/backup/records.ts';
 import type { KeyError } from '../../src/counter/entries/keys.ts';
 import { LATEST_VERSION } from '../../src/counter/version.ts';
 import type { AppOptions } from '../../src/http/app.ts';
 import { createHandler } from '../../src/http/app.ts';
 import { HttpServer, type HttpServerOptions, type Upgrades } from '../../src/http/server.ts';
+import { metered } from '../../src/statistics/metrics.ts';
 import { apiOf, TestService, type TestServiceOptions } from '../node/test-service.ts';
 
 export { connectRaw, type RawClient, rawClient } from '../net/raw-client.ts';

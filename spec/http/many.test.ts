@@ -4,7 +4,7 @@ import { get } from 'node:http';
 import { connect } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
-import { slotToken } from '../../src/http/routes/slot.ts';
+import { slotToken } from '../../src/api/slot.ts';
 import { MAX_CONCURRENT_LISTS, WATCH_POLL_INTERVAL_TICKS } from '../../src/limits.ts';
 import { uuidAt } from '../counter/uuids.ts';
 import { runs } from '../extent.ts';

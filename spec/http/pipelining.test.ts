@@ -5,7 +5,7 @@ import { setImmediate } from 'node:timers/promises';
 import type Router from '@koa/router';
 import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
-import { Authenticator } from '../../src/http/authenticator.ts';
+import { Authenticator } from '../../src/auth/authenticator.ts';
 import { Exchange } from '../../src/http/wire/exchange.ts';
 import {
   ALL_HTTP_BYTES_PER_TURN,

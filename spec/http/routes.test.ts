@@ -1,6 +1,6 @@
 /** The rules that all routes share. These tests read the route table, so they cover a new route too. */
 import test, { type ExecutionContext } from 'ava';
-import { Authenticator } from '../../src/http/authenticator.ts';
+import { Authenticator } from '../../src/auth/authenticator.ts';
 import { pathsOf } from '../../src/http/openapi/paths.ts';
 import { flag } from '../../src/http/query.ts';
 import { jsonResponse } from '../../src/http/response.ts';

@@ -2,9 +2,9 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
 import type { Result } from '../../src/api/execute.ts';
-import { Metrics, metered } from '../../src/api/metrics.ts';
 import { metricsOf } from '../../src/http/routes/metrics.ts';
 import { BOUNDS, exposition, Histogram } from '../../src/observe/prometheus.ts';
+import { Metrics, metered } from '../../src/statistics/metrics.ts';
 import { type Call, TestService } from '../node/test-service.ts';
 import { ask, serve } from './harness.ts';
 

@@ -1,8 +1,8 @@
 import test, { type ExecutionContext } from 'ava';
-import { isEntry } from '../../src/api/backup.ts';
+import { Authenticator } from '../../src/auth/authenticator.ts';
+import { isEntry } from '../../src/backup/records.ts';
 import type { Policy } from '../../src/counter/limits/policy.ts';
 import { zero } from '../../src/counter/register/state.ts';
-import { Authenticator } from '../../src/http/authenticator.ts';
 import { EXPORTED_PER_TURN, FINAL_AFTER_MS } from '../../src/limits.ts';
 import { assignmentOf } from '../../src/policy/assignment.ts';
 import { parsePolicies } from '../../src/policy/file.ts';

@@ -74,7 +74,7 @@ const SIMULATED: readonly Mutant[] = [
   {
     name: 'an export finishes no requests',
     breaks: 'Recovery, 11',
-    file: 'api/finished-requests.ts',
+    file: 'backup/finished-requests.ts',
     from: 'recover(send, row, () => {});',
     to: '',
   },

@@ -2,7 +2,7 @@
 import type { Socket } from 'node:net';
 import { mock } from 'node:test';
 import test from 'ava';
-import { Authenticator } from '../../src/http/authenticator.ts';
+import { Authenticator } from '../../src/auth/authenticator.ts';
 import { MAX_CONCURRENT_LISTS, MIN_IDLE_MS, SPARE_CONNECTIONS } from '../../src/limits.ts';
 import { ConnectionLimits } from '../../src/net/connection-limits.ts';
 import { OPEN } from '../../src/net/security.ts';

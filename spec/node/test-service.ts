@@ -10,6 +10,7 @@ import { DEFAULT_MAX_ENTRIES, MAX_RETENTION_MS } from '../../src/limits.ts';
 import { Reachability, readinessOf, reportOf } from '../../src/membership/report.ts';
 import { type ServedNode, Service } from '../../src/node/service.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
+import type { PolicyMetrics } from '../../src/statistics/policy-metrics.ts';
 import { operationsText } from '../../src/trace/events.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 
@@ -32,6 +33,7 @@ export type Intercept = (call: Call) => void;
 /** A member of `NodeService` replaces the real one, to report a state that would take a network or a huge store. */
 export interface TestServiceOptions extends Partial<NodeService> {
   readonly intercept?: Intercept;
+  readonly policyMetrics?: PolicyMetrics;
   /** Defaults to a new cluster whose only node is 10.0.0.1. */
   readonly cluster?: TestCluster;
   readonly node?: NodeId;

@@ -1,6 +1,5 @@
 /** A Redis protocol server on a free loopback port, backed by a `TestService`. */
 import type { ExecutionContext } from 'ava';
-import { ScriptMetrics } from '../../src/api/metrics.ts';
 import { type Access, NO_TOKENS } from '../../src/auth/access.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
 import {
@@ -13,6 +12,7 @@ import type { Eviction } from '../../src/resp/connection.ts';
 import { ScriptCache } from '../../src/resp/scripts/cache.ts';
 import { createRespServer, type RespServer } from '../../src/resp/server.ts';
 import type { Settings } from '../../src/settings.ts';
+import { ScriptMetrics } from '../../src/statistics/metrics.ts';
 import { operationsText } from '../../src/trace/events.ts';
 import { connectRaw, type RawClient } from '../net/raw-client.ts';
 import { apiOf, TestService, type TestServiceOptions } from '../node/test-service.ts';

@@ -1,7 +1,7 @@
 /** What was purged or billed stays that way, whatever the clocks do (docs/internals/protocol.md, "Closed time"). */
 import test from 'ava';
-import { backupOf } from '../../src/api/export.ts';
 import { plainKey, withKey } from '../../src/api/keys.ts';
+import { backupOf } from '../../src/backup/export.ts';
 import { usageOf } from '../../src/counter/limits/usage.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { GET } from '../../src/counter/ops/get.ts';

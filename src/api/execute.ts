@@ -9,9 +9,9 @@ import type { Governed, Resolved } from '../counter/limits/policy.ts';
 import type { BatchedOperation } from '../counter/operation.ts';
 import type { CounterState } from '../counter/register/state.ts';
 import type { Notices, OperationResult } from '../counter/result.ts';
+import type { ClusterVersion } from '../counter/version.ts';
 import type { HoldPage, HoldRange } from '../engine/hold-lists.ts';
 import type { Vote, VoteId } from '../paxos/ballot.ts';
-import type { Backup } from './export.ts';
 import type { KeyName } from './keys.ts';
 
 /** Calls `done` exactly once, possibly before it returns. A promise per request would be measurably slower. */
@@ -185,6 +185,21 @@ export interface Read {
   readonly time: number;
   /** The nodes that did not respond to a linearizable read. They may hold recorded sums that the value lacks. */
   readonly unresponsive: readonly Address[];
+}
+
+/** backup/records.ts has the format of the records. */
+export interface Backup<T extends object = object> {
+  /** No record needs a higher one. */
+  readonly clusterVersion: ClusterVersion;
+  /** Entries that expire at or before this Unix time in milliseconds are forgotten. */
+  readonly horizon: number;
+  /** An upper estimate of the number of records. */
+  readonly size: number;
+  /**
+   * Yields the counters and then the entries, in the order of a backup file, and null for each stored record that is left
+   * out. It returns the number of counters that may lack entries, which is 0 unless the export is local.
+   */
+  readonly records: Generator<T | null, number>;
 }
 
 export interface Export extends Backup, OpenSnapshot {

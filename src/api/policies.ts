@@ -29,9 +29,8 @@ import type {
   WriteRequest,
 } from './execute.ts';
 import { deniedCounter, withGuards } from './guards.ts';
-import type { PolicyMetrics } from './policy-metrics.ts';
 import { notUpgraded, unavailable } from './reasons.ts';
-import type { NodeService } from './service.ts';
+import type { NodeService, PolicyEvents } from './service.ts';
 
 type PolicySource = Pick<NodeService, 'policyOf'>;
 type GovernedWrite = Exclude<WriteRequest, { readonly type: 'sum' }>;
@@ -161,7 +160,7 @@ export function planUnknown(counter: string): Unavailable {
 function unknownPlanIn(
   request: GovernedWrite,
   result: Result,
-  metrics: PolicyMetrics,
+  metrics: PolicyEvents,
   log: Log,
 ): Unavailable | null {
   if (result.type !== 'applied' && result.type !== 'none') return null;

@@ -25,7 +25,7 @@ import { PROBE } from './all-or-nothing.ts';
 import { countersOf, isWrite } from './creations.ts';
 import type { AppliedReply, Execute, Principal, Result, Unavailable, WriteRequest } from './execute.ts';
 import { isShadowName, shadowName } from './names.ts';
-import type { NodeService } from './service.ts';
+import type { NodeService, ShadowVerdict } from './service.ts';
 
 const RESERVED: Unavailable = {
   type: 'unavailable',
@@ -46,8 +46,6 @@ interface ShadowStep {
   /** The position of its reply or part. */
   readonly at: number;
 }
-
-type ShadowVerdict = 'admitted' | 'over-limit' | 'unjudged';
 
 /**
  * What a response says about each reply or part, by its position. It names no plan, or clients would stop combining their

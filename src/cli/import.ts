@@ -4,6 +4,7 @@ import { type FileHandle, open, unlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import * as z from 'zod';
+import { BackupParser } from '../backup/file.ts';
 import {
   type BackupRecord,
   type CounterRecord,
@@ -12,8 +13,7 @@ import {
   jsonLine,
   RestoreResult,
   versionFor,
-} from '../api/backup.ts';
-import { BackupParser } from '../api/backup-file.ts';
+} from '../backup/records.ts';
 import { tryParseJson } from '../codec/configuration.ts';
 import { type ClusterVersion, OLDEST_VERSION, VERSION_NAMES } from '../counter/version.ts';
 import { COUNTERS_PER_IMPORT } from '../limits.ts';

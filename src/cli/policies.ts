@@ -44,7 +44,7 @@ interface Impact {
 /** What the file would do to the counters that a cluster has now. */
 async function impactOf(policies: Policies, nodes: Targets): Promise<Impact> {
   const impact: Impact = { checked: 0, broken: [], ignored: [] };
-  // A shadow policy breaks nobody.
+  // A shadow policy never rejects a write, so it can't break a counter.
   for (const policy of policies.all.filter(({ mode }) => mode !== 'shadow'))
     for await (const { name, mode, plan, assignment } of customersOf(nodes, policy.prefix)) {
       if (policies.match(name) !== policy) continue;

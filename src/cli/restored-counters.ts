@@ -1,4 +1,4 @@
-import { type BackupRecord, type EntryRecord, isEntry } from '../api/backup.ts';
+import { type BackupRecord, type EntryRecord, isEntry } from '../backup/records.ts';
 import { compareNames } from '../counter/name-order.ts';
 
 /**

@@ -1,9 +1,9 @@
 /** `quorate top`: the hottest and the most rejected counters. Clients use all nodes, so it adds up what each one has seen. */
 import { count, escapeName, restriction } from '../../dashboard/format.ts';
 import type { ConfigReport } from '../api/service.ts';
-import { mergeRankings, type Ranked } from '../api/top.ts';
 import type { TopReport } from '../http/routes/activity.ts';
 import { MAX_TOP } from '../limits.ts';
+import { mergeRankings, type Ranked } from '../statistics/top.ts';
 import { exitOnOutputError } from './exit.ts';
 import { failOver } from './failover.ts';
 import { table } from './output.ts';

@@ -12,8 +12,8 @@ import {
   SEND_TIMEOUT_MS,
 } from '../limits.ts';
 import type { ConnectionLimits } from '../net/connection-limits.ts';
+import type { Consumer, MemoryBudget } from '../net/memory-budget.ts';
 import { type Scheduler, TimeSlice } from '../net/scheduler.ts';
-import type { Consumer, MemoryBudget } from '../resp/memory.ts';
 import { CALL_BYTES, GrpcCall, type GrpcFailure } from './call.ts';
 
 export interface GrpcConnectionOptions {

@@ -2,13 +2,12 @@
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { status } from '@grpc/grpc-js';
 import type { Access } from '../auth/access.ts';
-import { Authenticator } from '../http/authenticator.ts';
+import { Authenticator } from '../auth/authenticator.ts';
 import { GRPC_SHARES_PER_TURN, MAX_GRPC_BUFFERED_BYTES } from '../limits.ts';
 import { bind, Listener } from '../net/listener.ts';
+import { MemoryBudget } from '../net/memory-budget.ts';
 import { Scheduler } from '../net/scheduler.ts';
 import type { Security } from '../net/security.ts';
-import { explain } from '../observe/explain.ts';
-import { MemoryBudget } from '../resp/memory.ts';
 import type { GrpcCall, GrpcFailure } from './call.ts';
 import { GrpcConnection, type GrpcConnectionOptions } from './connection.ts';
 import { Dispatcher, type Methods } from './dispatcher.ts';
@@ -140,11 +139,9 @@ export class GrpcServer {
     call.maxBytes = method.maxBytes;
     if (!method.needsToken) return null;
     if (isSpare) return tooManyConnections('node');
-    try {
-      call.client = this.#authenticator.clientOf(call.headers.authorization, false, socket);
-    } catch (error) {
-      return { code: status.UNAUTHENTICATED, details: explain(error) };
-    }
+    const client = this.#authenticator.clientOf(call.headers.authorization, false, socket);
+    if ('code' in client) return { code: status.UNAUTHENTICATED, details: client.reason };
+    call.client = client;
     if (!this.#authenticator.requiresToken || this.#options.clients.claim(socket, call.client)) return null;
     this.#connections.get(socket)?.end();
     return tooManyConnections('token');

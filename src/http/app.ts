@@ -1,14 +1,16 @@
 /** Serves the route table, through Koa and through the fast path. server.ts does the listening. */
+
 import type { Agent, RequestListener } from 'node:http';
 import Router from '@koa/router';
 import Koa from 'koa';
-import { Metrics } from '../api/metrics.ts';
 import type { Api } from '../api/service.ts';
 import { NO_TOKENS } from '../auth/access.ts';
+import { Authenticator, type Remote } from '../auth/authenticator.ts';
 import { REQUEST_TIMEOUT_MS } from '../limits.ts';
 import { OPEN } from '../net/security.ts';
+import { Metrics } from '../statistics/metrics.ts';
 import { SnapshotAbortedError } from '../store/errors.ts';
-import { Authenticator, type Remote } from './authenticator.ts';
+import { requireClient } from './authorization.ts';
 import { allowOrigins, allowsHost, type BrowserOptions, guardAgainstPages } from './browsers.ts';
 import { dispatch, dispatchFast, failedRequest, headOf } from './dispatch.ts';
 import { isDisconnect, type OnError } from './errors.ts';
@@ -122,7 +124,7 @@ function createKoa(app: App, browsers: BrowserOptions, options: AppOptions): Koa
     const { method, path, headers } = ctx;
     const isPublic =
       path.startsWith('/peer/') || routesAt(path).some(({ permission }) => permission === 'public');
-    if (!isPublic) app.authenticator.clientOf(headers.authorization, isRead(method), ctx.req.socket);
+    if (!isPublic) requireClient(app.authenticator, headers.authorization, isRead(method), ctx.req.socket);
     const matched: Router['stack'] = ctx.matched ?? [];
     const ofPeers = matched.flatMap((layer) => layer.methods);
     respond(ctx, unrouted(method, path, ofPeers));

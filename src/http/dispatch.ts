@@ -3,9 +3,10 @@
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import type { Context } from 'koa';
 import { Client } from '../auth/access.ts';
+import type { Remote } from '../auth/authenticator.ts';
 import { MAX_INCREMENT_BODY } from '../limits.ts';
 import { quote } from '../observe/quote.ts';
-import { authorize, type Remote } from './authenticator.ts';
+import { authorize, requireClient } from './authorization.ts';
 import { cached } from './cache.ts';
 import { invalid, type OnError, outcomeOfError, rejection, responseTo } from './errors.ts';
 import { digitsOf, isJson, parseObject, writeFormat } from './json.ts';
@@ -42,7 +43,7 @@ function authenticate(
     authenticator.reportFailure(authorization, socket);
     throw rejection('not-allowed', 'the gateway must send a valid token in the Quorate-Token header');
   }
-  const client = authenticator.clientOf(authorization, !isWrite(route), socket);
+  const client = requireClient(authenticator, authorization, !isWrite(route), socket);
   if (route.permission === 'admin' && !client.may('admin', ''))
     throw rejection('not-allowed', `this requires an admin token, which ${quote(client.name)} is not`);
   return client;

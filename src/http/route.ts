@@ -4,11 +4,11 @@
  */
 import type { Agent, IncomingHttpHeaders } from 'node:http';
 import type { Context } from 'koa';
-import type { Metrics } from '../api/metrics.ts';
 import type { Api } from '../api/service.ts';
 import type { Client } from '../auth/access.ts';
+import type { Authenticator } from '../auth/authenticator.ts';
 import type { Log } from '../observe/log.ts';
-import type { Authenticator } from './authenticator.ts';
+import type { Metrics } from '../statistics/metrics.ts';
 import type { JsonObject } from './json.ts';
 import type { Arguments, Ignores, Parameter } from './query.ts';
 import type { Form, HttpResponse, Respond } from './response.ts';

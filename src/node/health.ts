@@ -1,7 +1,7 @@
-import type { Metrics } from '../api/metrics.ts';
 import type { Readiness } from '../api/service.ts';
 import { LOW_DISK_SPACE_BYTES, ticks } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
+import type { Metrics } from '../statistics/metrics.ts';
 import type { SpaceListener } from '../store/space-monitor.ts';
 
 const CHECK_INTERVAL_TICKS = ticks(1_000);

@@ -2,15 +2,13 @@ import { randomUUID } from 'node:crypto';
 import type { Agent } from 'node:http';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { Metrics, metered } from '../api/metrics.ts';
-import { thresholdReporter } from '../api/policy-metrics.ts';
 import type { NodeService } from '../api/service.ts';
 import { type Access, NO_TOKENS } from '../auth/access.ts';
+import { Authenticator } from '../auth/authenticator.ts';
 import { TokenReloader } from '../auth/tokens.ts';
 import { hostAndPort, nodeEndpoint } from '../cluster/addresses.ts';
 import type { GrpcServer } from '../grpc/server.ts';
 import { createHandler } from '../http/app.ts';
-import { Authenticator } from '../http/authenticator.ts';
 import { HttpServer } from '../http/server.ts';
 import {
   DISK_CHECK_INTERVAL_MS,
@@ -37,6 +35,8 @@ import { loadPolicies, PolicyReloader } from '../policy/reload.ts';
 import { ScriptCache } from '../resp/scripts/cache.ts';
 import { createRespServer, type RespServer } from '../resp/server.ts';
 import { checkPeerAuthentication, type ListenAddress, type Settings } from '../settings.ts';
+import { Metrics, metered } from '../statistics/metrics.ts';
+import { thresholdReporter } from '../statistics/policy-metrics.ts';
 import { archiveDirectory, freeBytes, usedBytes } from '../store/directory.ts';
 import { StoreInUseError } from '../store/errors.ts';
 import { openLmdbStore } from '../store/lmdb-store.ts';

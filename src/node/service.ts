@@ -15,10 +15,8 @@ import type {
   Result,
   Unavailable,
 } from '../api/execute.ts';
-import { backupOf, statesUnder } from '../api/export.ts';
 import { isShadowName } from '../api/names.ts';
 import { withPolicies } from '../api/policies.ts';
-import { PolicyMetrics } from '../api/policy-metrics.ts';
 import {
   failureOf,
   isolated,
@@ -41,6 +39,7 @@ import type {
   Watcher,
 } from '../api/service.ts';
 import { Shadow } from '../api/shadow.ts';
+import { backupOf, statesUnder } from '../backup/export.ts';
 import type { ClusterTime } from '../cluster/clocks.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { membersOf } from '../cluster/membership.ts';
@@ -56,6 +55,7 @@ import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
 import type { Policies } from '../policy/policies.ts';
 import type { Settings } from '../settings.ts';
+import { PolicyMetrics } from '../statistics/policy-metrics.ts';
 import type { NodeStore, Snapshot } from '../store/store.ts';
 import type { SnapshotReply } from '../sync/snapshots.ts';
 import { ClusterNode, type ClusterNodeOptions } from './cluster-node.ts';

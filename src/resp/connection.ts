@@ -10,6 +10,7 @@ import {
   TCP_KEEP_ALIVE_MS,
   WORK_PER_INCREMENT,
 } from '../limits.ts';
+import { type Consumer, OVERHEAD_BYTES, STRING_BYTES } from '../net/memory-budget.ts';
 import { type Scheduler, TimeSlice } from '../net/scheduler.ts';
 import { receive } from '../net/sockets.ts';
 import {
@@ -25,7 +26,6 @@ import {
 import { prepare } from './commands.ts';
 import type { CommandContext } from './definition.ts';
 import type { Caller, Increments } from './increments.ts';
-import { type Consumer, OVERHEAD_BYTES, STRING_BYTES } from './memory.ts';
 import { CommandOrder, NO_ACTIONS, type Ordered } from './order.ts';
 import { Output } from './output.ts';
 import { CommandReader, ProtocolError } from './parser.ts';

@@ -2,11 +2,11 @@
 import { InvalidName } from '../api/names.ts';
 import type { Api, NodeService } from '../api/service.ts';
 import type { Access } from '../auth/access.ts';
+import type { MemoryBudget } from '../net/memory-budget.ts';
 import type { Settings } from '../settings.ts';
 import { immediate, type Prepared } from './actions.ts';
 import { CommandError, excerpt } from './arguments.ts';
 import type { Cursors } from './keyspace.ts';
-import type { MemoryBudget } from './memory.ts';
 import { array, error, simple } from './reply.ts';
 import type { ScriptCache } from './scripts/cache.ts';
 import type { Interpreter } from './scripts/round.ts';

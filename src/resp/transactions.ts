@@ -12,6 +12,7 @@ import {
   MAX_TRANSACTION_KEYS,
   OPERATIONS_PER_BATCH,
 } from '../limits.ts';
+import { OVERHEAD_BYTES, STRING_BYTES } from '../net/memory-budget.ts';
 import {
   type Action,
   type ActionResult,
@@ -27,7 +28,6 @@ import {
 } from './actions.ts';
 import { CommandError } from './arguments.ts';
 import { type ByName, type CommandContext, PLAIN, type RespCommand } from './definition.ts';
-import { OVERHEAD_BYTES, STRING_BYTES } from './memory.ts';
 import { array, error, OK, type Work } from './reply.ts';
 import type { Session, Transaction } from './session.ts';
 

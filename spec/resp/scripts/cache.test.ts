@@ -1,5 +1,4 @@
 import test, { type ExecutionContext } from 'ava';
-import { ScriptMetrics } from '../../../src/api/metrics.ts';
 import { MalformedError } from '../../../src/bytes.ts';
 import type { ScriptMessage } from '../../../src/cluster/messages.ts';
 import { HEADER_BYTES } from '../../../src/codec/frame.ts';
@@ -13,6 +12,7 @@ import {
   SCRIPT_SYNC_BYTES,
 } from '../../../src/limits.ts';
 import { ScriptCache, scriptOf } from '../../../src/resp/scripts/cache.ts';
+import { ScriptMetrics } from '../../../src/statistics/metrics.ts';
 import { IGNORING } from '../../transport/messages.ts';
 
 const CAPACITY = SCRIPT_CACHE_BYTES / SCRIPT_OVERHEAD_BYTES;

@@ -1,12 +1,12 @@
 /** Three in-process nodes with real Lua. They tick only when a test says so, so a reservation that is never used hangs. */
 import type { ExecutionContext } from 'ava';
-import { Metrics, metered } from '../../../src/api/metrics.ts';
 import type { Access } from '../../../src/auth/access.ts';
 import { ConnectionLimits, UNLIMITED } from '../../../src/net/connection-limits.ts';
 import { OPEN } from '../../../src/net/security.ts';
 import type { Eviction } from '../../../src/resp/connection.ts';
 import { ScriptCache } from '../../../src/resp/scripts/cache.ts';
 import { createRespServer } from '../../../src/resp/server.ts';
+import { Metrics, metered } from '../../../src/statistics/metrics.ts';
 import { TestCluster } from '../../engine/test-cluster.ts';
 import { connectRaw } from '../../net/raw-client.ts';
 import { TestService } from '../../node/test-service.ts';

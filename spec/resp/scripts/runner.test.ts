@@ -2,7 +2,6 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import test from 'ava';
 import type { Result } from '../../../src/api/execute.ts';
-import { metered, ProtocolMetrics, ScriptMetrics } from '../../../src/api/metrics.ts';
 import { isolated } from '../../../src/api/reasons.ts';
 import { Client } from '../../../src/auth/access.ts';
 import { applyOperation } from '../../../src/counter/operation.ts';
@@ -22,6 +21,7 @@ import type {
   ThreadName,
 } from '../../../src/resp/scripts/round.ts';
 import { ScriptCaller, ScriptRunner } from '../../../src/resp/scripts/runner.ts';
+import { metered, ProtocolMetrics, ScriptMetrics } from '../../../src/statistics/metrics.ts';
 import { type Intercept, plain, TestService } from '../../node/test-service.ts';
 
 const tokenNamed = (name: string) => new Client(name, { read: [''], add: [''], admin: false });

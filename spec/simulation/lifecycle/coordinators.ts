@@ -1,6 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
 import { allOrNothing } from '../../../src/api/all-or-nothing.ts';
-import { isEntry } from '../../../src/api/backup.ts';
 import type {
   AllOrNothing,
   AllOrNothingResult,
@@ -8,9 +7,10 @@ import type {
   Result,
   WriteRequest,
 } from '../../../src/api/execute.ts';
-import { backupOf } from '../../../src/api/export.ts';
 import { withKey } from '../../../src/api/keys.ts';
 import { type Reasons, resultOf } from '../../../src/api/reasons.ts';
+import { backupOf } from '../../../src/backup/export.ts';
+import { isEntry } from '../../../src/backup/records.ts';
 import type { BatchedOperation } from '../../../src/counter/operation.ts';
 import type { Snapshot } from '../../../src/store/store.ts';
 import { viewOf } from '../../api/cluster.ts';

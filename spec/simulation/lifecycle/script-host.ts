@@ -1,6 +1,5 @@
 /** Runs the real script runner on a simulated node. Functions stand in for Lua, and the ledger is the oracle. */
 import type { Execute, Result, WriteRequest } from '../../../src/api/execute.ts';
-import { ScriptMetrics } from '../../../src/api/metrics.ts';
 import { resultOf, unavailable } from '../../../src/api/reasons.ts';
 import type { NodeService } from '../../../src/api/service.ts';
 import { type Client, NO_TOKENS } from '../../../src/auth/access.ts';
@@ -19,6 +18,7 @@ import type {
   ThreadName,
 } from '../../../src/resp/scripts/round.ts';
 import { type ScriptCaller, type ScriptOutcome, ScriptRunner } from '../../../src/resp/scripts/runner.ts';
+import { ScriptMetrics } from '../../../src/statistics/metrics.ts';
 import type { SeededRandom } from '../../history/random.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Host, Process } from '../host.ts';

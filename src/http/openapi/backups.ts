@@ -1,7 +1,7 @@
 /** The OpenAPI descriptions of the routes for backups. */
 
 import * as z from 'zod';
-import { CounterRecord, EntryRecord, RESTORE_OUTCOMES } from '../../api/backup.ts';
+import { CounterRecord, EntryRecord, RESTORE_OUTCOMES } from '../../backup/records.ts';
 import { VERSION_NAMES } from '../../counter/version.ts';
 import { COUNTERS_PER_IMPORT, EXPORT_SLOTS, MAX_IMPORT_BODY } from '../../limits.ts';
 import { errorResponse, headersOf, NAME, object, success, TEXT } from './parts.ts';

@@ -1,8 +1,6 @@
 /** The routes that help in an incident: the busiest counters, one counter's details, and the node's recent history. */
 
-import type { Top, UpperBounds } from '../../api/activity.ts';
 import type { Read, Result } from '../../api/execute.ts';
-import type { Metrics } from '../../api/metrics.ts';
 import { shadowName } from '../../api/names.ts';
 import { type QuotaUsage, quotaOf, remainingIn } from '../../api/quotas.ts';
 import { assignablePolicy } from '../../api/shadow.ts';
@@ -14,6 +12,8 @@ import { usageOf } from '../../counter/limits/usage.ts';
 import { expiresAt, NOTHING, type Value, visibleValue } from '../../counter/value.ts';
 import { DEFAULT_TOP, HISTORY_INTERVAL_MS, MAX_TOP, TOP_WINDOW_MS } from '../../limits.ts';
 import { spanOf } from '../../policy/bounds.ts';
+import type { Top, UpperBounds } from '../../statistics/activity.ts';
+import type { Metrics } from '../../statistics/metrics.ts';
 import { activityDocs } from '../openapi/activity.ts';
 import { pageLimit } from '../query.ts';
 import { jsonResponse } from '../response.ts';

@@ -11,7 +11,7 @@ import type { Rejected } from '../../counter/result.ts';
 import { GENERATED_KEY_RETENTION_MS, MAX_ALL_OR_NOTHING } from '../../limits.ts';
 import { quote } from '../../observe/quote.ts';
 import { integer } from '../../policy/bounds.ts';
-import { authorize } from '../authenticator.ts';
+import { authorize } from '../authorization.ts';
 import { invalid, within } from '../errors.ts';
 import type { Arguments } from '../query.ts';
 import { type HttpResponse, problem, withOutcome } from '../response.ts';

@@ -3,6 +3,9 @@
 import type { Context } from 'koa';
 import * as z from 'zod';
 import { tokenOf } from '../../api/audit.ts';
+import type { Result } from '../../api/execute.ts';
+import type { Api, NodeService } from '../../api/service.ts';
+import { writeBackup } from '../../backup/file.ts';
 import {
   arrayOfAtMost,
   CounterRecord,
@@ -11,11 +14,8 @@ import {
   jsonLine,
   Time,
   versionFor,
-} from '../../api/backup.ts';
-import { writeBackup } from '../../api/backup-file.ts';
-import type { Result } from '../../api/execute.ts';
-import { type Restored, restoreCounter, restoreEntry } from '../../api/restore.ts';
-import type { Api, NodeService } from '../../api/service.ts';
+} from '../../backup/records.ts';
+import { type Restored, restoreCounter, restoreEntry } from '../../backup/restore.ts';
 import { VERSION_NAMES } from '../../counter/version.ts';
 import {
   COUNTERS_PER_IMPORT,

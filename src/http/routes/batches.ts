@@ -15,7 +15,7 @@ import {
 } from '../../limits.ts';
 import { quote } from '../../observe/quote.ts';
 import { integer } from '../../policy/bounds.ts';
-import { authorize } from '../authenticator.ts';
+import { authorize } from '../authorization.ts';
 import { badRequest, invalid, within } from '../errors.ts';
 import { expecting, isJson, parseObject, writeFormat } from '../json.ts';
 import { counterDocs } from '../openapi/counters.ts';

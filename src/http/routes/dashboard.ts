@@ -3,8 +3,6 @@
  * behalf, and the page shows the cluster from this node's point of view.
  */
 import type { Agent } from 'node:http';
-import type { Top } from '../../api/activity.ts';
-import { mergeRankings, type Ranked } from '../../api/top.ts';
 import {
   DASHBOARD_PEER_TIMEOUT_MS,
   DASHBOARD_TOP,
@@ -15,6 +13,8 @@ import {
 } from '../../limits.ts';
 import { httpRequest } from '../../net/http-client.ts';
 import { Pool } from '../../net/pool.ts';
+import type { Top } from '../../statistics/activity.ts';
+import { mergeRankings, type Ranked } from '../../statistics/top.ts';
 import { peerUrl } from '../../transport/peer-client.ts';
 import { HttpProblem } from '../errors.ts';
 import type { Parameter } from '../query.ts';

@@ -14,7 +14,7 @@ import { planUnknown } from '../../api/policies.ts';
 import { isolated, unavailable } from '../../api/reasons.ts';
 import { ALLOWANCE_PERIOD_MS, MAX_LOGGED_GATEWAY_PROBLEMS } from '../../limits.ts';
 import { throttled } from '../../observe/throttle.ts';
-import { authorize } from '../authenticator.ts';
+import { authorize } from '../authorization.ts';
 import { gatewayDocs } from '../openapi/gateway.ts';
 import {
   type HttpResponse,

@@ -2,12 +2,12 @@
 
 import { readdirSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
-import type { Metrics, Outcomes, ProtocolMetrics, ScriptMetrics } from '../../api/metrics.ts';
 import type { ConfigReport, NodeService, NodeStats } from '../../api/service.ts';
 import { VERSION_NAMES } from '../../counter/version.ts';
 import { BUILD } from '../../observe/build.ts';
 import type { Histogram, Labels, Metric } from '../../observe/prometheus.ts';
 import { maxDescriptors } from '../../observe/ulimit.ts';
+import type { Metrics, Outcomes, ProtocolMetrics, ScriptMetrics } from '../../statistics/metrics.ts';
 
 /** The version of the time zone data in use, such as `2026e`. */
 export const TZDATA = process.versions.tz ?? 'unknown';

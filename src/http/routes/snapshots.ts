@@ -29,8 +29,8 @@ interface Use {
 }
 
 /**
- * A pool for which tokens queue, with one place each. Ranks can't tell a billing job from a customer with an unrelated prefix,
- * so a slot is also taken away from a client that keeps others waiting by reading slowly.
+ * Limits concurrent snapshots. If all slots are in use, each token may queue one request. Ranks can't tell a billing job from a
+ * customer with an unrelated prefix, so a client also loses its slot if it reads slowly while others are waiting.
  */
 class Slots extends Pool {
   readonly #running = new Set<Use>();

@@ -1,12 +1,12 @@
 /** Status, metrics and health check routes. */
 
 import { performance } from 'node:perf_hooks';
-import type { Metrics, ProtocolMetrics } from '../../api/metrics.ts';
 import type { NodeService, Readiness } from '../../api/service.ts';
 import type { Policy } from '../../counter/limits/policy.ts';
 import { VERSION_NAMES } from '../../counter/version.ts';
 import { BUILD } from '../../observe/build.ts';
 import { BOUNDS, EXPOSITION, exposition, type Histogram } from '../../observe/prometheus.ts';
+import type { Metrics, ProtocolMetrics } from '../../statistics/metrics.ts';
 import { nodeDocs } from '../openapi/node.ts';
 import { fileResponse, type HttpResponse, problem } from '../response.ts';
 import type { Route } from '../route.ts';

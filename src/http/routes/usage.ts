@@ -2,10 +2,10 @@
 import { createHash } from 'node:crypto';
 import type { Context } from 'koa';
 import { Temporal } from 'temporal-polyfill';
-import { jsonLine } from '../../api/backup.ts';
 import type { OpenReport, Read, Request, Result } from '../../api/execute.ts';
 import { NO_TIME, unavailable } from '../../api/reasons.ts';
 import type { NodeService } from '../../api/service.ts';
+import { jsonLine } from '../../backup/records.ts';
 import { CALENDAR_UNITS, partsOf } from '../../counter/limits/calendar.ts';
 import { type UsagePeriod, usageOf } from '../../counter/limits/usage.ts';
 import { NOTHING_CLOSED } from '../../counter/register/closed-time.ts';

@@ -2,6 +2,7 @@
 
 import type { Read, Result, Unavailable, Unknown } from '../../api/execute.ts';
 import type { NodeService } from '../../api/service.ts';
+import { slotToken } from '../../api/slot.ts';
 import type { Address } from '../../cluster/configuration.ts';
 import { held } from '../../counter/holds/hold-groups.ts';
 import type { Assignment } from '../../counter/limits/policy.ts';
@@ -10,7 +11,6 @@ import type { VoteId } from '../../paxos/ballot.ts';
 import { assignmentJson } from '../../policy/assignment.ts';
 import { rejection } from '../errors.ts';
 import { type Headers, type HttpResponse, problem } from '../response.ts';
-import { slotToken } from './slot.ts';
 
 /** In seconds. */
 export const RETRY_AFTER = '1';

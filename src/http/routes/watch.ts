@@ -2,11 +2,11 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { NodeService } from '../../api/service.ts';
+import { slotToken } from '../../api/slot.ts';
 import type { Client } from '../../auth/access.ts';
 import { NOTHING, visibleValue } from '../../counter/value.ts';
 import { WATCH_HEARTBEAT_INTERVAL_MS } from '../../limits.ts';
 import { sendResponse } from '../response.ts';
-import { slotToken } from './slot.ts';
 import { type Amount, failureResponse, stockOf } from './values.ts';
 
 export const EVENT_STREAM = 'text/event-stream';

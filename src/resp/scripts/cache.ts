@@ -4,7 +4,6 @@
  * that is best effort, and none of it is persistent.
  */
 import { hash } from 'node:crypto';
-import type { ScriptMetrics } from '../../api/metrics.ts';
 import type { ScriptMessage } from '../../cluster/messages.ts';
 import {
   SCRIPT_BYTES_PER_MESSAGE,
@@ -13,6 +12,7 @@ import {
   SCRIPT_SYNC_BYTES,
 } from '../../limits.ts';
 import type { NodeId } from '../../paxos/ballot.ts';
+import type { ScriptMetrics } from '../../statistics/metrics.ts';
 import { FairLru } from './fair-lru.ts';
 import type { Script } from './round.ts';
 

@@ -4,7 +4,6 @@
  * is committed only if the counter still has that value. Otherwise they run again (docs/internals/protocol.md, "Scripts").
  */
 import type { Result, Unavailable, Unknown } from '../../api/execute.ts';
-import type { ScriptMetrics } from '../../api/metrics.ts';
 import { OVERLOADED, unavailable } from '../../api/reasons.ts';
 import type { Api } from '../../api/service.ts';
 import type { Client } from '../../auth/access.ts';
@@ -17,6 +16,7 @@ import {
   SCRIPT_QUEUE_TIMEOUT_MS,
   SCRIPTS_PER_ROUND,
 } from '../../limits.ts';
+import type { ScriptMetrics } from '../../statistics/metrics.ts';
 import type { Failures, Interpreter, Job, JobOutcome, RoundOutcome, ThreadName } from './round.ts';
 
 /** A connection that sends scripts. */

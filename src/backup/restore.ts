@@ -1,5 +1,8 @@
 /** Restores the records of a backup. Each restore is an ordinary operation, so it is safe to retry at any node. */
 import { isDeepStrictEqual } from 'node:util';
+import type { AppliedReply, Result } from '../api/execute.ts';
+import { NO_TIME } from '../api/reasons.ts';
+import type { Api } from '../api/service.ts';
 import { HASH_LENGTH } from '../counter/entries/digest.ts';
 import { isClosed } from '../counter/limits/meters.ts';
 import { type Assignment, NO_ASSIGNMENT } from '../counter/limits/policy.ts';
@@ -13,10 +16,7 @@ import {
   recordOf,
   restoredContent,
   restoredValue,
-} from './backup.ts';
-import type { AppliedReply, Result } from './execute.ts';
-import { NO_TIME } from './reasons.ts';
-import type { Api } from './service.ts';
+} from './records.ts';
 
 /** `reason` explains why the record must be retried. */
 export type Restored = RestoreResult & { readonly reason?: string; readonly isDiskFull?: true };

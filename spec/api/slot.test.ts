@@ -1,6 +1,6 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { slotToken } from '../../src/http/routes/slot.ts';
+import { slotToken } from '../../src/api/slot.ts';
 import { compareVotes } from '../../src/paxos/ballot.ts';
 
 const number = fc.oneof(

@@ -1,6 +1,6 @@
 import test from 'ava';
-import type { CounterRecord } from '../../src/api/backup.ts';
-import { restoreCounter } from '../../src/api/restore.ts';
+import type { CounterRecord } from '../../src/backup/records.ts';
+import { restoreCounter } from '../../src/backup/restore.ts';
 import { apiOf, TestService } from '../node/test-service.ts';
 
 const EXPORTED_AT = Date.UTC(2026, 0, 1);

@@ -1,5 +1,5 @@
-/** Limits the memory of all Redis connections together, like `maxmemory-clients` in Redis. gRPC has one too. */
-import type { Client } from '../auth/access.ts';
+/** Limits the memory of all connections to one port together, like `maxmemory-clients` in Redis. */
+import type { Holder } from './pool.ts';
 
 /** Estimated bytes of a queued or in-flight command, and of each of its actions, excluding arguments. */
 export const OVERHEAD_BYTES = 256;
@@ -8,7 +8,7 @@ export const STRING_BYTES = 32;
 
 export interface Consumer {
   /** Null before authentication. */
-  readonly client: Client | null;
+  readonly client: Holder | null;
   /** Bytes last reported. Only `MemoryBudget` changes it. */
   reportedBytes: number;
   /** Closes the connection and frees its memory. */
@@ -68,7 +68,7 @@ export class MemoryBudget {
    */
   #evict(): void {
     const candidates = [...this.#consumers].filter(({ reportedBytes }) => reportedBytes > 0);
-    const totals = new Map<Client | null, number>([[null, Number.MAX_VALUE]]);
+    const totals = new Map<Holder | null, number>([[null, Number.MAX_VALUE]]);
     for (const { client, reportedBytes } of candidates)
       totals.set(client, (totals.get(client) ?? 0) + reportedBytes);
     const totalOf = ({ client }: Consumer) => totals.get(client) ?? 0;

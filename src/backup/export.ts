@@ -1,5 +1,7 @@
 /** Turns a snapshot of one node's store into the records of a backup, or the states for a report. */
 
+import type { Backup } from '../api/execute.ts';
+import { isShadowName } from '../api/names.ts';
 import { type EntryRow, rowsAbove } from '../counter/entries/recent-entries.ts';
 import { compareNames } from '../counter/name-order.ts';
 import { type CounterState, closedValue, counts, zero } from '../counter/register/state.ts';
@@ -9,23 +11,8 @@ import { MAX_CLOCK_SKEW_MS } from '../limits.ts';
 import { compareVotes, type NodeId } from '../paxos/ballot.ts';
 import { openVote } from '../paxos/learner.ts';
 import { type CounterRegister, entryKey, type Snapshot, type StoredCounter } from '../store/store.ts';
-import { type BackupRecord, entryRecordOf, hasState, recordOf } from './backup.ts';
 import { FinishedRequests } from './finished-requests.ts';
-import { isShadowName } from './names.ts';
-
-export interface Backup {
-  /** No record needs a higher one. */
-  readonly clusterVersion: ClusterVersion;
-  /** Entries that expire at or before this Unix time in milliseconds are forgotten. */
-  readonly horizon: number;
-  /** An upper estimate of the number of records. */
-  readonly size: number;
-  /**
-   * Yields the counters and then the entries, in the order of a backup file, and null for each stored record that is left
-   * out. It returns the number of counters that may lack entries, which is 0 unless the export is local.
-   */
-  readonly records: Generator<BackupRecord | null, number>;
-}
+import { type BackupRecord, entryRecordOf, hasState, recordOf } from './records.ts';
 
 export interface ExportOptions {
   /** The snapshot's own node, if the export is local. Null if the snapshot is linearizable. */
@@ -39,7 +26,7 @@ export interface ExportOptions {
   readonly isSynchronized: boolean;
 }
 
-export function backupOf(snapshot: Snapshot, options: ExportOptions): Backup {
+export function backupOf(snapshot: Snapshot, options: ExportOptions): Backup<BackupRecord> {
   return {
     clusterVersion: snapshot.shared.acks.version,
     horizon: snapshot.shared.acks.horizon,
@@ -65,7 +52,7 @@ export function* statesUnder(snapshot: Snapshot, prefix: string): Generator<read
  * acknowledged: a node learns the outcome after the client does, or never if the leader is lost. But a vote at or below the
  * commit point that isn't the chosen vote has lost, and never counts.
  */
-function* recordsOf(snapshot: Snapshot, options: ExportOptions): Backup['records'] {
+function* recordsOf(snapshot: Snapshot, options: ExportOptions): Backup<BackupRecord>['records'] {
   const { commitPoint, acks } = snapshot.shared;
   const { self, now, isSynchronized } = options;
   /** The recent entries of votes that aren't known to be chosen have no rows yet. */

@@ -1,11 +1,14 @@
-/** Authenticates requests by their Authorization header, and enforces the token's permissions. */
+/** Authenticates requests by their Authorization header, for HTTP and gRPC. */
 
 import type { Socket } from 'node:net';
-import type { Access, Client } from '../auth/access.ts';
-import { quote } from '../observe/quote.ts';
-import { HttpProblem, rejection } from './errors.ts';
+import type { Access, Client } from './access.ts';
 
 export type Remote = Pick<Socket, 'remoteAddress'>;
+
+interface Unauthenticated {
+  readonly code: 'token-needed' | 'not-allowed';
+  readonly reason: string;
+}
 
 interface KnownCredentials {
   readonly client: Client;
@@ -14,8 +17,7 @@ interface KnownCredentials {
 
 const BEARER = /^Bearer +([^ ]+) *$/i;
 const BASIC = /^Basic +([\w+/=-]+) *$/i;
-/** Browsers prompt for a user name and password only if `Basic` comes first. */
-const CHALLENGE = 'Basic realm="Quorate", charset="UTF-8", Bearer realm="Quorate"';
+const ADVICE = 'send "Authorization: Bearer TOKEN"';
 /** The size of the Authorization header cache, which avoids hashing the token on every request. */
 const MAX_CACHED = 1_024;
 
@@ -33,19 +35,20 @@ export class Authenticator {
     return this.#access.anonymous === null;
   }
 
-  /** Throws an HttpProblem if authentication fails. `reads` is true for read-only requests. */
-  clientOf(authorization: string | undefined, reads: boolean, socket?: Remote): Client {
+  /** `reads` is true for read-only requests. */
+  clientOf(authorization: string | undefined, reads: boolean, socket?: Remote): Client | Unauthenticated {
     const { anonymous } = this.#access;
     if (anonymous !== null) return anonymous;
     const known = this.#known(authorization ?? '');
     if (known === null) {
       this.reportFailure(authorization, socket);
-      throw unknown(!authorization);
+      const what = authorization ? 'the token is invalid' : 'this node requires a token';
+      return { code: 'token-needed', reason: `${what}: ${ADVICE}; nothing was changed` };
     }
     const { client, isBasic } = known;
     // Browsers attach Basic credentials automatically, even to requests forged by another site.
     if (isBasic && !reads)
-      throw rejection('not-allowed', 'Basic authentication is read-only: send "Authorization: Bearer TOKEN"');
+      return { code: 'not-allowed', reason: `Basic authentication is read-only: ${ADVICE}` };
     return client;
   }
 
@@ -77,22 +80,4 @@ function credentialsIn(authorization: string) {
   const [, encoded] = BASIC.exec(authorization) ?? [];
   const [, name, password] = /^([^:]*):(.*)$/s.exec(Buffer.from(encoded ?? '', 'base64').toString()) ?? [];
   return { secret: secret ?? password ?? '', name: name || null, isBasic: secret === undefined };
-}
-
-function unknown(isMissing: boolean): HttpProblem {
-  const what = isMissing ? 'this node requires a token' : 'the token is invalid';
-  return new HttpProblem('token-needed', `${what}: send "Authorization: Bearer TOKEN"; nothing was changed`, {
-    headers: { 'WWW-Authenticate': CHALLENGE },
-  });
-}
-
-const VERBS = { read: 'read', add: 'change', assign: 'assign a plan to' };
-
-/** Throws an HttpProblem unless the client has `right` on all counters with the prefix `names`. */
-export function authorize(client: Client, right: keyof typeof VERBS, names: string): void {
-  if (client.may(right, names)) return;
-  const what = names === '' ? 'all counters' : quote(names);
-  const prefixes = client.permissions?.[right]?.map(quote).join(' or ') ?? '';
-  const others = prefixes === '' ? '' : `, only names that start with ${prefixes}`;
-  throw rejection('not-allowed', `the token ${quote(client.name)} may not ${VERBS[right]} ${what}${others}`);
 }

@@ -1,8 +1,5 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { Activity } from '../../src/api/activity.ts';
-import { Metrics, metered } from '../../src/api/metrics.ts';
-import { mergeRankings, type Ranking, SpaceSaving } from '../../src/api/top.ts';
 import { hashName } from '../../src/counter/name-order.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
 import { GET_HOLD } from '../../src/counter/ops/get-hold.ts';
@@ -17,7 +14,10 @@ import {
   TOP_SKETCH_SIZE,
   TOP_WINDOW_MS,
 } from '../../src/limits.ts';
-import { ApiCluster, all, COMMIT, onHold, part, place } from './cluster.ts';
+import { Activity } from '../../src/statistics/activity.ts';
+import { Metrics, metered } from '../../src/statistics/metrics.ts';
+import { mergeRankings, type Ranking, SpaceSaving } from '../../src/statistics/top.ts';
+import { ApiCluster, all, COMMIT, onHold, part, place } from '../api/cluster.ts';
 
 const everything = () => true;
 

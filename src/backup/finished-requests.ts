@@ -1,11 +1,11 @@
+import type { PartReply, Send } from '../api/attempt.ts';
+import { recover } from '../api/recovery.ts';
 import { decodeContent, isUnfinished, unfinishedHold } from '../counter/entries/entry.ts';
 import { applyKeyed, type StoredEntries } from '../counter/entries/keys.ts';
 import { type Entry, type EntryRow, NO_ENTRIES, recentEntry } from '../counter/entries/recent-entries.ts';
 import { type CounterState, valueIn } from '../counter/register/state.ts';
 import { latestValue, type Value, withoutUnfinished } from '../counter/value.ts';
 import { entryKey, type Snapshot } from '../store/store.ts';
-import type { PartReply, Send } from './attempt.ts';
-import { recover } from './recovery.ts';
 
 /**
  * Runs recovery against a snapshot, in memory, so that a backup has each all-or-nothing request in full or not at all. The

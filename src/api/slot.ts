@@ -1,5 +1,5 @@
 /** The token in `Counter-Slot`, in the `slot` field of JSON responses and in the IDs of a watch's events. */
-import { compareBallots, startOf, type VoteId } from '../../paxos/ballot.ts';
+import { compareBallots, startOf, type VoteId } from '../paxos/ballot.ts';
 
 /** Node IDs are random UUIDs, so the first few digits are enough to order them. */
 const NODE_DIGITS = 8;

@@ -1,5 +1,8 @@
 /** Request counts and latencies since the node started. */
 
+import type { AppliedReply, Decided, Execute, Request, Result } from '../api/execute.ts';
+import { type Outcome, outcomeOf, outcomeOfReply } from '../api/outcome.ts';
+import { lacksKey } from '../api/reasons.ts';
 import {
   type BatchedOperation,
   boundsIn,
@@ -9,11 +12,8 @@ import {
 } from '../counter/operation.ts';
 import { Histogram } from '../observe/prometheus.ts';
 import { Activity } from './activity.ts';
-import type { AppliedReply, Decided, Execute, Request, Result } from './execute.ts';
 import { ActivityHistory } from './history.ts';
-import { type Outcome, outcomeOf, outcomeOfReply } from './outcome.ts';
 import { type OnThreshold, PolicyMetrics } from './policy-metrics.ts';
-import { lacksKey } from './reasons.ts';
 
 /** Only a sum can be `recorded`. */
 const noOutcomes = (): Outcomes => ({ counted: 0, refused: 0, 'not-counted': 0, unknown: 0 });

@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto';
 import test from 'ava';
-import { jsonLine } from '../../src/api/backup.ts';
-import { BackupParser, type Defect, InvalidBackup } from '../../src/api/backup-file.ts';
-import { backupOf, HOLD, RESPONSE } from './backups.ts';
+import { BackupParser, type Defect, InvalidBackup } from '../../src/backup/file.ts';
+import { jsonLine } from '../../src/backup/records.ts';
+import { backupOf, HOLD, RESPONSE } from '../cli/backups.ts';
 
 const RECORDS = [
   { name: 'a', value: '0' },

@@ -4,6 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import * as z from 'zod';
+import type { Backup } from '../api/execute.ts';
 import { compareNames } from '../counter/name-order.ts';
 import { type ClusterVersion, LATEST_VERSION, V1_0, V1_1, V1_2 } from '../counter/version.ts';
 import { BYTES_PER_PAGE, EXPORTED_PER_TURN, MAX_BACKUP_LINE_BYTES } from '../limits.ts';
@@ -16,8 +17,7 @@ import {
   isEntry,
   jsonLine,
   Time,
-} from './backup.ts';
-import type { Backup } from './export.ts';
+} from './records.ts';
 
 const FORMAT = 'quorate-backup';
 /**

@@ -1,6 +1,6 @@
 import test from 'ava';
-import { type CounterRecord, isEntry } from '../../src/api/backup.ts';
-import { backupOf, type ExportOptions } from '../../src/api/export.ts';
+import { backupOf, type ExportOptions } from '../../src/backup/export.ts';
+import { type CounterRecord, isEntry } from '../../src/backup/records.ts';
 import { encodeContent } from '../../src/counter/entries/entry.ts';
 import { NO_ENTRIES, stamped, withEntry } from '../../src/counter/entries/recent-entries.ts';
 import { rejectedHold } from '../../src/counter/holds/holds.ts';

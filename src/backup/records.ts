@@ -4,6 +4,7 @@
  */
 
 import * as z from 'zod';
+import { holdKey } from '../api/keys.ts';
 import { DIGEST_PATTERN } from '../counter/entries/digest.ts';
 import {
   type Content,
@@ -41,7 +42,6 @@ import {
   MAX_WINDOW_MS,
 } from '../limits.ts';
 import { quote } from '../observe/quote.ts';
-import { holdKey } from './keys.ts';
 
 const Name = z
   .string()

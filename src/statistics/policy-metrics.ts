@@ -1,12 +1,13 @@
 /** What the policies have decided on this node since it started. */
 
+import type { Decided } from '../api/execute.ts';
+import type { PolicyEvents } from '../api/service.ts';
 import { partsOf } from '../counter/limits/calendar.ts';
 import type { Policy } from '../counter/limits/policy.ts';
 import type { Threshold } from '../counter/result.ts';
 import { MAX_PLAN_METRICS } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
 import { spanOf } from '../policy/bounds.ts';
-import type { Decided } from './execute.ts';
 
 /** `over-limit` is a write that only `soft` or `shadow` mode let through. It is not also `admitted`. */
 export type Decisions = Record<'admitted' | 'rejected' | 'over-limit', number> & {
@@ -14,14 +15,13 @@ export type Decisions = Record<'admitted' | 'rejected' | 'over-limit', number> &
   unjudged?: number;
 };
 
-export class PolicyMetrics {
+export class PolicyMetrics implements PolicyEvents {
   /** By policy, and then by plan. Counters without a plan have the empty name. */
   readonly decisions = new Map<string, Map<string, Decisions>>();
   /** The thresholds that were crossed, by policy. Counters without one have the empty name. */
   readonly thresholds = new Map<string, number>();
   /** The writes that a shadow policy would rule out whatever their amounts, by policy. */
   readonly conflicts = new Map<string, number>();
-  /** The requests that failed with `plan-unknown`. */
   unknownPlans = 0;
   #plans = 0;
 

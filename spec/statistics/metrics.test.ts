@@ -1,9 +1,9 @@
 import test from 'ava';
-import { metered, ProtocolMetrics } from '../../src/api/metrics.ts';
 import { GET } from '../../src/counter/ops/get.ts';
 import { GET_HOLD } from '../../src/counter/ops/get-hold.ts';
+import { metered, ProtocolMetrics } from '../../src/statistics/metrics.ts';
+import { ApiCluster, all, COMMIT, EXTEND, onHold, part, place, VOID } from '../api/cluster.ts';
 import { add } from '../counter/operations.ts';
-import { ApiCluster, all, COMMIT, EXTEND, onHold, part, place, VOID } from './cluster.ts';
 
 const NONE = { counted: 0, refused: 0, 'not-counted': 0, unknown: 0 };
 

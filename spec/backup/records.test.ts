@@ -8,7 +8,7 @@ import {
   recordOf,
   restoredContent,
   restoredValue,
-} from '../../src/api/backup.ts';
+} from '../../src/backup/records.ts';
 import { ByteReader, ByteWriter } from '../../src/bytes.ts';
 import { type Content, decodeContent, encodeContent, type Key } from '../../src/counter/entries/entry.ts';
 import { held, heldIn } from '../../src/counter/holds/hold-groups.ts';
