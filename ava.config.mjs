@@ -30,7 +30,6 @@ const EXTENDED = [
   'spec/resp/{clients,limiters}/*.test.ts',
   'spec/resp/{keyspace,limits,manual,migration,policies}.test.ts',
   'spec/resp/scripts/{cache,failover}.test.ts',
-  'spec/search/*.test.ts',
   'spec/server/*.test.ts',
   'spec/simulation/{changes,failover,lifecycle,pages,partial,simulation,time}.test.ts',
   'spec/store/{check,crash,damage,exclusion,full-disk,lmdb-store,power-cut,snapshot,space}.test.ts',

@@ -2,9 +2,9 @@
  * Usage: node spec/mutants/child.ts NAME PINNED MOST [original]. Simulates a mutant with the seed PINNED and then with
  * the seeds 1 to MOST, and prints what caught it as JSON.
  */
-import type { Simulation } from '../simulation/simulation.ts';
+import type { SimulationName } from '../simulation/table.ts';
 import type { Caught } from './catch.ts';
-import { type Mutant, patchOnLoad } from './mutant.ts';
+import { patchOnLoad } from './mutant.ts';
 import { MUTANTS } from './table.ts';
 
 const [name, pinned, most, code] = process.argv.slice(2);
@@ -18,7 +18,9 @@ interface Runner {
 }
 
 const isPatched = patchOnLoad(code === 'original' ? { ...mutant, to: mutant.from } : mutant);
-const { runSeed, profileOf } = mutant.isOfOperations === true ? await operations() : await simulation(mutant);
+const { runSeed, profileOf } = await (mutant.simulation === 'operations'
+  ? operations()
+  : simulation(mutant.simulation));
 if (!isPatched()) throw new Error(`the simulation does not load src/${mutant.file}`);
 
 let caught: Caught | null = null;
@@ -43,31 +45,9 @@ function* seeds(first: number, last: number): Generator<number> {
     for (let seed = 1; seed <= last; seed += 1) if ((profileOf?.(seed) === profile) === isSame) yield seed;
 }
 
-async function simulation({
-  areNodesChanged,
-  isOfTime,
-  isOfLifecycle,
-  isOfEntries,
-  isOfResizes,
-  isOfScripts,
-  isOfPolicies,
-  isPartial,
-}: Mutant): Promise<Runner> {
-  if (isPartial === true) return seeded((await import('../simulation/partial/run.ts')).PARTIAL);
-  if (isOfPolicies === true) return seeded((await import('../simulation/policies/run.ts')).POLICIES);
-  if (isOfScripts === true) return seeded((await import('../simulation/lifecycle/run.ts')).SCRIPTS);
-  if (isOfResizes === true) return seeded((await import('../simulation/lifecycle/run.ts')).RESIZES);
-  if (isOfEntries === true) return seeded((await import('../simulation/lifecycle/run.ts')).ENTRIES);
-  if (isOfLifecycle === true) return seeded((await import('../simulation/lifecycle/run.ts')).LIFECYCLE);
-  if (isOfTime === true) return seeded((await import('../simulation/time.ts')).TIME);
-  const { run } = await import('../simulation/run.ts');
-  const { drawChangingPlan, drawPlan } = await import('../simulation/plan.ts');
-  const draw = areNodesChanged === true ? drawChangingPlan : drawPlan;
+async function simulation(name: SimulationName = 'basic'): Promise<Runner> {
+  const { draw, run } = (await import('../simulation/table.ts')).SIMULATIONS[name];
   return { runSeed: (seed) => run(draw(seed)), profileOf: (seed) => draw(seed).profile };
-}
-
-function seeded({ draw, run }: Simulation): Runner {
-  return { runSeed: (seed) => run(draw(seed)) };
 }
 
 async function operations(): Promise<Runner> {

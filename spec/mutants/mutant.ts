@@ -1,4 +1,5 @@
 import { registerHooks } from 'node:module';
+import type { SimulationName } from '../simulation/table.ts';
 
 /** A deliberate bug in the protocol code. */
 export interface Mutant {
@@ -9,24 +10,16 @@ export interface Mutant {
   readonly file: string;
   readonly from: string;
   readonly to: string;
-  /** Whether to use the simulation with membership changes. */
-  readonly areNodesChanged?: boolean;
-  /** Whether to use the short single-counter simulation of operations. */
-  readonly isOfOperations?: boolean;
-  /** Whether to use the simulation of faulty clocks, windows and TTLs. */
-  readonly isOfTime?: boolean;
-  /** Whether to use the simulation of deletes, expiry and purges. */
-  readonly isOfLifecycle?: boolean;
-  /** Whether to use the simulation of keys, holds, limits and all-or-nothing requests. */
-  readonly isOfEntries?: boolean;
-  /** Whether to use the simulation of resized holds. */
-  readonly isOfResizes?: boolean;
-  /** Whether to use the simulation of scripts. */
-  readonly isOfScripts?: boolean;
-  /** Whether to use the simulation of plan changes and closed periods. */
-  readonly isOfPolicies?: boolean;
-  /** Whether to use the simulation of lasting partial failures. */
-  readonly isPartial?: boolean;
+  /** The simulation that must catch it, `basic` by default. `operations` stands for the short runs on one counter. */
+  readonly simulation?: SimulationName | 'operations';
+}
+
+/** Gives `mutants` another default simulation. */
+export function inSimulation(
+  simulation: Required<Mutant>['simulation'],
+  mutants: readonly Mutant[],
+): Mutant[] {
+  return mutants.map((mutant) => ({ simulation, ...mutant }));
 }
 
 /** A mutant that a particular test must catch, instead of a simulation. */

@@ -1,6 +1,6 @@
 import type { Mutant } from './mutant.ts';
 
-/** The mutants of src/counter and src/engine. */
+/** The mutants of src/counter, src/engine and src/sync that the basic simulation catches. */
 export const COUNTERS_MUTANTS: readonly Mutant[] = [
   {
     name: 'a 202 is sent before the increment is durable',
@@ -106,5 +106,40 @@ export const COUNTERS_MUTANTS: readonly Mutant[] = [
     file: 'paxos/proposer.ts',
     from: 'if (state === base && open === null && !needsVote) {',
     to: 'if (chosen !== null && state !== base && state.total === base.total) return this.#announce(machine.vote(chosen.ballot, chosen.slot, state), NONE);\n    if (state === base && open === null && !needsVote) {',
+  },
+  {
+    name: 'a read ignores pending increments',
+    breaks: 'Linearizable reads, 4',
+    file: 'counter/register/counter.ts',
+    from: 'return watermarkOf(this.durablePending);',
+    to: 'return null;',
+  },
+  {
+    name: 'a read ignores the pending increments that are being removed',
+    breaks: 'Linearizable reads, 4',
+    file: 'counter/register/counter.ts',
+    from: 'return watermarkOf(this.durablePending);',
+    to: 'return watermarkOf(this.pending);',
+  },
+  {
+    name: 'a new leader does not recover the listed votes',
+    breaks: 'Commit points, 2',
+    file: 'sync/term.ts',
+    from: 'if (isRecovered(counters.register(counter), vote)) continue;',
+    to: 'continue;',
+  },
+  {
+    name: 'a batch record is dropped before it is acknowledged',
+    breaks: 'Ack numbers, 3',
+    file: 'counter/register/state.ts',
+    from: 'if (acks.isAcknowledged(nodes[at] as NodeId, (counted[at] as Counted).number))',
+    to: 'if (at < origins.size - 1)',
+  },
+  {
+    name: 'a recorded batch is acknowledged while it is still on disk',
+    breaks: 'Ack numbers, 1',
+    file: 'counter/batching/sum-batcher.ts',
+    from: '    environment.recordBatch(number);\n',
+    to: '',
   },
 ];

@@ -1,9 +1,7 @@
-import type { Mutant, TestedMutant } from './mutant.ts';
-
-type Rule = Omit<Mutant, 'isOfEntries'>;
+import { inSimulation, type Mutant, type TestedMutant } from './mutant.ts';
 
 /** How entries are replicated, stored, evicted and purged. */
-const MECHANISM: readonly Rule[] = [
+const MECHANISM: readonly Mutant[] = [
   {
     name: 'the entries of an open vote keep their stamps',
     breaks: 'Entries, 1',
@@ -161,7 +159,7 @@ const MECHANISM: readonly Rule[] = [
 ];
 
 /** What keys, limits, holds and all-or-nothing requests mean. */
-const SEMANTICS: readonly Rule[] = [
+const SEMANTICS: readonly Mutant[] = [
   {
     name: 'a retry with a key is applied again',
     breaks: 'Idempotency keys, 1',
@@ -430,11 +428,8 @@ const SEMANTICS: readonly Rule[] = [
   },
 ];
 
-/** Rules of docs/internals/protocol.md, from "Limits" to "Several counters". They run in the simulation with entries. */
-export const ENTRIES_MUTANTS: readonly Mutant[] = [...MECHANISM, ...SEMANTICS].map((rule) => ({
-  ...rule,
-  isOfEntries: true,
-}));
+/** Rules of docs/internals/protocol.md, from "Limits" to "Several counters". */
+export const ENTRIES_MUTANTS: readonly Mutant[] = inSimulation('entries', [...MECHANISM, ...SEMANTICS]);
 
 /** These need a history that a random search rarely finds. A scripted test catches each. */
 export const SCRIPTED_ENTRIES_MUTANTS: readonly TestedMutant[] = [

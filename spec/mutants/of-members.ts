@@ -1,7 +1,7 @@
-import type { Mutant } from './mutant.ts';
+import { inSimulation, type Mutant } from './mutant.ts';
 
 /** Mutants of the membership change rules. They run in the simulation with membership changes. */
-const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
+export const MEMBERS_MUTANTS: readonly Mutant[] = inSimulation('changes', [
   {
     name: 'a node votes in a new epoch without transferring the counter',
     breaks: 'Membership changes: transfer',
@@ -172,6 +172,4 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     from: '?? [member];',
     to: '?? [{ address, id: id ?? address }];',
   },
-];
-
-export const MEMBERS_MUTANTS: readonly Mutant[] = RULES.map((rule) => ({ ...rule, areNodesChanged: true }));
+]);

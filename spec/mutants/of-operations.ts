@@ -1,16 +1,13 @@
-import type { Mutant } from './mutant.ts';
-
-const isOfOperations = true;
+import { inSimulation, type Mutant } from './mutant.ts';
 
 /** Rules of docs/internals/protocol.md, "Operations". */
-export const OPERATIONS_MUTANTS: readonly Mutant[] = [
+export const OPERATIONS_MUTANTS: readonly Mutant[] = inSimulation('operations', [
   {
     name: 'results use a different time than the one the batch was applied at',
     breaks: 'Operations, 2',
     file: 'counter/register/state.ts',
     from: '{ origin, number, before, time, version, verdicts };',
     to: '{ origin, number, before, time: 0, version, verdicts };',
-    isOfOperations,
   },
   {
     name: 'a batch forgets how much of each limit was used',
@@ -18,7 +15,6 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
     file: 'counter/register/state.ts',
     from: 'const initial = currentValue(state, context);',
     to: 'const initial = { ...currentValue(state, context), meters: [] };',
-    isOfOperations,
   },
   {
     name: 'a counter still exists after it expires',
@@ -26,7 +22,6 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
     file: 'counter/value.ts',
     from: 'return afterFixedTtl(value.meters, live, now);',
     to: 'return { ...afterFixedTtl(value.meters, live, now), exists: true };',
-    isOfOperations,
   },
   {
     name: 'an increment does not recreate a deleted counter',
@@ -34,7 +29,6 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
     file: 'counter/register/state.ts',
     from: '{ total, exists: true, ttl',
     to: '{ total, exists: state.exists, ttl',
-    isOfOperations,
   },
   {
     name: 'an operation is applied although its condition fails',
@@ -42,7 +36,6 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
     file: 'counter/value.ts',
     from: 'for (const condition of conditions) if (!isMet(condition, value, next)) return false;',
     to: '',
-    isOfOperations,
   },
   {
     name: 'a compare-and-set ignores the expected total',
@@ -50,6 +43,7 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
     file: 'counter/value.ts',
     from: '? total === condition.total :',
     to: '? true :',
+    simulation: 'basic',
   },
   {
     name: 'a restore overwrites an existing counter',
@@ -57,6 +51,7 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
     file: 'counter/ops/restore.ts',
     from: 'hasData(current) && !overwrite',
     to: 'false',
+    simulation: 'basic',
   },
   {
     name: 'every operation restarts the window',
@@ -64,7 +59,6 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
     file: 'counter/value.ts',
     from: "if (ttl !== null && (expiry.type === 'reset' || expiry.keepsFirst)) return ttl;",
     to: '',
-    isOfOperations,
   },
   {
     name: 'an absolute expiry is treated as relative',
@@ -72,6 +66,5 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
     file: 'counter/value.ts',
     from: "const from = expiry.type === 'at' ? 0 : now;",
     to: 'const from = now;',
-    isOfOperations,
   },
-];
+]);

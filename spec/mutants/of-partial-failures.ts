@@ -1,16 +1,13 @@
-import type { Mutant, TestedMutant } from './mutant.ts';
-
-const isPartial = true;
+import { inSimulation, type Mutant, type TestedMutant } from './mutant.ts';
 
 /** Rules of docs/internals/protocol.md, "Partial failures". */
-export const PARTIAL_MUTANTS: readonly Mutant[] = [
+export const PARTIAL_MUTANTS: readonly Mutant[] = inSimulation('partial', [
   {
     name: 'a missing link is not relayed',
     breaks: 'Partial failures, 3',
     file: 'transport/mesh.ts',
     from: 'if (direct === null) return topology.bestRelay(self, address);',
     to: 'if (direct === null) return null;',
-    isPartial,
   },
   {
     name: 'a slow link is not bypassed',
@@ -18,7 +15,6 @@ export const PARTIAL_MUTANTS: readonly Mutant[] = [
     file: 'transport/mesh.ts',
     from: 'route.avoidsDirectUntil = now + SLOW_LINK_COOLDOWN_MS;',
     to: 'route.avoidsDirectUntil = 0;',
-    isPartial,
   },
   {
     name: 'a slow disk is not measured',
@@ -26,7 +22,6 @@ export const PARTIAL_MUTANTS: readonly Mutant[] = [
     file: 'transport/mesh.ts',
     from: 'history.add(disk + ',
     to: 'history.add(',
-    isPartial,
   },
   {
     name: 'reads wait for slow nodes',
@@ -34,7 +29,6 @@ export const PARTIAL_MUTANTS: readonly Mutant[] = [
     file: 'paxos/reader.ts',
     from: 'this.#environment.isResponsive(node)',
     to: 'this.#environment.isLinked(node)',
-    isPartial,
   },
   {
     name: 'a degraded leader is trusted',
@@ -42,7 +36,6 @@ export const PARTIAL_MUTANTS: readonly Mutant[] = [
     file: 'sync/election.ts',
     from: 'this.#distrusted = leader;',
     to: 'this.#distrusted = null;',
-    isPartial,
   },
   {
     name: 'a degraded node takes counters with its own ballots',
@@ -50,7 +43,6 @@ export const PARTIAL_MUTANTS: readonly Mutant[] = [
     file: 'paxos/proposer.ts',
     from: 'if (deputy !== null) this',
     to: 'if (false) this',
-    isPartial,
   },
   {
     name: "a degraded node's queued ballots are not made obsolete",
@@ -58,7 +50,6 @@ export const PARTIAL_MUTANTS: readonly Mutant[] = [
     file: 'sync/election.ts',
     from: 'this.#fenceAt = now + MIN_TERM_TICKS;',
     to: 'this.#fenceAt = Infinity;',
-    isPartial,
   },
   {
     name: 'a node that reaches a majority is always ready',
@@ -66,9 +57,8 @@ export const PARTIAL_MUTANTS: readonly Mutant[] = [
     file: 'membership/report.ts',
     from: 'if (impairment !== null)',
     to: 'if (false)',
-    isPartial,
   },
-];
+]);
 
 export const SCRIPTED_PARTIAL_MUTANTS: readonly TestedMutant[] = [
   {

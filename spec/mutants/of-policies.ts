@@ -1,7 +1,7 @@
-import type { Mutant, TestedMutant } from './mutant.ts';
+import { inSimulation, type Mutant, type TestedMutant } from './mutant.ts';
 
 /** Rules of docs/internals/protocol.md, "Assignments" and "Closed periods". */
-export const POLICIES_MUTANTS: readonly Mutant[] = [
+export const POLICIES_MUTANTS: readonly Mutant[] = inSimulation('policies', [
   {
     name: 'a proposer does not check the assumed assignment',
     breaks: 'Assignments, 2',
@@ -144,7 +144,7 @@ export const POLICIES_MUTANTS: readonly Mutant[] = [
     from: ' || node === highest?.ballot.node',
     to: '',
   },
-].map((mutant) => ({ ...mutant, isOfPolicies: true }));
+]);
 
 export const SCRIPTED_POLICIES_MUTANTS: readonly TestedMutant[] = [
   {

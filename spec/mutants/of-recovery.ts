@@ -1,6 +1,7 @@
-import type { Mutant, TestedMutant } from './mutant.ts';
+import { inSimulation, type Mutant, type TestedMutant } from './mutant.ts';
 
-const SIMULATED: readonly Mutant[] = [
+/** The rules of docs/internals/protocol.md, "Recovery". */
+export const RECOVERY_MUTANTS: readonly Mutant[] = inSimulation('entries', [
   {
     name: 'nothing recovers a request',
     breaks: 'Recovery, 1',
@@ -78,13 +79,7 @@ const SIMULATED: readonly Mutant[] = [
     from: 'recover(send, row, () => {});',
     to: '',
   },
-];
-
-/** The rules of docs/internals/protocol.md, "Recovery". They run in the simulation with entries. */
-export const RECOVERY_MUTANTS: readonly Mutant[] = SIMULATED.map((mutant) => ({
-  ...mutant,
-  isOfEntries: true,
-}));
+]);
 
 const TESTS = 'api/recovery.test.ts';
 

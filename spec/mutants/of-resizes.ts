@@ -49,4 +49,4 @@ export const RESIZES_MUTANTS: readonly Mutant[] = [
     from: 'plan.expiry === null',
     to: 'true',
   },
-].map((mutant) => ({ ...mutant, file: 'counter/ops/resize-hold.ts', isOfResizes: true }));
+].map((mutant) => ({ ...mutant, file: 'counter/ops/resize-hold.ts', simulation: 'resizes' }));

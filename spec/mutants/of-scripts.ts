@@ -1,6 +1,5 @@
-import type { Mutant, TestedMutant } from './mutant.ts';
+import { inSimulation, type Mutant, type TestedMutant } from './mutant.ts';
 
-const isOfScripts = true;
 const IF_UNCHANGED = 'counter/ops/if-unchanged.ts';
 const NET_EFFECT = 'counter/net-effect.ts';
 const BATCHER = 'counter/batching/operation-batcher.ts';
@@ -8,14 +7,13 @@ const PROPOSER = 'paxos/proposer.ts';
 const RUNNER = 'resp/scripts/runner.ts';
 
 /** Rules of docs/internals/protocol.md, "Scripts". */
-export const SCRIPTS_MUTANTS: readonly Mutant[] = [
+export const SCRIPTS_MUTANTS: readonly Mutant[] = inSimulation('scripts', [
   {
     name: 'scripts are committed although the total has changed',
     breaks: 'Scripts, 2',
     file: IF_UNCHANGED,
     from: 'total === expected.total && ',
     to: '',
-    isOfScripts,
   },
   {
     name: 'scripts are committed although the TTL has changed',
@@ -23,7 +21,6 @@ export const SCRIPTS_MUTANTS: readonly Mutant[] = [
     file: IF_UNCHANGED,
     from: ' && hasSameTtl',
     to: '',
-    isOfScripts,
   },
   {
     name: 'scripts are committed although the holds have changed',
@@ -31,7 +28,6 @@ export const SCRIPTS_MUTANTS: readonly Mutant[] = [
     file: IF_UNCHANGED,
     from: ' && up === expected.up && down === expected.down',
     to: '',
-    isOfScripts,
   },
   {
     name: 'a script gets its reply despite a conflict',
@@ -39,7 +35,6 @@ export const SCRIPTS_MUTANTS: readonly Mutant[] = [
     file: RUNNER,
     from: "if (reply.result.type === 'counted')",
     to: 'if (true)',
-    isOfScripts,
   },
   {
     name: 'the net effect of scripts has only their last addition',
@@ -47,7 +42,6 @@ export const SCRIPTS_MUTANTS: readonly Mutant[] = [
     file: NET_EFFECT,
     from: '(effect.amount ?? 0n) + result.applied',
     to: 'result.applied',
-    isOfScripts,
   },
   {
     name: 'a script that writes nothing is not validated',
@@ -55,7 +49,6 @@ export const SCRIPTS_MUTANTS: readonly Mutant[] = [
     file: RUNNER,
     from: "basis.source === 'read'",
     to: 'true',
-    isOfScripts,
   },
   {
     name: 'a conflict reserves no vote',
@@ -63,7 +56,6 @@ export const SCRIPTS_MUTANTS: readonly Mutant[] = [
     file: PROPOSER,
     from: 'machine.conflicts(state, command, time)',
     to: 'false',
-    isOfScripts,
   },
   {
     name: 'the proposer does not apply a retry first',
@@ -71,7 +63,6 @@ export const SCRIPTS_MUTANTS: readonly Mutant[] = [
     file: PROPOSER,
     from: 'this.#commands = [command, ...this.#commands.filter((other) => !machine.isSameLane(command, other))];',
     to: '',
-    isOfScripts,
   },
   {
     name: 'the origin does not wait for a retry',
@@ -79,7 +70,6 @@ export const SCRIPTS_MUTANTS: readonly Mutant[] = [
     file: BATCHER,
     from: 'this.#reservedUntil = environment.now + environment.reservation;',
     to: ';',
-    isOfScripts,
   },
   {
     name: 'the origin does not send a retry first',
@@ -87,7 +77,6 @@ export const SCRIPTS_MUTANTS: readonly Mutant[] = [
     file: BATCHER,
     from: 'else if (!goesFirst)',
     to: 'else if (true)',
-    isOfScripts,
   },
   {
     name: 'a retry ignores the rest of the vote that rejected it',
@@ -95,7 +84,6 @@ export const SCRIPTS_MUTANTS: readonly Mutant[] = [
     file: RUNNER,
     from: '{ ...found, ...latest }',
     to: 'found',
-    isOfScripts,
   },
   {
     name: 'a vote rejects all conflicting batches',
@@ -103,7 +91,6 @@ export const SCRIPTS_MUTANTS: readonly Mutant[] = [
     file: PROPOSER,
     from: 'if (this.#reservation !== null) continue;\n          this.#reservation =',
     to: 'this.#reservation ??=',
-    isOfScripts,
   },
   {
     name: "the proposer's reservation never expires",
@@ -111,7 +98,6 @@ export const SCRIPTS_MUTANTS: readonly Mutant[] = [
     file: PROPOSER,
     from: 'this.#reservation.until = now + reservation;',
     to: 'this.#reservation.until = Infinity;',
-    isOfScripts,
   },
   {
     name: 'the origin waits for a retry forever',
@@ -119,9 +105,8 @@ export const SCRIPTS_MUTANTS: readonly Mutant[] = [
     file: BATCHER,
     from: 'this.#reservedUntil = environment.now + environment.reservation;',
     to: 'this.#reservedUntil = Infinity;',
-    isOfScripts,
   },
-];
+]);
 
 const NET_EFFECT_TEST = ['counter/scripts.test.ts', 'the net effect of any commands'] as const;
 

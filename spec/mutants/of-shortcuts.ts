@@ -11,7 +11,7 @@ export const SHORTCUT_MUTANTS: readonly Mutant[] = [
     file: BATCHER,
     from: 'changesNothing(state, operation, read.time, environment)',
     to: 'mayBeRejected(operation) || changesNothing(state, operation, read.time, environment)',
-    isOfEntries: true,
+    simulation: 'entries',
   },
 ];
 

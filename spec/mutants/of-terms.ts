@@ -1,16 +1,13 @@
-import type { Mutant, TestedMutant } from './mutant.ts';
-
-const isOfLifecycle = true;
+import { inSimulation, type Mutant, type TestedMutant } from './mutant.ts';
 
 /** Rules of docs/internals/protocol.md, from "Terms" to "Ack numbers", and their part in "Membership changes". */
-export const TERMS_MUTANTS: readonly Mutant[] = [
+export const TERMS_MUTANTS: readonly Mutant[] = inSimulation('lifecycle', [
   {
     name: 'a promise for all registers is sent before it is durable',
     breaks: 'Terms, 1',
     file: 'sync/election.ts',
     from: 'engine.whenDurable(() => {\n      const { commitPoint }',
     to: 'engine.attempt(() => {\n      const { commitPoint }',
-    isOfLifecycle,
   },
   {
     name: 'a leader uses its term ballot before its own promise is durable',
@@ -18,7 +15,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'sync/election.ts',
     from: 'engine.whenDurable(() => {\n      if (this.term',
     to: 'engine.attempt(() => {\n      if (this.term',
-    isOfLifecycle,
   },
   {
     name: 'an acceptor ignores its standing promise',
@@ -26,7 +22,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'paxos/acceptor.ts',
     from: 'compareBallots(promiseOf(register, shared), vote.ballot)',
     to: 'compareBallots(register.promise, vote.ballot)',
-    isOfLifecycle,
   },
   {
     name: 'a leader resumes its term after a restart',
@@ -34,7 +29,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'sync/election.ts',
     from: 'new Term(engine, nextTerm(',
     to: 'new Term(engine, this.term === null && shared.highest?.node === environment.self && shared.highest.round === 0 && shared.highest.epoch === environment.epoch ? shared.highest : nextTerm(',
-    isOfLifecycle,
   },
   {
     name: 'each register numbers its own slots in a term',
@@ -42,7 +36,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'paxos/proposer.ts',
     from: '(shared.ownTerm as OwnTerm).takeSlot()',
     to: '((shared.ownTerm as OwnTerm).takeSlot(), (own?.slot ?? 0) + 1)',
-    isOfLifecycle,
   },
   {
     name: 'a leader skips phase 1 before it is established',
@@ -50,7 +43,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'paxos/proposer.ts',
     from: 'if (term?.isEstablished) {',
     to: 'if (term?.isDurable) {',
-    isOfLifecycle,
   },
   {
     name: 'a leader never reclaims a register that has its own ballot',
@@ -58,7 +50,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'sync/election.ts',
     from: 'isPassed || term.isStuck',
     to: 'term.isStuck',
-    isOfLifecycle,
   },
   {
     name: 'the highest ballot in a heartbeat is ignored',
@@ -66,7 +57,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'sync/election.ts',
     from: '[message.leader, message.highest]',
     to: '[message.leader]',
-    isOfLifecycle,
   },
   {
     name: 'a promise omits the commit point',
@@ -74,7 +64,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'paxos/replica.ts',
     from: 'ballot, vote, chosen: this.effectiveVote }',
     to: 'ballot, vote, chosen: this.register.chosen }',
-    isOfLifecycle,
   },
   {
     name: 'a read reply omits the commit point',
@@ -82,7 +71,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'paxos/replica.ts',
     from: 'chosen, commitPoint, standing, watermark }',
     to: 'chosen, commitPoint: null, standing, watermark }',
-    isOfLifecycle,
   },
   {
     name: 'a read reply pairs the durable record with the commit point in memory',
@@ -90,7 +78,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'paxos/replica.ts',
     from: 'const { commitPoint, standing } = durable;',
     to: 'const { standing } = durable, { commitPoint } = this.context.shared;',
-    isOfLifecycle,
   },
   {
     name: 'a local read pairs the durable record with the commit point in memory',
@@ -98,7 +85,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'engine/values.ts',
     from: 'engine.shared.durable.commitPoint,',
     to: 'engine.shared.commitPoint,',
-    isOfLifecycle,
   },
   {
     name: 'a vote below the commit point is learned',
@@ -106,7 +92,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'paxos/learner.ts',
     from: 'if (knows(register, commitPoint, vote)) return register;',
     to: 'if (knows(register, null, vote)) return register;',
-    isOfLifecycle,
   },
   {
     name: 'any vote below the commit point counts as chosen',
@@ -114,7 +99,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'paxos/replica.ts',
     from: 'return effectiveVote(machine, this.register.chosen,',
     to: 'const { vote, chosen } = this.register;\n    return effectiveVote(machine, this.knows(vote) && compareVotes(vote, chosen) > 0 ? vote : chosen,',
-    isOfLifecycle,
   },
   {
     name: 'the commit point becomes durable ahead of the records',
@@ -122,7 +106,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'engine/group-commit.ts',
     from: 'shared: shared.snapshot,',
     to: 'get shared() { return shared.snapshot; },',
-    isOfLifecycle,
   },
   {
     name: 'a term is established with the promises of a minority',
@@ -130,7 +113,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'sync/term.ts',
     from: 'if (!isMajority(environment.nodes, senders)) return;',
     to: '',
-    isOfLifecycle,
   },
   {
     name: 'a new leader does not catch up',
@@ -138,7 +120,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'sync/term.ts',
     from: 'this.#needs = { commitPoint,',
     to: 'this.#needs = { commitPoint: null,',
-    isOfLifecycle,
   },
   {
     name: 'a new leader does not recover open votes',
@@ -146,7 +127,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'sync/term.ts',
     from: 'for (const vote of page.votes) promised.votes.push(vote);',
     to: '',
-    isOfLifecycle,
   },
   {
     name: 'the commit point advances before the leader is established',
@@ -154,7 +134,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'sync/term.ts',
     from: 'if (!this.isEstablished) return;',
     to: '',
-    isOfLifecycle,
   },
   {
     name: 'the commit point advances over an open slot',
@@ -162,7 +141,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'sync/term.ts',
     from: 'chosen === null || order < 0',
     to: 'chosen === null',
-    isOfLifecycle,
   },
   {
     name: 'a slot that lost to another ballot is announced as chosen',
@@ -170,7 +148,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'sync/term.ts',
     from: 'slot.asked = [];',
     to: '',
-    isOfLifecycle,
   },
   {
     name: 'an advance omits the votes of other ballots',
@@ -178,7 +155,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'sync/term.ts',
     from: 'slot.next > to',
     to: 'slot.next > to && slot.vote.ballot.round === 0',
-    isOfLifecycle,
   },
   {
     name: 'an advance omits a state that only a later advance replaces',
@@ -186,7 +162,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'sync/term.ts',
     from: 'slot.next > to',
     to: 'slot.next === Infinity',
-    isOfLifecycle,
   },
   {
     name: 'a node follows an advance from any commit point',
@@ -194,7 +169,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'sync/follower.ts',
     from: 'if (compareVotes(shared.commitPoint, { ballot, slot: from }) < 0) return;',
     to: '',
-    isOfLifecycle,
   },
   {
     name: 'a node follows an advance whose votes it has not all learned',
@@ -202,7 +176,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'sync/follower.ts',
     from: 'if (isComplete) this.#retain',
     to: 'this.#retain',
-    isOfLifecycle,
   },
   {
     name: 'retained advances are merged across a gap',
@@ -210,7 +183,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'sync/follower.ts',
     from: ' || (order === 0 && learned.from > retained.to)',
     to: '',
-    isOfLifecycle,
   },
   {
     name: 'a page pairs durable records with the commit point in memory',
@@ -218,7 +190,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'sync/catch-up.ts',
     from: 'const { commitPoint, purgePoint } = shared.durable;',
     to: 'const { commitPoint, purgePoint } = shared;',
-    isOfLifecycle,
   },
   {
     name: "a page omits the votes above its sender's commit point",
@@ -226,7 +197,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'sync/catch-up.ts',
     from: 'if (compareVotes(vote, start) > 0) {',
     to: 'if (compareVotes(vote, start) > 0 && compareVotes(vote, commitPoint) <= 0) {',
-    isOfLifecycle,
   },
   {
     name: 'the target of a catch-up moves with each page',
@@ -234,7 +204,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'sync/catch-up.ts',
     from: 'run.target ?? page.commitPoint',
     to: 'page.commitPoint',
-    isOfLifecycle,
   },
   {
     name: 'a full resync deletes nothing',
@@ -242,7 +211,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'sync/catch-up.ts',
     from: 'isFull ? this.#deleteUnlisted(page, target) : page.until',
     to: 'page.until',
-    isOfLifecycle,
   },
   {
     name: 'a full resync does not list unchanged counters',
@@ -250,7 +218,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'sync/catch-up.ts',
     from: 'else if (isFull) others.push(counter);',
     to: '',
-    isOfLifecycle,
   },
   {
     name: 'a full resync lists records that have no chosen vote',
@@ -258,7 +225,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'sync/catch-up.ts',
     from: 'if (vote === null) continue;',
     to: 'if (vote === null) { if (isFull) others.push(counter); continue; }',
-    isOfLifecycle,
   },
   {
     name: 'a node does not inherit the purge point',
@@ -266,7 +232,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'sync/catch-up.ts',
     from: 'shared.raisePurgePoint(purgePoint);',
     to: '',
-    isOfLifecycle,
   },
   {
     name: 'a record is purged despite a higher promise',
@@ -274,7 +239,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'paxos/replica.ts',
     from: ' || compareBallots(promise, commitPoint.ballot) > 0',
     to: '',
-    isOfLifecycle,
   },
   {
     name: 'a record is purged despite a vote above the commit point',
@@ -282,7 +246,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'paxos/replica.ts',
     from: 'compareVotes(vote, commitPoint) <= 0 && ',
     to: '',
-    isOfLifecycle,
   },
   {
     name: 'a purge does not raise the purge point',
@@ -290,7 +253,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'sync/purge.ts',
     from: 'shared.raisePurgePoint(chosen);',
     to: '',
-    isOfLifecycle,
   },
   {
     name: 'a counter is purged as soon as it expires',
@@ -298,7 +260,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'counter/register/state.ts',
     from: 'ends + PURGE_DELAY_MS',
     to: 'ends',
-    isOfLifecycle,
   },
   {
     name: 'a counter is purged before its batches are acknowledged',
@@ -306,7 +267,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'counter/register/state.ts',
     from: 'return origins.size === 0 && batches.length === 0;',
     to: 'return true;',
-    isOfLifecycle,
   },
   {
     name: 'a batch is acknowledged while its origin waits for it',
@@ -314,7 +274,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'cluster/environment.ts',
     from: 'this.#open.lowest() ?? this.#sequence + 1',
     to: 'this.#sequence + 1',
-    isOfLifecycle,
   },
   {
     name: 'a pending batch is acknowledged',
@@ -322,7 +281,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'cluster/environment.ts',
     from: 'sequence }, this.#lowestPending)',
     to: 'sequence }, null)',
-    isOfLifecycle,
   },
   {
     name: 'a restarted node acknowledges its batches before it has seen the pending ones',
@@ -330,7 +288,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'engine/resubmission.ts',
     from: 'this.#engine.environment.beginPendingScan();',
     to: 'this.#engine.environment.beginPendingScan();\n    this.#engine.environment.endPendingScan();',
-    isOfLifecycle,
   },
   {
     name: 'ack numbers are not stored',
@@ -338,7 +295,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'engine/shared.ts',
     from: 'acks: this.#environment.acks',
     to: 'acks: this.durable.acks',
-    isOfLifecycle,
   },
   {
     name: 'a node passes on only its own ack number',
@@ -346,7 +302,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'node/core.ts',
     from: 'receiveAcks(acks)',
     to: 'receiveAcks({ ...acks, origins: acks.origins.filter(({ origin }) => origin === from) })',
-    isOfLifecycle,
   },
   {
     name: 'an acknowledged batch is applied',
@@ -354,7 +309,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'counter/register/machine.ts',
     from: 'acks.isAcknowledged(origin, number)',
     to: 'false',
-    isOfLifecycle,
   },
   {
     name: 'a queued batch is checked against the ack numbers only once',
@@ -362,7 +316,6 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'paxos/proposer.ts',
     from: 'machine.isAcknowledged(command, environment) ||',
     to: '(!(this.checked ??= new Set()).has(command) && this.checked.add(command) && machine.isAcknowledged(command, environment)) ||',
-    isOfLifecycle,
   },
   {
     name: 'a standing promise counts as a transfer',
@@ -370,9 +323,8 @@ export const TERMS_MUTANTS: readonly Mutant[] = [
     file: 'paxos/replica.ts',
     from: '|| promise?.epoch === epoch;',
     to: '|| higherBallot(promise, this.context.shared.standing)?.epoch === epoch;',
-    isOfLifecycle,
   },
-];
+]);
 
 /** These need a history that a random search rarely finds, or only cost time. A scripted test catches each. */
 export const SCRIPTED_TERMS_MUTANTS: readonly TestedMutant[] = [

@@ -1,16 +1,13 @@
-import type { Mutant, TestedMutant } from './mutant.ts';
-
-const [isOfTime, isOfLifecycle, isOfPolicies] = [true, true, true];
+import { inSimulation, type Mutant, type TestedMutant } from './mutant.ts';
 
 /** Rules of docs/internals/protocol.md, "Time" and "Closed time". */
-export const TIME_MUTANTS: readonly Mutant[] = [
+export const TIME_MUTANTS: readonly Mutant[] = inSimulation('time', [
   {
     name: 'cluster time follows the local wall clock',
     breaks: 'Time, 1',
     file: 'cluster/clocks.ts',
     from: 'return this.#offset === null ? wall() : Math.floor(monotonic() + this.#offset);',
     to: 'return wall();',
-    isOfTime,
   },
   {
     name: 'a clock reading is assumed to arrive without delay',
@@ -18,7 +15,6 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     file: 'cluster/clocks.ts',
     from: 'high: reading + 1 - from };',
     to: 'high: reading + 1 - to };',
-    isOfTime,
   },
   {
     name: 'one fast clock moves cluster time',
@@ -26,7 +22,6 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     file: 'cluster/clocks.ts',
     from: 'low: lows[quorum - 1] ?? -Infinity,',
     to: 'low: lows[quorum - 2] ?? -Infinity,',
-    isOfTime,
   },
   {
     name: 'a starting node trusts its wall clock without a majority that agrees',
@@ -34,7 +29,6 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     file: 'cluster/clocks.ts',
     from: 'if (high - low <= MAX_CLOCK_SKEW_MS) candidates.push(own);',
     to: 'candidates.push(own);',
-    isOfTime,
   },
   {
     name: 'a suspend goes unnoticed',
@@ -42,7 +36,6 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     file: 'cluster/clocks.ts',
     from: '<= CLOCK_STEP_MS) return;',
     to: '<= Infinity) return;',
-    isOfTime,
   },
   {
     name: 'a proposer applies windows with a clock that is not synchronized',
@@ -50,7 +43,6 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     file: 'paxos/proposer.ts',
     from: '!environment.isSynchronized || ',
     to: '',
-    isOfTime,
   },
   {
     name: 'a read reports an expiry without committing it',
@@ -58,7 +50,6 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     file: 'node/core.ts',
     from: 'if (reply.isSynchronized && reply.time < ends && !isClosed)',
     to: 'if (reply.isSynchronized && !isClosed)',
-    isOfTime,
   },
   {
     name: 'a counter is purged by the clock alone',
@@ -66,7 +57,7 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     file: 'sync/purge.ts',
     from: 'return this.#closing.finalizedTime;',
     to: 'return this.#closable;',
-    isOfLifecycle,
+    simulation: 'lifecycle',
   },
   {
     name: 'the closed time leaves no room for clock skew',
@@ -74,7 +65,6 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     file: 'sync/purge.ts',
     from: '(time - CLOSING_DELAY_MS * scale)',
     to: 'time',
-    isOfTime,
   },
   {
     name: 'the closed time is not raised before finalizing',
@@ -82,7 +72,7 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     file: 'sync/closing.ts',
     from: 'environment.version >= V1_2',
     to: 'false',
-    isOfPolicies,
+    simulation: 'policies',
   },
   {
     name: 'a proposer does not wait while it is behind the closed time',
@@ -90,7 +80,7 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     file: 'paxos/proposer.ts',
     from: ' || time < environment.closedTime',
     to: '',
-    isOfPolicies,
+    simulation: 'policies',
   },
   {
     name: 'a write revives a state that the closed time has ended',
@@ -98,7 +88,7 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     file: 'counter/register/state.ts',
     from: 'if (visibleState(state, closed) !== state) return NOTHING;',
     to: '',
-    isOfLifecycle,
+    simulation: 'lifecycle',
   },
   {
     name: 'the closed time ends no period',
@@ -106,7 +96,7 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     file: 'counter/value.ts',
     from: "withStatus(one, 'ended') : one",
     to: 'one : one',
-    isOfPolicies,
+    simulation: 'policies',
   },
   {
     name: 'the closed time ends no hold',
@@ -114,7 +104,7 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     file: 'counter/value.ts',
     from: 'const holds = holdsAt(value.holds, time);',
     to: 'const { holds } = value;',
-    isOfPolicies,
+    simulation: 'policies',
   },
   {
     name: 'a write does not record its era',
@@ -122,7 +112,7 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     file: 'counter/register/state.ts',
     from: 'hasTimes(value) ? currentOf(stored.closed).era : 0',
     to: '0',
-    isOfLifecycle,
+    simulation: 'lifecycle',
   },
   {
     name: 'a new era forgets the closed time of the previous one',
@@ -130,9 +120,9 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     file: 'counter/register/closed-time.ts',
     from: 'era < added.era && time > added.time',
     to: 'false',
-    isOfLifecycle,
+    simulation: 'lifecycle',
   },
-];
+]);
 
 const CLOSING = 'sync/closing.test.ts';
 

@@ -10,6 +10,7 @@ import {
   drawRestartedLearners,
   drawRestartedReaders,
 } from './read-profiles.ts';
+import type { AnyPlan } from './simulation.ts';
 import type { Step } from './steps.ts';
 import { drawSwarm } from './swarm.ts';
 import {
@@ -20,11 +21,8 @@ import {
 } from './term-profiles.ts';
 import { type FaultRates, rng } from './world.ts';
 
-/** Describes one run. `seed` determines all randomness in the network, the disks and the nodes. */
-export interface Plan extends Omit<ClusterOptions, 'late'> {
-  readonly seed: number;
-  /** The name of the function that generated the steps. */
-  readonly profile?: string;
+/** Describes one run. */
+export interface Plan extends AnyPlan, Omit<ClusterOptions, 'late'> {
   readonly nodes: readonly NodeId[];
   /** Machines that can be added to the cluster. */
   readonly spares?: readonly NodeId[];

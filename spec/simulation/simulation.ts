@@ -8,6 +8,8 @@ import type { World } from './world.ts';
 export interface AnyPlan {
   /** Determines all randomness in the network, the disks and the nodes. */
   readonly seed: number;
+  /** The name of the function that generated the steps, if the simulation has several. */
+  readonly profile?: string;
   readonly steps: readonly AnyStep[];
 }
 

@@ -323,17 +323,6 @@ export class NodeEnvironment implements OriginEnvironment {
     this.#lowestRecorded = lower(number, this.#lowestRecorded);
   }
 
-  /** What determines this node's batch numbers and ack numbers. See `Replica.snapshot`. */
-  snapshot() {
-    const pending = { lowestPending: this.#lowestPending, lowestRecorded: this.#lowestRecorded };
-    return {
-      sequence: this.#sequence,
-      acks: this.#acks,
-      lowestOpen: this.#open.lowest() ?? null,
-      ...pending,
-    };
-  }
-
   /** Whether the store may hold pending increments. */
   get mayHavePending(): boolean {
     return this.#lowestPending !== null;

@@ -86,11 +86,6 @@ export class EntryRows implements StoredEntries {
     return this.#next.size;
   }
 
-  /** See `Replica.snapshot`. */
-  snapshot() {
-    return { next: this.#next, flushing: this.#flushing, reported: this.#reported };
-  }
-
   /** `node` has `commitPoint` on disk, and with it all rows that are stamped up to there. */
   reported(node: NodeId, commitPoint: VoteId | null): void {
     if (commitPoint === null || compareVotes(commitPoint, this.#reported.get(node) ?? null) <= 0) return;

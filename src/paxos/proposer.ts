@@ -90,22 +90,6 @@ export class Proposer<T extends TypeConfig> {
     return this.isBusy && majorityAlive(this.#context.environment) ? this.#wakeAt : null;
   }
 
-  /** See `Replica.snapshot`. It omits what is left over from an earlier phase. */
-  snapshot() {
-    return {
-      phase: this.#phase,
-      ballot: this.#ballot,
-      vote: this.#ballot === null ? null : this.#vote,
-      asked: this.#phase === 'accepting' ? this.#asked.toSorted() : NONE,
-      replied: this.isEngaged ? this.#replied.toSorted() : NONE,
-      wakeAt: this.#phase === 'idle' && !this.isBusy ? null : this.#wakeAt,
-      preemptions: this.#preemptions,
-      commands: this.#commands,
-      reads: this.#reads,
-      ...(this.#reservation && { reservation: this.#reservation }),
-    };
-  }
-
   /** Queues `command`. Only the latest command of each lane is kept. */
   submit(command: T['command']): void {
     if (!this.#isListed(command)) return;

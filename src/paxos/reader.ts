@@ -153,14 +153,6 @@ export class Reader<T extends TypeConfig> {
     return alarm;
   }
 
-  /** See `Replica.snapshot`. Null if no read is in flight. A round that is settling no longer needs its replies. */
-  snapshot() {
-    const rounds = this.#rounds.map((round) =>
-      round.stage === 'asking' ? round : { ...round, answers: null },
-    );
-    return this.isBusy ? { rounds, queued: this.#queued } : null;
-  }
-
   read(request: ReadRequest): void {
     this.#queued.push(request);
   }

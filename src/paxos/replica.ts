@@ -108,22 +108,6 @@ export class Replica<T extends TypeConfig, A = never, E extends Environment = En
     return earlier(alarm, this.#transfer?.resendAt ?? null);
   }
 
-  /**
-   * The state of this replica and its roles, as plain data. Given the same context, two replicas with equal snapshots
-   * behave the same, which the exhaustive search relies on (spec/search). A snapshot shares objects with the roles, so
-   * it is valid only until their next input.
-   */
-  snapshot() {
-    return {
-      register: this.register,
-      durable: this.durable,
-      highest: this.highest,
-      proposer: this.#proposer?.snapshot() ?? null,
-      reader: this.#reader?.snapshot() ?? null,
-      transfer: this.#transfer?.snapshot() ?? null,
-    };
-  }
-
   /** Queues a linearizable read. Its round starts with the next `turn`. */
   read(request: ReadRequest): void {
     this.#reader ??= new Reader(this.context, this);

@@ -27,11 +27,6 @@ export class Transfer<T extends TypeConfig> {
   resendAt = 0;
   readonly #replies = new Map<NodeId, PriorVote<T>>();
 
-  /** See `Replica.snapshot`. */
-  snapshot() {
-    return { queries: this.queries, resendAt: this.resendAt, replies: this.#replies };
-  }
-
   defer(from: NodeId, query: Query<T>): void {
     const at = this.queries.findIndex(([node, { type }]) => node === from && type === query.type);
     this.queries = this.queries.toSpliced(at < 0 ? Infinity : at, 1, [from, query]);

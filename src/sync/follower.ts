@@ -40,15 +40,6 @@ export class Follower {
     return this.#retained !== null;
   }
 
-  /** See `Replica.snapshot`. */
-  snapshot() {
-    const received = [...this.#received.values()].map(({ loaded, vote }) => ({
-      counter: loaded.counter.name,
-      vote,
-    }));
-    return { ballot: this.#ballot, received, retained: this.#retained };
-  }
-
   /** Keeps a vote in a term ballot, so that an advance needs to name only its slot. */
   received(loaded: LoadedCounter, vote: Vote<CounterState>): void {
     const order = compareBallots(vote.ballot, this.#ballot);

@@ -111,22 +111,6 @@ export class Term implements OwnTerm {
     );
   }
 
-  /** See `Replica.snapshot`. */
-  snapshot() {
-    return {
-      ballot: this.ballot,
-      isDurable: this.isDurable,
-      isEstablished: this.isEstablished,
-      positions: [this.#base, this.#committed, this.#lastSlot],
-      ticks: [this.beganAt, this.#progressAt, this.#retryAt],
-      promises: this.#promises,
-      needs: this.isEstablished ? null : this.#needs,
-      recovering: this.#recovering.map(({ loaded, vote }) => ({ counter: loaded.counter.name, vote })),
-      slots: this.#slots.map(({ counter, vote, asked, next }) => ({ counter, vote, asked, next })),
-      announced: this.#announced,
-    };
-  }
-
   begin(): void {
     this.isDurable = true;
     this.progressed();

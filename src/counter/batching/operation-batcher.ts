@@ -183,15 +183,6 @@ export class OperationBatcher {
     return earlier(earlier(resend, sent), queued);
   }
 
-  /** See `Replica.snapshot`. Null if nothing is queued or in flight. */
-  snapshot() {
-    const isReading = this.#isReading;
-    const keyed = this.#keyed && { queue: this.#keyed, resumeAt: this.#resumeAt };
-    if (!this.isBusy && !isReading) return null;
-    const reservation = this.#reservedUntil > 0 && { reservedUntil: this.#reservedUntil };
-    return { queue: this.#queue, keyed, sealed: this.#inFlight, isReading, ...reservation };
-  }
-
   /**
    * Queues one operation. A transaction's operations must be queued back to back, without keys, and with `isLast` only on
    * the final one. They share a deadline and a batch, so they are applied, rejected or timed out together.

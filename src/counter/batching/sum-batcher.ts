@@ -117,11 +117,6 @@ export class SumBatcher {
     return earlier(resend, earlier(firstDeadline(batch), firstDeadline(this.#open)));
   }
 
-  /** See `Replica.snapshot`. Null if there is no batch. */
-  snapshot() {
-    return this.isBusy ? { open: this.#open, sealed: this.#inFlight } : null;
-  }
-
   increment(request: number, amount: bigint): void {
     const { environment, effects } = this.#context;
     if (!majorityAlive(environment) && environment.minority === 'reject') {

@@ -66,15 +66,6 @@ export class Counter extends Replica<CounterTypes, IncrementReply | OperationRep
     return earlier(super.alarm, earlier(this.#sums?.alarm ?? null, this.#operations?.alarm ?? null));
   }
 
-  override snapshot() {
-    return {
-      ...super.snapshot(),
-      durablePending: this.durablePending,
-      sums: this.#sums?.snapshot() ?? null,
-      operations: this.#operations?.snapshot() ?? null,
-    };
-  }
-
   increment(request: number, amount: bigint): void {
     this.#sums ??= new SumBatcher(this.context, null, this);
     this.#sums.increment(request, amount);
