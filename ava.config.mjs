@@ -15,7 +15,7 @@ const EXTENDED = [
   'spec/client/{adapters,checker,cluster,package,plans,runtimes}.test.ts',
   'spec/cluster/!(configuration|many).test.ts',
   'spec/codec/messages.test.ts',
-  'spec/counter/{chosen,ledger,state-size}.test.ts',
+  'spec/counter/{chosen,model,state-size}.test.ts',
   'spec/engine/overload.test.ts',
   'spec/example-apps.test.ts',
   'spec/gateways/*.test.ts',

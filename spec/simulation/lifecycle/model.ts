@@ -341,6 +341,10 @@ export class Model {
     return written({ ...hold, amount, bounds, isPrepaid: true });
   }
 
+  statusOf(hold: Hold): HoldReport['status'] {
+    return hold.status === 'held' && !this.#isLive(hold) ? 'expired' : hold.status;
+  }
+
   #isLive({ reservation }: Hold): boolean {
     return this.usage.holds.has(reservation);
   }
@@ -348,7 +352,7 @@ export class Model {
   #answer({ type, hold }: Outcome, time: number): Answer {
     const { total, held } = this.usage;
     if (hold === undefined) return answer(type, total, held, undefined, time);
-    const status = hold.status === 'held' && !this.#isLive(hold) ? 'expired' : hold.status;
+    const status = this.statusOf(hold);
     const expiresAt = status === 'rejected' ? 0 : hold.ends;
     return answer(
       type,

@@ -1,13 +1,16 @@
 /**
- * What users expect of a counter's value (docs/internals/protocol.md, "Limits" and "Holds"). It shares no code with src/counter, and
+ * What users expect of a counter's value (docs/internals/protocol.md, "Limits" and "Holds"). `Usage` shares no code with src/counter, and
  * keeps things the slow way: each hold by itself, with references to the total and the meters that it was placed in.
  */
+import { heldIn, prepaidIn } from '../../../src/counter/holds/hold-groups.ts';
 import type { Bounds } from '../../../src/counter/limits/bounds.ts';
 import type { Limit } from '../../../src/counter/limits/meters.ts';
 import type { Value } from '../../../src/counter/value.ts';
 
 /** A calendar window keeps its end if the clock goes back by at most this many milliseconds. */
 const CALENDAR_TOLERANCE_MS = 60_000;
+/** The documented number of meters per counter, and how many of them a restricted request can fill. */
+const [MAX_METERS, MAX_RESTRICTED_METERS] = [8, 4];
 
 interface Meter {
   /** A later window of the same limit is a different account. */
@@ -36,7 +39,7 @@ interface Ttl {
   readonly ends: number;
 }
 
-export type Admission = 'counted' | 'out of bounds' | 'period ended';
+export type Admission = 'counted' | 'out of bounds' | 'period ended' | 'too many windows';
 
 export class Usage {
   total = 0n;
@@ -62,7 +65,9 @@ export class Usage {
   /** Equal to `summaryOf` the value that this stands for. */
   get summary(): string {
     const held = [this.#held(this.#account, 1n), this.#held(this.#account, -1n)];
-    const meters = [...this.#meters.values()];
+    const meters = [...this.#meters].map(([id, { account, used, ends }]) => {
+      return { id, used, ends, held: this.#held(account, 1n), prepaid: this.#prepaid(account) };
+    });
     return summary(this, this.expiresAt, this.holds.size, held, meters);
   }
 
@@ -110,7 +115,7 @@ export class Usage {
       const { type, account, from, used, scale, rate } = meter;
       if (type !== 'bucket' || time <= from) continue;
       const holds = [...this.holds].filter(([, { refundable }]) => refundable.has(account));
-      const taken = holds.reduce((sum, [, { amount }]) => sum + amount * scale, 0n);
+      const taken = this.#prepaid(account) * scale;
       const overflow = clamp(rate * BigInt(time - from) - clamp(used - taken, 0n, null), 0n, null);
       for (const [hold, one] of holds) {
         const refundable = new Map(one.refundable).set(
@@ -149,7 +154,7 @@ export class Usage {
   /** `tokens` is the part of `amount` that has yet to be taken from buckets. */
   judge(amount: bigint, bounds: Bounds, now: number, tokens = amount): Admission {
     if (!this.#isWithin(amount, bounds)) return 'out of bounds';
-    const meters = bounds.limits.map((limit) => this.#meterFor(limit, now));
+    const meters = bounds.limits.map((limit) => this.#meterFor(limit, bounds, now));
     if (meters.some(({ ends }) => ends === -Infinity)) return 'period ended';
     const fits = ({ type, used, scale, account }: Meter, at: number) => {
       const cost = type === 'bucket' ? tokens : amount;
@@ -158,11 +163,12 @@ export class Usage {
         used + (cost + this.#held(account, 1n)) * scale <= (bounds.limits[at] as Limit).max * scale
       );
     };
-    return meters.every(fits) ? 'counted' : 'out of bounds';
+    if (!meters.every(fits)) return 'out of bounds';
+    return this.#hasMetersFor(bounds) ? 'counted' : 'too many windows';
   }
 
-  raiseRates({ limits }: Bounds): void {
-    for (const limit of limits) {
+  raiseRates({ limits, mode }: Bounds): void {
+    for (const limit of mode === 'restricted' ? [] : limits) {
       const meter = this.#meters.get(idOf(limit));
       if (limit.type === 'bucket' && meter !== undefined && meter.rate < limit.count)
         this.#meters.set(idOf(limit), withUsed({ ...meter, rate: limit.count }, 0n));
@@ -284,6 +290,19 @@ export class Usage {
     return sum;
   }
 
+  /** The tokens that the live holds have taken from a bucket. */
+  #prepaid(account: symbol): bigint {
+    let sum = 0n;
+    for (const { amount, refundable } of this.holds.values()) if (refundable.has(account)) sum += amount;
+    return sum;
+  }
+
+  #hasMetersFor({ limits, mode }: Bounds): boolean {
+    if (mode !== 'restricted') return true;
+    const { size } = new Set([...this.#meters.keys(), ...limits.map(idOf)]);
+    return size <= Math.max(this.#meters.size, MAX_RESTRICTED_METERS);
+  }
+
   #isWithin(amount: bigint, { min, max }: Bounds): boolean {
     const after = this.total + amount;
     const worst = after + this.#held(this.#account, amount);
@@ -291,25 +310,26 @@ export class Usage {
   }
 
   /** A new calendar window ends at -Infinity if both of the limit's periods are over. */
-  #meterFor(limit: Limit, now: number): Meter {
+  #meterFor(limit: Limit, { mode }: Bounds, now: number): Meter {
     const rate = limit.type === 'bucket' ? limit.count : 0n;
     const open = this.#meters.get(idOf(limit));
-    if (open !== undefined) return { ...open, rate };
+    if (open !== undefined) return mode === 'restricted' && open.rate < rate ? open : { ...open, rate };
     const scale = limit.type === 'bucket' ? BigInt(limit.length) : 1n;
     const ends =
       limit.type === 'calendar' ? (limit.ends.find((end) => end > now) ?? -Infinity) : now + limit.length;
     return { account: Symbol('meter'), type: limit.type, from: now, ends, used: 0n, scale, rate };
   }
 
-  /** Returns the accounts that a request with these bounds is charged to. */
-  #open({ limits }: Bounds, now: number): symbol[] {
-    const accounts = [this.#account];
-    for (const limit of limits) {
-      const meter = withUsed(this.#meterFor(limit, now), 0n);
-      this.#meters.set(idOf(limit), meter);
-      accounts.push(meter.account);
-    }
-    return accounts;
+  /** Returns the accounts that a request with these bounds is charged to. It displaces the other meters that end first. */
+  #open(bounds: Bounds, now: number): symbol[] {
+    const ids = bounds.limits.map(idOf);
+    // Only a forced commit can lack meters. It is charged to those that the counter has.
+    for (const limit of this.#hasMetersFor(bounds) ? bounds.limits : [])
+      this.#meters.set(idOf(limit), withUsed(this.#meterFor(limit, bounds, now), 0n));
+    const others = [...this.#meters].filter(([id]) => !ids.includes(id));
+    for (const [id] of others.sort(([, a], [, b]) => a.ends - b.ends))
+      if (this.#meters.size > MAX_METERS) this.#meters.delete(id);
+    return [this.#account, ...ids.flatMap((id) => this.#meters.get(id)?.account ?? [])];
   }
 
   /** A token bucket gives no refunds. */
@@ -350,7 +370,16 @@ function clamp(value: bigint, min: bigint | null, max: bigint | null): bigint {
 export function summaryOf(value: Value): string {
   const count = (value.holds?.groups ?? []).reduce((sum, group) => sum + group.count, 0);
   const held = [heldBy(value, 'up'), heldBy(value, 'down')];
-  return summary(value, value.ttl?.ends ?? Infinity, count, held, value.meters);
+  const meters = value.meters.map(({ type, id, used, ends, tag }) => {
+    return {
+      id: `${type} ${id}`,
+      used,
+      ends,
+      held: heldIn(value.holds, tag),
+      prepaid: prepaidIn(value.holds, tag),
+    };
+  });
+  return summary(value, value.ttl?.ends ?? Infinity, count, held, meters);
 }
 
 function heldBy({ holds }: Value, side: 'up' | 'down'): bigint {
@@ -372,8 +401,13 @@ function summary(
   expiresAt: number,
   holds: number,
   held: readonly bigint[],
-  meters: readonly Pick<Meter, 'type' | 'used' | 'ends'>[],
+  meters: readonly { id: string; used: bigint; ends: number; held: bigint; prepaid: bigint }[],
 ): string {
-  const usage = meters.map(({ type, used, ends }) => `, ${type} with ${used} until ${ends}`).sort();
+  const usage = meters
+    .map(
+      (one) =>
+        `, ${one.id} with ${one.used} used, ${one.held} held and ${one.prepaid} prepaid until ${one.ends}`,
+    )
+    .sort();
   return `${exists ? total : 'missing'} until ${expiresAt}, ${holds} holds of ${held}${usage.join('')}`;
 }

@@ -1,10 +1,9 @@
-/** Runs random requests through the real state machine, and compares every result with the ledger's. */
+/** Runs random requests through the real state machine, and compares every result with the reference model's. */
 import { deepStrictEqual, equal } from 'node:assert/strict';
 import test from 'ava';
-import { held, heldIn, prepaidIn } from '../../src/counter/holds/hold-groups.ts';
+import { heldIn } from '../../src/counter/holds/hold-groups.ts';
 import type { Bounds } from '../../src/counter/limits/bounds.ts';
-import { periodEnds } from '../../src/counter/limits/calendar.ts';
-import type { Limit } from '../../src/counter/limits/meters.ts';
+import type { Limit, Meter } from '../../src/counter/limits/meters.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { GET } from '../../src/counter/ops/get.ts';
@@ -12,10 +11,13 @@ import { GET_HOLD } from '../../src/counter/ops/get-hold.ts';
 import { apply, isDead, zero } from '../../src/counter/register/state.ts';
 import { decodeState, encodeState } from '../../src/counter/register/state-format.ts';
 import { type Expiry, type Value, visibleValue } from '../../src/counter/value.ts';
+import { V1_1, V1_2 } from '../../src/counter/version.ts';
+import { MAX_METERS } from '../../src/limits.ts';
 import { isFull } from '../extent.ts';
 import { SeededRandom } from '../history/random.ts';
+import { answerOf, asOf, CALENDAR, Model } from '../simulation/lifecycle/model.ts';
+import { summaryOf } from '../simulation/lifecycle/usage.ts';
 import { at, FakeRows, keyed, type Replayed, runOn, sumBatch } from './batches.ts';
-import { Ledger } from './ledger.ts';
 import {
   commit,
   extend,
@@ -32,17 +34,7 @@ import {
 const SEEDS = isFull ? 2_000 : 200;
 const STEPS = 100;
 const [SECOND, MINUTE, HOUR] = [1_000, 60_000, 3_600_000];
-const HOURLY = 'hour/1/UTC';
 const IDLE: Expiry = { type: 'idle', time: 3 * SECOND };
-
-function viewOf({ total, exists, ttl, meters, holds }: Value): Ledger['view'] {
-  const usage = meters.map(
-    ({ type, id, used, tag }) =>
-      `${type} ${id}: ${used} used, ${heldIn(holds, tag)} held, ${prepaidIn(holds, tag)} prepaid`,
-  );
-  const [up, down] = [held(holds, 'up'), held(holds, 'down')];
-  return { total, exists, hasTtl: ttl !== null, up, down, meters: usage.sort() };
-}
 
 /** Clients that send each request late, twice or never. Each run has its own mix of features. */
 class Clients {
@@ -51,27 +43,26 @@ class Clients {
   readonly #expiries: readonly (Expiry | null)[];
   readonly #onlyRate: number;
   readonly #changesPlans: boolean;
+  readonly #restricted: number;
 
   constructor(random: SeededRandom) {
     this.#random = random;
     const all = [null, resetAfter(30 * SECOND), IDLE, { type: 'never' } as const];
     this.#expiries = random.pick([[null], [resetAfter(30 * SECOND)], [IDLE], [IDLE, null], all]);
     this.#onlyRate = random.pick([0, 0, 0.1, 0.97]);
-    this.#changesPlans = random.chance(0.3);
+    this.#changesPlans = random.chance(0.4);
+    this.#restricted = random.pick(this.#changesPlans ? [0, 0.6, 0.6] : [0, 0, 0.6]);
   }
 
-  next(now: number, canResize: boolean): BatchedOperation {
+  next(now: number): BatchedOperation {
     const random = this.#random;
     const sent = this.#sent;
     if (sent.length === 0 || random.chance(0.7))
-      sent.push(canResize && random.chance(0.2) ? this.#resize() : this.#fresh());
+      sent.push(random.chance(0.2) ? this.#resize() : this.#fresh());
     const age = random.chance(0.7) ? 0 : random.below(random.pick([5, 40]));
     const operation = sent[Math.max(0, sent.length - 1 - age)] as BatchedOperation;
-    if (!('limits' in operation)) return operation;
     // The origin computes the periods when it receives a request.
-    const ends = periodEnds(HOURLY, now) ?? [0, 0];
-    const limits = operation.limits.map((one) => (one.type === 'calendar' ? { ...one, ends } : one));
-    return { ...operation, limits };
+    return 'limits' in operation ? asOf(operation, now) : operation;
   }
 
   #bounds(amount: bigint): Bounds {
@@ -82,15 +73,17 @@ class Clients {
     const calendar: Limit = {
       type: 'calendar',
       max: random.pick([40n, 60n]),
-      calendar: HOURLY,
+      calendar: CALENDAR,
       ends: [0, 0],
     };
     const all = [limit(9n, 4 * SECOND), limit(14n, 20 * SECOND), limit(30n, MINUTE), calendar, bucket];
     // The odd lengths keep two windows from ending at the same time, when either could be dropped.
     if (this.#changesPlans)
       all.push(...[1, 2, 3].map((hours) => limit(40n, hours * HOUR + 1_001 * random.below(4) + 7 * hours)));
-    const limits = amount < 0n ? [] : all.filter(() => random.chance(0.35)).slice(0, 4);
-    return { min: -10n, max: 20n, limits, expiry: random.pick(this.#expiries) };
+    const mode = random.chance(this.#restricted) ? 'restricted' : undefined;
+    // With fewer limits, a restricted request finds its meters more often.
+    const limits = amount < 0n ? [] : all.filter(() => random.chance(mode ? 0.2 : 0.35)).slice(0, 4);
+    return { min: -10n, max: 20n, limits, expiry: random.pick(this.#expiries), ...(mode && { mode }) };
   }
 
   /** Resizes one of the latest holds. Revisions mostly rise, but can collide. */
@@ -111,7 +104,7 @@ class Clients {
     if (dice < 13)
       return hold(id, amount, {
         ttl,
-        scope: random.pick(['single', 'single', 'part']),
+        scope: random.pick(['single', 'single', 'single', 'part', 'internal']),
         ...this.#bounds(amount),
       });
     if (dice < 21)
@@ -132,10 +125,10 @@ class Clients {
   }
 }
 
-/** Checks results against the ledger, and counts the cases that came up. */
+/** Checks results against the model, and collects the cases that came up. */
 class Checker {
-  readonly ledger = new Ledger();
-  readonly #responses = new Map<string, { readonly amount: bigint; readonly result: Replayed }>();
+  readonly model = new Model(() => {});
+  readonly #responses = new Map<string, Replayed>();
   readonly #seen: Set<string>;
 
   constructor(seen: Set<string>) {
@@ -143,68 +136,48 @@ class Checker {
   }
 
   check(operation: BatchedOperation, result: Replayed, now: number): void {
-    const { ledger } = this;
-    const { key } = operation;
-    const first = key && this.#responses.get(key.id);
-    if (first !== undefined) {
-      deepStrictEqual(
-        result,
-        operation.type === 'add' && first.amount === operation.amount ? first.result : { type: 'reused' },
-      );
+    const { model } = this;
+    const id = operation.key?.id ?? '';
+    model.usage.passTo(now);
+    const found = model.contentOf(id, now);
+    const state = found?.type === 'hold' ? ` while ${model.statusOf(found)}` : '';
+    const expected =
+      operation.key === undefined ? model.apply(operation, now) : model.applyKeyed(operation, now, now);
+    equal('value' in result ? answerOf({ result, time: result.time }) : result.type, expected);
+    if (found?.type === 'response') {
+      if (model.wasReplay) deepStrictEqual(result, this.#responses.get(id));
       this.#seen.add(`retry: ${result.type}`);
-      return;
+    } else if ('value' in result) {
+      this.#responses.set(id, result);
+      this.#seen.add(`${operation.type}${state}: ${result.type}`).add(`TTL: ${result.value.ttl?.kind}`);
+      this.checkValue(result.value, now);
     }
-    if (key !== undefined && operation.type === 'add')
-      this.#responses.set(key.id, { amount: operation.amount, result });
-    ledger.advance(now);
-    const before = ledger.holds.get(key?.id ?? '')?.status;
-    equal(result.type, this.#expected(operation), operation.type);
-    if (!('value' in result)) return;
-    this.#seen.add(`${operation.type}${before === undefined ? '' : ` while ${before}`}: ${result.type}`);
-    this.#seen.add(`TTL: ${result.value.ttl?.kind}`);
-    const after = ledger.holds.get(key?.id ?? '');
-    if (after !== undefined && result.hold !== undefined) equal(result.hold.status, after.status);
-    if (result.hold?.status === 'held') equal(result.hold.expiresAt, after?.ends);
-    // The counter may have expired by this very operation, for example by voiding its last hold.
-    ledger.advance(now);
-    deepStrictEqual(viewOf(visibleValue(result.value, now)), ledger.view);
   }
 
-  #expected(operation: BatchedOperation): Replayed['type'] {
-    const { ledger } = this;
-    const id = operation.key?.id ?? '';
-    switch (operation.type) {
-      case 'add':
-        return ledger.add(operation);
-      case 'set':
-        return ledger.set(operation.total);
-      case 'delete':
-        return ledger.delete();
-      case 'hold':
-        return ledger.hold(id, operation);
-      case 'commit-hold':
-        return ledger.commit(id, operation.amount, operation.force);
-      case 'void-hold':
-        return ledger.void(id);
-      case 'extend-hold':
-        return ledger.extend(id, operation.ttl);
-      case 'resize-hold':
-        return ledger.resize(id, operation.amount, operation.revision);
-      case 'get-hold':
-        return ledger.holds.has(id) ? 'counted' : 'hold not found';
-      default:
-        return 'counted';
-    }
+  /** The counter may have expired by its last operation, for example by voiding its last hold. */
+  checkValue(value: Value, now: number): void {
+    this.model.usage.passTo(now);
+    equal(summaryOf(visibleValue(value, now)), this.model.usage.summary);
   }
+}
+
+/** Whether a window in which holds had a share made room for another one. */
+function dropsShares({ meters, holds }: Value, after: Value): boolean {
+  const isDropped = ({ tag }: Meter) =>
+    heldIn(holds, tag) > 0n && after.meters.every((one) => one.tag !== tag);
+  return after.meters.length === MAX_METERS && meters.some(isDropped);
 }
 
 function compare(seed: number, seen: Set<string>): void {
   const random = new SeededRandom(seed);
   const [clients, checker, stored] = [new Clients(random), new Checker(seen), new FakeRows()];
   const jumps = random.chance(0.4) ? [-5, -900, -6 * SECOND, 6 * SECOND, -70 * MINUTE, 70 * MINUTE] : [0];
-  let now = 499_000 * HOUR - random.below(MINUTE);
+  let now = 499_000 * HOUR - 45 * MINUTE - random.below(MINUTE);
   let state = zero;
+  const upgradeAt = random.pick([0, 0, random.below(STEPS), STEPS - 10]);
   for (let step = 1; step <= STEPS; step += 1) {
+    stored.version = step < upgradeAt ? V1_1 : V1_2;
+    checker.model.version = stored.version;
     now += random.pick(
       random.chance(0.96) ? [0, 0, 70, 300, 2_100] : [20 * SECOND, 70 * SECOND, 61 * MINUTE],
     );
@@ -212,11 +185,10 @@ function compare(seed: number, seen: Set<string>): void {
     if (isDead(state, now, { isAcknowledged: () => true }, stored.evictionPoint)) state = zero;
     if (random.chance(0.03)) {
       state = apply(state, sumBatch('b', step, 2n), at(now));
-      checker.ledger.advance(now);
-      checker.ledger.increment(2n);
+      checker.model.sum(2n, now);
     }
     if (random.chance(0.5)) stored.evictionPoint = null;
-    const drawn = Array.from({ length: 1 + random.below(3) }, () => clients.next(now, true));
+    const drawn = Array.from({ length: 1 + random.below(3) }, () => clients.next(now));
     const batch = [
       ...drawn.filter(({ key }) => key === undefined),
       ...drawn.filter(({ key }) => key !== undefined),
@@ -224,21 +196,23 @@ function compare(seed: number, seen: Set<string>): void {
     const next = runOn(stored, state, now, ...batch);
     for (const [position, operation] of batch.entries())
       checker.check(operation, next.results[position] as Replayed, now);
+    if (dropsShares(visibleValue(state, now), next.state)) seen.add('a window with holds was dropped');
     state = decodeState(encodeState(next.state));
     deepStrictEqual(state, next.state);
-    checker.ledger.advance(now);
-    deepStrictEqual(viewOf(visibleValue(state, now)), checker.ledger.view);
+    checker.checkValue(state, now);
   }
-  if (checker.ledger.hasDroppedShares) seen.add('a window with holds was dropped');
 }
 
 /** Cases that the runs must reach, or they would prove little. */
 const RARE = [
   'a window with holds was dropped',
+  'add: too many windows',
+  'hold: too many windows',
   'hold while expired: hold ended',
   'hold while held: hold mismatch',
   'commit-hold while held: out of bounds',
   'commit-hold while expired: counted',
+  'commit-hold while expired: too many windows',
   'commit-hold while committed: hold mismatch',
   'extend-hold while held: counted',
   'resize-hold while held: counted',
@@ -253,7 +227,7 @@ const RARE = [
   'TTL: bucket',
 ];
 
-test('a counter agrees with a ledger that tracks every hold individually, under retries, delays and clock jumps', (t) => {
+test('a counter agrees with the reference model under retries, delays and clock jumps', (t) => {
   const seen = new Set<string>();
   for (let seed = 1; seed <= SEEDS; seed += 1) t.notThrows(() => compare(seed, seen), `seed ${seed}`);
   t.deepEqual(
