@@ -2,9 +2,10 @@ import test from 'ava';
 import type { Policy } from '../../src/counter/limits/policy.ts';
 import { MAX_CACHED_PLANS } from '../../src/limits.ts';
 import { assignmentJson, assignmentOf } from '../../src/policy/assignment.ts';
-import { boundsJson, InvalidBounds } from '../../src/policy/bounds.ts';
+import { boundsJson } from '../../src/policy/bounds.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
 import { parseAssignment } from '../../src/policy/parsed-assignment.ts';
+import { InvalidBounds } from '../../src/policy/syntax.ts';
 
 const policies = parsePolicies(`policies:
   api:

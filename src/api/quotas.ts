@@ -10,7 +10,7 @@ import type { Rejected } from '../counter/result.ts';
 import { expiresAt, type Value, withoutUnfinished } from '../counter/value.ts';
 import type { ErrorCode } from '../error-codes.ts';
 import { MAX_OPERATION_DIGITS, MAX_RESTRICTED_METERS, MAX_WINDOW_MS } from '../limits.ts';
-import { spanOf } from '../policy/bounds.ts';
+import { spanOf } from '../policy/syntax.ts';
 import { PERIOD_ENDED } from './reasons.ts';
 
 type Headers = Readonly<Record<string, string>>;

@@ -1,17 +1,16 @@
 /** `quorate add`, `set`, `get`, `reset`, `quota`, `ls` and `watch`. */
 
+import { BOUNDS } from '../../client/src/arguments.ts';
 import { ATTEMPT_TIMEOUT_MS } from '../../client/src/limits.ts';
 import {
   type Bounds,
   HoldEnded,
   jsonReplacer,
-  type Limit,
   Mismatch,
   type Notices,
   OutOfBounds,
   Quorate,
   QuorateError,
-  type Rate,
   Unknown,
 } from '../../client/src/quorate.ts';
 import { escapeName } from '../../dashboard/format.ts';
@@ -35,48 +34,18 @@ export interface WriteOptions extends RequestOptions {
   readonly retention?: string;
 }
 
-export interface BoundOptions {
-  readonly min?: bigint;
-  readonly max?: bigint;
-  readonly window?: string;
-  readonly expire?: string;
-  readonly limit?: readonly Limit[];
-  readonly zone?: string;
-  readonly anchor?: Bounds['anchor'];
-  readonly rate?: Rate;
+export interface BoundOptions extends Bounds {
+  readonly limit?: Bounds['limits'];
   readonly burst?: bigint;
-  readonly history?: number;
-  readonly warn?: readonly string[];
 }
 
 /** The node validates everything else. */
-export function boundsOf({
-  min,
-  max,
-  window,
-  expire,
-  limit,
-  zone,
-  anchor,
-  rate,
-  burst,
-  history,
-  warn,
-}: BoundOptions): Bounds {
+export function boundsOf(options: BoundOptions): Bounds {
+  const { limit, rate, burst } = options;
   if (burst !== undefined && rate === undefined)
     throw new Error('--burst requires --rate, such as --rate 10/1s');
-  return {
-    min,
-    max,
-    window,
-    expire,
-    limits: limit,
-    zone,
-    anchor,
-    rate: rate && { ...rate, burst },
-    history,
-    warn,
-  };
+  const given = Object.fromEntries(BOUNDS.map((name) => [name, options[name]]));
+  return { ...given, limits: limit, rate: rate && { ...rate, burst } };
 }
 
 /** Warns on stderr, so that stdout has only the result. Returns the notices that apply, as JSON fields. */

@@ -19,6 +19,7 @@ import {
   UNKNOWN_PLAN,
   verdictOf,
 } from '../../dashboard/plan.ts';
+import { OVERRIDES } from '../policy/fields.ts';
 import { HINTS, type Print, type RequestOptions, type WriteOptions, withClient } from './counters.ts';
 import { table } from './output.ts';
 
@@ -28,9 +29,10 @@ export function set(
   options: WriteOptions & Assignment,
 ): Promise<void> {
   return withClient(options, async (quorate, print) => {
-    const { plan = given, zone, anchor, limit, max, rate, burst, warn, until, key, retention } = options;
+    const { plan = given, until, key, retention } = options;
     if (given !== undefined && given !== plan) throw new Error('name the plan only once');
-    const assignment = { plan, zone, anchor, limit, max, rate, burst, warn, until };
+    const overrides = OVERRIDES.map(({ name }) => [name, options[name as keyof Assignment]]);
+    const assignment: Assignment = { plan, ...Object.fromEntries(overrides), until };
     if (Object.values(assignment).every((field) => field === undefined))
       throw new Error('name a plan or an override; to remove the assignment, use `quorate plan clear`');
     const result = await quorate.setPlan(name, assignment, { key, retention });

@@ -6,6 +6,7 @@ import { Argument, Command, InvalidArgumentError, Option } from 'commander';
 import type { Address } from '../cluster/configuration.ts';
 import { DEFAULT_TOP, MAX_HISTORY, MAX_NODES, MAX_TOP } from '../limits.ts';
 import { BUILD } from '../observe/build.ts';
+import { type NamedField, OVERRIDES, QUERY_FIELDS } from '../policy/fields.ts';
 import {
   idArgument,
   isOpen,
@@ -124,38 +125,32 @@ const NAME = 'counter name, such as shop/apples';
 const amountArgument = (description: string) =>
   new Argument('[amount]', description).argParser(parseInteger).default(1n, '1');
 
-const WARN_FLAG = [
-  '--warn <percentage>',
-  'report the write that reaches this share of a limit, such as 80% (repeatable)',
-] as const;
+/** The node validates the value. */
+function fieldOption({ name, placeholder, type, maxItems }: NamedField, help: string): Option {
+  const option = new Option(`--${name} ${placeholder}`, help);
+  if (maxItems !== undefined) return option.argParser(collect);
+  return type === 'bigint' ? option.argParser(parseInteger) : option;
+}
+
+/** The bounds that the client doesn't take as text. */
+const BOUND_PARSERS: Readonly<Record<string, (text: string, previous?: object[]) => unknown>> = {
+  limit(text, previous = []) {
+    const [max, window] = /^unlimited\/\w+$/.test(text) ? text.split('/') : parseAmountPer(text);
+    return [...previous, { max, window }];
+  },
+  rate(text) {
+    const [count, period] = parseAmountPer(text);
+    return { count, period };
+  },
+  history: parseCount(MAX_HISTORY),
+};
 
 function withBoundOptions(command: Command): Command {
-  return command
-    .option('--min <value>', 'lowest value that the counter may reach', parseInteger)
-    .option('--max <value>', 'highest value that the counter may reach', parseInteger)
-    .option('--window <duration>', 'reset the counter to 0 this long after the first write, such as 60s')
-    .option('--expire <duration>', "reset the counter's TTL to this duration, or remove it with 'never'")
-    .option(
-      '--limit <amount/period>',
-      'limit per duration or calendar period, such as 100/60s, 1000/month or unlimited/month (repeatable)',
-      (text: string, previous: object[] = []) => {
-        const [max, window] = /^unlimited\/\w+$/.test(text) ? text.split('/') : parseAmountPer(text);
-        return [...previous, { max, window }];
-      },
-    )
-    .option('--zone <zone>', 'time zone of calendar limits, such as Europe/Berlin (default: UTC)')
-    .option('--anchor <day>', 'first day of a month (1 to 31) or of a week (mon to sun)', collect)
-    .option('--rate <amount/period>', 'refill rate of a token bucket, such as 10/1s', (text: string) => {
-      const [count, period] = parseAmountPer(text);
-      return { count, period };
-    })
-    .option('--burst <amount>', 'size of the token bucket (default: the amount of --rate)', parseInteger)
-    .option(
-      '--history <count>',
-      'number of closed periods that calendar limits keep',
-      parseCount(MAX_HISTORY),
-    )
-    .option(...WARN_FLAG, collect);
+  for (const field of QUERY_FIELDS) {
+    const [option, parser] = [fieldOption(field, field.query.help), BOUND_PARSERS[field.name]];
+    command.addOption(parser === undefined ? option : option.argParser(parser as never));
+  }
+  return command;
 }
 
 function parseAmountPer(text: string): readonly [amount: bigint, period: string] {
@@ -278,30 +273,17 @@ function addPlanCommands(program: Command): void {
   const plan = program.command('plan').description("Show or change a customer's plan and overrides.");
   const command = (name: string) =>
     plan.command(name).argument('<name>', 'name of a counter under a policy, such as api:acme');
-  withKeyOptions(
-    command('set')
-      .description(
-        'Replace the whole assignment, so repeat the plan, zone and anchor that should stay. The next write uses it.',
-      )
-      .argument('[plan]', 'short for --plan')
-      .option('--plan <plan>', "one of the policy's plans (default: the policy's default)")
-      .option('--zone <zone>', 'time zone of calendar limits, such as Europe/Berlin')
-      .option(
-        '--anchor <day>',
-        'billing day: the first day of a month (1 to 31) or of a week (mon to sun)',
-        collect,
-      )
-      .option(
-        '--limit <amount/period>',
-        'override or add a limit, such as 5000/month or unlimited/month (repeatable)',
-        collect,
-      )
-      .option('--max <value>', 'override the highest value that the counter may reach', parseInteger)
-      .option('--rate <amount/period>', 'override the refill rate of the token bucket, such as 10/1s')
-      .option('--burst <amount>', 'override the size of the token bucket', parseInteger)
-      .option(...WARN_FLAG, collect)
-      .option('--until <time>', "revert to the plan's sizes at this time, such as 2027-02-01T00:00:00Z"),
-  ).action(lazy(() => import('./plans.ts'), 'set'));
+  const set = command('set')
+    .description(
+      'Replace the whole assignment, so repeat the plan, zone and anchor that should stay. The next write uses it.',
+    )
+    .argument('[plan]', 'short for --plan')
+    .option('--plan <plan>', "one of the policy's plans (default: the policy's default)");
+  const rank = ({ name }: NamedField) => ['limit', 'anchor', 'zone'].indexOf(name);
+  for (const field of OVERRIDES.toSorted((a, b) => rank(b) - rank(a)))
+    set.addOption(fieldOption(field, field.override.help));
+  set.option('--until <time>', "revert to the plan's sizes at this time, such as 2027-02-01T00:00:00Z");
+  withKeyOptions(set).action(lazy(() => import('./plans.ts'), 'set'));
   withRetryOptions(command('show'))
     .description('Explain whether a customer is blocked: the plan, its limits, the usage and past periods.')
     .action(lazy(() => import('./plans.ts'), 'show'));

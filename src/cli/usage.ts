@@ -3,7 +3,6 @@
 import { createHash } from 'node:crypto';
 import { parseObject } from '../../client/src/nodes.ts';
 import { isDirect, lacksTrailers, UNPROVABLE } from '../../client/src/usage.ts';
-import type { periodJson } from '../http/routes/usage.ts';
 import { MAX_BACKUP_LINE_BYTES } from '../limits.ts';
 import { download, writeOutput } from './export.ts';
 import { failOver } from './failover.ts';
@@ -29,15 +28,17 @@ export async function usage(name: string | undefined, options: UsageOptions): Pr
   const { body } = await failOver(node, (one, signal) =>
     requestOk(one, path, { accept: 'application/json', signal }),
   );
-  const found: { plan: string | null; periods: ReturnType<typeof periodJson>[] } = JSON.parse(body);
+  const found: { plan: string | null; periods: Record<string, unknown>[] } = JSON.parse(body);
   if (json) return console.log(JSON.stringify(found));
   if (found.plan !== null) console.log(`Plan: ${found.plan}`);
-  const rows = found.periods.map(({ unit, zone, start, end, used, held, open, final }) => {
-    const status = open ? 'open' : final ? 'final' : 'closed';
-    return [unit, zone, start, end, used, held, status];
-  });
-  const header = ['UNIT', 'ZONE', 'START', 'END', 'USED', 'HELD', 'STATUS'];
-  console.log(rows.length === 0 ? 'No usage in any calendar period.' : table([header, ...rows]).trimEnd());
+  // The columns are the node's, which may be of another version.
+  const rows = found.periods.map(({ open, final, ...columns }) => ({
+    ...columns,
+    status: open ? 'open' : final ? 'final' : 'closed',
+  }));
+  if (rows[0] === undefined) return console.log('No usage in any calendar period.');
+  const header = Object.keys(rows[0]).map((column) => column.toUpperCase());
+  console.log(table([header, ...rows.map((row) => Object.values(row).map(String))]).trimEnd());
 }
 
 async function report(options: UsageOptions): Promise<void> {

@@ -4,7 +4,7 @@ import { type Quota, quotasOf, rateLimitHeaders, remainingIn, secondsOf } from '
 import { held } from '../counter/holds/hold-groups.ts';
 import type { Bounds } from '../counter/limits/bounds.ts';
 import type { Value } from '../counter/value.ts';
-import { spanOf } from '../policy/bounds.ts';
+import { spanOf } from '../policy/syntax.ts';
 import { unitOf } from './descriptors.ts';
 
 export const Code = { UNKNOWN: 0, OK: 1, OVER_LIMIT: 2 } as const;

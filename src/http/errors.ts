@@ -2,7 +2,7 @@
 
 import type { FailureOutcome } from '../api/outcome.ts';
 import { ERRORS, type ErrorCode } from '../error-codes.ts';
-import { InvalidBounds } from '../policy/bounds.ts';
+import { InvalidBounds } from '../policy/syntax.ts';
 import { type Headers, type HttpResponse, problem } from './response.ts';
 
 interface ProblemOptions {

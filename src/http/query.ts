@@ -4,16 +4,14 @@
  */
 
 import { quote } from '../observe/quote.ts';
-import { checkCount, type Field } from '../policy/bounds.ts';
+import { checkCount, type Syntax } from '../policy/syntax.ts';
 import { type HttpProblem, invalid } from './errors.ts';
 import { type JsonObject, scalarOf } from './json.ts';
 import { percentDecoded } from './target.ts';
 
-export interface Parameter<T = unknown> extends Field<T> {
+export interface Parameter<T = unknown> extends Syntax<T> {
   /** A flag takes no value in a query, and is a boolean in JSON. */
   readonly isFlag?: true;
-  /** Its value may end in a percent sign that is not encoded, as in `warn=80%`. */
-  readonly isPercentage?: true;
   readonly description: string;
   /** The JSON Schema of one value. */
   readonly schema: JsonObject;

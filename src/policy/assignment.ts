@@ -2,7 +2,6 @@
 import { type Assignment, NO_ASSIGNMENT, type Policy } from '../counter/limits/policy.ts';
 import { MAX_ASSIGNMENT_BYTES } from '../limits.ts';
 import { quote } from '../observe/quote.ts';
-import { InvalidBounds } from './bounds.ts';
 import {
   type AssignmentJson,
   canonicalJson,
@@ -13,6 +12,7 @@ import {
   SIZES,
 } from './parsed-assignment.ts';
 import { DefinedPolicy, planBounds } from './policies.ts';
+import { InvalidBounds } from './syntax.ts';
 
 const MAX_PLANS_LISTED = 10;
 
@@ -23,10 +23,7 @@ const MAX_PLANS_LISTED = 10;
 export function assignmentOf(policy: Policy, json: unknown): Assignment {
   if (!(policy instanceof DefinedPolicy)) throw new TypeError('expected a policy from a file');
   const parsed = parseAssignment(json);
-  if (
-    parsed.until !== Infinity &&
-    SIZES.flatMap<unknown>((size) => parsed.overrides[size] ?? []).length === 0
-  )
+  if (parsed.until !== Infinity && SIZES.every((size) => parsed.overrides[size] === undefined))
     throw new InvalidBounds(
       `until requires an override to end (${SIZES.join(', ')}); it does not revert plan, zone or anchor`,
     );

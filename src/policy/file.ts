@@ -17,9 +17,10 @@ import { POLICY_MODES } from '../counter/limits/policy.ts';
 import { MAX_NAME_BYTES, MAX_PLANS, MAX_POLICIES } from '../limits.ts';
 import { explain } from '../observe/explain.ts';
 import { quote } from '../observe/quote.ts';
-import { FIELDS, type Fields, fieldsJson, InvalidBounds, parseFields } from './bounds.ts';
-import { NAME, overridden, PLAN_FIELDS } from './parsed-assignment.ts';
+import { FIELDS, type Fields, fieldsJson, OVERRIDES, PLAN_FIELDS, parseFields } from './fields.ts';
+import { NAME, overridden } from './parsed-assignment.ts';
 import { type Definition, Policies, type PolicyFile, planBounds } from './policies.ts';
+import { InvalidBounds } from './syntax.ts';
 
 type Path = readonly PropertyKey[];
 
@@ -46,8 +47,10 @@ const expecting = (field: string, shape: string) => ({
 const byName = (field: string) =>
   z.record(z.string(), z.unknown(), expecting(field, `a mapping from names to ${field}`));
 
+/** In the order in which errors list them. */
+const IN_PLAN = [...new Set([...OVERRIDES, ...PLAN_FIELDS])];
 /** Their values are left to the parser of the query parameters. */
-const planFields = Object.fromEntries(PLAN_FIELDS.map((name) => [name, z.unknown().optional()]));
+const planFields = Object.fromEntries(IN_PLAN.map(({ name }) => [name, z.unknown().optional()]));
 
 const FILE = z.strictObject(
   { policies: byName('policies') },
@@ -224,13 +227,13 @@ function definitionOf(name: string, json: unknown, path: Path): Definition {
   const written = checked(POLICY, json, path);
   const { prefix, mode } = written;
   const expiry = within([...path, 'expire'], () => FIELDS.expire.parse(written.expire, 'expire'));
-  const shared = within(path, () => parseFields(written, PLAN_FIELDS));
+  const shared = within(path, () => parseFields(written, IN_PLAN));
   const plans = new Map<string, Fields>();
   for (const [plan, own] of Object.entries(written.plans ?? { [ONLY_PLAN]: {} })) {
     const at = written.plans === undefined ? path : [...path, 'plans', plan];
     checkName(plan, at);
     within(at, () => {
-      const fields = overridden(shared, parseFields(checked(PLAN, own, at), PLAN_FIELDS));
+      const fields = overridden(shared, parseFields(checked(PLAN, own, at), IN_PLAN));
       planBounds({ mode, expiry }, fields);
       plans.set(plan, fields);
     });

@@ -2,24 +2,32 @@
 import * as z from 'zod';
 import { type Assignment, NO_ASSIGNMENT, type Policy } from '../counter/limits/policy.ts';
 import { quote } from '../observe/quote.ts';
-import { type Fields, fieldsJson, InvalidBounds, lengthOf, parseFields } from './bounds.ts';
+import {
+  type Fields,
+  fieldsFrom,
+  formatValue,
+  OVERRIDES,
+  PLAN_FIELDS,
+  parseFields,
+  valuesOf,
+} from './fields.ts';
+import { InvalidBounds } from './syntax.ts';
 
 export interface ParsedAssignment {
   /** Without it, the policy's default applies. */
   readonly plan: string | undefined;
   readonly overrides: Fields;
-  /** When the overrides other than `zone` and `anchor` end, as a Unix time in milliseconds, or Infinity. */
+  /** When the `SIZES` end, as a Unix time in milliseconds, or Infinity. */
   readonly until: number;
 }
 
 /** The name of a policy or a plan, which needs no escaping in a metric, a header or a CSV file. */
 export const NAME = /^[a-z0-9][\w.-]{0,63}$/i;
 
-const OVERRIDES = ['max', 'limit', 'zone', 'anchor', 'rate', 'burst', 'warn'] as const;
-/** The overrides that `until` ends. */
-export const SIZES = OVERRIDES.filter((name) => name !== 'zone' && name !== 'anchor');
-export const PLAN_FIELDS = [...OVERRIDES, 'history'] as const;
-const MEMBERS = ['plan', ...OVERRIDES, 'until'];
+const LASTING = OVERRIDES.filter(({ override }) => override.isLasting);
+/** The names of the overrides that `until` ends. */
+export const SIZES = OVERRIDES.filter((one) => !LASTING.includes(one)).map(({ name }) => name);
+const MEMBERS = ['plan', ...OVERRIDES.map(({ name }) => name), 'until'];
 const TIME = z.iso.datetime({ offset: true });
 /** Later times have no form in RFC 3339. */
 const YEAR_10000 = Date.UTC(10_000, 0);
@@ -29,8 +37,8 @@ export function parseAssignment(json: unknown): ParsedAssignment {
   if (typeof json !== 'object' || json === null || Array.isArray(json))
     throw new InvalidBounds('an assignment must be a JSON object like {"plan": "pro"}');
   const unknown = Object.keys(json).find((name) => !MEMBERS.includes(name));
-  if (unknown === 'history')
-    throw new InvalidBounds('an assignment cannot override history, which the policy sets');
+  if (PLAN_FIELDS.some(({ name }) => name === unknown))
+    throw new InvalidBounds(`an assignment cannot override ${unknown}, which the policy sets`);
   if (unknown !== undefined)
     throw new InvalidBounds(`unknown field ${quote(unknown)}; expected ${MEMBERS.join(', ')}`);
   const members = json as Record<string, unknown>;
@@ -51,22 +59,16 @@ function parseUntil(until: unknown): number {
   throw new InvalidBounds(`until must be a time with an offset, like 2027-02-01T00:00:00Z${got}`);
 }
 
-export type AssignmentJson = Readonly<Record<string, string | number | (string | number)[]>>;
+export type AssignmentJson = Readonly<Record<string, unknown>>;
 
 /** The inverse of `parseAssignment`. Equal assignments have the same JSON: lists are sorted, and a list of one item is that item. */
 export function canonicalJson({ plan, overrides, until }: ParsedAssignment): AssignmentJson {
-  const { limit, anchor, warn } = overrides;
-  const sorted = fieldsJson({
-    ...overrides,
-    limit: limit?.toSorted((a, b) => lengthOf(a) - lengthOf(b) || (typeof a.period === 'number' ? -1 : 1)),
-    anchor: anchor?.toSorted((a, b) => (a.unit < b.unit ? -1 : 1)),
-    warn: warn?.toSorted((a, b) => a - b),
+  const members = OVERRIDES.filter(({ name }) => overrides[name] !== undefined).map((field) => {
+    const { compare, format } = field.override;
+    const sorted = valuesOf(overrides[field.name]).toSorted(compare);
+    const items = sorted.map((value) => format?.(value) ?? formatValue(field, value));
+    return [field.name, items.length === 1 ? items[0] : items];
   });
-  const days = sorted.anchor && { anchor: sorted.anchor.map((day) => Number(day) || day) };
-  const members = Object.entries({ ...sorted, ...days }).map(([name, value]) => [
-    name,
-    Array.isArray(value) && value.length === 1 ? value[0] : value,
-  ]);
   return {
     ...(plan !== undefined && { plan }),
     ...Object.fromEntries(members),
@@ -115,22 +117,12 @@ export function fieldsUnder(
   { overrides, until }: ParsedAssignment,
   now: number,
 ): { readonly fields: Fields; readonly ignored: readonly string[] } {
-  const given: Fields = now < until ? overrides : { zone: overrides.zone, anchor: overrides.anchor };
+  const given = now < until ? overrides : fieldsFrom(LASTING, ({ name }) => valuesOf(overrides[name]));
   const { limit = [], rate } = overridden(plan, given);
-  const periods = limit.map(({ period }) => period);
-  const anchors = given.anchor?.filter(({ unit }) => periods.includes(unit));
-  const applicable: Fields = {
-    ...given,
-    max: mode === 'enforce' ? given.max : undefined,
-    zone: periods.some((period) => typeof period === 'string') ? given.zone : undefined,
-    anchor: anchors?.length ? anchors : undefined,
-    burst: rate && given.burst,
-    warn: limit.length > 0 ? given.warn : undefined,
-  };
-  const sizeIn = (fields: Fields, name: keyof Fields) => [fields[name] ?? []].flat().length;
-  const kept = Object.entries(applicable).filter(([, value]) => value !== undefined);
-  return {
-    fields: overridden(plan, Object.fromEntries(kept)),
-    ignored: OVERRIDES.filter((name) => sizeIn(applicable, name) < sizeIn(given, name)),
-  };
+  const target = { mode, periods: limit.map(({ period }) => period), hasRate: rate !== undefined };
+  const kept = fieldsFrom(OVERRIDES, ({ name, override }) =>
+    valuesOf(given[name]).filter((value) => override.appliesTo?.(target, value) ?? true),
+  );
+  const ignored = OVERRIDES.filter(({ name }) => valuesOf(kept[name]).length < valuesOf(given[name]).length);
+  return { fields: overridden(plan, kept), ignored: ignored.map(({ name }) => name) };
 }

@@ -3,14 +3,10 @@ import { type Bounds, boundsAt, UNBOUNDED } from '../counter/limits/bounds.ts';
 import type { Assignment, Plan, Policy } from '../counter/limits/policy.ts';
 import type { Expiry } from '../counter/value.ts';
 import { MAX_CACHED_PLANS } from '../limits.ts';
-import { boundsFrom, type Fields, InvalidBounds, parseFields } from './bounds.ts';
-import {
-  decodeAssignment,
-  fieldsUnder,
-  type ParsedAssignment,
-  PLAN_FIELDS,
-  planIn,
-} from './parsed-assignment.ts';
+import { boundsFrom } from './bounds.ts';
+import { type Fields, PLAN_FIELDS, parseFields } from './fields.ts';
+import { decodeAssignment, fieldsUnder, type ParsedAssignment, planIn } from './parsed-assignment.ts';
+import { InvalidBounds } from './syntax.ts';
 
 export interface Definition extends Omit<Policy, 'resolve'> {
   readonly prefix: string;

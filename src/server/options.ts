@@ -3,7 +3,7 @@ import { inspect, types } from 'node:util';
 import * as z from 'zod';
 import { MAX_EMBEDDED_NODES } from '../limits.ts';
 import { portsProblem } from '../node/local-ports.ts';
-import { millisecondsIn } from '../policy/bounds.ts';
+import { millisecondsIn } from '../policy/syntax.ts';
 import type { ServerOptions } from './types.ts';
 
 const integer = (min: number, max: number) =>

@@ -7,7 +7,7 @@ import type { Policy } from '../counter/limits/policy.ts';
 import type { Threshold } from '../counter/result.ts';
 import { MAX_PLAN_METRICS } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
-import { spanOf } from '../policy/bounds.ts';
+import { spanOf } from '../policy/syntax.ts';
 
 /** `over-limit` is a write that only `soft` or `shadow` mode let through. It is not also `admitted`. */
 export type Decisions = Record<'admitted' | 'rejected' | 'over-limit', number> & {

@@ -10,8 +10,8 @@ import {
   MAX_WATCHERS,
   MIN_RETENTION_MS,
 } from '../../limits.ts';
-import { spanOf } from '../../policy/bounds.ts';
-import { ADD_PARAMETERS, BATCH_PARAMETERS, DURATION_SCHEMA } from '../routes/parameters.ts';
+import { DURATION_SCHEMA, spanOf } from '../../policy/syntax.ts';
+import { ADD_PARAMETERS, BATCH_PARAMETERS } from '../routes/parameters.ts';
 import { ALL_OR_NOTHING } from './all-or-nothing.ts';
 import {
   DIGITS,

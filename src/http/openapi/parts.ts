@@ -9,6 +9,8 @@ import {
   MAX_URL_BYTES,
   REQUEST_TIMEOUT_MS,
 } from '../../limits.ts';
+import { type NamedField, OVERRIDES, PLAN_FIELDS } from '../../policy/fields.ts';
+import { SIZES } from '../../policy/parsed-assignment.ts';
 import type { Parameter } from '../query.ts';
 import { problem } from '../response.ts';
 
@@ -367,7 +369,22 @@ const ADMISSION = {
   },
 };
 
-const TEXTS = { type: 'array', items: TEXT };
+/** The schema of a field of a plan, given that of a `bigint`. `own` replaces the schema of one value. */
+function planField({ type, maxItems }: NamedField, bigint: Json, own?: Json): Json {
+  const one = own ?? (type === 'bigint' ? bigint : { type: type ?? 'string' });
+  return maxItems === undefined ? one : { type: 'array', items: one };
+}
+
+const IN_EFFECT = Object.fromEntries(PLAN_FIELDS.map((field) => [field.name, planField(field, INTEGER)]));
+const OVERRIDDEN = Object.fromEntries(
+  OVERRIDES.map((field) => {
+    const { schema, description } = field.override;
+    return [
+      field.name,
+      { ...fieldOf(planField(field, DIGITS, schema)), ...(description && { description }) },
+    ];
+  }),
+);
 
 const VIOLATED = {
   'violated-policies': {
@@ -442,20 +459,10 @@ export const SCHEMAS = {
       {},
       {
         plan: { ...TEXT, description: "One of the policy's plans. Defaults to its `default`." },
-        max: DIGITS,
-        limit: {
-          ...fieldOf(TEXTS),
-          description: "Replaces the plan's limit with the same period, or adds one.",
-        },
-        zone: TEXT,
-        anchor: fieldOf({ type: 'array', items: { type: DIGITS.type } }),
-        rate: TEXT,
-        burst: DIGITS,
-        warn: fieldOf(TEXTS),
+        ...OVERRIDDEN,
         until: {
           ...TIME,
-          description:
-            "When the sizes revert to the plan's. `plan`, `zone` and `anchor` stay. Requires `max`, `limit`, `rate`, `burst` or `warn`, and may be in the past.",
+          description: `When the sizes revert to the plan's. \`plan\`, \`zone\` and \`anchor\` stay. Requires \`${SIZES.slice(0, -1).join('`, `')}\` or \`${SIZES.at(-1)}\`, and may be in the past.`,
         },
       },
     ),
@@ -470,20 +477,7 @@ export const SCHEMAS = {
       ...PLAN,
       assignment: { oneOf: [{ $ref: '#/components/schemas/Assignment' }, { type: 'null' }] },
       bounds: {
-        ...object(
-          {},
-          {
-            max: INTEGER,
-            limit: TEXTS,
-            zone: TEXT,
-            anchor: TEXTS,
-            rate: TEXT,
-            burst: INTEGER,
-            history: { type: 'integer' },
-            warn: TEXTS,
-            expire: TEXT,
-          },
-        ),
+        ...object({}, { ...IN_EFFECT, expire: TEXT }),
         description: "The bounds that are in effect, in the syntax of an increment's parameters.",
       },
     },

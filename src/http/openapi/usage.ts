@@ -1,31 +1,19 @@
 /** The OpenAPI descriptions of the routes for usage. */
-import { CALENDAR_UNITS } from '../../counter/limits/calendar.ts';
-import { errorResponse, headersOf, NAME, object, schema, success, TEXT } from './parts.ts';
+import { COLUMNS, periodJson } from '../usage-columns.ts';
+import { errorResponse, headersOf, NAME, object, success, TEXT } from './parts.ts';
 
-const TIME = { type: 'string', format: 'date-time' };
-
-export const PERIOD = object({
-  unit: { enum: [...CALENDAR_UNITS] },
-  zone: TEXT,
-  start: TIME,
-  end: TIME,
-  used: schema('Integer'),
-  held: schema('Integer'),
-  open: { type: 'boolean', description: 'Whether new writes are charged to the period.' },
-  final: { type: 'boolean', description: 'Whether `used` can no longer change.' },
-});
+export const PERIOD = object(Object.fromEntries(COLUMNS.map(({ name, schema }) => [name, schema])));
 
 const CUSTOMER = { name: 'api:acme', plan: 'pro' };
-const DECEMBER = {
-  unit: 'month',
-  zone: 'UTC',
-  start: '2026-12-01T00:00:00.000Z',
-  end: '2027-01-01T00:00:00.000Z',
-  used: '812',
-  held: '0',
-  open: false,
-  final: true,
-};
+const DECEMBER = periodJson({
+  calendar: 'month/1/UTC',
+  start: Date.parse('2026-12-01'),
+  end: Date.parse('2027-01-01'),
+  used: 812n,
+  held: 0n,
+  isOpen: false,
+  isFinal: true,
+});
 const ROW = { ...CUSTOMER, ...DECEMBER };
 
 const usage = {

@@ -11,15 +11,15 @@ import { NO_ASSIGNMENT, type Policy } from '../../counter/limits/policy.ts';
 import { usageOf } from '../../counter/limits/usage.ts';
 import { expiresAt, NOTHING, type Value, visibleValue } from '../../counter/value.ts';
 import { DEFAULT_TOP, HISTORY_INTERVAL_MS, MAX_TOP, TOP_WINDOW_MS } from '../../limits.ts';
-import { spanOf } from '../../policy/bounds.ts';
+import { spanOf } from '../../policy/syntax.ts';
 import type { Top, UpperBounds } from '../../statistics/activity.ts';
 import type { Metrics } from '../../statistics/metrics.ts';
 import { activityDocs } from '../openapi/activity.ts';
 import { pageLimit } from '../query.ts';
 import { jsonResponse } from '../response.ts';
 import type { Route } from '../route.ts';
+import { periodJson } from '../usage-columns.ts';
 import { planJson } from './plans.ts';
-import { periodJson } from './usage.ts';
 import { failureResponse, heldOf, localReadResponse } from './values.ts';
 
 const LIMIT = pageLimit(MAX_TOP, DEFAULT_TOP, 'The maximum number of counters per list.');
@@ -119,7 +119,7 @@ function detailsOf(
     ],
     plan: policy && planJson(name, policy, assignment, time),
     ...(planned?.mode === 'plan unknown' && { planUnknown: true }),
-    periods: usageOf(stored, time).map(periodJson),
+    periods: usageOf(stored, time).map((period) => periodJson(period)),
   };
 }
 

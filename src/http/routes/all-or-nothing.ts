@@ -10,7 +10,7 @@ import { GET_HOLD } from '../../counter/ops/get-hold.ts';
 import type { Rejected } from '../../counter/result.ts';
 import { GENERATED_KEY_RETENTION_MS, MAX_ALL_OR_NOTHING } from '../../limits.ts';
 import { quote } from '../../observe/quote.ts';
-import { integer } from '../../policy/bounds.ts';
+import { integer } from '../../policy/syntax.ts';
 import { authorize } from '../authorization.ts';
 import { invalid, within } from '../errors.ts';
 import type { Arguments } from '../query.ts';

@@ -14,7 +14,7 @@ import {
   MAX_IMPORT_BODY,
 } from '../../limits.ts';
 import { quote } from '../../observe/quote.ts';
-import { integer } from '../../policy/bounds.ts';
+import { integer } from '../../policy/syntax.ts';
 import { authorize } from '../authorization.ts';
 import { badRequest, invalid, within } from '../errors.ts';
 import { expecting, isJson, parseObject, writeFormat } from '../json.ts';

@@ -10,7 +10,7 @@ import { DELETE } from '../../counter/ops/delete.ts';
 import type { SetValue } from '../../counter/ops/set.ts';
 import { NOTHING } from '../../counter/value.ts';
 import { MAX_WINDOW_MS } from '../../limits.ts';
-import { duration, integer, spanOf } from '../../policy/bounds.ts';
+import { DURATION_SCHEMA, duration, INTEGER_SCHEMA, integer, spanOf } from '../../policy/syntax.ts';
 import { invalid } from '../errors.ts';
 import { counterDocs } from '../openapi/counters.ts';
 import { choice, type Parameter } from '../query.ts';
@@ -28,7 +28,7 @@ import {
   sumResponse,
   writeResponse,
 } from './operations.ts';
-import { ADD_PARAMETERS, bodyInteger, DURATION_SCHEMA, INTEGER_SCHEMA, parseAmount } from './parameters.ts';
+import { ADD_PARAMETERS, bodyInteger, parseAmount } from './parameters.ts';
 import { quotaResponse } from './quotas.ts';
 import { type Amount, failureResponse, localReadResponse, readResponse } from './values.ts';
 import { EVENT_STREAM, watch } from './watch.ts';

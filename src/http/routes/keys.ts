@@ -10,7 +10,7 @@ import { V1_2 } from '../../counter/version.ts';
 import type { ErrorCode } from '../../error-codes.ts';
 import { MAX_KEY_BYTES, MAX_RETENTION_MS, MIN_RETENTION_MS, SEQUENCE_RETENTION_MS } from '../../limits.ts';
 import { quote } from '../../observe/quote.ts';
-import { millisecondsIn, spanOf } from '../../policy/bounds.ts';
+import { millisecondsIn, spanOf } from '../../policy/syntax.ts';
 import { HttpProblem, invalid } from '../errors.ts';
 import { type Headers, type HttpResponse, problem } from '../response.ts';
 import type { HeaderFields } from '../route.ts';

@@ -4,30 +4,17 @@
  */
 
 import { type Bounds, boundsAt } from '../../counter/limits/bounds.ts';
-import { CALENDAR_UNITS } from '../../counter/limits/calendar.ts';
 import {
   DEFAULT_HOLD_TTL_MS,
   MAX_DIGITS,
-  MAX_HISTORY,
   MAX_HOLD_TTL_MS,
   MAX_KEY_BYTES,
-  MAX_LIMITS,
-  MAX_OPERATION_DIGITS,
-  MAX_THRESHOLDS,
-  MAX_WINDOW_MS,
   MIN_HOLD_TTL_MS,
 } from '../../limits.ts';
 import { quote } from '../../observe/quote.ts';
-import {
-  boundsFrom,
-  FIELDS,
-  type Fields,
-  integer,
-  millisecondsIn,
-  SHORT_INTEGER,
-  spanOf,
-  WEEKDAYS,
-} from '../../policy/bounds.ts';
+import { boundsFrom } from '../../policy/bounds.ts';
+import { QUERY_FIELDS } from '../../policy/fields.ts';
+import { DURATION_SCHEMA, integer, millisecondsIn, SHORT_INTEGER, spanOf } from '../../policy/syntax.ts';
 import { badRequest, type HttpProblem, invalid, rejection } from '../errors.ts';
 import { type Arguments, flag, type Parameter } from '../query.ts';
 import { checkedHoldId } from '../target.ts';
@@ -65,102 +52,13 @@ export function parseAmount(body: string, field?: string): bigint {
   return BigInt(digits);
 }
 
-const DURATION_PATTERN = '[1-9][0-9]{0,11}(ms|s|m|h|d)';
-const AMOUNT_PATTERN = `[0-9]{1,${MAX_OPERATION_DIGITS}}`;
-export const DURATION_SCHEMA = { type: 'string', pattern: `^${DURATION_PATTERN}$` };
-export const INTEGER_SCHEMA = { type: 'string', pattern: `^[+-]?${AMOUNT_PATTERN}$` };
-
-const MIN = {
-  ...FIELDS.min,
-  description: 'Rejects the request if the result would be below this value. Required for a negative amount.',
-  schema: INTEGER_SCHEMA,
-  example: '0',
-};
-
-const MAX = {
-  ...FIELDS.max,
-  description: 'Rejects the request if the result would be above this value.',
-  schema: INTEGER_SCHEMA,
-  example: '300',
-};
-
-const WINDOW = {
-  ...FIELDS.window,
-  description:
-    `Resets the counter to 0 this long after its first write. At most \`${spanOf(MAX_WINDOW_MS)}\`, and no shorter ` +
-    'than any `limit`. If the counter is full and has no TTL, a rejected request also starts the window.',
-  schema: DURATION_SCHEMA,
-  example: '30d',
-};
-
-export const EXPIRE = {
-  ...FIELDS.expire,
-  description:
-    `Resets the TTL to this duration, at most \`${spanOf(MAX_WINDOW_MS)}\`, or removes it with \`never\`. The counter also ` +
-    'stays until its limits have reset and its holds have ended. A rejected request sets the TTL only if the ' +
-    'counter has none. Cannot be combined with `window`.',
-  schema: { type: 'string', pattern: `^(${DURATION_PATTERN}|never)$` },
-};
-
-const LIMIT = {
-  ...FIELDS.limit,
-  description:
-    'A rate limit: the maximum amount that may be added per window or per calendar period. Repeat it for up to ' +
-    `${MAX_LIMITS} limits, including \`rate\`, with different windows. The request must fit within all of them. ` +
-    '`unlimited/month` counts without limiting.',
-  schema: {
-    type: 'string',
-    pattern: `^(${AMOUNT_PATTERN}|unlimited)/(${DURATION_PATTERN}|${CALENDAR_UNITS.join('|')})$`,
-  },
-  example: ['100/60s', '5000/week'],
-};
-
-const ZONE = {
-  ...FIELDS.zone,
-  description: 'The IANA time zone of the calendar limits.',
-  schema: { type: 'string', default: 'UTC' },
-  example: 'Europe/Berlin',
-};
-
-const ANCHOR = {
-  ...FIELDS.anchor,
-  description:
-    'The day on which a period starts: 1 to 31 for a monthly limit, where a shorter month uses its last day, and ' +
-    '`mon` to `sun` for a weekly limit. The defaults are 1 and `mon`.',
-  schema: { type: 'string', pattern: `^(0?[1-9]|[12][0-9]|3[01]|${WEEKDAYS.join('|')})$` },
-  example: ['sun'],
-};
-
-const RATE = {
-  ...FIELDS.rate,
-  description:
-    'A token bucket that gains this many tokens per duration. The amount is taken from it, and must not be negative.',
-  schema: { type: 'string', pattern: `^${AMOUNT_PATTERN}/${DURATION_PATTERN}$` },
-  example: '10/1s',
-};
-
-const BURST = {
-  ...FIELDS.burst,
-  description: 'The capacity of the token bucket, at least 1. Defaults to the number of tokens in `rate`.',
-  schema: { type: 'string', pattern: `^${AMOUNT_PATTERN}$` },
-  example: '20',
-};
-
-const HISTORY = {
-  ...FIELDS.history,
-  description:
-    'Keeps the usage of each closed period of the calendar limits for this many periods. Cannot be combined with `window`.',
-  schema: { type: 'integer', minimum: 1, maximum: MAX_HISTORY },
-};
-
-const WARN = {
-  ...FIELDS.warn,
-  isPercentage: true as const,
-  description:
-    'Marks the write that takes the usage of a `limit` to this percentage or beyond, with `Counter-Threshold`. Repeat it for ' +
-    `up to ${MAX_THRESHOLDS} percentages.`,
-  schema: { type: 'string', pattern: '^([1-9][0-9]?|100)%?$' },
-};
+/** The parameters that `boundsOf` reads. */
+export const BOUND_PARAMETERS: readonly Parameter[] = QUERY_FIELDS.map((one) => ({ ...one, ...one.query }));
+export const EXPIRE = BOUND_PARAMETERS.find(({ name }) => name === 'expire') as Parameter;
+/** Those that concern neither the counter's value nor its TTL. */
+export const LIMIT_PARAMETERS = BOUND_PARAMETERS.filter(
+  ({ name }) => !['min', 'max', 'window', 'expire'].includes(name),
+);
 
 export const SATURATE = flag(
   'saturate',
@@ -205,9 +103,6 @@ export const HOLD_ID: Parameter<string> = {
   schema: { type: 'string', minLength: 1, maxLength: MAX_KEY_BYTES },
 };
 
-export const LIMIT_PARAMETERS = [LIMIT, ZONE, ANCHOR, RATE, BURST, HISTORY, WARN];
-/** The parameters that `boundsOf` reads. */
-export const BOUND_PARAMETERS: readonly Parameter[] = [MIN, MAX, WINDOW, EXPIRE, ...LIMIT_PARAMETERS];
 export const ADD_PARAMETERS = [...BOUND_PARAMETERS, SATURATE];
 export const BATCH_PARAMETERS = [
   { ...EXPIRE, example: '10m' },
@@ -237,7 +132,7 @@ function boundsWithoutPeriods(args: Arguments): Bounds {
   const fields: Record<string, unknown> = {};
   for (const one of BOUND_PARAMETERS)
     if (args.has(one)) fields[one.name] = one.maxItems === undefined ? args.get(one) : args.all(one);
-  return boundsFrom(fields as Fields);
+  return boundsFrom(fields);
 }
 
 /** Checks that an addition of `amount` makes sense with these bounds. */

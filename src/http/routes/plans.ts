@@ -7,8 +7,9 @@ import { type Assignment, NO_ASSIGNMENT, type Policy } from '../../counter/limit
 import { MAX_INCREMENT_BODY } from '../../limits.ts';
 import { quote } from '../../observe/quote.ts';
 import { assignmentJson, assignmentOf } from '../../policy/assignment.ts';
-import { boundsJson, InvalidBounds } from '../../policy/bounds.ts';
+import { boundsJson } from '../../policy/bounds.ts';
 import { planIn } from '../../policy/parsed-assignment.ts';
+import { InvalidBounds } from '../../policy/syntax.ts';
 import { invalid } from '../errors.ts';
 import { expecting, type JsonObject, parseObject, writeFormat } from '../json.ts';
 import { planDocs } from '../openapi/plans.ts';

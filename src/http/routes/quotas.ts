@@ -17,7 +17,7 @@ import { partsOf } from '../../counter/limits/calendar.ts';
 import { NO_ASSIGNMENT, type Plan, type Policy, underPlan } from '../../counter/limits/policy.ts';
 import type { Notices, Rejected } from '../../counter/result.ts';
 import { NOTHING, type Value, valueAt } from '../../counter/value.ts';
-import { spanOf } from '../../policy/bounds.ts';
+import { spanOf } from '../../policy/syntax.ts';
 import { type Headers, type HttpResponse, NO_HEADERS, problem } from '../response.ts';
 import { heldOf, type NodeInfo, planUnknownResponse, readResponse, type ValueResponse } from './values.ts';
 

@@ -6,7 +6,7 @@ import type { OpenReport, Read, Request, Result } from '../../api/execute.ts';
 import { NO_TIME, unavailable } from '../../api/reasons.ts';
 import type { NodeService } from '../../api/service.ts';
 import { jsonLine } from '../../backup/records.ts';
-import { CALENDAR_UNITS, partsOf } from '../../counter/limits/calendar.ts';
+import { CALENDAR_UNITS } from '../../counter/limits/calendar.ts';
 import { type UsagePeriod, usageOf } from '../../counter/limits/usage.ts';
 import { NOTHING_CLOSED } from '../../counter/register/closed-time.ts';
 import { type CounterState, zero } from '../../counter/register/state.ts';
@@ -17,6 +17,7 @@ import { usageDocs } from '../openapi/usage.ts';
 import { type Arguments, choice, flag, type Parameter } from '../query.ts';
 import { type HttpResponse, jsonResponse, MAX_ACCEPT } from '../response.ts';
 import { type App, type Call, perApp, type Route } from '../route.ts';
+import { COLUMNS, periodJson } from '../usage-columns.ts';
 import { PREFIX } from './lists.ts';
 import { inSlot, snapshotTurns, streamSnapshot } from './snapshots.ts';
 import { failureResponse, unavailableResponse } from './values.ts';
@@ -88,20 +89,6 @@ export const usageRoutes: readonly Route[] = [
   },
 ];
 
-export function periodJson({ calendar, start, end, used, held, isOpen, isFinal }: UsagePeriod) {
-  const { unit, zone } = partsOf(calendar);
-  return {
-    unit,
-    zone,
-    start: new Date(start).toISOString(),
-    end: new Date(end).toISOString(),
-    used: `${used}`,
-    held: `${held}`,
-    open: isOpen,
-    final: isFinal,
-  };
-}
-
 function planOf(service: NodeService, name: string, { assignment }: CounterState): string | null {
   return service.policies?.match(name)?.planName(assignment) ?? null;
 }
@@ -157,29 +144,31 @@ async function serveUsage(call: Call): Promise<HttpResponse> {
   const read = await readUsage(call);
   if (read.type !== 'read') return failureResponse(app.service.self, read);
   const plan = planOf(app.service, name, read.vote?.state ?? zero);
-  return jsonResponse({ name, plan, periods: read.periods.map(periodJson) });
+  return jsonResponse({ name, plan, periods: read.periods.map((period) => periodJson(period)) });
 }
-
-type Row = { readonly name: string; readonly plan: string | null } & ReturnType<typeof periodJson>;
-
-const COLUMNS = ['name', 'plan', 'unit', 'zone', 'start', 'end', 'used', 'held', 'open', 'final'] as const;
 
 /**
  * A field of RFC 4180. End users can choose names, so one that a spreadsheet would run as a formula gets an apostrophe
  * (OWASP, "CSV Injection"). So does one that starts with an apostrophe, which keeps distinct names distinct.
  */
-function csvField(value: Row[keyof Row]): string {
+function csvField(value: unknown): string {
   const text = `${value ?? ''}`;
   const inert = /^[\s=+\-@']/.test(text) ? `'${text}` : text;
   return /[",;\t\r\n]/.test(inert) ? `"${inert.replaceAll('"', '""')}"` : inert;
 }
 
+function csvLine(row: Readonly<Record<string, unknown>>): string {
+  let line = `${csvField(row.name)},${csvField(row.plan)}`;
+  for (const { name } of COLUMNS) line += `,${csvField(row[name])}`;
+  return `${line}\n`;
+}
+
 const FORMATS = {
-  ndjson: { type: 'application/x-ndjson', header: '', line: (row: Row) => jsonLine(row) },
+  ndjson: { type: 'application/x-ndjson', header: '', line: jsonLine },
   csv: {
     type: 'text/csv; charset=utf-8',
-    header: `${COLUMNS.join(',')}\n`,
-    line: (row: Row) => `${COLUMNS.map((column) => csvField(row[column])).join(',')}\n`,
+    header: `name,plan,${COLUMNS.map(({ name }) => name).join(',')}\n`,
+    line: csvLine,
   },
 };
 
@@ -218,7 +207,7 @@ async function serveReport(call: Call, ctx: Context): Promise<HttpResponse | nul
     for (const [name, state] of counters) {
       const periods = usageOf(state, now, { era, time }).filter(isSelected);
       const plan = periods.length === 0 ? null : planOf(app.service, name, state);
-      for (const period of periods) piece += format.line({ name, plan, ...periodJson(period) });
+      for (const period of periods) piece += format.line(periodJson(period, { name, plan }));
       rows += periods.length;
       work += Math.max(1, periods.length);
       if (work < EXPORTED_PER_TURN && piece.length < BYTES_PER_PAGE) continue;

@@ -1,0 +1,14 @@
+import test from 'ava';
+import { BOUNDS } from '../../client/src/arguments.ts';
+import { assignmentBody } from '../../client/src/plans.ts';
+import { OVERRIDES, QUERY_FIELDS } from '../../src/policy/fields.ts';
+
+// The CLI derives its options from the fields, and sends them through the client, which has its own lists.
+test('the client knows every field of a request and of an assignment', (t) => {
+  const renamed = QUERY_FIELDS.filter(({ name }) => !BOUNDS.some((known) => known === name));
+  t.deepEqual(
+    renamed.map(({ name }) => name),
+    ['limit', 'burst'],
+  );
+  for (const { name } of OVERRIDES) t.notThrows(() => assignmentBody({ [name]: undefined }), name);
+});

@@ -1,0 +1,409 @@
+/**
+ * The fields of requests, plans and assignments, with one record each. The query string, the policy file, assignments, the
+ * CLI's options and the OpenAPI document all follow from `FIELDS`. bounds.ts turns the fields into what a counter enforces.
+ */
+import type { Bounds } from '../counter/limits/bounds.ts';
+import {
+  CALENDAR_MS,
+  CALENDAR_UNITS,
+  type CalendarUnit,
+  calendarOf,
+  lastAnchorOf,
+  partsOf,
+} from '../counter/limits/calendar.ts';
+import { UNLIMITED } from '../counter/limits/meters.ts';
+import type { Policy } from '../counter/limits/policy.ts';
+import type { Expiry } from '../counter/value.ts';
+import { MAX_HISTORY, MAX_LIMITS, MAX_THRESHOLDS, MAX_WINDOW_MS } from '../limits.ts';
+import { quote } from '../observe/quote.ts';
+import {
+  AMOUNT_PATTERN,
+  checkCount,
+  DURATION_PATTERN,
+  DURATION_SCHEMA,
+  duration,
+  INTEGER_SCHEMA,
+  InvalidBounds,
+  integer,
+  type Syntax,
+  spanOf,
+} from './syntax.ts';
+
+type Scalar = string | number | boolean;
+type Schema = Readonly<Record<string, unknown>>;
+
+/** `T` is one parsed value. `query`, `plan` and `override` each allow the field in one more place. */
+export interface Field<T = unknown> extends Omit<Syntax<T>, 'name'> {
+  /** The JSON type of a formatted value, by default `string`. A `bigint` is a string of digits. */
+  readonly type?: 'bigint' | 'integer' | 'boolean';
+  /** The inverse of `parse`. Only a value that is neither a scalar nor a bigint needs it. */
+  format?(value: T): Scalar;
+  /** A request can have it. `help` is for the CLI, and the rest for its `Parameter`. */
+  readonly query?: {
+    readonly help: string;
+    readonly description: string;
+    readonly schema: Schema;
+    readonly example?: unknown;
+  };
+  /** A plan in the policy file can have it. Returns what is in effect in `bounds`, or nothing if that is the default. */
+  plan?(bounds: Bounds): T | readonly T[] | undefined;
+  /** An assignment can override the plan's. */
+  readonly override?: {
+    readonly help: string;
+    /** For the OpenAPI document. `schema` is that of one value, if an assignment accepts more than `type` says. */
+    readonly description?: string;
+    readonly schema?: Schema;
+    /** `until` doesn't end it. */
+    readonly isLasting?: true;
+    /** A value that has nothing to apply to is ignored. */
+    appliesTo?(plan: OverriddenPlan, value: T): boolean;
+    /** These two define the stored form, which must never change: the order of a list, and a replacement for `format`. */
+    compare?(a: T, b: T): number;
+    format?(value: T): Scalar;
+  };
+}
+
+interface OverriddenPlan {
+  readonly mode: Policy['mode'];
+  /** Those of its limits. */
+  readonly periods: readonly ParsedLimit['period'][];
+  readonly hasRate: boolean;
+}
+
+interface ParsedLimit {
+  readonly max: bigint;
+  /** A calendar unit, or a length in milliseconds. */
+  readonly period: CalendarUnit | number;
+}
+
+interface Anchor {
+  readonly unit: CalendarUnit;
+  readonly day: number;
+}
+
+interface Rate {
+  readonly count: bigint;
+  readonly length: number;
+}
+
+const AMOUNT_PER_PERIOD = /^([0-9]+|unlimited)\/([^/]*)$/;
+const WEEKDAYS = ['mon', 'tue', 'wed', 'thu', 'fri', 'sat', 'sun'];
+const WARN_HELP = 'report the write that reaches this share of a limit, such as 80% (repeatable)';
+
+/** Stored assignments and the digest of a policy file have their fields in this order, so don't change it. */
+export const FIELDS = {
+  min: field('<value>', {
+    parse: integer,
+    type: 'bigint',
+    query: {
+      help: 'lowest value that the counter may reach',
+      description:
+        'Rejects the request if the result would be below this value. Required for a negative amount.',
+      schema: INTEGER_SCHEMA,
+      example: '0',
+    },
+  }),
+  max: field('<value>', {
+    parse: integer,
+    type: 'bigint',
+    query: {
+      help: 'highest value that the counter may reach',
+      description: 'Rejects the request if the result would be above this value.',
+      schema: INTEGER_SCHEMA,
+      example: '300',
+    },
+    plan: ({ max }) => max ?? undefined,
+    override: {
+      help: 'override the highest value that the counter may reach',
+      appliesTo: ({ mode }) => mode === 'enforce',
+    },
+  }),
+  window: field('<duration>', {
+    parse: duration,
+    query: {
+      help: 'reset the counter to 0 this long after the first write, such as 60s',
+      description:
+        `Resets the counter to 0 this long after its first write. At most \`${spanOf(MAX_WINDOW_MS)}\`, and no shorter ` +
+        'than any `limit`. If the counter is full and has no TTL, a rejected request also starts the window.',
+      schema: DURATION_SCHEMA,
+      example: '30d',
+    },
+  }),
+  expire: field('<duration>', {
+    parse: (text, name): Expiry =>
+      text === 'never' ? { type: 'never' } : { type: 'idle', time: duration(text, name) },
+    query: {
+      help: "reset the counter's TTL to this duration, or remove it with 'never'",
+      description:
+        `Resets the TTL to this duration, at most \`${spanOf(MAX_WINDOW_MS)}\`, or removes it with \`never\`. The counter also ` +
+        'stays until its limits have reset and its holds have ended. A rejected request sets the TTL only if the ' +
+        'counter has none. Cannot be combined with `window`.',
+      schema: { type: 'string', pattern: `^(${DURATION_PATTERN}|never)$` },
+    },
+  }),
+  limit: list('<amount/period>', MAX_LIMITS, {
+    parse(text, name): ParsedLimit {
+      const [, max, per = ''] = AMOUNT_PER_PERIOD.exec(text) ?? [];
+      const unit = CALENDAR_UNITS.find((one) => one === per);
+      if (max === undefined || (unit === undefined && /^[a-z]+$/i.test(per)))
+        throw new InvalidBounds(
+          `limit must be an amount and a duration, like 100/60s, or an amount per ${CALENDAR_UNITS.join(', ')}; got ${quote(text)}`,
+        );
+      return {
+        max: max === 'unlimited' ? UNLIMITED : integer(max, name),
+        period: unit ?? duration(per, 'the window of a limit'),
+      };
+    },
+    format: ({ max, period }) =>
+      `${max === UNLIMITED ? 'unlimited' : max}/${typeof period === 'number' ? spanOf(period) : period}`,
+    // The JavaScript client takes objects for limits and rates, so its users are likely to send one.
+    shape: 'a string like "100/60s", or a list of them',
+    query: {
+      help: 'limit per duration or calendar period, such as 100/60s, 1000/month or unlimited/month (repeatable)',
+      description:
+        'A rate limit: the maximum amount that may be added per window or per calendar period. Repeat it for up to ' +
+        `${MAX_LIMITS} limits, including \`rate\`, with different windows. The request must fit within all of them. ` +
+        '`unlimited/month` counts without limiting.',
+      schema: {
+        type: 'string',
+        pattern: `^(${AMOUNT_PATTERN}|unlimited)/(${DURATION_PATTERN}|${CALENDAR_UNITS.join('|')})$`,
+      },
+      example: ['100/60s', '5000/week'],
+    },
+    plan: ({ limits }) =>
+      limits
+        .filter((one) => one.type !== 'bucket')
+        .map((one) => ({
+          max: one.max,
+          period: one.type === 'window' ? one.length : partsOf(one.calendar).unit,
+        })),
+    override: {
+      help: 'override or add a limit, such as 5000/month or unlimited/month (repeatable)',
+      description: "Replaces the plan's limit with the same period, or adds one.",
+      compare: (a, b) => lengthOf(a) - lengthOf(b) || (typeof a.period === 'number' ? -1 : 1),
+    },
+  }),
+  zone: field('<zone>', {
+    parse: parseZone,
+    query: {
+      help: 'time zone of calendar limits, such as Europe/Berlin (default: UTC)',
+      description: 'The IANA time zone of the calendar limits.',
+      schema: { type: 'string', default: 'UTC' },
+      example: 'Europe/Berlin',
+    },
+    plan: (bounds) => calendarsIn(bounds).find(({ zone }) => zone !== 'UTC')?.zone,
+    override: {
+      help: 'time zone of calendar limits, such as Europe/Berlin',
+      isLasting: true,
+      appliesTo: ({ periods }) => periods.some((period) => typeof period === 'string'),
+    },
+  }),
+  anchor: list('<day>', 2, {
+    // A number is the anchor of the monthly limit, and a weekday that of the weekly one.
+    parse(text): Anchor {
+      const unit = /^[0-9]{1,2}$/.test(text) ? 'month' : 'week';
+      const day = unit === 'month' ? Number(text) : WEEKDAYS.indexOf(text.toLowerCase()) + 1;
+      if (day >= 1 && day <= lastAnchorOf(unit)) return { unit, day };
+      throw new InvalidBounds(
+        `anchor must be a day of the month from 1 to 31, or one of ${WEEKDAYS.join(', ')}; got ${quote(text)}`,
+      );
+    },
+    format: (anchor) => `${dayOf(anchor)}`,
+    query: {
+      help: 'first day of a month (1 to 31) or of a week (mon to sun)',
+      description:
+        'The day on which a period starts: 1 to 31 for a monthly limit, where a shorter month uses its last day, and ' +
+        '`mon` to `sun` for a weekly limit. The defaults are 1 and `mon`.',
+      schema: { type: 'string', pattern: `^(0?[1-9]|[12][0-9]|3[01]|${WEEKDAYS.join('|')})$` },
+      example: ['sun'],
+    },
+    plan: (bounds) =>
+      calendarsIn(bounds).flatMap(({ unit, anchor }) => (anchor > 1 ? { unit, day: anchor } : [])),
+    override: {
+      help: 'billing day: the first day of a month (1 to 31) or of a week (mon to sun)',
+      schema: { type: ['integer', 'string'] },
+      isLasting: true,
+      appliesTo: ({ periods }, { unit }) => periods.includes(unit),
+      compare: (a, b) => (a.unit < b.unit ? -1 : 1),
+      format: dayOf,
+    },
+  }),
+  rate: field('<amount/period>', {
+    parse(text, name): Rate {
+      const [, amount, per = ''] = AMOUNT_PER_PERIOD.exec(text) ?? [];
+      const count = amount === undefined || amount === 'unlimited' ? 0n : integer(amount, name);
+      if (count >= 1n) return { count, length: duration(per, 'the period of rate') };
+      throw new InvalidBounds(
+        `rate must be an amount of at least 1 and a duration, like 10/1s; got ${quote(text)}`,
+      );
+    },
+    format: ({ count, length }) => `${count}/${spanOf(length)}`,
+    shape: 'a string like "10/1s"',
+    query: {
+      help: 'refill rate of a token bucket, such as 10/1s',
+      description:
+        'A token bucket that gains this many tokens per duration. The amount is taken from it, and must not be negative.',
+      schema: { type: 'string', pattern: `^${AMOUNT_PATTERN}/${DURATION_PATTERN}$` },
+      example: '10/1s',
+    },
+    plan: ({ limits }) => limits.find((one) => one.type === 'bucket'),
+    override: { help: 'override the refill rate of the token bucket, such as 10/1s' },
+  }),
+  burst: field('<amount>', {
+    parse(text, name): bigint {
+      const burst = integer(text, name);
+      if (burst >= 1n) return burst;
+      throw new InvalidBounds(`burst must be at least 1; got ${burst}`);
+    },
+    type: 'bigint',
+    query: {
+      help: 'size of the token bucket (default: the amount of --rate)',
+      description:
+        'The capacity of the token bucket, at least 1. Defaults to the number of tokens in `rate`.',
+      schema: { type: 'string', pattern: `^${AMOUNT_PATTERN}$` },
+      example: '20',
+    },
+    plan: ({ limits }) => limits.find((one) => one.type === 'bucket' && one.max !== one.count)?.max,
+    override: { help: 'override the size of the token bucket', appliesTo: ({ hasRate }) => hasRate },
+  }),
+  history: field('<count>', {
+    parse(text): number {
+      if (/^[1-9][0-9]?$/.test(text) && Number(text) <= MAX_HISTORY) return Number(text);
+      throw new InvalidBounds(
+        `history must be a number of periods from 1 to ${MAX_HISTORY}; got ${quote(text)}`,
+      );
+    },
+    type: 'integer',
+    query: {
+      help: 'number of closed periods that calendar limits keep',
+      description:
+        'Keeps the usage of each closed period of the calendar limits for this many periods. Cannot be combined with `window`.',
+      schema: { type: 'integer', minimum: 1, maximum: MAX_HISTORY },
+    },
+    plan: ({ limits }) => limits.find((one) => one.type === 'calendar')?.history,
+  }),
+  warn: list('<percentage>', MAX_THRESHOLDS, {
+    parse(text): number {
+      if (/^([1-9][0-9]?|100)%?$/.test(text)) return Number.parseInt(text, 10);
+      throw new InvalidBounds(
+        `warn must be a whole percentage from 1% to 100%, like 80%; got ${quote(text)}`,
+      );
+    },
+    format: (percent) => `${percent}%`,
+    shape: 'a string like "80%", or a list of them',
+    isPercentage: true,
+    query: {
+      help: WARN_HELP,
+      description:
+        'Marks the write that takes the usage of a `limit` to this percentage or beyond, with `Counter-Threshold`. Repeat it for ' +
+        `up to ${MAX_THRESHOLDS} percentages.`,
+      schema: { type: 'string', pattern: '^([1-9][0-9]?|100)%?$' },
+    },
+    plan: ({ warn }) => warn,
+    override: { help: WARN_HELP, appliesTo: ({ periods }) => periods.length > 0, compare: (a, b) => a - b },
+  }),
+};
+
+/** `placeholder` is what the CLI's help calls the value. */
+function field<T>(placeholder: string, record: Field<T>) {
+  return { ...record, placeholder };
+}
+
+function list<T>(placeholder: string, maxItems: number, record: Field<T>) {
+  return { ...record, placeholder, maxItems };
+}
+
+type ValueOf<F> = F extends Field<infer T> ? (F extends { maxItems: number } ? readonly T[] : T) : never;
+
+/** Parsed fields that are each valid, but have not been checked against each other. */
+export type Fields = { readonly [Name in keyof typeof FIELDS]?: ValueOf<(typeof FIELDS)[Name]> | undefined };
+export type NamedField = Field & { readonly name: keyof Fields; readonly placeholder: string };
+
+const NAMED = Object.entries(FIELDS).map(([name, record]) => ({ name, ...record }) as NamedField);
+const having = <Part extends keyof Field>(part: Part) =>
+  NAMED.filter((one): one is NamedField & Required<Pick<Field, Part>> => part in one);
+
+export const QUERY_FIELDS = having('query');
+export const PLAN_FIELDS = having('plan');
+export const OVERRIDES = having('override');
+
+function calendarsIn({ limits }: Bounds) {
+  return limits.flatMap((one) => (one.type === 'calendar' ? partsOf(one.calendar) : []));
+}
+
+/** In milliseconds. */
+export function lengthOf({ period }: ParsedLimit): number {
+  return typeof period === 'number' ? period : CALENDAR_MS[period];
+}
+
+export function dayOf({ unit, day }: Anchor): string | number {
+  return unit === 'week' ? (WEEKDAYS[day - 1] as string) : day;
+}
+
+/** Looking up a time zone takes longer than the rest of a request. There are about 600, but each has many spellings. */
+const zones = new Map<string, string>();
+const MAX_CACHED_ZONES = 2_048;
+
+/** Returns the zone in its standard capitalization. */
+function parseZone(text: string): string {
+  // A query decodes the plus sign of a name like Etc/GMT+5 as a space.
+  const written = text.replace(' ', '+');
+  const known = zones.get(written);
+  if (known !== undefined) return known;
+  const calendar = calendarOf({ unit: 'day', anchor: 1, zone: written });
+  if (calendar === null)
+    throw new InvalidBounds(
+      `zone must be an IANA time zone, like Europe/Berlin or UTC; got ${quote(written)}`,
+    );
+  const { zone } = partsOf(calendar);
+  if (zones.size >= MAX_CACHED_ZONES) zones.clear();
+  // A slice of a request would keep the whole request in memory.
+  zones.set(structuredClone(written), zone);
+  return zone;
+}
+
+/** Parses the members of a JSON or YAML object that are among `known`. */
+export function parseFields(json: Readonly<Record<string, unknown>>, known: readonly NamedField[]): Fields {
+  return fieldsFrom(known, (one) => {
+    const given = json[one.name];
+    if (given === undefined) return [];
+    const items: unknown[] = one.maxItems !== undefined && Array.isArray(given) ? given : [given];
+    checkCount(one, items.length);
+    return items.map((item, at) => parseItem(one, item, at));
+  });
+}
+
+function parseItem(known: NamedField, item: unknown, at: number): unknown {
+  const { name, parse, type, shape = 'a string or an integer' } = known;
+  if (typeof item !== 'string' && !(type === 'boolean' ? typeof item === type : Number.isSafeInteger(item)))
+    throw new InvalidBounds(`${name} must be ${shape}`, name, at);
+  try {
+    return parse(`${item}`, name);
+  } catch (error) {
+    throw error instanceof InvalidBounds ? new InvalidBounds(error.message, name, at) : error;
+  }
+}
+
+/** Collects the fields for which `values` returns any. */
+export function fieldsFrom<F extends Syntax>(known: readonly F[], values: (field: F) => readonly unknown[]) {
+  const fields: Record<string, unknown> = {};
+  for (const one of known) {
+    const all = values(one);
+    if (all.length > 0) fields[one.name] = one.maxItems === undefined ? all[0] : all;
+  }
+  return fields;
+}
+
+/** A field's values as a list, whether it can have several or not. */
+export function valuesOf(value: unknown): readonly unknown[] {
+  return Array.isArray(value) ? value : value === undefined ? [] : [value];
+}
+
+export function formatValue({ format }: Field, value: unknown): Scalar {
+  return format?.(value) ?? (typeof value === 'bigint' ? `${value}` : (value as Scalar));
+}
+
+/** The inverse of `parseFields`, for the fields of a plan. */
+export function fieldsJson(fields: Fields): Record<string, unknown> {
+  return fieldsFrom(PLAN_FIELDS, (one) => valuesOf(fields[one.name]).map((item) => formatValue(one, item)));
+}
