@@ -144,6 +144,17 @@ test('the dashboard imports only types from src, and the CLI only the files that
   }
 });
 
+test('nothing above `execute` sees a vote or a ballot', (t) => {
+  // These run below it: they translate the core's replies, format a slot and read the store.
+  const below = ['api/reasons.ts', 'api/slot.ts', 'backup/export.ts'];
+  const above = LAYERS.slice(0, LAYERS.indexOf('api') + 1).filter(
+    (one) => !['node', 'membership'].includes(one),
+  );
+  for (const { path, layer, code } of layered)
+    if (above.includes(layer) && !below.includes(path))
+      t.is(/\w*([vV]ote(?!r)|[bB]allot(?!\.ts))\w*/.exec(code)?.[0], undefined, path);
+});
+
 test('other layers load gRPC only with a dynamic import', (t) => {
   const staticImport = /^(?:import|export) (?!type )[^;(]*'[^']*grpc\/[^']*';/m;
   const offenders = sources.filter(({ layer, code }) => layer !== 'grpc' && staticImport.test(code));

@@ -42,7 +42,7 @@ export class ApiCluster {
     return names.map((counter) => {
       const read = this.run({ type: 'linearizable read', counter, all: false });
       if (read.type !== 'read') throw new Error(`cannot read ${counter}`);
-      const { total, holds } = visibleValue(read.vote?.state ?? NOTHING, read.time);
+      const { total, holds } = visibleValue(read.state, read.time);
       return `${total}+${held(holds, 'up') + held(holds, 'down')}`;
     });
   }

@@ -151,9 +151,9 @@ test('only requests that can store a record use the allowance of new counters', 
   t.deepEqual(results.map(isRejected), [false, false, false, true, true]);
 });
 
-test('a missing counter counts as new even though its read has a vote', (t) => {
+test('a missing counter counts as new even though its read has a slot', (t) => {
   const service = new TestService({ cluster: TestCluster.led(), node: 'a' });
-  t.like(service.run({ type: 'local read', counter: 'a' }), { vote: { state: { exists: false } } });
+  t.like(service.run({ type: 'local read', counter: 'a' }), { state: { exists: false } });
   const client = limited(
     tokensOf({ greedy: { ...ALL, newCounters: 1 } }).authenticate('greedy', null),
     service,

@@ -22,7 +22,7 @@ export const counting: Words<CounterTypes> = {
 export function answerWords(reply: CounterReply): string {
   switch (reply.type) {
     case 'counted':
-      return `counted ${reply.value} in ${idWords(reply.vote)}`;
+      return `counted ${reply.value} in ${idWords(reply.slot)}`;
     case 'read':
     case 'no majority':
       return readWords(reply, counting);

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import test, { type ExecutionContext } from 'ava';
 import type { Policy } from '../../src/counter/limits/policy.ts';
-import { NOTHING, visibleValue } from '../../src/counter/value.ts';
+import { visibleValue } from '../../src/counter/value.ts';
 import { SHOULD_RATE_LIMIT } from '../../src/grpc/methods.ts';
 import { assignmentOf } from '../../src/policy/assignment.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
@@ -53,7 +53,7 @@ async function start(
     total(entry: string) {
       const read = service.run({ type: 'local read', counter: `edge/${entry}` });
       if (read.type !== 'read') throw new Error(read.reason);
-      const { exists, total } = visibleValue(read.vote?.state ?? NOTHING, clock.now);
+      const { exists, total } = visibleValue(read.state, clock.now);
       return exists ? total : null;
     },
     assign(entry: string, fields: object) {

@@ -1,9 +1,11 @@
 /** A gRPC server on a free loopback port, backed by a `TestService`. */
+
 import type { ExecutionContext } from 'ava';
 import { NO_TOKENS } from '../../src/auth/access.ts';
 import { GrpcServer, type GrpcServerOptions } from '../../src/grpc/server.ts';
 import { ConnectionLimits, UNLIMITED } from '../../src/net/connection-limits.ts';
 import { OPEN } from '../../src/net/security.ts';
+import { ProtocolMetrics } from '../../src/statistics/metrics.ts';
 import { apiOf, TestService, type TestServiceOptions } from '../node/test-service.ts';
 import { GrpcClient } from './client.ts';
 
@@ -19,6 +21,7 @@ export async function serveGrpc(
     access: NO_TOKENS,
     clients: new ConnectionLimits(UNLIMITED),
     security: OPEN,
+    metrics: new ProtocolMetrics(),
     log: () => {},
     onEviction: (eviction) => evictions.push(eviction),
     onError: (error) => t.fail(String(error)),

@@ -154,7 +154,7 @@ test('a watch sends the current value and then each change', async (t) => {
     service.cluster.settle();
     for (let tick = 0; tick < WATCH_POLL_INTERVAL_TICKS; tick += 1) service.tick();
     const read = service.run({ type: 'local read', counter: 'c' });
-    return read.type === 'read' && slotToken(read.vote);
+    return read.type === 'read' && slotToken(read.slot);
   };
   const first = add(5n);
   const request = get({ port, path: '/counter/c/value', headers: { Accept: 'text/event-stream' } });

@@ -1,10 +1,12 @@
 /** Checks the OpenAPI document against real responses, in both directions. */
+
 import { registerSchema, validate } from '@hyperjump/json-schema/openapi-3-1';
 import test, { type ExecutionContext } from 'ava';
 import type { Result } from '../../src/api/execute.ts';
 import { NO_TOKENS } from '../../src/auth/access.ts';
 import { Authenticator } from '../../src/auth/authenticator.ts';
 import type { KeyError } from '../../src/counter/entries/keys.ts';
+import { zero } from '../../src/counter/register/state.ts';
 import { type Rejection, rejected } from '../../src/counter/result.ts';
 import { ERRORS } from '../../src/error-codes.ts';
 import { DOCUMENT } from '../../src/http/openapi/document.ts';
@@ -132,7 +134,7 @@ const EVENTS: Sent = {
   service: {
     watch(_name, watcher) {
       setImmediate(watcher, UNAVAILABLE);
-      watcher({ type: 'read', vote: null, time: 0, unresponsive: [] });
+      watcher({ type: 'read', state: zero, slot: null, time: 0, unresponsive: [] });
       return () => {};
     },
   },
@@ -211,7 +213,7 @@ function rejecting(type: Rejection): Result {
   const position = { number: { incarnation: 1, sequence: 1 }, position: 0 };
   return {
     type: 'applied',
-    replies: [{ type: 'applied', result: rejected(type, plain(1n)), vote: null, time: 0, ...position }],
+    replies: [{ type: 'applied', result: rejected(type, plain(1n)), slot: null, time: 0, ...position }],
   };
 }
 
@@ -245,7 +247,7 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
   'GET /counter/{name}/consistent_value': [
     { query: 'nodes=some' },
     answering(UNAVAILABLE),
-    answering({ type: 'read', vote: null, time: 0, unresponsive: ['10.0.0.2'] }),
+    answering({ type: 'read', state: zero, slot: null, time: 0, unresponsive: ['10.0.0.2'] }),
   ],
   'GET /counter/{name}/usage': [
     { path: '/counter/%zz/usage' },

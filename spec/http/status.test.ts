@@ -95,7 +95,7 @@ test('metrics count each outcome once and track requests in flight', (t) => {
   const { http: metrics } = new Metrics();
   const execute = metered(new TestService({ intercept: (call) => calls.push(call) }).execute, metrics);
   const outcomes = [
-    { type: 'counted', value: 1n, vote: null },
+    { type: 'counted', value: 1n, slot: null },
     { type: 'recorded' },
     { type: 'unknown' },
     { type: 'unavailable', reason: 'no majority' },

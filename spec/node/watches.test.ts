@@ -1,10 +1,11 @@
 import test from 'ava';
 import type { Result } from '../../src/api/execute.ts';
+import { zero } from '../../src/counter/register/state.ts';
 import { MAX_WATCHERS, WATCH_POLL_INTERVAL_TICKS } from '../../src/limits.ts';
 import { Watches } from '../../src/node/watches.ts';
 
 test('a watch ends after its first error, which frees its slot', (t) => {
-  let outcome: Result<'local read'> = { type: 'read', vote: null, time: 0, unresponsive: [] };
+  let outcome: Result<'local read'> = { type: 'read', state: zero, slot: null, time: 0, unresponsive: [] };
   const watches = new Watches((_counter, done) => done(outcome));
   const received: string[] = [];
   const watch = () => watches.begin('c', ({ type }) => received.push(type));
@@ -14,7 +15,7 @@ test('a watch ends after its first error, which frees its slot', (t) => {
   outcome = { type: 'unavailable', reason: 'this node was rejected' };
   for (let tick = 0; tick < 3 * WATCH_POLL_INTERVAL_TICKS; tick += 1) watches.tick();
   t.is(received.filter((type) => type === 'unavailable').length, MAX_WATCHERS);
-  outcome = { type: 'read', vote: null, time: 0, unresponsive: [] };
+  outcome = { type: 'read', state: zero, slot: null, time: 0, unresponsive: [] };
   watch();
   t.is(received.pop(), 'read');
 });

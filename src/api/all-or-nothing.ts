@@ -78,12 +78,12 @@ class Coordinator {
         (reply) => {
           const read = reply.type === 'applied' ? reply.replies[0] : undefined;
           if (read?.type === 'applied') {
-            const [{ value }, { vote, time }] = [read.result, read];
+            const [{ value }, { slot, time }] = [read.result, read];
             const resolved = read.resolved && underPlan(part, read.resolved.plan);
             if (resolved) this.#plans.set(counter, resolved.plan);
             const result = admit(value, part.amount, resolved ?? part, time, this.#view.clusterVersion);
             if (result.type !== 'admitted' && isSameValue(value, result.value))
-              rejections.set(counter, { part, resolved, result, vote, time, isReplay: false });
+              rejections.set(counter, { part, resolved, result, slot, time, isReplay: false });
           } else failure ??= reply.type === 'unavailable' ? reply : NOT_READ;
           waiting -= 1;
           if (waiting > 0) return;
@@ -154,8 +154,8 @@ class Coordinator {
       else if (!lacksKey(reply)) this.#hasStarted = true;
       const one = reply.type === 'applied' ? reply.replies[0] : undefined;
       if (one?.type !== 'applied') return done(null);
-      const { resolved, result, vote, time, startedAt, isReplay = false, isProtected } = one;
-      done({ part: this.#partOf(counter), resolved, result, vote, time, startedAt, isReplay, isProtected });
+      const { resolved, result, slot, time, startedAt, isReplay = false, isProtected } = one;
+      done({ part: this.#partOf(counter), resolved, result, slot, time, startedAt, isReplay, isProtected });
     });
 
   readonly #holdOn = (name: string): PlaceHold => {

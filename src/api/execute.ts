@@ -1,5 +1,5 @@
 /**
- * The one path from a client protocol to the counters. HTTP and Redis each turn bytes into a `Request`, pass it to
+ * The one path from a client protocol to the counters. HTTP, Redis and gRPC each turn bytes into a `Request`, pass it to
  * `execute`, and turn the `Result` into bytes. Policies, metrics and allowances wrap `execute`.
  */
 import type { Address } from '../cluster/configuration.ts';
@@ -11,8 +11,8 @@ import type { CounterState } from '../counter/register/state.ts';
 import type { Notices, OperationResult } from '../counter/result.ts';
 import type { ClusterVersion } from '../counter/version.ts';
 import type { HoldPage, HoldRange } from '../engine/hold-lists.ts';
-import type { Vote, VoteId } from '../paxos/ballot.ts';
 import type { KeyName } from './keys.ts';
+import type { Slot } from './slot.ts';
 
 /** Calls `done` exactly once, possibly before it returns. A promise per request would be measurably slower. */
 export type Execute = <R extends Request>(
@@ -116,8 +116,7 @@ export type CounterResult = Result<CounterRequest['type']>;
 interface CountedSum {
   readonly type: 'counted';
   readonly value: bigint;
-  /** The chosen vote that includes the sum. */
-  readonly vote: VoteId | null;
+  readonly slot: Slot;
   /** Set if a shadow policy has judged the sum. */
   readonly notices?: Notices;
 }
@@ -136,13 +135,15 @@ interface Applied {
 /** The result of one committed operation, which may be a rejection, or the reason why its idempotency key stopped it. */
 export type AppliedReply = Extract<OperationReply, { readonly type: 'applied' | 'key error' }>;
 
+export type SuccessfulReply = Extract<AppliedReply, { readonly type: 'applied' }>;
+
 /** What one counter of an all-or-nothing request replied. `time` is when it did, as Unix time in milliseconds. */
 export interface PartResult {
   readonly part: Part;
   /** The bounds that the counter's policy gave the part, in place of its own. */
   readonly resolved?: Resolved | undefined;
   readonly result: OperationResult;
-  readonly vote: VoteId | null;
+  readonly slot: Slot;
   readonly time: number;
   readonly startedAt?: number | undefined;
   /** Whether an earlier attempt had already decided this. */
@@ -152,7 +153,7 @@ export interface PartResult {
 }
 
 /** An operation or a part that has a result. */
-export type Decided = Extract<AppliedReply, { readonly type: 'applied' }> | PartResult;
+export type Decided = SuccessfulReply | PartResult;
 
 export type AllOrNothingResult =
   /** All amounts are counted or, with `holdTtl`, all holds are live. `results` is in the order of `parts`. */
@@ -176,12 +177,11 @@ export type AllOrNothingResult =
 
 export interface Read {
   readonly type: 'read';
-  /**
-   * The effective chosen vote (docs/internals/protocol.md, "Commit points"). Its ID rises with the commit point even if the counter
-   * doesn't change, and its state may be that of a missing counter. Null also means that the counter is missing.
-   */
-  readonly vote: Vote<CounterState> | null;
-  /** The time at which to evaluate the TTL in `vote`, in milliseconds since 1970. Never use a later one. */
+  /** A counter that was never written has the zero state. */
+  readonly state: CounterState;
+  /** It rises with the commit point, even if the counter doesn't change (docs/internals/protocol.md, "Commit points"). */
+  readonly slot: Slot;
+  /** The time at which to evaluate the TTL in `state`, in milliseconds since 1970. Never use a later one. */
   readonly time: number;
   /** The nodes that did not respond to a linearizable read. They may hold recorded sums that the value lacks. */
   readonly unresponsive: readonly Address[];

@@ -5,7 +5,7 @@
  */
 import { admit, type Bounds, UNBOUNDED } from '../counter/limits/bounds.ts';
 import type { Limit } from '../counter/limits/meters.ts';
-import { NO_ASSIGNMENT, type Policy } from '../counter/limits/policy.ts';
+import type { Policy } from '../counter/limits/policy.ts';
 import {
   type AnyOperation,
   boundsIn,
@@ -151,7 +151,7 @@ export class Shadow {
     if (node.clusterVersion < V1_2 || node.isolation() !== null) return void finish(null, () => 'unjudged');
     this.#execute({ type: 'local read', counter }, (read) => {
       if (read.type !== 'read') return finish(null, () => 'unjudged');
-      const { name, bounds } = policy.resolve(read.vote?.state.assignment ?? NO_ASSIGNMENT, read.time);
+      const { name, bounds } = policy.resolve(read.state.assignment, read.time);
       if (bounds.mode === 'plan unknown' || steps.every(({ kind }) => kind === 'script'))
         return finish(name, () => 'unjudged');
       if (bounds.mode === 'no plan') return finish(name, () => 'over-limit');

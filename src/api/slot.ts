@@ -1,5 +1,8 @@
-/** The token in `Counter-Slot`, in the `slot` field of JSON responses and in the IDs of a watch's events. */
+/** All that a client protocol sees of Paxos. */
 import { compareBallots, startOf, type VoteId } from '../paxos/ballot.ts';
+
+/** The place of a result in the order of the cluster's writes. It is formatted on demand, because Redis and gRPC never send it. */
+export type Slot = VoteId | null;
 
 /** Node IDs are random UUIDs, so the first few digits are enough to order them. */
 const NODE_DIGITS = 8;
@@ -10,10 +13,12 @@ const LENGTHS = ' abcdefghijklmnop';
 let cached = { ballot: startOf(-1), prefix: '' };
 
 /**
+ * The token in `Counter-Slot`, in the `slot` field of JSON responses and in the IDs of a watch's events.
+ *
  * Formats a vote ID so that plain string comparison agrees with `compareVotes`. For example, slot 123 in epoch 1, term 2
  * and round 0 is `a1a2a0-7015d3df-c123`. Null, which is below every vote, is `0`. Clients treat the token as opaque.
  */
-export function slotToken(vote: VoteId | null): string {
+export function slotToken(vote: Slot): string {
   if (vote === null) return '0';
   const { ballot, slot } = vote;
   if (compareBallots(ballot, cached.ballot) !== 0) {

@@ -100,8 +100,8 @@ function findMissing(execute: Execute, counters: readonly string[], done: (missi
   let waiting = counters.length;
   for (const counter of counters) {
     execute({ type: 'local read', counter }, (found) => {
-      const value = found.type === 'read' ? visibleValue(found.vote?.state ?? NOTHING, found.time) : NOTHING;
-      const isAssigned = found.type === 'read' && Boolean(found.vote?.state.assignment);
+      const value = found.type === 'read' ? visibleValue(found.state, found.time) : NOTHING;
+      const isAssigned = found.type === 'read' && Boolean(found.state.assignment);
       if (!value.exists && value.holds === null && !isAssigned) missing.push(counter);
       waiting -= 1;
       if (waiting === 0) done(missing);

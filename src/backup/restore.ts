@@ -76,7 +76,7 @@ export async function restoreEntry(api: Api, record: EntryRecord, overwrite: boo
 async function readAssignment({ execute }: Api, counter: string): Promise<Assignment | Unsettled> {
   const request = { type: 'linearizable read', counter, all: false } as const;
   const read = await new Promise<Result<'linearizable read'>>((done) => execute(request, done));
-  if (read.type === 'read') return read.vote?.state.assignment ?? NO_ASSIGNMENT;
+  if (read.type === 'read') return read.state.assignment;
   return { outcome: 'unavailable', ...(read.reason && { reason: read.reason }) };
 }
 

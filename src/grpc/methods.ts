@@ -3,6 +3,7 @@ import { fileURLToPath } from 'node:url';
 import { status } from '@grpc/grpc-js';
 import { loadSync, type MethodDefinition, type ServiceDefinition } from '@grpc/proto-loader';
 import protobuf from 'protobufjs';
+import { type Gateway, gatewayLogs } from '../api/decision.ts';
 import type { Api } from '../api/service.ts';
 import type { Client } from '../auth/access.ts';
 import {
@@ -15,12 +16,11 @@ import {
 } from '../limits.ts';
 import { Pool } from '../net/pool.ts';
 import type { Log } from '../observe/log.ts';
-import { throttled } from '../observe/throttle.ts';
 import { CALL_BYTES, type GrpcFailure } from './call.ts';
 import type { GrpcRespond, Method } from './dispatcher.ts';
 import { type RateLimitRequest, shouldRateLimit } from './rate-limit.ts';
 
-export interface MethodOptions extends Api {
+export interface MethodOptions extends Api, Pick<Gateway, 'metrics'> {
   readonly log: Log;
   /** Bytes that calls may hold while they wait for the cluster. Defaults to MAX_GRPC_IN_FLIGHT_BYTES. */
   readonly inFlightLimit?: number;
@@ -121,8 +121,8 @@ function healthChecker({ service }: Api): MethodHandler<{ service: string }> {
 
 /** Canceling a call frees its stream but can't stop its writes, so a call counts as in flight until they end. */
 function rateLimiter(options: MethodOptions): MethodHandler<RateLimitRequest> {
-  const { service, inFlightLimit = MAX_GRPC_IN_FLIGHT_BYTES } = options;
-  const log = throttled(options.log, { by: ['policy'] });
+  const { service, metrics, inFlightLimit = MAX_GRPC_IN_FLIGHT_BYTES } = options;
+  const logs = gatewayLogs(options.log);
   const pool = new Pool('bytes in flight', sharesOf(inFlightLimit));
   return (request, done, caller, length) => {
     const client = caller as Client;
@@ -131,7 +131,7 @@ function rateLimiter(options: MethodOptions): MethodHandler<RateLimitRequest> {
     const bytes = CALL_BYTES + 2 * length + descriptors * DESCRIPTOR_BYTES;
     shouldRateLimit(
       request,
-      { service, client, execute: client.limit(options), log },
+      { service, client, execute: client.limit(options), metrics, logs },
       (failure, response) => {
         pool.release(client, bytes);
         // The library throws on half of a surrogate pair, with which a shortened name can end.

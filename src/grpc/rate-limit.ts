@@ -1,16 +1,13 @@
 /** Envoy's rate limit service (docs/envoy.md). Each descriptor becomes one addition or one read. */
 import { status } from '@grpc/grpc-js';
-import { type Decision, decide, decideCheck } from '../api/decision.ts';
-import type { Decided, Execute, Read, Unavailable, Unknown } from '../api/execute.ts';
+import { check, type Decision, type Gateway, isQuery } from '../api/decision.ts';
 import { shadowName } from '../api/names.ts';
-import { logUnknownPlan, planUnknown, policyRejection } from '../api/policies.ts';
-import type { NodeService } from '../api/service.ts';
+import { policyRejection } from '../api/policies.ts';
 import type { Client } from '../auth/access.ts';
 import { UNBOUNDED } from '../counter/limits/bounds.ts';
-import { NO_ASSIGNMENT, type Policy } from '../counter/limits/policy.ts';
+import type { Policy } from '../counter/limits/policy.ts';
 import { type Add, plainAdd } from '../counter/ops/add.ts';
 import { MAX_DESCRIPTORS_PER_CALL } from '../limits.ts';
-import type { Log } from '../observe/log.ts';
 import { quote } from '../observe/quote.ts';
 import { counterName, type Descriptor, namePart, overrideBounds } from './descriptors.ts';
 import {
@@ -18,7 +15,6 @@ import {
   Code,
   type DescriptorVerdict,
   isOverLimit,
-  type LimitState,
   overLimit,
   type RateLimitResponse,
   responseOf,
@@ -34,14 +30,9 @@ export interface RateLimitRequest {
   readonly hitsAddend: number;
 }
 
-export interface RateLimitContext {
-  readonly service: NodeService;
+export interface RateLimitContext extends Gateway {
   /** The authenticated caller. */
   readonly client: Client;
-  /** The caller's `client.limit(api)`. */
-  readonly execute: Execute;
-  /** Any call may log, so this must be throttled by `policy`. */
-  readonly log: Log;
 }
 
 export interface CallError {
@@ -121,15 +112,11 @@ function isRefund({ saturates }: Add): boolean {
   return saturates;
 }
 
-function isCheck(add: Add): boolean {
-  return add.amount === 0n && !isRefund(add);
-}
-
 /** A descriptor without a limit needs permission too, or adding a policy for it would make its calls fail. */
 function whyForbidden(counter: string, add: Add, { client, service }: RateLimitContext): string | null {
   if (client.may('add', counter)) return policyRejection(counter, add, service, client)?.reason ?? null;
-  if (isCheck(add) && client.may('read', counter)) return null;
-  return `the token ${quote(client.name)} may not ${isCheck(add) ? 'read' : 'add to'} ${quote(counter)}`;
+  if (isQuery(add) && client.may('read', counter)) return null;
+  return `the token ${quote(client.name)} may not ${isQuery(add) ? 'read' : 'add to'} ${quote(counter)}`;
 }
 
 function perform(
@@ -137,103 +124,42 @@ function perform(
   context: RateLimitContext,
   done: (verdict: DescriptorVerdict | CallError) => void,
 ): void {
-  const { counter, policy, add } = hit;
-  const { service, execute } = context;
-  if (policy === null && add.limits.length === 0) return void unlimited(hit, context, () => done(ADMITTED));
-  const isolation = service.isolation();
-  // A read, or a write at a slow node, would wait for its timeout while another node could respond.
-  if (isolation !== null) done({ code: status.UNAVAILABLE, details: isolation.reason });
-  else if (isCheck(add))
-    execute({ type: 'linearizable read', counter, all: false }, (result) =>
-      done(result.type === 'read' ? checked(hit, result, context) : failed(hit, result, context)),
-    );
-  else
-    execute({ type: 'operations', counter, operations: [add] }, (result) =>
-      done(
-        result.type === 'applied'
-          ? charged(hit, result.replies[0] as Decided, context)
-          : failed(hit, result, context),
-      ),
-    );
+  if (hit.policy === null && hit.add.limits.length === 0) unlimited(hit, context, () => done(ADMITTED));
+  else check(context, hit, (decision) => done(verdictOf(hit, decision, context)));
 }
 
 /** A descriptor without a limit leaves its counter alone, but a shadow policy still judges it. */
 function unlimited({ counter, add }: Hit, { service, client }: RateLimitContext, done: () => void): void {
-  if (service.shadowOf(counter) === null || isCheck(add)) return void done();
+  if (service.shadowOf(counter) === null || isQuery(add)) return void done();
   const mayWrite = service.peek(shadowName(counter))?.value.exists || client.mayCreateShadow(counter);
   service.shadow.judgeOnly(counter, add, mayWrite, client, done);
 }
 
-function charged(hit: Hit, reply: Decided, context: RateLimitContext): DescriptorVerdict | CallError {
-  const { result, time, resolved: bounds = hit.add } = reply;
-  const decision = decide(hit.add, reply, context.service.clusterVersion);
-  // A soft limit has charged the amount already, so the limits that it exceeded have nothing left.
-  const needed = result.type === 'counted' ? 1n : hit.add.amount;
-  return verdictOf(hit, decision, { bounds, value: result.value, time }, needed, context);
-}
-
 const SOFT_ADVICE =
   'If costs are reported afterward, use a policy with `mode: soft`. An enforced limit drops each cost that does not fit, so it may never be reached.';
+const TIMED_OUT = 'the commit was not confirmed in time, so the hits may or may not be counted';
 
-function checked(hit: Hit, read: Read, context: RateLimitContext): DescriptorVerdict | CallError {
-  const { counter, policy, add } = hit;
-  const { service, log } = context;
-  const { vote, time } = read;
-  const check = decideCheck(add, policy, read, service.clusterVersion);
-  if (check === null) {
-    service.policyMetrics.unknownPlans += 1;
-    logUnknownPlan(log, counter, policy?.resolve(vote?.state.assignment ?? NO_ASSIGNMENT, time));
-    return failed(hit, planUnknown(counter), context);
-  }
-  const { decision, bounds, value } = check;
-  if (bounds.mode === undefined)
-    log('warn', 'enforced limit checked', { counter, policy: policy?.name, advice: SOFT_ADVICE });
-  return verdictOf(hit, decision, { bounds, value, time }, 1n, context);
-}
-
-/** `needed` is the amount that a rejecting limit has no room for. */
 function verdictOf(
-  hit: Hit,
-  decision: Decision,
-  state: LimitState,
-  needed: bigint,
-  context: RateLimitContext,
-): DescriptorVerdict | CallError {
-  switch (decision.type) {
-    case 'admitted':
-      return withinLimit(state);
-    case 'no plan':
-      return isRefund(hit.add) ? ADMITTED : REJECTED;
-    case 'over limit':
-      return isRefund(hit.add) ? ADMITTED : overLimit(state, needed, decision);
-    case 'failed':
-      // This node computed the periods, so another one may do better.
-      if (decision.code === 'period-ended') return { code: status.UNAVAILABLE, details: decision.reason };
-      return uncountable(hit, decision.reason, context);
-  }
-}
-
-function failed(
-  hit: Hit,
-  failure: Unavailable | Unknown,
-  context: RateLimitContext,
-): DescriptorVerdict | CallError {
-  const { reason = 'the commit was not confirmed in time, so the hits may or may not be counted' } = failure;
-  if (failure.type === 'unavailable' && failure.policyError === 'forbidden')
-    return { code: status.PERMISSION_DENIED, details: reason };
-  // A node that is catching up takes existing counters for new ones.
-  if (failure.type === 'unavailable' && failure.isOverAllowance && context.service.readiness().ready)
-    return uncountable(hit, reason, context);
-  return { code: status.UNAVAILABLE, details: reason };
-}
-
-/** Rejects a descriptor that a healthy node can't count, as `/gateway` does. After an error, Envoy might fail open. */
-function uncountable(
   { counter, policy, add }: Hit,
-  reason: string,
-  { log }: RateLimitContext,
-): DescriptorVerdict {
-  const advice = 'End users are rejected as if they were over the limit until the cause is fixed.';
-  log('error', 'gateway request rejected', { counter, policy: policy?.name, reason, advice });
-  return isRefund(add) ? ADMITTED : REJECTED;
+  decision: Decision,
+  { logs }: Gateway,
+): DescriptorVerdict | CallError {
+  if (decision.type !== 'judged') {
+    const { failure } = decision;
+    const details = failure.reason ?? TIMED_OUT;
+    if (decision.type === 'unchecked') return { code: status.UNAVAILABLE, details };
+    if (!isRefund(add)) return REJECTED;
+    const isForbidden = failure.type === 'unavailable' && failure.policyError === 'forbidden';
+    return isForbidden ? { code: status.PERMISSION_DENIED, details } : ADMITTED;
+  }
+  const { verdict, source, bounds, value } = decision;
+  if (source.type === 'read' && bounds.mode === undefined)
+    logs.byPolicy('warn', 'enforced limit checked', { counter, policy: policy?.name, advice: SOFT_ADVICE });
+  const state = { bounds, value, time: source.time };
+  if (verdict.type === 'admitted') return withinLimit(state);
+  if (isRefund(add)) return ADMITTED;
+  if (verdict.type !== 'over limit') return REJECTED;
+  // A soft limit has charged the amount already, so the limits that it exceeded have nothing left.
+  const needed = source.type === 'read' || source.result.type === 'counted' ? 1n : add.amount;
+  return overLimit(state, needed, verdict);
 }

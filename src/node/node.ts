@@ -318,6 +318,7 @@ function createServers(parts: ServerParts) {
     new grpcModule.GrpcServer({
       service,
       execute: metered(service.execute, metrics.grpc, onThreshold),
+      metrics: metrics.grpc,
       access,
       clients,
       security,

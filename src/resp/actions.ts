@@ -14,7 +14,7 @@ import { int64Add } from '../counter/ops/add.ts';
 import { GET } from '../counter/ops/get.ts';
 import { type CounterState, valueIn } from '../counter/register/state.ts';
 import type { OperationResult } from '../counter/result.ts';
-import { NOTHING, visibleValue } from '../counter/value.ts';
+import { visibleValue } from '../counter/value.ts';
 import { OPERATIONS_PER_SLICE } from '../limits.ts';
 import { quote } from '../observe/quote.ts';
 import type { Keyspace } from './keyspace.ts';
@@ -244,8 +244,8 @@ export function resultOf(action: CounterAction, result: RedisResult, index: numb
     case 'applied':
       return appliedResultOf(action, result.replies[index] as AppliedReply);
     case 'read': {
-      const { vote, time } = result;
-      return { reply: action.reply(read(vote?.state ?? null, time), time), outcome: 'answered' };
+      const { state, time } = result;
+      return { reply: action.reply(read(state, time), time), outcome: 'answered' };
     }
     default:
       return failureOf(result);
@@ -301,7 +301,7 @@ function planErrorOf(action: CounterAction, { type }: OperationResult): string |
 }
 
 /** Presents a read as an operation that changed nothing, so that both can share reply formatters. */
-function read(state: CounterState | null, now: number): OperationResult {
-  const value = state === null ? NOTHING : visibleValue(valueIn(state), now);
+function read(state: CounterState, now: number): OperationResult {
+  const value = visibleValue(valueIn(state), now);
   return { type: 'counted', before: value.exists ? value.total : null, value, applied: 0n };
 }

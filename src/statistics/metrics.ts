@@ -49,6 +49,12 @@ export class ProtocolMetrics {
     this.policies = policies;
     this.activity = activity;
   }
+
+  /** Counts a request that a node without a majority has failed at once, instead of executing it. */
+  countFailure(isRead: boolean): void {
+    if (isRead) this.reads.linearizable.failed += 1;
+    else this.changes['not-counted'] += 1;
+  }
 }
 
 export class ScriptMetrics {

@@ -374,7 +374,7 @@ export class TraceRecorder implements EngineTracer {
     const note = (event: CounterEvent) => this.#tracer.note(counter, event);
     switch (reply.type) {
       case 'counted': {
-        const [value, vote] = [amountText(reply.value), idText(reply.vote)];
+        const [value, vote] = [amountText(reply.value), idText(reply.slot)];
         note({ event: 'answered', status: 200, batch: batchText(reply), value, vote });
         break;
       }
@@ -442,7 +442,7 @@ function operationAnswered(reply: OperationReply): CounterEvent {
       const status = result.type === 'counted' ? 200 : 409;
       const value = amountText(result.value.total);
       if (reply.number !== null) {
-        const vote = idText(reply.vote as VoteId);
+        const vote = idText(reply.slot as VoteId);
         const hold = result.hold && { hold: holdText(result.hold) };
         return {
           event,

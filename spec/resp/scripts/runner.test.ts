@@ -93,7 +93,7 @@ function setUp() {
     const place = isRead
       ? { number: null, operation }
       : { number: { incarnation: 1, sequence: 1 }, position: 0 };
-    done({ type: 'applied', replies: [{ type: 'applied', result, vote: null, time: 0, ...place }] });
+    done({ type: 'applied', replies: [{ type: 'applied', result, slot: null, time: 0, ...place }] });
     return operation;
   };
   return {

@@ -236,7 +236,7 @@ export class Clients {
         if (reply.type === 'applied' && reply.number === null) {
           this.#ledger.checkUnwritten(counter, reply);
           // The response to an operation doesn't say who took part in its read.
-          checkRead(this.#ledger.upTo(counter, reply.vote), [...this.#world.nodes, ...this.#world.spares]);
+          checkRead(this.#ledger.upTo(counter, reply.slot), [...this.#world.nodes, ...this.#world.spares]);
         } else if (reply.type === 'applied' || reply.type === 'key error') {
           const answer = answerOf(reply.type === 'applied' ? reply : reply.error);
           this.#checkCounted(counter, batchWrite(host.node, reply.number, reply.position), answer);

@@ -152,7 +152,7 @@ export class Ledger extends History {
 
   /** An operation that was served by a read must get the answer that a write would have, and that write must change nothing. */
   checkUnwritten(counter: string, reply: Extract<OperationReply, { number: null }>): void {
-    const { operation, result, vote, time } = reply;
+    const { operation, result, slot: vote, time } = reply;
     // A missing counter may have been purged, which the model doesn't follow.
     if (operation.type !== 'add' || result.before === null) return;
     const model = this.#chosenUpTo(counter, vote).model.copy();

@@ -52,7 +52,7 @@ class Clients {
       machine.execute(request, (result) => {
         journal?.note(`${id}: ${result.type}`);
         call.hasFailed = !SUCCESSES.includes(result.type);
-        if (!call.hasFailed) next(result.type === 'read' ? result.vote?.state.total : undefined);
+        if (!call.hasFailed) next(result.type === 'read' ? result.state.total : undefined);
       });
     if (isWrite) writes.started += 1n;
     if (kind === 'add') send({ type: 'sum', counter: 'hot', amount: 1n });

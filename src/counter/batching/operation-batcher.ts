@@ -55,13 +55,13 @@ import {
 interface AppliedOperation {
   readonly type: 'applied';
   readonly result: OperationResult;
-  /** The chosen vote that determined the result. Null if the cluster has none yet. */
-  readonly vote: VoteId | null;
+  /** Identifies the chosen vote that determined the result. Null if the cluster has none yet. */
+  readonly slot: VoteId | null;
   /** The Unix time in milliseconds at which `result` was produced. For a retry, that of the original request. */
   readonly time: number;
   /** For an operation with a key: when its timeout started. See `Key.startedAt`. */
   readonly startedAt?: number | undefined;
-  /** Whether an earlier attempt with the same key decided `result`. Unless it is about a hold, it is older than `vote`. */
+  /** Whether an earlier attempt with the same key decided `result`. Unless it is about a hold, it is older than `slot`. */
   readonly isReplay?: boolean;
   /** The bounds that the operation's policy gave this attempt. Omitted if it has none. */
   readonly resolved?: Resolved;
@@ -352,7 +352,7 @@ export class OperationBatcher {
     for (const { request, operation: requested } of requests) {
       const operation = resolvedFor(state, requested, read.time, environment.version);
       const result = applyOperation(valueIn(state), operation, time, environment.version);
-      const reply = { type: 'applied', result, vote, time, number: null, operation } as const;
+      const reply = { type: 'applied', result, slot: vote, time, number: null, operation } as const;
       effects.reply(request, replyTo(operation, reply, requested.guard !== undefined && isProtected(state)));
     }
   }
@@ -407,7 +407,7 @@ export class OperationBatcher {
       const result = applyOperation(value, operation, time, version);
       value = result.value;
       if (position < batch.timedOut) continue;
-      const reply = { type: 'applied', result, vote, time, number, position } as const;
+      const reply = { type: 'applied', result, slot: vote, time, number, position } as const;
       effects.reply(request, replyTo(operation, reply, batch.isProtected));
       if (reserves(operation) && result.type === 'not met')
         this.#reservedUntil = environment.now + environment.reservation;
@@ -446,7 +446,16 @@ export class OperationBatcher {
         respond({ type: 'key error', error: verdict, number, position });
       else {
         const [{ result, time, isReplay }, { time: startedAt }] = [verdict, keyed];
-        const reply = { type: 'applied', result, vote, time, startedAt, isReplay, number, position } as const;
+        const reply = {
+          type: 'applied',
+          result,
+          slot: vote,
+          time,
+          startedAt,
+          isReplay,
+          number,
+          position,
+        } as const;
         respond(!isReplay && isTransient(result, version) ? { ...reply, isUndecided: true } : reply);
       }
     }

@@ -13,7 +13,7 @@ import {
 
 /** The result of one increment. `recorded` is a 202: the increment is durable on this node and will be applied later. */
 export type IncrementReply =
-  | ({ readonly type: 'counted'; readonly value: bigint; readonly vote: VoteId } & Contribution)
+  | ({ readonly type: 'counted'; readonly value: bigint; readonly slot: VoteId } & Contribution)
   | ({ readonly type: 'recorded' | 'unknown' } & Contribution)
   | { readonly type: 'rejected' };
 
@@ -183,7 +183,7 @@ export class SumBatcher {
     else effects.observe({ type: 'settled', ticks: environment.now - batch.sealedAt });
     const before = counted.total - batch.amount;
     for (const { request, amount, runningSum } of batch.increments)
-      effects.reply(request, { type: 'counted', value: before + runningSum, vote, number, amount });
+      effects.reply(request, { type: 'counted', value: before + runningSum, slot: vote, number, amount });
   }
 
   #seal(): void {

@@ -7,9 +7,9 @@ import { assignablePolicy } from '../../api/shadow.ts';
 import type { Address } from '../../cluster/configuration.ts';
 import { held } from '../../counter/holds/hold-groups.ts';
 import { isClosed, isMeterOf, type Limit, type Meter, UNLIMITED } from '../../counter/limits/meters.ts';
-import { NO_ASSIGNMENT, type Policy } from '../../counter/limits/policy.ts';
+import type { Policy } from '../../counter/limits/policy.ts';
 import { usageOf } from '../../counter/limits/usage.ts';
-import { expiresAt, NOTHING, type Value, visibleValue } from '../../counter/value.ts';
+import { expiresAt, type Value, visibleValue } from '../../counter/value.ts';
 import { DEFAULT_TOP, HISTORY_INTERVAL_MS, MAX_TOP, TOP_WINDOW_MS } from '../../limits.ts';
 import { spanOf } from '../../policy/syntax.ts';
 import type { Top, UpperBounds } from '../../statistics/activity.ts';
@@ -94,14 +94,13 @@ export type TopReport = ReturnType<typeof topReport>;
 /** `charged` is the counter that has the meters of `policy`. */
 function detailsOf(
   name: string,
-  { vote, time }: Read,
+  { state, time }: Read,
   charged: Read,
   policy: Policy | null,
   requested: UpperBounds | null,
 ) {
-  const stored = vote?.state ?? NOTHING;
-  const value = visibleValue(stored, time);
-  const assignment = vote?.state.assignment ?? NO_ASSIGNMENT;
+  const value = visibleValue(state, time);
+  const { assignment } = state;
   const planned = policy?.resolve(assignment, time).bounds;
   const enforced = policy?.mode === 'shadow' ? undefined : planned;
   return {
@@ -112,14 +111,12 @@ function detailsOf(
     held: heldOf(value),
     holds: { count: value.holds?.groups.reduce((sum, { count }) => sum + count, 0) ?? 0 },
     meters: [
-      ...(planned
-        ? planMeters(visibleValue(charged.vote?.state ?? NOTHING, charged.time), planned, charged.time)
-        : []),
+      ...(planned ? planMeters(visibleValue(charged.state, charged.time), planned, charged.time) : []),
       ...otherMeters(value, enforced ? null : requested, enforced?.limits ?? [], time),
     ],
     plan: policy && planJson(name, policy, assignment, time),
     ...(planned?.mode === 'plan unknown' && { planUnknown: true }),
-    periods: usageOf(stored, time).map((period) => periodJson(period)),
+    periods: usageOf(state, time).map((period) => periodJson(period)),
   };
 }
 

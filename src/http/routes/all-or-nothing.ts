@@ -122,10 +122,10 @@ function responseOf(result: AllOrNothingResult, identity: Identity, node: NodeIn
 
 function successResponse(results: readonly PartResult[], { id }: Identity, node: NodeInfo): HttpResponse {
   const counters = results.map((one) => {
-    const { part, resolved, result, vote, time } = one;
+    const { part, resolved, result, slot, time } = one;
     const headroom = headroomOf(resolved ?? part, result.value, time)?.json;
     if (id !== null) return { ...holdResponseOf(one, id, node).json, ...headroom };
-    const response = operationResponse(part.name, node.self, result.value, vote, time);
+    const response = operationResponse(part.name, node.self, result.value, slot, time);
     annotate(response, resolved?.plan, result.notices);
     return { ...response.json, ...headroom };
   });

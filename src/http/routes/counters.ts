@@ -8,7 +8,6 @@ import { assignablePolicy } from '../../api/shadow.ts';
 import type { Operation } from '../../counter/operation.ts';
 import { DELETE } from '../../counter/ops/delete.ts';
 import type { SetValue } from '../../counter/ops/set.ts';
-import { NOTHING } from '../../counter/value.ts';
 import { MAX_WINDOW_MS } from '../../limits.ts';
 import { DURATION_SCHEMA, duration, INTEGER_SCHEMA, integer, spanOf } from '../../policy/syntax.ts';
 import { invalid } from '../errors.ts';
@@ -215,8 +214,8 @@ function readQuota({ app, client, name, args }: Call, done: Respond): void {
     );
   read(name, (result) => {
     if (policy?.mode !== 'shadow') return done(quotaResponse(name, service, bounds, policy, result));
-    read(shadowName(name), ({ vote, time }) =>
-      done(quotaResponse(name, service, bounds, policy, { ...result, time }, vote?.state ?? NOTHING)),
+    read(shadowName(name), ({ state, time }) =>
+      done(quotaResponse(name, service, bounds, policy, { ...result, time }, state)),
     );
   });
 }

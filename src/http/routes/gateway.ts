@@ -6,13 +6,10 @@
  * headers that the gateway overwrites. The response may reach the end user, so an error reveals nothing about the cluster.
  */
 
-import { type Decision, decide, decideCheck, retryAdvice } from '../../api/decision.ts';
-import type { Read, Result, Unavailable, Unknown } from '../../api/execute.ts';
-import type { KeyName } from '../../api/keys.ts';
+import { check, gatewayLogs, type Judged, retryAdvice } from '../../api/decision.ts';
+import type { Read, Unavailable, Unknown } from '../../api/execute.ts';
 import { outcomeOfFailure } from '../../api/outcome.ts';
-import { planUnknown } from '../../api/policies.ts';
-import { isolated, unavailable } from '../../api/reasons.ts';
-import { ALLOWANCE_PERIOD_MS, MAX_LOGGED_GATEWAY_PROBLEMS } from '../../limits.ts';
+import { ALLOWANCE_PERIOD_MS } from '../../limits.ts';
 import { throttled } from '../../observe/throttle.ts';
 import { authorize } from '../authorization.ts';
 import { gatewayDocs } from '../openapi/gateway.ts';
@@ -27,7 +24,7 @@ import {
 import { type App, type Call, perApp, type Route } from '../route.ts';
 import { type GatewayRequest, gatewayRequestOf, OPTIONS } from './gateway-request.ts';
 import { replayed } from './keys.ts';
-import { addResponse, onlyReply, operationRequest, type SuccessfulReply } from './operations.ts';
+import { addResponse } from './operations.ts';
 import { headroomOf, OVER_LIMIT } from './quotas.ts';
 import { RETRY_AFTER, readResponse } from './values.ts';
 
@@ -43,7 +40,7 @@ export const gatewayRoutes: readonly Route[] = [
     docs: gatewayDocs(OPTIONS),
     serve,
     onProblem: (app, { json }) =>
-      logsOf(app).invalidLog('warn', 'gateway request invalid', {
+      logsOf(app).invalid('warn', 'gateway request invalid', {
         code: json.code,
         reason: json.detail,
         advice: "Check the gateway's configuration against docs/gateways.md.",
@@ -51,22 +48,7 @@ export const gatewayRoutes: readonly Route[] = [
   },
 ];
 
-/** Gateways rarely log a response's body, so this is where an operator finds the cause. Each log has a budget of its own. */
-const logsOf = perApp(({ log }) => {
-  const byReason = () => throttled(log, { by: ['reason'], maxKinds: MAX_LOGGED_GATEWAY_PROBLEMS });
-  return {
-    invalidLog: byReason(),
-    rejectedLog: byReason(),
-    failedLog: byReason(),
-    onceLog: throttled(log, { intervalMs: Infinity }),
-  };
-});
-
-/** A valid request that its token allows. */
-interface Check extends Pick<Call, 'app' | 'client'> {
-  readonly counter: string;
-  readonly request: GatewayRequest;
-}
+const logsOf = perApp(({ log }) => ({ ...gatewayLogs(log), once: throttled(log, { intervalMs: Infinity }) }));
 
 function serve(call: Call, done: Respond): void {
   const { app, client } = call;
@@ -75,88 +57,58 @@ function serve(call: Call, done: Respond): void {
   if (counter === null) return void done(denied(request, 'the ID is not valid'));
   authorize(client, 'add', counter);
   if (request.failsOpen)
-    logsOf(app).onceLog('warn', 'deprecated option', {
+    logsOf(app).once('warn', 'deprecated option', {
       option: 'unavailable=allow',
       advice:
         'With it, a node that is cut off admits every request. Fail open in the gateway instead: see docs/gateways.md.',
     });
-  const check = { app, client, counter, request };
-  const isolation = app.service.isolation();
-  if (isolation !== null) {
-    // A read, or a write at a slow node, would wait for its timeout while another node could respond.
-    if (add.amount === 0n) app.metrics.http.reads.linearizable.failed += 1;
-    else app.metrics.http.changes['not-counted'] += 1;
-    done(unchecked(check, isolated(isolation.reason)));
-  } else if (add.amount === 0n)
-    client.limit(app)({ type: 'linearizable read', counter, all: false }, (result) =>
-      done(result.type === 'read' ? checkResponse(check, result) : unchecked(check, result)),
-    );
-  // Any end user can make the gateway send IDs, which must not crowd out the keys of other clients.
-  else charge(check, key === null || app.service.keyUsage < 0.5 ? key : { ...key, mustExist: true }, done);
-}
-
-function charge(check: Check, key: KeyName | null, done: Respond): void {
-  const { app, client, counter, request } = check;
-  client.limit(app)(operationRequest(counter, request.add, key), (result) => {
-    const reason = key === null ? null : keyFailureOf(result);
-    if (reason !== null) {
-      // Counting twice in a failover does less harm than letting a flood turn off the limit.
-      logsOf(app).failedLog('warn', 'request ID ignored', {
-        reason,
-        advice: 'Limits are still enforced, but a failover may count a request twice.',
-      });
-      charge(check, null, done);
-    } else if (result.type !== 'applied') done(failureResponse(check, result));
-    else {
-      const reply = onlyReply(result.replies) as SuccessfulReply;
+  const gateway = {
+    service: app.service,
+    execute: client.limit(app),
+    metrics: app.metrics.http,
+    logs: logsOf(app),
+  };
+  check(gateway, { counter, add, key }, (decision) => {
+    if (decision.type === 'judged') done(judgedResponse(app, counter, request, decision));
+    else if (decision.type === 'unchecked') done(unchecked(app, request, decision.failure));
+    else
       done(
-        reply.isReplay
-          ? replayed(chargeResponse(check, { ...reply, vote: null }))
-          : chargeResponse(check, reply),
+        denied(
+          request,
+          'this request cannot be counted',
+          'isOverAllowance' in decision.failure ? NEXT_ALLOWANCE : NO_HEADERS,
+        ),
       );
-    }
   });
 }
 
-/** Why a request that changed nothing might succeed without its key. Null if it wouldn't. */
-function keyFailureOf(result: Result<'operations'>): string | null {
-  if (result.type === 'unknown') return null;
-  if (result.type === 'unavailable')
-    return result.isDiskFull || result.isOverAllowance ? result.reason : null;
-  const reply = onlyReply(result.replies);
-  if (reply.type === 'key error') return 'at least half of --max-keys are in use';
-  return reply.isReplay && reply.result.type === 'period ended' ? "the first node's clock was wrong" : null;
-}
+const NEXT_ALLOWANCE = { 'Retry-After': `${ALLOWANCE_PERIOD_MS / 1_000}` };
 
-function chargeResponse(check: Check, reply: SuccessfulReply): HttpResponse {
-  const { app, counter, request } = check;
-  const { result } = reply;
-  const decision = decide(request.add, reply, app.service.clusterVersion);
-  const rejection = rejectionOf(check, decision);
-  if (rejection !== null) {
-    if (result.type !== 'counted') return rejection;
-    return withOutcome({ ...rejection, headers: { ...rejection.headers, ...OVER_LIMIT } }, 'counted');
-  }
-  return withOutcome(addResponse(counter, app.service, request.add, reply), 'counted');
+function judgedResponse(
+  { service }: App,
+  counter: string,
+  request: GatewayRequest,
+  decision: Judged,
+): HttpResponse {
+  const { source } = decision;
+  const rejection = rejectionOf(request, decision);
+  if (source.type === 'read') return rejection ?? queryResponse(service, counter, source, decision);
+  const reply = source.isReplay ? { ...source, slot: null } : source;
+  let response = rejection ?? withOutcome(addResponse(counter, service, request.add, reply), 'counted');
+  if (rejection !== null && source.result.type === 'counted')
+    response = withOutcome({ ...rejection, headers: { ...rejection.headers, ...OVER_LIMIT } }, 'counted');
+  return source.isReplay ? replayed(response) : response;
 }
 
 /** The response for a cost of 0. */
-function checkResponse(check: Check, read: Read): HttpResponse {
-  const {
-    app: { service },
-    counter,
-    request,
-  } = check;
-  const checked = decideCheck(request.add, service.policyOf(counter), read, service.clusterVersion);
-  if (checked === null) {
-    service.policyMetrics.unknownPlans += 1;
-    return unchecked(check, planUnknown(counter));
-  }
-  const { decision, bounds, value } = checked;
-  const rejection = rejectionOf(check, decision);
-  if (rejection !== null) return rejection;
+function queryResponse(
+  { self }: App['service'],
+  counter: string,
+  read: Read,
+  { bounds, value }: Judged,
+): HttpResponse {
   const headroom = headroomOf(bounds, value, read.time);
-  const { status, headers, text, json } = readResponse(counter, service.self, read, 'linearizable');
+  const { status, headers, text, json } = readResponse(counter, self, read, 'linearizable');
   return {
     status,
     headers: { ...headers, ...headroom?.headers },
@@ -167,36 +119,9 @@ function checkResponse(check: Check, read: Read): HttpResponse {
 }
 
 /** Null if the request is admitted. */
-function rejectionOf(check: Check, decision: Decision): HttpResponse | null {
-  switch (decision.type) {
-    case 'admitted':
-      return null;
-    case 'no plan':
-      return denied(check.request, 'no plan allows this request');
-    case 'over limit':
-      return denied(check.request, 'rate limit exceeded', decision.headers);
-    case 'failed':
-      // This node computed the periods, so another one may do better.
-      if (decision.code === 'period-ended') return unchecked(check, unavailable(decision.reason));
-      return uncountable(check, decision.reason);
-  }
-}
-
-function failureResponse(check: Check, failure: Unavailable | Unknown): HttpResponse {
-  if (failure.type === 'unknown') return unchecked(check, failure);
-  const { reason, policyError, isOverAllowance } = failure;
-  // A node that is catching up takes existing counters for new ones.
-  if (isOverAllowance && check.app.service.readiness().ready)
-    return uncountable(check, reason, { 'Retry-After': `${ALLOWANCE_PERIOD_MS / 1_000}` });
-  const isRuledOut = policyError === 'policy-conflict' || policyError === 'forbidden';
-  return isRuledOut ? uncountable(check, reason) : unchecked(check, failure);
-}
-
-/** Rejects a request that a healthy node can't count. After any other status, a gateway might fail over, and then fail open. */
-function uncountable({ app, counter, request }: Check, reason: string, headers = NO_HEADERS): HttpResponse {
-  const advice = 'End users are rejected as if they were over the limit until the cause is fixed.';
-  logsOf(app).rejectedLog('error', 'gateway request rejected', { counter, reason, advice });
-  return denied(request, 'this request cannot be counted', headers);
+function rejectionOf(request: GatewayRequest, { verdict }: Judged): HttpResponse | null {
+  if (verdict.type === 'over limit') return denied(request, 'rate limit exceeded', verdict.headers);
+  return verdict.type === 'no plan' ? denied(request, 'no plan allows this request') : null;
 }
 
 function denied({ status }: GatewayRequest, detail: string, headers = NO_HEADERS): HttpResponse {
@@ -208,9 +133,7 @@ function denied({ status }: GatewayRequest, detail: string, headers = NO_HEADERS
 }
 
 /** This node could not check the limit. A 503 makes the gateway try another one. */
-function unchecked({ app, counter, request }: Check, failure: Unavailable | Unknown): HttpResponse {
-  const { reason = 'the commit was not confirmed in time' } = failure;
-  logsOf(app).failedLog('warn', 'gateway check failed', { counter, reason, advice: 'Run `quorate status`.' });
+function unchecked(app: App, request: GatewayRequest, failure: Unavailable | Unknown): HttpResponse {
   // Another node may have counted a request with the same ID.
   const outcome = request.key === null ? outcomeOfFailure(failure) : 'unknown';
   const closes = failure.type === 'unavailable' && failure.isIsolated;

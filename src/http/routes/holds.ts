@@ -157,7 +157,7 @@ export interface HoldName {
 }
 
 type HoldReply =
-  | (Pick<AppliedReply & { readonly type: 'applied' }, 'type' | 'result' | 'vote' | 'time' | 'isReplay'> &
+  | (Pick<AppliedReply & { readonly type: 'applied' }, 'type' | 'result' | 'slot' | 'time' | 'isReplay'> &
       Pick<PartResult, 'resolved'>)
   | (AppliedReply & { readonly type: 'key error' });
 
@@ -169,7 +169,7 @@ export function holdResponse(
   reply: HoldReply,
 ): HttpResponse {
   if (reply.type === 'key error') return keyProblem(reply.error, node.keyTime);
-  const { result, vote, time, resolved } = reply;
+  const { result, slot, time, resolved } = reply;
   if (result.type !== 'counted') {
     const applied = operation.type === 'hold' ? { ...operation, ...resolved } : operation;
     const rejection = holdRejection({ name, id }, applied, result, time);
@@ -177,7 +177,7 @@ export function holdResponse(
   }
   const { hold, value } = result;
   if (hold === undefined) throw new TypeError('the result of an operation on a hold must report the hold');
-  const counted = operationResponse(name, node.self, value, vote, time);
+  const counted = operationResponse(name, node.self, value, slot, time);
   annotate(counted, resolved?.plan, result.notices);
   const { headers, text, json } = counted;
   const { status, amount, expiresAt, revision = 0 } = hold;

@@ -1,6 +1,6 @@
 /** Turns a write to a counter into an operation, and the operation's result into a response. */
 
-import type { AppliedReply, Result } from '../../api/execute.ts';
+import type { AppliedReply, Result, SuccessfulReply } from '../../api/execute.ts';
 import { type KeyName, withKey } from '../../api/keys.ts';
 import { boundsAt } from '../../counter/limits/bounds.ts';
 import type { Resolved } from '../../counter/limits/policy.ts';
@@ -24,8 +24,6 @@ import {
   operationResponse,
   recordedResponse,
 } from './values.ts';
-
-export type SuccessfulReply = Extract<AppliedReply, { readonly type: 'applied' }>;
 
 export const NO_CONDITIONS: Add['only'] = [];
 
@@ -72,7 +70,7 @@ export function sumResponse(name: string, node: NodeInfo, result: Result<'sum'>)
       addResponse,
     );
   if (result.type === 'counted') {
-    const response = countedResponse(name, self, result.value, result.vote);
+    const response = countedResponse(name, self, result.value, result.slot);
     annotate(response, undefined, result.notices);
     return response;
   }
@@ -92,14 +90,14 @@ export function writeResponse<O>(
   if (reply.type === 'key error') return keyProblem(reply.error, node.keyTime);
   if (!reply.isReplay) return present(name, node, operation, reply);
   // A response is stored before its vote has a slot. With the lowest one, its old value never passes for a newer one.
-  return replayed(present(name, node, operation, { ...reply, vote: null }));
+  return replayed(present(name, node, operation, { ...reply, slot: null }));
 }
 
 export function addResponse(
   name: string,
   { self }: NodeInfo,
   add: Add,
-  { result, vote, time, isReplay, resolved }: SuccessfulReply,
+  { result, slot, time, isReplay, resolved }: SuccessfulReply,
 ): HttpResponse {
   if (result.type !== 'counted') {
     const charge = resolved === undefined ? add : { ...add, ...resolved };
@@ -112,7 +110,7 @@ export function addResponse(
   }
   // The first attempt may have saturated, although its retry wouldn't.
   const saturates = add.saturates || result.applied !== add.amount;
-  const response = operationResponse(name, self, result.value, vote, time);
+  const response = operationResponse(name, self, result.value, slot, time);
   annotate(response, resolved?.plan, result.notices);
   const headroom = headroomOf(resolved ?? add, result.value, time);
   if (!saturates && headroom === null) return response;
@@ -127,10 +125,10 @@ export function setResponse(
   name: string,
   { self }: NodeInfo,
   set: SetValue,
-  { result, vote, time }: SuccessfulReply,
+  { result, slot, time }: SuccessfulReply,
 ): HttpResponse {
   const { value } = result;
-  if (result.type === 'counted') return operationResponse(name, self, value, vote, time);
+  if (result.type === 'counted') return operationResponse(name, self, value, slot, time);
   const { total: expected } = set.only[0] as Comparison;
   const detail = `the value is ${value.total}, not ${expected}; nothing was changed`;
   const members = { name, value: `${value.total}`, held: heldOf(value) };
@@ -142,9 +140,9 @@ export function deleteResponse(
   name: string,
   { self }: NodeInfo,
   _: unknown,
-  { result, vote, time }: SuccessfulReply,
+  { result, slot, time }: SuccessfulReply,
 ): HttpResponse {
   const { before, value } = result;
-  const response = operationResponse(name, self, { ...value, total: before ?? 0n }, vote, time);
+  const response = operationResponse(name, self, { ...value, total: before ?? 0n }, slot, time);
   return before === null ? { ...response, headers: { ...response.headers, ...MISSING } } : response;
 }

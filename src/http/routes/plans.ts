@@ -91,7 +91,7 @@ function readPlan({ app, client, name }: Call, done: Respond): void {
   if (policy === null) return void done(noPolicy(name));
   client.limit(app)({ type: 'linearizable read', counter: name, all: false }, (result) => {
     if (result.type !== 'read') return done(failureResponse(service.self, result));
-    const assignment = result.vote?.state.assignment ?? NO_ASSIGNMENT;
+    const { assignment } = result.state;
     const isUnknown = policy.resolve(assignment, result.time).bounds.mode === 'plan unknown';
     done(
       isUnknown

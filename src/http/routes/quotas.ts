@@ -14,9 +14,9 @@ import {
 } from '../../api/quotas.ts';
 import { admit, type Bounds, boundsAt, roomBelow } from '../../counter/limits/bounds.ts';
 import { partsOf } from '../../counter/limits/calendar.ts';
-import { NO_ASSIGNMENT, type Plan, type Policy, underPlan } from '../../counter/limits/policy.ts';
+import { type Plan, type Policy, underPlan } from '../../counter/limits/policy.ts';
 import type { Notices, Rejected } from '../../counter/result.ts';
-import { NOTHING, type Value, valueAt } from '../../counter/value.ts';
+import { type Value, valueAt } from '../../counter/value.ts';
 import { spanOf } from '../../policy/syntax.ts';
 import { type Headers, type HttpResponse, NO_HEADERS, problem } from '../response.ts';
 import { heldOf, type NodeInfo, planUnknownResponse, readResponse, type ValueResponse } from './values.ts';
@@ -83,11 +83,11 @@ export function quotaResponse(
   requested: Charge,
   policy: Policy | undefined,
   read: Read,
-  charged: Value = read.vote?.state ?? NOTHING,
+  charged: Value = read.state,
 ): HttpResponse {
   const { self, clusterVersion: version } = node;
   const { time: now } = read;
-  const assignment = read.vote?.state.assignment ?? NO_ASSIGNMENT;
+  const { assignment } = read.state;
   const plan = policy?.resolve(assignment, now);
   const bounds = boundsAt(plan ? underPlan(requested, plan) : requested, now);
   if (bounds.mode === 'no plan') return problem('no-plan', NO_PLAN, NO_HEADERS, { name });

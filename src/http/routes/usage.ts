@@ -9,7 +9,7 @@ import { jsonLine } from '../../backup/records.ts';
 import { CALENDAR_UNITS } from '../../counter/limits/calendar.ts';
 import { type UsagePeriod, usageOf } from '../../counter/limits/usage.ts';
 import { NOTHING_CLOSED } from '../../counter/register/closed-time.ts';
-import { type CounterState, zero } from '../../counter/register/state.ts';
+import type { CounterState } from '../../counter/register/state.ts';
 import { BYTES_PER_PAGE, EXPORTED_PER_TURN, FINAL_AFTER_MS, REPORT_SLOTS } from '../../limits.ts';
 import { quote } from '../../observe/quote.ts';
 import { invalid } from '../errors.ts';
@@ -131,7 +131,7 @@ async function readUsage(call: Call, mayFinalize = true): Promise<UsageRead> {
   const { closed } = finality;
   const read = await run(call, { type: 'linearizable read', counter: call.name, all: false });
   if (read.type !== 'read') return read;
-  const state = read.vote?.state ?? zero;
+  const { state } = read;
   const periods = usageOf(state, read.time, closed);
   const isDue = usageOf(state, read.time).some(({ isFinal }, at) => isFinal !== periods[at]?.isFinal);
   if (!isDue || !mayFinalize) return { ...read, periods };
@@ -143,7 +143,7 @@ async function serveUsage(call: Call): Promise<HttpResponse> {
   const { app, name } = call;
   const read = await readUsage(call);
   if (read.type !== 'read') return failureResponse(app.service.self, read);
-  const plan = planOf(app.service, name, read.vote?.state ?? zero);
+  const plan = planOf(app.service, name, read.state);
   return jsonResponse({ name, plan, periods: read.periods.map((period) => periodJson(period)) });
 }
 

@@ -2,12 +2,11 @@
 
 import type { Read, Result, Unavailable, Unknown } from '../../api/execute.ts';
 import type { NodeService } from '../../api/service.ts';
-import { slotToken } from '../../api/slot.ts';
+import { type Slot, slotToken } from '../../api/slot.ts';
 import type { Address } from '../../cluster/configuration.ts';
 import { held } from '../../counter/holds/hold-groups.ts';
 import type { Assignment } from '../../counter/limits/policy.ts';
-import { expiresAt, NOTHING, type Value, visibleValue } from '../../counter/value.ts';
-import type { VoteId } from '../../paxos/ballot.ts';
+import { expiresAt, type Value, visibleValue } from '../../counter/value.ts';
 import { assignmentJson } from '../../policy/assignment.ts';
 import { rejection } from '../errors.ts';
 import { type Headers, type HttpResponse, problem } from '../response.ts';
@@ -52,17 +51,17 @@ export type Amount = 'value' | 'available';
 export function readResponse(
   name: string,
   self: Address | null,
-  { vote, time, unresponsive }: Read,
+  { state, slot, time, unresponsive }: Read,
   consistency: Consistency,
   shown?: Amount,
 ): HttpResponse {
-  const value = visibleValue(vote?.state ?? NOTHING, time);
-  const slot = slotToken(vote);
-  const headers: Record<string, string> = { 'Counter-Slot': slot, 'Counter-Consistency': consistency };
+  const value = visibleValue(state, time);
+  const token = slotToken(slot);
+  const headers: Record<string, string> = { 'Counter-Slot': token, 'Counter-Consistency': consistency };
   if (self !== null) headers['Counter-Node'] = self;
   if (unresponsive.length > 0) headers['Counter-Unreachable'] = unresponsive.join(', ');
   if (!value.exists) Object.assign(headers, MISSING);
-  const response = valueResponse(name, value, time, slot, headers);
+  const response = valueResponse(name, value, time, token, headers);
   if (shown === undefined) return response;
   const available = value.holds === null ? response.text : `${availableOf(value)}`;
   Object.assign(response.json, { available });
@@ -107,11 +106,16 @@ export function countedResponse(
   name: string,
   self: Address | null,
   value: bigint,
-  vote: VoteId | null,
+  slot: Slot,
 ): HttpResponse & Pick<ValueResponse, 'headers'> {
-  const slot = slotToken(vote);
+  const token = slotToken(slot);
   const text = value.toString();
-  return { status: 200, headers: countedHeaders(self, slot), text, json: { name, value: text, slot } };
+  return {
+    status: 200,
+    headers: countedHeaders(self, token),
+    text,
+    json: { name, value: text, slot: token },
+  };
 }
 
 /** The response to an operation that succeeded at the Unix time `now`, in milliseconds, and left `value`. */
@@ -119,11 +123,11 @@ export function operationResponse(
   name: string,
   self: Address | null,
   value: Value,
-  vote: VoteId | null,
+  slot: Slot,
   now: number,
 ): ValueResponse {
-  const slot = slotToken(vote);
-  return valueResponse(name, value, now, slot, countedHeaders(self, slot));
+  const token = slotToken(slot);
+  return valueResponse(name, value, now, token, countedHeaders(self, token));
 }
 
 /** Its `headers` and `json` are not shared, so the caller may add to them. */

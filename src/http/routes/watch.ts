@@ -4,7 +4,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { NodeService } from '../../api/service.ts';
 import { slotToken } from '../../api/slot.ts';
 import type { Client } from '../../auth/access.ts';
-import { NOTHING, visibleValue } from '../../counter/value.ts';
+import { visibleValue } from '../../counter/value.ts';
 import { WATCH_HEARTBEAT_INTERVAL_MS } from '../../limits.ts';
 import { sendResponse } from '../response.ts';
 import { type Amount, failureResponse, stockOf } from './values.ts';
@@ -54,15 +54,15 @@ export function watch(
       finish();
       return;
     }
-    const { vote, time } = result;
-    const value = visibleValue(vote?.state ?? NOTHING, time);
+    const { state, slot, time } = result;
+    const value = visibleValue(state, time);
     const data = shown === 'value' ? value.total : JSON.stringify(stockOf(value));
     // The vote's ID also changes with writes to other counters, so only the data is compared.
     // Skip updates while a slow client is backed up. It gets the latest value later.
     if (data === last || response.writableNeedDrain) return;
     last = data;
     if (!response.headersSent) response.writeHead(200, STREAM_HEADERS);
-    response.write(`id: ${slotToken(vote)}\ndata: ${data}\n\n`);
+    response.write(`id: ${slotToken(slot)}\ndata: ${data}\n\n`);
   });
   const { socket } = request;
   // Treat a half-close as the end of the stream, because it usually means that the client is gone.
