@@ -160,7 +160,8 @@ export class Coordinators {
 
   #check(request: Request): void {
     const { name, results, holdTtl } = request;
-    this.#checkUses(request);
+    // With a TTL, the client commits each hold by itself, and a hold may expire.
+    if (holdTtl === null) this.#checkUses(request);
     // A response is true only until the key expires.
     if (request.key.retention < DAY_MS) return;
     const statuses = this.#statuses(request);
@@ -196,9 +197,9 @@ export class Coordinators {
     const entries = records.filter((record) => record !== null).filter(isEntry);
     if (snapshot.unfinished.length > 0) this.#world.history.count('request finished in a backup');
     for (const request of this.#requests.values()) {
-      const { name, parts, key } = request;
+      const { name, parts, key, holdTtl } = request;
       const own = this.#statuses(request);
-      if (key.retention < DAY_MS) continue;
+      if (holdTtl !== null || key.retention < DAY_MS) continue;
       const statuses = parts.map((part, at) =>
         own[at] === 'absent'
           ? undefined
