@@ -4,13 +4,8 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { NodeProcess } from '../../spec/cluster/processes.ts';
 import { explain } from '../../src/observe/explain.ts';
-import type { ExternalLoad, Load, Verifiable } from '../load/alternate.ts';
-import { burnIn } from '../load/burn-in.ts';
-import type { KeySpaceSize } from '../load/key-space.ts';
-import type { Measured } from '../load/measured.ts';
-import { type QuorateOptions, quorate, type RunningQuorate } from '../load/quorate.ts';
+import { type QuorateOptions, RunningQuorate } from '../load/quorate.ts';
 import type { Peer, RunningPeer } from '../peers/peer.ts';
-import type { Params } from '../report/line.ts';
 import type { Report } from '../report/report.ts';
 import { isStopping, NotStarted, requireDisk, withResource } from '../resources.ts';
 
@@ -23,21 +18,16 @@ export interface Settings {
   readonly burnIn: number;
   readonly seed: number;
   readonly nodes: number;
-  /** Whether to trace the nodes, and check traces and client responses against the specification. */
-  readonly isTraced: boolean;
-  readonly durabilities: readonly QuorateOptions['durability'][];
-  /** Whether to run only the parameter values that the targets need. */
-  readonly isBrief: boolean;
-  /** The number of counters in `capacity`, `join`, `upgrade` and `tail`, and of keys in `entries`. */
+  /** Whether to run only the main part of a scenario. */
+  readonly brief: boolean;
+  /** The number of stored counters or keys. */
   readonly limit: number;
-  /** Operations per second in `soak`, `upgrade`, `tail` and `recipes`. */
+  /** Operations per second in an open loop. */
   readonly rate: number;
-  /** The commit or checkout that `pairs`, `routes`, `keyspace`, `failover` and `tail` compare against, or `upgrade` starts from. */
+  /** The commit or checkout to compare with, or that `upgrade` starts from. */
   readonly against?: string;
-  /** The rows, columns and other databases of `keyspace`. */
-  readonly counters: readonly KeySpaceSize[];
-  readonly modes: readonly string[];
-  readonly peers: readonly string[];
+  /** The number of times that a row is compared with `against`, each on fresh clusters. */
+  readonly pairs: number;
   /** Whether `churn` and `failover` send idempotency keys, and `upgrade` stores one on every counter. */
   readonly keyed: boolean;
   /** Whether `churn` keeps one node down until the load ends. */
@@ -59,8 +49,13 @@ export interface Bench {
   readonly limit?: number;
   /** Set if the benchmark supports only this cluster size. */
   readonly nodes?: number;
+  /** Roughly how many seconds it takes on two idle cores. */
+  duration(settings: Settings): number;
   run(settings: Settings, report: Report): Promise<void>;
 }
+
+/** Roughly how long it takes to start and stop a cluster. */
+export const START_SECONDS = 4;
 
 /** Makes the nodes forget idempotency keys as early as they can, so that their number levels off during a run. */
 export const SHORT_RETENTION = ['--key-retention', '2m'];
@@ -69,23 +64,20 @@ export class Violated extends Error {
   override readonly name = 'Violated';
 }
 
-/** Runs `use` with a fresh cluster, then checks the traces if tracing is on. */
+/** Runs `use` with a fresh cluster. */
 export async function withQuorate<T>(
-  { isTraced }: Settings,
-  options: Pick<QuorateOptions, 'nodes' | 'durability' | 'extraFlags' | 'hasGrpc' | 'tokens' | 'program'>,
+  options: QuorateOptions,
   use: (running: RunningQuorate) => Promise<T>,
 ): Promise<T> {
-  if (options.durability === 'disk') requireDisk();
+  requireDisk();
   return withResource(
-    quorate({ ...options, isTraced }).start(),
+    RunningQuorate.start(options),
     (running) => running.stop(),
     async (running) => {
       const result = await use(running).catch(async (error: unknown) => {
         await printLogs(running.cluster.nodes);
         throw error;
       });
-      const violations = await running.examine();
-      if (violations.length > 0) throw new Violated(violations.join('\n'));
       // Node.js writes its profiles only on a clean exit.
       if (NodeProcess.nodeFlags.length > 0)
         await Promise.all(running.cluster.nodes.map((node) => node.stop('SIGTERM')));
@@ -121,17 +113,16 @@ export async function skipIfNotStarted(
   }
 }
 
-/** Runs `use` with a warmed-up peer. Skips a peer that is not installed or fails to start. */
+/** Runs `use` with a peer. Returns false if it is not installed or fails to start. */
 export async function withPeer<R extends RunningPeer>(
   peer: Peer<R>,
-  settings: Settings,
   report: Report,
   use: (started: R) => Promise<void>,
-): Promise<void> {
+): Promise<boolean> {
   const found = await peer.version();
   if ('reason' in found) {
     report.skipped(peer.name, found.reason);
-    return;
+    return false;
   }
   report.peer(peer, found.version);
   report.progress.show(`starting ${peer.name}`);
@@ -144,30 +135,15 @@ export async function withPeer<R extends RunningPeer>(
     await started.stop();
     await rm(directory, { recursive: true, force: true });
   };
-  await skipIfNotStarted(peer.name, report, () =>
-    withResource(start(), stop, async ({ started }) => {
-      await burnIn(peer.name, started, settings, report.progress);
-      await use(started);
-    }),
-  );
-}
-
-/** `measured` is in the order of `loads`. */
-export function reportAll(
-  loads: readonly (Load | ExternalLoad)[],
-  measured: readonly Measured[],
-  report: Report,
-  params: Params = {},
-): void {
-  for (const [index, { name }] of loads.entries()) {
-    const one = measured[index];
-    if (one !== undefined) report.measurement(name, one, params);
+  let isStarted = false;
+  try {
+    await withResource(start(), stop, ({ started }) => {
+      isStarted = true;
+      return use(started);
+    });
+  } catch (error) {
+    if (isStarted) throw error;
+    report.skipped(peer.name, explain(error).trim());
   }
-}
-
-/** Closes a load, which reads its counters back and verifies their sums unless the server is stateless. */
-export async function verify(load: Verifiable, report: Report): Promise<void> {
-  report.progress.show(`reading back ${load.sums.size} counters`);
-  await load.close();
-  if (load.isVerifiable) report.sums(load.name, load.sums);
+  return isStarted;
 }

@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { eventually, type NodeProcess } from '../../spec/cluster/processes.ts';
 import { closedLoopDuring, meanwhile } from '../load/closed-loop.ts';
-import { CLIENTS, formatCounters, KeySpace, KeySpaceLoad, PIPELINE } from '../load/key-space.ts';
+import { CLIENTS, formatCounters, increments, KeySpace, PIPELINE } from '../load/key-space.ts';
 import { perCommand, perSecond } from '../load/measured.ts';
 import { anonymousOf, cpuOf, diskOf } from '../load/process-stats.ts';
 import { caughtUp, localSum, QuorateClient, type RunningQuorate } from '../load/quorate.ts';
@@ -34,14 +34,15 @@ export const capacity: Bench = {
     'memory, disk, restart and catch-up with 1,000,000 counters, and recovery from killing all nodes',
   seconds: 10,
   nodes: 3,
+  duration: ({ seconds, limit, brief }) => 20 + limit / 30_000 + (brief ? 0 : 5 * seconds),
   run: (settings, report) =>
-    withQuorate(settings, { nodes: settings.nodes, durability: 'disk' }, async (running) => {
+    withQuorate({ nodes: settings.nodes }, async (running) => {
       const keys = new KeySpace(settings.limit);
       const { follower } = await running.roles();
       const run = { name: formatCounters(settings.limit), running, follower, keys, settings, report };
       await fill(run);
       await restart(run);
-      if (!settings.isBrief) await catchUp(run);
+      if (!settings.brief) await catchUp(run);
       report.progress.show(`${run.name}: verifying their sum`);
       await keys.verify({ sum: (prefix) => localSum(follower, prefix) });
       report.sums(run.name, keys);
@@ -89,13 +90,7 @@ async function restart({ name, follower: node, keys, report }: Run): Promise<voi
 async function catchUp({ name, running, follower: node, keys, settings, report }: Run): Promise<void> {
   const { seconds, warmUp, seed } = settings;
   const staying = running.pids.filter((pid) => pid !== node.pid);
-  const load = await KeySpaceLoad.open({
-    name,
-    running: await running.respAtLeader(),
-    keys,
-    pipeline: PIPELINE,
-    seed,
-  });
+  const load = await increments(await running.respAtLeader(), { keys, size: PIPELINE, seed });
   report.progress.show(`${name}: load on all nodes`);
   const before = await load.measure({ seconds, warmUp, cpu: () => cpuOf(running.pids) });
   await node.stop('SIGKILL');

@@ -44,11 +44,11 @@ export const churn: Bench = {
     'new counters with a 1 s TTL at full speed: disk and memory must level off, and the records must go',
   seconds: 600,
   nodes: 3,
+  // Records are purged a minute after they expire, and keys two minutes later.
+  duration: ({ seconds, keyed }) => seconds + (keyed ? 195 : 75),
   run: (settings, report) =>
-    withQuorate(
-      { ...settings, isTraced: false },
-      { nodes: settings.nodes, durability: 'disk', extraFlags: SHORT_RETENTION },
-      (running) => runChurn({ running, settings, report }),
+    withQuorate({ nodes: settings.nodes, extraFlags: SHORT_RETENTION }, (running) =>
+      runChurn({ running, settings, report }),
     ),
 };
 

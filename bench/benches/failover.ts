@@ -13,7 +13,7 @@ import { Sums } from '../load/sums.ts';
 import type { PeerClient } from '../peers/peer.ts';
 import type { Report, Unfinished } from '../report/report.ts';
 import { withResource } from '../resources.ts';
-import { type Bench, type Settings, withQuorate } from './bench.ts';
+import { type Bench, type Settings, START_SECONDS, withQuorate } from './bench.ts';
 
 /** Each counter has one client. */
 const COUNTERS = 20;
@@ -29,6 +29,8 @@ export const failover: Bench = {
   name: 'failover',
   description: 'how long counters are unavailable after their leader is killed, paused or partitioned',
   seconds: 3,
+  duration: ({ seconds, brief, against }) =>
+    (against === undefined ? 1 : 2) * 3 * (START_SECONDS + (brief ? 1 : ROUNDS) * (3 + seconds)),
   async run(settings, report) {
     const own = await measureCode(THIS_CODE, settings, report);
     if (settings.against === undefined) return;
@@ -50,15 +52,10 @@ async function measureCode(code: Code, settings: Settings, report: Report): Prom
     medians.set(fault.name, await measure(title, fault, settings, report));
   };
   const { nodes } = settings;
-  const isTraced = settings.isTraced && code === THIS_CODE;
-  await withQuorate(
-    { ...settings, isTraced },
-    { nodes, durability: 'disk', program: code.program },
-    async (running) => {
-      await record(killing(running));
-      await record(stopping(running));
-    },
-  );
+  await withQuorate({ nodes, program: code.program }, async (running) => {
+    await record(killing(running));
+    await record(stopping(running));
+  });
   const reason = missing();
   if (reason !== null) {
     report.skipped('partition', reason);
@@ -92,7 +89,7 @@ interface Injected {
 async function measure(title: string, fault: Fault, settings: Settings, report: Report): Promise<Gap> {
   const all: Injected[] = [];
   const sums = new Sums();
-  const rounds = settings.isBrief ? 1 : ROUNDS;
+  const rounds = settings.brief ? 1 : ROUNDS;
   for (let round = 1; round <= rounds; round += 1) {
     report.progress.show(`${title}, round ${round} of ${rounds}`);
     const one = await inject(fault, round, sums, settings);
@@ -151,7 +148,6 @@ async function inject(
     connect(victim),
     ...names.map((_, index) => connect(others[index % others.length] ?? 0)),
   ]);
-  // In versions with a leader per counter, the first node to receive a write leads it.
   for (const name of names) await sums.add(leader, name);
   const gaps = new Gaps();
   const workers = clients.map((client, index) => async () => {
@@ -225,7 +221,7 @@ function partitioning(cluster: PartitionedCluster): Fault {
   return {
     name: 'partition',
     urls: Array.from({ length: cluster.size }, (_, index) => cluster.url(index)),
-    connect: (index) => QuorateClient.open({ url: cluster.url(index), node: '' }),
+    connect: (index) => QuorateClient.open({ url: cluster.url(index) }),
     inject: (index) => cluster.isolate(index),
     async heal() {
       await cluster.heal();

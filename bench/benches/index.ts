@@ -1,60 +1,30 @@
+import { TABLE } from '../table/rows.ts';
+import { benchOf } from '../table/runner.ts';
 import type { Bench } from './bench.ts';
 import { capacity } from './capacity.ts';
-import { changes } from './changes.ts';
-import { check } from './check.ts';
 import { churn } from './churn.ts';
-import { compare } from './compare.ts';
-import { dashboard } from './dashboard.ts';
-import { entries } from './entries.ts';
 import { failover } from './failover.ts';
-import { grpc } from './grpc.ts';
-import { hot } from './hot.ts';
 import { join } from './join.ts';
-import { keys } from './keys.ts';
-import { keyspace } from './keyspace.ts';
-import { latency } from './latency.ts';
-import { pairs } from './pairs.ts';
-import { policies, usage } from './policies.ts';
-import { reads } from './reads.ts';
 import { recipes } from './recipes.ts';
-import { redis } from './redis.ts';
-import { gateway, routes } from './routes.ts';
-import { scale } from './scale.ts';
-import { scripts } from './scripts.ts';
-import { secured } from './secured.ts';
 import { soak } from './soak.ts';
 import { tail } from './tail.ts';
-import { throughput } from './throughput.ts';
 import { upgrade } from './upgrade.ts';
+import { usage } from './usage.ts';
 
-export const benches: readonly Bench[] = [
-  latency,
-  throughput,
-  keyspace,
-  reads,
-  hot,
-  changes,
-  keys,
-  entries,
-  secured,
-  failover,
-  recipes,
-  scale,
-  capacity,
-  join,
-  compare,
-  redis,
-  scripts,
-  pairs,
-  routes,
-  gateway,
-  grpc,
-  policies,
-  usage,
-  dashboard,
-  check,
-  tail,
-  churn,
-  upgrade,
-  soak,
+/** The benchmarks that follow a cluster through a sequence of events, and so aren't rows of the table. */
+export const SCENARIOS = [tail, failover, recipes, capacity, join, usage, churn, upgrade, soak];
+
+/** Everything that the command line can name. */
+export const NAMES = [
+  ...Object.entries(TABLE).flatMap(([name, { rows }]) => [name, ...Object.keys(rows)]),
+  ...SCENARIOS.map(({ name }) => name),
 ];
+
+/** The benchmarks for these groups, rows and scenarios. The rows of one group run together. */
+export function benchesOf(names: readonly string[]): Bench[] {
+  const ofTable = Object.entries(TABLE).flatMap(([name, group]) => {
+    const ids = Object.keys(group.rows).filter((id) => names.includes(name) || names.includes(id));
+    return ids.length === 0 ? [] : [benchOf(name, group, ids)];
+  });
+  return [...ofTable, ...SCENARIOS.filter(({ name }) => names.includes(name))];
+}

@@ -1,25 +1,22 @@
 import { quorate } from '../../spec/cli/quorate.ts';
 import { configOf, eventually, type NodeProcess } from '../../spec/cluster/processes.ts';
 import { closedLoop, closedLoopDuring } from '../load/closed-loop.ts';
-import { Increments } from '../load/increments.ts';
-import { CLIENTS, formatCounters, KeySpace } from '../load/key-space.ts';
+import { CLIENTS, formatCounters, increments, KeySpace, type KeySpaceLoad } from '../load/key-space.ts';
 import { type Measured, merge, perSecond } from '../load/measured.ts';
 import { ELECT } from '../load/metrics.ts';
 import { anonymousOf, cpuOf } from '../load/process-stats.ts';
 import { caughtUp, localSum, type RunningQuorate } from '../load/quorate.ts';
-import type { RunningPeer } from '../peers/peer.ts';
 import type { Report } from '../report/report.ts';
-import { type Bench, type Settings, Violated, verify, withQuorate } from './bench.ts';
+import { type Bench, type Settings, Violated, withQuorate } from './bench.ts';
 
 /** The number of counters that clients write throughout the run. */
 const SOME = 100;
-const MILLION = 1_000_000;
 const MB = 1e6;
 
 interface Run {
   readonly name: string;
   readonly running: RunningQuorate;
-  readonly load: Increments;
+  readonly load: KeySpaceLoad;
   readonly settings: Settings;
   readonly report: Report;
 }
@@ -30,22 +27,19 @@ export const join: Bench = {
     'adding a node to a cluster with 1,000,000 counters: catch-up time, client throughput and memory',
   seconds: 10,
   nodes: 3,
+  duration: ({ seconds, warmUp, limit }) => 10 + 3 * (warmUp + seconds) + limit / 20_000,
   async run(settings, report) {
-    const { nodes, seed, isBrief, limit } = settings;
-    const counters = isBrief ? Math.min(MILLION / 10, limit) : limit;
-    await withQuorate({ ...settings, isTraced: false }, { nodes, durability: 'disk' }, async (running) => {
+    const { nodes, seed, limit: counters } = settings;
+    await withQuorate({ nodes }, async (running) => {
       const name = formatCounters(counters);
       const staying = running.cluster.nodes.slice(0, -1);
-      const atStaying: RunningPeer = {
-        pids: [],
-        connect: (index) => running.connect(index % staying.length),
-        stop: () => running.stop(),
-      };
-      const common = { running: atStaying, clients: CLIENTS, seed };
+      const atStaying = { connect: (index: number) => running.connect(index % staying.length) };
       report.progress.show(`creating ${name}`);
       const all = new KeySpace(counters);
       await all.fill(await running.respAtLeader());
-      const load = await Increments.open({ ...common, name: `${SOME} active counters`, counters: SOME });
+      const active = new KeySpace(SOME);
+      await active.fill(atStaying);
+      const load = await increments(atStaying, { keys: active, seed });
       const run = { running, load, settings, report };
 
       const before = await usualRate(run);
@@ -62,7 +56,9 @@ export const join: Bench = {
       report.atMost(400, `${name}: anonymous memory of the largest node, MB`, memory);
       report.progress.show(`${name}: export`);
       report.atMost(60, `${name}: quorate export, s`, await exportSeconds(running, counters + SOME));
-      await verify(load, report);
+      await load.close();
+      await active.verify(running);
+      report.sums(`${SOME} active counters`, active);
       // Each new node must hold all counters itself.
       for (const node of four.nodes.slice(staying.length))
         await all.verify({ sum: (prefix) => localSum(node, prefix) });

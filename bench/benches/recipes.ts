@@ -80,9 +80,10 @@ export const recipes: Bench = {
   seconds: 35,
   rate: 20,
   nodes: 3,
+  duration: ({ seconds, warmUp, brief }) => FAULTS.length * (brief ? 1 : 2) * (12 + warmUp + seconds),
   async run(settings, report) {
     for (const gateway of GATEWAYS) if (!isInstalled(gateway)) report.skipped(gateway.name, 'not installed');
-    const roles: Role[] = settings.isBrief ? ['the leader'] : ['the leader', 'a follower'];
+    const roles: Role[] = settings.brief ? ['the leader'] : ['the leader', 'a follower'];
     for (const fault of FAULTS)
       for (const role of roles)
         await withResource(

@@ -33,18 +33,16 @@ export const soak: Bench = {
   description:
     'hours of counters, keys, holds, plans and faults: the values must be exact, and nothing may grow',
   seconds: 4 * 3_600,
+  duration: ({ seconds }) => seconds + 200,
   run: (settings, report) =>
     Certificates.with((certificates) =>
       PolicyFile.with({}, (file) => {
         const plans = new Plans(file, settings.seconds, settings.seed);
         const extraFlags = [...certificates.flags, ...file.flags, ...SHORT_RETENTION];
-        return withQuorate(
-          settings,
-          { nodes: settings.nodes, durability: 'disk', extraFlags },
-          ({ cluster }) =>
-            interruptible((interrupted) =>
-              runSoak({ cluster, certificates, plans }, settings, report, interrupted),
-            ),
+        return withQuorate({ nodes: settings.nodes, extraFlags }, ({ cluster }) =>
+          interruptible((interrupted) =>
+            runSoak({ cluster, certificates, plans }, settings, report, interrupted),
+          ),
         );
       }),
     ),
@@ -52,12 +50,12 @@ export const soak: Bench = {
 
 async function runSoak(
   { cluster, certificates, plans }: Pick<Stage, 'cluster' | 'certificates' | 'plans'>,
-  { seconds, seed, rate, isBrief }: Settings,
+  { seconds, seed, rate, brief }: Settings,
   report: Report,
   interrupted: AbortSignal,
 ): Promise<void> {
   const serving = new Set(cluster.nodes);
-  const workload = new Workload(isBrief ? FEW_COUNTERS : COUNTERS, seed, plans);
+  const workload = new Workload(brief ? FEW_COUNTERS : COUNTERS, seed, plans);
   const traffic = new Traffic(workload, () => [...serving], seed);
   const problems: string[] = [];
   const injected: string[] = [];

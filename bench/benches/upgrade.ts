@@ -38,11 +38,12 @@ export const upgrade: Bench = {
   seconds: 10,
   rate: 200,
   nodes: 3,
+  duration: ({ seconds, limit }) => 30 + 4 * seconds + limit / 3_000,
   run(settings, report) {
     const { name, program } = otherCode(settings.against ?? PREVIOUS_RELEASE);
-    const options = { nodes: settings.nodes, durability: 'disk', program } as const;
+    const options = { nodes: settings.nodes, program };
     return PolicyFile.with({}, (file) =>
-      withQuorate({ ...settings, isTraced: false }, options, async ({ cluster: { nodes } }) => {
+      withQuorate(options, async ({ cluster: { nodes } }) => {
         const old = new OldData(nodes, settings.limit, settings.keyed ? 1 : COUNTERS_PER_KEY);
         const run = { nodes, old, file, settings, report };
         await timed(`creating counters, keys and holds on ${name}`, report, () => old.create());

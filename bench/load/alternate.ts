@@ -1,31 +1,19 @@
 import type { Progress } from '../report/progress.ts';
-import { closedLoop } from './closed-loop.ts';
 import { type LoadTime, type Measured, type Merged, merge, type Worker } from './measured.ts';
 import { cpuOf } from './process-stats.ts';
-import type { Totals } from './sums.ts';
 
 export interface Load {
+  measure(time: LoadTime): Promise<Measured>;
+  /** Absent if another program generates the load. */
+  readonly workers?: readonly Worker[];
+  close?(): Promise<unknown>;
+}
+
+export interface Named {
   readonly name: string;
-  readonly workers: readonly Worker[];
-  /** Background load. Its latency is not measured, but its CPU is. */
-  readonly background?: readonly Worker[];
+  readonly load: Load;
   /** The PIDs of the servers. */
   readonly pids: readonly number[];
-}
-
-/** A load that an external program generates and measures. */
-export interface ExternalLoad extends Pick<Load, 'name' | 'pids'> {
-  measure(time: LoadTime): Promise<Measured>;
-}
-
-/** A load whose increments can be verified by reading the counters back. */
-export interface Verifiable {
-  readonly name: string;
-  readonly sums: Totals;
-  /** False if the server is stateless, so there is nothing to read back. */
-  readonly isVerifiable: boolean;
-  /** Throws if the counters are not the sum of the acknowledged increments. */
-  close(): Promise<void>;
 }
 
 export interface Rounds {
@@ -43,7 +31,7 @@ export interface Rounds {
  * the results in the order of `loads`.
  */
 export async function alternate(
-  loads: readonly (Load | ExternalLoad)[],
+  loads: readonly Named[],
   { seconds, warmUp, rounds }: Rounds,
   progress: Progress,
 ): Promise<Merged[]> {
@@ -51,13 +39,10 @@ export async function alternate(
   const there = [...loads.entries()];
   const back = there.toReversed();
   for (let round = 0; round <= rounds; round += 1) {
-    for (const [index, load] of round % 2 === 0 ? back : there) {
+    for (const [index, { name, load, pids }] of round % 2 === 0 ? back : there) {
       const which = round === 0 ? 'discarded' : `round ${round} of ${rounds}`;
-      progress.show(load.name, () => `of ${(warmUp + seconds / rounds).toFixed(1)}, ${which}`);
-      const time = { seconds: seconds / rounds, warmUp, cpu: () => cpuOf(load.pids) };
-      const measured = await ('measure' in load
-        ? load.measure(time)
-        : closedLoop(load.workers, time, load.background));
+      progress.show(name, () => `of ${(warmUp + seconds / rounds).toFixed(1)}, ${which}`);
+      const measured = await load.measure({ seconds: seconds / rounds, warmUp, cpu: () => cpuOf(pids) });
       if (round > 0) parts[index]?.push(measured);
     }
   }

@@ -2,18 +2,22 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { type LoadTime, type Measured, Meter, type Worker } from './measured.ts';
 
 /**
- * Runs each worker back to back for `seconds`, and records throughput and latency. Background operations are only
- * counted.
+ * Runs each worker back to back for `seconds`, and records throughput and latency. The measurement and any warm-up last
+ * for at least one operation per worker, or short rounds would undercount slow operations.
  */
 export function closedLoop(
   workers: readonly Worker[],
   { seconds, warmUp, cpu }: LoadTime,
-  background: readonly Worker[] = [],
 ): Promise<Measured> {
-  return metered(workers, background, cpu, async (meter, signal) => {
-    await pause(warmUp * 1_000, undefined, { signal });
+  return metered(workers, cpu, async (meter, signal, completed) => {
+    const wait = async (duration: number) => {
+      const enough = completed() + workers.length;
+      await pause(duration * 1_000, undefined, { signal });
+      while (completed() < enough) await pause(1, undefined, { signal });
+    };
+    if (warmUp > 0) await wait(warmUp);
     meter.start();
-    await pause(seconds * 1_000, undefined, { signal });
+    await wait(seconds);
   });
 }
 
@@ -23,7 +27,7 @@ export function closedLoopDuring(
   cpu: LoadTime['cpu'],
   event: () => Promise<unknown>,
 ): Promise<Measured> {
-  return metered(workers, [], cpu, async (meter, signal) => {
+  return metered(workers, cpu, async (meter, signal) => {
     meter.start();
     await Promise.all([event(), pause(1_000, undefined, { signal })]);
   });
@@ -32,22 +36,19 @@ export function closedLoopDuring(
 /** `control` starts the meter, and resolves when the measurement is over. */
 function metered(
   workers: readonly Worker[],
-  background: readonly Worker[],
   cpu: LoadTime['cpu'],
-  control: (meter: Meter, signal: AbortSignal) => Promise<void>,
+  control: (meter: Meter, signal: AbortSignal, completed: () => number) => Promise<void>,
 ): Promise<Measured> {
   const meter = new Meter(cpu, () => performance.now());
+  let completed = 0;
   const timed = workers.map((operate) => async () => {
     const start = performance.now();
     await operate();
     meter.record(performance.now() - start);
+    completed += 1;
   });
-  const counted = background.map((operate) => async () => {
-    await operate();
-    meter.countBackground();
-  });
-  return meanwhile([...timed, ...counted], async (signal) => {
-    await control(meter, signal);
+  return meanwhile(timed, async (signal) => {
+    await control(meter, signal, () => completed);
     return meter.stop();
   });
 }

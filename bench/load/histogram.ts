@@ -13,8 +13,6 @@ export interface Latency {
 const NS_PER_MS = 1e6;
 /** The longest duration that the histogram records exactly, in nanoseconds: an hour. */
 const HIGHEST = 3_600_000 * NS_PER_MS;
-/** Points on the percentile curve each time the remaining tail is halved. */
-const POINTS_PER_HALVING = 8;
 
 /** Durations in milliseconds, in an HDR histogram with three significant figures. */
 export class Durations {
@@ -50,15 +48,5 @@ export class Durations {
       max: this.#histogram.max / NS_PER_MS,
       mean: this.#histogram.mean / NS_PER_MS,
     };
-  }
-
-  /** Pairs of percentile and latency, up to the highest percentile that the sample size supports. */
-  get curve(): readonly (readonly [percentile: number, ms: number])[] {
-    const halvings = Math.floor(Math.log2(Math.max(1, this.count)));
-    const points = Array.from({ length: halvings * POINTS_PER_HALVING + 1 }, (_, index) => {
-      const percentile = 100 * (1 - 2 ** (-index / POINTS_PER_HALVING));
-      return [percentile, index === 0 ? this.#histogram.min / NS_PER_MS : this.at(percentile)] as const;
-    });
-    return this.count === 0 ? [] : points;
   }
 }

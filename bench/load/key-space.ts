@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { SeededRandom } from '../../spec/history/random.ts';
 import type { PeerClient, RunningPeer, SummingPeer } from '../peers/peer.ts';
-import type { ExternalLoad } from './alternate.ts';
+import type { Load } from './alternate.ts';
 import { closedLoop } from './closed-loop.ts';
 import { type LoadTime, type Measured, perCommand, type Worker } from './measured.ts';
 import { type Totals, WrongSum } from './sums.ts';
@@ -20,6 +20,21 @@ const SCATTER = 2_654_435_761;
 /** How often, and how many milliseconds apart, a sum that is too low is read again. */
 const [SUM_ATTEMPTS, SUM_PAUSE_MS] = [10, 500];
 
+/** One client's connection. */
+export interface Sender {
+  /** Resolves to `recorded` if the response was a 202. */
+  send(names: readonly string[]): Promise<unknown>;
+  close(): unknown;
+}
+
+/** Adds 1 to each counter, in one pipeline if the client can. */
+function senderOf(client: PeerClient): Sender {
+  const inTurn = async (names: readonly string[]) => {
+    for (const name of names) await client.add(name, 1);
+  };
+  return { send: client.addEach ?? inTurn, close: () => client.close() };
+}
+
 let made = 0;
 
 /**
@@ -27,6 +42,8 @@ let made = 0;
  * cost the load generator no memory.
  */
 export class KeySpace implements Totals {
+  /** What the names of all key spaces start with. */
+  static readonly PREFIX = 'k';
   readonly prefix: string;
   readonly counters: KeySpaceSize;
   #acknowledged = 0;
@@ -36,7 +53,7 @@ export class KeySpace implements Totals {
 
   constructor(counters: KeySpaceSize) {
     made += 1;
-    this.prefix = `k${made}:`;
+    this.prefix = `${KeySpace.PREFIX}${made}:`;
     this.counters = counters;
   }
 
@@ -65,16 +82,15 @@ export class KeySpace implements Totals {
     return this.counters === 'new' ? this.newName() : this.name(random.below(this.counters));
   }
 
-  /** Records increments by 1 that were sent without `add`. Each of the `unknown` ones may have been applied. */
+  /** Records increments by 1. Each of the `unknown` ones may have been applied. */
   acknowledge(count: number, unknown = 0): void {
     this.#unknown += unknown;
     this.#acknowledged += count;
   }
 
-  /** Adds 1 to each counter, in one pipeline if the client can. */
-  async add(client: PeerClient, names: readonly string[]): Promise<void> {
-    if (client.addEach !== undefined) await client.addEach(names);
-    else for (const name of names) if ((await client.add(name, 1)) === 'recorded') this.#recorded += 1;
+  /** Adds 1 to each of the counters. */
+  async add({ send }: Sender, names: readonly string[]): Promise<void> {
+    if ((await send(names)) === 'recorded') this.#recorded += names.length;
     this.acknowledge(names.length);
   }
 
@@ -83,7 +99,8 @@ export class KeySpace implements Totals {
     const { counters } = this;
     if (counters === 'new') return;
     let next = 0;
-    const write = async (client: PeerClient) => {
+    const write = async (_: unknown, index: number) => {
+      const client = senderOf(await running.connect(index));
       while (next < counters) {
         const length = Math.min(PIPELINE, counters - next);
         await this.add(
@@ -93,7 +110,7 @@ export class KeySpace implements Totals {
       }
       await client.close();
     };
-    await Promise.all((await connectAll(running)).map(write));
+    await Promise.all(Array.from({ length: CLIENTS }, write));
   }
 
   /** Throws unless the counters add up to the acknowledged increments. A replica gets a few seconds to learn them. */
@@ -115,55 +132,59 @@ export function formatCounters(counters: KeySpaceSize): string {
   return counters === 1 ? 'one counter' : `${counters.toLocaleString('en')} counters`;
 }
 
-function connectAll(running: Pick<RunningPeer, 'connect'>): Promise<PeerClient[]> {
-  return Promise.all(Array.from({ length: CLIENTS }, (_, index) => running.connect(index)));
+/** What a client sends at once. */
+export interface Shape {
+  /** The number of counters, if not 1. Each counts as an operation, as the commands of a pipeline do. */
+  readonly size?: number;
+  /** Makes the counters differ from each other, and count as one operation together. */
+  readonly isOneRequest?: true;
+  /** Set if it leaves the counters unchanged. */
+  readonly isRead?: true;
 }
 
-export interface KeySpaceLoadOptions {
-  readonly name: string;
-  readonly running: RunningPeer;
+interface Options extends Shape {
   readonly keys: KeySpace;
-  /** 1 for unpipelined load. */
-  readonly pipeline: number;
   readonly seed: number;
+  readonly clients?: number;
 }
 
-/** Our own clients' counterpart of redis-benchmark: increments of counters that are picked uniformly at random. */
-export class KeySpaceLoad implements ExternalLoad {
-  readonly name: string;
-  readonly pids: readonly number[];
-  /** Each call sends one pipeline. */
+/** Clients that use counters picked uniformly at random, each with one request or pipeline in flight. */
+export class KeySpaceLoad implements Load {
   readonly workers: readonly Worker[];
-  readonly #clients: readonly PeerClient[];
-  readonly #pipeline: number;
+  readonly #senders: readonly Sender[];
+  readonly #operations: number;
 
-  private constructor(
-    { name, running, keys, pipeline, seed }: KeySpaceLoadOptions,
-    clients: readonly PeerClient[],
-  ) {
-    this.name = name;
-    this.pids = running.pids;
-    this.#clients = clients;
-    this.#pipeline = pipeline;
-    this.workers = clients.map((client, index) => {
+  private constructor({ keys, seed, size = 1, isOneRequest, isRead }: Options, senders: readonly Sender[]) {
+    this.#senders = senders;
+    this.#operations = isOneRequest ? 1 : size;
+    this.workers = senders.map((sender, index) => {
       const random = new SeededRandom(seed * 1_000 + index);
       return () => {
         const names: string[] = [];
-        while (names.length < pipeline) names.push(keys.pick(random));
-        return keys.add(client, names);
+        if (isOneRequest && keys.counters !== 'new')
+          for (let at = random.below(keys.size); names.length < size; at += 1)
+            names.push(keys.name(at % keys.size));
+        while (names.length < size) names.push(keys.pick(random));
+        return isRead ? sender.send(names) : keys.add(sender, names);
       };
     });
   }
 
-  static async open(options: KeySpaceLoadOptions): Promise<KeySpaceLoad> {
-    return new KeySpaceLoad(options, await connectAll(options.running));
+  static async open(options: Options, connect: (index: number) => Promise<Sender>): Promise<KeySpaceLoad> {
+    const connecting = Array.from({ length: options.clients ?? CLIENTS }, (_, index) => connect(index));
+    return new KeySpaceLoad(options, await Promise.all(connecting));
   }
 
   async measure(time: LoadTime): Promise<Measured> {
-    return perCommand(await closedLoop(this.workers, time), this.#pipeline);
+    return perCommand(await closedLoop(this.workers, time), this.#operations);
   }
 
   async close(): Promise<void> {
-    await Promise.all(this.#clients.map((client) => client.close()));
+    await Promise.all(this.#senders.map((sender) => sender.close()));
   }
+}
+
+/** Plain increments of any database: our own counterpart of redis-benchmark. */
+export function increments(running: Pick<RunningPeer, 'connect'>, options: Options): Promise<KeySpaceLoad> {
+  return KeySpaceLoad.open(options, async (index) => senderOf(await running.connect(index)));
 }

@@ -8,9 +8,6 @@ export interface Measured {
   readonly operations: number;
   readonly seconds: number;
   readonly durations: Durations;
-  /** The number of background operations. */
-  readonly background: number;
-  /** The CPU of all operations, including those in the background. */
   readonly cpu: Cpu;
 }
 
@@ -34,8 +31,6 @@ export interface LoadTime {
 }
 
 export const perSecond = ({ operations, seconds }: Measured): number => operations / seconds;
-
-export const median = ({ durations }: Measured): number => durations.at(50);
 
 export const p99 = ({ durations }: Measured): number => durations.at(99);
 
@@ -65,7 +60,6 @@ export function merge(parts: readonly Measured[]): Merged {
     operations: sum(({ operations }) => operations),
     seconds: sum(({ seconds }) => seconds),
     durations,
-    background: sum(({ background }) => background),
     cpu: { servers: sum(({ cpu }) => cpu.servers), generator: sum(({ cpu }) => cpu.generator) },
     parts,
   };
@@ -76,7 +70,6 @@ export class Meter {
   readonly #cpu: () => Cpu;
   readonly #now: () => number;
   readonly #durations = new Durations();
-  #background = 0;
   #since: { readonly time: number; readonly cpu: Cpu } | null = null;
 
   constructor(cpu: () => Cpu, now: () => number) {
@@ -92,10 +85,6 @@ export class Meter {
     if (this.#since !== null) this.#durations.record(ms);
   }
 
-  countBackground(): void {
-    if (this.#since !== null) this.#background += 1;
-  }
-
   /** Stops recording and returns the results. */
   stop(): Measured {
     if (this.#since === null) throw new Error('the measurement was not started');
@@ -106,7 +95,6 @@ export class Meter {
       operations: this.#durations.count,
       seconds: (this.#now() - time) / 1_000,
       durations: this.#durations,
-      background: this.#background,
       cpu: { servers: servers - cpu.servers, generator: generator - cpu.generator },
     };
   }

@@ -1,7 +1,6 @@
 import { eventually, grpcFlags, type NodeProcess, ProcessCluster } from '../../spec/cluster/processes.ts';
-import { begin, type Operation } from '../../spec/history/operation.ts';
-import { LoadClient } from '../../src/cli/load-client.ts';
-import type { Peer, PeerClient, RunningPeer } from '../peers/peer.ts';
+import { LoadClient, type LoadResponse } from '../../src/cli/load-client.ts';
+import type { PeerClient, SummingPeer } from '../peers/peer.ts';
 import { type Address, openCounting, type RunningResp } from '../peers/resp.ts';
 import { leaderAmong } from './metrics.ts';
 import type { Tokens } from './tokens.ts';
@@ -10,9 +9,8 @@ export type Durability = 'disk' | 'process';
 
 export interface QuorateOptions {
   readonly nodes: number;
-  readonly durability: Durability;
-  /** Whether to record node traces and client responses, which `examine` checks against the specification. */
-  readonly isTraced?: boolean;
+  /** The default is `disk`. */
+  readonly durability?: Durability;
   /** Additional flags for each node. */
   readonly extraFlags?: readonly string[];
   readonly hasGrpc?: boolean;
@@ -30,8 +28,8 @@ function respAddressOf({ url }: NodeProcess): Address {
 }
 
 /** The sum of one node's local values, or null while it cannot list them, as during a catch-up. */
-export async function localSum(node: NodeProcess, prefix: string): Promise<bigint | null> {
-  const { status, body } = await node.request('GET', `/counters?sum&prefix=${prefix}`);
+export async function localSum(node: NodeProcess, prefix: string, token?: string): Promise<bigint | null> {
+  const { status, body } = await node.request('GET', `/counters?sum&prefix=${prefix}`, undefined, token);
   if (status === 200) return BigInt(body);
   if (status === 503) return null;
   throw new Error(`the sum of ${prefix} at node ${node.id} returned ${status}: ${body}`);
@@ -51,15 +49,26 @@ export async function caughtUp(node: NodeProcess): Promise<void> {
   );
 }
 
-export class RunningQuorate implements RunningPeer {
+export class RunningQuorate implements SummingPeer {
   readonly cluster: ProcessCluster;
-  readonly #operations: Operation[] | null;
   readonly #token: string | undefined;
 
-  constructor(cluster: ProcessCluster, isTraced: boolean, token?: string) {
+  private constructor(cluster: ProcessCluster, token?: string) {
     this.cluster = cluster;
     this.#token = token;
-    this.#operations = isTraced ? [] : null;
+  }
+
+  static async start(options: QuorateOptions): Promise<RunningQuorate> {
+    const { nodes, durability = 'disk', extraFlags = [], tokens, program } = options;
+    const flags = (port: number) => [
+      ...['--durability', durability, '--log-level', 'warn'],
+      ...['--redis', `${REDIS_HOST}:${port}`],
+      ...(tokens?.flags ?? []),
+      ...(options.hasGrpc ? grpcFlags(port) : []),
+      ...extraFlags,
+    ];
+    const cluster = await ProcessCluster.spawn(nodes, flags, false, program);
+    return new RunningQuorate(await cluster.configure(tokens?.admin), tokens?.client);
   }
 
   get pids(): readonly number[] {
@@ -74,14 +83,21 @@ export class RunningQuorate implements RunningPeer {
   }
 
   connect(index: number): Promise<QuorateClient> {
-    return QuorateClient.open(this.node(index), this.#operations, this.#token);
+    return QuorateClient.open(this.node(index), this.#token);
+  }
+
+  http({ url }: NodeProcess): LoadClient {
+    return new LoadClient(url, this.#token);
+  }
+
+  sum(prefix: string): Promise<bigint | null> {
+    return localSum(this.node(0), prefix, this.#token);
   }
 
   /** Requires all nodes to be up. */
   async roles(): Promise<{ readonly leader: NodeProcess; readonly follower: NodeProcess }> {
-    // In versions with a leader per counter, the node with the lowest address leads new counters under load.
-    const nodes = this.cluster.nodes.toSorted((a, b) => (a.node < b.node ? -1 : 1));
-    const leader = nodes[(await leaderAmong(nodes.map(({ url }) => url))) ?? 0] ?? this.node(0);
+    const { nodes } = this.cluster;
+    const leader = this.node((await leaderAmong(nodes.map(({ url }) => url))) ?? 0);
     return { leader, follower: nodes.findLast((node) => node !== leader) ?? leader };
   }
 
@@ -89,30 +105,17 @@ export class RunningQuorate implements RunningPeer {
     return respAddressOf(this.node(index));
   }
 
-  /** The same nodes, accessed through the Redis protocol. */
-  get resp(): RunningPeer {
-    return {
-      pids: this.pids,
-      connect: (index) => openCounting(this.respAddress(index)),
-      stop: () => this.stop(),
-    };
-  }
-
-  /** Like `resp`, but every client connects to the current leader, as the clients of a primary with replicas do. */
+  /** The Redis protocol. Every client connects to the current leader, as the clients of a primary with replicas do. */
   async respAtLeader(): Promise<RunningResp> {
     const { leader } = await this.roles();
     const address = respAddressOf(leader);
     return {
-      ...this.resp,
+      pids: this.pids,
+      stop: () => this.stop(),
       address,
       connect: () => openCounting(address),
       sum: (prefix) => localSum(leader, prefix),
     };
-  }
-
-  /** Stops all nodes, and returns the violations in their traces and responses. Does nothing if tracing is off. */
-  async examine(): Promise<readonly string[]> {
-    return this.#operations === null ? [] : this.cluster.examineTraces(this.#operations);
   }
 
   stop(): Promise<void> {
@@ -122,96 +125,42 @@ export class RunningQuorate implements RunningPeer {
 
 export class QuorateClient implements PeerClient {
   readonly #client: LoadClient;
-  readonly #node: string;
-  readonly #operations: Operation[] | null;
 
-  private constructor(client: LoadClient, node: string, operations: Operation[] | null) {
+  private constructor(client: LoadClient) {
     this.#client = client;
-    this.#node = node;
-    this.#operations = operations;
   }
 
-  static async open(
-    { url, node }: Pick<NodeProcess, 'url' | 'node'>,
-    operations: Operation[] | null = null,
-    token?: string,
-  ) {
-    return new QuorateClient(await LoadClient.open(url, token), node, operations);
+  static async open({ url }: Pick<NodeProcess, 'url'>, token?: string): Promise<QuorateClient> {
+    return new QuorateClient(await LoadClient.open(url, token));
   }
 
-  /** Returns `recorded` for a 202: the increment is durable, but no majority has applied it yet. */
-  async add(counter: string, amount: number): Promise<'counted' | 'recorded'> {
-    return (await this.#request('increment', counter, amount)) === null ? 'recorded' : 'counted';
+  add(counter: string, amount: number): Promise<'counted' | 'recorded'> {
+    return succeed(this.#client.post(`/counter/${counter}`, String(amount)));
   }
 
-  async read(counter: string): Promise<bigint> {
-    return (await this.#request('read', counter, 0)) ?? 0n;
+  read(counter: string): Promise<bigint> {
+    return this.#get(`/counter/${counter}/consistent_value`);
   }
 
   /** A local read, which may be stale. */
-  async value(counter: string): Promise<bigint> {
-    return (await this.#request('value', counter, 0)) ?? 0n;
+  value(counter: string): Promise<bigint> {
+    return this.#get(`/counter/${counter}/value`);
   }
 
   close(): void {
     this.#client.close();
   }
 
-  /** Returns null for a 202, which has no value. */
-  async #request(kind: Operation['kind'], counter: string, amount: number): Promise<bigint | null> {
-    const operation = this.#begin(kind, counter, amount);
-    const path = PATHS[kind](counter);
-    const pending = kind === 'increment' ? this.#client.post(path, String(amount)) : this.#client.get(path);
-    const { status, body } = await pending;
-    if (status !== 200 && status !== 202) {
-      throw new Error(`${kind} of ${counter} returned ${status}: ${body}`);
-    }
-    const value = status === 200 ? BigInt(body) : null;
-    if (operation !== null) {
-      operation.end = performance.now();
-      operation.outcome = value === null ? 'recorded' : kind === 'increment' ? 'counted' : 'read';
-      operation.value = value ?? 0n;
-    }
-    return value;
-  }
-
-  #begin(kind: Operation['kind'], counter: string, amount: number): Operation | null {
-    if (this.#operations === null) return null;
-    const about = { kind, node: this.#node, counter, amount: BigInt(amount) };
-    const operation = begin({ ...about, start: performance.now() });
-    this.#operations.push(operation);
-    return operation;
+  async #get(path: string): Promise<bigint> {
+    const { status, body } = await this.#client.get(path);
+    if (status !== 200) throw new Error(`${path} returned ${status}: ${body}`);
+    return BigInt(body);
   }
 }
 
-const PATHS: Readonly<Record<Operation['kind'], (counter: string) => string>> = {
-  increment: (counter) => `/counter/${counter}`,
-  read: (counter) => `/counter/${counter}/consistent_value`,
-  value: (counter) => `/counter/${counter}/value`,
-};
-
-const GUARANTEES: Readonly<Record<Durability, string>> = {
-  disk: 'linearizable; flushed to disk on a majority',
-  process: 'linearizable; written on a majority, but not flushed',
-};
-
-export function quorate(options: QuorateOptions) {
-  const { nodes, durability, isTraced = false, extraFlags = [], tokens, program } = options;
-  const flags = (port: number) => [
-    ...['--durability', durability, '--log-level', 'warn'],
-    ...['--redis', `${REDIS_HOST}:${port}`],
-    ...(tokens?.flags ?? []),
-    ...(options.hasGrpc ? grpcFlags(port) : []),
-    ...extraFlags,
-  ];
-  return {
-    name: durability === 'disk' ? 'Quorate' : `Quorate, durability ${durability}`,
-    guarantees: GUARANTEES[durability],
-    version: async () => ({ version: 'this commit' }),
-    // ProcessCluster creates its own temporary directory.
-    async start() {
-      const cluster = await ProcessCluster.spawn(nodes, flags, isTraced, program);
-      return new RunningQuorate(await cluster.configure(tokens?.admin), isTraced, tokens?.client);
-    },
-  } satisfies Peer;
+/** Returns `recorded` for a 202: the increment is durable, but no majority has applied it yet. Throws on an error. */
+export async function succeed(response: Promise<LoadResponse>): Promise<'counted' | 'recorded'> {
+  const { status, body } = await response;
+  if (status !== 200 && status !== 202) throw new Error(`got ${status}: ${body}`);
+  return status === 200 ? 'counted' : 'recorded';
 }

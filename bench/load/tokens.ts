@@ -10,18 +10,18 @@ export interface Tokens {
   /** The flags that make a node use it. */
   readonly flags: readonly string[];
   readonly admin: string;
-  /** Can read and write the counters whose names start with `bench-`. */
+  /** Can read and write the counters whose names start with the prefix. */
   readonly client: string;
 }
 
-export function withTokens<T>(use: (tokens: Tokens) => Promise<T>): Promise<T> {
+export function withTokens<T>(use: (tokens: Tokens) => Promise<T>, prefix = 'bench-'): Promise<T> {
   return withResource(
     mkdtemp(join(tmpdir(), 'quorate-tokens-')),
     (directory) => rm(directory, { recursive: true }),
     async (directory) => {
       const file = join(directory, 'tokens.json');
       const admin = await add(file, 'admin', '--admin');
-      const client = await add(file, 'client', '--read', 'bench-', '--add', 'bench-');
+      const client = await add(file, 'client', '--read', prefix, '--add', prefix);
       // A node with tokens has to authenticate its peers.
       const secret = join(directory, 'secret');
       await writeFile(secret, randomBytes(32).toString('base64'));

@@ -1,7 +1,7 @@
 /** A peer's version, or the reason why it cannot run. */
 export type Version = { readonly version: string } | { readonly reason: string };
 
-/** A database that `compare` measures against Quorate. */
+/** A database that Quorate is compared with. */
 export interface Peer<R extends RunningPeer = RunningPeer> {
   readonly name: string;
   /** What the database guarantees for an acknowledged increment, in one sentence. */
@@ -19,8 +19,6 @@ export interface RunningPeer {
    * Opens a connection for one operation at a time. `index` spreads clients across the nodes if the peer allows that.
    */
   connect(index: number): Promise<PeerClient>;
-  /** Set for a stateless server, whose counters cannot be read back. */
-  readonly isStateless?: true;
   /** Stops the servers and waits for them to exit. The data is discarded. */
   stop(): Promise<void>;
 }

@@ -14,7 +14,7 @@ export const run = promisify(execFile);
 /** Returns the path in the environment variable if it is set, or else the first match on PATH or in `fallbacks`. */
 export async function findProgram(
   name: string,
-  variable: string,
+  variable = '',
   fallbacks: readonly string[] = [],
 ): Promise<string | null> {
   const named = process.env[variable];

@@ -15,21 +15,15 @@ const latency = z.object({
   mean: z.number(),
 });
 
-/** A run's settings. Older result files lack some of them. */
 const settings = z.object({
   seed: z.number(),
   seconds: z.number(),
   warmUp: z.number(),
-  burnIn: z.number().default(0),
-  nodes: z.number().optional(),
-  durabilities: z
-    .array(z.enum(['disk', 'process']))
-    .readonly()
-    .optional(),
-  isBrief: z.boolean().optional(),
-  isTraced: z.boolean().optional(),
-  limit: z.number().optional(),
-  rate: z.number().optional(),
+  burnIn: z.number(),
+  nodes: z.number(),
+  brief: z.boolean(),
+  limit: z.number(),
+  rate: z.number(),
 });
 
 export const line = z.discriminatedUnion('type', [
@@ -39,7 +33,6 @@ export const line = z.discriminatedUnion('type', [
     time: z.string(),
     ...settings.shape,
     machine: z.object({
-      id: z.string(),
       kernel: z.string(),
       cpu: z.string(),
       cores: z.number(),
@@ -47,8 +40,8 @@ export const line = z.discriminatedUnion('type', [
       fileSystem: z.string(),
       node: z.string(),
       commit: z.string(),
-      /** The scheduling policy of the load generator and its children. Older result files lack it. */
-      policy: z.string().default('unknown'),
+      /** The scheduling policy of the load generator and its children. */
+      policy: z.string(),
     }),
   }),
   z.object({
@@ -63,8 +56,6 @@ export const line = z.discriminatedUnion('type', [
     latency,
     /** Microseconds per operation. */
     cpu: z.object({ servers: z.number(), generator: z.number() }),
-    /** Pairs of percentile and milliseconds. */
-    curve: z.array(z.tuple([z.number(), z.number()])),
   }),
   z.object({
     type: z.literal('figure'),
@@ -86,15 +77,6 @@ export const line = z.discriminatedUnion('type', [
     value: z.number(),
     spread,
     met: z.boolean(),
-  }),
-  /** The verdict of `check`: whether the code is as fast as before. */
-  z.object({
-    type: z.literal('verdict'),
-    command: z.string(),
-    passed: z.boolean(),
-    /** When the baseline run started, or null if there was none. */
-    comparedWith: z.string().nullable(),
-    reasons: z.array(z.string()),
   }),
   /** Records that the counters matched the sum of their acknowledged increments. */
   z.object({

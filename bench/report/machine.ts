@@ -1,13 +1,10 @@
 import { execFile } from 'node:child_process';
-import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { availableParallelism, cpus, hostname, release, tmpdir, totalmem, type } from 'node:os';
+import { cpus, release, tmpdir, totalmem, type } from 'node:os';
 import { promisify } from 'node:util';
 import { POLICY, statOf } from '../load/process-stats.ts';
 
 export interface Machine {
-  /** An ID that is stable across runs on this machine, and reveals nothing about it. */
-  readonly id: string;
   readonly kernel: string;
   readonly cpu: string;
   readonly cores: number;
@@ -37,7 +34,7 @@ export class SchedulingError extends Error {
   override readonly name = 'UnusualScheduling';
 }
 
-/** Under SCHED_BATCH, the bare Koa baseline is faster than it would be in real use. */
+/** The load generator and the peers would inherit the policy, and run differently than in real use. */
 export function requireDefaultScheduling(policy = policyOf(process.pid)): void {
   if (policy === DEFAULT_POLICY) return;
   const start = 'use a shell with the default policy, or run `chrt --other 0 npm run bench`';
@@ -48,10 +45,7 @@ export async function describeMachine(): Promise<Machine> {
   const cpu = cpus()[0]?.model ?? 'unknown processor';
   const kernel = `${type()} ${release()}`;
   const [cores, memoryBytes] = [cpus().length, totalmem()];
-  const about = [hostname(), machineId(), kernel, cpu, cores, availableParallelism(), memoryBytes];
-  const id = createHash('sha256').update(about.join('\n')).digest('hex');
   return {
-    id: id.slice(0, 12),
     kernel,
     cpu,
     cores,
@@ -66,15 +60,6 @@ export async function describeMachine(): Promise<Machine> {
 function policyOf(pid: number): string {
   const policy = Number(statOf(pid)[POLICY]);
   return POLICIES[policy] ?? `policy ${policy}`;
-}
-
-/** Returns an empty string on systems without /etc/machine-id. */
-function machineId(): string {
-  try {
-    return readFileSync('/etc/machine-id', 'utf8').trim();
-  } catch {
-    return '';
-  }
 }
 
 export function formatMachine({

@@ -1,6 +1,6 @@
 import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Compared, type Measured, perSecond } from '../load/measured.ts';
+import { type Compared, type Measured, perSecond, serverCpu } from '../load/measured.ts';
 import type { Totals } from '../load/sums.ts';
 import type { Peer } from '../peers/peer.ts';
 import { type Line, type LineOf, type Params, parseResults, line as schema } from './line.ts';
@@ -48,26 +48,12 @@ export class Report {
   }
 
   measurement(name: string, measured: Measured, params: Params = {}): void {
-    const { operations, background, seconds, durations, cpu } = measured;
-    const { latency, curve } = durations;
+    const { operations, seconds, durations } = measured;
+    const { latency } = durations;
     if (latency === null) throw new Error(`${name}: no operation completed in ${seconds.toFixed(1)} s`);
-    const all = operations + background;
-    const perOperation = { servers: cpu.servers / all, generator: cpu.generator / all };
+    const cpu = { servers: serverCpu(measured), generator: measured.cpu.generator / operations };
     const counts = { operations, seconds, perSecond: perSecond(measured) };
-    const command = this.#command;
-    const points = curve.map(
-      (point) => point.map((value) => Number(value.toPrecision(6))) as [number, number],
-    );
-    this.#add({
-      type: 'measurement',
-      command,
-      name,
-      params,
-      ...counts,
-      latency,
-      cpu: perOperation,
-      curve: points,
-    });
+    this.#add({ type: 'measurement', command: this.#command, name, params, ...counts, latency, cpu });
   }
 
   figure(name: string, result: number | Compared | Unfinished, unit: string, params: Params = {}): void {
@@ -80,10 +66,6 @@ export class Report {
 
   atMost(bound: number, name: string, result: number | Compared): void {
     this.#target('at most', bound, name, result, valued(result).value <= bound);
-  }
-
-  verdict(passed: boolean, comparedWith: string | null, reasons: readonly string[]): void {
-    this.#add({ type: 'verdict', command: this.#command, passed, comparedWith, reasons: [...reasons] });
   }
 
   sums(name: string, { size, total, recorded }: Totals): void {

@@ -8,8 +8,6 @@ export interface Series {
 export interface Axis {
   readonly label: string;
   readonly scale: 'linear' | 'log';
-  /** Tick positions and labels. By default, ticks are placed at round numbers. */
-  readonly ticks?: readonly (readonly [value: number, label: string])[];
 }
 
 export interface Chart {
@@ -34,10 +32,6 @@ text { font: 12px system-ui, sans-serif; fill: #222 }
 @media (prefers-color-scheme: dark) { .page { fill: #16181c } text { fill: #ddd } .grid { stroke: #3a3d42 } }
 .page { fill: #fff }
 @media (prefers-color-scheme: dark) { .page { fill: #16181c } }`;
-
-export function chart(one: Chart): string {
-  return charts([one]);
-}
 
 /** Stacks the charts vertically in one image. */
 export function charts(all: readonly Chart[]): string {
@@ -106,17 +100,15 @@ function curve(
   ];
 }
 
-function scaleOf({ scale, ticks }: Axis, values: readonly number[], from: number, to: number): Scale {
-  const given = ticks?.map(([value]) => value) ?? [];
-  const low = Math.min(...values, ...given);
-  const high = Math.max(...values, ...given);
+function scaleOf({ scale }: Axis, values: readonly number[], from: number, to: number): Scale {
+  const [low, high] = [Math.min(...values), Math.max(...values)];
   const chosen = scale === 'log' ? decades(low, high) : steps(Math.min(0, low), high);
-  const [first = 0, last = 1] = ticks === undefined ? [chosen.at(0), chosen.at(-1)] : [low, high];
+  const [first = 0, last = 1] = [chosen.at(0), chosen.at(-1)];
   const project = scale === 'log' ? Math.log10 : (value: number) => value;
   const span = project(last) - project(first) || 1;
   return {
     at: (value) => from + ((project(value) - project(first)) / span) * (to - from),
-    ticks: ticks ?? chosen.map((value) => [value, value.toLocaleString('en', { maximumFractionDigits: 3 })]),
+    ticks: chosen.map((value) => [value, value.toLocaleString('en', { maximumFractionDigits: 3 })]),
   };
 }
 

@@ -19,8 +19,6 @@ export function toText(line: Line): string {
       return row(line.name, [figureText(line)]);
     case 'target':
       return targetText(line);
-    case 'verdict':
-      return verdictTexts(line).join('\n');
     case 'sums':
       return sumsText(line);
     case 'part':
@@ -62,7 +60,6 @@ export function toMarkdown(lines: readonly Line[]): string {
     ),
     ...list(of('target').map(targetText)),
     ...targetsText(lines),
-    ...list(of('verdict').flatMap(verdictTexts)),
     ...of('flatness').flatMap((found) => {
       const [verdict = '', ...rest] = flatnessTexts(found);
       return [verdict, ...list(rest)];
@@ -104,14 +101,6 @@ export function targetsText(lines: readonly Line[]): string[] {
 
 function spreadText(spread: LineOf<'target'>['spread']): string {
   return spread === undefined ? '' : ` (rounds ${number(spread[0])} to ${number(spread[1])})`;
-}
-
-function verdictTexts({ passed, comparedWith, reasons }: LineOf<'verdict'>): string[] {
-  const than =
-    comparedWith === null
-      ? 'no earlier passing check has these settings, so this run is the baseline'
-      : `compared with the run of ${comparedWith}`;
-  return [`check ${passed ? 'passed' : 'failed'}: ${than}`, ...reasons];
 }
 
 function partText({ at, perSecond, latency, nodes, faults }: LineOf<'part'>): string {

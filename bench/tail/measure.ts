@@ -54,7 +54,7 @@ export async function measure(subject: Subject, settings: Settings, report: Repo
   const { durations, lateness, counts, firstError } = generator;
   const measured = { ...meter.stop(), durations, operations: durations.count };
   const plot = row.plot ?? formatRate(row.rate);
-  report.measurement(name, measured, { plot, row: row.id });
+  report.measurement(name, measured, { row: row.id });
   report.timeline({ name, plot, points });
   if (row.system === undefined) report.atMost(0, `${name}: failed requests`, counts.failed);
   else report.figure(`${name}: failed requests`, counts.failed, '');

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { KeySpace, KeySpaceLoad, PIPELINE } from '../../bench/load/key-space.ts';
+import { increments, KeySpace, PIPELINE } from '../../bench/load/key-space.ts';
 import { WrongSum } from '../../bench/load/sums.ts';
 import type { PeerClient, SummingPeer } from '../../bench/peers/peer.ts';
 
@@ -37,7 +37,7 @@ test('a load stays within its key space, or never repeats a name if the counters
   for (const size of [10, 'new'] as const) {
     const { values, running } = database(true);
     const keys = new KeySpace(size);
-    const { workers } = await KeySpaceLoad.open({ name: '', running, keys, pipeline: PIPELINE, seed: 1 });
+    const { workers } = await increments(running, { keys, size: PIPELINE, seed: 1 });
     await Promise.all(workers.map((work) => work()));
     t.is(keys.total, BigInt(workers.length * PIPELINE));
     t.is(values.size, size === 'new' ? workers.length * PIPELINE : size);

@@ -4,7 +4,7 @@ import { alternate } from '../../bench/load/alternate.ts';
 import { closedLoop, meanwhile } from '../../bench/load/closed-loop.ts';
 import { Gaps } from '../../bench/load/gaps.ts';
 import { Durations } from '../../bench/load/histogram.ts';
-import { merge, perSecond, ratioOf } from '../../bench/load/measured.ts';
+import { type LoadTime, merge, perSecond, ratioOf } from '../../bench/load/measured.ts';
 import { anonymousOf, cpuOf, peakRssOf, rssOf, writtenBy } from '../../bench/load/process-stats.ts';
 import { Progress } from '../../bench/report/progress.ts';
 import { NotStarted, requireDisk, withResource } from '../../bench/resources.ts';
@@ -27,6 +27,12 @@ test("a closed loop measures its workers' operations, excluding the warm-up", as
   t.true(seconds >= 0.19);
 });
 
+test('a round that is shorter than an operation still measures one per worker', async (t) => {
+  const work = () => pause(50);
+  const { operations } = await closedLoop([work, work], { seconds: 0.001, warmUp: 0.001, cpu });
+  t.true(operations >= 2);
+});
+
 test('a failing worker stops the loop immediately and aborts the accompanying task', async (t) => {
   const failing = () => Promise.reject(new Error('failed'));
   await t.throwsAsync(closedLoop([failing], { seconds: 60, warmUp: 0, cpu }), { message: 'failed' });
@@ -43,16 +49,10 @@ test('a failing worker stops the loop immediately and aborts the accompanying ta
 
 test('loads alternate in reversing order, and the first round is discarded', async (t) => {
   const done: string[] = [];
-  const load = (name: string) => ({
-    name,
-    pids: [],
-    workers: [
-      async () => {
-        done.push(name);
-        await pause(1);
-      },
-    ],
-  });
+  const load = (name: string) => {
+    const work = () => pause(1, done.push(name));
+    return { name, pids: [], load: { measure: (time: LoadTime) => closedLoop([work], time) } };
+  };
   const rounds = { seconds: 0.08, warmUp: 0, rounds: 4 };
   const measured = await alternate([load('a'), load('b')], rounds, new Progress());
   const turns = done.filter((name, index) => name !== done[index - 1]);
@@ -66,21 +66,9 @@ test('loads alternate in reversing order, and the first round is discarded', asy
   }
 });
 
-test('background operations are counted, but their latency is not recorded', async (t) => {
-  const load = {
-    name: 'reads',
-    pids: [],
-    workers: [() => pause(2)],
-    background: [() => pause(1), () => pause(1)],
-  };
-  const [measured] = await alternate([load], { seconds: 0.1, warmUp: 0.01, rounds: 2 }, new Progress());
-  t.true((measured?.background ?? 0) > (measured?.operations ?? 0));
-  t.is(measured?.durations.count, measured?.operations);
-});
-
 test('a ratio covers all rounds, and reports the lowest and highest round', (t) => {
   const part = (operations: number) => ({
-    ...{ operations, seconds: 1, background: 0, durations: new Durations() },
+    ...{ operations, seconds: 1, durations: new Durations() },
     cpu: { servers: 0, generator: 0 },
   });
   const ratio = ratioOf(perSecond, merge([part(10), part(30)]), merge([part(20), part(20)]));
@@ -91,10 +79,10 @@ test('merging measurements adds them up', (t) => {
   const part = (ms: number) => {
     const durations = new Durations();
     durations.record(ms);
-    return { operations: 1, seconds: 2, durations, background: 5, cpu: { servers: 3, generator: 4 } };
+    return { operations: 1, seconds: 2, durations, cpu: { servers: 3, generator: 4 } };
   };
-  const { operations, seconds, durations, background, cpu: used } = merge([part(1), part(9)]);
-  t.deepEqual([operations, seconds, background, used.servers, used.generator], [2, 4, 10, 6, 8]);
+  const { operations, seconds, durations, cpu: used } = merge([part(1), part(9)]);
+  t.deepEqual([operations, seconds, used.servers, used.generator], [2, 4, 6, 8]);
   t.true(durations.at(50) < 1.1 && durations.at(100) > 8.9);
 });
 

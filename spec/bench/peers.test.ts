@@ -2,7 +2,8 @@ import { mkdtemp, readdir, readlink, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { peers } from '../../bench/peers/all.ts';
+import { postgresql } from '../../bench/peers/postgresql.ts';
+import { durableRedis, durableValkey } from '../../bench/peers/redis.ts';
 import { NOT_INSTALLED, versionOf } from '../../bench/peers/servers.ts';
 import { slowTest } from '../extent.ts';
 
@@ -17,6 +18,7 @@ async function workingIn(directory: string): Promise<string[]> {
   return processes.filter((_, index) => cwds[index]?.startsWith(directory));
 }
 
+const peers = [durableRedis, durableValkey, postgresql];
 const versions = await Promise.all(peers.map((peer) => peer.version()));
 
 for (const [index, peer] of peers.entries()) {

@@ -6,7 +6,7 @@ import { openCounting } from '../../bench/peers/resp.ts';
 import { findProgram } from '../../bench/peers/servers.ts';
 import { serveResp } from '../resp/harness.ts';
 
-const program = await findProgram('redis-benchmark', 'REDIS_BENCHMARK');
+const program = await findProgram('redis-benchmark');
 const installed = program === null ? test.skip : test;
 
 const OUTPUT = `
@@ -52,16 +52,14 @@ installed('the counters add up to what redis-benchmark sent', async (t) => {
     for (let index = 0; index < keys.size; index += 1) total += await client.read(keys.name(index));
     return total;
   };
-  const running = { address, pids: [], sum, connect: () => Promise.reject(), stop: async () => {} };
-  const options = { program: program ?? '', name: 'load', running, clients: 4, keys, pipeline: 16 };
-  const load = new RedisBenchmark(options);
+  const load = new RedisBenchmark({ address, clients: 4, keys, pipeline: 16 });
   const cpu = () => ({ servers: 0, generator: 0 });
   const { operations } = await load.measure({ seconds: 0.01, warmUp: 0.01, cpu });
   t.true(
-    operations > 0 && load.sums.total > BigInt(operations),
+    operations > 0 && keys.total > BigInt(operations),
     'the warm-up is included in the sum, but not measured',
   );
-  await load.close();
+  await keys.verify({ sum });
   service.run({ type: 'sum', counter: keys.name(0), amount: 1n });
-  await t.throwsAsync(load.close(), { instanceOf: WrongSum });
+  await t.throwsAsync(keys.verify({ sum }), { instanceOf: WrongSum });
 });

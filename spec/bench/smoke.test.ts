@@ -50,43 +50,23 @@ async function results(t: ExecutionContext, ...args: string[]) {
   return { lines: parseResults(await readFile(join(directory, file), 'utf8')), said: said() };
 }
 
-measuring('latency measures increments and their lower bounds, then verifies the sums', async (t) => {
-  const { lines, said } = await results(
-    t,
-    'latency',
-    '--seconds',
-    '0.5',
-    '--warm-up',
-    '0',
-    '--burn-in',
-    '0.2',
-    '--durability',
-    'disk',
+const BRIEFLY = ['--seconds', '1', '--warm-up', '0', '--burn-in', '0.2'];
+
+measuring('a row runs with its baseline, is compared with it, and has its sum verified', async (t) => {
+  const { lines, said } = await results(t, 'policy', ...BRIEFLY);
+  const verified = lines.flatMap((line) =>
+    line.type === 'sums' && line.acknowledged !== '0' ? line.name : [],
   );
-  const measured = lines.filter((line) => line.type === 'measurement');
-  t.is(measured.length, 5);
-  t.true(measured.every(({ operations, latency }) => operations > 0 && latency.p50 <= latency.max));
-  t.true(lines.some((line) => line.type === 'sums' && Number(line.acknowledged) > 1));
-  t.regex(said, /target at most 1\.5: [\d.]+ (not )?met/);
-  const figures = lines.filter((line) => line.type === 'figure');
-  const parts = figures.filter(({ name }) => name.includes('at the leader, traced'));
-  t.is(parts.length, 7);
-  const [network] = parts.filter(({ name }) => name.endsWith('network'));
-  t.true((network?.value ?? 0) > 0, 'the round trip to the other voter');
+  t.deepEqual(verified, ['with limit=', 'under a policy']);
+  t.regex(said, /target at least 0\.9: [\d.]+ (not )?met .*: throughput, under a policy vs\. with limit=/);
 });
 
-const BRIEFLY = ['--seconds', '0.5', '--warm-up', '0', '--burn-in', '0.2'];
-
-measuring('keys retries every request after a crash and a replacement', async (t) => {
-  const { lines } = await results(t, 'keys', '--brief', ...BRIEFLY);
-  t.like(lines.at(-1), { type: 'sums', counters: 1, acknowledged: '1000' });
-});
-
-measuring('entries compares the CPU of a counter with keys and holds, then verifies the sums', async (t) => {
-  const { lines, said } = await results(t, 'entries', '--limit', '1000', ...BRIEFLY, '--seconds', '1');
-  t.is(lines.filter((line) => line.type === 'target' && line.value > 0).length, 3);
-  t.is(lines.filter((line) => line.type === 'sums').length, 6);
-  t.regex(said, /1,000 keys and 30 holds vs\. none/);
+measuring('with --against, the baseline of a row is the same row on the other code', async (t) => {
+  const root = fileURLToPath(new URL('../..', import.meta.url));
+  const { lines, said } = await results(t, 'policy', '--against', root, '--pairs', '2', ...BRIEFLY);
+  t.is(lines.filter((line) => line.type === 'measurement').length, 2);
+  t.is(lines.filter((line) => line.type === 'sums').length, 4);
+  t.regex(said, /target at least 0\.97: [\d.]+ (not )?met .*: throughput, under a policy: this code vs\. /);
 });
 
 test.serial('invalid arguments exit with code 2 and an error message', async (t) => {
@@ -95,8 +75,8 @@ test.serial('invalid arguments exit with code 2 and an error message', async (t)
     ['latency', '--seconds', 'x'],
     ['--rate', '0'],
     ['--nonsense'],
-    ['compare', '--nodes', '5'],
-    ['keyspace', '--counters', '100,old'],
+    ['churn', '--nodes', '5'],
+    ['tail', '--rows', 'new,old'],
   ]) {
     const { ended, said } = start(t, args);
     t.is(await ended, 2, args.join(' '));

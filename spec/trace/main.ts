@@ -12,7 +12,7 @@ interface Options {
 const program = new Command('trace')
   .description('Check the traces of all nodes in a cluster against the rules of the protocol.')
   .argument('<files...>', 'trace files written by `quorate start --trace FILE`, one per node')
-  .option('--history <files...>', 'client histories recorded by the harness or the benchmarks', [])
+  .option('--history <files...>', 'client histories recorded by the harness', [])
   .option('--killed', 'allow traces that end abruptly because the node was killed', false)
   .action((files: readonly string[], { history, killed }: Options) => {
     const began = performance.now();

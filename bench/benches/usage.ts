@@ -1,0 +1,77 @@
+import { KeySpace, KeySpaceLoad } from '../load/key-space.ts';
+import { type Measured, merge, p99 } from '../load/measured.ts';
+import { openLoop } from '../load/open-loop.ts';
+import { cpuOf } from '../load/process-stats.ts';
+import { type RunningQuorate, succeed } from '../load/quorate.ts';
+import { forEach, LIMIT, sendBatch, withPolicies } from '../load/requests.ts';
+import type { Report } from '../report/report.ts';
+import { type Bench, type Settings, withQuorate } from './bench.ts';
+
+const [COUNTERS, BATCH] = [100, 100];
+
+/** Returns the seconds that it took. Throws unless the response has at least `lines` lines. */
+async function download(url: string, lines: number): Promise<number> {
+  const start = performance.now();
+  const { status, body } = await fetch(url);
+  let found = 0;
+  for await (const chunk of body ?? [])
+    for (let at = chunk.indexOf(10); at >= 0; at = chunk.indexOf(10, at + 1)) found += 1;
+  if (status !== 200 || found < lines) throw new Error(`${url}: got ${status} and ${found} lines`);
+  return (performance.now() - start) / 1_000;
+}
+
+export const usage: Bench = {
+  name: 'usage',
+  description: "a usage report vs. an export, and its effect on other clients' latency",
+  seconds: 15,
+  duration: ({ seconds, burnIn, limit }) => 10 + burnIn + seconds + limit / 12_000,
+  run(settings, report) {
+    const customers = new KeySpace(settings.limit);
+    return withPolicies([{ prefix: customers.prefix, history: 12 }], (extraFlags) =>
+      withQuorate({ nodes: settings.nodes, extraFlags }, (running) =>
+        measure(running, customers, settings, report),
+      ),
+    );
+  },
+};
+
+async function measure(running: RunningQuorate, customers: KeySpace, settings: Settings, report: Report) {
+  const { seed, seconds, burnIn, rate, limit } = settings;
+  await forEach(running, Math.ceil(limit / BATCH), (client, at) => {
+    const names = Array.from({ length: BATCH }, (_, index) => customers.name(at * BATCH + index));
+    return succeed(sendBatch(client, names));
+  });
+  const keys = new KeySpace(COUNTERS);
+  const load = await KeySpaceLoad.open({ keys, seed }, async (index) => {
+    const client = running.http(running.node(index));
+    const send = ([name]: readonly string[]) => succeed(client.post(`/counter/${name}?limit=${LIMIT}`, '1'));
+    return { send, close: () => client.close() };
+  });
+  const cpu = () => cpuOf(running.pids);
+  const alone = await openLoop(load.workers, { seconds, warmUp: burnIn, rate, cpu });
+  const beside = async (path: string) => {
+    const parts: Measured[] = [];
+    let isDone = false;
+    const serve = async () => {
+      while (!isDone) parts.push(await openLoop(load.workers, { seconds: 2, warmUp: 0, rate, cpu }));
+    };
+    const downloading = download(`${running.node(0).url}${path}`, limit).finally(() => {
+      isDone = true;
+    });
+    const [duration] = await Promise.all([downloading, serve()]);
+    return { duration, others: merge(parts) };
+  };
+  const exported = await beside('/export');
+  const reported = await beside(
+    `/usage?prefix=${customers.prefix}&unit=month&at=${new Date().toISOString()}`,
+  );
+  report.measurement('other clients', alone);
+  report.measurement('other clients during an export', exported.others);
+  report.measurement('other clients during a report', reported.others);
+  report.figure(`an export of ${limit} customers`, exported.duration, 's');
+  report.atMost(2, 'duration of a report vs. an export', reported.duration / exported.duration);
+  report.atMost(2, "other clients' p99 during a report vs. before", p99(reported.others) / p99(alone));
+  await load.close();
+  await keys.verify(running);
+  report.sums('other clients', keys);
+}
