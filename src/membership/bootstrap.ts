@@ -23,7 +23,7 @@ import type { Links } from '../transport/links.ts';
 import type { Invitation, JoinStatus } from '../transport/peer-routes.ts';
 import { type Admission, hasVotes } from './admission.ts';
 import type { LocalNode } from './members.ts';
-import { isSame, Reconfiguration, relay } from './reconfiguration.ts';
+import { isSame, joinStatusOf, Reconfiguration, relay } from './reconfiguration.ts';
 import { identify } from './self-discovery.ts';
 
 const HAS_CONFIG: LinkRejection = { status: 200, reason: 'this node is already configured' };
@@ -38,7 +38,7 @@ interface Host {
   readonly links: Links;
   locate(): Promise<void>;
   greet(membership: Membership, addresses: readonly Address[]): Promise<unknown>;
-  replace(membership: Membership): Promise<Error | null>;
+  replace(membership: Membership, startsAtLatest: boolean): Promise<Error | null>;
 }
 
 interface BootstrapOptions {
@@ -172,7 +172,10 @@ export class Bootstrap {
     const membership = firstMembership(node.id, address, addresses);
     // If the peers remember a different store at this address, this node was wiped and must not bootstrap again.
     const others = addresses.filter((other) => other !== address);
-    await node.greet(membership, [...new Set([...others, ...rejectedBy])]);
+    const [startsAtLatest] = await Promise.all([
+      supportLatest(node, others),
+      node.greet(membership, [...new Set([...others, ...rejectedBy])]),
+    ]);
     if (node.admission.rejection !== null) return rejected(node);
     const foreign = foreignNode(node, others);
     if (foreign !== null) return { type: 'conflict', reason: foreign };
@@ -181,7 +184,7 @@ export class Bootstrap {
       return { type: 'conflict', reason, isTransient: true };
     }
     // Check again, because this node may have voted during the handshakes.
-    return this.#canBootstrap(addresses) ? this.#install(membership) : this.#change(request);
+    return this.#canBootstrap(addresses) ? this.#install(membership, startsAtLatest) : this.#change(request);
   }
 
   /**
@@ -228,13 +231,19 @@ export class Bootstrap {
     return { status: outcome.type === 'unavailable' ? 503 : 409, reason: outcome.reason };
   }
 
-  async #install(membership: Membership): Promise<ConfigResult> {
+  async #install(membership: Membership, startsAtLatest = false): Promise<ConfigResult> {
     const node = this.#node;
-    const error = await node.replace(membership);
+    const error = await node.replace(membership, startsAtLatest);
     if (error !== null) return unavailable(storeFailed(error));
     if (node.admission.rejection !== null) return rejected(node);
     return { type: 'configured', self: membership.address, changed: true };
   }
+}
+
+/** A node that doesn't respond may run the previous release, and one in a later epoch may have added such a node. */
+async function supportLatest({ links }: Host, addresses: readonly Address[]): Promise<boolean> {
+  const statuses = await Promise.all(addresses.map((address) => joinStatusOf(links, address, null)));
+  return statuses.every((one) => one !== null && one.epoch <= 1 && one.supportedVersion >= LATEST_VERSION);
 }
 
 /** Whether this store's votes were cast in the cluster that `state` describes. */

@@ -322,7 +322,7 @@ async function reserve(
   return rejections.find((rejection) => rejection !== null) ?? null;
 }
 
-function joinStatusOf(
+export function joinStatusOf(
   { requestPeer }: Pick<Links, 'requestPeer'>,
   node: Address,
   reservedBy: Address | null,

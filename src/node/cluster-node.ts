@@ -236,7 +236,7 @@ export class ClusterNode {
   }
 
   /** Persists `membership` and restarts the core with it. Resolves with an error if the store fails. */
-  async replace(membership: Membership): Promise<Error | null> {
+  async replace(membership: Membership, startsAtLatest: boolean): Promise<Error | null> {
     const previous = this.#core;
     this.#core = null;
     if (previous !== null) await new Promise<void>((resolve) => previous.settle(resolve));
@@ -246,7 +246,7 @@ export class ClusterNode {
     const error = await new Promise<Error | null>((resolve) => this.#options.store.write(write, resolve));
     if (error !== null) this.#fail(error);
     // A peer may have rejected this node during the write.
-    else if (this.admission.rejection === null) this.#join(membership);
+    else if (this.admission.rejection === null) this.#join(membership, startsAtLatest);
     return error;
   }
 
@@ -290,7 +290,7 @@ export class ClusterNode {
     });
   }
 
-  #join(membership: Membership): void {
+  #join(membership: Membership, startsAtLatest = false): void {
     const { settings, store, trace } = this.#options;
     const { self } = membership;
     const nodes = membersOf(membership).voters.map(({ name }) => name);
@@ -300,6 +300,7 @@ export class ClusterNode {
     const throttledLog = throttled(this.#options.log, { by: ['counter'] });
     this.#core = new Core({
       membership,
+      startsAtLatest,
       store: tracing?.store(store) ?? store,
       transport: tracing?.transport(this.links) ?? this.links,
       network: this.links.mesh,
