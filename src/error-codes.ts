@@ -79,7 +79,7 @@ export const ERRORS = {
       'contention. Nothing was counted. Send it again with a new Idempotency-Key.',
     'too-many-windows':
       'The counter already has the maximum number of rate limit windows. Nothing was changed. This happens only ' +
-      'at cluster version 1.0, or without assign on a counter with a plan or history. Wait until a window expires.',
+      'without assign on a counter with a plan or history. Wait until a window expires.',
     'value-too-large':
       'Plain increments have made the value too large for bounds, holds and idempotency keys. Nothing was changed. Add' +
       ' without them, or reset the counter.',

@@ -9,7 +9,7 @@ import { chargeBoth, type Keyed, KeyedLoad, PLAN, settle } from './keyed-load.ts
 import { configOf, eventually, freePorts, NodeProcess, ProcessCluster } from './processes.ts';
 
 const from = process.env.QUORATE_UPGRADE_FROM ?? PREVIOUS_RELEASE;
-const withRelease = hasCommit(PREVIOUS_RELEASE) ? test : test.skip;
+const withRelease = hasCommit(PREVIOUS_RELEASE) ? test.serial : test.skip;
 
 const ORDERS = '/counter/orders?limit=1000/1d';
 
@@ -107,6 +107,23 @@ async function checkCannotJoin(
   const { status, body } = await settle(nodes.slice(0, 1), ['POST /config', configOf(nodes), 'join']);
   t.regex(`${status} ${body}`, /^409 .* runs Quorate 1.1, but the cluster version is 1.2/);
 }
+
+withRelease('a new cluster starts at the newest version that its first members share', async (t) => {
+  t.timeout(900_000);
+  const cluster = await ProcessCluster.spawn(3);
+  t.teardown(() => cluster.dispose());
+  const [first, , old] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
+  await old.stop('SIGTERM');
+  await rm(cluster.home(old), { recursive: true });
+  await first.request('POST', '/config', cluster.config);
+  await first.ready();
+  t.is(await versionAt(first), '1.1', 'the member that is down may run the previous release');
+  t.is(await retry(first, 'POST /counter/api?limit=5/day&history=2', '1', 'first'), '200 1');
+  old.program = join(checkOut(from, cluster.directory), 'src/quorate.mjs');
+  await old.start();
+  await awaitVersion(cluster.nodes, '1.1');
+  t.is(await retry(old, 'POST /counter/api?limit=5/day&history=2', '1', 'second'), '200 2');
+});
 
 withRelease('a rolling upgrade keeps serving, and keeps all data (needs the git history)', async (t) => {
   // On a busy machine, this test alone can outlast AVA's idle timeout. Its steps have their own.

@@ -36,6 +36,7 @@ export interface TestNodeOptions {
   readonly flushGroup?: number;
   readonly maxEntries?: number;
   readonly supportedVersion?: ClusterVersion;
+  readonly startsAtLatest?: boolean;
   /** Creates a trace recorder for each run of a node. */
   readonly tracing?: (node: NodeId, store: Store) => TraceRecorder;
 }
@@ -111,6 +112,7 @@ export class TestNode {
       flushGroup,
       maxEntries,
       supportedVersion: this.supportedVersion,
+      startsAtLatest: options.startsAtLatest ?? false,
     });
   }
 

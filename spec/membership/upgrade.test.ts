@@ -45,3 +45,16 @@ test('a removed node holds back the version while it may have pending increments
   cluster.settle();
   t.deepEqual(versionsOf(cluster), [V1_2, V1_2, V1_1]);
 });
+
+test('a new cluster whose members all support the latest version has it with its first majority', (t) => {
+  const cluster = new TestCluster(['a', 'b', 'c', 'd', 'e'], { startsAtLatest: true });
+  cluster.connect(['a', 'b']);
+  cluster.tick(10);
+  t.deepEqual(
+    versionsOf(cluster),
+    [V1_1, V1_1, V1_1, V1_1, V1_1],
+    'these nodes can still join an older cluster',
+  );
+  cluster.connect(['a', 'c']);
+  t.is(cluster.testNode('a').core.version, V1_2);
+});

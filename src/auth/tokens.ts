@@ -46,7 +46,6 @@ const Token = z.strictObject({
     .refine((hash) => hash !== hashOf(''), 'this is the hash of an empty string'),
   read: prefixes,
   add: prefixes,
-  /** It has no default, so that version 1.0 can still read a file that doesn't use it. */
   assign: prefixes.unwrap().optional(),
   admin: z.boolean().default(false),
   newCounters: z.int().min(0).optional(),

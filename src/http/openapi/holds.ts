@@ -162,7 +162,7 @@ const resize = {
   description:
     'Changes the amount of a live hold, but not its expiry. The amount must not be 0, and must keep its sign. Shrinking ' +
     "always succeeds. A larger amount must fit within the hold's bounds and limits, or those of the current plan, and " +
-    'moves the hold to the current windows. Requires cluster version 1.1.',
+    'moves the hold to the current windows.',
   parameters: [idempotencyTtl],
   responses: {
     ...ERRORS,
