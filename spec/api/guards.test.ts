@@ -26,7 +26,7 @@ const POLICIES = parsePolicies(FILE);
 const [ADD_ONLY, ASSIGN] = [false, true].map((may) => ({ name: 'shop', may: () => may }));
 const SET = { type: 'set', total: 0n, expiry: null, only: [] } as const;
 const EXPIRE = { type: 'expire', expiry: { type: 'in', time: 1, keepsFirst: false }, only: [] } as const;
-const WINDOW = { expiry: { type: 'reset', time: 1 } } as const;
+const WINDOW = { expiry: { type: 'lifetime', time: 1 } } as const;
 
 const write = (counter: string, ...operations: Operation[]) =>
   ({ type: 'operations', counter, operations }) as const;

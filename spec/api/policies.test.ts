@@ -12,7 +12,6 @@ import { assignmentOf } from '../../src/policy/assignment.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
 import { type Caller, Increments } from '../../src/resp/increments.ts';
 import { metered, ProtocolMetrics } from '../../src/statistics/metrics.ts';
-import { PolicyMetrics } from '../../src/statistics/policy-metrics.ts';
 import { apiOf, type TestServiceOptions } from '../node/test-service.ts';
 import { writesOf } from '../resp/in-process.ts';
 import { ApiCluster, all, COMMIT, keyed, keyOf, onHold, part, place } from './cluster.ts';

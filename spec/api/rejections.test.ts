@@ -9,7 +9,7 @@ import { ApiCluster, all, part } from './cluster.ts';
 const HOUR = 3_600_000;
 const add = (fields: Partial<Add>): Add => ({ ...int64Add(1n), min: null, max: null, ...fields });
 const bucket = (count: bigint) => add({ limits: [{ type: 'bucket', max: 1n, length: HOUR, count }] });
-const WINDOW = add({ max: 1n, expiry: { type: 'reset', time: 1_000 } });
+const WINDOW = add({ max: 1n, expiry: { type: 'lifetime', time: 1_000 } });
 const LIMIT = add({ limits: [{ type: 'window', max: 1n, length: 1_000 }] });
 
 /** Returns the amount that was added to `x`, or the type of the rejection. */

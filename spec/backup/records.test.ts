@@ -70,7 +70,7 @@ const anyStep = fc.record({
     null,
     null,
     ...([
-      { type: 'reset', time: 4_000 },
+      { type: 'lifetime', time: 4_000 },
       { type: 'idle', time: 2_000 },
     ] as const),
   ),

@@ -214,7 +214,7 @@ const expiry = fc.option(
   fc.oneof(
     fc.constant({ type: 'never' } as const),
     fc.record({ type: fc.constantFrom('in', 'at'), time, keepsFirst: fc.boolean() }),
-    fc.record({ type: fc.constantFrom('reset', 'idle'), time }),
+    fc.record({ type: fc.constantFrom('lifetime', 'idle'), time }),
   ),
   { nil: null },
 );

@@ -130,7 +130,7 @@ test('bounds and rate limits hold after every successful addition, and a rejecte
         ({ value } = result);
         if (result.type !== 'counted') {
           const maySetTtl =
-            one.type === 'add' && (one.expiry?.type === 'reset' || one.expiry?.type === 'idle');
+            one.type === 'add' && (one.expiry?.type === 'lifetime' || one.expiry?.type === 'idle');
           t.deepEqual(
             maySetTtl && before.exists && before.ttl === null ? { ...value, ttl: null } : value,
             before,

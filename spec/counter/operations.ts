@@ -35,7 +35,7 @@ export const PLAIN: Add = {
 };
 
 export function resetAfter(time: number): Expiry {
-  return { type: 'reset', time };
+  return { type: 'lifetime', time };
 }
 
 export function limit(max: bigint, length: number): Limit {

@@ -57,7 +57,7 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = inSimulation('operations', 
     name: 'every operation restarts the window',
     breaks: 'Operations, 7',
     file: 'counter/value.ts',
-    from: "if (ttl !== null && (expiry.type === 'reset' || expiry.keepsFirst)) return ttl;",
+    from: "if (ttl !== null && (expiry.type === 'lifetime' || expiry.keepsFirst)) return ttl;",
     to: '',
   },
   {

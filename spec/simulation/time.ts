@@ -160,7 +160,7 @@ const PLAIN: Add = {
   only: [],
 };
 const LIMITED: Operation = { ...PLAIN, limits: [{ type: 'window', max: 3n, length: WINDOW }] };
-const WINDOWED: Operation = { ...PLAIN, max: 3n, expiry: { type: 'reset', time: WINDOW } };
+const WINDOWED: Operation = { ...PLAIN, max: 3n, expiry: { type: 'lifetime', time: WINDOW } };
 const RENEW: Operation = { type: 'expire', expiry: TTL, only: [] };
 
 class TimeWorkload {

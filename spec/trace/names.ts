@@ -116,7 +116,7 @@ export function sentOf(text: string): {
 export function operationsOf(text: string): BatchedOperation[] {
   const revive = (key: string, value: unknown) => {
     if (key === 'expiry' && (value as { type: string } | null)?.type === 'window')
-      return { ...(value as object), type: 'reset' };
+      return { ...(value as object), type: 'lifetime' };
     if (value instanceof Object && 'period' in value) {
       const { period, ...rest } = value;
       return { ...rest, ttl: period };

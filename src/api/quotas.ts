@@ -46,7 +46,7 @@ export function quotasOf(bounds: Bounds, value: Value, now: number): Quota[] {
   const { max, expiry, limits } = boundsAt(bounds, now);
   const quotas = limits.filter(hasSize).map((limit) => quotaOf(limit, value, now));
   // A quota is never negative.
-  if (expiry?.type !== 'reset' || max === null || max < 0n) return quotas;
+  if (expiry?.type !== 'lifetime' || max === null || max < 0n) return quotas;
   const ends = expiresAt(value, now);
   const usage = { used: value.total, held: held(value.holds, 'up'), resetsAt: ends, growsAt: ends };
   return [{ policy: spanOf(expiry.time), max, length: expiry.time, ...usage }, ...quotas];

@@ -538,7 +538,7 @@ function holdRecordOf(hold: Hold): z.infer<typeof HoldRecord> {
     min: textOf(min),
     max: textOf(max),
     limits: limits.map(limitRecordOf),
-    expiry: expiry?.type === 'reset' ? { ...expiry, type: 'window' } : expiry,
+    expiry: expiry?.type === 'lifetime' ? { ...expiry, type: 'window' } : expiry,
     // The CLI of version 1.1 checks every record of an export, and would take these modes for corruption.
     ...(mode && !isGuardMode(mode) && { mode }),
     ...(warn && { warn: [...warn] }),
@@ -578,7 +578,7 @@ function restoredHold(record: z.infer<typeof HoldRecord>): Hold {
   });
   const [min, max] = [integerOf(record.min), integerOf(record.max)];
   const expiry =
-    record.expiry?.type === 'window' ? { ...record.expiry, type: 'reset' as const } : record.expiry;
+    record.expiry?.type === 'window' ? { ...record.expiry, type: 'lifetime' as const } : record.expiry;
   const bounds = boundsOnly({ ...record, min, max, limits, expiry });
   const [amount, committed] = [BigInt(record.amount), BigInt(record.committed)];
   return {

@@ -72,7 +72,7 @@ export interface ScriptEffect {
 
 /** Null for the expiries of the HTTP API, which depend on meters or take effect even in a rejection. */
 export function scriptEffect(total: ScriptEffect['total'], expiry: Expiry | null): ScriptEffect | null {
-  return expiry?.type === 'reset' || expiry?.type === 'idle' ? null : { total, expiry };
+  return expiry?.type === 'lifetime' || expiry?.type === 'idle' ? null : { total, expiry };
 }
 
 /** See docs/internals/protocol.md, "Scripts". */

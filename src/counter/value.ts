@@ -263,10 +263,10 @@ export type Expiry =
    * HTTP's `window`: expires after the duration `time`, unless the counter already has a TTL. Unlike a Redis TTL, it also
    * starts if the operation is rejected because the counter is full.
    */
-  | { readonly type: 'reset'; readonly time: number }
+  | { readonly type: 'lifetime'; readonly time: number }
   /**
    * HTTP's `expire`: resets the TTL to the duration `time`, or to the end of the last meter or hold if that is later.
-   * Like a `reset`, it also sets a missing TTL if the operation is rejected.
+   * Like a `lifetime`, it also sets a missing TTL if the operation is rejected.
    */
   | { readonly type: 'idle'; readonly time: number };
 
@@ -280,7 +280,7 @@ export function ttlFrom(current: Ttl | null, expiry: Expiry | null, now: number)
   if (expiry === null) return ttl;
   if (expiry.type === 'never') return null;
   if (expiry.type === 'idle') return { from: now, ends: now + expiry.time, kind: 'idle' };
-  if (ttl !== null && (expiry.type === 'reset' || expiry.keepsFirst)) return ttl;
+  if (ttl !== null && (expiry.type === 'lifetime' || expiry.keepsFirst)) return ttl;
   const from = expiry.type === 'at' ? 0 : now;
   return { from, ends: from + expiry.time };
 }
@@ -346,7 +346,7 @@ export function decodeConditions(from: ByteReader): Condition[] {
   });
 }
 
-const EXPIRIES = [null, 'never', 'in', 'at', 'reset', 'idle'] as const;
+const EXPIRIES = [null, 'never', 'in', 'at', 'lifetime', 'idle'] as const;
 
 export function encodeExpiry(to: ByteWriter, expiry: Expiry | null): void {
   to.natural(EXPIRIES.indexOf(expiry?.type ?? null));
@@ -360,7 +360,7 @@ export function decodeExpiry(from: ByteReader): Expiry | null {
   if (type === null) return null;
   if (type === 'never') return { type };
   const time = from.choice(MAX_TIME_MS, 'expiry time');
-  if (type === 'reset' || type === 'idle') return { type, time };
+  if (type === 'lifetime' || type === 'idle') return { type, time };
   return { type, time, keepsFirst: from.choice(2, 'expiry flag') === 1 };
 }
 

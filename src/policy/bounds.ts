@@ -27,7 +27,7 @@ export function boundsFrom(fields: Fields): Bounds {
     min,
     max,
     limits,
-    expiry: window === undefined ? expire : { type: 'reset', time: window },
+    expiry: window === undefined ? expire : { type: 'lifetime', time: window },
   };
   if (warn === undefined) return bounds;
   if (fields.limit === undefined)

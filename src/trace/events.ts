@@ -353,7 +353,7 @@ function withBigInts(_: string, value: unknown): unknown {
 /** Traces keep two older names, so that the nodes of a rolling upgrade record the same texts and digests. */
 function withTraceNames(fields: { type?: unknown; ttl?: unknown }): object {
   if ('meters' in fields) return { ...fields, ttl: undefined, period: fields.ttl };
-  return fields.type === 'reset' ? { ...fields, type: 'window' } : fields;
+  return fields.type === 'lifetime' ? { ...fields, type: 'window' } : fields;
 }
 
 /** Decimal below 2^53. Larger amounts are hexadecimal, which is much faster to convert. */

@@ -178,7 +178,8 @@ export class Usage {
   /** A rejected request gives a TTL to a counter that has none, unless an empty counter would reject it too. */
   reject(amount: bigint, bounds: Bounds, now: number): void {
     const { expiry, min, max, limits } = bounds;
-    const starts = expiry?.type === 'idle' || (expiry?.type === 'reset' && !this.#isWithin(amount, bounds));
+    const starts =
+      expiry?.type === 'idle' || (expiry?.type === 'lifetime' && !this.#isWithin(amount, bounds));
     const couldFit = clamp(amount, min, max) === amount && limits.every((limit) => amount <= limit.max);
     if (starts && couldFit && this.exists && this.ttl === null) this.ttl = this.ttlAfter(bounds, now);
   }
@@ -197,7 +198,7 @@ export class Usage {
       if (prepays && type === 'bucket' && all.includes(account)) refundable.set(account, amount * scale);
     this.#charge([...refundable.keys()], amount);
     this.holds.set(hold, { amount, ends, accounts: all.filter((one) => !refundable.has(one)), refundable });
-    this.exists ||= bounds.expiry?.type === 'reset';
+    this.exists ||= bounds.expiry?.type === 'lifetime';
     this.ttl = ttl;
     return hold;
   }
@@ -265,7 +266,7 @@ export class Usage {
     }
     if (expiry.type === 'never') return null;
     if (expiry.type === 'at') return { kind: 'fixed', from: 0, ends: expiry.time };
-    if (expiry.type === 'reset' && ttl !== null) return ttl;
+    if (expiry.type === 'lifetime' && ttl !== null) return ttl;
     return { kind: expiry.type === 'idle' ? 'idle' : 'fixed', from: now, ends: now + expiry.time };
   }
 

@@ -329,7 +329,7 @@ function isUnused({ exists, ttl, meters, holds }: Value): boolean {
 function afterRejection(value: Value, amount: bigint, bounds: Bounds, now: number): Value {
   const { min, max, limits, expiry } = bounds;
   const lacksTtl =
-    (expiry?.type === 'reset' || expiry?.type === 'idle') && value.exists && value.ttl === null;
+    (expiry?.type === 'lifetime' || expiry?.type === 'idle') && value.exists && value.ttl === null;
   const fitsEmptyCounter = () =>
     (max === null || amount <= max) &&
     (min === null || amount >= min) &&

@@ -57,7 +57,8 @@ export function isGuardMode(mode: Bounds['mode']): mode is 'guarded' | 'restrict
 /** What changes in the bounds of a token without `assign`. */
 function restrictions({ limits, expiry }: Bounds, state: Stored, protects: boolean): Partial<Bounds> | null {
   // A plan's `max` applies to the total, which a short `expire` would reset.
-  if (state.assignment || (expiry?.type === 'reset' && protects)) return { expiry: null, mode: 'restricted' };
+  if (state.assignment || (expiry?.type === 'lifetime' && protects))
+    return { expiry: null, mode: 'restricted' };
   if (!protects) return null;
   // Without an assignment, the limits may be the caller's own, so it can still raise their rates.
   const isHarmless = (limit: Limit) => {

@@ -122,7 +122,7 @@ function apply(value: Value, operation: PlaceHold, input: EntryInput): EntryOutc
   // Admission may have released some of the group's amounts.
   const current = groupFor(admitted.holds, ends, tag) ?? group;
   const holds = moved(admitted.holds, current, reservationOf({ holds: value.holds, meters }, placed), 1);
-  const exists = value.exists || expiry?.type === 'reset';
+  const exists = value.exists || expiry?.type === 'lifetime';
   const all = meters.length === 0 ? admitted.others : [...admitted.others, ...meters];
   const after = valueWith(value.total, exists, ttlAfter(value, operation, now), all, holds);
   const keepUntil = scope !== 'internal' ? ends + key.retention : request === undefined ? ends : 0;

@@ -154,7 +154,7 @@ function grow(value: Value, hold: Hold, operation: ResizeHold, { now, version, t
   );
   // Without a bucket, the hold forgets what it has paid, so this is its last chance for a refund.
   const unused = buckets.length === 0 ? withRefunds(admitted.others, hold, 0n) : admitted.others;
-  const exists = value.exists || bounds.expiry?.type === 'reset';
+  const exists = value.exists || bounds.expiry?.type === 'lifetime';
   const after = valueWith(value.total, exists, ttlAfter(value, bounds, now), [...unused, ...meters], holds);
   return [succeededWithin(value, after, bounds, admitted.isOverLimit), grown];
 }

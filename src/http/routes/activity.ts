@@ -178,6 +178,6 @@ function limitOf({ type, id, ends, count }: Meter, max: bigint): Limit {
 function usageOfMax(value: Value, { max, expiry }: UpperBounds, now: number): QuotaUsage | null {
   const { total, holds } = value;
   if (max === null) return null;
-  const policy = expiry?.type === 'reset' ? spanOf(expiry.time) : 'total';
+  const policy = expiry?.type === 'lifetime' ? spanOf(expiry.time) : 'total';
   return { policy, max, used: total, held: held(holds, 'up'), resetsAt: expiresAt(value, now) };
 }
