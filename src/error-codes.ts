@@ -65,6 +65,9 @@ export const ERRORS = {
     'no-plan':
       'The counter has no assigned plan, and its policy has no default. Nothing was changed. Assign a plan with ' +
       'PUT /counter/NAME/plan, and retry with a new Idempotency-Key if there was one.',
+    blocked:
+      'The counter\'s plan or assignment has "blocked". Nothing was changed. After it is unblocked, retry with a new ' +
+      'Idempotency-Key if there was one. A commit can still count what its hold reserves, or use "force".',
     'ttl-conflict':
       'The request has "history", but the counter has a fixed TTL, which would erase the history. Nothing was ' +
       'changed. Add "expire" to replace the TTL.',

@@ -87,7 +87,7 @@ const anyCounter = fc.array(anyStep, { minLength: 1, maxLength: 12 }).map((steps
     if (type === 'add') {
       const result = applyOperation(value, { ...PLAIN, ...bounds }, now);
       value = result.value;
-      const compact = { ...result, value: summaryOf(value) };
+      const compact = { ...result, value: summaryOf(value, 0, true) };
       contents.push({ type: 'response', digest: KEY.digest, number: at, time: now, result: compact });
       continue;
     }
@@ -136,7 +136,7 @@ test('the records of a counter and of its entries restore them unchanged', (t) =
       for (const content of contents) {
         const restored = restoredContent(EntryRecord.parse(JSON.parse(jsonLine(entryOf(content)))));
         const [found, wanted] = [restored, content].map((one) =>
-          one.type === 'hold'
+          one.type !== 'response'
             ? one
             : { ...one, result: { ...one.result, value: comparable(one.result.value) } },
         );

@@ -17,10 +17,12 @@ import { type Limit, type Meter, PERIOD_STATUSES, restoredMeter } from '../../sr
 import type { AnyOperation, EntryOperation, KeyedOperation, Operation } from '../../src/counter/operation.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
+import { ERASE } from '../../src/counter/ops/erase.ts';
 import { FENCE } from '../../src/counter/ops/fence-hold.ts';
 import { GET } from '../../src/counter/ops/get.ts';
 import { GET_HOLD } from '../../src/counter/ops/get-hold.ts';
 import type { Write } from '../../src/counter/ops/if-unchanged.ts';
+import { REVOKE } from '../../src/counter/ops/revoke.ts';
 import {
   type AppliedBatch,
   type BatchNumber,
@@ -347,6 +349,7 @@ export const operations: Generators<Operation> = {
     reserves: fc.boolean(),
   }),
   get: fc.constant(GET),
+  erase: fc.constant(ERASE),
   restore: fc.record(
     { type: fc.constant('restore'), value, overwrite: fc.boolean(), assignment: fc.string() },
     { requiredKeys: ['type', 'value', 'overwrite'] },
@@ -392,6 +395,12 @@ export const entryOperations: Generators<EntryOperation> = {
   'extend-hold': fc.record({ type: fc.constant('extend-hold'), ttl }),
   'resize-hold': fc.record({ type: fc.constant('resize-hold'), amount, revision, ...bounds }),
   'fence-hold': fc.constant(FENCE),
+  grant: fc.record({
+    type: fc.constant('grant'),
+    amount: fc.bigInt(1n, 10n ** 30n),
+    expires: fc.oneof(time, fc.constant('period-end')),
+  }),
+  revoke: fc.constant(REVOKE),
   'get-hold': fc.constant(GET_HOLD),
   'restore-entry': fc.record({
     type: fc.constant('restore-entry'),

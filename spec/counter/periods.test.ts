@@ -181,8 +181,8 @@ test("an origin gets the proposer's results from a summary of the closed periods
       const full = applyOperation(value, operation, now);
       const replayed = applyOperation(summaryOf(valueAt(value, now, V1_1), now), operation, now);
       t.deepEqual(
-        { ...replayed, value: summaryOf(replayed.value) },
-        { ...full, value: summaryOf(full.value) },
+        { ...replayed, value: summaryOf(replayed.value, now, true) },
+        { ...full, value: summaryOf(full.value, now, true) },
       );
       value = full.value;
     }

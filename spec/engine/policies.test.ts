@@ -13,6 +13,7 @@ const policy: Policy = {
   name: 'api',
   mode: 'enforce',
   expiry: { type: 'never' },
+  billingUnit: null,
   resolve: (_, now) => ({
     policy: 'api',
     name: 'free',

@@ -3,8 +3,22 @@
  * crashes or times out, recovery.ts finishes the request.
  */
 
-import { admit, boundsAt, fitsNoWindow } from '../counter/limits/bounds.ts';
-import { type Governed, NO_ASSIGNMENT, type Plan, type Policy, underPlan } from '../counter/limits/policy.ts';
+import {
+  ADDITION,
+  admit,
+  boundsAt,
+  type Exemptions,
+  fitsNoWindow,
+  NO_EXEMPTIONS,
+} from '../counter/limits/bounds.ts';
+import {
+  type Governed,
+  NO_ASSIGNMENT,
+  type Plan,
+  type Policy,
+  planAt,
+  underPlan,
+} from '../counter/limits/policy.ts';
 import { type Add, int64Add } from '../counter/ops/add.ts';
 import type { PlaceHold } from '../counter/ops/hold.ts';
 import type { Rejection } from '../counter/result.ts';
@@ -81,7 +95,14 @@ class Coordinator {
             const [{ value }, { slot, time }] = [read.result, read];
             const resolved = read.resolved && underPlan(part, read.resolved.plan);
             if (resolved) this.#plans.set(counter, resolved.plan);
-            const result = admit(value, part.amount, resolved ?? part, time, this.#view.clusterVersion);
+            const result = admit(
+              value,
+              part.amount,
+              resolved ?? part,
+              time,
+              this.#view.clusterVersion,
+              this.#exemptions,
+            );
             if (result.type !== 'admitted' && isSameValue(value, result.value))
               rejections.set(counter, { part, resolved, result, slot, time, isReplay: false });
           } else failure ??= reply.type === 'unavailable' ? reply : NOT_READ;
@@ -185,8 +206,15 @@ class Coordinator {
     const [part, local] = [this.#partOf(name), this.#view.peek(name)];
     if (local === null) return 'admitted';
     const { value, time, assignment = NO_ASSIGNMENT } = local;
-    const bounds = part.policy ? underPlan(part, part.policy.resolve(assignment, time)) : part;
-    return admit(value, part.amount, bounds, time, this.#view.clusterVersion).type;
+    const version = this.#view.clusterVersion;
+    const bounds = part.policy
+      ? underPlan(part, planAt(part.policy.resolve(assignment, time), version))
+      : part;
+    return admit(value, part.amount, bounds, time, version, this.#exemptions).type;
+  }
+
+  get #exemptions(): Exemptions {
+    return this.#request.holdTtl === null ? ADDITION : NO_EXEMPTIONS;
   }
 
   #partOf(name: string): Part {
@@ -214,7 +242,8 @@ function withFallback(part: Part, earlier: Plan | undefined): Part {
     const plan = policy.resolve(assignment, now);
     return plan.bounds.mode === 'plan unknown' ? { ...earlier, bounds: boundsAt(earlier.bounds, now) } : plan;
   };
-  return { ...part, policy: { name: policy.name, mode: policy.mode, expiry: policy.expiry, resolve } };
+  const { name, mode, expiry, billingUnit } = policy;
+  return { ...part, policy: { name, mode, expiry, billingUnit, resolve } };
 }
 
 function holdOf(part: Part, ttl: number, isInternal: boolean): PlaceHold & Governed {

@@ -1,7 +1,9 @@
 /** Which rows a write may create. Both a token's allowances and a full disk restrict that. */
+
 import type { Key } from '../counter/entries/entry.ts';
 import { NO_ASSIGNMENT } from '../counter/limits/policy.ts';
 import { type BatchedOperation, createsNothing, entryKindOf, resolved } from '../counter/operation.ts';
+import { LATEST_VERSION } from '../counter/version.ts';
 import type { Request, WriteRequest } from './execute.ts';
 
 export function isWrite(request: Request): request is WriteRequest {
@@ -17,7 +19,7 @@ export function mayStoreRecord(request: WriteRequest, now: number): boolean {
   if (request.type !== 'operations') return true;
   return request.operations.some((operation) =>
     operation.key === undefined
-      ? !createsNothing(resolved(operation, NO_ASSIGNMENT, now), now)
+      ? !createsNothing(resolved(operation, NO_ASSIGNMENT, now, LATEST_VERSION), now)
       : mayStoreEntry(operation),
   );
 }

@@ -1,6 +1,6 @@
 /** The check of a gateway's end user against a limit. `/gateway` and Envoy's rate limit service only translate its decision. */
 import { addWithin, admit, type Bounds, boundsAt } from '../counter/limits/bounds.ts';
-import { underPlan } from '../counter/limits/policy.ts';
+import { planAt, underPlan } from '../counter/limits/policy.ts';
 import type { Add } from '../counter/ops/add.ts';
 import { type Value, valueAt } from '../counter/value.ts';
 import type { ClusterVersion } from '../counter/version.ts';
@@ -156,7 +156,9 @@ function queried(gateway: Gateway, { counter, add }: GatewayCheck, source: Read)
   const [policy, version] = [service.policyOf(counter), service.clusterVersion];
   const one = { ...add, amount: 1n };
   const resolved =
-    policy === null ? undefined : underPlan({ ...one, policy }, policy.resolve(state.assignment, time));
+    policy === null
+      ? undefined
+      : underPlan({ ...one, policy }, planAt(policy.resolve(state.assignment, time), version));
   const bounds: Charge = boundsAt(resolved ?? one, time);
   if (bounds.mode === 'plan unknown') {
     service.policyMetrics.unknownPlans += 1;
@@ -195,7 +197,8 @@ function verdictOf(
 
 /** The decision if the addition was rejected for a reason that is not the end user's, or else null. */
 function inadmissible(gateway: Gateway, counter: string, result: Decided['result']): Unjudged | null {
-  const failure = result.type === 'counted' || result.type === 'no plan' ? null : admissionFailure(result);
+  if (result.type === 'counted' || result.type === 'no plan' || result.type === 'blocked') return null;
+  const failure = admissionFailure(result);
   if (failure === null) return null;
   const [code, reason] = failure;
   // This node computed the periods, so another one may do better.

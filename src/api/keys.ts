@@ -59,6 +59,11 @@ export function holdKey(id: string, retention: number): KeyName {
   return { id: idOf('hold', id), retention, sequence: null };
 }
 
+/** `id` is the decoded ID of a grant. Its operations decide how long it is remembered, whatever the node's retention is. */
+export function grantKey(id: string): KeyName {
+  return { id: idOf('grant', id), retention: MIN_RETENTION_MS, sequence: null };
+}
+
 const writer = new ByteWriter();
 
 /** The digest of a request for one counter. See src/counter/entries/digest.ts. */

@@ -1,21 +1,25 @@
 import { isProtected } from '../counter/limits/guard.ts';
-import type { Plan, Policy } from '../counter/limits/policy.ts';
+import { NO_ASSIGNMENT, type Plan, type Policy } from '../counter/limits/policy.ts';
 import {
   type AnyOperation,
   type BatchedOperation,
   boundsIn,
+  dependsOnPlan,
   isEntryOperation,
   kindOf,
+  mayAssign,
   policyRuleOf,
   rightFor,
+  sinceOf,
 } from '../counter/operation.ts';
 import { plainAdd } from '../counter/ops/add.ts';
 import { isTooLarge } from '../counter/value.ts';
-import type { ClusterVersion } from '../counter/version.ts';
+import { type ClusterVersion, LATEST_VERSION } from '../counter/version.ts';
 import { MAX_OPERATION_DIGITS } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
 import { quote } from '../observe/quote.ts';
 import { throttled } from '../observe/throttle.ts';
+import { hasNewMembers } from '../policy/parsed-assignment.ts';
 import { auditWrites } from './audit.ts';
 import { isWrite } from './creations.ts';
 import type {
@@ -36,6 +40,7 @@ type PolicySource = Pick<NodeService, 'policyOf'>;
 type GovernedWrite = Exclude<WriteRequest, { readonly type: 'sum' }>;
 
 const JUST_LOADED = unavailable("the counter's policy was loaded while this request was waiting; retry");
+const NEW_FIELDS = 'overage, blocked, then and revision';
 const LOWERING = 'lower or reset the usage of';
 const PLAN_ADVICE = "Add the plan to this node's policy file, or assign another one with `quorate plan set`.";
 
@@ -97,14 +102,19 @@ function isAssign(operation: AnyOperation): boolean {
 
 function underPolicy(operation: BatchedOperation, policy: Policy): BatchedOperation {
   if (boundsIn(operation) !== null) return { ...operation, policy };
-  return isEntryOperation(operation)
+  const expiring = isEntryOperation(operation)
     ? operation
     : kindOf(operation).withPolicyExpiry(operation, policy.expiry);
+  return dependsOnPlan(operation) ? { ...expiring, policy } : expiring;
 }
 
-/** Names what `request` uses that the nodes of a cluster at `version` may lack, or returns null. Nothing does so far. */
-function needsUpgrade(_request: WriteRequest, _version: ClusterVersion): string | null {
-  return null;
+/** Names what `request` uses that the nodes of a cluster at `version` may lack, or returns null. */
+function needsUpgrade(request: WriteRequest, version: ClusterVersion): string | null {
+  if (version === LATEST_VERSION || request.type !== 'operations') return null;
+  if (request.operations.some((one) => sinceOf(one) > version)) return 'credits and erase';
+  const assigned = (one: AnyOperation) =>
+    mayAssign(one) ? kindOf(one).assigns?.after(one, NO_ASSIGNMENT) : undefined;
+  return request.operations.some((one) => hasNewMembers(assigned(one))) ? NEW_FIELDS : null;
 }
 
 function rejectionOf(request: WriteRequest, node: PolicySource, principal?: Principal): Unavailable | null {
@@ -168,6 +178,8 @@ function unknownPlanIn(
     result.type === 'none' ? [result.cause] : result.replies;
   const first = replies.find(hasUnknownPlan);
   if (first === undefined) return null;
+  if (first.resolved?.plan.needsUpgrade)
+    return replies.every(hasUnknownPlan) ? notUpgraded(NEW_FIELDS, null) : null;
   const counter = request.type === 'operations' ? request.counter : (first as PartResult).part.name;
   metrics.unknownPlans += replies.filter(hasUnknownPlan).length;
   logUnknownPlan(log, counter, first.resolved?.plan);

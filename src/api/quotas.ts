@@ -1,15 +1,16 @@
 /** How much of a request's limits is left, and why it was rejected. HTTP and gRPC both report it in the RateLimit headers. */
 
+import { isAllowance } from '../counter/accounts/account.ts';
 import { held, heldIn, prepaidIn } from '../counter/holds/hold-groups.ts';
-import { type Bounds, boundsAt, fitsNoWindow, isContention } from '../counter/limits/bounds.ts';
+import { type Bounds, boundsAt, fitsNoWindow, isContention, roomUnder } from '../counter/limits/bounds.ts';
 import { CALENDAR_MS, partsOf } from '../counter/limits/calendar.ts';
-import { isMeterOf, type Limit, reportedMeter, roomAt, UNLIMITED, usedIn } from '../counter/limits/meters.ts';
+import { isMeterOf, type Limit, reportedMeter, roomAt, usedIn } from '../counter/limits/meters.ts';
 import type { Plan } from '../counter/limits/policy.ts';
 import { saturated } from '../counter/ops/add.ts';
 import type { Rejected } from '../counter/result.ts';
 import { expiresAt, type Value, withoutUnfinished } from '../counter/value.ts';
 import type { ErrorCode } from '../error-codes.ts';
-import { MAX_OPERATION_DIGITS, MAX_RESTRICTED_METERS, MAX_WINDOW_MS } from '../limits.ts';
+import { MAX_OPERATION_DIGITS, MAX_RESTRICTED_METERS, MAX_WINDOW_MS, UNLIMITED } from '../limits.ts';
 import { spanOf } from '../policy/syntax.ts';
 import { PERIOD_ENDED } from './reasons.ts';
 
@@ -24,6 +25,8 @@ export interface Quota {
   readonly length: number;
   readonly used: bigint;
   readonly held: bigint;
+  /** What still fits, if credits, overage or a block make that differ from the rest of `max`. It may be negative. */
+  readonly room?: bigint;
   /** When `used` is back at 0. Null if no window is open, or the bucket is full. */
   readonly resetsAt: number | null;
   /** When more becomes available, which for a bucket is when it gains its next token. */
@@ -32,8 +35,8 @@ export interface Quota {
 
 export type QuotaUsage = Omit<Quota, 'length' | 'growsAt'>;
 
-export function remainingIn({ max, used, held }: QuotaUsage): bigint {
-  return max > used + held ? max - used - held : 0n;
+export function remainingIn({ max, used, held, room = max - used - held }: QuotaUsage): bigint {
+  return room <= 0n ? 0n : room < UNLIMITED / 2n ? room : MAX_UNITS;
 }
 
 /** An unlimited limit only counts, so it has no quota to report. */
@@ -44,7 +47,8 @@ export function hasSize({ max }: Limit): boolean {
 /** `value` must be current as of `now`. A `max` with a `window` is a limit too, and comes first. */
 export function quotasOf(bounds: Bounds, value: Value, now: number): Quota[] {
   const { max, expiry, limits } = boundsAt(bounds, now);
-  const quotas = limits.filter(hasSize).map((limit) => quotaOf(limit, value, now));
+  const quotas = limits.filter(hasSize).map((limit) => quotaOf(limit, value, now, bounds));
+  if (bounds.terms?.isBlocked) return quotas.map((one) => ({ ...one, room: 0n }));
   // A quota is never negative.
   if (expiry?.type !== 'lifetime' || max === null || max < 0n) return quotas;
   const ends = expiresAt(value, now);
@@ -52,7 +56,9 @@ export function quotasOf(bounds: Bounds, value: Value, now: number): Quota[] {
   return [{ policy: spanOf(expiry.time), max, length: expiry.time, ...usage }, ...quotas];
 }
 
-export function quotaOf(limit: Limit, { meters, holds }: Value, now: number): Quota {
+/** Pass the `bounds` of a plan's limit, which may be its allowance. */
+export function quotaOf(limit: Limit, value: Value, now: number, bounds?: Bounds): Quota {
+  const { meters, holds } = value;
   const { max } = limit;
   // A calendar period runs whether or not a request has opened its meter.
   const isOpen = limit.type === 'calendar' || meters.some((one) => isMeterOf(one, limit));
@@ -72,7 +78,21 @@ export function quotaOf(limit: Limit, { meters, holds }: Value, now: number): Qu
     };
   if (limit.type === 'calendar') {
     const { unit } = partsOf(limit.calendar);
-    return { policy: unit, max, length: CALENDAR_MS[unit], used, held, resetsAt: ends, growsAt: ends };
+    const length = CALENDAR_MS[unit];
+    if (meter === null || bounds === undefined || !isAllowance(limit, bounds.terms?.billing))
+      return { policy: unit, max, length, used, held, resetsAt: ends, growsAt: ends };
+    const total = meter.ledger === undefined ? used : used + meter.ledger.credited + meter.ledger.over;
+    const room = roomUnder(bounds, value, meter, limit, now);
+    return {
+      policy: unit,
+      max,
+      length,
+      used: total > 0n ? total : 0n,
+      held,
+      room,
+      resetsAt: ends,
+      growsAt: ends,
+    };
   }
   const length = Math.min(Number((max * BigInt(limit.length)) / limit.count), MAX_WINDOW_MS);
   const growsAt = meter === null || ends === null ? null : roomAt(meter, used < max ? used : max, 1n);
@@ -145,6 +165,8 @@ export function explainRejection(charge: Charge, result: Rejected, now: number) 
 
 export const NO_PLAN = 'this counter has no assigned plan, and its policy has no default';
 
+export const BLOCKED = "this counter's plan or assignment blocks it";
+
 const CONTENTION = [
   'contention',
   'all-or-nothing requests in flight have reserved the remaining capacity',
@@ -172,6 +194,8 @@ export function admissionFailure({ type, value }: Rejected): readonly [ErrorCode
       return ['too-many-holds', "this counter's holds have too many different expiry times"];
     case 'no plan':
       return ['no-plan', NO_PLAN];
+    case 'blocked':
+      return ['blocked', BLOCKED];
     case 'fixed ttl':
       return [
         'ttl-conflict',

@@ -3,6 +3,7 @@
  * succeeded, its amount is added under the policy's limits to a shadow counter: an ordinary counter that clients can't see.
  * So nothing that the policy does can affect the real counter's value, TTL, limits or history.
  */
+import { isAllowance } from '../counter/accounts/account.ts';
 import { admit, type Bounds, UNBOUNDED } from '../counter/limits/bounds.ts';
 import type { Limit } from '../counter/limits/meters.ts';
 import type { Policy } from '../counter/limits/policy.ts';
@@ -154,7 +155,7 @@ export class Shadow {
       const { name, bounds } = policy.resolve(read.state.assignment, read.time);
       if (bounds.mode === 'plan unknown' || steps.every(({ kind }) => kind === 'script'))
         return finish(name, () => 'unjudged');
-      if (bounds.mode === 'no plan') return finish(name, () => 'over-limit');
+      if (bounds.mode === 'no plan' || bounds.terms?.isBlocked) return finish(name, () => 'over-limit');
       const limits = shadowBounds(bounds);
       const operations = steps.map((step) => operationOf(step, limits));
       this.#execute({ type: 'operations', counter: shadowName(counter), operations }, (result) => {
@@ -219,10 +220,16 @@ function halvesOf(count: number): number[] {
 }
 
 /** A shadow counter enforces the plan's limits, keeps no history, and expires as soon as its windows have ended. */
-function shadowBounds({ limits }: Bounds): Bounds {
+function shadowBounds({ limits, terms }: Bounds): Bounds {
+  const billing = terms?.billing;
   const withoutHistory = (limit: Limit): Limit =>
     limit.type === 'calendar'
-      ? { type: limit.type, max: limit.max, calendar: limit.calendar, ends: limit.ends }
+      ? {
+          type: limit.type,
+          max: limit.max + (isAllowance(limit, billing) ? billing.overage : 0n),
+          calendar: limit.calendar,
+          ends: limit.ends,
+        }
       : limit;
   return { ...UNBOUNDED, limits: limits.map(withoutHistory), expiry: { type: 'idle', time: 1 } };
 }

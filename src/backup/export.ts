@@ -110,9 +110,9 @@ function batchesOf(pending: StoredCounter['pending']) {
 
 /** An increment of an expired counter starts a new one. Only the local clock can decide that here. */
 function incremented(value: Value, amount: bigint, now: number, version: ClusterVersion): Value {
-  const { total, ttl, meters, holds } =
+  const { total, ttl, meters, holds, credits } =
     now >= (value.ttl?.ends ?? Infinity) ? valueAt(value, now, version) : value;
-  return { total: total + amount, exists: true, ttl: ttlFrom(ttl, null, now), meters, holds };
+  return { total: total + amount, exists: true, ttl: ttlFrom(ttl, null, now), meters, holds, credits };
 }
 
 function compareRows(a: EntryRow, b: EntryRow): number {

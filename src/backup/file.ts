@@ -24,7 +24,7 @@ const FORMAT = 'quorate-backup';
  * The format that each cluster version writes, so that the previous release can import a backup until the upgrade is
  * complete. Add one when records gain a field or a new kind of line appears. Each extends the previous one.
  */
-const VERSIONS: Readonly<Record<ClusterVersion, number>> = { [V1_0]: 2, [V1_1]: 3, [V1_2]: 3 };
+const VERSIONS: Readonly<Record<ClusterVersion, number>> = { [V1_0]: 2, [V1_1]: 3, [V1_2]: 4 };
 const VERSION = VERSIONS[LATEST_VERSION];
 
 const Versioned = z.looseObject({ format: z.literal(FORMAT), version: z.int() });

@@ -5,6 +5,9 @@
 
 import * as z from 'zod';
 import { holdKey } from '../api/keys.ts';
+import { NO_EXPIRY } from '../counter/accounts/credits.ts';
+import type { Ledger } from '../counter/accounts/ledger.ts';
+import type { Terms } from '../counter/accounts/terms.ts';
 import { DIGEST_PATTERN } from '../counter/entries/digest.ts';
 import {
   type Content,
@@ -16,14 +19,14 @@ import {
 } from '../counter/entries/entry.ts';
 import type { EntryRow } from '../counter/entries/recent-entries.ts';
 import type { HoldGroup, Holds } from '../counter/holds/hold-groups.ts';
-import { boundsOnly, MODES } from '../counter/limits/bounds.ts';
+import { MODES, withTerms } from '../counter/limits/bounds.ts';
 import { CALENDAR_UNITS } from '../counter/limits/calendar.ts';
 import { isGuardMode } from '../counter/limits/guard.ts';
 import { type Limit, type Meter, PERIOD_STATUSES, restoredMeter } from '../counter/limits/meters.ts';
 import { NO_ASSIGNMENT } from '../counter/limits/policy.ts';
 import { RESULT_TYPES } from '../counter/result.ts';
 import { type Value, valueWith } from '../counter/value.ts';
-import { type ClusterVersion, OLDEST_VERSION } from '../counter/version.ts';
+import { type ClusterVersion, OLDEST_VERSION, V1_2 } from '../counter/version.ts';
 import {
   MAX_ASSIGNMENT_BYTES,
   MAX_CALENDAR_BYTES,
@@ -33,15 +36,19 @@ import {
   MAX_IMPORT_SUM_DIGITS,
   MAX_KEY_BYTES,
   MAX_LIMITS,
+  MAX_LINES,
   MAX_METERS,
   MAX_NAME_BYTES,
   MAX_OPERATION_DIGITS,
+  MAX_PLAN_NAME_BYTES,
+  MAX_STORED_EXPIRIES,
   MAX_STORED_METERS,
   MAX_THRESHOLDS,
   MAX_TIME_MS,
   MAX_WINDOW_MS,
 } from '../limits.ts';
 import { quote } from '../observe/quote.ts';
+import { hasNewMembers } from '../policy/parsed-assignment.ts';
 
 const Name = z
   .string()
@@ -60,6 +67,7 @@ const positive = (max: number) =>
 const Total = digits('-?', MAX_IMPORT_DIGITS);
 const Amount = digits('-?', MAX_OPERATION_DIGITS);
 const Sum = digits('', MAX_IMPORT_SUM_DIGITS);
+const SignedSum = digits('-?', MAX_IMPORT_SUM_DIGITS);
 const Rate = positive(MAX_OPERATION_DIGITS);
 /** Milliseconds since 1970. Peers and the store reject later times. */
 export const Time = z.int().min(0).lt(MAX_TIME_MS);
@@ -92,6 +100,9 @@ const HoldId = z
     (id) => id !== '' && Buffer.byteLength(id) <= MAX_KEY_BYTES && id.isWellFormed(),
     `expected a hold ID of 1 to ${MAX_KEY_BYTES} bytes`,
   );
+const PlanName = z
+  .string()
+  .regex(new RegExp(`^[\\w.-]{1,${MAX_PLAN_NAME_BYTES}}$`), 'expected the name of a plan');
 const Digest = z.string().regex(DIGEST_PATTERN, 'expected a digest');
 
 /** Checks the length before the elements, so that hostile input cannot make a schema collect a million issues. */
@@ -108,6 +119,25 @@ function areDistinct(values: readonly unknown[]): boolean {
   return new Set(values).size === values.length;
 }
 
+const LedgerRecord = z.strictObject({
+  credited: Sum,
+  over: SignedSum,
+  allowance: Sum,
+  waived: Sum,
+  lines: arrayOfAtMost(
+    MAX_LINES,
+    z.strictObject({ plan: PlanName, included: SignedSum, credited: Sum, over: SignedSum }),
+  ).refine((lines) => areDistinct(lines.map(({ plan }) => plan)), 'expected no duplicate plans'),
+});
+
+/** `expiresAt` is omitted if they never expire. */
+const CreditsRecord = z.strictObject({
+  /** 0 only in a response, which merges the groups. */
+  tag: z.int().min(0),
+  expiresAt: Time.min(1).lt(NO_EXPIRY).optional(),
+  left: positive(MAX_IMPORT_SUM_DIGITS),
+});
+
 const MeterRecord = z.union([
   z
     .strictObject({ window: Length, used: Sum, resetsAt: Time, tag: Tag.optional() })
@@ -120,7 +150,13 @@ const MeterRecord = z.union([
       resetsAt: Time,
       tag: Tag.optional(),
       history: z.strictObject({ periods: Periods, status: z.enum(PERIOD_STATUSES) }).optional(),
+      ledger: LedgerRecord.optional(),
+      planned: z.literal(true).optional(),
     })
+    .refine(
+      ({ history, ledger, planned }) => (history === undefined ? ledger : planned) === undefined,
+      'expected a ledger only with history, and planned only without it',
+    )
     .refine(
       ({ startedAt, resetsAt }) => startedAt <= resetsAt,
       'expected a window that does not end before it starts',
@@ -148,6 +184,10 @@ function outlivesValue(one: MeterRecord): boolean {
 
 function withoutClosedPeriods(limits: readonly MeterRecord[]): MeterRecord[] {
   return limits.filter((one) => !('calendar' in one) || (one.history?.status ?? 'open') === 'open');
+}
+
+function hasLedger(one: MeterRecord): boolean {
+  return 'ledger' in one;
 }
 
 function identityOf(one: MeterRecord): string {
@@ -181,7 +221,7 @@ const GroupRecord = z.strictObject({
 });
 
 const VALUE_FIELDS = {
-  /** Null if the counter doesn't exist, but has holds, history, a closed meter or an assignment. */
+  /** Null if the counter doesn't exist, but has holds, history, credits, a closed meter or an assignment. */
   value: Total.nullable(),
   expiresAt: Time.optional(),
   expiry: z.enum(['idle', 'bucket']).optional(),
@@ -189,7 +229,7 @@ const VALUE_FIELDS = {
   extension: Time.optional(),
   limits: arrayOfAtMost(MAX_STORED_METERS, MeterRecord)
     .refine(
-      (limits) => withoutClosedPeriods(limits).length <= MAX_METERS,
+      (limits) => withoutClosedPeriods(limits).filter((one) => !hasLedger(one)).length <= MAX_METERS,
       `expected an array of up to ${MAX_METERS} elements, besides closed periods`,
     )
     .refine(
@@ -210,6 +250,16 @@ const VALUE_FIELDS = {
         .refine((groups) => areDistinct(groups.map(({ tag }) => tag)), 'expected no duplicate tags'),
     })
     .optional(),
+  credits: arrayOfAtMost(MAX_STORED_EXPIRIES, CreditsRecord)
+    .refine((groups) => groups.length > 0, 'expected at least one group')
+    .refine(
+      (groups) =>
+        groups.every(
+          (one, at) => at === 0 || (one.expiresAt ?? NO_EXPIRY) > (groups[at - 1]?.expiresAt ?? NO_EXPIRY),
+        ),
+      'expected groups in ascending order of expiry',
+    )
+    .optional(),
 };
 type ValueRecord = z.infer<z.ZodObject<typeof VALUE_FIELDS>>;
 
@@ -229,10 +279,11 @@ function checkValue(record: ValueRecord, context: z.RefinementCtx): void {
 export function hasState({
   value,
   holds,
+  credits,
   assignment,
   limits = [],
 }: ValueRecord & { assignment?: string | undefined }): boolean {
-  return value !== null || holds !== undefined || assignment !== undefined || limits.some(outlivesValue);
+  return value !== null || (holds ?? credits ?? assignment) !== undefined || limits.some(outlivesValue);
 }
 
 /** Strict, because ignoring a field from a later version would silently lose state. */
@@ -240,7 +291,10 @@ export const CounterRecord = z
   .strictObject({ name: Name, ...VALUE_FIELDS, assignment: Assignment.optional() })
   .superRefine(checkValue)
   .refine(hasState, 'expected a value or holds')
-  .refine(({ holds }) => holds?.groups.every(({ tag }) => tag > 0) ?? true, 'expected positive group tags');
+  .refine(
+    ({ holds, credits = [] }) => [...(holds?.groups ?? []), ...credits].every(({ tag }) => tag > 0),
+    'expected positive group tags',
+  );
 export type CounterRecord = z.infer<typeof CounterRecord>;
 
 const ResponseRecord = z.strictObject({
@@ -254,7 +308,10 @@ const ResponseRecord = z.strictObject({
     .strictObject(VALUE_FIELDS)
     .superRefine(checkValue)
     .refine(({ holds }) => (holds?.groups.length ?? 1) <= 2, 'expected at most two groups of holds')
-    .refine(({ limits = [] }) => limits.length <= MAX_METERS + 1, 'expected at most one closed period'),
+    .refine(
+      ({ limits = [] }) => limits.length <= withoutClosedPeriods(limits).length + 1,
+      'expected at most one closed period',
+    ),
   retryAt: Time.optional(),
   notices: z
     .strictObject({
@@ -299,10 +356,7 @@ const HoldRecord = z
     /** The tags of its group, or 0 if it has none, and of the counter's limits that it uses. */
     group: z.int().min(0),
     tags: arrayOfAtMost(MAX_LIMITS, Tag).refine(areDistinct, 'expected no duplicate tags'),
-    prepaid: arrayOfAtMost(
-      MAX_LIMITS,
-      z.strictObject({ tag: Tag, overflow: digits('-?', MAX_IMPORT_SUM_DIGITS) }),
-    ).optional(),
+    prepaid: arrayOfAtMost(MAX_LIMITS, z.strictObject({ tag: Tag, overflow: SignedSum })).optional(),
     hasRejectedCommit: z.boolean(),
     resize: z
       .strictObject({
@@ -322,7 +376,17 @@ const HoldRecord = z
       'expected no duplicate limits',
     ),
     expiry: ExpiryRecord.nullable(),
-    mode: z.enum(MODES).exclude(['restricted', 'guarded']).optional(),
+    mode: z.enum(MODES).optional(),
+    terms: z
+      .strictObject({
+        isBlocked: z.boolean(),
+        hasMax: z.boolean(),
+        billing: z
+          .strictObject({ plan: PlanName, unit: z.enum(CALENDAR_UNITS), history: Periods, overage: Sum })
+          .nullable(),
+      })
+      .optional(),
+    admittedAt: Time.optional(),
     warn: arrayOfAtMost(MAX_THRESHOLDS, Percent).optional(),
   })
   .refine(
@@ -331,17 +395,28 @@ const HoldRecord = z
     'expected no prepaid tokens with a negative amount',
   );
 
+const GrantRecord = z.strictObject({
+  /** 0 if a revocation arrived before the grant did. */
+  amount: digits('', MAX_OPERATION_DIGITS),
+  /** Omitted if its credits never expire. */
+  expiresAt: Time.lt(NO_EXPIRY).optional(),
+  /** The tag of the counter's credits that it was added to, or 0. */
+  group: z.int().min(0),
+  revoked: digits('', MAX_OPERATION_DIGITS).nullable(),
+});
+
 export const EntryRecord = z
   .strictObject({
     name: Name,
-    id: z.string().regex(new RegExp(`^[hks][A-Za-z0-9_-]{${ID_LENGTH - 1}}$`), "expected an entry's ID"),
+    id: z.string().regex(new RegExp(`^[ghks][A-Za-z0-9_-]{${ID_LENGTH - 1}}$`), "expected an entry's ID"),
     expiresAt: Time,
     response: ResponseRecord.optional(),
     hold: HoldRecord.optional(),
+    grant: GrantRecord.optional(),
   })
   .refine(
-    ({ response, hold }) => (response === undefined) !== (hold === undefined),
-    'expected either a response or a hold',
+    ({ response, hold, grant }) => [response, hold, grant].filter(Boolean).length === 1,
+    'expected either a response or a hold, or else a grant',
   )
   .refine(
     ({ id, hold }) => hold?.id === undefined || holdKey(hold.id, 0).id === id,
@@ -356,8 +431,18 @@ export function isEntry(record: object): record is EntryRecord {
 }
 
 /** The lowest cluster version that can store the record. */
-export function versionFor(_record: BackupRecord): ClusterVersion {
-  return OLDEST_VERSION;
+export function versionFor(record: BackupRecord): ClusterVersion {
+  const { limits = [], credits } = (isEntry(record) ? record.response?.after : record) ?? {};
+  const isNew = credits !== undefined || limits.some((one) => hasLedger(one) || 'planned' in one);
+  return isNew || (isEntry(record) ? isNewEntry(record) : hasNewMembers(record.assignment))
+    ? V1_2
+    : OLDEST_VERSION;
+}
+
+function isNewEntry({ response, hold, grant }: EntryRecord): boolean {
+  const result = response?.result ?? hold?.resize?.result ?? 'counted';
+  if (RESULT_TYPES.indexOf(result) >= RESULT_TYPES.indexOf('blocked')) return true;
+  return (grant ?? hold?.terms ?? hold?.admittedAt) !== undefined || isGuardMode(hold?.mode);
 }
 
 /** Describes the first validation issue on one line. */
@@ -392,15 +477,55 @@ function timeOf(time: number): number {
   return Math.min(time, MAX_TIME_MS - 1);
 }
 
-function valueRecordOf({ total, exists, ttl, meters, holds }: Value): ValueRecord {
+function valueRecordOf({ total, exists, ttl, meters, holds, credits }: Value): ValueRecord {
   const record: ValueRecord = { value: exists ? `${total}` : null };
   if (ttl !== null) record.expiresAt = timeOf(ttl.ends);
   if (ttl?.kind !== undefined) record.expiry = ttl.kind;
   if (ttl?.extension !== undefined) record.extension = ttl.extension;
   if (meters.length > 0) record.limits = meters.toSorted(compareMeters).map(meterRecordOf);
+  if (credits !== undefined)
+    record.credits = credits.map(({ tag, expires, left }) => ({
+      tag,
+      ...expiryRecordOf(expires),
+      left: `${left}`,
+    }));
   if (holds === null) return record;
   record.holds = { generation: holds.generation, groups: holds.groups.map(groupRecordOf) };
   return record;
+}
+
+function expiryRecordOf(expires: number): { expiresAt?: number } {
+  return expires === NO_EXPIRY ? {} : { expiresAt: expires };
+}
+
+function ledgerRecordOf({ credited, over, allowance, waived, lines }: Ledger): z.infer<typeof LedgerRecord> {
+  return {
+    credited: `${credited}`,
+    over: `${over}`,
+    allowance: `${allowance}`,
+    waived: `${waived}`,
+    lines: lines.map((one) => ({
+      plan: one.plan,
+      included: `${one.included}`,
+      credited: `${one.credited}`,
+      over: `${one.over}`,
+    })),
+  };
+}
+
+function ledgerIn({ credited, over, allowance, waived, lines }: z.infer<typeof LedgerRecord>): Ledger {
+  return {
+    credited: BigInt(credited),
+    over: BigInt(over),
+    allowance: BigInt(allowance),
+    waived: BigInt(waived),
+    lines: lines.map((one) => ({
+      plan: one.plan,
+      included: BigInt(one.included),
+      credited: BigInt(one.credited),
+      over: BigInt(one.over),
+    })),
+  };
 }
 
 function groupRecordOf({ tag, ends, count, up, down, metered }: HoldGroup): z.infer<typeof GroupRecord> {
@@ -419,7 +544,8 @@ function compareMeters(a: Meter, b: Meter): number {
   return a.id < b.id ? -1 : 1;
 }
 
-function meterRecordOf({ type, id, from, ends, used, count, overflow, tag, history }: Meter): MeterRecord {
+function meterRecordOf(one: Meter): MeterRecord {
+  const { type, id, from, ends, used, count, overflow, tag, history, ledger, isPlanned } = one;
   const tagged = tag === 0 ? {} : { tag };
   if (typeof id === 'string')
     return {
@@ -429,6 +555,8 @@ function meterRecordOf({ type, id, from, ends, used, count, overflow, tag, histo
       resetsAt: ends,
       ...tagged,
       ...(history && { history }),
+      ...(ledger && { ledger: ledgerRecordOf(ledger) }),
+      ...(isPlanned && { planned: isPlanned }),
     };
   if (type === 'window') return { window: id, used: `${used}`, resetsAt: ends, ...tagged };
   const bucket = { bucket: id, rate: `${count}`, debt: `${used}`, updatedAt: from, ...tagged };
@@ -439,7 +567,12 @@ function meterRecordOf({ type, id, from, ends, used, count, overflow, tag, histo
 export function restoredValue(record: ValueRecord): Value {
   const { value, expiresAt: ends, expiry: kind, extension = 0, limits = [], holds } = record;
   const period = ends === undefined ? null : { from: 0, ends, ...(kind && { kind, extension }) };
-  return valueWith(BigInt(value ?? 0), value !== null, period, limits.map(meterOf), holdsIn(holds));
+  const credits = record.credits?.map(({ tag, expiresAt = NO_EXPIRY, left }) => ({
+    tag,
+    expires: expiresAt,
+    left: BigInt(left),
+  }));
+  return valueWith(BigInt(value ?? 0), value !== null, period, limits.map(meterOf), holdsIn(holds), credits);
 }
 
 function holdsIn(record: ValueRecord['holds']): Holds | null {
@@ -480,6 +613,8 @@ function meterOf(record: MeterRecord): Meter {
           from: record.startedAt,
           ...window,
           ...(record.history && { history: record.history }),
+          ...(record.ledger && { ledger: ledgerIn(record.ledger) }),
+          ...(record.planned && { isPlanned: record.planned }),
         },
   );
 }
@@ -495,6 +630,15 @@ export function entryRecordOf({
   content,
 }: Omit<EntryRow, 'stamp'>): EntryRecord {
   const decoded = decodeContent(content);
+  if (decoded.type === 'grant') {
+    const { amount, expires, group, revoked } = decoded;
+    return {
+      name,
+      id,
+      expiresAt,
+      grant: { amount: `${amount}`, ...expiryRecordOf(expires), group, revoked: textOf(revoked) },
+    };
+  }
   return decoded.type === 'response'
     ? { name, id, expiresAt, response: responseRecordOf(decoded) }
     : { name, id, expiresAt, hold: holdRecordOf(decoded) };
@@ -518,7 +662,8 @@ function responseRecordOf({ digest, number, time, result }: Response): z.infer<t
 
 function holdRecordOf(hold: Hold): z.infer<typeof HoldRecord> {
   const { digest, status, amount, committed, ends, generation, group, meters, hasRejectedCommit } = hold;
-  const { min, max, limits, expiry, mode, warn } = hold.bounds;
+  const { min, max, limits, expiry, mode, warn } = withTerms(hold.bounds, undefined);
+  const { terms } = hold.bounds;
   return {
     ...(hold.id !== undefined && { id: hold.id }),
     digest,
@@ -539,8 +684,14 @@ function holdRecordOf(hold: Hold): z.infer<typeof HoldRecord> {
     max: textOf(max),
     limits: limits.map(limitRecordOf),
     expiry: expiry?.type === 'lifetime' ? { ...expiry, type: 'window' } : expiry,
-    // The CLI of version 1.1 checks every record of an export, and would take these modes for corruption.
-    ...(mode && !isGuardMode(mode) && { mode }),
+    ...(mode && { mode }),
+    ...(terms && {
+      terms: {
+        ...terms,
+        billing: terms.billing && { ...terms.billing, overage: `${terms.billing.overage}` },
+      },
+    }),
+    ...(hold.admittedAt !== undefined && { admittedAt: hold.admittedAt }),
     ...(warn && { warn: [...warn] }),
   };
 }
@@ -551,7 +702,11 @@ function limitRecordOf(limit: Limit): z.infer<typeof LimitRecord> {
   return limit.type === 'bucket' ? { ...limit, max, count: `${limit.count}` } : { ...limit, max };
 }
 
-export function restoredContent({ response, hold }: EntryRecord): Content {
+export function restoredContent({ response, hold, grant }: EntryRecord): Content {
+  if (grant !== undefined) {
+    const { amount, expiresAt: expires = NO_EXPIRY, group, revoked } = grant;
+    return { type: 'grant', amount: BigInt(amount), expires, group, revoked: integerOf(revoked) };
+  }
   if (hold !== undefined) return restoredHold(hold);
   const {
     digest,
@@ -579,7 +734,12 @@ function restoredHold(record: z.infer<typeof HoldRecord>): Hold {
   const [min, max] = [integerOf(record.min), integerOf(record.max)];
   const expiry =
     record.expiry?.type === 'window' ? { ...record.expiry, type: 'lifetime' as const } : record.expiry;
-  const bounds = boundsOnly({ ...record, min, max, limits, expiry });
+  const billing = record.terms?.billing ?? null;
+  const terms: Terms | undefined = record.terms && {
+    ...record.terms,
+    billing: billing && { ...billing, overage: BigInt(billing.overage) },
+  };
+  const bounds = withTerms({ min, max, limits, expiry, mode: record.mode, warn: record.warn }, terms);
   const [amount, committed] = [BigInt(record.amount), BigInt(record.committed)];
   return {
     type: 'hold',
@@ -589,6 +749,7 @@ function restoredHold(record: z.infer<typeof HoldRecord>): Hold {
     amount,
     committed,
     bounds,
+    ...(record.admittedAt !== undefined && { admittedAt: record.admittedAt }),
     ...(record.placedAt !== undefined && { placedAt: record.placedAt }),
     ends,
     generation,

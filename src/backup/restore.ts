@@ -24,7 +24,7 @@ type Unsettled = Pick<Restored, 'outcome' | 'reason' | 'isDiskFull'>;
 
 const LACKS_TIME: Unsettled = { outcome: 'unavailable', reason: NO_TIME };
 
-/** Without `overwrite`, a counter that exists, or has holds or history, is left alone. */
+/** Without `overwrite`, a counter that exists, or has holds, history or credits, is left alone. */
 export async function restoreCounter(api: Api, record: CounterRecord, overwrite: boolean): Promise<Restored> {
   const { name, assignment } = record;
   const stored = restoredValue(record);
@@ -52,9 +52,9 @@ export async function restoreCounter(api: Api, record: CounterRecord, overwrite:
     if (overwrite) return { name, outcome: isNew ? 'created' : 'overwritten' };
     if (isNew || hasData(value)) return { name, outcome: 'created' };
   }
-  const existing = recordOf(name, summaryOf(result.value), previous);
+  const existing = recordOf(name, summaryOf(result.value, time, true), previous);
   // Not `value`: this node's clock may be ahead of the proposer's, and `valueAt` can't go back.
-  const expected = recordOf(name, summaryOf(valueAt(stored, time, clusterVersion)), previous);
+  const expected = recordOf(name, summaryOf(valueAt(stored, time, clusterVersion), time, true), previous);
   if (!isDeepStrictEqual(existing, expected)) return { name, outcome: 'skipped', existing };
   if (previous === (assignment ?? NO_ASSIGNMENT)) return { name, outcome: 'skipped' };
   return { name, outcome: 'skipped', existing, onlyAssignmentDiffers: true };

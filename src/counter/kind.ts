@@ -16,10 +16,14 @@ export interface AnyKind<O extends { readonly type: string }> {
   readonly code: number;
   /** The permission that a client needs. A `read` operation must never change the value. */
   readonly right: 'read' | 'add' | 'assign' | 'admin';
+  /** The lowest cluster version at which every member knows the kind. */
+  readonly since: ClusterVersion;
   /** Whether the operation can change the value or an entry. If not, metrics count it as a read. */
   isWrite(operation: O): boolean;
   /** The operation itself if it has bounds, which the dashboard shows, and otherwise null. */
   bounds(operation: O): (O & Bounds & { readonly amount: bigint }) | null;
+  /** Whether an operation without bounds needs its counter's plan, which its origin then adds as `currentPlan`. */
+  readonly takesPlan: boolean;
   /** Whether a counter with a policy admits the operation. If it has bounds, it then gets those of the plan. */
   underPolicy(operation: O): PolicyRule;
   /**

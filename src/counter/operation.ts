@@ -3,36 +3,42 @@
  * total stays at or below 300". Each kind has one file in ops/, and CONTRIBUTING.md describes how to add another.
  */
 import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
+import { labeled } from './accounts/account.ts';
 import type { Key } from './entries/entry.ts';
 import type { AnyKind, EntryInput, EntryKind, EntryOutcome, Kind, ScriptEffect } from './kind.ts';
-import type { Bounds } from './limits/bounds.ts';
+import { type Bounds, decodeBounds, encodeBounds } from './limits/bounds.ts';
 import {
   type Assignment,
   type Governed,
   NO_ASSIGNMENT,
   type PolicyRule,
+  planAt,
   type Resolved,
   underPlan,
+  type WithPlan,
 } from './limits/policy.ts';
 import { add } from './ops/add.ts';
 import { assign } from './ops/assign.ts';
 import { commitHold } from './ops/commit-hold.ts';
 import { remove } from './ops/delete.ts';
+import { erase } from './ops/erase.ts';
 import { expire } from './ops/expire.ts';
 import { extendHold } from './ops/extend-hold.ts';
 import { fenceHold } from './ops/fence-hold.ts';
 import { get } from './ops/get.ts';
 import { getHold } from './ops/get-hold.ts';
+import { grant } from './ops/grant.ts';
 import { hold } from './ops/hold.ts';
 import { ifUnchanged } from './ops/if-unchanged.ts';
 import { resizeHold } from './ops/resize-hold.ts';
 import { restore } from './ops/restore.ts';
 import { restoreEntry } from './ops/restore-entry.ts';
+import { revoke } from './ops/revoke.ts';
 import { set } from './ops/set.ts';
 import { voidHold } from './ops/void-hold.ts';
 import type { OperationResult } from './result.ts';
 import { isSameValue, NOTHING, type Value, valueAt } from './value.ts';
-import { type ClusterVersion, LATEST_VERSION } from './version.ts';
+import { type ClusterVersion, LATEST_VERSION, V1_2 } from './version.ts';
 
 const KINDS = {
   add,
@@ -42,6 +48,7 @@ const KINDS = {
   get,
   restore,
   assign,
+  erase,
   'if-unchanged': ifUnchanged,
 };
 
@@ -54,6 +61,8 @@ const ENTRY_KINDS = {
   'fence-hold': fenceHold,
   'get-hold': getHold,
   'restore-entry': restoreEntry,
+  grant,
+  revoke,
 };
 
 export type Operation = ReturnType<(typeof KINDS)[keyof typeof KINDS]['decode']>;
@@ -102,7 +111,7 @@ export function applyEntryOperation(
   input: EntryInput,
 ): EntryOutcome {
   const kind: EntryKind<EntryOperation> = entryKindsByType[operation.type];
-  return kind.apply(valueAt(value, input.now, input.version), operation, input);
+  return kind.apply(valueFor(operation, value, input.now, input.version), operation, input);
 }
 
 /** Applies `operation` to `value` as of the Unix time `now`, in milliseconds, by the rules of `version`. */
@@ -112,7 +121,25 @@ export function applyOperation(
   now: number,
   version: ClusterVersion = LATEST_VERSION,
 ): OperationResult {
-  return kindOf(operation).apply(valueAt(value, now, version), operation, now, version);
+  return kindOf(operation).apply(valueFor(operation, value, now, version), operation, now, version);
+}
+
+/** The value as `operation` finds it at `now`. Any operation that knows the plan labels the periods that have none. */
+function valueFor(operation: AnyOperation, value: Value, now: number, version: ClusterVersion): Value {
+  const current = valueAt(value, now, version);
+  const { terms, limits = [] } = (operation as WithPlan).currentPlan ?? (operation as Partial<Bounds>);
+  return terms?.billing ? labeled(current, terms.billing, limits) : current;
+}
+
+/** The lowest cluster version that can apply `operation`. */
+export function sinceOf({ type }: AnyOperation): ClusterVersion {
+  return ALL_KINDS[type].since;
+}
+
+/** Whether a policy decides anything about `operation` that depends on the counter's assignment. */
+export function dependsOnPlan(operation: AnyOperation): boolean {
+  const kind = ALL_KINDS[operation.type];
+  return kind.takesPlan || kind.bounds(operation) !== null;
 }
 
 /** The permission that a client needs for `operation`. */
@@ -132,17 +159,22 @@ export function policyRuleOf(operation: AnyOperation): PolicyRule {
   return ALL_KINDS[operation.type].underPolicy(operation);
 }
 
-/** `operation` with the bounds that its policy gives a counter with `assignment`. Returns it as it is if it lacks either. */
+/** `operation` with the bounds that its policy gives a counter with `assignment`. Returns it as it is if it has no use for them. */
 export function resolved<O extends AnyOperation & Governed>(
   operation: O,
   assignment: Assignment,
   now: number,
+  version: ClusterVersion,
 ): O {
   const { policy } = operation;
-  const charge = policy && ALL_KINDS[operation.type].bounds(operation);
-  return policy && charge
-    ? (underPlan(charge, policy.resolve(assignment, now)) as AnyOperation as O)
-    : operation;
+  if (policy === undefined) return operation;
+  const kind = ALL_KINDS[operation.type];
+  const charge = kind.bounds(operation);
+  if (charge === null && (!kind.takesPlan || version < V1_2)) return operation;
+  const plan = planAt(policy.resolve(assignment, now), version);
+  return charge === null
+    ? { ...operation, currentPlan: plan.bounds, policy: undefined }
+    : (underPlan(charge, plan) as AnyOperation as O);
 }
 
 export function isResolved<O extends AnyOperation>(operation: O): operation is O & Resolved {
@@ -206,7 +238,7 @@ export function isPureRejection(
   const whenBlocked = kindOf(operation).whenBlocked(operation);
   if (whenBlocked === null) return false;
   const before = valueAt(value, now, version);
-  const result = kindOf(operation).apply(before, operation, now, version);
+  const result = applyOperation(value, operation, now, version);
   const isRejected = result.type !== 'counted' || whenBlocked === 'saturates';
   return isRejected && isSameValue(before, result.value);
 }
@@ -215,8 +247,8 @@ export function isPureRejection(
 export function createsNothing(operation: Operation, now: number): boolean {
   const result = applyOperation(NOTHING, operation, now);
   if (assignmentAfter(NO_ASSIGNMENT, operation, result) !== NO_ASSIGNMENT) return false;
-  const { exists, holds, meters } = valueAt(result.value, now, LATEST_VERSION);
-  return !exists && holds === null && meters.length === 0;
+  const { exists, holds, meters, credits } = valueAt(result.value, now, LATEST_VERSION);
+  return !exists && holds === null && meters.length === 0 && credits === undefined;
 }
 
 /**
@@ -229,15 +261,22 @@ export function setsExpiry(operation: BatchedOperation): boolean {
   return kindOf(operation).setsExpiry(operation);
 }
 
+/** Added to a kind's code if `currentPlan` follows the operation. */
+const WITH_PLAN = 64;
+
 export function encodeOperation(to: ByteWriter, operation: AnyOperation): void {
   const kind = ALL_KINDS[operation.type];
-  to.natural(kind.code);
+  const { currentPlan } = operation as WithPlan;
+  to.natural(kind.code + (currentPlan === undefined ? 0 : WITH_PLAN));
   kind.encode(to, operation);
+  if (currentPlan !== undefined) encodeBounds(to, currentPlan);
 }
 
 export function decodeOperation(from: ByteReader): AnyOperation {
   const code = from.natural('operation code');
-  const kind = byCode.get(code);
-  if (kind === undefined) throw new MalformedError('operation code', 'a known code', code);
-  return kind.decode(from);
+  const kind = byCode.get(code < WITH_PLAN ? code : code - WITH_PLAN);
+  if (kind === undefined || (code >= WITH_PLAN && !kind.takesPlan))
+    throw new MalformedError('operation code', 'a known code', code);
+  const operation = kind.decode(from);
+  return code < WITH_PLAN ? operation : Object.assign({ currentPlan: decodeBounds(from) }, operation);
 }

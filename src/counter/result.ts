@@ -1,6 +1,8 @@
 /** The result that all kinds of operations share. */
+
 import type { ByteReader, ByteWriter } from '../bytes.ts';
 import { MAX_CALENDAR_BYTES } from '../limits.ts';
+import { decodeGrant, encodeGrant, type GrantReport } from './accounts/credits.ts';
 import type { Meter } from './limits/meters.ts';
 import { decodeValue, encodeMetadata, hasTimes, NOTHING, type Value } from './value.ts';
 import { type ClusterVersion, V1_2 } from './version.ts';
@@ -36,6 +38,16 @@ export const RESULT_TYPES = [
   'hold too long',
   /** The hold has a higher revision, so it is no longer known whether this resize was applied. */
   'resize superseded',
+  /** The plan or the assignment blocks the customer. This and all later types need cluster version 1.2. */
+  'blocked',
+  /** The ID belongs to a grant of another amount. */
+  'grant mismatch',
+  /** The ID was revoked before its grant arrived. */
+  'grant revoked',
+  /** A new grant's expiry has passed. */
+  'grant expired',
+  /** The counter's credits have MAX_CREDIT_EXPIRIES other expiries. */
+  'too many expiries',
 ] as const;
 
 export type Rejection = Exclude<(typeof RESULT_TYPES)[number], 'counted'>;
@@ -84,6 +96,8 @@ export type OperationResult = {
   readonly value: Value;
   /** For an operation on a hold: the hold just after it, if there is one. */
   readonly hold?: HoldReport;
+  /** Likewise for an operation on a grant. */
+  readonly grant?: GrantReport;
 } & (
   | { readonly type: 'counted'; readonly applied: bigint }
   /** Nothing changed, except that a missing TTL may have been set. `retryAt` is when the limit that caused it has room. */
@@ -105,6 +119,8 @@ export function rejected(type: Rejection, value: Value, retryAt: number | null =
 const [HAS_BEFORE, HAS_RETRY, HAS_METADATA, HAS_HOLD, ONE_TYPE] = [1, 2, 4, 8, 16];
 /** Takes the place of the first byte if notices precede the result. A success has no retry time, so it is unambiguous. */
 const NOTICES = HAS_RETRY;
+/** Likewise if a grant precedes it. */
+const GRANT = HAS_RETRY + HAS_HOLD;
 
 /** A report starts with the index of its status, plus these flags times the number of statuses. */
 const [HAS_PLACEMENT, HAS_REVISION] = [1, 2];
@@ -130,7 +146,11 @@ function decodeNotices(from: ByteReader): Notices {
 }
 
 export function encodeResult(to: ByteWriter, result: OperationResult): void {
-  const { type, before, value, hold, notices } = result;
+  const { type, before, value, hold, notices, grant } = result;
+  if (grant !== undefined) {
+    to.natural(GRANT);
+    encodeGrant(to, grant);
+  }
   if (notices !== undefined) encodeNotices(to, notices);
   const retryAt = result.type === 'counted' ? null : result.retryAt;
   const isPlain = value.exists && !hasTimes(value);
@@ -157,6 +177,7 @@ export function encodeResult(to: ByteWriter, result: OperationResult): void {
 
 export function decodeResult(from: ByteReader): OperationResult {
   const head = readHead(from);
+  if (head === GRANT) return { grant: decodeGrant(from), ...readResult(from, readHead(from)) };
   return head === NOTICES
     ? { notices: decodeNotices(from), ...readResult(from, readHead(from)) }
     : readResult(from, head);
@@ -189,6 +210,13 @@ function readResult(from: ByteReader, head: number): OperationResult {
     ...((extras & HAS_PLACEMENT) !== 0 && { placedAt: from.natural('time of a hold') }),
     ...((extras & HAS_REVISION) !== 0 && { revision: from.natural('revision') }),
   });
+}
+
+export function withGrant(
+  result: OperationResult,
+  { amount, expires, revoked }: GrantReport,
+): OperationResult {
+  return { ...result, grant: { amount, expires, revoked } };
 }
 
 /** Spelled out, because a spread is several times slower. */

@@ -1,10 +1,18 @@
 /**
- * The user-visible value of a counter: its total, its TTL, the usage of its rate limits, and its holds.
+ * The user-visible value of a counter: its total, its TTL, the usage of its rate limits, its holds, and its credits.
  *
  * All times are Unix times in milliseconds, taken from the cluster time of the proposer that applies an operation.
  */
-import type { ByteReader, ByteWriter } from '../bytes.ts';
+
+import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
 import { MAX_CLOCK_SKEW_MS, MAX_OPERATION_DIGITS, MAX_STORED_METERS, MAX_TIME_MS } from '../limits.ts';
+import {
+  type Credits,
+  creditsAt,
+  decodeCredits,
+  encodeCredits,
+  summarizedCredits,
+} from './accounts/credits.ts';
 import {
   decodeHolds,
   encodeHolds,
@@ -30,6 +38,7 @@ import {
   type Meter,
   meterAt,
   periodAt,
+  withoutLines,
   withStatus,
 } from './limits/meters.ts';
 import type { ClusterVersion } from './version.ts';
@@ -54,9 +63,11 @@ export interface Value {
   readonly exists: boolean;
   /** The counter expires when it ends. Null if there is none. */
   readonly ttl: Ttl | null;
-  /** At most MAX_METERS, and the closed periods. */
+  /** At most MAX_METERS, plus the closed periods and those with a ledger. */
   readonly meters: readonly Meter[];
   readonly holds: Holds | null;
+  /** Only an erase removes them before they expire. Since cluster version 1.2. */
+  readonly credits?: Credits;
 }
 
 /** A value without its total. */
@@ -72,14 +83,14 @@ export function isTooLarge(total: bigint): boolean {
   return total >= TOO_LARGE || total <= TOO_SMALL;
 }
 
-/** Whether the counter has a TTL, a meter or a hold. */
-export function hasTimes({ ttl, meters, holds }: Metadata): boolean {
-  return ttl !== null || meters.length > 0 || holds !== null;
+/** Whether the counter has a TTL, a meter, a hold or credits. */
+export function hasTimes({ ttl, meters, holds, credits }: Metadata): boolean {
+  return ttl !== null || meters.length > 0 || holds !== null || credits !== undefined;
 }
 
 /**
  * The value at `now`, as it is stored and charged: without the windows, full buckets and holds that have ended. An expired
- * counter keeps only holds and closed meters.
+ * counter keeps only holds, closed meters and credits.
  */
 export function valueAt(value: Value, now: number, _version: ClusterVersion): Value {
   return advancedTo(value, now, true);
@@ -94,12 +105,12 @@ function advancedTo(value: Value, now: number, keepsClosed: boolean): Value {
   if (!hasTimes(value)) return value;
   const ttl = value.ttl === null ? null : shifted(value.ttl, now);
   const live = holdsAt(value.holds, now);
-  if (ttl !== null && ttl.kind === undefined && now >= ttl.ends)
-    return afterFixedTtl(value.meters, live, now);
+  if (ttl !== null && ttl.kind === undefined && now >= ttl.ends) return afterFixedTtl(value, live, now);
   const meters: Meter[] = [];
   let open = 0;
   for (const stored of value.meters) {
-    const one = stored.history === undefined ? advanced(stored, value.holds, now) : periodAt(stored, now);
+    const one =
+      stored.history === undefined ? advanced(stored, value.holds, now) : retained(stored, live, now);
     if (one === null) continue;
     const keepsHolds =
       one.history !== undefined ||
@@ -111,9 +122,35 @@ function advancedTo(value: Value, now: number, keepsClosed: boolean): Value {
   }
   const holds = open === value.meters.length ? live : heldOnlyIn(live, meters);
   // After a clock went back, a TTL, meters and holds move by different amounts, so an `idle` or `bucket` TTL is computed again.
-  const current = valueWith(value.total, value.exists, ttl, meters, holds);
+  const credits = value.credits && usableCredits(value.credits, meters, holds, now);
+  const current = valueWith(value.total, value.exists, ttl, meters, holds, credits);
   if (current.ttl === null || now < current.ttl.ends) return current;
-  return meters.length === 0 ? NOTHING : { ...NOTHING, meters };
+  return expired(meters, null, credits);
+}
+
+function expired(meters: readonly Meter[], holds: Holds | null, credits: Credits): Value {
+  const isEmpty = meters.length === 0 && holds === null && credits === undefined;
+  return isEmpty ? NOTHING : valueWith(0n, false, null, meters, holds, credits);
+}
+
+/** Like `periodAt`. The holds of an all-or-nothing request never expire, so they can outlast any retention. */
+function retained(period: Meter, holds: Holds | null, now: number): Meter | null {
+  const isHeld = () => period.ledger !== undefined && heldIn(holds, period.tag) > 0n;
+  return periodAt(period, now) ?? (isHeld() ? withStatus(period, 'ended') : null);
+}
+
+/** A hold can use the credits that were there when it was placed, which was after the start of its period. */
+function usableCredits(
+  credits: Credits,
+  meters: readonly Meter[],
+  holds: Holds | null,
+  now: number,
+): Credits {
+  if (creditsAt(credits, now) === credits) return credits;
+  const starts = meters
+    .filter(({ ledger, tag }) => ledger && heldIn(holds, tag) > 0n)
+    .map(({ from }) => from);
+  return creditsAt(credits, Math.min(now, ...starts));
 }
 
 /**
@@ -126,18 +163,16 @@ export function withEndsUntil(value: Value, time: number): Value {
     history !== undefined && history.status !== 'ended' && ends <= time;
   if (holds === value.holds && !value.meters.some(ends)) return value;
   const meters = value.meters.map((one) => (ends(one) ? withStatus(one, 'ended') : one));
-  return valueWith(value.total, value.exists, value.ttl, meters, holds);
+  return valueWith(value.total, value.exists, value.ttl, meters, holds, value.credits);
 }
 
 /** The holds no longer reserve anything, so the closed periods drop their tags. */
-function afterFixedTtl(before: readonly Meter[], holds: Holds | null, now: number): Value {
+function afterFixedTtl({ meters: before, credits }: Value, holds: Holds | null, now: number): Value {
   const meters =
     before.length === 0
       ? before
       : closedEarly(before).flatMap((one) => periodAt({ ...one, tag: 0 }, now) ?? []);
-  return holds === null && meters.length === 0
-    ? NOTHING
-    : { ...NOTHING, meters, holds: nextGeneration(holds) };
+  return expired(meters, nextGeneration(holds), creditsAt(credits, now));
 }
 
 /** The meter as of `now`. A prepaid hold affects a bucket's overflow only until it expires. */
@@ -184,6 +219,7 @@ export function isSameValue(before: Value, after: Value): boolean {
     before.total === after.total &&
     before.exists === after.exists &&
     before.holds === after.holds &&
+    before.credits === after.credits &&
     hasSameFields(before.ttl, after.ttl) &&
     before.meters.length === after.meters.length &&
     before.meters.every((meter) => after.meters.some((other) => hasSameFields(meter, other)))
@@ -217,22 +253,26 @@ export function valueWith(
   ttl: Ttl | null,
   meters: readonly Meter[],
   holds: Holds | null,
+  credits: Credits,
 ): Value {
-  if (ttl?.kind === undefined) return { total, exists, ttl, meters, holds };
-  const { from, kind, extension = 0 } = ttl;
-  const own = kind === 'idle' ? ttl.ends - extension : from;
-  const ends = Math.max(own, idleAt({ meters, holds }));
-  const next =
-    kind === 'idle' && ends > own ? { from, ends, kind, extension: ends - own } : { from, ends, kind };
-  return { total, exists, ttl: next, meters, holds };
+  const next = ttl?.kind === undefined ? ttl : extended(ttl, ttl.kind, idleAt({ meters, holds }));
+  return credits === undefined
+    ? { total, exists, ttl: next, meters, holds }
+    : { total, exists, ttl: next, meters, holds, credits };
+}
+
+function extended({ from, ends, extension = 0 }: Ttl, kind: 'idle' | 'bucket', until: number): Ttl {
+  const own = kind === 'idle' ? ends - extension : from;
+  if (until <= own) return { from, ends: own, kind };
+  return kind === 'idle' ? { from, ends: until, kind, extension: until - own } : { from, ends: until, kind };
 }
 
 /** The value as if all its unfinished holds were aborted. Returns `value` itself if it has none. */
 export function withoutUnfinished(value: Value): Value {
-  const { total, exists, ttl, meters, holds } = value;
+  const { total, exists, ttl, meters, holds, credits } = value;
   const at = holds?.groups.findIndex(isUnfinishedGroup) ?? -1;
   if (holds === null || at < 0) return value;
-  return valueWith(total, exists, ttl, meters, holdsOf(holds.generation, holds.groups.slice(0, at)));
+  return valueWith(total, exists, ttl, meters, holdsOf(holds.generation, holds.groups.slice(0, at)), credits);
 }
 
 /** When the counter expires, as clients see it, or null if it has no TTL. Unfinished holds can delay that briefly. */
@@ -241,17 +281,30 @@ export function expiresAt(value: Value, now: number): number | null {
 }
 
 /**
- * A much smaller value, on which an operation at `now` has the same result. It has only the totals of the holds, and only the
- * closed periods that determine the TTL or the next period.
+ * A much smaller value, on which an operation at `now` has the same result. It has no lines, only the totals of the holds and
+ * the credits, and only the closed periods that determine the TTL or, unless it `isFinal`, the next period.
+ *
+ * @param isFinal Whether it is for a response, so that no operation will be applied to it.
  */
-export function summaryOf(value: Value, now = Infinity): Value {
-  const holds = summarized(value.holds);
-  const { total, exists, ttl, meters } = value;
-  if (!meters.some(isClosedPeriod))
-    return holds === value.holds ? value : { total, exists, ttl, meters, holds };
-  const last = meters.filter(isClosedPeriod).reduce((a, b) => (droppedAt(b) > droppedAt(a) ? b : a));
-  const kept = meters.filter((one) => !isClosedPeriod(one) || one === last || blockedUntil(one, now) > now);
-  return { total, exists, ttl, meters: kept, holds: heldOnlyIn(holds, kept) };
+export function summaryOf(value: Value, now: number, isFinal = false): Value {
+  const { total, exists, ttl } = value;
+  let { meters } = value;
+  let holds = summarized(value.holds);
+  if (meters.some(isClosedPeriod)) {
+    const last = meters.filter(isClosedPeriod).reduce((a, b) => (droppedAt(b) > droppedAt(a) ? b : a));
+    // A delete keeps the holds if any period has a ledger.
+    const witness = isFinal || last.ledger ? last : meters.find(({ ledger }) => ledger !== undefined);
+    const decidesNext = (one: Meter) => !isFinal && blockedUntil(one, now) > now;
+    meters = meters.filter(
+      (one) => !isClosedPeriod(one) || one === last || one === witness || decidesNext(one),
+    );
+    holds = heldOnlyIn(holds, meters);
+  }
+  if (meters.some(({ ledger }) => ledger?.lines.length)) meters = meters.map(withoutLines);
+  const credits = summarizedCredits(value.credits, now);
+  if (credits !== undefined) return { total, exists, ttl, meters, holds, credits };
+  const isSame = holds === value.holds && meters === value.meters && value.credits === undefined;
+  return isSame ? value : { total, exists, ttl, meters, holds };
 }
 
 /** How an operation changes the TTL. Operations use null to leave it unchanged. */
@@ -369,13 +422,17 @@ const TTL_KINDS = [null, 'fixed', 'idle', 'bucket'] as const;
 /** Encoded metadata starts with one byte: two flags, the index of its kind of TTL, and the number of meters. */
 const [EXISTS, HAS_HOLDS, ONE_TTL_KIND, ONE_METER] = [1, 2, 4, 16];
 
-export function encodeMetadata(to: ByteWriter, { exists, ttl, meters, holds }: Metadata): void {
+/** Added to that, since cluster version 1.2. */
+const HAS_CREDITS = 2 * ONE_METER * MAX_STORED_METERS;
+
+export function encodeMetadata(to: ByteWriter, { exists, ttl, meters, holds, credits }: Metadata): void {
   const kind = ttl === null ? 0 : TTL_KINDS.indexOf(ttl.kind ?? 'fixed');
   to.natural(
     (exists ? EXISTS : 0) +
       (holds === null ? 0 : HAS_HOLDS) +
       ONE_TTL_KIND * kind +
-      ONE_METER * meters.length,
+      ONE_METER * meters.length +
+      (credits === undefined ? 0 : HAS_CREDITS),
   );
   if (ttl !== null) {
     to.natural(ttl.from);
@@ -383,28 +440,34 @@ export function encodeMetadata(to: ByteWriter, { exists, ttl, meters, holds }: M
     if (ttl.kind === 'idle') to.natural(ttl.extension ?? 0);
   }
   let previous: Meter | undefined;
+  const labels: string[] = [];
   for (const meter of meters) {
-    encodeMeter(to, meter, previous);
+    encodeMeter(to, meter, previous, labels);
     previous = meter;
   }
   if (holds !== null) encodeHolds(to, holds, meters);
+  if (credits !== undefined) encodeCredits(to, credits);
 }
 
 /** Reads the metadata of a value whose total is already known. */
 export function decodeValue(from: ByteReader, total: bigint): Value {
-  const head = from.choice(ONE_METER * (MAX_STORED_METERS + 1), 'flags of a value');
+  const head = from.choice(2 * HAS_CREDITS, 'flags of a value');
   const kind = TTL_KINDS[(head % ONE_METER) >> 2] ?? null;
   const ttl = kind === null ? null : decodeTtl(from, kind);
-  const length = Math.floor(head / ONE_METER);
+  const length = Math.floor((head % HAS_CREDITS) / ONE_METER);
+  if (length > MAX_STORED_METERS) throw new MalformedError('meters', `at most ${MAX_STORED_METERS}`, length);
   const meters = length === 0 ? NOTHING.meters : decodeMeters(from, length);
   const holds = head & HAS_HOLDS ? decodeHolds(from, meters) : null;
-  return { total, exists: (head & EXISTS) !== 0, ttl, meters, holds };
+  const exists = (head & EXISTS) !== 0;
+  if (head < HAS_CREDITS) return { total, exists, ttl, meters, holds };
+  return { total, exists, ttl, meters, holds, credits: decodeCredits(from) };
 }
 
 function decodeMeters(from: ByteReader, length: number): Meter[] {
   const meters = new Array<Meter>(length);
+  const labels: string[] = [];
   for (let at = 0; at < length; at += 1)
-    meters[at] = decodeMeter(from, at === 0 ? undefined : meters[at - 1]);
+    meters[at] = decodeMeter(from, at === 0 ? undefined : meters[at - 1], labels);
   return meters;
 }
 

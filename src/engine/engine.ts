@@ -82,6 +82,7 @@ interface EngineOptions extends Pick<GroupCommitOptions, 'store' | 'delay' | 'fl
   readonly protocols: Protocols;
   readonly tracing?: EngineTracer | undefined;
   readonly droppedPeriods?: ((counter: string, count: number) => void) | undefined;
+  readonly sharedLine?: ((counter: string, plan: string) => void) | undefined;
   readonly inputsPerTurn?: number;
   readonly maxEntries?: number | undefined;
   readonly maxRecentBytes?: number;
@@ -152,6 +153,7 @@ export class Engine {
       maxEntries: options.maxEntries ?? DEFAULT_MAX_ENTRIES,
       maxRecentBytes: options.maxRecentBytes,
       droppedPeriods: options.droppedPeriods,
+      sharedLine: options.sharedLine,
       lookedUp: (id, row) => this.tracing?.lookedUp(id, row),
       changed: (write) => {
         this.tracing?.entryChanged(write);

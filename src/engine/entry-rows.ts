@@ -16,6 +16,7 @@ interface EntryRowsOptions {
   readonly maxEntries: number;
   readonly maxRecentBytes?: number | undefined;
   readonly droppedPeriods?: ((counter: string, count: number) => void) | undefined;
+  readonly sharedLine?: ((counter: string, plan: string) => void) | undefined;
   /** Called after each change, which the next flush must include. */
   readonly changed: (write: EntryWrite) => void;
   /** Called with the result of each `get`, for tracing. */
@@ -41,6 +42,10 @@ export class EntryRows implements StoredEntries {
     this.#options = options;
     this.maxRecentBytes = options.maxRecentBytes;
     this.highestStamp = options.store.highestStamp();
+  }
+
+  sharedLine(counter: string, plan: string): void {
+    this.#options.sharedLine?.(counter, plan);
   }
 
   droppedPeriods(counter: string, count: number): void {

@@ -38,6 +38,8 @@ const WRONG_CLOCK =
 const NO_CLUSTER_TIME =
   'Operations on windows and TTLs will fail; plain counters still work. Synchronize the clocks with NTP, or start the nodes that are down.';
 
+const TOO_MANY_LINES =
+  "The customer has had too many plans in this period, so this one's usage is on the line of an earlier plan.";
 const TOO_MANY_PERIODS = 'Lower `history`, or set the counter and change its zone or anchor less often.';
 
 export interface ClusterNodeOptions {
@@ -322,6 +324,8 @@ export class ClusterNode {
       left: () => this.#left(),
       droppedPeriods: (counter, periods) =>
         throttledLog('warn', 'closed periods dropped', { counter, periods, advice: TOO_MANY_PERIODS }),
+      sharedLine: (counter, plan) =>
+        throttledLog('warn', 'too many lines', { counter, plan, advice: TOO_MANY_LINES }),
       failed: (error) => {
         tracing?.failed(error);
         this.#fail(error);

@@ -63,6 +63,7 @@ export interface CoreOptions
   readonly left?: () => void;
   /** Called when this node proposes to drop closed periods, because a counter has too many. */
   readonly droppedPeriods?: ((counter: string, count: number) => void) | undefined;
+  readonly sharedLine?: ((counter: string, plan: string) => void) | undefined;
   /** Milliseconds after which an unreachable voter no longer holds up purging. */
   readonly absentVoterTimeout?: number;
   /** The number of stored entries from which this node, as a proposer, rejects new keys. */

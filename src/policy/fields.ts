@@ -11,10 +11,9 @@ import {
   lastAnchorOf,
   partsOf,
 } from '../counter/limits/calendar.ts';
-import { UNLIMITED } from '../counter/limits/meters.ts';
 import type { Policy } from '../counter/limits/policy.ts';
 import type { Expiry } from '../counter/value.ts';
-import { MAX_HISTORY, MAX_LIMITS, MAX_THRESHOLDS, MAX_WINDOW_MS } from '../limits.ts';
+import { MAX_HISTORY, MAX_LIMITS, MAX_THRESHOLDS, MAX_WINDOW_MS, UNLIMITED } from '../limits.ts';
 import { quote } from '../observe/quote.ts';
 import {
   AMOUNT_PATTERN,
@@ -68,6 +67,7 @@ interface OverriddenPlan {
   /** Those of its limits. */
   readonly periods: readonly ParsedLimit['period'][];
   readonly hasRate: boolean;
+  readonly hasHistory: boolean;
 }
 
 interface ParsedLimit {
@@ -301,6 +301,34 @@ export const FIELDS = {
     },
     plan: ({ warn }) => warn,
     override: { help: WARN_HELP, appliesTo: ({ periods }) => periods.length > 0, compare: (a, b) => a - b },
+  }),
+  overage: field('<amount>', {
+    parse(text, name): bigint {
+      if (text === 'unlimited') return UNLIMITED;
+      if (/^[0-9]+$/.test(text)) return integer(text, name);
+      throw new InvalidBounds(`overage must be an amount of at least 0, or unlimited; got ${quote(text)}`);
+    },
+    type: 'bigint',
+    format: (amount) => (amount === UNLIMITED ? 'unlimited' : `${amount}`),
+    plan: ({ terms }) => terms?.billing?.overage || undefined,
+    override: {
+      help: "override what a period may use after its allowance and credits: an amount, or 'unlimited'",
+      description: 'What a period may use after its allowance and credits: an amount, or `unlimited`.',
+      appliesTo: ({ hasHistory }) => hasHistory,
+    },
+  }),
+  blocked: field('<boolean>', {
+    parse(text): boolean {
+      if (text === 'true' || text === 'false') return text === 'true';
+      throw new InvalidBounds(`blocked must be true or false; got ${quote(text)}`);
+    },
+    type: 'boolean',
+    shape: 'true or false',
+    plan: ({ terms }) => terms?.isBlocked || undefined,
+    override: {
+      help: 'reject all new usage (true), or lift the block of the plan (false)',
+      description: 'Rejects all new usage, whatever is left of the limits and credits.',
+    },
   }),
 };
 

@@ -68,6 +68,7 @@ const POLICY = z.strictObject(
     expire: z.string(expecting('expire', 'never or a duration like 1h')),
     mode: z.enum(POLICY_MODES, expecting('mode', `one of ${POLICY_MODES.join(', ')}`)).default('enforce'),
     default: z.string(expecting('default', 'the name of a plan')).optional(),
+    bill: z.enum(CALENDAR_UNITS, expecting('bill', `one of ${CALENDAR_UNITS.join(', ')}`)).optional(),
     plans: byName('plans').optional(),
     ...planFields,
   },
@@ -239,19 +240,28 @@ function definitionOf(name: string, json: unknown, path: Path): Definition {
     });
   }
   if (plans.size === 0) throw new Mistake([...path, 'plans'], 'plans must have at least one plan');
-  checkHistory(plans, [...path, 'plans']);
+  const units = billableUnits(plans, [...path, 'plans']);
+  const billingUnit = written.bill ?? units.at(-1) ?? null;
+  if (billingUnit !== null && !units.includes(billingUnit)) {
+    const needed =
+      units.length === 0
+        ? 'history'
+        : `a limit per ${billingUnit} in every plan, like unlimited/${billingUnit}`;
+    throw new Mistake([...path, 'bill'], `bill: ${billingUnit} requires ${needed}`);
+  }
   const defaultPlan = written.default ?? (written.plans === undefined ? ONLY_PLAN : null);
   if (defaultPlan !== null && !plans.has(defaultPlan))
     throw new Mistake(
       [...path, 'default'],
       `default must be one of the policy's plans; got ${quote(defaultPlan)}`,
     );
+  const bill = billingUnit !== null && billingUnit !== units.at(-1) && { bill: billingUnit };
   const texts = plans.entries().map(([plan, fields]) => [plan, JSON.stringify(fieldsJson(fields))] as const);
-  return { name, prefix, mode, expiry, defaultPlan, plans: new Map(texts) };
+  return { name, prefix, mode, expiry, billingUnit, defaultPlan, plans: new Map(texts), ...bill };
 }
 
-/** Otherwise, a change of plan would leave a gap in a customer's invoices. */
-function checkHistory(plans: ReadonlyMap<string, Fields>, path: Path): void {
+/** The units that all plans keep history for, shortest first. With any other, a change of plan would leave a gap in the invoices. */
+function billableUnits(plans: ReadonlyMap<string, Fields>, path: Path): readonly CalendarUnit[] {
   const [first] = plans.values();
   let units: readonly CalendarUnit[] = CALENDAR_UNITS;
   for (const [name, { history, limit = [] }] of plans) {
@@ -267,10 +277,11 @@ function checkHistory(plans: ReadonlyMap<string, Fields>, path: Path): void {
     }
     units = common;
   }
+  return first?.history === undefined ? [] : units;
 }
 
 function digestOf(definitions: readonly Definition[]): string {
-  const lines = definitions.flatMap(({ plans, ...policy }) =>
+  const lines = definitions.flatMap(({ plans, billingUnit: _, ...policy }) =>
     [...plans].map((plan) => JSON.stringify([policy, plan])),
   );
   return hash('sha256', lines.sort().join('\n')).slice(0, DIGEST_LENGTH);

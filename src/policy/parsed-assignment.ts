@@ -118,11 +118,21 @@ export function fieldsUnder(
   now: number,
 ): { readonly fields: Fields; readonly ignored: readonly string[] } {
   const given = now < until ? overrides : fieldsFrom(LASTING, ({ name }) => valuesOf(overrides[name]));
-  const { limit = [], rate } = overridden(plan, given);
-  const target = { mode, periods: limit.map(({ period }) => period), hasRate: rate !== undefined };
+  const { limit = [], rate, history } = overridden(plan, given);
+  const target = {
+    mode,
+    periods: limit.map(({ period }) => period),
+    hasRate: rate !== undefined,
+    hasHistory: history !== undefined,
+  };
   const kept = fieldsFrom(OVERRIDES, ({ name, override }) =>
     valuesOf(given[name]).filter((value) => override.appliesTo?.(target, value) ?? true),
   );
   const ignored = OVERRIDES.filter(({ name }) => valuesOf(kept[name]).length < valuesOf(given[name]).length);
   return { fields: overridden(plan, kept), ignored: ignored.map(({ name }) => name) };
+}
+
+/** Whether an assignment has a member that version 1.1 can't read, and would take for an unknown plan. */
+export function hasNewMembers(assignment: Assignment = NO_ASSIGNMENT): boolean {
+  return /"(overage|blocked|then|revision)"\s*:/.test(assignment);
 }

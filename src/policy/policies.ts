@@ -1,16 +1,19 @@
 /** The policies in effect: which one a counter has, and which bounds it gives an assignment. */
-import { type Bounds, boundsAt, UNBOUNDED } from '../counter/limits/bounds.ts';
+import type { Terms } from '../counter/accounts/terms.ts';
+import { type Bounds, boundsAt, UNBOUNDED, withTerms } from '../counter/limits/bounds.ts';
 import type { Assignment, Plan, Policy } from '../counter/limits/policy.ts';
 import type { Expiry } from '../counter/value.ts';
 import { MAX_CACHED_PLANS } from '../limits.ts';
 import { boundsFrom } from './bounds.ts';
 import { type Fields, PLAN_FIELDS, parseFields } from './fields.ts';
-import { decodeAssignment, fieldsUnder, type ParsedAssignment, planIn } from './parsed-assignment.ts';
+import { decodeAssignment, fieldsUnder, NAME, type ParsedAssignment, planIn } from './parsed-assignment.ts';
 import { InvalidBounds } from './syntax.ts';
 
 export interface Definition extends Omit<Policy, 'resolve'> {
   readonly prefix: string;
   readonly defaultPlan: string | null;
+  /** The billing unit if it isn't the default. Only this is in the digest, which must match that of version 1.1 otherwise. */
+  readonly bill?: Policy['billingUnit'];
   /** Each plan's own and inherited fields, as JSON. Receiving thousands of parsed plans would stall the event loop. */
   readonly plans: ReadonlyMap<string, string>;
 }
@@ -30,6 +33,8 @@ const UTC_ALIAS = /^(Etc\/)?(UTC|UCT|Universal|Zulu|Greenwich|GMT([+-]?0)?)$/i;
 
 /** Like `boundsFrom`, for a plan of the given policy. */
 export function planBounds({ mode, expiry }: Pick<Policy, 'mode' | 'expiry'>, fields: Fields): Bounds {
+  if (fields.overage !== undefined && fields.history === undefined)
+    throw new InvalidBounds('overage requires history, which records it for the invoice', 'overage');
   // Another name would start another window, and so grant a fresh quota.
   const zone = fields.zone?.replace(UTC_ALIAS, 'UTC');
   const bounds = { ...boundsFrom({ ...fields, zone }), expiry };
@@ -117,6 +122,7 @@ export class DefinedPolicy implements Policy, Definition {
   readonly prefix: string;
   readonly mode: Policy['mode'];
   readonly expiry: Expiry;
+  readonly billingUnit: Policy['billingUnit'];
   readonly defaultPlan: string | null;
   readonly plans: Definition['plans'];
   /** Each plan is valid until one of its periods or its overrides end. */
@@ -132,6 +138,7 @@ export class DefinedPolicy implements Policy, Definition {
     this.prefix = definition.prefix;
     this.mode = definition.mode;
     this.expiry = definition.expiry;
+    this.billingUnit = definition.billingUnit;
     this.defaultPlan = definition.defaultPlan;
     this.plans = definition.plans;
     this.#makeRoom = makeRoom;
@@ -180,7 +187,10 @@ export class DefinedPolicy implements Policy, Definition {
       return { mode: 'plan unknown', reason: `the policy ${this.name} has no plan ${name}` };
     const { fields, ignored } = fieldsUnder(plan, this.mode, parsed, now);
     try {
-      return { bounds: boundsAt(planBounds(this, fields), now), ignored };
+      return {
+        bounds: withTerms(boundsAt(planBounds(this, fields), now), this.#termsOf(name, fields)),
+        ignored,
+      };
     } catch (error) {
       if (error instanceof InvalidBounds) return { mode: 'plan unknown', reason: error.message };
       throw error;
@@ -196,6 +206,19 @@ export class DefinedPolicy implements Policy, Definition {
   }
 
   #unusable(name: string | null, mode: 'no plan' | 'plan unknown'): Plan {
-    return { policy: this.name, name, bounds: { ...UNBOUNDED, expiry: this.expiry, mode } };
+    // All plans have the same history. The name of an unknown plan can still label the periods that it was in effect for.
+    const { history } = this.fieldsOf(this.plans.keys().next().value as string) as Fields;
+    const terms = this.#termsOf(name, { history });
+    return { policy: this.name, name, bounds: { ...UNBOUNDED, expiry: this.expiry, mode, terms } };
+  }
+
+  #termsOf(plan: string | null, { max, history, overage = 0n, blocked = false }: Fields): Terms {
+    const unit = this.billingUnit;
+    const isBilled = plan !== null && NAME.test(plan) && unit !== null && history !== undefined;
+    return {
+      isBlocked: blocked,
+      hasMax: max !== undefined,
+      billing: isBilled ? { plan, unit, history, overage } : null,
+    };
   }
 }

@@ -57,5 +57,5 @@ export function policyOf(customer: Customer): Policy {
     const bounds = { ...UNBOUNDED, limits: [limit], expiry, mode: mode === 'enforce' ? undefined : mode };
     return { ...plan, bounds: boundsAt(bounds, now) };
   };
-  return { name, mode, expiry, resolve };
+  return { name, mode, expiry, billingUnit: 'hour', resolve };
 }

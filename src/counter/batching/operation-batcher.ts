@@ -512,7 +512,7 @@ function resolvedFor<O extends AnyOperation>(
   version: ClusterVersion,
   protects = isProtected(state),
 ): O {
-  return guarded(resolved(operation, state.assignment, now), state, protects, version);
+  return guarded(resolved(operation, state.assignment, now, version), state, protects, version);
 }
 
 function replyTo(operation: AnyOperation, reply: OperationReply, isProtected: boolean): OperationReply {

@@ -1,5 +1,5 @@
 /**
- * An entry is a small record that belongs to a counter: the response to a request with an idempotency key, or a hold
+ * An entry is a small record that belongs to a counter: the response to a request with an idempotency key, a hold, or a grant
  * (docs/internals/protocol.md, "Entries"). This module defines what an entry contains. recent-entries.ts defines how it is replicated.
  */
 
@@ -11,6 +11,7 @@ import {
   MAX_RETENTION_MS,
   MAX_TIME_MS,
 } from '../../limits.ts';
+import { decodeGrant, encodeGrant, type GrantReport } from '../accounts/credits.ts';
 import { type Bounds, decodeBounds, encodeBounds } from '../limits/bounds.ts';
 import {
   decodeResult,
@@ -23,7 +24,7 @@ import { decodeDigest } from './digest.ts';
 
 /** An entry's ID has one character for its namespace, and 132 bits of a SHA-256 hash in base64url. */
 export const ID_LENGTH = 23;
-export const NAMESPACES = { key: 'k', sequence: 's', hold: 'h' } as const;
+export const NAMESPACES = { key: 'k', sequence: 's', hold: 'h', grant: 'g' } as const;
 
 /** Names the entry that an operation reads and writes. The origin computes it (src/api/keys.ts). */
 export interface Key {
@@ -78,6 +79,8 @@ export interface Hold {
   readonly hasRejectedCommit: boolean;
   /** Its latest resize. Since cluster version 1.1. */
   readonly resize?: Resize;
+  /** When it was placed or last grew, which decides the credits that it can use. Only a hold with `billing` has this. */
+  readonly admittedAt?: number;
   /** When an unfinished hold was placed. Once it is committed: when the last hold of its request was. */
   readonly placedAt?: number;
   /** Only an unfinished hold has this. `retention` is that of its key. */
@@ -103,13 +106,22 @@ export interface WholeRequest {
 /** A part of an all-or-nothing request that is neither committed nor aborted yet (docs/internals/protocol.md, "Recovery"). */
 export type UnfinishedHold = Hold & Required<Pick<Hold, 'placedAt' | 'request'>>;
 
-export type Content = Response | Hold;
+/** A grant of credits. Since cluster version 1.2. */
+export interface Grant extends GrantReport {
+  readonly type: 'grant';
+  /** The tag of the credits that it was added to, or 0. */
+  readonly group: number;
+}
+
+export type Content = Response | Hold | Grant;
 
 export const STORED_STATUSES = ['held', 'committed', 'voided', 'rejected'] as const;
 
 /** A hold starts with 1, plus these flags, plus ONE_STATUS times the index of its status. A response starts with 0. */
 const [HAS_DIGEST, HAS_REJECTED_COMMIT, ONE_STATUS, HAS_PREPAID] = [1, 2, 4, 16];
-const [HAS_PLACEMENT, HAS_REQUEST, HAS_ID, HAS_RESIZE, HOLD_HEADS] = [32, 64, 128, 256, 512];
+const [HAS_PLACEMENT, HAS_REQUEST, HAS_ID, HAS_RESIZE, HAS_ADMISSION] = [32, 64, 128, 256, 512];
+/** A grant starts with the number after those of holds. */
+const HOLD_HEADS = 2 * HAS_ADMISSION;
 
 const writer = new ByteWriter();
 
@@ -124,13 +136,20 @@ export function encodeContent(content: Content): string {
     encodeResult(to, content.result);
     return to.toString();
   }
-  const { digest, status, hasRejectedCommit, prepaid, placedAt, request } = content;
+  if (content.type === 'grant') {
+    to.natural(1 + HOLD_HEADS);
+    encodeGrant(to, content);
+    to.natural(content.group);
+    return to.toString();
+  }
+  const { digest, status, hasRejectedCommit, prepaid, placedAt, request, admittedAt } = content;
   const flags =
     (content.id === undefined ? 0 : HAS_ID) +
     (digest === null ? 0 : HAS_DIGEST) +
     (hasRejectedCommit ? HAS_REJECTED_COMMIT : 0) +
     (prepaid === undefined ? 0 : HAS_PREPAID) +
     (content.resize === undefined ? 0 : HAS_RESIZE) +
+    (admittedAt === undefined ? 0 : HAS_ADMISSION) +
     (placedAt === undefined ? 0 : HAS_PLACEMENT) +
     (request === undefined ? 0 : HAS_REQUEST);
   to.natural(1 + flags + ONE_STATUS * STORED_STATUSES.indexOf(status));
@@ -149,6 +168,7 @@ export function encodeContent(content: Content): string {
       to.integer(overflow);
     });
   if (content.resize !== undefined) encodeResize(to, content.resize);
+  if (admittedAt !== undefined) to.natural(admittedAt);
   if (placedAt !== undefined) to.natural(placedAt);
   if (request !== undefined) {
     encodeRequest(to, request);
@@ -204,7 +224,9 @@ export function decodeContent(encoded: string): Content {
 }
 
 export function readContent(from: ByteReader): Content {
-  const head = from.choice(1 + HOLD_HEADS, 'entry type') - 1;
+  const head = from.choice(2 + HOLD_HEADS, 'entry type') - 1;
+  if (head === HOLD_HEADS)
+    return { type: 'grant', ...decodeGrant(from), group: from.natural('tag of credits') };
   const digest = head < 0 || head & HAS_DIGEST ? decodeDigest(from) : null;
   if (head < 0) {
     const number = from.natural('sequence number');
@@ -231,6 +253,7 @@ export function readContent(from: ByteReader): Content {
       })),
     }),
     ...((head & HAS_RESIZE) !== 0 && { resize: decodeResize(from) }),
+    ...((head & HAS_ADMISSION) !== 0 && { admittedAt: from.choice(MAX_TIME_MS, 'time of a hold') }),
     ...((head & HAS_PLACEMENT) !== 0 && { placedAt: from.choice(MAX_TIME_MS, 'time of a hold') }),
     ...((head & HAS_REQUEST) !== 0 && {
       request: { ...decodeRequest(from), retention: from.choice(MAX_RETENTION_MS + 1, 'retention') },

@@ -51,6 +51,8 @@ export interface StoredEntries {
   readonly maxRecentBytes?: number | undefined;
   /** Called when a proposal drops closed periods because the counter has too many. */
   droppedPeriods?(counter: string, count: number): void;
+  /** Called when a proposal adds a plan's usage to another plan's line, because the period has too many. */
+  sharedLine?(counter: string, plan: string): void;
   get(counter: string, id: string): Entry | null;
 }
 
@@ -109,7 +111,8 @@ export function applyKeyed(
   const time = Math.max(now, stored.horizon);
   const found = entry && contentOf(entry, value, time, stored);
   if (found === undefined) return { value, entries, verdict: 'reused' };
-  const content = found && guardedContent(found, { meters: value.meters, assignment });
+  const content =
+    found && guardedContent(found, { meters: value.meters, credits: value.credits, assignment });
   const input = { now, keyTime: time, key, content, tag, version: stored.version };
   let outcome: EntryOutcome;
   if (isEntryOperation(operation)) outcome = applyEntryOperation(value, operation, input);
@@ -119,7 +122,7 @@ export function applyKeyed(
     outcome = firstResponse(value, operation, input);
   }
   const { result, write, keepUntil = 0, isReplay = false } = outcome;
-  const verdict = { result: compact(result), time: now, isReplay };
+  const verdict = { result: compact(result, now), time: now, isReplay };
   if (write === undefined) return { value: result.value, entries, verdict };
   if (entry === null && (stored.isFull || key.mustExist) && !ignoresMaxKeys(operation))
     return { value, entries, verdict: 'too many keys' };
@@ -170,13 +173,19 @@ function firstResponse(value: Value, operation: Operation, { now, key, version }
   const result = applyOperation(value, operation, now, version);
   if (isTransient(result, version)) return { result };
   const number = key.sequence?.number ?? 0;
-  const write = { type: 'response', digest: key.digest, number, time: now, result: compact(result) } as const;
+  const write = {
+    type: 'response',
+    digest: key.digest,
+    number,
+    time: now,
+    result: compact(result, now),
+  } as const;
   return { result, write, keepUntil: sequenceEnd(key) };
 }
 
-/** The result without what no response needs: the groups of holds, and a total that is too large to report. */
-function compact(result: OperationResult): OperationResult {
-  const value = summaryOf(result.value);
+/** The result without what no response needs: lines, the groups of holds and credits, and a total that is too large to report. */
+function compact(result: OperationResult, now: number): OperationResult {
+  const value = summaryOf(result.value, now, true);
   if (result.type === 'too large') return { ...result, ...rejected(result.type, masked(value)) };
   return value === result.value ? result : { ...result, value };
 }

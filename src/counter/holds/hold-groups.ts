@@ -203,7 +203,7 @@ export function adjusted(holds: Holds, tag: number, part: Reservation, sign: 1 |
 
 type Tagged = readonly { readonly tag: number }[];
 
-/** Added to a meter's position for a prepaid amount. Positions from PREPAID on skip that range. */
+/** Added to a meter's position for a prepaid amount. Each further run of PREPAID positions skips such a range. */
 const PREPAID = 64;
 
 /** A group refers to a meter by its position in `meters`, which is shorter than its tag. */
@@ -221,7 +221,7 @@ export function encodeHolds(to: ByteWriter, { generation, groups }: Holds, meter
     to.natural(metered.length);
     for (const one of metered) {
       const at = meters.findIndex((meter) => meter.tag === one.tag);
-      to.natural((at < PREPAID ? at : at + PREPAID) + (one.isPrepaid ? PREPAID : 0));
+      to.natural(at + at - (at % PREPAID) + (one.isPrepaid ? PREPAID : 0));
       to.integer(one.amount);
     }
   }
@@ -246,8 +246,8 @@ export function decodeHolds(from: ByteReader, meters: Tagged): Holds {
       amounts > 0;
       amounts -= 1
     ) {
-      const position = from.choice(4 * PREPAID, 'meter of a group');
-      const { tag = 0 } = meters[(position % PREPAID) + (position < 2 * PREPAID ? 0 : PREPAID)] ?? {};
+      const position = from.choice(2 * MAX_STORED_METERS, 'meter of a group');
+      const { tag = 0 } = meters[(position % PREPAID) + PREPAID * Math.floor(position / (2 * PREPAID))] ?? {};
       if (tag === 0) throw new MalformedError('meter of a group', 'a tag', null);
       metered.push({ tag, isPrepaid: (position & PREPAID) !== 0, amount: from.integer('held amount') });
     }

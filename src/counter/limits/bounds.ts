@@ -1,5 +1,6 @@
 /** Admission: whether an amount fits within a request's bounds and rate limits. Additions and holds share this rule. */
-import type { ByteReader, ByteWriter } from '../../bytes.ts';
+
+import { type ByteReader, type ByteWriter, MalformedError } from '../../bytes.ts';
 import {
   CONTENTION_RETRY_MS,
   MAX_LIMITS,
@@ -7,6 +8,9 @@ import {
   MAX_RESTRICTED_METERS,
   MAX_THRESHOLDS,
 } from '../../limits.ts';
+import { booked, chargedWithoutPlan, isAllowance, roomInAccount, withLedger } from '../accounts/account.ts';
+import { type Credits, creditsLeft } from '../accounts/credits.ts';
+import { decodeTerms, encodeTerms, type Terms } from '../accounts/terms.ts';
 import { type Holds, held, heldIn, heldOnlyIn } from '../holds/hold-groups.ts';
 import { type OperationResult, type Rejected, rejected, succeeded, type Threshold } from '../result.ts';
 import {
@@ -34,7 +38,9 @@ import {
   type Meter,
   meterFor,
   noWeakerThan,
+  openMeter,
   roomAt,
+  tagged,
   usedIn,
   withHigherRate,
 } from './meters.ts';
@@ -49,6 +55,8 @@ export interface Bounds {
   readonly mode?: (typeof MODES)[number] | undefined;
   /** 1 to MAX_THRESHOLDS whole percentages of each window's limit, which a result reports when it reaches them. */
   readonly warn?: readonly number[] | undefined;
+  /** Set if these are the bounds of a plan. Use `withTerms`. */
+  readonly terms?: Terms | undefined;
 }
 
 /**
@@ -60,11 +68,21 @@ export interface Bounds {
 export const MODES = ['soft', 'shadow', 'no plan', 'plan unknown', 'restricted', 'guarded'] as const;
 
 /** Just the bounds of an operation or a part. */
-export function boundsOnly({ min, max, limits, expiry, mode, warn }: Bounds): Bounds {
+export function boundsOnly({ min, max, limits, expiry, mode, warn, terms }: Bounds): Bounds {
   const bounds = { min, max, limits, expiry };
-  return mode === undefined && warn === undefined
+  return mode === undefined && warn === undefined && terms === undefined
     ? bounds
-    : { ...bounds, ...(mode && { mode }), ...(warn && { warn }) };
+    : { ...bounds, ...(mode && { mode }), ...(warn && { warn }), ...(terms && { terms }) };
+}
+
+/** `bounds` as those of a plan with `terms`, or without them as cluster version 1.1 has them. */
+export function withTerms(bounds: Bounds, terms: Terms | undefined): Bounds {
+  const limits = bounds.limits.map((limit): Limit => {
+    if (limit.type !== 'calendar') return limit;
+    const { isPlanned: _, ...plain } = limit;
+    return terms === undefined ? plain : { ...plain, isPlanned: true };
+  });
+  return boundsOnly({ ...bounds, limits, terms });
 }
 
 export function hasHistory(limit: Limit): boolean {
@@ -99,15 +117,18 @@ export interface Admitted {
   readonly isOverLimit?: true;
 }
 
-/** What the unreserved part of a commit is exempt from. */
+/** What an amount is exempt from. */
 export interface Exemptions {
   /** Admits the amount even if it exceeds a bound or a limit. */
   readonly force: boolean;
   /** The part of the amount that was already taken from the token buckets. */
   readonly prepaid: bigint;
+  /** In soft mode, an addition reports a cost that was already incurred, so it counts even if the customer is blocked. */
+  readonly isAddition: boolean;
 }
 
-const NO_EXEMPTIONS: Exemptions = { force: false, prepaid: 0n };
+export const NO_EXEMPTIONS: Exemptions = { force: false, prepaid: 0n, isAddition: false };
+export const ADDITION: Exemptions = { ...NO_EXEMPTIONS, isAddition: true };
 
 function costIn({ type }: Meter, amount: bigint, { prepaid }: Exemptions): bigint {
   return type === 'bucket' ? amount - prepaid : amount;
@@ -126,6 +147,14 @@ export function roomAbove({ total, holds }: Value, min: bigint): bigint {
 /** The amount that still fits in `meter`. It is negative if the limit was lowered, or a commit was forced. */
 export function roomIn({ holds }: Value, meter: Meter, { max }: Limit): bigint {
   return max - usedIn(meter) - heldIn(holds, meter.tag);
+}
+
+/** Like `roomIn`, but the allowance of `bounds` also has credits and overage. */
+export function roomUnder({ terms }: Bounds, value: Value, meter: Meter, limit: Limit, now: number): bigint {
+  const billing = terms?.billing;
+  return isAllowance(limit, billing)
+    ? roomInAccount(value, meter, limit.max, billing, now)
+    : roomIn(value, meter, limit);
 }
 
 /** A positive amount must fit together with all positive holds, and a negative one with all negative holds. */
@@ -185,23 +214,27 @@ function check(
   const limits = mode === 'restricted' ? noWeakerThan(value.meters, bounds.limits) : bounds.limits;
   const { force } = exemptions;
   if (mode === 'no plan' || mode === 'plan unknown') return rejected(mode, value);
+  const isBlocked = bounds.terms?.isBlocked === true && amount > 0n && !force;
+  const billing = bounds.terms?.billing;
+  if (isBlocked && mode !== 'shadow' && !(mode === 'soft' && exemptions.isAddition))
+    return rejected('blocked', value);
   if (!force && isTooLarge(value.total)) return rejected('too large', value);
   if (!force && !isWithinBounds(value, amount, bounds)) {
     const after = withHigherRates(afterRejection(value, amount, bounds, now), limits);
     return rejected('out of bounds', after, ttlFrom(after.ttl, null, now)?.ends ?? null);
   }
-  if (limits.length === 0)
+  if (limits.length === 0 && !isBlocked)
     return { type: 'admitted', meters: NO_METERS, others: value.meters, holds: value.holds };
   const keepsFixedTtl = expiry === null && value.ttl !== null && value.ttl.kind === undefined;
   if (keepsFixedTtl && !force && limits.some(hasHistory)) return rejected('fixed ttl', value);
   const meters: Meter[] = [];
-  let retryAt: number | null = null;
+  let retryAt = isBlocked ? now : null;
   for (const limit of limits) {
     const meter = meterFor(value.meters, limit, now);
     if (meter === null) return rejected('period ended', value);
-    meters.push(meter);
+    meters.push(billing ? withLedger(meter, billing) : meter);
     const cost = costIn(meter, amount, exemptions);
-    if (!force && cost > 0n && cost > roomIn(value, meter, limit))
+    if (!force && cost > 0n && cost > roomUnder(bounds, value, meter, limit, now))
       retryAt = Math.max(retryAt ?? 0, roomAt(meter, limit.max, cost + heldIn(value.holds, meter.tag)));
   }
   if (retryAt !== null && mode === 'shadow') {
@@ -214,7 +247,7 @@ function check(
     const after = expiry?.type === 'idle' ? afterRejection(value, amount, bounds, now) : value;
     return rejected('out of bounds', withHigherRates(after, limits), retryAt);
   }
-  const others = value.meters.filter((meter) => !limits.some((limit) => isMeterOf(meter, limit)));
+  const others = value.meters.filter((meter) => !limits.some((limit) => isReplaced(value, meter, limit)));
   const admitted: Admitted = { type: 'admitted', meters, others, holds: value.holds };
   if (retryAt !== null) return { ...withinMaxMeters(admitted), isOverLimit: true };
   if (mode !== 'restricted' || leavesRoomForPlan(value.meters, limits)) return withinMaxMeters(admitted);
@@ -227,21 +260,27 @@ function check(
   );
 }
 
+/** Whether the meter for `limit` takes the place of `one`. */
+function isReplaced({ meters }: Value, one: Meter, limit: Limit): boolean {
+  return isMeterOf(one, limit) && (isClosed(one) || one === openMeter(meters, limit));
+}
+
 /** Whether a plan could still add its meters after those of `limits`, without dropping any. */
 function leavesRoomForPlan(meters: readonly Meter[], limits: readonly Limit[]): boolean {
   const added = limits.filter((limit) => !meters.some((one) => isMeterOf(one, limit))).length;
   return added === 0 || added + meters.filter((one) => !isClosedPeriod(one)).length <= MAX_RESTRICTED_METERS;
 }
 
-/** Makes room for the request's meters, by dropping those of the others that end first. */
+/** Makes room for the request's meters, by dropping those of the others that end first. A period with a ledger stays open. */
 function withinMaxMeters(admitted: Admitted): Admitted {
   const { meters, holds } = admitted;
   if (admitted.others.length + meters.length <= MAX_METERS) return admitted;
-  const windows = admitted.others.filter((one) => !isClosedPeriod(one)).sort((a, b) => a.ends - b.ends);
+  const stays = (one: Meter) => isClosedPeriod(one) || one.ledger !== undefined;
+  const windows = admitted.others.filter((one) => !stays(one)).sort((a, b) => a.ends - b.ends);
   const excess = windows.length + meters.length - MAX_METERS;
   if (excess <= 0) return admitted;
   const others = [
-    ...admitted.others.filter(isClosedPeriod),
+    ...admitted.others.filter(stays),
     ...closedEarly(windows.slice(0, excess)),
     ...windows.slice(excess),
   ];
@@ -255,13 +294,20 @@ function withinMaxMeters(admitted: Admitted): Admitted {
 export function withHigherRates(value: Value, limits: readonly Limit[]): Value {
   if (!limits.some(({ type }) => type === 'bucket')) return value;
   const meters = value.meters.map((meter) => withHigherRate(meter, limits));
-  return valueWith(value.total, value.exists, value.ttl, meters, value.holds);
+  return valueWith(value.total, value.exists, value.ttl, meters, value.holds, value.credits);
 }
 
 /** Whether even a fresh window would reject `amount`, in which case retrying is pointless. */
-export function fitsNoWindow(amount: bigint, { min, max, limits }: Bounds, { total }: Value): boolean {
+export function fitsNoWindow(
+  amount: bigint,
+  { min, max, limits, terms }: Bounds,
+  { total, credits }: Value,
+): boolean {
   const isOutside = (sum: bigint) => (max !== null && sum > max) || (min !== null && sum < min);
-  return (isOutside(amount) && isOutside(total + amount)) || limits.some((limit) => amount > limit.max);
+  const billing = terms?.billing;
+  const sizeOf = (limit: Limit) =>
+    limit.max + (isAllowance(limit, billing) ? billing.overage + creditsLeft(credits, 0) : 0n);
+  return (isOutside(amount) && isOutside(total + amount)) || limits.some((limit) => amount > sizeOf(limit));
 }
 
 const NO_METERS: readonly Meter[] = [];
@@ -273,17 +319,61 @@ export function addWithin(
   bounds: Bounds,
   now: number,
   version: ClusterVersion,
-  exemptions = NO_EXEMPTIONS,
+  exemptions = ADDITION,
 ): OperationResult {
   const admitted = admit(value, amount, bounds, now, version, exemptions);
   if (admitted.type !== 'admitted') return admitted;
   const { meters: own, others, holds } = admitted;
-  const meters =
+  const { meters, credits } =
     own.length === 0
-      ? others
-      : [...others, ...own.map((meter) => charged(meter, costIn(meter, amount, exemptions)))];
-  const after = valueWith(value.total + amount, true, ttlAfter(value, bounds, now), meters, holds);
+      ? { meters: others, credits: value.credits }
+      : chargedTo(admitted, value.credits, amount, bounds, now, exemptions);
+  const after = valueWith(value.total + amount, true, ttlAfter(value, bounds, now), meters, holds, credits);
   return succeededWithin(value, after, bounds, admitted.isOverLimit);
+}
+
+/** All meters and the credits, after `amount` is charged. */
+function chargedTo(
+  { meters: own, others }: Admitted,
+  before: Credits,
+  amount: bigint,
+  { limits, terms }: Bounds,
+  time: number,
+  exemptions: Exemptions,
+): { readonly meters: readonly Meter[]; readonly credits: Credits } {
+  const billing = terms?.billing;
+  const meters = [...others];
+  let credits = before;
+  for (let at = 0; at < own.length; at += 1) {
+    const [meter, limit] = [own[at] as Meter, limits[at] as Limit];
+    if (isAllowance(limit, billing)) {
+      const booking = booked(meter, credits, amount, {
+        plan: billing.plan,
+        allowance: limit.max,
+        isAdmission: true,
+        time,
+      });
+      meters.push(booking.period);
+      credits = booking.credits;
+    } else meters.push((billing ? charged : chargedWithoutPlan)(meter, costIn(meter, amount, exemptions)));
+  }
+  return { meters, credits };
+}
+
+/** The meters of a hold that was admitted under `bounds`, with tags from `tag` on. Its period gets the plan's line and allowance. */
+export function heldMeters(
+  { meters }: Admitted,
+  { limits, terms }: Bounds,
+  amount: bigint,
+  tag: number,
+): Meter[] {
+  const billing = terms?.billing;
+  return meters.map((one, at) => {
+    const [meter, limit] = [tagged(one, tag + at), limits[at] as Limit];
+    if (!isAllowance(limit, billing)) return meter;
+    const booking = { plan: billing.plan, allowance: limit.max, isAdmission: amount > 0n, time: 0 };
+    return booked(meter, undefined, 0n, booking).period;
+  });
 }
 
 /** Like `succeeded`, with the notices that `bounds` call for. */
@@ -297,9 +387,9 @@ export function succeededWithin(
   if (warn === undefined && !isOverLimit) return result;
   const thresholds: Threshold[] = [];
   for (const limit of limits) {
-    const meter = after.meters.find((one) => isMeterOf(one, limit));
+    const meter = openMeter(after.meters, limit);
     if (meter === undefined || limit.type === 'bucket') continue;
-    const used = before.meters.find((one) => isMeterOf(one, limit))?.used ?? 0n;
+    const used = openMeter(before.meters, limit)?.used ?? 0n;
     for (const percent of warn ?? []) {
       const share = limit.max * BigInt(percent);
       if (100n * used < share && share <= 100n * meter.used) thresholds.push({ window: meter.id, percent });
@@ -335,23 +425,26 @@ function afterRejection(value: Value, amount: bigint, bounds: Bounds, now: numbe
     (min === null || amount >= min) &&
     limits.every((limit) => amount <= limit.max);
   if (!lacksTtl || !fitsEmptyCounter()) return value;
-  return valueWith(value.total, true, ttlFrom(null, expiry, now), value.meters, value.holds);
+  return valueWith(value.total, true, ttlFrom(null, expiry, now), value.meters, value.holds, value.credits);
 }
 
-/** Added to the number of limits if `mode` and `warn` follow. */
+/** Added to the number of limits if `mode`, `warn` and `terms` follow. */
 const HAS_OPTIONS = MAX_LIMITS + 1;
 const MODE_CODES = [undefined, ...MODES];
+/** Added to the code of the mode. */
+const HAS_TERMS = 16;
 
-export function encodeBounds(to: ByteWriter, { min, max, limits, expiry, mode, warn }: Bounds): void {
-  const hasOptions = mode !== undefined || warn !== undefined;
+export function encodeBounds(to: ByteWriter, { min, max, limits, expiry, mode, warn, terms }: Bounds): void {
+  const hasOptions = mode !== undefined || warn !== undefined || terms !== undefined;
   to.optional(min, (bound) => to.integer(bound));
   to.optional(max, (bound) => to.integer(bound));
   to.natural(limits.length + (hasOptions ? HAS_OPTIONS : 0));
   for (const limit of limits) encodeLimit(to, limit);
   encodeExpiry(to, expiry);
   if (!hasOptions) return;
-  to.natural(MODE_CODES.indexOf(mode));
+  to.natural(MODE_CODES.indexOf(mode) + (terms === undefined ? 0 : HAS_TERMS));
   to.list(warn ?? [], (percent) => to.natural(percent));
+  if (terms !== undefined) encodeTerms(to, terms);
 }
 
 export function decodeBounds(from: ByteReader): Bounds {
@@ -362,8 +455,17 @@ export function decodeBounds(from: ByteReader): Bounds {
   for (let at = 0; at < limits.length; at += 1) limits[at] = decodeLimit(from);
   const expiry = decodeExpiry(from);
   if (head < HAS_OPTIONS) return { min, max, limits, expiry };
-  const mode = MODE_CODES[from.choice(MODE_CODES.length, 'mode')];
+  const code = from.choice(HAS_TERMS + MODE_CODES.length, 'mode');
+  if (code % HAS_TERMS >= MODE_CODES.length) throw new MalformedError('mode', 'a known one', code);
+  const mode = MODE_CODES[code % HAS_TERMS];
   const warn = new Array<number>(from.choice(MAX_THRESHOLDS + 1, 'thresholds'));
   for (let at = 0; at < warn.length; at += 1) warn[at] = from.natural('percentage');
-  return boundsOnly({ min, max, limits, expiry, mode, warn: warn.length === 0 ? undefined : warn });
+  const bounds: { -readonly [K in keyof Bounds]: Bounds[K] } = { min, max, limits, expiry };
+  if (mode !== undefined) bounds.mode = mode;
+  if (warn.length > 0) bounds.warn = warn;
+  if (code < HAS_TERMS) return bounds;
+  // Like `withTerms`, without the copies, because the leader decodes every write.
+  bounds.terms = decodeTerms(from);
+  for (const limit of limits) if (limit.type === 'calendar') (limit as { isPlanned?: true }).isPlanned = true;
+  return bounds;
 }

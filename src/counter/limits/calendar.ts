@@ -73,6 +73,20 @@ export function leewayOf(calendar: Calendar): number {
   return (calendar.startsWith('day/') ? 10 : 24) * HOUR_MS;
 }
 
+/** Whether two calendars have the same unit and anchor, so that they differ at most in their zones. */
+export function isSameCycle(a: Calendar, b: Calendar): boolean {
+  if (a.charCodeAt(0) !== b.charCodeAt(0)) return false;
+  return a.startsWith(b.slice(0, b.indexOf('/', b.indexOf('/') + 1) + 1));
+}
+
+/**
+ * For how many milliseconds after the end of a period the same boundary may still come in another zone, but less than half a
+ * period. Offsets range from -12 to +14 hours. It is never less than `leewayOf`.
+ */
+export function zoneSpreadOf(calendar: Calendar): number {
+  return Math.min(26 * HOUR_MS, longestPeriodOf(calendar) / 2 - 1);
+}
+
 /** Time zone arithmetic takes tens of microseconds, and its result is the same for a whole period. */
 const cache = new Map<Calendar, { readonly from: number; readonly ends: PeriodEnds; start?: number }>();
 const MAX_CACHED = 16_384;

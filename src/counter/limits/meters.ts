@@ -6,12 +6,22 @@ import type { ByteReader, ByteWriter } from '../../bytes.ts';
 import { MalformedError } from '../../bytes.ts';
 import {
   CLOCK_SET_BACK_MS,
+  FINAL_AFTER_MS,
   MAX_CALENDAR_BYTES,
   MAX_HISTORY,
+  MAX_HOLD_DELAY_MS,
   MAX_TIME_MS,
   MAX_WINDOW_MS,
 } from '../../limits.ts';
-import { type Calendar, leewayOf, longestPeriodOf, type PeriodEnds } from './calendar.ts';
+import { decodeLedger, decodeUsage, EMPTY_LEDGER, encodeLedger, type Ledger } from '../accounts/ledger.ts';
+import {
+  type Calendar,
+  isSameCycle,
+  leewayOf,
+  longestPeriodOf,
+  type PeriodEnds,
+  zoneSpreadOf,
+} from './calendar.ts';
 
 export type Limit =
   /** At most `max` per window of `length` milliseconds. The first request starts a window. */
@@ -26,12 +36,11 @@ export type Limit =
       readonly history?: number;
       /** With `history`: the start of the current period. */
       readonly start?: number;
+      /** Set if its bounds have `terms`. It then continues an open period from another zone. */
+      readonly isPlanned?: true;
     }
   /** A token bucket that holds `max` tokens, and gains `count` of them per `length` milliseconds. */
   | { readonly type: 'bucket'; readonly max: bigint; readonly length: number; readonly count: bigint };
-
-/** The `max` of a limit that only counts. It is far above any amount or total that an operation allows. */
-export const UNLIMITED = 2n ** 160n;
 
 /** A period that was `cut` is closed, but its end hasn't come yet, so another one with the same end may follow. */
 export const PERIOD_STATUSES = ['open', 'cut', 'ended'] as const;
@@ -67,17 +76,25 @@ export interface Meter {
   readonly tag: number;
   /** Set if a calendar window is kept after it closes. `from` is then the start of its period, and neither end ever moves. */
   readonly history?: History;
+  /** Only with `history`, under a policy. Since cluster version 1.2. */
+  readonly ledger?: Ledger;
+  /** Set if a calendar window without `history` has been charged under a plan. Since cluster version 1.2. */
+  readonly isPlanned?: true;
 }
 
 function meter(
-  one: Pick<Meter, 'type' | 'id' | 'count' | 'overflow' | 'tag' | 'history'>,
+  one: Pick<Meter, 'type' | 'id' | 'count' | 'overflow' | 'tag' | 'history' | 'ledger' | 'isPlanned'>,
   from: number,
   ends: number,
   used: bigint,
   overflow = one.overflow,
 ): Meter {
-  const { type, id, count, tag, history } = one;
-  if (history !== undefined) return { type, id, from, ends, used, count, overflow, tag, history };
+  const { type, id, count, tag, history, ledger, isPlanned } = one;
+  if (history !== undefined)
+    return ledger === undefined
+      ? { type, id, from, ends, used, count, overflow, tag, history }
+      : { type, id, from, ends, used, count, overflow, tag, history, ledger };
+  if (isPlanned) return { type, id, from, ends, used, count, overflow, tag, isPlanned };
   return {
     type,
     id,
@@ -103,7 +120,24 @@ function idOf(limit: Limit): Meter['id'] {
 }
 
 export function isMeterOf(one: Meter, limit: Limit): boolean {
-  return one.type === limit.type && !isClosedPeriod(one) && one.id === idOf(limit);
+  return !isClosedPeriod(one) && isOfLimit(one, limit);
+}
+
+function isOfLimit({ type, id }: Meter, limit: Limit): boolean {
+  if (type !== limit.type) return false;
+  if (id === idOf(limit)) return true;
+  return limit.type === 'calendar' && limit.isPlanned === true && isSameCycle(id as Calendar, limit.calendar);
+}
+
+/** The meter that `limit` has open. Before cluster version 1.2, a change of zone opened another, so the same zone goes first. */
+export function openMeter(meters: readonly Meter[], limit: Limit): Meter | undefined {
+  let found: Meter | undefined;
+  for (const one of meters) {
+    if (isClosed(one) || !isOfLimit(one, limit)) continue;
+    if (one.id === idOf(limit)) return one;
+    found = one;
+  }
+  return found;
 }
 
 /**
@@ -112,28 +146,38 @@ export function isMeterOf(one: Meter, limit: Limit): boolean {
  */
 export function meterFor(meters: readonly Meter[], limit: Limit, now: number): Meter | null {
   const count = limit.type === 'bucket' ? limit.count : 0n;
-  const stored = meters.find((one) => isMeterOf(one, limit));
-  if (stored !== undefined && !isClosed(stored)) return withHistory(withCount(stored, count), limit);
-  // By the origin's time zone data, a closed period may not have ended yet. The rest of it counts toward the next one.
-  let after = stored === undefined ? now : Math.max(now, forgottenAt(stored));
-  const id = idOf(limit);
-  for (const one of meters) if (one.id === id) after = Math.max(after, blockedUntil(one, now));
+  const stored = openMeter(meters, limit);
+  if (stored !== undefined) return withHistory(withCount(stored, count), limit);
+  // In the origin's zone, or by its time zone data, a closed period may not have ended yet. The rest counts toward the next one.
+  const earlier = meters.filter((one) => isOfLimit(one, limit));
+  let after = now;
+  for (const one of earlier)
+    after = Math.max(after, isClosedPeriod(one) ? blockedUntil(one, now) : forgottenAt(one));
   const ends = limit.type === 'calendar' ? limit.ends.find((end) => end > after) : now + limit.length;
   if (ends === undefined) return null;
-  const opened = withHistory(
-    meter({ type: limit.type, id, count, overflow: 0n, tag: 0 }, now, ends, 0n),
-    limit,
-  );
-  return opened.history !== undefined && isPremature(opened, now) ? null : opened;
+  const empty = meter({ type: limit.type, id: idOf(limit), count, overflow: 0n, tag: 0 }, now, ends, 0n);
+  const opened = withHistory(empty, limit);
+  if (opened.history === undefined) return opened;
+  // After a change of zone, a period starts where the last one ended.
+  const last = earlier.findLast((one) => one.id !== opened.id && blockedUntil(one, now) >= opened.from);
+  const period = last === undefined ? opened : meter(opened, last.ends, ends, 0n);
+  return isPremature(period, now) ? null : period;
 }
 
-/** A request without `history` leaves it on. */
-function withHistory(one: Meter, limit: Limit): Meter {
-  if (limit.type !== 'calendar' || limit.history === undefined || limit.history === one.history?.periods)
-    return one;
+/** A request without `history` leaves it on, and one without a plan leaves `isPlanned`. */
+export function withHistory(one: Meter, limit: Limit): Meter {
+  if (limit.type !== 'calendar' || (limit.history ?? one.history?.periods) === one.history?.periods) {
+    const isNew = limit.type === 'calendar' && limit.isPlanned && !one.isPlanned && one.history === undefined;
+    return isNew ? meter({ ...one, isPlanned: true }, one.from, one.ends, one.used) : one;
+  }
   const start = one.ends === limit.ends[1] ? limit.ends[0] : (limit.start ?? one.from);
   const from = one.history === undefined && start < one.ends ? start : one.from;
-  return meter({ ...one, history: { periods: limit.history, status: 'open' } }, from, one.ends, one.used);
+  return meter(
+    { ...one, history: { periods: limit.history as number, status: 'open' } },
+    from,
+    one.ends,
+    one.used,
+  );
 }
 
 /** A period that has ended must not start again, so a new one has to end after this time. It is 0 for any other meter. */
@@ -152,9 +196,11 @@ export function isClosedPeriod({ history }: Meter): boolean {
   return history !== undefined && history.status !== 'open';
 }
 
-/** When a meter with history is dropped. It is 0 for any other. */
-export function droppedAt({ id, ends, history }: Meter): number {
-  return history === undefined ? 0 : ends + history.periods * longestPeriodOf(id as Calendar);
+/** When a meter with history is dropped. It is 0 for any other. With a ledger, its retention starts once it must be final. */
+export function droppedAt({ id, ends, tag, history, ledger }: Meter): number {
+  if (history === undefined) return 0;
+  const delay = ledger === undefined ? 0 : FINAL_AFTER_MS + (tag === 0 ? 0 : MAX_HOLD_DELAY_MS);
+  return ends + delay + history.periods * longestPeriodOf(id as Calendar);
 }
 
 /** A meter with history as of `now`, or null if it is dropped. */
@@ -174,6 +220,14 @@ export function closedEarly(meters: readonly Meter[]): Meter[] {
 export function withStatus(one: Meter, status: History['status']): Meter {
   const history = one.history as History;
   return history.status === status ? one : { ...one, history: { periods: history.periods, status } };
+}
+
+export function withoutLines(one: Meter): Meter {
+  if (one.ledger === undefined) return one;
+  const { type, id, from, ends, used, count, overflow, tag, history } = one as Required<Meter>;
+  const { credited, over, allowance, waived } = one.ledger;
+  const ledger = { credited, over, allowance, waived, lines: EMPTY_LEDGER.lines };
+  return { type, id, from, ends, used, count, overflow, tag, history, ledger };
 }
 
 function withCount(one: Meter, count: bigint): Meter {
@@ -208,9 +262,12 @@ export function isClosed(one: Meter): boolean {
   return one.type === 'calendar' && (one.from === one.ends || isClosedPeriod(one));
 }
 
-/** From when on all time zone data agrees that the meter's period has ended. It is 0 if that is never in doubt. */
-export function forgottenAt({ id, ends }: Meter): number {
-  const leeway = typeof id === 'string' ? leewayOf(id) : 0;
+/**
+ * From when on all time zone data agrees that the meter's period has ended, and under a plan all zones do. It is 0 if that is
+ * never in doubt.
+ */
+export function forgottenAt({ id, ends, isPlanned, ledger }: Meter): number {
+  const leeway = typeof id !== 'string' ? 0 : isPlanned || ledger ? zoneSpreadOf(id) : leewayOf(id);
   return leeway === 0 ? 0 : ends + leeway;
 }
 
@@ -346,12 +403,20 @@ const WITH_OVERFLOW = TYPES.length;
  */
 const PERIOD = WITH_OVERFLOW + 1;
 const NEXT_PERIOD = PERIOD + PERIOD_STATUSES.length;
-const METER_FORMS = NEXT_PERIOD + PERIOD_STATUSES.length;
+/** Since cluster version 1.2: added to either form if a ledger follows, and the form of a calendar with `isPlanned`. */
+const WITH_LEDGER = 2 * PERIOD_STATUSES.length;
+const PLANNED = PERIOD + 2 * WITH_LEDGER;
 
-export function encodeMeter(to: ByteWriter, one: Meter, previous?: Meter): void {
-  const { type, id, from, ends, used, count, overflow, tag, history } = one;
-  if (history !== undefined) return void encodePeriod(to, one, history, previous);
-  to.natural(2 * (overflow === 0n ? TYPES.indexOf(type) : WITH_OVERFLOW) + (tag === 0 ? 0 : 1));
+/** `labels` is described at `encodeLedger`. */
+export function encodeMeter(to: ByteWriter, one: Meter, previous: Meter | undefined, labels: string[]): void {
+  const { type, id, from, ends, used, count, overflow, tag, history, ledger } = one;
+  if (history !== undefined) {
+    encodePeriod(to, one, history, previous);
+    if (ledger !== undefined) encodeLedger(to, ledger, used, labels);
+    return;
+  }
+  const form = one.isPlanned ? PLANNED : overflow === 0n ? TYPES.indexOf(type) : WITH_OVERFLOW;
+  to.natural(2 * form + (tag === 0 ? 0 : 1));
   if (tag !== 0) to.natural(tag);
   if (typeof id === 'string') to.text(id);
   else to.natural(id);
@@ -364,12 +429,13 @@ export function encodeMeter(to: ByteWriter, one: Meter, previous?: Meter): void 
 
 function encodePeriod(
   to: ByteWriter,
-  { id, from, ends, used, tag }: Meter,
+  { id, from, ends, used, tag, ledger }: Meter,
   { periods, status }: History,
   previous?: Meter,
 ): void {
   const isNext = previous?.ends === from && previous.id === id && previous.history?.periods === periods;
-  to.natural(2 * ((isNext ? NEXT_PERIOD : PERIOD) + PERIOD_STATUSES.indexOf(status)) + (tag === 0 ? 0 : 1));
+  const form = (isNext ? NEXT_PERIOD : PERIOD) + PERIOD_STATUSES.indexOf(status) + (ledger ? WITH_LEDGER : 0);
+  to.natural(2 * form + (tag === 0 ? 0 : 1));
   if (tag !== 0) to.natural(tag);
   if (!isNext) {
     to.text(id as Calendar);
@@ -380,7 +446,14 @@ function encodePeriod(
   to.integer(used);
 }
 
-function decodePeriod(reader: ByteReader, form: number, tag: number, previous?: Meter): Meter {
+function decodePeriod(
+  reader: ByteReader,
+  code: number,
+  tag: number,
+  previous: Meter | undefined,
+  labels: string[],
+): Meter {
+  const form = code < PERIOD + WITH_LEDGER ? code : code - WITH_LEDGER;
   if (form >= NEXT_PERIOD && previous?.history === undefined)
     throw new MalformedError('meter type', 'an earlier period', form);
   const before = form >= NEXT_PERIOD ? previous : undefined;
@@ -390,16 +463,19 @@ function decodePeriod(reader: ByteReader, form: number, tag: number, previous?: 
   const ends = from + 1 + reader.choice(MAX_TIME_MS - from, 'length of a period');
   const status = PERIOD_STATUSES[(form - PERIOD) % PERIOD_STATUSES.length] as History['status'];
   const used = decodeUsage(reader);
+  const [type, count, overflow, history] = ['calendar', 0n, 0n, { periods, status }] as const;
+  if (code === form) return { type, id, from, ends, used, count, overflow, tag, history };
   return {
-    type: 'calendar',
+    type,
     id,
     from,
     ends,
     used,
-    count: 0n,
-    overflow: 0n,
+    count,
+    overflow,
     tag,
-    history: { periods, status },
+    history,
+    ledger: decodeLedger(reader, used, labels),
   };
 }
 
@@ -407,17 +483,12 @@ function decodePeriods(from: ByteReader): number {
   return 1 + from.choice(MAX_HISTORY, 'history');
 }
 
-function decodeUsage(from: ByteReader): bigint {
-  const used = from.integer('usage of a limit');
-  if (used < 0n) throw new MalformedError('usage of a limit', 'at least 0', used);
-  return used;
-}
-
-export function decodeMeter(reader: ByteReader, previous?: Meter): Meter {
-  const head = reader.choice(2 * METER_FORMS, 'meter type');
-  const type = TYPES[head >> 1] ?? 'bucket';
+export function decodeMeter(reader: ByteReader, previous: Meter | undefined, labels: string[]): Meter {
+  const head = reader.choice(2 * (PLANNED + 1), 'meter type');
+  const isPlanned = head >> 1 === PLANNED;
+  const type = isPlanned ? 'calendar' : (TYPES[head >> 1] ?? 'bucket');
   const tag = head & 1 ? reader.natural('meter tag') : 0;
-  if (head >> 1 >= PERIOD) return decodePeriod(reader, head >> 1, tag, previous);
+  if (head >> 1 >= PERIOD && !isPlanned) return decodePeriod(reader, head >> 1, tag, previous, labels);
   const id = type === 'calendar' ? reader.text('calendar', MAX_CALENDAR_BYTES) : decodeLength(reader);
   const from = reader.choice(MAX_TIME_MS, 'start of a window');
   const ends = from + (typeof id === 'string' ? reader.choice(MAX_TIME_MS, 'length of a window') : id);
@@ -425,6 +496,7 @@ export function decodeMeter(reader: ByteReader, previous?: Meter): Meter {
   const used = decodeUsage(reader);
   const overflow = head >> 1 === WITH_OVERFLOW ? reader.integer('overflow of a bucket') : 0n;
   if (overflow < 0n) throw new MalformedError('overflow of a bucket', 'at least 0', overflow);
+  if (isPlanned) return { type, id, from, ends, used, count, overflow, tag, isPlanned };
   return meter({ type, id, count, overflow, tag }, from, ends, used);
 }
 

@@ -4,7 +4,9 @@
  */
 
 import type { Expiry } from '../value.ts';
-import type { Bounds } from './bounds.ts';
+import { type ClusterVersion, V1_2 } from '../version.ts';
+import { type Bounds, boundsOnly, withTerms } from './bounds.ts';
+import type { CalendarUnit } from './calendar.ts';
 
 /** A customer's plan and overrides, as an opaque canonical string of at most MAX_ASSIGNMENT_BYTES. */
 export type Assignment = string;
@@ -18,6 +20,8 @@ export interface Policy {
   readonly mode: (typeof POLICY_MODES)[number];
   /** `never` or `idle`. */
   readonly expiry: Expiry;
+  /** The calendar unit whose periods have lines. Null if the policy has no history. */
+  readonly billingUnit: CalendarUnit | null;
   /** Must be pure, and quick enough to call for every write. `now` is a Unix time in milliseconds. */
   resolve(assignment: Assignment, now: number): Plan;
 }
@@ -30,6 +34,8 @@ export interface Plan {
   readonly name: string | null;
   /** They have the policy's expiry and the current calendar periods. Their `mode` says if the plan is missing or unknown. */
   readonly bounds: Bounds;
+  /** Set if the plan is unknown only because of the cluster version. */
+  readonly needsUpgrade?: true;
 }
 
 /** Marks an operation or a part whose bounds are yet to be resolved. The marks are never encoded. */
@@ -37,6 +43,26 @@ export interface Governed {
   readonly policy?: Policy | undefined;
   /** Without a policy: what becomes of it if the counter turns out to be protected. See guard.ts. */
   readonly guard?: 'audit' | 'restrict' | 'deny' | undefined;
+}
+
+/** An operation of a kind that `takesPlan`. */
+export interface WithPlan {
+  /** The bounds of the counter's plan just before the operation. Omitted without a policy, and before cluster version 1.2. */
+  readonly currentPlan?: Bounds;
+}
+
+/** Whether a plan has a field that version 1.1 doesn't know. */
+export function hasNewTerms({ terms }: Bounds): boolean {
+  return terms !== undefined && (terms.isBlocked || (terms.billing?.overage ?? 0n) > 0n);
+}
+
+/** `plan` as a cluster at `version` can apply it. If that can't enforce it, the plan is unknown. */
+export function planAt(plan: Plan, version: ClusterVersion): Plan {
+  if (version >= V1_2) return plan;
+  const bounds = withTerms(plan.bounds, undefined);
+  return hasNewTerms(plan.bounds)
+    ? { ...plan, bounds: { ...bounds, mode: 'plan unknown' }, needsUpgrade: true }
+    : { ...plan, bounds };
 }
 
 /** The bounds that a request was admitted or rejected by. `plan` is never encoded. */
@@ -56,7 +82,16 @@ export function underPlan<C extends Bounds & Governed & { readonly amount: bigin
   const keepsMax =
     bounds.max === null || charge.amount < 0n || (charge.max !== null && charge.max < bounds.max);
   const max = keepsMax ? charge.max : bounds.max;
-  return { ...charge, max, limits, expiry: bounds.expiry, mode, warn, plan, policy: undefined };
+  const terms = keepsMax && bounds.terms?.hasMax ? { ...bounds.terms, hasMax: false } : bounds.terms;
+  return { ...charge, max, limits, expiry: bounds.expiry, mode, warn, terms, plan, policy: undefined };
+}
+
+/** The bounds of `plan` for more of a hold that has the bounds `held`. Its caller's `min` and `max` still apply. */
+export function underLaterPlan(held: Bounds, plan: Bounds, amount: bigint): Bounds {
+  const own = held.terms?.hasMax ? null : held.max;
+  const hasMax = plan.max !== null && amount > 0n && (own === null || plan.max <= own);
+  const terms = plan.terms && { ...plan.terms, hasMax };
+  return boundsOnly({ ...plan, min: held.min, max: hasMax ? plan.max : own, terms });
 }
 
 /** `needs assign` lowers or resets usage. A `conflict` would erase usage or bypass the limits. */

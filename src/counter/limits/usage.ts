@@ -1,22 +1,29 @@
 /** A counter's usage by calendar period (docs/internals/protocol.md, "Closed periods"). Times are Unix times in milliseconds. */
 
-import { FINAL_AFTER_MS, MAX_CLOSED_PERIODS } from '../../limits.ts';
+import { FINAL_AFTER_MS, MAX_CLOSED_PERIODS, MAX_STORED_METERS } from '../../limits.ts';
+import { hasLines } from '../accounts/account.ts';
+import { type Split, totalOf } from '../accounts/ledger.ts';
 import { heldIn, heldOnlyIn, holdsAt } from '../holds/hold-groups.ts';
 import type { ClosedTime } from '../register/closed-time.ts';
 import { type Value, valueWith, visibleValue } from '../value.ts';
 import { type Calendar, longestPeriodOf, periodStart } from './calendar.ts';
 import { isClosed, isClosedPeriod, type Meter } from './meters.ts';
 
-export interface UsagePeriod {
+/** One line of a period, or the total of a period without lines, which counts as included. */
+export interface UsagePeriod extends Split {
+  /** Null if the period isn't of the billing unit. Undefined if it has no ledger, so that the stored value doesn't say. */
+  readonly plan: string | null | undefined;
   readonly calendar: Calendar;
   readonly start: number;
   readonly end: number;
   readonly used: bigint;
-  /** What live holds have reserved in it. */
+  /** What live holds have reserved in the period. Only its last line has it. */
   readonly held: bigint;
   readonly isOpen: boolean;
-  /** Whether `used` can no longer change. */
+  /** Whether its amounts can no longer change. */
   readonly isFinal: boolean;
+  /** False if the period has no history, and will be gone once it ends. */
+  readonly isRetained: boolean;
 }
 
 /**
@@ -34,23 +41,31 @@ export function usageOf(
   const unsettled = holdsAt(stored.holds, settledAt);
   const periods: UsagePeriod[] = [];
   for (const meter of meters) {
-    const { id, from, ends, used, tag, history } = meter;
+    const { id, from, ends, used, tag, history, ledger } = meter;
     if (typeof id !== 'string') continue;
-    periods.push({
-      calendar: id,
-      start: history === undefined ? (periodStart(id, now) ?? from) : from,
-      end: ends,
-      used,
-      held: heldIn(holds, tag),
-      isOpen: !isClosed(meter),
-      isFinal: ends <= settledAt && heldIn(unsettled, tag) === 0n,
-    });
+    const total = { plan: ledger && null, included: used + (ledger?.waived ?? 0n), credited: 0n, over: 0n };
+    const lines = ledger?.lines.length ? ledger.lines : [total];
+    for (const line of lines)
+      periods.push({
+        plan: line.plan,
+        calendar: id,
+        start: history === undefined ? (periodStart(id, now) ?? from) : from,
+        end: ends,
+        included: line.included,
+        credited: line.credited,
+        over: line.over,
+        used: totalOf(line),
+        held: line === lines.at(-1) ? heldIn(holds, tag) : 0n,
+        isOpen: !isClosed(meter),
+        isFinal: ends <= settledAt && heldIn(unsettled, tag) === 0n,
+        isRetained: history !== undefined,
+      });
   }
   return periods.sort((a, b) => a.end - b.end);
 }
 
 /**
- * Adds up the parts of periods that were closed early, latest first, as far as MAX_CLOSED_PERIODS requires. A part with
+ * Adds up the parts of periods without a ledger that were closed early, latest first, as far as MAX_CLOSED_PERIODS requires. A part with
  * live holds stays, because their commits refer to its tag. Returns `value` itself if nothing is merged.
  */
 export function withMergedPeriods(value: Value): Value {
@@ -59,7 +74,7 @@ export function withMergedPeriods(value: Value): Value {
   const meters = [...value.meters];
   for (let at = meters.length - 1; at >= 0 && value.meters.length - meters.length < excess; at -= 1) {
     const part = meters[at] as Meter;
-    if (!isClosedPeriod(part) || heldIn(value.holds, part.tag) > 0n) continue;
+    if (!isClosedPeriod(part) || part.ledger !== undefined || heldIn(value.holds, part.tag) > 0n) continue;
     const into = meters.findLastIndex((other, index) => index !== at && isSamePeriod(part, other));
     const other = meters[into];
     if (other === undefined) continue;
@@ -67,22 +82,46 @@ export function withMergedPeriods(value: Value): Value {
     meters.splice(at, 1);
   }
   if (meters.length === value.meters.length) return value;
-  return valueWith(value.total, value.exists, value.ttl, meters, heldOnlyIn(value.holds, meters));
+  return valueWith(
+    value.total,
+    value.exists,
+    value.ttl,
+    meters,
+    heldOnlyIn(value.holds, meters),
+    value.credits,
+  );
 }
 
 function isSamePeriod(a: Meter, b: Meter): boolean {
   const hasSameHistory = a.history?.periods === b.history?.periods && a.history?.status === b.history?.status;
-  return a.id === b.id && a.from === b.from && a.ends === b.ends && hasSameHistory;
+  return a.id === b.id && a.from === b.from && a.ends === b.ends && hasSameHistory && a.ledger === b.ledger;
 }
 
-/** Drops the oldest periods of the shortest unit beyond MAX_CLOSED_PERIODS. Returns `value` itself if there are none. */
+/** Leaves room for the meters that one batch can add. */
+const MAX_BILLED_PERIODS = MAX_STORED_METERS - 4 * MAX_CLOSED_PERIODS;
+
+/**
+ * Beyond MAX_CLOSED_PERIODS, drops the oldest periods of the shortest unit, but none with lines. Returns `value` itself if it
+ * drops nothing.
+ */
 export function withinMaxPeriods(value: Value): Value {
   const closed = value.meters.filter(isClosedPeriod);
   if (closed.length <= MAX_CLOSED_PERIODS) return value;
   const unit = ({ id }: Meter) => longestPeriodOf(id as Calendar);
-  const dropped = new Set(
-    closed.sort((a, b) => unit(a) - unit(b) || a.ends - b.ends).slice(0, -MAX_CLOSED_PERIODS),
-  );
+  closed.sort((a, b) => unit(a) - unit(b) || a.ends - b.ends);
+  const dropped = new Set([
+    ...closed.filter((one) => !hasLines(one)).slice(0, closed.length - MAX_CLOSED_PERIODS),
+    // Only clocks that are set back again and again can get this far.
+    ...closed.filter(hasLines).slice(0, -MAX_BILLED_PERIODS),
+  ]);
+  if (dropped.size === 0) return value;
   const meters = value.meters.filter((meter) => !dropped.has(meter));
-  return valueWith(value.total, value.exists, value.ttl, meters, heldOnlyIn(value.holds, meters));
+  return valueWith(
+    value.total,
+    value.exists,
+    value.ttl,
+    meters,
+    heldOnlyIn(value.holds, meters),
+    value.credits,
+  );
 }

@@ -23,6 +23,7 @@ import {
   type Value,
 } from '../value.ts';
 import type { ClusterVersion } from '../version.ts';
+import { OLDEST_VERSION } from '../version.ts';
 
 /** Adds `amount`, which may be negative, if the result stays within the bounds and rate limits. */
 export interface Add extends Bounds {
@@ -72,8 +73,10 @@ export function plainAdd(amount: bigint): Add {
 export const add: Kind<Add> = {
   code: 0,
   right: 'add',
+  since: OLDEST_VERSION,
   isWrite: () => true,
   bounds: (operation) => operation,
+  takesPlan: false,
   withPolicyExpiry: (operation) => operation,
   underPolicy: ({ amount, saturates, expiry }) =>
     unlessFixedTtl(expiry, amount < 0n || saturates ? 'needs assign' : 'allowed'),
@@ -149,9 +152,9 @@ function decode(from: ByteReader): Add {
   const times = from.natural('repeat count');
   if (form === INT64) return int64Add(amount, times);
   const bounds = decodeBounds(from);
-  const { min, max, limits, expiry, mode, warn } = bounds;
+  const { min, max, limits, expiry, mode, warn, terms } = bounds;
   const saturates = form === SATURATING;
   const only = decodeConditions(from);
   const operation: Add = { type: 'add', amount, min, max, saturates, limits, expiry, only, times };
-  return mode === undefined && warn === undefined ? operation : Object.assign(operation, bounds);
+  return (mode ?? warn ?? terms) === undefined ? operation : Object.assign(operation, bounds);
 }

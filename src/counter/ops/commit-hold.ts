@@ -1,4 +1,13 @@
 import { MAX_TIME_MS } from '../../limits.ts';
+import {
+  type Booking,
+  booked,
+  chargedWithoutPlan,
+  hasLines,
+  isAllowance,
+  isOfUnit,
+  withLedger,
+} from '../accounts/account.ts';
 import type { Hold } from '../entries/entry.ts';
 import {
   finished,
@@ -10,16 +19,19 @@ import {
   reservationOf,
 } from '../holds/holds.ts';
 import type { EntryInput, EntryKind, EntryOutcome } from '../kind.ts';
-import { addWithin, boundsAt, succeededWithin, ttlAfter } from '../limits/bounds.ts';
+import { addWithin, type Bounds, boundsAt, succeededWithin, ttlAfter } from '../limits/bounds.ts';
+import { type Meter, meterFor, openMeter } from '../limits/meters.ts';
+import { underLaterPlan, type WithPlan } from '../limits/policy.ts';
 import { isTransient, type OperationResult, rejected, succeeded } from '../result.ts';
 import { type Value, valueWith } from '../value.ts';
+import { OLDEST_VERSION } from '../version.ts';
 
 /**
  * Counts `amount` and releases the hold. The part that a live hold reserved is never rejected. The rest, which is all of
- * it if the hold has expired, is an addition with the hold's bounds and limits, except that prepaid tokens aren't taken
- * again.
+ * it if the hold has expired, is an addition under the current plan, or else with the hold's bounds and limits. Prepaid
+ * tokens aren't taken again.
  */
-export interface CommitHold {
+export interface CommitHold extends WithPlan {
   readonly type: 'commit-hold';
   /** Null commits the amount that is held. */
   readonly amount: bigint | null;
@@ -34,8 +46,10 @@ const [IS_FORCED, HAS_PLACEMENT] = [1, 2];
 export const commitHold: EntryKind<CommitHold> = {
   code: 8,
   right: 'add',
+  since: OLDEST_VERSION,
   isWrite: () => true,
   bounds: () => null,
+  takesPlan: true,
   // It could exceed its hold, and refund any amount.
   underPolicy: ({ amount }) => (amount !== null && amount < 0n ? 'needs assign' : 'allowed'),
   identity: (operation) => operation,
@@ -80,18 +94,27 @@ function apply(
   const isWithinHold = hold.amount > 0n ? amount <= hold.amount : amount >= hold.amount;
   const covered = isWithinHold ? amount : hold.amount;
   const reserved = isLive ? covered : 0n;
-  let after = isLive ? withReserved(value, hold, reserved, now) : value;
+  const bounds = boundsFor(hold, operation);
+  let after = isLive ? withReserved(value, hold, reserved, bounds, now) : value;
   let isOverLimit = false;
   // Only a delete releases an unfinished hold. It then commits as if just before that, which leaves nothing to count.
   if (amount !== reserved && hold.request === undefined) {
     const exemptions = {
       force: operation.force,
+      isAddition: false,
       prepaid: hold.prepaid === undefined ? 0n : covered - reserved,
     };
     const rest =
       hold.hasRejectedCommit && !operation.force
         ? rejected('out of bounds', value)
-        : addWithin(after, amount - reserved, boundsAt(hold.bounds, now), now, version, exemptions);
+        : addWithin(
+            after,
+            amount - reserved,
+            unreservedBounds(bounds, operation, now),
+            now,
+            version,
+            exemptions,
+          );
     if (rest.type !== 'counted') {
       const result = reported(rejected(rest.type, value, rest.retryAt), hold);
       return isTransient(result, version)
@@ -109,17 +132,102 @@ function apply(
     ...(placedAt !== undefined && { placedAt }),
   };
   const keepUntil = placedAt === undefined ? 0 : placedAt + key.retention;
-  const result = succeededWithin(value, after, hold.bounds, isOverLimit);
+  const result = succeededWithin(value, after, bounds, isOverLimit);
   return { result: reported(result, committed), write: committed, keepUntil };
 }
 
+/** The bounds of the current plan if there is a usable one, and otherwise the hold's. */
+function boundsFor({ bounds, amount }: Hold, { currentPlan }: CommitHold): Bounds {
+  const isUsable =
+    currentPlan !== undefined && currentPlan.mode !== 'no plan' && currentPlan.mode !== 'plan unknown';
+  return isUsable ? underLaterPlan(bounds, currentPlan, amount) : bounds;
+}
+
+/** Without a usable plan, nothing new is admitted, but work that is already done must count. */
+function unreservedBounds(bounds: Bounds, { currentPlan, force }: CommitHold, now: number): Bounds {
+  const mode = currentPlan?.mode;
+  const lacksPlan = mode === 'no plan' || mode === 'plan unknown';
+  return lacksPlan && !force ? { ...bounds, mode } : boundsAt(bounds, now);
+}
+
 /** Releases a live hold, and charges `amount` to the total and the meters in which it was placed, if they are still kept. */
-function withReserved(value: Value, hold: Hold, amount: bigint, now: number): Value {
+function withReserved(value: Value, hold: Hold, amount: bigint, bounds: Bounds, now: number): Value {
   const { affectsTotal } = reservationOf(value, hold);
-  const { meters, holds } = released(value, hold, amount);
-  if (!affectsTotal) return valueWith(value.total, value.exists, value.ttl, meters, holds);
+  const { meters: charged, holds } = released(value, hold, amount);
+  const { meters, credits } = billed(value, charged, hold, amount, bounds, now);
+  if (!affectsTotal) return valueWith(value.total, value.exists, value.ttl, meters, holds, credits);
   // A commit renews an idle TTL, but doesn't start a window or remove a TTL.
-  const { expiry } = hold.bounds;
-  const ttl = expiry === null || expiry.type === 'idle' ? ttlAfter(value, hold.bounds, now) : value.ttl;
-  return valueWith(value.total + amount, true, ttl, meters, holds);
+  const { expiry } = bounds;
+  const ttl = expiry === null || expiry.type === 'idle' ? ttlAfter(value, bounds, now) : value.ttl;
+  return valueWith(value.total + amount, true, ttl, meters, holds, credits);
+}
+
+/**
+ * Puts the reserved part on a line, and decides who pays for it. That replaces what releasing the hold did to the period.
+ *
+ * @param charged The meters of `value`, in the same order, after the hold was released.
+ */
+function billed(
+  { meters, credits }: Value,
+  charged: readonly Meter[],
+  hold: Hold,
+  amount: bigint,
+  bounds: Bounds,
+  now: number,
+): Pick<Value, 'meters' | 'credits'> {
+  if (amount === 0n) return { meters: charged, credits };
+  const target =
+    (amount > 0n && ownPeriod(meters, hold, now)) || openPeriod(meters, boundsAt(bounds, now), now);
+  if (target === null) {
+    // This is a refund that names no plan, or the counter has no lines at all.
+    const isOwn = (one: Meter) => hasLines(one) && hold.meters.includes(one.tag);
+    return {
+      meters: charged.map((one, at) => (isOwn(one) ? chargedWithoutPlan(meters[at] as Meter, amount) : one)),
+      credits,
+    };
+  }
+  const { period, credits: left } = booked(target.period, credits, amount, target);
+  return { meters: target.at < 0 ? [...charged, period] : charged.with(target.at, period), credits: left };
+}
+
+/** A period to charge, and its position among the meters, or -1 if it is new. */
+type Target = Booking & { readonly period: Meter; readonly at: number };
+
+/** The billing period in which the hold was placed. A hold from before its period had lines belongs to the first one. */
+function ownPeriod(meters: readonly Meter[], hold: Hold, now: number): Target | null {
+  const billing = hold.bounds.terms?.billing;
+  const at = meters.findIndex(
+    (one) => hold.meters.includes(one.tag) && hasLines(one) && (!billing || isOfUnit(one, billing)),
+  );
+  const period = meters[at];
+  if (period?.ledger === undefined) return null;
+  const { lines, allowance: latest } = period.ledger;
+  const own = hold.bounds.limits[hold.meters.indexOf(period.tag)]?.max ?? 0n;
+  const plan = billing?.plan ?? lines[0]?.plan ?? '';
+  return {
+    period,
+    at,
+    plan,
+    allowance: own > latest ? own : latest,
+    isAdmission: false,
+    time: hold.admittedAt ?? now,
+  };
+}
+
+/** For a refund, which must not change a closed period, and for a hold that was placed without the policy. */
+function openPeriod(meters: readonly Meter[], { limits, terms }: Bounds, now: number): Target | null {
+  const billing = terms?.billing;
+  const limit = limits.find((one) => isAllowance(one, billing));
+  const meter = limit && meterFor(meters, limit, now);
+  if (!billing || !meter) return null;
+  const open = openMeter(meters, limit);
+  const at = open === undefined ? -1 : meters.indexOf(open);
+  return {
+    period: withLedger(meter, billing),
+    at,
+    plan: billing.plan,
+    allowance: limit.max,
+    isAdmission: false,
+    time: now,
+  };
 }

@@ -1,9 +1,15 @@
+import { afterReset, isAccount } from '../accounts/account.ts';
 import { type Kind, scriptEffect } from '../kind.ts';
+import type { WithPlan } from '../limits/policy.ts';
 import { rejected, succeeded } from '../result.ts';
-import { type Condition, decodeConditions, encodeConditions, meets, NOTHING } from '../value.ts';
+import { type Condition, decodeConditions, encodeConditions, meets, NOTHING, valueWith } from '../value.ts';
+import { OLDEST_VERSION } from '../version.ts';
 
-/** Deletes the counter, along with its TTL, its meters and its holds. It succeeds even if the counter doesn't exist. */
-export interface Delete {
+/**
+ * Deletes the counter, along with its TTL, its meters and its holds. It succeeds even if the counter doesn't exist. Under a policy
+ * with history, it keeps what a set keeps.
+ */
+export interface Delete extends WithPlan {
   readonly type: 'delete';
   /** Omitted if there are no conditions. */
   readonly only?: readonly Condition[];
@@ -14,8 +20,10 @@ export const DELETE: Delete = { type: 'delete' };
 export const remove: Kind<Delete> = {
   code: 3,
   right: 'add',
+  since: OLDEST_VERSION,
   isWrite: () => true,
   bounds: () => null,
+  takesPlan: true,
   withPolicyExpiry: (operation) => operation,
   underPolicy: () => 'needs assign',
   identity: (operation) => operation,
@@ -24,8 +32,13 @@ export const remove: Kind<Delete> = {
   freesSpace: true,
   assigns: null,
   optimistic: null,
-  apply: (value, { only = [] }) =>
-    meets(value, only, null) ? succeeded(value, NOTHING) : rejected('not met', value),
+  apply(value, { only = [], currentPlan }) {
+    if (!meets(value, only, null)) return rejected('not met', value);
+    const hasHistory = currentPlan !== undefined && value.meters.some(({ history }) => history !== undefined);
+    if (!hasHistory && !isAccount(value)) return succeeded(value, NOTHING);
+    const { meters, holds } = afterReset(value);
+    return succeeded(value, valueWith(0n, false, null, meters, holds, value.credits));
+  },
   setsExpiry: () => false,
   encode: (to, { only = [] }) => encodeConditions(to, only),
   decode(from) {

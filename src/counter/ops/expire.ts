@@ -12,6 +12,7 @@ import {
   ttlFrom,
   valueWith,
 } from '../value.ts';
+import { OLDEST_VERSION } from '../version.ts';
 
 /** Sets or removes the TTL. It is rejected if the counter doesn't exist. */
 export interface Expire {
@@ -23,8 +24,10 @@ export interface Expire {
 export const expire: Kind<Expire> = {
   code: 2,
   right: 'add',
+  since: OLDEST_VERSION,
   isWrite: () => true,
   bounds: () => null,
+  takesPlan: false,
   withPolicyExpiry: (operation) => operation,
   underPolicy: () => 'conflict',
   identity: (operation) => operation,
@@ -36,7 +39,7 @@ export const expire: Kind<Expire> = {
   apply(value, { expiry, only }, now) {
     const ttl = ttlFrom(value.ttl, expiry, now);
     if (!value.exists || !meets(value, only, ttl)) return rejected('not met', value);
-    return succeeded(value, valueWith(value.total, true, ttl, value.meters, value.holds));
+    return succeeded(value, valueWith(value.total, true, ttl, value.meters, value.holds, value.credits));
   },
   setsExpiry: ({ expiry }) => setsTtl(expiry),
   encode(to, { expiry, only }) {

@@ -4,6 +4,7 @@ import { groupOf, noHold, reported, reservationOf } from '../holds/holds.ts';
 import type { EntryKind } from '../kind.ts';
 import { rejected, succeeded } from '../result.ts';
 import { valueWith } from '../value.ts';
+import { OLDEST_VERSION } from '../version.ts';
 
 /** Moves the expiry of a live hold to `ttl` milliseconds from now, if that is later. */
 export interface ExtendHold {
@@ -14,8 +15,10 @@ export interface ExtendHold {
 export const extendHold: EntryKind<ExtendHold> = {
   code: 10,
   right: 'add',
+  since: OLDEST_VERSION,
   isWrite: () => true,
   bounds: () => null,
+  takesPlan: false,
   underPolicy: () => 'allowed',
   identity: (operation) => operation,
   mayCreateEntry: false,
@@ -39,7 +42,7 @@ export const extendHold: EntryKind<ExtendHold> = {
     // The hold joins its new group first. Without any group, the generation would be forgotten.
     const reservation = reservationOf(value, hold);
     const holds = moved(moved(value.holds, group, reservation, 1), current, reservation, -1);
-    const after = valueWith(value.total, value.exists, value.ttl, value.meters, holds);
+    const after = valueWith(value.total, value.exists, value.ttl, value.meters, holds, value.credits);
     const extended = { ...hold, ends, group: group.tag };
     return {
       result: reported(succeeded(value, after), extended),

@@ -1,6 +1,7 @@
 import { isOwnHold, rejectedHold, reported } from '../holds/holds.ts';
 import type { EntryKind } from '../kind.ts';
 import { rejected, succeeded } from '../result.ts';
+import { OLDEST_VERSION } from '../version.ts';
 
 /**
  * Reports and renews a counter's decision on an all-or-nothing request. If there is none, it stores a rejection, so that a
@@ -11,8 +12,10 @@ export const FENCE = { type: 'fence-hold' } as const;
 export const fenceHold: EntryKind<typeof FENCE> = {
   code: 15,
   right: 'admin',
+  since: OLDEST_VERSION,
   isWrite: () => true,
   bounds: () => null,
+  takesPlan: false,
   underPolicy: () => 'allowed',
   identity: (operation) => operation,
   mayCreateEntry: true,

@@ -4,21 +4,24 @@ import { expiryOf, groupFor, moved, unfinishedExpiry } from '../holds/hold-group
 import { groupOf, isOwnHold, rejectedHold, reported, reservationOf, withoutId } from '../holds/holds.ts';
 import type { EntryInput, EntryKind, EntryOutcome } from '../kind.ts';
 import {
+  ADDITION,
   admit,
   type Bounds,
   boundsOnly,
   decodeBounds,
   encodeBounds,
+  heldMeters,
   isContention,
+  NO_EXEMPTIONS,
   succeededWithin,
   ttlAfter,
   UNBOUNDED,
 } from '../limits/bounds.ts';
-import { charged, tagged } from '../limits/meters.ts';
+import { charged } from '../limits/meters.ts';
 import { unlessFixedTtl } from '../limits/policy.ts';
 import { isTransient, type OperationResult, type Rejected, rejected, succeeded } from '../result.ts';
 import { type Value, valueWith } from '../value.ts';
-import { V1_1 } from '../version.ts';
+import { OLDEST_VERSION, V1_1 } from '../version.ts';
 
 const SCOPES = [
   /** A hold on one counter. If it is rejected, nothing is stored, and the ID can be used again. */
@@ -49,8 +52,10 @@ const WITH_ID = WITH_REQUEST + 1;
 export const hold: EntryKind<PlaceHold> = {
   code: 7,
   right: 'add',
+  since: OLDEST_VERSION,
   isWrite: () => true,
   bounds: (operation) => operation,
+  takesPlan: false,
   underPolicy: ({ amount, expiry }) => unlessFixedTtl(expiry, amount < 0n ? 'needs assign' : 'allowed'),
   identity: (operation) => ({ ...operation, ...UNBOUNDED, warn: undefined, ttl: 0 }),
   mayCreateEntry: true,
@@ -87,19 +92,25 @@ function apply(value: Value, operation: PlaceHold, input: EntryInput): EntryOutc
     const result = isOwnHold(content, key.digest, scope !== 'single')
       ? retried(value, content, operation)
       : rejected('hold mismatch', value);
-    const isReplay =
-      result.type === 'counted' || result.type === 'out of bounds' || result.type === 'no plan';
+    const isReplay = result.type !== 'hold ended' && result.type !== 'hold mismatch';
     // Renewing the entry keeps a decision from expiring while coordinators still act on it.
     return { result, isReplay, write: scope === 'single' ? undefined : content };
   }
   const ends = request === undefined ? expiryOf(now, operation.ttl) : unfinishedExpiry(keyTime);
   const group = groupFor(value.holds, ends, tag);
   if (group === null) return decline(rejected('too many holds', value), operation, input);
-  const admitted = admit(value, amount, operation, now, version);
+  const admitted = admit(
+    value,
+    amount,
+    operation,
+    now,
+    version,
+    scope === 'internal' ? ADDITION : NO_EXEMPTIONS,
+  );
   // Unlike this, an unknown plan has to abort a part. Its coordinator avoids that wherever a retry could use the key.
   if (admitted.type === 'period ended' && isTransient(admitted, version)) return { result: admitted };
   if (admitted.type !== 'admitted') return decline(admitted, operation, input);
-  const own = admitted.meters.map((meter, at) => tagged(meter, tag + at));
+  const own = heldMeters(admitted, operation, amount, tag);
   // A bucket doesn't refill what is only reserved. An internal hold is too brief for that to matter, and its abort must be free.
   const buckets = scope !== 'internal' && amount > 0n ? own.filter(({ type }) => type === 'bucket') : [];
   const meters = own.map((meter) => (buckets.includes(meter) ? charged(meter, amount) : meter));
@@ -117,6 +128,7 @@ function apply(value: Value, operation: PlaceHold, input: EntryInput): EntryOutc
     hasRejectedCommit: false,
     ...(operation.id !== undefined && { id: operation.id }),
     ...(buckets.length > 0 && { prepaid: buckets.map(({ tag, overflow }) => ({ tag, overflow })) }),
+    ...(operation.terms?.billing && { admittedAt: now }),
     ...(request && { placedAt: keyTime, request: { ...request, retention: key.retention } }),
   };
   // Admission may have released some of the group's amounts.
@@ -124,7 +136,7 @@ function apply(value: Value, operation: PlaceHold, input: EntryInput): EntryOutc
   const holds = moved(admitted.holds, current, reservationOf({ holds: value.holds, meters }, placed), 1);
   const exists = value.exists || expiry?.type === 'lifetime';
   const all = meters.length === 0 ? admitted.others : [...admitted.others, ...meters];
-  const after = valueWith(value.total, exists, ttlAfter(value, operation, now), all, holds);
+  const after = valueWith(value.total, exists, ttlAfter(value, operation, now), all, holds, value.credits);
   const keepUntil = scope !== 'internal' ? ends + key.retention : request === undefined ? ends : 0;
   const result = succeededWithin(value, after, operation, admitted.isOverLimit);
   return { result: reported(result, placed), write: placed, keepUntil };
@@ -147,12 +159,12 @@ function decline(
 }
 
 /** An ID is admitted once. A retry succeeds only while the hold is live. */
-function retried(value: Value, content: Hold, { mode }: Bounds): OperationResult {
+function retried(value: Value, content: Hold, { mode, terms }: Bounds): OperationResult {
   if (groupOf(value, content) !== null) return reported(succeeded(value, value), content);
   // A part that this counter declined says so again, so that a retry blames it and not a part that was only aborted.
   const wasDeclined = content.status === 'rejected' && content.group === 0 && content.amount !== 0n;
-  const result = wasDeclined
-    ? rejected(mode === 'no plan' ? mode : 'out of bounds', value, content.ends || null)
-    : rejected('hold ended', value);
+  const cause =
+    mode === 'no plan' ? mode : terms?.isBlocked && content.ends === 0 ? 'blocked' : 'out of bounds';
+  const result = wasDeclined ? rejected(cause, value, content.ends || null) : rejected('hold ended', value);
   return reported(result, content);
 }

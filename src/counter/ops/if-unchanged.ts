@@ -77,8 +77,10 @@ export function writesIn<O extends { readonly type: string }>(operation: O): rea
 export const ifUnchanged: Kind<IfUnchanged> = {
   code: 14,
   right: 'add',
+  since: OLDEST_VERSION,
   isWrite: ({ writes }) => writes.length > 0,
   bounds: () => null,
+  takesPlan: false,
   withPolicyExpiry: (operation) => operation,
   underPolicy: ({ writes }) => (writes.length > 0 ? 'conflict' : 'allowed'),
   identity: (operation) => operation,

@@ -10,13 +10,17 @@ import {
   decodeBounds,
   encodeBounds,
   fitsNoWindow,
+  heldMeters,
+  NO_EXEMPTIONS,
   succeededWithin,
   ttlAfter,
   UNBOUNDED,
 } from '../limits/bounds.ts';
-import { charged, type Meter, overflowAfterResize, tagged } from '../limits/meters.ts';
+import { charged, type Meter, overflowAfterResize } from '../limits/meters.ts';
+import { underLaterPlan } from '../limits/policy.ts';
 import { isTransient, type OperationResult, rejected, succeeded } from '../result.ts';
 import { type Value, valueWith } from '../value.ts';
+import { OLDEST_VERSION } from '../version.ts';
 
 /**
  * Changes the amount of a live hold, or leaves the hold as it is (docs/internals/protocol.md, "Holds", rules 7 and 8). Its bounds are
@@ -33,8 +37,10 @@ export interface ResizeHold extends Bounds {
 export const resizeHold: EntryKind<ResizeHold> = {
   code: 17,
   right: 'add',
+  since: OLDEST_VERSION,
   isWrite: () => true,
   bounds: (operation) => operation,
+  takesPlan: false,
   underPolicy: ({ amount }) => (amount < 0n ? 'needs assign' : 'allowed'),
   identity: (operation) => ({ ...operation, ...UNBOUNDED }),
   mayCreateEntry: true,
@@ -106,7 +112,7 @@ function shrink(value: Value, hold: Hold, amount: bigint): Resized {
     const meter = meters.find((one) => one.tag === tag);
     return { tag, overflow: meter ? overflowAfterResize(meter, overflow, hold.amount, amount) : overflow };
   });
-  const after = valueWith(value.total, value.exists, value.ttl, meters, holds);
+  const after = valueWith(value.total, value.exists, value.ttl, meters, holds, value.credits);
   return [succeeded(value, after), { ...hold, amount, ...(prepaid && { prepaid }) }];
 }
 
@@ -120,7 +126,7 @@ function grow(value: Value, hold: Hold, operation: ResizeHold, { now, version, t
   const paid = before === undefined ? 0n : hold.amount;
   const others = adjusted(value.holds as Holds, hold.group, reservationOf(value, hold), -1);
   const admitted = admit({ ...value, holds: others }, amount, bounds, now, version, {
-    force: false,
+    ...NO_EXEMPTIONS,
     prepaid: paid,
   });
   if (admitted.type !== 'admitted') {
@@ -131,7 +137,7 @@ function grow(value: Value, hold: Hold, operation: ResizeHold, { now, version, t
     // The rejection may have started the window that `retryAt` refers to.
     return [rejected(admitted.type, { ...admitted.value, holds: value.holds }, retryAt), hold];
   }
-  const own = admitted.meters.map((meter, at) => tagged(meter, tag + at));
+  const own = heldMeters(admitted, bounds, amount, tag);
   const buckets = own.filter(({ type }) => type === 'bucket' && amount > 0n);
   const meters = own.map((meter) => (buckets.includes(meter) ? charged(meter, amount - paid) : meter));
   const prepaid = buckets.map((meter) => {
@@ -145,6 +151,7 @@ function grow(value: Value, hold: Hold, operation: ResizeHold, { now, version, t
     generation: others.generation,
     meters: meters.map((meter) => meter.tag),
     ...(prepaid.length > 0 && { prepaid }),
+    ...(bounds.terms?.billing && { admittedAt: now }),
   };
   const holds = adjusted(
     admitted.holds as Holds,
@@ -155,14 +162,22 @@ function grow(value: Value, hold: Hold, operation: ResizeHold, { now, version, t
   // Without a bucket, the hold forgets what it has paid, so this is its last chance for a refund.
   const unused = buckets.length === 0 ? withRefunds(admitted.others, hold, 0n) : admitted.others;
   const exists = value.exists || bounds.expiry?.type === 'lifetime';
-  const after = valueWith(value.total, exists, ttlAfter(value, bounds, now), [...unused, ...meters], holds);
+  const after = valueWith(
+    value.total,
+    exists,
+    ttlAfter(value, bounds, now),
+    [...unused, ...meters],
+    holds,
+    value.credits,
+  );
   return [succeededWithin(value, after, bounds, admitted.isOverLimit), grown];
 }
 
 /** The hold's bounds or, under a policy, those of the current plan. The hold's `max` may be its caller's, so it still applies. */
-function boundsFor({ bounds }: Hold, plan: Bounds, now: number): Bounds {
+function boundsFor({ bounds }: Hold, plan: ResizeHold, now: number): Bounds {
   // Every policy has an expiry.
   if (plan.expiry === null) return boundsAt(bounds, now);
+  if (plan.terms !== undefined) return underLaterPlan(bounds, plan, plan.amount);
   const keepsLimits = plan.mode === 'shadow' && bounds.mode === undefined && bounds.limits.length > 0;
   const max = plan.max === null || (bounds.max !== null && bounds.max < plan.max) ? bounds.max : plan.max;
   return boundsOnly({

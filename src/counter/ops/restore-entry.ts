@@ -2,6 +2,7 @@ import { MAX_TIME_MS } from '../../limits.ts';
 import { type Content, encodeContent, readContent } from '../entries/entry.ts';
 import type { EntryKind } from '../kind.ts';
 import { rejected, succeeded } from '../result.ts';
+import { OLDEST_VERSION } from '../version.ts';
 
 /**
  * Restores an entry from a backup. If the entry exists, the result is `not met`, and only `overwrite` replaces it. Give its
@@ -18,8 +19,10 @@ export interface RestoreEntry {
 export const restoreEntry: EntryKind<RestoreEntry> = {
   code: 12,
   right: 'admin',
+  since: OLDEST_VERSION,
   isWrite: () => true,
   bounds: () => null,
+  takesPlan: false,
   underPolicy: () => 'allowed',
   identity: (operation) => operation,
   mayCreateEntry: true,

@@ -3,6 +3,7 @@ import type { Kind } from '../kind.ts';
 import { type Assignment, NO_ASSIGNMENT } from '../limits/policy.ts';
 import { rejected, succeeded } from '../result.ts';
 import { decodeValue, encodeMetadata, hasTimes, type Value } from '../value.ts';
+import { OLDEST_VERSION } from '../version.ts';
 
 /** Restores a whole value from a backup. Without `overwrite`, it is rejected if the counter `hasData`. */
 export interface Restore {
@@ -13,8 +14,10 @@ export interface Restore {
   readonly assignment?: Assignment;
 }
 
-export function hasData({ exists, holds, meters }: Value): boolean {
-  return exists || holds !== null || meters.some(({ history }) => history !== undefined);
+export function hasData({ exists, holds, meters, credits }: Value): boolean {
+  return (
+    exists || holds !== null || credits !== undefined || meters.some(({ history }) => history !== undefined)
+  );
 }
 
 const [OVERWRITES, HAS_ASSIGNMENT] = [1, 2];
@@ -22,8 +25,10 @@ const [OVERWRITES, HAS_ASSIGNMENT] = [1, 2];
 export const restore: Kind<Restore> = {
   code: 5,
   right: 'admin',
+  since: OLDEST_VERSION,
   isWrite: () => true,
   bounds: () => null,
+  takesPlan: false,
   withPolicyExpiry: (operation) => operation,
   underPolicy: () => 'allowed',
   identity: (operation) => operation,

@@ -1,7 +1,6 @@
-import { heldOnlyIn } from '../holds/hold-groups.ts';
+import { afterReset } from '../accounts/account.ts';
 import { type Kind, scriptEffect } from '../kind.ts';
-import { closedEarly } from '../limits/meters.ts';
-import { unlessFixedTtl } from '../limits/policy.ts';
+import { unlessFixedTtl, type WithPlan } from '../limits/policy.ts';
 import { rejected, succeeded } from '../result.ts';
 import {
   type Condition,
@@ -15,9 +14,10 @@ import {
   ttlFrom,
   valueWith,
 } from '../value.ts';
+import { OLDEST_VERSION } from '../version.ts';
 
-/** Replaces the total and clears all meters, but keeps holds and history. Creates the counter if it doesn't exist. */
-export interface SetValue {
+/** Replaces the total and clears all meters, but keeps holds, history and credits. Creates the counter if it doesn't exist. */
+export interface SetValue extends WithPlan {
   readonly type: 'set';
   readonly total: bigint;
   readonly expiry: Expiry | null;
@@ -27,8 +27,10 @@ export interface SetValue {
 export const set: Kind<SetValue> = {
   code: 1,
   right: 'add',
+  since: OLDEST_VERSION,
   isWrite: () => true,
   bounds: () => null,
+  takesPlan: true,
   withPolicyExpiry: (operation, expiry) => ({ ...operation, expiry }),
   underPolicy: ({ expiry }) => unlessFixedTtl(expiry, 'needs assign'),
   identity: (operation) => ({ ...operation, expiry: { type: 'never' } }),
@@ -40,8 +42,8 @@ export const set: Kind<SetValue> = {
   apply(value, { total, expiry, only }, now) {
     const ttl = ttlFrom(value.ttl, expiry, now);
     if (!meets(value, only, ttl)) return rejected('not met', value);
-    const meters = closedEarly(value.meters);
-    return succeeded(value, valueWith(total, true, ttl, meters, heldOnlyIn(value.holds, meters)));
+    const { meters, holds } = afterReset(value);
+    return succeeded(value, valueWith(total, true, ttl, meters, holds, value.credits));
   },
   setsExpiry: ({ expiry }) => setsTtl(expiry),
   encode(to, { total, expiry, only }) {

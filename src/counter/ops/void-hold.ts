@@ -3,6 +3,7 @@ import type { Hold } from '../entries/entry.ts';
 import { finished, rejectedHold, released, reported, withoutId } from '../holds/holds.ts';
 import type { EntryKind } from '../kind.ts';
 import { rejected, succeeded } from '../result.ts';
+import { OLDEST_VERSION } from '../version.ts';
 
 /** Releases a hold without counting it. If there is no hold yet, it rejects the one that may still arrive. */
 export interface VoidHold {
@@ -17,8 +18,10 @@ export interface VoidHold {
 export const voidHold: EntryKind<VoidHold> = {
   code: 9,
   right: 'add',
+  since: OLDEST_VERSION,
   isWrite: () => true,
   bounds: () => null,
+  takesPlan: false,
   underPolicy: () => 'allowed',
   identity: (operation) => operation,
   mayCreateEntry: true,

@@ -11,6 +11,7 @@ import {
   MAX_BATCH_VERDICTS_BYTES,
   MAX_CLOSED_PERIODS,
   MAX_LIMITS,
+  MAX_LINES,
   MAX_LONG_TOTALS_BYTES,
   MAX_VERDICTS_BYTES,
   PURGE_DELAY_MS,
@@ -18,6 +19,8 @@ import {
 import { compareVotes, type NodeId, type VoteId } from '../../paxos/ballot.ts';
 import type { Acknowledged } from '../../paxos/environment.ts';
 import { compareNumbers, type SequenceNumber } from '../../paxos/message.ts';
+import { lacksLine } from '../accounts/account.ts';
+import { NO_EXPIRY } from '../accounts/credits.ts';
 import { applyKeyed, type KeyContext, type Keyed, masked, VerdictWriter } from '../entries/keys.ts';
 import { NO_ENTRIES, type RecentEntries } from '../entries/recent-entries.ts';
 import { keepsHistory } from '../limits/guard.ts';
@@ -28,6 +31,7 @@ import { hashName } from '../name-order.ts';
 import {
   applyOperation,
   assignmentAfter,
+  boundsIn,
   type KeyedOperation,
   kindOf,
   mayAssign,
@@ -156,14 +160,14 @@ export const NO_ORIGINS = new Origins();
 
 /** Builds every state, so that they all have the same hidden class in V8. */
 export function stateOf(
-  { total, exists, ttl, meters, holds }: Value,
+  { total, exists, ttl, meters, holds, credits }: Value,
   origins: Origins,
   entries: RecentEntries,
   batches: readonly AppliedBatch[],
   assignment = NO_ASSIGNMENT,
   era = 0,
 ): CounterState {
-  return { total, exists, ttl, meters, holds, origins, entries, batches, assignment, era };
+  return { total, exists, ttl, meters, holds, credits, origins, entries, batches, assignment, era };
 }
 
 /** The state of a counter that was never written, or that was purged. */
@@ -233,9 +237,9 @@ function applySum(
   context: KeyContext,
 ): CounterState {
   const time = context.now;
-  const { total: before, ttl, meters, holds } = currentValue(state, context);
+  const { total: before, ttl, meters, holds, credits } = currentValue(state, context);
   const total = before + amount;
-  const value = { total, exists: true, ttl: ttlFrom(ttl, null, time), meters, holds };
+  const value = { total, exists: true, ttl: ttlFrom(ttl, null, time), meters, holds, credits };
   return stateOf(
     value,
     state.origins.with(origin, { number, total }),
@@ -276,10 +280,21 @@ function applyOperations(state: CounterState, batch: OperationBatch, context: Ke
   let verdicts = '';
   if (batch.keyed.length > 0)
     ({ value, entries, assignment, verdicts } = applyKeys({ value, entries, assignment }, batch, context));
+  if (batch.assumed !== undefined) reportSharedLine(value, batch, context);
   const replayed = operations.length === 0 ? NOTHING : summaryOf(initial, time);
   const before = reportsTotal || !isTooLarge(replayed.total) ? replayed : masked(replayed);
   const applied = { origin, number, before, time, version, verdicts };
   return stateOf(value, state.origins, entries, withBatch(state, applied), assignment, eraOf(value, context));
+}
+
+function reportSharedLine(
+  { meters }: Value,
+  { operations, keyed }: OperationBatch,
+  context: KeyContext,
+): void {
+  if (!meters.some(({ ledger }) => ledger?.lines.length === MAX_LINES)) return;
+  const billing = [...operations, ...keyed].map((one) => boundsIn(one)?.terms?.billing).find(Boolean);
+  if (billing && lacksLine(meters, billing)) context.stored.sharedLine?.(context.counter, billing.plan);
 }
 
 function withBatch({ batches }: CounterState, applied: AppliedBatch): AppliedBatch[] {
@@ -413,8 +428,10 @@ export function conflicts(state: CounterState, command: Command, time: number): 
 }
 
 /** A copy of the state's value, which can be kept without keeping the whole state in memory. */
-export function valueIn({ total, exists, ttl, meters, holds }: CounterState): Value {
-  return { total, exists, ttl, meters, holds };
+export function valueIn({ total, exists, ttl, meters, holds, credits }: CounterState): Value {
+  return credits === undefined
+    ? { total, exists, ttl, meters, holds }
+    : { total, exists, ttl, meters, holds, credits };
 }
 
 /** Empties a state that has ended by the closed time, for a local read. Its record may already be purged on other nodes. */
@@ -439,18 +456,20 @@ export function compacted(state: CounterState, acks: Acknowledged): CounterState
   return isSame ? state : stateOf(state, origins, state.entries, batches, state.assignment, state.era);
 }
 
-/** The Unix time in milliseconds from which `state` may be dead, or null if it has an assignment, or exists without a TTL. */
+/** The Unix time in milliseconds from which `state` may be dead, or null if anything in it never expires. */
 export function deadAt(state: CounterState): number | null {
   const { exists, ttl, holds } = state;
   if (state.assignment !== NO_ASSIGNMENT) return null;
   if (exists && ttl === null) return null;
   if (!hasTimes(state)) return 0;
-  // Meters end with the TTL, but holds and history outlive it.
+  const creditsEnd = state.credits?.at(-1)?.expires ?? 0;
+  if (creditsEnd === NO_EXPIRY) return null;
+  // Meters end with the TTL, but holds, history and credits outlive it.
   let ends = ttl === null ? idleAt(state) : Math.max(ttl.ends, holds?.groups.at(-1)?.ends ?? 0);
   for (const meter of state.meters) ends = Math.max(ends, droppedAt(meter));
   // This time is part of the encoded state, so it must not change for a state from 1.0. If it is too early, `isDead` says so.
   const keepsClosed = state.batches.some(({ version }) => version >= V1_1);
-  return Math.max(ends + PURGE_DELAY_MS, keepsClosed ? closedUntil(state) : 0);
+  return Math.max(Math.max(ends, creditsEnd) + PURGE_DELAY_MS, keepsClosed ? closedUntil(state) : 0);
 }
 
 /** Until when an expired counter keeps its record for the sake of closed meters, or 0. A fixed TTL resets all limits. */

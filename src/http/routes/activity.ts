@@ -6,11 +6,12 @@ import { type QuotaUsage, quotaOf, remainingIn } from '../../api/quotas.ts';
 import { assignablePolicy } from '../../api/shadow.ts';
 import type { Address } from '../../cluster/configuration.ts';
 import { held } from '../../counter/holds/hold-groups.ts';
-import { isClosed, isMeterOf, type Limit, type Meter, UNLIMITED } from '../../counter/limits/meters.ts';
+import type { Bounds } from '../../counter/limits/bounds.ts';
+import { isClosed, isMeterOf, type Limit, type Meter } from '../../counter/limits/meters.ts';
 import type { Policy } from '../../counter/limits/policy.ts';
 import { usageOf } from '../../counter/limits/usage.ts';
 import { expiresAt, type Value, visibleValue } from '../../counter/value.ts';
-import { DEFAULT_TOP, HISTORY_INTERVAL_MS, MAX_TOP, TOP_WINDOW_MS } from '../../limits.ts';
+import { DEFAULT_TOP, HISTORY_INTERVAL_MS, MAX_TOP, TOP_WINDOW_MS, UNLIMITED } from '../../limits.ts';
 import { spanOf } from '../../policy/syntax.ts';
 import type { Top, UpperBounds } from '../../statistics/activity.ts';
 import type { Metrics } from '../../statistics/metrics.ts';
@@ -145,8 +146,10 @@ function meterJson(
 }
 
 /** All limits of a plan, including the unused ones. */
-function planMeters(value: Value, bounds: UpperBounds, now: number) {
-  const meters = bounds.limits.map((limit) => meterJson(limit.type, quotaOf(limit, value, now), 'plan', now));
+function planMeters(value: Value, bounds: Bounds, now: number) {
+  const meters = bounds.limits.map((limit) =>
+    meterJson(limit.type, quotaOf(limit, value, now, bounds), 'plan', now),
+  );
   const ofMax = usageOfMax(value, bounds, now);
   return ofMax === null ? meters : [meterJson('max', ofMax, 'plan', now), ...meters];
 }

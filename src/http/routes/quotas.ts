@@ -14,7 +14,7 @@ import {
 } from '../../api/quotas.ts';
 import { admit, type Bounds, boundsAt, roomBelow } from '../../counter/limits/bounds.ts';
 import { partsOf } from '../../counter/limits/calendar.ts';
-import { type Plan, type Policy, underPlan } from '../../counter/limits/policy.ts';
+import { type Plan, type Policy, planAt, underPlan } from '../../counter/limits/policy.ts';
 import type { Notices, Rejected } from '../../counter/result.ts';
 import { type Value, valueAt } from '../../counter/value.ts';
 import { spanOf } from '../../policy/syntax.ts';
@@ -88,7 +88,7 @@ export function quotaResponse(
   const { self, clusterVersion: version } = node;
   const { time: now } = read;
   const { assignment } = read.state;
-  const plan = policy?.resolve(assignment, now);
+  const plan = policy && planAt(policy.resolve(assignment, now), version);
   const bounds = boundsAt(plan ? underPlan(requested, plan) : requested, now);
   if (bounds.mode === 'no plan') return problem('no-plan', NO_PLAN, NO_HEADERS, { name });
   if (bounds.mode === 'plan unknown') return planUnknownResponse(node, assignment);
@@ -98,7 +98,10 @@ export function quotaResponse(
   const admitted = (room: bigint) =>
     room > 0n && admit(value, room, bounds, now, version).type === 'admitted' ? `${room}` : '0';
   // Callers that predate the policy expect a number even for an unlimited plan.
-  const remaining = headroom === null ? `${MAX_UNITS}` : admitted(BigInt(headroom.json.remaining));
+  const remaining =
+    headroom === null
+      ? `${bounds.terms?.isBlocked ? 0 : MAX_UNITS}`
+      : admitted(BigInt(headroom.json.remaining));
   const { headers, json } = readResponse(name, self, read, 'linearizable');
   return {
     status: 200,

@@ -1,0 +1,352 @@
+/** Lines, credits and resets, through the state machine, its encoding and the backup format. */
+import test from 'ava';
+import { grantKey, withKey } from '../../src/api/keys.ts';
+import { quotasOf, remainingIn } from '../../src/api/quotas.ts';
+import { CounterRecord, recordOf, restoredValue } from '../../src/backup/records.ts';
+import { NO_EXPIRY } from '../../src/counter/accounts/credits.ts';
+import { guarded } from '../../src/counter/limits/guard.ts';
+import type { Policy } from '../../src/counter/limits/policy.ts';
+import { usageOf } from '../../src/counter/limits/usage.ts';
+import { type BatchedOperation, resolved } from '../../src/counter/operation.ts';
+import { DELETE } from '../../src/counter/ops/delete.ts';
+import { ERASE } from '../../src/counter/ops/erase.ts';
+import type { GrantCredits } from '../../src/counter/ops/grant.ts';
+import { REVOKE } from '../../src/counter/ops/revoke.ts';
+import { deadAt, valueIn, zero } from '../../src/counter/register/state.ts';
+import { decodeState, encodeState } from '../../src/counter/register/state-format.ts';
+import type { OperationResult } from '../../src/counter/result.ts';
+import { valueAt } from '../../src/counter/value.ts';
+import { LATEST_VERSION, V1_1 } from '../../src/counter/version.ts';
+import { MAX_CREDIT_EXPIRIES, MAX_LINES } from '../../src/limits.ts';
+import { parsePolicies } from '../../src/policy/file.ts';
+import { FakeRows, runOn } from './batches.ts';
+import { add, commit, hold, resize } from './operations.ts';
+
+const [HOUR, DAY] = [3_600_000, 86_400_000];
+const PLANS = `default: free, plans: {
+  free: { limit: 100/month }, pro: { limit: 1000/month, overage: 50 }, basic: { limit: 1000/month }, prepaid: { limit: 0/month } }`;
+
+const WITHOUT_OVERAGE = PLANS.replace(', overage: 50', '');
+
+function policyWith(fields: string): Policy {
+  return parsePolicies(`policies: { api: { prefix: "", ${fields} } }`).match('apples') as Policy;
+}
+
+class Customer {
+  readonly rows = new FakeRows();
+  state = zero;
+  now = Date.parse('2030-01-15');
+  policy: Policy | undefined;
+
+  constructor(fields = `expire: never, history: 3, ${PLANS}`) {
+    this.policy = policyWith(fields);
+  }
+
+  at(time: string): this {
+    this.now = Date.parse(time);
+    return this;
+  }
+
+  send(operation: BatchedOperation): OperationResult {
+    const { state, now, policy, rows } = this;
+    const marked = policy ? { ...operation, policy } : { ...operation, guard: 'audit' as const };
+    const sealed = guarded(resolved(marked, state.assignment, now, rows.version), state, true, rows.version);
+    const next = runOn(rows, state, now, sealed);
+    this.state = decodeState(encodeState(next.state));
+    return next.results[0] as OperationResult;
+  }
+
+  add(amount: number): string {
+    return this.send(add(BigInt(amount))).type;
+  }
+
+  assign(json: object): void {
+    this.send({ type: 'assign', assignment: JSON.stringify(json) });
+  }
+
+  grant(id: string, amount: number, expires: GrantCredits['expires'] = NO_EXPIRY): OperationResult {
+    return this.send(withKey({ type: 'grant', amount: BigInt(amount), expires }, grantKey(id)));
+  }
+
+  revoke(id: string) {
+    return this.send(withKey(REVOKE, grantKey(id))).grant?.revoked;
+  }
+
+  /** Each line as `plan included/credited/over`. */
+  get lines(): string[] {
+    return usageOf(this.state, this.now).map(
+      (one) => `${one.plan} ${one.included}/${one.credited}/${one.over}`,
+    );
+  }
+
+  get periods(): string[] {
+    const text = (time: number) => new Date(time).toISOString().slice(5, 13);
+    return usageOf(this.state, this.now).map(({ start, end }) => `${text(start)}..${text(end)}`);
+  }
+
+  get left(): number {
+    const { bounds } = (this.policy as Policy).resolve(this.state.assignment, this.now);
+    const quotas = quotasOf(bounds, valueAt(this.state, this.now, LATEST_VERSION), this.now);
+    return Math.min(...quotas.map((one) => Number(remainingIn(one))));
+  }
+}
+
+test('a plan change starts a line, and the usage so far counts against the new allowance', (t) => {
+  const customer = new Customer();
+  customer.add(90);
+  customer.assign({ plan: 'pro' });
+  t.is(customer.left, 960);
+  customer.add(930);
+  customer.at('2030-02-01T01:00Z').assign({ plan: 'free' });
+  t.deepEqual(customer.lines, ['free 90/0/0', 'pro 910/0/20']);
+});
+
+for (const reset of [DELETE, { type: 'set', total: 0n, expiry: null, only: [] }] as const)
+  for (const where of ['with', 'without'])
+    test(`a ${reset.type} ${where} the policy frees the limits, and keeps lines, credits and holds`, (t) => {
+      const customer = new Customer();
+      const { policy } = customer;
+      customer.add(70);
+      customer.at('2030-02-02').add(60);
+      customer.grant('a', 5);
+      customer.send(hold('h', 10n));
+      if (where === 'without') customer.policy = undefined;
+      customer.send(reset);
+      customer.policy = policy;
+      t.is(customer.left, 95);
+      customer.send(commit('h'));
+      t.deepEqual(customer.lines, ['free 70/0/0', 'free 70/0/0']);
+    });
+
+test('a reset keeps the total of a shorter period', (t) => {
+  const customer = new Customer('expire: never, history: 3, limit: [10/day, 100/month]');
+  customer.add(10);
+  customer.send(DELETE);
+  t.is(customer.add(10), 'counted');
+  t.deepEqual(customer.lines, ['null 20/0/0', 'default 20/0/0']);
+});
+
+test('an erase removes everything, and a later revocation takes nothing from newer credits', (t) => {
+  const customer = new Customer();
+  customer.assign({ plan: 'pro' });
+  customer.add(5);
+  customer.grant('old', 100);
+  customer.send(ERASE);
+  t.deepEqual([customer.lines, customer.state.assignment, customer.left], [[], '', 100]);
+  customer.grant('new', 100);
+  t.is(customer.revoke('old'), 0n);
+  t.is(customer.left, 200);
+});
+
+test('a refund in the next period is on its line', (t) => {
+  const customer = new Customer();
+  customer.assign({ plan: 'basic' });
+  customer.add(1_000);
+  customer.at('2030-02-01T01:00Z').add(-400);
+  customer.add(500);
+  t.deepEqual(customer.lines, ['basic 1000/0/0', 'basic 500/0/-400']);
+});
+
+test('a negative hold is committed to the open period', (t) => {
+  const customer = new Customer().at('2030-01-31T23:59:30Z');
+  customer.add(50);
+  customer.send(hold('h', -20n));
+  customer.at('2030-02-01T00:00:10Z').send(commit('h'));
+  t.deepEqual(customer.lines, ['free 50/0/0', 'free 0/0/-20']);
+});
+
+for (const history of ['history: 3,', ''])
+  test(`changes of zone grant no fresh quota ${history ? 'with' : 'without'} history`, (t) => {
+    const customer = new Customer(`expire: never, ${history} ${WITHOUT_OVERAGE}`);
+    for (const zone of ['UTC', 'Asia/Tokyo', 'Europe/Berlin', 'America/Los_Angeles']) {
+      customer.assign({ zone });
+      t.is(customer.add(100), zone === 'UTC' ? 'counted' : 'out of bounds');
+    }
+    t.is(customer.at('2030-02-01T01:00Z').add(100), 'counted');
+    t.is(customer.at('2030-02-01T09:00Z').add(1), 'out of bounds');
+    if (history) t.deepEqual(customer.periods, ['01-01T00..02-01T00', '02-01T00..03-01T08']);
+  });
+
+test('cycling through anchors resumes their periods', (t) => {
+  const customer = new Customer();
+  for (const expected of ['counted', 'out of bounds'])
+    for (let anchor = 1; anchor <= 12; anchor += 1) {
+      customer.assign({ anchor });
+      t.is(customer.add(100), expected);
+    }
+  t.is(customer.lines.length, 12);
+});
+
+test('the allowance pays first, then the credits that expire first, then overage', (t) => {
+  const customer = new Customer();
+  customer.assign({ plan: 'pro' });
+  customer.add(900);
+  customer.grant('late', 5_000);
+  customer.grant('soon', 30, 'period-end');
+  t.is(customer.left, 5_180);
+  customer.add(120);
+  t.is(customer.revoke('soon'), 10n);
+  t.is(customer.add(5_051), 'out of bounds');
+  t.is(customer.add(5_050), 'counted');
+  t.deepEqual(customer.lines, ['pro 1000/5020/50']);
+});
+
+test("a grant's ID counts once, and its revocation too", (t) => {
+  const customer = new Customer();
+  customer.grant('a', 10);
+  customer.grant('b', 10);
+  t.like(customer.at('2030-12-01').grant('a', 10, customer.now + DAY), { grant: { expires: NO_EXPIRY } });
+  t.is(customer.grant('a', 11).type, 'grant mismatch');
+  t.deepEqual([customer.revoke('a'), customer.revoke('a'), customer.revoke('c')], [10n, 10n, 0n]);
+  t.is(customer.grant('c', 10).type, 'grant revoked');
+  t.is(customer.grant('d', 10, customer.now).type, 'grant expired');
+  t.is(customer.left, 110);
+});
+
+test('one expiry too many is rejected', (t) => {
+  const customer = new Customer();
+  for (let day = 1; day <= MAX_CREDIT_EXPIRIES; day += 1)
+    customer.grant(`${day}`, 1, customer.now + day * DAY);
+  t.is(customer.grant('new', 1).type, 'too many expiries');
+  t.is(customer.grant('same', 1, customer.now + DAY).type, 'counted');
+  t.is(customer.at('2030-01-16').grant('new', 1).type, 'counted');
+});
+
+test('a hold can use credits that expire while it is live, and nothing else can', (t) => {
+  const customer = new Customer();
+  customer.assign({ plan: 'prepaid' });
+  customer.grant('a', 50, customer.now + HOUR);
+  customer.send(hold('h', 30n, { ttl: DAY }));
+  customer.now += 2 * HOUR;
+  t.is(customer.add(1), 'out of bounds');
+  customer.add(0);
+  customer.send(commit('h'));
+  t.deepEqual(customer.lines, ['prepaid 0/30/0']);
+  customer.add(0);
+  t.is(customer.state.credits, undefined);
+});
+
+test("the reserved part is on the hold's line, and the rest is a write under the current plan", (t) => {
+  const customer = new Customer();
+  customer.send(hold('h', 10n));
+  customer.assign({ plan: 'pro' });
+  t.is(customer.send(commit('h', 500n)).type, 'counted');
+  t.deepEqual(customer.lines, ['free 10/0/0', 'pro 490/0/0']);
+});
+
+for (const mode of ['enforce', 'soft'])
+  test(`a block in ${mode} mode rejects new work, and bills what is already done`, (t) => {
+    const customer = new Customer(`expire: never, mode: ${mode}, history: 3, ${PLANS}`);
+    customer.send(hold('expired', 1n, { ttl: 1_000 }));
+    customer.send(hold('live', 5n));
+    customer.now += 5_000;
+    customer.assign({ blocked: true });
+    for (const operation of [hold('new', 1n), resize('live', 6n, 1), commit('expired', 1_000_000n)])
+      t.is(customer.send(operation).type, 'blocked');
+    t.is(customer.send(commit('live')).type, 'counted');
+    t.is(customer.send(commit('expired', 2n, true)).type, 'counted');
+    t.like(
+      customer.send(add(1n)),
+      mode === 'soft' ? { notices: { isOverLimit: true } } : { type: 'blocked' },
+    );
+    t.deepEqual(customer.lines, [`free ${mode === 'soft' ? 8 : 7}/0/0`]);
+  });
+
+test('a period is kept for its retention after a hold has let it become final', (t) => {
+  const customer = new Customer('expire: 1s, history: 1, limit: 1000/day').at('2030-01-15T23:59Z');
+  customer.add(900);
+  customer.send(hold('h', 1n, { ttl: DAY }));
+  customer.at('2030-01-17T23:59Z');
+  t.like(usageOf(customer.state, customer.now), [{ used: 900n, isFinal: true }]);
+  t.true((deadAt(customer.state) as number) > customer.now);
+});
+
+test('neither a TTL nor a purge removes credits', (t) => {
+  const customer = new Customer('expire: 1s, history: 1, limit: 10/hour');
+  customer.add(1);
+  customer.grant('a', 7, Date.parse('2031-01-01'));
+  t.is(customer.at('2030-06-01').left, 17);
+  t.true((deadAt(customer.state) as number) > Date.parse('2031-01-01'));
+  customer.grant('b', 1);
+  t.is(deadAt(customer.state), null);
+});
+
+test('the cap on closed periods drops none with lines', (t) => {
+  const customer = new Customer('expire: never, history: 36, bill: hour, limit: [10/hour, 1000/day]');
+  for (let hour = 0; hour < 5 * 24; hour += 1, customer.now += HOUR) {
+    customer.send(hold(`${hour}`, 1n));
+    customer.send(commit(`${hour}`));
+  }
+  t.true(customer.lines.filter((line) => line.startsWith('default')).length >= 63);
+});
+
+test('plans beyond MAX_LINES share the last line, which is reported', (t) => {
+  const plans = Array.from({ length: MAX_LINES + 1 }, (_, at) => `p${at}: {}`);
+  const customer = new Customer(`expire: never, history: 1, limit: 100/month, plans: { ${plans} }`);
+  for (const at of plans.keys()) {
+    customer.assign({ plan: `p${at}` });
+    customer.add(1);
+  }
+  t.deepEqual(customer.lines.slice(-2), ['p14 1/0/0', 'p15 2/0/0']);
+});
+
+for (const change of ['assignment', 'delete', 'commit'])
+  test(`periods from version 1.1 get the plan that was in effect before the next ${change}`, (t) => {
+    const customer = new Customer();
+    customer.rows.version = V1_1;
+    customer.assign({ plan: 'basic' });
+    customer.add(700);
+    customer.at('2030-01-31T23:59:30Z').send(hold('h', 5n));
+    t.deepEqual(customer.lines, ['undefined 700/0/0']);
+    customer.rows.version = LATEST_VERSION;
+    customer.at('2030-02-01T00:00:10Z');
+    if (change === 'assignment') customer.assign({ plan: 'free' });
+    if (change === 'delete') customer.send(DELETE);
+    customer.send(commit('h'));
+    t.deepEqual(customer.lines, ['basic 705/0/0']);
+  });
+
+test('a delete without the policy keeps the periods from version 1.1 of an assigned counter', (t) => {
+  const customer = new Customer();
+  customer.rows.version = V1_1;
+  customer.assign({ plan: 'basic' });
+  customer.add(700);
+  customer.rows.version = LATEST_VERSION;
+  customer.policy = undefined;
+  customer.send(DELETE);
+  t.deepEqual(customer.lines, ['undefined 700/0/0']);
+});
+
+test('once history is turned on, adding 0 keeps the open period', (t) => {
+  const customer = new Customer(`expire: 1s, ${WITHOUT_OVERAGE}`);
+  customer.add(50);
+  t.like(usageOf(customer.state, customer.now), [{ isRetained: false }]);
+  customer.policy = policyWith(`expire: 1s, history: 3, ${PLANS}`);
+  customer.add(0);
+  t.deepEqual([customer.at('2030-02-02').lines, customer.periods], [['free 50/0/0'], ['01-01T00..02-01T00']]);
+});
+
+test('a backup has lines and credits', (t) => {
+  const customer = new Customer('expire: never, history: 3, limit: [500/day, 100/month], overage: unlimited');
+  customer.grant('a', 50);
+  customer.grant('b', 5_000, customer.now + DAY);
+  customer.add(200);
+  customer.send(DELETE);
+  customer.add(-3);
+  const record = CounterRecord.parse(JSON.parse(JSON.stringify(recordOf('apples', customer.state))));
+  t.deepEqual(restoredValue(record), valueIn(customer.state));
+});
+
+test('a line costs at most 16 bytes per period, and its label is stored once', (t) => {
+  const sizes = [V1_1, LATEST_VERSION].map((version) => {
+    const customer = new Customer(
+      'expire: never, history: 36, default: enterprise, plans: { enterprise: { limit: 1000000000/month } }',
+    );
+    customer.rows.version = version;
+    for (let month = 0; month < 30; month += 1, customer.now += 31 * DAY) customer.add(999_999_999);
+    return encodeState({ ...customer.state, batches: [] }).length;
+  });
+  const [before, after] = sizes as [number, number];
+  t.log(`${before} and ${after} bytes`);
+  t.true(after - before <= 16 * 30 + 'enterprise'.length);
+});

@@ -1,0 +1,148 @@
+/**
+ * The rules of a counter under a policy with history: what fits, who pays, and what a reset leaves (docs/internals/protocol.md,
+ * "Accounts"). Times are Unix times in milliseconds.
+ */
+import { MAX_LINES } from '../../limits.ts';
+import { held, heldIn, heldOnlyIn } from '../holds/hold-groups.ts';
+import { charged, closedEarly, isClosed, type Limit, type Meter, withHistory } from '../limits/meters.ts';
+import { type Value, valueWith } from '../value.ts';
+import { type Credits, creditsLeft, spent } from './credits.ts';
+import { EMPTY_LEDGER, type Ledger, splitOf, withLine } from './ledger.ts';
+import type { Billing } from './terms.ts';
+
+export function isAllowance(limit: Limit, billing: Billing | null | undefined): billing is Billing {
+  return !!billing && limit.type === 'calendar' && limit.calendar.startsWith(billing.unit);
+}
+
+export function isOfUnit({ id }: Meter, { unit }: Billing): boolean {
+  return typeof id === 'string' && id.startsWith(unit);
+}
+
+export function hasLines({ ledger }: Meter): boolean {
+  return ledger !== undefined && ledger.lines.length > 0;
+}
+
+/** Whether an open period has no room for a line of this plan. */
+export function lacksLine(meters: readonly Meter[], { plan }: Billing): boolean {
+  const isFull = ({ lines }: Ledger) =>
+    lines.length === MAX_LINES && lines.every((line) => line.plan !== plan);
+  return meters.some((one) => !isClosed(one) && one.ledger !== undefined && isFull(one.ledger));
+}
+
+/** Whether the stored value shows that its counter has been under a policy with history. */
+export function isAccount({ meters, credits }: Pick<Value, 'meters' | 'credits'>): boolean {
+  return credits !== undefined || meters.some(({ ledger }) => ledger !== undefined);
+}
+
+function atLeastZero(amount: bigint): bigint {
+  return amount > 0n ? amount : 0n;
+}
+
+/**
+ * The amount that still fits in the open billing period. A hold reserves only a total, so one in any other period may end up
+ * using credits.
+ */
+export function roomInAccount(
+  { holds, credits }: Value,
+  { used, tag, ledger = EMPTY_LEDGER }: Meter,
+  allowance: bigint,
+  { overage }: Billing,
+  now: number,
+): bigint {
+  const here = heldIn(holds, tag);
+  const room = atLeastZero(allowance - used) + atLeastZero(overage - ledger.over) - here;
+  if (credits === undefined) return room;
+  return room + atLeastZero(creditsLeft(credits, now) - atLeastZero(held(holds, 'up') - here));
+}
+
+/** `period` with a ledger. If it is of the billing unit, whatever it has counted so far becomes a line of this plan. */
+export function withLedger(period: Meter, billing: Billing): Meter {
+  if (period.ledger !== undefined || period.history === undefined) return period;
+  if (!isOfUnit(period, billing)) return { ...period, ledger: EMPTY_LEDGER };
+  const lines = [{ plan: billing.plan, included: period.used, credited: 0n, over: 0n }];
+  return { ...period, ledger: { ...EMPTY_LEDGER, lines } };
+}
+
+function lacksLedger(one: Meter): boolean {
+  return one.ledger === undefined && one.type === 'calendar' && one.from !== one.ends;
+}
+
+/**
+ * Gives a ledger to every period that has none, because it is from version 1.1 or from before `history` was turned on.
+ * `billing` and `limits` are those of the plan that was in effect until now. Returns `value` itself if there are none.
+ */
+export function labeled(value: Value, billing: Billing, limits: readonly Limit[]): Value {
+  if (!value.meters.some(lacksLedger)) return value;
+  const meters = value.meters.map((one) => {
+    if (!lacksLedger(one)) return one;
+    if (one.history !== undefined) return withLedger(one, billing);
+    const limit = limits.find((limit) => limit.type === 'calendar' && limit.calendar === one.id);
+    const kept = limit
+      ? withHistory(one, limit)
+      : { ...one, history: { periods: billing.history, status: 'open' as const } };
+    const { isPlanned: _, ...period } = kept;
+    return withLedger(period, billing);
+  });
+  return valueWith(value.total, value.exists, value.ttl, meters, value.holds, value.credits);
+}
+
+/** How to charge an amount to a billing period. */
+export interface Booking {
+  readonly plan: string;
+  readonly allowance: bigint;
+  /** Whether the period admits the amount just now, and not earlier as a hold. */
+  readonly isAdmission: boolean;
+  /** The credits that have not expired at this time can pay. */
+  readonly time: number;
+}
+
+/** Adds `amount`, which may be negative or 0, to a line of `period`. It never fails: what nothing else pays for is over. */
+export function booked(
+  period: Meter,
+  credits: Credits,
+  amount: bigint,
+  { plan, allowance, isAdmission, time }: Booking,
+): { readonly period: Meter; readonly credits: Credits } {
+  const before = period.ledger ?? EMPTY_LEDGER;
+  const split = splitOf(amount, period.used, before.over, allowance, creditsLeft(credits, time));
+  const ledger: Ledger = {
+    credited: before.credited + split.credited,
+    over: before.over + split.over,
+    allowance: isAdmission && amount >= 0n ? allowance : before.allowance,
+    waived: before.waived,
+    lines: withLine(before.lines, plan, split),
+  };
+  return {
+    period: withUsage(period, period.used + split.included, ledger),
+    credits: spent(credits, split.credited, time),
+  };
+}
+
+/** Spelled out, because a spread is several times slower. */
+function withUsage(period: Meter, used: bigint, ledger: Ledger): Meter {
+  const { type, id, from, ends, count, overflow, tag, history } = period as Required<Meter>;
+  return { type, id, from, ends, used, count, overflow, tag, history, ledger };
+}
+
+/** Like `charged`, for a write that names no plan, as at a node without the policy file. It goes to the period's last line. */
+export function chargedWithoutPlan(one: Meter, amount: bigint): Meter {
+  const after = charged(one, amount);
+  const last = one.ledger?.lines.at(-1);
+  if (one.ledger === undefined || last === undefined || after === one) return after;
+  const included = after.used - one.used;
+  const lines = withLine(one.ledger.lines, last.plan, { included, credited: 0n, over: amount - included });
+  return withUsage(one, after.used, { ...one.ledger, lines });
+}
+
+/** The meters and holds after a set or a delete. It frees the limits, but changes no line, and leaves a ledger's period open. */
+export function afterReset(value: Value): Pick<Value, 'meters' | 'holds'> {
+  const meters = value.meters.flatMap((one) => {
+    const { used, ledger } = one;
+    if (ledger === undefined) return closedEarly([one]);
+    if (isClosed(one)) return one;
+    const over = ledger.over > 0n ? 0n : ledger.over;
+    const waived = hasLines(one) ? ledger.waived : ledger.waived + used;
+    return withUsage(one, 0n, { ...ledger, credited: 0n, over, waived });
+  });
+  return { meters, holds: heldOnlyIn(value.holds, meters) };
+}

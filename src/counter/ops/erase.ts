@@ -1,0 +1,29 @@
+import type { Kind } from '../kind.ts';
+import { NO_ASSIGNMENT } from '../limits/policy.ts';
+import { succeeded } from '../result.ts';
+import { NOTHING } from '../value.ts';
+import { V1_2 } from '../version.ts';
+
+/** Like a delete, but it also removes the history, the credits, the holds and the assignment. Since cluster version 1.2. */
+export const ERASE = { type: 'erase' } as const;
+
+export const erase: Kind<typeof ERASE> = {
+  code: 18,
+  right: 'assign',
+  since: V1_2,
+  isWrite: () => true,
+  bounds: () => null,
+  takesPlan: false,
+  withPolicyExpiry: (operation) => operation,
+  underPolicy: () => 'needs assign',
+  identity: (operation) => operation,
+  whenBlocked: () => null,
+  inScript: () => null,
+  freesSpace: true,
+  assigns: { after: () => NO_ASSIGNMENT },
+  optimistic: null,
+  apply: (value) => succeeded(value, NOTHING),
+  setsExpiry: () => false,
+  encode() {},
+  decode: () => ERASE,
+};
