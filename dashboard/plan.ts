@@ -101,18 +101,32 @@ function whyExhausted(
 }
 
 interface Period {
+  readonly plan: string | null;
   readonly unit: string;
   readonly zone: string;
   readonly start: Date | string;
   readonly end: Date | string;
   readonly used: bigint | string;
+  readonly credited: bigint | string;
+  readonly over: bigint | string;
   readonly held: bigint | string;
   readonly open: boolean;
   readonly final: boolean;
 }
 
 export const LIMIT_HEADINGS = ['Limit', 'Used', 'Held', 'Maximum', 'Remaining', 'Resets in'];
-export const PERIOD_HEADINGS = ['Past period', 'Start', 'End', 'Zone', 'Used', 'Held', 'Final'];
+export const PERIOD_HEADINGS = [
+  'Past period',
+  'Start',
+  'End',
+  'Zone',
+  'Plan',
+  'Used',
+  'Credited',
+  'Over',
+  'Held',
+  'Final',
+];
 
 export function pastPeriodRows(periods: readonly Period[]): string[][] {
   return periodRows(periods.filter(({ open }) => !open));
@@ -122,12 +136,12 @@ export function pastPeriodRows(periods: readonly Period[]): string[][] {
 export function periodRows(periods: readonly Period[]): string[][] {
   return [...periods]
     .reverse()
-    .map(({ unit, zone, start, end, used, held, final }) => [
+    .map(({ unit, zone, start, end, plan, used, credited, over, held, final }) => [
       unit,
       ...[start, end].map((time) => instant(new Date(time).getTime(), zone).slice(0, -':00'.length)),
       zone,
-      digits(`${used}`),
-      digits(`${held}`),
+      plan ?? '–',
+      ...[used, credited, over, held].map((amount) => digits(`${amount}`)),
       final ? 'yes' : 'not yet',
     ]);
 }

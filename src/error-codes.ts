@@ -37,7 +37,7 @@ export const ERRORS = {
   ...withStatus(404, {
     'not-found': 'The path does not exist.',
     'no-policy':
-      "The counter's name does not start with the prefix of any policy on this node, so it cannot have a plan. This " +
+      "The counter's name does not start with the prefix of any policy on this node, so it cannot have a plan or credits. This " +
       'request changed nothing. Check the name with `quorate policies check`.',
     'hold-not-found':
       'The counter has no hold with this ID: it was never placed, or is no longer remembered. The counter was not ' +
@@ -68,6 +68,17 @@ export const ERRORS = {
     blocked:
       'The counter\'s plan or assignment has "blocked". Nothing was changed. After it is unblocked, retry with a new ' +
       'Idempotency-Key if there was one. A commit can still count what its hold reserves, or use "force".',
+    'no-history':
+      'Only a counter under an enforced policy with "history" can have credits. This request changed nothing. Add ' +
+      'history to the policy, and retry with the same ID.',
+    'grant-revoked':
+      'The ID was revoked before its grant arrived, as when a refund overtakes its payment. Nothing was changed, and ' +
+      'nothing will be granted under this ID.',
+    'grant-expired':
+      'The expiry of a new grant has already passed. Nothing was changed. Retry with a later expiry, or with none.',
+    'too-many-expiries':
+      "The counter's credits already have the maximum number of different expiries. Nothing was changed. Retry with an " +
+      'expiry that GET /counter/NAME/credits lists, and round expiries to the end of a month.',
     'ttl-conflict':
       'The request has "history", but the counter has a fixed TTL, which would erase the history. Nothing was ' +
       'changed. Add "expire" to replace the TTL.',
@@ -128,6 +139,9 @@ export const ERRORS = {
     'key-reused':
       'The Idempotency-Key was already used for a different operation or amount, which may have been applied. This ' +
       'request changed nothing. Use a new key only if it is a new request.',
+    'grant-mismatch':
+      'The ID belongs to a grant of a different amount, which "amount" has. This request changed nothing. Use a new ID ' +
+      'only if it is a new purchase.',
     'hold-mismatch':
       'The ID belongs to a hold with a different amount, its commit or this revision had a different amount, or ' +
       'the amount has the opposite sign of the hold. This request changed nothing, but the hold may be held or committed.',

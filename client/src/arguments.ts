@@ -73,6 +73,11 @@ export interface SetOptions<S extends string = string> extends KeyOptions<S> {
   readonly ttl?: Duration<S> | undefined;
 }
 
+export interface DeleteOptions<S extends string = string> extends KeyOptions<S> {
+  /** Also removes the usage history, the credits, the holds and the assignment, for good. It takes the `assign` permission. */
+  readonly erase?: boolean | undefined;
+}
+
 /** One of the counters in an all-or-nothing call. */
 export interface Charge<S extends string = string> extends Bounds<S> {
   readonly name: string;
@@ -192,6 +197,10 @@ export function pathOf(name: string): string {
 
 export function holdPathOf(name: string, id: string): string {
   return `${pathOf(name)}/holds/${segmentOf("a hold's ID", id, MAX_KEY_BYTES)}`;
+}
+
+export function grantPathOf(name: string, id: string): string {
+  return `${pathOf(name)}/credits/${segmentOf("a grant's ID", id, MAX_KEY_BYTES)}`;
 }
 
 function segmentOf(what: string, text: string, maxBytes: number): string {

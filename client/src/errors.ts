@@ -65,6 +65,12 @@ export class NoPlan extends OutOfBounds {
 }
 brand(NoPlan, 'NoPlan');
 
+/** The counter's plan or assignment has `blocked`. Like an exhausted limit, that turns the customer away, but waiting doesn't help. */
+export class Blocked extends OutOfBounds {
+  override name = 'Blocked';
+}
+brand(Blocked, 'Blocked');
+
 /** The write was not applied and never will be, so it is safe to retry. */
 export class NotCounted extends QuorateError {
   override name = 'NotCounted';
@@ -72,8 +78,8 @@ export class NotCounted extends QuorateError {
 brand(NotCounted, 'NotCounted');
 
 /**
- * The key or the hold's ID belongs to a different operation or amount. This call changed nothing, but that other write may
- * have been counted. The code is `key-reused` or `hold-mismatch`, and a retry gets the same error.
+ * The key, or the ID of a hold or a grant, belongs to a different operation or amount. This call changed nothing, but that other write may
+ * have been counted. The code is `key-reused`, `hold-mismatch` or `grant-mismatch`, and a retry gets the same error.
  * With `resize-superseded`, a later resize has replaced this one, whether or not it was applied.
  */
 export class Mismatch extends QuorateError {
@@ -101,7 +107,7 @@ brand(HoldEnded, 'HoldEnded');
  */
 export class Unknown extends QuorateError {
   override name = 'Unknown';
-  /** The idempotency key or hold ID that makes a retry safe; null if there is none. */
+  /** The idempotency key, hold ID or grant ID that makes a retry safe; null if there is none. */
   readonly key: string | null;
 
   constructor(message: string, key: string | null = null, cause?: QuorateError) {

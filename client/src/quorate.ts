@@ -8,8 +8,10 @@ import {
   bodyOf,
   type Charge,
   checkOptions,
+  type DeleteOptions,
   durationOf,
   type Integer,
+  instantOf,
   integerOf,
   invalid,
   KEY_OPTIONS,
@@ -22,6 +24,7 @@ import {
   show,
 } from './arguments.ts';
 import { brand } from './brand.ts';
+import { type Credits, creditsOf, type Grant, type GrantOptions, grantOf, grantTarget } from './credits.ts';
 import type { Duration } from './durations.ts';
 import { QuorateError } from './errors.ts';
 import {
@@ -60,6 +63,7 @@ export type {
   AddOptions,
   Bounds,
   Charge,
+  DeleteOptions,
   Integer,
   KeyOptions,
   Limit,
@@ -67,8 +71,10 @@ export type {
   SetOptions,
   Weekday,
 } from './arguments.ts';
+export type { Credits, Grant, GrantOptions } from './credits.ts';
 export type { Duration } from './durations.ts';
 export {
+  Blocked,
   HoldEnded,
   type HoldStatus,
   Mismatch,
@@ -263,20 +269,23 @@ export class Quorate {
     return this.#reads.quota(name, `${pathOf(name)}/quota${queryOf(parametersOf(bounds))}`);
   }
 
-  /** Resets a counter to 0 and returns its previous value. */
-  async reset<S extends string = string>(name: string, options: KeyOptions<S> = {}): Promise<bigint> {
+  /** Resets a counter to 0 and returns its previous value. Under a policy with history, its billed usage and its credits stay. */
+  async reset<S extends string = string>(name: string, options: DeleteOptions<S> = {}): Promise<bigint> {
     const reply = await this.#delete(name, options);
     return integerIn(reply.json.value, reply);
   }
 
   /** Like `reset`, but returns whether the counter existed. */
-  async delete<S extends string = string>(name: string, options: KeyOptions<S> = {}): Promise<boolean> {
+  async delete<S extends string = string>(name: string, options: DeleteOptions<S> = {}): Promise<boolean> {
     return !isMissing((await this.#delete(name, options)).headers);
   }
 
-  #delete(name: string, options: KeyOptions): Promise<Reply> {
-    checkOptions(options, KEY_OPTIONS);
-    return this.#writes.one(targetOf(name, 'DELETE', '', options));
+  #delete(name: string, options: DeleteOptions): Promise<Reply> {
+    checkOptions(options, ['erase', ...KEY_OPTIONS]);
+    const { erase = false } = options;
+    // A string such as "false" must not destroy the history.
+    if (typeof erase !== 'boolean') throw invalid(`erase must be true or false; got ${show(erase)}`);
+    return this.#writes.one(targetOf(name, 'DELETE', queryOf({}, { erase }), options));
   }
 
   /**
@@ -413,6 +422,33 @@ export class Quorate {
   /** A counter's policy, assignment and effective bounds (linearizable read). Without a policy, the error is `no-policy`. */
   async getPlan(name: string): Promise<Plan> {
     return planOf(await this.#reads.get(name, `${pathOf(name)}/plan`));
+  }
+
+  /**
+   * Adds prepaid credits to a counter under a policy with history. `id`, such as that of the payment, has 1 to 255 bytes in
+   * UTF-8. All calls with one ID grant the credits once, and the first one decides when they expire.
+   *
+   * Throws `Mismatch` if the ID was used for another amount, and `NotCounted` if nothing was granted, such as with the code
+   * `grant-revoked`, `grant-expired` or `too-many-expiries`. After `Unknown`, call it again with the same ID.
+   */
+  async grantCredits(name: string, id: string, amount: Integer, options: GrantOptions = {}): Promise<Grant> {
+    checkOptions(options, ['expires']);
+    const expires = options.expires === undefined ? undefined : instantOf('expires', options.expires);
+    const target = { ...grantTarget(name, id, 'PUT', queryOf({ expires })), forgetsRejection: true };
+    return grantOf(await this.#writes.one(target, `${integerOf('the amount', amount)}`));
+  }
+
+  /**
+   * Takes back at most a grant's amount from the credits that are left with its expiry. It is safe to repeat. If the ID is
+   * unknown, it can no longer be granted. After `Unknown`, call it again.
+   */
+  async revokeCredits(name: string, id: string): Promise<Grant> {
+    return grantOf(await this.#writes.one(grantTarget(name, id, 'DELETE')));
+  }
+
+  /** A counter's unexpired credits (linearizable read). */
+  async credits(name: string): Promise<Credits> {
+    return creditsOf(await this.#reads.get(name, `${pathOf(name)}/credits`));
   }
 
   /** A counter's open and closed calendar periods (linearizable read). */

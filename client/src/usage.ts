@@ -6,29 +6,41 @@ import { serializable } from './json.ts';
 import { MAX_EVENT_LENGTH, REPORT_IDLE_TIMEOUT_MS } from './limits.ts';
 import { type Attempt, codeOf, integerIn, isFinal, type Nodes, parseObject, type Reply } from './nodes.ts';
 
+/** The usage in one calendar period under one plan. */
 export interface Period {
+  /** The plan under which the usage was admitted; null unless the period is of a policy's billing unit. */
+  readonly plan: string | null;
   readonly unit: CalendarUnit;
   readonly zone: string;
   readonly start: Date;
   readonly end: Date;
+  /** The sum of `included`, `credited` and `over`. */
   readonly used: bigint;
-  /** What live holds have reserved in it. */
+  /** What live holds have reserved in the period. Only its last row has it. */
   readonly held: bigint;
   /** Whether new writes can be charged to it. */
   readonly open: boolean;
   /** Whether it has ended and its holds are settled, so that it can be billed. */
   readonly final: boolean;
+  /** What the plan's allowance paid for. */
+  readonly included: bigint;
+  /** What credits paid for. */
+  readonly credited: bigint;
+  /** The overage. A refund can make it negative. */
+  readonly over: bigint;
+  /** Whether the period is kept after it ends. A node of version 1.1 doesn't say, so it is then true. */
+  readonly retained: boolean;
 }
 
 export interface Usage {
   readonly name: string;
-  /** The counter's current plan. Past plans aren't stored. */
+  /** The counter's current plan. */
   readonly plan: string | null;
-  /** The open and the closed periods, ordered by their ends. */
+  /** One row for each plan of each open and closed period, ordered by their ends. */
   readonly periods: readonly Period[];
 }
 
-export type UsageRow = Omit<Usage, 'periods'> & Period;
+export type UsageRow = Pick<Usage, 'name'> & Period;
 
 /** An instant is a Date or an RFC 3339 string. */
 export interface UsageReportOptions {
@@ -43,16 +55,26 @@ export interface UsageReportOptions {
 
 export function usageOf({ json: { name, plan, periods }, reason }: Reply): Usage {
   if (!Array.isArray(periods)) throw new QuorateError('bad-response', `expected periods, but ${reason}`);
-  return { name, plan, periods: periods.map((period) => parsed<Period>(period, reason)) } as Usage;
+  return {
+    name,
+    plan,
+    periods: periods.map((period) => parsed<Period>({ plan, ...period }, reason)),
+  } as Usage;
 }
 
+/** The defaults are for a node of version 1.1. */
 function parsed<T extends Period>(json: Reply['json'], reason: string): T {
+  const { used, included = used, credited = 0, over = 0, retained = true } = json;
   return serializable({
     ...json,
     start: new Date(String(json.start)),
     end: new Date(String(json.end)),
-    used: integerIn(json.used, { reason }),
+    used: integerIn(used, { reason }),
     held: integerIn(json.held, { reason }),
+    included: integerIn(included, { reason }),
+    credited: integerIn(credited, { reason }),
+    over: integerIn(over, { reason }),
+    retained,
   } as T);
 }
 

@@ -2,6 +2,7 @@
 
 import { allowanceOf } from './allowance.ts';
 import {
+  Blocked,
   HoldEnded,
   type HoldStatus,
   Mismatch,
@@ -197,7 +198,7 @@ function requestOf({ method, path, headers }: Target, body: string, key: Key | n
   return body === '' ? request : { ...request, body };
 }
 
-const MISMATCHES = ['key-reused', 'hold-mismatch', 'resize-superseded'];
+const MISMATCHES = ['key-reused', 'hold-mismatch', 'grant-mismatch', 'resize-superseded'];
 /** Rejections that no bound or limit has caused. */
 const NOT_BOUNDS = ['hold-not-found', 'too-many-holds', 'request-aborted', 'ttl-conflict', 'hold-too-long'];
 
@@ -208,7 +209,8 @@ const NOT_BOUNDS = ['hold-not-found', 'too-many-holds', 'request-aborted', 'ttl-
 function resultOf(target: Target, reply: Reply, wasInDoubt: boolean): Reply | Error | null {
   const { status, code, headers, json, reason } = reply;
   const outcome = headers.get('Counter-Outcome');
-  const hasResult = isInteger(json.value) || Array.isArray(json.counters) || 'assignment' in json;
+  const hasResult =
+    isInteger(json.value ?? json.left) || Array.isArray(json.counters) || 'assignment' in json;
   if (status === 200) return outcome !== null && hasResult ? reply : null;
   const detail = String(json.detail ?? reason);
   if (code === 'hold-ended') return new HoldEnded(detail, json.holdStatus as HoldStatus);
@@ -222,11 +224,13 @@ function resultOf(target: Target, reply: Reply, wasInDoubt: boolean): Reply | Er
 function rejectionOf(name: string, reply: Reply, detail: string): QuorateError {
   const { code, headers, json, reason } = reply;
   const counter = String(json.name ?? name);
-  if (code === 'no-plan') {
+  if (code === 'no-plan' || code === 'blocked') {
     const value = BigInt(String(json.value ?? 0));
-    return new NoPlan(code, detail, counter, value, null, { remaining: 0n, limits: [] }, isReplayed(reply));
+    const allowance = { ...allowanceOf(reply, undefined), remaining: 0n };
+    const Rejection = code === 'blocked' ? Blocked : NoPlan;
+    return new Rejection(code, detail, counter, value, null, allowance, isReplayed(reply));
   }
-  // A rejection without a value means that the counter is too large for bounds and keys.
+  // A rejection without a value is that of a grant, or of a counter that is too large for bounds and keys.
   if (NOT_BOUNDS.includes(code) || !isInteger(json.value)) return notCounted(code, reason);
   const seconds = headers.get('Retry-After');
   const retryAfter = seconds === null ? null : Number(seconds);
@@ -258,6 +262,6 @@ function mayBeApplied({ status, code, isSent, headers }: Reply): boolean {
 
 const NOT_TRIED = [401, 403, 408, 503];
 /** These depend on the node's policies, which may have been different for an earlier attempt. */
-const RULED_OUT = ['bad-request', 'no-policy', 'policy-conflict'];
+const RULED_OUT = ['bad-request', 'no-policy', 'no-history', 'policy-conflict'];
 /** A proxy can time out or cancel a request that it has forwarded, or strip the headers of a node's response. */
 const MAY_BE_FORWARDED = [408, 409, 499];

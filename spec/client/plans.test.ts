@@ -132,7 +132,7 @@ test.serial("quorate plan show has the usage on a node that doesn't know the pla
   const show = (...flags: string[]) => cli('plan', 'show', 'api:n1', '--node', outdated.node, ...flags);
   const { output } = await show();
   t.regex(output, /^Failing: the assigned plan.*"plan":"new".*quorate plan set/s);
-  t.regex(output, /^Open period .*\nyear .* UTC +3 +0 /m);
+  t.regex(output, /^Open period .*\nyear .* UTC +new +3 +0 /m);
   t.like(JSON.parse((await show('--json')).output), {
     plan: 'new',
     planUnknown: true,
@@ -140,18 +140,18 @@ test.serial("quorate plan show has the usage on a node that doesn't know the pla
   });
 });
 
-test.serial('usage and the report have the open and the closed periods', async (t) => {
+test.serial('usage and the report have what was used before a reset', async (t) => {
   await quorate.add('api:r/1', 4);
   await quorate.set('api:r/1', 0);
   await quorate.add('api:r/1', 10);
   const { periods } = await quorate.usage('api:r/1');
-  t.deepEqual(periods.map(({ used, open }) => `${used} ${open}`).sort(), ['10 true', '4 false']);
+  t.deepEqual(periods.map(({ used, open }) => `${used} ${open}`), ['14 true']);
   const rows = await Array.fromAsync(
     quorate.usageReport({ prefix: 'api:r/', unit: 'year', at: periods[0]?.start }),
   );
   t.deepEqual(
     rows,
-    periods.map((period) => ({ name: 'api:r/1', plan: 'free', ...period })),
+    periods.map((period) => ({ name: 'api:r/1', ...period })),
   );
 });
 

@@ -56,10 +56,15 @@ export function promisedOutcome(result: Result, isKeyed: boolean): Outcome {
   const outcome = outcomeOf(result);
   if (!isKeyed) return outcome;
   const decision = decisionIn(result)?.type;
-  return outcome === 'not-counted' || decision === 'hold mismatch' || decision === 'resize superseded'
-    ? 'unknown'
-    : outcome;
+  return outcome === 'not-counted' || ABOUT_ANOTHER_REQUEST.has(decision) ? 'unknown' : outcome;
 }
+
+/** The rejections that mean that the ID belongs to a request that may have counted. */
+const ABOUT_ANOTHER_REQUEST = new Set<OperationResult['type'] | undefined>([
+  'hold mismatch',
+  'grant mismatch',
+  'resize superseded',
+]);
 
 function decisionIn(result: Result): OperationResult | null {
   if (result.type === 'none' || result.type === 'ended') return result.cause.result;

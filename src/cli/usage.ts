@@ -38,7 +38,9 @@ export async function usage(name: string | undefined, options: UsageOptions): Pr
   }));
   if (rows[0] === undefined) return console.log('No usage in any calendar period.');
   const header = Object.keys(rows[0]).map((column) => column.toUpperCase());
-  console.log(table([header, ...rows.map((row) => Object.values(row).map(String))]).trimEnd());
+  console.log(
+    table([header, ...rows.map((row) => Object.values(row).map((cell) => `${cell ?? '–'}`))]).trimEnd(),
+  );
 }
 
 async function report(options: UsageOptions): Promise<void> {

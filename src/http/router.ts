@@ -60,7 +60,8 @@ function notFound(path: string): HttpProblem {
     const members = { detail: `${what}; see /docs for the available routes` };
     return new HttpProblem('not-found', `${what}\nAvailable routes:\n${AVAILABLE}`, { members });
   }
-  const part = segments[0].includes('/') ? "the counter's name" : "the hold's ID";
+  const id = similar.template.includes('/credits/') ? "the grant's ID" : "the hold's ID";
+  const part = segments[0].includes('/') ? "the counter's name" : id;
   // The suggestion is not truncated, so that it can be copied. `escape` encodes one character per byte.
   const fixed = similar.template.replace(PLACEHOLDER, () =>
     (segments.shift() ?? '').replaceAll('/', '%2F').replace(/[^!#-~]/g, escape),

@@ -70,18 +70,18 @@ export function percentDecoded(text: string): string | null {
   return STRAY_PERCENT.test(text) || !isUtf8(bytes) ? null : bytes.toString();
 }
 
-/** Decodes a path segment into the ID of a hold. */
-export function decodeHoldId(segment: string): string {
+/** Decodes a path segment into the ID of a hold or a grant. */
+export function decodeId(segment: string, of: 'hold' | 'grant'): string {
   const id = percentDecoded(segment);
-  if (id === null) throw invalid(`a hold's ID must be UTF-8, percent-encoded; got ${quote(segment)}`);
-  return checkedHoldId(id);
+  if (id === null) throw invalid(`a ${of}'s ID must be UTF-8, percent-encoded; got ${quote(segment)}`);
+  return checkedId(id, of);
 }
 
-/** Checks the length of a hold's decoded ID. */
-export function checkedHoldId(id: string): string {
+/** Checks the length of a decoded ID. */
+export function checkedId(id: string, of: 'hold' | 'grant'): string {
   const bytes = Buffer.byteLength(id);
   if (bytes > 0 && bytes <= MAX_KEY_BYTES) return id;
-  throw invalid(`a hold's ID must have 1 to ${MAX_KEY_BYTES} bytes; this one has ${bytes}`);
+  throw invalid(`a ${of}'s ID must have 1 to ${MAX_KEY_BYTES} bytes; this one has ${bytes}`);
 }
 
 /** Returns one character per byte. */

@@ -1,25 +1,58 @@
-/** The columns of a usage period, which its JSON, the report's CSV, `quorate usage` and the OpenAPI document all follow. */
+/** The columns of a row of usage, which its JSON, the report's CSV, `quorate usage` and the OpenAPI document all follow. */
 import { CALENDAR_UNITS, type CalendarParts, partsOf } from '../counter/limits/calendar.ts';
+import type { Assignment } from '../counter/limits/policy.ts';
 import type { UsagePeriod } from '../counter/limits/usage.ts';
+import type { DefinedPolicy } from '../policy/policies.ts';
 import { schema, TEXT } from './openapi/parts.ts';
 
 type Getter<T> = (period: UsagePeriod, parts: CalendarParts) => T;
 const column = <Name extends string, T>(name: Name, schema: object, of: Getter<T>) => ({ name, schema, of });
 
 const TIME = { type: 'string', format: 'date-time' };
+const amount = (description: string) => ({ ...schema('Integer'), description });
 const flag = (description: string) => ({ type: 'boolean', description });
 
 /** Add a column at the end, because a reader of CSV may go by position. */
 export const COLUMNS = [
+  column(
+    'plan',
+    {
+      type: ['string', 'null'],
+      description: 'The plan under which the usage was admitted. Null outside the billing unit of a policy.',
+    },
+    ({ plan = null }) => plan,
+  ),
   column('unit', { enum: [...CALENDAR_UNITS] }, (_, { unit }) => unit),
   column('zone', TEXT, (_, { zone }) => zone),
   column('start', TIME, ({ start }) => new Date(start).toISOString()),
   column('end', TIME, ({ end }) => new Date(end).toISOString()),
-  column('used', schema('Integer'), ({ used }) => `${used}`),
-  column('held', schema('Integer'), ({ held }) => `${held}`),
+  column('used', amount('The sum of `included`, `credited` and `over`.'), ({ used }) => `${used}`),
+  column(
+    'held',
+    amount("What live holds reserve. Only a period's last row has it."),
+    ({ held }) => `${held}`,
+  ),
   column('open', flag('Whether new writes are charged to the period.'), ({ isOpen }) => isOpen),
-  column('final', flag('Whether `used` can no longer change.'), ({ isFinal }) => isFinal),
+  column('final', flag('Whether the row can no longer change.'), ({ isFinal }) => isFinal),
+  column('included', amount("What the plan's allowance paid for."), ({ included }) => `${included}`),
+  column('credited', amount('What credits paid for.'), ({ credited }) => `${credited}`),
+  column('over', amount('The overage. A refund can make it negative.'), ({ over }) => `${over}`),
+  column('retained', flag('Whether the period is kept after it ends.'), ({ isRetained }) => isRetained),
 ];
+
+/**
+ * Gives the current plan to a period that has no ledger, because it is from version 1.1 or from before `history` was turned
+ * on. Those are the rows that the counter's next write labels in the same way.
+ */
+export function withPlan(
+  period: UsagePeriod,
+  policy: DefinedPolicy | null,
+  assignment: Assignment,
+): UsagePeriod {
+  if (period.plan !== undefined || policy === null) return period;
+  const isBilled = period.calendar.startsWith(policy.billingUnit ?? '');
+  return isBilled ? { ...period, plan: policy.planName(assignment) } : period;
+}
 
 /** Adds the columns to `row`, and returns it. */
 export function periodJson(period: UsagePeriod, row: Record<string, unknown> = {}) {

@@ -19,13 +19,13 @@ const DECEMBER = periodJson({
   isOpen: false,
   isFinal: true,
 });
-const ROW = { ...CUSTOMER, ...DECEMBER };
+const ROW = { name: CUSTOMER.name, ...DECEMBER };
 
 const usage = {
   operationId: 'getUsage',
   description: 'A linearizable read. Only a limit with `history` keeps its closed periods.',
   responses: {
-    200: success('The current plan, and the calendar periods in the order of their ends.', {
+    200: success('The current plan, and one row per calendar period and plan, in the order of their ends.', {
       json: { ...CUSTOMER, periods: [DECEMBER] },
       schema: object({
         name: NAME,
@@ -45,7 +45,7 @@ const report = {
     'Reads one linearizable snapshot. A report that fails midway aborts the connection, which a proxy can hide, so ask for `trailer`.',
   responses: {
     200: {
-      description: 'One row per period, ordered by name and then by end.',
+      description: 'One row per period and plan, ordered by name and then by end.',
       headers: headersOf(['Counter-Consistency', 'Counter-Unreachable?']),
       content: {
         'application/x-ndjson': { schema: TEXT, example: `${JSON.stringify(ROW)}\n` },

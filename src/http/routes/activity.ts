@@ -3,15 +3,14 @@
 import type { Read, Result } from '../../api/execute.ts';
 import { shadowName } from '../../api/names.ts';
 import { type QuotaUsage, quotaOf, remainingIn } from '../../api/quotas.ts';
-import { assignablePolicy } from '../../api/shadow.ts';
 import type { Address } from '../../cluster/configuration.ts';
 import { held } from '../../counter/holds/hold-groups.ts';
 import type { Bounds } from '../../counter/limits/bounds.ts';
 import { isClosed, isMeterOf, type Limit, type Meter } from '../../counter/limits/meters.ts';
-import type { Policy } from '../../counter/limits/policy.ts';
 import { usageOf } from '../../counter/limits/usage.ts';
 import { expiresAt, type Value, visibleValue } from '../../counter/value.ts';
 import { DEFAULT_TOP, HISTORY_INTERVAL_MS, MAX_TOP, TOP_WINDOW_MS, UNLIMITED } from '../../limits.ts';
+import type { DefinedPolicy } from '../../policy/policies.ts';
 import { spanOf } from '../../policy/syntax.ts';
 import type { Top, UpperBounds } from '../../statistics/activity.ts';
 import type { Metrics } from '../../statistics/metrics.ts';
@@ -19,7 +18,7 @@ import { activityDocs } from '../openapi/activity.ts';
 import { pageLimit } from '../query.ts';
 import { jsonResponse } from '../response.ts';
 import type { Route } from '../route.ts';
-import { periodJson } from '../usage-columns.ts';
+import { periodJson, withPlan } from '../usage-columns.ts';
 import { planJson } from './plans.ts';
 import { failureResponse, heldOf, localReadResponse } from './values.ts';
 
@@ -39,7 +38,7 @@ export const activityRoutes: readonly Route[] = [
       const result = await read(name);
       const response = localReadResponse(name, service, result, 'value');
       if (result.type !== 'read') return response;
-      const policy = assignablePolicy(service, name);
+      const policy = service.policies?.match(name) ?? service.policies?.matchShadow(name) ?? null;
       const charged = policy?.mode === 'shadow' ? await read(shadowName(name)) : result;
       if (charged.type !== 'read') return failureResponse(service.self, charged);
       return jsonResponse(
@@ -97,7 +96,7 @@ function detailsOf(
   name: string,
   { state, time }: Read,
   charged: Read,
-  policy: Policy | null,
+  policy: DefinedPolicy | null,
   requested: UpperBounds | null,
 ) {
   const value = visibleValue(state, time);
@@ -117,7 +116,9 @@ function detailsOf(
     ],
     plan: policy && planJson(name, policy, assignment, time),
     ...(planned?.mode === 'plan unknown' && { planUnknown: true }),
-    periods: usageOf(state, time).map((period) => periodJson(period)),
+    periods: usageOf(state, time).map((period) =>
+      periodJson(withPlan(period, enforced ? policy : null, assignment)),
+    ),
   };
 }
 

@@ -7,12 +7,13 @@ import { promisedOutcome } from '../../api/outcome.ts';
 import { assignablePolicy } from '../../api/shadow.ts';
 import type { Operation } from '../../counter/operation.ts';
 import { DELETE } from '../../counter/ops/delete.ts';
+import { ERASE } from '../../counter/ops/erase.ts';
 import type { SetValue } from '../../counter/ops/set.ts';
 import { MAX_WINDOW_MS } from '../../limits.ts';
 import { DURATION_SCHEMA, duration, INTEGER_SCHEMA, integer, spanOf } from '../../policy/syntax.ts';
 import { invalid } from '../errors.ts';
 import { counterDocs } from '../openapi/counters.ts';
-import { choice, type Parameter } from '../query.ts';
+import { choice, flag, type Parameter } from '../query.ts';
 import { type HttpResponse, type Respond, withOutcome } from '../response.ts';
 import type { Call, Route, RouteDocs } from '../route.ts';
 import { keyOf } from './keys.ts';
@@ -48,6 +49,11 @@ const IF_EQUAL: Parameter<bigint> = {
   schema: INTEGER_SCHEMA,
   example: '0',
 };
+
+const ERASES = flag(
+  'erase',
+  'Also removes the usage history, the credits, the holds and the assignment, for good. Requires the `assign` permission too.',
+);
 
 const NODES = choice(
   'nodes',
@@ -109,8 +115,9 @@ export const counterRoutes: readonly Route[] = [
     path: '/counter/{name}',
     summary: 'Delete a counter',
     permission: 'add',
+    parameters: [ERASES],
     docs: counterDocs.reset,
-    serve: (call, done) => write(call, DELETE, deleteResponse, done),
+    serve: (call, done) => write(call, call.args.has(ERASES) ? ERASE : DELETE, deleteResponse, done),
   },
   ...localReads('/counter/{name}', counterDocs.read('read')),
   ...localReads('/counter/{name}/value', counterDocs.read('readValue')),

@@ -19,7 +19,7 @@ import { holdDocs } from '../openapi/holds.ts';
 import { flag } from '../query.ts';
 import { type HttpResponse, problem, type Respond, withOutcome } from '../response.ts';
 import { type Call, isWrite, type Route } from '../route.ts';
-import { decodeHoldId } from '../target.ts';
+import { decodeId } from '../target.ts';
 import { holdListRoute } from './hold-lists.ts';
 import { keyProblem, replayed, retentionOf } from './keys.ts';
 import { onlyReply } from './operations.ts';
@@ -35,7 +35,7 @@ import {
 import { annotate, headroomOf, rejectionResponse } from './quotas.ts';
 import { failureResponse, heldOf, type NodeInfo, operationResponse } from './values.ts';
 
-type HoldOperation = Exclude<EntryOperation, { readonly type: 'restore-entry' }>;
+type HoldOperation = Exclude<EntryOperation, { readonly type: 'restore-entry' | 'grant' | 'revoke' }>;
 
 const FORCE = flag('force', 'Counts the part that is not reserved even if it does not fit.');
 
@@ -137,7 +137,7 @@ const READ_TIMED_OUT = unavailable('the read was not confirmed in time; retry');
 /** A hold's ID makes all of its requests idempotent, so they ignore an Idempotency-Key. */
 function serveHold({ app, client, raw, name }: Call, operation: HoldOperation, done: Respond): void {
   const { service } = app;
-  const id = decodeHoldId(raw.segments[1] ?? '');
+  const id = decodeId(raw.segments[1] ?? '', 'hold');
   const named = operation.type === 'hold' ? { ...operation, id } : operation;
   const keyed = withKey(named, holdKey(id, retentionOf(raw.fields.headers, service)));
   const reads = !isWrite(raw.route);

@@ -4,7 +4,7 @@ import type { AppliedReply, Result, SuccessfulReply } from '../../api/execute.ts
 import { type KeyName, withKey } from '../../api/keys.ts';
 import { boundsAt } from '../../counter/limits/bounds.ts';
 import type { Resolved } from '../../counter/limits/policy.ts';
-import { applyOperation, type Operation } from '../../counter/operation.ts';
+import { type AnyOperation, applyOperation, type BatchedOperation } from '../../counter/operation.ts';
 import type { Add } from '../../counter/ops/add.ts';
 import type { SetValue } from '../../counter/ops/set.ts';
 import type { Comparison } from '../../counter/value.ts';
@@ -47,8 +47,9 @@ export type Presenter<O> = (
   reply: SuccessfulReply,
 ) => HttpResponse;
 
-export function operationRequest(counter: string, operation: Operation, key: KeyName | null) {
-  const operations = [key === null ? operation : withKey(operation, key)];
+/** An operation on an entry must have a key. */
+export function operationRequest(counter: string, operation: AnyOperation, key: KeyName | null) {
+  const operations = [key === null ? (operation as BatchedOperation) : withKey(operation, key)];
   return { type: 'operations', counter, operations } as const;
 }
 

@@ -3,6 +3,7 @@
  * `InvalidBounds` that names the parameter if its input is invalid.
  */
 
+import { Temporal } from 'temporal-polyfill';
 import { type Bounds, boundsAt } from '../../counter/limits/bounds.ts';
 import {
   DEFAULT_HOLD_TTL_MS,
@@ -17,12 +18,21 @@ import { QUERY_FIELDS } from '../../policy/fields.ts';
 import { DURATION_SCHEMA, integer, millisecondsIn, SHORT_INTEGER, spanOf } from '../../policy/syntax.ts';
 import { badRequest, type HttpProblem, invalid, rejection } from '../errors.ts';
 import { type Arguments, flag, type Parameter } from '../query.ts';
-import { checkedHoldId } from '../target.ts';
+import { checkedId } from '../target.ts';
 
 /** Like `integer`, for a body with one character per byte, or for the JSON `field` that takes its place. */
 export function bodyInteger(body: string, field: string | undefined): bigint {
   if (SHORT_INTEGER.test(body)) return BigInt(Number(body));
   return integer(Buffer.from(body, 'latin1').toString(), field ?? 'the body');
+}
+
+/** An RFC 3339 time or a date, as Unix time in milliseconds. `others` names the other forms that the parameter has. */
+export function parseTime(text: string, name: string, others = 'or a date'): number {
+  try {
+    return Temporal.Instant.from(/^\d{4}-\d\d-\d\d$/.test(text) ? `${text}T00:00Z` : text).epochMilliseconds;
+  } catch {
+    throw invalid(`${name} needs a time like 2027-01-01T00:00:00Z, ${others}; got ${quote(text)}`);
+  }
 }
 
 /** Short enough to be exact as a JavaScript number. */
@@ -96,7 +106,7 @@ export const ALL = flag('all', 'Makes the request all or nothing, with a JSON bo
 
 export const HOLD_ID: Parameter<string> = {
   name: 'hold',
-  parse: checkedHoldId,
+  parse: (text) => checkedId(text, 'hold'),
   description:
     'With `all`: places a hold with this ID on each counter instead of adding. 200 means that all are live. The ' +
     'client commits, extends or voids each one separately. A retry after any of them has ended gets 409 and voids nothing.',

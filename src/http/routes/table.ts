@@ -5,6 +5,7 @@ import { backupRoutes } from './backups.ts';
 import { batchRoutes } from './batches.ts';
 import { configRoutes } from './config.ts';
 import { counterRoutes } from './counters.ts';
+import { creditRoutes } from './credits.ts';
 import { dashboardRoutes } from './dashboard.ts';
 import { docsRoutes } from './docs.ts';
 import { gatewayRoutes } from './gateway.ts';
@@ -19,6 +20,7 @@ export const SECTIONS: Readonly<Record<string, readonly Route[]>> = {
   Counters: [...counterRoutes, ...batchRoutes, ...listRoutes],
   Holds: holdRoutes,
   Plans: planRoutes,
+  Credits: creditRoutes,
   Gateways: gatewayRoutes,
   Usage: usageRoutes,
   Backups: backupRoutes,

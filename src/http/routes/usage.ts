@@ -1,15 +1,12 @@
 /** Reports usage by calendar period, for one counter or for a prefix. Times are Unix times in milliseconds. */
 import { createHash } from 'node:crypto';
 import type { Context } from 'koa';
-import { Temporal } from 'temporal-polyfill';
 import type { OpenReport, Read, Request, Result } from '../../api/execute.ts';
 import { NO_TIME, unavailable } from '../../api/reasons.ts';
-import type { NodeService } from '../../api/service.ts';
 import { jsonLine } from '../../backup/records.ts';
 import { CALENDAR_UNITS } from '../../counter/limits/calendar.ts';
 import { type UsagePeriod, usageOf } from '../../counter/limits/usage.ts';
 import { NOTHING_CLOSED } from '../../counter/register/closed-time.ts';
-import type { CounterState } from '../../counter/register/state.ts';
 import { BYTES_PER_PAGE, EXPORTED_PER_TURN, FINAL_AFTER_MS, REPORT_SLOTS } from '../../limits.ts';
 import { quote } from '../../observe/quote.ts';
 import { invalid } from '../errors.ts';
@@ -17,18 +14,11 @@ import { usageDocs } from '../openapi/usage.ts';
 import { type Arguments, choice, flag, type Parameter } from '../query.ts';
 import { type HttpResponse, jsonResponse, MAX_ACCEPT } from '../response.ts';
 import { type App, type Call, perApp, type Route } from '../route.ts';
-import { COLUMNS, periodJson } from '../usage-columns.ts';
+import { COLUMNS, periodJson, withPlan } from '../usage-columns.ts';
 import { PREFIX } from './lists.ts';
+import { parseTime } from './parameters.ts';
 import { inSlot, snapshotTurns, streamSnapshot } from './snapshots.ts';
 import { failureResponse, unavailableResponse } from './values.ts';
-
-function parseTime(text: string, name: string): number {
-  try {
-    return Temporal.Instant.from(/^\d{4}-\d\d-\d\d$/.test(text) ? `${text}T00:00Z` : text).epochMilliseconds;
-  } catch {
-    throw invalid(`${name} needs a time like 2027-01-01T00:00:00Z, or a date; got ${quote(text)}`);
-  }
-}
 
 const UNIT = { ...choice('unit', CALENDAR_UNITS, 'Includes only periods of this unit.'), example: 'month' };
 
@@ -89,10 +79,6 @@ export const usageRoutes: readonly Route[] = [
   },
 ];
 
-function planOf(service: NodeService, name: string, { assignment }: CounterState): string | null {
-  return service.policies?.match(name)?.planName(assignment) ?? null;
-}
-
 function run<R extends Request>({ app, client }: Call, request: R): Promise<Result<R['type']>> {
   return new Promise((resolve) => client.limit(app)(request, resolve));
 }
@@ -143,8 +129,9 @@ async function serveUsage(call: Call): Promise<HttpResponse> {
   const { app, name } = call;
   const read = await readUsage(call);
   if (read.type !== 'read') return failureResponse(app.service.self, read);
-  const plan = planOf(app.service, name, read.state);
-  return jsonResponse({ name, plan, periods: read.periods.map((period) => periodJson(period)) });
+  const [policy, { assignment }] = [app.service.policies?.match(name) ?? null, read.state];
+  const periods = read.periods.map((period) => periodJson(withPlan(period, policy, assignment)));
+  return jsonResponse({ name, plan: policy?.planName(assignment) ?? null, periods });
 }
 
 /**
@@ -157,9 +144,15 @@ function csvField(value: unknown): string {
   return /[",;\t\r\n]/.test(inert) ? `"${inert.replaceAll('"', '""')}"` : inert;
 }
 
+const INTEGER = /^-?[0-9]+$/;
+
+/** A negative amount is not a formula, and must stay a number. */
 function csvLine(row: Readonly<Record<string, unknown>>): string {
-  let line = `${csvField(row.name)},${csvField(row.plan)}`;
-  for (const { name } of COLUMNS) line += `,${csvField(row[name])}`;
+  let line = csvField(row.name);
+  for (const { name } of COLUMNS) {
+    const value = row[name];
+    line += `,${typeof value === 'string' && INTEGER.test(value) ? value : csvField(value)}`;
+  }
   return `${line}\n`;
 }
 
@@ -167,7 +160,7 @@ const FORMATS = {
   ndjson: { type: 'application/x-ndjson', header: '', line: jsonLine },
   csv: {
     type: 'text/csv; charset=utf-8',
-    header: `name,plan,${COLUMNS.map(({ name }) => name).join(',')}\n`,
+    header: `name,${COLUMNS.map(({ name }) => name).join(',')}\n`,
     line: csvLine,
   },
 };
@@ -206,8 +199,9 @@ async function serveReport(call: Call, ctx: Context): Promise<HttpResponse | nul
     let [piece, work, rows] = [format.header, 0, 0];
     for (const [name, state] of counters) {
       const periods = usageOf(state, now, { era, time }).filter(isSelected);
-      const plan = periods.length === 0 ? null : planOf(app.service, name, state);
-      for (const period of periods) piece += format.line(periodJson(period, { name, plan }));
+      const policy = periods.length === 0 ? null : (app.service.policies?.match(name) ?? null);
+      for (const period of periods)
+        piece += format.line(periodJson(withPlan(period, policy, state.assignment), { name }));
       rows += periods.length;
       work += Math.max(1, periods.length);
       if (work < EXPORTED_PER_TURN && piece.length < BYTES_PER_PAGE) continue;

@@ -1,0 +1,173 @@
+/** The routes of a counter's prepaid credits (docs/internals/protocol.md, "Credits"). */
+
+import type { SuccessfulReply } from '../../api/execute.ts';
+import { grantKey } from '../../api/keys.ts';
+import { promisedOutcome } from '../../api/outcome.ts';
+import { admissionFailure } from '../../api/quotas.ts';
+import type { NodeService } from '../../api/service.ts';
+import { assignablePolicy } from '../../api/shadow.ts';
+import { creditsAt, creditsLeft, type GrantReport, NO_EXPIRY } from '../../counter/accounts/credits.ts';
+import type { GrantCredits } from '../../counter/ops/grant.ts';
+import { REVOKE } from '../../counter/ops/revoke.ts';
+import type { Rejected } from '../../counter/result.ts';
+import type { ErrorCode } from '../../error-codes.ts';
+import { MAX_CREDIT_EXPIRIES } from '../../limits.ts';
+import { quote } from '../../observe/quote.ts';
+import { HttpProblem, invalid } from '../errors.ts';
+import { creditDocs } from '../openapi/credits.ts';
+import type { Parameter } from '../query.ts';
+import { type HttpResponse, jsonResponse, problem, type Respond, withOutcome } from '../response.ts';
+import type { Call, Route } from '../route.ts';
+import { decodeId } from '../target.ts';
+import { keyProblem, replayed } from './keys.ts';
+import { onlyReply, operationRequest } from './operations.ts';
+import { bodyInteger, parseTime } from './parameters.ts';
+import { byNode, failureResponse } from './values.ts';
+
+/** Later times have no form in RFC 3339. */
+const YEAR_10000 = Date.UTC(10_000, 0);
+
+const EXPIRES: Parameter<GrantCredits['expires']> = {
+  name: 'expires',
+  shape: 'a time or "period-end"; omit it for credits that never expire',
+  parse(text, name) {
+    if (text === 'period-end') return text;
+    const time = parseTime(text, name, 'a date, or period-end');
+    if (time < YEAR_10000) return Math.max(0, time);
+    throw invalid(`expires must be before the year 10000; got ${quote(text)}`);
+  },
+  description:
+    'An RFC 3339 time, or `period-end` for the end of the open billing period. A date means midnight UTC. Without it, the credits never expire.',
+  schema: { type: 'string' },
+  example: 'period-end',
+};
+
+const GRANT = {
+  path: '/counter/{name}/credits/{id}',
+  permission: 'assign',
+  form: 'json',
+  isKeyed: () => true,
+} as const;
+
+export const creditRoutes: readonly Route[] = [
+  {
+    ...GRANT,
+    method: 'PUT',
+    summary: 'Grant credits',
+    parameters: [EXPIRES],
+    integer: { field: 'amount' },
+    docs: creditDocs.grant,
+    serve: (call, done) => serveGrant(call, idOf(call), grantOf(call), done),
+  },
+  {
+    ...GRANT,
+    method: 'DELETE',
+    summary: 'Revoke what is left of a grant',
+    docs: creditDocs.revoke,
+    serve: (call, done) => serveGrant(call, idOf(call), REVOKE, done),
+  },
+  {
+    method: 'GET',
+    path: '/counter/{name}/credits',
+    summary: "Read a counter's credits",
+    permission: 'read',
+    form: 'json',
+    docs: creditDocs.read,
+    serve: readCredits,
+  },
+];
+
+function idOf({ raw }: Call): string {
+  return decodeId(raw.segments[1] ?? '', 'grant');
+}
+
+function grantOf({ app, name, args, body, field }: Call): GrantCredits {
+  const amount = bodyInteger(body, field);
+  if (amount < 1n)
+    throw invalid(`the amount must be at least 1; to take credits back, revoke their grant; got ${amount}`);
+  requireHistory(app.service, name);
+  return { type: 'grant', amount, expires: args.get(EXPIRES) ?? NO_EXPIRY };
+}
+
+/** Nothing else would ever spend the credits that a customer has paid for. */
+function requireHistory(service: NodeService, name: string): void {
+  const policy = assignablePolicy(service, name);
+  const reject = (code: ErrorCode, reason: string) =>
+    new HttpProblem(code, `${reason}; this request changed nothing`, { dependsOnNode: true });
+  if (policy === null) throw reject('no-policy', `no policy on this node matches ${quote(name)}`);
+  if (policy.mode === 'shadow')
+    throw reject('no-history', `credits require an enforced policy, but ${policy.name} is in shadow mode`);
+  if (policy.billingUnit === null)
+    throw reject('no-history', `credits require a policy with history, but ${policy.name} has none`);
+}
+
+/** A grant's ID makes its requests idempotent, so they ignore an Idempotency-Key. */
+function serveGrant(
+  { app, client, name }: Call,
+  id: string,
+  operation: GrantCredits | typeof REVOKE,
+  done: Respond,
+): void {
+  const { service } = app;
+  client.limit(app)(operationRequest(name, operation, grantKey(id)), (result) => {
+    const respond = (response: HttpResponse) => done(withOutcome(response, promisedOutcome(result, true)));
+    if (result.type !== 'applied') return respond(failureResponse(service.self, result));
+    const reply = onlyReply(result.replies);
+    if (reply.type === 'key error') return respond(keyProblem(reply.error, service.keyTime));
+    respond(grantResponse(name, id, service, reply));
+  });
+}
+
+function grantResponse(
+  name: string,
+  id: string,
+  { self }: NodeService,
+  reply: SuccessfulReply,
+): HttpResponse {
+  const { result, time, isReplay } = reply;
+  if (result.type !== 'counted') {
+    const [code, reason] = admissionFailure(result) ?? grantFailure(quote(id), result, time);
+    const first = code === 'grant-mismatch' && result.grant && { amount: `${result.grant.amount}` };
+    return problem(code, `${reason}; this request changed nothing`, byNode(self), { name, id, ...first });
+  }
+  const { amount, expires, revoked } = result.grant as GrantReport;
+  const json = {
+    name,
+    id,
+    amount: `${amount}`,
+    expires: expiryJson(expires),
+    revoked: revoked === null ? null : `${revoked}`,
+    left: `${creditsLeft(result.value.credits, time)}`,
+  };
+  const response = jsonResponse(json, byNode(self));
+  return isReplay ? replayed(response) : response;
+}
+
+function grantFailure(id: string, { type, grant }: Rejected, now: number): readonly [ErrorCode, string] {
+  if (type === 'grant revoked') return ['grant-revoked', `the grant ${id} was revoked before it arrived`];
+  if (type === 'grant expired')
+    return ['grant-expired', `expires must be after the cluster's time, ${new Date(now).toISOString()}`];
+  if (type === 'too many expiries')
+    return ['too-many-expiries', `this counter's credits already have ${MAX_CREDIT_EXPIRIES} other expiries`];
+  return [
+    'grant-mismatch',
+    `the ID ${id} was already used for a grant of ${grant?.amount ?? 'another amount'}`,
+  ];
+}
+
+function expiryJson(expires: number): string | null {
+  return expires === NO_EXPIRY ? null : new Date(expires).toISOString();
+}
+
+function readCredits({ app, client, name }: Call, done: Respond): void {
+  client.limit(app)({ type: 'linearizable read', counter: name, all: false }, (result) => {
+    const { self } = app.service;
+    if (result.type !== 'read') return done(failureResponse(self, result));
+    const { state, time } = result;
+    const credits = (creditsAt(state.credits, time) ?? []).map(({ left, expires }) => ({
+      left: `${left}`,
+      expires: expiryJson(expires),
+    }));
+    done(jsonResponse({ name, left: `${creditsLeft(state.credits, time)}`, credits }, byNode(self)));
+  });
+}
