@@ -8,6 +8,8 @@ interface Plan {
   readonly plan: string | null;
   readonly assignment: object | null;
   readonly bounds: object | null;
+  /** The billing unit. Version 1.1 omits it. */
+  readonly bill?: string | null | undefined;
 }
 
 /** One of the plan's limits. `max` and `remaining` are integers, or `unlimited`. */
@@ -36,51 +38,103 @@ export const UNKNOWN_PLAN: Verdict = {
   text: "Failing: the assigned plan is not in this node's policy file, or no longer combines with the overrides.",
 };
 
+interface Assignment {
+  readonly plan?: string | undefined;
+  readonly until?: string | undefined;
+  readonly then?: { readonly plan?: string | undefined } | undefined;
+}
+
+interface PlanBounds {
+  readonly overage?: string | undefined;
+  readonly blocked?: boolean | undefined;
+}
+
 /** Labels and their values. `now` is a Unix time in milliseconds. */
 export function factsOf({ policy, mode, plan, assignment, bounds }: Plan, now: number): [string, string][] {
-  const { plan: assigned, until }: { plan?: string; until?: string } = assignment ?? {};
+  const { plan: first, until, then }: Assignment = assignment ?? {};
   const hasEnded = until !== undefined && Date.parse(until) <= now;
+  const assigned = hasEnded && then ? then.plan : first;
+  const note = then ? ' (ended, so "then" applies)' : ' (ended, so the plan sets the sizes)';
   return [
     ['Policy', `${policy} (${mode})`],
-    ['Plan', assigned ?? (plan === null ? 'none' : `${plan} (the default)`)],
-    ['Assignment', `${listFields(assignment)}${hasEnded ? ' (ended, so the plan sets the sizes)' : ''}`],
+    ['Plan', plan === null ? 'none' : `${plan}${assigned === undefined ? ' (the default)' : ''}`],
+    ['Assignment', `${listFields(assignment)}${hasEnded ? note : ''}`],
     ['In effect', listFields(bounds)],
   ];
 }
 
-function listFields(fields: object | null): string {
-  const parts = Object.entries(fields ?? {}).map(
-    ([name, value]) => `${name} ${[value].flat().join(' and ')}`,
+function listFields(fields: object | null, empty = 'none'): string {
+  const parts = Object.entries(fields ?? {}).map(([name, value]) =>
+    name === 'then'
+      ? `then (${listFields(value, 'no assignment')})`
+      : `${name} ${[value].flat().join(' and ')}`,
   );
-  return parts.join(', ') || 'none';
+  return parts.join(', ') || empty;
 }
 
-/** Whether the customer is blocked, by which limits, and until when. */
+/** Whether the customer is blocked, by which limits, and until when. `now` is a Unix time in milliseconds. */
 export function verdictOf(
-  { mode, plan }: Plan,
+  { mode, plan, assignment, bounds, bill }: Plan,
   limits: readonly LimitUsage[],
   periods: readonly Period[],
+  now = Date.now(),
 ): Verdict {
   if (plan === null) {
     const consequence = CONSEQUENCES[mode === 'soft' ? 'enforce' : mode];
     return { isExhausted: true, text: `${consequence}: no plan is assigned, and the policy has no default.` };
+  }
+  const { blocked, overage }: PlanBounds = bounds ?? {};
+  const end = Date.parse((assignment as Assignment | null)?.until ?? '');
+  const until = end > now ? end : Infinity;
+  const change = until === Infinity ? '' : ` The assignment changes at ${instant(until, 'UTC')} UTC.`;
+  if (blocked) {
+    const consequence =
+      mode === 'soft'
+        ? 'Blocked (soft mode: costs are counted, but holds and gateways reject)'
+        : CONSEQUENCES[mode];
+    return { isExhausted: true, text: `${consequence}: the plan or the assignment has "blocked".${change}` };
   }
   const finite = limits.flatMap(({ remaining }) =>
     remaining === null || remaining === 'unlimited' ? [] : BigInt(remaining),
   );
   const [least] = finite.sort((a, b) => Number(a - b));
   if (least === undefined) return { isExhausted: false, text: 'Not blocked: the plan is unlimited.' };
-  if (least > 0n)
-    return { isExhausted: false, text: `Not blocked: the plan has room for ${digits(`${least}`)} more now.` };
+  const allowance = limits.find(({ policy }) => policy === bill);
+  if (least > 0n) {
+    const room = least < UNLIMITED_ROOM ? `room for ${digits(`${least}`)} more now` : 'unlimited overage';
+    return {
+      isExhausted: false,
+      text: `Not blocked: the plan has ${room}.${beyondAllowance(allowance, overage)}`,
+    };
+  }
   const reasons = limits
     .filter(({ remaining }) => remaining === '0')
-    .map((limit) => whyExhausted(limit, periods));
-  return { isExhausted: true, text: `${CONSEQUENCES[mode]}: ${reasons.join('; ')}.` };
+    .map((limit) => whyExhausted(limit, periods, until));
+  const extras =
+    overage === undefined ? 'the plan has no overage' : `the overage of ${digits(overage)} is used up too`;
+  const rest = allowance?.remaining === '0' ? ` No credits are available, and ${extras}.` : '';
+  return { isExhausted: true, text: `${CONSEQUENCES[mode]}: ${reasons.join('; ')}.${rest}${change}` };
+}
+
+/** The `remaining` of an allowance with unlimited overage. */
+const UNLIMITED_ROOM = 999_999_999_999_999n;
+
+/** Explains why more remains than the allowance has left, if so. */
+function beyondAllowance(allowance: LimitUsage | undefined, overage: string | undefined): string {
+  if (!allowance?.max || !allowance.remaining || allowance.max === 'unlimited') return '';
+  const rest = BigInt(allowance.max) - BigInt(allowance.used) - BigInt(allowance.held);
+  const own = rest > 0n ? rest : 0n;
+  const extra = BigInt(allowance.remaining) - own;
+  if (extra <= 0n) return '';
+  const start = ` The limit of ${digits(allowance.max)}/${allowance.policy} has ${digits(`${own}`)} left`;
+  if (overage === 'unlimited') return `${start}. After that, credits pay, and then overage.`;
+  return `${start}, and ${overage === undefined ? 'credits' : 'credits and overage'} add ${digits(`${extra}`)}.`;
 }
 
 function whyExhausted(
   { policy, max, used, held, resetsInMs }: LimitUsage,
   periods: readonly Period[],
+  until: number,
 ): string {
   const size = digits(`${max}`);
   const limit =
@@ -97,6 +151,8 @@ function whyExhausted(
   // A period's own end is exact, whatever this machine's clock says. After a change of zone or anchor, several can be open.
   const [period, other] = periods.filter((one) => one.open && one.unit === policy && `${one.used}` === used);
   const end = period && !other ? new Date(period.end).getTime() : Date.now() + resetsInMs;
+  // The node's `resetsInMs` stops at `until`, where the limit doesn't reset.
+  if (period && !other ? until < end : until !== Infinity) return `${limit} is used up`;
   return `${limit} is used up until ${instant(end, 'UTC')} UTC (in ${duration(resetsInMs)})`;
 }
 

@@ -110,6 +110,9 @@ export const ERRORS = {
     'resize-superseded':
       'The hold has a higher revision, so this request changed nothing, but an earlier attempt may have been applied. ' +
       'The response has the current amount and revision.',
+    'plan-superseded':
+      "The counter's assignment has a higher revision, so this change is out of date. Nothing was changed, and there " +
+      'is no need to retry. The response has the stored "revision".',
     'too-many-holds':
       "The counter's holds have too many different expiry times, which happens only after clocks were set back. " +
       'Nothing was changed. Retry when some of the holds have ended.',

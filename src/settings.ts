@@ -284,7 +284,7 @@ export function parsePath(what: string) {
 export function parseCount(max: number) {
   return (text: string): number => {
     const count = Number(text);
-    if (/^\d{1,15}$/.test(text) && count >= 1 && count <= max) return count;
+    if (/^\d{1,16}$/.test(text) && count >= 1 && count <= max) return count;
     throw new InvalidArgumentError(`Expected a number from 1 to ${max}.`);
   };
 }

@@ -13,7 +13,7 @@ import {
 import { causeOf, isBeforeSending, withoutResending } from './runtime.ts';
 
 export interface Request {
-  readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE';
+  readonly method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
   /** The path, including the query string. */
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;

@@ -7,7 +7,8 @@ import type { Reply } from './nodes.ts';
 
 type LimitText<S extends string> = Checked<S, `${bigint | 'unlimited'}/${DurationLiteral | CalendarUnit}`>;
 
-export interface Assignment<S extends string = string, R extends string = string> {
+/** What applies to a customer before `until`, or after it. */
+export interface PlanFields<S extends string = string, R extends string = string> {
   /** One of the policy's plans. Defaults to the policy's `default`. */
   readonly plan?: string | undefined;
   readonly zone?: string | undefined;
@@ -20,9 +21,26 @@ export interface Assignment<S extends string = string, R extends string = string
   readonly burst?: Integer | string | undefined;
   /** Such as `80%`. */
   readonly warn?: string | readonly string[] | undefined;
-  /** When the sizes revert to the plan's. `plan`, `zone` and `anchor` stay. */
-  readonly until?: Date | string | undefined;
+  /** What a period may use after its allowance and credits: an amount, or `unlimited`. */
+  readonly overage?: Integer | string | undefined;
+  /** Rejects all new usage. */
+  readonly blocked?: boolean | undefined;
 }
+
+export interface Assignment<S extends string = string, R extends string = string> extends PlanFields<S, R> {
+  /** When `then` takes over: a time, or `period-end`. Without `then`, only `plan`, `zone` and `anchor` stay. */
+  readonly until?: Date | string | undefined;
+  readonly then?: PlanFields | undefined;
+  /** A change with a lower one than the stored one is rejected with `plan-superseded`. At least 1. */
+  readonly revision?: number | undefined;
+}
+
+type Removable<T> = { readonly [Field in keyof T]?: T[Field] | null };
+
+/** The fields to change. Null removes one. */
+export type AssignmentPatch<S extends string = string, R extends string = string> = Removable<
+  Omit<Assignment<S, R>, 'then'> & { readonly then?: Removable<PlanFields> | undefined }
+>;
 
 /** The bounds that a plan and its overrides result in. */
 export interface PlanBounds {
@@ -34,6 +52,8 @@ export interface PlanBounds {
   readonly burst?: string;
   readonly history?: number;
   readonly warn?: readonly string[];
+  readonly overage?: string;
+  readonly blocked?: boolean;
   readonly expire?: string;
 }
 
@@ -42,33 +62,47 @@ export interface Plan {
   readonly name: string;
   readonly policy: string;
   readonly mode: 'enforce' | 'soft' | 'shadow';
-  /** The assigned plan, or else the policy's default; null if there is neither. */
+  /** The plan in effect now: the assigned one, or else the policy's default; null if there is neither. */
   readonly plan: string | null;
   readonly assignment: Assignment | null;
   readonly bounds: PlanBounds;
+  /** The policy's billing unit; null if it has no history, or the node has version 1.1. */
+  readonly bill: CalendarUnit | null;
 }
 
+const LASTING = ['plan', 'zone', 'anchor'];
+const PLAN_FIELDS = [...LASTING, 'limit', 'max', 'rate', 'burst', 'warn', 'overage', 'blocked'];
+
 /** The node validates the values. */
-export function assignmentBody(assignment: Assignment): string {
-  const fields = ['plan', 'zone', 'anchor', 'limit', 'max', 'rate', 'burst', 'warn', 'until'];
-  checkOptions(assignment, fields, 'the assignment');
-  const { max, burst, until } = assignment;
-  // JSON would turn NaN and an invalid date into null.
-  const exact = (what: string, value?: Integer | string) =>
-    typeof value === 'number' ? integerOf(what, value) : value;
-  return JSON.stringify(
-    {
-      ...assignment,
-      max: exact('max', max),
-      burst: exact('burst', burst),
-      until: until === undefined ? undefined : instantOf('until', until),
-    },
-    jsonReplacer,
+export function assignmentBody(assignment: AssignmentPatch): string {
+  checkOptions(assignment, [...PLAN_FIELDS, 'until', 'then', 'revision'], 'the assignment');
+  const { until, then } = assignment;
+  if (then !== undefined && then !== null) checkOptions(then, PLAN_FIELDS, 'then');
+  // JSON would turn NaN and an invalid date into null, which removes the field.
+  return JSON.stringify({ ...assignment, until: until && instantOf('until', until) }, (field, value) =>
+    jsonReplacer(field, typeof value === 'number' ? Number(integerOf(field, value)) : value),
   );
 }
 
+/** The result of `patch` in a form that version 1.1 has, which lacks PATCH. Null if that takes `then`, or may. */
+export function mergedFor1_1(stored: Assignment | null, patch: AssignmentPatch): AssignmentPatch | null {
+  const given = Object.entries(patch).filter(([, value]) => value !== undefined);
+  const merged = Object.entries({ ...stored, ...Object.fromEntries(given) }).filter(
+    ([, value]) => value !== null,
+  );
+  const result: AssignmentPatch = Object.fromEntries(merged);
+  if (stored?.until !== undefined) return null;
+  if (result.until === undefined) return result;
+  // Without `then`, exactly the lasting fields outlive `until`.
+  const lasting = (fields: object) =>
+    LASTING.map((name) => `${(fields as Record<string, unknown>)[name]}`).join();
+  const hasOnlyLasting = Object.keys(stored ?? {}).every((name) => LASTING.includes(name));
+  const keepsLasting = lasting(result) === lasting(stored ?? {});
+  return keepsLasting && hasOnlyLasting ? result : null;
+}
+
 export function planOf({ json, reason }: Reply): Plan {
-  const { name, policy, mode, plan, assignment, bounds } = json;
+  const { name, policy, mode, plan, assignment, bounds, bill = null } = json;
   if (typeof policy !== 'string') throw new QuorateError('bad-response', `expected a plan, but ${reason}`);
-  return { name, policy, mode, plan, assignment, bounds } as Plan;
+  return { name, policy, mode, plan, assignment, bounds, bill } as Plan;
 }

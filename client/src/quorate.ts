@@ -26,7 +26,7 @@ import {
 import { brand } from './brand.ts';
 import { type Credits, creditsOf, type Grant, type GrantOptions, grantOf, grantTarget } from './credits.ts';
 import type { Duration } from './durations.ts';
-import { QuorateError } from './errors.ts';
+import { NotCounted, QuorateError, Unknown } from './errors.ts';
 import {
   type CommitOptions,
   HOLD_OPTIONS,
@@ -41,7 +41,14 @@ import { randomId } from './keys.ts';
 import { ATTEMPT_TIMEOUT_MS, MAX_TIMEOUT_MS, MIN_ATTEMPT_MS, MIN_TIMEOUT_MS, TIMEOUT_MS } from './limits.ts';
 import { integerIn, isMissing, isReplayed, Nodes, type Reply, ttlOf } from './nodes.ts';
 import { type Notices, noticesOf, noticesOfShare } from './notices.ts';
-import { type Assignment, assignmentBody, type Plan, planOf } from './plans.ts';
+import {
+  type Assignment,
+  type AssignmentPatch,
+  assignmentBody,
+  mergedFor1_1,
+  type Plan,
+  planOf,
+} from './plans.ts';
 import {
   type Counter,
   type Entry,
@@ -87,7 +94,7 @@ export {
 export type { CommitOptions, Hold, HoldOptions, HoldRef, ResizeOptions } from './holds.ts';
 export { jsonReplacer } from './json.ts';
 export type { Notices, Threshold } from './notices.ts';
-export type { Assignment, Plan, PlanBounds } from './plans.ts';
+export type { Assignment, AssignmentPatch, Plan, PlanBounds, PlanFields } from './plans.ts';
 export type { Counter, Entry, LimitQuota, ListOptions, LiveHold, Quota, Stock } from './reads.ts';
 export type { Period, Usage, UsageReportOptions, UsageRow } from './usage.ts';
 export type { State } from './watch.ts';
@@ -397,26 +404,47 @@ export class Quorate {
   }
 
   /**
-   * Replaces a counter's whole assignment. Every write that starts afterward uses it, on any node. A retry never overwrites
-   * a later assignment.
+   * Atomically merges `fields` into a counter's assignment, or with `replace`, replaces it. Null removes a field. With `until`,
+   * the change is temporary. Every write that starts afterward uses it, on any node. A retry never overwrites a later change.
    *
-   * Throws `NotCounted` if nothing was changed, and `Unknown` if the outcome could not be determined.
+   * Throws `NotCounted` if nothing was changed, with the code `plan-superseded` if the stored revision is higher, and
+   * `Unknown` if the outcome could not be determined.
    */
   async setPlan<L extends string = string, R extends string = string, S extends string = string>(
     name: string,
-    assignment: Assignment<L, R>,
-    options: KeyOptions<S> = {},
+    fields: AssignmentPatch<L, R>,
+    options: KeyOptions<S> & { readonly replace?: boolean | undefined } = {},
   ): Promise<Plan> {
-    checkOptions(options, KEY_OPTIONS);
-    const target = targetOf(name, 'PUT', '/plan', options);
-    const headers = { ...target.headers, 'Content-Type': 'application/json' };
-    return planOf(await this.#writes.one({ ...target, headers }, assignmentBody(assignment)));
+    checkOptions(options, [...KEY_OPTIONS, 'replace']);
+    const send = async (method: 'PUT' | 'PATCH', type: string, body: AssignmentPatch) => {
+      const target = targetOf(name, method, '/plan', options);
+      const headers = { ...target.headers, 'Content-Type': type };
+      return planOf(await this.#writes.one({ ...target, headers }, assignmentBody(body)));
+    };
+    if (options.replace) return send('PUT', 'application/json', fields);
+    try {
+      return await send('PATCH', 'application/merge-patch+json', fields);
+    } catch (error) {
+      // The caller's key rules out that both an earlier PATCH and this PUT are applied.
+      const cause = error instanceof Unknown && typeof options.key === 'string' ? error.cause : error;
+      if (!(cause instanceof QuorateError) || cause.code !== 'method-not-allowed') throw error;
+      const merged = mergedFor1_1((await this.getPlan(name)).assignment, fields);
+      if (merged !== null) return send('PUT', 'application/json', merged);
+      if (cause !== error) throw error;
+      const advice = 'upgrade it, or replace the whole assignment';
+      throw new NotCounted(cause.code, `the node has version 1.1, which cannot merge with until; ${advice}`);
+    }
   }
 
-  /** Removes a counter's assignment, so that its policy's default applies. The usage stays. Throws like `setPlan`. */
-  async clearPlan<S extends string = string>(name: string, options: KeyOptions<S> = {}): Promise<Plan> {
-    checkOptions(options, KEY_OPTIONS);
-    return planOf(await this.#writes.one(targetOf(name, 'DELETE', '/plan', options)));
+  /** Removes a counter's assignment, so that its policy's default applies. The usage and the revision stay. Throws like `setPlan`. */
+  async clearPlan<S extends string = string>(
+    name: string,
+    options: KeyOptions<S> & Pick<Assignment, 'revision'> = {},
+  ): Promise<Plan> {
+    checkOptions(options, [...KEY_OPTIONS, 'revision']);
+    const query =
+      options.revision === undefined ? '' : `?revision=${integerOf('revision', options.revision)}`;
+    return planOf(await this.#writes.one(targetOf(name, 'DELETE', `/plan${query}`, options)));
   }
 
   /** A counter's policy, assignment and effective bounds (linearizable read). Without a policy, the error is `no-policy`. */

@@ -65,6 +65,65 @@ test.serial('a plan is set, read and cleared, and binds the next write', async (
   t.like(await quorate.quota('api:a'), { remaining: 999_999_999_999_999n });
 });
 
+test.serial(
+  'concurrent changes from several nodes all take effect, and an older revision none',
+  async (t) => {
+    const fields = {
+      plan: 'metered',
+      zone: 'Asia/Tokyo',
+      limit: '9/day',
+      max: '7',
+      rate: '5/1s',
+      warn: '50%',
+      overage: '3',
+      blocked: false,
+    };
+    await Promise.all(
+      Object.entries(fields).map(([field, value], at) =>
+        clientOf([at % 2 ? updated : outdated]).setPlan(
+          'api:m',
+          { [field]: value, revision: 5 },
+          { key: at % 4 < 2 ? null : undefined },
+        ),
+      ),
+    );
+    t.deepEqual((await quorate.getPlan('api:m')).assignment, { ...fields, revision: 5 });
+    const superseded = { instanceOf: NotCounted, code: 'plan-superseded' };
+    await t.throwsAsync(quorate.setPlan('api:m', { plan: 'free', revision: 4 }), superseded);
+    await t.throwsAsync(quorate.clearPlan('api:m', { revision: 4 }), superseded);
+    await t.throwsAsync(quorate.setPlan('api:m', { max: Number.NaN }), { code: 'invalid-argument' });
+    t.deepEqual((await quorate.setPlan('api:m', { max: 1 }, { replace: true })).assignment, {
+      max: '1',
+      revision: 5,
+    });
+  },
+);
+
+test.serial('quorate plan set merges, and plan show explains a block', async (t) => {
+  const set = async (options: string) =>
+    JSON.parse((await run(`plan set api:cli ${options} --json`)).output).assignment;
+  await quorate.setPlan('api:cli', { zone: 'Asia/Tokyo', max: 5 });
+  const until = '2100-01-01T00:00:00Z';
+  t.deepEqual(
+    await set(`--blocked --overage unlimited --unset max --revision 3 --until ${until} --then metered`),
+    {
+      zone: 'Asia/Tokyo',
+      overage: 'unlimited',
+      blocked: true,
+      until,
+      then: { plan: 'metered', zone: 'Asia/Tokyo' },
+      revision: 3,
+    },
+  );
+  const { output } = await run('plan show api:cli');
+  t.regex(output, /^Blocked: the plan or the assignment has "blocked". The assignment changes at 2100-01-01/);
+  t.regex(
+    output,
+    /^Plan +free \(the default\)\nAssignment .*then \(plan metered, zone Asia\/Tokyo\), revision 3$/m,
+  );
+  t.deepEqual(await set('metered --replace'), { plan: 'metered', revision: 3 });
+});
+
 test.serial('concurrent plain adds get exactly the limit, and only one of them a threshold', async (t) => {
   const results = await Promise.allSettled(burst('api:b', 15));
   t.is(results.filter(({ status }) => status === 'fulfilled').length, 10);
@@ -145,7 +204,10 @@ test.serial('usage and the report have what was used before a reset', async (t) 
   await quorate.set('api:r/1', 0);
   await quorate.add('api:r/1', 10);
   const { periods } = await quorate.usage('api:r/1');
-  t.deepEqual(periods.map(({ used, open }) => `${used} ${open}`), ['14 true']);
+  t.deepEqual(
+    periods.map(({ used, open }) => `${used} ${open}`),
+    ['14 true'],
+  );
   const rows = await Array.fromAsync(
     quorate.usageReport({ prefix: 'api:r/', unit: 'year', at: periods[0]?.start }),
   );
@@ -160,7 +222,7 @@ test.serial('quorate plan explains a rejection, and lifts it', async (t) => {
   t.regex(output, /^Blocked: the limit of 10\/year is used up until \d{4}-01-01 00:00:00 UTC/);
   t.regex(output, /^Plan +free \(the default\)$/m);
   t.regex(output, /^year +10 +0 +10 +0 /m);
-  t.regex(output, /^year +\d{4}-01-01 00:00 +\d{4}-01-01 00:00 +UTC +4 +0 +not yet$/m);
+  t.regex(output, /No credits are available, and the plan has no overage/);
   t.regex(
     (await run('plan set api:r/1 metered --max 12')).output,
     /^In effect +max 12, limit unlimited\/year/m,
@@ -212,4 +274,12 @@ test.serial('the CLI lists the customers of a plan, and says whom a file would b
     /ignored:\n {2}api:z:idle: zone\n\nIt would break 1101 of 1102 counters:\n {2}api:z:0: no-plan/,
   );
   t.regex(output, /api:z:new: plan-unknown, because the policy z has no plan new\n$/);
+  await client.setPlan('api:y:a', { until: 'period-end', then: { plan: 'metered' } });
+  const rest = 'expire: never, history: 2, limit: 9/month';
+  await writeFile(file, `policies: { y: { prefix: "api:y:", ${rest} }, soft: { prefix: "soft:", ${rest} } }`);
+  await client.add('soft:y');
+  const warned = (await cli('policies', 'check', file, ...node)).output;
+  t.regex(warned, /Warning: The policy y changes the billing unit from year to month/);
+  t.regex(warned, /Warning: The policy soft turns on history.*`quorate usage --prefix soft: --retain`/);
+  t.regex(warned, /api:y:a: plan-unknown, because the policy y has no plan metered/);
 });

@@ -88,6 +88,16 @@ test('a policy limits a descriptor, in place of its own limit', async (t) => {
   t.is(total('user=a'), 5n);
 });
 
+test('a throttle or a block with until reports no later reset', async (t) => {
+  const { call, assign } = await start(t);
+  for (const throttle of [{ limit: '0/day' }, { limit: '0/1s' }, { max: 0 }, { blocked: true }]) {
+    assign('paid=a', { plan: 'gold', ...throttle, until: '2027-11-01T22:30:40Z' });
+    const { statuses, headers } = await call([descriptor('paid=a')]);
+    t.regex(`${statuses[0]}`, /^OVER_LIMIT 0 of .* 40s$/);
+    t.like(headers, { 'Retry-After': '40', 'X-Should-Retry': undefined });
+  }
+});
+
 test("the amount is the descriptor's, or else the request's, where 0 means 1", async (t) => {
   const { call, total } = await start(t);
   await call([descriptor('user=a')]);

@@ -196,6 +196,7 @@ function underPolicies(path: string, sent: Sent = {}): Sent[] {
 
 /** What a route's example needs besides its required parameters. */
 const EXAMPLES: Readonly<Record<string, Sent>> = {
+  'PATCH /counter/{name}/plan': PLAN,
   'PUT /counter/{name}/plan': PLAN,
   'GET /counter/{name}/plan': PLAN,
   'DELETE /counter/{name}/plan': PLAN,
@@ -219,6 +220,7 @@ function rejecting(type: Rejection): Result {
 
 /** Requests to send in addition to the document's examples and the `DAMAGED` ones. */
 const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
+  'PATCH /counter/{name}/plan': PLAN_WRITES,
   'PUT /counter/{name}/plan': PLAN_WRITES,
   'GET /counter/{name}/plan': PLAN_ERRORS,
   'DELETE /counter/{name}/plan': [...PLAN_WRITES, ...NO_BODY],

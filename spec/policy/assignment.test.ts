@@ -95,6 +95,12 @@ test('an invalid assignment is rejected with the reason', (t) => {
     [api, { plan: 'pro', until }, /^until requires an override/],
     [api, { plan: 'pro', zone: 'Asia/Tokyo', anchor: 2, until }, /^until requires an override/],
     [soft, { limit: [], until }, /^until requires an override|^limit /],
+    [soft, { then: {} }, /^then requires until/],
+    [soft, { until, then: { until } }, /^then cannot contain until/],
+    [soft, { until, then: 'free' }, /^then must be a JSON object/],
+    [api, { plan: 'pro', until, then: { plan: 'gold' } }, /^unknown plan "gold"/],
+    [soft, { revision: 0 }, /^revision must be/],
+    [soft, { revision: '9007199254740992' }, /^revision must be/],
     [soft, { until: '2027-02-30T00:00:00Z' }, /^until must be/],
     [soft, { until: '2027-02-01T00:00:00' }, /^until must be/],
     [soft, { until: '9999-12-31T23:00:00-05:00' }, /^until must be/],
@@ -105,7 +111,8 @@ test('an invalid assignment is rejected with the reason', (t) => {
 test("an assignment that this node can't use never falls back to the default", (t) => {
   for (const assignment of [
     '{"plan":"gold"}',
-    '{"limit":["1/1s","1/2s","1/3s","1/4s"]}',
+    '{"limit":["1/1s","2/1s"]}',
+    '{"until":"period-end","then":{}}',
     '{"zone":"Mars"}',
     '{"new":1}',
     '{',
@@ -129,6 +136,19 @@ test('an override that has nothing to apply to is ignored, and the others stay',
     ['limit: 9/1h', { zone: 'Asia/Tokyo', burst: 5 }, { limit: ['9/1h'] }, ['zone', 'burst']],
     ['rate: 9/1s', { warn: 80, burst: 5 }, { rate: '9/1s', burst: '5' }, ['warn']],
     ['limit: 9/1h, mode: soft', { max: 5 }, { limit: ['9/1h'] }, ['max']],
+    ['limit: 9/1h', { overage: 5 }, { limit: ['9/1h'] }, ['overage']],
+    [
+      'limit: [1/1s, 2/1m, 3/1h]',
+      { limit: ['7/1m', '8/week', '9/month'], anchor: 'wed' },
+      { limit: ['1/1s', '7/1m', '3/1h', '9/month'] },
+      ['limit', 'anchor'],
+    ],
+    [
+      'limit: [1/1s, 2/1m, 3/1h, 4/1d]',
+      { rate: '1/1s', burst: 2 },
+      { limit: ['1/1s', '2/1m', '3/1h', '4/1d'] },
+      ['rate', 'burst'],
+    ],
     ['rate: 9/1s', { limit: '5/month', anchor: 2 }, { limit: ['5/month'], anchor: ['2'], rate: '9/1s' }, []],
   ] as const) {
     const policy = parsePolicies(`policies: { a: { prefix: a, expire: never, ${plan} } }`).match('a');

@@ -48,6 +48,28 @@ test('only a valid file that has stopped changing takes effect', async (t) => {
   t.is(await after(writeFile(file, yaml('7'))), '');
 });
 
+test('a node says what to do when a reload turns on history, or changes the billing unit', async (t) => {
+  const file = await fileWith(t, '5');
+  const loaded = await loadPolicies(file);
+  const warnings: string[] = [];
+  class Reloader extends PolicyReloader {
+    protected override async settle() {}
+  }
+  const target = { policies: loaded.policies, isPolicyFileRejected: false };
+  const reloader = new Reloader(loaded, target, (level, message, fields) => {
+    if (level === 'warn') warnings.push(`${message}: ${fields?.advice}`);
+  });
+  const after = async (limit: string) => {
+    await writeFile(file, `policies: { a: { prefix: a, expire: never, history: 2, limit: ${limit} } }`);
+    await reloader.reload();
+    return warnings.splice(0).join('\n');
+  };
+  t.regex(await after('5/month'), /^history turned on: .*`quorate usage --prefix a --retain`[^\n]*$/);
+  t.is(await after('6/month'), '');
+  t.regex(await after('6/week'), /^billing unit changed: .*from month to week/);
+  reloader.close();
+});
+
 test('quorate policies check shows what each name gets, or the line of a mistake', async (t) => {
   const valid = await quorate('policies', 'check', await fileWith(t, '5'), 'ab', 'b');
   t.is(valid.code, 0);

@@ -3,14 +3,7 @@
  * crashes or times out, recovery.ts finishes the request.
  */
 
-import {
-  ADDITION,
-  admit,
-  boundsAt,
-  type Exemptions,
-  fitsNoWindow,
-  NO_EXEMPTIONS,
-} from '../counter/limits/bounds.ts';
+import { ADDITION, admit, boundsAt, type Exemptions, NO_EXEMPTIONS } from '../counter/limits/bounds.ts';
 import {
   type Governed,
   NO_ASSIGNMENT,
@@ -27,6 +20,7 @@ import { LATEST_VERSION } from '../counter/version.ts';
 import { Attempt, type Send } from './attempt.ts';
 import type { AllOrNothing, AllOrNothingResult, Execute, Part, PartResult, Unavailable } from './execute.ts';
 import { digestOfParts } from './keys.ts';
+import { retryTimeOf } from './quotas.ts';
 import { lacksKey, unavailable } from './reasons.ts';
 import type { NodeService } from './service.ts';
 
@@ -305,9 +299,7 @@ function longestWait(rejections: readonly PartResult[]): PartResult {
 }
 
 /** A bound that never resets has the longest wait. A hold that was only aborted has none. */
-function endOfWait({ part, resolved, result }: PartResult): number {
+function endOfWait({ part, resolved, result, time }: PartResult): number {
   if (result.type === 'counted' || result.type === 'hold ended') return -1;
-  return result.retryAt === null || fitsNoWindow(part.amount, resolved ?? part, result.value)
-    ? Infinity
-    : result.retryAt;
+  return retryTimeOf({ ...part, ...resolved }, result, time) ?? Infinity;
 }

@@ -5,6 +5,7 @@ import {
   type AnyOperation,
   type BatchedOperation,
   boundsIn,
+  changeIn,
   effectInScript,
   isEntryOperation,
   kindOf,
@@ -13,6 +14,7 @@ import {
 } from '../counter/operation.ts';
 import { writesIn } from '../counter/ops/if-unchanged.ts';
 import type { Log } from '../observe/log.ts';
+import { isCleared } from '../policy/parsed-assignment.ts';
 import type { CounterWrite, Principal, Result } from './execute.ts';
 
 /** Refunds need `assign` too, but there can be one for every request. */
@@ -42,9 +44,17 @@ export function auditWrites(
     for (const operation of writesIn<Operation>(requested).filter(isAudited)) {
       const { assigns, freesSpace } = kindOf(operation);
       if (assigns !== null) {
-        const assignment = assigns.after(operation, NO_ASSIGNMENT);
-        if (assignment === NO_ASSIGNMENT) log('info', 'plan cleared', fields);
-        else log('info', 'plan assigned', { ...fields, assignment });
+        const patch = changeIn(operation)?.patch ?? undefined;
+        // What a patch has resulted in is known only to the attempt that applied it.
+        const verdict = outcome === 'applied' ? applied?.verdict : undefined;
+        const requested = patch === undefined ? assigns.after(operation, NO_ASSIGNMENT) : undefined;
+        const assignment = verdict?.type === 'changed' ? verdict.assignment : requested;
+        const change = { ...fields, ...(assignment && { assignment }), ...(patch && { patch }) };
+        log(
+          'info',
+          assignment !== undefined && isCleared(assignment) ? 'plan cleared' : 'plan assigned',
+          change,
+        );
       } else if (freesSpace) log('info', 'counter deleted', { ...fields, previous });
       else if (effectInScript(operation)?.total === 'kept') log('info', 'TTL changed', fields);
       else log('info', 'counter set', { ...fields, previous, value: applied?.result.value.total.toString() });

@@ -2,13 +2,21 @@
 
 import { isAllowance } from '../counter/accounts/account.ts';
 import { held, heldIn, prepaidIn } from '../counter/holds/hold-groups.ts';
-import { type Bounds, boundsAt, fitsNoWindow, isContention, roomUnder } from '../counter/limits/bounds.ts';
+import {
+  admit,
+  type Bounds,
+  boundsAt,
+  fitsNoWindow,
+  isContention,
+  roomUnder,
+} from '../counter/limits/bounds.ts';
 import { CALENDAR_MS, partsOf } from '../counter/limits/calendar.ts';
 import { isMeterOf, type Limit, reportedMeter, roomAt, usedIn } from '../counter/limits/meters.ts';
 import type { Plan } from '../counter/limits/policy.ts';
 import { saturated } from '../counter/ops/add.ts';
 import type { Rejected } from '../counter/result.ts';
 import { expiresAt, type Value, withoutUnfinished } from '../counter/value.ts';
+import { LATEST_VERSION } from '../counter/version.ts';
 import type { ErrorCode } from '../error-codes.ts';
 import { MAX_OPERATION_DIGITS, MAX_RESTRICTED_METERS, MAX_WINDOW_MS, UNLIMITED } from '../limits.ts';
 import { spanOf } from '../policy/syntax.ts';
@@ -45,10 +53,13 @@ export function hasSize({ max }: Limit): boolean {
 }
 
 /** `value` must be current as of `now`. A `max` with a `window` is a limit too, and comes first. */
-export function quotasOf(bounds: Bounds, value: Value, now: number): Quota[] {
+export function quotasOf(bounds: PlannedBounds, value: Value, now: number): Quota[] {
   const { max, expiry, limits } = boundsAt(bounds, now);
   const quotas = limits.filter(hasSize).map((limit) => quotaOf(limit, value, now, bounds));
-  if (bounds.terms?.isBlocked) return quotas.map((one) => ({ ...one, room: 0n }));
+  if (bounds.terms?.isBlocked) {
+    const end = bounds.plan?.next?.from;
+    return quotas.map((one) => ({ ...one, room: 0n, growsAt: end ?? one.growsAt }));
+  }
   // A quota is never negative.
   if (expiry?.type !== 'lifetime' || max === null || max < 0n) return quotas;
   const ends = expiresAt(value, now);
@@ -56,8 +67,16 @@ export function quotasOf(bounds: Bounds, value: Value, now: number): Quota[] {
   return [{ policy: spanOf(expiry.time), max, length: expiry.time, ...usage }, ...quotas];
 }
 
-/** Pass the `bounds` of a plan's limit, which may be its allowance. */
-export function quotaOf(limit: Limit, value: Value, now: number, bounds?: Bounds): Quota {
+/** Pass the `bounds` of a plan's limit, which may be its allowance. No time is later than the `until` of its assignment. */
+export function quotaOf(limit: Limit, value: Value, now: number, bounds?: PlannedBounds): Quota {
+  const quota = usageOf(limit, value, now, bounds);
+  const until = bounds?.plan?.next?.from;
+  if (until === undefined) return quota;
+  const capped = (time: number | null) => time && Math.min(time, Math.max(until, now));
+  return { ...quota, resetsAt: capped(quota.resetsAt), growsAt: capped(quota.growsAt) };
+}
+
+function usageOf(limit: Limit, value: Value, now: number, bounds?: Bounds): Quota {
   const { meters, holds } = value;
   const { max } = limit;
   // A calendar period runs whether or not a request has opened its meter.
@@ -133,12 +152,40 @@ export function rateLimitHeaders(quotas: readonly Quota[], now: number): Headers
   return { 'RateLimit-Policy': quotas.map(policy).join(', '), RateLimit: quotas.map(state).join(', ') };
 }
 
-/** An addition or a hold. */
-export interface Charge extends Bounds {
-  readonly amount: bigint;
-  readonly saturates?: boolean;
+export interface PlannedBounds extends Bounds {
   /** Set if the bounds are those of a plan. */
   readonly plan?: Plan;
+}
+
+/** An addition or a hold. */
+export interface Charge extends PlannedBounds {
+  readonly amount: bigint;
+  readonly saturates?: boolean;
+}
+
+/** When a rejected charge is worth retrying, or null if waiting won't help. All times are Unix times in milliseconds. */
+export function retryTimeOf(charge: Charge, result: Rejected, now: number): number | null {
+  const { value } = result;
+  const amount = charge.saturates ? saturated(value, charge.amount, charge) : charge.amount;
+  return byUntil(fitsNoWindow(amount, charge, value) ? null : result.retryAt, charge, result, now);
+}
+
+/** `retryAt`, or the `until` of the assignment if that is earlier. Without `retryAt`, what follows must be able to admit the charge. */
+export function byUntil(
+  retryAt: number | null,
+  charge: Charge,
+  { type, value }: Rejected,
+  now: number,
+): number | null {
+  const { plan, amount, min, max } = charge;
+  if (plan?.next === undefined) return retryAt;
+  const { from, bounds } = plan.next;
+  if (retryAt !== null) return Math.min(retryAt, from);
+  if (type !== 'out of bounds' && type !== 'blocked' && type !== 'no plan') return null;
+  const later = { ...bounds, min, max: max === plan.bounds.max ? bounds.max : max };
+  const next = admit(value, amount, later, now, LATEST_VERSION);
+  const helps = next.type === 'admitted' || (next.retryAt !== null && !fitsNoWindow(amount, later, value));
+  return helps ? from : null;
 }
 
 /**
@@ -149,7 +196,7 @@ export interface Charge extends Bounds {
 export function explainRejection(charge: Charge, result: Rejected, now: number) {
   const { value } = result;
   const amount = charge.saturates ? saturated(value, charge.amount, charge) : charge.amount;
-  const retryAt = fitsNoWindow(amount, charge, value) ? null : result.retryAt;
+  const retryAt = retryTimeOf(charge, result, now);
   const isContended = isContention(result, charge.amount, charge, now);
   const [code, reason]: readonly [ErrorCode, string] = (isContended
     ? CONTENTION

@@ -31,7 +31,9 @@ export async function list(
     const { name, plan, assignment } = customer;
     if (plan === null || plan !== (wanted ?? plan)) continue;
     const overrides = Object.entries(assignment ?? {}).flatMap(([field, value]) =>
-      field === 'plan' ? [] : [value].flat().map((one) => `${field}=${one}`),
+      field === 'plan'
+        ? []
+        : [value].flat().map((one) => `${field}=${typeof one === 'object' ? JSON.stringify(one) : one}`),
     );
     console.log(json ? JSON.stringify(customer) : [printable(name), plan, ...overrides].join(' '));
   }

@@ -19,30 +19,50 @@ import {
   UNKNOWN_PLAN,
   verdictOf,
 } from '../../dashboard/plan.ts';
-import { OVERRIDES } from '../policy/fields.ts';
+import { PHASE_MEMBERS, SCHEDULE_MEMBERS } from '../policy/parsed-assignment.ts';
 import { HINTS, type Print, type RequestOptions, type WriteOptions, withClient } from './counters.ts';
 import { table } from './output.ts';
 
-export function set(
-  name: string,
-  given: string | undefined,
-  options: WriteOptions & Assignment,
-): Promise<void> {
+interface SetOptions extends WriteOptions, Omit<Assignment, 'then'> {
+  readonly then?: string;
+  readonly unset?: readonly string[];
+  readonly replace?: true;
+}
+
+export function set(name: string, given: string | undefined, options: SetOptions): Promise<void> {
   return withClient(options, async (quorate, print) => {
-    const { plan = given, until, key, retention } = options;
+    const { plan = given, unset = [], key, retention, replace } = options;
     if (given !== undefined && given !== plan) throw new Error('name the plan only once');
-    const overrides = OVERRIDES.map(({ name }) => [name, options[name as keyof Assignment]]);
-    const assignment: Assignment = { plan, ...Object.fromEntries(overrides), until };
-    if (Object.values(assignment).every((field) => field === undefined))
+    const all: Record<string, unknown> = { ...options, plan, then: parseThen(options.then) };
+    const members = [...PHASE_MEMBERS, ...SCHEDULE_MEMBERS];
+    const fields = Object.fromEntries(
+      members.filter((one) => all[one] !== undefined).map((one) => [one, all[one]]),
+    );
+    for (const field of unset) {
+      if (!members.includes(field)) throw new Error(`--unset takes one of ${members.join(', ')}`);
+      if (all[field] !== undefined) throw new Error(`${field} cannot be both set and unset`);
+      fields[field] = null;
+    }
+    if (Object.keys(fields).length === 0)
       throw new Error('name a plan or an override; to remove the assignment, use `quorate plan clear`');
-    const result = await quorate.setPlan(name, assignment, { key, retention });
+    const result = await quorate.setPlan(name, fields, { key, retention, replace });
     print(table(factsOf(result, Date.now())), result);
   });
 }
 
-export function clear(name: string, options: WriteOptions): Promise<void> {
+function parseThen(text: string | undefined): unknown {
+  if (!text?.trimStart().startsWith('{')) return text === undefined ? undefined : { plan: text };
+  try {
+    return JSON.parse(text);
+  } catch {
+    throw new Error('--then must be the name of a plan, or JSON such as {"limit": "500/month"}');
+  }
+}
+
+export function clear(name: string, options: WriteOptions & Pick<Assignment, 'revision'>): Promise<void> {
   return withClient(options, async (quorate, print) => {
-    const result = await quorate.clearPlan(name, { key: options.key, retention: options.retention });
+    const { key, retention, revision } = options;
+    const result = await quorate.clearPlan(name, { key, retention, revision });
     print(table(factsOf(result, Date.now())), result);
   });
 }

@@ -1,9 +1,9 @@
 /** `quorate policies check`, which reads the file as a node would. It contacts one only with `--node`. */
 import type { Command } from 'commander';
 import { boundsJson } from '../policy/bounds.ts';
-import { parseAssignment } from '../policy/parsed-assignment.ts';
-import { type Policies, planBounds } from '../policy/policies.ts';
-import { loadPolicies } from '../policy/reload.ts';
+import { type ParsedAssignment, type Phase, parseAssignment, phaseAt } from '../policy/parsed-assignment.ts';
+import { type DefinedPolicy, type Policies, planBounds } from '../policy/policies.ts';
+import { billingWarning, loadPolicies } from '../policy/reload.ts';
 import { customersOf, printable } from './customers.ts';
 import { formatCounters, table } from './output.ts';
 import type { Targets } from './targets.ts';
@@ -39,17 +39,21 @@ interface Impact {
   checked: number;
   readonly broken: { name: string; code: 'plan-unknown' | 'no-plan'; reason: string }[];
   readonly ignored: { name: string; overrides: readonly string[] }[];
+  readonly warnings: string[];
 }
 
 /** What the file would do to the counters that a cluster has now. */
 async function impactOf(policies: Policies, nodes: Targets): Promise<Impact> {
-  const impact: Impact = { checked: 0, broken: [], ignored: [] };
+  const impact: Impact = { checked: 0, broken: [], ignored: [], warnings: [] };
   // A shadow policy never rejects a write, so it can't break a counter.
   for (const policy of policies.all.filter(({ mode }) => mode !== 'shadow'))
-    for await (const { name, mode, plan, assignment } of customersOf(nodes, policy.prefix)) {
+    for await (const { name, mode, plan, assignment, bill } of customersOf(nodes, policy.prefix)) {
       if (policies.match(name) !== policy) continue;
       impact.checked += 1;
-      const found = policy.explain(parseAssignment(assignment ?? {}), Date.now());
+      // A node of version 1.1 doesn't tell its billing unit.
+      const warning = bill === undefined ? null : billingWarning(mode === 'shadow' ? null : bill, policy);
+      if (warning !== null && !impact.warnings.includes(warning)) impact.warnings.push(warning);
+      const found = worstOf(policy, parseAssignment(assignment ?? {}), Date.now());
       const isRejectedAlready = plan === null && mode !== null && mode !== 'shadow';
       if ('ignored' in found) {
         if (found.ignored.length > 0) impact.ignored.push({ name, overrides: found.ignored });
@@ -60,10 +64,18 @@ async function impactOf(policies: Policies, nodes: Targets): Promise<Impact> {
   return impact;
 }
 
-function formatImpact({ checked, broken, ignored }: Impact): string[] {
+/** What an assignment gets now, unless the plan of its `then` would be unknown. */
+function worstOf(policy: DefinedPolicy, parsed: ParsedAssignment, now: number) {
+  const [current, last] = [now, parsed.until].map((time) => phaseAt(parsed, time)) as [Phase, Phase];
+  const later = policy.explain(last, now);
+  return 'mode' in later && later.mode === 'plan unknown' ? later : policy.explain(current, now);
+}
+
+function formatImpact({ checked, broken, ignored, warnings }: Impact): string[] {
   const unused = ignored.map(({ name, overrides }) => `  ${printable(name)}: ${overrides.join(', ')}`);
   const failing = broken.map(({ name, code, reason }) => `  ${printable(name)}: ${code}, because ${reason}`);
   return [
+    ...warnings.map((warning) => `Warning: ${warning}`),
     ...(unused.length > 0
       ? [['These overrides would have nothing to apply to, and be ignored:', ...unused].join('\n')]
       : []),

@@ -126,10 +126,11 @@ const amountArgument = (description: string) =>
   new Argument('[amount]', description).argParser(parseInteger).default(1n, '1');
 
 /** The node validates the value. */
-function fieldOption({ name, placeholder, type, maxItems }: NamedField, help: string): Option {
-  const option = new Option(`--${name} ${placeholder}`, help);
+function fieldOption({ name, placeholder, type, maxItems, format }: NamedField, help: string): Option {
+  const option = new Option(`--${name} ${type === 'boolean' ? '[boolean]' : placeholder}`, help);
   if (maxItems !== undefined) return option.argParser(collect);
-  return type === 'bigint' ? option.argParser(parseInteger) : option;
+  // A field with its own format has other values too, such as `unlimited`.
+  return type === 'bigint' && format === undefined ? option.argParser(parseInteger) : option;
 }
 
 /** The bounds that the client doesn't take as text. */
@@ -274,15 +275,23 @@ function addPlanCommands(program: Command): void {
   const command = (name: string) =>
     plan.command(name).argument('<name>', 'name of a counter under a policy, such as api:acme');
   const set = command('set')
-    .description(
-      'Replace the whole assignment, so repeat the plan, zone and anchor that should stay. The next write uses it.',
-    )
+    .description('Change the plan or some overrides, and keep the rest. The next write uses the change.')
     .argument('[plan]', 'short for --plan')
-    .option('--plan <plan>', "one of the policy's plans (default: the policy's default)");
+    .option('--plan <plan>', "one of the policy's plans");
   const rank = ({ name }: NamedField) => ['limit', 'anchor', 'zone'].indexOf(name);
   for (const field of OVERRIDES.toSorted((a, b) => rank(b) - rank(a)))
     set.addOption(fieldOption(field, field.override.help));
-  set.option('--until <time>', "revert to the plan's sizes at this time, such as 2027-02-01T00:00:00Z");
+  const revision = [
+    '--revision <number>',
+    'reject the change if the stored revision is higher',
+    parseCount(Number.MAX_SAFE_INTEGER),
+  ] as const;
+  set
+    .option('--until <time>', "undo the change at this time, such as 2027-02-01T00:00:00Z or 'period-end'")
+    .option('--then <plan>', 'what follows --until instead: a plan, or JSON such as {"limit": "500/month"}')
+    .option(...revision)
+    .option('--unset <field>', 'remove a field, such as limit or until (repeatable)', collect)
+    .addOption(new Option('--replace', 'replace the whole assignment instead of merging').conflicts('unset'));
   withKeyOptions(set).action(lazy(() => import('./plans.ts'), 'set'));
   withRetryOptions(command('show'))
     .description('Explain whether a customer is blocked: the plan, its limits, the usage and past periods.')
@@ -295,6 +304,7 @@ function addPlanCommands(program: Command): void {
     .action(lazy(() => import('./customers.ts'), 'list'));
   withKeyOptions(command('clear'))
     .description("Remove the assignment, so that the policy's default applies. The usage stays.")
+    .option(...revision)
     .action(lazy(() => import('./plans.ts'), 'clear'));
 }
 

@@ -18,7 +18,7 @@ import {
   type WithPlan,
 } from './limits/policy.ts';
 import { add } from './ops/add.ts';
-import { assign } from './ops/assign.ts';
+import { type Assign, assign, type Change } from './ops/assign.ts';
 import { commitHold } from './ops/commit-hold.ts';
 import { remove } from './ops/delete.ts';
 import { erase } from './ops/erase.ts';
@@ -175,6 +175,11 @@ export function resolved<O extends AnyOperation & Governed>(
   return charge === null
     ? { ...operation, currentPlan: plan.bounds, policy: undefined }
     : (underPlan(charge, plan) as AnyOperation as O);
+}
+
+/** The change of assignment that the origin has yet to decide for `operation`, if any. */
+export function changeIn(operation: AnyOperation): Change | undefined {
+  return (operation as Assign).change;
 }
 
 export function isResolved<O extends AnyOperation>(operation: O): operation is O & Resolved {

@@ -1,6 +1,13 @@
 /** Builds a RateLimitResponse: one status for each descriptor, and one set of headers for all of them. */
 import { retryAdvice } from '../api/decision.ts';
-import { type Quota, quotasOf, rateLimitHeaders, remainingIn, secondsOf } from '../api/quotas.ts';
+import {
+  type PlannedBounds,
+  type Quota,
+  quotasOf,
+  rateLimitHeaders,
+  remainingIn,
+  secondsOf,
+} from '../api/quotas.ts';
 import { held } from '../counter/holds/hold-groups.ts';
 import type { Bounds } from '../counter/limits/bounds.ts';
 import type { Value } from '../counter/value.ts';
@@ -33,7 +40,7 @@ export interface DescriptorVerdict {
 
 /** A counter's effective bounds, and its value at `time`. */
 export interface LimitState {
-  readonly bounds: Bounds;
+  readonly bounds: PlannedBounds;
   readonly value: Value;
   readonly time: number;
 }
@@ -64,7 +71,11 @@ export function overLimit(
     // A bucket's next token may not be enough, so its `growsAt` can be earlier.
     full.find(isBucket) ??
     tightest(all);
-  const waiting = quota && isBucket(quota) && retryAt !== null ? { ...quota, growsAt: retryAt } : quota;
+  const endsWithAssignment = retryAt === bounds.plan?.next?.from;
+  const waiting =
+    quota && retryAt !== null && (isBucket(quota) || endsWithAssignment)
+      ? { ...quota, growsAt: retryAt }
+      : quota;
   return { status: statusOf(Code.OVER_LIMIT, bounds, waiting, time), quotas, time, retryAt };
 }
 

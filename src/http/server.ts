@@ -189,7 +189,7 @@ export class HttpServer {
   #serve(...[request, outgoing]: Parameters<RequestListener>): void {
     if (!this.#connections.track(outgoing)) return;
     // No route reads the body of other methods, so it would pile up until the response is sent.
-    if (request.method !== 'POST' && request.method !== 'PUT') request.resume();
+    if (request.method !== 'POST' && request.method !== 'PUT' && request.method !== 'PATCH') request.resume();
     const { route, path } = headOf(request);
     const isAdmitted = this.#claim(request.socket, authorizationOf(route, request.headers));
     if (!isAdmitted) outgoing.shouldKeepAlive = false;

@@ -48,10 +48,11 @@ export function withPlan(
   period: UsagePeriod,
   policy: DefinedPolicy | null,
   assignment: Assignment,
+  now: number,
 ): UsagePeriod {
   if (period.plan !== undefined || policy === null) return period;
   const isBilled = period.calendar.startsWith(policy.billingUnit ?? '');
-  return isBilled ? { ...period, plan: policy.planName(assignment) } : period;
+  return isBilled ? { ...period, plan: policy.planName(assignment, now) } : period;
 }
 
 /** Adds the columns to `row`, and returns it. */

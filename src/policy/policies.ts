@@ -6,7 +6,15 @@ import type { Expiry } from '../counter/value.ts';
 import { MAX_CACHED_PLANS } from '../limits.ts';
 import { boundsFrom } from './bounds.ts';
 import { type Fields, PLAN_FIELDS, parseFields } from './fields.ts';
-import { decodeAssignment, fieldsUnder, NAME, type ParsedAssignment, planIn } from './parsed-assignment.ts';
+import {
+  decodeAssignment,
+  fieldsUnder,
+  NAME,
+  type ParsedAssignment,
+  type Phase,
+  phaseAt,
+  planIn,
+} from './parsed-assignment.ts';
 import { InvalidBounds } from './syntax.ts';
 
 export interface Definition extends Omit<Policy, 'resolve'> {
@@ -149,8 +157,10 @@ export class DefinedPolicy implements Policy, Definition {
     if (cached !== undefined && cached.from <= now && now < cached.to) return cached.plan;
     const parsed = decodeAssignment(assignment);
     const plan =
-      parsed === null ? this.#unusable(this.planName(assignment), 'plan unknown') : this.#planOf(parsed, now);
-    let to = parsed !== null && now < parsed.until ? parsed.until : Infinity;
+      parsed === null
+        ? this.#unusable(this.planName(assignment, now), 'plan unknown')
+        : this.#scheduled(parsed, now);
+    let to = plan.next?.from ?? Infinity;
     for (const limit of plan.bounds.limits) if (limit.type === 'calendar') to = Math.min(to, limit.ends[0]);
     if (cached === undefined) this.#makeRoom();
     this.#cache.set(assignment, { plan, from: now, to });
@@ -158,8 +168,8 @@ export class DefinedPolicy implements Policy, Definition {
   }
 
   /** The `name` that `resolve` returns. A report needs it for every customer, which would flush the cache. */
-  planName(assignment: Assignment): string | null {
-    return planIn(assignment) ?? this.defaultPlan;
+  planName(assignment: Assignment, now: number): string | null {
+    return planIn(assignment, now) ?? this.defaultPlan;
   }
 
   fieldsOf(plan: string): Fields | undefined {
@@ -173,19 +183,19 @@ export class DefinedPolicy implements Policy, Definition {
     this.#cache.clear();
   }
 
-  /** The bounds that an assignment gets at `now` and the overrides that they ignore, or else why it gets none. */
+  /** The bounds that a phase of an assignment gets at `now` and the overrides that they ignore, or else why it gets none. */
   explain(
-    parsed: ParsedAssignment,
+    phase: Phase,
     now: number,
   ):
     | { readonly bounds: Bounds; readonly ignored: readonly string[] }
     | { readonly mode: 'no plan' | 'plan unknown'; readonly reason: string } {
-    const name = parsed.plan ?? this.defaultPlan;
+    const name = phase.plan ?? this.defaultPlan;
     if (name === null) return { mode: 'no plan', reason: `the policy ${this.name} has no default` };
     const plan = this.fieldsOf(name);
     if (plan === undefined)
       return { mode: 'plan unknown', reason: `the policy ${this.name} has no plan ${name}` };
-    const { fields, ignored } = fieldsUnder(plan, this.mode, parsed, now);
+    const { fields, ignored } = fieldsUnder(plan, this.mode, phase.overrides);
     try {
       return {
         bounds: withTerms(boundsAt(planBounds(this, fields), now), this.#termsOf(name, fields)),
@@ -197,9 +207,16 @@ export class DefinedPolicy implements Policy, Definition {
     }
   }
 
-  #planOf(parsed: ParsedAssignment, now: number): Plan {
-    const name = parsed.plan ?? this.defaultPlan;
-    const found = this.explain(parsed, now);
+  #scheduled(parsed: ParsedAssignment, now: number): Plan {
+    const { until } = parsed;
+    const plan = this.#planOf(phaseAt(parsed, now), now);
+    if (until <= now || until === Infinity) return plan;
+    return { ...plan, next: { from: until, bounds: this.#planOf(phaseAt(parsed, until), now).bounds } };
+  }
+
+  #planOf(phase: Phase, now: number): Plan {
+    const name = phase.plan ?? this.defaultPlan;
+    const found = this.explain(phase, now);
     return 'bounds' in found
       ? { policy: this.name, name, bounds: found.bounds }
       : this.#unusable(name, found.mode);

@@ -11,7 +11,7 @@ import {
 } from '../limits.ts';
 import { FileReloader, readSmallFile } from '../net/file-reloader.ts';
 import type { Log } from '../observe/log.ts';
-import { Policies, type PolicyFile } from './policies.ts';
+import { type DefinedPolicy, Policies, type PolicyFile } from './policies.ts';
 
 const WORKER = new URL('./file.worker.ts', import.meta.url);
 const ADVICE = 'The previous policies remain in effect. Fix the file, and the node reloads it.';
@@ -61,6 +61,19 @@ async function parseInThread(text: string, ...signals: AbortSignal[]): Promise<P
   } finally {
     await worker.on('error', () => {}).terminate();
   }
+}
+
+/** What an operator must know if counters that were billed by the unit `before` come under `policy`. Null if nothing. */
+export function billingWarning(before: DefinedPolicy['billingUnit'], policy: DefinedPolicy): string | null {
+  const { name, prefix, billingUnit } = policy;
+  if (billingUnit === null || billingUnit === before) return null;
+  if (before !== null)
+    return `The policy ${name} changes the billing unit from ${before} to ${billingUnit}. That starts a new cycle, and the old lines stay.`;
+  const quoted = /^[\w:./=-]+$/.test(prefix) ? prefix : `'${prefix.replaceAll("'", "'\\''")}'`;
+  return (
+    `The policy ${name} turns on history, which a counter gets only with its next write. Once every node has the file, and ` +
+    `before the period ends, run \`quorate usage --prefix ${quoted} --retain\` to keep the usage of idle counters.`
+  );
 }
 
 interface PolicyHolder {
@@ -115,7 +128,19 @@ export class PolicyReloader extends FileReloader<string> {
     if (this.#lastParsed?.text !== text)
       this.#lastParsed = { text, parsed: await parseInThread(text, signal) };
     signal.throwIfAborted();
-    this.#use(policiesOf(this.#file, this.#lastParsed.parsed));
+    const [before, after] = [this.#target.policies, policiesOf(this.#file, this.#lastParsed.parsed)];
+    this.#use(after);
+    for (const policy of after.all.filter(({ mode }) => mode !== 'shadow')) {
+      const old =
+        before?.all.find(({ name, mode }) => name === policy.name && mode !== 'shadow') ??
+        before?.match(policy.prefix);
+      const advice = billingWarning(old?.billingUnit ?? null, policy);
+      if (advice !== null)
+        this.#log('warn', old?.billingUnit ? 'billing unit changed' : 'history turned on', {
+          policy: policy.name,
+          advice,
+        });
+    }
   }
 
   protected onFailure(reason: string, isRepeated: boolean): void {

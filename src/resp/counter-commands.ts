@@ -2,7 +2,8 @@
 
 import { type KeyName, parseKey, withKey } from '../api/keys.ts';
 import { nameFromBytes } from '../api/names.ts';
-import { fitsNoWindow, HIGHEST, LOWEST } from '../counter/limits/bounds.ts';
+import { BLOCKED, retryTimeOf } from '../api/quotas.ts';
+import { HIGHEST, LOWEST } from '../counter/limits/bounds.ts';
 import type { BatchedOperation } from '../counter/operation.ts';
 import { type Add, int64Add } from '../counter/ops/add.ts';
 import { DELETE } from '../counter/ops/delete.ts';
@@ -49,12 +50,16 @@ function write(key: string, operation: BatchedOperation, reply: CounterAction['r
 
 const total: CounterAction['reply'] = (result, now, resolved) => {
   if (result.type === 'counted') return integer(result.value.total);
-  if (resolved === undefined || result.type !== 'out of bounds') return OVERFLOW;
-  const [{ value, retryAt }, { amount }] = [result, resolved];
+  if (resolved === undefined || (result.type !== 'out of bounds' && result.type !== 'blocked'))
+    return OVERFLOW;
+  const [{ value }, { amount }] = [result, resolved];
   if (value.total + amount > HIGHEST || value.total + amount < LOWEST) return OVERFLOW;
-  const exceeds = `the amount exceeds a limit of the plan ${quote(resolved.plan.name ?? '')}`;
-  if (retryAt === null || fitsNoWindow(amount, resolved, value))
-    return error(`OVERLIMIT -1 ${exceeds}, and waiting won't help`);
+  const exceeds =
+    result.type === 'blocked'
+      ? BLOCKED
+      : `the amount exceeds a limit of the plan ${quote(resolved.plan.name ?? '')}`;
+  const retryAt = retryTimeOf(resolved, result, now);
+  if (retryAt === null) return error(`OVERLIMIT -1 ${exceeds}, and waiting won't help`);
   return error(`OVERLIMIT ${Math.max(1, Math.ceil((retryAt - now) / 1_000))} seconds to wait: ${exceeds}`);
 };
 

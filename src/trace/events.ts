@@ -337,6 +337,8 @@ export function operationsText(operations: readonly BatchedOperation[]): string 
   const recorded = operations.map((one) => ({
     ...one,
     policy: undefined,
+    change: undefined,
+    verdict: undefined,
     plan: isResolved(one) ? one.plan.name : undefined,
   }));
   return JSON.stringify(recorded, withBigInts);

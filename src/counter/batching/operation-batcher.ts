@@ -12,6 +12,7 @@ import {
   applyOperation,
   type BatchedOperation,
   boundsIn,
+  changeIn,
   createsNothing,
   downgraded,
   isPureRejection,
@@ -26,6 +27,7 @@ import {
   resolved,
   setsExpiry,
 } from '../operation.ts';
+import { type Assign, decided, type WithVerdict } from '../ops/assign.ts';
 import {
   type AppliedBatch,
   type BatchNumber,
@@ -40,7 +42,7 @@ import {
   zero,
 } from '../register/state.ts';
 import { isTransient, type OperationResult } from '../result.ts';
-import { hasTimes, isFromFuture, latestTime } from '../value.ts';
+import { hasTimes, isFromFuture, latestTime, valueAt } from '../value.ts';
 import { type ClusterVersion, V1_2 } from '../version.ts';
 import {
   assertOwnBatch,
@@ -52,7 +54,7 @@ import {
   timesOut,
 } from './delivery.ts';
 
-interface AppliedOperation {
+interface AppliedOperation extends Pick<WithVerdict, 'verdict'> {
   readonly type: 'applied';
   readonly result: OperationResult;
   /** Identifies the chosen vote that determined the result. Null if the cluster has none yet. */
@@ -227,7 +229,8 @@ export class OperationBatcher {
     if (!environment.isSynchronized && (queue?.some(hasPolicy) || this.#keyed?.some(hasPolicy))) return;
     const { self, now } = environment;
     const keyed = this.#keyed === null || this.#keysWait(this.#keyed) ? NONE : this.#takeKeyed(this.#keyed);
-    const size = queue === null ? 0 : nextBatchSize(queue);
+    // Two changes of assignment must not share a batch, because both would be computed from the same one.
+    const size = queue === null || (keyed.some(assigns) && queue.some(assigns)) ? 0 : nextBatchSize(queue);
     if (keyed.length === 0 && (queue === null || this.#readsFirst(queue, size))) return;
     this.#queue = queue === null || size === queue.length ? null : queue.splice(size);
     const requests = queue ?? NONE;
@@ -287,7 +290,11 @@ export class OperationBatcher {
   /** An import in the same batch would protect the counter after the proposer has checked that. */
   #keysWait(keyed: readonly KeyedRequest[]): boolean {
     if (this.#context.environment.now < this.#resumeAt) return true;
-    return this.#queue?.some(({ operation }) => mayAssign(operation)) === true && keyed.some(hasGuard);
+    const queue = this.#queue;
+    if (queue === null || !queue.some(assigns)) return false;
+    // Changes of assignment take turns by age, so that neither queue starves.
+    const isOlder = (queue[0] as QueuedOperation).deadline <= (keyed[0] as KeyedRequest).deadline;
+    return keyed.some(hasGuard) || (isOlder && keyed.some(assigns));
   }
 
   #takeKeyed(queue: KeyedRequest[]): readonly KeyedRequest[] {
@@ -497,7 +504,11 @@ export class OperationBatcher {
 }
 
 function hasPolicy({ operation }: QueuedOperation | KeyedRequest): boolean {
-  return operation.policy !== undefined;
+  return operation.policy !== undefined || changeIn(operation) !== undefined;
+}
+
+function assigns({ operation }: QueuedOperation | KeyedRequest): boolean {
+  return mayAssign(operation);
 }
 
 function hasGuard({ operation }: QueuedOperation | KeyedRequest): boolean {
@@ -507,16 +518,29 @@ function hasGuard({ operation }: QueuedOperation | KeyedRequest): boolean {
 /** `operation` as its policy or its guard has it for a counter with `state`. */
 function resolvedFor<O extends AnyOperation>(
   state: CounterState,
-  operation: O,
+  requested: O,
   now: number,
   version: ClusterVersion,
   protects = isProtected(state),
 ): O {
-  return guarded(resolved(operation, state.assignment, now, version), state, protects, version);
+  const { assignment } = state;
+  const change = changeIn(requested);
+  const operation =
+    change === undefined
+      ? requested
+      : (decided(requested as Assign, change, {
+          assignment,
+          value: valueAt(state, now, version),
+          now,
+          version,
+        }) as AnyOperation as O);
+  return guarded(resolved(operation, assignment, now, version), state, protects, version);
 }
 
 function replyTo(operation: AnyOperation, reply: OperationReply, isProtected: boolean): OperationReply {
   if (isProtected) Object.assign(reply, { isProtected });
+  const { verdict } = operation as WithVerdict;
+  if (verdict !== undefined) Object.assign(reply, { verdict });
   return isResolved(operation) ? Object.assign(reply, { resolved: operation }) : reply;
 }
 

@@ -34,6 +34,8 @@ export interface Plan {
   readonly name: string | null;
   /** They have the policy's expiry and the current calendar periods. Their `mode` says if the plan is missing or unknown. */
   readonly bounds: Bounds;
+  /** Set if the assignment has an `until` to come: that time, and the bounds that follow it, but with the current periods. */
+  readonly next?: { readonly from: number; readonly bounds: Bounds };
   /** Set if the plan is unknown only because of the cluster version. */
   readonly needsUpgrade?: true;
 }

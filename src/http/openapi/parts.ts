@@ -1,4 +1,5 @@
 import { OUTCOMES } from '../../api/outcome.ts';
+import { CALENDAR_UNITS } from '../../counter/limits/calendar.ts';
 import { POLICY_MODES } from '../../counter/limits/policy.ts';
 import { HOLD_STATUSES } from '../../counter/result.ts';
 import { ERROR_HEADER, ERRORS, type ErrorCode, problemType } from '../../error-codes.ts';
@@ -386,6 +387,38 @@ const OVERRIDDEN = Object.fromEntries(
   }),
 );
 
+export const BILL = {
+  enum: [...CALENDAR_UNITS, null],
+  description: "The policy's billing unit. Null without history.",
+};
+
+const PHASE = {
+  plan: { ...TEXT, description: "One of the policy's plans. Defaults to its `default`." },
+  ...OVERRIDDEN,
+};
+const UNTIL = {
+  ...TEXT,
+  description: `When \`then\` takes over: an RFC 3339 time, which may be in the past, or \`period-end\`, which is stored as a time. Without \`then\`, only \`${SIZES.slice(0, -1).join('`, `')}\` and \`${SIZES.at(-1)}\` end, and one of them is required.`,
+};
+const THEN = 'The plan and overrides that follow `until`.';
+const PLAN_REVISION = {
+  type: 'integer',
+  minimum: 1,
+  maximum: Number.MAX_SAFE_INTEGER,
+  description:
+    'A change with a lower revision than the stored one is rejected. One without a revision keeps it.',
+};
+
+/** An object that has no fields but these optional ones. */
+function closed(fields: Json): Json {
+  return { ...object({}, fields), additionalProperties: false };
+}
+
+function removable(fields: Readonly<Record<string, Json>>): Json {
+  const entries = Object.entries(fields).map(([name, one]) => [name, { anyOf: [one, { type: 'null' }] }]);
+  return Object.fromEntries(entries);
+}
+
 const VIOLATED = {
   'violated-policies': {
     type: 'array',
@@ -455,19 +488,25 @@ export const SCHEMAS = {
     PLAN,
   ),
   Assignment: {
-    ...object(
-      {},
-      {
-        plan: { ...TEXT, description: "One of the policy's plans. Defaults to its `default`." },
-        ...OVERRIDDEN,
-        until: {
-          ...TIME,
-          description: `When the sizes revert to the plan's. \`plan\`, \`zone\` and \`anchor\` stay. Requires \`${SIZES.slice(0, -1).join('`, `')}\` or \`${SIZES.at(-1)}\`, and may be in the past.`,
-        },
-      },
-    ),
-    additionalProperties: false,
+    ...closed({
+      ...PHASE,
+      until: UNTIL,
+      then: { ...closed(PHASE), description: THEN },
+      revision: PLAN_REVISION,
+    }),
     description: "A customer's plan, and overrides in the syntax of an increment's parameters.",
+  },
+  AssignmentPatch: {
+    ...closed(
+      removable({
+        ...PHASE,
+        until: UNTIL,
+        then: { ...closed(removable(PHASE)), description: THEN },
+        revision: PLAN_REVISION,
+      }),
+    ),
+    description:
+      'A JSON merge patch (RFC 7396) of an assignment. Null removes a field, and a list replaces the stored one.',
   },
   Plan: object(
     {
@@ -480,6 +519,7 @@ export const SCHEMAS = {
         ...object({}, { ...IN_EFFECT, expire: TEXT }),
         description: "The bounds that are in effect, in the syntax of an increment's parameters.",
       },
+      bill: BILL,
     },
     { replayed: REPLAYED },
   ),
@@ -489,7 +529,10 @@ export const SCHEMAS = {
       held: HELD,
       id: TEXT,
       holdStatus: HOLD_STATUS,
-      revision: REVISION,
+      revision: {
+        ...REVISION,
+        description: `${REVISION.description} With \`plan-superseded\`, that of the assignment.`,
+      },
       amount: INTEGER,
       min: INTEGER,
       max: INTEGER,

@@ -1,6 +1,6 @@
 import { POLICY_MODES } from '../../counter/limits/policy.ts';
 import { counterDocs, idempotency, KEY_LOST, WRITE_ERRORS } from './counters.ts';
-import { errorResponse, type Header, NAME, NEXT, object, schema, success } from './parts.ts';
+import { BILL, errorResponse, type Header, NAME, NEXT, object, schema, success } from './parts.ts';
 
 const PLAN = {
   schema: schema('Plan'),
@@ -11,6 +11,7 @@ const PLAN = {
     plan: 'pro',
     assignment: { plan: 'pro' },
     bounds: { limit: ['1000000/month'], expire: 'never' },
+    bill: null,
   },
 };
 
@@ -28,15 +29,30 @@ const WRITE = {
       headers: ['Counter-Outcome', 'Counter-Node', 'Idempotent-Replayed?'],
     }),
     404: noPolicy(['Counter-Outcome']),
-    409: KEY_LOST,
+    409: {
+      ...KEY_LOST,
+      description: `The assignment has a higher revision (\`plan-superseded\`), and nothing was changed. Otherwise: ${KEY_LOST.description}`,
+    },
   },
+};
+
+const PATCH = { schema: schema('AssignmentPatch'), example: { plan: 'pro' } };
+
+const update = {
+  ...WRITE,
+  operationId: 'updatePlan',
+  description:
+    "Atomically merges the fields into the counter's assignment. With `until`, the change is temporary, and the previous " +
+    'assignment is kept as `then`. Without it, the change applies both before and after a stored `until`. Requires the ' +
+    '`assign` permission.',
+  requestBody: { content: { 'application/merge-patch+json': PATCH, 'application/json': PATCH } },
 };
 
 const set = {
   ...WRITE,
   operationId: 'setPlan',
   description:
-    "Replaces the counter's whole assignment, and keeps its usage. Requires the `assign` permission.",
+    "Replaces the counter's whole assignment, and keeps its usage and its revision. Requires the `assign` permission.",
   requestBody: {
     content: { 'application/json': { schema: schema('Assignment'), example: { plan: 'pro', anchor: 15 } } },
   },
@@ -46,7 +62,7 @@ const clear = {
   ...WRITE,
   operationId: 'clearPlan',
   description:
-    "Returns the counter to its policy's default plan, if there is one. Requires the `assign` permission.",
+    "Returns the counter to its policy's default plan, if there is one, and keeps its revision. Requires the `assign` permission.",
 };
 
 const read = {
@@ -72,6 +88,7 @@ const CUSTOMER = object({
   mode: { enum: [...POLICY_MODES, null] },
   plan: OPTIONAL_TEXT,
   assignment: { oneOf: [schema('Assignment'), { type: 'null' }] },
+  bill: BILL,
 });
 
 const { bounds: _, ...ACME } = PLAN.json;
@@ -90,4 +107,4 @@ const list = {
   },
 };
 
-export const planDocs = { set, read, clear, list };
+export const planDocs = { update, set, read, clear, list };

@@ -2,10 +2,9 @@
 
 import type { Read, Result } from '../../api/execute.ts';
 import { shadowName } from '../../api/names.ts';
-import { type QuotaUsage, quotaOf, remainingIn } from '../../api/quotas.ts';
+import { type PlannedBounds, type QuotaUsage, quotaOf, remainingIn } from '../../api/quotas.ts';
 import type { Address } from '../../cluster/configuration.ts';
 import { held } from '../../counter/holds/hold-groups.ts';
-import type { Bounds } from '../../counter/limits/bounds.ts';
 import { isClosed, isMeterOf, type Limit, type Meter } from '../../counter/limits/meters.ts';
 import { usageOf } from '../../counter/limits/usage.ts';
 import { expiresAt, type Value, visibleValue } from '../../counter/value.ts';
@@ -101,7 +100,8 @@ function detailsOf(
 ) {
   const value = visibleValue(state, time);
   const { assignment } = state;
-  const planned = policy?.resolve(assignment, time).bounds;
+  const plan = policy?.resolve(assignment, time);
+  const planned = plan && { ...plan.bounds, plan };
   const enforced = policy?.mode === 'shadow' ? undefined : planned;
   return {
     name,
@@ -117,7 +117,7 @@ function detailsOf(
     plan: policy && planJson(name, policy, assignment, time),
     ...(planned?.mode === 'plan unknown' && { planUnknown: true }),
     periods: usageOf(state, time).map((period) =>
-      periodJson(withPlan(period, enforced ? policy : null, assignment)),
+      periodJson(withPlan(period, enforced ? policy : null, assignment, time)),
     ),
   };
 }
@@ -147,7 +147,7 @@ function meterJson(
 }
 
 /** All limits of a plan, including the unused ones. */
-function planMeters(value: Value, bounds: Bounds, now: number) {
+function planMeters(value: Value, bounds: PlannedBounds, now: number) {
   const meters = bounds.limits.map((limit) =>
     meterJson(limit.type, quotaOf(limit, value, now, bounds), 'plan', now),
   );

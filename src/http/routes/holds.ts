@@ -2,7 +2,7 @@
 import type { AppliedReply, PartResult } from '../../api/execute.ts';
 import { holdKey, withKey } from '../../api/keys.ts';
 import { promisedOutcome } from '../../api/outcome.ts';
-import { admissionFailure, secondsOf } from '../../api/quotas.ts';
+import { admissionFailure, byUntil, secondsOf } from '../../api/quotas.ts';
 import { unavailable } from '../../api/reasons.ts';
 import { UNBOUNDED } from '../../counter/limits/bounds.ts';
 import type { EntryOperation } from '../../counter/operation.ts';
@@ -171,7 +171,10 @@ export function holdResponse(
   if (reply.type === 'key error') return keyProblem(reply.error, node.keyTime);
   const { result, slot, time, resolved } = reply;
   if (result.type !== 'counted') {
-    const applied = operation.type === 'hold' ? { ...operation, ...resolved } : operation;
+    const applied =
+      operation.type === 'hold' || operation.type === 'resize-hold'
+        ? { ...operation, ...resolved }
+        : operation;
     const rejection = holdRejection({ name, id }, applied, result, time);
     return reply.isReplay && operation.type === 'resize-hold' ? replayed(rejection) : rejection;
   }
@@ -226,8 +229,8 @@ function holdRejection(
   const [code, reason] = admissionFailure(result) ?? holdFailure(quote(id), operation, result);
   const headers: Record<string, string> = { 'Counter-Held': held };
   if (hold !== undefined) headers['Hold-Status'] = hold.status;
-  if (operation.type === 'resize-hold' && result.retryAt !== null)
-    headers['Retry-After'] = `${secondsOf(result.retryAt - now)}`;
+  const retryAt = operation.type === 'resize-hold' ? byUntil(result.retryAt, operation, result, now) : null;
+  if (retryAt !== null) headers['Retry-After'] = `${secondsOf(retryAt - now)}`;
   const known = type === 'too large' ? {} : { value: `${value.total}`, held };
   const status =
     hold === undefined

@@ -130,8 +130,8 @@ async function serveUsage(call: Call): Promise<HttpResponse> {
   const read = await readUsage(call);
   if (read.type !== 'read') return failureResponse(app.service.self, read);
   const [policy, { assignment }] = [app.service.policies?.match(name) ?? null, read.state];
-  const periods = read.periods.map((period) => periodJson(withPlan(period, policy, assignment)));
-  return jsonResponse({ name, plan: policy?.planName(assignment) ?? null, periods });
+  const periods = read.periods.map((period) => periodJson(withPlan(period, policy, assignment, read.time)));
+  return jsonResponse({ name, plan: policy?.planName(assignment, read.time) ?? null, periods });
 }
 
 /**
@@ -201,7 +201,7 @@ async function serveReport(call: Call, ctx: Context): Promise<HttpResponse | nul
       const periods = usageOf(state, now, { era, time }).filter(isSelected);
       const policy = periods.length === 0 ? null : (app.service.policies?.match(name) ?? null);
       for (const period of periods)
-        piece += format.line(periodJson(withPlan(period, policy, state.assignment), { name }));
+        piece += format.line(periodJson(withPlan(period, policy, state.assignment, now), { name }));
       rows += periods.length;
       work += Math.max(1, periods.length);
       if (work < EXPORTED_PER_TURN && piece.length < BYTES_PER_PAGE) continue;

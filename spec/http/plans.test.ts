@@ -1,0 +1,328 @@
+/** Changes of assignment: PATCH, `then`, `revision`, and the waits that `until` caps. */
+import test, { type ExecutionContext } from 'ava';
+import { verdictOf } from '../../dashboard/plan.ts';
+import { parsePolicies } from '../../src/policy/file.ts';
+import { Metrics } from '../../src/statistics/metrics.ts';
+import { command, serveResp } from '../resp/harness.ts';
+import { START } from './both-paths.ts';
+import { ask, serve } from './harness.ts';
+
+const POLICIES = parsePolicies(`policies:
+  api:
+    prefix: "api:"
+    expire: never
+    default: free
+    history: 3
+    plans:
+      free: { limit: 100/month }
+      pro: { limit: [1000/month, unlimited/day] }
+      big: { limit: [1000/month, 9/1s, 9/1m, 9/1h] }
+  paid: { prefix: "paid:", expire: never, plans: { pro: { limit: [9/day, 99/week] }, steady: { rate: 1/1s } } }
+  shadow: { prefix: "shadow:", expire: never, mode: shadow, limit: 1/month }
+`);
+
+const [HOUR, DAY] = [3_600_000, 86_400_000];
+const at = (offset: number) => new Date(START + offset).toISOString().replace('.000', '');
+
+async function customer(t: ExecutionContext, name = 'api:a') {
+  const clock = { now: START };
+  const { port, service } = await serve(t, { clock, metrics: new Metrics() });
+  service.policies = POLICIES;
+  const send = async (method: string, suffix: string, body: unknown = '', key?: string) => {
+    const type = method === 'PATCH' ? 'application/merge-patch+json' : 'application/json';
+    const headers = {
+      Accept: 'application/json',
+      'Content-Type': type,
+      ...(key && { 'Idempotency-Key': key }),
+    };
+    const path = suffix.startsWith('/plans') ? suffix : `/counter/${name}${suffix}`;
+    const reply = await ask(port, method, path, { body: body === '' ? '' : JSON.stringify(body), headers });
+    return { ...reply, json: JSON.parse(reply.text) };
+  };
+  const patch = (body: unknown, key?: string) => send('PATCH', '/plan', body, key);
+  return {
+    clock,
+    port,
+    service,
+    send,
+    patch,
+    merge: async (body: object) => (await patch(body)).json.assignment,
+    add: (amount: number) => send('POST', '', amount),
+    plan: async () => (await send('GET', '/plan')).json,
+    remaining: async () => (await send('GET', '/quota')).json.remaining,
+  };
+}
+
+test('a patch keeps the billing day and the usage, and null removes a field', async (t) => {
+  const { merge, add, remaining } = await customer(t);
+  await merge({ anchor: 10, zone: 'Asia/Tokyo' });
+  await add(100);
+  t.deepEqual(await merge({ limit: '150/month' }), { limit: '150/month', zone: 'Asia/Tokyo', anchor: 10 });
+  t.is(await remaining(), '50');
+  t.deepEqual(await merge({ limit: null, zone: null }), { anchor: 10 });
+  t.is(await merge({ anchor: [] }), null);
+});
+
+test('a contract that is raised for a day returns, also after the raise is extended', async (t) => {
+  const { merge, add, remaining, clock } = await customer(t);
+  await merge({ limit: '50000/month' });
+  await add(20_000);
+  await merge({ limit: '90000/month', until: at(HOUR) });
+  t.deepEqual(await merge({ until: at(DAY) }), {
+    limit: '90000/month',
+    until: at(DAY),
+    then: { limit: '50000/month' },
+  });
+  clock.now += DAY - 1;
+  t.is(await remaining(), '70000');
+  clock.now += 1;
+  t.is(await remaining(), '30000');
+  t.deepEqual(await merge({ anchor: 3 }), { limit: '50000/month', anchor: 3 });
+});
+
+test('a trial reverts everywhere at once, and each plan has its own line', async (t) => {
+  const { merge, add, plan, send, clock } = await customer(t);
+  const names = async () => [
+    (await plan()).plan,
+    (await send('GET', '/plans')).json.counters[0].plan,
+    (await add(1)).json.plan,
+  ];
+  await merge({ plan: 'pro', until: at(DAY) });
+  t.deepEqual(await names(), ['pro', 'pro', 'pro']);
+  clock.now += DAY;
+  t.deepEqual(await names(), ['free', 'free', 'free']);
+  // Here only `then` names a plan.
+  await merge({ until: at(2 * DAY), then: { plan: 'pro' } });
+  t.deepEqual(await names(), ['free', 'free', 'free']);
+  clock.now += DAY;
+  t.deepEqual(await names(), ['pro', 'pro', 'pro']);
+  const { periods } = (await send('GET', '/usage')).json;
+  t.like(
+    periods.filter(({ unit }: { unit: string }) => unit === 'month'),
+    [
+      { plan: 'pro', used: '2' },
+      { plan: 'free', used: '2' },
+    ],
+  );
+});
+
+test('a trial may end in no plan, unless the customer buys one', async (t) => {
+  const { merge, add, plan, clock } = await customer(t, 'paid:a');
+  await merge({ plan: 'pro', until: at(DAY) });
+  clock.now += DAY;
+  t.like((await add(1)).json, { code: 'no-plan' });
+  await merge({ plan: 'pro', limit: '1/day', until: at(2 * DAY) });
+  await merge({ plan: 'pro' });
+  clock.now += DAY;
+  t.like(await plan(), { plan: 'pro', bounds: { limit: ['9/day', '99/week'] } });
+});
+
+test('a patch without until also applies after an until from version 1.1', async (t) => {
+  const { send, merge } = await customer(t);
+  const until = at(DAY);
+  await send('PUT', '/plan', { plan: 'pro', max: 5, until });
+  t.deepEqual(await merge({ anchor: 2 }), { plan: 'pro', max: '5', anchor: 2, until });
+  t.like(await merge({ blocked: true }), {
+    blocked: true,
+    then: { plan: 'pro', anchor: 2, blocked: true, max: undefined },
+  });
+});
+
+test('a downgrade at renewal keeps the billing day and a block, and can be canceled', async (t) => {
+  const { merge } = await customer(t);
+  const contract = { plan: 'pro', limit: '5000/month', anchor: 20, blocked: true };
+  await merge(contract);
+  const until = '2026-01-20T00:00:00Z';
+  for (const [then, plan, cancel] of [
+    [{ plan: 'free' }, { plan: 'free' }, { until: null }],
+    [{}, {}, { until: null, then: null }],
+  ] as const) {
+    t.deepEqual(await merge({ until: 'period-end', then }), {
+      ...contract,
+      until,
+      then: { ...plan, anchor: 20, blocked: true },
+    });
+    t.deepEqual(await merge(cancel), contract);
+  }
+});
+
+test('period-end is the end of the open period, of the billing unit or else of the longest limit', async (t) => {
+  const { merge, add, send } = await customer(t);
+  await add(1);
+  await merge({ zone: 'Asia/Tokyo' });
+  t.like(await merge({ plan: 'pro', limit: '9/year', until: 'period-end' }), {
+    until: '2026-02-01T00:00:00Z',
+  });
+  t.like((await send('PUT', '/plan', { max: 1, anchor: 17, until: 'period-end' })).json.assignment, {
+    until: '2026-01-17T00:00:00Z',
+  });
+  const paid = await customer(t, 'paid:a');
+  t.like(await paid.merge({ plan: 'pro', until: 'period-end' }), { until: '2026-01-19T00:00:00Z' });
+  t.like(await paid.patch({ plan: 'steady', until: 'period-end' }), { status: 400 });
+  const shadow = await customer(t, 'shadow:a');
+  await shadow.merge({ anchor: 17 });
+  t.like(await shadow.merge({ limit: '2/month', until: 'period-end' }), {
+    anchor: 17,
+    until: '2026-01-17T00:00:00Z',
+  });
+});
+
+test('a lower revision is rejected, whatever has happened since the higher one', async (t) => {
+  const { send, patch, merge, plan, clock } = await customer(t);
+  await merge({ plan: 'pro', until: at(DAY), revision: 7 });
+  for (const step of [
+    () => (clock.now += DAY),
+    () => merge({ anchor: 2 }),
+    () => send('PUT', '/plan', { plan: 'pro' }),
+    () => send('DELETE', '/plan'),
+    () => send('DELETE', ''),
+  ]) {
+    await step();
+    const before = await plan();
+    for (const [method, suffix, body] of [
+      ['PATCH', '/plan', { plan: 'big', revision: 6 }],
+      ['PUT', '/plan', { plan: 'big', revision: 6 }],
+      ['DELETE', '/plan?revision=6', ''],
+    ] as const)
+      t.like(await send(method, suffix, body), {
+        status: 409,
+        headers: { 'counter-outcome': 'refused' },
+        json: { code: 'plan-superseded', revision: 7 },
+      });
+    t.deepEqual(await plan(), before);
+  }
+  t.like(await patch({ plan: 'big', revision: 7 }), { status: 200 });
+  t.deepEqual((await send('DELETE', '/plan?revision=8')).json.assignment, { revision: 8 });
+  t.is(await merge({ revision: null }), null);
+});
+
+test('a key covers the request and not its result, and stores a rejection', async (t) => {
+  const { patch, merge, plan } = await customer(t);
+  await patch({ max: 5, until: 'period-end' }, 'a');
+  await merge({ max: 6, anchor: 17, until: null, revision: 2 });
+  const { assignment } = await plan();
+  t.like(await patch({ until: 'period-end', max: '5' }, 'a'), {
+    status: 200,
+    json: { replayed: true, assignment },
+  });
+  t.like(await patch({ max: 7, until: 'period-end' }, 'a'), { status: 422 });
+  const attempts = async () =>
+    [await patch({ revision: 1 }, 'b'), await patch({ burst: 5 }, 'c')].map(({ json }) => json.code);
+  t.deepEqual(await attempts(), ['plan-superseded', 'bad-request']);
+  const lifted = await merge({ revision: null, rate: '1/1s' });
+  t.deepEqual(await attempts(), ['plan-superseded', 'bad-request']);
+  t.deepEqual((await plan()).assignment, lifted);
+});
+
+test('an invalid patch changes nothing', async (t) => {
+  const { patch, merge, plan } = await customer(t);
+  const huge = '9'.repeat(30);
+  const before = await merge({
+    max: huge,
+    limit: ['day', 'week', 'month'].map((unit) => `${huge}/${unit}`),
+    rate: `${huge}/1s`,
+    burst: huge,
+  });
+  for (const [body, reason] of [
+    [[], /a JSON object/],
+    [{ plna: null }, /unknown field/],
+    [{ plan: 'gold' }, /unknown plan/],
+    [{ until: at(1), then: { plan: 'gold' } }, /unknown plan/],
+    [{ until: at(1), then: { then: {} } }, /then cannot contain then/],
+    [{ then: { plan: 'pro' } }, /then requires until/],
+    [{ until: at(1) }, /until alone/],
+    [{ revision: 1.5 }, /revision must be/],
+    [{ plan: 'big', limit: '1/year' }, /at most 4 times/],
+    [{ limit: '1/month', anchor: 'wed' }, /requires a limit/],
+    [{ blocked: true, until: at(1) }, /at most 512 bytes/],
+  ] as const) {
+    const { status, json } = await patch(body);
+    t.is(status, 400);
+    t.regex(json.detail, reason);
+  }
+  t.deepEqual((await plan()).assignment, before);
+});
+
+test('a change of plan keeps the overrides that it has no use for, and ignores them', async (t) => {
+  const { patch, merge, add } = await customer(t);
+  await merge({ limit: ['5/day', '200/month'] });
+  t.like((await patch({ plan: 'big' })).json, {
+    assignment: { limit: ['5/day', '200/month'] },
+    bounds: { limit: ['200/month', '9/1s', '9/1m', '9/1h'] },
+  });
+  t.like(await add(9), { status: 200 });
+});
+
+test('a node that lacks the stored plan leaves a patch to another one, and its key unused', async (t) => {
+  const { patch, merge, service } = await customer(t);
+  await merge({ plan: 'pro' });
+  service.policies = parsePolicies('policies: { api: { prefix: "api:", expire: never, limit: 1/day } }');
+  t.like((await patch({ max: 1 }, 'k')).json, { code: 'plan-unknown' });
+  service.policies = POLICIES;
+  t.deepEqual((await patch({ max: 1 }, 'k')).json.assignment, { plan: 'pro', max: '1' });
+});
+
+test('no wait and no reset is later than until', async (t) => {
+  for (const throttle of [{ limit: '10/month' }, { limit: '0/month' }, { max: 0 }, { blocked: true }]) {
+    const { merge, add, send } = await customer(t);
+    await add(9);
+    await send('PUT', '/holds/old', 1);
+    await merge({ ...throttle, until: at(HOUR) });
+    const waits = [
+      await add(1),
+      await send('PUT', '/holds/new', 1),
+      await send('POST', '/holds/old/resize?revision=1', 2),
+    ];
+    for (const reply of waits)
+      t.like(reply, { status: 409, headers: { 'retry-after': '3600' } }, JSON.stringify(throttle));
+    t.regex(`${waits[0]?.headers.ratelimit}`, /;t=3600;/);
+    t.like((await send('GET', '/quota')).json.limits, [{ resetsInMs: HOUR }]);
+    t.like((await send('GET', '/details')).json.meters.at(-1), { resetsInMs: HOUR });
+    // What follows wouldn't admit this either.
+    t.like(await add(101), { status: 409, headers: { 'retry-after': undefined } });
+  }
+});
+
+test('a gateway and Redis get the wait until a block ends', async (t) => {
+  const { merge, service, port } = await customer(t);
+  const { connect, service: redis } = await serveResp(t, { cluster: service.cluster });
+  redis.policies = POLICIES;
+  for (const throttle of [{ limit: '0/month' }, { limit: null, blocked: true }]) {
+    await merge({ ...throttle, until: at(HOUR) });
+    for (const cost of [0, 1]) {
+      const gateway = await ask(port, 'GET', '/gateway/api:a', {
+        headers: { 'Quorate-Limit': `cost=${cost}` },
+      });
+      t.like(gateway, { status: 429, headers: { 'retry-after': '3600' } });
+    }
+    const client = await connect();
+    client.write(command('INCR api:a'));
+    t.regex(await client.received('\r\n'), /^-OVERLIMIT 3600 /);
+  }
+});
+
+test('the explanation of a plan covers blocks, credits and overage', async (t) => {
+  const { merge, add, send } = await customer(t);
+  const verdict = async () => {
+    const { plan, meters, periods } = (await send('GET', '/details')).json;
+    return verdictOf(plan, meters, periods, START).text;
+  };
+  await add(90);
+  await send('PUT', '/credits/a', { amount: 50 });
+  t.is(
+    await verdict(),
+    'Not blocked: the plan has room for 60 more now. The limit of 100/month has 10 left, and credits add 50.',
+  );
+  await merge({ overage: 5, until: at(HOUR) });
+  t.regex(await verdict(), /credits and overage add 55\.$/);
+  await add(65);
+  t.is(
+    await verdict(),
+    'Blocked: the limit of 100/month is used up. No credits are available, and the overage of 5 is used up too. ' +
+      'The assignment changes at 2026-01-15 13:00:00 UTC.',
+  );
+  await merge({ overage: 'unlimited' });
+  t.regex(await verdict(), /^Not blocked: the plan has unlimited overage/);
+  await merge({ blocked: true });
+  t.regex(await verdict(), /^Blocked: the plan or the assignment has "blocked"/);
+});

@@ -1,0 +1,249 @@
+/**
+ * The requests that change an assignment (docs/reference.md, "/counter/NAME/plan"). Each function checks what it can without the
+ * counter, and throws an InvalidBounds. The rest is decided against the stored assignment when the operation is sent.
+ */
+import { isAllowance } from '../counter/accounts/account.ts';
+import { longestPeriodOf } from '../counter/limits/calendar.ts';
+import { meterFor } from '../counter/limits/meters.ts';
+import { type Policy, planAt } from '../counter/limits/policy.ts';
+import type { Assign, ChangeContext, ChangeVerdict } from '../counter/ops/assign.ts';
+import { V1_2 } from '../counter/version.ts';
+import { assignmentOf, checkedLength, checkPhase, checkUntil, defined, planFields } from './assignment.ts';
+import type { Fields } from './fields.ts';
+import {
+  type AssignmentJson,
+  assignmentAt,
+  canonicalJson,
+  decodeAssignment,
+  encodeAssignment,
+  hasNewMembers,
+  hasSizes,
+  lastingOf,
+  membersOf,
+  NOT_ASSIGNED,
+  type ParsedAssignment,
+  PERIOD_END,
+  PHASE_MEMBERS,
+  type Phase,
+  parseAssignment,
+  parsePhase,
+  parseRevision,
+  parseUntil,
+  phaseAt,
+  revisionIn,
+  SCHEDULE_MEMBERS,
+  untilJson,
+} from './parsed-assignment.ts';
+import type { DefinedPolicy } from './policies.ts';
+import { InvalidBounds } from './syntax.ts';
+
+/** Replaces the assignment with `json`. */
+export function replacing(policy: Policy, json: unknown): Assign {
+  const assignment = assignmentOf(policy, json);
+  const parsed = parseAssignment(json, true);
+  return changeOf(policy, assignment, null, parsed.revision, () => parsed);
+}
+
+export function clearing(policy: Policy, revision: number | undefined): Assign {
+  return changeOf(
+    policy,
+    encodeAssignment({ ...NOT_ASSIGNED, revision }),
+    null,
+    revision,
+    () => NOT_ASSIGNED,
+  );
+}
+
+/** Merges `json`, which is a JSON merge patch (RFC 7396), into the assignment. */
+export function patching(policy: Policy, json: unknown): Assign {
+  const file = defined(policy);
+  const patch = parsePatch(json);
+  for (const plan of [patch.plan, patch.next?.plan]) if (plan !== undefined) planFields(file, plan);
+  const text = JSON.stringify(patchJson(patch));
+  return changeOf(policy, `patch ${text}`, text, patch.revision, ({ assignment, now }) => {
+    const stored = decodeAssignment(assignment);
+    return stored && patched(file, assignmentAt(stored, now), patch);
+  });
+}
+
+/** `compute` returns null if this node's policies can't tell the result. A `revision` of null removes the stored one. */
+function changeOf(
+  policy: Policy,
+  request: string,
+  patch: string | null,
+  revision: number | null | undefined,
+  compute: (context: ChangeContext) => ParsedAssignment | null,
+): Assign {
+  const decide = (context: ChangeContext): ChangeVerdict => {
+    const stored = revisionIn(context.assignment);
+    if (revision && stored && revision < stored) return { type: 'superseded' };
+    const plan = () => policy.resolve(context.assignment, context.now);
+    try {
+      const result = compute(context);
+      if (result === null) return { type: 'undecided', plan: plan() };
+      const form = context.version < V1_2 ? withoutNeedlessThen(result) : result;
+      const assignment = encodeAssignment({
+        ...form,
+        until: form.until === PERIOD_END ? periodEnd(policy, form, context) : form.until,
+        revision: revision === null ? undefined : (revision ?? stored),
+      });
+      if (context.version < V1_2 && hasNewMembers(assignment))
+        return { type: 'undecided', plan: { ...plan(), needsUpgrade: true } };
+      return { type: 'changed', assignment: checkedLength(assignment) };
+    } catch (error) {
+      if (error instanceof InvalidBounds) return { type: 'invalid', reason: error.message };
+      throw error;
+    }
+  };
+  return { type: 'assign', assignment: request, change: { patch, decide } };
+}
+
+/** After a change of zone, the open period doesn't end when its calendar says. */
+function periodEnd(
+  policy: Policy,
+  { plan, overrides }: Phase,
+  { value, now, version }: ChangeContext,
+): number {
+  const found = policy.resolve(encodeAssignment({ plan, overrides, until: Infinity }), now);
+  const calendars = planAt(found, version)
+    .bounds.limits.filter((limit) => limit.type === 'calendar')
+    .sort((a, b) => longestPeriodOf(b.calendar) - longestPeriodOf(a.calendar));
+  const limit = calendars.find((one) => isAllowance(one, found.bounds.terms?.billing)) ?? calendars[0];
+  if (limit === undefined)
+    throw new InvalidBounds('until: period-end requires a plan with a calendar limit, like 1000/month');
+  return meterFor(value.meters, limit, now)?.ends ?? limit.ends[0];
+}
+
+/** The same assignment in a form that version 1.1 can read, if there is one. */
+function withoutNeedlessThen(parsed: ParsedAssignment): ParsedAssignment {
+  const { plan, overrides, until, next } = parsed;
+  if (next === undefined || isSamePhase(next, parsed))
+    return { plan, overrides, until: next ? Infinity : until };
+  return isSamePhase(next, lastingOf(parsed)) ? { plan, overrides, until } : parsed;
+}
+
+function isSamePhase(a: Phase, b: Phase): boolean {
+  return JSON.stringify(phaseJson(a)) === JSON.stringify(phaseJson(b));
+}
+
+function phaseJson({ plan, overrides }: Phase): AssignmentJson {
+  return canonicalJson({ plan, overrides, until: Infinity });
+}
+
+/** The members that a patch sets, and the names of those that it removes. */
+interface PhasePatch extends Phase {
+  readonly removed: readonly string[];
+}
+
+/** Null removes a member, and undefined leaves it. */
+interface Patch extends PhasePatch {
+  readonly until: number | null | undefined;
+  readonly next: PhasePatch | null | undefined;
+  readonly revision: number | null | undefined;
+}
+
+function parsePatch(json: unknown): Patch {
+  const members = membersOf(json, 'an assignment', SCHEDULE_MEMBERS);
+  const optional = <T>(given: unknown, parse: (given: unknown) => T) =>
+    given === undefined || given === null ? given : parse(given);
+  const patch: Patch = {
+    ...parsePhasePatch(members),
+    until: optional(members.until, (until) => parseUntil(until, true)),
+    next: optional(members.then, (then) => parsePhasePatch(membersOf(then, 'then'))),
+    revision: optional(members.revision, parseRevision),
+  };
+  if (patch.until === null && patch.next) throw new InvalidBounds('then requires until');
+  return patch;
+}
+
+function parsePhasePatch(members: AssignmentJson): PhasePatch {
+  const phase = parsePhase(Object.fromEntries(Object.entries(members).filter(([, value]) => value !== null)));
+  const kept = phaseJson(phase);
+  return { ...phase, removed: PHASE_MEMBERS.filter((name) => name in members && !(name in kept)) };
+}
+
+/** Equal patches have the same JSON. Idempotency keys store a hash of it, so its form must never change. */
+function patchJson(patch: Patch): AssignmentJson {
+  const { until, next, revision } = patch;
+  const own = (one: PhasePatch) => ({
+    ...phaseJson(one),
+    ...Object.fromEntries(one.removed.map((name) => [name, null])),
+  });
+  return {
+    ...own(patch),
+    until: typeof until === 'number' ? untilJson(until) : until,
+    then: next && own(next),
+    revision,
+  };
+}
+
+function merged(phase: Phase, { plan, overrides, removed }: PhasePatch): Phase {
+  const kept = Object.entries(phase.overrides).filter(([name]) => !removed.includes(name));
+  return {
+    plan: plan ?? (removed.includes('plan') ? undefined : phase.plan),
+    overrides: { ...Object.fromEntries(kept), ...overrides },
+  };
+}
+
+function isEmpty({ plan, overrides, removed }: PhasePatch): boolean {
+  return plan === undefined && removed.length === 0 && Object.keys(overrides).length === 0;
+}
+
+/** `current` has not elapsed. Returns null if it has a plan that this node doesn't know, and the patch needs that. */
+function patched(policy: DefinedPolicy, current: ParsedAssignment, patch: Patch): ParsedAssignment | null {
+  const first = merged(current, patch);
+  const result = { ...first, ...scheduleOf(current, first, patch) };
+  const needed = [first.plan, patch.next ? result.next?.plan : undefined];
+  if (needed.some((plan) => plan !== undefined && policy.fieldsOf(plan) === undefined)) return null;
+  const isForBoth = patch.until === undefined && result.until !== Infinity;
+  checkOverrides(policy, isForBoth ? [first, phaseAt(result, Infinity)] : [first], patch.overrides);
+  if (patch.next && result.next) checkOverrides(policy, [result.next], patch.next.overrides);
+  return result;
+}
+
+/** What the patch sets must apply to one of `phases`. A stored override that no longer applies is kept, and ignored. */
+function checkOverrides(policy: DefinedPolicy, [first, second]: readonly Phase[], given: Fields): void {
+  if (Object.keys(given).length === 0) return;
+  try {
+    checkPhase(policy, first as Phase, given);
+  } catch (error) {
+    if (second === undefined) throw error;
+    checkPhase(policy, second, given);
+  }
+}
+
+/** The `until` and the `then` after `patch`, which has turned the first phase of `current` into `first`. */
+function scheduleOf(
+  current: ParsedAssignment,
+  first: Phase,
+  patch: Patch,
+): Pick<ParsedAssignment, 'until' | 'next'> {
+  const until = patch.until === undefined ? current.until : (patch.until ?? Infinity);
+  if (until === Infinity) {
+    if (patch.next) throw new InvalidBounds('then requires until');
+    return { until };
+  }
+  const isTemporary = current.until !== Infinity;
+  if (patch.next === null) {
+    if (patch.until !== undefined) checkUntil(first);
+    return { until: hasSizes(first) ? until : Infinity };
+  }
+  if (!isTemporary && patch.next === undefined && isEmpty(patch))
+    throw new InvalidBounds('until alone moves the end of a temporary assignment, but this counter has none');
+  const stored = isTemporary ? phaseAt(current, Infinity) : current;
+  const before = patch.next && current.next === undefined ? newThen(current, patch.next) : stored;
+  const lasting = patch.until === undefined ? merged(before, patch) : before;
+  if (patch.next) return { until, next: merged(lasting, patch.next) };
+  const scheduled = { ...first, until, next: lasting };
+  return isTemporary && current.next === undefined ? withoutNeedlessThen(scheduled) : scheduled;
+}
+
+/**
+ * What a `then` is merged into if there is none yet. A downgrade at renewal must neither move the billing day nor lift a
+ * block, but it ends the contract's sizes. An empty `then` returns to the default plan.
+ */
+function newThen(current: ParsedAssignment, given: PhasePatch): Phase {
+  const { plan, overrides } = lastingOf(current);
+  const { blocked } = current.until === Infinity ? current.overrides : overrides;
+  return { plan: isEmpty(given) ? undefined : plan, overrides: { ...overrides, blocked } };
+}
