@@ -1,11 +1,12 @@
 /** The trace checker's state for whole nodes: what their registers share, their terms, and the write in progress. */
 
-import { type Acks, ackOf, NO_ACKS } from '../../src/counter/batching/acks.ts';
+import { type Acks, ackOf } from '../../src/counter/batching/acks.ts';
 import { closedFor } from '../../src/counter/register/closed-time.ts';
 import type { BatchNumber } from '../../src/counter/register/state.ts';
 import { type Ballot, compareVotes, type NodeId, type VoteId } from '../../src/paxos/ballot.ts';
 import { isMajority, majority } from '../../src/paxos/environment.ts';
 import { compareNumbers } from '../../src/paxos/message.ts';
+import { INITIAL_SHARED_STATE } from '../../src/store/store.ts';
 import { Epochs } from './epochs.ts';
 import type { Stamped } from './names.ts';
 import { CounterSpec, type Disk, type Site } from './state.ts';
@@ -43,7 +44,12 @@ export interface Flush {
   readonly rows: RowChanges;
 }
 
-const INITIAL: Shared = { standing: null, commitPoint: null, purgePoint: null, acks: NO_ACKS };
+const INITIAL: Shared = {
+  standing: null,
+  commitPoint: null,
+  purgePoint: null,
+  acks: INITIAL_SHARED_STATE.acks,
+};
 
 export class NodeSpec {
   readonly id: NodeId;
