@@ -116,8 +116,18 @@ const lmdbAddon = (directory) => ({
   name: 'lmdb-addon',
   // Through its globals, an application's own copy of lmdb-js would replace our list of open files with its own. The writer
   // thread would then open the data file a second time, and overwrite pages that snapshots are reading.
-  transform: (code, id) =>
-    id.includes('/node_modules/lmdb/') ? code.replaceAll('globalThis.__lmdb_', 'Object().__lmdb_') : null,
+  transform(code, id) {
+    if (!id.includes('/node_modules/lmdb/')) return null;
+    const patched = code.replaceAll('globalThis.__lmdb_', 'Object().__lmdb_');
+    return { code: patched, meta: { isLmdbPatched: patched !== code } };
+  },
+  buildEnd(error) {
+    const results = [...this.getModuleIds()].flatMap((id) => this.getModuleInfo(id).meta.isLmdbPatched ?? []);
+    if (!error && results.length > 0 && !results.includes(true))
+      this.error(
+        'lmdb no longer uses `globalThis.__lmdb_`. Check how its copies find each other, and update this patch.',
+      );
+  },
   resolveId: (source) => (source === 'node-gyp-build-optional-packages' ? `\0${source}` : null),
   load(id) {
     if (id !== '\0node-gyp-build-optional-packages') return null;

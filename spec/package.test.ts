@@ -241,6 +241,14 @@ test('the bundle includes files that a module loads relative to import.meta.url'
   t.is((await execute(process.execPath, [join(dir, 'module.mjs')])).stdout, '<p>Here</p>\n');
 });
 
+test('the build fails if the patch of lmdb-js matches nothing', async (t) => {
+  const { default: config }: { default: RollupOptions } = await import(join(root, 'rollup.config.mjs'));
+  const input = join(directory, 'renamed/node_modules/lmdb/index.js');
+  await mkdir(join(input, '..'), { recursive: true });
+  await writeFile(input, 'globalThis.renamed = 1;');
+  await t.throwsAsync(rollup({ ...config, input }), { message: /lmdb no longer uses/ });
+});
+
 test('the optional LMDB binaries match the bundled LMDB version', async (t) => {
   for (const [name, version] of Object.entries(manifest.optionalDependencies)) {
     if (name.startsWith('@lmdb/')) t.is(version, manifest.devDependencies.lmdb, name);

@@ -102,22 +102,19 @@ function createKoa(app: App, browsers: BrowserOptions, options: AppOptions): Koa
   });
   koa.use(async (ctx, next) => {
     try {
-      await next();
+      const match = matchOf(ctx.req);
+      guardAgainstPages(browsers, ctx.req, match?.route);
+      if (allowOrigins(browsers.origins, ctx)) return;
+      if (match === null) return await next();
+      const response = await dispatch(app, match, ctx, bodyTimeoutMs);
+      if (response === null) ctx.respond = false;
+      else respond(ctx, response);
     } catch (error) {
       const head = { ...headOf(ctx.req), isKeyed: ctx.state.isKeyed };
       const response = failedRequest(error, head, onError);
       head.route?.onProblem?.(app, response);
       respond(ctx, response);
     }
-  });
-  koa.use(guardAgainstPages(browsers));
-  koa.use(allowOrigins(browsers.origins));
-  koa.use(async (ctx, next) => {
-    const match = matchOf(ctx.req);
-    if (match === null) return next();
-    const response = await dispatch(app, match, ctx, bodyTimeoutMs);
-    if (response === null) ctx.respond = false;
-    else respond(ctx, response);
   });
   koa.use(peers.routes());
   koa.use((ctx) => {

@@ -1,12 +1,12 @@
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import type { Middleware } from 'koa';
+import type { Context } from 'koa';
 import type { NodeService } from '../api/service.ts';
 import { nodeEndpoint } from '../cluster/addresses.ts';
 import { quote } from '../observe/quote.ts';
 import { rejection } from './errors.ts';
-import { matchOf } from './router.ts';
+import type { Route } from './route.ts';
 import { isCounterPath, isRead, splitTarget } from './target.ts';
 
 /** The headers that `isFromBrowser` reads. */
@@ -80,28 +80,24 @@ export function allowsHost(options: BrowserOptions, host: string): boolean {
 }
 
 /** Rejects cross-origin writes and DNS rebinding with 403, on all routes. */
-export function guardAgainstPages(options: BrowserOptions): Middleware {
+export function guardAgainstPages(options: BrowserOptions, request: IncomingMessage, route?: Route): void {
   const { origins, requiresToken } = options;
-  return (ctx, next) => {
-    const { headers, method } = ctx.req;
-    if (!isFromBrowser(headers) || isAllowedOrigin(origins, ctx.req)) return next();
-    // A browser applies no CORS to a WebSocket, so an upgrade counts as a write.
-    // A gateway forwards its end users' origins, and its endpoint requires a header that other origins can't send.
-    const isWrite =
-      (!isRead(method) || headers.upgrade !== undefined) && !matchOf(ctx.req)?.route.isForwarded;
-    if (isWrite && isCrossOrigin(headers)) {
-      const page = headers.origin === undefined ? 'another site' : quote(headers.origin);
-      throw rejection('cross-origin', `a page from ${page} may not send this request: see --allow-origins`);
-    }
-    if (requiresToken || isOverHttps(ctx.req) || HEALTH_CHECKS.includes(splitTarget(ctx.url).path))
-      return next();
-    // If a proxy replaces Host, the Origin of a write still has the name that the browser used.
-    const urls = [`http://${headers.host}`, ...(isWrite && headers.origin ? [headers.origin] : [])];
-    const untrusted = urls.map(hostNameOf).find((name) => !isTrusted(options, name));
-    if (untrusted === undefined) return next();
-    const detail = `browsers may not use the host name ${quote(untrusted)}: add it to --allow-hosts`;
-    throw rejection('host-not-allowed', detail);
-  };
+  const { headers, method, url = '' } = request;
+  if (!isFromBrowser(headers) || isAllowedOrigin(origins, request)) return;
+  // A browser applies no CORS to a WebSocket, so an upgrade counts as a write.
+  // A gateway forwards its end users' origins, and its endpoint requires a header that other origins can't send.
+  const isWrite = (!isRead(method) || headers.upgrade !== undefined) && !route?.isForwarded;
+  if (isWrite && isCrossOrigin(headers)) {
+    const page = headers.origin === undefined ? 'another site' : quote(headers.origin);
+    throw rejection('cross-origin', `a page from ${page} may not send this request: see --allow-origins`);
+  }
+  if (requiresToken || isOverHttps(request) || HEALTH_CHECKS.includes(splitTarget(url).path)) return;
+  // If a proxy replaces Host, the Origin of a write still has the name that the browser used.
+  const urls = [`http://${headers.host}`, ...(isWrite && headers.origin ? [headers.origin] : [])];
+  const untrusted = urls.map(hostNameOf).find((name) => !isTrusted(options, name));
+  if (untrusted === undefined) return;
+  const detail = `browsers may not use the host name ${quote(untrusted)}: add it to --allow-hosts`;
+  throw rejection('host-not-allowed', detail);
 }
 
 /** The check of Go's `http.CrossOriginProtection`, plus a rule for the dashboard. */
@@ -144,15 +140,13 @@ function isAllowedOrigin(origins: readonly string[], { headers, url = '' }: Inco
   return origins.includes(headers.origin ?? '') && isCounterPath(splitTarget(url).path);
 }
 
-/** Lets web pages of the given origins use counters (WHATWG Fetch, "CORS protocol"). */
-export function allowOrigins(origins: readonly string[]): Middleware {
-  return (ctx, next) => {
-    if (!isAllowedOrigin(origins, ctx.req)) return next();
-    const origin = ctx.get('Origin');
-    ctx.set({ 'Access-Control-Allow-Origin': origin, 'Access-Control-Expose-Headers': '*' });
-    if (ctx.method !== 'OPTIONS') return next();
-    // Browsers send the preflight without a token.
-    ctx.status = 204;
-    return ctx.set(PREFLIGHT);
-  };
+/** Lets web pages of the given origins use counters (WHATWG Fetch, "CORS protocol"). True if it has answered a preflight. */
+export function allowOrigins(origins: readonly string[], ctx: Context): boolean {
+  if (!isAllowedOrigin(origins, ctx.req)) return false;
+  ctx.set({ 'Access-Control-Allow-Origin': ctx.get('Origin'), 'Access-Control-Expose-Headers': '*' });
+  if (ctx.method !== 'OPTIONS') return false;
+  // Browsers send the preflight without a token.
+  ctx.status = 204;
+  ctx.set(PREFLIGHT);
+  return true;
 }

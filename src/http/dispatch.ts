@@ -131,10 +131,10 @@ export async function dispatch(
   const { req } = ctx;
   const { headers } = req;
   // An end user's URL may be longer than `targetOf` allows.
-  const query = route.isForwarded ? '' : targetOf(ctx.url).query;
+  const query = route.isForwarded ? '' : targetOf(req.url ?? '').query;
   const fields = { headers, valuesOf: (name: string) => req.headersDistinct[name] ?? [] };
   if (route.form !== undefined) defaultTo(ctx, route.form);
-  const client = authenticate(app, route, headers, req.socket);
+  let client = authenticate(app, route, headers, req.socket);
   if (route.method !== 'GET') {
     rejectRepeatedKeys(fields);
     rejectPreconditions(headers);
@@ -153,8 +153,10 @@ export async function dispatch(
     if (segments[0] !== undefined) decodeName(segments[0]);
     raw.body = (await readBody(ctx, MAX_INCREMENT_BODY, bodyTimeoutMs)).toString('latin1');
     defaultTo(ctx, defaultFormOf(raw));
+    // The token may have been revoked in the meantime.
+    client = authenticate(app, route, headers, req.socket);
   }
-  return new Promise((done) => serve(app, authenticate(app, route, headers, req.socket), raw, done));
+  return await new Promise((done) => serve(app, client, raw, done));
 }
 
 const PRECONDITIONS = ['if-match', 'if-none-match', 'if-unmodified-since'];

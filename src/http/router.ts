@@ -1,6 +1,7 @@
-/** Looks up the requests of node:http in the route table, and explains why one has no route. */
+/** Routes the requests of node:http with @koa/router, and explains why one has no route. */
 
 import type { IncomingMessage } from 'node:http';
+import Router, { type Layer } from '@koa/router';
 import { quote } from '../observe/quote.ts';
 import { HttpProblem } from './errors.ts';
 import type { HttpResponse } from './response.ts';
@@ -8,35 +9,47 @@ import { PLACEHOLDER, patternOf, type RawRequest, type Route } from './route.ts'
 import { ROUTES } from './routes/table.ts';
 import { isCounterPath, splitTarget } from './target.ts';
 
-/** An empty ID, or an empty name from a gateway, gets a 400 that says so. */
-const PATTERNS = ROUTES.map((route) => {
-  const { path, isForwarded } = route;
-  const source = isForwarded ? patternOf(path, '[^/]*') : `${patternOf(path, '[^/]+', '[^/]*')}$`;
-  return { route, pattern: new RegExp(`^${source}`) };
-});
+/**
+ * A router tries all of its routes on every request, so each resource has its own. They are only asked to `match`: their middleware
+ * composes a new chain for each request, which makes a read take a third longer.
+ */
+const ROUTERS = new Map<string, Router>();
+const ROUTE_OF = new Map<Layer | undefined, Route>();
+
+/** The segment after a counter's name, or else the first one. */
+function resourceOf(path: string): string {
+  const start = path.startsWith('/counter/') ? path.indexOf('/', '/counter/'.length) : 0;
+  if (start === -1) return 'counter';
+  const end = path.indexOf('/', start + 1);
+  return path.slice(start + 1, end === -1 ? undefined : end);
+}
+
+for (const route of ROUTES) {
+  const { method, path, isForwarded } = route;
+  const router = ROUTERS.get(resourceOf(path)) ?? new Router();
+  // An empty ID, or an empty name from a gateway, gets a 400 that says so. The router's own placeholders can't be empty.
+  if (isForwarded) router.all(new RegExp(`^${patternOf(path, '[^/]*')}`));
+  else router[method.toLowerCase() as 'get'](new RegExp(`^${patternOf(path, '[^/]+', '[^/]*')}$`));
+  ROUTERS.set(resourceOf(path), router);
+  ROUTE_OF.set(router.stack.at(-1), route);
+}
 
 /** Routes on the raw path, because after decoding, `%2F` would look like `/`. Null if there is no route. */
-export function matchOf({
-  url = '',
-  method,
-  headers,
-}: IncomingMessage): Pick<RawRequest, 'route' | 'segments'> | null {
+export function matchOf(request: IncomingMessage): Pick<RawRequest, 'route' | 'segments'> | null {
+  const { url = '', method = '', headers } = request;
   const { path } = splitTarget(url);
-  const wanted = method === 'HEAD' ? 'GET' : method;
-  for (const { route, pattern } of PATTERNS) {
-    if (route.method !== wanted && !route.isForwarded) continue;
-    if (route.accepts !== undefined && !headers.accept?.includes(route.accepts)) continue;
-    const match = pattern.exec(path);
-    if (match !== null) return { route, segments: match.slice(1) };
+  for (const layer of ROUTERS.get(resourceOf(path))?.match(path, method).pathAndMethod ?? []) {
+    const route = ROUTE_OF.get(layer) as Route;
+    if (route.accepts === undefined || headers.accept?.includes(route.accepts))
+      return { route, segments: layer.captures(path) };
   }
   return null;
 }
 
 /** The routes of a path, with any method. */
 export function routesAt(path: string): Route[] {
-  return PATTERNS.flatMap(({ route, pattern }) =>
-    route.accepts === undefined && pattern.test(path) ? [route] : [],
-  );
+  const layers = ROUTERS.get(resourceOf(path))?.match(path, '').path ?? [];
+  return layers.map((layer) => ROUTE_OF.get(layer) as Route).filter(({ accepts }) => accepts === undefined);
 }
 
 const LISTED = ROUTES.filter(({ docs }) => docs !== 'unlisted');
