@@ -116,9 +116,11 @@ test('the reference lists exactly the events that are logged', (t) => {
     [...cell.matchAll(/`([^`]+)`/g)].map(([, event]) => event),
   );
   const logged = files('src', '.ts').flatMap((path) =>
-    [...read(path).matchAll(/\b\w*log\(\s*(?:'\w+'|[^,']+'\w+'[^,]*'\w+'),\s*'([^']+)'/gi)].map(
-      ([, event]) => event,
-    ),
+    [
+      ...read(path).matchAll(
+        /\b(?:\w*log|logs(?:Of\(app\))?\.\w+)\(\s*(?:'\w+'|[^,']+'\w+'[^,]*'\w+'),\s*'([^']+)'/gi,
+      ),
+    ].map(([, event]) => event),
   );
   t.deepEqual(named.sort(), [...new Set(logged)].sort());
 });
