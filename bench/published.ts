@@ -8,7 +8,7 @@ export const BUDGET_SECONDS = 3_600;
 /** The rows of the README's plot run longest. `script` and `ttl60` always run at 3,000/s, and need a baseline at that rate. */
 const TAIL = [
   'new:120,valkey-quickack:120,valkey:30,existing:30',
-  'new@3000:45,script:45,ttl60:75,unkeyed:30,keyed:45,full:20,full-ttl:30,warm:20,evicted:20',
+  'new@3000:45,script:45,ttl60:75,unkeyed:30,keyed:45,full:20,full-ttl:30',
 ];
 
 /** By the question that they answer. */
