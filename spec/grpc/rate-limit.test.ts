@@ -213,7 +213,7 @@ test('amounts are exact in 64 bits, and statuses are clamped to 32', async (t) =
   t.is(total('huge=a'), 2n ** 64n - 1n);
 });
 
-test('descriptors are charged independently, even repeated ones, and share one set of headers', async (t) => {
+test('descriptors without history are charged independently, even repeated ones, and share one set of headers', async (t) => {
   const { call } = await start(t);
   const admitted = await call([descriptor('user=a'), descriptor('user=b', 3), descriptor('soft=a')]);
   t.is(admitted.headers.RateLimit, '"1h";r=2;t=3600;a=2;w=3600, "day";r=999;t=5400;a=999;w=5400');

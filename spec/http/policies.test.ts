@@ -192,7 +192,7 @@ test('a gateway rejects what exceeds a soft limit', async (t, session) => {
   t.is((await gateway(session, 'soft:', 'a')).status, 200);
   t.like(await gateway(session, 'soft:', 'a'), {
     status: 429,
-    headers: { 'counter-outcome': 'counted', 'retry-after': '60', ratelimit: '"1m";r=0;t=60;a=0;w=60' },
+    headers: { 'counter-outcome': undefined, 'retry-after': '60', ratelimit: '"1m";r=0;t=60;a=0;w=60' },
   });
 });
 
@@ -210,7 +210,7 @@ test("a gateway's replay and its cost of 0 follow the policy's mode", async (t, 
     }
     t.deepEqual(statuses, [first, first, later, first, later, later], name);
   }
-  t.is((await session.json('GET /counter/soft:a')).json.value, '2');
+  t.is((await session.json('GET /counter/soft:a')).json.value, '1');
 });
 
 test('a gateway hides a shadow limit, and still enforces its own', async (t, session) => {

@@ -157,7 +157,7 @@ class Coordinator {
     } else {
       attempt.finish((replies) => {
         const results = this.#inOrder(replies);
-        if (results.length < this.#names.length) this.#done(this.#unfinished(replies));
+        if (results.length < this.#names.length) this.#done(this.#unfinished(replies, decisions));
         else this.#done(fate === 'commit' ? committed(decisions, results) : aborted(decisions, results));
       });
     }
@@ -219,11 +219,16 @@ class Coordinator {
     return this.#names.flatMap((name) => replies.get(name) ?? []);
   }
 
-  #unfinished(replies: ReadonlyMap<string, PartResult>): AllOrNothingResult {
+  #unfinished(
+    replies: ReadonlyMap<string, PartResult>,
+    decisions: readonly PartResult[] = [],
+  ): AllOrNothingResult {
+    const cause = decisions.find(isDeclined);
     return {
       type: 'unfinished',
       name: this.#names.find((name) => !replies.has(name)) as string,
       isStuck: false,
+      ...(cause && { cause }),
     };
   }
 }
@@ -241,10 +246,10 @@ function withFallback(part: Part, earlier: Plan | undefined): Part {
 }
 
 function holdOf(part: Part, ttl: number, isInternal: boolean): PlaceHold & Governed {
-  const { amount, min, max, limits, expiry, warn, policy, guard } = part;
+  const { amount, min, max, limits, expiry, warn, policy, guard, isEnforced } = part;
   const scope = isInternal ? 'internal' : 'part';
   const hold = { type: 'hold', amount, ttl, scope, min, max, limits, expiry } as const;
-  return (warn ?? policy ?? guard) === undefined ? hold : { ...hold, warn, policy, guard };
+  return (warn ?? policy ?? guard) === undefined ? hold : { ...hold, warn, policy, guard, isEnforced };
 }
 
 /** Covers only what the client sent. The TTL of an internal hold is left out, because it depends on the node. */

@@ -1,6 +1,7 @@
 /** The check of a gateway's end user against a limit. `/gateway` and Envoy's rate limit service only translate its decision. */
-import { addWithin, admit, type Bounds, boundsAt } from '../counter/limits/bounds.ts';
-import { planAt, underPlan } from '../counter/limits/policy.ts';
+import { randomUUID } from 'node:crypto';
+import { addWithin, admit, type Bounds, boundsAt, boundsOnly } from '../counter/limits/bounds.ts';
+import { type Governed, NO_ASSIGNMENT, planAt, underPlan } from '../counter/limits/policy.ts';
 import type { Add } from '../counter/ops/add.ts';
 import { type Value, valueAt } from '../counter/value.ts';
 import type { ClusterVersion } from '../counter/version.ts';
@@ -10,13 +11,14 @@ import { throttled } from '../observe/throttle.ts';
 import type {
   AppliedReply,
   Decided,
+  PartResult,
   Read,
   Result,
   SuccessfulReply,
   Unavailable,
   Unknown,
 } from './execute.ts';
-import { type KeyName, withKey } from './keys.ts';
+import { type KeyName, requestKey, withKey } from './keys.ts';
 import { logUnknownPlan, planUnknown } from './policies.ts';
 import { admissionFailure, type Charge, explainRejection } from './quotas.ts';
 import { isolated, unavailable } from './reasons.ts';
@@ -31,22 +33,24 @@ export interface Gateway extends Api {
 
 export interface GatewayCheck {
   readonly counter: string;
-  readonly add: Add;
+  readonly add: Add & Pick<Governed, 'isEnforced'>;
   /** The gateway's request ID, if it sent one. */
   readonly key?: KeyName | null;
 }
 
-export type Decision = Judged | Unjudged;
+export type Decision<Reply extends Decided = Decided> = Judged<Reply> | Unjudged;
 
-export interface Judged {
+export interface Judged<Reply extends Decided = SuccessfulReply> {
   readonly type: 'judged';
   readonly verdict: Verdict;
-  /** The reply to the addition, or the read if the check only asks whether anything remains. */
-  readonly source: SuccessfulReply | Read;
+  /** The reply to the addition, or the read if the check added nothing. */
+  readonly source: Reply | Read;
   /** The bounds that applied, and the counter's value after the check. */
   readonly bounds: Bounds;
   readonly value: Value;
 }
+
+type OnDecision = (decision: Decision<SuccessfulReply>) => void;
 
 type Verdict =
   | { readonly type: 'admitted' | 'no plan' }
@@ -89,34 +93,96 @@ export function isQuery({ amount, saturates }: Add): boolean {
 }
 
 /** Calls `done` exactly once, possibly before it returns. */
-export function check(gateway: Gateway, request: GatewayCheck, done: (decision: Decision) => void): void {
-  const { service, execute, metrics } = gateway;
+export function check(gateway: Gateway, request: GatewayCheck, done: OnDecision): void {
   const { counter, add, key = null } = request;
-  const isolation = service.isolation();
-  if (isolation !== null) {
-    // A read, or a write at a slow node, would wait for its timeout while another node could respond.
-    metrics.countFailure(isQuery(add));
-    done(unchecked(gateway, counter, isolated(isolation.reason)));
-  } else if (isQuery(add))
-    execute({ type: 'linearizable read', counter, all: false }, (result) =>
-      done(result.type === 'read' ? queried(gateway, request, result) : failed(gateway, counter, result)),
-    );
+  if (isQuery(add)) return void preview(gateway, request, done);
+  const failure = failureIfIsolated(gateway, counter, false);
+  if (failure !== null) return void done(failure);
   // Any end user can make the gateway send IDs, which must not crowd out the keys of other clients.
-  else
-    charge(
-      gateway,
-      request,
-      key === null || service.keyUsage < 0.5 ? key : { ...key, mustExist: true },
-      done,
-    );
+  const isSpare = key === null || gateway.service.keyUsage < 0.5;
+  charge(gateway, request, isSpare ? key : { ...key, mustExist: true }, done);
 }
 
-function charge(
+/** Like `check`, but only reads whether the amount would fit. */
+export function preview(gateway: Gateway, request: GatewayCheck, done: OnDecision): void {
+  const { counter } = request;
+  const failure = failureIfIsolated(gateway, counter, true);
+  if (failure !== null) return void done(failure);
+  gateway.execute({ type: 'linearizable read', counter, all: false }, (result) =>
+    done(result.type === 'read' ? queried(gateway, request, result) : failed(gateway, counter, result)),
+  );
+}
+
+/** A read, or a write at a slow node, would wait for its timeout while another node could respond. */
+function failureIfIsolated(gateway: Gateway, counter: string, isRead: boolean): Unjudged | null {
+  const isolation = gateway.service.isolation();
+  if (isolation === null) return null;
+  gateway.metrics.countFailure(isRead);
+  return unchecked(gateway, counter, isolated(isolation.reason));
+}
+
+const NO_KEYS = unavailable(
+  '--max-keys is reached, and charging several counters together takes a key on each',
+);
+const ABORTED = unavailable('the cluster aborted the charge of several counters; retry');
+
+/**
+ * Like `check` for 1 to MAX_ALL_OR_NOTHING distinct counters, which are charged all or nothing. The amounts must be
+ * positive. Calls `done` exactly once for each request.
+ */
+export function checkTogether<R extends GatewayCheck>(
   gateway: Gateway,
-  request: GatewayCheck,
-  key: KeyName | null,
-  done: (decision: Decision) => void,
+  requests: readonly R[],
+  done: (request: R, decision: Decision) => void,
 ): void {
+  const first = requests[0] as R;
+  if (requests.length === 1) return void check(gateway, first, (decision) => done(first, decision));
+  const failAll = (failure: Unjudged) => {
+    for (const request of requests) done(request, failure);
+  };
+  const isolation = failureIfIsolated(gateway, first.counter, false);
+  if (isolation !== null) return void failAll(isolation);
+  const parts = requests.map(({ counter: name, add }) => ({
+    ...boundsOnly(add),
+    name,
+    amount: add.amount,
+    isEnforced: add.isEnforced,
+  }));
+  const settle = (request: R, reply: PartResult) => done(request, charged(gateway, request, reply));
+  const key = requestKey(randomUUID());
+  gateway.execute({ type: 'all or nothing', parts, key, isKeyGenerated: true, holdTtl: null }, (result) => {
+    const cause = 'cause' in result && result.cause?.result.type !== 'hold ended' ? result.cause : undefined;
+    if (result.type === 'all')
+      for (const [at, reply] of result.results.entries()) settle(requests[at] as R, reply);
+    else if (cause !== undefined && cause.result.type !== 'plan unknown') {
+      for (const request of requests)
+        if (request.counter === cause.part.name) settle(request, cause);
+        else preview(gateway, request, (decision) => done(request, decision));
+    } else if (result.type === 'unfinished') failAll(unchecked(gateway, result.name, { type: 'unknown' }));
+    else {
+      const failure =
+        result.type === 'too many keys'
+          ? uncountable(gateway, first.counter, NO_KEYS)
+          : failed(gateway, first.counter, result.type === 'unavailable' ? result : ABORTED);
+      // The gateway may fail open, so a failure must not hide a rejection.
+      for (const request of requests)
+        preview(gateway, request, (decision) => done(request, isRejection(decision) ? decision : failure));
+    }
+  });
+}
+
+function isRejection(decision: Decision): boolean {
+  return decision.type === 'judged' ? decision.verdict.type !== 'admitted' : decision.type === 'uncountable';
+}
+
+/** Whether this node's copy of the counter, which may be stale, says that its customer is blocked. */
+export function looksBlocked(service: Api['service'], counter: string): boolean {
+  const local = service.peek(counter);
+  const plan = local && service.policyOf(counter)?.resolve(local.assignment ?? NO_ASSIGNMENT, local.time);
+  return plan?.bounds.terms?.isBlocked === true;
+}
+
+function charge(gateway: Gateway, request: GatewayCheck, key: KeyName | null, done: OnDecision): void {
   const { counter, add } = request;
   gateway.execute(
     { type: 'operations', counter, operations: [key === null ? add : withKey(add, key)] },
@@ -133,7 +199,11 @@ function charge(
   );
 }
 
-function charged(gateway: Gateway, { counter, add }: GatewayCheck, source: SuccessfulReply): Decision {
+function charged<Reply extends Decided>(
+  gateway: Gateway,
+  { counter, add }: GatewayCheck,
+  source: Reply,
+): Decision<Reply> {
   const failure = inadmissible(gateway, counter, source.result);
   if (failure !== null) return failure;
   const verdict = verdictOf(add, source, gateway.service.clusterVersion);
@@ -150,11 +220,11 @@ function keyFailureOf(result: Result<'operations'>): string | null {
   return reply.isReplay && reply.result.type === 'period ended' ? "the first node's clock was wrong" : null;
 }
 
-function queried(gateway: Gateway, { counter, add }: GatewayCheck, source: Read): Decision {
+function queried(gateway: Gateway, { counter, add }: GatewayCheck, source: Read): Decision<never> {
   const { service } = gateway;
   const { state, time } = source;
   const [policy, version] = [service.policyOf(counter), service.clusterVersion];
-  const one = { ...add, amount: 1n };
+  const one = isQuery(add) ? { ...add, amount: 1n } : add;
   const resolved =
     policy === null
       ? undefined
@@ -163,12 +233,12 @@ function queried(gateway: Gateway, { counter, add }: GatewayCheck, source: Read)
   if (bounds.mode === 'plan unknown') {
     service.policyMetrics.unknownPlans += 1;
     logUnknownPlan(gateway.logs.byPolicy, counter, resolved?.plan);
-    return unchecked(gateway, counter, planUnknown(counter));
+    return failed(gateway, counter, planUnknown(counter));
   }
   const value = valueAt(state, time, version);
   const result = addWithin(
     value,
-    1n,
+    one.amount,
     bounds.mode === 'soft' ? { ...bounds, mode: undefined } : bounds,
     time,
     version,
@@ -187,8 +257,8 @@ function verdictOf(
   if (result.type === 'no plan') return { type: 'no plan' };
   if (result.type !== 'counted')
     return { type: 'over limit', ...explainRejection({ ...charge, ...resolved }, result, time) };
-  if (resolved?.mode !== 'soft' || !result.notices?.isOverLimit) return { type: 'admitted' };
-  // This request was charged, so the wait is that of the next one.
+  if (resolved === undefined || !result.notices?.isOverLimit) return { type: 'admitted' };
+  // A soft limit has charged this request, so the wait is that of the next one.
   const enforced = { ...charge, ...resolved, mode: undefined };
   const next = admit(result.value, charge.amount, enforced, time, version);
   if (next.type === 'admitted') return { type: 'over limit', headers: {}, quotas: [], retryAt: null };
@@ -210,7 +280,9 @@ function failed(gateway: Gateway, counter: string, failure: Unavailable | Unknow
   const isRuledOut = failure.policyError === 'policy-conflict' || failure.policyError === 'forbidden';
   // A node that is catching up takes existing counters for new ones.
   const isOverAllowance = failure.isOverAllowance && gateway.service.readiness().ready;
-  return (isRuledOut || isOverAllowance ? uncountable : unchecked)(gateway, counter, failure);
+  // A block needs no plan. The failure has just brought this node's copy up to date.
+  const isBlocked = failure.policyError === 'plan-unknown' && looksBlocked(gateway.service, counter);
+  return (isRuledOut || isOverAllowance || isBlocked ? uncountable : unchecked)(gateway, counter, failure);
 }
 
 function uncountable({ service, logs }: Gateway, counter: string, failure: Unavailable): Unjudged {

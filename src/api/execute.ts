@@ -167,9 +167,15 @@ export type AllOrNothingResult =
   | { readonly type: 'ended'; readonly cause: PartResult }
   /**
    * Some amounts may be counted and others held, until recovery or a retry finishes the request. If `isStuck`, a 1.0
-   * hold on `name` is gone and its amount no longer fits. Otherwise `name` is a counter that didn't reply.
+   * hold on `name` is gone and its amount no longer fits. Otherwise `name` is a counter that didn't reply. With `cause`,
+   * a counter has rejected its part, and only the abort is unfinished.
    */
-  | { readonly type: 'unfinished'; readonly name: string; readonly isStuck: boolean }
+  | {
+      readonly type: 'unfinished';
+      readonly name: string;
+      readonly isStuck: boolean;
+      readonly cause?: PartResult;
+    }
   /** This attempt changed nothing, because the cluster stores as many keys as it may. */
   | { readonly type: 'too many keys' }
   /** This attempt changed nothing. An earlier one may still be unfinished. */

@@ -1,13 +1,21 @@
-/** Envoy's rate limit service (docs/envoy.md). Each descriptor becomes one addition or one read. */
+/** Envoy's rate limit service (docs/envoy.md). Each descriptor becomes one addition or one read, and those that are billed go last. */
 import { status } from '@grpc/grpc-js';
-import { check, type Decision, type Gateway, isQuery } from '../api/decision.ts';
+import {
+  check,
+  checkTogether,
+  type Decision,
+  type Gateway,
+  type GatewayCheck,
+  isQuery,
+  preview,
+} from '../api/decision.ts';
 import { shadowName } from '../api/names.ts';
 import { policyRejection } from '../api/policies.ts';
 import type { Client } from '../auth/access.ts';
 import { UNBOUNDED } from '../counter/limits/bounds.ts';
 import type { Policy } from '../counter/limits/policy.ts';
 import { type Add, plainAdd } from '../counter/ops/add.ts';
-import { MAX_DESCRIPTORS_PER_CALL } from '../limits.ts';
+import { MAX_ALL_OR_NOTHING, MAX_DESCRIPTORS_PER_CALL } from '../limits.ts';
 import { quote } from '../observe/quote.ts';
 import { counterName, type Descriptor, namePart, overrideBounds } from './descriptors.ts';
 import {
@@ -41,11 +49,16 @@ export interface CallError {
 }
 
 /** What one descriptor asks for. With an amount of 0, it reads the counter, and `add` only supplies the bounds. */
-interface Hit {
-  readonly counter: string;
+interface Hit extends GatewayCheck {
   readonly policy: Policy | null;
-  readonly add: Add;
 }
+
+/** The sum of the billed `hits` of one counter. */
+interface Charge extends Hit {
+  readonly hits: readonly Hit[];
+}
+
+const TOO_MANY_CHARGES = `a request may charge at most ${MAX_ALL_OR_NOTHING} counters with history, because they are charged all or nothing`;
 
 const ADMITTED = bareVerdict(Code.OK);
 const REJECTED = bareVerdict(Code.OVER_LIMIT);
@@ -59,19 +72,61 @@ export function shouldRateLimit(
 ): void {
   const hits = hitsOf(request, context);
   if ('code' in hits) return void done(hits);
-  const verdicts = hits.map(() => UNCHECKED);
+  const charges = billedCharges(hits);
+  if (charges.length > MAX_ALL_OR_NOTHING) return void done(invalid(TOO_MANY_CHARGES));
+  const others = hits.filter((hit) => !isBilled(hit));
+  const verdicts = new Map<Hit, DescriptorVerdict>();
   let failure: CallError | null = null;
   let waiting = hits.length;
-  hits.forEach((hit, index) => {
+  const record = (hit: Hit, verdict: DescriptorVerdict | CallError) => {
+    if ('code' in verdict) failure ??= verdict;
+    else verdicts.set(hit, verdict);
+    waiting -= 1;
+    if (waiting > 0) return;
+    const all = hits.map((one) => verdicts.get(one) ?? UNCHECKED);
+    // An error may let the request through, so it must not hide a rejection.
+    if (failure === null || all.some(isOverLimit)) done(null, responseOf(all));
+    else done(failure);
+  };
+  const bill = () => {
+    const rejected = others.filter((hit) => isOverLimit(verdicts.get(hit) ?? UNCHECKED));
+    // A soft call may be reporting a cost, which only an enforced limit can show that it isn't.
+    const isDue = charges.every(isSoft) ? rejected.every(isSoft) : rejected.length === 0 && failure === null;
+    const settle = (charge: Charge, decision: Decision) => {
+      const verdict = verdictOf(charge, decision, context);
+      for (const hit of charge.hits) record(hit, verdict);
+    };
+    if (isDue) checkTogether(context, charges, settle);
+    else for (const charge of charges) preview(context, charge, (decision) => settle(charge, decision));
+  };
+  let unanswered = others.length;
+  if (unanswered === 0) bill();
+  for (const hit of others)
     perform(hit, context, (verdict) => {
-      if ('code' in verdict) failure ??= verdict;
-      else verdicts[index] = verdict;
-      waiting -= 1;
-      if (waiting > 0) return;
-      // An error may let the request through, so it must not hide a rejection.
-      if (failure === null || verdicts.some(isOverLimit)) done(null, responseOf(verdicts));
-      else done(failure);
+      record(hit, verdict);
+      unanswered -= 1;
+      if (unanswered === 0 && charges.length > 0) bill();
     });
+}
+
+/** Whether the hit would appear on an invoice. A read and a refund never overcharge. */
+function isBilled({ policy, add }: Hit): boolean {
+  return policy !== null && policy.billingUnit !== null && add.amount > 0n;
+}
+
+function isSoft({ policy }: Hit): boolean {
+  return policy?.mode === 'soft';
+}
+
+/** One charge for each counter. Unless all are soft, none is, or an enforced plan would pay for a call that a soft one rejects. */
+function billedCharges(hits: readonly Hit[]): Charge[] {
+  const billed = hits.filter(isBilled);
+  if (billed.length === 0) return [];
+  const isEnforced = !billed.every(isSoft);
+  return [...Map.groupBy(billed, ({ counter }) => counter).values()].map((same) => {
+    const first = same[0] as Hit;
+    const amount = same.reduce((sum, { add }) => sum + add.amount, 0n);
+    return { ...first, add: { ...first.add, amount, isEnforced }, hits: same };
   });
 }
 
@@ -149,17 +204,19 @@ function verdictOf(
     const details = failure.reason ?? TIMED_OUT;
     if (decision.type === 'unchecked') return { code: status.UNAVAILABLE, details };
     if (!isRefund(add)) return REJECTED;
-    const isForbidden = failure.type === 'unavailable' && failure.policyError === 'forbidden';
-    return isForbidden ? { code: status.PERMISSION_DENIED, details } : ADMITTED;
+    const policyError = failure.type === 'unavailable' ? failure.policyError : undefined;
+    if (policyError === 'plan-unknown') return { code: status.UNAVAILABLE, details };
+    return policyError === 'forbidden' ? { code: status.PERMISSION_DENIED, details } : ADMITTED;
   }
   const { verdict, source, bounds, value } = decision;
-  if (source.type === 'read' && bounds.mode === undefined)
+  if (isQuery(add) && bounds.mode === undefined)
     logs.byPolicy('warn', 'enforced limit checked', { counter, policy: policy?.name, advice: SOFT_ADVICE });
   const state = { bounds, value, time: source.time };
   if (verdict.type === 'admitted') return withinLimit(state);
   if (isRefund(add)) return ADMITTED;
   if (verdict.type !== 'over limit') return REJECTED;
   // A soft limit has charged the amount already, so the limits that it exceeded have nothing left.
-  const needed = source.type === 'read' || source.result.type === 'counted' ? 1n : add.amount;
+  const isCharged = 'result' in source && source.result.type === 'counted';
+  const needed = isCharged || isQuery(add) ? 1n : add.amount;
   return overLimit(state, needed, verdict);
 }

@@ -84,10 +84,17 @@ function isBucket({ policy }: Quota): boolean {
 }
 
 /** A plan's `max` never resets, so it has no item in the headers, but a status can report it. */
-function withMax(quotas: readonly Quota[], { max }: Bounds, { total, holds }: Value): readonly Quota[] {
+function withMax(
+  quotas: readonly Quota[],
+  { max, terms }: Bounds,
+  { total, holds }: Value,
+): readonly Quota[] {
   if (max === null) return quotas;
   const usage = { used: total, held: held(holds, 'up'), resetsAt: null, growsAt: null };
-  return [...quotas, { policy: 'max', max, length: Infinity, ...usage }];
+  return [
+    ...quotas,
+    { policy: 'max', max, length: Infinity, ...usage, ...(terms?.isBlocked && { room: 0n }) },
+  ];
 }
 
 function tightest(quotas: readonly Quota[]): Quota | undefined {

@@ -219,13 +219,13 @@ export class DefinedPolicy implements Policy, Definition {
     const found = this.explain(phase, now);
     return 'bounds' in found
       ? { policy: this.name, name, bounds: found.bounds }
-      : this.#unusable(name, found.mode);
+      : this.#unusable(name, found.mode, parsed.overrides.blocked);
   }
 
-  #unusable(name: string | null, mode: 'no plan' | 'plan unknown'): Plan {
+  #unusable(name: string | null, mode: 'no plan' | 'plan unknown', blocked?: boolean): Plan {
     // All plans have the same history. The name of an unknown plan can still label the periods that it was in effect for.
     const { history } = this.fieldsOf(this.plans.keys().next().value as string) as Fields;
-    const terms = this.#termsOf(name, { history });
+    const terms = this.#termsOf(name, { history, blocked });
     return { policy: this.name, name, bounds: { ...UNBOUNDED, expiry: this.expiry, mode, terms } };
   }
 

@@ -27,7 +27,8 @@ export class PolicyMetrics implements PolicyEvents {
 
   countDecision({ result, resolved }: Decided): void {
     if (resolved === undefined) return;
-    const isRejected = result.type === 'out of bounds' || result.type === 'no plan';
+    const isRejected =
+      result.type === 'out of bounds' || result.type === 'no plan' || result.type === 'blocked';
     if (!isRejected && result.type !== 'counted') return;
     const outcome = isRejected ? 'rejected' : result.notices?.isOverLimit ? 'over-limit' : 'admitted';
     const { policy, name } = resolved.plan;

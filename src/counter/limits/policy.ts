@@ -45,6 +45,8 @@ export interface Governed {
   readonly policy?: Policy | undefined;
   /** Without a policy: what becomes of it if the counter turns out to be protected. See guard.ts. */
   readonly guard?: 'audit' | 'restrict' | 'deny' | undefined;
+  /** Asks before the work is done, so even a `soft` policy rejects it instead of charging it. */
+  readonly isEnforced?: boolean | undefined;
 }
 
 /** An operation of a kind that `takesPlan`. */
@@ -79,7 +81,8 @@ export function underPlan<C extends Bounds & Governed & { readonly amount: bigin
   plan: Plan,
 ): C & Resolved {
   const { bounds } = plan;
-  const { limits, mode, warn } = bounds;
+  const { limits, warn } = bounds;
+  const mode = charge.isEnforced && bounds.mode === 'soft' ? undefined : bounds.mode;
   // A counter that is above a lowered `max` must be able to come down in steps.
   const keepsMax =
     bounds.max === null || charge.amount < 0n || (charge.max !== null && charge.max < bounds.max);

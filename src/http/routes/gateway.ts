@@ -6,7 +6,7 @@
  * headers that the gateway overwrites. The response may reach the end user, so an error reveals nothing about the cluster.
  */
 
-import { check, gatewayLogs, type Judged, retryAdvice } from '../../api/decision.ts';
+import { check, gatewayLogs, type Judged, looksBlocked, retryAdvice } from '../../api/decision.ts';
 import type { Read, Unavailable, Unknown } from '../../api/execute.ts';
 import { outcomeOfFailure } from '../../api/outcome.ts';
 import { ALLOWANCE_PERIOD_MS } from '../../limits.ts';
@@ -68,9 +68,9 @@ function serve(call: Call, done: Respond): void {
     metrics: app.metrics.http,
     logs: logsOf(app),
   };
-  check(gateway, { counter, add, key }, (decision) => {
+  check(gateway, { counter, add: { ...add, isEnforced: true }, key }, (decision) => {
     if (decision.type === 'judged') done(judgedResponse(app, counter, request, decision));
-    else if (decision.type === 'unchecked') done(unchecked(app, request, decision.failure));
+    else if (decision.type === 'unchecked') done(unchecked(app, counter, request, decision.failure));
     else
       done(
         denied(
@@ -95,6 +95,7 @@ function judgedResponse(
   if (source.type === 'read') return rejection ?? queryResponse(service, counter, source, decision);
   const reply = source.isReplay ? { ...source, slot: null } : source;
   let response = rejection ?? withOutcome(addResponse(counter, service, request.add, reply), 'counted');
+  // A node of version 1.1 charged a request over a soft limit, and this is its replay.
   if (rejection !== null && source.result.type === 'counted')
     response = withOutcome({ ...rejection, headers: { ...rejection.headers, ...OVER_LIMIT } }, 'counted');
   return source.isReplay ? replayed(response) : response;
@@ -133,12 +134,19 @@ function denied({ status }: GatewayRequest, detail: string, headers = NO_HEADERS
 }
 
 /** This node could not check the limit. A 503 makes the gateway try another one. */
-function unchecked(app: App, request: GatewayRequest, failure: Unavailable | Unknown): HttpResponse {
+function unchecked(
+  app: App,
+  counter: string,
+  request: GatewayRequest,
+  failure: Unavailable | Unknown,
+): HttpResponse {
   // Another node may have counted a request with the same ID.
   const outcome = request.key === null ? outcomeOfFailure(failure) : 'unknown';
   const closes = failure.type === 'unavailable' && failure.isIsolated;
   if (request.failsOpen && mayAffectAllNodes(app, failure))
-    return { status: 200, headers: {}, text: outcome, json: { outcome }, outcome, closes };
+    return looksBlocked(app.service, counter)
+      ? { ...denied(request, 'no plan allows this request'), outcome, closes }
+      : { status: 200, headers: {}, text: outcome, json: { outcome }, outcome, closes };
   const detail = 'the rate limit cannot be checked right now';
   return { ...problem('limit-unavailable', detail, { 'Retry-After': RETRY_AFTER }), outcome, closes };
 }
