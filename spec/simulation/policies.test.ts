@@ -4,7 +4,7 @@ import { POLICIES } from './policies/run.ts';
 
 const SEEDS = isFull ? 2_000 : 60;
 
-test(`seeds 1 to ${SEEDS}: every write uses the current plan, and is billed once`, (t) => {
+test(`seeds 1 to ${SEEDS}: every write uses the current plan, and is on one line`, (t) => {
   const happened = new Map<string, number>();
   for (let seed = 1; seed <= SEEDS; seed += 1) {
     try {
@@ -17,14 +17,30 @@ test(`seeds 1 to ${SEEDS}: every write uses the current plan, and is billed once
     }
   }
   t.log(Object.fromEntries(happened));
-  const writes = ['assign', 'add', 'hold', 'commit-hold', 'set', 'delete'].map((type) => `${type} counted`);
-  const failures = ['out of bounds', 'no plan', 'plan unknown', 'operation unknown'].map(
+  const writes = [
+    'assign',
+    'add',
+    'hold',
+    'commit-hold',
+    'resize-hold',
+    'set',
+    'delete',
+    'erase',
+    'grant',
+    'revoke',
+  ].map((type) => `${type} counted`);
+  const failures = ['out of bounds', 'no plan', 'plan unknown', 'blocked', 'operation unknown'].map(
     (type) => `add ${type}`,
   );
   for (const kind of [
     ...writes,
     ...failures,
     'delete plan unknown',
+    'coordinator: all',
+    'coordinator: none',
+    'credited',
+    'over',
+    'upgrade',
     'skipped',
     'billed',
     'purged',

@@ -21,7 +21,7 @@ const TABLE = {
   entries: { ...ENTRIES, help: 'the same with keys, holds, limits and all-or-nothing requests' },
   resizes: { ...RESIZES, help: 'the same with holds that are resized' },
   scripts: { ...SCRIPTS, help: 'the same with scripts, which must also be fair under contention' },
-  policies: { ...POLICIES, help: 'change plans and bill closed periods' },
+  policies: { ...POLICIES, help: 'change plans, grant credits and bill closed periods' },
 };
 
 export type SimulationName = keyof typeof TABLE;

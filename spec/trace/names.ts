@@ -121,6 +121,7 @@ export function operationsOf(text: string): BatchedOperation[] {
       const { period, ...rest } = value;
       return { ...rest, ttl: period };
     }
+    if (key === 'plan') return value;
     if (value === 'Infinity') return Infinity;
     return typeof value === 'string' && /^-?\d+n$/.test(value) ? BigInt(value.slice(0, -1)) : value;
   };

@@ -1,9 +1,13 @@
 import test from 'ava';
+import { EMPTY_LEDGER } from '../../src/counter/accounts/ledger.ts';
+import { UNBOUNDED } from '../../src/counter/limits/bounds.ts';
 import type { Meter } from '../../src/counter/limits/meters.ts';
 import { type CounterState, type OperationBatch, zero } from '../../src/counter/register/state.ts';
 import { LATEST_VERSION } from '../../src/counter/version.ts';
+import { operationsText } from '../../src/trace/events.ts';
 import { check, describe } from './check.ts';
 import { type Case, type Corruption, change, type Forged, idIn } from './forgery.ts';
+import { operationsOf } from './names.ts';
 import { seeds, testRejections } from './rejecting.ts';
 import { checkTransition } from './rules/policies.ts';
 import { recordPoliciesSeed, tracesOf } from './simulated.ts';
@@ -13,6 +17,18 @@ test('the trace checker allows every trace from simulated plan changes and perio
   for (let seed = 1; seed <= 10; seed += 1) {
     const { violation } = check(tracesOf(recordPoliciesSeed(seed)), { killed: true });
     t.is(violation && describe(violation), null, `seed ${seed}`);
+  }
+});
+
+test('a plan can have a name that looks like a number', (t) => {
+  for (const plan of ['5n', 'Infinity']) {
+    const terms = {
+      isBlocked: false,
+      hasMax: false,
+      billing: { plan, unit: 'hour', history: 1, overage: 5n },
+    } as const;
+    const operation = { type: 'delete', currentPlan: { ...UNBOUNDED, terms } } as const;
+    t.deepEqual(operationsOf(operationsText([operation])), [operation]);
   }
 });
 
@@ -69,6 +85,7 @@ testRejections(corruptions, seeds(recordPoliciesSeed));
 // No forged trace can break the following rules. That takes a bug in the state machine, which the checker shares.
 const HOUR = 3_600_000;
 const history = { periods: 2, status: 'ended' } as const;
+const line = { plan: 'pro', included: 5n, credited: 0n, over: 0n };
 const period: Meter = {
   type: 'calendar',
   id: 'hour/1/UTC',
@@ -79,7 +96,9 @@ const period: Meter = {
   overflow: 0n,
   tag: 0,
   history,
+  ledger: { ...EMPTY_LEDGER, lines: [line] },
 };
+const relabeled = { ...period, ledger: { ...EMPTY_LEDGER, lines: [{ ...line, plan: 'free' }] } };
 const before: CounterState = { ...zero, assignment: 'pro', meters: [period] };
 const id = { origin: 'a', number: { incarnation: 1, sequence: 1 }, time: HOUR };
 const batches = [{ ...id, before: zero, version: LATEST_VERSION, verdicts: '', isSkipped: true } as const];
@@ -92,6 +111,8 @@ const transitions: readonly (readonly [string, assumed: string, Partial<CounterS
   ['loses a period', 'pro', { meters: [] }, /until it is dropped/],
   ['moves the end of a period', 'pro', { meters: [{ ...period, ends: HOUR + 1 }] }, /until it is dropped/],
   ['charges a closed period', 'pro', { meters: [{ ...period, used: 6n }] }, /changes a closed period/],
+  ['changes a closed line', 'pro', { meters: [relabeled] }, /changes a closed period/],
+  ['invents credits', 'pro', { credits: [{ tag: 1, expires: 2 * HOUR, left: 1n }] }, /only a grant/],
 ];
 
 for (const [title, assumed, changes, guard] of transitions) {

@@ -1,10 +1,12 @@
 /** What the clients of one customer have seen, and the promises that it must satisfy. It never looks inside a node. */
-import type { Assignment } from '../../../src/counter/limits/policy.ts';
+import type { GrantReport } from '../../../src/counter/accounts/credits.ts';
+import type { Assignment, Resolved } from '../../../src/counter/limits/policy.ts';
 import type { UsagePeriod } from '../../../src/counter/limits/usage.ts';
 import type { OperationResult } from '../../../src/counter/result.ts';
+import type { Value } from '../../../src/counter/value.ts';
 import { FINAL_AFTER_MS, MAX_CLOCK_SKEW_MS } from '../../../src/limits.ts';
 import { Violation } from '../violation.ts';
-import { type Customer, termsOf, UNIT } from './policy.ts';
+import { type Customer, HALF_HOUR, type Terms, termsOf, UNIT } from './policy.ts';
 
 /** A request, over all its attempts. */
 export interface Attempts {
@@ -12,20 +14,35 @@ export interface Attempts {
   possible: number;
 }
 
-/** A request that wrote or used an assignment, in virtual time. `end` is infinite while its outcome is unknown. */
-interface Use {
-  readonly assignment: Assignment;
-  readonly start: number;
+/** When a request was running, in virtual time. `end` is infinite while its outcome is unknown. */
+interface Span {
+  start: number;
   end: number;
 }
 
-/** An addition, or the commit of a hold. */
-export interface Charge extends Attempts {
+/** A request that wrote or used an assignment. */
+interface Use extends Span {
+  readonly assignment: Assignment;
+}
+
+/** An amount that must end up on one line or on none. Its plan must have been current at some time in its span. */
+export interface Charge extends Attempts, Span {
   readonly bit: bigint;
+  readonly amount: bigint;
+  /** Whether it is counted by the commit of a hold. */
+  readonly isHeld: boolean;
   mustBeBilled: boolean;
   /** The assignment that admitted it, and the proposer's time, if a reply has revealed them. */
   assignment?: Assignment | undefined;
   time?: number | undefined;
+}
+
+/** A clock that is far behind can start a period over, or write to the next one. A billed one gets another row only once all are set back. */
+export type Clocks = 'close' | 'far apart' | 'set back';
+
+/** A row of the last report, and the writes that it adds up. */
+interface Row extends UsagePeriod {
+  readonly charges: readonly Charge[];
 }
 
 export class Account {
@@ -33,31 +50,58 @@ export class Account {
   readonly changes: (Use & Attempts)[] = [{ assignment: '', start: -1, end: -1, possible: 1 }];
   readonly uses: Use[] = [];
   readonly charges: Charge[] = [];
-  readonly sets: Attempts = { possible: 0 };
+  readonly resets: Attempts = { possible: 0 };
+  readonly forcedCommits: Attempts = { possible: 0 };
   readonly reports: { readonly time: number; readonly periods: readonly UsagePeriod[] }[] = [];
+  /** Whether any write has followed the rules of version 1.1, which knows neither lines nor changes of zone. */
+  hasOldWrites = false;
+  /** The latest reply to each batch without keys, by its origin and number. */
+  readonly replies = new Map<string, { readonly result: OperationResult; readonly time: number }>();
+  /** What responses have said about grants, with the IDs of their entries. */
+  readonly grants: (GrantReport & { readonly id: string })[] = [];
+  /** The charges of the last report. */
+  readonly billed = new Set<Charge>();
 
   constructor(customer: Customer) {
     this.customer = customer;
   }
 
-  /** Checks that a positive amount was admitted exactly if its plan and the mode say so. */
-  checkDecision(assignment: Assignment, { type, value, notices }: OperationResult): void {
+  newCharge(start: number, kind: { readonly isHeld: boolean; readonly isRefund?: boolean }): Charge {
+    const bit = 1n << BigInt(this.charges.length);
+    const amount = kind.isRefund ? -UNIT - bit : UNIT + bit;
+    const charge = {
+      bit,
+      amount,
+      isHeld: kind.isHeld,
+      start,
+      end: Infinity,
+      possible: 0,
+      mustBeBilled: false,
+    };
+    this.charges.push(charge);
+    return charge;
+  }
+
+  /** Checks that a positive amount was admitted exactly if its plan and the mode say so. `time` is the proposer's. */
+  checkDecision(request: Resolved, isAddition: boolean, result: OperationResult, time: number): void {
     const { mode } = this.customer;
-    const terms = termsOf(this.customer, assignment);
-    if (typeof terms === 'string') return void this.#demand(type === terms, 'limit', `${type} with ${terms}`);
+    const { type, value, notices } = result;
+    const terms = termsOf(this.customer, request.plan.name as Assignment);
     // The clocks have leaped over both of the periods that the origin named.
-    if (type === 'period ended') return;
-    const window = value.meters.find(
-      ({ id, history }) => id === terms.calendar && history?.status === 'open',
-    );
-    const shares = value.holds?.groups.flatMap(({ metered }) => metered) ?? [];
-    const held = shares.reduce((sum, { tag, amount }) => (tag === window?.tag ? sum + amount : sum), 0n);
+    if (type === 'period ended' || request.plan.needsUpgrade) return;
+    if (typeof terms === 'string') return void this.demand(type === terms, 'limit', `${type} with ${terms}`);
     const isOver = type !== 'counted' || notices?.isOverLimit === true;
-    const needed = Number(((window?.used ?? 0n) + held) / UNIT) + (isOver && mode !== 'soft' ? 1 : 0);
-    this.#demand(
-      isOver === needed > terms.size && type === (isOver && mode === 'enforce' ? 'out of bounds' : 'counted'),
+    if (terms.isBlocked) {
+      const expected = mode === 'soft' && isAddition ? 'counted' : 'blocked';
+      return void this.demand(isOver && type === expected, 'blocked', `a write was ${type}`);
+    }
+    const room = roomIn(value, terms, request.terms !== undefined, time);
+    // What a soft write has taken can't be told from what is left.
+    const isRight = isOver ? mode === 'soft' || room < request.amount : room >= 0n;
+    this.demand(
+      isRight && type === (isOver && mode === 'enforce' ? 'out of bounds' : 'counted'),
       'limit',
-      `write ${needed} of ${terms.size} was ${type}, ${isOver ? 'over' : 'within'} the limit`,
+      `a write that leaves ${room / UNIT} units was ${type}, ${isOver ? 'over' : 'within'} the limit`,
     );
   }
 
@@ -73,7 +117,7 @@ export class Account {
     for (const { assignment, start, end } of this.uses) {
       const others = all.filter((other) => other.assignment !== assignment && other.end < start);
       const replacedAt = Math.max(...others.map((other) => other.start));
-      this.#demand(
+      this.demand(
         changes.some((one) => one.assignment === assignment && one.start <= end && one.end >= replacedAt),
         'current plan',
         `the request from ${start} ms used the assignment "${assignment}"`,
@@ -81,68 +125,147 @@ export class Account {
     }
   }
 
-  /**
-   * Checks everything against the last report, which must come after all periods and holds have ended. A clock that
-   * is far behind can start a period over, or write to the next one. A billed one gets another row only once all are set back.
-   */
-  checkBills(clocks: 'close' | 'far apart' | 'set back'): void {
-    const { lowersBy } = this.customer;
-    const periods = this.reports.at(-1)?.periods ?? [];
-    for (const period of periods) this.#demand(period.isFinal, 'final', `${rowOf(period)} is never final`);
-    if (lowersBy === 'delete') return;
-    this.#checkFinal(periods, clocks === 'set back');
-    const restarts = periods.length - new Set(periods.map(({ end }) => end)).size;
-    const calendars = new Set(periods.map(({ calendar }) => calendar)).size;
-    const mayRestart = clocks !== 'close' || restarts <= calendars * this.sets.possible;
-    this.#demand(mayRestart, 'limit', 'a period started over without a set');
-    for (const { bit, possible, mustBeBilled } of this.charges) {
-      const times = periods.filter(({ used }) => used & bit).length;
-      // A refund stops at 0, which erases the bits.
-      const least = mustBeBilled && lowersBy !== 'refund' ? 1 : 0;
-      const isRight = least <= times && times <= Math.min(possible, 1);
-      this.#demand(isRight, 'adds up', `write 0x${bit.toString(16)} is billed ${times} times`);
+  /** Checks everything against the last report, which must come after all periods and holds have ended. */
+  checkBills(clocks: Clocks): void {
+    const last = this.reports.at(-1)?.periods ?? [];
+    for (const period of last) this.demand(period.isFinal, 'final', `${rowOf(period)} is never final`);
+    if (this.customer.lowersBy === 'erase') return;
+    this.#checkFinal(last, clocks === 'set back');
+    const rows = last.map((period) => ({ ...period, charges: this.#chargesIn(period) }));
+    for (const charge of this.charges) {
+      const times = rows.filter(({ charges }) => charges.includes(charge)).length;
+      const isRight = Number(charge.mustBeBilled) <= times && times <= Math.min(charge.possible, 1);
+      this.demand(isRight, 'adds up', `write ${hex(charge.bit)} is billed ${times} times`);
+      if (times > 0) this.billed.add(charge);
     }
-    if (lowersBy !== 'refund') for (const period of periods) this.#checkPeriod(period, clocks === 'close');
+    if (clocks === 'close') for (const row of rows) this.#checkTimes(row);
+    if (this.hasOldWrites) {
+      const ends = new Set(rows.map(({ calendar, end, plan }) => `${calendar} ${end} ${plan}`));
+      const mayRestart = clocks !== 'close' || this.resets.possible > 0;
+      return void this.demand(mayRestart || ends.size === rows.length, 'limit', 'a period started over');
+    }
+    for (const row of rows) this.#checkPlans(row);
+    if (clocks !== 'close') return;
+    const periods = [
+      ...Map.groupBy(rows, ({ calendar, start, end }) => `${calendar} ${start} ${end}`).values(),
+    ];
+    this.#checkSequence(rows, periods);
+    if (this.resets.possible === 0) for (const lines of periods) this.#checkLimits(lines, rows);
   }
 
   #checkFinal(last: readonly UsagePeriod[], mayAppear: boolean): void {
-    const rows = last.map(rowOf);
     for (const { time, periods } of this.reports) {
-      for (const row of periods.filter(({ isFinal }) => isFinal).map(rowOf))
-        this.#demand(rows.includes(row), 'final', `${row} changed after the report of ${time}`);
+      for (const row of periods.filter(({ isFinal }) => isFinal)) {
+        // A period from version 1.1 gets its plan later.
+        const isKept = last.some((one) => rowOf(one) === rowOf({ ...row, plan: row.plan ?? one.plan }));
+        this.demand(isKept, 'final', `${rowOf(row)} changed after the report of ${time}`);
+      }
       const isBillable = ({ end }: UsagePeriod) => end <= time - FINAL_AFTER_MS;
       const isComplete = periods.filter(isBillable).length === last.filter(isBillable).length;
-      this.#demand(
-        isComplete || mayAppear,
-        'final',
-        `a period appeared or vanished after the report of ${time}`,
-      );
+      this.demand(isComplete || mayAppear, 'final', `a row appeared or vanished after the report of ${time}`);
     }
   }
 
-  #checkPeriod(period: UsagePeriod, checksTime: boolean): void {
-    const { calendar, start, end, used } = period;
-    const charges = this.charges.filter(({ bit }) => used & bit);
-    this.#demand(used / UNIT === BigInt(charges.length), 'adds up', `${rowOf(period)} has a write twice`);
-    let size = this.customer.mode === 'soft' ? Infinity : 0;
-    for (const { bit, assignment, time = start } of charges) {
-      const known = assignment === undefined ? null : termsOf(this.customer, assignment);
-      const terms = known !== null && typeof known === 'object' ? known : { size: Infinity, calendar };
-      size = Math.max(size, terms.size);
-      this.#demand(
-        terms.calendar === calendar && (!checksTime || (start - MAX_CLOCK_SKEW_MS <= time && time < end)),
-        'right period',
-        `write 0x${bit.toString(16)} of ${time} is in ${rowOf(period)}`,
-      );
-    }
-    this.#demand(charges.length <= size, 'limit', `${rowOf(period)} has more than ${size} writes`);
+  /** The lowest bit of a sum belongs to the first of its writes. */
+  #chargesIn(period: UsagePeriod): Charge[] {
+    let rest = period.used;
+    const charges = this.charges.filter(({ bit, amount }) => {
+      if ((rest & bit) === 0n) return false;
+      rest -= amount;
+      return true;
+    });
+    this.demand(rest === 0n, 'adds up', `${rowOf(period)} is not a sum of whole writes, each counted once`);
+    return charges;
   }
 
-  #demand(holds: boolean, invariant: string, problem: string): void {
+  #checkTimes(row: Row): void {
+    for (const { bit, time = row.start } of row.charges) {
+      const isRight = row.start - MAX_CLOCK_SKEW_MS <= time && time < row.end;
+      this.demand(isRight, 'right period', `write ${hex(bit)} of ${time} is in ${rowOf(row)}`);
+    }
+  }
+
+  /** `checkAssignments` then checks the plans that no reply has revealed. */
+  #checkPlans(row: Row): void {
+    const { plan } = row;
+    for (const { bit, start, end, assignment = plan } of row.charges) {
+      const isRight = typeof plan === 'string' && assignment === plan;
+      this.demand(isRight, 'right plan', `write ${hex(bit)} of "${assignment}" is in ${rowOf(row)}`);
+      this.uses.push({ assignment: plan as Assignment, start, end });
+    }
+  }
+
+  /** Neither a reset nor a change of zone opens a period early. */
+  #checkSequence(rows: readonly Row[], periods: readonly (readonly Row[])[]): void {
+    const lines = new Set(rows.map(({ end, plan }) => `${end} ${plan}`));
+    this.demand(lines.size === rows.length, 'fresh quota', 'a period started over');
+    let previous = 0;
+    for (const [period] of periods as readonly (readonly [Row])[]) {
+      const isNext = period.start >= previous && period.end >= previous + HALF_HOUR;
+      this.demand(isNext, 'fresh quota', `${rowOf(period)} follows a period until ${previous}`);
+      previous = period.end;
+    }
+  }
+
+  /** The lines of one period stay within the highest allowance and overage of their plans. */
+  #checkLimits(lines: readonly Row[], all: readonly Row[]): void {
+    const { mode, credits } = this.customer;
+    const plansOf = (rows: readonly Row[]) =>
+      rows.map(({ plan }) => termsOf(this.customer, plan ?? '') as Terms);
+    const [own, plans, name] = [plansOf(lines), plansOf(all), rowOf(lines[0] as Row)];
+    const included = sum(lines, (line) => line.included);
+    const isWithin = own.some(({ allowance }) => included <= allowance);
+    this.demand(isWithin, 'limit', `the period of ${name} includes ${included / UNIT} units`);
+    if (mode !== 'enforce') return;
+    // The ways in which a hold can lose what backed it (docs/internals/protocol.md, "Accounts").
+    const areHoldsExcused =
+      this.forcedCommits.possible > 0 ||
+      plans.some(({ allowance }) => allowance !== plans[0]?.allowance) ||
+      (credits !== null && (credits !== 'lasting' || plans.some(({ overage }) => overage > 0n)));
+    const excused = lines.flatMap(({ charges }) => (areHoldsExcused ? charges : []));
+    const over =
+      sum(lines, (line) => line.over) -
+      sum(excused, (one) => (one.isHeld && one.amount > 0n ? one.amount : 0n));
+    const isCapped = own.some(({ overage }) => over <= overage);
+    this.demand(isCapped, 'overage', `the period of ${name} is ${over / UNIT} units over`);
+  }
+
+  demand(holds: boolean, invariant: string, problem: string): void {
     if (!holds) throw new Violation(invariant, `${this.customer.name}: ${problem}`);
   }
 }
 
-export function rowOf({ calendar, start, end, used }: UsagePeriod): string {
-  return `${calendar} ${start}..${end} with 0x${used.toString(16)}`;
+/** What fits in `value`, by the formula of docs/internals/protocol.md, "Accounts". Version 1.1 has only the allowance. */
+function roomIn(
+  { meters, holds, credits = [] }: Value,
+  terms: Terms,
+  hasTerms: boolean,
+  time: number,
+): bigint {
+  const open = meters.filter(({ history }) => history?.status === 'open');
+  const period = open.find(({ id }) => id === terms.calendar) ?? (hasTerms ? open.at(-1) : undefined);
+  const groups = holds?.groups ?? [];
+  const shares = groups.flatMap(({ metered }) => metered);
+  const here = sum(shares, ({ tag, amount }) => (tag === period?.tag ? amount : 0n));
+  const room = positive(terms.allowance - (period?.used ?? 0n)) - here;
+  if (!hasTerms) return room;
+  const elsewhere = sum(groups, ({ up }) => up) - here;
+  const unexpired = sum(credits, ({ expires, left }) => (time < expires ? left : 0n));
+  return room + positive(unexpired - elsewhere) + positive(terms.overage - (period?.ledger?.over ?? 0n));
+}
+
+function positive(amount: bigint): bigint {
+  return amount > 0n ? amount : 0n;
+}
+
+export function sum<T>(items: readonly T[], amountOf: (item: T) => bigint): bigint {
+  return items.reduce((total, item) => total + amountOf(item), 0n);
+}
+
+export function hex(amount: bigint): string {
+  return amount < 0n ? `-${hex(-amount)}` : `0x${amount.toString(16)}`;
+}
+
+export function rowOf({ calendar, start, end, plan, included, credited, over }: UsagePeriod): string {
+  return `${calendar} ${start}..${end} of "${plan}" with ${[included, credited, over].map(hex).join('/')}`;
 }

@@ -1,30 +1,50 @@
 /** Sends requests to the nodes' cores, and records their outcomes in each customer's account. */
 
+import { allOrNothing } from '../../../src/api/all-or-nothing.ts';
+import type { AllOrNothingResult, Execute, Result, WriteRequest } from '../../../src/api/execute.ts';
+import { grantKey, withKey } from '../../../src/api/keys.ts';
+import { resultOf } from '../../../src/api/reasons.ts';
+import { NO_EXPIRY } from '../../../src/counter/accounts/credits.ts';
 import { HASH_LENGTH } from '../../../src/counter/entries/digest.ts';
 import { ID_LENGTH, type Key, NAMESPACES } from '../../../src/counter/entries/entry.ts';
 import { UNBOUNDED } from '../../../src/counter/limits/bounds.ts';
 import type { Governed } from '../../../src/counter/limits/policy.ts';
 import { usageOf } from '../../../src/counter/limits/usage.ts';
 import type { BatchedOperation, Operation } from '../../../src/counter/operation.ts';
+import { ERASE } from '../../../src/counter/ops/erase.ts';
+import { REVOKE } from '../../../src/counter/ops/revoke.ts';
 import { zero } from '../../../src/counter/register/state.ts';
-import { V1_2 } from '../../../src/counter/version.ts';
+import { OLDEST_VERSION, V1_2 } from '../../../src/counter/version.ts';
 import type { CoreReply } from '../../../src/engine/requests.ts';
 import { FINAL_AFTER_MS, MAX_CLOCK_SKEW_MS, MAX_RETENTION_MS } from '../../../src/limits.ts';
 import type { NodeId } from '../../../src/paxos/ballot.ts';
+import { REASONS, viewOf } from '../../api/cluster.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Host } from '../host.ts';
 import { readSnapshot, type SnapshotResult } from '../snapshot.ts';
+import { Violation } from '../violation.ts';
 import type { World } from '../world.ts';
-import { Account, type Attempts, type Charge, rowOf } from './account.ts';
-import type { Request } from './plan.ts';
+import { Account, type Attempts, type Charge, hex, rowOf, sum } from './account.ts';
+import type { Ending, Request } from './plan.ts';
 import { type Customer, HALF_HOUR, policyOf, UNIT } from './policy.ts';
+import { batchId } from './votes.ts';
 
 type Applied = CoreReply & { readonly type: 'applied' };
 
 interface Call {
   readonly operation: BatchedOperation;
-  readonly attempts?: Attempts;
+  readonly attempts?: readonly Attempts[];
+  /** When the request that the operation belongs to began, if it did earlier. */
+  readonly start?: number;
   readonly succeeded?: (reply: Applied) => void;
+  readonly ended?: (reply: CoreReply) => void;
+}
+
+/** A hold that was placed. It reserves `charges`. */
+interface Placed {
+  readonly key: Key;
+  readonly charges: readonly Charge[];
+  readonly reply: Applied;
 }
 
 const ADD = { ...UNBOUNDED, type: 'add', saturates: false, only: [] } as const;
@@ -35,6 +55,8 @@ export class Clients {
   readonly #cluster: Cluster;
   readonly #latestTime: () => number;
   readonly #inFlight = new Set<{ readonly host: Host; readonly proc: Host['proc'] }>();
+  /** The parts of each all-or-nothing request. */
+  readonly #wholes: Map<Account, Charge>[] = [];
   #keys = 0;
 
   constructor(world: World, cluster: Cluster, customers: readonly Customer[], latestTime: () => number) {
@@ -49,15 +71,32 @@ export class Clients {
     return this.#inFlight.values().every(({ host, proc }) => proc === null || proc !== host.proc);
   }
 
+  /** Otherwise the cluster is new, and its nodes are at the oldest version only until they have met. */
+  get #isUpgrade(): boolean {
+    return this.#world.firstVersion === OLDEST_VERSION;
+  }
+
   request(request: Request): void {
     const { counter, retry } = request;
     const node = request.node ?? this.#cluster.leader;
     if (node === null) return;
     const account = this.accounts.get(counter) as Account;
     if (request.type === 'read') return void this.read(node, account);
-    const call = request.type === 'hold' ? this.#hold(account, request) : this.#write(account, request);
-    this.#send(node, account, call);
-    if (retry !== null) this.#world.agenda.after(retry.after, () => this.#send(retry.node, account, call));
+    const attempt = this.#attemptOf(account, request, this.#cluster.host(node).time);
+    attempt(node);
+    if (retry !== null) this.#world.agenda.after(retry.after, () => attempt(retry.node));
+  }
+
+  /** Call this after the bills were checked. */
+  checkAllOrNothing(): void {
+    for (const parts of this.#wholes) {
+      const kept = [...parts].filter(([{ customer }]) => customer.lowersBy !== 'erase');
+      if (new Set(kept.map(([{ billed }, charge]) => billed.has(charge))).size > 1)
+        throw new Violation(
+          'all or nothing',
+          `only some of ${kept.map(([, { bit }]) => hex(bit))} are billed`,
+        );
+    }
   }
 
   read(node: NodeId, { customer, uses }: Account): void {
@@ -87,125 +126,207 @@ export class Clients {
         reports.sort((a, b) => a.time - b.time);
         uses.push({ assignment: state.assignment, start, end: agenda.now });
         if (!this.#cluster.isHealed && periods.some(({ isFinal }) => isFinal)) history.count('billed');
+        for (const part of ['credited', 'over'] as const)
+          if (periods.some((period) => period[part] > 0n)) history.count(part);
       }
       succeeded?.();
     };
     host.run(host.proc, ({ core }) => {
+      // Without closed times, a clock that is behind can change a final period.
+      if (core.version < V1_2) return;
       closed.era = core.closeTime(closed.time);
       if (all) readSnapshot(core, host.disk, done, true);
       else core.finalize(false, (failure) => (failure ? done(failure) : readSnapshot(core, host.disk, done)));
     });
   }
 
+  /** Returns a function that sends the request to a node. `time` is the client's. */
+  #attemptOf(account: Account, request: Request, time: number): (node: NodeId) => void {
+    if (request.type === 'all or nothing') return this.#allOrNothing(request.life);
+    const call =
+      request.type === 'hold'
+        ? this.#hold(account, request)
+        : request.type === 'grant' || request.type === 'revoke'
+          ? credit(account, request, time)
+          : this.#write(account, request);
+    return (node) => this.#send(node, account, call);
+  }
+
   #write(account: Account, request: Request): Call {
     const { agenda } = this.#world;
-    const policy = policyOf(account.customer);
+    const [policy, start] = [policyOf(account.customer), agenda.now];
     const keyed = (operation: Operation & Governed): BatchedOperation =>
       request.retry === null ? operation : { ...operation, key: this.#key(NAMESPACES.key) };
     switch (request.type) {
-      case 'assign': {
-        const { assignment } = request;
-        const change = { assignment, start: agenda.now, end: Infinity, possible: 0 };
+      case 'assign':
+      case 'erase': {
+        const assignment = request.type === 'assign' ? request.assignment : '';
+        const change = { assignment, start, end: Infinity, possible: 0 };
         account.changes.push(change);
         const succeeded = () => {
           change.end = Math.min(change.end, agenda.now);
         };
-        return { operation: keyed({ type: 'assign', assignment }), attempts: change, succeeded };
+        const operation =
+          request.type === 'assign' ? ({ type: 'assign', assignment, policy } as const) : ERASE;
+        return { operation: keyed(operation), attempts: [change], succeeded };
       }
-      case 'set': {
-        const operation = keyed({ type: 'set', total: 0n, expiry: policy.expiry, only: [] });
-        return { operation, attempts: account.sets };
+      case 'set':
+      case 'delete': {
+        // Without the policy, nothing tells a period from version 1.1 from one that a caller has asked for.
+        const marks = request.hasPolicy || this.#isUpgrade ? { policy } : ({ guard: 'audit' } as const);
+        const set = { type: 'set', total: 0n, expiry: policy.expiry, only: [] } as const;
+        const operation = keyed({ ...(request.type === 'set' ? set : { type: 'delete' }), ...marks });
+        return { operation, attempts: [account.resets] };
       }
-      case 'delete':
-        return { operation: keyed({ type: 'delete' }) };
       case 'intrude': {
-        // If it erases history, the bills won't add up.
-        const start = agenda.now;
-        const succeeded = () => account.uses.push({ assignment: '', start, end: agenda.now });
+        const hasHistory = account.charges.some(({ mustBeBilled }) => mustBeBilled);
+        const succeeded = () => {
+          account.demand(!hasHistory || account.customer.lowersBy === 'erase', 'protected', 'it was reset');
+          account.uses.push({ assignment: '', start, end: agenda.now });
+        };
         return { operation: keyed({ type: 'delete', guard: 'deny' }), succeeded };
       }
-      case 'refund':
-        return { operation: keyed({ ...ADD, amount: -UNIT, policy }) };
       default: {
-        const charge = newCharge(account);
+        const charge = account.newCharge(start, { isHeld: false, isRefund: request.type === 'refund' });
         const succeeded = (reply: Applied) => {
           charge.time = reply.time;
           charge.assignment ??= assignmentIn(reply);
           if (policy.mode === 'shadow' && reply.result.notices?.isOverLimit) charge.possible -= 1;
-          else charge.mustBeBilled = true;
+          else acknowledge(charge, agenda.now);
         };
-        return {
-          operation: keyed({ ...ADD, amount: UNIT + charge.bit, policy }),
-          attempts: charge,
-          succeeded,
-        };
+        return { operation: keyed({ ...ADD, amount: charge.amount, policy }), attempts: [charge], succeeded };
       }
     }
   }
 
   #hold(account: Account, { ttl, isRefund, ending }: Request & { readonly type: 'hold' }): Call {
-    const [key, policy, charge] = [
-      this.#key(NAMESPACES.hold),
-      policyOf(account.customer),
-      newCharge(account),
-    ];
-    const send = (call: Call) => this.#send(ending.node, account, call);
-    const finish = (placed: Applied) => {
-      if (ending.with === 'void') return send({ operation: { type: 'void-hold', isAbort: false, key } });
-      if (ending.with !== 'commit') send({ operation: { type: 'extend-hold', ttl: HALF_HOUR, key } });
-      const succeeded = ({ result }: Applied) => {
-        // The commit of an expired hold is an addition of its own, which shadow mode may not charge.
-        const wasLive = this.#latestTime() + MAX_CLOCK_SKEW_MS < (result.hold?.expiresAt ?? 0);
-        if (wasLive) charge.time = placed.time;
-        const isCharged = policy.mode !== 'shadow' || (wasLive && !placed.result.notices?.isOverLimit);
-        charge.mustBeBilled = isCharged && !isRefund;
-      };
-      send({
-        operation: { type: 'commit-hold', amount: null, force: false, key },
-        attempts: charge,
-        succeeded,
-      });
-    };
-    const amount = isRefund ? -UNIT : UNIT + charge.bit;
+    const { agenda } = this.#world;
+    const [key, policy] = [this.#key(NAMESPACES.hold), policyOf(account.customer)];
+    const charges = Array.from({ length: ending.with === 'shrink' ? 2 : 1 }, () =>
+      account.newCharge(agenda.now, { isHeld: true, isRefund }),
+    );
     const succeeded = (reply: Applied) => {
-      if (reply.isReplay) return;
-      charge.assignment = assignmentIn(reply);
-      this.#world.agenda.after(ending.after, () => finish(reply));
+      if (!reply.isReplay)
+        agenda.after(ending.after, () => this.#end(account, { key, charges, reply }, ending));
     };
+    const amount = amountOf(charges);
     return {
       operation: { ...UNBOUNDED, type: 'hold', amount, ttl, scope: 'single', key, policy },
       succeeded,
     };
   }
 
-  #send(node: NodeId, account: Account, { operation, attempts = { possible: 0 }, succeeded }: Call): void {
+  #end(account: Account, { key, charges: held, reply: placed }: Placed, ending: Ending): void {
+    const { agenda } = this.#world;
+    const policy = policyOf(account.customer);
+    const send = (call: Call) => this.#send(ending.node, account, call);
+    if (ending.with === 'void') return void send({ operation: { type: 'void-hold', isAbort: false, key } });
+    const [first, force] = [held[0] as Charge, ending.with === 'force'];
+    const hasPolicy = ending.hasPolicy && policy.mode !== 'shadow';
+    const charges = [first];
+    // Without a usable plan at its node, a commit falls back on the hold's.
+    if (force || ending.with === 'exceed' || ending.with === 'grow')
+      charges.push(account.newCharge(hasPolicy && !force ? agenda.now : first.start, { isHeld: true }));
+    const amount = amountOf(charges);
+    if (ending.with === 'extend') send({ operation: { type: 'extend-hold', ttl: HALF_HOUR, key } });
+    if (ending.with === 'grow' || ending.with === 'shrink')
+      send({ operation: { ...UNBOUNDED, type: 'resize-hold', amount, revision: 1, key, policy } });
+    const succeeded = ({ result }: Applied) => {
+      // The commit of an expired hold is an addition of its own, which shadow mode may not charge.
+      const wasLive = this.#latestTime() + MAX_CLOCK_SKEW_MS < (result.hold?.expiresAt ?? 0);
+      if (wasLive && ending.with !== 'grow' && amount > 0n)
+        Object.assign(first, { time: placed.time, assignment: assignmentIn(placed) });
+      if (policy.mode !== 'shadow' || (wasLive && !placed.result.notices?.isOverLimit))
+        for (const charge of charges) acknowledge(charge, agenda.now);
+    };
+    send({
+      operation: { type: 'commit-hold', amount, force, key, ...(hasPolicy && { policy }) },
+      attempts: force ? [...charges, account.forcedCommits] : charges,
+      succeeded,
+    });
+  }
+
+  /** Runs the real coordinator. Recovery finishes the request if that dies. */
+  #allOrNothing(life: number): (node: NodeId) => void {
+    const { agenda, history } = this.#world;
+    const accounts = [...this.accounts.values()].filter(({ customer }) => customer.mode !== 'shadow');
+    const charges = new Map(accounts.map((one) => [one, one.newCharge(agenda.now, { isHeld: true })]));
+    this.#wholes.push(charges);
+    const parts = [...charges].map(([{ customer }, { amount }]) => ({
+      ...UNBOUNDED,
+      name: customer.name,
+      amount,
+      policy: policyOf(customer),
+    }));
+    const request = { parts, key: this.#key(NAMESPACES.key), holdTtl: null };
+    const done = ({ type }: AllOrNothingResult) => {
+      history.count(`coordinator: ${type}`);
+      for (const charge of charges.values())
+        if (type === 'all') acknowledge(charge, agenda.now);
+        else if (type !== 'unfinished') charge.possible -= 1;
+    };
+    return (node) => {
+      const [host, start] = [this.#cluster.host(node), agenda.now];
+      const { proc } = host;
+      if (proc === null) return;
+      let left = life;
+      const execute = (write: WriteRequest & { type: 'operations' }, respond: (result: Result) => void) => {
+        left -= 1;
+        if (left < 0 || host.proc !== proc) return;
+        const ended = (reply: CoreReply) => respond(resultOf(reply, REASONS));
+        const operation = write.operations[0] as BatchedOperation;
+        this.#send(node, this.accounts.get(write.counter) as Account, { operation, start, ended });
+      };
+      for (const charge of charges.values()) charge.possible += 1;
+      allOrNothing(execute as Execute, request, done, viewOf(proc.core, host));
+    };
+  }
+
+  #send(node: NodeId, account: Account, call: Call): void {
     if (this.#cluster.isHealed) return;
     const { agenda, history, journal } = this.#world;
-    const [host, start, { name }] = [this.#cluster.host(node), agenda.now, account.customer];
+    const { operation, attempts = [], start = agenda.now } = call;
+    const [host, { name }] = [this.#cluster.host(node), account.customer];
     const amount = ('amount' in operation && operation.amount) || 0n;
     const sent = { host, proc: host.proc };
     this.#inFlight.add(sent);
     const done = (reply: CoreReply) => {
       this.#inFlight.delete(sent);
-      const outcome = reply.type === 'applied' ? reply.result.type : reply.type;
+      const outcome =
+        reply.type === 'applied' ? reply.result.type : reply.type === 'key error' ? reply.error : reply.type;
       history.count(`${operation.type} ${outcome}`);
-      journal?.note(
-        `${node}: ${operation.type} 0x${amount.toString(16)} on ${name} from ${start} ms: ${outcome}`,
-      );
-      if (reply.type === 'operation rejected') attempts.possible -= 1;
-      if (reply.type !== 'applied') return;
-      if (outcome === 'counted') succeeded?.(reply);
-      else attempts.possible -= 1;
-      const assignment = assignmentIn(reply);
-      if (assignment === undefined || outcome === 'hold ended') return;
-      account.uses.push({ assignment, start, end: agenda.now });
-      if (amount > 0n) account.checkDecision(assignment, reply.result);
+      journal?.note(`${node}: ${operation.type} ${hex(amount)} on ${name} from ${start} ms: ${outcome}`);
+      const isRejected =
+        reply.type === 'applied' ? outcome !== 'counted' : reply.type === 'operation rejected';
+      if (isRejected) for (const one of attempts) one.possible -= 1;
+      if (reply.type === 'applied') this.#record(node, account, { ...call, start }, reply);
+      call.ended?.(reply);
     };
     host.run(host.proc, ({ core }) => {
-      if (core.version < V1_2) return void this.#inFlight.delete(sent);
-      attempts.possible += 1;
+      const isOld = core.version < V1_2;
+      if (isOld && !(this.#isUpgrade && keepsBillsInOldVersion(operation, amount)))
+        return void this.#inFlight.delete(sent);
+      account.hasOldWrites ||= isOld || account.customer.mode === 'shadow';
+      for (const one of attempts) one.possible += 1;
       core.apply(name, operation, done);
     });
+  }
+
+  #record(node: NodeId, account: Account, call: Call & { readonly start: number }, reply: Applied): void {
+    const { operation, start, succeeded } = call;
+    const { result, resolved, number, time } = reply;
+    if (result.type === 'counted') succeeded?.(reply);
+    if (number !== null && operation.key === undefined) account.replies.set(batchId(node, number), reply);
+    const assignment = assignmentIn(reply);
+    if (assignment === undefined || result.type === 'hold ended') return;
+    account.uses.push({ assignment, start, end: this.#world.agenda.now });
+    if (resolved === undefined || resolved.amount <= 0n || operation.type === 'resize-hold') return;
+    account.checkDecision(
+      resolved,
+      operation.type !== 'hold' || operation.scope === 'internal',
+      result,
+      time,
+    );
   }
 
   #key(namespace: string): Key {
@@ -215,10 +336,32 @@ export class Clients {
   }
 }
 
-function newCharge({ charges }: Account): Charge {
-  const charge = { bit: 1n << BigInt(charges.length), possible: 0, mustBeBilled: false };
-  charges.push(charge);
-  return charge;
+function credit(
+  { customer, grants }: Account,
+  request: Request & { readonly type: 'grant' | 'revoke' },
+  now: number,
+): Call {
+  const key = grantKey(`${request.id}`);
+  const succeeded = ({ result: { grant } }: Applied) => grant && grants.push({ ...grant, id: key.id });
+  if (request.type === 'revoke') return { operation: withKey(REVOKE, key), succeeded };
+  const { id, expires: when } = request;
+  const expires = typeof when === 'number' ? now + when : when === 'never' ? NO_EXPIRY : when;
+  const grant = withKey({ type: 'grant', amount: BigInt(id) * UNIT, expires }, key);
+  return { operation: { ...grant, policy: policyOf(customer) }, succeeded };
+}
+
+/** Version 1.1 has no credits, and loses usage in a reset or a refund. */
+function keepsBillsInOldVersion({ type }: BatchedOperation, amount: bigint): boolean {
+  return amount >= 0n && !['set', 'delete', 'erase', 'grant', 'revoke'].includes(type);
+}
+
+function acknowledge(charge: Charge, now: number): void {
+  charge.mustBeBilled = true;
+  charge.end = Math.min(charge.end, now);
+}
+
+function amountOf(charges: readonly Charge[]): bigint {
+  return sum(charges, ({ amount }) => amount);
 }
 
 /** The assignment that decided the result. A replay doesn't reveal it. */

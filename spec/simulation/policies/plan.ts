@@ -19,8 +19,22 @@ interface Later {
   readonly node: NodeId;
 }
 
+/** All but a void end in a commit. `exceed` and `force` commit more than is held. */
+const ENDINGS = ['commit', 'commit', 'void', 'extend', 'grow', 'shrink', 'exceed', 'force'] as const;
+
+export interface Ending extends Later {
+  readonly with: (typeof ENDINGS)[number];
+  readonly hasPolicy: boolean;
+}
+
 type Action =
-  | { readonly type: 'add' | 'refund' | 'set' | 'delete' | 'read' }
+  | { readonly type: 'add' | 'refund' | 'erase' | 'read' }
+  | { readonly type: 'set' | 'delete'; readonly hasPolicy: boolean }
+  /** Adds to all customers. Its coordinator dies after sending `life` operations. */
+  | { readonly type: 'all or nothing'; readonly life: number }
+  /** The ID is also the amount, in units. A time is in milliseconds from now. */
+  | { readonly type: 'grant'; readonly id: number; readonly expires: number | 'period-end' | 'never' }
+  | { readonly type: 'revoke'; readonly id: number }
   /** A delete by a token without `assign`, at a node without the policy. */
   | { readonly type: 'intrude' }
   | { readonly type: 'assign'; readonly assignment: string }
@@ -28,7 +42,7 @@ type Action =
       readonly type: 'hold';
       readonly ttl: number;
       readonly isRefund: boolean;
-      readonly ending: Later & { readonly with: 'commit' | 'void' | 'extend and commit' };
+      readonly ending: Ending;
     };
 
 export type Request = Action & {
@@ -44,6 +58,8 @@ export type PolicyStep = { readonly at: number } & (
   | Step
   | Request
   | { readonly kind: 'report'; readonly node: NodeId; readonly all: boolean }
+  /** Restarts the node with the latest release. */
+  | { readonly kind: 'upgrade'; readonly node: NodeId }
   | { readonly kind: 'leap'; readonly by: number }
   /** Leaps to `before` milliseconds before the next multiple of `every`. */
   | { readonly kind: 'period ends'; readonly every: number; readonly before: number }
@@ -53,6 +69,7 @@ export interface PolicyPlan {
   readonly seed: number;
   readonly nodes: readonly NodeId[];
   readonly customers: readonly Customer[];
+  readonly startsAtOldest: boolean;
   readonly faultRates: FaultRates;
   readonly steps: readonly PolicyStep[];
 }
@@ -67,10 +84,14 @@ export function drawPolicyPlan(seed: number): PolicyPlan {
   for (let at = WARM_UP_MS; at < FAULT_PHASE_MS; at += ROUND_MS)
     steps.push(...drawRound(random, { nodes, customers }, at));
   steps.push(...drawIntrusions(rng(seed, 'intrusions'), nodes, steps));
+  const startsAtOldest = random.chance(0.12);
+  const upgradeAt = WARM_UP_MS + random.between(100, ROUND_MS);
+  for (const node of startsAtOldest ? nodes : [])
+    steps.push({ kind: 'upgrade', at: upgradeAt + random.between(0, 200), node });
   const faultRates = random.chance(0.3)
     ? drawFaultRates(random)
     : { loss: 0, duplication: 0, delay: random.pick([2, 20]), flush: random.pick([1, 10]) };
-  return { seed, nodes, customers, faultRates, steps: steps.sort((a, b) => a.at - b.at) };
+  return { seed, nodes, customers, startsAtOldest, faultRates, steps: steps.sort((a, b) => a.at - b.at) };
 }
 
 /** Each one follows a request so closely that its node may not know that the counter is now protected. */
@@ -95,12 +116,15 @@ function drawIntrusions(
 }
 
 function drawCustomer(random: SeededRandom, name: string): Customer {
+  const mode = random.pick<Policy['mode']>(['enforce', 'enforce', 'enforce', 'enforce', ...POLICY_MODES]);
+  const customer = { name, mode, hasDefault: random.chance(0.7), expires: random.chance(0.5) };
+  if (mode === 'shadow') return { ...customer, sizes: SIZES, overages: [0], lowersBy: null, credits: null };
   return {
-    name,
-    mode: random.pick<Policy['mode']>(['enforce', 'enforce', ...POLICY_MODES]),
-    hasDefault: random.chance(0.6),
-    expires: random.chance(0.5),
-    lowersBy: random.pick([null, null, 'set', 'set', 'refund', 'delete'] as const),
+    ...customer,
+    sizes: random.chance(0.5) ? SIZES : [random.pick(SIZES)],
+    overages: random.pick([[0], [0, 2, 4]]),
+    lowersBy: random.pick([null, null, null, 'reset', 'reset', 'refund', 'refund', 'erase'] as const),
+    credits: random.pick([null, 'lasting', 'expiring', 'revoked'] as const),
   };
 }
 
@@ -207,7 +231,7 @@ function* lateClock({ random, nodes, request, end }: Scene): Generator<PolicySte
 
 /** The period is billed, and then all clocks are set back into it. A hold from it may be live again. */
 function* clocksReturn({ random, nodes, request, end }: Scene): Generator<PolicyStep> {
-  const ending = { after: 700, node: random.pick(nodes), with: 'commit' } as const;
+  const ending = { after: 700, node: random.pick(nodes), with: 'commit', hasPolicy: true } as const;
   yield { ...request, at: end - 350, type: 'add' };
   yield { ...request, at: end - 300, type: 'hold', ttl: 1_000, isRefund: false, ending };
   yield { kind: 'leap', at: end + 250, by: -FINAL_AFTER_MS - random.pick([10_000, 200_000]) };
@@ -215,29 +239,39 @@ function* clocksReturn({ random, nodes, request, end }: Scene): Generator<Policy
 }
 
 function drawRequest(random: SeededRandom, { nodes, customers }: Cast, id: string): Request {
-  const { name: counter, lowersBy } = random.pick(customers);
+  const customer = random.pick(customers);
   const later = () => ({ after: random.pick([0, 30, 300, 700, 1_400]), node: random.pick(nodes) });
   const retry = random.chance(0.3) ? later() : null;
-  const request = { kind: 'request', node: random.pick(nodes), counter, retry } as const;
+  const request = { kind: 'request', node: random.pick(nodes), counter: customer.name, retry } as const;
+  return { ...request, ...drawAction(random, customer, later(), id) };
+}
+
+function drawAction(random: SeededRandom, customer: Customer, later: Later, id: string): Action {
+  const { mode, lowersBy, credits } = customer;
+  const hasPolicy = random.chance(0.75);
   const roll = random.next();
-  if (roll < 0.2) {
-    const calendar = random.chance(0.75) ? CALENDARS[0] : random.pick(CALENDARS);
-    const assignment = random.chance(0.15) ? '' : `${random.pick([...SIZES, 'unknown'])} ${calendar} ${id}`;
-    return { ...request, type: 'assign', assignment };
+  if (roll < 0.17) return { type: 'assign', assignment: drawAssignment(random, customer, id) };
+  if (roll < 0.41) {
+    const isRefund = lowersBy === 'refund' && random.chance(0.3);
+    const ending = random.pick(isRefund || mode === 'shadow' ? ENDINGS.slice(0, 4) : ENDINGS);
+    const ttl = random.pick([1_000, FINAL_AFTER_MS, HALF_HOUR, HALF_HOUR]);
+    return { type: 'hold', ttl, isRefund, ending: { ...later, with: ending, hasPolicy } };
   }
-  if (roll < 0.4) {
-    const ending = {
-      ...later(),
-      with: random.pick(['commit', 'commit', 'void', 'extend and commit'] as const),
-    };
-    const isRefund = lowersBy === 'refund' && random.chance(0.7);
-    return {
-      ...request,
-      type: 'hold',
-      ttl: random.pick([1_000, FINAL_AFTER_MS, HALF_HOUR]),
-      isRefund,
-      ending,
-    };
-  }
-  return { ...request, type: roll < 0.45 ? 'read' : roll < 0.52 ? (lowersBy ?? 'add') : 'add' };
+  if (roll < 0.45) return { type: 'read' };
+  if (roll < 0.53 && lowersBy === 'reset') return { type: random.pick(['set', 'delete']), hasPolicy };
+  if (roll < 0.53) return { type: lowersBy === 'reset' || lowersBy === null ? 'add' : lowersBy };
+  if (roll < 0.6 && mode !== 'shadow')
+    return { type: 'all or nothing', life: random.pick([Infinity, Infinity, 1 + random.below(6)]) };
+  if (roll < 0.8 || credits === null) return { type: 'add' };
+  if (roll < 0.86 && credits === 'revoked') return { type: 'revoke', id: 1 + random.below(4) };
+  const expires = random.pick(['never', 'period-end', 'period-end', 300, HALF_HOUR] as const);
+  return { type: 'grant', id: 1 + random.below(4), expires: credits === 'lasting' ? 'never' : expires };
+}
+
+function drawAssignment(random: SeededRandom, { mode, sizes, overages }: Customer, id: string): string {
+  if (random.chance(0.15)) return '';
+  const size = random.chance(0.1) ? 'unknown' : random.pick(sizes);
+  const calendar = random.chance(0.65) ? CALENDARS[0] : CALENDARS[1];
+  const blocked = mode !== 'shadow' && random.chance(0.1) ? ' blocked' : '';
+  return `${size} ${calendar} ${id} ${random.pick(overages)}${blocked}`;
 }

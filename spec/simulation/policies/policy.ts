@@ -1,5 +1,5 @@
-/** A policy whose assignments spell out their own limit, and amounts that show which writes a period contains. */
-import { boundsAt, UNBOUNDED } from '../../../src/counter/limits/bounds.ts';
+/** A policy whose assignments spell out their own terms, and amounts that show which writes a line contains. */
+import { boundsAt, UNBOUNDED, withTerms } from '../../../src/counter/limits/bounds.ts';
 import type { Calendar } from '../../../src/counter/limits/calendar.ts';
 import type { Assignment, Policy } from '../../../src/counter/limits/policy.ts';
 
@@ -8,54 +8,67 @@ export const HALF_HOUR = 1_800_000;
 export const HISTORY = 12;
 /** Their periods overlap by half an hour. */
 export const CALENDARS = ['hour/1/UTC', 'hour/1/Asia/Kolkata'] as const;
-/** The writes that a plan admits per period. */
-export const SIZES = [0, 2, 4, 4, 8, 8, 64, 64];
+/** Allowances, in units. */
+export const SIZES = [5, 0, 0, 2, 3, 9, 9, 64];
 
 /** A counter and its policy. */
 export interface Customer {
   readonly name: string;
+  /** Only nodes of version 1.1 write in shadow mode, so its plans have no terms, and its periods no lines. */
   readonly mode: Policy['mode'];
   readonly hasDefault: boolean;
   readonly expires: boolean;
-  readonly lowersBy: 'set' | 'refund' | 'delete' | null;
+  /** The allowances of its plans. The first is the default. */
+  readonly sizes: readonly number[];
+  readonly overages: readonly number[];
+  readonly lowersBy: 'reset' | 'refund' | 'erase' | null;
+  readonly credits: 'lasting' | 'expiring' | 'revoked' | null;
 }
 
-/** Each write adds this and a lower bit of its own. A sum then has the number of its writes, and their bits. */
-export const UNIT = 2n ** 64n;
+/** Each write adds or subtracts this and a lower bit of its own. A sum then has the number of its writes, and their bits. */
+export const UNIT = 2n ** 88n;
 
-interface Terms {
-  readonly size: number;
+export interface Terms {
+  readonly allowance: bigint;
+  readonly overage: bigint;
+  readonly isBlocked: boolean;
   readonly calendar: Calendar;
 }
 
-/** An assignment is `SIZE CALENDAR ID`. The ID tells equal plans apart. */
+/** An assignment is `SIZE CALENDAR ID [OVERAGE [blocked]]`. The ID tells equal plans apart. */
 export function termsOf(
-  { hasDefault }: Customer,
+  { hasDefault, sizes }: Customer,
   assignment: Assignment,
 ): Terms | 'no plan' | 'plan unknown' {
-  if (assignment === '') return hasDefault ? { size: 4, calendar: CALENDARS[0] } : 'no plan';
-  const [size, calendar] = assignment.split(' ');
-  return size === 'unknown' ? 'plan unknown' : { size: Number(size), calendar: calendar as Calendar };
+  if (assignment === '' && !hasDefault) return 'no plan';
+  const [size, calendar = CALENDARS[0], , overage = 0, blocked] = (assignment || `${sizes[0]}`).split(' ');
+  if (size === 'unknown') return 'plan unknown';
+  const allowance = BigInt(size as string) * UNIT;
+  return { allowance, overage: BigInt(overage) * UNIT, isBlocked: blocked !== undefined, calendar };
 }
 
-/** Each plan is named after its assignment, so a reply shows which one it used. */
+/** Each plan is named after its assignment, so a reply or a line shows which one it used. */
 export function policyOf(customer: Customer): Policy {
   const { name, mode, expires } = customer;
   const expiry = expires ? ({ type: 'idle', time: 300 } as const) : ({ type: 'never' } as const);
-  const resolve: Policy['resolve'] = (assignment, now) => {
+  const boundsOf = (assignment: Assignment, now: number) => {
     const terms = termsOf(customer, assignment);
-    const plan = { policy: name, name: assignment };
-    if (typeof terms === 'string') return { ...plan, bounds: { ...UNBOUNDED, expiry, mode: terms } };
-    const max = BigInt(terms.size + 1) * UNIT - 1n;
-    const limit = {
-      type: 'calendar',
-      max,
-      calendar: terms.calendar,
-      ends: [0, 0],
-      history: HISTORY,
-    } as const;
+    const { overage = 0n, isBlocked = false } = typeof terms === 'string' ? {} : terms;
+    const billing = { plan: assignment, unit: 'hour', history: HISTORY, overage } as const;
+    const planned =
+      mode === 'shadow'
+        ? undefined
+        : { isBlocked, hasMax: false, billing: terms === 'no plan' ? null : billing };
+    if (typeof terms === 'string') return withTerms({ ...UNBOUNDED, expiry, mode: terms }, planned);
+    const { allowance: max, calendar } = terms;
+    const limit = { type: 'calendar', max, calendar, ends: [0, 0], history: HISTORY } as const;
     const bounds = { ...UNBOUNDED, limits: [limit], expiry, mode: mode === 'enforce' ? undefined : mode };
-    return { ...plan, bounds: boundsAt(bounds, now) };
+    return withTerms(boundsAt(bounds, now), planned);
   };
+  const resolve: Policy['resolve'] = (assignment, now) => ({
+    policy: name,
+    name: assignment,
+    bounds: boundsOf(assignment, now),
+  });
   return { name, mode, expiry, billingUnit: 'hour', resolve };
 }

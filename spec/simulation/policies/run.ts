@@ -1,13 +1,15 @@
-/** Runs in which plans change while clients write and a job bills them (docs/internals/protocol.md, "Assignments" and "Closed periods"). */
+/** Runs in which plans change while clients write and a job bills them (docs/internals/protocol.md, "Assignments" to "Credits"). */
 
+import { isUnfinishedGroup } from '../../../src/counter/holds/hold-groups.ts';
 import type { CounterState } from '../../../src/counter/register/state.ts';
-import { FINAL_AFTER_MS } from '../../../src/limits.ts';
+import { LATEST_VERSION, OLDEST_VERSION } from '../../../src/counter/version.ts';
+import { FINAL_AFTER_MS, MAX_CLOCK_SKEW_MS, MAX_HOLD_DELAY_MS } from '../../../src/limits.ts';
 import type { NodeId, Vote } from '../../../src/paxos/ballot.ts';
 import { EventQueue } from '../agenda.ts';
 import { Cluster } from '../cluster.ts';
 import { converge, settle, waitUntil } from '../convergence.ts';
 import { History } from '../history.ts';
-import { EPOCH } from '../host.ts';
+import { EPOCH, type Host } from '../host.ts';
 import { Journal } from '../journal.ts';
 import { countByName } from '../run.ts';
 import type { Observer, Report, Simulation } from '../simulation.ts';
@@ -17,12 +19,15 @@ import { calmer, rng, type World } from '../world.ts';
 import { Clients } from './clients.ts';
 import { drawPolicyPlan, FAULT_PHASE_MS, type PolicyPlan, type PolicyStep } from './plan.ts';
 import { HALF_HOUR, HISTORY } from './policy.ts';
+import { checkCredits, checkReplays } from './votes.ts';
 
 export const POLICIES: Simulation<PolicyPlan> = { draw: drawPolicyPlan, run, simplify: calmer };
 
 const HOUR = 2 * HALF_HOUR;
 /** The virtual milliseconds that a healed cluster may take to respond. */
 const TIMEOUT_MS = 8_000;
+/** Short, so that recovery races with coordinators. */
+const RECOVERY_DELAY_TICKS = 25;
 
 /** A leap is like a pause of all nodes, links and disks: whatever is in flight arrives that much later. */
 class Clock {
@@ -50,24 +55,45 @@ class Clock {
 }
 
 class PolicyHistory extends History {
+  /** For each chosen state, a time that no proposer's clock had passed yet. */
+  readonly times = new Map<CounterState, number>();
+  readonly #clock: Clock;
+
+  constructor(nodes: number, clock: Clock) {
+    super(nodes, (state) => isDead(state, clock.latest));
+    this.#clock = clock;
+  }
+
   protected override chose(_counter: string, { state }: Vote<CounterState>): void {
+    this.times.set(state, this.#clock.latest + MAX_CLOCK_SKEW_MS);
     if (state.batches.at(-1)?.isSkipped) this.count('skipped');
   }
 }
 
+function isDead({ assignment, exists, ttl, meters, credits = [] }: CounterState, now: number): boolean {
+  const isKept =
+    credits.some(({ expires }) => now < expires) || meters.some(({ ends }) => now < ends + HISTORY * HOUR);
+  return assignment === '' && !isKept && (!exists || (ttl?.ends ?? Infinity) <= now);
+}
+
+function upgrade(host: Host): void {
+  if (host.supportedVersion === LATEST_VERSION) return;
+  const wasRunning = host.proc !== null;
+  host.crash();
+  host.supportedVersion = LATEST_VERSION;
+  if (wasRunning) host.start();
+}
+
 function run(
-  { seed, nodes, customers, faultRates, steps }: PolicyPlan,
+  { seed, nodes, customers, startsAtOldest, faultRates, steps }: PolicyPlan,
   { log, tracing }: Observer = {},
 ): Report {
   const agenda = new EventQueue();
   const clock = new Clock(agenda);
-  const history = new PolicyHistory(
-    nodes.length,
-    ({ assignment, exists, ttl }) =>
-      assignment === '' && (!exists || (ttl?.ends ?? Infinity) <= clock.latest),
-  );
+  const history = new PolicyHistory(nodes.length, clock);
   const world: World = {
     ...{ nodes, faultRates, agenda, history, tracing },
+    firstVersion: startsAtOldest ? OLDEST_VERSION : LATEST_VERSION,
     spares: [],
     knowsOnlyAddresses: false,
     areBounded: false,
@@ -75,22 +101,33 @@ function run(
     journal: log === undefined ? null : new Journal(agenda, log),
     rng: (purpose) => rng(seed, purpose),
   };
-  const cluster = new Cluster(world, { minority: 'accept', late: new Set() });
+  const cluster = new Cluster(world, {
+    minority: 'accept',
+    late: new Set(),
+    recoveryDelay: RECOVERY_DELAY_TICKS,
+  });
   const clients = new Clients(world, cluster, customers, () => clock.latest);
   const take = (step: PolicyStep) => {
     if (step.kind === 'request') clients.request(step);
     else if (step.kind === 'report') clients.report(step.node, step.all);
+    else if (step.kind === 'upgrade') upgrade(cluster.host(step.node));
     else if (step.kind === 'leap') clock.leap(step.by);
     else if (step.kind === 'period ends') clock.leap(step.every - ((clock.now + step.before) % step.every));
     else perform(step, cluster, world);
   };
   for (const step of steps) agenda.after(step.at, () => cluster.isHealed || take(step));
   must('no exceptions', () => agenda.runUntil(FAULT_PHASE_MS));
+  for (const host of cluster.hosts) upgrade(host);
   cluster.heal();
   must('converges', () => converge(world, cluster));
   must('settles', () => settle(world, cluster, TIMEOUT_MS));
   const convergedIn = Math.round(agenda.now - FAULT_PHASE_MS);
   must('no exceptions', () => closeBooks(world, cluster, clients, clock, steps));
+  for (const [counter, account] of clients.accounts) {
+    const states = history.chosen.get(counter)?.map(({ state }) => state) ?? [];
+    checkReplays(account, states);
+    if (account.customer.lowersBy !== 'erase') checkCredits(account, states, history.times);
+  }
   const counts = {
     ...Object.fromEntries(history.eventCounts),
     ...countByName(steps.map(({ kind }) => kind)),
@@ -98,7 +135,7 @@ function run(
   return { seed, nodes: nodes.length, events: agenda.events, counts, convergedIn, virtualMs: agenda.now };
 }
 
-/** Bills all periods, and then lets them expire. Only the assignments must remain. */
+/** Bills all periods, and then lets them expire. Only the assignments and the lasting credits must remain. */
 function closeBooks(
   world: World,
   cluster: Cluster,
@@ -111,6 +148,9 @@ function closeBooks(
   };
   // A write that is applied after the leap would open a new period.
   eventually('responds', () => clients.isIdle);
+  const stateOf = (counter: string) => world.history.chosen.get(counter)?.at(-1)?.state;
+  const isFinished = (counter: string) => !stateOf(counter)?.holds?.groups.some(isUnfinishedGroup);
+  eventually('recovers', () => clients.accounts.keys().every(isFinished));
   let isBilled = false;
   clock.leap(2 * HOUR);
   clients.report(world.nodes[0] as NodeId, true, () => {
@@ -123,10 +163,12 @@ function closeBooks(
     account.checkAssignments();
     account.checkBills(stepsBack('leap') ? 'set back' : stepsBack('wall clock') ? 'far apart' : 'close');
   }
-  clock.leap(HISTORY * HOUR);
+  clients.checkAllOrNothing();
+  clock.leap(HISTORY * HOUR + MAX_HOLD_DELAY_MS);
   for (const [counter, account] of clients.accounts) {
     const { customer, uses } = account;
-    if (customer.expires && world.history.chosen.get(counter)?.at(-1)?.state.assignment === '') {
+    const state = stateOf(counter);
+    if (customer.expires && state !== undefined && isDead({ ...state, exists: false }, clock.now)) {
       eventually('purged', () => [...cluster.hosts].every(({ disk }) => !disk.counters.has(counter)));
       world.history.count('purged');
     }

@@ -1,8 +1,9 @@
 /**
- * Rules of docs/internals/protocol.md, "Assignments" and "Closed periods". The checker computes states with the nodes' own state
+ * Rules of docs/internals/protocol.md, "Assignments", "Closed periods" and "Accounts". The checker computes states with the nodes' own state
  * machine, so these rules say independently what one batch may do.
  */
 import { isDeepStrictEqual } from 'node:util';
+import { creditsLeft } from '../../../src/counter/accounts/credits.ts';
 import { longestPeriodOf } from '../../../src/counter/limits/calendar.ts';
 import type { Meter } from '../../../src/counter/limits/meters.ts';
 import type { AnyOperation } from '../../../src/counter/operation.ts';
@@ -20,7 +21,8 @@ export function checkTransition(
   if (after === before) return;
   const operations = command.type === 'ops' ? [...command.operations, ...command.keyed] : [];
   if (command.type === 'ops') {
-    const hasHistory = before.meters.some(({ history }) => history !== undefined);
+    const hasHistory =
+      before.credits !== undefined || before.meters.some(({ history }) => history !== undefined);
     const { assumed = before.assignment, assumesHistory = hasHistory } = command;
     const isStale = assumed !== before.assignment || assumesHistory !== hasHistory;
     const isSkipped = lastAppliedBatch(after, command.origin)?.isSkipped === true;
@@ -35,17 +37,24 @@ export function checkTransition(
   demand(
     after.assignment === before.assignment ||
       operations.some((one) => 'assignment' in one && one.assignment === after.assignment) ||
-      operations.some(({ type }) => type === 'restore'),
-    'only an assignment or an import changes the plan',
+      operations.some(({ type }) => type === 'restore' || type === 'erase'),
+    'only an assignment, an erase or an import changes the plan',
     () => `"${before.assignment}" became "${after.assignment}"`,
   );
-  if (after.meters.length < MAX_CLOSED_PERIODS && !operations.some(replacesHistory))
-    for (const meter of before.meters) checkPeriod(meter, after, operations, now);
+  if (operations.some(({ type }) => type === 'restore' || type === 'erase')) return;
+  demand(
+    creditsLeft(after.credits, 0) <= creditsLeft(before.credits, 0) ||
+      operations.some(({ type }) => type === 'grant'),
+    'only a grant adds credits',
+    () => `${creditsLeft(before.credits, 0)} became ${creditsLeft(after.credits, 0)}`,
+  );
+  const mayLoseTotals = after.meters.length >= MAX_CLOSED_PERIODS || operations.some(deletes);
+  for (const meter of before.meters)
+    if (meter.ledger?.lines.length || !mayLoseTotals) checkPeriod(meter, after, operations, now);
 }
 
-function replacesHistory(operation: AnyOperation): boolean {
-  if (operation.type === 'if-unchanged') return operation.writes.some(replacesHistory);
-  return operation.type === 'delete' || operation.type === 'restore';
+function deletes(operation: AnyOperation): boolean {
+  return operation.type === 'if-unchanged' ? operation.writes.some(deletes) : operation.type === 'delete';
 }
 
 function checkPeriod(
@@ -54,7 +63,7 @@ function checkPeriod(
   operations: readonly AnyOperation[],
   now: number,
 ): void {
-  const { id, from, ends, used, tag, history } = period;
+  const { id, from, ends, used, tag, history, ledger } = period;
   if (history === undefined || typeof id !== 'string') return;
   if (now >= ends + history.periods * longestPeriodOf(id)) return;
   const kept = after.meters.filter(
@@ -64,8 +73,10 @@ function checkPeriod(
   demand(kept.length > 0, 'a period keeps its start and end until it is dropped', describe);
   if (history.status === 'open' && now < ends) return;
   const mayGrow = tag !== 0 && operations.some(({ type }) => type === 'commit-hold');
+  const isSame = (one: Meter) =>
+    one.used === used && (!ledger || isDeepStrictEqual(one.ledger?.lines, ledger.lines));
   demand(
-    kept.some((one) => one.history?.status !== 'open' && (mayGrow ? one.used >= used : one.used === used)),
+    kept.some((one) => one.history?.status !== 'open' && (mayGrow ? one.used >= used : isSame(one))),
     'only the commit of one of its holds changes a closed period',
     describe,
   );

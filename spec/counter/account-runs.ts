@@ -1,0 +1,269 @@
+/** Runs one customer's random requests through the real state machine and its encoding, and compares it with the reference model. */
+import { deepStrictEqual, equal, ok } from 'node:assert/strict';
+import { grantKey, withKey } from '../../src/api/keys.ts';
+import { creditsLeft, NO_EXPIRY } from '../../src/counter/accounts/credits.ts';
+import { boundsAt, UNBOUNDED, withTerms } from '../../src/counter/limits/bounds.ts';
+import type { Policy } from '../../src/counter/limits/policy.ts';
+import { usageOf } from '../../src/counter/limits/usage.ts';
+import { applyOperation, type BatchedOperation, resolved } from '../../src/counter/operation.ts';
+import { DELETE } from '../../src/counter/ops/delete.ts';
+import { ERASE } from '../../src/counter/ops/erase.ts';
+import { REVOKE } from '../../src/counter/ops/revoke.ts';
+import { isDead, valueIn, zero } from '../../src/counter/register/state.ts';
+import { decodeState, encodeState } from '../../src/counter/register/state-format.ts';
+import type { OperationResult } from '../../src/counter/result.ts';
+import type { Expiry } from '../../src/counter/value.ts';
+import { LATEST_VERSION } from '../../src/counter/version.ts';
+import { SeededRandom } from '../history/random.ts';
+import {
+  AccountModel,
+  HOUR,
+  type Hold,
+  LENGTHS,
+  type Period,
+  type Plan,
+} from '../simulation/lifecycle/account-model.ts';
+import { admissionOf } from '../simulation/policies/votes.ts';
+import { must } from '../simulation/violation.ts';
+import { FakeRows, runOn } from './batches.ts';
+import { add, commit, hold, resize, voidHold } from './operations.ts';
+
+const STEPS = 150;
+const PLANS = [
+  { name: 'prepaid', allowance: 0, overage: 0 },
+  { name: 'metered', allowance: 0, overage: 50 },
+  { name: 'free', allowance: 100, overage: 0 },
+  { name: 'pro', allowance: 300, overage: 50 },
+] as const;
+
+function policyOf(plan: Plan, history: number, expiry: Expiry, isSoft: boolean): Policy {
+  const { name, allowance, overage, isBlocked, unit, anchor, zone } = plan;
+  const calendar = `${unit}/${anchor}/${zone === 0 ? 'UTC' : `Etc/GMT${zone > 0 ? '-' : '+'}${Math.abs(zone)}`}`;
+  const limit = { type: 'calendar', max: BigInt(allowance), calendar, ends: [0, 0], history } as const;
+  const bounds = { ...UNBOUNDED, limits: [limit], expiry, mode: isSoft ? ('soft' as const) : undefined };
+  const terms = {
+    isBlocked,
+    hasMax: false,
+    billing: { plan: name, unit, history, overage: BigInt(overage) },
+  };
+  const resolve = (_: string, now: number) => ({
+    policy: 'api',
+    name,
+    bounds: withTerms(boundsAt(bounds, now), terms),
+  });
+  return { name: 'api', mode: 'enforce', expiry, billingUnit: unit, resolve };
+}
+
+function nameOf({ unit, anchor, end }: Period): string {
+  return `${unit}/${anchor} ${end}`;
+}
+
+class Run {
+  readonly #random: SeededRandom;
+  readonly #seen: Set<string>;
+  readonly #model: AccountModel;
+  readonly #rows = new FakeRows();
+  readonly #history: number;
+  readonly #expiry: Expiry;
+  /** Without forced writes and revocations, few holds have an excuse for exceeding the overage. */
+  readonly #isStrict: boolean;
+  /** The holds that may have lost what backed them. */
+  readonly #excused = new Set<string>();
+  /** By period: the highest overage of its plans, and the last time at which it was seen to have a live hold. */
+  readonly #caps = new Map<string, number>();
+  readonly #heldAt = new Map<string, number>();
+  #state = zero;
+  #step = 0;
+
+  constructor(seed: number, seen: Set<string>) {
+    const random = new SeededRandom(seed);
+    const unit = random.pick(['day', 'week'] as const);
+    this.#model = new AccountModel(500_000 * HOUR, {
+      ...random.pick(PLANS),
+      isBlocked: false,
+      unit,
+      anchor: 1,
+      zone: 0,
+    });
+    this.#history = random.pick([1, 3]);
+    this.#expiry = random.pick<Expiry>([{ type: 'never' }, { type: 'idle', time: 1_000 }]);
+    this.#isStrict = random.chance(0.5);
+    this.#random = random;
+    this.#seen = seen;
+  }
+
+  step(): void {
+    const [random, model] = [this.#random, this.#model];
+    this.#step += 1;
+    // Linger near the end of a period, where the hard cases are.
+    const left = (model.period.end - model.now) / HOUR;
+    model.now +=
+      HOUR * (random.chance(0.05) ? Math.max(0, left - random.below(12)) : random.pick([0, 0, 1, 2]));
+    if (random.chance(0.005)) model.now += LENGTHS.week;
+    if (isDead(this.#state, model.now, { isAcknowledged: () => true }, this.#rows.evictionPoint))
+      this.#state = zero;
+    const { period, plan, credits } = model;
+    this.#caps.set(nameOf(period), Math.max(this.#caps.get(nameOf(period)) ?? 0, plan.overage));
+    const dice = random.below(100);
+    if (dice < 22) this.#add();
+    else if (dice < 44) this.#hold();
+    else if (dice < 69) this.#useHold();
+    else if (dice < 82) this.#credit();
+    else if (dice < 94) this.#changePlan();
+    else this.#lower();
+    // Credits pay before overage does, even those that a hold in another period counts on.
+    if (model.credits < credits && model.credits < model.heldIn(() => true) && this.#spansPeriods(period))
+      this.#excuse();
+    must('lines', () => this.#compareLines());
+    must('credits', () => equal(Number(creditsLeft(this.#state.credits, model.now)), model.credits));
+  }
+
+  #spansPeriods(open: Period): boolean {
+    return this.#model.heldIn((one) => nameOf(one) !== nameOf(open)) > 0;
+  }
+
+  /** Often exactly what fits, or one more. */
+  #amount(): number {
+    const random = this.#random;
+    return random.chance(0.2) ? Math.max(1, this.#model.room + random.below(2)) : 1 + random.below(60);
+  }
+
+  #add(): void {
+    const [amount, isSoft] = [this.#amount(), !this.#isStrict && this.#random.chance(0.1)];
+    if (isSoft) this.#excuse();
+    this.#send(add(BigInt(amount)), this.#model.add(amount, isSoft), { isSoft });
+  }
+
+  #hold(): void {
+    const [id, amount, ttl] = [`${this.#step}`, this.#amount(), HOUR * (1 + this.#random.below(24))];
+    this.#send(hold(id, BigInt(amount), { ttl }), this.#model.hold(id, amount, ttl));
+  }
+
+  #useHold(): void {
+    const [random, model] = [this.#random, this.#model];
+    const recent = [...model.holds].filter(([, { ends }]) => model.now < ends + 3 * HOUR);
+    if (recent.length === 0) return void this.#hold();
+    const [id, held] = random.pick(recent);
+    if (model.now < held.ends && random.chance(0.25)) {
+      const amount = this.#amount();
+      return void this.#send(resize(id, BigInt(amount), this.#step), model.resize(id, amount));
+    }
+    const amount = random.pick([held.amount, random.below(held.amount), held.amount + this.#amount()]);
+    if (this.#commit(id, held, amount, false)) return;
+    if (!this.#isStrict && random.chance(0.5)) return void this.#commit(id, held, amount, true);
+    model.void(id);
+    this.#send(voidHold(id), 'counted');
+  }
+
+  #commit(id: string, { period, ends, amount: held }: Hold, amount: number, isForced: boolean): boolean {
+    const model = this.#model;
+    const most = Math.max(period.over, this.#caps.get(nameOf(period)) ?? 0);
+    if (isForced || this.#excused.has(id)) this.#excuse();
+    const verdict = model.commit(id, amount, isForced);
+    this.#send(commit(id, BigInt(amount), isForced), verdict);
+    if (verdict !== 'counted') return false;
+    if (model.now < ends && model.now >= period.end) this.#seen.add('a commit to a closed period');
+    if (amount > held) this.#seen.add('a commit beyond its hold');
+    must('overage', () => ok(period.over <= most || this.#excused.has(id), `hold ${id} exceeds the overage`));
+    return true;
+  }
+
+  /** An ID is often that of a recent step. */
+  #credit(): void {
+    const [random, model] = [this.#random, this.#model];
+    const id = `${this.#step >> 3} ${Math.floor(model.now / LENGTHS.week)} ${random.below(2)}`;
+    if (!this.#isStrict && random.chance(0.3)) {
+      this.#excuse();
+      model.revoke(id);
+      return void this.#send(withKey(REVOKE, grantKey(id)), 'counted');
+    }
+    const amount = random.pick([40, 40, 40, 90]);
+    const expires = random.pick([NO_EXPIRY, 'period-end', model.now + HOUR * random.below(30)] as const);
+    const verdict = model.grant(id, amount, expires === 'period-end' ? model.period.end : expires);
+    this.#send(withKey({ type: 'grant', amount: BigInt(amount), expires }, grantKey(id)), verdict);
+  }
+
+  #changePlan(): void {
+    const [random, model] = [this.#random, this.#model];
+    const { plan } = model;
+    const dice = random.below(12);
+    if (dice < 6) model.plan = { ...plan, ...random.pick(PLANS), isBlocked: random.chance(0.1) };
+    else if (dice < 10) model.plan = { ...plan, zone: random.below(27) - 12 };
+    else if (dice < 11 && plan.unit === 'week') model.plan = { ...plan, anchor: 1 + random.below(3) };
+    else model.plan = { ...plan, unit: random.pick(['day', 'week']), anchor: 1 };
+    if (model.plan.allowance < plan.allowance) this.#excuse();
+  }
+
+  #lower(): void {
+    const [random, model] = [this.#random, this.#model];
+    const [dice, amount] = [random.below(20), 1 + random.below(90)];
+    if (dice < 12) {
+      model.refund(amount);
+      this.#send(add(BigInt(-amount)), 'counted');
+    } else if (dice < 19) {
+      model.reset();
+      const set = { type: 'set', total: 0n, expiry: this.#expiry, only: [] } as const;
+      this.#send(random.pick([DELETE, set]), 'counted', { hasPolicy: random.chance(0.5) });
+    } else {
+      model.erase();
+      this.#heldAt.clear();
+      this.#send(ERASE, 'counted');
+    }
+  }
+
+  #excuse(): void {
+    for (const id of this.#model.holds.keys()) this.#excused.add(id);
+  }
+
+  #send(requested: BatchedOperation, expected: string, { isSoft = false, hasPolicy = true } = {}): void {
+    const { now, plan } = this.#model;
+    const policy = hasPolicy ? policyOf(plan, this.#history, this.#expiry, isSoft) : undefined;
+    const operation = resolved({ ...requested, policy }, '', now, LATEST_VERSION);
+    const { state, results } = runOn(this.#rows, this.#state, now, operation);
+    const result = results[0] as OperationResult;
+    must('verdict', () =>
+      equal(result.type, expected, `${operation.type} in step ${this.#step}: ${result.type}`),
+    );
+    this.#seen.add(`${operation.type}: ${result.type}`);
+    // The origin sees only a summary of the value.
+    if (operation.key === undefined) {
+      const own = applyOperation(valueIn(this.#state), operation, now);
+      const view = ({ value, ...rest }: OperationResult) => [rest, admissionOf(value, now), value.ttl];
+      must('replay', () => deepStrictEqual(view(result), view(Object.assign(own, { time: now }))));
+    }
+    this.#state = decodeState(encodeState(state));
+    must('encoding', () => deepStrictEqual(this.#state, state));
+  }
+
+  /** A period may be missing once it has been final for its retention. */
+  #compareLines(): void {
+    const model = this.#model;
+    const rows = Map.groupBy(
+      usageOf(this.#state, model.now),
+      ({ calendar, end }) => `${calendar.split('/', 2).join('/')} ${end}`,
+    );
+    for (const period of model.periods) {
+      const [name, held] = [nameOf(period), model.heldIn((one) => one === period)];
+      const actual = rows.get(name) ?? [];
+      rows.delete(name);
+      if (held > 0) this.#heldAt.set(name, model.now);
+      const finalAt = Math.max(period.end, this.#heldAt.get(name) ?? 0);
+      if (actual.length === 0 && model.now > finalAt + this.#history * LENGTHS[period.unit]) {
+        this.#seen.add('a period was dropped');
+        continue;
+      }
+      const lines = actual.map((row) => `${row.plan} ${row.included}/${row.credited}/${row.over}`);
+      const expected = [...period.lines].map(
+        ([plan, line]) => `${plan} ${line.included}/${line.credited}/${line.over}`,
+      );
+      equal(`${name}: ${lines}, ${actual.at(-1)?.held} held`, `${name}: ${expected}, ${held} held`);
+    }
+    equal([...rows.keys()].join(), '');
+  }
+}
+
+/** Throws a Violation at the first difference. Adds the cases that came up to `seen`. */
+export function compareAccounts(seed: number, seen = new Set<string>()): void {
+  const run = new Run(seed, seen);
+  for (let step = 0; step < STEPS; step += 1) run.step();
+}
