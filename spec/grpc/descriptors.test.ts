@@ -1,7 +1,8 @@
 import { hash } from 'node:crypto';
 import test from 'ava';
 import { nameFromBytes } from '../../src/api/names.ts';
-import { counterName, namePart } from '../../src/grpc/descriptors.ts';
+import { counterName } from '../../src/grpc/descriptors.ts';
+import { namePart } from '../../src/policy/patterns.ts';
 
 type Entry = readonly [key: string, value: string | Buffer];
 

@@ -70,6 +70,12 @@ test('a node says what to do when a reload turns on history, or changes the bill
   reloader.close();
 });
 
+test('quorate policies check shows the name of a policy as counters spell it', async (t) => {
+  const file = await fileWith(t, '5\n  login: { name: "e/ip=*/path=/login", expire: 1h }');
+  const { output } = await quorate('policies', 'check', file, 'e/ip=1/path=%2Flogin');
+  t.true(output.includes('has the policy login (name "e/ip=*/path=%2Flogin", mode enforce)'), output);
+});
+
 test('quorate policies check shows what each name gets, or the line of a mistake', async (t) => {
   const valid = await quorate('policies', 'check', await fileWith(t, '5'), 'ab', 'b');
   t.is(valid.code, 0);

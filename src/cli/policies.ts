@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import { boundsJson } from '../policy/bounds.ts';
 import { type ParsedAssignment, type Phase, parseAssignment, phaseAt } from '../policy/parsed-assignment.ts';
-import { type DefinedPolicy, type Policies, planBounds } from '../policy/policies.ts';
+import { type DefinedPolicy, type Policies, planBounds, ruleOf } from '../policy/policies.ts';
 import { billingWarning, loadPolicies } from '../policy/reload.ts';
 import { customersOf, printable } from './customers.ts';
 import { formatCounters, table } from './output.ts';
@@ -46,9 +46,11 @@ interface Impact {
 async function impactOf(policies: Policies, nodes: Targets): Promise<Impact> {
   const impact: Impact = { checked: 0, broken: [], ignored: [], warnings: [] };
   // A shadow policy never rejects a write, so it can't break a counter.
-  for (const policy of policies.all.filter(({ mode }) => mode !== 'shadow'))
-    for await (const { name, mode, plan, assignment, bill } of customersOf(nodes, policy.prefix)) {
-      if (policies.match(name) !== policy) continue;
+  const enforced = policies.all.filter(({ mode }) => mode !== 'shadow');
+  for (const prefix of new Set(enforced.map((policy) => policy.prefix)))
+    for await (const { name, mode, plan, assignment, bill } of customersOf(nodes, prefix)) {
+      const policy = policies.match(name);
+      if (policy?.prefix !== prefix) continue;
       impact.checked += 1;
       // A node of version 1.1 doesn't tell its billing unit.
       const warning = bill === undefined ? null : billingWarning(mode === 'shadow' ? null : bill, policy);
@@ -89,7 +91,8 @@ function formatImpact({ checked, broken, ignored, warnings }: Impact): string[] 
 function matchOf(policies: Policies, name: string) {
   const policy = policies.match(name) ?? policies.matchShadow(name);
   if (policy === null) return { name, policy };
-  const { prefix, mode, defaultPlan } = policy;
+  const { mode, defaultPlan } = policy;
+  const [field, text] = ruleOf(policy);
   const plans = policy.plans
     .keys()
     .map((plan) => [plan, boundsJson(planBounds(policy, policy.fieldsOf(plan) ?? {}))] as const);
@@ -97,7 +100,8 @@ function matchOf(policies: Policies, name: string) {
   return {
     name,
     policy: policy.name,
-    prefix,
+    prefix: field === 'prefix' ? text : undefined,
+    pattern: field === 'name' ? text : undefined,
     mode,
     default: defaultPlan,
     plans: Object.fromEntries(plans),
@@ -107,6 +111,7 @@ function matchOf(policies: Policies, name: string) {
 
 function formatMatch(match: ReturnType<typeof matchOf>): string {
   if (match.policy === null) return `${match.name} has no policy`;
+  const rule = `${match.pattern === undefined ? 'prefix' : 'name'} ${JSON.stringify(match.pattern ?? match.prefix)}`;
   const rows = Object.entries(match.plans).map(([plan, bounds]) => [
     '',
     plan === match.default ? `${plan} (default)` : plan,
@@ -115,7 +120,7 @@ function formatMatch(match: ReturnType<typeof matchOf>): string {
       .join(' '),
   ]);
   return [
-    `${match.name} has the policy ${match.policy} (prefix ${JSON.stringify(match.prefix)}, mode ${match.mode})`,
+    `${match.name} has the policy ${match.policy} (${rule}, mode ${match.mode})`,
     table(rows),
     ...(match.default === null ? ['  There is no default, so it needs an assignment.'] : []),
     ...(match.shadow === undefined ? [] : [`  The shadow policy ${match.shadow} runs beside it.`]),

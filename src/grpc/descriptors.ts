@@ -1,9 +1,10 @@
 /** Translates Envoy's descriptors into counter names and limits. See docs/envoy.md. */
 import { isUtf8 } from 'node:buffer';
-import { hash } from 'node:crypto';
 import { type Bounds, boundsAt } from '../counter/limits/bounds.ts';
-import { MAX_DESCRIPTOR_PART_BYTES, MAX_NAME_BYTES } from '../limits.ts';
+import { MAX_NAME_BYTES } from '../limits.ts';
 import { boundsFrom } from '../policy/bounds.ts';
+import { digestOf, filled, namePart, valuesIn } from '../policy/patterns.ts';
+import type { Policies } from '../policy/policies.ts';
 
 /** As proto-loader decodes rate-limit.proto with `defaults: true, longs: BigInt`. */
 export interface Descriptor {
@@ -54,20 +55,24 @@ export function overrideBounds({ requestsPerUnit, unit }: Override, now: number)
  *
  * @param domain The result of `namePart`.
  */
-export function counterName(domain: string, entries: Descriptor['entries']): string {
+export function counterName(
+  domain: string,
+  entries: Descriptor['entries'],
+  policies: Policies | null = null,
+): string {
   const name = [domain, ...entries.map(({ key, value }) => `${namePart(key)}=${namePart(value)}`)].join('/');
-  return Buffer.byteLength(name) <= MAX_NAME_BYTES ? name : shortened(Buffer.from(name));
+  if (Buffer.byteLength(name) <= MAX_NAME_BYTES) return name;
+  const pattern = policies?.match(name)?.pattern;
+  if (pattern === undefined) return shortened(Buffer.from(name));
+  // Cutting the name would let an end user escape its policy with a long value.
+  const values = valuesIn(name);
+  return filled(pattern, (at) => shortValue(values[at] as string));
 }
 
-/** A domain, key or value as it appears in a name. */
-export function namePart(bytes: Buffer): string {
-  if (bytes.length > MAX_DESCRIPTOR_PART_BYTES || !isUtf8(bytes)) return digestOf(bytes);
-  return bytes.toString().replace(/[%/=]/g, encodeURIComponent);
-}
-
-/** 128 bits of SHA-256. No other part contains `=`, so none can pass for a digest. */
-function digestOf(bytes: Buffer): string {
-  return `sha256=${hash('sha256', bytes).slice(0, 32)}`;
+/** An escaped value, or its digest if that is shorter. */
+function shortValue(value: string): string {
+  const digest = digestOf(Buffer.from(decodeURIComponent(value)));
+  return digest.length < Buffer.byteLength(value) ? digest : value;
 }
 
 /** Keeps the start, which selects the policy and the permissions. */

@@ -17,7 +17,8 @@ import type { Policy } from '../counter/limits/policy.ts';
 import { type Add, plainAdd } from '../counter/ops/add.ts';
 import { MAX_ALL_OR_NOTHING, MAX_DESCRIPTORS_PER_CALL } from '../limits.ts';
 import { quote } from '../observe/quote.ts';
-import { counterName, type Descriptor, namePart, overrideBounds } from './descriptors.ts';
+import { namePart } from '../policy/patterns.ts';
+import { counterName, type Descriptor, overrideBounds } from './descriptors.ts';
 import {
   bareVerdict,
   Code,
@@ -144,7 +145,7 @@ function hitsOf(
   const hits: Hit[] = [];
   for (const descriptor of descriptors) {
     const { entries, limit, isNegativeHits } = descriptor;
-    const counter = counterName(prefix, entries);
+    const counter = counterName(prefix, entries, service.policies);
     const policy = service.policyOf(counter);
     const bounds = limit === null || policy !== null ? UNBOUNDED : overrideBounds(limit, service.now);
     if (bounds === null)

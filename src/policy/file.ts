@@ -19,7 +19,17 @@ import { explain } from '../observe/explain.ts';
 import { quote } from '../observe/quote.ts';
 import { FIELDS, type Fields, fieldsJson, OVERRIDES, PLAN_FIELDS, parseFields } from './fields.ts';
 import { NAME, overridden } from './parsed-assignment.ts';
-import { type Definition, Policies, type PolicyFile, planBounds } from './policies.ts';
+import { ambiguity, filled, parsePattern, patternText, shapeOf, valuesIn } from './patterns.ts';
+import {
+  type DefinedPolicy,
+  type Definition,
+  isNamed,
+  type Named,
+  Policies,
+  type PolicyFile,
+  planBounds,
+  ruleOf,
+} from './policies.ts';
 import { InvalidBounds } from './syntax.ts';
 
 type Path = readonly PropertyKey[];
@@ -52,6 +62,15 @@ const IN_PLAN = [...new Set([...OVERRIDES, ...PLAN_FIELDS])];
 /** Their values are left to the parser of the query parameters. */
 const planFields = Object.fromEntries(IN_PLAN.map(({ name }) => [name, z.unknown().optional()]));
 
+const counterName = (field: string, example: string) =>
+  z
+    .string(expecting(field, `a string like ${example}`))
+    .refine(
+      (text) => text.isWellFormed() && Buffer.byteLength(text) <= MAX_NAME_BYTES,
+      `${field} must be at most ${MAX_NAME_BYTES} bytes of UTF-8`,
+    )
+    .optional();
+
 const FILE = z.strictObject(
   { policies: byName('policies') },
   'the file must be a mapping with the field policies',
@@ -59,12 +78,8 @@ const FILE = z.strictObject(
 const PLAN = z.strictObject(planFields, 'a plan must be a mapping like { limit: 1000/month }');
 const POLICY = z.strictObject(
   {
-    prefix: z
-      .string(expecting('prefix', 'a string like "api:"'))
-      .refine(
-        (text) => text.isWellFormed() && Buffer.byteLength(text) <= MAX_NAME_BYTES,
-        `prefix must be at most ${MAX_NAME_BYTES} bytes of UTF-8`,
-      ),
+    prefix: counterName('prefix', '"api:"'),
+    name: counterName('name', '"edge/user=*"'),
     expire: z.string(expecting('expire', 'never or a duration like 1h')),
     mode: z.enum(POLICY_MODES, expecting('mode', `one of ${POLICY_MODES.join(', ')}`)).default('enforce'),
     default: z.string(expecting('default', 'the name of a plan')).optional(),
@@ -72,7 +87,7 @@ const POLICY = z.strictObject(
     plans: byName('plans').optional(),
     ...planFields,
   },
-  'a policy must be a mapping with prefix and expire',
+  'a policy must be a mapping with prefix or name, and expire',
 );
 
 /** Throws an error whose message starts with the line of the first mistake, like `line 3: `. */
@@ -185,48 +200,103 @@ function checkName(name: string, path: Path): void {
 }
 
 function definitionsOf(json: unknown): Definition[] {
-  const byPrefix = new Map<string, Definition>();
+  const byRule = new Map<string, Definition>();
   let plans = 0;
   for (const [name, written] of Object.entries(checked(FILE, json, []).policies)) {
     const path = ['policies', name];
     const definition = definitionOf(name, written, path);
-    // A shadow policy may share its prefix with the one that it is meant to replace.
-    const slot = `${definition.mode === 'shadow'} ${definition.prefix}`;
-    const other = byPrefix.get(slot);
+    const [field, text] = ruleOf(definition);
+    // A shadow policy may share its rule with the one that it is meant to replace.
+    const slot = `${definition.mode === 'shadow'} ${field} ${text}`;
+    const other = byRule.get(slot);
     if (other !== undefined)
       throw new Mistake(
-        [...path, 'prefix'],
-        `the policy ${other.name} already has the prefix ${quote(other.prefix)}`,
+        [...path, field],
+        `the policy ${other.name} already has the ${field} ${quote(text)}, so ${name} cannot have it too`,
       );
-    byPrefix.set(slot, definition);
+    byRule.set(slot, definition);
     plans += definition.plans.size;
-    if (byPrefix.size > MAX_POLICIES)
+    if (byRule.size > MAX_POLICIES)
       throw new Mistake(path, `a file may have at most ${MAX_POLICIES} policies`);
     if (plans > MAX_PLANS) throw new Mistake(path, `a file may have at most ${MAX_PLANS} plans`);
   }
-  const definitions = [...byPrefix.values()];
+  const definitions = [...byRule.values()];
+  const named = definitions.filter(isNamed);
+  for (const group of Map.groupBy(named, ({ pattern }) => shapeOf(pattern)).values()) checkAmbiguity(group);
   checkShadowPlans(definitions);
   return definitions;
+}
+
+/**
+ * Two names that overlap, of which neither is more specific, need a third for just what they share. Shadow policies count
+ * too, so that enforcing one is safe, but can't settle it for enforced ones.
+ */
+function checkAmbiguity(sameShape: readonly Named<Definition>[]): void {
+  const byText = Map.groupBy(sameShape, ({ pattern }) => patternText(pattern));
+  for (const [at, later] of sameShape.entries())
+    for (const earlier of sameShape.slice(0, at)) {
+      const both = ambiguity(earlier.pattern, later.pattern);
+      if (both === null) continue;
+      const text = patternText(both);
+      const hasShadow = earlier.mode === 'shadow' || later.mode === 'shadow';
+      if (byText.get(text)?.some(({ mode }) => hasShadow || mode !== 'shadow')) continue;
+      throw new Mistake(
+        ['policies', later.name, 'name'],
+        `the policies ${earlier.name} and ${later.name} are ambiguous: both match ${JSON.stringify(text)}, and neither is more specific. Add a policy with that name`,
+      );
+    }
 }
 
 /** A counter has one assignment, so a shadow policy can only judge the customers whose plans it has too. */
 function checkShadowPlans(definitions: readonly Definition[]): void {
   const policies = new Policies({ definitions, digest: '' });
-  for (const { name, prefix, mode, plans } of definitions) {
-    const enforced = mode === 'shadow' ? policies.match(prefix) : null;
-    const missing = enforced?.plans.keys().find((plan) => plan !== ONLY_PLAN && !plans.has(plan));
-    if (missing !== undefined)
-      throw new Mistake(
-        ['policies', name, 'plans'],
-        `the shadow policy ${name} runs beside ${enforced?.name} and shares its assignments, so it needs the plan ${missing} too`,
-      );
-  }
+  const named = policies.all.filter(isNamed);
+  for (const shadow of policies.all.filter(({ mode }) => mode === 'shadow'))
+    for (const counter of samplesOf(shadow, named)) {
+      const enforced = policies.matchShadow(counter) === shadow ? policies.match(counter) : null;
+      const missing = enforced?.plans.keys().find((plan) => plan !== ONLY_PLAN && !shadow.plans.has(plan));
+      if (missing !== undefined)
+        throw new Mistake(
+          ['policies', shadow.name, 'plans'],
+          `the shadow policy ${shadow.name} runs beside ${enforced?.name} and shares its assignments, so it needs the plan ${missing} too`,
+        );
+    }
+}
+
+/** Stands for a value or a key that no rule mentions. */
+const OTHER = '\0';
+
+/** Names among which there is one for each enforced policy that `shadow` can run beside. */
+function samplesOf({ prefix, pattern }: Definition, named: readonly Named<DefinedPolicy>[]): string[] {
+  if (pattern !== undefined) return [filled(pattern, () => OTHER)];
+  const values = valuesIn(prefix + OTHER);
+  const wider = named.filter((one) => one.fixedLength < prefix.length && prefix.startsWith(one.prefix));
+  return [
+    `${prefix}${OTHER}/${OTHER}=`,
+    ...wider.map((one) => filled(one.pattern, (at) => values[at] ?? OTHER)),
+  ];
+}
+
+/** The `prefix` and `pattern` of a definition. */
+function matcherOf(
+  { prefix, name }: z.output<typeof POLICY>,
+  path: Path,
+): Pick<Definition, 'prefix' | 'pattern'> {
+  if (prefix !== undefined && name === undefined) return { prefix };
+  if (prefix !== undefined || name === undefined)
+    throw new Mistake(
+      [...path, 'name'],
+      'a policy must have either prefix, like "api:", or name, like "edge/user=*"',
+    );
+  const pattern = within([...path, 'name'], () => parsePattern(name));
+  return { prefix: pattern.keys[0] as string, pattern };
 }
 
 function definitionOf(name: string, json: unknown, path: Path): Definition {
   checkName(name, path);
   const written = checked(POLICY, json, path);
-  const { prefix, mode } = written;
+  const matcher = matcherOf(written, path);
+  const { mode } = written;
   const expiry = within([...path, 'expire'], () => FIELDS.expire.parse(written.expire, 'expire'));
   const shared = within(path, () => parseFields(written, IN_PLAN));
   const plans = new Map<string, Fields>();
@@ -257,7 +327,7 @@ function definitionOf(name: string, json: unknown, path: Path): Definition {
     );
   const bill = billingUnit !== null && billingUnit !== units.at(-1) && { bill: billingUnit };
   const texts = plans.entries().map(([plan, fields]) => [plan, JSON.stringify(fieldsJson(fields))] as const);
-  return { name, prefix, mode, expiry, billingUnit, defaultPlan, plans: new Map(texts), ...bill };
+  return { name, ...matcher, mode, expiry, billingUnit, defaultPlan, plans: new Map(texts), ...bill };
 }
 
 /** The units that all plans keep history for, shortest first. With any other, a change of plan would leave a gap in the invoices. */

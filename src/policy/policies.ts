@@ -15,15 +15,30 @@ import {
   phaseAt,
   planIn,
 } from './parsed-assignment.ts';
+import { fixedLength, type Pattern, PatternIndex, patternText, wildcardsIn } from './patterns.ts';
 import { InvalidBounds } from './syntax.ts';
 
 export interface Definition extends Omit<Policy, 'resolve'> {
+  /** The names of all its counters start with this. */
   readonly prefix: string;
+  /** The file's `name`, if it has that instead of `prefix`. */
+  readonly pattern?: Pattern | undefined;
   readonly defaultPlan: string | null;
   /** The billing unit if it isn't the default. Only this is in the digest, which must match that of version 1.1 otherwise. */
   readonly bill?: Policy['billingUnit'];
   /** Each plan's own and inherited fields, as JSON. Receiving thousands of parsed plans would stall the event loop. */
   readonly plans: ReadonlyMap<string, string>;
+}
+
+export type Named<D extends Definition> = D & { readonly pattern: Pattern };
+
+export function isNamed<D extends Definition>(definition: D): definition is Named<D> {
+  return definition.pattern !== undefined;
+}
+
+/** The field of the file that selects the policy's counters, and its canonical value. */
+export function ruleOf({ prefix, pattern }: Definition): readonly [field: 'prefix' | 'name', text: string] {
+  return pattern === undefined ? ['prefix', prefix] : ['name', patternText(pattern)];
 }
 
 /** A valid file, as plain data that can be passed between threads. */
@@ -55,33 +70,33 @@ export function planBounds({ mode, expiry }: Pick<Policy, 'mode' | 'expiry'>, fi
 export class Policies {
   readonly digest: string;
   readonly all: readonly DefinedPolicy[];
-  readonly #enforced: Branch | undefined;
-  readonly #shadows: Branch | undefined;
+  readonly #enforced: Rules;
+  readonly #shadows: Rules;
   #cached = 0;
 
   constructor({ definitions, digest }: PolicyFile) {
     this.digest = digest;
     this.all = definitions.map((definition) => new DefinedPolicy(definition, () => this.#makeRoom()));
-    const { enforced, shadows } = Object.groupBy(this.all, ({ mode }) =>
+    const { enforced = [], shadows = [] } = Object.groupBy(this.all, ({ mode }) =>
       mode === 'shadow' ? 'shadows' : 'enforced',
     );
-    this.#enforced = enforced && branchOf(enforced, 0);
-    this.#shadows = shadows && branchOf(shadows, 0);
+    this.#enforced = rulesOf(enforced);
+    this.#shadows = rulesOf(shadows);
   }
 
   get planCount(): number {
     return this.all.reduce((sum, { plans }) => sum + plans.size, 0);
   }
 
-  /** The policy with the longest prefix of `name`, apart from those in shadow mode. */
+  /** The most specific policy for `name`, apart from those in shadow mode. */
   match(name: string): DefinedPolicy | null {
-    return longestIn(this.#enforced, name);
+    return bestIn(this.#enforced, name);
   }
 
-  /** The shadow policy with the longest prefix of `name`, unless that of `match` is longer. */
+  /** The most specific shadow policy for `name`, unless that of `match` is more specific. */
   matchShadow(name: string): DefinedPolicy | null {
-    const shadow = longestIn(this.#shadows, name);
-    return shadow !== null && shadow.prefix.length >= (this.match(name)?.prefix.length ?? 0) ? shadow : null;
+    const shadow = bestIn(this.#shadows, name);
+    return shadow !== null && moreSpecific(shadow, this.match(name)) === shadow ? shadow : null;
   }
 
   /** The policies share one budget, since most of the customers usually belong to one of them. */
@@ -91,6 +106,33 @@ export class Policies {
     for (const policy of this.all) policy.clearCache();
     this.#cached = 1;
   }
+}
+
+interface Rules {
+  readonly prefixes: Branch | undefined;
+  readonly names: PatternIndex<Named<DefinedPolicy>> | undefined;
+}
+
+function rulesOf(policies: readonly DefinedPolicy[]): Rules {
+  const named = policies.filter(isNamed);
+  const others = policies.filter((policy) => !isNamed(policy));
+  return {
+    prefixes: others.length === 0 ? undefined : branchOf(others, 0),
+    names: named.length === 0 ? undefined : new PatternIndex(named),
+  };
+}
+
+function bestIn({ prefixes, names }: Rules, name: string): DefinedPolicy | null {
+  const prefixed = longestIn(prefixes, name);
+  const named = names?.match(name) ?? null;
+  return named === null ? prefixed : moreSpecific(named, prefixed);
+}
+
+/** Of two policies that match the same name. `a` wins a tie. */
+function moreSpecific(a: DefinedPolicy, b: DefinedPolicy | null): DefinedPolicy {
+  if (b === null) return a;
+  if (a.fixedLength !== b.fixedLength) return a.fixedLength > b.fixedLength ? a : b;
+  return a.wildcards <= b.wildcards ? a : b;
 }
 
 /** A node of a radix tree. Its children are keyed by the first character of their labels. */
@@ -128,6 +170,11 @@ function branchOf(policies: readonly DefinedPolicy[], from: number): Branch {
 export class DefinedPolicy implements Policy, Definition {
   readonly name: string;
   readonly prefix: string;
+  readonly pattern: Pattern | undefined;
+  /** How many characters at the start of a name it spells out. */
+  readonly fixedLength: number;
+  /** Infinity for a prefix, which any number of values can follow. */
+  readonly wildcards: number;
   readonly mode: Policy['mode'];
   readonly expiry: Expiry;
   readonly billingUnit: Policy['billingUnit'];
@@ -143,7 +190,11 @@ export class DefinedPolicy implements Policy, Definition {
 
   constructor(definition: Definition, makeRoom: () => void) {
     this.name = definition.name;
-    this.prefix = definition.prefix;
+    const { prefix, pattern } = definition;
+    this.prefix = prefix;
+    this.pattern = pattern;
+    this.fixedLength = pattern === undefined ? prefix.length : fixedLength(pattern);
+    this.wildcards = pattern === undefined ? Infinity : wildcardsIn(pattern);
     this.mode = definition.mode;
     this.expiry = definition.expiry;
     this.billingUnit = definition.billingUnit;
@@ -219,7 +270,7 @@ export class DefinedPolicy implements Policy, Definition {
     const found = this.explain(phase, now);
     return 'bounds' in found
       ? { policy: this.name, name, bounds: found.bounds }
-      : this.#unusable(name, found.mode, parsed.overrides.blocked);
+      : this.#unusable(name, found.mode, phase.overrides.blocked);
   }
 
   #unusable(name: string | null, mode: 'no plan' | 'plan unknown', blocked?: boolean): Plan {

@@ -109,7 +109,7 @@ export function gatewayRequestOf({
   if (policy === null && add.limits.length === 0 && service.shadowOf(prefix) === null)
     throw invalid('Quorate-Limit requires limit or rate, like limit=100/1m, unless the counter has a policy');
   const counter = id === '' ? prefix : withId(prefix, id);
-  // An ID that completes a longer prefix would let the end user choose a policy.
+  // An ID that completes a more specific rule would let the end user choose a policy.
   const isValid = counter !== null && (id === '' || service.policyOf(counter) === policy);
   const status = Number(options.get(STATUS) ?? 429);
   return {
