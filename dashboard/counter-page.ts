@@ -309,9 +309,11 @@ function metersTable(meters: readonly Meter[]): Child {
   return textTable(LIMIT_HEADINGS, meters.map(cells));
 }
 
-function planSection({ plan, planUnknown, meters, periods }: Details): Child {
+function planSection({ plan, planUnknown, meters, periods, credits }: Details): Child {
   if (plan === null) return null;
   const limits = meters.filter(({ inPlan }) => inPlan);
+  const facts = factsOf(plan, Date.now());
+  if (credits !== undefined) facts.push(['Credits left', digits(credits)]);
   const { isExhausted, text } = planUnknown ? UNKNOWN_PLAN : verdictOf(plan, limits, periods);
   return [
     h('h3', {}, 'Plan'),
@@ -319,7 +321,7 @@ function planSection({ plan, planUnknown, meters, periods }: Details): Child {
     h(
       'dl',
       {},
-      factsOf(plan, Date.now()).map(([label, value]) => [h('dt', {}, label), h('dd', {}, value)]),
+      facts.map(([label, value]) => [h('dt', {}, label), h('dd', {}, value)]),
     ),
     limits.length === 0 ? null : metersTable(limits),
   ];

@@ -262,6 +262,6 @@ function mayBeApplied({ status, code, isSent, headers }: Reply): boolean {
 
 const NOT_TRIED = [401, 403, 408, 503];
 /** These depend on the node's policies, which may have been different for an earlier attempt. */
-const RULED_OUT = ['bad-request', 'no-policy', 'no-history', 'policy-conflict'];
+const RULED_OUT = ['bad-request', 'no-policy', 'policy-conflict'];
 /** A proxy can time out or cancel a request that it has forwarded, or strip the headers of a node's response. */
 const MAY_BE_FORWARDED = [408, 409, 499];

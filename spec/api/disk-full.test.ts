@@ -2,10 +2,14 @@
 import test from 'ava';
 import { executeUnlessCreating, spareKeys } from '../../src/api/disk-full.ts';
 import type { Request, Result, WriteRequest } from '../../src/api/execute.ts';
-import type { Operation } from '../../src/counter/operation.ts';
+import { grantKey, withKey } from '../../src/api/keys.ts';
+import { NO_EXPIRY } from '../../src/counter/accounts/credits.ts';
+import type { AnyOperation, Operation } from '../../src/counter/operation.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
+import { ERASE } from '../../src/counter/ops/erase.ts';
 import { GET_HOLD } from '../../src/counter/ops/get-hold.ts';
+import { REVOKE } from '../../src/counter/ops/revoke.ts';
 import { ApiCluster, all, COMMIT, EXTEND, keyed, keyOf, onHold, part, place, VOID } from './cluster.ts';
 
 /** Runs `earlier` while there is space. `send` then uses a follower with a full disk. */
@@ -108,4 +112,32 @@ test('those keys are bounded, and writes that change no plan cannot use up the s
   t.deepEqual(outcomes('pro', 'a', 'b', 'a'), ['counted', 'full', 'counted']);
   t.deepEqual([...outcomes('free', 'c', 'c'), ...outcomes('pro', 'd')], ['counted', 'counted', 'counted']);
   t.deepEqual(outcomes('free', 'e', 'c'), ['full', 'counted']);
+});
+
+const onGrant = (counter: string, id: string, operation: AnyOperation): Request => ({
+  type: 'operations',
+  counter,
+  operations: [withKey(operation, grantKey(id))],
+});
+const GRANT = { type: 'grant', amount: 5n, expires: NO_EXPIRY } as const;
+
+test('grants have a share of their own, even on a new counter, and their retries and revocations need none', (t) => {
+  const { send, spare } = setUp();
+  Object.assign(spare, { credits: 2, planChanges: 0, others: 0 });
+  const outcomes = ['a', 'a', 'b', 'c', 'b'].map((id) => send(onGrant('x', id, GRANT)));
+  t.deepEqual(outcomes, ['counted', 'counted', 'counted', 'full', 'counted']);
+  t.deepEqual(
+    ['a', 'b', 'b', 'c'].map((id) => send(onGrant('x', id, REVOKE))),
+    ['counted', 'counted', 'counted', 'full'],
+  );
+});
+
+test('a delete that leaves credits frees nothing, but an erase does', (t) => {
+  const { send, spare } = setUp(plain('x', ONE), onGrant('x', 'a', GRANT));
+  Object.assign(spare, { planChanges: 0, others: 1 });
+  t.deepEqual(
+    ['k1', 'k2'].map((key) => send(keyed('x', DELETE, keyOf(key)))),
+    ['counted', 'full'],
+  );
+  t.is(send(keyed('x', ERASE, keyOf('k3'))), 'counted');
 });

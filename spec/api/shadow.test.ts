@@ -231,6 +231,17 @@ test('a hold is judged when it is placed, and charged when it is committed', asy
   t.like(decisions('a'), { admitted: 2, 'over-limit': 1 });
 });
 
+test('an erase resets the shadow counter, although it leaves no plan to judge by', async (t) => {
+  const { send, decisions } = await start(t, `policies:${SHADOWS}`);
+  const path = pathOf('planless=1');
+  for (const _round of [1, 2]) {
+    await send(`PUT ${path}/plan`, '{"plan": "pro"}', OPS);
+    await send(`POST ${path}`, '1');
+    await send(`DELETE ${path}?erase`, '', OPS);
+  }
+  t.like(decisions('planless', 'pro'), { admitted: 2, 'over-limit': 0 });
+});
+
 test('before cluster version 1.2, it judges nothing', async (t) => {
   const { send, decisions } = await start(t, DAILY, { clusterVersion: V1_1 });
   t.is((await send(`POST ${pathOf('a=1')}`, '9')).status, 200);

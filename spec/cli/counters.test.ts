@@ -163,6 +163,7 @@ test.serial('bash completes commands, options and counter names', async (t) => {
   await fetch(`${url}/counter/api:acme`, { method: 'POST', body: '1' });
   t.deepEqual(complete('plan', 'show', 'api', ':', 'a'), ['acme']);
   t.deepEqual(complete('plan', 'set', 'api', ':'), ['acme']);
+  t.deepEqual(complete('credits', 'grant', 'api', ':'), ['acme']);
   t.deepEqual(complete('get', 'x', '--l'), ['--local']);
 });
 

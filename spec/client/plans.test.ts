@@ -217,6 +217,21 @@ test.serial('usage and the report have what was used before a reset', async (t) 
   );
 });
 
+test.serial(
+  'a grant that is delivered to every node counts once, and concurrent adds use exactly its credits',
+  async (t) => {
+    const deliveries = cluster.nodes.map((node) =>
+      clientOf([...new Set([node, outdated])]).grantCredits('api:g', 'pi_1', 5),
+    );
+    await Promise.all(deliveries);
+    t.like(await quorate.credits('api:g'), { left: 5n });
+    const results = await Promise.allSettled(burst('api:g', 20));
+    t.is(results.filter(({ status }) => status === 'fulfilled').length, 15);
+    t.like(await quorate.revokeCredits('api:g', 'pi_1'), { revoked: 0n, left: 0n });
+    t.like((await quorate.usage('api:g')).periods, [{ included: 10n, credited: 5n, over: 0n }]);
+  },
+);
+
 test.serial('quorate plan explains a rejection, and lifts it', async (t) => {
   const { output } = await run('plan show api:r/1');
   t.regex(output, /^Blocked: the limit of 10\/year is used up until \d{4}-01-01 00:00:00 UTC/);

@@ -283,11 +283,14 @@ test('the cap on closed periods drops none with lines', (t) => {
 test('plans beyond MAX_LINES share the last line, which is reported', (t) => {
   const plans = Array.from({ length: MAX_LINES + 1 }, (_, at) => `p${at}: {}`);
   const customer = new Customer(`expire: never, history: 1, limit: 100/month, plans: { ${plans} }`);
+  const reported: string[] = [];
+  Object.assign(customer.rows, { sharedLine: (_: string, plan: string) => reported.push(plan) });
   for (const at of plans.keys()) {
     customer.assign({ plan: `p${at}` });
     customer.add(1);
   }
   t.deepEqual(customer.lines.slice(-2), ['p14 1/0/0', 'p15 2/0/0']);
+  t.deepEqual(reported, ['p16']);
 });
 
 for (const change of ['assignment', 'delete', 'commit'])

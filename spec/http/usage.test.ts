@@ -68,6 +68,12 @@ const CLOSED = {
   held: '0',
   open: false,
   final: true,
+  plan: 'free',
+  used: '3',
+  included: '3',
+  credited: '0',
+  over: '0',
+  retained: true,
 };
 
 test('a report selects periods by prefix, unit, instant and end', async (t) => {
@@ -84,7 +90,7 @@ test('a report selects periods by prefix, unit, instant and end', async (t) => {
   await add('api:a', 4);
   t.deepEqual(
     await rows(JANUARY),
-    ['api:', 'api:a'].map((name) => ({ name, plan: 'free', ...CLOSED, used: '3' })),
+    ['api:', 'api:a'].map((name) => ({ name, ...CLOSED })),
   );
   t.deepEqual(await found('at=2027-02-01T01:00:00%2B01:00'), ['api:a 4', 'api:b 3']);
   t.deepEqual(await found('at=2027-01-14'), ['api: 3', 'api:a 3']);
@@ -166,7 +172,7 @@ test("a counter's period is final only once the cluster has finalized, which lat
   t.like((await usage('api:a')).periods, [{ open: false, final: false }]);
   fails = false;
   for (let reads = 0; reads < 2; reads += 1)
-    t.deepEqual(await usage('api:a'), { name: 'api:a', plan: 'free', periods: [{ ...CLOSED, used: '3' }] });
+    t.deepEqual(await usage('api:a'), { name: 'api:a', plan: 'free', periods: [CLOSED] });
   t.is(service.calls.filter((call) => call === 'finalize').length, 2);
 });
 
@@ -175,12 +181,65 @@ test('CSV quotes names, and keeps a spreadsheet from running them', async (t) =>
   for (const name of ["'=1", '=1', '@a,"b"', 'c\nd'])
     await add(`${encodeURIComponent(name)}?limit=9/month`, 1);
   const lines = ["''=1", "'=1", `"'@a,""b"""`, '"c\nd"'].map(
-    (name) => `${name},,month,UTC,${CLOSED.start},${CLOSED.end},1,0,true,false\n`,
+    (name) => `${name},,month,UTC,${CLOSED.start},${CLOSED.end},1,0,true,false,1,0,0,false\n`,
   );
   t.is(
     await send('GET', '/usage?format=csv'),
-    `name,plan,unit,zone,start,end,used,held,open,final\n${lines.join('')}`,
+    `name,plan,unit,zone,start,end,used,held,open,final,included,credited,over,retained\n${lines.join('')}`,
   );
+});
+
+test('a refund is a negative number in CSV, unlike a name that looks like one', async (t) => {
+  const { add, send } = await start(t);
+  await add('-1?limit=9/month', 1);
+  await add('api:a?min=-9', -4);
+  const [, name, refund] = (await send('GET', '/usage?format=csv')).split('\n');
+  t.regex(`${name}`, /^'-1,,month,/);
+  t.regex(`${refund}`, /^api:a,free,month,.*Z,-4,0,true,false,0,0,-4,true$/);
+});
+
+test("a period has a row per plan, and neither today's assignment nor today's file changes them", async (t) => {
+  const { service, clock, add, assign, send, rows, usage } = await start(t);
+  await add('api:a', 12);
+  assign('api:a', { plan: 'pro' });
+  await add('api:a', 5);
+  clock.now = MIDNIGHT + FINAL_AFTER_MS;
+  const periods = [
+    { ...CLOSED, used: '12', included: '10', over: '2' },
+    { ...CLOSED, plan: 'pro', used: '5', included: '5' },
+  ];
+  const changes = [
+    () => {},
+    () => assign('api:a', { plan: 'free', zone: 'Asia/Tokyo' }),
+    () => send('DELETE', '/counter/api:a'),
+    () => Object.assign(service, { policies: null }),
+  ];
+  for (const change of changes) {
+    await change();
+    t.deepEqual(
+      await rows(JANUARY),
+      periods.map((period) => ({ name: 'api:a', ...period })),
+    );
+    const own: (typeof CLOSED)[] = (await usage('api:a')).periods;
+    t.deepEqual(
+      own.filter(({ unit }) => unit === 'month'),
+      periods,
+    );
+  }
+  t.like(await rows('/usage?unit=day&at=2027-01-31'), [{ plan: null, used: '5' }]);
+});
+
+test('a period from before history was turned on has the current plan, and is not retained until a write', async (t) => {
+  const { service, add, assign, rows } = await start(t);
+  service.policies = parsePolicies(POLICIES.replace('history: 3', ''));
+  assign('api:a', { plan: 'pro' });
+  await add('api:a', 3);
+  service.policies = parsePolicies(POLICIES);
+  const found = async () =>
+    (await rows('/usage')).map((row) => `${row.unit} ${row.plan} ${row.included} ${row.retained}`).sort();
+  t.deepEqual(await found(), ['day null 3 false', 'month pro 3 false']);
+  await add('api:a', 0);
+  t.deepEqual(await found(), ['day null 3 true', 'month pro 3 true']);
 });
 
 test('the Accept header selects the format of a report, unless the query does', async (t) => {
@@ -228,7 +287,10 @@ test('quorate usage prints a table for a counter, and a report for a prefix', as
   clock.now = MIDNIGHT + FINAL_AFTER_MS;
   const usage = async (...args: string[]) =>
     (await quorate('usage', '--node', `127.0.0.1:${port}`, ...args)).output;
-  t.regex(await usage('api:a'), /^Plan: free\nUNIT .*\nmonth +UTC .* 3 +0 +final\n$/);
+  t.regex(
+    await usage('api:a'),
+    /^Plan: free\nPLAN +UNIT .*\nfree +month +UTC .* 3 +0 +3 +0 +0 +true +final\n$/,
+  );
   t.is(
     await usage('--prefix', 'api:', '--ended', '2027-01-01..2027-02-01'),
     await send('GET', `${JANUARY}&format=csv`),

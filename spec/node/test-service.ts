@@ -9,6 +9,7 @@ import type { Value } from '../../src/counter/value.ts';
 import { DEFAULT_MAX_ENTRIES, MAX_RETENTION_MS } from '../../src/limits.ts';
 import { Reachability, readinessOf, reportOf } from '../../src/membership/report.ts';
 import { type ServedNode, Service } from '../../src/node/service.ts';
+import type { Log } from '../../src/observe/log.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { PolicyMetrics } from '../../src/statistics/policy-metrics.ts';
 import { operationsText } from '../../src/trace/events.ts';
@@ -38,6 +39,8 @@ export interface TestServiceOptions extends Partial<NodeService> {
   readonly cluster?: TestCluster;
   readonly node?: NodeId;
   readonly maxKeys?: number;
+  /** Receives the events that the service logs, such as the audit trail of writes. */
+  readonly serviceLog?: Log;
   /** The time of the default cluster, in Unix milliseconds. By default it stands still, so that no TTL runs down. */
   readonly clock?: { readonly now: number };
   /** By default, the cluster ticks while a request waits for it. With this, only the test makes it tick. */
@@ -61,6 +64,7 @@ export class TestService extends Service<ServedNode> {
       cluster = new TestCluster([node], { clock }),
       ticksManually = false,
       maxKeys = DEFAULT_MAX_ENTRIES,
+      serviceLog = () => {},
       ...replaced
     } = options;
     const calls: string[] = [];
@@ -68,7 +72,7 @@ export class TestService extends Service<ServedNode> {
     super(servedNode(cluster, node, calls), {
       settings,
       store: cluster.testNode(node).store,
-      log: () => {},
+      log: serviceLog,
       policyMetrics: replaced.policyMetrics,
     });
     this.cluster = cluster;

@@ -8,6 +8,7 @@ import {
   changeIn,
   effectInScript,
   isEntryOperation,
+  isErase,
   kindOf,
   type Operation,
   policyRuleOf,
@@ -24,7 +25,7 @@ export function isAudited(operation: AnyOperation): operation is Operation {
   );
 }
 
-/** Logs the assignments, sets, deletes and changes of TTL in `request` that were applied, or may have been. */
+/** Logs the assignments, sets, deletes, erases and changes of TTL in `request` that were applied, or may have been. */
 export function auditWrites(
   log: Log,
   { counter, operations }: CounterWrite & { readonly type: 'operations' },
@@ -43,7 +44,8 @@ export function auditWrites(
     const previous = applied?.result.before?.toString();
     for (const operation of writesIn<Operation>(requested).filter(isAudited)) {
       const { assigns, freesSpace } = kindOf(operation);
-      if (assigns !== null) {
+      if (isErase(operation)) log('info', 'counter erased', { ...fields, previous });
+      else if (assigns !== null) {
         const patch = changeIn(operation)?.patch ?? undefined;
         // What a patch has resulted in is known only to the attempt that applied it.
         const verdict = outcome === 'applied' ? applied?.verdict : undefined;

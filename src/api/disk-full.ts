@@ -4,8 +4,16 @@
  */
 
 import { NO_ASSIGNMENT } from '../counter/limits/policy.ts';
-import { applyOperation, boundsIn, isEntryOperation, kindOf, policyRuleOf } from '../counter/operation.ts';
+import {
+  applyOperation,
+  boundsIn,
+  isEntryOperation,
+  kindOf,
+  policyRuleOf,
+  rightFor,
+} from '../counter/operation.ts';
 import type { CounterState } from '../counter/register/state.ts';
+import type { Value } from '../counter/value.ts';
 import { MAX_KEYS_ON_FULL_DISK } from '../limits.ts';
 import { countersOf, endsHold, mayStoreRecord, withExistingKey } from './creations.ts';
 import type { Result, Unavailable, WriteRequest } from './execute.ts';
@@ -27,15 +35,20 @@ export interface FullDisk {
   readonly spare: SpareKeys;
 }
 
-/** How many more keys corrections may store. Plan changes have their own share, so that nothing else can block a suspension. */
+/** How many more keys corrections may store. Plan changes and credits have their own shares, so that nothing else can block a suspension or a purchase. */
 export interface SpareKeys {
+  credits: number;
   planChanges: number;
   others: number;
 }
 
 /** Call this each time a disk becomes full. */
 export function spareKeys(): SpareKeys {
-  return { planChanges: MAX_KEYS_ON_FULL_DISK, others: MAX_KEYS_ON_FULL_DISK };
+  return {
+    credits: MAX_KEYS_ON_FULL_DISK,
+    planChanges: MAX_KEYS_ON_FULL_DISK,
+    others: MAX_KEYS_ON_FULL_DISK,
+  };
 }
 
 type OnExecuted = (result: Result) => void;
@@ -55,6 +68,7 @@ export function executeUnlessCreating(
 /** The form of `request` that cannot create rows, or null if there is none. */
 function restricted(request: WriteRequest, { rows, now, spare }: FullDisk): WriteRequest | null {
   if (!mayStoreRecord(request, now) || deletesCounter(request, rows, now)) return request;
+  if (takesSpareGrant(request, rows, spare)) return request;
   const counters = countersOf(request);
   const id = keyIdOf(request);
   if (counters.every((counter) => takesSpace(rows.peek(counter))))
@@ -69,17 +83,31 @@ function takesSpace(state: CounterState | null): boolean {
   return state === null || state.assignment !== NO_ASSIGNMENT || hasValue(state);
 }
 
-function hasValue({ exists, holds, meters }: CounterState): boolean {
-  return exists || holds !== null || meters.length > 0;
+function hasValue({ exists, holds, meters, credits }: Value): boolean {
+  return exists || holds !== null || meters.length > 0 || credits !== undefined;
 }
 
-/** A delete may store a new key, because clients that send one with every write must be able to free space too. */
+/** A delete may store a new key, because clients that send one with every write must be able to free space too. One that leaves lines or credits frees nothing. */
 function deletesCounter(request: WriteRequest, rows: LocalRows, now: number): boolean {
   if (request.type !== 'operations' || request.operations.length > 1) return false;
   const [operation] = request.operations;
   if (operation === undefined || isEntryOperation(operation) || !kindOf(operation).freesSpace) return false;
   const value = rows.peek(request.counter);
-  return value !== null && hasValue(value) && applyOperation(value, operation, now).type === 'counted';
+  if (value === null || !hasValue(value)) return false;
+  const result = applyOperation(value, operation, now);
+  return result.type === 'counted' && !hasValue(result.value);
+}
+
+/** A grant was paid for, and a revocation refunded, so they may store their ID even on a new counter. */
+function takesSpareGrant(request: WriteRequest, rows: LocalRows, spare: SpareKeys): boolean {
+  if (request.type !== 'operations') return false;
+  const [operation] = request.operations;
+  if (operation?.key === undefined || !isEntryOperation(operation) || rightFor(operation) !== 'assign')
+    return false;
+  if (spare.credits === 0 || operation.key.mustExist || rows.hasEntry(request.counter, operation.key.id))
+    return false;
+  spare.credits -= 1;
+  return true;
 }
 
 /**

@@ -6,6 +6,7 @@ import {
   boundsIn,
   dependsOnPlan,
   isEntryOperation,
+  isErase,
   kindOf,
   mayAssign,
   policyRuleOf,
@@ -147,7 +148,8 @@ export function policyRejection(
   if (rule === 'allowed' || (node.policyOf(counter) === null && !isAssign(operation))) return null;
   if (rule === 'conflict') return policyConflict(counter, 'window, TTL changes and scripts that write');
   if (principal === undefined || principal.may('assign', counter)) return null;
-  return forbidden(principal, isAssign(operation) ? 'change the plan of' : LOWERING, counter);
+  const what = isErase(operation) ? 'erase' : isAssign(operation) ? 'change the plan of' : LOWERING;
+  return forbidden(principal, what, counter);
 }
 
 function forbidden(principal: Principal, what: string, counter: string): Unavailable {

@@ -275,8 +275,12 @@ function describeViolation(charge: Charge, value: Value, now: number): string {
   return full.map((one) => `${describeUsage(one)}, and this adds ${amount}`).join('; ');
 }
 
-function describeUsage({ policy, max, used, held }: Quota): string {
+function describeUsage(quota: Quota): string {
+  const { policy, max, used, held } = quota;
+  const remaining = remainingIn(quota);
+  const extra =
+    remaining > 0n && remaining > max - used - held ? `, credits and overage leave ${remaining}` : '';
   const where =
     policy === 'rate' ? 'the token bucket' : policy in CALENDAR_MS ? `the current ${policy}` : policy;
-  return `${used} of ${max} in ${where} are used${held === 0n ? '' : `, holds reserve ${held}`}`;
+  return `${used} of ${max} in ${where} are used${held === 0n ? '' : `, holds reserve ${held}`}${extra}`;
 }

@@ -11,6 +11,7 @@ import {
   type AnyOperation,
   boundsIn,
   isEntryOperation,
+  isErase,
   isOptimistic,
   isWriteOperation,
   mayAssign,
@@ -153,9 +154,15 @@ export class Shadow {
     this.#execute({ type: 'local read', counter }, (read) => {
       if (read.type !== 'read') return finish(null, () => 'unjudged');
       const { name, bounds } = policy.resolve(read.state.assignment, read.time);
+      // A reset needs no plan, and an erase may have just removed it.
+      const finishAll = (verdict: ShadowVerdict) => {
+        if (steps.every(({ kind }) => kind !== 'reset')) return finish(name, () => verdict);
+        const reset = { type: 'operations', counter: shadowName(counter), operations: [DELETE] } as const;
+        this.#execute(reset, () => finish(name, () => verdict));
+      };
       if (bounds.mode === 'plan unknown' || steps.every(({ kind }) => kind === 'script'))
-        return finish(name, () => 'unjudged');
-      if (bounds.mode === 'no plan' || bounds.terms?.isBlocked) return finish(name, () => 'over-limit');
+        return finishAll('unjudged');
+      if (bounds.mode === 'no plan' || bounds.terms?.isBlocked) return finishAll('over-limit');
       const limits = shadowBounds(bounds);
       const operations = steps.map((step) => operationOf(step, limits));
       this.#execute({ type: 'operations', counter: shadowName(counter), operations }, (result) => {
@@ -203,8 +210,10 @@ function stepsOf({ operation, applied, at }: MirroredWrite, merged: number): Sha
   if (isEntryOperation(operation))
     return charge !== null ? step('hold', charge.amount) : applied === 0n ? [] : step('commit', applied);
   if (isOptimistic(operation)) return step('script', 0n, merged);
-  if (charge === null)
-    return policyRuleOf(operation) === 'needs assign' && !mayAssign(operation) ? step('reset', 0n) : [];
+  if (charge === null) {
+    const isReset = mayAssign(operation) ? isErase(operation) : policyRuleOf(operation) === 'needs assign';
+    return isReset ? step('reset', 0n) : [];
+  }
   if (merged === 1 || applied === 0n) return step('addition', applied, merged);
   return halvesOf(Number(applied / charge.amount)).flatMap((count) =>
     step('addition', charge.amount * BigInt(count), count),

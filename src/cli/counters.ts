@@ -112,9 +112,10 @@ export function get(name: string, options: ReadOptions & { readonly local?: true
   });
 }
 
-export function reset(name: string, options: WriteOptions): Promise<void> {
+export function reset(name: string, options: WriteOptions & { readonly erase?: true }): Promise<void> {
   return withClient(options, async (quorate, print) => {
-    const value = await quorate.reset(name, { key: options.key, retention: options.retention });
+    const { erase, key, retention } = options;
+    const value = await quorate.reset(name, { erase, key, retention });
     print(`${value}`, { name, value });
   });
 }

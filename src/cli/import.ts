@@ -285,20 +285,28 @@ class Restorer {
   /**
    * A hold is live if its counter has a group with its tag, so it must not find a group that doesn't include it. An
    * overwritten counter gets new tags, which the cluster's other holds don't have. A hold whose counter
-   * wasn't restored gets no group.
+   * wasn't restored gets no group. Grants refer to their credits in the same way.
    */
   #retagged(record: BackupRecord, hasCounter = true): BackupRecord {
     const { overwrite } = this.#options;
     const tagOf = (tag: number) =>
       overwrite && tag > 0 ? 1 + (((tag % TAGS) + this.#tagOffset) % TAGS) : tag;
     if (isEntry(record)) {
-      const { hold } = record;
+      const { hold, grant } = record;
+      if (grant !== undefined) return { ...record, grant: { ...grant, group: tagOf(grant.group) } };
       if (hold?.status !== 'held') return record;
       return { ...record, hold: { ...hold, group: hasCounter ? tagOf(hold.group) : 0 } };
     }
-    if (record.holds === undefined) return record;
-    const groups = record.holds.groups.map((group) => ({ ...group, tag: tagOf(group.tag) }));
-    return { ...record, holds: { ...record.holds, groups } };
+    const { holds, credits } = record;
+    const retag = <Group extends { readonly tag: number }>(group: Group) => ({
+      ...group,
+      tag: tagOf(group.tag),
+    });
+    return {
+      ...record,
+      ...(holds && { holds: { ...holds, groups: holds.groups.map(retag) } }),
+      ...(credits && { credits: credits.map(retag) }),
+    };
   }
 
   /** Returns the records that need a retry. Rejects if no record got a final outcome. */

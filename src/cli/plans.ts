@@ -116,16 +116,18 @@ function withTables(text: string, tables: readonly string[][][]): string {
 
 /** A quota leaves out unlimited limits, so their usage comes from the open periods. */
 function unlimitedOf({ bounds }: Plan, periods: readonly Period[]): LimitUsage[] {
-  return periods
-    .filter(({ open, unit }) => open && bounds.limit?.includes(`unlimited/${unit}`))
-    .map(({ unit, used, held, end }) => ({
+  const rows = periods.filter(({ open, unit }) => open && bounds.limit?.includes(`unlimited/${unit}`));
+  return [...Map.groupBy(rows, ({ unit, end }) => `${unit} ${end.getTime()}`).values()].map((lines) => {
+    const { unit, held, end } = lines.at(-1) as Period;
+    return {
       policy: unit,
       max: 'unlimited',
-      used: `${used}`,
+      used: `${lines.reduce((sum, { used }) => sum + used, 0n)}`,
       held: `${held}`,
       remaining: 'unlimited',
       resetsInMs: Math.max(0, end.getTime() - Date.now()),
-    }));
+    };
+  });
 }
 
 /** A quota has no item for `max`, which bounds the value itself. */

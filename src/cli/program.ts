@@ -194,8 +194,9 @@ function addCounterCommands(program: Command): void {
     .addOption(new Option(...AVAILABLE_FLAG).conflicts('local'))
     .action(lazy(() => import('./counters.ts'), 'get'));
   withKeyOptions(program.command('reset'))
-    .description('Reset a counter to 0 and print its previous value.')
+    .description('Reset a counter to 0 and print its previous value. Billed usage and credits stay.')
     .argument('<name>', NAME)
+    .option('--erase', 'also remove the usage history, the credits, the holds and the plan, for good')
     .action(lazy(() => import('./counters.ts'), 'reset'));
   withRetryOptions(withBoundOptions(program.command('quota')))
     .description(
@@ -306,6 +307,30 @@ function addPlanCommands(program: Command): void {
     .description("Remove the assignment, so that the policy's default applies. The usage stays.")
     .option(...revision)
     .action(lazy(() => import('./plans.ts'), 'clear'));
+}
+
+function addCreditCommands(program: Command): void {
+  const credits = program
+    .command('credits')
+    .description("Grant, revoke or show a customer's prepaid credits. Safe to run again with the same ID.");
+  const command = (name: string) =>
+    credits
+      .command(name)
+      .argument('<name>', 'name of a counter under a policy with history, such as api:acme');
+  const id = ['<id>', 'ID of the grant, such as that of its payment'] as const;
+  withRetryOptions(command('grant'))
+    .description('Add credits, which pay for usage after the allowance. An ID counts once.')
+    .argument(...id)
+    .argument('<amount>', 'a positive integer', parseInteger)
+    .option('--expires <time>', 'a time such as 2027-06-01T00:00:00Z, or period-end (default: never)')
+    .action(lazy(() => import('./credits.ts'), 'grant'));
+  withRetryOptions(command('revoke'))
+    .description('Take back what is left of a grant. An unknown ID can no longer be granted.')
+    .argument(...id)
+    .action(lazy(() => import('./credits.ts'), 'revoke'));
+  withRetryOptions(command('show'))
+    .description('Print the credits that are left, by expiry (linearizable read).')
+    .action(lazy(() => import('./credits.ts'), 'show'));
 }
 
 function addInspectionCommands(program: Command): void {
@@ -424,6 +449,12 @@ function addUsageCommand(program: Command): void {
     .option('--ended <from..to>', 'report the periods that ended in this range; needs every node')
     .option('--format <format>', 'csv or ndjson (default: csv, or ndjson with --json)')
     .option('--output <file>', 'replace this file once the report is complete (default: stdout)')
+    .addOption(
+      new Option(
+        '--retain',
+        'instead of a report, keep the open periods that began before their policy had history',
+      ).conflicts(['unit', 'at', 'ended', 'format', 'output']),
+    )
     .option(...JSON_FLAG)
     .action(lazy(() => import('./usage.ts'), 'usage'));
 }
@@ -510,7 +541,7 @@ function addTokenCommands(program: Command): void {
     )
     .option(
       '--assign <prefix>',
-      'allow changing the plans of counters with this prefix and, with --add, lowering their usage (repeatable)',
+      'allow changing the plans and credits of counters with this prefix and, with --add, lowering or erasing their usage (repeatable)',
       (prefix: string, earlier: string[] = []) => collect(prefix, earlier),
     )
     .option('--admin', 'allow everything, including membership changes and imports', false)
@@ -563,6 +594,7 @@ addNodeCommands(program);
 addCounterCommands(program);
 addHoldCommands(program);
 addPlanCommands(program);
+addCreditCommands(program);
 addInspectionCommands(program);
 addMemberCommands(program);
 addUsageCommand(program);

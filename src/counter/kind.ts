@@ -91,7 +91,7 @@ export interface Optimistic<O> {
 export interface EntryKind<O extends { readonly type: string }> extends AnyKind<O> {
   /** Whether `apply` can write an entry where there is none. A token's allowance and a full disk restrict that. */
   readonly mayCreateEntry: boolean;
-  /** Lets the operation create its entry even if the node is full. */
+  /** Lets the operation create its entry even if the node is full, unless its key has `mustExist`. */
   readonly ignoresMaxKeys: boolean;
   /** Whether a success releases a hold. Neither an allowance nor a full disk may prevent that. */
   readonly endsHold: boolean;

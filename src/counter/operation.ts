@@ -190,6 +190,11 @@ export function mayAssign(operation: AnyOperation): operation is Operation {
   return !isEntryOperation(operation) && kindOf(operation).assigns !== null;
 }
 
+/** Whether a success removes the assignment along with the value. */
+export function isErase(operation: AnyOperation): boolean {
+  return mayAssign(operation) && kindOf(operation).freesSpace;
+}
+
 /** The counter's assignment after `operation` had `result`. */
 export function assignmentAfter(
   current: Assignment,

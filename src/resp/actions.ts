@@ -291,6 +291,10 @@ function planErrorOf(action: CounterAction, { type }: OperationResult): string |
   const { counter } = action;
   if (type === 'no plan')
     return error(`ERR ${quote(counter)} has no plan, and its policy has no default; nothing was changed`);
+  if (type === 'blocked')
+    return error(
+      `OVERLIMIT -1 ${quote(counter)} is blocked by its plan or assignment, and waiting won't help`,
+    );
   if (type === 'plan unknown') return error(messageOf(planUnknown(counter)));
   if (type !== 'period ended') return null;
   // A key has this result only if it was stored at cluster version 1.1, so a retry won't help.

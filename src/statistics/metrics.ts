@@ -32,6 +32,8 @@ export class ProtocolMetrics {
     resize: noOutcomes(),
   };
   readonly allOrNothing = noOutcomes();
+  /** The requests for grants, by the outcome of each attempt. */
+  readonly credits = { grant: noOutcomes(), revoke: noOutcomes() };
   readonly reads = { local: { answered: 0, failed: 0 }, linearizable: { answered: 0, failed: 0 } };
   readonly changeTimes = new Histogram();
   /** The latency of linearizable reads. */

@@ -79,7 +79,7 @@ export function thresholdReporter(
   log: Log,
 ): OnThreshold {
   return (counter, { window, percent }, { resolved }) => {
-    // A commit has the bounds of its hold, so nothing was resolved for it.
+    // A commit doesn't report a plan, because its parts may belong to different ones.
     const policy = resolved?.plan.policy ?? service.policyOf(counter)?.name;
     metrics.countThreshold(policy ?? '');
     const period = typeof window === 'number' ? spanOf(window) : partsOf(window).unit;

@@ -124,7 +124,7 @@ export function applyKeyed(
   const { result, write, keepUntil = 0, isReplay = false } = outcome;
   const verdict = { result: compact(result, now), time: now, isReplay };
   if (write === undefined) return { value: result.value, entries, verdict };
-  if (entry === null && (stored.isFull || key.mustExist) && !ignoresMaxKeys(operation))
+  if (entry === null && (key.mustExist || (stored.isFull && !ignoresMaxKeys(operation))))
     return { value, entries, verdict: 'too many keys' };
   if (key.mustBeRetry && (content === null || !isEntryOperation(operation)))
     return { value, entries, verdict: 'too many keys' };

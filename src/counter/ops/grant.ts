@@ -29,7 +29,8 @@ export const grant: EntryKind<GrantCredits> = {
   underPolicy: () => 'needs assign',
   identity: (operation) => operation,
   mayCreateEntry: true,
-  ignoresMaxKeys: false,
+  // Its origin applies a higher limit.
+  ignoresMaxKeys: true,
   endsHold: false,
   holdMetric: null,
   downgraded: (operation) => operation,

@@ -24,7 +24,8 @@ export const revoke: EntryKind<typeof REVOKE> = {
   underPolicy: () => 'needs assign',
   identity: (operation) => operation,
   mayCreateEntry: true,
-  ignoresMaxKeys: false,
+  // Its origin applies a higher limit.
+  ignoresMaxKeys: true,
   endsHold: false,
   holdMetric: null,
   downgraded: (operation) => operation,

@@ -169,7 +169,10 @@ const details = {
               "The open and the closed calendar periods in this node's copy, so even a `final` one may be stale.",
           },
         },
-        { planUnknown: flag("this node's policies cannot resolve the assignment") },
+        {
+          planUnknown: flag("this node's policies cannot resolve the assignment"),
+          credits: { ...INTEGER, description: 'The unexpired credits. Absent if there are none.' },
+        },
       ),
     }),
     503: errorResponse('unavailable', 'The node is not configured yet.', 'this node is not configured yet', {

@@ -141,7 +141,7 @@ const add = {
     ),
     409: errorResponse(
       'out-of-bounds',
-      'The increment would violate a bound or a rate limit, or the counter has no plan (`no-plan`), and nothing was changed. If `Retry-After` ' +
+      'The increment would violate a bound or a rate limit, or the counter has no plan (`no-plan`) or is `blocked`, and nothing was changed. If `Retry-After` ' +
         'is present, it may succeed later. This status is also returned, with outcome `unknown`, if ' +
         `${LOST_KEY}.`,
       'the value is 300: adding 5 would exceed max=300; nothing was changed',

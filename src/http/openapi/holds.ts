@@ -66,7 +66,7 @@ const place = {
     }),
     409: errorResponse(
       'out-of-bounds',
-      'The hold would violate a bound or a rate limit. Nothing was stored, so the ID can be used again. This status ' +
+      'The hold would violate a bound or a rate limit, or gets `blocked` or `no-plan`. Nothing was stored, so the ID can be used again. This status ' +
         'is also returned, with the code `hold-ended`, if the ID belongs to a hold that is no longer live.',
       'the value is 200, and holds reserve 100: adding 5 would exceed max=300; nothing was changed',
       {
@@ -103,9 +103,9 @@ const commit = {
     404: notFound('There is no such hold. If one arrives later, it is rejected.', REJECTED),
     409: errorResponse(
       'out-of-bounds',
-      'The part that is not reserved does not fit. The hold remains, and from now on, only a fully reserved or forced ' +
+      'The part that is not reserved does not fit, under the current plan if there is one, or gets `blocked` or `no-plan`. The hold remains, and from now on, only a fully reserved or forced ' +
         'commit succeeds. This status is also returned, with the code `hold-ended`, if the hold was voided or rejected.',
-      'the hold "job-7" reserves 5, and its bounds and limits did not admit more: commit at most that, or use ?force; ' +
+      '6 was not admitted, and the hold "job-7" reserves 5: commit at most that, or use ?force; ' +
         'the counter was not changed',
       { headers: REJECTED, fields: { ...FIELDS, held: '5', holdStatus: 'held', amount: '5' } },
     ),
@@ -175,7 +175,7 @@ const resize = {
       'out-of-bounds',
       'The amount does not fit, and the hold keeps its old one. To try again, use a higher revision. This status is also ' +
         'returned if the hold is no longer live (`hold-ended`), or has a higher revision (`resize-superseded`).',
-      'the hold "job-7" stays at 5, because its bounds and limits did not admit 6; the counter was not changed',
+      'the hold "job-7" stays at 5, because 6 did not fit; the counter was not changed',
       {
         headers: [...REJECTED, 'Retry-After?', 'Idempotent-Replayed?'],
         fields: { ...FIELDS, held: '5', holdStatus: 'held', amount: '5', revision: 1 },

@@ -4,6 +4,7 @@ import type { Read, Result } from '../../api/execute.ts';
 import { shadowName } from '../../api/names.ts';
 import { type PlannedBounds, type QuotaUsage, quotaOf, remainingIn } from '../../api/quotas.ts';
 import type { Address } from '../../cluster/configuration.ts';
+import { creditsLeft } from '../../counter/accounts/credits.ts';
 import { held } from '../../counter/holds/hold-groups.ts';
 import { isClosed, isMeterOf, type Limit, type Meter } from '../../counter/limits/meters.ts';
 import { usageOf } from '../../counter/limits/usage.ts';
@@ -102,6 +103,7 @@ function detailsOf(
   const { assignment } = state;
   const plan = policy?.resolve(assignment, time);
   const planned = plan && { ...plan.bounds, plan };
+  const credits = creditsLeft(value.credits, time);
   const enforced = policy?.mode === 'shadow' ? undefined : planned;
   return {
     name,
@@ -116,6 +118,7 @@ function detailsOf(
     ],
     plan: policy && planJson(name, policy, assignment, time),
     ...(planned?.mode === 'plan unknown' && { planUnknown: true }),
+    ...(credits > 0n && { credits: `${credits}` }),
     periods: usageOf(state, time).map((period) =>
       periodJson(withPlan(period, enforced ? policy : null, assignment, time)),
     ),
@@ -148,11 +151,11 @@ function meterJson(
 
 /** All limits of a plan, including the unused ones. */
 function planMeters(value: Value, bounds: PlannedBounds, now: number) {
-  const meters = bounds.limits.map((limit) =>
-    meterJson(limit.type, quotaOf(limit, value, now, bounds), 'plan', now),
-  );
+  const json = (type: Meter['type'] | 'max', usage: QuotaUsage) =>
+    meterJson(type, bounds.terms?.isBlocked ? { ...usage, room: 0n } : usage, 'plan', now);
+  const meters = bounds.limits.map((limit) => json(limit.type, quotaOf(limit, value, now, bounds)));
   const ofMax = usageOfMax(value, bounds, now);
-  return ofMax === null ? meters : [meterJson('max', ofMax, 'plan', now), ...meters];
+  return ofMax === null ? meters : [json('max', ofMax), ...meters];
 }
 
 /** The open meters that `planned` doesn't account for, with their sizes from a request's `bounds`. */

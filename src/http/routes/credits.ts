@@ -1,9 +1,11 @@
 /** The routes of a counter's prepaid credits (docs/internals/protocol.md, "Credits"). */
 
-import type { SuccessfulReply } from '../../api/execute.ts';
+import { tokenOf } from '../../api/audit.ts';
+import type { AppliedReply, SuccessfulReply, Unavailable, Unknown } from '../../api/execute.ts';
 import { grantKey } from '../../api/keys.ts';
-import { promisedOutcome } from '../../api/outcome.ts';
+import { outcomeOf, promisedOutcome } from '../../api/outcome.ts';
 import { admissionFailure } from '../../api/quotas.ts';
+import { lacksKey } from '../../api/reasons.ts';
 import type { NodeService } from '../../api/service.ts';
 import { assignablePolicy } from '../../api/shadow.ts';
 import { creditsAt, creditsLeft, type GrantReport, NO_EXPIRY } from '../../counter/accounts/credits.ts';
@@ -11,9 +13,10 @@ import type { GrantCredits } from '../../counter/ops/grant.ts';
 import { REVOKE } from '../../counter/ops/revoke.ts';
 import type { Rejected } from '../../counter/result.ts';
 import type { ErrorCode } from '../../error-codes.ts';
-import { MAX_CREDIT_EXPIRIES } from '../../limits.ts';
+import { MAX_CREDIT_EXPIRIES, MAX_KEY_USAGE_FOR_CREDITS } from '../../limits.ts';
 import { quote } from '../../observe/quote.ts';
-import { HttpProblem, invalid } from '../errors.ts';
+import type { Outcomes } from '../../statistics/metrics.ts';
+import { invalid } from '../errors.ts';
 import { creditDocs } from '../openapi/credits.ts';
 import type { Parameter } from '../query.ts';
 import { type HttpResponse, jsonResponse, problem, type Respond, withOutcome } from '../response.ts';
@@ -81,41 +84,75 @@ function idOf({ raw }: Call): string {
   return decodeId(raw.segments[1] ?? '', 'grant');
 }
 
-function grantOf({ app, name, args, body, field }: Call): GrantCredits {
+function grantOf({ args, body, field }: Call): GrantCredits {
   const amount = bodyInteger(body, field);
   if (amount < 1n)
     throw invalid(`the amount must be at least 1; to take credits back, revoke their grant; got ${amount}`);
-  requireHistory(app.service, name);
   return { type: 'grant', amount, expires: args.get(EXPIRES) ?? NO_EXPIRY };
 }
 
-/** Nothing else would ever spend the credits that a customer has paid for. */
-function requireHistory(service: NodeService, name: string): void {
+/** The response to a new grant whose credits nothing would ever spend, or null. */
+function historyProblem(service: NodeService, name: string, id: string): HttpResponse | null {
   const policy = assignablePolicy(service, name);
   const reject = (code: ErrorCode, reason: string) =>
-    new HttpProblem(code, `${reason}; this request changed nothing`, { dependsOnNode: true });
-  if (policy === null) throw reject('no-policy', `no policy on this node matches ${quote(name)}`);
+    problem(code, `${reason}; this request changed nothing`, byNode(service.self), { name, id });
+  if (policy === null) return reject('no-policy', `no policy on this node matches ${quote(name)}`);
   if (policy.mode === 'shadow')
-    throw reject('no-history', `credits require an enforced policy, but ${policy.name} is in shadow mode`);
-  if (policy.billingUnit === null)
-    throw reject('no-history', `credits require a policy with history, but ${policy.name} has none`);
+    return reject('no-history', `credits require an enforced policy, but ${policy.name} is in shadow mode`);
+  if (policy.billingUnit !== null) return null;
+  return reject('no-history', `credits require a policy with history, but ${policy.name} has none`);
 }
 
-/** A grant's ID makes its requests idempotent, so they ignore an Idempotency-Key. */
-function serveGrant(
-  { app, client, name }: Call,
-  id: string,
-  operation: GrantCredits | typeof REVOKE,
-  done: Respond,
-): void {
+type GrantOperation = GrantCredits | typeof REVOKE;
+
+/**
+ * A grant's ID makes its requests idempotent, so they ignore an Idempotency-Key. One that this node won't store still goes to
+ * the counter, because it may be the retry of one that another node has stored.
+ */
+function serveGrant(call: Call, id: string, operation: GrantOperation, done: Respond): void {
+  const { app, client, name } = call;
   const { service } = app;
-  client.limit(app)(operationRequest(name, operation, grantKey(id)), (result) => {
-    const respond = (response: HttpResponse) => done(withOutcome(response, promisedOutcome(result, true)));
-    if (result.type !== 'applied') return respond(failureResponse(service.self, result));
-    const reply = onlyReply(result.replies);
-    if (reply.type === 'key error') return respond(keyProblem(reply.error, service.keyTime));
-    respond(grantResponse(name, id, service, reply));
+  const obstacle = operation.type === 'grant' ? historyProblem(service, name, id) : null;
+  const mayStore = obstacle === null && service.keyUsage < MAX_KEY_USAGE_FOR_CREDITS;
+  const key = mayStore ? grantKey(id) : { ...grantKey(id), mustExist: true as const };
+  client.limit(app)(operationRequest(name, operation, key), (result) => {
+    const reply = result.type === 'applied' ? onlyReply(result.replies) : result;
+    const isNew = lacksKey(result) || (reply.type === 'applied' && reply.result.grant === undefined);
+    const isRuledOut = obstacle !== null && isNew;
+    app.metrics.http.credits[operation.type][
+      isRuledOut ? 'refused' : (outcomeOf(result) as keyof Outcomes)
+    ] += 1;
+    if (isRuledOut) return done(withOutcome(obstacle, 'refused'));
+    audit(call, id, operation, reply);
+    const response =
+      reply.type === 'applied'
+        ? grantResponse(name, id, service, reply)
+        : reply.type === 'key error'
+          ? keyProblem(reply.error, service.keyTime)
+          : failureResponse(service.self, reply);
+    done(withOutcome(response, promisedOutcome(result, true)));
   });
+}
+
+/** Like `auditWrites`, which sees only the hash of the ID. */
+function audit(
+  { app: { log }, client, name }: Call,
+  id: string,
+  operation: GrantOperation,
+  reply: AppliedReply | Unavailable | Unknown,
+): void {
+  const applied = reply.type === 'applied' && reply.result.type === 'counted' ? reply : null;
+  if (applied === null && reply.type !== 'unknown') return;
+  const outcome = applied === null ? 'unknown' : applied.isReplay ? 'replayed' : 'applied';
+  const fields = { counter: name, token: tokenOf(client), outcome, id };
+  const grant = applied?.result.grant;
+  if (operation.type === 'revoke')
+    log('info', 'credits revoked', { ...fields, amount: grant?.revoked?.toString() });
+  else {
+    const { amount, expires } = grant ?? operation;
+    const time = expires === 'period-end' ? expires : expiryJson(expires);
+    log('info', 'credits granted', { ...fields, amount: `${amount}`, expires: time });
+  }
 }
 
 function grantResponse(

@@ -226,7 +226,7 @@ function holdRejection(
       json: { ...response.json, id },
     };
   }
-  const [code, reason] = admissionFailure(result) ?? holdFailure(quote(id), operation, result);
+  const [code, reason] = holdFailure(quote(id), operation, result);
   const headers: Record<string, string> = { 'Counter-Held': held };
   if (hold !== undefined) headers['Hold-Status'] = hold.status;
   const retryAt = operation.type === 'resize-hold' ? byUntil(result.retryAt, operation, result, now) : null;
@@ -251,11 +251,15 @@ const ENDINGS = {
   rejected: 'was rejected, or a void or a commit arrived before it',
 };
 
-function holdFailure(
-  id: string,
-  operation: HoldOperation,
-  { type, hold }: Rejected,
-): readonly [ErrorCode, string] {
+function holdFailure(id: string, operation: HoldOperation, result: Rejected): readonly [ErrorCode, string] {
+  const { type, hold } = result;
+  const failure = admissionFailure(result);
+  if (failure !== null)
+    return operation.type === 'commit-hold' &&
+      hold !== undefined &&
+      (type === 'blocked' || type === 'no plan')
+      ? [failure[0], `${failure[1]}, and ${unreserved(id, operation.amount ?? hold.amount, hold)}`]
+      : failure;
   if (type === 'hold not found') return ['hold-not-found', `this counter has no hold with the ID ${id}`];
   if (hold === undefined)
     return [
@@ -281,10 +285,7 @@ function resizeFailure(
     return revision === hold.revision
       ? ['hold-mismatch', `revision ${revision} of the hold ${id} was already used for a different amount`]
       : oppositeSign(id, amount, hold);
-  const reason =
-    type === 'not met'
-      ? 'it cannot grow after a rejected commit'
-      : `its bounds and limits did not admit ${amount}`;
+  const reason = type === 'not met' ? 'it cannot grow after a rejected commit' : `${amount} did not fit`;
   return ['out-of-bounds', `the hold ${id} stays at ${hold.amount}, because ${reason}`];
 }
 
@@ -302,9 +303,11 @@ function commitFailure(
   if (hold.status === 'committed')
     return ['hold-mismatch', `the hold ${id} was already committed with a different amount, ${hold.amount}`];
   if (type === 'hold mismatch') return oppositeSign(id, amount, hold);
-  const reason =
-    hold.status === 'held'
-      ? `reserves ${hold.amount}, and its bounds and limits did not admit more: commit at most that, or use ?force`
-      : `has expired, and its bounds and limits did not admit a late commit: use ?force to count ${amount} anyway`;
-  return ['out-of-bounds', `the hold ${id} ${reason}`];
+  return ['out-of-bounds', `${amount} was not admitted, and ${unreserved(id, amount, hold)}`];
+}
+
+function unreserved(id: string, amount: bigint, hold: HoldReport): string {
+  return hold.status === 'held'
+    ? `the hold ${id} reserves ${hold.amount}: commit at most that, or use ?force`
+    : `the hold ${id} has expired: use ?force to count ${amount} anyway`;
 }

@@ -65,7 +65,7 @@ function requestMetrics({ http, redis, grpc }: Metrics): readonly Metric[] {
 }
 
 /** Only HTTP has these requests. */
-function holdMetrics({ holds, allOrNothing }: ProtocolMetrics): readonly Metric[] {
+function holdMetrics({ holds, credits, allOrNothing }: ProtocolMetrics): readonly Metric[] {
   const byOutcome = (outcomes: Outcomes, labels: Labels = {}) =>
     Object.entries(outcomes).map(([outcome, count]) => [{ ...labels, outcome }, count] as const);
   return [
@@ -73,6 +73,11 @@ function holdMetrics({ holds, allOrNothing }: ProtocolMetrics): readonly Metric[
       'quorate_hold_operations_total',
       'Total number of requests to place, commit, void, extend or resize a hold, by outcome.',
       Object.entries(holds).flatMap(([operation, outcomes]) => byOutcome(outcomes, { operation })),
+    ),
+    counter(
+      'quorate_credit_operations_total',
+      'Total number of requests to grant or revoke credits, by outcome.',
+      Object.entries(credits).flatMap(([operation, outcomes]) => byOutcome(outcomes, { operation })),
     ),
     counter(
       'quorate_all_or_nothing_total',
