@@ -24,11 +24,11 @@ import {
   type DefinedPolicy,
   type Definition,
   isNamed,
-  type Named,
   Policies,
   type PolicyFile,
   planBounds,
   ruleOf,
+  type WithPattern,
 } from './policies.ts';
 import { InvalidBounds } from './syntax.ts';
 
@@ -231,7 +231,7 @@ function definitionsOf(json: unknown): Definition[] {
  * Two names that overlap, of which neither is more specific, need a third for just what they share. Shadow policies count
  * too, so that enforcing one is safe, but can't settle it for enforced ones.
  */
-function checkAmbiguity(sameShape: readonly Named<Definition>[]): void {
+function checkAmbiguity(sameShape: readonly WithPattern<Definition>[]): void {
   const byText = Map.groupBy(sameShape, ({ pattern }) => patternText(pattern));
   for (const [at, later] of sameShape.entries())
     for (const earlier of sameShape.slice(0, at)) {
@@ -267,7 +267,7 @@ function checkShadowPlans(definitions: readonly Definition[]): void {
 const OTHER = '\0';
 
 /** Names among which there is one for each enforced policy that `shadow` can run beside. */
-function samplesOf({ prefix, pattern }: Definition, named: readonly Named<DefinedPolicy>[]): string[] {
+function samplesOf({ prefix, pattern }: Definition, named: readonly WithPattern<DefinedPolicy>[]): string[] {
   if (pattern !== undefined) return [filled(pattern, () => OTHER)];
   const values = valuesIn(prefix + OTHER);
   const wider = named.filter((one) => one.fixedLength < prefix.length && prefix.startsWith(one.prefix));

@@ -30,9 +30,9 @@ export interface Definition extends Omit<Policy, 'resolve'> {
   readonly plans: ReadonlyMap<string, string>;
 }
 
-export type Named<D extends Definition> = D & { readonly pattern: Pattern };
+export type WithPattern<D extends Definition> = D & { readonly pattern: Pattern };
 
-export function isNamed<D extends Definition>(definition: D): definition is Named<D> {
+export function isNamed<D extends Definition>(definition: D): definition is WithPattern<D> {
   return definition.pattern !== undefined;
 }
 
@@ -110,7 +110,7 @@ export class Policies {
 
 interface Rules {
   readonly prefixes: Branch | undefined;
-  readonly names: PatternIndex<Named<DefinedPolicy>> | undefined;
+  readonly names: PatternIndex<WithPattern<DefinedPolicy>> | undefined;
 }
 
 function rulesOf(policies: readonly DefinedPolicy[]): Rules {

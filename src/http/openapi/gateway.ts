@@ -75,7 +75,7 @@ const check = {
     ),
     429: errorResponse(
       'rate-limited',
-      'The request is over the limit, has no plan, has an invalid ID, or cannot be counted for a reason that the node logs. Only a `soft` policy counts a request over its limit.',
+      'The request is over the limit, is blocked, has no plan, has an invalid ID, or cannot be counted for a reason that the node logs. It is not charged, even under a `soft` policy.',
       'rate limit exceeded',
       { headers: DENIED },
     ),
