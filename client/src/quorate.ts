@@ -61,7 +61,13 @@ import {
 import { NEEDS_KEYS } from './runtime.ts';
 import { type Usage, type UsageReportOptions, type UsageRow, usageOf, usageReport } from './usage.ts';
 import { STOCK, type State, VALUE, watch } from './watch.ts';
-import { type WithHoldOptions, type Work, withHolds } from './with-holds.ts';
+import {
+  checkReportTo,
+  type WithHoldOptions,
+  type WithHoldsOptions,
+  type Work,
+  withHolds,
+} from './with-holds.ts';
 import type { Target } from './write.ts';
 import { Writes } from './writes.ts';
 
@@ -98,7 +104,13 @@ export type { Assignment, AssignmentPatch, Plan, PlanBounds, PlanFields } from '
 export type { Counter, Entry, LimitQuota, ListOptions, LiveHold, Quota, Stock } from './reads.ts';
 export type { Period, Usage, UsageReportOptions, UsageRow } from './usage.ts';
 export type { State } from './watch.ts';
-export { CommitFailed, type Holding, type WithHoldOptions, type Work } from './with-holds.ts';
+export {
+  CommitFailed,
+  type Holding,
+  type WithHoldOptions,
+  type WithHoldsOptions,
+  type Work,
+} from './with-holds.ts';
 
 export interface Replayable {
   /**
@@ -392,14 +404,18 @@ export class Quorate {
     return withHolds(this.#holds, async () => [await this.hold(name, amount, placement)], options, work);
   }
 
-  /** Like `withHold` for up to 16 counters. `work` runs only if all of them admit their amounts. */
+  /**
+   * Like `withHold` for up to 16 counters. `work` runs only if all of them admit their amounts. Throws `NotCounted` if the
+   * amounts differ and `reportTo` is missing.
+   */
   async withHolds<T, S extends string = string>(
     counters: readonly Charge<S>[],
-    options: WithHoldOptions<S>,
+    options: WithHoldsOptions<S>,
     work: Work<T>,
   ): Promise<T> {
-    checkOptions(options, WITH_HOLD_OPTIONS);
-    const { force: _force, ...placement } = options;
+    checkOptions(options, [...WITH_HOLD_OPTIONS, 'reportTo']);
+    const { force: _force, reportTo, ...placement } = options;
+    checkReportTo(counters, reportTo);
     return withHolds(this.#holds, () => this.holdAll(counters, placement), options, work);
   }
 

@@ -1,14 +1,22 @@
 /** Runs a function under holds: places them, keeps them live while it runs, and then commits or voids them. */
-import { type Integer, invalid, isBuiltIn, isExactInteger, show } from './arguments.ts';
+import { bodyOf, type Charge, type Integer, invalid, isBuiltIn, isExactInteger, show } from './arguments.ts';
 import { brand } from './brand.ts';
 import type { Duration } from './durations.ts';
 import { HoldEnded, NotCounted, QuorateError, Unknown } from './errors.ts';
 import type { CommitOptions, Hold, HoldOptions, HoldRef, Holds } from './holds.ts';
 import { serializable } from './json.ts';
-import { EXTENSIONS_PER_TTL, HOLD_TTL_MS } from './limits.ts';
+import { EXTENSIONS_PER_TTL, HOLD_TTL_MS, MAX_DIGITS } from './limits.ts';
 import { sleep } from './nodes.ts';
 
 export type WithHoldOptions<S extends string = string> = HoldOptions<S> & CommitOptions;
+
+export interface WithHoldsOptions<S extends string = string> extends WithHoldOptions<S> {
+  /**
+   * The counters that `report(amount)` applies to if it is given no name. Defaults to all of them, and is required if their
+   * amounts differ, because they may then count different things, such as tokens and calls.
+   */
+  readonly reportTo?: readonly string[] | undefined;
+}
 
 /** What the function gets while it runs. */
 export interface Holding {
@@ -17,8 +25,9 @@ export interface Holding {
   /** Aborts if a hold has ended, or may have expired because it could not be extended. Its capacity may then be taken. */
   readonly signal: AbortSignal;
   /**
-   * Sets the amount to commit, even if the function then throws, for one counter or by default for all. The last call wins,
-   * and 0 voids the hold.
+   * Sets the amount to commit, even if the function then throws, for one counter or by default for those in `reportTo`. The
+   * last call wins, and 0 voids the hold. An invalid call throws, but shows that work was done: every hold that has no valid
+   * report is then committed in full.
    */
   report(amount: Integer, name?: string): void;
 }
@@ -55,23 +64,44 @@ export class CommitFailed extends QuorateError {
 }
 brand(CommitFailed, 'CommitFailed');
 
+/** Whether a report is ambiguous must be known up front, because by the time it is made, the work is done. */
+export function checkReportTo(counters: readonly Charge[], reportTo: readonly string[] | undefined): void {
+  // Invalid counters get their own error.
+  bodyOf(counters);
+  const amounts = new Map(counters.map(({ name, amount }) => [name, BigInt(amount)]));
+  if (reportTo === undefined) {
+    if (new Set(amounts.values()).size === 1) return;
+    throw invalid('the amounts differ, so reportTo must list the counters that report(amount) applies to');
+  }
+  if (!Array.isArray(reportTo) || reportTo.length === 0 || !reportTo.every((name) => amounts.has(name)))
+    throw invalid(`reportTo must be a non-empty array of the counters' names; got ${show(reportTo)}`);
+  const held = reportTo.map((name) => amounts.get(name) ?? 0n);
+  if (held.some((amount) => amount > 0n) && held.some((amount) => amount < 0n))
+    throw invalid('the counters in reportTo must have amounts with the same sign');
+}
+
 export async function withHolds<T>(
   holds: Holds,
   place: () => Promise<Hold[]>,
-  { id, ttl = HOLD_TTL_MS, force = false }: WithHoldOptions,
+  { id, ttl = HOLD_TTL_MS, force = false, reportTo }: WithHoldsOptions,
   work: Work<T>,
 ): Promise<T> {
   if (typeof work !== 'function') throw invalid(`the last argument must be a function; got ${show(work)}`);
   const placedAt = performance.now();
   const placed = await place();
   if (id !== undefined) await renew(holds, placed, id, ttl);
-  const names = placed.map(({ name }) => name);
   const reports = new Map<string, bigint>();
   const report: Holding['report'] = (amount, name) => {
-    if (name !== undefined && !names.includes(name)) throw misuse(`there is no hold on ${show(name)}`);
-    if (!isExactInteger(amount))
-      throw misuse(`the reported amount must be a bigint or a safe integer; got ${show(amount)}`);
-    for (const one of name === undefined ? names : [name]) reports.set(one, BigInt(amount));
+    const names = name === undefined ? (reportTo ?? placed.map((hold) => hold.name)) : [name];
+    const mistake = names.map((one) => mistakeIn(amount, one, placed)).find((one) => one !== null);
+    if (mistake === undefined) {
+      for (const one of names) reports.set(one, BigInt(amount));
+      return;
+    }
+    // Otherwise the error would void the holds, and the work would be free.
+    for (const hold of placed) if (!reports.has(hold.name)) reports.set(hold.name, hold.amount);
+    // It is not `NotCounted`, because the holds are committed.
+    throw new QuorateError('invalid-argument', mistake);
   };
   const keepalive = new Keepalive(holds, placed, ttl, placedAt);
   let ending: { readonly result?: T; readonly thrown?: unknown };
@@ -95,9 +125,15 @@ export async function withHolds<T>(
   return ending.result as T;
 }
 
-/** An invalid report is not `NotCounted`, because an earlier report is still committed. */
-function misuse(message: string): QuorateError {
-  return new QuorateError('invalid-argument', message);
+/** Why no node would commit this amount to the hold on `name`, or null if one would. */
+function mistakeIn(amount: Integer, name: string, placed: readonly Hold[]): string | null {
+  const hold = placed.find((one) => one.name === name);
+  if (hold === undefined) return `there is no hold on ${show(name)}`;
+  if (!isExactInteger(amount) || `${amount}`.replace('-', '').length > MAX_DIGITS)
+    return `the reported amount must be a safe integer or a bigint of up to ${MAX_DIGITS} digits; got ${show(amount)}`;
+  if (BigInt(amount) * hold.amount < 0n)
+    return `the reported amount must have the sign of the hold on ${show(name)}; got ${amount}`;
+  return null;
 }
 
 /** With the caller's ID, the holds may be older ones that are about to expire. */

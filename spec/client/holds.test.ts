@@ -123,13 +123,54 @@ test('if the function throws, the last report for each counter is committed', as
   });
   await t.throwsAsync(one, { is: error });
   t.deepEqual(await usage('c'), [7n, 0n]);
-  const several = quorate.withHolds(BOTH, {}, ({ report }) => {
+  const several = quorate.withHolds(BOTH, TO_BOTH, ({ report }) => {
     report(3, 'org');
-    report(Number.NaN);
+    throw error;
   });
-  await t.throwsAsync(several, { name: 'QuorateError', code: 'invalid-argument' });
+  await t.throwsAsync(several, { is: error });
   t.deepEqual(await usage('org'), [3n, 0n]);
   t.deepEqual(await usage('user'), [0n, 0n]);
+});
+
+for (const [what, amount, name] of [
+  ['a fraction', 1.5],
+  ['a missing amount', undefined as never],
+  ['an amount with the wrong sign', -1],
+  ['an amount of over 30 digits', 10n ** 30n],
+  ['a misspelled name', 1, 'usr'],
+] satisfies [string, number | bigint, string?][])
+  test(`work that reports ${what} is charged its last valid report, or else its hold`, async (t) => {
+    const { quorate, usage } = await start(t);
+    const counters = ['user', 'org'].map((name) => ({ name, amount: 5 }));
+    const work = quorate.withHolds(counters, { force: true }, ({ report }) => {
+      report(3, 'org');
+      report(amount, name);
+    });
+    await t.throwsAsync(work, { name: 'QuorateError', code: 'invalid-argument' });
+    t.deepEqual([...(await usage('user')), ...(await usage('org'))], [5n, 0n, 3n, 0n]);
+  });
+
+test('withHolds rejects an ambiguous report before it places a hold or runs the function', async (t) => {
+  const { quorate, usage } = await start(t);
+  const counters = [
+    { name: 'tokens', amount: 8_000 },
+    { name: 'calls', amount: 1 },
+    { name: 'balance', amount: -8_000, min: -10_000 },
+  ];
+  for (const reportTo of [undefined, [], ['token'], 'tokens' as never, ['tokens', 'balance']]) {
+    const work = quorate.withHolds(counters, reportTo ? { reportTo } : {}, () => t.fail());
+    await t.throwsAsync(work, { instanceOf: NotCounted, code: 'invalid-argument', message: /reportTo/ });
+  }
+  t.deepEqual(await usage('tokens'), [0n, 0n]);
+  await quorate.withHolds(counters, { reportTo: ['tokens'] }, ({ report }) => {
+    report(-1_200, 'balance');
+    report(1_200);
+  });
+  t.deepEqual(await Promise.all(counters.map(({ name }) => quorate.consistentValue(name))), [
+    1_200n,
+    1n,
+    -1_200n,
+  ]);
 });
 
 test('if the function throws and its report is not committed, the error has both failures', async (t) => {
@@ -241,6 +282,7 @@ const BOTH = [
   { name: 'user', amount: 4, max: 10 },
   { name: 'org', amount: 6, limits: [{ max: 10, window: '1m' }], rate: { count: 50, period: '1s' } },
 ];
+const TO_BOTH = { reportTo: ['user', 'org'] };
 
 test('addAll counts all amounts or none, and names the counter that rejected them', async (t) => {
   const { quorate, usage } = await start(t);
@@ -323,7 +365,7 @@ test('holdAll places all holds or none, and each is finished on its own', async 
 
 test('withHolds commits the amount that is reported for all counters, or for one', async (t) => {
   const { quorate, usage } = await start(t);
-  await quorate.withHolds(BOTH, {}, ({ report }) => {
+  await quorate.withHolds(BOTH, TO_BOTH, ({ report }) => {
     report(2);
     report(3, 'org');
     t.throws(() => report(1, 'team'), { code: 'invalid-argument' });
@@ -339,7 +381,7 @@ test('withHolds commits the amount that is reported for all counters, or for one
 
 test('withHolds commits nothing if one of its holds has ended', async (t) => {
   const { quorate, usage } = await start(t);
-  const work = quorate.withHolds(BOTH, {}, ({ id }) => quorate.void({ name: 'org', id }));
+  const work = quorate.withHolds(BOTH, TO_BOTH, ({ id }) => quorate.void({ name: 'org', id }));
   const error = await t.throwsAsync(work, { instanceOf: CommitFailed });
   t.true(error.cause instanceof HoldEnded);
   t.deepEqual(
