@@ -10,7 +10,7 @@ policies:
       free: { limit: 1000/month, rate: 5/1s, warn: 80% }
       pro: { limit: [50000/day, 1000000/month], rate: 100/1s, burst: 200 }
       enterprise: { limit: unlimited/month } # Metered, but never rejected.
-      suspended: { limit: 0/month }
+      prepaid: { limit: 0/month } # Only credits. To suspend a customer, use `quorate plan set NAME --blocked`.
 
   # Without plans, the fields form one plan, named default.
   jobs: { prefix: "jobs:", expire: 1h, max: 2 }

@@ -1,5 +1,6 @@
-"""Bills each closed month once, into the table `invoices` of a SQLite database, and prints the new invoices as CSV.
+"""Bills each closed period once, into the table `invoices` of a SQLite database, and prints the new invoices as CSV.
 
+An invoice has one row per period and plan. A negative amount is a refund that you owe.
 The invoices and the job's position are stored in one transaction, so the job can be killed, repeated or started twice.
 Exits with 0 if everything is billed, with 75 if it should run again later, and with 1 if it needs attention.
 """
@@ -9,19 +10,20 @@ import csv
 import os
 import sqlite3
 import sys
-from collections import Counter
+from collections import Counter, defaultdict
 from datetime import datetime, timedelta, timezone
-from decimal import ROUND_HALF_UP, Decimal
+from decimal import ROUND_HALF_UP, Decimal, getcontext
 
 from quorate import Quorate, Rejected, Unknown
 
+# What paid for the usage: the plan's allowance, prepaid credits, or neither.
+PARTS = ("included", "credited", "over")
 # Numbers are stored as text, because usage can exceed 64 bits and money must not be a float.
-SCHEMA = """
-CREATE TABLE IF NOT EXISTS positions (prefix TEXT PRIMARY KEY, billed_through TEXT);
-CREATE TABLE IF NOT EXISTS invoices (
-    name TEXT, plan TEXT, start TEXT, end TEXT, used TEXT, amount TEXT, PRIMARY KEY (name, start, end)
-);
-"""
+INVOICES = """(
+    name TEXT, plan TEXT, start TEXT, end TEXT, used TEXT, amount TEXT,
+    unit TEXT, included TEXT, credited TEXT, over TEXT, PRIMARY KEY (name, plan, start, end)
+)"""
+COLUMNS_OF_1_1 = "name, plan, start, end, used, amount"
 EPOCH = "1970-01-01T00:00:00.000Z"
 
 
@@ -34,23 +36,75 @@ def timestamp(text):
 
 
 def price(text):
-    plan, amount = text.split("=")
-    return plan, Decimal(amount)
+    """Returns a plan, and its price for each of PARTS. A single price leaves out credits, which are already paid for."""
+    plan, amounts = text.split("=")
+    prices = [Decimal(amount) for amount in amounts.split(",")]
+    included, credited, over = prices if len(prices) > 1 else (prices[0], Decimal(0), prices[0])
+    return plan, dict(zip(PARTS, (included, credited, over)))
+
+
+def create_tables(database):
+    """Also migrates the table of version 1.1, whose primary key allows only one plan per period."""
+    # Keeps the rename from failing on views of the table.
+    database.execute("PRAGMA legacy_alter_table = ON")
+    with database:
+        database.execute("BEGIN IMMEDIATE")
+        database.execute("CREATE TABLE IF NOT EXISTS positions (prefix TEXT PRIMARY KEY, billed_through TEXT)")
+        database.execute(f"CREATE TABLE IF NOT EXISTS invoices {INVOICES}")
+        if ", ".join(column[1] for column in database.execute("PRAGMA table_info(invoices)")) != COLUMNS_OF_1_1:
+            return
+        indexes_and_triggers = database.execute(
+            "SELECT sql FROM sqlite_master WHERE tbl_name = 'invoices' AND type != 'table' AND sql IS NOT NULL"
+        ).fetchall()
+        database.execute(f"CREATE TABLE migrated {INVOICES}")
+        database.execute(
+            f"INSERT INTO migrated (rowid, {COLUMNS_OF_1_1}, unit, included, credited, over)"
+            " SELECT rowid, *, 'month', used, '0', '0' FROM invoices"
+        )
+        database.execute("DROP TABLE invoices")
+        database.execute("ALTER TABLE migrated RENAME TO invoices")
+        for (statement,) in indexes_and_triggers:
+            database.execute(statement)
+
+
+def billable_rows(database, prefix, report):
+    """Only the policy's billing unit has plans. The rows of other units repeat the same usage, for charts."""
+    # A node of version 1.1 gives every unit a plan, and has only the column `used`.
+    rows = [
+        {"included": row["used"], "credited": 0, "over": 0, **row}
+        for row in report
+        if row["unit"] == "month" or (row["plan"] and "included" in row)
+    ]
+    other_units = "SELECT 1 FROM invoices WHERE unit != 'month' AND instr(name, ?) = 1"
+    if any(row["unit"] != "month" for row in rows) or database.execute(other_units, [prefix]).fetchone():
+        return [row for row in rows if row["plan"]]
+    # Nothing else bills these months, as for counters without a policy. Skipping them could lose money, so they need a price.
+    return [{**row, "plan": row["plan"] or "none"} for row in rows]
 
 
 def final_usage(rows):
     """Returns the usage of the periods that end before any unfinished one does, and whether those are all."""
-    usage, unfinished = Counter(), set()
+    usage, unfinished = defaultdict(Counter), set()
     for row in rows:
         start, end = timestamp(row["start"]), timestamp(row["end"])
-        # A period has several rows if its counter was set in the meantime.
-        usage[row["name"], row["plan"] or "none", start, end] += int(row["used"])
+        # Under version 1.1 or without a policy, setting a counter splits its period into several rows.
+        usage[row["name"], row["plan"], start, end, row["unit"]].update({part: int(row[part]) for part in PARTS})
         if not row["final"]:
             unfinished.add(end)
     if not unfinished:
         return usage, True
     first = min(unfinished)
-    return {period: used for period, used in usage.items() if period[3] < first}, False
+    return {period: parts for period, parts in usage.items() if period[3] < first}, False
+
+
+def invoice(name, plan, start, end, unit, parts, prices):
+    if plan not in prices:
+        hint = " (0 if it is billed by the year), or its policy needs `bill: month`" if plan == "none" else ""
+        sys.exit(f"nothing was billed: {name} needs --price {plan}=PRICE{hint}")
+    exact = sum(parts[part] * prices[plan][part] for part in PARTS)
+    # Adding 0 turns -0.00 into 0.00.
+    amount = exact.quantize(Decimal("0.01"), ROUND_HALF_UP) + 0
+    return name, plan, start, end, str(sum(parts.values())), str(amount), unit, *(str(parts[part]) for part in PARTS)
 
 
 def bill(database, quorate, prefix, until, prices):
@@ -62,15 +116,11 @@ def bill(database, quorate, prefix, until, prices):
         since = position[0] if position else EPOCH
         if since >= until:
             return [], True
-        usage, is_complete = final_usage(quorate.usage_report(prefix=prefix, unit="month", ended=f"{since}..{until}"))
-        invoices = []
-        for (name, plan, start, end), used in sorted(usage.items()):
-            if plan not in prices:
-                sys.exit(f"nothing was billed: {name} needs --price {plan}=PRICE")
-            amount = (used * prices[plan]).quantize(Decimal("0.01"), ROUND_HALF_UP)
-            invoices.append((name, plan, start, end, str(used), str(amount)))
-        database.executemany("INSERT INTO invoices VALUES (?, ?, ?, ?, ?, ?)", invoices)
-        through = until if is_complete else max((end for *_, end in usage), default=since)
+        report = quorate.usage_report(prefix=prefix, ended=f"{since}..{until}")
+        usage, is_complete = final_usage(billable_rows(database, prefix, report))
+        invoices = [invoice(*period, parts, prices) for period, parts in sorted(usage.items())]
+        database.executemany("INSERT INTO invoices VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", invoices)
+        through = until if is_complete else max((period[3] for period in usage), default=since)
         database.execute("REPLACE INTO positions VALUES (?, ?)", [prefix, through])
     return invoices, is_complete
 
@@ -80,15 +130,18 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("database")
     parser.add_argument("prefix")
-    parser.add_argument("--price", type=price, nargs="+", required=True, metavar="PLAN=PRICE", help="per unit")
+    prices = "per unit: one price for all usage that credits didn't pay for, or INCLUDED,CREDITED,OVER"
+    parser.add_argument("--price", type=price, nargs="+", required=True, metavar="PLAN=PRICE", help=prices)
     parser.add_argument("--until", type=timestamp, default=recently, help="default: five minutes ago")
     parser.add_argument("--timeout", type=float, default=30, help="seconds to keep retrying the report")
     args = parser.parse_args()
+    # The default of 28 digits would round large amounts.
+    getcontext().prec = 100
     # A report of many customers can take a while to start.
     quorate = Quorate(timeout=args.timeout, attempt_timeout=120)
     try:
         database = sqlite3.connect(args.database, timeout=600, isolation_level=None)
-        database.executescript(SCHEMA)
+        create_tables(database)
         invoices, is_complete = bill(database, quorate, args.prefix, args.until, dict(args.price))
     except (Rejected, Unknown, sqlite3.Error) as error:
         print(f"nothing was billed: {error}", file=sys.stderr)

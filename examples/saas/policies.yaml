@@ -6,5 +6,6 @@ policies:
     warn: 80%
     plans:
       free: { limit: 100/month }
-      pro: { limit: 10000/month }
+      trial: { limit: 5000/month }
+      pro: { limit: 10000/month, overage: 5000 }
       enterprise: { limit: unlimited/month }

@@ -1,37 +1,67 @@
 /** Gives the billing job the reports that a real cluster produces only by chance. */
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
 import test, { type ExecutionContext } from 'ava';
+import { parsePolicies } from '../../src/policy/file.ts';
+import { checkOut, hasCommit } from '../check-out.ts';
+import { ask, serve } from '../http/harness.ts';
+import { blocksOf } from '../markdown.ts';
 import { temporaryDirectory } from '../store/temporary.ts';
 import { hasPython, invoicesIn, runJob } from './job.ts';
 
 const jobTest = hasPython ? test.serial : test.serial.skip;
 const day = (number: number) => new Date(Date.UTC(2030, 0, number)).toISOString();
+/** As a node of version 1.1 reports it. */
 const row = (name: string, end: number, used = '1', final = true) => ({
   name,
-  plan: 'pro',
+  plan: 'pro' as string | null,
+  unit: 'month',
   start: day(1),
   end: day(end),
   used,
   final,
 });
+const line = (
+  plan: string | null,
+  end: number,
+  [included = 0, credited = 0, over = 0]: number[],
+  unit = 'month',
+) => ({
+  ...row('api:a', end, `${included + credited + over}`),
+  plan,
+  unit,
+  included: `${included}`,
+  credited: `${credited}`,
+  over: `${over}`,
+});
+
+const sqlIn = (path: string) =>
+  blocksOf(readFileSync(join(import.meta.dirname, '../..', path), 'utf8').replace(/^ +/gm, ''), 'sql').join(
+    '',
+  );
 
 async function serveReport(t: ExecutionContext, rows: readonly ReturnType<typeof row>[]) {
   const report = { isTruncated: false };
   const server = createServer((request, response) => {
-    const [from = '', to = ''] =
-      new URL(`http://node${request.url}`).searchParams.get('ended')?.split('..') ?? [];
+    const query = new URL(`http://node${request.url}`).searchParams;
+    const [from = '', to = ''] = query.get('ended')?.split('..') ?? [];
     const lines = rows.filter(({ end }) => from < end && end <= to).map((one) => `${JSON.stringify(one)}\n`);
-    response.end(report.isTruncated ? lines[0] : `${lines.join('')}{"rows":${lines.length}}\n`);
+    const trailer = query.has('trailer') ? `{"rows":${lines.length}}\n` : '';
+    response.end(report.isTruncated ? lines[0] : lines.join('') + trailer);
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   t.teardown(() => server.close());
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const database = join(await temporaryDirectory(t), 'invoices.db');
-  const run = (plans = ['pro']) => runJob({ database, url, plans, until: Date.parse(day(40)) });
-  return { report, run, billed: () => invoicesIn(database).map(({ name, used }) => `${name} ${used}`) };
+  const run = (plans = ['pro'], until = 40, examples?: string) =>
+    runJob({ database, url, plans, until: Date.parse(day(until)), examples });
+  const billed = () => invoicesIn(database).map(({ name, used }) => `${name} ${used}`);
+  const amounts = () => invoicesIn(database).map(({ plan, amount }) => `${plan} ${amount}`);
+  return { report, database, run, billed, amounts };
 }
 
 jobTest('the job stops before a period that is not final, and bills it once it is', async (t) => {
@@ -60,6 +90,120 @@ jobTest('two concurrent jobs produce one exact invoice for a period with several
   const results = await Promise.all([run(), run()]);
   t.deepEqual(results.map(({ code, output }) => `${code} ${output}`).sort(), [
     '0 ',
-    `0 a,pro,${day(1)},${day(32)},20000000000000000001,100000000000000000.01\n`,
+    `0 a,pro,${day(1)},${day(32)},20000000000000000001,100000000000000000.01,month,20000000000000000001,0,0\n`,
   ]);
 });
+
+jobTest(
+  'each plan of a period is billed at its own prices, and a refund can make that negative',
+  async (t) => {
+    const { run, amounts } = await serveReport(t, [
+      line('a', 32, [100, 20, 3]),
+      line('b', 32, [100, 20, 3]),
+      line('c', 32, [0, 0, -400]),
+      line('d', 32, [0, 0, -1]),
+    ]);
+    t.like(await run(['a=1,0.1,0.01', 'b=1', 'c=0.02', 'd=0.001']), { code: 0 });
+    t.deepEqual(amounts(), ['a 102.03', 'b 103.00', 'c -8.00', 'd 0.00']);
+  },
+);
+
+jobTest('rows of other units are neither billed nor waited for, whichever unit is billed', async (t) => {
+  const { run, billed } = await serveReport(t, [
+    { ...line(null, 2, [1], 'day'), final: false },
+    { ...row('api:a', 3), unit: 'day' },
+    line('pro', 20, [2], 'day'),
+    line('pro', 32, [1]),
+    line(null, 60, [7]),
+  ]);
+  for (const until of [10, 40, 70]) t.like(await run(['pro'], until), { code: 0 });
+  t.deepEqual(billed(), ['api:a 2', 'api:a 1']);
+});
+
+jobTest('each write is billed once while the billing unit changes back and forth', async (t) => {
+  const clock = { now: Date.parse(day(10)) };
+  const { port, service } = await serve(t, { clock });
+  const database = join(await temporaryDirectory(t), 'invoices.db');
+  const limit = '[unlimited/day, unlimited/month]';
+  // Each amount is another digit of the total.
+  const dates = [10, 10.5, 11, 40, 70, 70.5, 71, 100];
+  for (const [at, date] of dates.entries()) {
+    const bill = date > 10 && date <= 70 ? 'day' : 'month';
+    clock.now = Date.parse(day(0)) + date * 86_400_000 + 3_600_000;
+    const policy = `{ prefix: "api:", expire: never, history: 36, limit: ${limit}, bill: ${bill} }`;
+    service.policies = parsePolicies(`policies: { api: ${policy} }`);
+    t.like(await ask(port, 'POST', '/counter/api:a', { body: `${10 ** at}` }), { status: 200 });
+    const job = { database, url: `http://127.0.0.1:${port}`, plans: ['default'], until: clock.now - 600_000 };
+    t.like(await runJob(job), { code: 0, errors: '' });
+  }
+  t.deepEqual(
+    invoicesIn(database).map(({ used }) => Number(used)),
+    [10, 1, 100, 1_000, 10_000, 1_100_000],
+  );
+});
+
+jobTest('a month without a plan needs a price if nothing else bills it', async (t) => {
+  const { run, amounts } = await serveReport(t, [line(null, 32, [7])]);
+  t.regex((await run()).errors, /^nothing was billed: api:a needs --price none=PRICE/);
+  await run(['none=1']);
+  t.deepEqual(amounts(), ['none 7.00']);
+});
+
+jobTest('the SQL in docs/backup.md adds the periods that a run before an import skipped', async (t) => {
+  const rows = [line('pro', 32, [1])];
+  const [job, again] = [await serveReport(t, rows), await serveReport(t, rows)];
+  await job.run(['pro'], 70);
+  rows.splice(0, 1, line('free', 32, [1]), line('free', 60, [2]), line('pro', 60, [3]));
+  t.like(await job.run(['free', 'pro'], 80), { code: 0, output: '' });
+  await again.run(['free', 'pro'], 80);
+  using database = new DatabaseSync(job.database);
+  database.exec(sqlIn('docs/backup.md').replace('missed.db', again.database));
+  t.deepEqual(job.billed(), ['api:a 1', 'api:a 2', 'api:a 3']);
+});
+
+const V1_1_0 = '795c081e';
+const upgradeTest = hasCommit(V1_1_0) ? jobTest : test.serial.skip;
+
+/** Version 1.1.0 of the job has billed January, and February has two plans. */
+async function afterUpgrade(t: ExecutionContext) {
+  const old = join(checkOut(V1_1_0, await temporaryDirectory(t)), 'examples');
+  const rows = [row('api:a', 32, '4'), row('api:a', 32, '5')];
+  const job = await serveReport(t, rows);
+  const run = (until: number, examples?: string) => job.run(['free=0', 'pro=1'], until, examples);
+  t.like(await run(40, old), { code: 0 });
+  rows.push(line('free', 60, [100]), line('pro', 60, [10, 5, 1]));
+  const database = new DatabaseSync(job.database);
+  t.teardown(() => database.close());
+  return { old, run, database, amounts: job.amounts };
+}
+
+upgradeTest('the job migrates a database from version 1.1.0, and bills nothing again', async (t) => {
+  const { old, run, database, amounts } = await afterUpgrade(t);
+  database.exec(`
+    UPDATE invoices SET rowid = 7;
+    CREATE VIEW due AS SELECT amount FROM invoices;
+    CREATE TABLE outbox (id);
+    CREATE TRIGGER send AFTER INSERT ON invoices BEGIN INSERT INTO outbox VALUES (new.rowid); END`);
+  t.like(await run(40), { code: 0, output: '' });
+  t.like(await run(70, old), { code: 1, output: '' });
+  for (const { code } of await Promise.all([run(70), run(70)])) t.is(code, 0);
+  t.deepEqual(amounts(), ['pro 9.00', 'free 0.00', 'pro 11.00']);
+  const column = (query: string) => database.prepare(query).all().flatMap(Object.values);
+  t.deepEqual(column('SELECT count(*) FROM due'), [3]);
+  t.deepEqual(column('SELECT id FROM outbox'), [8, 9]);
+});
+
+upgradeTest(
+  'the job of version 1.1.0 stops at two plans in a month, until the SQL in the changelog has run',
+  async (t) => {
+    const { old, run, database, amounts } = await afterUpgrade(t);
+    const { code, errors } = await run(70, old);
+    t.is(code, 1);
+    t.regex(errors, /^nothing was billed: UNIQUE constraint failed/);
+    database.exec(sqlIn('CHANGELOG.md'));
+    t.like(await run(70, old), { code: 0 });
+    t.like(await run(80), { code: 0, output: '' });
+    // It also charges for the 5 that credits paid for.
+    t.deepEqual(amounts(), ['pro 9.00', 'free 0.00', 'pro 16.00']);
+  },
+);

@@ -8,22 +8,25 @@ import { text } from 'node:stream/consumers';
 export const EXAMPLES = join(import.meta.dirname, '../../examples');
 export const hasPython = spawnSync('python3', ['-c', 'import sqlite3']).status === 0;
 
-export type Invoice = Readonly<Record<'name' | 'start' | 'end' | 'used', string>>;
+export type Invoice = Readonly<Record<'name' | 'plan' | 'start' | 'end' | 'used' | 'amount', string>>;
 
 export interface Job {
   readonly database: string;
   readonly url: string;
+  /** Each is a name, or a name with its prices, like `pro=0,0,0.01`. */
   readonly plans: readonly string[];
   /** A Unix time in milliseconds. */
   readonly until: number;
   readonly killAfterMs?: number | undefined;
+  /** The directory of another version's examples. */
+  readonly examples?: string | undefined;
 }
 
 /** Makes one attempt. `code` is null if the job was killed. */
-export async function runJob({ database, url, plans, until, killAfterMs }: Job) {
-  const prices = plans.map((plan) => `${plan}=0.005`);
+export async function runJob({ database, url, plans, until, killAfterMs, examples = EXAMPLES }: Job) {
+  const prices = plans.map((plan) => (plan.includes('=') ? plan : `${plan}=0.005`));
   const options = ['--timeout', '0', '--until', new Date(until).toISOString(), '--price', ...prices];
-  const child = spawn('python3', ['-B', join(EXAMPLES, 'python/bill.py'), database, 'api:', ...options], {
+  const child = spawn('python3', ['-B', join(examples, 'python/bill.py'), database, 'api:', ...options], {
     env: { PATH: process.env.PATH, QUORATE_NODES: url },
     timeout: killAfterMs,
     killSignal: 'SIGKILL',
@@ -38,5 +41,5 @@ export async function runJob({ database, url, plans, until, killAfterMs }: Job) 
 
 export function invoicesIn(file: string): Invoice[] {
   using database = new DatabaseSync(file);
-  return database.prepare('SELECT name, start, end, used FROM invoices').all() as Invoice[];
+  return database.prepare('SELECT name, plan, start, end, used, amount FROM invoices').all() as Invoice[];
 }
