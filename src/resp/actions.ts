@@ -2,9 +2,10 @@
  * Runs commands. A command consists of actions, each of which reads or writes one counter and formats its own reply.
  */
 
-import type { AppliedReply, Result, Unavailable, Unknown } from '../api/execute.ts';
+import type { AppliedReply, Result, SuccessfulReply, Unavailable, Unknown } from '../api/execute.ts';
 import { type FailureOutcome, outcomeOfFailure } from '../api/outcome.ts';
 import { planUnknown } from '../api/policies.ts';
+import { retryTimeOf, secondsOf } from '../api/quotas.ts';
 import { isolated, SEE_RECOVERY } from '../api/reasons.ts';
 import type { Api } from '../api/service.ts';
 import type { KeyError } from '../counter/entries/keys.ts';
@@ -13,7 +14,7 @@ import { type BatchedOperation, type Operation, rightFor } from '../counter/oper
 import { int64Add } from '../counter/ops/add.ts';
 import { GET } from '../counter/ops/get.ts';
 import { type CounterState, valueIn } from '../counter/register/state.ts';
-import type { OperationResult } from '../counter/result.ts';
+import type { OperationResult, Rejected } from '../counter/result.ts';
 import { visibleValue } from '../counter/value.ts';
 import { OPERATIONS_PER_SLICE } from '../limits.ts';
 import { quote } from '../observe/quote.ts';
@@ -280,21 +281,31 @@ function appliedResultOf(action: CounterAction, reply: AppliedReply): ActionResu
   if (reply.type !== 'applied') return { reply: error(`ERR ${KEY_ERRORS[reply.error]}`), outcome: 'unknown' };
   const { result, time, resolved } = reply;
   return {
-    reply: planErrorOf(action, result) ?? action.reply(result, time, resolved),
+    reply: planErrorOf(action, reply) ?? action.reply(result, time, resolved),
     outcome: 'answered',
     result,
   };
 }
 
+/** The error for a charge that its plan has rejected at `now`. Its second word is the wait in seconds, or -1. */
+export function overLimit(
+  reason: string,
+  charge: Resolved | undefined,
+  result: Rejected,
+  now: number,
+): string {
+  const retryAt = charge === undefined ? null : retryTimeOf(charge, result, now);
+  if (retryAt === null) return error(`OVERLIMIT -1 ${reason}, and waiting won't help`);
+  return error(`OVERLIMIT ${secondsOf(retryAt - now)} seconds to wait: ${reason}`);
+}
+
 /** The rejections that only a policy can cause, and that are errors for every command. */
-function planErrorOf(action: CounterAction, { type }: OperationResult): string | null {
-  const { counter } = action;
+function planErrorOf(action: CounterAction, { result, time, resolved }: SuccessfulReply): string | null {
+  const [{ counter }, { type }] = [action, result];
   if (type === 'no plan')
     return error(`ERR ${quote(counter)} has no plan, and its policy has no default; nothing was changed`);
-  if (type === 'blocked')
-    return error(
-      `OVERLIMIT -1 ${quote(counter)} is blocked by its plan or assignment, and waiting won't help`,
-    );
+  if (result.type === 'blocked')
+    return overLimit(`${quote(counter)} is blocked by its plan or assignment`, resolved, result, time);
   if (type === 'plan unknown') return error(messageOf(planUnknown(counter)));
   if (type !== 'period ended') return null;
   // A key has this result only if it was stored at cluster version 1.1, so a retry won't help.

@@ -2,7 +2,6 @@
 
 import { type KeyName, parseKey, withKey } from '../api/keys.ts';
 import { nameFromBytes } from '../api/names.ts';
-import { BLOCKED, retryTimeOf } from '../api/quotas.ts';
 import { HIGHEST, LOWEST } from '../counter/limits/bounds.ts';
 import type { BatchedOperation } from '../counter/operation.ts';
 import { type Add, int64Add } from '../counter/ops/add.ts';
@@ -14,7 +13,7 @@ import type { Condition, Expiry } from '../counter/value.ts';
 import { expiresAt } from '../counter/value.ts';
 import { MAX_KEY_BYTES, MAX_OPERATION_DIGITS } from '../limits.ts';
 import { quote } from '../observe/quote.ts';
-import { type Action, type CounterAction, OVERFLOW, type Prepared, together } from './actions.ts';
+import { type Action, type CounterAction, OVERFLOW, overLimit, type Prepared, together } from './actions.ts';
 import {
   CommandError,
   excerpt,
@@ -35,7 +34,7 @@ import {
   type ScriptContext,
   WRITE,
 } from './definition.ts';
-import { array, bulk, error, integer, nil, OK, simple, type Version } from './reply.ts';
+import { array, bulk, integer, nil, OK, simple, type Version } from './reply.ts';
 import { throttle } from './throttle.ts';
 
 type PrepareScriptable = ScriptableCommand['prepare'];
@@ -50,17 +49,11 @@ function write(key: string, operation: BatchedOperation, reply: CounterAction['r
 
 const total: CounterAction['reply'] = (result, now, resolved) => {
   if (result.type === 'counted') return integer(result.value.total);
-  if (resolved === undefined || (result.type !== 'out of bounds' && result.type !== 'blocked'))
-    return OVERFLOW;
+  if (resolved === undefined || result.type !== 'out of bounds') return OVERFLOW;
   const [{ value }, { amount }] = [result, resolved];
   if (value.total + amount > HIGHEST || value.total + amount < LOWEST) return OVERFLOW;
-  const exceeds =
-    result.type === 'blocked'
-      ? BLOCKED
-      : `the amount exceeds a limit of the plan ${quote(resolved.plan.name ?? '')}`;
-  const retryAt = retryTimeOf(resolved, result, now);
-  if (retryAt === null) return error(`OVERLIMIT -1 ${exceeds}, and waiting won't help`);
-  return error(`OVERLIMIT ${Math.max(1, Math.ceil((retryAt - now) / 1_000))} seconds to wait: ${exceeds}`);
+  const exceeds = `the amount exceeds a limit of the plan ${quote(resolved.plan.name ?? '')}`;
+  return overLimit(exceeds, resolved, result, now);
 };
 
 function add(key: string, amount: bigint): Prepared {
