@@ -209,8 +209,8 @@ test("only the kinds and the protocol bindings compare an operation's type", (t)
   const type = `'(${types.join('|')})'`;
   // A comparison, a case, a list of types, or a test for a field that only some kinds have.
   const comparison = new RegExp(`([tT]ype [!=]== |case |(?<!\\w)\\[)${type}|' in operation\\b`, 'g');
-  // The content of an entry can have the type 'hold' too.
-  const ofContent = /\b(content|hold)\??\.type [!=]== 'hold'/g;
+  // The content of an entry can have the type 'hold' or 'grant' too.
+  const ofContent = /\b(content|hold|decoded)\??\.type [!=]== '(hold|grant)'/g;
   const offenders = sources
     .filter((source) => !isKind(source) && !['http', 'resp'].includes(source.layer))
     .flatMap(({ path, code }) =>

@@ -118,13 +118,15 @@ test('an unknown plan uses up no key, and hides neither a stored outcome nor the
   t.deepEqual(api.counters('free', 'paid:a'), ['2+0', '6+1']);
 });
 
-test("a commit beyond its hold is limited by the hold's plan, and not by the current one", (t) => {
+test("a commit beyond its hold is limited by the current plan, and not by the hold's", (t) => {
   const { send, service } = setUp();
   for (const id of ['a', 'b']) send(onHold('api:a', id, place(1n)));
   service.policies = parsePolicies(FILE.replace('10/1h', '0/1h'));
   t.is(send(sum('api:a', 1n)), 'out of bounds');
-  t.is(send(onHold('api:a', 'a', { ...COMMIT, amount: 9n })), 'counted');
-  t.is(send(onHold('api:a', 'b', { ...COMMIT, amount: 2n })), 'out of bounds');
+  t.is(send(onHold('api:a', 'a', { ...COMMIT, amount: 2n })), 'out of bounds');
+  t.is(send(onHold('api:a', 'a', COMMIT)), 'counted');
+  service.policies = parsePolicies(FILE.replace('10/1h', '20/1h'));
+  t.is(send(onHold('api:a', 'b', { ...COMMIT, amount: 19n })), 'counted');
 });
 
 test('an all-or-nothing part reports its plan and the notices of both rounds', (t) => {

@@ -81,7 +81,7 @@ test('a backup of version 1 is still read', async (t) => {
 });
 
 test('unsupported versions and other file types get their own error codes', async (t) => {
-  t.is(await defectOf(sealed(header.replace('"version":3', '"version":4'), first)), 'unsupported-version');
+  t.is(await defectOf(sealed(header.replace('"version":4', '"version":5'), first)), 'unsupported-version');
   t.is(await defectOf(first), 'unsupported-version');
   t.is(await defectOf('{"consistency":"local"}\n', first), 'unsupported-version');
   t.is(await defectOf('<html>\n'), 'not-a-backup');

@@ -28,12 +28,17 @@ import { LATEST_VERSION } from '../../src/counter/version.ts';
 import {
   MAX_ASSIGNMENT_BYTES,
   MAX_BACKUP_LINE_BYTES,
+  MAX_CLOSED_PERIODS,
   MAX_ENTRY_BYTES,
   MAX_EXPIRING_GROUPS,
+  MAX_HISTORY,
   MAX_IMPORT_DIGITS,
   MAX_IMPORT_SUM_DIGITS,
+  MAX_LINES,
   MAX_METERS,
   MAX_NAME_BYTES,
+  MAX_PLAN_NAME_BYTES,
+  MAX_STORED_EXPIRIES,
   MAX_STORED_METERS,
   MAX_TIME_MS,
 } from '../../src/limits.ts';
@@ -219,9 +224,12 @@ test("releasing a hold that exceeds its group's totals creates no capacity", (t)
   t.is(heldIn(result.value.holds, 9), 0n);
 });
 
-test('the largest valid records fit in a line of a backup and in an entry', (t) => {
+test('the largest records without lines fit in a line of a backup and in an entry', (t) => {
   const [sum, time] = ['9'.repeat(MAX_IMPORT_SUM_DIGITS), MAX_TIME_MS - 1];
-  const tags = Array.from({ length: MAX_STORED_METERS }, (_, at) => Number.MAX_SAFE_INTEGER - at);
+  const tags = Array.from(
+    { length: MAX_METERS + MAX_CLOSED_PERIODS },
+    (_, at) => Number.MAX_SAFE_INTEGER - at,
+  );
   const limits = tags.map((tag) => ({
     calendar: `day/1/${tag}`.padEnd(64, 'x'),
     used: sum,
@@ -262,3 +270,37 @@ test('the largest valid records fit in a line of a backup and in an entry', (t) 
   });
   t.true(encodeContent(restoredContent(entry)).length <= MAX_ENTRY_BYTES);
 });
+
+for (const [periods, plans] of [
+  [MAX_HISTORY + 1, MAX_LINES],
+  [MAX_STORED_METERS, 1],
+] as const)
+  test(`${periods} periods with ${plans} plans each fit in a line of a backup`, (t) => {
+    const sum = `${2n ** 63n}`;
+    const lines = Array.from({ length: plans }, (_, at) => ({
+      plan: `${at}`.padEnd(MAX_PLAN_NAME_BYTES, 'x'),
+      included: sum,
+      credited: sum,
+      over: sum,
+    }));
+    const period = {
+      calendar: 'month/31/America/Argentina/ComodRivadavia',
+      used: sum,
+      startedAt: 2 ** 41,
+      resetsAt: 2 ** 42,
+      history: { periods: MAX_HISTORY, status: 'ended' },
+      ledger: { credited: sum, over: sum, allowance: sum, waived: sum, lines },
+    };
+    const credits = Array.from({ length: MAX_STORED_EXPIRIES }, (_, at) => ({
+      tag: 2 ** 52 + at,
+      expiresAt: 2 ** 42 + at,
+      left: sum,
+    }));
+    const counter = CounterRecord.parse({
+      name: 'a',
+      value: sum,
+      limits: Array(periods).fill(period),
+      credits,
+    });
+    t.true(jsonLine(counter).length < MAX_BACKUP_LINE_BYTES);
+  });

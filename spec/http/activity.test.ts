@@ -122,6 +122,11 @@ test('details report the TTL, the holds and the usage of each limit', async (t) 
       {
         unit: 'day',
         zone: 'UTC',
+        plan: null,
+        included: '5',
+        credited: '0',
+        over: '0',
+        retained: false,
         start: '2026-12-01T00:00:00.000Z',
         end: '2026-12-02T00:00:00.000Z',
         ...usage,
@@ -205,6 +210,6 @@ test('details show the plan of a counter without a value, and closed periods apa
   const { meters, periods } = await details();
   t.is(meters.length, 3);
   t.deepEqual(pastPeriodRows(periods), [
-    ['day', '2026-12-01 00:00', '2026-12-02 00:00', 'UTC', '5', '0', 'yes'],
+    ['day', '2026-12-01 00:00', '2026-12-02 00:00', 'UTC', '–', '5', '0', '0', '0', 'yes'],
   ]);
 });

@@ -169,8 +169,8 @@ testBothPaths(
     clock.now += 1_000;
     await send('POST /counter/c?limit=10/1h', '5');
     for (const [id, holdStatus, reason] of [
-      ['a', 'held', /reserves 4, .* commit at most that, or use \?force/],
-      ['late', 'expired', /has expired, .* use \?force to count 6 anyway/],
+      ['a', 'held', /reserves 4: commit at most that, or use \?force/],
+      ['late', 'expired', /has expired: use \?force to count 6 anyway/],
     ] as const) {
       const rejected = await json(`POST /counter/c/holds/${id}/commit`, '6');
       // Waiting would not help: from now on, only a reserved or forced commit counts.

@@ -185,6 +185,15 @@ const PLAN: Sent = { path: '/counter/api:acme/plan' };
 const PLAN_ERRORS = [{ path: '/counter/apples/plan' }, answering(UNAVAILABLE)];
 const PLAN_WRITES = [...PLAN_ERRORS, keyed('reused'), ...LOST_KEYS, answering({ type: 'unknown' })];
 
+const GRANT = '/counter/api:acme/credits/pi_123';
+const GRANTED: Sent = { after: [['PUT', GRANT, '5']] };
+const GRANT_WRITES = [
+  GRANTED,
+  keyed('too many keys'),
+  answering(UNAVAILABLE),
+  answering({ type: 'unknown' }),
+];
+
 /** A request for a counter under each policy, whose name replaces the asterisk. */
 function underPolicies(path: string, sent: Sent = {}): Sent[] {
   return ['api:a', 'soft:a', 'metered:a'].map((name) => ({
@@ -200,6 +209,9 @@ const EXAMPLES: Readonly<Record<string, Sent>> = {
   'PUT /counter/{name}/plan': PLAN,
   'GET /counter/{name}/plan': PLAN,
   'DELETE /counter/{name}/plan': PLAN,
+  'PUT /counter/{name}/credits/{id}': { path: GRANT },
+  'DELETE /counter/{name}/credits/{id}': { path: GRANT },
+  'GET /counter/{name}/credits': { path: '/counter/api:acme/credits' },
   'GET /counter/{name}/quota': { query: 'max=9' },
   'GET /counter/{name}/holds/{id}': { after: [PLACE] },
   'DELETE /counter/{name}/holds/{id}': { after: [PLACE] },
@@ -224,6 +236,14 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
   'PUT /counter/{name}/plan': PLAN_WRITES,
   'GET /counter/{name}/plan': PLAN_ERRORS,
   'DELETE /counter/{name}/plan': [...PLAN_WRITES, ...NO_BODY],
+  'PUT /counter/{name}/credits/{id}': [
+    ...GRANT_WRITES,
+    { ...GRANTED, body: '6' },
+    { query: 'expires=2020-01-01' },
+    ...['apples', 'soft:a'].map((name) => ({ path: `/counter/${name}/credits/g` })),
+  ],
+  'DELETE /counter/{name}/credits/{id}': [...GRANT_WRITES, ...NO_BODY],
+  'GET /counter/{name}/credits': [GRANTED, answering(UNAVAILABLE)],
   'POST /counter/{name}': [
     ...underPolicies('/counter/*'),
     { path: '/counter/api:a', query: 'window=1s' },

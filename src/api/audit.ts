@@ -52,11 +52,8 @@ export function auditWrites(
         const requested = patch === undefined ? assigns.after(operation, NO_ASSIGNMENT) : undefined;
         const assignment = verdict?.type === 'changed' ? verdict.assignment : requested;
         const change = { ...fields, ...(assignment && { assignment }), ...(patch && { patch }) };
-        log(
-          'info',
-          assignment !== undefined && isCleared(assignment) ? 'plan cleared' : 'plan assigned',
-          change,
-        );
+        if (assignment !== undefined && isCleared(assignment)) log('info', 'plan cleared', change);
+        else log('info', 'plan assigned', change);
       } else if (freesSpace) log('info', 'counter deleted', { ...fields, previous });
       else if (effectInScript(operation)?.total === 'kept') log('info', 'TTL changed', fields);
       else log('info', 'counter set', { ...fields, previous, value: applied?.result.value.total.toString() });

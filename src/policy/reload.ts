@@ -135,11 +135,9 @@ export class PolicyReloader extends FileReloader<string> {
         before?.all.find(({ name, mode }) => name === policy.name && mode !== 'shadow') ??
         before?.match(policy.prefix);
       const advice = billingWarning(old?.billingUnit ?? null, policy);
-      if (advice !== null)
-        this.#log('warn', old?.billingUnit ? 'billing unit changed' : 'history turned on', {
-          policy: policy.name,
-          advice,
-        });
+      if (advice === null) continue;
+      if (old?.billingUnit) this.#log('warn', 'billing unit changed', { policy: policy.name, advice });
+      else this.#log('warn', 'history turned on', { policy: policy.name, advice });
     }
   }
 

@@ -19,7 +19,7 @@ const IMPORTED_COUNTER = {
 };
 const OUTCOME = { enum: [...RESTORE_OUTCOMES] };
 
-const EXAMPLE = `{"format":"quorate-backup","version":3,"createdAt":"2026-12-26T07:00:00.000Z","consistency":"linearizable","source":"10.0.0.1","horizon":0,"size":1}
+const EXAMPLE = `{"format":"quorate-backup","version":4,"createdAt":"2026-12-26T07:00:00.000Z","consistency":"linearizable","source":"10.0.0.1","horizon":0,"size":1}
 {"name":"apples","value":"5"}
 {"counters":1,"entries":0,"sha256":"…"}
 `;

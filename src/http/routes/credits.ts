@@ -42,7 +42,6 @@ const EXPIRES: Parameter<GrantCredits['expires']> = {
   description:
     'An RFC 3339 time, or `period-end` for the end of the open billing period. A date means midnight UTC. Without it, the credits never expire.',
   schema: { type: 'string' },
-  example: 'period-end',
 };
 
 const GRANT = {
