@@ -20,7 +20,9 @@ interface Runner {
 const isPatched = patchOnLoad(code === 'original' ? { ...mutant, to: mutant.from } : mutant);
 const { runSeed, profileOf } = await (mutant.simulation === 'operations'
   ? operations()
-  : simulation(mutant.simulation));
+  : mutant.simulation === 'accounts'
+    ? accounts()
+    : simulation(mutant.simulation));
 if (!isPatched()) throw new Error(`the simulation does not load src/${mutant.file}`);
 
 let caught: Caught | null = null;
@@ -58,4 +60,8 @@ async function operations(): Promise<Runner> {
     compareWithRedis(seed);
   };
   return { runSeed };
+}
+
+async function accounts(): Promise<Runner> {
+  return { runSeed: (await import('../counter/account-runs.ts')).compareAccounts };
 }

@@ -227,7 +227,7 @@ const SEMANTICS: readonly Mutant[] = [
     name: 'an idle TTL ends before a hold after a clock goes back',
     breaks: 'Limits, 4',
     file: 'counter/value.ts',
-    from: 'valueWith(value.total, value.exists, ttl, meters, holds);',
+    from: 'valueWith(value.total, value.exists, ttl, meters, holds, credits);',
     to: '{ ...value, ttl, meters, holds };',
   },
   {

@@ -92,15 +92,15 @@ export const POLICIES_MUTANTS: readonly Mutant[] = inSimulation('policies', [
     name: 'a clock that is behind starts an ended period again',
     breaks: 'Closed periods, 2',
     file: 'counter/limits/meters.ts',
-    from: 'if (one.id === id) after =',
-    to: 'if (false) after =',
+    from: 'isClosedPeriod(one) ? blockedUntil(one, now) :',
+    to: 'isClosedPeriod(one) ? 0 :',
   },
   {
     name: 'a set erases the history',
     breaks: 'Closed periods, 3',
-    file: 'counter/ops/set.ts',
-    from: 'closedEarly(value.meters)',
-    to: '[]',
+    file: 'counter/accounts/account.ts',
+    from: 'if (isClosed(one)) return one;',
+    to: 'if (isClosed(one)) return [];',
   },
   {
     name: 'a commit is charged to the open period',
@@ -112,9 +112,9 @@ export const POLICIES_MUTANTS: readonly Mutant[] = inSimulation('policies', [
   {
     name: 'a refund lowers a closed period',
     breaks: 'Closed periods, 4',
-    file: 'counter/limits/meters.ts',
-    from: "(one.type === 'bucket' || isClosed(one))",
-    to: "one.type === 'bucket'",
+    file: 'counter/ops/commit-hold.ts',
+    from: 'amount > 0n && ownPeriod(',
+    to: 'ownPeriod(',
   },
   {
     name: 'a period is final while a hold is live',

@@ -258,8 +258,8 @@ export const TERMS_MUTANTS: readonly Mutant[] = inSimulation('lifecycle', [
     name: 'a counter is purged as soon as it expires',
     breaks: 'Purging, 2',
     file: 'counter/register/state.ts',
-    from: 'ends + PURGE_DELAY_MS',
-    to: 'ends',
+    from: 'Math.max(ends, creditsEnd) + PURGE_DELAY_MS',
+    to: 'Math.max(ends, creditsEnd)',
   },
   {
     name: 'a counter is purged before its batches are acknowledged',

@@ -1,4 +1,5 @@
 import type { Mutant, TestedMutant } from './mutant.ts';
+import { ACCOUNTS_MUTANTS, SCRIPTED_ACCOUNTS_MUTANTS } from './of-accounts.ts';
 import { COUNTERS_MUTANTS } from './of-counters.ts';
 import { ENTRIES_MUTANTS, SCRIPTED_ENTRIES_MUTANTS } from './of-entries.ts';
 import { MEMBERS_MUTANTS } from './of-members.ts';
@@ -27,6 +28,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...SHORTCUT_MUTANTS,
   ...SCRIPTS_MUTANTS,
   ...POLICIES_MUTANTS,
+  ...ACCOUNTS_MUTANTS,
   ...PARTIAL_MUTANTS,
 ];
 
@@ -38,5 +40,6 @@ export const SCRIPTED_MUTANTS: readonly TestedMutant[] = [
   ...SCRIPTED_SHORTCUT_MUTANTS,
   ...SCRIPTED_SCRIPTS_MUTANTS,
   ...SCRIPTED_POLICIES_MUTANTS,
+  ...SCRIPTED_ACCOUNTS_MUTANTS,
   ...SCRIPTED_PARTIAL_MUTANTS,
 ];
