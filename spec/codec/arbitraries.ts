@@ -1,6 +1,9 @@
 /** Generators for the protocol's types, including values that never occur in practice. */
 
 import fc from 'fast-check';
+import { type CreditGroup, NO_EXPIRY } from '../../src/counter/accounts/credits.ts';
+import type { Ledger } from '../../src/counter/accounts/ledger.ts';
+import type { Terms } from '../../src/counter/accounts/terms.ts';
 import type { Acks } from '../../src/counter/batching/acks.ts';
 import { digestFrom, HASH_LENGTH } from '../../src/counter/entries/digest.ts';
 import { type Content, encodeContent, ID_LENGTH, type Key } from '../../src/counter/entries/entry.ts';
@@ -12,7 +15,8 @@ import {
   withEntry,
 } from '../../src/counter/entries/recent-entries.ts';
 import { type HoldGroup, holdsOf } from '../../src/counter/holds/hold-groups.ts';
-import { HIGHEST, LOWEST, MODES } from '../../src/counter/limits/bounds.ts';
+import { type Bounds, HIGHEST, LOWEST, MODES, withTerms } from '../../src/counter/limits/bounds.ts';
+import { CALENDAR_UNITS } from '../../src/counter/limits/calendar.ts';
 import { type Limit, type Meter, PERIOD_STATUSES, restoredMeter } from '../../src/counter/limits/meters.ts';
 import type { AnyOperation, EntryOperation, KeyedOperation, Operation } from '../../src/counter/operation.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
@@ -38,11 +42,12 @@ import {
   RESULT_TYPES,
   rejected,
   succeeded,
+  withGrant,
   withHold,
 } from '../../src/counter/result.ts';
 import { COMPARISONS, CONDITIONS, NOTHING, type Ttl, type Value } from '../../src/counter/value.ts';
 import { V1_0, V1_1, V1_2 } from '../../src/counter/version.ts';
-import { MAX_HOLD_TTL_MS, MAX_RETENTION_MS } from '../../src/limits.ts';
+import { MAX_HOLD_TTL_MS, MAX_RETENTION_MS, UNLIMITED } from '../../src/limits.ts';
 import { type Ballot, compareVotes, type Vote, type VoteId } from '../../src/paxos/ballot.ts';
 import { originsOf } from '../counter/origins.ts';
 
@@ -91,6 +96,40 @@ const calendar = fc.constantFrom('day/1/UTC', 'month/31/Europe/Berlin', 'no cale
 
 const periods = fc.integer({ min: 1, max: 36 });
 
+const plan = fc.constantFrom('free', 'pro', 'größer', '');
+const orZero = (some: fc.Arbitrary<bigint>) => fc.oneof(fc.constant(0n), some);
+const orUnlimited = fc.oneof(fc.constant(UNLIMITED), orZero(positive));
+const ledger: fc.Arbitrary<Ledger> = fc.record({
+  credited: orZero(positive),
+  over: orZero(amount),
+  allowance: orUnlimited,
+  waived: orZero(positive),
+  lines: fc.array(fc.record({ plan, included: amount, credited: orZero(positive), over: orZero(amount) }), {
+    maxLength: 3,
+  }),
+});
+
+/** Adds a line with the amounts of admission, which has a shorter encoding. */
+function withUsualLine(one: Ledger, included: bigint): Ledger {
+  return { ...one, lines: [...one.lines, { plan: 'pro', included, credited: one.credited, over: one.over }] };
+}
+
+const credits: fc.Arbitrary<CreditGroup[]> = fc
+  .uniqueArray(fc.record({ tag, expires: fc.oneof(length, fc.constant(NO_EXPIRY)), left: positive }), {
+    minLength: 1,
+    maxLength: 4,
+    selector: ({ expires }) => expires,
+  })
+  .map((all) => all.toSorted((a, b) => a.expires - b.expires));
+const grant = { amount: orZero(positive), expires: time, revoked: fc.option(orZero(positive)) };
+const terms: fc.Arbitrary<Terms> = fc.record({
+  isBlocked: fc.boolean(),
+  hasMax: fc.boolean(),
+  billing: fc.option(
+    fc.record({ plan, unit: fc.constantFrom(...CALENDAR_UNITS), history: periods, overage: orUnlimited }),
+  ),
+});
+
 const counterTtl: fc.Arbitrary<Ttl> = fc
   .tuple(
     time,
@@ -109,8 +148,9 @@ const meter: fc.Arbitrary<Meter> = fc
     tag,
     fc.boolean(),
     fc.option(fc.record({ periods, status: fc.constantFrom(...PERIOD_STATUSES) })),
+    fc.option(ledger, { freq: 2 }),
   )
-  .map(([type, ms, name, from, used, count, itsTag, isTagged, history]) =>
+  .map(([type, ms, name, from, used, count, itsTag, isTagged, history, itsLedger]) =>
     restoredMeter({
       type,
       id: type === 'calendar' ? name : ms,
@@ -121,6 +161,8 @@ const meter: fc.Arbitrary<Meter> = fc
       overflow: type === 'bucket' && isTagged ? used / 2n : 0n,
       tag: isTagged ? itsTag : 0,
       ...(type === 'calendar' && history && { history }),
+      ...(type === 'calendar' &&
+        itsLedger && { ledger: ms % 2 ? itsLedger : withUsualLine(itsLedger, used), isPlanned: true }),
     }),
   );
 /** `amounts` has what the group holds in each meter, by the meter's position. */
@@ -160,6 +202,7 @@ function valueWithTotal(total: fc.Arbitrary<bigint>): fc.Arbitrary<Value> {
     });
   return fc.oneof(
     full,
+    fc.tuple(full, credits).map(([one, itsCredits]) => ({ ...one, credits: itsCredits })),
     total.map((one) => ({ ...NOTHING, total: one, exists: true })),
     fc.constant(NOTHING),
   );
@@ -174,6 +217,8 @@ const REJECTIONS = [
   'too large',
   'hold ended',
   'too many holds',
+  'blocked',
+  'too many expiries',
 ] as const;
 const existing = shortValue.map((one) => ({ ...one, exists: true }));
 const plainResult: fc.Arbitrary<OperationResult> = fc.oneof(
@@ -190,6 +235,7 @@ const others = fc.array(fc.string({ minLength: 1 }), { maxLength: 3 });
 const result = fc.oneof(
   plainResult,
   fc.tuple(plainResult, report).map((parts) => withHold(...parts)),
+  fc.tuple(plainResult, fc.record(grant)).map((parts) => withGrant(...parts)),
 );
 export const verdicts: fc.Arbitrary<KeyVerdict[]> = fc.array(
   fc.oneof(fc.constantFrom(...KEY_ERRORS), fc.record({ result, time, isReplay: fc.boolean() })),
@@ -250,6 +296,26 @@ const bounds = {
   expiry,
 };
 
+/** Every policy has an expiry. */
+const planBounds: fc.Arbitrary<Bounds> = fc
+  .tuple(
+    fc.record({
+      ...bounds,
+      expiry: expiry.filter((one) => one !== null),
+      mode: fc.constantFrom(undefined, ...MODES),
+    }),
+    terms,
+  )
+  .map((parts) => withTerms(...parts));
+
+/** Some of the operations get the bounds of a plan: as their own, or as `currentPlan`. */
+function planned<O extends object>(all: fc.Arbitrary<O>, as: 'bounds' | 'currentPlan'): fc.Arbitrary<O> {
+  const withPlan = fc
+    .tuple(all, planBounds)
+    .map(([one, its]) => ({ ...one, ...(as === 'bounds' ? its : { currentPlan: its }) }));
+  return fc.oneof(all, withPlan);
+}
+
 /** A string of this many characters of base64url. */
 const hashOf = (size: number) =>
   fc
@@ -270,6 +336,7 @@ const resize = fc.record({
 });
 export const content: fc.Arbitrary<Content> = fc.oneof(
   fc.record({ type: fc.constant('response'), digest, number: natural, time, result }),
+  fc.record({ type: fc.constant('grant'), ...grant, group: tag }),
   fc
     .record({
       type: fc.constant('hold'),
@@ -277,13 +344,16 @@ export const content: fc.Arbitrary<Content> = fc.oneof(
       status: fc.constantFrom('held', 'committed', 'voided', 'rejected'),
       amount,
       committed: amount,
-      bounds: fc.record(
-        {
-          ...bounds,
-          mode: fc.constantFrom(...MODES),
-          warn: fc.array(fc.nat(100), { minLength: 1, maxLength: 4 }),
-        },
-        { requiredKeys: ['min', 'max', 'limits', 'expiry'] },
+      bounds: fc.oneof(
+        planBounds,
+        fc.record(
+          {
+            ...bounds,
+            mode: fc.constantFrom(...MODES),
+            warn: fc.array(fc.nat(100), { minLength: 1, maxLength: 4 }),
+          },
+          { requiredKeys: ['min', 'max', 'limits', 'expiry'] },
+        ),
       ),
       ends: time,
       generation: fc.nat(),
@@ -295,6 +365,7 @@ export const content: fc.Arbitrary<Content> = fc.oneof(
         {
           id: fc.string({ unit: 'binary' }),
           resize,
+          admittedAt: time,
           placedAt: time,
           request: fc.record({ others, digest, retention: fc.nat(MAX_RETENTION_MS) }),
         },
@@ -335,7 +406,13 @@ const writes: Generators<Write> = {
 
 export const operations: Generators<Operation> = {
   ...writes,
-  assign: fc.string().map((assignment) => ({ type: 'assign', assignment }) as const),
+  add: planned(writes.add, 'bounds'),
+  set: planned(writes.set, 'currentPlan'),
+  delete: planned(writes.delete, 'currentPlan'),
+  assign: planned(
+    fc.string().map((assignment) => ({ type: 'assign', assignment }) as const),
+    'currentPlan',
+  ),
   'if-unchanged': fc.record({
     type: fc.constant('if-unchanged'),
     expected: fc.record({
@@ -357,49 +434,61 @@ export const operations: Generators<Operation> = {
 };
 const ttl = fc.nat(MAX_HOLD_TTL_MS);
 export const entryOperations: Generators<EntryOperation> = {
-  hold: fc.oneof(
-    fc.record({
-      type: fc.constant('hold'),
-      amount,
-      ttl,
-      scope: fc.constant('internal'),
-      request: fc.record({ others, digest }),
-      ...bounds,
-    }),
-    fc.record({
-      type: fc.constant('hold'),
-      amount,
-      ttl,
-      scope: fc.constantFrom('single', 'part', 'internal'),
-      ...bounds,
-    }),
-    fc.record({
-      type: fc.constant('hold'),
-      amount,
-      ttl,
-      scope: fc.constantFrom('single', 'part'),
-      id: fc.string({ unit: 'binary' }),
-      ...bounds,
-    }),
+  hold: planned(
+    fc.oneof(
+      fc.record({
+        type: fc.constant('hold'),
+        amount,
+        ttl,
+        scope: fc.constant('internal'),
+        request: fc.record({ others, digest }),
+        ...bounds,
+      }),
+      fc.record({
+        type: fc.constant('hold'),
+        amount,
+        ttl,
+        scope: fc.constantFrom('single', 'part', 'internal'),
+        ...bounds,
+      }),
+      fc.record({
+        type: fc.constant('hold'),
+        amount,
+        ttl,
+        scope: fc.constantFrom('single', 'part'),
+        id: fc.string({ unit: 'binary' }),
+        ...bounds,
+      }),
+    ),
+    'bounds',
   ),
-  'commit-hold': fc.record(
-    {
-      type: fc.constant('commit-hold'),
-      amount: fc.option(amount, { nil: null }),
-      force: fc.boolean(),
-      placedAt: time,
-    },
-    { requiredKeys: ['type', 'amount', 'force'] },
+  'commit-hold': planned(
+    fc.record(
+      {
+        type: fc.constant('commit-hold'),
+        amount: fc.option(amount, { nil: null }),
+        force: fc.boolean(),
+        placedAt: time,
+      },
+      { requiredKeys: ['type', 'amount', 'force'] },
+    ),
+    'currentPlan',
   ),
   'void-hold': fc.record({ type: fc.constant('void-hold'), isAbort: fc.boolean() }),
   'extend-hold': fc.record({ type: fc.constant('extend-hold'), ttl }),
-  'resize-hold': fc.record({ type: fc.constant('resize-hold'), amount, revision, ...bounds }),
+  'resize-hold': planned(
+    fc.record({ type: fc.constant('resize-hold'), amount, revision, ...bounds }),
+    'bounds',
+  ),
   'fence-hold': fc.constant(FENCE),
-  grant: fc.record({
-    type: fc.constant('grant'),
-    amount: fc.bigInt(1n, 10n ** 30n),
-    expires: fc.oneof(time, fc.constant('period-end')),
-  }),
+  grant: planned(
+    fc.record({
+      type: fc.constant('grant'),
+      amount: fc.bigInt(1n, 10n ** 30n),
+      expires: fc.oneof(time, fc.constant('period-end')),
+    }),
+    'currentPlan',
+  ),
   revoke: fc.constant(REVOKE),
   'get-hold': fc.constant(GET_HOLD),
   'restore-entry': fc.record({

@@ -9,7 +9,13 @@ import { int64Add } from '../../src/counter/ops/add.ts';
 import { apply, type CounterState, deadAt, zero } from '../../src/counter/register/state.ts';
 import { decodeState, dueTimeOf, encodeState, skipState } from '../../src/counter/register/state-format.ts';
 import { counterVote, dueAt, encodedState, readVote, withId } from '../../src/counter/register/vote.ts';
-import { MAX_ENTRY_BYTES, MAX_HOLD_GROUPS, MAX_TIME_MS } from '../../src/limits.ts';
+import {
+  MAX_ENTRY_BYTES,
+  MAX_HOLD_GROUPS,
+  MAX_LINES,
+  MAX_STORED_METERS,
+  MAX_TIME_MS,
+} from '../../src/limits.ts';
 import { EMPTY_REGISTER } from '../../src/paxos/message.ts';
 import { digest } from '../../src/trace/events.ts';
 import { at, NO_ROWS, opsBatch } from '../counter/batches.ts';
@@ -128,6 +134,8 @@ const [sum, batch] = [fields(0, 'a', 1, 1, 2), fields(2, 'a', 1, 1, 0)];
 /** A state with metadata, up to the groups of its holds. It has one window, with or without the tag 7. */
 const [tagged, untagged] = [fields(2, 0, 19, 1, 7, 9, 0, 0, 0), fields(2, 0, 19, 0, 9, 0, 0, 0)];
 const groupOf = (after: number, count: number) => fields(1, after, count, 2, 0, 1, 0, 2);
+/** A state with one period, up to its ledger, and one with only credits, up to those. */
+const [withLedger, withCredits] = [fields(2, 0, 17, 20, 'day/1/UTC', 0, 0, 9, 0), fields(2, 0, 65_537)];
 /** A state with recent entries, up to the number of their stamps. */
 const recent = fields(8, 0, 0);
 const stamp = fields(3, 'a', 1, 1, 0, 5);
@@ -163,7 +171,23 @@ for (const [what, bytes, message] of [
   ['a zero-length total', fields(0, 1), /^state total: expected a minimal integer encoding/],
   ['a total that is longer than the input', fields(0, 2_000_001, 0), /^state total: expected more bytes/],
   ['a TTL beyond MAX_TIME_MS', fields(2, 0, 5, 5, 2 ** 52), /^length of a TTL: expected an integer below/],
-  ['a 73rd meter', fields(2, 0, 73 * 16), /^flags of a value: expected an integer below 1168/],
+  ['one meter too many', fields(2, 0, (MAX_STORED_METERS + 1) * 16), /^meters: expected at most 2048/],
+  [
+    'one line too many',
+    fields(withLedger, (MAX_LINES + 1) * 16),
+    /^flags of a period: expected an integer below/,
+  ],
+  [
+    'a line whose plan was never named',
+    fields(withLedger, 16, 0, 2),
+    /^plan of a line: expected an integer below 2/,
+  ],
+  ['a group without credits', fields(withCredits, 0, 1, 5, 0), /^credits: expected at least 1/],
+  [
+    'credits after the lasting ones',
+    fields(withCredits, 1, 1, 0, 2, 1, 0, 2),
+    /^expiry of credits: expected/,
+  ],
   [
     'a negative usage',
     fields(2, 0, 17, 0, 9, 0, 5, Buffer.of(0, 1)),

@@ -1,8 +1,18 @@
 /** The bounds on the size of a state, which every vote carries in full. */
 import test from 'ava';
-import { bytesOf } from '../../src/counter/entries/recent-entries.ts';
+import { grantKey, withKey } from '../../src/api/keys.ts';
+import { NO_EXPIRY } from '../../src/counter/accounts/credits.ts';
+import { decodeContent } from '../../src/counter/entries/entry.ts';
+import { decodeVerdicts } from '../../src/counter/entries/keys.ts';
+import { bytesOf, rowsAbove } from '../../src/counter/entries/recent-entries.ts';
 import { expiryOf } from '../../src/counter/holds/hold-groups.ts';
-import { periodEnds } from '../../src/counter/limits/calendar.ts';
+import { type Bounds, boundsAt, UNBOUNDED, withTerms } from '../../src/counter/limits/bounds.ts';
+import {
+  CALENDAR_UNITS,
+  type CalendarUnit,
+  lastAnchorOf,
+  periodEnds,
+} from '../../src/counter/limits/calendar.ts';
 import type { Limit, Meter } from '../../src/counter/limits/meters.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
@@ -11,18 +21,25 @@ import { GET_HOLD } from '../../src/counter/ops/get-hold.ts';
 import { apply, type Command, type CounterState, zero } from '../../src/counter/register/state.ts';
 import { decodeState, encodeState } from '../../src/counter/register/state-format.ts';
 import { counterVote } from '../../src/counter/register/vote.ts';
+import type { OperationResult } from '../../src/counter/result.ts';
 import {
   MAX_ALL_OR_NOTHING,
   MAX_ASSIGNMENT_BYTES,
+  MAX_ENTRY_BYTES,
   MAX_EXPIRING_GROUPS,
+  MAX_HISTORY,
   MAX_HOLD_TTL_MS,
   MAX_IMPORT_DIGITS,
+  MAX_LINES,
   MAX_NAME_BYTES,
   MAX_OUTBOX_BYTES,
+  MAX_PLAN_NAME_BYTES,
   MAX_RECENT_ENTRIES_BYTES,
   MAX_STATE_BYTES,
+  MAX_STORED_EXPIRIES,
   MAX_STORED_METERS,
   MAX_WINDOW_MS,
+  UNLIMITED,
 } from '../../src/limits.ts';
 import { at, FakeRows, keyed, opsBatch, resultsIn, runOn, sumBatch } from './batches.ts';
 import { add, extend, hold, onHold, resetAfter, voidHold } from './operations.ts';
@@ -176,6 +193,104 @@ test('a state with an assignment, and with every group in every closed period, c
   t.log(`${adversary.largest} bytes`);
   t.true(adversary.state.total > BigInt(ORIGINS.length) * AMOUNT);
   t.true(adversary.largest > MAX_STATE_BYTES && adversary.largest < MAX_OUTBOX_BYTES / 16);
+});
+
+/** A plan with the longest name, whose periods start on day `anchor`. */
+function planWith(number: number, anchor: number, unit: CalendarUnit = 'month'): Bounds {
+  const calendar = `${unit}/${anchor}/America/Argentina/ComodRivadavia`;
+  const limit = { type: 'calendar', max: AMOUNT, calendar, ends: [0, 0], history: MAX_HISTORY } as const;
+  const billing = {
+    plan: `${number}`.padEnd(MAX_PLAN_NAME_BYTES, 'x'),
+    unit,
+    history: MAX_HISTORY,
+    overage: UNLIMITED,
+  };
+  return withTerms(
+    { ...UNBOUNDED, limits: [limit], expiry: { type: 'never' } },
+    { isBlocked: false, hasMax: false, billing },
+  );
+}
+
+/** Each period of the retention has all lines, and each expiry has credits. No two lines have the same plan. */
+function largestAccount(stored: FakeRows): CounterState {
+  const line = (number: number) => ({
+    plan: `${number}`.padEnd(MAX_PLAN_NAME_BYTES, 'x'),
+    included: -AMOUNT,
+    credited: AMOUNT,
+    over: AMOUNT,
+  });
+  const open = runOn(stored, zero, WORST.now, {
+    ...add(AMOUNT),
+    ...boundsAt(planWith(0, 1), WORST.now),
+  }).state;
+  const last = open.meters[0] as Meter;
+  const meters = Array.from({ length: MAX_HISTORY + 1 }, (_, age): Meter => {
+    const lines = Array.from({ length: MAX_LINES }, (_, at) => line(age * MAX_LINES + at));
+    const shift = age * 28 * 86_400_000;
+    const ledger = { credited: AMOUNT, over: AMOUNT, allowance: AMOUNT, waived: 0n, lines };
+    const history = { periods: MAX_HISTORY, status: age === 0 ? 'open' : 'ended' } as const;
+    return {
+      ...last,
+      from: last.from - shift,
+      ends: age === 0 ? last.ends : last.from - shift + 28 * 86_400_000,
+      history,
+      ledger,
+    };
+  });
+  const credits = Array.from({ length: MAX_STORED_EXPIRIES }, (_, at) => ({
+    tag: 2 ** 52 + at,
+    expires: last.ends + at * 86_400_000,
+    left: AMOUNT,
+  }));
+  return { ...open, meters: meters.toReversed(), credits, batches: [] };
+}
+
+test('the largest lines and credits take less than 75 kB, and no summary or stored response has them', (t) => {
+  const stored = new FakeRows();
+  const state = largestAccount(stored);
+  const size = encodeState(state).length;
+  const adversary = new Adversary({ stored, state });
+  const write = { ...add(1n), ...boundsAt(planWith(0, 1), WORST.now) };
+  for (const origin of ORIGINS) adversary.send(origin, write, keyed(write, origin));
+  const { batches, entries, meters } = adversary.state;
+  const copies = [
+    ...batches.map(({ before }) => before),
+    ...batches
+      .flatMap(({ verdicts }) => decodeVerdicts(verdicts))
+      .map((one) => (one as { result: OperationResult }).result.value),
+    ...rowsAbove(entries, 'apples', null).map(
+      ({ content }) => (decodeContent(content) as { result: OperationResult }).result.value,
+    ),
+  ];
+  t.log(`${size} bytes, and ${adversary.largest} with 25 nodes`);
+  t.is(meters.filter(({ ledger }) => ledger?.lines.length === MAX_LINES).length, MAX_HISTORY + 1);
+  t.true(copies.length > 2 * ORIGINS.length);
+  for (const copy of copies)
+    t.deepEqual([copy.meters.flatMap(({ ledger }) => ledger?.lines), copy.credits?.length], [[], 1]);
+  t.true(size < 75_000 && adversary.largest < size + 30_000);
+});
+
+test('a stored response fits in an entry when every billing cycle has an open period with holds', (t) => {
+  const stored = new FakeRows();
+  const request = { others: [], digest: keyed(LIMITED, 'any').key.digest };
+  let state = zero;
+  for (const unit of CALENDAR_UNITS)
+    for (let anchor = 1; anchor <= lastAnchorOf(unit); anchor += 1) {
+      const [id, bounds] = [`${unit} ${anchor}`, boundsAt(planWith(0, anchor, unit), WORST.now)];
+      const grant = withKey({ type: 'grant', amount: AMOUNT, expires: NO_EXPIRY }, grantKey(id));
+      const part = hold(`part ${id}`, AMOUNT, { ...bounds, scope: 'internal', request });
+      for (const operation of [
+        grant,
+        keyed({ ...add(3n * AMOUNT), ...bounds }, id),
+        hold(id, AMOUNT, bounds),
+        part,
+      ])
+        ({ state } = runOn(stored, state, WORST.now, operation));
+    }
+  const largest = Math.max(...stored.rows.values().map(({ content }) => content.length));
+  t.log(`${largest} bytes`);
+  t.is(state.meters.length, 41);
+  t.true(largest <= MAX_ENTRY_BYTES);
 });
 
 test('without keys and holds, a state stays below 28 kB when 25 nodes write, delete and read the longest totals', (t) => {
