@@ -261,7 +261,9 @@ test('the largest records without lines fit in a line of a backup and in an entr
   const group = { ...groups[0], limits: sharesIn(tags.slice(0, MAX_METERS + 1)) };
   const after = {
     ...value,
-    limits: limits.slice(0, MAX_METERS + 1),
+    limits: limits
+      .slice(0, MAX_METERS + 1)
+      .map((one, at) => (at === 0 ? one : { ...one, history: { periods: 36, status: 'open' } })),
     holds: { generation: time, groups: [group] },
   };
   const entry = EntryRecord.parse({
@@ -304,3 +306,21 @@ for (const [periods, plans] of [
     });
     t.true(jsonLine(counter).length < MAX_BACKUP_LINE_BYTES);
   });
+
+test('a response with too many open periods for an entry is rejected, because peers could not decode it', (t) => {
+  const withPeriods = (length: number) => {
+    const limits = Array.from({ length }, (_, at) => ({
+      calendar: `day/1/${at}`.padEnd(64, 'x'),
+      used: '1',
+      startedAt: 1,
+      resetsAt: 2,
+      history: { periods: 1, status: 'open' },
+      ledger: { credited: '0', over: '0', allowance: '0', waived: '0', lines: [] },
+    }));
+    return EntryRecord.safeParse({
+      ...RESPONSE,
+      response: { ...RESPONSE.response, after: { value: '1', limits } },
+    });
+  };
+  t.deepEqual([withPeriods(50).success, withPeriods(500).success], [true, false]);
+});

@@ -12,6 +12,7 @@ import { DIGEST_PATTERN } from '../counter/entries/digest.ts';
 import {
   type Content,
   decodeContent,
+  encodeContent,
   type Hold,
   ID_LENGTH,
   type Response,
@@ -30,6 +31,7 @@ import { type ClusterVersion, OLDEST_VERSION, V1_2 } from '../counter/version.ts
 import {
   MAX_ASSIGNMENT_BYTES,
   MAX_CALENDAR_BYTES,
+  MAX_ENTRY_BYTES,
   MAX_EXPIRING_GROUPS,
   MAX_HISTORY,
   MAX_IMPORT_DIGITS,
@@ -421,6 +423,16 @@ export const EntryRecord = z
   .refine(
     ({ id, hold }) => hold?.id === undefined || holdKey(hold.id, 0).id === id,
     "expected a hold ID whose hash is the entry's ID",
+  )
+  // Only its periods with a ledger can make a response too long, because MAX_METERS doesn't apply to them.
+  .refine(
+    ({ response }) =>
+      !response?.after.limits?.some(hasLedger) ||
+      encodeContent(restoredResponse(response)).length <= MAX_ENTRY_BYTES,
+    {
+      error: `expected a response of up to ${MAX_ENTRY_BYTES} bytes`,
+      when: ({ issues }) => issues.length === 0,
+    },
   );
 export type EntryRecord = z.infer<typeof EntryRecord>;
 
@@ -707,16 +719,13 @@ export function restoredContent({ response, hold, grant }: EntryRecord): Content
     const { amount, expiresAt: expires = NO_EXPIRY, group, revoked } = grant;
     return { type: 'grant', amount: BigInt(amount), expires, group, revoked: integerOf(revoked) };
   }
-  if (hold !== undefined) return restoredHold(hold);
-  const {
-    digest,
-    number,
-    time,
-    result: type,
-    retryAt = null,
-    notices,
-    ...totals
-  } = response as z.infer<typeof ResponseRecord>;
+  return hold === undefined
+    ? restoredResponse(response as z.infer<typeof ResponseRecord>)
+    : restoredHold(hold);
+}
+
+function restoredResponse(record: z.infer<typeof ResponseRecord>): Response {
+  const { digest, number, time, result: type, retryAt = null, notices, ...totals } = record;
   const [before, value] = [integerOf(totals.before), restoredValue(totals.after)];
   const result =
     type === 'counted'
