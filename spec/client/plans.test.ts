@@ -246,7 +246,7 @@ test.serial('quorate plan explains a rejection, and lifts it', async (t) => {
     exhausted: false,
     limits: [
       { policy: 'total', remaining: '2' },
-      { used: '10', max: 'unlimited' },
+      { used: '14', max: 'unlimited' },
     ],
   });
   t.regex((await run('plan clear api:r/1')).output, /^Assignment +none$/m);

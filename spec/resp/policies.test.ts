@@ -182,10 +182,16 @@ test.serial(
     });
     t.is(await send(['AUTH ops guess']), 'WRONGPASS');
     t.like(await logged('authentication failed', 'redis'), { from: '127.0.0.1', token: 'ops' });
+    // Without a policy, a period has no lines, and a set closes it.
     for (const zone of ['UTC', 'Asia/Tokyo', 'Europe/Berlin'])
       for (let anchor = 1; anchor <= 25; anchor += 1) {
-        await nodeAt(0).request('PUT', '/counter/kept:a/plan', JSON.stringify({ zone, anchor }), 'ops');
-        await nodeAt(0).request('POST', '/counter/kept:a', '1', 'ops');
+        await nodeAt(0).request(
+          'POST',
+          `/counter/own?limit=9/month&history=3&zone=${zone}&anchor=${anchor}`,
+          '1',
+          'ops',
+        );
+        await nodeAt(0).request('PUT', '/counter/own', '0', 'ops');
       }
     await eventually(
       'the drop is logged',
