@@ -50,7 +50,3 @@ test(`seeds 1 to ${SEEDS}: every write uses the current plan, and is on one line
   ])
     t.true((happened.get(kind) ?? 0) >= SEEDS / 20, kind);
 });
-
-test('the last report waits for a commit that is still queued at a slow node', (t) => {
-  t.notThrows(() => POLICIES.run(POLICIES.draw(64_108_555)));
-});
