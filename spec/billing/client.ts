@@ -1,16 +1,19 @@
 /** A client that writes through every interface, and records what it was told. */
+
 import { once } from 'node:events';
 import { Agent, type IncomingHttpHeaders, type IncomingMessage, request } from 'node:http';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 import { eventually } from '../cluster/processes.ts';
+import { GrpcClient, hit } from '../grpc/client.ts';
 import type { SeededRandom } from '../history/random.ts';
 import type { Site, SiteNode } from './site.ts';
 import { type Customer, LIMITS, type PlanName, type Write } from './verdict.ts';
 
-export const INTERFACES = ['plain', 'keyed', 'batch', 'hold', 'all', 'gateway', 'incr'] as const;
-const CALENDARS = [{}, {}, { zone: 'Asia/Tokyo' }, { anchor: 15 }];
+export const INTERFACES = ['plain', 'keyed', 'batch', 'hold', 'all', 'gateway', 'incr', 'grpc'] as const;
+const CALENDARS = [{}, {}, { zone: 'Asia/Tokyo' }, { zone: 'America/New_York' }, { anchor: 15 }];
+const DAY = 86_400_000;
 const JSON_REPLY = { accept: 'application/json' };
 const OUTCOMES: Record<string, Write['outcome']> = {
   counted: 'admitted',
@@ -32,6 +35,10 @@ const agent = new Agent({ keepAlive: true });
 const lost = (error: unknown) =>
   (error as NodeJS.ErrnoException).code === 'ECONNREFUSED' ? 'not-counted' : 'unknown';
 let ids = 0;
+
+/** A customer's name is that of a descriptor, so that every interface can reach it. */
+export const nameOf = (index: number) => `api:/user=${index}`;
+const pathOf = (name: string) => `/counter/${encodeURIComponent(name)}`;
 
 async function send(node: SiteNode, ...[method, path, body, headers = {}]: Call): Promise<Reply> {
   try {
@@ -76,11 +83,23 @@ async function incr({ host }: SiteNode, name: string): Promise<Seen> {
   }
 }
 
+/** One call with a descriptor for each name. */
+async function rateLimit({ host }: SiteNode, names: readonly string[]): Promise<Seen[]> {
+  const client = new GrpcClient(`${host}:8081`);
+  const descriptors = names.map((name) => ({ entries: hit(name.split('=')[1]).descriptors[0]?.entries }));
+  const { code, response } = await client.shouldRateLimit({ ...hit('', 'api:'), descriptors });
+  client.close();
+  const rejection = names.length === 1 ? 'refused' : 'not-counted';
+  return names.map(() =>
+    seen(code !== 'OK' ? 'unknown' : `${response.overallCode}` === 'OK' ? 'counted' : rejection),
+  );
+}
+
 export class Client {
   readonly #site: Site;
   readonly #home: SiteNode;
   readonly #random: SeededRandom;
-  readonly #commits: (() => Promise<void>)[] = [];
+  readonly #commits: (() => Promise<unknown>)[] = [];
 
   constructor(site: Site, home: SiteNode, random: SeededRandom) {
     this.#site = site;
@@ -95,11 +114,48 @@ export class Client {
   async changePlan({ name, plans, changes }: Customer): Promise<void> {
     const others = plans.filter((plan) => plan !== changes.at(-1)?.plan);
     const plan = this.#random.pick(others.length > 0 ? others : plans);
-    // A new calendar starts at 0, so the customers that reach their limits keep theirs.
+    // The check of the limits goes by months in UTC, so the customers that reach theirs keep that calendar.
     const body = JSON.stringify({ plan, ...(plans.includes('pro') ? this.#random.pick(CALENDARS) : {}) });
     const start = this.#site.now;
-    await this.#succeed('PUT', `/counter/${name}/plan`, body, { 'idempotency-key': `key-${ids++}` });
+    await this.#succeed('PUT', `${pathOf(name)}/plan`, body, { 'idempotency-key': `key-${ids++}` });
     changes.push({ plan, start, end: this.#site.now });
+  }
+
+  /** Does one of the things that support does to this customer. */
+  async support({ name, actions, grants, totals }: Customer): Promise<void> {
+    const [random, path, id] = [this.#random, pathOf(name), `id-${ids++}`];
+    const [action, amount, key] = [random.pick(actions), 1 + random.below(12), { 'idempotency-key': id }];
+    if (action === 'reset') {
+      await (random.chance(0.5)
+        ? this.#succeed('DELETE', path, '', key)
+        : this.#succeed('PUT', path, 0, key));
+      totals.resets += 1;
+    } else if (action === 'refund') {
+      await this.#succeed('POST', `${path}?min=-1000000`, -amount, key);
+      totals.refunded += amount;
+    } else if (action === 'grant') {
+      // They expire while the clocks skip to the next month's end, when the test can tell how many were left.
+      const expires = random.chance(0.5)
+        ? ''
+        : `?expires=${new Date(this.#site.now + DAY).toISOString().slice(0, 8)}10`;
+      for (const _ of [1, 2]) await this.#succeed('PUT', `${path}/credits/${id}${expires}`, amount);
+      grants.push(id);
+      totals.granted += amount;
+    } else if (grants.length > 0) {
+      const [revoked] = grants.splice(random.below(grants.length), 1);
+      totals.revoked += Number(
+        JSON.parse(await this.#succeed('DELETE', `${path}/credits/${revoked}`, '')).revoked,
+      );
+    }
+  }
+
+  /** Records the credits that are left at the end of a round. Those with an expiry are gone before the next one. */
+  async countCredits({ name, totals, grants }: Customer): Promise<void> {
+    const { credits } = JSON.parse(await this.#succeed('GET', `${pathOf(name)}/credits`, ''));
+    totals.left = 0;
+    for (const { left, expires } of credits) totals[expires === null ? 'left' : 'expired'] += Number(left);
+    // A revocation could still take expired credits that are kept for a hold.
+    grants.length = 0;
   }
 
   async write(customers: readonly Customer[]): Promise<void> {
@@ -107,14 +163,14 @@ export class Client {
     const via = random.pick(INTERFACES);
     const first = random.pick(customers);
     const second = random.pick(customers.filter((one) => one !== first));
-    const amount = via === 'gateway' || via === 'incr' ? 1 : 1 + random.below(3);
+    const amount = via === 'gateway' || via === 'incr' || via === 'grpc' ? 1 : 1 + random.below(3);
     const [id, start] = [`id-${ids++}`, this.#site.now];
     const results = await this.#send(via, [first.name, second.name], amount, id);
     for (const [index, result] of results.entries()) {
       const counted = result.outcome === 'admitted' ? amount : 0;
       const write = { ...result, via, amount, counted, start, end: this.#site.now };
       (index === 0 ? first : second).writes.push(write);
-      if (via === 'hold') await this.#endHold(`/counter/${first.name}/holds/${id}`, write);
+      if (via === 'hold') await this.#endHold(`${pathOf(first.name)}/holds/${id}`, write);
     }
   }
 
@@ -134,17 +190,23 @@ export class Client {
     const counters = JSON.stringify({ counters: names.map((name) => ({ name, amount })) });
     switch (via) {
       case 'plain':
-        return [seenIn(await send(home, 'POST', `/counter/${name}`, amount))];
+        return [seenIn(await send(home, 'POST', pathOf(name), amount))];
       case 'keyed':
-        return [seenIn(await this.#retry(home, 'POST', `/counter/${name}`, amount, key))];
+        return [seenIn(await this.#retry(home, 'POST', pathOf(name), amount, key))];
       case 'hold':
-        return [seenIn(await this.#retry(home, 'PUT', `/counter/${name}/holds/${id}?ttl=1h`, amount))];
+        return [seenIn(await this.#retry(home, 'PUT', `${pathOf(name)}/holds/${id}?ttl=1h`, amount))];
       case 'incr':
         return [await incr(home, name)];
-      case 'gateway': {
-        const headers = { 'quorate-limit': 'id=X-Customer', 'x-customer': name.slice('api:'.length) };
-        return [seenIn(await send(home, 'GET', '/gateway/api:', '', headers))];
-      }
+      case 'gateway':
+        return [
+          seenIn(
+            await send(home, 'GET', `/gateway/${encodeURIComponent(name)}`, '', {
+              'quorate-limit': 'status=429',
+            }),
+          ),
+        ];
+      case 'grpc':
+        return rateLimit(home, names.slice(0, 1 + this.#random.below(2)));
       case 'batch': {
         const reply = await send(home, 'POST', '/counters', counters, {
           ...JSON_REPLY,
@@ -164,7 +226,7 @@ export class Client {
 
   async #endHold(path: string, write: Write): Promise<void> {
     // A delayed attempt could still place a hold that was rejected.
-    if (write.outcome !== 'admitted') return this.#succeed('DELETE', path, '');
+    if (write.outcome !== 'admitted') return void (await this.#succeed('DELETE', path, ''));
     write.counted = this.#random.below(write.amount + 1);
     const commit = () => this.#succeed('POST', `${path}/commit`, write.counted);
     // Some holds outlast their month, so that the billing job has to wait for them.
@@ -182,8 +244,9 @@ export class Client {
     });
   }
 
-  async #succeed(...call: Call): Promise<void> {
+  async #succeed(...call: Call): Promise<string> {
     const { status, body } = await this.#retry(this.#random.pick(this.#site.nodes), ...call);
     if (status !== 200) throw new Error(`${JSON.stringify(call)} got ${status}: ${body}`);
+    return body;
   }
 }

@@ -11,12 +11,14 @@ import { slowTest } from '../extent.ts';
 import { missing } from '../harness/network.ts';
 import { SeededRandom } from '../history/random.ts';
 import { temporaryDirectory } from '../store/temporary.ts';
-import { Client, INTERFACES } from './client.ts';
+import { Client, INTERFACES, nameOf } from './client.ts';
 import { hasPython, type Invoice, invoicesIn, runJob } from './job.ts';
 import { FAULTS, Site, type SiteNode } from './site.ts';
 import {
+  accountErrors,
   type Customer,
   LIMITS,
+  type Line,
   limitsExceeded,
   oldPlansUsed,
   type PlanName,
@@ -27,15 +29,16 @@ import {
 
 const CLIENTS = 64;
 const LARGE: PlanName[] = ['suspended', 'pro', 'enterprise'];
-const PLANS: PlanName[][] = [
-  LARGE,
-  LARGE,
-  LARGE,
-  LARGE,
-  LARGE,
-  ['free', 'starter'],
-  ['free', 'starter'],
-  ['free'],
+const CUSTOMERS: Pick<Customer, 'plans' | 'actions'>[] = [
+  { plans: LARGE, actions: [] },
+  { plans: LARGE, actions: [] },
+  { plans: LARGE, actions: ['reset', 'refund'] },
+  { plans: LARGE, actions: ['reset', 'grant', 'revoke'] },
+  { plans: ['free', 'starter'], actions: [] },
+  { plans: ['free'], actions: [] },
+  { plans: ['prepaid'], actions: ['grant'] },
+  { plans: ['metered'], actions: ['grant'] },
+  { plans: ['prepaid', 'metered'], actions: ['reset', 'refund', 'grant', 'grant', 'revoke'] },
 ];
 const seed = Number(process.env.QUORATE_SEED ?? Date.now() % 1_000_000);
 const endOf = (month: number) => Date.UTC(2030, month + 1);
@@ -75,18 +78,24 @@ async function run(t: ExecutionContext, months: number) {
   const clientAt = (index: number) =>
     new Client(site, site.nodes[index % site.nodes.length] as SiteNode, fork());
   const clients = Array.from({ length: CLIENTS }, (_, index) => clientAt(index));
-  const customers = PLANS.map(
-    (plans, index): Customer => ({ name: `api:${index}`, plans, changes: [], writes: [] }),
-  );
+  const customers = CUSTOMERS.map((one, index): Customer => {
+    const totals = { granted: 0, revoked: 0, expired: 0, left: 0, refunded: 0, resets: 0 };
+    return { ...one, name: nameOf(index), changes: [], writes: [], grants: [], totals };
+  });
   const writers = clients.map((client) => () => client.write(customers).then(() => client.think(200)));
   const changers = customers.map((customer, index) => {
     const client = clientAt(index);
     return () => client.changePlan(customer).then(() => client.think(500));
   });
   await Promise.all(changers.map((change) => change()));
+  const supporters = customers.flatMap((customer, index) => {
+    const client = clientAt(index);
+    return customer.actions.length === 0 ? [] : () => client.support(customer).then(() => client.think(400));
+  });
 
   const [database, jobRandom] = [join(directory, 'invoices.db'), fork()];
   const jobs: string[] = [];
+  const finalRows = new Set<string>();
   const bill = async () => {
     const killAfterMs = jobRandom.chance(0.25) ? 50 + jobRandom.below(250) : undefined;
     const [{ url }, until] = [jobRandom.pick(site.nodes), site.now - FINAL_AFTER_MS];
@@ -96,6 +105,11 @@ async function run(t: ExecutionContext, months: number) {
     const outcome =
       code === null ? 'killed' : code === 0 ? 'complete' : /holds/.test(errors) ? 'not final' : 'no report';
     jobs.push(outcome);
+    const ended = `2000-01-01..${new Date(until).toISOString()}`;
+    const rows = await fetch(`${url}/usage?prefix=api:&ended=${ended}`)
+      .then((one) => one.text())
+      .catch(() => '');
+    for (const row of rows.split('\n')) if (row.includes('"final":true')) finalRows.add(row);
     return outcome === 'complete' || outcome === 'not final' ? until : null;
   };
   await repeating([() => bill().then(() => pause(300))], async () => {
@@ -103,9 +117,10 @@ async function run(t: ExecutionContext, months: number) {
       // Keys last for a day, so no request may be in flight while the clocks skip weeks.
       await site.travelTo(endOf(month) - 5_000);
       if (site.now > endOf(month)) t.log(`slow: the load missed the end of month ${month + 1}`);
-      await repeating([...writers, ...changers], () => crossMidnight(site, month, random));
+      await repeating([...writers, ...changers, ...supporters], () => crossMidnight(site, month, random));
       await eventually('the job gets a report while holds are open', bill);
       await Promise.all(clients.map((client) => client.finish()));
+      await Promise.all(customers.map((customer) => clientAt(0).countCredits(customer)));
     }
     await site.travelTo(endOf(months + 1));
   });
@@ -117,23 +132,32 @@ async function run(t: ExecutionContext, months: number) {
     rows
       .map(({ name, start, end, used }) => `${name} ${Date.parse(start)} ${Date.parse(end)} ${used}`)
       .sort();
+  let report: string[] = [];
   for (const node of site.nodes) {
-    // Usage only grows here, so a row that changed after it was billed would still differ now.
-    const report = await site.report(node, `prefix=api:&ended=2000-01-01T00:00:00Z..${until}`);
+    report = await site.report(node, `prefix=api:&ended=2000-01-01T00:00:00Z..${until}`);
     t.deepEqual(
       lines(invoices),
       lines(report.map((line) => JSON.parse(line))),
       'each period is billed once, and never changes',
     );
   }
-  judge(t, customers, invoices);
+  t.deepEqual(
+    [...finalRows].filter((row) => !report.includes(row)),
+    [],
+    'no final row changes',
+  );
+  judge(
+    t,
+    customers,
+    report.map((line) => JSON.parse(line)),
+  );
 }
 
 function tally(words: readonly string[]): string {
   return [...Map.groupBy(words.toSorted(), String)].map(([word, all]) => `${all.length} ${word}`).join(', ');
 }
 
-function judge(t: ExecutionContext, customers: readonly Customer[], invoices: readonly Invoice[]) {
+function judge(t: ExecutionContext, customers: readonly Customer[], invoices: readonly Line[]) {
   const totals = customers.map((customer) => totalsOf(customer, invoices));
   const decisive = customers.flatMap((one) =>
     one.writes.filter((write) => plansDuring(one, write).length === 1),
@@ -147,6 +171,20 @@ function judge(t: ExecutionContext, customers: readonly Customer[], invoices: re
     ),
   );
 
+  const all = (kind: keyof Customer['totals']) => sum(customers.map((one) => one.totals[kind]));
+  const credited = sum(invoices.map((line) => Number(line.credited)));
+  t.log(
+    `${credited} credits used,`,
+    ...(['granted', 'expired', 'revoked', 'left', 'refunded', 'resets'] as const).map(
+      (kind) => `${all(kind)} ${kind}`,
+    ),
+  );
+
+  t.deepEqual(
+    customers.flatMap((customer) => accountErrors(customer, invoices)),
+    [],
+  );
+  t.true(credited > 0 && all('resets') > 0, 'credits and resets were tested');
   t.deepEqual(customers.flatMap(oldPlansUsed), []);
   t.deepEqual(
     customers.flatMap((customer) => limitsExceeded(customer, invoices)),

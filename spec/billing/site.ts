@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { eventually, NodeProcess } from '../cluster/processes.ts';
 import { Network } from '../harness/network.ts';
 import { EXAMPLES } from './job.ts';
-import { LIMITS } from './verdict.ts';
+import { LIMITS, OTHER_FIELDS, type PlanName } from './verdict.ts';
 
 export const FAULTS = ['kill', 'partition', 'pause'] as const;
 const IDS = [1, 2, 3];
@@ -15,7 +15,7 @@ export class SiteNode extends NodeProcess {
 
   constructor(id: number, network: Network, directory: string) {
     const host = network.address(id);
-    const listen = ['--listen', `${host}:7777`, '--redis', `${host}:6379`];
+    const listen = ['--listen', `${host}:7777`, '--redis', `${host}:6379`, '--grpc', `${host}:8081`];
     super(`${id}`, 7777, directory, [...listen, '--policies', join(directory, 'policies.yaml')]);
     this.host = host;
     const clock = `CLOCK_FILE='${directory}/clock' NODE_OPTIONS='--import="${EXAMPLES}/saas/clock.mjs"'`;
@@ -69,7 +69,9 @@ export class Site {
   }
 
   async start(time: number): Promise<void> {
-    const plans = Object.entries(LIMITS).map(([plan, limit]) => `${plan}: { limit: ${limit}/month }`);
+    const plans = Object.entries(LIMITS).map(
+      ([plan, limit]) => `${plan}: { limit: ${limit}/month, ${OTHER_FIELDS[plan as PlanName] ?? ''} }`,
+    );
     const policy = `{ prefix: "api:", expire: never, history: 24, plans: { ${plans.join(', ')} } }`;
     writeFileSync(join(this.#directory, 'policies.yaml'), `policies: { api: ${policy} }`);
     this.setClocks(time);

@@ -1,10 +1,25 @@
 /** Judges what the clients saw and what was billed. Times are those of the nodes' wall clocks, in milliseconds. */
 import { MAX_CLOCK_SKEW_MS } from '../../src/limits.ts';
-import type { Invoice } from './job.ts';
 
 /** Each plan's monthly limit. */
-export const LIMITS = { suspended: 0, free: 40, starter: 80, pro: 1_000_000, enterprise: 2_000_000 };
+export const LIMITS = {
+  suspended: 0,
+  prepaid: 1,
+  metered: 20,
+  free: 40,
+  starter: 80,
+  pro: 1_000_000,
+  enterprise: 2_000_000,
+};
 export type PlanName = keyof typeof LIMITS;
+export const OVERAGE = 30;
+export const OTHER_FIELDS: Partial<Record<PlanName, string>> = {
+  suspended: 'blocked: true',
+  metered: `overage: ${OVERAGE}`,
+};
+
+/** A row of the last report. */
+export type Line = Readonly<Record<'name' | 'plan' | 'start' | 'end' | 'used' | 'credited' | 'over', string>>;
 
 export interface Span {
   readonly start: number;
@@ -34,6 +49,11 @@ export interface Customer {
   /** They don't overlap. */
   readonly changes: Change[];
   readonly writes: Write[];
+  /** What else support does to it. */
+  readonly actions: readonly ('reset' | 'refund' | 'grant' | 'revoke')[];
+  /** The IDs of its grants, and the totals of what became of its credits and of its refunds. */
+  readonly grants: string[];
+  readonly totals: Record<'granted' | 'revoked' | 'expired' | 'left' | 'refunded' | 'resets', number>;
 }
 
 export const sum = (numbers: readonly number[]) => numbers.reduce((a, b) => a + b, 0);
@@ -67,7 +87,8 @@ function monthOf({ start, end }: Span): string | null {
 }
 
 /** Checks each admitted write against what was surely used before it, and each invoice against the highest limit. */
-export function limitsExceeded(customer: Customer, invoices: readonly Invoice[]): string[] {
+export function limitsExceeded(customer: Customer, invoices: readonly Line[]): string[] {
+  if (customer.actions.length > 0) return [];
   const violations = invoices
     .filter(({ name, used }) => name === customer.name && Number(used) > highest(customer.plans))
     .map((invoice) => `billed over the limit: ${JSON.stringify(invoice)}`);
@@ -82,10 +103,30 @@ export function limitsExceeded(customer: Customer, invoices: readonly Invoice[])
   return violations;
 }
 
-export function totalsOf({ name, writes }: Customer, invoices: readonly Invoice[]) {
+/** Checks that credits are conserved, that nothing is over its cap, and that a plan's lines have what was surely written under it. */
+export function accountErrors(customer: Customer, all: readonly Line[]): string[] {
+  const { name, plans, writes, totals, actions } = customer;
+  const lines = all.filter((line) => line.name === name);
+  const credited = sum(lines.map((line) => Number(line.credited)));
+  const isConserved = totals.granted === credited + totals.left + totals.expired + totals.revoked;
+  const errors = isConserved ? [] : [`${name} used ${credited} credits: ${JSON.stringify(totals)}`];
+  // A reset frees the overage, and a revocation or a downgrade can leave a live hold with nothing else.
+  const cap = plans.length > 1 || actions.length > 1 ? Infinity : plans.includes('metered') ? OVERAGE : 0;
+  for (const line of lines) if (Number(line.over) > cap) errors.push(`over its cap: ${JSON.stringify(line)}`);
+  for (const plan of plans) {
+    const own = writes.filter((write) => plansDuring(customer, write).every((one) => one === plan));
+    const least = sum(own.map(({ counted }) => counted)) - totals.refunded;
+    const billed = sum(lines.filter((line) => line.plan === plan).map(({ used }) => Number(used)));
+    if (billed < least)
+      errors.push(`${name} wrote at least ${least} under ${plan}, whose lines have ${billed}`);
+  }
+  return errors;
+}
+
+export function totalsOf({ name, writes, totals }: Customer, invoices: readonly Line[]) {
   return {
     name,
-    acknowledged: sum(writes.map(({ counted }) => counted)),
+    acknowledged: sum(writes.map(({ counted }) => counted)) - totals.refunded,
     unknown: sum(writes.filter(({ outcome }) => outcome === 'unknown').map(({ amount }) => amount)),
     billed: sum(invoices.filter((invoice) => invoice.name === name).map(({ used }) => Number(used))),
   };
