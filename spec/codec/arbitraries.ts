@@ -99,15 +99,19 @@ const periods = fc.integer({ min: 1, max: 36 });
 const plan = fc.constantFrom('free', 'pro', 'größer', '');
 const orZero = (some: fc.Arbitrary<bigint>) => fc.oneof(fc.constant(0n), some);
 const orUnlimited = fc.oneof(fc.constant(UNLIMITED), orZero(positive));
-const ledger: fc.Arbitrary<Ledger> = fc.record({
-  credited: orZero(positive),
-  over: orZero(amount),
-  allowance: orUnlimited,
-  waived: orZero(positive),
-  lines: fc.array(fc.record({ plan, included: amount, credited: orZero(positive), over: orZero(amount) }), {
-    maxLength: 3,
-  }),
-});
+const ledger: fc.Arbitrary<Ledger> = fc.record(
+  {
+    credited: orZero(positive),
+    over: orZero(amount),
+    allowance: orUnlimited,
+    overage: orUnlimited,
+    waived: orZero(positive),
+    lines: fc.array(fc.record({ plan, included: amount, credited: orZero(positive), over: orZero(amount) }), {
+      maxLength: 3,
+    }),
+  },
+  { requiredKeys: ['credited', 'over', 'allowance', 'waived', 'lines'] },
+);
 
 /** Adds a line with the amounts of admission, which has a shorter encoding. */
 function withUsualLine(one: Ledger, included: bigint): Ledger {

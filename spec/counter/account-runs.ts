@@ -102,7 +102,7 @@ class Run {
     if (random.chance(0.005)) model.now += LENGTHS.week;
     if (isDead(this.#state, model.now, { isAcknowledged: () => true }, this.#rows.evictionPoint))
       this.#state = zero;
-    const { period, plan, credits } = model;
+    const { period, plan } = model;
     this.#caps.set(nameOf(period), Math.max(this.#caps.get(nameOf(period)) ?? 0, plan.overage));
     const dice = random.below(100);
     if (dice < 22) this.#add();
@@ -111,15 +111,8 @@ class Run {
     else if (dice < 82) this.#credit();
     else if (dice < 94) this.#changePlan();
     else this.#lower();
-    // Credits pay before overage does, even those that a hold in another period counts on.
-    if (model.credits < credits && model.credits < model.heldIn(() => true) && this.#spansPeriods(period))
-      this.#excuse();
     must('lines', () => this.#compareLines());
     must('credits', () => equal(Number(creditsLeft(this.#state.credits, model.now)), model.credits));
-  }
-
-  #spansPeriods(open: Period): boolean {
-    return this.#model.heldIn((one) => nameOf(one) !== nameOf(open)) > 0;
   }
 
   /** Often exactly what fits, or one more. */

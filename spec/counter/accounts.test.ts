@@ -226,6 +226,17 @@ test('a hold can use credits that expire while it is live, and nothing else can'
   t.is(customer.state.credits, undefined);
 });
 
+test('a write in the next period leaves the credits that a hold needs to stay within the overage', (t) => {
+  const customer = new Customer('expire: never, history: 3, limit: 0/month, overage: 30').at(
+    '2030-01-31T23:00Z',
+  );
+  customer.grant('a', 20);
+  customer.send(hold('h', 45n, { ttl: DAY }));
+  t.is(customer.at('2030-02-01T01:00Z').add(20), 'counted');
+  customer.send(commit('h'));
+  t.deepEqual(customer.lines, ['default 0/15/30', 'default 0/5/15']);
+});
+
 test("the reserved part is on the hold's line, and the rest is a write under the current plan", (t) => {
   const customer = new Customer();
   customer.send(hold('h', 10n));

@@ -32,11 +32,18 @@ export const ACCOUNTS_MUTANTS: readonly Mutant[] = inSimulation('accounts', [
     to: 'isAdmission && allowance > before.allowance ?',
   },
   {
+    name: "a write spends the credits that another period's hold needs",
+    breaks: 'Accounts, 3',
+    file: 'counter/accounts/account.ts',
+    from: 'creditsLeft(credits, time) - setAside',
+    to: 'creditsLeft(credits, time)',
+  },
+  {
     name: 'holds take the allowance when they are placed',
     breaks: 'Accounts, 5',
     file: 'counter/limits/bounds.ts',
-    from: 'allowance: limit.max,\n        isAdmission: true,',
-    to: 'allowance: limit.max - heldIn(arguments[0].holds, meter.tag),\n        isAdmission: true,',
+    from: 'allowance: limit.max, isAdmission: true,',
+    to: 'allowance: limit.max - heldIn(arguments[0].holds, meter.tag), isAdmission: true,',
   },
   {
     name: "a commit uses only the hold's allowance",
@@ -110,8 +117,8 @@ export const ACCOUNTS_MUTANTS: readonly Mutant[] = inSimulation('accounts', [
     name: 'overage has no cap',
     breaks: 'Accounts, 2',
     file: 'counter/accounts/account.ts',
-    from: 'overage - ledger.over',
-    to: 'overage',
+    from: '(overage - ledger.over',
+    to: '(overage',
     simulation: 'policies',
   },
   {

@@ -125,6 +125,7 @@ const LedgerRecord = z.strictObject({
   credited: Sum,
   over: SignedSum,
   allowance: Sum,
+  overage: Sum.optional(),
   waived: Sum,
   lines: arrayOfAtMost(
     MAX_LINES,
@@ -510,11 +511,19 @@ function expiryRecordOf(expires: number): { expiresAt?: number } {
   return expires === NO_EXPIRY ? {} : { expiresAt: expires };
 }
 
-function ledgerRecordOf({ credited, over, allowance, waived, lines }: Ledger): z.infer<typeof LedgerRecord> {
+function ledgerRecordOf({
+  credited,
+  over,
+  allowance,
+  overage,
+  waived,
+  lines,
+}: Ledger): z.infer<typeof LedgerRecord> {
   return {
     credited: `${credited}`,
     over: `${over}`,
     allowance: `${allowance}`,
+    ...(overage !== undefined && { overage: `${overage}` }),
     waived: `${waived}`,
     lines: lines.map((one) => ({
       plan: one.plan,
@@ -525,11 +534,19 @@ function ledgerRecordOf({ credited, over, allowance, waived, lines }: Ledger): z
   };
 }
 
-function ledgerIn({ credited, over, allowance, waived, lines }: z.infer<typeof LedgerRecord>): Ledger {
+function ledgerIn({
+  credited,
+  over,
+  allowance,
+  overage,
+  waived,
+  lines,
+}: z.infer<typeof LedgerRecord>): Ledger {
   return {
     credited: BigInt(credited),
     over: BigInt(over),
     allowance: BigInt(allowance),
+    ...(overage !== undefined && { overage: BigInt(overage) }),
     waived: BigInt(waived),
     lines: lines.map((one) => ({
       plan: one.plan,

@@ -282,7 +282,7 @@ export function expiresAt(value: Value, now: number): number | null {
 
 /**
  * A much smaller value, on which an operation at `now` has the same result. It has no lines, only the totals of the holds and
- * the credits, and only the closed periods that determine the TTL or, unless it `isFinal`, the next period.
+ * the credits, and only the closed periods that determine the TTL or, unless it `isFinal`, the next write.
  *
  * @param isFinal Whether it is for a response, so that no operation will be applied to it.
  */
@@ -294,7 +294,9 @@ export function summaryOf(value: Value, now: number, isFinal = false): Value {
     const last = meters.filter(isClosedPeriod).reduce((a, b) => (droppedAt(b) > droppedAt(a) ? b : a));
     // A delete keeps the holds if any period has a ledger.
     const witness = isFinal || last.ledger ? last : meters.find(({ ledger }) => ledger !== undefined);
-    const decidesNext = (one: Meter) => !isFinal && blockedUntil(one, now) > now;
+    // The holds of a closed period may need credits.
+    const isHeld = ({ tag }: Meter) => value.credits !== undefined && heldIn(holds, tag) > 0n;
+    const decidesNext = (one: Meter) => !isFinal && (blockedUntil(one, now) > now || isHeld(one));
     meters = meters.filter(
       (one) => !isClosedPeriod(one) || one === last || one === witness || decidesNext(one),
     );

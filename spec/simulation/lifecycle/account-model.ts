@@ -33,6 +33,8 @@ export interface Period {
   readonly end: number;
   /** That of its latest admission. */
   allowance: number;
+  /** That of its latest hold. */
+  overage: number;
   included: number;
   over: number;
   readonly lines: Map<string, Line>;
@@ -97,7 +99,7 @@ export class AccountModel {
     const [length, first] = [LENGTHS[unit], FIRST_MONDAY + (anchor - 1) * LENGTHS.day - zone * HOUR];
     let end = first + (Math.floor((now - first) / length) + 1) * length;
     if (last !== undefined && end - last.end < length / 2) end += length;
-    return { unit, anchor, end, allowance: 0, included: 0, over: 0, lines: new Map() };
+    return { unit, anchor, end, allowance: 0, overage: 0, included: 0, over: 0, lines: new Map() };
   }
 
   heldIn(isIn: (period: Period) => boolean): number {
@@ -196,6 +198,7 @@ export class AccountModel {
     const period = this.#admit(amount, false);
     if (typeof period === 'string') return period;
     this.#book(period, this.plan, 'included', 0);
+    period.overage = this.plan.overage;
     this.#books.holds.set(id, { amount, period, plan: this.plan, admittedAt: this.now, ends });
     return 'counted';
   }
@@ -226,7 +229,17 @@ export class AccountModel {
     };
     pay('included', allowance - period.included);
     pay('over', -period.over);
-    for (const pool of this.#usableAt(admittedAt)) pool.left -= pay('credited', pool.left);
+    const pools = this.#usableAt(admittedAt);
+    const needed = sum(this.periods, (other) => {
+      const room = Math.max(0, other.allowance - other.included) + Math.max(0, other.overage - other.over);
+      return other === period ? 0 : Math.max(0, this.heldIn((one) => one === other) - room);
+    });
+    let free = sum(pools, ({ left }) => left) - needed;
+    for (const pool of pools) {
+      const part = pay('credited', Math.min(free, pool.left));
+      pool.left -= part;
+      free -= part;
+    }
     pay('over', owed);
   }
 

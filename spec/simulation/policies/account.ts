@@ -221,7 +221,7 @@ export class Account {
     const areHoldsExcused =
       this.forcedCommits.possible > 0 ||
       plans.some(({ allowance }) => allowance !== plans[0]?.allowance) ||
-      (credits !== null && (credits !== 'lasting' || plans.some(({ overage }) => overage > 0n)));
+      (credits !== null && credits !== 'lasting');
     const excused = lines.flatMap(({ charges }) => (areHoldsExcused ? charges : []));
     const over =
       sum(lines, (line) => line.over) -

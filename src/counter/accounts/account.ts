@@ -7,7 +7,7 @@ import { held, heldIn, heldOnlyIn } from '../holds/hold-groups.ts';
 import { charged, closedEarly, isClosed, type Limit, type Meter, withHistory } from '../limits/meters.ts';
 import { type Value, valueWith } from '../value.ts';
 import { type Credits, creditsLeft, spent } from './credits.ts';
-import { EMPTY_LEDGER, type Ledger, splitOf, withLine } from './ledger.ts';
+import { between, EMPTY_LEDGER, type Ledger, splitOf, withLine, withOverage } from './ledger.ts';
 import type { Billing } from './terms.ts';
 
 export function isAllowance(limit: Limit, billing: Billing | null | undefined): billing is Billing {
@@ -86,6 +86,21 @@ export function labeled(value: Value, billing: Billing, limits: readonly Limit[]
   return valueWith(value.total, value.exists, value.ttl, meters, value.holds, value.credits);
 }
 
+/**
+ * The credits that a charge to `period` must leave, because holds in other periods would exceed their overage without them.
+ * Admission has set aside all that those holds reserve.
+ */
+export function creditsSetAside({ meters, holds, credits }: Value, period: Meter): bigint {
+  if (credits === undefined || holds === null) return 0n;
+  let needed = 0n;
+  for (const { used, tag, ledger } of meters) {
+    if (ledger?.overage === undefined || tag === period.tag) continue;
+    const room = atLeastZero(ledger.allowance - used) + atLeastZero(ledger.overage - ledger.over);
+    needed += atLeastZero(heldIn(holds, tag) - room);
+  }
+  return between(0n, needed, held(holds, 'up') - heldIn(holds, period.tag));
+}
+
 /** How to charge an amount to a billing period. */
 export interface Booking {
   readonly plan: string;
@@ -94,17 +109,24 @@ export interface Booking {
   readonly isAdmission: boolean;
   /** The credits that have not expired at this time can pay. */
   readonly time: number;
+  /** Only for the admission of a hold: its plan's. */
+  readonly overage?: bigint;
 }
 
-/** Adds `amount`, which may be negative or 0, to a line of `period`. It never fails: what nothing else pays for is over. */
+/**
+ * Adds `amount`, which may be negative or 0, to a line of `period`. It never fails: what nothing else pays for is over.
+ *
+ * @param setAside See `creditsSetAside`.
+ */
 export function booked(
   period: Meter,
   credits: Credits,
   amount: bigint,
-  { plan, allowance, isAdmission, time }: Booking,
+  { plan, allowance, isAdmission, time, overage }: Booking,
+  setAside = 0n,
 ): { readonly period: Meter; readonly credits: Credits } {
   const before = period.ledger ?? EMPTY_LEDGER;
-  const split = splitOf(amount, period.used, before.over, allowance, creditsLeft(credits, time));
+  const split = splitOf(amount, period.used, before.over, allowance, creditsLeft(credits, time) - setAside);
   const ledger: Ledger = {
     credited: before.credited + split.credited,
     over: before.over + split.over,
@@ -113,7 +135,7 @@ export function booked(
     lines: withLine(before.lines, plan, split),
   };
   return {
-    period: withUsage(period, period.used + split.included, ledger),
+    period: withUsage(period, period.used + split.included, withOverage(ledger, overage ?? before.overage)),
     credits: spent(credits, split.credited, time),
   };
 }

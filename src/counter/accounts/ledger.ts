@@ -25,6 +25,8 @@ export interface Line extends Split {
 export interface Ledger extends Omit<Split, 'included'> {
   /** The limit under which the period last admitted an amount. */
   readonly allowance: bigint;
+  /** That of the plan under which the period last admitted a hold. Omitted if it hasn't. */
+  readonly overage?: bigint;
   /** What resets have taken off the meter's `used`. Only a period without lines needs it for its total. */
   readonly waived: bigint;
   /** At most MAX_LINES, in order of first use. Empty if the period isn't of the billing unit, and in a summary. */
@@ -32,6 +34,13 @@ export interface Ledger extends Omit<Split, 'included'> {
 }
 
 export const EMPTY_LEDGER: Ledger = { credited: 0n, over: 0n, allowance: 0n, waived: 0n, lines: [] };
+
+/** `ledger`, which has no `overage`, with this one if it is given. */
+export function withOverage(ledger: Ledger, overage: bigint | undefined): Ledger {
+  if (overage === undefined) return ledger;
+  const { credited, over, allowance, waived, lines } = ledger;
+  return { credited, over, allowance, waived, lines, overage };
+}
 
 export function totalOf({ included, credited, over }: Split): bigint {
   return included + credited + over;
@@ -84,19 +93,22 @@ export function withLine(lines: readonly Line[], plan: string, split: Split): re
 
 /** A ledger starts with these flags, plus ONE_LINE times the number of its lines. */
 const [HAS_CREDITED, HAS_OVER, HAS_WAIVED, IS_UNLIMITED, ONE_LINE] = [1, 2, 4, 8, 16];
+/** Added to that. */
+const HAS_OVERAGE = ONE_LINE * (MAX_LINES + 1);
 
 /**
  * A line starts with twice the position of its plan in `labels`, plus 1 if its amounts follow. They don't if they are those of
  * admission, as in most periods. The first line with a plan adds it to `labels`, which all periods of a value share.
  */
 export function encodeLedger(to: ByteWriter, ledger: Ledger, used: bigint, labels: string[]): void {
-  const { credited, over, allowance, waived, lines } = ledger;
+  const { credited, over, allowance, overage, waived, lines } = ledger;
   const flags =
     (credited === 0n ? 0 : HAS_CREDITED) +
     (over === 0n ? 0 : HAS_OVER) +
     (waived === 0n ? 0 : HAS_WAIVED) +
     (allowance === UNLIMITED ? IS_UNLIMITED : 0);
-  to.natural(flags + ONE_LINE * lines.length);
+  to.natural(flags + ONE_LINE * lines.length + (overage === undefined ? 0 : HAS_OVERAGE));
+  if (overage !== undefined) to.integer(overage === UNLIMITED ? 0n : overage + 1n);
   if (flags & HAS_CREDITED) to.integer(credited);
   if (flags & HAS_OVER) to.integer(over);
   if (flags & HAS_WAIVED) to.integer(waived);
@@ -111,12 +123,13 @@ export function encodeLedger(to: ByteWriter, ledger: Ledger, used: bigint, label
 }
 
 export function decodeLedger(from: ByteReader, used: bigint, labels: string[]): Ledger {
-  const head = from.choice(ONE_LINE * (MAX_LINES + 1), 'flags of a period');
+  const head = from.choice(2 * HAS_OVERAGE, 'flags of a period');
+  const cap = head < HAS_OVERAGE ? null : decodeUsage(from);
   const credited = head & HAS_CREDITED ? decodeUsage(from) : 0n;
   const over = head & HAS_OVER ? from.integer('overage') : 0n;
   const waived = head & HAS_WAIVED ? decodeUsage(from) : 0n;
   const allowance = head & IS_UNLIMITED ? UNLIMITED : decodeUsage(from);
-  const lines = new Array<Line>(Math.floor(head / ONE_LINE));
+  const lines = new Array<Line>(Math.floor((head % HAS_OVERAGE) / ONE_LINE));
   for (let at = 0; at < lines.length; at += 1) {
     const start = from.choice(2 * (labels.length + 1), 'plan of a line');
     if (start >> 1 === labels.length) labels.push(from.text('plan of a line', MAX_PLAN_NAME_BYTES));
@@ -126,7 +139,8 @@ export function decodeLedger(from: ByteReader, used: bigint, labels: string[]): 
         ? { plan, included: from.integer('line'), credited: from.integer('line'), over: from.integer('line') }
         : { plan, included: used, credited, over };
   }
-  return { credited, over, allowance, waived, lines };
+  const ledger = { credited, over, allowance, waived, lines };
+  return cap === null ? ledger : withOverage(ledger, cap === 0n ? UNLIMITED : cap - 1n);
 }
 
 export function decodeUsage(from: ByteReader): bigint {

@@ -8,7 +8,14 @@ import {
   MAX_RESTRICTED_METERS,
   MAX_THRESHOLDS,
 } from '../../limits.ts';
-import { booked, chargedWithoutPlan, isAllowance, roomInAccount, withLedger } from '../accounts/account.ts';
+import {
+  booked,
+  chargedWithoutPlan,
+  creditsSetAside,
+  isAllowance,
+  roomInAccount,
+  withLedger,
+} from '../accounts/account.ts';
 import { type Credits, creditsLeft } from '../accounts/credits.ts';
 import { decodeTerms, encodeTerms, type Terms } from '../accounts/terms.ts';
 import { type Holds, held, heldIn, heldOnlyIn } from '../holds/hold-groups.ts';
@@ -327,7 +334,7 @@ export function addWithin(
   const { meters, credits } =
     own.length === 0
       ? { meters: others, credits: value.credits }
-      : chargedTo(admitted, value.credits, amount, bounds, now, exemptions);
+      : chargedTo(admitted, value, amount, bounds, now, exemptions);
   const after = valueWith(value.total + amount, true, ttlAfter(value, bounds, now), meters, holds, credits);
   return succeededWithin(value, after, bounds, admitted.isOverLimit);
 }
@@ -335,7 +342,7 @@ export function addWithin(
 /** All meters and the credits, after `amount` is charged. */
 function chargedTo(
   { meters: own, others }: Admitted,
-  before: Credits,
+  value: Value,
   amount: bigint,
   { limits, terms }: Bounds,
   time: number,
@@ -343,18 +350,14 @@ function chargedTo(
 ): { readonly meters: readonly Meter[]; readonly credits: Credits } {
   const billing = terms?.billing;
   const meters = [...others];
-  let credits = before;
+  let { credits } = value;
   for (let at = 0; at < own.length; at += 1) {
     const [meter, limit] = [own[at] as Meter, limits[at] as Limit];
     if (isAllowance(limit, billing)) {
-      const booking = booked(meter, credits, amount, {
-        plan: billing.plan,
-        allowance: limit.max,
-        isAdmission: true,
-        time,
-      });
-      meters.push(booking.period);
-      credits = booking.credits;
+      const booking = { plan: billing.plan, allowance: limit.max, isAdmission: true, time };
+      const after = booked(meter, credits, amount, booking, creditsSetAside(value, meter));
+      meters.push(after.period);
+      credits = after.credits;
     } else meters.push((billing ? charged : chargedWithoutPlan)(meter, costIn(meter, amount, exemptions)));
   }
   return { meters, credits };
@@ -371,7 +374,13 @@ export function heldMeters(
   return meters.map((one, at) => {
     const [meter, limit] = [tagged(one, tag + at), limits[at] as Limit];
     if (!isAllowance(limit, billing)) return meter;
-    const booking = { plan: billing.plan, allowance: limit.max, isAdmission: amount > 0n, time: 0 };
+    const booking = {
+      plan: billing.plan,
+      allowance: limit.max,
+      isAdmission: amount > 0n,
+      time: 0,
+      overage: billing.overage,
+    };
     return booked(meter, undefined, 0n, booking).period;
   });
 }

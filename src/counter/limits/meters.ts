@@ -13,7 +13,14 @@ import {
   MAX_TIME_MS,
   MAX_WINDOW_MS,
 } from '../../limits.ts';
-import { decodeLedger, decodeUsage, EMPTY_LEDGER, encodeLedger, type Ledger } from '../accounts/ledger.ts';
+import {
+  decodeLedger,
+  decodeUsage,
+  EMPTY_LEDGER,
+  encodeLedger,
+  type Ledger,
+  withOverage,
+} from '../accounts/ledger.ts';
 import {
   type Calendar,
   isSameCycle,
@@ -225,8 +232,8 @@ export function withStatus(one: Meter, status: History['status']): Meter {
 export function withoutLines(one: Meter): Meter {
   if (one.ledger === undefined) return one;
   const { type, id, from, ends, used, count, overflow, tag, history } = one as Required<Meter>;
-  const { credited, over, allowance, waived } = one.ledger;
-  const ledger = { credited, over, allowance, waived, lines: EMPTY_LEDGER.lines };
+  const { credited, over, allowance, overage, waived } = one.ledger;
+  const ledger = withOverage({ credited, over, allowance, waived, lines: EMPTY_LEDGER.lines }, overage);
   return { type, id, from, ends, used, count, overflow, tag, history, ledger };
 }
 

@@ -3,6 +3,7 @@ import {
   type Booking,
   booked,
   chargedWithoutPlan,
+  creditsSetAside,
   hasLines,
   isAllowance,
   isOfUnit,
@@ -168,13 +169,14 @@ function withReserved(value: Value, hold: Hold, amount: bigint, bounds: Bounds, 
  * @param charged The meters of `value`, in the same order, after the hold was released.
  */
 function billed(
-  { meters, credits }: Value,
+  value: Value,
   charged: readonly Meter[],
   hold: Hold,
   amount: bigint,
   bounds: Bounds,
   now: number,
 ): Pick<Value, 'meters' | 'credits'> {
+  const { meters, credits } = value;
   if (amount === 0n) return { meters: charged, credits };
   const target =
     (amount > 0n && ownPeriod(meters, hold, now)) || openPeriod(meters, boundsAt(bounds, now), now);
@@ -186,7 +188,13 @@ function billed(
       credits,
     };
   }
-  const { period, credits: left } = booked(target.period, credits, amount, target);
+  const { period, credits: left } = booked(
+    target.period,
+    credits,
+    amount,
+    target,
+    creditsSetAside(value, target.period),
+  );
   return { meters: target.at < 0 ? [...charged, period] : charged.with(target.at, period), credits: left };
 }
 
