@@ -280,7 +280,7 @@ function applyOperations(state: CounterState, batch: OperationBatch, context: Ke
   let verdicts = '';
   if (batch.keyed.length > 0)
     ({ value, entries, assignment, verdicts } = applyKeys({ value, entries, assignment }, batch, context));
-  if (batch.assumed !== undefined) reportSharedLine(value, batch, context);
+  reportSharedLine(value, batch, context);
   const replayed = operations.length === 0 ? NOTHING : summaryOf(initial, time);
   const before = reportsTotal || !isTooLarge(replayed.total) ? replayed : masked(replayed);
   const applied = { origin, number, before, time, version, verdicts };
