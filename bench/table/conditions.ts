@@ -11,15 +11,28 @@ import { forEach, MAX } from '../load/requests.ts';
 import { RespClient } from '../peers/resp.ts';
 import type { Driver, Subject } from './row.ts';
 
-/** A set closes the period. Such periods take more space than consecutive ones, so this overstates their cost. */
+/** Imports the last `count` months for every counter. */
 export function closePeriods(count: number) {
+  const today = new Date();
+  const startOf = (month: number) => Date.UTC(today.getUTCFullYear(), today.getUTCMonth() - count + month);
+  const limits = Array.from({ length: count }, (_, month) => ({
+    calendar: 'month/1/UTC',
+    used: '1000',
+    startedAt: startOf(month),
+    resetsAt: startOf(month + 1),
+    history: { periods: count, status: 'ended' },
+  }));
   return ({ running, keys }: Subject) =>
     forEach(running, keys.size, async (client, at) => {
-      for (let closed = 0; closed < count; closed += 1) {
-        await succeed(client.post(`/counter/${keys.name(at)}`, '1'));
-        await succeed(client.put(`/counter/${keys.name(at)}`, '0'));
-      }
+      const counters = [{ name: keys.name(at), value: '0', limits }];
+      await succeed(client.post('/import', JSON.stringify({ counters })));
     });
+}
+
+export function grantCredits({ running, keys }: Subject): Promise<void> {
+  return forEach(running, keys.size, async (client, at) => {
+    await succeed(client.put(`/counter/${keys.name(at)}/credits/first`, `${MAX}`));
+  });
 }
 
 /** Gives the first counter `--limit` idempotency keys, and 3 live holds for every 100 of them. */

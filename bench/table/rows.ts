@@ -9,7 +9,7 @@ import { formatCounters, type KeySpaceSize, PIPELINE } from '../load/key-space.t
 import { keyHeader, LIMIT, MAX, sendBatch } from '../load/requests.ts';
 import { postgresql } from '../peers/postgresql.ts';
 import { durableRedis, durableValkey } from '../peers/redis.ts';
-import { addEntries, closePeriods, openDashboard, runaway } from './conditions.ts';
+import { addEntries, closePeriods, grantCredits, openDashboard, runaway } from './conditions.ts';
 import {
   H2LOADS,
   h2loadEnvoy,
@@ -125,7 +125,9 @@ export const TABLE: Readonly<Record<string, Group>> = {
       json: { title: 'with a limit in JSON', load: http(post('', JSON.stringify({ amount: 1, limit: LIMIT }))), versus: { limit: null } },
       gateway: { title: '/gateway/NAME with a key', load: gateway, versus: { limit: 0.8 } },
       policy: { title: 'under a policy', load: plain, policy: {}, versus: { limit: 0.9 } },
-      history: { title: 'with 12 closed periods', load: plain, policy: { history: 12 }, prepare: closePeriods(12), versus: { policy: null } },
+      billed: { title: 'with history', load: plain, policy: { history: 12 }, versus: { policy: null } },
+      credits: { title: 'paid by credits', load: plain, policy: { history: 12, limit: '0/month' }, prepare: grantCredits, versus: { billed: 0.9 } },
+      history: { title: 'with 12 closed periods', load: plain, policy: { history: 12 }, prepare: closePeriods(12), versus: { billed: null } },
     },
   },
   settings: {
