@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import test, { type ExecutionContext } from 'ava';
 import type { Policy } from '../../src/counter/limits/policy.ts';
+import { usageOf } from '../../src/counter/limits/usage.ts';
 import { visibleValue } from '../../src/counter/value.ts';
 import { SHOULD_RATE_LIMIT } from '../../src/grpc/methods.ts';
 import { assignmentOf } from '../../src/policy/assignment.ts';
@@ -21,6 +22,7 @@ const POLICIES = `policies:
   jobs: { prefix: "edge/jobs=", expire: never, max: 2 }
   huge: { prefix: "edge/huge=", expire: never, limit: 99999999999999999999/day }
   metered: { prefix: "edge/metered=", expire: never, limit: unlimited/day }
+  billed: { prefix: "edge/billed=", expire: never, history: 1, limit: 1000/day }
 `;
 
 async function start(
@@ -192,6 +194,24 @@ test('negative hits refund windows down to 0, and are OK even over the limit', a
   await hit('bucket=a', 4);
   t.is(await hit('bucket=a', -4), 'OK 6 of 6/MINUTE (rate) 10s');
 });
+
+for (const [what, total] of [
+  ['was reset', 0n],
+  ['is negative', -500n],
+] as const)
+  test(`negative hits are taken off the invoice in full, even if the value ${what}`, async (t) => {
+    const { hit, service, clock } = await start(t);
+    const counter = 'edge/billed=a';
+    await hit('billed=a', 1_000);
+    service.run({
+      type: 'operations',
+      counter,
+      operations: [{ type: 'set', total, expiry: null, only: [] }],
+    });
+    t.regex(await hit('billed=a', -800), /^OK/);
+    const read = service.run({ type: 'local read', counter });
+    t.like(read.type === 'read' && usageOf(read.state, clock.now), [{ used: 200n }]);
+  });
 
 test('a status reports the tightest limit, or the rejecting one with the longest wait', async (t) => {
   const { hit, clock } = await start(t);
