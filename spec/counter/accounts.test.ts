@@ -364,3 +364,18 @@ test('a line costs at most 16 bytes per period, and its label is stored once', (
   t.log(`${before} and ${after} bytes`);
   t.true(after - before <= 16 * 30 + 'enterprise'.length);
 });
+
+test('a write that names no plan is on one line, even if a change of the billing unit has left two open', (t) => {
+  const limits = 'expire: never, limit: [100/day, 1000/month]';
+  const customer = new Customer(`${limits}, history: 3`);
+  customer.add(30);
+  customer.policy = policyWith(`${limits}, history: 3, bill: day`);
+  customer.add(5);
+  customer.policy = policyWith(limits);
+  customer.add(7);
+  t.deepEqual(customer.lines, ['default 12/0/0', 'default 30/0/0']);
+  t.is(customer.left, 58);
+  customer.send(hold('refund', -3n));
+  customer.send(commit('refund'));
+  t.deepEqual(customer.lines, ['default 9/0/0', 'default 30/0/0']);
+});

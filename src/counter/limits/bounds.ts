@@ -12,6 +12,7 @@ import {
   booked,
   chargedWithoutPlan,
   creditsSetAside,
+  hasLines,
   isAllowance,
   roomInAccount,
   withLedger,
@@ -350,6 +351,8 @@ function chargedTo(
 ): { readonly meters: readonly Meter[]; readonly credits: Credits } {
   const billing = terms?.billing;
   const meters = [...others];
+  // After a change of the billing unit, several periods have lines, but only one may bill the amount.
+  const unplanned = billing ? undefined : own.find(hasLines);
   let { credits } = value;
   for (let at = 0; at < own.length; at += 1) {
     const [meter, limit] = [own[at] as Meter, limits[at] as Limit];
@@ -358,7 +361,8 @@ function chargedTo(
       const after = booked(meter, credits, amount, booking, creditsSetAside(value, meter));
       meters.push(after.period);
       credits = after.credits;
-    } else meters.push((billing ? charged : chargedWithoutPlan)(meter, costIn(meter, amount, exemptions)));
+    } else if (meter === unplanned) meters.push(chargedWithoutPlan(meter, amount));
+    else meters.push(charged(meter, costIn(meter, amount, exemptions)));
   }
   return { meters, credits };
 }

@@ -21,7 +21,7 @@ import {
 } from '../holds/holds.ts';
 import type { EntryInput, EntryKind, EntryOutcome } from '../kind.ts';
 import { addWithin, type Bounds, boundsAt, succeededWithin, ttlAfter } from '../limits/bounds.ts';
-import { type Meter, meterFor, openMeter } from '../limits/meters.ts';
+import { isClosed, type Meter, meterFor, openMeter } from '../limits/meters.ts';
 import { underLaterPlan, type WithPlan } from '../limits/policy.ts';
 import { isTransient, type OperationResult, rejected, succeeded } from '../result.ts';
 import { type Value, valueWith } from '../value.ts';
@@ -182,9 +182,10 @@ function billed(
     (amount > 0n && ownPeriod(meters, hold, now)) || openPeriod(meters, boundsAt(bounds, now), now);
   if (target === null) {
     // This is a refund that names no plan, or the counter has no lines at all.
-    const isOwn = (one: Meter) => hasLines(one) && hold.meters.includes(one.tag);
+    const at = meters.findIndex((one) => hasLines(one) && !isClosed(one) && hold.meters.includes(one.tag));
+    const own = meters[at];
     return {
-      meters: charged.map((one, at) => (isOwn(one) ? chargedWithoutPlan(meters[at] as Meter, amount) : one)),
+      meters: own === undefined ? charged : charged.with(at, chargedWithoutPlan(own, amount)),
       credits,
     };
   }
