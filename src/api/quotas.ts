@@ -10,7 +10,7 @@ import {
   isContention,
   roomUnder,
 } from '../counter/limits/bounds.ts';
-import { CALENDAR_MS, partsOf } from '../counter/limits/calendar.ts';
+import { CALENDAR_MS, unitIn } from '../counter/limits/calendar.ts';
 import { isMeterOf, type Limit, reportedMeter, roomAt, usedIn } from '../counter/limits/meters.ts';
 import type { Plan } from '../counter/limits/policy.ts';
 import { saturated } from '../counter/ops/add.ts';
@@ -96,7 +96,7 @@ function usageOf(limit: Limit, value: Value, now: number, bounds?: Bounds): Quot
       growsAt: ends,
     };
   if (limit.type === 'calendar') {
-    const { unit } = partsOf(limit.calendar);
+    const unit = unitIn(limit.calendar);
     const length = CALENDAR_MS[unit];
     if (meter === null || bounds === undefined || !isAllowance(limit, bounds.terms?.billing))
       return { policy: unit, max, length, used, held, resetsAt: ends, growsAt: ends };

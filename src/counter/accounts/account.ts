@@ -2,8 +2,10 @@
  * The rules of a counter under a policy with history: what fits, who pays, and what a reset leaves (docs/internals/protocol.md,
  * "Accounts"). Times are Unix times in milliseconds.
  */
+
 import { MAX_LINES } from '../../limits.ts';
 import { held, heldIn, heldOnlyIn } from '../holds/hold-groups.ts';
+import { unitIn } from '../limits/calendar.ts';
 import { charged, closedEarly, isClosed, type Limit, type Meter, withHistory } from '../limits/meters.ts';
 import { type Value, valueWith } from '../value.ts';
 import { type Credits, creditsLeft, spent } from './credits.ts';
@@ -11,11 +13,11 @@ import { between, EMPTY_LEDGER, type Ledger, splitOf, withLine, withOverage } fr
 import type { Billing } from './terms.ts';
 
 export function isAllowance(limit: Limit, billing: Billing | null | undefined): billing is Billing {
-  return !!billing && limit.type === 'calendar' && limit.calendar.startsWith(billing.unit);
+  return !!billing && limit.type === 'calendar' && unitIn(limit.calendar) === billing.unit;
 }
 
 export function isOfUnit({ id }: Meter, { unit }: Billing): boolean {
-  return typeof id === 'string' && id.startsWith(unit);
+  return typeof id === 'string' && unitIn(id) === unit;
 }
 
 export function hasLines({ ledger }: Meter): boolean {

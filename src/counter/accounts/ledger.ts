@@ -83,12 +83,13 @@ export function withLine(lines: readonly Line[], plan: string, split: Split): re
   const line = lines[at];
   const { included, credited, over } = split;
   if (line === undefined) return [...lines, { plan, included, credited, over }];
-  return lines.with(at, {
+  const sum = {
     plan: line.plan,
     included: line.included + included,
     credited: line.credited + credited,
     over: line.over + over,
-  });
+  };
+  return lines.length === 1 ? [sum] : lines.with(at, sum);
 }
 
 /** A ledger starts with these flags, plus ONE_LINE times the number of its lines. */

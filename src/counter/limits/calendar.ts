@@ -34,10 +34,18 @@ export const CALENDAR_MS: Readonly<Record<CalendarUnit, number>> = {
 };
 
 /** Every write looks this up for every closed period, and the units happen to differ in their first letter. */
-const MS_BY_INITIAL = new Map(CALENDAR_UNITS.map((unit) => [unit.charCodeAt(0), CALENDAR_MS[unit]]));
+const UNIT_BY_INITIAL = Array.from({ length: 128 }, (_, code) =>
+  CALENDAR_UNITS.find((unit) => unit.charCodeAt(0) === code),
+);
+const MS_BY_INITIAL = UNIT_BY_INITIAL.map((unit) => (unit === undefined ? 0 : CALENDAR_MS[unit]));
 
 export function longestPeriodOf(calendar: Calendar): number {
-  return MS_BY_INITIAL.get(calendar.charCodeAt(0)) ?? 0;
+  return MS_BY_INITIAL[calendar.charCodeAt(0)] ?? 0;
+}
+
+/** Like `partsOf(calendar).unit`, but quick. */
+export function unitIn(calendar: Calendar): CalendarUnit {
+  return UNIT_BY_INITIAL[calendar.charCodeAt(0)] as CalendarUnit;
 }
 
 /** The highest anchor of a unit. */

@@ -468,23 +468,19 @@ function decodePeriod(
   const periods = before?.history?.periods ?? decodePeriods(reader);
   const from = before?.ends ?? reader.choice(MAX_TIME_MS, 'start of a period');
   const ends = from + 1 + reader.choice(MAX_TIME_MS - from, 'length of a period');
-  const status = PERIOD_STATUSES[(form - PERIOD) % PERIOD_STATUSES.length] as History['status'];
+  const history = HISTORIES[
+    (periods - 1) * PERIOD_STATUSES.length + ((form - PERIOD) % PERIOD_STATUSES.length)
+  ] as History;
   const used = decodeUsage(reader);
-  const [type, count, overflow, history] = ['calendar', 0n, 0n, { periods, status }] as const;
-  if (code === form) return { type, id, from, ends, used, count, overflow, tag, history };
-  return {
-    type,
-    id,
-    from,
-    ends,
-    used,
-    count,
-    overflow,
-    tag,
-    history,
-    ledger: decodeLedger(reader, used, labels),
-  };
+  if (code === form) return { type: 'calendar', id, from, ends, used, count: 0n, overflow: 0n, tag, history };
+  const ledger = decodeLedger(reader, used, labels);
+  return { type: 'calendar', id, from, ends, used, count: 0n, overflow: 0n, tag, history, ledger };
 }
+
+/** Decoded periods share these, because every vote has all of them. */
+const HISTORIES = Array.from({ length: MAX_HISTORY }, (_, at) =>
+  PERIOD_STATUSES.map((status): History => ({ periods: at + 1, status })),
+).flat();
 
 function decodePeriods(from: ByteReader): number {
   return 1 + from.choice(MAX_HISTORY, 'history');
