@@ -1,13 +1,16 @@
 /** The policy wrapper of `execute`, on an in-process cluster. */
+
 import test from 'ava';
 import { executeUnlessCreating, spareKeys } from '../../src/api/disk-full.ts';
 import type { Execute, Request, Result, WriteRequest } from '../../src/api/execute.ts';
 import { withPolicies } from '../../src/api/policies.ts';
 import { Client, type Permissions } from '../../src/auth/access.ts';
+import { NO_EXPIRY } from '../../src/counter/accounts/credits.ts';
 import type { Policy } from '../../src/counter/limits/policy.ts';
 import type { Operation } from '../../src/counter/operation.ts';
 import { int64Add, plainAdd } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
+import { NOTHING } from '../../src/counter/value.ts';
 import { assignmentOf } from '../../src/policy/assignment.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
 import { type Caller, Increments } from '../../src/resp/increments.ts';
@@ -173,6 +176,13 @@ test('an assignment counts as a new counter, but its first write and a made-up n
   t.is(send(write('paid:b', PRO), execute), 'unavailable');
   t.is(send(write('api:new', BLOCKED), execute), 'unavailable');
   t.is(send(keyed('paid:a', plainAdd(1n), keyOf('k')), token({ newCounters: 0 })), 'counted');
+});
+
+test('a customer who has only credits is not a new counter', (t) => {
+  const { send, token } = setUp();
+  const value = { ...NOTHING, credits: [{ tag: 1, expires: NO_EXPIRY, left: 5n }] };
+  t.is(send(write('api:buyer', { type: 'restore', value, overwrite: false })), 'counted');
+  t.is(send(sum('api:buyer', 1n), token({ newCounters: 0 })), 'counted');
 });
 
 test('on a full disk, only a counter that already has an assignment can be created', (t) => {

@@ -5,6 +5,7 @@ import type { Execute, Result, Unavailable, WriteRequest } from '../api/execute.
 import { governed } from '../api/policies.ts';
 import { lacksKey } from '../api/reasons.ts';
 import type { Api } from '../api/service.ts';
+import { hasData } from '../counter/ops/restore.ts';
 import { NOTHING, visibleValue } from '../counter/value.ts';
 import { ALLOWANCE_PERIOD_MS } from '../limits.ts';
 
@@ -94,7 +95,7 @@ export class Charges {
   }
 }
 
-/** Reports the counters that have no value, holds or assignment, or that this node can't look up. */
+/** Reports the counters that have no value, holds, history, credits or assignment, or that this node can't look up. */
 function findMissing(execute: Execute, counters: readonly string[], done: (missing: string[]) => void): void {
   const missing: string[] = [];
   let waiting = counters.length;
@@ -102,7 +103,7 @@ function findMissing(execute: Execute, counters: readonly string[], done: (missi
     execute({ type: 'local read', counter }, (found) => {
       const value = found.type === 'read' ? visibleValue(found.state, found.time) : NOTHING;
       const isAssigned = found.type === 'read' && Boolean(found.state.assignment);
-      if (!value.exists && value.holds === null && !isAssigned) missing.push(counter);
+      if (!hasData(value) && !isAssigned) missing.push(counter);
       waiting -= 1;
       if (waiting === 0) done(missing);
     });
