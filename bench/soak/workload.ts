@@ -22,7 +22,7 @@ export class Workload {
   #shortLived = 0;
   #unknown = 0;
 
-  /** Without `plans`, it uses only what version 1.0 supports. */
+  /** Without `plans`, it uses no policies and resizes no holds. */
   constructor(plainCounters: number, seed: number, plans: Plans | null) {
     this.#plans = plans;
     this.#plain = new Pool('plain increments', 'plain-', plainCounters);

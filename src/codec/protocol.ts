@@ -141,7 +141,7 @@ export function decodeChosen(from: ByteReader, vote: OptionalVote, nodes: NodeCo
   return decodeOrSame(from, 'chosen vote', vote, () => decodeVote(from, nodes));
 }
 
-export function decodeOrSame<T>(from: ByteReader, what: string, same: T | null, decode: () => T): T | null {
+function decodeOrSame<T>(from: ByteReader, what: string, same: T | null, decode: () => T): T | null {
   const tag = from.choice(3, what);
   if (tag === NONE) return null;
   if (tag === OTHER) return decode();

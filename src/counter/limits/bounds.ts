@@ -299,7 +299,7 @@ function withinMaxMeters(admitted: Admitted): Admitted {
  * A rejected request still raises the rate of its bucket, which would otherwise stay empty for as long as the old rate
  * takes. It never lowers a rate, so a caller with an outdated plan can't delay the others.
  */
-export function withHigherRates(value: Value, limits: readonly Limit[]): Value {
+function withHigherRates(value: Value, limits: readonly Limit[]): Value {
   if (!limits.some(({ type }) => type === 'bucket')) return value;
   const meters = value.meters.map((meter) => withHigherRate(meter, limits));
   return valueWith(value.total, value.exists, value.ttl, meters, value.holds, value.credits);
