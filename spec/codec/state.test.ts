@@ -173,8 +173,8 @@ for (const [what, bytes, message] of [
   ['a TTL beyond MAX_TIME_MS', fields(2, 0, 5, 5, 2 ** 52), /^length of a TTL: expected an integer below/],
   ['one meter too many', fields(2, 0, (MAX_STORED_METERS + 1) * 16), /^meters: expected at most 2048/],
   [
-    'one line too many',
-    fields(withLedger, (MAX_LINES + 1) * 16),
+    'flags of a period that are out of range',
+    fields(withLedger, 2 * (MAX_LINES + 1) * 16),
     /^flags of a period: expected an integer below/,
   ],
   [

@@ -110,6 +110,8 @@ function createKoa(app: App, browsers: BrowserOptions, options: AppOptions): Koa
       if (response === null) ctx.respond = false;
       else respond(ctx, response);
     } catch (error) {
+      // A body that arrived with the headers isn't parsed yet, and responding before that would close the connection.
+      await Promise.resolve();
       const head = { ...headOf(ctx.req), isKeyed: ctx.state.isKeyed };
       const response = failedRequest(error, head, onError);
       head.route?.onProblem?.(app, response);
