@@ -14,6 +14,8 @@ import { type Customer, LIMITS, type PlanName, type Write } from './verdict.ts';
 export const INTERFACES = ['plain', 'keyed', 'batch', 'hold', 'all', 'gateway', 'incr', 'grpc'] as const;
 const CALENDARS = [{}, {}, { zone: 'Asia/Tokyo' }, { zone: 'America/New_York' }, { anchor: 15 }];
 const DAY = 86_400_000;
+/** Envoy's code for OK. */
+const ADMITTED = 1;
 const JSON_REPLY = { accept: 'application/json' };
 const OUTCOMES: Record<string, Write['outcome']> = {
   counted: 'admitted',
@@ -91,7 +93,7 @@ async function rateLimit({ host }: SiteNode, names: readonly string[]): Promise<
   client.close();
   const rejection = names.length === 1 ? 'refused' : 'not-counted';
   return names.map(() =>
-    seen(code !== 'OK' ? 'unknown' : `${response.overallCode}` === 'OK' ? 'counted' : rejection),
+    seen(code !== 'OK' ? 'unknown' : response.overallCode === ADMITTED ? 'counted' : rejection),
   );
 }
 

@@ -185,16 +185,16 @@ test.serial("shadow mode still enforces a request's own limits", async (t) => {
 });
 
 test.serial(
-  'usage survives a change of size, and a change of period or zone starts another window',
+  'usage survives a change of size or zone, and a change of period starts another window',
   async (t) => {
     await assign(a, 'api:size', { plan: 'pro' });
     await add(b, 'api:size', 600);
     await assign(c, 'api:size', { limit: '100/1h' });
     t.regex((await add(a, 'api:size')).detail, /^600 of 100 /);
-    for (const zone of ['UTC', 'Asia/Tokyo']) {
-      await assign(b, 'api:size', { plan: 'yearly', zone });
-      t.like(await add(c, 'api:size', 10), { status: 200, remaining: '0' });
-    }
+    await assign(b, 'api:size', { plan: 'yearly' });
+    t.like(await add(c, 'api:size', 10), { status: 200, remaining: '0' });
+    await assign(b, 'api:size', { plan: 'yearly', zone: 'Asia/Tokyo' });
+    t.like(await add(c, 'api:size'), { status: 409 });
     await assign(a, 'api:size', { plan: 'pro' });
     t.like(await quota(b, 'api:size'), { plan: 'pro', remaining: '400' });
   },
@@ -224,19 +224,23 @@ test.serial('without a plan, writes are rejected and create nothing', async (t) 
   t.is((await add(c, 'paid:none')).value, '1');
 });
 
-test.serial('keys and holds outlive their plan, and a hold keeps its bounds', async (t) => {
-  const hold = '/counter/paid:gone/holds/h';
-  await assign(a, 'paid:gone', { plan: 'pro' });
-  await add(a, 'paid:gone', 1, KEY);
-  await send(a, `PUT ${hold}`, 2);
-  t.like(await send(b, 'DELETE /counter/paid:gone/plan', undefined, BILLING), {
-    plan: null,
-    assignment: null,
-  });
-  t.like(await add(c, 'paid:gone', 1, KEY), { status: 200, replayed: true });
-  t.like(await send(c, `PUT ${hold}`, 2), { status: 200, replayed: true });
-  t.like(await send(c, `POST ${hold}/commit`, 9), { status: 200, value: '10' });
-});
+test.serial(
+  'keys and holds outlive their plan, but only a forced commit can then exceed its hold',
+  async (t) => {
+    const hold = '/counter/paid:gone/holds/h';
+    await assign(a, 'paid:gone', { plan: 'pro' });
+    await add(a, 'paid:gone', 1, KEY);
+    await send(a, `PUT ${hold}`, 2);
+    t.like(await send(b, 'DELETE /counter/paid:gone/plan', undefined, BILLING), {
+      plan: null,
+      assignment: null,
+    });
+    t.like(await add(c, 'paid:gone', 1, KEY), { status: 200, replayed: true });
+    t.like(await send(c, `PUT ${hold}`, 2), { status: 200, replayed: true });
+    t.like(await send(c, `POST ${hold}/commit`, 9), { status: 409, code: 'no-plan' });
+    t.like(await send(c, `POST ${hold}/commit?force`, 9), { status: 200, value: '10' });
+  },
+);
 
 test.serial(
   'lowering usage requires the assign permission, and refunds windows but not buckets',
