@@ -137,16 +137,17 @@ export const POLICIES_MUTANTS: readonly Mutant[] = inSimulation('policies', [
     from: 'if (all) this.finalize(',
     to: 'if (false) this.finalize(',
   },
+]);
+
+export const SCRIPTED_POLICIES_MUTANTS: readonly TestedMutant[] = [
   {
     name: 'finalizing does not wait for the leader',
     breaks: 'Closed periods, 6',
     file: 'sync/snapshots.ts',
     from: ' || node === highest?.ballot.node',
     to: '',
+    test: ['sync/finalize.test.ts', "a finalized period doesn't change if the leader's flush hangs"],
   },
-]);
-
-export const SCRIPTED_POLICIES_MUTANTS: readonly TestedMutant[] = [
   {
     name: "restricted limits push out a plan's meters",
     breaks: 'Protected counters, 4',
