@@ -43,8 +43,11 @@ export interface Quota {
 
 export type QuotaUsage = Omit<Quota, 'length' | 'growsAt'>;
 
+/** No usage takes an unlimited overage below this. */
+const NEARLY_UNLIMITED = UNLIMITED / 2n;
+
 export function remainingIn({ max, used, held, room = max - used - held }: QuotaUsage): bigint {
-  return room <= 0n ? 0n : room < UNLIMITED / 2n ? room : MAX_UNITS;
+  return room <= 0n ? 0n : room < NEARLY_UNLIMITED ? room : MAX_UNITS;
 }
 
 /** An unlimited limit only counts, so it has no quota to report. */

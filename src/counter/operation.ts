@@ -111,7 +111,7 @@ export function applyEntryOperation(
   input: EntryInput,
 ): EntryOutcome {
   const kind: EntryKind<EntryOperation> = entryKindsByType[operation.type];
-  return kind.apply(valueFor(operation, value, input.now, input.version), operation, input);
+  return kind.apply(valueFor(operation, valueAt(value, input.now, input.version)), operation, input);
 }
 
 /** Applies `operation` to `value` as of the Unix time `now`, in milliseconds, by the rules of `version`. */
@@ -121,14 +121,13 @@ export function applyOperation(
   now: number,
   version: ClusterVersion = LATEST_VERSION,
 ): OperationResult {
-  return kindOf(operation).apply(valueFor(operation, value, now, version), operation, now, version);
+  return kindOf(operation).apply(valueFor(operation, valueAt(value, now, version)), operation, now, version);
 }
 
-/** The value as `operation` finds it at `now`. Any operation that knows the plan labels the periods that have none. */
-function valueFor(operation: AnyOperation, value: Value, now: number, version: ClusterVersion): Value {
-  const current = valueAt(value, now, version);
-  const { terms, limits = [] } = (operation as WithPlan).currentPlan ?? (operation as Partial<Bounds>);
-  return terms?.billing ? labeled(current, terms.billing, limits) : current;
+/** The current value as `operation` finds it. Any operation that knows the plan labels the periods that have none. */
+function valueFor(operation: AnyOperation, current: Value): Value {
+  const bounds = (operation as WithPlan).currentPlan ?? (operation as Bounds);
+  return bounds.terms?.billing ? labeled(current, bounds.terms.billing, bounds.limits) : current;
 }
 
 /** The lowest cluster version that can apply `operation`. */
@@ -248,7 +247,7 @@ export function isPureRejection(
   const whenBlocked = kindOf(operation).whenBlocked(operation);
   if (whenBlocked === null) return false;
   const before = valueAt(value, now, version);
-  const result = applyOperation(value, operation, now, version);
+  const result = kindOf(operation).apply(valueFor(operation, before), operation, now, version);
   const isRejected = result.type !== 'counted' || whenBlocked === 'saturates';
   return isRejected && isSameValue(before, result.value);
 }

@@ -355,7 +355,8 @@ function chargedTo(
   const unplanned = billing ? undefined : own.find(hasLines);
   let { credits } = value;
   for (let at = 0; at < own.length; at += 1) {
-    const [meter, limit] = [own[at] as Meter, limits[at] as Limit];
+    const meter = own[at] as Meter;
+    const limit = limits[at] as Limit;
     if (isAllowance(limit, billing)) {
       const booking = { plan: billing.plan, allowance: limit.max, isAdmission: true, time };
       const after = booked(meter, credits, amount, booking, creditsSetAside(value, meter));

@@ -155,6 +155,9 @@ function decode(from: ByteReader): Add {
   const { min, max, limits, expiry, mode, warn, terms } = bounds;
   const saturates = form === SATURATING;
   const only = decodeConditions(from);
-  const operation: Add = { type: 'add', amount, min, max, saturates, limits, expiry, only, times };
-  return (mode ?? warn ?? terms) === undefined ? operation : Object.assign(operation, bounds);
+  const operation: Add =
+    terms === undefined
+      ? { type: 'add', amount, min, max, saturates, limits, expiry, only, times }
+      : { type: 'add', amount, min, max, saturates, limits, expiry, only, times, terms };
+  return mode === undefined && warn === undefined ? operation : Object.assign(operation, bounds);
 }
