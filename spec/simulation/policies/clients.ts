@@ -117,7 +117,8 @@ export class Clients {
     const closed = { era: 0, time: time - FINAL_AFTER_MS };
     const done = (result: SnapshotResult) => {
       history.count(result.type === 'snapshot' ? 'report served' : 'report failed');
-      if (result.type !== 'snapshot') return;
+      // A slow flush can outlast the faults, and with it the last report (seed 7612603).
+      if (result.type !== 'snapshot') return succeeded && this.report(node, all, succeeded);
       for (const [counter, { reports, uses }] of this.accounts) {
         const state = result.snapshot.register(counter)?.chosen?.state ?? zero;
         const periods = usageOf(state, time, closed);
