@@ -52,7 +52,7 @@ async function impactOf(policies: Policies, nodes: Targets): Promise<Impact> {
       const policy = policies.match(name);
       if (policy?.prefix !== prefix) continue;
       impact.checked += 1;
-      // A node of version 1.1 doesn't tell its billing unit.
+      // A node of version 1.1 doesn't report its billing unit.
       const warning = bill === undefined ? null : billingWarning(mode === 'shadow' ? null : bill, policy);
       if (warning !== null && !impact.warnings.includes(warning)) impact.warnings.push(warning);
       const found = worstOf(policy, parseAssignment(assignment ?? {}), Date.now());

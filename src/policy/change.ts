@@ -66,7 +66,7 @@ export function patching(policy: Policy, json: unknown): Assign {
   });
 }
 
-/** `compute` returns null if this node's policies can't tell the result. A `revision` of null removes the stored one. */
+/** `compute` returns null if this node's policies can't determine the result. A `revision` of null removes the stored one. */
 function changeOf(
   policy: Policy,
   request: string,

@@ -173,7 +173,7 @@ export class Clients {
       }
       case 'set':
       case 'delete': {
-        // Without the policy, nothing tells a period from version 1.1 from one that a caller has asked for.
+        // Without the policy, a period from version 1.1 looks the same as one that a caller requested.
         const marks = request.hasPolicy || this.#isUpgrade ? { policy } : ({ guard: 'audit' } as const);
         const set = { type: 'set', total: 0n, expiry: policy.expiry, only: [] } as const;
         const operation = keyed({ ...(request.type === 'set' ? set : { type: 'delete' }), ...marks });

@@ -1,4 +1,4 @@
-/** What a plan tells the state machine besides its limits. Only origins read the policy file, so operations carry it. */
+/** The parts of a plan, besides its limits, that the state machine needs. Only origins read the policy file, so operations carry it. */
 import type { ByteReader, ByteWriter } from '../../bytes.ts';
 import { MAX_HISTORY, MAX_PLAN_NAME_BYTES, UNLIMITED } from '../../limits.ts';
 import { CALENDAR_UNITS, type CalendarUnit } from '../limits/calendar.ts';

@@ -29,7 +29,7 @@ interface Use {
 }
 
 /**
- * Limits concurrent snapshots. If all slots are in use, each token may queue one request. Ranks can't tell a billing job from a
+ * Limits concurrent snapshots. If all slots are in use, each token may queue one request. Ranks can't distinguish a billing job from a
  * customer with an unrelated prefix, so a client also loses its slot if it reads slowly while others are waiting.
  */
 class Slots extends Pool {
