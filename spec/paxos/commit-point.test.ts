@@ -1,6 +1,7 @@
 /** How one register uses its node's commit point (docs/internals/protocol.md, "Commit points", "Catch-up" and "Purging"). */
 import test from 'ava';
 import { EMPTY_REGISTER } from '../../src/paxos/message.ts';
+import { isCovered } from '../../src/sync/purge.ts';
 import { ballot, id } from './notes.ts';
 import { type RegisterText, ReplicaHarness } from './replica-harness.ts';
 
@@ -94,7 +95,7 @@ test('behind a catch-up, a vote above the target is learned, and an existing rec
   t.is(existing.chosen, 't1.c/3 = [c1]');
 });
 
-for (const [stored, isCovered] of [
+for (const [stored, expected] of [
   [ABANDONED, true],
   [{ promise: 't1r7.c' }, true],
   [{ promise: 't2.b', vote: 't2.b/40', chosen: 't2.b/40' }, true],
@@ -102,20 +103,11 @@ for (const [stored, isCovered] of [
   [{ promise: 't2.b', vote: 't2.b/41', chosen: 't2.b/40' }, false],
   [{ promise: 't2.b', vote: 't2.b/40', chosen: 't2.b/41' }, false],
 ] as const) {
-  test(`the commit point t2.b/40 ${isCovered ? 'covers' : 'does not cover'} ${JSON.stringify(stored)}`, (t) => {
-    t.is(follower(stored).replica.isCovered, isCovered);
+  test(`the commit point t2.b/40 ${expected ? 'covers' : 'does not cover'} ${JSON.stringify(stored)}`, (t) => {
+    t.is(isCovered(follower(stored).replica.register, id('t2.b/40')), expected);
   });
 }
 
 test('no record is covered without a commit point', (t) => {
-  t.false(new ReplicaHarness({ promise: '1.b' }).replica.isCovered);
-});
-
-test('a purge deletes the record without triggering a flush', (t) => {
-  const harness = follower({ promise: 't1r7.c' });
-  t.deepEqual(
-    harness.step((replica) => replica.purge()),
-    ['persist register later'],
-  );
-  t.is(harness.replica.register, EMPTY_REGISTER);
+  t.false(isCovered(new ReplicaHarness({ promise: '1.b' }).replica.register, null));
 });

@@ -3,9 +3,10 @@ import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { EMPTY_REGISTER } from '../../src/paxos/message.ts';
-import { pendingRecords } from '../../src/store/codec.ts';
+import { dueTimes, pendingRecords } from '../../src/store/codec.ts';
 import { Contents } from '../../src/store/contents.ts';
 import { openDatabase } from '../../src/store/database.ts';
+import { takeSnapshot } from '../../src/store/snapshot.ts';
 import { entryKey, type NamedRegister } from '../../src/store/store.ts';
 import { ROWS_PER_TRANSACTION, type Timed } from '../../src/store/writer.ts';
 import {
@@ -247,6 +248,39 @@ test.serial('counters that die within a generation cost neither range reads nor 
   t.deepEqual(database.registers.keys({ after: null, limit: 1 }), []);
   t.deepEqual([contents.isCluttered, database.registers.skippedTombstones], [false, 0]);
   t.is((await costOf(contents)).transactions, 2, 'the totals and the generation');
+});
+
+test.serial('rows that are deleted while their checkpoint is postponed never reach LMDB', async (t) => {
+  const { database, contents, write, checkpoint, entries } = await opened(t);
+  const names = () => database.registers.keys({ after: null, limit: Infinity });
+  const stored = () => ['stored', 'dead', 'rewritten', 'again', 'kept'].filter(isStored);
+  const isStored = (name: string) => database.registers.readStored(name, dueTimes) !== null;
+  write(counterWrite('stored', chosen(1)));
+  await checkpoint();
+  write(
+    ...['stored', 'dead', 'rewritten', 'again', 'kept'].map((name) => counterWrite(name, expiring(2, T))),
+  );
+  contents.rotate();
+  contents.postponeCheckpoint();
+  write(counterWrite('rewritten', expiring(3, T)));
+  write(...['stored', 'dead', 'rewritten', 'again'].map(deletion));
+  write(counterWrite('again', chosen(4)));
+  t.deepEqual(names(), ['again', 'kept']);
+  await contents.checkpoint(1, untimed);
+  t.deepEqual([names(), stored(), entries()], [['again', 'kept'], ['kept'], ['kept at 0']]);
+  await checkpoint();
+  t.deepEqual([stored(), contents.totals.size], [['again', 'kept'], 2]);
+});
+
+test.serial('a snapshot keeps a row that is deleted while its checkpoint is postponed', async (t) => {
+  const { contents, write } = await opened(t);
+  write(counterWrite('a', expiring(1, T)));
+  contents.rotate();
+  contents.postponeCheckpoint();
+  const snapshot = takeSnapshot(contents, (error) => t.fail(error.message));
+  write(deletion('a'));
+  t.deepEqual([contents.load('a'), Array.from(snapshot.counters(), ([name]) => name)], [null, ['a']]);
+  snapshot.close();
 });
 
 test.serial('a stored counter that is deleted, created and deleted again stays deleted', async (t) => {

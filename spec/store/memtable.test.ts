@@ -1,6 +1,7 @@
 import test from 'ava';
 import { EncodedKey, Memtable } from '../../src/store/memtable.ts';
 import { ROWS_PER_RUN } from '../../src/store/sorted-rows.ts';
+import { SeededRandom } from '../history/random.ts';
 
 const byBytes = (a: string, b: string) => Buffer.compare(Buffer.from(a), Buffer.from(b));
 
@@ -90,4 +91,60 @@ test('a view shares the records, but survives overwrites and recycling', (t) => 
   t.deepEqual([get(view, 'b'), get(view, 'a'), keysFrom(view, null)], ['old', null, ['b']]);
   memtable.unpin();
   t.is(memtable.recycle().bytes.buffer, memtable.bytes.buffer);
+});
+
+const NO_BYTES = Buffer.alloc(0);
+
+/** Writes a key that no older generation has. Without content, that leaves a void row. */
+function setNew(memtable: Memtable, key: string, content: string): void {
+  memtable.set(EncodedKey.ofText(key), content ? Buffer.from(content) : NO_BYTES, 0, content.length, 0, true);
+}
+
+test('short-lived rows take the memory of those that are alive at a time', (t) => {
+  const memtable = new Memtable();
+  for (let row = 0; row < 50_000; row += 1) {
+    setNew(memtable, `c${row}`, 'x'.repeat(100));
+    if (row >= 1_000) setNew(memtable, `c${row - 1_000}`, '');
+  }
+  t.is(keysFrom(memtable, null).length, 1_000);
+  t.true(memtable.usedBytes < 1_500 * 128, `${memtable.usedBytes} bytes`);
+});
+
+test('a record that is large only while its vote is open gives that space back', (t) => {
+  const memtable = new Memtable();
+  for (let row = 0; row < 1_000; row += 1)
+    for (const length of [200, 100]) set(memtable, `c${row}`, 'x'.repeat(length));
+  t.true(memtable.usedBytes < 1_010 * 128, `${memtable.usedBytes} bytes`);
+});
+
+test('a memtable and its views match a Map while rows move, are swept and return', (t) => {
+  const random = new SeededRandom(1);
+  const draw = (bound: number) => random.below(bound);
+  const memtable = new Memtable();
+  const model = new Map<string, string>();
+  const check = (actual: Memtable, expected: Map<string, string>) => {
+    const keys = [...expected.keys()].sort(byBytes);
+    const middle = keys.length >> 1;
+    t.is(keysFrom(actual, null).join(), keys.join());
+    t.is(keysFrom(actual, keys[middle] ?? '').join(), keys.slice(middle + 1).join());
+    t.true(keys.every((key) => get(actual, key) === expected.get(key)));
+  };
+  for (let round = 0; round < 12; round += 1) {
+    const isPinned = round % 3 === 1;
+    if (isPinned) memtable.pin();
+    const [view, viewed] = [memtable.view(), new Map(model)];
+    for (let step = 0; step < 8_000; step += 1) {
+      const key = `${'k'.repeat(1 + draw(3) * 5)}${500 * round + draw(1_500)}`;
+      const content = draw(2) === 0 ? '' : `${step}`.repeat(1 + draw(draw(20) === 0 ? 400 : 20));
+      if ((get(memtable, key) ?? '') !== (model.get(key) ?? '')) t.fail(`${key} in round ${round}`);
+      setNew(memtable, key, content);
+      if (content === '') model.delete(key);
+      else model.set(key, content);
+    }
+    check(memtable, model);
+    if (!isPinned) continue;
+    check(view, viewed);
+    memtable.unpin();
+  }
+  t.is(memtable.size - memtable.voids, model.size);
 });

@@ -8,6 +8,7 @@ import { deepStrictEqual } from 'node:assert';
 import fsPromises, { rm } from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
+import { mock } from 'node:test';
 import test from 'ava';
 import type { Store, StoreWrite } from '../../src/store/store.ts';
 import { isFull } from '../extent.ts';
@@ -35,6 +36,7 @@ import { temporaryDirectory } from './temporary.ts';
 
 recordEverything();
 const { openLmdbStore } = await import('../../src/store/lmdb-store.ts');
+const { DueIndex } = await import('../../src/store/due-index.ts');
 const { GROWTH } = await import('../../src/store/journal.ts');
 
 const SEEDS = isFull ? 8 : 2;
@@ -77,6 +79,32 @@ function nextWrite(before: Store, slot: number, draw: Draw): StoreWrite {
   };
 }
 
+/** Creates counters and entries, and deletes those of two writes earlier, which the previous generation often has. */
+function shortLivedWrite(before: Store, slot: number, draw: Draw): StoreWrite {
+  const created = Array.from({ length: 12 }, (_, at) => `short${slot}-${at}`);
+  const dead = before
+    .registers('last', Infinity)
+    .filter(({ register }) => (register.chosen?.slot ?? 0) < slot - draw(2) - 1 && draw(8) > 0)
+    .map(({ counter }) => counter);
+  const entry = (name: string, isDeleted: boolean) => entryWrite(before, row(name, 'k', slot, T), isDeleted);
+  return {
+    counters: [
+      counterWrite('last', chosen(slot)),
+      ...created.map((name) => counterWrite(name, expiring(slot, T + draw(4)))),
+      ...dead.map(deletion),
+    ],
+    allPending: [],
+    entries: [...created.map((name) => entry(name, false)), ...dead.map((name) => entry(name, true))],
+    shared: sharedAt(slot),
+    membership: null,
+  };
+}
+
+const WORKLOADS = [
+  { title: 'no acknowledged write is lost', next: nextWrite, maxWrites: 10, seeds: SEEDS },
+  { title: 'no purged row returns', next: shortLivedWrite, maxWrites: 24, seeds: SEEDS / 2 },
+].flatMap(({ seeds, ...rest }) => Array.from({ length: seeds }, (_, at) => ({ ...rest, seed: at + 1 })));
+
 function contentOf(store: Store, slot: number) {
   return {
     totals: [store.size(), store.position(), store.shared()],
@@ -97,9 +125,11 @@ async function modelOf(writes: readonly StoreWrite[]): Promise<Store> {
   return model;
 }
 
-for (let seed = 1; seed <= SEEDS; seed += 1) {
-  test.serial(`no acknowledged write is lost across kills and power failures, seed ${seed}`, async (t) => {
+for (const { title, next, maxWrites, seed } of WORKLOADS) {
+  test.serial(`${title} across kills and power failures, seed ${seed}`, async (t) => {
     t.timeout(60_000);
+    const dropped = mock.method(DueIndex.prototype, 'dropped').mock;
+    t.teardown(() => dropped.restore());
     const parent = await temporaryDirectory(t);
     const draw = seededRandom(seed);
     const first = join(parent, 'first');
@@ -123,9 +153,9 @@ for (let seed = 1; seed <= SEEDS; seed += 1) {
       deepStrictEqual(contentOf(store, found), contentOf(model, found));
       record({ type: 'opened', number: found });
       const histories = new Map([[found, history]]);
-      for (let writes = draw(3) === 0 ? 0 : draw(10); writes > 0; writes -= 1) {
+      for (let writes = draw(3) === 0 ? 0 : draw(maxWrites); writes > 0; writes -= 1) {
         slot += 1;
-        const write = nextWrite(model, slot, draw);
+        const write = next(model, slot, draw);
         history = [...history, write];
         histories.set(slot, history);
         await persist(model, write);
@@ -151,6 +181,8 @@ for (let seed = 1; seed <= SEEDS; seed += 1) {
       }
       await rm(directory, { recursive: true });
     }
+    if (next === shortLivedWrite)
+      t.true(dropped.callCount() > 0, 'rows were dropped before their checkpoint');
   });
 }
 

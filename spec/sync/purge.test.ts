@@ -12,6 +12,7 @@ import {
   PURGE_PAUSE_TICKS,
   PURGES_PER_STEP,
 } from '../../src/limits.ts';
+import { EMPTY_REGISTER } from '../../src/paxos/message.ts';
 import { accept, prepare } from '../engine/messages.ts';
 import { TestCluster, typeOf } from '../engine/test-cluster.ts';
 import { READ_TIMEOUT } from '../engine/test-node.ts';
@@ -237,6 +238,33 @@ test('a purge is written together with the purge point and the ack numbers that 
   });
 });
 
+for (const when of ['before', 'during']) {
+  test(`a counter that is written ${when} the flush of its purge starts over and is stored once`, (t) => {
+    const cluster = TestCluster.led(['a']);
+    const node = cluster.testNode('a');
+    apply(cluster, 'a', 'x', expiring(1));
+    cluster.settle();
+    cluster.setTime(PURGE_DELAY_MS);
+    const { purged } = node.core.stats;
+    while (node.core.stats.purged === purged) cluster.tick(1);
+    node.writes.length = 0;
+    if (when === 'during') node.tick(LAZY_FLUSH_TICKS);
+    t.deepEqual([holders(cluster, 'x'), node.isWriting], ['a', when === 'during']);
+    node.increment('x', 1);
+    node.turn();
+    cluster.settle();
+    const replaced = node.writes.flatMap(({ counters }) => counters.map(({ replaces }) => replaces));
+    // The store counts its records by what they replace.
+    t.deepEqual(
+      replaced.map((register) => register === EMPTY_REGISTER),
+      when === 'during' ? [false, true, false] : [false, false],
+    );
+    cluster.crash('a');
+    cluster.settle();
+    t.deepEqual(cluster.values('x'), [1]);
+  });
+}
+
 test('many counters that expire together are purged a bounded number at a time', (t) => {
   const cluster = TestCluster.led(['a']);
   const { core } = cluster.testNode('a');
@@ -291,10 +319,11 @@ test('a tick stops purging when its time is up', (t) => {
   for (const counter of names(MIN_PURGES_PER_TICK)) node.core.apply(counter, expiring(1), () => {});
   purge(cluster);
   cluster.setTime(1 + PURGE_DELAY_MS);
-  const load = node.store.load.bind(node.store);
-  node.store.load = (counter) => {
-    node.time += 1;
-    return load(counter);
+  const due = node.store.due.bind(node.store);
+  node.store.due = (time, limit) => {
+    const found = due(time, limit);
+    node.time += found.length;
+    return found;
   };
   for (let tick = 0; tick <= 2 * PURGE_PAUSE_TICKS && node.core.stats.purged === 0; tick += 1)
     cluster.tick(1);

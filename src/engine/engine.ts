@@ -23,7 +23,7 @@ import {
 } from '../paxos/ballot.ts';
 import { Effects } from '../paxos/effects.ts';
 import type { ReadReply } from '../paxos/reader.ts';
-import { type Chosen, type EntryWrite, type Store, StoreReadError } from '../store/store.ts';
+import { type Chosen, EMPTY, type EntryWrite, type Store, StoreReadError } from '../store/store.ts';
 import { EntryRows } from './entry-rows.ts';
 import { type Deferred, GroupCommit, type GroupCommitOptions, type OutputEffect } from './group-commit.ts';
 import { type LoadedCounter, LoadedCounters } from './loaded-counters.ts';
@@ -45,6 +45,10 @@ export interface EngineTracer {
   executed(loaded: LoadedCounter, effect: CounterEffect): void;
   /** A message that covers all counters is about to be sent. */
   sent(to: NodeId, message: PeerMessage): void;
+  /** The stored record of a counter that isn't in memory was purged. */
+  purged(counter: string): void;
+  /** That counter was loaded before the purge was durable. */
+  adopted(loaded: LoadedCounter): void;
   /** An entry's row is about to be stored or purged. */
   entryChanged(write: EntryWrite): void;
   /** A row was looked up for the next `proposed` effect. */
@@ -215,7 +219,12 @@ export class Engine {
   load(name: string): LoadedCounter {
     const { size } = this.counters;
     const loaded = this.counters.load(name);
-    if (this.counters.size > size && loaded.counter.durablePending !== null) {
+    if (this.counters.size === size) return loaded;
+    if (loaded.counter.durable !== EMPTY.register && this.groupCommit.isPurging(name)) {
+      this.groupCommit.adopt(loaded);
+      this.tracing?.adopted(loaded);
+    }
+    if (loaded.counter.durablePending !== null) {
       // Resubmit the pending increments.
       loaded.counter.liveness();
       this.stepped(loaded);

@@ -3,7 +3,15 @@ import type { CounterEffect } from '../counter/register/counter.ts';
 import { LAZY_FLUSH_SIZE, LAZY_FLUSH_TICKS, SLOW_DISK_TICKS } from '../limits.ts';
 import { higherVote, type VoteId } from '../paxos/ballot.ts';
 import { EMPTY_REGISTER } from '../paxos/message.ts';
-import type { Chosen, PendingWrite, RegisterWrite, SharedState, Store, StoreWrite } from '../store/store.ts';
+import type {
+  Chosen,
+  CounterRegister,
+  PendingWrite,
+  RegisterWrite,
+  SharedState,
+  Store,
+  StoreWrite,
+} from '../store/store.ts';
 import type { EntryRows } from './entry-rows.ts';
 import type { LoadedCounter, LoadedCounters } from './loaded-counters.ts';
 
@@ -18,6 +26,10 @@ export type Deferred =
 interface Flush {
   readonly number: number;
   readonly counters: LoadedCounter[];
+  /** The records that it deletes without their counters being in memory. */
+  readonly purged: Map<string, CounterRegister>;
+  /** The counters of such records that were loaded while it was running. */
+  readonly adopted: LoadedCounter[];
   /** The effects to execute, in order, once the flush is durable. */
   readonly deferred: Deferred[];
   membership: Membership | null;
@@ -33,6 +45,8 @@ function emptyFlush(number: number): Flush {
   return {
     number,
     counters: [],
+    purged: new Map(),
+    adopted: [],
     deferred: [],
     membership: null,
     since: Infinity,
@@ -89,7 +103,7 @@ export class GroupCommit {
 
   /** The number of counters and entries waiting for the next flush to start. */
   get backlog(): number {
-    return this.#next.counters.length + this.#options.entries.backlog;
+    return this.#next.counters.length + this.#next.purged.size + this.#options.entries.backlog;
   }
 
   /** Whether a flush is running, and either it or the previous one has taken at least SLOW_DISK_TICKS. */
@@ -115,6 +129,25 @@ export class GroupCommit {
     if (loaded.writtenBy === next.number) return;
     loaded.writtenBy = next.number;
     next.counters.push(loaded);
+  }
+
+  /** Lazily deletes the stored `register` of a counter that isn't in memory. */
+  purge(name: string, register: CounterRegister): void {
+    this.#changed('later').purged.set(name, register);
+  }
+
+  /** Whether the store still has the counter's record, although it was purged. */
+  isPurging(name: string): boolean {
+    return this.#next.purged.has(name) || this.#running?.purged.has(name) === true;
+  }
+
+  /** Applies the purge in flight to a counter that was just loaded, and keeps it in memory until that is durable. */
+  adopt(loaded: LoadedCounter): void {
+    const flush = this.#next.purged.delete(loaded.name) ? this.#next : (this.#running as Flush);
+    if (flush !== this.#next) flush.adopted.push(loaded);
+    loaded.counter.register = EMPTY_REGISTER;
+    loaded.writtenBy = flush.number;
+    flush.counters.push(loaded);
   }
 
   persistShared(when: 'now' | 'later'): void {
@@ -209,6 +242,8 @@ export class GroupCommit {
       allPending.push({ counter: counter.name, pending: counter.pending });
       recorded.push(loaded);
     }
+    for (const [counter, replaces] of flush.purged)
+      counters.push({ counter, register: EMPTY_REGISTER, replaces });
     const { store, shared, entries } = this.#options;
     const write = {
       counters,
@@ -224,6 +259,7 @@ export class GroupCommit {
       if (error === null) {
         for (let at = 0; at < written.length; at += 1)
           (written[at] as LoadedCounter).counter.durable = (counters[at] as RegisterWrite).register;
+        for (const { counter } of flush.adopted) counter.durable = EMPTY_REGISTER;
         for (const [at, { counter }] of recorded.entries())
           counter.durablePending = allPending[at]?.pending ?? null;
         shared.durable = write.shared;

@@ -234,19 +234,6 @@ export class Replica<T extends TypeConfig, A = never, E extends Environment = En
     this.#proposer?.learned();
   }
 
-  /** Whether the commit point makes the record redundant, provided that its chosen state is dead. */
-  get isCovered(): boolean {
-    const { promise, vote, chosen } = this.register;
-    const { commitPoint } = this.context.shared;
-    if (commitPoint === null || compareBallots(promise, commitPoint.ballot) > 0) return false;
-    return compareVotes(vote, commitPoint) <= 0 && compareVotes(chosen, commitPoint) <= 0;
-  }
-
-  /** Deletes the record. It must be covered, and its chosen state must be dead. */
-  purge(): void {
-    this.#update(EMPTY_REGISTER, 'later');
-  }
-
   /** Called with each chosen vote that this node receives, new or not, and with the one that it had stored. */
   protected learned(_vote: VoteOf<T>, _previous: VoteOf<T> | null): void {}
 

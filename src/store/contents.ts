@@ -338,12 +338,27 @@ export class Contents {
     dueEntries.rotate();
   }
 
+  /** The share of the previous generation's registers and entries that its checkpoint can skip, because they are gone. */
+  get droppedShare(): number {
+    const { registers, entries } = this.database;
+    return (
+      (registers.previous.voids + entries.previous.voids) /
+      (registers.previous.size + entries.previous.size || 1)
+    );
+  }
+
+  /** Until `checkpoint` is called, deleting a register or an entry also spares it from being copied. Call this right after `rotate`. */
+  postponeCheckpoint(): void {
+    for (const table of [this.database.registers, this.database.entries]) table.isPostponed = true;
+  }
+
   /**
    * Copies the previous generation to LMDB, in key order, so that each transaction touches few pages. After a crash
    * between two transactions, the checkpoint starts over.
    */
   async checkpoint(generation: number, step: CheckpointStep): Promise<void> {
-    const { writer, meta } = this.database;
+    const { writer, meta, registers, entries } = this.database;
+    for (const table of [registers, entries]) table.isPostponed = false;
     const total = this.#parts.reduce((sum, part) => sum + part.rowsToCheckpoint, 0);
     let rows = 0;
     for (const part of this.#parts) {
@@ -468,10 +483,14 @@ export class Contents {
       const length = from.natural('content length');
       const start = from.skip(length, 'content');
       const table = tag === META ? meta : tag === PENDING ? allPending : tag >= ENTRY ? entries : registers;
+      const index = table === entries ? dueEntries : dueIndex;
+      const dropped = length === 0 ? table.dropPrevious(key) : null;
+      if (dropped !== null) index.dropped(dropped);
+      if (dropped !== null && table.current.find(key) === 0) continue;
       const row = table.current.set(key, transaction, start, length, segment, absent[at]);
       if (tag === META || tag === PENDING) continue;
       const due = length === 0 ? NEVER : decodeDueTime(from.seek(start));
-      (table === entries ? dueEntries : dueIndex).written(row, due, (tag & EARLIER) !== 0);
+      index.written(row, due, (tag & EARLIER) !== 0);
       from.seek(start + length);
       if (unfinished === null || table !== entries) continue;
       if (tag & IS_UNFINISHED) unfinished.add(key.toString());

@@ -88,7 +88,7 @@ class Unindexed {
     this.size += (time === NEVER ? 0 : 1) - (this.has(row) ? 1 : 0);
     if (row >= this.#times.length) {
       const { times } = this;
-      this.#times = new Float64Array(Math.max(ROWS_PER_BLOCK, 4 * row));
+      this.#times = new Float64Array(Math.max(ROWS_PER_BLOCK, 2 * row));
       this.#times.set(times);
     }
     for (; this.#length <= row; this.#length += 1) this.#times[this.#length] = NEVER;
@@ -96,6 +96,11 @@ class Unindexed {
     const block = Math.floor(row / ROWS_PER_BLOCK);
     while (this.#earliest.length <= block) this.#earliest.push(NEVER);
     this.#earliest[block] = Math.min(this.#earliest[block] as number, time);
+  }
+
+  hasKey(key: EncodedKey): boolean {
+    const record = this.memtable.find(key);
+    return record !== 0 && this.has(this.memtable.rowOf(record));
   }
 
   keyOf(row: number): string {
@@ -118,7 +123,9 @@ class Unindexed {
           // A later generation has changed the record, probably by purging it.
           if (!search.examine(key)) this.set(this.#next, dueTimeOf(key));
         }
-        this.#earliest[block] = times.subarray(start, end).reduce((a, b) => Math.min(a, b));
+        let earliest = NEVER;
+        for (let row = start; row < end; row += 1) earliest = Math.min(earliest, times[row] as number);
+        this.#earliest[block] = earliest;
       }
       this.#next = end;
     }
@@ -177,11 +184,15 @@ export class DueIndex {
     this.#current.set(row, isUnindexed ? time : NEVER);
   }
 
+  /** Notes that `Table.dropPrevious` has returned `row`. */
+  dropped(row: number): void {
+    this.#previous?.set(row, NEVER);
+  }
+
   /** Whether the entry of `counter` is still in memory only. */
   isUnindexed(counter: string): boolean {
-    const { memtable } = this.#current;
-    const record = memtable.find(EncodedKey.ofText(counter));
-    return record !== 0 && this.#current.has(memtable.rowOf(record));
+    const key = EncodedKey.ofText(counter);
+    return this.#current.hasKey(key) || (this.#table.isPostponed && this.#previous?.hasKey(key) === true);
   }
 
   /** Notes entries that a durable write has probably made stale, so that they go before the cycle gets to them. */

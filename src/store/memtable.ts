@@ -1,17 +1,24 @@
 /**
  * The latest write of each key of one table in one journal generation. Keys and records stay encoded in a buffer outside the
- * JavaScript heap, so the garbage collector never sees them, and a record is overwritten in place if it fits. The memory is
- * shared, so the writer thread reads a finished generation without a copy.
+ * JavaScript heap, so the garbage collector never sees them. The space of a record that has moved or is void is reused, so
+ * that memory follows the live data. The memory is shared, so the writer thread reads a finished generation without a copy.
  */
 import { randomInt } from 'node:crypto';
 import { ByteReader } from '../bytes.ts';
-import { insertRow, mergeRuns } from './sorted-rows.ts';
+import { insertRow, mergeRuns, ROWS_PER_RUN } from './sorted-rows.ts';
 
 /**
  * A record starts at a multiple of four bytes with these 32-bit words. Then comes its key, padded with zeros to whole words,
- * and then the space for its content. LENGTH is 0 for a tombstone. WRITTEN is the position that was passed to `set`.
+ * and then the space for its content. SIZE is the number of words in all. LENGTH is 0 for a tombstone. WRITTEN is the position
+ * that was passed to `set`. In a free record, ROW is the next free one of that size. Views don't read that word.
  */
-const [ROW, WRITTEN, KEY_LENGTH, CAPACITY, LENGTH, HEADER_WORDS] = [0, 1, 2, 3, 4, 5];
+const [ROW, WRITTEN, KEY_LENGTH, SIZE, LENGTH, HEADER_WORDS] = [0, 1, 2, 3, 4, 5];
+
+/** Record 0 is all zeros: a tombstone with an empty key, which sorts first. It stands in for the records of swept rows. */
+const SWEPT = 0;
+
+/** A run is swept after this many of its rows have become void. A sweep looks at the whole run. */
+const VOIDS_PER_SWEEP = 256;
 
 /**
  * The state of a row. SHADOWING: an older generation may have a record with its key. NEW: none has. VOID: none has, and the row
@@ -30,8 +37,37 @@ function grown(needed: number, { small, full }: typeof BYTES): number {
   return needed < small ? 2 * needed : Math.max(full, 2 * needed);
 }
 
+/** Record sizes are multiples of 2 to this power: of 16 bytes, or of about an eighth of the size if that is more. */
+function roundingOf(words: number): number {
+  return Math.max(2, 28 - Math.clz32(words - 1));
+}
+
+function roundedSize(words: number): number {
+  const bits = roundingOf(words);
+  return (((words - 1) >> bits) + 1) << bits;
+}
+
+/** A different number below SIZE_CLASSES for each rounded size. */
+function sizeClassOf(size: number): number {
+  const bits = roundingOf(size);
+  return 16 * bits + (size >> bits) - 1;
+}
+
+const SIZE_CLASSES = 512;
+
 /** Clients choose the keys, so the hash function must be unpredictable. */
 const SEED = randomInt(2 ** 32) | 0;
+
+/** Hashes a padded key of `length` bytes word by word, with the mixing step of MurmurHash3's finalizer. */
+function hashOf(words: Int32Array, start: number, length: number): number {
+  let hash = SEED ^ length;
+  for (let at = start; at < start + wordsFor(length); at += 1) {
+    hash = Math.imul(hash ^ (words[at] as number), 0x85eb_ca6b);
+    hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2_ae35);
+    hash ^= hash >>> 16;
+  }
+  return hash >>> 2;
+}
 
 /** A key in the form in which records hold it. It is valid until the next call of `ofText` or `ofBytes`. */
 export class EncodedKey {
@@ -66,18 +102,10 @@ export class EncodedKey {
     return this.bytes.toString('utf8', 0, this.length);
   }
 
-  /** Pads the key and hashes it word by word, with the mixing step of MurmurHash3's finalizer. */
   #finish(length: number): this {
-    const { bytes, words } = this;
-    for (let at = length; (at & 3) !== 0; at += 1) bytes[at] = 0;
-    let hash = SEED ^ length;
-    for (let at = 0; at < wordsFor(length); at += 1) {
-      hash = Math.imul(hash ^ (words[at] as number), 0x85eb_ca6b);
-      hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2_ae35);
-      hash ^= hash >>> 16;
-    }
+    for (let at = length; (at & 3) !== 0; at += 1) this.bytes[at] = 0;
     this.length = length;
-    this.hash = hash >>> 2;
+    this.hash = hashOf(this.words, 0, length);
     return this;
   }
 }
@@ -95,10 +123,9 @@ function copy(source: Buffer, start: number, length: number, target: Buffer, at:
 /** Identifies a record until the memtable's next write. It is the index of the record's first word, and never 0. */
 export type RecordAt = number;
 
-/** A memtable's memory, which can be sent to another thread. */
+/** A memtable's memory without its hash table, which can be sent to another thread. */
 export interface MemtableImage {
   readonly words: Int32Array;
-  readonly slots: Int32Array;
   readonly records: Int32Array;
   readonly states: Uint8Array;
   readonly runs: Int32Array;
@@ -109,7 +136,6 @@ const sharedWords = (length: number) => new Int32Array(new SharedArrayBuffer(4 *
 
 function roomFor(rows: number) {
   return {
-    slots: sharedWords(4 * rows),
     records: sharedWords(rows),
     states: new Uint8Array(new SharedArrayBuffer(rows)),
     // Moving rows within shared memory is several times slower.
@@ -117,22 +143,27 @@ function roomFor(rows: number) {
   };
 }
 
-/** Rows are numbered in the order in which their keys first appeared. */
+/** Rows are numbered in the order in which their keys appeared. The key of a swept row gets a new one if it returns. */
 export class Memtable {
   #bytes: Buffer;
   #words: Int32Array;
   #reader: ByteReader;
   /** The index of the first unused word. */
-  #end = 1;
+  #end = HEADER_WORDS;
+  /** The first free record of each size class, or 0. */
+  readonly #free = new Int32Array(SIZE_CLASSES);
   /** An open-addressing hash table of pairs: a key's hash and its record. It is at most half full. */
   #slots: Int32Array;
-  /** The record and the state of each row, and the rows in sorted runs. They grow together with `#slots`. */
+  #keys = 0;
+  /** The record and the state of each row, and the rows in sorted runs. */
   #records: Int32Array;
   #states: Uint8Array;
   #runs: Int32Array;
   #size: number;
   #tombstones = 0;
   #voids = 0;
+  /** For each run, how often one of its rows has become void since it was last swept. */
+  readonly #unswept: number[] = [];
   /** How many snapshots read this memory, and the word before which they need it unchanged. */
   #pins = 0;
   #pinnedEnd = 0;
@@ -140,11 +171,12 @@ export class Memtable {
   /** A memtable that is made from an image with rows is read-only. */
   constructor(
     image: MemtableImage = { words: sharedWords(BYTES.initial / 4), ...roomFor(ROWS.initial), size: 0 },
+    slots: Int32Array = new Int32Array(4 * ROWS.initial),
   ) {
     this.#words = image.words;
     this.#bytes = Buffer.from(image.words.buffer);
     this.#reader = new ByteReader(this.#bytes);
-    this.#slots = image.slots;
+    this.#slots = slots;
     this.#records = image.records;
     this.#states = image.states;
     this.#runs = image.runs;
@@ -173,12 +205,16 @@ export class Memtable {
   get image(): MemtableImage {
     return {
       words: this.#words,
-      slots: this.#slots,
       records: this.#records,
       states: this.#states,
       runs: this.#runs,
       size: this.#size,
     };
+  }
+
+  /** The most bytes that its records have taken at a time, including free ones. */
+  get usedBytes(): number {
+    return 4 * this.#end;
   }
 
   get isPinned(): boolean {
@@ -188,8 +224,7 @@ export class Memtable {
   /** An empty memtable that takes over this one's memory, unless it is pinned. */
   recycle(): Memtable {
     if (this.isPinned) return new Memtable();
-    this.#slots.fill(0);
-    return new Memtable({ ...this.image, size: 0 });
+    return new Memtable({ ...this.image, size: 0 }, this.#slots.fill(0));
   }
 
   /** Keeps the existing records from being overwritten until `unpin` is called. */
@@ -205,15 +240,13 @@ export class Memtable {
 
   /** A view that later writes don't affect. It shares the records, so they must be pinned. */
   view(): Memtable {
-    const { words, slots, records, states, runs, size } = this.image;
-    return new Memtable({
-      words,
-      slots: slots.slice(),
+    const { words, records, states, runs, size } = this.image;
+    const rows = {
       records: records.slice(0, size),
       states: states.slice(0, size),
       runs: runs.slice(0, size),
-      size,
-    });
+    };
+    return new Memtable({ words, ...rows, size }, this.#slots.slice());
   }
 
   /**
@@ -238,9 +271,10 @@ export class Memtable {
     this.#tombstones += addedTombstones;
     if (!isShadowing) this.#voids += addedTombstones;
     this.#states[row] = isShadowing ? SHADOWING : length === 0 ? VOID : NEW;
-    if (isNew || record < this.#pinnedEnd || length > this.#field(record, CAPACITY)) {
-      // The spare capacity keeps a record that grows a little with each write from moving each time.
-      record = this.#allocate(key, row, isNew ? length : length + (length >> 3));
+    const words = HEADER_WORDS + wordsFor(key.length) + wordsFor(length);
+    if (isNew || !this.#mayOverwrite(record, words, this.#states[row] === VOID)) {
+      if (!isNew) this.#release(record);
+      record = this.#allocate(key, row, roundedSize(words));
       this.#slots[slot] = key.hash;
       this.#slots[slot + 1] = record;
     }
@@ -248,6 +282,7 @@ export class Memtable {
     this.#words[record + LENGTH] = length;
     copy(source, start, length, this.#bytes, this.startOf(record));
     if (isNew) this.#added();
+    if (!isShadowing && length === 0) this.#voided(row);
     return row;
   }
 
@@ -340,10 +375,34 @@ export class Memtable {
     }
   }
 
-  #allocate(key: EncodedKey, row: number, capacity: number): RecordAt {
+  /**
+   * Whether a record stays where it is. It moves if it shrinks a lot, as a register does once its vote is chosen, unless it
+   * is about to be swept, or a snapshot keeps its space from being reused.
+   */
+  #mayOverwrite(record: RecordAt, words: number, isVoid: boolean): boolean {
+    const size = this.#field(record, SIZE);
+    if (record < this.#pinnedEnd || words > size) return false;
+    return isVoid || this.#pins > 0 || size - words <= 8 + (size >> 3);
+  }
+
+  #allocate(key: EncodedKey, row: number, size: number): RecordAt {
+    const sizeClass = sizeClassOf(size);
+    let record = this.#pins > 0 ? 0 : (this.#free[sizeClass] as number);
+    if (record === 0) record = this.#extend(size);
+    else this.#free[sizeClass] = this.#field(record, ROW);
+    const words = this.#words;
+    words[record + ROW] = row;
+    words[record + KEY_LENGTH] = key.length;
+    words[record + SIZE] = size;
+    for (let at = 0; at < wordsFor(key.length); at += 1)
+      words[record + HEADER_WORDS + at] = key.words[at] as number;
+    this.#records[row] = record;
+    return record;
+  }
+
+  #extend(size: number): RecordAt {
     const record = this.#end;
-    const keyWords = wordsFor(key.length);
-    this.#end += HEADER_WORDS + keyWords + wordsFor(capacity);
+    this.#end += size;
     if (this.#end > this.#words.length) {
       const before = this.#words;
       this.#words = sharedWords(grown(4 * this.#end, BYTES) / 4);
@@ -351,21 +410,32 @@ export class Memtable {
       this.#bytes = Buffer.from(this.#words.buffer);
       this.#reader = new ByteReader(this.#bytes);
     }
-    const words = this.#words;
-    words[record + ROW] = row;
-    words[record + KEY_LENGTH] = key.length;
-    words[record + CAPACITY] = 4 * wordsFor(capacity);
-    for (let at = 0; at < keyWords; at += 1) words[record + HEADER_WORDS + at] = key.words[at] as number;
-    this.#records[row] = record;
     return record;
+  }
+
+  #release(record: RecordAt): void {
+    const sizeClass = sizeClassOf(this.#field(record, SIZE));
+    this.#words[record + ROW] = this.#free[sizeClass] as number;
+    this.#free[sizeClass] = record;
   }
 
   #added(): void {
     insertRow(this.#runs, this.#size, this.#size, this.compareRows);
+    if (this.#size % ROWS_PER_RUN === 0) this.#unswept.push(0);
     this.#size += 1;
+    this.#keys += 1;
+    if (4 * this.#keys > this.#slots.length) this.#rehash();
     if (this.#size < this.#records.length) return;
+    const { records, states, runs } = roomFor(grown(this.#size, ROWS));
+    records.set(this.#records);
+    states.set(this.#states);
+    runs.set(this.#runs);
+    [this.#records, this.#states, this.#runs] = [records, states, runs];
+  }
+
+  #rehash(): void {
     const before = this.#slots;
-    const { slots, records, states, runs } = roomFor(grown(this.#size, ROWS));
+    const slots = new Int32Array(2 * before.length);
     const mask = slots.length - 1;
     for (let from = 0; from < before.length; from += 2) {
       if (before[from + 1] === 0) continue;
@@ -375,9 +445,50 @@ export class Memtable {
       slots[slot + 1] = before[from + 1] as number;
     }
     this.#slots = slots;
-    records.set(this.#records);
-    states.set(this.#states);
-    runs.set(this.#runs);
-    [this.#records, this.#states, this.#runs] = [records, states, runs];
+  }
+
+  #voided(row: number): void {
+    const run = Math.floor(row / ROWS_PER_RUN);
+    const count = ((this.#unswept[run] as number) + 1) % VOIDS_PER_SWEEP;
+    this.#unswept[run] = count;
+    if (count === 0) this.#sweep(run * ROWS_PER_RUN, Math.min(this.#size, (run + 1) * ROWS_PER_RUN));
+  }
+
+  /** Frees the records of a run's void rows. Without their keys, they belong at the start of the run. */
+  #sweep(start: number, end: number): void {
+    const runs = this.#runs;
+    let kept = end;
+    for (let at = end - 1; at >= start; at -= 1) {
+      const row = runs[at] as number;
+      const record = this.recordOf(row);
+      // The rest were swept before.
+      if (record === SWEPT) break;
+      if (this.#states[row] !== VOID) {
+        kept -= 1;
+        runs[at] = runs[kept] as number;
+        runs[kept] = row;
+        continue;
+      }
+      this.#unlink(record);
+      this.#release(record);
+      this.#records[row] = SWEPT;
+    }
+  }
+
+  /** Deletes from the hash table by moving later pairs back (Knuth, TAOCP 3, section 6.4, algorithm R). */
+  #unlink(record: RecordAt): void {
+    const slots = this.#slots;
+    const mask = slots.length - 1;
+    let hole = (2 * hashOf(this.#words, record + HEADER_WORDS, this.#field(record, KEY_LENGTH))) & mask;
+    while (slots[hole + 1] !== record) hole = (hole + 2) & mask;
+    for (let slot = (hole + 2) & mask; slots[slot + 1] !== 0; slot = (slot + 2) & mask) {
+      const fromHome = (slot - 2 * (slots[slot] as number)) & mask;
+      if (fromHome < ((slot - hole) & mask)) continue;
+      slots[hole] = slots[slot] as number;
+      slots[hole + 1] = slots[slot + 1] as number;
+      hole = slot;
+    }
+    slots[hole + 1] = 0;
+    this.#keys -= 1;
   }
 }

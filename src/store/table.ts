@@ -58,6 +58,8 @@ export class Table {
   readonly faults = new PageFaults();
   readonly #database: Database<Buffer, string>;
   readonly #maxKeyBytes: number | undefined;
+  /** Whether the checkpoint of `previous` is postponed, so that no other thread reads it. */
+  isPostponed = false;
   /** Whether LMDB has everything in `previous`. */
   #isCheckpointed = false;
   /** Whether LMDB had no records after the last checkpoint, as is usual for pending increments. */
@@ -78,6 +80,16 @@ export class Table {
     [this.previous, this.current] = [this.current, reusesMemory ? this.previous.recycle() : new Memtable()];
     this.#isCheckpointed = false;
     this.skippedTombstones = 0;
+  }
+
+  /**
+   * Deletes a record of `previous` in place if its checkpoint is postponed, so that it never reaches LMDB. The delete must be
+   * durable in the current generation, which recovery replays until its own checkpoint. Returns the row, or null.
+   */
+  dropPrevious(key: EncodedKey): number | null {
+    const { previous } = this;
+    if (!this.isPostponed || previous.isPinned || previous.find(key) === 0) return null;
+    return previous.set(key, previous.bytes, 0, 0, 0);
   }
 
   /** How many rows of `previous` change LMDB. */

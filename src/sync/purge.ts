@@ -20,8 +20,10 @@ import {
   scaleOf,
   TICK_MS,
 } from '../limits.ts';
-import { compareVotes, higherVote, type NodeId, type VoteId } from '../paxos/ballot.ts';
+import { compareBallots, compareVotes, higherVote, type NodeId, type VoteId } from '../paxos/ballot.ts';
 import type { Environment } from '../paxos/environment.ts';
+import type { Register, TypeConfig } from '../paxos/message.ts';
+import type { Chosen, NamedRegister } from '../store/store.ts';
 import type { Closing } from './closing.ts';
 import type { Horizon } from './horizon.ts';
 
@@ -157,8 +159,7 @@ export class Purge {
     const [endedBy, closable, limit] = [this.#endedBy, this.#closable, this.#limit];
     const before = this.purged;
     const due = this.#engine.store.due(Math.max(endedBy, closable) + PURGE_DELAY_MS, budget);
-    for (const { counter, register } of due)
-      if (compareVotes(register.chosen, limit) <= 0) this.#purge(counter, limit, endedBy, closable);
+    for (const record of due) this.#purge(record, limit, endedBy, closable);
     return due.length === 0 ? null : this.purged - before;
   }
 
@@ -191,26 +192,39 @@ export class Purge {
     return limit;
   }
 
-  #purge(name: string, limit: VoteId | null, endedBy: number, closable: number): void {
-    const engine = this.#engine;
-    const { environment, shared, counters, entries } = engine;
+  /** Judges the stored record, which is far cheaper than loading the counter. */
+  #purge(
+    { counter, register }: NamedRegister,
+    limit: VoteId | null,
+    endedBy: number,
+    closable: number,
+  ): void {
+    const { environment, shared, counters, groupCommit, tracing } = this.#engine;
     // A counter is in memory because it is in use, or has changed since the store listed it.
-    if (counters.peek(name) !== undefined) return;
-    const loaded = engine.load(name);
-    const { counter } = loaded;
-    const { chosen } = counter.register;
-    const isGoneBy = (time: number) =>
-      counter.isCovered &&
-      (chosen === null ||
-        (compareVotes(chosen, limit) <= 0 &&
-          isDead(chosen.state, time + PURGE_DELAY_MS, environment, entries.evictionPoint)));
-    if (isGoneBy(endedBy)) {
-      counter.purge();
+    if (counters.peek(counter) !== undefined || groupCommit.isPurging(counter)) return;
+    const { chosen } = register;
+    if (!isCovered(register, shared.commitPoint) || compareVotes(chosen, limit) > 0) return;
+    if (this.#isGoneBy(chosen, endedBy)) {
+      groupCommit.purge(counter, register);
       shared.raisePurgePoint(chosen);
       if (chosen !== null) environment.raiseFloor(finalFloor(chosen.state.entries));
+      tracing?.purged(counter);
       this.purged += 1;
-    } else if (closable > endedBy && this.#closing.mayFinalize && isGoneBy(closable))
+    } else if (closable > endedBy && this.#closing.mayFinalize && this.#isGoneBy(chosen, closable))
       this.#closing.finalize(closable);
-    engine.stepped(loaded);
   }
+
+  #isGoneBy(chosen: Chosen, time: number): boolean {
+    const { environment, entries } = this.#engine;
+    return chosen === null || isDead(chosen.state, time + PURGE_DELAY_MS, environment, entries.evictionPoint);
+  }
+}
+
+/** Whether the commit point makes a record redundant, provided that its chosen state is dead. */
+export function isCovered<T extends TypeConfig>(
+  { promise, vote, chosen }: Register<T>,
+  commitPoint: VoteId | null,
+): boolean {
+  if (commitPoint === null || compareBallots(promise, commitPoint.ballot) > 0) return false;
+  return compareVotes(vote, commitPoint) <= 0 && compareVotes(chosen, commitPoint) <= 0;
 }

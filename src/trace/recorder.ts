@@ -13,6 +13,7 @@ import { EMPTY_REGISTER, type RoundId } from '../paxos/message.ts';
 import {
   type Chosen,
   type CounterRegister,
+  EMPTY,
   type EntryWrite,
   INITIAL_SHARED_STATE,
   type Store,
@@ -56,7 +57,7 @@ export class TraceRecorder implements EngineTracer {
   #hasResponses = false;
   /** The most recently recorded membership, as JSON. */
   #view: string | null = null;
-  #engine: Pick<Engine, 'environment' | 'shared' | 'entries'> | null = null;
+  #engine: Pick<Engine, 'environment' | 'shared' | 'entries' | 'store'> | null = null;
   /** The most recently recorded state. Changes are found by comparing with it. */
   #shared = INITIAL_SHARED_STATE;
   #acks = NO_ACKS;
@@ -187,6 +188,17 @@ export class TraceRecorder implements EngineTracer {
     this.#tracer.note(name, { event: 'loaded', ...registerText(durable), ...recordsText(durablePending) });
   }
 
+  purged(counter: string): void {
+    const { register, pending } = this.#engine?.store.load(counter) ?? EMPTY;
+    this.#tracer.note(counter, { event: 'loaded', ...registerText(register), ...recordsText(pending) });
+    this.#noteAcks();
+    this.#tracer.note(counter, { event: 'purged', at: this.#engine?.environment.time ?? 0 });
+  }
+
+  adopted(loaded: LoadedCounter): void {
+    this.#registers.set(loaded, EMPTY_REGISTER);
+  }
+
   executed(loaded: LoadedCounter, effect: CounterEffect): void {
     const { name } = loaded.counter;
     if (effect.type === 'send') this.#sent(name, effect);
@@ -226,10 +238,7 @@ export class TraceRecorder implements EngineTracer {
     const { name, register } = loaded.counter;
     const { promise, vote, chosen } = register;
     const known = this.#registers.get(loaded) ?? EMPTY_REGISTER;
-    if (register === EMPTY_REGISTER) {
-      this.#noteAcks();
-      this.#tracer.note(name, { event: 'purged', at: this.#engine?.environment.time ?? 0 });
-    } else if (chosen !== null && chosen !== known.chosen)
+    if (chosen !== null && chosen !== known.chosen)
       this.#tracer.note(name, { event: 'learned', vote: voteText(chosen) });
     if (when === 'now' && promise !== null && (promise !== known.promise || vote !== known.vote))
       this.#tracer.note(name, {
@@ -237,10 +246,7 @@ export class TraceRecorder implements EngineTracer {
         promise: ballotText(promise),
         vote: nullable(vote, voteText),
       });
-    this.#registers.set(
-      loaded,
-      when === 'now' || register === EMPTY_REGISTER ? register : { ...known, chosen },
-    );
+    this.#registers.set(loaded, when === 'now' ? register : { ...known, chosen });
   }
 
   #sent(counter: string, { to, message, traceInfo }: Sent): void {
