@@ -36,7 +36,6 @@ import {
 import type { Database } from './database.ts';
 import { Search } from './due-index.ts';
 import { type CorruptStoreError, unlessDamaged } from './errors.ts';
-import type { DueKey } from './lmdb-format.ts';
 import { EncodedKey } from './memtable.ts';
 import {
   assertValidName,
@@ -84,6 +83,9 @@ const NO_TOTALS: Totals = { position: 0, size: 0, highest: null, entries: 0, hig
 
 /** Waits for a transaction of a checkpoint, and for any pause after it. `progress` goes from 0 to 1. */
 export type CheckpointStep = (transaction: Promise<Committed>, progress: number) => Promise<Committed>;
+
+/** For the first mutations of a transaction, the due time of the record that each replaces, or null if there is none. */
+type Replaced = (number | null)[];
 
 /** A write that is encoded but not durable yet. */
 export interface StoreTransaction {
@@ -248,11 +250,8 @@ export class Contents {
   }
 
   due(time: number, limit: number, timed: Timed): NamedRegister[] {
-    const { dueIndex } = this.database;
-    const search = new Search(time, limit, (counter) => {
-      const register = this.#register(counter);
-      return register !== null && dueTimeOf(register) <= time ? register : null;
-    });
+    const { registers, dueIndex } = this.database;
+    const search = new Search(registers, this.#registers, time, limit);
     dueIndex.search(search, timed);
     return Array.from(search.found, ([counter, register]) => ({ counter, register }));
   }
@@ -281,13 +280,10 @@ export class Contents {
   }
 
   dueEntries(time: number, limit: number, timed: Timed): EntryRow[] {
-    const { dueEntries } = this.database;
-    const search = new Search(time, limit, (key) => {
-      const row = this.entry(key);
-      return row !== null && row.expiresAt <= time ? row : null;
-    });
+    const { entries, dueEntries } = this.database;
+    const search = new Search(entries, this.#entries, time, limit);
     dueEntries.search(search, timed);
-    return [...search.found.values()];
+    return Array.from(search.found, ([key, record]) => rowOf(key, record));
   }
 
   /** Encodes a write. The previous one must have been applied. `node` replaces the node record. */
@@ -298,14 +294,12 @@ export class Contents {
     const to = this.#writer.begin();
     const header = this.#totals.highest;
     this.#sized(() => header && encodeVoteId(to, header, this.#dictionary));
-    const stale: DueKey[] = [];
-    const staleEntries: DueKey[] = [];
-    const absent: boolean[] = [];
+    const replaced: Replaced = [];
     let totals = this.#totals;
     if (counters.length > 0 || allPending.length > 0 || entries.length > 0) {
-      totals = this.#putRegisters(counters, stale, absent);
-      for (const { replaces } of entries) absent.push(replaces === null);
-      if (entries.length > 0) totals = this.#putEntries(entries, totals, staleEntries);
+      totals = this.#putRegisters(counters, replaced);
+      for (const { replaces } of entries) replaced.push(replaces);
+      if (entries.length > 0) totals = this.#putEntries(entries, totals);
       for (const { counter, pending } of allPending)
         this.#put(PENDING, assertValidName(counter), pendingRecords, pending);
       this.#put(META, TOTALS, this.#totalsRecords, totals);
@@ -318,10 +312,8 @@ export class Contents {
     return {
       bytes,
       apply: () => {
-        this.#apply(bytes, absent, null);
+        this.#apply(bytes, replaced, null);
         for (const { key, row } of entries) this.#track(key, row);
-        this.database.dueEntries.suspect(staleEntries);
-        this.database.dueIndex.suspect(stale);
         this.#totals = totals;
         this.#shared = shared ?? this.#shared;
       },
@@ -396,24 +388,19 @@ export class Contents {
     ]);
   }
 
-  /**
-   * Encodes the registers and returns the new totals. Adds the due index's entries that they make stale to `stale`, and
-   * whether each had no record to `absent`.
-   */
-  #putRegisters(counters: readonly RegisterWrite[], stale: DueKey[], absent: boolean[]): Totals {
+  /** Encodes the registers, adds them to `replaced`, and returns the new totals. */
+  #putRegisters(counters: readonly RegisterWrite[], replaced: Replaced): Totals {
     const to = this.#writer;
     let { size, highest } = this.#totals;
     for (const write of counters) {
       const { counter, register } = write;
       const found = this.#dueTime(write);
-      absent.push(found === null);
+      replaced.push(found);
       const isDeleted = register === EMPTY_REGISTER;
       const before = found ?? NEVER;
       const due = isDeleted ? NEVER : dueTimeOf(register);
       size += (isDeleted ? 0 : 1) - (found === null ? 0 : 1);
       highest = higherVote<VoteId>(higherVote<VoteId>(highest, register.vote), register.chosen);
-      const hasLostEntry = before !== NEVER && (due < before || due === NEVER);
-      if (hasLostEntry && !this.database.dueIndex.isUnindexed(counter)) stale.push([before, counter]);
       to.natural(due < before ? EARLIER : REGISTER);
       to.text(counter);
       const start = to.beginBytes();
@@ -425,13 +412,12 @@ export class Contents {
   }
 
   /** Like `#putRegisters`, for entries. */
-  #putEntries(writes: readonly EntryWrite[], totals: Totals, stale: DueKey[]): Totals {
+  #putEntries(writes: readonly EntryWrite[], totals: Totals): Totals {
     let { entries, highestStamp } = totals;
     for (const { key, row, replaces } of writes) {
       assertValidName(key, MAX_ENTRY_KEY_BYTES);
       entries += (row === null ? 0 : 1) - (replaces === null ? 0 : 1);
       if (row !== null) highestStamp = higherVote(highestStamp, row.stamp);
-      else if (replaces !== null && !this.database.dueEntries.isUnindexed(key)) stale.push([replaces, key]);
       const isEarlier = row !== null && row.expiresAt < (replaces ?? NEVER);
       const flag = row !== null && isUnfinished(row.content) ? IS_UNFINISHED : 0;
       this.#put((isEarlier ? EARLIER_ENTRY : ENTRY) + flag, key, this.#entries, row);
@@ -472,8 +458,8 @@ export class Contents {
     });
   }
 
-  /** `absent` says which mutations are known to replace no record. Keeps `unfinished` up to date, if it is given. */
-  #apply(transaction: Buffer, absent: readonly boolean[], unfinished: Set<string> | null): void {
+  /** Keeps `unfinished` up to date, if it is given. */
+  #apply(transaction: Buffer, replaced: Replaced, unfinished: Set<string> | null): void {
     const { registers, entries, allPending, meta, dueIndex, dueEntries } = this.database;
     const from = new ByteReader(transaction);
     const segment = this.#segments.current.add(from, transaction.length);
@@ -483,15 +469,22 @@ export class Contents {
       const length = from.natural('content length');
       const start = from.skip(length, 'content');
       const table = tag === META ? meta : tag === PENDING ? allPending : tag >= ENTRY ? entries : registers;
+      if (tag === META || tag === PENDING) {
+        table.current.set(key, transaction, start, length, segment);
+        continue;
+      }
       const index = table === entries ? dueEntries : dueIndex;
-      const dropped = length === 0 ? table.dropPrevious(key) : null;
-      if (dropped !== null) index.dropped(dropped);
-      if (dropped !== null && table.current.find(key) === 0) continue;
-      const row = table.current.set(key, transaction, start, length, segment, absent[at]);
-      if (tag === META || tag === PENDING) continue;
       const due = length === 0 ? NEVER : decodeDueTime(from.seek(start));
-      index.written(row, due, (tag & EARLIER) !== 0);
       from.seek(start + length);
+      const dropped = length === 0 ? table.dropPrevious(key) : null;
+      let wasUnindexed = dropped !== null && index.dropped(dropped);
+      if (dropped === null || table.current.find(key) !== 0) {
+        const row = table.current.set(key, transaction, start, length, segment, replaced[at] === null);
+        wasUnindexed = index.written(row, due, (tag & EARLIER) !== 0) || wasUnindexed;
+      }
+      const before = replaced[at] ?? NEVER;
+      const hasLostEntry = before !== NEVER && (due < before || due === NEVER);
+      if (hasLostEntry && !wasUnindexed) index.suspect([before, key.toString()]);
       if (unfinished === null || table !== entries) continue;
       if (tag & IS_UNFINISHED) unfinished.add(key.toString());
       else if (unfinished.size > 0) unfinished.delete(key.toString());

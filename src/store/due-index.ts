@@ -8,10 +8,10 @@
  * applies them in the order they were decided, and before any later generation's checkpoint.
  */
 import type { Database, Key, RootDatabase } from 'lmdb';
-import { dueTimes, NEVER } from './codec.ts';
+import { type Decoder, decodeDueTime, dueTimes, NEVER } from './codec.ts';
 import { StoreError } from './errors.ts';
 import { type DueKey, entryKeys } from './lmdb-format.ts';
-import { EncodedKey, type Memtable } from './memtable.ts';
+import type { Memtable } from './memtable.ts';
 import { type Table, unreadable } from './table.ts';
 import type { Timed, Writer } from './writer.ts';
 import type { Move, Writes } from './writer.worker.ts';
@@ -36,13 +36,22 @@ export class Search<V = unknown> {
   readonly time: number;
   readonly found = new Map<string, V>();
   readonly limit: number;
-  readonly #loadIfDue: (key: string) => V | null;
+  readonly #table: Table;
+  readonly #decoder: Decoder<V | null>;
   #examined = 0;
 
-  constructor(time: number, limit: number, loadIfDue: (key: string) => V | null) {
+  /** `decoder` is for the records of `table`, which all start with their due time. */
+  constructor(table: Table, decoder: Decoder<V>, time: number, limit: number) {
     this.time = time;
     this.limit = limit;
-    this.#loadIfDue = loadIfDue;
+    this.#table = table;
+    this.#decoder = {
+      isHead: true,
+      decode(from) {
+        const start = from.position;
+        return decodeDueTime(from) <= time ? decoder.decode(from.seek(start)) : null;
+      },
+    };
   }
 
   get isOver(): boolean {
@@ -51,8 +60,17 @@ export class Search<V = unknown> {
 
   /** Returns whether the record is due. */
   examine(key: string): boolean {
+    return this.#note(key, this.#table.read(key, this.#decoder));
+  }
+
+  /** Like `examine`, for the key of a row in memory. That saves the lookup, unless a later generation may have the key. */
+  examineRow(key: string, memtable: Memtable, row: number): boolean {
+    if (memtable !== this.#table.current) return this.examine(key);
+    return this.#note(key, this.#table.decodeRecent(key, memtable, memtable.recordOf(row), this.#decoder));
+  }
+
+  #note(key: string, record: V | null): boolean {
     this.#examined += 1;
-    const record = this.#loadIfDue(key);
     if (record !== null) this.found.set(key, record);
     return record !== null;
   }
@@ -98,11 +116,6 @@ class Unindexed {
     this.#earliest[block] = Math.min(this.#earliest[block] as number, time);
   }
 
-  hasKey(key: EncodedKey): boolean {
-    const record = this.memtable.find(key);
-    return record !== 0 && this.has(this.memtable.rowOf(record));
-  }
-
   keyOf(row: number): string {
     return this.memtable.keyOf(this.memtable.recordOf(row));
   }
@@ -121,7 +134,7 @@ class Unindexed {
           if ((times[this.#next] as number) > time) continue;
           const key = this.keyOf(this.#next);
           // A later generation has changed the record, probably by purging it.
-          if (!search.examine(key)) this.set(this.#next, dueTimeOf(key));
+          if (!search.examineRow(key, this.memtable, this.#next)) this.set(this.#next, dueTimeOf(key));
         }
         let earliest = NEVER;
         for (let row = start; row < end; row += 1) earliest = Math.min(earliest, times[row] as number);
@@ -173,31 +186,31 @@ export class DueIndex {
   /** Call this after the table was rotated. */
   rotate(): void {
     // The coming checkpoint may add one of these entries again, so they have to be decided anew.
-    this.suspect(this.#moves.splice(0).map(([key, time]) => [time, key]));
+    for (const [key, time] of this.#moves.splice(0)) this.suspect([time, key]);
     this.#previous = this.#current;
     this.#current = new Unindexed(this.#table.current);
   }
 
-  /** Notes a write to a row of the current memtable. `isEarlier` says that it made the due time earlier. */
-  written(row: number, time: number, isEarlier: boolean): void {
-    const isUnindexed = isEarlier || this.#current.has(row);
-    this.#current.set(row, isUnindexed ? time : NEVER);
+  /**
+   * Notes a write to a row of the current memtable. `isEarlier` says that it made the due time earlier. Returns whether the
+   * row's entry was still in memory only.
+   */
+  written(row: number, time: number, isEarlier: boolean): boolean {
+    const wasUnindexed = this.#current.has(row);
+    this.#current.set(row, isEarlier || wasUnindexed ? time : NEVER);
+    return wasUnindexed;
   }
 
-  /** Notes that `Table.dropPrevious` has returned `row`. */
-  dropped(row: number): void {
+  /** Like `written`, for a row that `Table.dropPrevious` has returned. */
+  dropped(row: number): boolean {
+    const wasUnindexed = this.#previous?.has(row) === true;
     this.#previous?.set(row, NEVER);
+    return wasUnindexed;
   }
 
-  /** Whether the entry of `counter` is still in memory only. */
-  isUnindexed(counter: string): boolean {
-    const key = EncodedKey.ofText(counter);
-    return this.#current.hasKey(key) || (this.#table.isPostponed && this.#previous?.hasKey(key) === true);
-  }
-
-  /** Notes entries that a durable write has probably made stale, so that they go before the cycle gets to them. */
-  suspect(entries: readonly DueKey[]): void {
-    for (const entry of entries) if (this.#suspects.length < MAX_SUSPECTS) this.#suspects.push(entry);
+  /** Notes an entry that a durable write has probably made stale, so that it goes before the cycle gets to it. */
+  suspect(entry: DueKey): void {
+    if (this.#suspects.length < MAX_SUSPECTS) this.#suspects.push(entry);
   }
 
   /** How many entries the previous generation adds to LMDB. */
@@ -256,7 +269,7 @@ export class DueIndex {
       if (entry[0] > search.time) break;
       isFinished = !search.isOver;
       if (!isFinished) break;
-      if (!search.examine(entry[1])) this.suspect([entry]);
+      if (!search.examine(entry[1])) this.suspect(entry);
       this.#last = entry;
       this.#passedSincePrefetch += 1;
     }

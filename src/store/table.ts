@@ -127,7 +127,7 @@ export class Table {
   readFrozen<V>(key: string, decoder: Decoder<V>, { current, previous, ...options }: TableView): V | null {
     for (const memtable of previous === null ? [current] : [current, previous]) {
       const record = memtable.find(EncodedKey.ofText(key));
-      if (record !== 0) return this.#decodeRecent(key, memtable, record, decoder);
+      if (record !== 0) return this.decodeRecent(key, memtable, record, decoder);
     }
     const value = this.#query(key, () => this.#database.get(key, options));
     return value === undefined ? null : this.#decode({ key, value }, decoder);
@@ -139,9 +139,9 @@ export class Table {
     if (current.size + previous.size === 0) return undefined;
     const encoded = EncodedKey.ofText(key);
     const record = current.find(encoded);
-    if (record !== 0) return this.#decodeRecent(key, current, record, decoder);
+    if (record !== 0) return this.decodeRecent(key, current, record, decoder);
     const earlier = previous.find(encoded);
-    return earlier === 0 ? undefined : this.#decodeRecent(key, previous, earlier, decoder);
+    return earlier === 0 ? undefined : this.decodeRecent(key, previous, earlier, decoder);
   }
 
   /** Whether reading `key` doesn't involve LMDB. */
@@ -262,12 +262,13 @@ export class Table {
   /** `found` must not be a tombstone. */
   #decode<V>(found: Found, decoder: Decoder<V>): V {
     const { key } = found;
-    if ('record' in found) return this.#decodeRecent(key, found.memtable, found.record, decoder) as V;
+    if ('record' in found) return this.decodeRecent(key, found.memtable, found.record, decoder) as V;
     const content = contentOf(this, key, found.value);
     return decodeContent(this, key, new ByteReader(content), content.length, decoder);
   }
 
-  #decodeRecent<V>(key: string, memtable: Memtable, record: RecordAt, decoder: Decoder<V>): V | null {
+  /** Null for a tombstone. */
+  decodeRecent<V>(key: string, memtable: Memtable, record: RecordAt, decoder: Decoder<V>): V | null {
     if (memtable.isTombstone(record)) return null;
     return decodeContent(this, key, memtable.read(record), memtable.lengthOf(record), decoder);
   }
