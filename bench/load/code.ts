@@ -10,25 +10,30 @@ export interface Code {
   readonly name: string;
   /** Its entry point. */
   readonly program: string;
+  /** The source of its JavaScript client. */
+  readonly client: string;
 }
 
 const LAUNCHER = 'src/quorate.mjs';
+const CLIENT = 'client/src/quorate.ts';
 
-export const THIS_CODE: Code = { name: 'this code', program: SOURCE_LAUNCHER };
+export const THIS_CODE: Code = {
+  name: 'this code',
+  program: SOURCE_LAUNCHER,
+  client: join(import.meta.dirname, '../..', CLIENT),
+};
 
 /** Resolves `--against`: a checkout with its own node_modules, or a commit, which runs with this checkout's. */
 export function otherCode(against: string): Code {
   const directory = resolve(against);
   if (existsSync(join(directory, LAUNCHER)))
-    return { name: nameOf(directory), program: join(directory, LAUNCHER) };
+    return { name: nameOf(directory), program: join(directory, LAUNCHER), client: join(directory, CLIENT) };
   if (!hasCommit(against))
     throw new Error(
       `--against needs a commit of this repository or a directory with ${LAUNCHER}; got ${against}`,
     );
-  return {
-    name: against,
-    program: join(checkOut(against, mkdtempSync(join(tmpdir(), 'former-'))), LAUNCHER),
-  };
+  const copy = checkOut(against, mkdtempSync(join(tmpdir(), 'former-')));
+  return { name: against, program: join(copy, LAUNCHER), client: join(copy, CLIENT) };
 }
 
 /** Results are published, so they name a checkout by its commit rather than its path. */

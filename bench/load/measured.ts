@@ -37,6 +37,9 @@ export const p99 = ({ durations }: Measured): number => durations.at(99);
 /** Microseconds of CPU per operation, summed over the servers. */
 export const serverCpu = ({ cpu, operations }: Measured): number => cpu.servers / operations;
 
+/** Microseconds of the load generator's own CPU per operation. */
+export const generatorCpu = ({ cpu, operations }: Measured): number => cpu.generator / operations;
+
 /** Converts a measurement of pipelines into one of their commands, each of which waits as long as its pipeline. */
 export function perCommand(measured: Measured, pipeline: number): Measured {
   return { ...measured, operations: measured.operations * pipeline };

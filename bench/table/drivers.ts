@@ -1,7 +1,8 @@
 /** The ways in which a row can reach a cluster. */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Quorate } from '../../client/src/quorate.ts';
+import { Redis } from 'ioredis';
+import type { Quorate } from '../../client/src/quorate.ts';
 import { framed, hit } from '../../spec/grpc/client.ts';
 import type { LoadClient, LoadResponse } from '../../src/cli/load-client.ts';
 import { SHOULD_RATE_LIMIT } from '../../src/grpc/methods.ts';
@@ -35,18 +36,31 @@ export function http(
   };
 }
 
-/** The JavaScript client. All callers share one, as in an application. `call` must add 1. */
+/** The JavaScript client of the cluster's own version. All callers share one, as in an application. `call` must add 1. */
 export function library(call: (quorate: Quorate, name: string) => Promise<unknown>): Driver {
-  return (subject) => {
+  return async (subject) => {
+    const client: { readonly Quorate: typeof Quorate } = await import(subject.code.client);
     const nodes = subject.running.cluster.nodes.map(({ url }) => url);
     // As with the other drivers, a stall should show in the latency, and not end the run.
-    const quorate = new Quorate({ nodes, timeout: 60_000, attemptTimeout: 30_000 });
+    const quorate = new client.Quorate({ nodes, timeout: 60_000, attemptTimeout: 30_000 });
     return KeySpaceLoad.open(subject, async () => ({
       send: ([name = '']) => call(quorate, name),
       close() {},
     }));
   };
 }
+
+/** INCR through ioredis, on one connection to the leader that all callers share. It has no keys, and reports no limits. */
+export const ioredis: Driver = async (subject) => {
+  const { address } = await subject.running.respAtLeader();
+  const redis = new Redis({ ...address, enableAutoPipelining: true });
+  return KeySpaceLoad.open(subject, async (index) => ({
+    send: ([name = '']) => redis.incr(name),
+    close() {
+      if (index === 0) redis.disconnect();
+    },
+  }));
+};
 
 /** The Redis protocol, spread across the nodes. The command must add 1. `sha` names rate-limit-redis's script. */
 export function resp(command: (name: string, sha: string) => string[]): Driver {

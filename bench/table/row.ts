@@ -1,5 +1,6 @@
 /** The shape of the table in rows.ts. */
 import type { Load } from '../load/alternate.ts';
+import type { Code } from '../load/code.ts';
 import type { KeySpace, KeySpaceSize } from '../load/key-space.ts';
 import type { Durability, RunningQuorate } from '../load/quorate.ts';
 import type { Peer, SummingPeer } from '../peers/peer.ts';
@@ -10,6 +11,8 @@ export interface Subject {
   /** The row's name in the report. */
   readonly name: string;
   readonly running: RunningQuorate;
+  /** The version that the cluster runs. */
+  readonly code: Code;
   /** The row's own counters. Whatever adds to them must `acknowledge` it, because their sum is verified. */
   readonly keys: KeySpace;
   readonly clients: number;
@@ -56,6 +59,8 @@ export interface QuorateRow extends Common {
   readonly prepareSeconds?: number;
   /** A second load that runs only during this row's rounds. It isn't measured, but its CPU time counts. */
   readonly beside?: Driver;
+  /** Set if the load generator stands for an application, so that its CPU time is compared too. */
+  readonly isApplication?: true;
   /** A program that the row needs on PATH. */
   readonly needs?: string;
 }

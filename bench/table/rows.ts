@@ -15,6 +15,7 @@ import {
   h2loadEnvoy,
   h2loadGateway,
   http,
+  ioredis,
   library,
   likePeers,
   redisBenchmark,
@@ -73,6 +74,15 @@ const ENDLESS = { load: script, beside: runaway('while true do end'), maxP99: 10
 const HUNGRY = { ...ENDLESS, beside: runaway('local t = {} while true do t[#t + 1] = {#t} end') };
 
 const ALONE = { clients: 1, counters: 1 };
+const add = library((quorate, name) => quorate.add(name));
+/** A monthly limit with history, and a rate. Neither is ever reached. */
+const APPLICATION = {
+  policy: { history: 12, rate: '1000000/1s' },
+  clients: 200,
+  counters: 10_000,
+  isFilled: true,
+  isApplication: true,
+} as const;
 const H2LOAD = { counters: H2LOADS, cluster: { hasGrpc: true }, needs: 'h2load' } as const;
 const sixteenWriters: Driver = (subject) => plain({ ...subject, clients: 16 });
 /** All counters share one table of entries, so the baseline needs a different cluster. */
@@ -128,6 +138,17 @@ export const TABLE: Readonly<Record<string, Group>> = {
       billed: { title: 'with history', load: plain, policy: { history: 12 }, versus: { policy: null } },
       credits: { title: 'paid by credits', load: plain, policy: { history: 12, limit: '0/month' }, prepare: grantCredits, versus: { billed: 0.9 } },
       history: { title: 'with 12 closed periods', load: plain, policy: { history: 12 }, prepare: closePeriods(12), versus: { billed: null } },
+    },
+  },
+  clients: {
+    description: "calls per second and the application's CPU per call (generator) of our client, with keys and under a policy",
+    seconds: 8,
+    round: 2,
+    rows: {
+      'client-many': { ...APPLICATION, title: 'our client, 200 callers, 10,000 counters', load: add, versus: { ioredis: null } },
+      ioredis: { ...APPLICATION, title: 'ioredis, 200 callers, 10,000 counters', load: ioredis },
+      'client-hot': { ...APPLICATION, title: 'our client, 200 callers, one counter', load: add, counters: 1 },
+      'client-lone': { ...APPLICATION, title: 'our client, one caller', load: add, clients: 1 },
     },
   },
   settings: {

@@ -4,7 +4,7 @@ import { alternate, type Load, type Named } from '../load/alternate.ts';
 import { meanwhile } from '../load/closed-loop.ts';
 import { type Code, otherCode, THIS_CODE } from '../load/code.ts';
 import { CLIENTS, increments, KeySpace } from '../load/key-space.ts';
-import { type Merged, merge, p99, perSecond, ratioOf, serverCpu } from '../load/measured.ts';
+import { generatorCpu, type Merged, merge, p99, perSecond, ratioOf, serverCpu } from '../load/measured.ts';
 import type { RunningQuorate } from '../load/quorate.ts';
 import { withPolicies } from '../load/requests.ts';
 import { withTokens } from '../load/tokens.ts';
@@ -223,13 +223,13 @@ function onQuorate(
 }
 
 async function open(
-  { row, name, keys }: Entry<QuorateRow>,
+  { row, name, code, keys }: Entry<QuorateRow>,
   running: RunningQuorate,
   run: Run,
 ): Promise<Load> {
   const { settings, report } = run;
   const { seed, limit } = settings;
-  const subject = { name, running, keys, clients: row.clients ?? CLIENTS, seed, limit, report };
+  const subject = { name, running, code, keys, clients: row.clients ?? CLIENTS, seed, limit, report };
   report.progress.show(`${name}: preparing`);
   if (row.isFilled) await keys.fill(row.cluster?.security ? running : await running.respAtLeader());
   await row.prepare?.(subject);
@@ -266,4 +266,6 @@ function compare(
   const which = `${row.title}: this code vs. ${other.name}`;
   report.atLeast(0.97, `throughput, ${which}`, ratioOf(perSecond, own, former));
   report.atMost(1.05, `CPU per operation, ${which}`, ratioOf(serverCpu, own, former));
+  if (!isPeer(row) && row.isApplication)
+    report.figure(`the application's CPU per call, ${which}`, ratioOf(generatorCpu, own, former), 'x');
 }

@@ -26,20 +26,13 @@ export interface Allowance {
  * @param max The write's `max`, if it had one. Without a `window`, the headers don't include it.
  */
 export function allowanceOf(
-  { headers, json }: { readonly headers: Headers; readonly json: Readonly<Record<string, unknown>> },
+  {
+    headers,
+    json,
+  }: { readonly headers: Pick<Headers, 'get'>; readonly json: Readonly<Record<string, unknown>> },
   max: unknown,
 ): Allowance {
-  const policies = [...(headers.get('RateLimit-Policy') ?? '').matchAll(/;q=([0-9]+)/g)];
-  const states = [...(headers.get('RateLimit') ?? '').matchAll(/"([^"]+)"([^,]*)/g)];
-  const limits = states.map(([, policy = '', parameters = ''], at) => {
-    const seconds = /;t=([0-9]+)/.exec(parameters)?.[1];
-    return serializable({
-      policy,
-      max: BigInt(policies[at]?.[1] ?? 0),
-      remaining: BigInt(/;r=([0-9]+)/.exec(parameters)?.[1] ?? 0),
-      resetAfter: seconds === undefined ? null : Number(seconds),
-    });
-  });
+  const limits = limitsIn(headers.get('RateLimit') ?? '', headers.get('RateLimit-Policy') ?? '');
   const amounts = limits.map(({ remaining }) => remaining);
   // Only the node knows a plan's `max`.
   if (typeof json.plan === 'string' && isInteger(json.remaining))
@@ -49,7 +42,26 @@ export function allowanceOf(
     const held = atLeastZero(BigInt(String(json.held ?? 0)));
     amounts.push(atLeastZero(BigInt(String(max)) - BigInt(String(json.value)) - held));
   }
-  return { remaining: amounts.sort((one, other) => Number(one - other))[0] ?? null, limits };
+  let remaining: bigint | null = null;
+  for (const amount of amounts) if (remaining === null || amount < remaining) remaining = amount;
+  return { remaining, limits };
+}
+
+/** Each item of a list, with the parameters that it may have in any order. */
+const STATE = /"([^"]+)"(?=(?:[^,]*;r=([0-9]+))?)(?=(?:[^,]*;t=([0-9]+))?)[^,]*/g;
+const QUOTA = /;q=([0-9]+)/g;
+
+/** `matchAll` would copy its pattern on every call. */
+function limitsIn(states: string, policies: string): LimitAllowance[] {
+  const limits: LimitAllowance[] = [];
+  QUOTA.lastIndex = 0;
+  for (let state = STATE.exec(states); state !== null; state = STATE.exec(states)) {
+    const [, policy = '', remaining = 0, seconds] = state;
+    const max = BigInt(QUOTA.exec(policies)?.[1] ?? 0);
+    const resetAfter = seconds === undefined ? null : Number(seconds);
+    limits.push(serializable({ policy, max, remaining: BigInt(remaining), resetAfter }));
+  }
+  return limits;
 }
 
 function atLeastZero(amount: bigint): bigint {

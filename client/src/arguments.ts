@@ -104,7 +104,9 @@ type Parameters = Readonly<Record<string, string | readonly string[] | undefined
 /** The node validates the values. */
 export function parametersOf(bounds: Bounds): Parameters {
   const { min, max, window, expire, limits, zone, anchor, rate, history, warn = [] } = bounds;
-  const percentages = [warn].flat().map((one) => (typeof one === 'string' ? one : `${one}%`));
+  const percentages = (Array.isArray(warn) ? warn : [warn]).map((one) =>
+    typeof one === 'string' ? one : `${one}%`,
+  );
   if (limits !== undefined && !Array.isArray(limits))
     throw invalid(`limits must be an array of { max, window }; got ${show(limits)}`);
   if (rate !== undefined) checkOptions(rate, ['count', 'period', 'burst'], 'rate');
@@ -125,6 +127,13 @@ export function parametersOf(bounds: Bounds): Parameters {
   };
 }
 
+/** Whether any of the parameters can reject an amount. */
+export function hasBounds(parameters: Parameters): boolean {
+  for (const name in parameters)
+    if (parameters[name] !== undefined && name !== 'window' && name !== 'expire') return true;
+  return false;
+}
+
 function limitOf(limit: Limit): string {
   checkOptions(limit, ['max', 'window'], 'a limit');
   const max = limit.max === 'unlimited' ? limit.max : integerOf("a limit's max", limit.max);
@@ -134,8 +143,12 @@ function limitOf(limit: Limit): string {
 /** The query string, including `?`, or an empty string without parameters. Each flag that is set appears without a value. */
 export function queryOf(parameters: Parameters, flags: Readonly<Record<string, unknown>> = {}): string {
   const parts = Object.keys(flags).filter((name) => flags[name]);
-  for (const [name, values = []] of Object.entries(parameters))
-    for (const value of [values].flat()) parts.push(`${name}=${encode(name, value).replaceAll('%2F', '/')}`);
+  for (const name in parameters) {
+    const values = parameters[name];
+    if (values === undefined) continue;
+    for (const value of Array.isArray(values) ? values : [values])
+      parts.push(`${name}=${encode(name, value).replaceAll('%2F', '/')}`);
+  }
   return parts.length === 0 ? '' : `?${parts.join('&')}`;
 }
 
@@ -204,7 +217,7 @@ export function grantPathOf(name: string, id: string): string {
 }
 
 function segmentOf(what: string, text: string, maxBytes: number): string {
-  bytesOf(what, text, maxBytes);
+  checkText(what, text, maxBytes);
   // URL normalization removes these segments, so `fetch` would request a different path.
   if (text === '.' || text === '..') throw invalid(`${what} cannot be ${show(text)} in a URL`);
   return encodeURIComponent(text);
@@ -216,8 +229,9 @@ export function keyHeaders({ key, retention }: KeyOptions): Record<string, strin
     if (retention !== undefined) throw invalid('retention requires a key');
     return {};
   }
-  // `fetch` sends one byte per character, so this puts UTF-8 on the wire, as curl does.
-  const raw = String.fromCharCode(...bytesOf('a key', key, MAX_KEY_BYTES));
+  checkText('a key', key, MAX_KEY_BYTES);
+  // A header has one byte per character, so this puts UTF-8 on the wire, as curl does.
+  const raw = ASCII.test(key) ? key : String.fromCharCode(...encoder.encode(key));
   if (/[^ -~\x80-\xff]/.test(raw)) throw invalid(`a key cannot contain control characters; got ${show(key)}`);
   return { 'Idempotency-Key': fieldOf(raw), ...retentionHeaders(retention) };
 }
@@ -238,14 +252,17 @@ export function retentionHeaders(retention: Duration | undefined): Record<string
   return { 'Idempotency-TTL': text };
 }
 
-function bytesOf(what: string, text: string, maxBytes: number): Uint8Array {
+const ASCII = /^[ -~]*$/;
+const encoder = new TextEncoder();
+
+function checkText(what: string, text: string, maxBytes: number): void {
   if (typeof text !== 'string') throw invalid(`${what} must be a string; got ${show(text)}`);
-  const bytes = new TextEncoder().encode(text);
-  if (bytes.length === 0 || bytes.length > maxBytes)
-    throw invalid(`${what} must be 1 to ${maxBytes} bytes long; got ${bytes.length}`);
+  const isAscii = ASCII.test(text);
+  const { length } = isAscii ? text : encoder.encode(text);
+  if (length === 0 || length > maxBytes)
+    throw invalid(`${what} must be 1 to ${maxBytes} bytes long; got ${length}`);
   // UTF-8 turns every lone surrogate into U+FFFD, so distinct strings would become equal.
-  encode(what, text);
-  return bytes;
+  if (!isAscii) encode(what, text);
 }
 
 function encode(what: string, text: string): string {

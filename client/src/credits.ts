@@ -2,7 +2,7 @@
 import { grantPathOf } from './arguments.ts';
 import { QuorateError } from './errors.ts';
 import { serializable } from './json.ts';
-import { integerIn, isReplayed, type Reply } from './nodes.ts';
+import { integerIn, isReplayed, type Reply } from './reply.ts';
 import type { Target } from './write.ts';
 
 export interface GrantOptions {

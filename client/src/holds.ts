@@ -21,11 +21,11 @@ import { HoldEnded, type HoldStatus, NotCounted, OutOfBounds, QuorateError, Unkn
 import { serializable } from './json.ts';
 import { randomId } from './keys.ts';
 import { MAX_CALLS, MAX_HOLDS_IN_DOUBT } from './limits.ts';
-import { integerIn, isReplayed, type Reply } from './nodes.ts';
 import { type Notices, noticesOf } from './notices.ts';
-import { Queue } from './queue.ts';
+import { Queues } from './queue.ts';
 import type { Reads } from './reads.ts';
 import { RecentSet } from './recent-set.ts';
+import { integerIn, isReplayed, type Reply } from './reply.ts';
 import { notCounted, type Target, unknown } from './write.ts';
 import type { Writes } from './writes.ts';
 
@@ -85,7 +85,7 @@ export class Holds {
   /** The holds that the client has tried to withdraw, without a confirmation. */
   readonly #withdrawing = new RecentSet<[name: string, id: string]>(MAX_HOLDS_IN_DOUBT);
   /** The pending resizes, by the path of their hold. */
-  readonly #resizes = new Map<string, Queue>();
+  readonly #resizes = new Queues(1);
   #pendingResizes = 0;
 
   constructor(writes: Writes, reads: Reads) {
@@ -161,7 +161,7 @@ export class Holds {
       throw error;
     });
     const results = reply.json.counters as readonly Reply['json'][];
-    return results.map((json) => holdOf({ name: String(json.name), id, retention }, { ...reply, json }));
+    return results.map((json) => holdOf({ name: String(json.name), id, retention }, reply, json));
   }
 
   async commit(hold: HoldRef, amount: Integer | undefined, options: CommitOptions): Promise<Hold> {
@@ -189,17 +189,14 @@ export class Holds {
       throw unknown(target, reason, new QuorateError('too-many-calls', reason));
     }
     const since = performance.now();
-    const queue = this.#resizes.get(target.path) ?? new Queue(1);
-    this.#resizes.set(target.path, queue);
     this.#pendingResizes += 1;
     try {
-      return await queue.run(async () => {
+      return await this.#resizes.run(target.path, async () => {
         const path = `${target.path}?revision=${chosen ?? (await this.#nextRevision(hold, target, since))}`;
         return holdOf(hold, await this.#writes.one({ ...target, path }, body, since));
       });
     } finally {
       this.#pendingResizes -= 1;
-      if (queue.size === 0) this.#resizes.delete(target.path);
     }
   }
 
@@ -216,7 +213,7 @@ export class Holds {
   async get(hold: HoldRef, since?: number): Promise<Hold | null> {
     const path = pathOf(hold);
     try {
-      return holdOf(hold, await this.#reads.get(hold.name, path, since));
+      return holdOf(hold, await this.#reads.batched(hold.name, path, since));
     } catch (error) {
       if (error instanceof QuorateError && error.code === 'hold-not-found') return null;
       throw error;
@@ -235,7 +232,15 @@ function targetOf(
 ): Target & { readonly key: string } {
   const path = `${pathOf(hold)}${suffix}`;
   const { name, id, retention } = hold;
-  return { name, method, path, headers: retentionHeaders(retention), key: id, mayRepeat: true };
+  return {
+    name,
+    method,
+    path,
+    headers: retentionHeaders(retention),
+    key: id,
+    mayRepeat: true,
+    isBatchable: true,
+  };
 }
 
 function pathOf(hold: HoldRef): string {
@@ -244,8 +249,8 @@ function pathOf(hold: HoldRef): string {
   return holdPathOf(hold.name, hold.id);
 }
 
-function holdOf({ name, id, retention }: HoldRef, reply: Reply): Hold {
-  const { status, amount, expiresAt, revision = 0, value, held } = reply.json;
+function holdOf({ name, id, retention }: HoldRef, reply: Reply, json = reply.json): Hold {
+  const { status, amount, expiresAt, revision = 0, value, held } = json;
   return serializable({
     name,
     id,
@@ -256,7 +261,7 @@ function holdOf({ name, id, retention }: HoldRef, reply: Reply): Hold {
     revision: Number(revision),
     value: integerIn(value, reply),
     held: integerIn(held, reply),
-    replayed: isReplayed(reply),
-    ...noticesOf(reply.json),
+    replayed: isReplayed({ headers: reply.headers, json }),
+    ...noticesOf(json),
   });
 }

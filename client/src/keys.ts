@@ -8,6 +8,8 @@ import { SEQUENCE_BACKDATE_MS, SEQUENCE_USE_MS } from './limits.ts';
 export interface Key {
   readonly id: string;
   readonly number: number;
+  /** The position of `id` among the current UUIDs. */
+  readonly index: number;
 }
 
 export class Keys {
@@ -15,8 +17,8 @@ export class Keys {
   #ids: string[] = [];
   /** When `#ids` was last emptied, by `Date.now()`, which also advances while the machine is suspended. */
   #since = Date.now();
-  /** The UUIDs of the writes in flight, by counter name. */
-  readonly #inUse = new Map<string, Set<string>>();
+  /** For each counter with writes in flight: how many of `#ids` it has taken, and those of them that are free again. */
+  readonly #counters = new Map<string, { taken: number; readonly free: number[] }>();
   /** The highest number so far. A sequence may skip numbers. */
   #number = 0;
   /** How far the cluster's clock is ahead of the local one, in milliseconds. */
@@ -26,22 +28,18 @@ export class Keys {
   acquire(name: string): Key {
     const age = Date.now() - this.#since;
     if (age < 0 || age >= SEQUENCE_USE_MS) this.#discard();
-    const inUse = this.#inUse.get(name) ?? new Set();
-    let id = this.#ids.find((one) => !inUse.has(one));
-    if (id === undefined) {
-      id = uuid(Date.now() + this.#clockOffset - SEQUENCE_BACKDATE_MS);
-      this.#ids.push(id);
-    }
-    this.#inUse.set(name, inUse.add(id));
+    const counter = this.#counters.get(name) ?? { taken: 0, free: [] };
+    if (counter.taken === 0) this.#counters.set(name, counter);
+    const index = counter.free.pop() ?? counter.taken++;
+    this.#ids[index] ??= uuid(Date.now() + this.#clockOffset - SEQUENCE_BACKDATE_MS);
     this.#number += 1;
-    return { id, number: this.#number };
+    return { id: this.#ids[index], number: this.#number, index };
   }
 
   /** The key must not be sent again. If an attempt with it is still on its way, the next number supersedes it. */
-  release(name: string, { id }: Key): void {
-    const inUse = this.#inUse.get(name);
-    inUse?.delete(id);
-    if (inUse?.size === 0) this.#inUse.delete(name);
+  release(name: string, { index }: Key): void {
+    const counter = this.#counters.get(name);
+    if (counter?.free.push(index) === counter?.taken) this.#counters.delete(name);
   }
 
   /** Adopts the `time` of a node that rejected a key's timestamp. It is ahead of all clocks if the horizon is. */

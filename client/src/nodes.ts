@@ -1,46 +1,8 @@
-/** Node selection, failover and single HTTP requests. */
+/** Node selection and failover. */
 import { QuorateError } from './errors.ts';
-import { isInteger } from './json.ts';
-import {
-  ATTEMPT_SLICES,
-  BACKOFF_MS,
-  COOLDOWN_MS,
-  GRACE_MS,
-  MAX_ATTEMPT_FACTOR,
-  MAX_BACKOFF_MS,
-  MIN_ATTEMPT_MS,
-} from './limits.ts';
-import { causeOf, isBeforeSending, withoutResending } from './runtime.ts';
-
-export interface Request {
-  readonly method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
-  /** The path, including the query string. */
-  readonly path: string;
-  readonly headers: Readonly<Record<string, string>>;
-  readonly body?: string;
-}
-
-export interface Reply {
-  /** 0 if no complete response was received. */
-  readonly status: number;
-  /** False if the request definitely never reached a node. */
-  readonly isSent: boolean;
-  readonly headers: Headers;
-  readonly text: string;
-  /** The fields of the JSON object in `text`. Empty if `text` is not a JSON object. */
-  readonly json: Readonly<Record<string, unknown>>;
-  /** The error code, if the request failed. */
-  readonly code: string;
-  /** Describes the node and its response, for error messages. */
-  readonly reason: string;
-}
-
-export interface Attempt {
-  readonly node: Node;
-  readonly timeoutMs: number;
-  /** When the whole call times out, on the `performance.now()` clock. */
-  readonly deadline: number;
-}
+import { BACKOFF_MS, COOLDOWN_MS, MAX_ATTEMPT_FACTOR, MAX_BACKOFF_MS, MIN_ATTEMPT_MS } from './limits.ts';
+import { type Attempt, Node } from './node.ts';
+import type { Reply, Request } from './reply.ts';
 
 export interface AttemptOptions {
   readonly signal?: AbortSignal | undefined;
@@ -48,32 +10,16 @@ export interface AttemptOptions {
   readonly isSingleShot?: boolean;
 }
 
-interface Node {
-  readonly url: string;
-  /** After a failure, the node is tried last until this time. 0 if the node is healthy. */
-  cooldownUntil: number;
-  /** After returning stale data, the node is tried after the healthy ones until this time. */
-  staleUntil: number;
-}
-
-/** The counter's plan is not in the node's policy file. Another node may have it. */
-export const PLAN_UNKNOWN = 'plan-unknown';
-
 export class Nodes {
   readonly #nodes: readonly Node[];
   readonly #attemptTimeoutMs: number;
-  readonly #fetch: typeof fetch;
-  /** Sent with each request. */
-  readonly #headers: Readonly<Record<string, string>>;
 
-  constructor(urls: readonly string[], attemptTimeoutMs: number, fetcher: typeof fetch, token?: string) {
+  /** Without `fetcher`, each node uses the runtime's cheapest way to send a request. */
+  constructor(urls: readonly string[], attemptTimeoutMs: number, fetcher?: typeof fetch, token?: string) {
+    const headers = token === undefined ? {} : { Authorization: `Bearer ${token}` };
     // Sort the URLs so that all clients agree on the order, however they were configured.
-    this.#nodes = [...new Set(urls.map(baseOf))]
-      .sort()
-      .map((url) => ({ url, cooldownUntil: 0, staleUntil: 0 }));
+    this.#nodes = [...new Set(urls.map(baseOf))].sort().map((url) => new Node(url, headers, fetcher));
     this.#attemptTimeoutMs = attemptTimeoutMs;
-    this.#fetch = fetcher;
-    this.#headers = token === undefined ? {} : { Authorization: `Bearer ${token}` };
   }
 
   /**
@@ -122,91 +68,10 @@ export class Nodes {
     return this.#nodes.some(({ cooldownUntil, staleUntil }) => cooldownUntil === 0 && staleUntil <= now);
   }
 
-  /**
-   * Never rejects. A network failure is returned as a Reply with status 0.
-   *
-   * @param onSlow For a request that can't fail over. It is called after the attempt's timeout, and the request keeps
-   *   waiting until the deadline, while other requests avoid the node.
-   */
-  async request(attempt: Attempt, request: Request, onSlow?: () => void): Promise<Reply> {
-    const { node, deadline } = attempt;
-    const controller = new AbortController();
-    const start = performance.now();
-    let cancel = whenTimedOut(attempt, () => {
-      if (onSlow === undefined) return controller.abort();
-      node.cooldownUntil = performance.now() + COOLDOWN_MS;
-      cancel = whenTimedOut({ ...attempt, timeoutMs: deadline - performance.now() }, () =>
-        controller.abort(),
-      );
-      onSlow();
-    });
-    try {
-      const response = await this.open(node, request, controller.signal);
-      const text = await response.text();
-      const { status, headers } = response;
-      const json = parseObject(text);
-      const detail = String(json.detail ?? text.slice(0, MAX_QUOTED_LENGTH)).trim();
-      return {
-        status,
-        isSent: true,
-        headers,
-        text,
-        json,
-        code: codeOf(headers),
-        reason: `${node.url} returned ${status}: ${detail}`,
-      };
-    } catch (error) {
-      const reason = controller.signal.aborted
-        ? `${node.url} did not respond within ${Math.round(performance.now() - start)} ms`
-        : `${node.url} could not be reached: ${causeOf(error)}`;
-      const isSent = !isBeforeSending(error);
-      return {
-        status: 0,
-        isSent,
-        headers: new Headers(),
-        text: '',
-        json: {},
-        code: 'no-response',
-        reason,
-      };
-    } finally {
-      cancel();
-    }
+  /** Sends a request on its own. Never rejects: a network failure is returned as a Reply with status 0. */
+  request(attempt: Attempt, request: Request): Promise<Reply> {
+    return attempt.node.send(attempt, { isBatchable: false, prepare: () => request });
   }
-
-  async open(node: Node, { path, ...request }: Request, signal: AbortSignal): Promise<Response> {
-    try {
-      // A redirect would turn a POST into a GET, whose response looks like that of a successful write.
-      const headers = { ...request.headers, ...this.#headers };
-      const once = request.method === 'GET' ? {} : withoutResending(request.body);
-      const init = { ...request, ...once, headers, redirect: 'manual', signal } as const;
-      const response = await this.#fetch(`${node.url}${path}`, init);
-      // A node that lacks one customer's plan still serves all others.
-      const isHealthy = response.status < 500 || codeOf(response.headers) === PLAN_UNKNOWN;
-      node.cooldownUntil = isHealthy ? 0 : performance.now() + COOLDOWN_MS;
-      if (isStale(response.headers)) node.staleUntil = performance.now() + COOLDOWN_MS;
-      return response;
-    } catch (error) {
-      node.cooldownUntil = performance.now() + COOLDOWN_MS;
-      throw error;
-    }
-  }
-}
-
-/**
- * Calls `expire` after the attempt's timeout, and returns a function that cancels it. The timeout runs in slices, so a busy
- * event loop uses up only one of them. Otherwise an overloaded client would blame the nodes, and add retries to its load.
- */
-function whenTimedOut({ timeoutMs, deadline }: Attempt, expire: () => void): () => void {
-  let timer: ReturnType<typeof setTimeout>;
-  const wait = (slices: number) => {
-    const left = deadline - performance.now();
-    // After the event loop was blocked, timers fire before responses that have already arrived are read.
-    if (slices === 0 || left <= 0) timer = setTimeout(expire, GRACE_MS);
-    else timer = setTimeout(() => wait(slices - 1), Math.min(timeoutMs / ATTEMPT_SLICES, left));
-  };
-  wait(ATTEMPT_SLICES);
-  return () => clearTimeout(timer);
 }
 
 function baseOf(text: string): string {
@@ -225,60 +90,6 @@ function hash(text: string): number {
   let value = 0x811c_9dc5;
   for (let at = 0; at < text.length; at += 1) value = Math.imul(value ^ text.charCodeAt(at), 0x0100_0193);
   return value >>> 0;
-}
-
-/** How much of a response body an error message quotes. */
-const MAX_QUOTED_LENGTH = 200;
-
-/** The error code of a response. One that doesn't come from a node, such as a proxy's error page, has none. */
-export function codeOf(headers: Headers): string {
-  return headers.get('Quorate-Error') ?? 'bad-response';
-}
-
-/** Whether a failed attempt explains a call's failure better than the earlier `code`. A dead node must not hide a missing plan. */
-export function supersedes(reply: Reply, code: string): boolean {
-  return code !== PLAN_UNKNOWN || reply.status !== 0;
-}
-
-/** Parses an integer in a successful response. */
-export function integerIn(field: unknown, { reason }: Pick<Reply, 'reason'>): bigint {
-  if (isInteger(field)) return BigInt(String(field));
-  throw new QuorateError('bad-response', `expected a value, but ${reason}`);
-}
-
-/** Milliseconds until the counter in a response expires; null if it has no TTL. */
-export function ttlOf(headers: Headers): number | null {
-  const text = headers.get('Counter-TTL-Ms');
-  return text === null ? null : Number(text);
-}
-
-/** Whether a read or a DELETE found no counter. */
-export function isMissing(headers: Headers): boolean {
-  return headers.get('Counter-Exists') === 'false';
-}
-
-/** Whether an earlier attempt with the same key decided the outcome. */
-export function isReplayed({ headers, json }: Reply): boolean {
-  return json.replayed === true || headers.get('Idempotent-Replayed') === 'true';
-}
-
-/** Whether the value comes from a node without a majority. */
-export function isStale(headers: Headers): boolean {
-  return headers.has('Counter-Stale');
-}
-
-/** Whether every other node would respond the same way, so that a retry is pointless. */
-export function isFinal(status: number): boolean {
-  return status >= 300 && status < 500 && status !== 408;
-}
-
-export function parseObject(text: string): Reply['json'] {
-  try {
-    const value: unknown = JSON.parse(text);
-    return typeof value === 'object' && value !== null ? { ...value } : {};
-  } catch {
-    return {};
-  }
 }
 
 /** Resolves early if the signal aborts. */

@@ -1,5 +1,5 @@
 /** What a successful write reports about the counter's plan. */
-import type { Reply } from './nodes.ts';
+import type { Reply } from './reply.ts';
 
 export interface Threshold {
   /** The limit's name in the `RateLimit` header, such as `month`. */

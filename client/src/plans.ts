@@ -3,7 +3,7 @@ import { type Bounds, checkOptions, type Integer, instantOf, integerOf } from '.
 import type { CalendarUnit, Checked, DurationLiteral } from './durations.ts';
 import { QuorateError } from './errors.ts';
 import { jsonReplacer } from './json.ts';
-import type { Reply } from './nodes.ts';
+import type { Reply } from './reply.ts';
 
 type LimitText<S extends string> = Checked<S, `${bigint | 'unlimited'}/${DurationLiteral | CalendarUnit}`>;
 

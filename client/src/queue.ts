@@ -1,28 +1,24 @@
-/** A FIFO queue that runs at most `concurrency` tasks at a time. */
-export class Queue {
+/** FIFO queues by name, each of which runs at most `concurrency` tasks at a time. */
+export class Queues {
   readonly #concurrency: number;
-  #running = 0;
-  readonly #waiting: (() => void)[] = [];
+  readonly #queues = new Map<string, { running: number; readonly waiting: (() => void)[] }>();
 
   constructor(concurrency: number) {
     this.#concurrency = concurrency;
   }
 
-  /** The number of running and waiting tasks. */
-  get size(): number {
-    return this.#running + this.#waiting.length;
-  }
-
-  async run<T>(task: () => Promise<T>): Promise<T> {
-    if (this.#running < this.#concurrency) this.#running += 1;
+  async run<T>(name: string, task: () => Promise<T>): Promise<T> {
+    const queue = this.#queues.get(name) ?? { running: 0, waiting: [] };
+    if (queue.running === 0) this.#queues.set(name, queue);
+    if (queue.running < this.#concurrency) queue.running += 1;
     // A finishing task hands its slot directly to the next one.
-    else await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    else await new Promise<void>((resolve) => queue.waiting.push(resolve));
     try {
       return await task();
     } finally {
-      const next = this.#waiting.shift();
-      if (next === undefined) this.#running -= 1;
-      else next();
+      const next = queue.waiting.shift();
+      if (next !== undefined) next();
+      else if (--queue.running === 0) this.#queues.delete(name);
     }
   }
 }

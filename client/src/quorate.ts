@@ -10,6 +10,7 @@ import {
   checkOptions,
   type DeleteOptions,
   durationOf,
+  hasBounds,
   type Integer,
   instantOf,
   integerOf,
@@ -39,7 +40,7 @@ import {
 import { serializable } from './json.ts';
 import { randomId } from './keys.ts';
 import { ATTEMPT_TIMEOUT_MS, MAX_TIMEOUT_MS, MIN_ATTEMPT_MS, MIN_TIMEOUT_MS, TIMEOUT_MS } from './limits.ts';
-import { integerIn, isMissing, isReplayed, Nodes, type Reply, ttlOf } from './nodes.ts';
+import { Nodes } from './nodes.ts';
 import { type Notices, noticesOf, noticesOfShare } from './notices.ts';
 import {
   type Assignment,
@@ -58,6 +59,7 @@ import {
   Reads,
   type Stock,
 } from './reads.ts';
+import { integerIn, isMissing, isReplayed, type Reply, ttlOf } from './reply.ts';
 import { NEEDS_KEYS } from './runtime.ts';
 import { type Usage, type UsageReportOptions, type UsageRow, usageOf, usageReport } from './usage.ts';
 import { STOCK, type State, VALUE, watch } from './watch.ts';
@@ -143,7 +145,7 @@ export interface QuorateOptions {
   readonly timeout?: number | undefined;
   /** How long to wait for one node before trying the next, in milliseconds. Defaults to 500. */
   readonly attemptTimeout?: number | undefined;
-  /** Replaces the global `fetch`. */
+  /** Sends all requests. By default, the client uses node:http on Node.js, and the global `fetch` for streams and elsewhere. */
   readonly fetch?: typeof fetch | undefined;
 }
 
@@ -170,9 +172,7 @@ export class Quorate {
       );
     this.#timeoutMs = timeOf('timeout', timeout, MIN_TIMEOUT_MS, MAX_TIMEOUT_MS);
     const attemptMs = timeOf('attemptTimeout', attemptTimeout, 1, MAX_TIMEOUT_MS);
-    // Browsers throw if `fetch` is called as a method of another object.
-    const fetcher = (...request: Parameters<typeof fetch>) => (given ?? fetch)(...request);
-    this.#nodes = new Nodes(nodes, attemptMs, fetcher, token);
+    this.#nodes = new Nodes(nodes, attemptMs, given, token);
     this.#writes = new Writes(this.#nodes, this.#timeoutMs);
     this.#reads = new Reads(this.#nodes, this.#timeoutMs);
     this.#holds = new Holds(this.#writes, this.#reads);
@@ -188,20 +188,25 @@ export class Quorate {
     amount: Integer = 1,
     options: AddOptions<S> = {},
   ): Promise<Added> {
-    checkOptions(options, [...BOUNDS, 'saturate', ...KEY_OPTIONS]);
+    checkOptions(options, ADD_OPTIONS);
     const parameters = parametersOf(options);
     const target = targetOf(name, 'POST', queryOf(parameters, { saturate: options.saturate }), options);
     const integer = integerOf('the amount', amount);
-    const { window: _window, expire: _expire, ...bounds } = parameters;
     // Send a negative amount on its own. Inside a sum, the node couldn't reject it for lacking `min`.
-    if (queryOf(bounds) === '' && integer >= 0n && typeof options.key !== 'string') {
+    if (!hasBounds(parameters) && integer >= 0n && typeof options.key !== 'string') {
       const { reply, later, sum } = await this.#writes.sum(target, integer);
-      const added = addedOf(reply, integerIn(reply.json.value, reply) - later, integer);
-      return Object.assign(added, noticesOfShare(reply.json, integer, later, sum));
+      const notices = noticesOfShare(reply.json, integer, later, sum);
+      return addedOf(reply, integerIn(reply.json.value, reply) - later, integer, notices);
     }
     const reply = await this.#writes.one(target, `${integer}`);
     const { value, applied = integer } = reply.json;
-    return addedOf(reply, integerIn(value, reply), integerIn(applied, reply), parameters.max);
+    return addedOf(
+      reply,
+      integerIn(value, reply),
+      integerIn(applied, reply),
+      noticesOf(reply.json),
+      parameters.max,
+    );
   }
 
   /**
@@ -533,18 +538,24 @@ export class Quorate {
 }
 brand(Quorate, 'Quorate');
 
+const ADD_OPTIONS = [...BOUNDS, 'saturate', ...KEY_OPTIONS];
 const WITH_HOLD_OPTIONS = [...HOLD_OPTIONS, 'force'];
 
-function addedOf(reply: Reply, value: bigint, applied: bigint, max?: unknown): Added {
+function addedOf(reply: Reply, value: bigint, applied: bigint, notices: Notices, max?: unknown): Added {
   const { json, headers } = reply;
+  const { remaining, limits } = allowanceOf(reply, max);
+  const { plan, overLimit, thresholds } = notices;
   return serializable({
     value,
     applied,
     slot: String(json.slot),
     ttlMs: ttlOf(headers),
     replayed: isReplayed(reply),
-    ...allowanceOf(reply, max),
-    ...noticesOf(json),
+    remaining,
+    limits,
+    plan,
+    overLimit,
+    thresholds,
   });
 }
 
@@ -557,6 +568,7 @@ function targetOf(name: string, method: Target['method'], suffix: string, option
     headers: keyHeaders(options),
     key,
     mayRepeat: typeof key === 'string',
+    isBatchable: !suffix.startsWith('/plan'),
   };
 }
 

@@ -1,19 +1,21 @@
 /** Sends reads, retrying each across the nodes until one responds. */
 import { QuorateError } from './errors.ts';
+import { SEND_ALONE, type Sender } from './exchange.ts';
 import { isInteger, serializable } from './json.ts';
-import { MAX_CALLS, MAX_REQUESTS, PAGE_SIZE } from './limits.ts';
+import { MAX_CALLS, MAX_PER_COUNTER, PAGE_SIZE } from './limits.ts';
+import { NOT_SENT } from './node.ts';
+import type { Nodes } from './nodes.ts';
+import { Queues } from './queue.ts';
 import {
   integerIn,
   isFinal,
   isMissing,
   isStale,
-  type Nodes,
   PLAN_UNKNOWN,
   type Reply,
   supersedes,
   ttlOf,
-} from './nodes.ts';
-import { Queue } from './queue.ts';
+} from './reply.ts';
 
 export interface Counter {
   readonly name: string;
@@ -80,7 +82,8 @@ export interface Quota {
 export class Reads {
   readonly #nodes: Nodes;
   readonly #timeoutMs: number;
-  readonly #queue = new Queue(MAX_REQUESTS);
+  readonly #counters = new Queues(MAX_PER_COUNTER);
+  #calls = 0;
 
   constructor(nodes: Nodes, timeoutMs: number) {
     this.#nodes = nodes;
@@ -89,18 +92,18 @@ export class Reads {
 
   /** Null if the counter doesn't exist. */
   async entry(name: string, path: string): Promise<Entry | null> {
-    const reply = await this.get(name, path);
+    const reply = await this.batched(name, path);
     const value = integerIn(reply.json.value, reply);
     return isMissing(reply.headers) ? null : serializable({ value, ttlMs: ttlOf(reply.headers) });
   }
 
   async stock(name: string, path: string): Promise<Stock> {
-    const reply = await this.get(name, path);
+    const reply = await this.batched(name, path);
     return serializable(stockIn(reply.json, reply));
   }
 
   async quota(name: string, path: string): Promise<Quota> {
-    const reply = await this.get(name, path);
+    const reply = await this.batched(name, path);
     const { plan, value, held, remaining, limits } = reply.json;
     const integer = (field: unknown) => integerIn(field, reply);
     return serializable({
@@ -171,24 +174,35 @@ export class Reads {
     }
   }
 
-  /** Throws a QuorateError unless a node responds with 200. The timeout counts from `since`, on the `performance.now()` clock. */
-  get(name: string, path: string, since = performance.now()): Promise<Reply> {
-    if (this.#queue.size >= MAX_CALLS)
-      throw new QuorateError('too-many-calls', `${MAX_CALLS} reads are already pending`);
-    const deadline = since + this.#timeoutMs;
-    return this.#queue.run(() => this.#retry(name, path, deadline));
+  /** Throws a QuorateError unless a node responds with 200. */
+  get(name: string, path: string): Promise<Reply> {
+    return this.#call(name, path, false, performance.now());
   }
 
-  async #retry(name: string, path: string, deadline: number): Promise<Reply> {
-    let reason = 'the request was queued behind others';
-    let code = 'no-response';
+  /** Like `get`, for a route that can be in a batch. The timeout counts from `since`, on the `performance.now()` clock. */
+  batched(name: string, path: string, since = performance.now()): Promise<Reply> {
+    return this.#call(name, path, true, since);
+  }
+
+  async #call(name: string, path: string, isBatchable: boolean, since: number): Promise<Reply> {
+    if (this.#calls >= MAX_CALLS)
+      throw new QuorateError('too-many-calls', `${MAX_CALLS} reads are already pending`);
+    const sender: Sender = { isBatchable, prepare: () => ({ method: 'GET', path, headers: {} }) };
+    this.#calls += 1;
+    try {
+      return await this.#counters.run(name, () => this.#retry(name, sender, since + this.#timeoutMs));
+    } finally {
+      this.#calls -= 1;
+    }
+  }
+
+  async #retry(name: string, sender: Sender, deadline: number): Promise<Reply> {
+    let { reason, code } = NOT_SENT;
     let stale: Reply | null = null;
     for await (const attempt of this.#nodes.attempts(name, deadline)) {
-      const reply = await this.#nodes.request(attempt, {
-        method: 'GET',
-        path,
-        headers: { Accept: 'application/json' },
-      });
+      let reply = SEND_ALONE;
+      while (reply === SEND_ALONE) reply = await attempt.node.send(attempt, sender);
+      if (reply === NOT_SENT) continue;
       if (reply.status === 200 && !isStale(reply.headers)) return reply;
       if (reply.status === 200) stale = reply;
       if (stale !== null && !this.#nodes.hasHealthy) return stale;

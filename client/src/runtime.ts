@@ -1,10 +1,20 @@
 /** The differences between the `fetch` of Node.js, Deno, Bun and browsers that decide whether a write may have been applied. */
 
-const { Bun, Deno, navigator } = globalThis as {
+const { Bun, Deno, navigator, process } = globalThis as {
+  readonly process?: { getBuiltinModule?(name: string): unknown };
   readonly Bun?: { readonly version: string };
   readonly Deno?: unknown;
   readonly navigator?: { readonly userAgent?: string };
 };
+
+/** Other runtimes imitate the modules of Node.js, often on top of their `fetch`. Node.js 20 has no `navigator`. */
+const IS_NODE =
+  Bun === undefined && Deno === undefined && /^Node\.js/.test(navigator?.userAgent ?? 'Node.js');
+
+/** A module of Node.js, without an import that bundlers would try to resolve. Null elsewhere, and before Node.js 20.16. */
+export function builtInModule<T>(name: string): T | null {
+  return IS_NODE ? ((process?.getBuiltinModule?.(name) as T | undefined) ?? null) : null;
+}
 
 /** A browser resends a request if a reused connection breaks, and a page can't turn that off. Only a key makes it harmless. */
 export const NEEDS_KEYS = navigator?.userAgent?.startsWith('Mozilla/') === true;
@@ -48,7 +58,7 @@ interface Failure {
   readonly errors?: readonly Failure[];
 }
 
-/** Whether an error of `fetch` proves that the request never left. A browser's errors never do. */
+/** Whether an error of `fetch` or node:http proves that the request never left. A browser's errors never do. */
 export function isBeforeSending(error: unknown): boolean {
   if (NOT_CONNECTED.some((pattern) => pattern.test(causeOf(error)))) return true;
   // Check the syscall, because EHOSTUNREACH can also occur on an open connection. A host with several addresses has one
@@ -57,7 +67,7 @@ export function isBeforeSending(error: unknown): boolean {
   return (cause.errors?.at(-1) ?? cause).syscall === 'connect';
 }
 
-/** The code of an error of `fetch`, or else its message. */
+/** The code of such an error, or else its message. */
 export function causeOf(error: unknown): string {
   const { code, message } = unwrap(error);
   return String(code ?? message);

@@ -4,7 +4,9 @@ import type { CalendarUnit } from './durations.ts';
 import { QuorateError } from './errors.ts';
 import { serializable } from './json.ts';
 import { MAX_EVENT_LENGTH, REPORT_IDLE_TIMEOUT_MS } from './limits.ts';
-import { type Attempt, codeOf, integerIn, isFinal, type Nodes, parseObject, type Reply } from './nodes.ts';
+import type { Attempt } from './node.ts';
+import type { Nodes } from './nodes.ts';
+import { codeOf, integerIn, isFinal, parseObject, type Reply } from './reply.ts';
 
 /** The usage in one calendar period under one plan. */
 export interface Period {
@@ -165,15 +167,15 @@ class Stream {
     // A report can take long to start, so only a cheap request can tell in time that the node is hung.
     const { status, reason } = await nodes.request(attempt, { method: 'GET', path: '/livez', headers: {} });
     if (status === 0) throw new Error(reason);
-    const first = await this.#get(nodes, attempt, `${path}&trailer`);
+    const first = await this.#get(attempt, `${path}&trailer`);
     if (!lacksTrailers(first.detail ?? '')) return { ...first, hasTrailer: true };
     if (!isDirect((name) => first.response.headers.get(name))) throw new Error(UNPROVABLE);
-    return { ...(await this.#get(nodes, attempt, path)), hasTrailer: false };
+    return { ...(await this.#get(attempt, path)), hasTrailer: false };
   }
 
-  async #get(nodes: Nodes, { node }: Attempt, path: string) {
+  async #get({ node }: Attempt, path: string) {
     const request = { method: 'GET', path, headers: { Accept: 'application/json' } } as const;
-    const response = await this.within(nodes.open(node, request, this.#controller.signal));
+    const response = await this.within(node.open(request, this.#controller.signal));
     if (response.status === 200 && response.headers.get('Content-Type')?.includes('ndjson'))
       return { response, detail: null };
     const { detail = 'no report' } = parseObject(await this.within(response.text()));

@@ -2,8 +2,10 @@
 import { QuorateError } from './errors.ts';
 import { serializable } from './json.ts';
 import { BACKOFF_MS, MAX_EVENT_LENGTH, WATCH_IDLE_TIMEOUT_MS } from './limits.ts';
-import { type Attempt, codeOf, isFinal, type Nodes, type Reply, sleep } from './nodes.ts';
+import type { Attempt } from './node.ts';
+import { type Nodes, sleep } from './nodes.ts';
 import type { Stock } from './reads.ts';
+import { codeOf, isFinal, type Reply } from './reply.ts';
 
 export interface State {
   readonly value: bigint;
@@ -62,7 +64,7 @@ export async function* watch<T extends State>(
     let reason = '';
     for await (const attempt of nodes.attempts(name, performance.now() + timeoutMs, { signal })) {
       try {
-        for await (const json of states(nodes, attempt, `${path}/${view.route}`, signal)) {
+        for await (const json of states(attempt, `${path}/${view.route}`, signal)) {
           const event = view.of(json);
           const state: T =
             last === null || follows(view, event, last) ? event : view.of(await latest(nodes, attempt, path));
@@ -104,7 +106,6 @@ async function latest(nodes: Nodes, attempt: Attempt, path: string): Promise<Rep
 
 /** Yields the states that one node sends, until the connection closes or stays idle for too long. */
 async function* states(
-  nodes: Nodes,
   { node, timeoutMs }: Attempt,
   path: string,
   signal?: AbortSignal,
@@ -115,7 +116,7 @@ async function* states(
   let timer = setTimeout(end, timeoutMs);
   try {
     const headers = { Accept: 'text/event-stream' };
-    const response = await nodes.open(node, { method: 'GET', path, headers }, controller.signal);
+    const response = await node.open({ method: 'GET', path, headers }, controller.signal);
     const { status, body } = response;
     const isStream = response.headers.get('Content-Type')?.startsWith('text/event-stream');
     if (isFinal(status) || (status === 200 && !isStream))

@@ -1,9 +1,9 @@
 /** One write request, and the calls that are waiting for it. */
 import { NotCounted, QuorateError, Unknown } from './errors.ts';
-import { PLAN_UNKNOWN, type Reply, type Request } from './nodes.ts';
+import { PLAN_UNKNOWN, type Reply, type Request } from './reply.ts';
 
 /** A write request without its body. */
-export interface Target extends Omit<Request, 'body'> {
+export interface Target extends Omit<Request, 'body' | 'key'> {
   /** The counter, which determines the node to try first. */
   readonly name: string;
   /**
@@ -15,6 +15,8 @@ export interface Target extends Omit<Request, 'body'> {
   readonly mayRepeat: boolean;
   /** The counter doesn't store a rejection of this request, so a delayed attempt can still succeed after one. */
   readonly forgetsRejection?: boolean;
+  /** Whether its route can be in a batch. */
+  readonly isBatchable?: boolean;
 }
 
 /** A call's part in a successful request. */

@@ -1,4 +1,4 @@
-/** Batches and sends writes, retrying each across the nodes until its outcome is known. */
+/** Sums and sends writes, retrying each across the nodes until its outcome is known. */
 
 import { allowanceOf } from './allowance.ts';
 import {
@@ -11,12 +11,15 @@ import {
   QuorateError,
   Unknown,
 } from './errors.ts';
+import { SEND_ALONE } from './exchange.ts';
 import { isInteger } from './json.ts';
 import { type Key, Keys } from './keys.ts';
-import { MAX_CALLS, MAX_DIGITS, MAX_GOVERNED, MAX_HOLDS_IN_DOUBT, MAX_REQUESTS } from './limits.ts';
-import { isFinal, isReplayed, type Nodes, type Reply, type Request, supersedes } from './nodes.ts';
-import { Queue } from './queue.ts';
+import { MAX_CALLS, MAX_DIGITS, MAX_GOVERNED, MAX_HOLDS_IN_DOUBT, MAX_PER_COUNTER } from './limits.ts';
+import { NOT_SENT } from './node.ts';
+import type { Nodes } from './nodes.ts';
+import { Queues } from './queue.ts';
 import { RecentSet } from './recent-set.ts';
+import { isFinal, isReplayed, MAY_BE_FORWARDED, type Reply, type Request, supersedes } from './reply.ts';
 import { notCounted, type Share, type Target, unknown, Write } from './write.ts';
 
 const LARGEST_SUM = 10n ** BigInt(MAX_DIGITS) - 1n;
@@ -30,8 +33,8 @@ export class Writes {
   /** Sums that have not been sent yet, by target. */
   readonly #open = new Map<string, Write>();
   /** Each target has one sum in flight at a time. */
-  readonly #sums = new Map<string, Queue>();
-  readonly #requests = new Queue(MAX_REQUESTS);
+  readonly #sums = new Queues(1);
+  readonly #counters = new Queues(MAX_PER_COUNTER);
   /** The holds for which an earlier call has left an attempt that may still place them. */
   readonly #holdsInDoubt = new RecentSet<[name: string, id: string]>(MAX_HOLDS_IN_DOUBT);
   /** The counters that responses have shown to be under a policy, which must decide on each amount separately. */
@@ -72,7 +75,7 @@ export class Writes {
   }
 
   /**
-   * Sends a write in its own request, and returns the successful response.
+   * Sends a write that is never summed with others, and returns the successful response.
    *
    * @param since When the call began, if this is not its first request. They all share one timeout.
    */
@@ -109,7 +112,7 @@ export class Writes {
   async #one(write: Write, body: string, since?: number): Promise<Reply> {
     const { reply } = await this.#call(write.target, () => {
       const share = write.join(0n, since);
-      void this.#requests.run(() => this.#send(write, () => body));
+      void this.#enqueue(write, () => this.#send(write, () => body));
       return share;
     });
     return reply;
@@ -130,12 +133,15 @@ export class Writes {
     }
   }
 
-  async #sendSum(id: string, write: Write): Promise<void> {
-    const queue = this.#sums.get(id) ?? new Queue(1);
-    this.#sums.set(id, queue);
+  /** A write without a key may stay at a slow node until its deadline, so it must not take one of its counter's slots. */
+  #enqueue({ target }: Write, task: () => Promise<void>): Promise<void> {
+    return target.key === null ? task() : this.#counters.run(target.name, task);
+  }
+
+  #sendSum(id: string, write: Write): Promise<void> {
     // A request without a key stays at a slow node, so the next sum doesn't wait for it.
     const send = (startNext: () => void) =>
-      this.#requests.run(async () => {
+      this.#enqueue(write, async () => {
         // Yield once, so that calls made in the same tick share this request.
         await null;
         if (this.#open.get(id) === write) this.#open.delete(id);
@@ -143,24 +149,33 @@ export class Writes {
         else await this.#send(write, () => `${write.sum}`, startNext);
         startNext();
       });
-    await queue.run(() => new Promise<void>(send));
-    if (queue.size === 0) this.#sums.delete(id);
+    return this.#sums.run(id, () => new Promise<void>(send));
   }
 
   async #send(write: Write, body: () => string, onSlow = () => {}): Promise<void> {
     const { target, deadline } = write;
-    const { name } = target;
+    const { name, isBatchable = false } = target;
     const isSingleShot = target.key === null;
-    let sequence: Key | null = null;
+    let sequence = null as Key | null;
     let result: Reply | Error | null = null;
-    for await (const attempt of this.#nodes.attempts(name, deadline, { isSingleShot })) {
-      if (!write.isAwaited) break;
+    // A call that times out while its attempt is queued throws NotCounted, so nothing is decided until the attempt leaves.
+    const prepare = () => {
+      if (!write.isAwaited) return null;
       // A different sum is a different request, so it needs its own key.
       if (write.seal() && target.key === undefined) sequence = this.#nextKey(name, sequence);
-      const wasInDoubt = write.isInDoubt;
       write.isInDoubt = true;
-      const request = requestOf(target, body(), sequence);
-      const reply = await this.#nodes.request(attempt, request, isSingleShot ? onSlow : undefined);
+      return requestOf(target, body(), sequence);
+    };
+    const sender = { isBatchable, prepare, onSlow: isSingleShot ? onSlow : undefined };
+    for await (const attempt of this.#nodes.attempts(name, deadline, { isSingleShot })) {
+      if (!write.isAwaited) break;
+      const wasInDoubt = write.isInDoubt;
+      let reply = SEND_ALONE;
+      while (reply === SEND_ALONE) {
+        write.isInDoubt = wasInDoubt;
+        reply = await attempt.node.send(attempt, sender);
+      }
+      if (reply === NOT_SENT) continue;
       if (reply.json.plan !== undefined) this.#governed.add(name);
       result = resultOf(target, reply, wasInDoubt);
       if (result !== null) break;
@@ -192,10 +207,9 @@ export class Writes {
 
 const SEQUENCE_REJECTED = ['key-ahead', 'key-too-old', 'key-superseded'];
 
-function requestOf({ method, path, headers }: Target, body: string, key: Key | null): Request {
-  const sequence = key === null ? {} : { 'Idempotency-Key': `"${key.id}/${key.number}"` };
-  const request = { method, path, headers: { Accept: 'application/json', ...headers, ...sequence } };
-  return body === '' ? request : { ...request, body };
+function requestOf({ method, path, headers, key }: Target, body: string, sequence: Key | null): Request {
+  const own = 'Idempotency-Key' in headers ? (key as string) : undefined;
+  return { method, path, headers, body, key: sequence === null ? own : `${sequence.id}/${sequence.number}` };
 }
 
 const MISMATCHES = ['key-reused', 'hold-mismatch', 'grant-mismatch', 'resize-superseded'];
@@ -207,11 +221,12 @@ const NOT_BOUNDS = ['hold-not-found', 'too-many-holds', 'request-aborted', 'ttl-
  * Responses from a proxy have no Counter-Outcome header.
  */
 function resultOf(target: Target, reply: Reply, wasInDoubt: boolean): Reply | Error | null {
-  const { status, code, headers, json, reason } = reply;
+  const { status, headers, json } = reply;
   const outcome = headers.get('Counter-Outcome');
   const hasResult =
     isInteger(json.value ?? json.left) || Array.isArray(json.counters) || 'assignment' in json;
   if (status === 200) return outcome !== null && hasResult ? reply : null;
+  const { code, reason } = reply;
   const detail = String(json.detail ?? reason);
   if (code === 'hold-ended') return new HoldEnded(detail, json.holdStatus as HoldStatus);
   if (MISMATCHES.includes(code)) return new Mismatch(code, detail);
@@ -263,5 +278,3 @@ function mayBeApplied({ status, code, isSent, headers }: Reply): boolean {
 const NOT_TRIED = [401, 403, 408, 503];
 /** These depend on the node's policies, which may have been different for an earlier attempt. */
 const RULED_OUT = ['bad-request', 'no-policy', 'policy-conflict'];
-/** A proxy can time out or cancel a request that it has forwarded, or strip the headers of a node's response. */
-const MAY_BE_FORWARDED = [408, 409, 499];

@@ -7,8 +7,9 @@ const cluster = await ProcessCluster.start(3);
 test.after.always(() => cluster.dispose());
 
 async function check(t: ExecutionContext, seed: number) {
-  const { outcomes, violations } = await runRound(cluster, seed);
+  const { outcomes, violations, batches } = await runRound(cluster, seed);
   t.deepEqual(violations, [], `npm run client-checker -- --rounds 1 --seed ${seed}`);
+  t.true(batches > 0);
   return outcomes;
 }
 

@@ -57,7 +57,8 @@ test('a read fails over to another node, but fails immediately on a permanent er
 
 slowTest('the numbers of reads in flight and of pending reads are limited', async (t) => {
   let [inFlight, peak] = [0, 0];
-  const quorate = await clientOf(t, (_, response) => {
+  const quorate = await clientOf(t, ({ method }, response) => {
+    if (method === 'POST') return response.writeHead(404).end();
     inFlight += 1;
     peak = Math.max(peak, inFlight);
     setImmediate(() => {

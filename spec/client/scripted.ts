@@ -15,36 +15,66 @@ export interface Sent {
 
 export type Responder = (sent: Sent) => Response | Promise<Response>;
 
-/** Calls `respond` for each request. */
-export function scripted(
-  respond: Responder,
-  options: Partial<QuorateOptions> = {},
-): { readonly quorate: Quorate; readonly sent: Sent[] } {
+interface Batched {
+  readonly method: string;
+  readonly path: string;
+  readonly body?: string;
+  readonly key?: string;
+}
+
+/** Calls `respond` for each request, including each one in a batch. `sizes` has the number of them in each HTTP request. */
+export function scripted(respond: Responder, options: Partial<QuorateOptions> = {}) {
   const sent: Sent[] = [];
+  const sizes: number[] = [];
+  const serve = async (url: string, method: string | undefined, key: string, body: unknown) => {
+    const [, id = '', number] = /^"([0-9a-f-]{36})\/([0-9]+)"$/.exec(key) ?? [];
+    const timestamp = Number.parseInt(id.replace('-', '').slice(0, 12), 16);
+    const one = { url, method, key, body: String(body), id, number: Number(number), timestamp };
+    sent.push(one);
+    return Promise.resolve(one).then(respond);
+  };
   const quorate = new Quorate({
     nodes: ['http://a', 'http://b', 'http://c'],
     ...options,
-    fetch: (url, { method, headers, body, signal } = {}) => {
-      const key = new Headers(headers).get('Idempotency-Key') ?? '';
-      const [, id = '', number] = /^"([0-9a-f-]{36})\/([0-9]+)"$/.exec(key) ?? [];
-      const timestamp = Number.parseInt(id.replace('-', '').slice(0, 12), 16);
-      const one = {
-        url: String(url),
-        method,
-        key,
-        body: String(body),
-        id,
-        number: Number(number),
-        timestamp,
-      };
-      sent.push(one);
-      return new Promise((resolve, reject) => {
+    fetch: (url, { method, headers, body, signal } = {}) =>
+      new Promise((resolve, reject) => {
         signal?.addEventListener('abort', () => reject(signal.reason));
-        Promise.resolve(one).then(respond).then(resolve, reject);
-      });
+        const { origin, pathname } = new URL(String(url));
+        const batch: Batched[] | null =
+          pathname === '/counters/batch' ? JSON.parse(String(body)).requests : null;
+        sizes.push(batch?.length ?? 1);
+        const response =
+          batch === null
+            ? serve(String(url), method, new Headers(headers).get('Idempotency-Key') ?? '', body)
+            : linesOf(
+                batch.map((one) =>
+                  serve(origin + one.path, one.method, one.key ? `"${one.key}"` : '', one.body),
+                ),
+              );
+        response.then(resolve, reject);
+      }),
+  });
+  return { quorate, sent, sizes };
+}
+
+/** Streams the responses as a node does, so not even the head is sent before the first of them. */
+async function linesOf(responses: readonly Promise<Response>[]): Promise<Response> {
+  await Promise.race(responses);
+  const lines = new ReadableStream({
+    async start(controller) {
+      const send = async (pending: Promise<Response>, index: number) => {
+        const response = await pending;
+        const [outcome, code] = ['Counter-Outcome', 'Quorate-Error'].map((name) =>
+          response.headers.get(name),
+        );
+        const line = { index, status: response.status, outcome, headers: { 'Quorate-Error': code } };
+        controller.enqueue(Buffer.from(`${JSON.stringify({ ...line, body: await response.json() })}\n`));
+      };
+      await Promise.all(responses.map(send));
+      controller.close();
     },
   });
-  return { quorate, sent };
+  return new Response(lines, { headers: { 'Content-Type': 'application/x-ndjson' } });
 }
 
 export const counted: Responder = () =>

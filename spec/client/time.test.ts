@@ -1,10 +1,19 @@
 /** Timeouts and retries, tested with a fake clock that advances only when nothing else can run. */
 import { mock } from 'node:test';
 import test from 'ava';
-import type { Reply } from '../../client/src/nodes.ts';
-import { HoldEnded, NotCounted, Unknown } from '../../client/src/quorate.ts';
+import { HoldEnded, NotCounted, Quorate, Unknown } from '../../client/src/quorate.ts';
+import type { Reply } from '../../client/src/reply.ts';
 import { Write } from '../../client/src/write.ts';
-import { counted, failed, problem, type Responder, rejected, scripted, silent } from './scripted.ts';
+import {
+  counted,
+  failed,
+  problem,
+  type Responder,
+  rejected,
+  type Sent,
+  scripted,
+  silent,
+} from './scripted.ts';
 
 let now = 0;
 mock.timers.enable({ apis: ['setTimeout'] });
@@ -313,5 +322,57 @@ test.serial(
     );
     t.like(await t.throwsAsync(later(work), { instanceOf: HoldEnded }), { status: 'voided' });
     t.is(now - from, 400);
+  },
+);
+
+test.serial(
+  'a lone call is sent without a timer, and others wait only briefly behind a frozen node',
+  async (t) => {
+    const { quorate, sizes } = scripted(silent, { nodes: ['http://a'], timeout: 400 });
+    const calls: Promise<unknown>[] = [];
+    for (const name of 'abcde') {
+      calls.push(t.throwsAsync(quorate.add(name), { instanceOf: Unknown }));
+      await new Promise(setImmediate);
+    }
+    t.deepEqual(sizes, [1, 1]);
+    pass(20);
+    t.deepEqual(sizes, [1, 1, 3]);
+    await later(Promise.all(calls));
+  },
+);
+
+test.serial(
+  'a call that times out while it waits for a batch throws NotCounted, and is never sent',
+  async (t) => {
+    const { quorate, sent } = scripted(silent, { nodes: ['http://a'], timeout: 400 });
+    const calls = Array.from({ length: 600 }, (_, at) => quorate.add(`c${at}`).catch(({ name }) => name));
+    t.deepEqual(await later(Promise.all(calls)), [
+      ...Array(512).fill('Unknown'),
+      ...Array(88).fill('NotCounted'),
+    ]);
+    await later(new Promise((resolve) => setTimeout(resolve, 100)));
+    t.is(sent.length, 512);
+  },
+);
+
+test.serial(
+  'calls go alone to a node without batches, even without a key, until it has been upgraded',
+  async (t) => {
+    const paths: string[] = [];
+    const fetch = async (url: unknown) => {
+      paths.push(new URL(String(url)).pathname);
+      return (paths.at(-1) === '/counters/batch' ? problem(404, 'not-found', 'not-counted') : counted)(
+        {} as Sent,
+      );
+    };
+    const quorate = new Quorate({ nodes: ['http://a'], fetch });
+    const pathsOfTwo = async () => {
+      await later(Promise.all([quorate.add('a', 1, { key: null }), quorate.add('b')]));
+      return paths.splice(0).sort();
+    };
+    t.deepEqual(await pathsOfTwo(), ['/counter/a', '/counter/b', '/counters/batch']);
+    t.deepEqual(await pathsOfTwo(), ['/counter/a', '/counter/b']);
+    pass(5_000);
+    t.true((await pathsOfTwo()).includes('/counters/batch'));
   },
 );

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { Nodes } from '../../client/src/nodes.ts';
+import { Node } from '../../client/src/node.ts';
 import { NotCounted, Quorate, QuorateError, Unknown } from '../../client/src/quorate.ts';
 import { Authenticator } from '../../src/auth/authenticator.ts';
 import { tokensOf } from '../auth/access.ts';
@@ -49,12 +49,19 @@ test('a write is known not to be applied if no connection was made or the certif
     [{ code: 'ECONNRESET' }, true],
   ] as const;
   for (const [cause, isSent] of cases) {
-    const nodes = new Nodes([], 1_000, () => Promise.reject(new TypeError('fetch failed', { cause })));
+    const node = new Node('https://a', {}, () => Promise.reject(new TypeError('fetch failed', { cause })));
     const attempt = {
-      node: { url: 'https://a', cooldownUntil: 0, staleUntil: 0 },
+      node,
       timeoutMs: 1_000,
       deadline: Infinity,
     };
-    t.like(await nodes.request(attempt, { method: 'POST', path: '/', headers: {} }), { isSent }, cause.code);
+    t.like(
+      await node.send(attempt, {
+        isBatchable: false,
+        prepare: () => ({ method: 'POST', path: '/', headers: {} }),
+      }),
+      { isSent },
+      cause.code,
+    );
   }
 });

@@ -3,6 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
+import { Quorate } from '../../client/src/quorate.ts';
 import { checkOut, hasCommit, PREVIOUS_RELEASE } from '../check-out.ts';
 import { quorate } from '../cli/quorate.ts';
 import { chargeBoth, type Keyed, KeyedLoad, PLAN, settle } from './keyed-load.ts';
@@ -87,6 +88,29 @@ async function bill(t: ExecutionContext, nodes: readonly NodeProcess[], round: n
   return JSON.parse(body).used;
 }
 
+/**
+ * Makes concurrent calls through one URL that rotates among `nodes`, and loses the first response, so that a batch is retried
+ * at the next node. Returns the status of the first batch, and the values.
+ */
+async function addThroughProxy(nodes: readonly NodeProcess[], name: string): Promise<string> {
+  const statuses: number[] = [];
+  let count = 0;
+  const proxy: typeof fetch = async (url, request) => {
+    const response = await fetch(
+      String(url).replace('http://proxy', `${nodes[count++ % nodes.length]?.url}`),
+      request,
+    );
+    if (statuses.push(response.status) > 1 || response.status !== 200) return response;
+    await response.text();
+    return new Response('the proxy timed out', { status: 504 });
+  };
+  const client = new Quorate({ nodes: ['http://proxy'], timeout: 60_000, fetch: proxy });
+  const added = await Promise.all(
+    [undefined, undefined, 'é'].map((key) => client.add(name, 1, { max: 9, key })),
+  );
+  return `${statuses[0]}: ${added.map(({ value }) => value).sort()} of ${await client.consistentValue(name)}`;
+}
+
 /** The data directory of a stopped node passes the check, and has the assignment and the history. */
 async function checkOffline(t: ExecutionContext, cluster: ProcessCluster, node: NodeProcess): Promise<void> {
   t.is(await node.stop('SIGTERM'), 0);
@@ -140,6 +164,7 @@ withRelease('a rolling upgrade keeps serving, and keeps all data (needs the git 
 
   await awaitVersion(nodes, '1.1');
   let placed = await order(t, nodes, 0);
+  t.is(await addThroughProxy(nodes, 'proxied'), '404: 1,2,3 of 3');
   t.is(await retry(first(), 'PUT /counter/stock/holds/cart?max=10&ttl=1h', '4', 'hold'), '200 0');
   t.is(await retry(first(), 'PUT /counter/session?ttl=1h', '7', 'set'), '200 7');
   t.is(await outcomes(first(), 'old'), '200');
@@ -164,6 +189,7 @@ withRelease('a rolling upgrade keeps serving, and keeps all data (needs the git 
     await upgraded.ready();
     t.regex(`${(await upgraded.request('POST', '/counter/plain', '1')).status}`, /^20[02]$/);
     placed = await order(t, nodes, placed);
+    t.is(await addThroughProxy(nodes, `proxied ${index}`), '200: 1,2,3 of 3');
     t.is(await bill(t, nodes, index), `${3 * (index + 1)}`);
     t.is(await retry(upgraded, 'PUT /counter/brief?ttl=1ms', '1', `brief ${index}`), '200 1');
   }

@@ -232,6 +232,7 @@ function rejecting(type: Rejection): Result {
 
 /** Requests to send in addition to the document's examples and the `DAMAGED` ones. */
 const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
+  'POST /counters/batch': [{ headers: { Origin: 'https://other.example' } }],
   'PATCH /counter/{name}/plan': PLAN_WRITES,
   'PUT /counter/{name}/plan': PLAN_WRITES,
   'GET /counter/{name}/plan': PLAN_ERRORS,

@@ -109,7 +109,8 @@ test('every route enforces the permission in its record', async (t) => {
         .status;
     };
     t.is((await statusWith('wrong')) === (isForwarded ? 403 : 401), permission !== 'public', path);
-    for (const token of lacking[permission])
+    // Each request in a batch has its own status, which batched-requests.test.ts checks.
+    for (const token of path === '/counters/batch' ? [] : lacking[permission])
       t.is(await statusWith(token), 403, `${token}: ${method} ${path}`);
     if (isWrite(route)) t.true(['add', 'assign', 'admin'].includes(permission), path);
   }

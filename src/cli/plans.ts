@@ -1,5 +1,5 @@
 /** `quorate plan set`, `show` and `clear`. */
-import { PLAN_UNKNOWN } from '../../client/src/nodes.ts';
+
 import {
   type Assignment,
   type Period,
@@ -8,6 +8,7 @@ import {
   type Quota,
   type Usage,
 } from '../../client/src/quorate.ts';
+import { PLAN_UNKNOWN } from '../../client/src/reply.ts';
 import { digits, duration } from '../../dashboard/format.ts';
 import {
   factsOf,

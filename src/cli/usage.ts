@@ -1,7 +1,7 @@
 /** `quorate usage`: shows one counter's periods, or writes a report for a prefix. */
 
 import { createHash } from 'node:crypto';
-import { parseObject } from '../../client/src/nodes.ts';
+import { parseObject } from '../../client/src/reply.ts';
 import { isDirect, lacksTrailers, UNPROVABLE } from '../../client/src/usage.ts';
 import { MAX_BACKUP_LINE_BYTES } from '../limits.ts';
 import { download, writeOutput } from './export.ts';

@@ -12,7 +12,7 @@ import { Metrics } from '../statistics/metrics.ts';
 import { SnapshotAbortedError } from '../store/errors.ts';
 import { requireClient } from './authorization.ts';
 import { allowOrigins, allowsHost, type BrowserOptions, guardAgainstPages } from './browsers.ts';
-import { dispatch, dispatchFast, failedRequest, headOf } from './dispatch.ts';
+import { dispatch, dispatchBatched, dispatchFast, failedRequest, headOf } from './dispatch.ts';
 import { isDisconnect, type OnError } from './errors.ts';
 import { DOCUMENT } from './openapi/document.ts';
 import { parseQuery } from './query.ts';
@@ -70,6 +70,7 @@ export function createHandler(options: AppOptions): Handler {
     agent,
     certificateExpiry,
     document: DOCUMENT,
+    serveBatched: (client, parse, done) => dispatchBatched(app, client, parse, done, onError),
   };
   const browsers = { service, origins, hosts, requiresToken: authenticator.requiresToken };
   return {

@@ -12,11 +12,19 @@ import { invalid, type OnError, outcomeOfError, rejection, responseTo } from './
 import { digitsOf, isJson, parseObject, writeFormat } from './json.ts';
 import { type Arguments, NO_ARGUMENTS, parseQuery } from './query.ts';
 import { defaultTo, type Form, type HttpResponse, type Respond, withOutcome } from './response.ts';
-import { type App, type Call, type FastRoute, isWrite, type RawRequest, type Route } from './route.ts';
-import { matchOf } from './router.ts';
+import {
+  type App,
+  type BatchedRequest,
+  type Call,
+  type FastRoute,
+  isWrite,
+  type RawRequest,
+  type Route,
+} from './route.ts';
+import { batchableAt, matchOf } from './router.ts';
 import { hasKey, rejectRepeatedKeys } from './routes/keys.ts';
 import { decodeName, isCounterPath, isRead, type RequestTarget, splitTarget, targetOf } from './target.ts';
-import { readBody } from './wire/body.ts';
+import { readBody, tooLarge } from './wire/body.ts';
 
 /** A request's credentials for this node. In a gateway's request, the Authorization header is the end user's. */
 export function authorizationOf(route: Route | undefined, headers: IncomingHttpHeaders): string | undefined {
@@ -116,6 +124,30 @@ export function dispatchFast(
     const response = failedRequest(error, head, onError);
     route.onProblem?.(app, response);
     done(response);
+  }
+}
+
+/** The head of a batched request that can't be parsed. It may have been meant as a write, so its response has an outcome. */
+const UNPARSED: Head = { route: undefined, method: 'POST', path: '/counters', query: '', headers: {} };
+
+/** Serves a request of a batch, whose `client` is already authenticated. Never throws. */
+export function dispatchBatched(
+  app: App,
+  client: Client,
+  parse: () => BatchedRequest,
+  done: Respond,
+  onError: OnError,
+): void {
+  let head = UNPARSED;
+  try {
+    const { method, url, headers, body } = parse();
+    const { path, query } = targetOf(url);
+    const { route, segments } = batchableAt(method, path);
+    head = { route, method, path, query, headers };
+    if (body.length > MAX_INCREMENT_BODY) throw tooLarge(MAX_INCREMENT_BODY);
+    serve(app, client, { route, segments, query, fields: { headers, valuesOf: () => [] }, body }, done);
+  } catch (error) {
+    done(failedRequest(error, head, onError));
   }
 }
 

@@ -98,6 +98,17 @@ export interface App extends Api {
   readonly certificateExpiry: () => Date | null;
   /** The OpenAPI document. A route can't import it, because it is built from the routes. */
   readonly document: object;
+  /** Serves one request of a batch through its own route. Never throws: an error of `parse` becomes the response too. */
+  readonly serveBatched: (client: Client, parse: () => BatchedRequest, done: Respond) => void;
+}
+
+/** A request in the body of `POST /counters/batch`. Its strings have one character per byte. */
+export interface BatchedRequest {
+  readonly method: string;
+  /** The path and the query. */
+  readonly url: string;
+  readonly headers: IncomingHttpHeaders;
+  readonly body: string;
 }
 
 export interface HeaderFields {

@@ -3,9 +3,9 @@
 import type { IncomingMessage } from 'node:http';
 import Router, { type Layer } from '@koa/router';
 import { quote } from '../observe/quote.ts';
-import { HttpProblem } from './errors.ts';
+import { HttpProblem, rejection } from './errors.ts';
 import type { HttpResponse } from './response.ts';
-import { PLACEHOLDER, patternOf, type RawRequest, type Route } from './route.ts';
+import { type FastRoute, PLACEHOLDER, patternOf, type RawRequest, type Route } from './route.ts';
 import { ROUTES } from './routes/table.ts';
 import { isCounterPath, splitTarget } from './target.ts';
 
@@ -44,6 +44,20 @@ export function matchOf(request: IncomingMessage): Pick<RawRequest, 'route' | 's
       return { route, segments: layer.captures(path) };
   }
   return null;
+}
+
+/** A route of a counter can be in a batch if its handler needs no connection of its own. */
+const BATCHABLE = ROUTES.filter((route) => 'serve' in route)
+  .filter(({ path }) => isCounterPath(path))
+  .map((route) => ({ route, pattern: new RegExp(`^${patternOf(route.path, '[^/]+', '[^/]*')}$`) }));
+
+/** Routes a request of a batch. Throws an HttpProblem if it can't be in one. */
+export function batchableAt(method: string, path: string): Pick<RawRequest<FastRoute>, 'route' | 'segments'> {
+  for (const { route, pattern } of BATCHABLE) {
+    const match = route.method === method ? pattern.exec(path) : null;
+    if (match !== null) return { route, segments: match.slice(1) };
+  }
+  throw rejection('not-found', `a batch has no route for ${quote(method)} ${quote(path)}`);
 }
 
 /** The routes of a path, with any method. */

@@ -25,9 +25,9 @@ for (const signal of ['SIGINT', 'SIGTERM'])
 const counts = new Map<string, number>();
 try {
   for (let next = seed; next < seed + rounds; next += 1) {
-    const { outcomes, violations } = await runRound(cluster, next, Client);
+    const { outcomes, violations, batches } = await runRound(cluster, next, Client);
     console.log(
-      `seed ${next} (${nodeFaultOf(next)}): ${outcomes.length} calls, ${violations.length} violations`,
+      `seed ${next} (${nodeFaultOf(next)}): ${outcomes.length} calls, ${batches} batches, ${violations.length} violations`,
     );
     for (const violation of violations) console.log(`  ${violation}`);
     for (const outcome of outcomes) counts.set(outcome, (counts.get(outcome) ?? 0) + 1);

@@ -2,12 +2,39 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { SeededRandom } from '../../history/random.ts';
 
-const FAULTS = ['request lost', 'response lost', 'delayed', 'stuck', 'throttled'] as const;
+const FAULTS = [
+  'request lost',
+  'response lost',
+  'delayed',
+  'stuck',
+  'throttled',
+  'cut off',
+  'old node',
+] as const;
 const MAX_DELAY_MS = 500;
+
+/** Only a request with a key or a hold's ID is safe to duplicate. */
+const HAS_HOLD = /\/holds\/|hold=/;
+/** What version 1.1 responds to a batch. */
+const NOT_FOUND = {
+  status: 404,
+  headers: { 'Quorate-Error': 'not-found', 'Counter-Outcome': 'not-counted' },
+};
+
+const batchIn = ({ body }: RequestInit): { readonly path: string; readonly key?: string }[] =>
+  JSON.parse(String(body)).requests;
+
+/** A proxy can end a broken response as if it were whole. */
+async function cutOff(response: Response, random: SeededRandom): Promise<Response> {
+  const text = await response.text();
+  return new Response(text.slice(0, random.below(text.length)), response);
+}
 
 export class Network {
   /** While this is set, connections are refused. */
   isDown = false;
+  /** How many batches the client has sent. */
+  batches = 0;
   readonly #random: SeededRandom;
   #faultRate: number;
   readonly #healed = Promise.withResolvers<void>();
@@ -21,10 +48,12 @@ export class Network {
   readonly fetch: typeof fetch = async (url, { signal, ...request } = {}) => {
     if (this.isDown) throw new TypeError('fetch failed', { cause: { code: 'ECONNREFUSED' } });
     const random = this.#random;
+    const batch = String(url).endsWith('/counters/batch') ? batchIn(request) : null;
+    if (batch !== null) this.batches += 1;
     // A request that has left the client arrives even if the client gives up on it.
-    const deliver = (after?: Promise<void>) => {
+    const deliver = (after?: Promise<void>, body = request.body ?? null) => {
       const response = Promise.resolve(after).then(async () => {
-        const received = await fetch(url, request);
+        const received = await fetch(url, { ...request, body });
         return new Response(await received.text(), received);
       });
       this.#inFlight.push(response.catch(() => {}));
@@ -36,12 +65,18 @@ export class Network {
 
     const fault = random.pick(FAULTS);
     if (fault === 'throttled') return new Response('a proxy turned the request away', { status: 429 });
+    if (fault === 'old node' && batch !== null) return new Response('no such path', NOT_FOUND);
+    if (fault === 'cut off' && batch !== null)
+      return Promise.race([deliver().then((whole) => cutOff(whole, random)), aborted()]);
     if (fault === 'response lost') void deliver();
     if (fault === 'delayed') void deliver(pause(random.below(MAX_DELAY_MS)));
     if (fault === 'stuck') void deliver(this.#healed.promise);
-    const isIdempotent =
-      new Headers(request.headers).has('Idempotency-Key') || /\/holds\/|hold=/.test(String(url));
-    if (isIdempotent && random.chance(0.3)) void deliver(this.#healed.promise);
+    if (random.chance(0.3)) {
+      const requests = batch?.filter(({ key, path }) => key !== undefined || HAS_HOLD.test(path)) ?? [];
+      if (requests.length > 0) void deliver(this.#healed.promise, JSON.stringify({ requests }));
+      if (new Headers(request.headers).has('Idempotency-Key') || HAS_HOLD.test(String(url)))
+        void deliver(this.#healed.promise);
+    }
     if (random.chance(0.3)) return aborted();
     if (random.chance(0.3)) return new Response('a proxy timed out', { status: random.pick([408, 504]) });
     throw new TypeError('fetch failed', { cause: { code: 'ECONNRESET' } });

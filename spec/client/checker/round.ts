@@ -22,12 +22,16 @@ const GROUPS: readonly {
   readonly kinds: readonly Kind[];
   readonly faultRate: number;
   readonly hasOutage?: true;
+  /** Starts the calls in this many bursts, so that they share batches. */
+  readonly bursts?: number;
 }[] = [
   { kinds: ['merged add', 'merged add without a key'], faultRate: 0, hasOutage: true },
   { kinds: ['merged add'], faultRate: 0.3, hasOutage: true },
   { kinds: ['hold', 'withHolds'], faultRate: 0.4 },
   { kinds: KINDS, faultRate: 0.1 },
   { kinds: KINDS, faultRate: 0.4, hasOutage: true },
+  { kinds: ['bounded add', 'keyed add'], faultRate: 0.5, hasOutage: true, bursts: 6 },
+  { kinds: KINDS, faultRate: 0.3, hasOutage: true, bursts: 3 },
 ];
 
 const NODE_FAULTS = ['none', 'pause one', 'pause two', 'kill one', 'kill two'] as const;
@@ -39,6 +43,8 @@ export interface Report {
   /** Each call's kind and outcome, such as `hold: OutOfBounds`. */
   readonly outcomes: readonly string[];
   readonly violations: readonly string[];
+  /** How many batches the clients have sent. */
+  readonly batches: number;
 }
 
 /** The seed determines the calls and the schedule of faults, but not the timing of the nodes. Use it once per cluster. */
@@ -48,10 +54,11 @@ export async function runRound(cluster: ProcessCluster, seed: number, Client = Q
   const nodes = cluster.nodes.map(({ url }) => url);
   const reliable = new Quorate({ nodes, timeout: 60_000 });
   const recovered = disturbNodes(cluster, nodeFaultOf(seed), fork());
-  const groups = GROUPS.map(async ({ kinds, faultRate, hasOutage }, group) => {
+  const groups = GROUPS.map(async ({ kinds, faultRate, hasOutage, bursts }, group) => {
     const network = new Network(fork(), faultRate);
     const quorate = new Client({ nodes, ...TIMEOUTS, fetch: network.fetch });
     const shared = [`${seed}-${group}-a`, `${seed}-${group}-b`] as const;
+    const starts = Array.from({ length: bursts ?? CALLS_PER_GROUP }, () => pause(random.below(CALLING_MS)));
     const calls = Array.from({ length: CALLS_PER_GROUP }, async (_, digit) => {
       const kind = random.pick(kinds);
       const context = {
@@ -61,7 +68,7 @@ export async function runRound(cluster: ProcessCluster, seed: number, Client = Q
         own: `${seed}-${group}-${digit}`,
         unit: 8n ** BigInt(digit),
       };
-      await pause(random.below(CALLING_MS));
+      await starts[digit % starts.length];
       const claim: Claim = await CALLS[kind](context);
       return { kind, claim };
     });
@@ -72,12 +79,13 @@ export async function runRound(cluster: ProcessCluster, seed: number, Client = Q
       fill(reliable, shared[0], fork()),
     ]);
     await network.heal();
-    return check(reliable, shared, await Promise.all(calls));
+    return { ...(await check(reliable, shared, await Promise.all(calls))), batches: network.batches };
   });
   const reports = await Promise.all(groups);
   return {
     outcomes: reports.flatMap(({ outcomes }) => outcomes),
     violations: reports.flatMap(({ violations }) => violations),
+    batches: reports.reduce((sum, { batches }) => sum + batches, 0),
   };
 }
 
@@ -119,7 +127,7 @@ async function check(
   quorate: Quorate,
   shared: readonly string[],
   calls: readonly { readonly kind: Kind; readonly claim: Claim }[],
-): Promise<Report> {
+): Promise<Omit<Report, 'batches'>> {
   const claims = await Promise.all(calls.map(({ claim }) => claim.settle?.(quorate) ?? claim));
   const outcomes = claims.map(({ outcome }, digit) => `${calls[digit]?.kind}: ${outcome}`);
   const violations: string[] = [];

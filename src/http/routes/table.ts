@@ -2,6 +2,7 @@
 import type { Route } from '../route.ts';
 import { activityRoutes } from './activity.ts';
 import { backupRoutes } from './backups.ts';
+import { batchedRequestsRoute } from './batched-requests.ts';
 import { batchRoutes } from './batches.ts';
 import { configRoutes } from './config.ts';
 import { counterRoutes } from './counters.ts';
@@ -17,7 +18,7 @@ import { usageRoutes } from './usage.ts';
 
 /** By section of the API reference. */
 export const SECTIONS: Readonly<Record<string, readonly Route[]>> = {
-  Counters: [...counterRoutes, ...batchRoutes, ...listRoutes],
+  Counters: [...counterRoutes, ...batchRoutes, batchedRequestsRoute, ...listRoutes],
   Holds: holdRoutes,
   Plans: planRoutes,
   Credits: creditRoutes,

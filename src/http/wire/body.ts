@@ -64,6 +64,6 @@ function collect(request: IncomingMessage, maxBytes: number, timeoutMs: number):
   });
 }
 
-function tooLarge(maxBytes: number): HttpProblem {
+export function tooLarge(maxBytes: number): HttpProblem {
   return new HttpProblem('body-too-large', `the body may have at most ${maxBytes} bytes`);
 }

@@ -1,0 +1,238 @@
+/** One HTTP request, which carries either one attempt or a batch of them. Each attempt has its own timeout and reply. */
+import { ATTEMPT_SLICES, GRACE_MS, MAX_EVENT_LENGTH } from './limits.ts';
+import {
+  isFinal,
+  MAY_BE_FORWARDED,
+  NO_HEADERS,
+  noReply,
+  parseObject,
+  Reply,
+  type ReplyHeaders,
+  type Request,
+} from './reply.ts';
+import { causeOf, isBeforeSending } from './runtime.ts';
+import type { Receiver, Transport } from './transport.ts';
+
+/** What a call wants to send. */
+export interface Sender {
+  /** Cleared after a batch has timed out as a whole, because a proxy may be holding it back for one slow request. */
+  isBatchable: boolean;
+  /** Called right before the request is sent, which may be never. Returns null if the call has ended while it was queued. */
+  prepare(): Request | null;
+  /** For a request that can't fail over. It is called after the attempt's timeout, and the request keeps waiting until the deadline. */
+  readonly onSlow?: (() => void) | undefined;
+}
+
+/** An attempt that is being sent. */
+export interface Item {
+  readonly request: Request;
+  readonly timeoutMs: number;
+  /** When the whole call times out, on the `performance.now()` clock. */
+  readonly deadline: number;
+  readonly sender: Sender;
+  readonly resolve: (reply: Reply) => void;
+}
+
+/** The node, as an exchange sees it. */
+export interface Destination {
+  readonly url: string;
+  /** Sent with each request. */
+  readonly headers: Request['headers'];
+  readonly transport: Transport;
+  /** Called for each reply. */
+  observe(status: number, headers: ReplyHeaders): void;
+  /** Called when an attempt times out. `isSilent` means that no other attempt in its request has a reply either. */
+  timedOut(isSilent: boolean): void;
+  /** Called when `exchange.load` has fallen. */
+  relieved(exchange: Exchange): void;
+  /** Called when a batch was turned away as a whole. */
+  rejectedBatch(): void;
+}
+
+/** The reply to each attempt of a batch that was turned away as a whole. None of them was tried. */
+export const SEND_ALONE = noReply('the node does not accept batches', false);
+
+/** An element of `requests` in the body of `POST /counters/batch`. */
+function fieldsOf({ method, path, body, key, headers }: Request): object {
+  return { method, path, body, key, retention: headers['Idempotency-TTL'] };
+}
+
+export class Exchange implements Receiver {
+  /** How many attempts have neither a reply nor timed out. */
+  load: number;
+  readonly #node: Destination;
+  /** By their index in the batch. An attempt that has its reply is null. */
+  readonly #items: (Item | null)[];
+  #waiting: number;
+  readonly #start = performance.now();
+  #abort = () => {};
+  #timer: ReturnType<typeof setTimeout> | undefined;
+  /** By index, for the attempts that have outlasted `#timer`. */
+  readonly #cancels: (() => void)[] = [];
+  /** By index, whether an attempt has timed out but keeps waiting. */
+  readonly #isSlow: boolean[] = [];
+  #status = 0;
+  #headers = NO_HEADERS;
+  #hasLines = false;
+  #hasReplied = false;
+  #text = '';
+
+  constructor(node: Destination, items: readonly Item[]) {
+    this.#node = node;
+    this.#items = [...items];
+    this.load = items.length;
+    this.#waiting = items.length;
+  }
+
+  send(): void {
+    const items = this.#items as Item[];
+    // Nearly all attempts end within their first slice, so they share its timer.
+    const sliceMs = Math.min(...items.map(({ timeoutMs }) => timeoutMs)) / ATTEMPT_SLICES;
+    this.#timer = setTimeout(() => this.#startTimers(sliceMs), sliceMs);
+    try {
+      this.#abort = this.#node.transport(this.#requestOf(items), this);
+    } catch (error) {
+      this.fail(error);
+    }
+  }
+
+  #requestOf(items: readonly Item[]): Request {
+    const common = this.#node.headers;
+    if (items.length > 1) {
+      const body = JSON.stringify({ requests: items.map(({ request }) => fieldsOf(request)) });
+      const headers = { 'Content-Type': 'application/json', ...common };
+      return { method: 'POST', path: '/counters/batch', headers, body };
+    }
+    const { method, path, headers, body, key } = (items[0] as Item).request;
+    // A caller's key may need escaping, so it is in `headers` already.
+    const generated = key === undefined ? {} : { 'Idempotency-Key': `"${key}"` };
+    return {
+      method,
+      path,
+      headers: { Accept: 'application/json', ...generated, ...headers, ...common },
+      body,
+    };
+  }
+
+  head(status: number, headers: ReplyHeaders): boolean {
+    [this.#status, this.#headers] = [status, headers];
+    const isBatch = this.#items.length > 1 && status === 200;
+    this.#hasLines = isBatch && headers.get('Content-Type')?.startsWith('application/x-ndjson') === true;
+    return this.#hasLines;
+  }
+
+  text(piece: string): void {
+    this.#text += piece;
+    if (!this.#hasLines) return;
+    const lines = this.#text.split('\n');
+    this.#text = lines.pop() ?? '';
+    for (const line of lines) this.#receive(parseObject(line));
+    if (this.#text.length <= MAX_EVENT_LENGTH) return;
+    this.fail(new Error(`a line exceeded ${MAX_EVENT_LENGTH} characters`));
+    this.#abort();
+  }
+
+  #receive({ index, status, outcome = null, headers, body }: Reply['json']): void {
+    if (typeof index !== 'number' || typeof status !== 'number' || !headers || !body) return;
+    const fields = headers as Readonly<Record<string, string | undefined>>;
+    const get = (name: string) => (name === 'Counter-Outcome' ? (outcome as string) : (fields[name] ?? null));
+    this.#reply(index, new Reply(this.#node.url, status, { get }, body as Reply['json']));
+  }
+
+  end(): void {
+    if (this.#waiting === 0) return;
+    const status = this.#status;
+    if (this.#hasLines) this.fail(new Error('the response was cut off'));
+    else if (this.#items.length > 1 && isTurnedAway(status)) {
+      this.#node.rejectedBatch();
+      for (const index of this.#items.keys()) this.#settle(index, SEND_ALONE);
+    } else
+      this.#replyToAll(new Reply(this.#node.url, status, this.#headers, parseObject(this.#text), this.#text));
+  }
+
+  fail(error: unknown): void {
+    if (this.#waiting === 0) return;
+    const isSent = this.#status !== 0 || !isBeforeSending(error);
+    this.#replyToAll(noReply(`${this.#node.url} could not be reached: ${causeOf(error)}`, isSent));
+  }
+
+  #replyToAll(reply: Reply): void {
+    for (const index of this.#items.keys()) this.#reply(index, reply);
+  }
+
+  #reply(index: number, reply: Reply): void {
+    if (!this.#items[index]) return;
+    this.#hasReplied = true;
+    this.#node.observe(reply.status, reply.headers);
+    this.#settle(index, reply);
+  }
+
+  #settle(index: number, reply: Reply): void {
+    const item = this.#items[index];
+    if (!item) return;
+    this.#items[index] = null;
+    this.#cancels[index]?.();
+    this.#waiting -= 1;
+    if (this.#waiting === 0) clearTimeout(this.#timer);
+    item.resolve(reply);
+    if (!this.#isSlow[index]) this.#relieve();
+  }
+
+  #relieve(): void {
+    this.load -= 1;
+    this.#node.relieved(this);
+  }
+
+  #startTimers(elapsedMs: number): void {
+    this.#items.forEach((item, index) => {
+      if (item === null) return;
+      const expire = () => this.#timeOut(index, item);
+      this.#cancels[index] = whenTimedOut(item.timeoutMs - elapsedMs, item.deadline, expire);
+    });
+  }
+
+  #timeOut(index: number, item: Item): void {
+    const { sender, deadline } = item;
+    const { onSlow } = sender;
+    const now = performance.now();
+    const isSilent = !this.#hasReplied;
+    if (isSilent && this.#items.length > 1) sender.isBatchable = false;
+    this.#node.timedOut(isSilent);
+    if (onSlow !== undefined && !this.#isSlow[index]) {
+      this.#isSlow[index] = true;
+      this.#cancels[index] = whenTimedOut(deadline - now, deadline, () => this.#timeOut(index, item));
+      this.#relieve();
+      onSlow();
+      return;
+    }
+    const reason = `${this.#node.url} did not respond within ${Math.round(now - this.#start)} ms`;
+    this.#settle(index, noReply(reason, true));
+    if (this.#waiting === 0) this.#abort();
+  }
+}
+
+/**
+ * Whether nothing in a batch was tried, and its requests may fare better alone. A node of version 1.1 lacks the route, and a proxy
+ * may not allow its path or its size. After a 429, more requests would only make it worse.
+ */
+function isTurnedAway(status: number): boolean {
+  return isFinal(status) && status !== 429 && !MAY_BE_FORWARDED.includes(status);
+}
+
+/**
+ * Calls `expire` after `timeoutMs`, and returns a function that cancels it. The timeout runs in slices, so a busy event loop
+ * uses up only one of them. Otherwise an overloaded client would blame the nodes, and add retries to its load.
+ */
+function whenTimedOut(timeoutMs: number, deadline: number, expire: () => void): () => void {
+  let timer: ReturnType<typeof setTimeout>;
+  // The exchange's own timer was the first slice.
+  const count = ATTEMPT_SLICES - 1;
+  const wait = (slices: number) => {
+    const left = deadline - performance.now();
+    // After the event loop was blocked, timers fire before responses that have already arrived are read.
+    if (slices === 0 || left <= 0) timer = setTimeout(expire, GRACE_MS);
+    else timer = setTimeout(() => wait(slices - 1), Math.min(timeoutMs / count, left));
+  };
+  wait(count);
+  return () => clearTimeout(timer);
+}

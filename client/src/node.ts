@@ -1,0 +1,191 @@
+/** One node: its health, and the attempts that are waiting to be sent to it, alone or in batches. */
+import { type Destination, Exchange, type Item, type Sender } from './exchange.ts';
+import {
+  BATCH_RETRY_MS,
+  BATCHES_IN_FLIGHT,
+  COOLDOWN_MS,
+  MAX_ATTEMPTS_IN_FLIGHT,
+  MAX_BATCH,
+  MAX_BATCH_DELAY_MS,
+  MAX_BATCH_LENGTH,
+  MAX_BATCHED_LENGTH,
+  MAX_REQUESTS,
+  MIN_ATTEMPT_MS,
+} from './limits.ts';
+import {
+  codeOf,
+  isStale,
+  noReply,
+  PLAN_UNKNOWN,
+  type Reply,
+  type ReplyHeaders,
+  type Request,
+} from './reply.ts';
+import { fetchFrom, type Transport, transportTo } from './transport.ts';
+
+export interface Attempt {
+  readonly node: Node;
+  /** Counts from when the request is sent. */
+  readonly timeoutMs: number;
+  /** When the whole call times out, on the `performance.now()` clock. */
+  readonly deadline: number;
+}
+
+interface Queued {
+  readonly attempt: Attempt;
+  readonly sender: Sender;
+  readonly resolve: (reply: Reply) => void;
+}
+
+/** The reply to an attempt that left the queue without being sent. */
+export const NOT_SENT = noReply('the request was queued behind others', false);
+
+export class Node implements Destination {
+  readonly url: string;
+  readonly headers: Request['headers'];
+  readonly transport: Transport;
+  /** After a failure, the node is tried last until this time. 0 if the node is healthy. */
+  cooldownUntil = 0;
+  /** After returning stale data, the node is tried after the healthy ones until this time. */
+  staleUntil = 0;
+  readonly #fetch: typeof fetch | undefined;
+  readonly #batchable: Queued[] = [];
+  readonly #alone: Queued[] = [];
+  /** No batches are sent until this time. The node may have been upgraded by then. */
+  #aloneUntil = 0;
+  /** What is in flight. Attempts that have timed out don't count, or they could block a node that is back. */
+  readonly #batches = new Set<Exchange>();
+  readonly #singles = new Set<Exchange>();
+  #attempts = 0;
+  /** The requests that the next batch waits for. One leaves with its first reply, because the rest may be slow. */
+  readonly #ahead = new Set<Exchange>();
+  #timer: ReturnType<typeof setTimeout> | undefined;
+  #isScheduled = false;
+
+  constructor(url: string, headers: Request['headers'], given: typeof fetch | undefined) {
+    this.url = url;
+    this.headers = headers;
+    this.transport = transportTo(url, given);
+    this.#fetch = given;
+  }
+
+  /** Never rejects. A network failure is returned as a Reply with status 0. */
+  send(attempt: Attempt, sender: Sender): Promise<Reply> {
+    return new Promise((resolve) => {
+      (sender.isBatchable ? this.#batchable : this.#alone).push({ attempt, sender, resolve });
+      this.#schedule();
+    });
+  }
+
+  /** Starts a request whose response is a stream. */
+  async open(request: Request, signal: AbortSignal): Promise<Response> {
+    try {
+      const headers = { ...request.headers, ...this.headers };
+      const response = await fetchFrom(this.url, this.#fetch, { ...request, headers }, signal);
+      this.observe(response.status, response.headers);
+      return response;
+    } catch (error) {
+      this.cooldownUntil = performance.now() + COOLDOWN_MS;
+      throw error;
+    }
+  }
+
+  observe(status: number, headers: ReplyHeaders): void {
+    // A node that lacks one customer's plan still serves all others.
+    const isHealthy = (status > 0 && status < 500) || codeOf(headers) === PLAN_UNKNOWN;
+    this.cooldownUntil = isHealthy ? 0 : performance.now() + COOLDOWN_MS;
+    if (isStale(headers)) this.staleUntil = performance.now() + COOLDOWN_MS;
+  }
+
+  timedOut(isSilent: boolean): void {
+    this.cooldownUntil = performance.now() + COOLDOWN_MS;
+    if (!isSilent) return;
+    // They would only time out too, so they move on to the next node.
+    for (const { resolve } of [...this.#batchable.splice(0), ...this.#alone.splice(0)]) resolve(NOT_SENT);
+  }
+
+  relieved(exchange: Exchange): void {
+    this.#attempts -= 1;
+    if (exchange.load === 0 && !this.#batches.delete(exchange)) this.#singles.delete(exchange);
+    this.#ahead.delete(exchange);
+    if (this.#batchable.length + this.#alone.length > 0) this.#schedule();
+  }
+
+  rejectedBatch(): void {
+    this.#aloneUntil = performance.now() + BATCH_RETRY_MS;
+  }
+
+  /** Yields once, so that calls made in the same tick share a request. Unlike a timer, a test can't fake a promise. */
+  #schedule(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    void Promise.resolve().then(this.#flush);
+  }
+
+  readonly #flush = (): void => {
+    this.#isScheduled = false;
+    const batchable = this.#batchable;
+    if (performance.now() < this.#aloneUntil) for (const one of batchable.splice(0)) this.#alone.push(one);
+    while (batchable.length > 0 && this.#hasRoom(this.#batches)) {
+      if (this.#ahead.size >= BATCHES_IN_FLIGHT && batchable.length < MAX_BATCH) break;
+      const exchange = this.#start(this.#take(batchable, MAX_BATCH), this.#batches);
+      if (exchange?.load) this.#ahead.add(exchange);
+    }
+    while (this.#alone.length > 0 && this.#hasRoom(this.#singles))
+      this.#start(this.#take(this.#alone, 1), this.#singles);
+    if (batchable.length > 0 && this.#ahead.size > 0)
+      this.#timer ??= setTimeout(this.#stopWaiting, MAX_BATCH_DELAY_MS);
+    else {
+      clearTimeout(this.#timer);
+      this.#timer = undefined;
+    }
+  };
+
+  readonly #stopWaiting = (): void => {
+    this.#timer = undefined;
+    this.#ahead.clear();
+    this.#flush();
+  };
+
+  #hasRoom(inFlight: ReadonlySet<Exchange>): boolean {
+    return inFlight.size < MAX_REQUESTS && this.#attempts < MAX_ATTEMPTS_IN_FLIGHT;
+  }
+
+  /** Removes the attempts for one request from `queue`. */
+  #take(queue: Queued[], max: number): Item[] {
+    const now = performance.now();
+    const items: Item[] = [];
+    let [taken, length] = [0, 0];
+    while (taken < queue.length && items.length < max && length < MAX_BATCH_LENGTH) {
+      const { attempt, sender, resolve } = queue[taken++] as Queued;
+      const { deadline } = attempt;
+      // An attempt with no time left for a response would only make the outcome unknown.
+      const request = deadline - now < MIN_ATTEMPT_MS ? null : sender.prepare();
+      if (request === null) {
+        resolve(NOT_SENT);
+        continue;
+      }
+      const timeoutMs = Math.min(attempt.timeoutMs, deadline - now);
+      const item = { request, timeoutMs, deadline, sender, resolve };
+      const own = request.path.length + (request.body?.length ?? 0) + (request.key?.length ?? 0);
+      // An oversized request could get a whole batch rejected.
+      if (own > MAX_BATCHED_LENGTH) {
+        this.#start([item], this.#singles);
+        break;
+      }
+      items.push(item);
+      length += own;
+    }
+    queue.splice(0, taken);
+    return items;
+  }
+
+  #start(items: readonly Item[], inFlight: Set<Exchange>): Exchange | null {
+    if (items.length === 0) return null;
+    const exchange = new Exchange(this, items);
+    inFlight.add(exchange);
+    this.#attempts += items.length;
+    exchange.send();
+    return exchange;
+  }
+}

@@ -1,0 +1,101 @@
+import test from 'ava';
+import { Quorate, type QuorateOptions } from '../../client/src/quorate.ts';
+import { Authenticator } from '../../src/auth/authenticator.ts';
+import { tokensOf } from '../auth/access.ts';
+import { FakeCluster } from './fake-cluster.ts';
+
+const PATIENT = { timeout: 60_000, attemptTimeout: 30_000 };
+
+/** A client that lists the paths of its HTTP requests. `send` stands for a proxy. */
+function spying(nodes: string[], options: Partial<QuorateOptions> = {}, send = fetch) {
+  const paths: string[] = [];
+  const spy: typeof fetch = (url, request) => {
+    paths.push(new URL(String(url)).pathname);
+    return send(url, request);
+  };
+  return { quorate: new Quorate({ nodes, ...PATIENT, ...options, fetch: spy }), paths };
+}
+
+const outcomeOf = (call: Promise<{ readonly value: bigint }>) =>
+  call.then(
+    ({ value }) => value,
+    ({ code }) => code,
+  );
+
+test('concurrent calls share one request, in which each has its own result', async (t) => {
+  const rights = { shop: { read: ['shop'], add: ['shop'] } };
+  const { urls } = await FakeCluster.start(t, 1, new Authenticator(tokensOf(rights)));
+  const { quorate, paths } = spying(urls, { token: 'shop' });
+  const limits = [{ max: 5, window: '1h' }];
+  const calls = [
+    quorate.add('shop', 3, { limits, key: 'ä' }),
+    quorate.add('shop', 3, { limits }),
+    quorate.add('shop', 2, { limits }),
+    quorate.add('shop', 1, { window: 'soon' as string, max: 9 }),
+    quorate.add('other', 1, { limits }),
+    quorate.hold('shop-b', 1, { id: 'h' }),
+    quorate.quota('shop-c', { limits }),
+  ];
+  t.deepEqual(await Promise.all(calls.map(outcomeOf)), [
+    3n,
+    'quota-exceeded',
+    5n,
+    'bad-request',
+    'not-allowed',
+    0n,
+    0n,
+  ]);
+  t.like(await calls[0], { remaining: 2n, limits: [{ policy: '1h', max: 5n, remaining: 2n }] });
+  t.like(await quorate.add('shop', 3, { limits, key: 'ä' }), { value: 3n, replayed: true });
+  t.deepEqual(paths, ['/counters/batch', '/counter/shop']);
+});
+
+test('a counter that makes no progress does not hold up the other calls', async (t) => {
+  const cluster = await FakeCluster.start(t, 1);
+  const { promise, resolve } = Promise.withResolvers<void>();
+  cluster.arrived = ({ name }) => (name === 'stuck' ? promise : undefined);
+  const quorate = new Quorate({ nodes: cluster.urls, ...PATIENT });
+  const stuck = Array.from({ length: 600 }, () => quorate.add('stuck', 1, { max: 600 }));
+  for (const expected of [1n, 2n, 3n]) t.is((await quorate.add('other', 1, { max: 9 })).value, expected);
+  resolve();
+  await Promise.all(stuck);
+  t.is(cluster.value('stuck'), 600n);
+});
+
+test('behind a proxy that buffers responses, calls leave a batch that a slow one holds up', async (t) => {
+  const cluster = await FakeCluster.start(t, 1);
+  const { promise, resolve } = Promise.withResolvers<void>();
+  cluster.arrived = ({ name }) => (name === 'stuck' ? promise : undefined);
+  const { quorate } = spying(cluster.urls, { attemptTimeout: 100 }, async (url, request) => {
+    const response = await fetch(url, request);
+    return new Response(await response.text(), response);
+  });
+  const [stuck, other] = [quorate.add('stuck'), quorate.add('other')];
+  t.like(await other, { value: 1n, replayed: true });
+  resolve();
+  t.is((await stuck).value, 1n);
+});
+
+test('only the calls whose lines are missing from a response are in doubt', async (t) => {
+  const cluster = await FakeCluster.start(t, 1);
+  const { quorate, paths } = spying(cluster.urls, {}, async (url, request) => {
+    const response = await fetch(url, request);
+    return new Response((await response.text()).replace(/^\{"index":[12],.*\n/gm, ''), response);
+  });
+  const add = (name: string, key?: null) => outcomeOf(quorate.add(name, 1, { max: 9, key }));
+  t.deepEqual(await Promise.all([add('a', null), add('b', null), add('c')]), [1n, 'outcome-unknown', 1n]);
+  t.deepEqual(paths, ['/counters/batch', '/counter/c']);
+  t.deepEqual([cluster.value('b'), cluster.value('c')], [1n, 1n]);
+});
+
+test('an oversized call is sent alone, and batches are bounded in size', async (t) => {
+  const { urls } = await FakeCluster.start(t, 1);
+  const { quorate, paths } = spying(urls);
+  const calls = Array.from({ length: 200 }, (_, at) => quorate.add(`${'ä'.repeat(250)}${at}`, 1, { max: 1 }));
+  await t.throwsAsync(quorate.add('huge', 1, { zone: 'z'.repeat(5_000) }), { code: 'uri-too-long' });
+  await Promise.all(calls);
+  t.deepEqual(
+    paths.filter((path) => path !== '/counters/batch'),
+    ['/counter/huge'],
+  );
+});
