@@ -1,6 +1,7 @@
 import { CommanderError } from 'commander';
 import { NodeProcess } from '../spec/cluster/processes.ts';
 import { explain } from '../src/observe/explain.ts';
+import { chooseCode } from './load/code.ts';
 import { formatMinutes, parse } from './options.ts';
 import { requireDefaultScheduling } from './report/machine.ts';
 import { Report } from './report/report.ts';
@@ -34,10 +35,11 @@ process.exitCode = await main();
 
 async function main(): Promise<number> {
   try {
-    const { runs, seconds, nodeFlags, results } = parse(process.argv.slice(2));
+    const { runs, seconds, nodeFlags, sources, results } = parse(process.argv.slice(2));
     NodeProcess.nodeFlags = nodeFlags?.match(/\S+/g) ?? [];
     requireDefaultScheduling();
     console.log(`planned: ${formatMinutes(seconds)}`);
+    chooseCode(sources);
     await withTemporaryDirectory(async () => {
       for (const { bench, settings } of runs) {
         const report = await Report.create({ command: bench.name, directory: results, settings });

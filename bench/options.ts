@@ -15,10 +15,11 @@ type Own = 'seconds' | 'burnIn' | 'rate' | 'limit';
 interface Options extends Omit<Settings, Own>, Partial<Pick<Settings, Own>> {
   readonly hours?: number;
   readonly nodeFlags?: string;
+  readonly sources: boolean;
   readonly results: string;
 }
 
-export interface Plan extends Pick<Options, 'nodeFlags' | 'results'> {
+export interface Plan extends Pick<Options, 'nodeFlags' | 'sources' | 'results'> {
   readonly runs: readonly { readonly bench: Bench; readonly settings: Settings }[];
   /** Roughly how long the runs take on two idle cores. */
   readonly seconds: number;
@@ -28,16 +29,18 @@ export interface Plan extends Pick<Options, 'nodeFlags' | 'results'> {
 export function parse(args: readonly string[]): Plan {
   const program = command().parse(args, { from: 'user' });
   const [names] = program.processedArgs as [string[]];
-  const { hours, nodeFlags = '', results, ...options } = program.opts<Options>();
+  const { hours, nodeFlags = '', sources, results, ...options } = program.opts<Options>();
   const runs = benchesOf(names.length === 0 ? DEFAULT_NAMES : names).map((bench) => {
     const { name, nodes = options.nodes, burnIn = 15, rate = 500, limit = 1_000_000 } = bench;
     if (nodes !== options.nodes)
       program.error(`error: ${name} requires --nodes ${nodes}, not ${options.nodes}`);
+    if (name !== 'tail' && (options.cpus ?? options.memory) !== undefined)
+      program.error(`error: only tail supports --cpus and --memory, not ${name}`);
     const seconds = hours === undefined ? bench.seconds : hours * 3_600;
     return { bench, settings: { seconds, burnIn, rate, limit, ...options } };
   });
   const seconds = runs.reduce((sum, { bench, settings }) => sum + bench.duration(settings), 0);
-  return { runs, seconds, nodeFlags, results };
+  return { runs, seconds, nodeFlags, sources, results };
 }
 
 export const formatMinutes = (seconds: number): string => `${(seconds / 60).toFixed(1)} min`;
@@ -73,10 +76,13 @@ function command(): Command {
     .option('--limit <count>', 'number of stored counters or keys (default: 1000000; tail: 3000000)', integer(10, 100_000_000))
     .option('--rate <count>', 'operations per second for soak and usage (default: 500), upgrade (200), tail (3000) and recipes (20)', integer(1, 100_000))
     .option('--brief', 'run only the main part of a scenario', false)
-    .option('--rows <list>', 'rows of tail, each as NAME[@RATE][:SECONDS]', rows, ALL_ROWS)
+    .option('--rows <list>', 'rows of tail, each as NAME[@RATE][:SECONDS]. The rate max is full speed', rows, ALL_ROWS)
+    .option('--cpus <cores>', 'CPU limit of each node in tail', number(0.01, 1_024))
+    .option('--memory <MiB>', 'memory limit of each node in tail', integer(16, 1_048_576))
     .option('--every-second', 'print the latency of each second of tail', false)
     .option('--keyed', 'send a new idempotency key with each increment of churn and failover, and each counter of upgrade', false)
     .option('--outage', 'keep one node down until the load of churn ends', false)
+    .option('--sources', 'run the sources instead of the built package, to skip the build', false)
     .option('--node-flags <flags>', 'Node.js flags for the nodes, separated by spaces')
     .addOption(results.default(join(import.meta.dirname, 'results'), 'bench/results'))
     .addHelpText('after', help)

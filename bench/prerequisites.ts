@@ -9,6 +9,7 @@ import { findProgram } from './peers/servers.ts';
 import { requireDefaultScheduling } from './report/machine.ts';
 import { requireDisk } from './resources.ts';
 import { TABLE } from './table/rows.ts';
+import { requireCgroups } from './tail/cgroups.ts';
 
 const FREE_GB = 10;
 const IDLE_LOAD = 1;
@@ -24,9 +25,9 @@ export async function missingPrerequisites(): Promise<string[]> {
   const tools = new Set(rows.flatMap((row) => ('needs' in row ? [row.needs] : [])));
   for (const name of [...tools, ...GATEWAYS.map(({ name }) => name.toLowerCase()), 'chrt', 'unshare'])
     if ((await findProgram(name)) === null) problems.push(`${name}: not on PATH`);
-  for (const check of [requireDefaultScheduling, requireDisk]) {
+  for (const check of [requireDefaultScheduling, requireDisk, () => requireCgroups({ cpus: 1 })]) {
     try {
-      check();
+      await check();
     } catch (error) {
       problems.push(explain(error));
     }

@@ -8,8 +8,9 @@ import { type QuorateOptions, RunningQuorate } from '../load/quorate.ts';
 import type { Peer, RunningPeer } from '../peers/peer.ts';
 import type { Report } from '../report/report.ts';
 import { isStopping, NotStarted, requireDisk, withResource } from '../resources.ts';
+import type { Limits } from '../tail/cgroups.ts';
 
-export interface Settings {
+export interface Settings extends Limits {
   /** The duration of each measurement, in seconds. */
   readonly seconds: number;
   /** Seconds of warm-up before each measurement. */

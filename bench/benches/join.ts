@@ -1,11 +1,12 @@
-import { quorate } from '../../spec/cli/quorate.ts';
-import { configOf, eventually, type NodeProcess } from '../../spec/cluster/processes.ts';
+import { commandOf, configOf, eventually, type NodeProcess } from '../../spec/cluster/processes.ts';
 import { closedLoop, closedLoopDuring } from '../load/closed-loop.ts';
+import { THIS_CODE } from '../load/code.ts';
 import { CLIENTS, formatCounters, increments, KeySpace, type KeySpaceLoad } from '../load/key-space.ts';
 import { type Measured, merge, perSecond } from '../load/measured.ts';
 import { ELECT } from '../load/metrics.ts';
 import { anonymousOf, cpuOf } from '../load/process-stats.ts';
 import { caughtUp, localSum, type RunningQuorate } from '../load/quorate.ts';
+import { run } from '../peers/servers.ts';
 import type { Report } from '../report/report.ts';
 import { type Bench, type Settings, Violated, withQuorate } from './bench.ts';
 
@@ -116,8 +117,9 @@ function rate(
 }
 
 async function exportSeconds(running: RunningQuorate, counters: number): Promise<number> {
+  const [file = '', ...args] = [...commandOf(THIS_CODE.program), 'export', '--node', running.node(0).node];
   const since = performance.now();
-  const { output, errors } = await quorate('export', '--node', running.node(0).node);
+  const { stdout: output, stderr: errors } = await run(file, args, { maxBuffer: Infinity });
   const seconds = (performance.now() - since) / 1_000;
   const found = output
     .split('\n')

@@ -3,8 +3,8 @@ import { Worker } from 'node:worker_threads';
 export interface Metronome {
   /** Milliseconds. */
   now(): number;
-  /** Calls `due` `rate` times per second for `seconds`, passing the time at which each call was scheduled. */
-  beat(rate: number, seconds: number, due: (intended: number) => void): Promise<void>;
+  /** Calls `due` `rate` times per second for `seconds`, passing the time at which each call was scheduled. `stop` ends it early. */
+  beat(rate: number, seconds: number, due: (intended: number) => void, stop?: AbortSignal): Promise<void>;
 }
 
 /**
@@ -27,9 +27,9 @@ const MAX_TICKS_PER_SECOND = 1_000;
 /** Above 1,000 calls per second, all calls within one millisecond are issued together. */
 export const preciseMetronome: Metronome = {
   now: () => performance.now(),
-  beat(rate, seconds, due) {
+  beat(rate, seconds, due, stop) {
     const beats = Math.round(rate * seconds);
-    if (beats === 0) return Promise.resolve();
+    if (beats === 0 || stop?.aborted) return Promise.resolve();
     const ticksPerSecond = Math.min(rate, MAX_TICKS_PER_SECOND);
     const beatsPerTick = rate / ticksPerSecond;
     const count = Math.ceil(beats / beatsPerTick);
@@ -37,6 +37,7 @@ export const preciseMetronome: Metronome = {
     const start = performance.now() + LEAD;
     const workerData = { start: performance.timeOrigin + start, interval, count };
     const sleeper = new Worker(SLEEPER, { eval: true, workerData });
+    stop?.addEventListener('abort', () => void sleeper.terminate());
     let done = 0;
     return new Promise((resolve, reject) => {
       sleeper.on('message', (tick: number) => {

@@ -3,9 +3,8 @@ import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { eventually } from '../../spec/cluster/processes.ts';
+import { commandOf, eventually } from '../../spec/cluster/processes.ts';
 import { Network } from '../../spec/harness/network.ts';
-import { NODE_FLAGS } from '../../src/limits.ts';
 
 const PORT = 7777;
 
@@ -83,7 +82,7 @@ export class PartitionedCluster {
     this.#children = addresses.map((address, index) => {
       const namespace = `--net=${this.#network.namespace(index + 1)}`;
       const own = ['--data', this.#directory, '--listen', `${address}:${PORT}`];
-      const node = [process.execPath, ...NODE_FLAGS, program, 'start', String(index + 1), ...own, ...flags];
+      const node = [...commandOf(program), 'start', String(index + 1), ...own, ...flags];
       return spawn('nsenter', [namespace, ...node], { stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
     });
     const body = JSON.stringify({ actors: addresses });

@@ -18,6 +18,8 @@ export interface QuorateOptions {
   readonly tokens?: Tokens;
   /** The entry point of another checkout to run instead of this code. */
   readonly program?: string | undefined;
+  /** A shell command for each node to run before it starts. */
+  readonly before?: readonly string[];
 }
 
 /** Nodes serve the Redis protocol on this address, using the same port number as for HTTP on 127.0.0.1. */
@@ -67,7 +69,7 @@ export class RunningQuorate implements SummingPeer {
       ...(options.hasGrpc ? grpcFlags(port) : []),
       ...extraFlags,
     ];
-    const cluster = await ProcessCluster.spawn(nodes, flags, false, program);
+    const cluster = await ProcessCluster.spawn(nodes, flags, false, program, options.before);
     return new RunningQuorate(await cluster.configure(tokens?.admin), tokens?.client);
   }
 

@@ -21,8 +21,12 @@ const VALKEY = { title: 'Valkey', name: 'valkey-server', variable: 'VALKEY_SERVE
 export const WAITS = ['WAIT 1 0', 'WAITAOF 1 1 0'];
 const REPLICAS = 2;
 
+/** A counter is a string, or the field `value` of a hash. */
 const SUM = `local sum = 0
-for _, name in ipairs(redis.call('KEYS', ARGV[1])) do sum = sum + redis.call('GET', name) end
+for _, name in ipairs(redis.call('KEYS', ARGV[1])) do
+  local isHash = redis.call('TYPE', name).ok == 'hash'
+  sum = sum + (isHash and redis.call('HGET', name, 'value') or redis.call('GET', name))
+end
 return sum`;
 
 async function sumAt(address: Address, prefix: string): Promise<bigint> {

@@ -67,6 +67,7 @@ export type OnDone = (
   due: number,
   value: number | null,
   error: string | null,
+  request: string,
 ) => void;
 
 /** Each read is parsed before the next one starts, so all connections share a buffer. */
@@ -76,7 +77,8 @@ const buffer = Buffer.alloc(65_536);
 export class Connection {
   readonly #socket: Socket;
   readonly #onDone: OnDone;
-  /** A ring of the times at which the requests in flight were due. */
+  /** Rings of the requests in flight, and of the times at which they were due. */
+  #requests = new Array<string>(64).fill('');
   #due = new Float64Array(64);
   #sent = 0;
   #done = 0;
@@ -113,7 +115,9 @@ export class Connection {
       grown.set(this.#due);
       grown.set(this.#due, this.#due.length);
       this.#due = grown;
+      this.#requests = this.#requests.concat(this.#requests);
     }
+    this.#requests[this.#sent % this.#due.length] = request;
     this.#due[this.#sent++ % this.#due.length] = due;
     if (this.#unwritten === '') process.nextTick(this.#write);
     this.#unwritten += request;
@@ -132,6 +136,7 @@ export class Connection {
   };
 
   #finish(value: number | null, error: string | null): void {
-    this.#onDone(this, this.#due[this.#done++ % this.#due.length] as number, value, error);
+    const at = this.#done++ % this.#due.length;
+    this.#onDone(this, this.#due[at] as number, value, error, this.#requests[at] as string);
   }
 }

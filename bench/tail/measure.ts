@@ -1,20 +1,25 @@
 /** Measures, reports and verifies one row of `tail`. */
+import { setTimeout as pause } from 'node:timers/promises';
 import type { ProcessCluster } from '../../spec/cluster/processes.ts';
 import { SeededRandom } from '../../spec/history/random.ts';
-import type { Settings } from '../benches/bench.ts';
-import type { KeySpace } from '../load/key-space.ts';
+import { type Settings, Violated } from '../benches/bench.ts';
+import { type KeySpace, PIPELINE } from '../load/key-space.ts';
 import { Meter } from '../load/measured.ts';
 import { anonymousOf, cpuOf, peakRssOf, stolenSeconds } from '../load/process-stats.ts';
+import { caughtUp, localSum, type RunningQuorate } from '../load/quorate.ts';
 import { WrongSum } from '../load/sums.ts';
 import { type Address, encode, type RunningResp } from '../peers/resp.ts';
 import type { LineOf } from '../report/line.ts';
 import type { Report } from '../report/report.ts';
 import { activityOf, activitySince, generationsOf } from './activity.ts';
-import { Generator } from './generator.ts';
+import type { Cgroup } from './cgroups.ts';
+import { Generator, type Traffic } from './generator.ts';
 import { formatRate, type Planned } from './rows.ts';
 import { QUANTITIES, type Result } from './targets.ts';
 
 const MB = 1e6;
+/** The load runs this long before a restart, so that the kill hits requests in flight. */
+const BEFORE_KILL_MS = 2_000;
 
 /** A row, and the servers that it runs on. */
 export interface Subject {
@@ -24,6 +29,8 @@ export interface Subject {
   /** One per connection. */
   readonly addresses: readonly Address[];
   readonly keys: KeySpace;
+  /** One per server. */
+  readonly cgroups: readonly Cgroup[];
   /** Quorate's nodes. */
   readonly cluster?: ProcessCluster;
   readonly sha?: string;
@@ -33,80 +40,116 @@ export interface Subject {
 
 export async function measure(subject: Subject, settings: Settings, report: Report): Promise<Result> {
   const { name, row, server, cluster } = subject;
-  const generator = generatorOf(subject, settings.seed);
+  const traffic = trafficOf(subject, settings.seed);
+  const generator = new Generator(traffic);
   const meter = new Meter(
     () => cpuOf(server.pids),
     () => performance.now(),
   );
   const warm = Promise.withResolvers<void>();
-  let stolenBefore = 0;
+  let usageBefore = usageOf(subject);
   const onWarm = () => {
-    stolenBefore = stolenSeconds();
+    usageBefore = usageOf(subject);
     meter.start();
     warm.resolve();
   };
-  report.progress.show(name, () => `of ${settings.burnIn + row.seconds}`);
-  const { points, anonymous, stop } = watch(subject, generator, settings, report);
+  report.progress.show(name, () => `of ${row.burnIn + row.seconds}`);
+  const watched = watch(subject, generator, settings, report);
   const [before] = await Promise.all([
     warm.promise.then(() => cluster && activityOf(cluster)),
-    generator.run(row.rate, settings.burnIn, row.seconds, onWarm),
-  ]).finally(stop);
-  const { durations, lateness, counts, firstError } = generator;
-  const measured = { ...meter.stop(), durations, operations: durations.count };
-  const plot = row.plot ?? formatRate(row.rate);
+    generator.run(row.rate, row.burnIn, row.seconds, onWarm),
+  ]).finally(watched.finish);
+  const { durations, lateness } = generator;
+  const measured = { ...meter.stop(), durations, operations: durations.count * traffic.writes };
+  const plot = row.plot ?? `${row.hasPolicy ? 'under a policy, ' : ''}${formatRate(row.rate)}`;
   report.measurement(name, measured, { row: row.id });
-  report.timeline({ name, plot, points });
-  if (row.system === undefined) report.atMost(0, `${name}: failed requests`, counts.failed);
-  else report.figure(`${name}: failed requests`, counts.failed, '');
-  if (firstError !== null) {
-    report.figure(`${name}: failed during the warm-up`, counts.failedInWarmUp, '');
-    report.print(`first error: ${firstError}`);
-  }
+  report.timeline({ name, plot, points: watched.points });
+  reportFailures(subject, generator, report);
   if (lateness.count > 0) report.figure(`${name}: p99 of the generator's lag`, lateness.at(99), 'ms');
-  // A few percent are enough to set the p99, so rows that differ in this can't be compared.
-  report.figure(`${name}: CPU steal time`, (100 * (stolenSeconds() - stolenBefore)) / row.seconds, '%');
-  const memory = Math.max(...server.pids.map(peakRssOf));
-  report.figure(`${name}: peak memory per node`, memory / MB, 'MB');
-  report.figure(`${name}: peak anonymous memory`, anonymous() / MB, 'MB');
+  reportUsage(subject, usageBefore, settings, report);
   const activity = before && cluster ? await activitySince(before, cluster) : null;
-  const result = { ...measured, row, memory, activity };
+  const result = { ...measured, row, memory: watched.peaks.resident, activity };
   reportActivity(subject, result, report);
   await verify(subject, generator, report);
   return result;
 }
 
-function generatorOf({ row, addresses, keys, sha = '', waits = [] }: Subject, seed: number): Generator {
+/** Kills the leader under the row's load, which continues until the node has caught up, and for `burnIn` seconds more. */
+export async function restart(
+  subject: Subject,
+  running: RunningQuorate,
+  settings: Settings,
+  report: Report,
+): Promise<void> {
+  const { row, keys } = subject;
+  const name = `${subject.name}, restart`;
+  const generator = new Generator(trafficOf(subject, settings.seed));
+  const { leader } = await running.roles();
+  const killAndStart = async () => {
+    await pause(BEFORE_KILL_MS);
+    const since = performance.now();
+    await leader.stop('SIGKILL');
+    await leader.start();
+    await caughtUp(leader);
+    report.figure(`${name}: from kill -9 until caught up`, (performance.now() - since) / 1_000, 's');
+    await pause(row.burnIn * 1_000);
+  };
+  report.progress.show(name);
+  const watched = watch({ ...subject, name }, generator, settings, report);
+  await Promise.all([
+    killAndStart().finally(() => generator.stop()),
+    generator.run(row.rate, 0, Infinity, () => {}),
+  ]).finally(watched.finish);
+  report.figure(`${name}: slowest request`, generator.durations.at(100), 'ms');
+  reportFailures({ ...subject, name }, generator, report);
+  await verify({ ...subject, name }, generator, report);
+  for (const node of running.cluster.nodes) await keys.verify({ sum: (prefix) => localSum(node, prefix) });
+}
+
+function trafficOf({ row, addresses, keys, sha = '', waits = [] }: Subject, seed: number): Traffic {
   // A row that repeated the picks of an earlier one on the same cluster would find them all in the memtable.
   const context = { random: new SeededRandom(seed + Number(keys.total)), sha };
   const suffix = waits.map(encode).join('');
-  return new Generator({
+  const isBlocking = waits.length > 0;
+  // At full speed, Valkey waits for its disks only once per pipeline.
+  const writes = isBlocking && row.rate === Infinity ? PIPELINE : 1;
+  let uncreated = row.hasPolicy ? keys.size : 0;
+  const nextName = () => (uncreated > 0 ? keys.name(keys.size - uncreated--) : keys.pick(context.random));
+  return {
     addresses,
-    isBlocking: waits.length > 0,
-    next: () => row.request(keys.pick(context.random), context) + suffix,
-    replies: (row.commands ?? 1) + waits.length,
+    isBlocking,
+    next() {
+      let text = '';
+      for (let count = 0; count < writes; count += 1) text += row.request(nextName(), context);
+      return text + suffix;
+    },
+    replies: (row.commands ?? 1) * writes + waits.length,
+    writes,
+    pipeline: PIPELINE / writes,
+    isRetried: row.restarts === true,
     expected: row.counters === 'new' || row.effect === 'none' ? 1 : undefined,
-  });
+  };
 }
 
-/** Samples latency and memory every second. */
-function watch(
-  { row, server, cluster }: Subject,
-  { recent, counts }: Generator,
-  settings: Settings,
-  report: Report,
-) {
+/** Samples latency and memory every second, and stops the load if a node exits. `finish` reports the peaks, and then throws if one did. */
+function watch(subject: Subject, generator: Generator, settings: Settings, report: Report) {
+  const { name, row, server, cluster, cgroups } = subject;
+  const { recent, counts } = generator;
   const points: LineOf<'timeline'>['points'] = [];
   const since = performance.now();
-  let peak = 0;
-  const anonymous = () => Math.max(peak, ...server.pids.map(anonymousOf));
+  const peaks = { resident: 0, anonymous: 0 };
+  const exited = () => cluster?.nodes.find(({ unexpectedExit }) => unexpectedExit !== null);
   const sample = () => {
-    const at = Math.round((performance.now() - since) / 1_000 - settings.burnIn);
+    const at = Math.round((performance.now() - since) / 1_000 - row.burnIn);
     const ms = (percentile: number) => Number(recent.at(percentile).toPrecision(3));
     if (recent.count > 0 && at > 0) points.push([at, ms(99)]);
+    if (exited() !== undefined) generator.stop();
     try {
-      peak = anonymous();
+      const pids = cluster?.nodes.map(({ pid }) => pid) ?? server.pids;
+      peaks.resident = Math.max(peaks.resident, ...pids.map(peakRssOf));
+      peaks.anonymous = Math.max(peaks.anonymous, ...pids.map(anonymousOf));
     } catch {
-      // A server has exited, which fails the row when it ends.
+      // A server is restarting, or has exited, which fails the row.
       return;
     }
     if (settings.everySecond) {
@@ -120,11 +163,57 @@ function watch(
     recent.reset();
   };
   const timer = setInterval(sample, 1_000);
-  const stop = () => {
+  const finish = () => {
     clearInterval(timer);
     sample();
+    report.figure(`${name}: peak memory per node`, peaks.resident / MB, 'MB');
+    report.figure(`${name}: peak anonymous memory`, peaks.anonymous / MB, 'MB');
+    if (cgroups.some(({ kills }) => kills > 0))
+      throw new Violated(
+        `the kernel killed a node that exceeded its memory, after ${counts.returned} writes`,
+      );
+    const node = exited();
+    if (node !== undefined) throw new Violated(`node ${node.id} exited with ${node.unexpectedExit}`);
+    // This throws if one of Valkey's servers has exited.
+    if (cluster === undefined) server.pids.forEach(peakRssOf);
   };
-  return { points, anonymous, stop };
+  return { points, peaks, finish };
+}
+
+function reportFailures({ name, row }: Subject, { counts, firstError }: Generator, report: Report): void {
+  if (row.system === undefined) report.atMost(0, `${name}: failed requests`, counts.failed);
+  else report.figure(`${name}: failed requests`, counts.failed, '');
+  if (row.restarts) report.figure(`${name}: retries`, counts.retries, '');
+  if (firstError === null) return;
+  report.figure(`${name}: failed during the warm-up`, counts.failedInWarmUp, '');
+  report.print(`first error: ${firstError}`);
+}
+
+/** Seconds so far. */
+function usageOf({ server, cgroups }: Subject) {
+  return {
+    time: performance.now() / 1_000,
+    stolen: stolenSeconds(),
+    busy: server.pids.map((pid) => cpuOf([pid]).servers / 1e6),
+    throttled: cgroups.map(({ throttledSeconds }) => throttledSeconds),
+  };
+}
+
+function reportUsage(
+  subject: Subject,
+  before: ReturnType<typeof usageOf>,
+  { cpus }: Settings,
+  report: Report,
+) {
+  const { name } = subject;
+  const after = usageOf(subject);
+  const seconds = after.time - before.time;
+  const most = (of: 'busy' | 'throttled') =>
+    Math.max(...after[of].map((value, at) => value - (before[of][at] ?? 0))) / seconds;
+  // A few percent are enough to set the p99, so rows that differ in this can't be compared.
+  report.figure(`${name}: CPU steal time`, (100 * (after.stolen - before.stolen)) / seconds, '%');
+  report.figure(`${name}: CPU of the busiest node`, most('busy'), 'cores');
+  if (cpus !== undefined) report.figure(`${name}: periods throttled`, 100 * most('throttled'), '%');
 }
 
 function reportActivity({ name, row, server }: Subject, result: Result, report: Report): void {
@@ -151,6 +240,9 @@ async function verify(
   report: Report,
 ): Promise<void> {
   if (counts.wrong > 0) throw new WrongSum(`${name}: ${counts.wrong} requests returned a value other than 1`);
+  // Without an outcome for every write, the sum would only be verified within a range.
+  if (row.restarts && counts.failed > 0)
+    throw new Violated(`${name}: ${counts.failed} requests failed despite retries`);
   // Expired counters can't be read back.
   if (row.effect === 'expiring') return report.figure(`${name}: responses verified`, counts.returned, '');
   if (row.effect === 'increment') keys.acknowledge(counts.returned, counts.failed);

@@ -1,4 +1,4 @@
-import { type Measured, p99, perSecond } from '../load/measured.ts';
+import { type Measured, p99, perSecond, serverCpu } from '../load/measured.ts';
 import type { Report } from '../report/report.ts';
 import type { Activity } from './activity.ts';
 import { formatRate, type Planned, type RowId } from './rows.ts';
@@ -15,6 +15,7 @@ export interface Result extends Measured {
 export const QUANTITIES = {
   p99,
   throughput: perSecond,
+  'CPU per write': serverCpu,
   'peak memory': ({ memory }) => memory,
   'bytes per checkpoint': ({ activity }) =>
     activity?.checkpoints ? activity.writtenBytes / activity.checkpoints : NaN,
@@ -23,19 +24,28 @@ export const QUANTITIES = {
     activity?.checkpoints ? activity.writtenBytes / operations : NaN,
 } satisfies Record<string, (result: Result) => number>;
 
-/** Of several baselines, the lowest counts. */
+/** Of several baselines, the best counts. A ratio without a demand has no target. */
 type Ratio = readonly [
   of: keyof typeof QUANTITIES,
   row: RowId,
   baselines: readonly RowId[],
-  demand: 'atLeast' | 'atMost',
-  bound: number,
+  demand?: 'atLeast' | 'atMost',
+  bound?: number,
 ];
 
 /** The target for a ratio to another commit: no worse, with room for noise. */
 const NOISE = 1.1;
 
+const VALKEY: readonly RowId[] = ['policy-valkey', 'policy-quickack'];
+
 const RATIOS: readonly Ratio[] = [
+  ['p99', 'policy', ['policy-against'], 'atMost', NOISE],
+  ['peak memory', 'policy', ['policy-against'], 'atMost', NOISE],
+  ['throughput', 'policy', ['policy-against'], 'atLeast', 0.9],
+  ['p99', 'policy', VALKEY],
+  ['throughput', 'policy', VALKEY],
+  ['CPU per write', 'policy', VALKEY],
+  ['peak memory', 'policy', VALKEY],
   ['p99', 'new', ['new-against'], 'atMost', NOISE],
   ['p99', 'new', ['valkey', 'valkey-quickack'], 'atMost', 3],
   ['p99', 'new', ['existing'], 'atMost', 3],
@@ -45,6 +55,7 @@ const RATIOS: readonly Ratio[] = [
   ['p99', 'mix', ['incr'], 'atMost', 2],
   ['p99', 'keyed', ['unkeyed'], 'atMost', 2],
   ['throughput', 'full-ttl', ['full'], 'atLeast', 0.5],
+  ['throughput', 'full-ttl', ['full-ttl-against'], 'atLeast', 0.9],
   ['checkpoint bytes per request', 'full-ttl', ['full-ttl-against'], 'atMost', NOISE],
   ['p99', 'evicted', ['warm'], 'atMost', 3],
 ];
@@ -56,17 +67,21 @@ export function reportRatios(
   results: readonly Result[],
   report: Report,
 ): void {
-  for (const [quantity, id, baselines, demand, bound] of RATIOS) {
+  for (const [quantity, id, baselines, demand, bound = 0] of RATIOS) {
+    // An open loop fixes the throughput.
+    if (quantity === 'throughput' && Number.isFinite(last.rate)) continue;
     const isPart = (row: Planned) => row.rate === last.rate && [id, ...baselines].includes(row.id);
     if (!isPart(last) || remaining.some(isPart)) continue;
     const of = QUANTITIES[quantity];
     const parts = results.filter(({ row }) => isPart(row));
     const one = parts.find(({ row }) => row.id === id);
-    const [other] = parts.filter((part) => part !== one).sort((a, b) => of(a) - of(b));
+    const others = parts.filter((part) => part !== one).sort((a, b) => of(a) - of(b));
+    const other = others.at(quantity === 'throughput' ? -1 : 0);
     if (one === undefined || other === undefined) continue;
     const name = `${quantity}, ${id} vs. ${other.row.id}, ${formatRate(last.rate)}`;
     const ratio = of(one) / of(other);
-    if (Number.isFinite(ratio)) report[demand](bound, name, ratio);
-    else report.skipped(name, 'a row was too short for a checkpoint');
+    if (!Number.isFinite(ratio)) report.skipped(name, 'a row was too short for a checkpoint');
+    else if (demand === undefined) report.figure(name, ratio, 'x');
+    else report[demand](bound, name, ratio);
   }
 }

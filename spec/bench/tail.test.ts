@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import test from 'ava';
 import { Connection, Responses } from '../../bench/tail/connection.ts';
+import { Generator } from '../../bench/tail/generator.ts';
 import { plan } from '../../bench/tail/rows.ts';
 
 test('responses are the same wherever the stream is split', (t) => {
@@ -37,10 +38,43 @@ test('each request keeps its due time as a backlog grows, and fails if it gets n
   );
 });
 
+test('a request whose connection breaks is sent again unchanged, and counts once', async (t) => {
+  const [lost, answered] = [new Set<string>(), [] as string[]];
+  const server = createServer((socket) =>
+    socket
+      .on('error', () => {})
+      .on('data', (chunk) => {
+        const requests = [...chunk.toString()];
+        if (lost.size === 0) {
+          for (const request of requests) lost.add(request);
+          socket.destroy();
+        } else {
+          answered.push(...requests);
+          socket.write(':1\r\n'.repeat(requests.length));
+        }
+      }),
+  );
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.teardown(() => void server.close());
+  let sent = 0;
+  const generator = new Generator({
+    addresses: [{ host: '127.0.0.1', port: (server.address() as AddressInfo).port }],
+    next: () => String(sent++),
+    ...{ isBlocking: false, isRetried: true, replies: 1, writes: 1, pipeline: 1, expected: 1 },
+  });
+  await generator.run(100, 0, 0.1, () => {});
+  t.true(lost.size > 0);
+  t.is(answered.sort().join(''), '0123456789');
+  t.like(generator.counts, { returned: 10, failed: 0, wrong: 0 });
+});
+
 test('a row has the default rate and duration unless it or the command line sets them', (t) => {
-  const defaults = { rate: 6_000, seconds: 200 };
-  t.like(plan('new', defaults), defaults);
+  const defaults = { rate: 6_000, seconds: 200, burnIn: 30, limit: 3_000_000 };
+  t.like(plan('new', defaults), { rate: 6_000, seconds: 200, burnIn: 30 });
+  t.like(plan('policy@max', defaults), { rate: Infinity, counters: 100_000, burnIn: 30 });
+  t.like(plan('policy@1000', defaults), { burnIn: 134 }, 'the warm-up creates every customer');
+  t.like(plan('policy@1000', { ...defaults, limit: 500 }), { counters: 500, burnIn: 30 });
   t.like(plan('keyed', defaults), { rate: 2_000, seconds: 300 });
   t.like(plan('keyed@50:2', defaults), { rate: 50, seconds: 2 });
-  for (const text of ['nonsense', 'new@0', 'new:x']) t.throws(() => plan(text, defaults));
+  for (const text of ['nonsense', 'new@0', 'new:x', 'restart@max']) t.throws(() => plan(text, defaults));
 });

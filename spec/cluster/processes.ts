@@ -79,6 +79,13 @@ export function grpcFlags(port: number): string[] {
   return ['--grpc', `${GRPC_HOST}:${port}`];
 }
 
+/** The command that runs a module, or a launcher, which chooses its own Node.js and flags. */
+export function commandOf(program: string): string[] {
+  const { nodeFlags } = NodeProcess;
+  if (/\.m?[jt]s$/.test(program)) return [process.execPath, ...NODE_FLAGS, ...nodeFlags, program];
+  return nodeFlags.length === 0 ? [program] : ['env', `NODE_OPTIONS=${nodeFlags.join(' ')}`, program];
+}
+
 /** One node in its own process. */
 export class NodeProcess {
   /** A command that execs every node, such as `chrt --batch 0`. */
@@ -87,14 +94,18 @@ export class NodeProcess {
   static nodeFlags: readonly string[] = [];
   /** Flags of `quorate start` for every node. A node's own flags override them. */
   static defaultFlags: readonly string[] = [];
+  /** The entry point of nodes that are given none. */
+  static defaultProgram = LAUNCHER;
   readonly id: string;
   readonly node: string;
   /** `https:` if the node accepts only TLS. */
   protocol: 'http:' | 'https:';
   /** Additional flags for the next start. */
   extraFlags: readonly string[] = [];
-  /** The entry point for the next start. */
+  /** The entry point for the next start: a module, or a package's `bin/quorate`. */
   program: string;
+  /** A shell command to run before each start. */
+  before = 'true';
   readonly #port: number;
   readonly #data: string;
   readonly #flags: readonly string[];
@@ -103,7 +114,13 @@ export class NodeProcess {
   #closed: Promise<unknown> = Promise.resolve();
   #log = '';
 
-  constructor(id: string, port: number, data: string, flags: readonly string[], program = LAUNCHER) {
+  constructor(
+    id: string,
+    port: number,
+    data: string,
+    flags: readonly string[],
+    program = NodeProcess.defaultProgram,
+  ) {
     this.program = program;
     this.id = id;
     this.node = port === 7777 ? '127.0.0.1' : `127.0.0.1:${port}`;
@@ -139,9 +156,8 @@ export class NodeProcess {
   }
 
   /** Starts the node and waits until it responds. `before` is a shell command to run first, such as a ulimit. */
-  async start(before = 'true'): Promise<void> {
-    const node = [process.execPath, ...NODE_FLAGS, ...NodeProcess.nodeFlags];
-    const command = [...node, this.program, 'start', this.id, '--data', this.#data];
+  async start(before = this.before): Promise<void> {
+    const command = [...commandOf(this.program), 'start', this.id, '--data', this.#data];
     const shell = [
       '-c',
       `${before} && exec "$@"`,
@@ -255,12 +271,13 @@ export class ProcessCluster {
     this.#traces = traces;
   }
 
-  /** Starts nodes without configuring them. */
+  /** Starts nodes without configuring them. `before` has a shell command for each to run before every start. */
   static async spawn(
     size: number,
     flags: Flags = [],
     isTraced = false,
-    program = LAUNCHER,
+    program = NodeProcess.defaultProgram,
+    before: readonly string[] = [],
   ): Promise<ProcessCluster> {
     const directory = await mkdtemp(join(tmpdir(), 'quorate-spec-'));
     const ports = await freePorts(size);
@@ -276,6 +293,7 @@ export class ProcessCluster {
         program,
       );
     });
+    for (const [index, node] of nodes.entries()) node.before = before[index] ?? node.before;
     const cluster = new ProcessCluster(nodes, directory, flags, traces);
     return cluster.#once(() => Promise.all(nodes.map((node) => node.start())));
   }
@@ -285,7 +303,7 @@ export class ProcessCluster {
     size: number,
     flags: Flags = [],
     isTraced = false,
-    program = LAUNCHER,
+    program = NodeProcess.defaultProgram,
   ): Promise<ProcessCluster> {
     return (await ProcessCluster.spawn(size, flags, isTraced, program)).configure();
   }
