@@ -98,6 +98,16 @@ const httpWithoutFetch = {
   load: (id) => (id === '\0http' ? "export default process.getBuiltinModule('node:http');" : null),
 };
 
+// V8 keeps a module's source in memory, with two bytes per character unless it is all ASCII. An escape means the same in
+// strings, regular expressions, identifiers and comments. One package has a no-break space in front of an operator.
+const oneByteSource = {
+  name: 'one-byte-source',
+  renderChunk: (code) =>
+    code
+      .replaceAll('\u00a0!==', ' !==')
+      .replace(/[\u0080-\uffff]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`),
+};
+
 // A bundle runs without a checkout, so it can't ask git for its commit.
 const buildInfo = {
   name: 'build-info',
@@ -225,6 +235,7 @@ export default {
     // protobufjs requires `fs` in a try block, where the plugin would leave a `require` that an ES module doesn't have.
     commonjs({ requireReturnsDefault: (id) => id === '\0http', ignoreTryCatch: (id) => id !== 'fs' }),
     json({ preferConst: true }),
+    oneByteSource,
     licenses,
   ],
   onwarn,

@@ -16,6 +16,8 @@ x-node: &node
     context: ../dist/release
     dockerfile: ../../deploy/Containerfile
   restart: on-failure
+  # A node sizes itself by this limit. Allow at least 256m, plus the data that is in use.
+  # mem_limit: 512m
   environment:
     QUORATE_REDIS: "[::]:6379"
     QUORATE_GRPC: "[::]:8081"

@@ -171,6 +171,9 @@ spec:
           resources:
             requests:
               cpu: 500m
+              # At least 256Mi, plus the data that is in use. A node sizes itself by its limit: see docs/operations.md#memory.
+              memory: 512Mi
+            limits:
               memory: 512Mi
           securityContext:
             allowPrivilegeEscalation: false

@@ -14,7 +14,12 @@ if (major < 24 || (major === 24 && minor < 9)) {
 const { dirname } = import.meta;
 // Type stripping and compilation take much of the startup time. The cache is skipped if it isn't writable.
 if (basename(dirname) === 'src') {
-  module.enableCompileCache(join(dirname, '..', 'node_modules', '.cache', 'quorate'));
+  // Worker threads use the cache only through this variable. Without it, each loads its own copy of the type stripper.
+  process.env.NODE_COMPILE_CACHE ??= join(dirname, '..', 'node_modules', '.cache', 'quorate');
+  module.enableCompileCache();
+  // Importing node:http evaluates these exports, which load all of fetch. The bundle avoids that in its own way.
+  const http = process.getBuiltinModule('node:http');
+  for (const name of ['WebSocket', 'CloseEvent', 'MessageEvent']) Reflect.deleteProperty(http, name);
 }
 await import('./main.ts').catch((error) => {
   if (error.code !== 'unsupported-platform') throw error;

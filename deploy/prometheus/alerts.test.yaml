@@ -365,3 +365,17 @@ tests:
         expr: count by (file) (ALERTS{alertname="QuorateFileRejected", alertstate="firing"})
         exp_samples:
           - { labels: '{file="policies"}', value: 1 }
+
+  - name: One node stays near its memory limit, while another only peaks there and fills the rest with mapped data
+    interval: 1m
+    input_series:
+      - { series: 'quorate_memory_bytes{instance="a"}', values: "220x10" }
+      - { series: 'quorate_memory_limit_bytes{instance="a"}', values: "256x10" }
+      - { series: 'quorate_memory_bytes{instance="b"}', values: "130x4 220 220 130x3" }
+      - { series: 'process_resident_memory_bytes{instance="b"}', values: "250x10" }
+      - { series: 'quorate_memory_limit_bytes{instance="b"}', values: "256x10" }
+    promql_expr_test:
+      - eval_time: 6m
+        expr: count by (instance) (ALERTS{alertname="QuorateMemoryNearLimit", alertstate="firing"})
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }

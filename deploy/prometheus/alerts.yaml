@@ -230,6 +230,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is using {{ $value | humanizePercentage }} of its file descriptors"
           description: Find the client that leaks connections, or raise ulimit -n.
+      # Resident memory would also count the mapped data file, which the kernel reclaims as needed.
+      - alert: QuorateMemoryNearLimit
+        expr: quorate_memory_bytes / quorate_memory_limit_bytes > 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is using {{ $value | humanizePercentage }} of its memory limit"
+          description: Little is left to cache its data, and the kernel may kill it. See "Memory" in docs/operations.md.
       # Lower both thresholds if your certificates are routinely renewed with less time left.
       - alert: QuorateCertificateExpiring
         expr: quorate_tls_certificate_expiry_timestamp_seconds - time() < 21 * 86400

@@ -277,3 +277,24 @@ test('a write larger than the whole journal is kept', async (t) => {
   t.deepEqual(again.names(null, 10), ['large', 'small']);
   await again.close();
 });
+
+test('a store reopens with a smaller journal than it was written with, and shrinks its files', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const open = (journalBytes: number) => openLmdbStore({ directory, durability: 'process', journalBytes });
+  const batch = (slot: number) =>
+    writeOf(...Array.from({ length: 100 }, (_, at) => counterWrite(`${at}`.padEnd(500, '.'), chosen(slot))));
+  const sizes = () =>
+    Promise.all([0, 1].map(async (at) => (await stat(join(directory, `journal-${at}`))).size));
+  const MIB = 1_048_576;
+  let slot = 0;
+  // The entries span several of the windows in which recovery reads a file.
+  const large = await open(3 * MIB * GROWTH);
+  while (slot < 50) await persist(large, batch(++slot));
+  await large.close();
+  const small = await open(MIB / 4);
+  t.is(small.load('99'.padEnd(500, '.'))?.register.vote?.slot, slot);
+  while (slot < 75) await persist(small, batch(++slot));
+  await small.close();
+  t.true(Math.max(...(await sizes())) < MIB);
+  t.deepEqual((await checkStore(directory)).damages, []);
+});

@@ -5,15 +5,9 @@ import type { Execute, Request, Result, Unavailable } from '../api/execute.ts';
 import { unavailable } from '../api/reasons.ts';
 import type { Api, NodeService, Watcher } from '../api/service.ts';
 import { compareNames } from '../counter/name-order.ts';
-import {
-  MAX_CONCURRENT_LISTS,
-  MAX_WAITING,
-  MAX_WATCHERS,
-  RANKS,
-  sharesOf,
-  UNRESERVED_KEYS,
-} from '../limits.ts';
+import { MAX_CONCURRENT_LISTS, MAX_WATCHERS, RANKS, sharesOf, UNRESERVED_KEYS } from '../limits.ts';
 import { type Holder, Pool, type Rank } from '../net/pool.ts';
+import { MEMORY } from '../observe/memory.ts';
 import { quote } from '../observe/quote.ts';
 import { type Allowance, Charges, CreationAllowances } from './allowances.ts';
 
@@ -30,7 +24,7 @@ export interface Permissions extends Allowance {
 
 /** What the tokens of one node share, across protocols. A node without tokens enforces only the totals. */
 export class Pools {
-  readonly requests = new Pool('concurrent requests', sharesOf(MAX_WAITING));
+  readonly requests = new Pool('concurrent requests', sharesOf(MEMORY.requests));
   readonly watches = new Pool('event streams', sharesOf(MAX_WATCHERS));
   readonly holdLists = new Pool('concurrent lists of holds', sharesOf(MAX_CONCURRENT_LISTS));
 }

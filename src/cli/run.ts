@@ -4,6 +4,7 @@ import { execFile } from 'node:child_process';
 import { flushCompileCache } from 'node:module';
 import { setFlagsFromString } from 'node:v8';
 import { V8_FLAGS } from '../limits.ts';
+import { unlessGiven } from '../net/node-command.ts';
 import type { RunningNode } from '../node/node.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
@@ -22,7 +23,7 @@ const SYSTEMD_ADVICE =
 
 /** Resolves once the node is listening. The process then runs until it receives a signal or the node fails. */
 export async function runNode(settings: Settings): Promise<Log> {
-  for (const flag of V8_FLAGS) setFlagsFromString(flag);
+  for (const flag of unlessGiven(V8_FLAGS)) setFlagsFromString(flag);
   // Importing these lazily makes `--help` and `quorate cluster` start much faster.
   const [{ createLog }, { startNode }] = await Promise.all([
     import('../observe/log.ts'),
@@ -30,6 +31,7 @@ export async function runNode(settings: Settings): Promise<Log> {
   ]);
   // Node.js normally writes its compile cache at exit, which never happens if the node is killed.
   flushCompileCache();
+  await shedTypeStripper();
   const log = createLog(settings.logLevel, { id: settings.id });
   // Exit on a violated invariant, because anything the node did next could be wrong.
   process.on('uncaughtException', (error) => {
@@ -91,6 +93,28 @@ function superviseNode(node: RunningNode, settings: Settings, log: Log, diskAdvi
   });
   // It is safe for a second Ctrl-C to kill the node, because everything it acknowledged is durable.
   onStop(stop, kill);
+}
+
+/**
+ * In a checkout, loading a module that isn't cached loads the type stripper, which keeps about 30 MB in each thread. So a node
+ * that has just filled the cache starts over, in the same process, unless that would run a preloaded module again, or close
+ * an IPC channel, a debugger's port or an inherited file.
+ */
+async function shedTypeStripper(): Promise<void> {
+  const { moduleLoadList = [] } = process as { moduleLoadList?: string[] };
+  const { env, execArgv, execPath, argv } = process;
+  if (!moduleLoadList.some((name) => name.includes('amaro')) || env.QUORATE_HAS_RESTARTED !== undefined)
+    return;
+  const settings = [execArgv, argv, Object.values(env)].join();
+  if (!import.meta.url.endsWith('.ts') || process.connected || /--inspect|--import|\/fd\//.test(settings))
+    return;
+  // The specifier is computed to keep the thread's code out of the bundle.
+  await import(`${import.meta.dirname}/../store/writer.worker.ts`);
+  flushCompileCache();
+  process.execve?.(execPath, [execPath, ...execArgv, ...argv.slice(1)], {
+    ...env,
+    QUORATE_HAS_RESTARTED: '1',
+  });
 }
 
 /** The signals that trigger a graceful shutdown. SIGHUP arrives when the terminal is closed. */

@@ -9,8 +9,10 @@ import type { Engine } from './engine.ts';
  */
 export class Overload {
   readonly #engine: Engine;
+  readonly #maxInFlight: number;
 
-  constructor(engine: Engine) {
+  constructor(engine: Engine, maxInFlight = MAX_IN_FLIGHT) {
+    this.#maxInFlight = maxInFlight;
     this.#engine = engine;
   }
 
@@ -20,7 +22,7 @@ export class Overload {
    */
   rejects(counter: string): boolean {
     const { counters, environment, groupCommit } = this.#engine;
-    const limit = groupCommit.isSlow ? MAX_IN_FLIGHT_SLOW_DISK : MAX_IN_FLIGHT;
+    const limit = groupCommit.isSlow ? MAX_IN_FLIGHT_SLOW_DISK : this.#maxInFlight;
     if (this.#engine.active < limit && !this.isDiskBehind) return false;
     return counters.peek(counter)?.counter.isBusy !== true && majorityAlive(environment);
   }

@@ -33,10 +33,15 @@ export class Requests {
   #count = 0;
   #last = 0;
   #resolved: { readonly done: Done; readonly reply: CoreReply }[] = [];
+  readonly #max: number;
 
-  /** Whether `count` more requests stay within MAX_WAITING. */
+  constructor(max = MAX_WAITING) {
+    this.#max = max;
+  }
+
+  /** Whether `count` more requests stay within the limit. */
   admits(count: number): boolean {
-    return this.#count + count <= MAX_WAITING;
+    return this.#count + count <= this.#max;
   }
 
   /** Returns the request ID to pass to `resolve`. */

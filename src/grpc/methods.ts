@@ -1,4 +1,5 @@
 /** The methods that the gRPC port serves. */
+
 import { fileURLToPath } from 'node:url';
 import { status } from '@grpc/grpc-js';
 import { loadSync, type MethodDefinition, type ServiceDefinition } from '@grpc/proto-loader';
@@ -7,22 +8,23 @@ import { type Gateway, gatewayLogs } from '../api/decision.ts';
 import type { Api } from '../api/service.ts';
 import type { Client } from '../auth/access.ts';
 import {
+  GRPC_IN_FLIGHT_SHARE,
   MAX_DESCRIPTORS_PER_CALL,
   MAX_GRPC_HEALTH_BYTES,
-  MAX_GRPC_IN_FLIGHT_BYTES,
   MAX_GRPC_MESSAGE_BYTES,
   MAX_GRPC_VARINTS,
   sharesOf,
 } from '../limits.ts';
 import { Pool } from '../net/pool.ts';
 import type { Log } from '../observe/log.ts';
+import { MEMORY } from '../observe/memory.ts';
 import { CALL_BYTES, type GrpcFailure } from './call.ts';
 import type { GrpcRespond, Method } from './dispatcher.ts';
 import { type RateLimitRequest, shouldRateLimit } from './rate-limit.ts';
 
 export interface MethodOptions extends Api, Pick<Gateway, 'metrics'> {
   readonly log: Log;
-  /** Bytes that calls may hold while they wait for the cluster. Defaults to MAX_GRPC_IN_FLIGHT_BYTES. */
+  /** Bytes that calls may hold while they wait for the cluster. Defaults to a share of the node's gRPC budget. */
   readonly inFlightLimit?: number;
   onError(error: unknown): void;
 }
@@ -121,7 +123,7 @@ function healthChecker({ service }: Api): MethodHandler<{ service: string }> {
 
 /** Canceling a call frees its stream but can't stop its writes, so a call counts as in flight until they end. */
 function rateLimiter(options: MethodOptions): MethodHandler<RateLimitRequest> {
-  const { service, metrics, inFlightLimit = MAX_GRPC_IN_FLIGHT_BYTES } = options;
+  const { service, metrics, inFlightLimit = MEMORY.grpcBytes * GRPC_IN_FLIGHT_SHARE } = options;
   const logs = gatewayLogs(options.log);
   const pool = new Pool('bytes in flight', sharesOf(inFlightLimit));
   return (request, done, caller, length) => {

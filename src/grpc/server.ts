@@ -1,13 +1,15 @@
 /** The gRPC server. A call passes through connection.ts, dispatcher.ts and methods.ts, in that order. */
+
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { status } from '@grpc/grpc-js';
 import type { Access } from '../auth/access.ts';
 import { Authenticator } from '../auth/authenticator.ts';
-import { GRPC_SHARES_PER_TURN, MAX_GRPC_BUFFERED_BYTES } from '../limits.ts';
+import { GRPC_SHARES_PER_TURN } from '../limits.ts';
 import { bind, Listener } from '../net/listener.ts';
 import { MemoryBudget } from '../net/memory-budget.ts';
 import { Scheduler } from '../net/scheduler.ts';
 import type { Security } from '../net/security.ts';
+import { MEMORY } from '../observe/memory.ts';
 import type { GrpcCall, GrpcFailure } from './call.ts';
 import { GrpcConnection, type GrpcConnectionOptions } from './connection.ts';
 import { Dispatcher, type Methods } from './dispatcher.ts';
@@ -18,7 +20,7 @@ export interface GrpcServerOptions
     Pick<GrpcConnectionOptions, 'clients' | 'onEviction'> {
   readonly access: Access;
   readonly security: Security;
-  /** Bytes that all open calls may hold together. Defaults to MAX_GRPC_BUFFERED_BYTES. */
+  /** Bytes that all open calls may hold together. Defaults to MEMORY.grpcBytes. */
   readonly memoryLimit?: number;
 }
 
@@ -38,7 +40,7 @@ export class GrpcServer {
   readonly #timer = setInterval(() => this.waited(TIMEOUT_CHECK_INTERVAL_MS), TIMEOUT_CHECK_INTERVAL_MS);
 
   constructor(options: GrpcServerOptions) {
-    const { access, clients, security, memoryLimit = MAX_GRPC_BUFFERED_BYTES } = options;
+    const { access, clients, security, memoryLimit = MEMORY.grpcBytes } = options;
     this.#options = options;
     this.#methods = new Map(createMethods(options).map((method) => [method.path, method]));
     this.#dispatcher = new Dispatcher(this.#methods);

@@ -8,3 +8,12 @@ export function nodeCommand(): readonly [string, ...string[]] {
   if (!existsSync(loader)) return [process.execPath];
   return [loader, '--inhibit-cache', '--library-path', lib, join(lib, 'node')];
 }
+
+/** Omits the `flags` that the operator has already set or negated, on the command line of Node.js or in NODE_OPTIONS. */
+export function unlessGiven(
+  flags: readonly string[],
+  given = [...process.execArgv, ...(process.env.NODE_OPTIONS ?? '').split(' ')],
+): string[] {
+  const nameOf = (flag: string) => flag.replaceAll('_', '-').replace(/^--(no-)?|=.*/g, '');
+  return flags.filter((flag) => !given.map(nameOf).includes(nameOf(flag)));
+}

@@ -22,6 +22,7 @@ import { Reachability, readinessOf, reportOf } from '../membership/report.ts';
 import { isHere, linkSettingsOf, locate } from '../membership/self-discovery.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
+import { MEMORY } from '../observe/memory.ts';
 import { throttled } from '../observe/throttle.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import type { ListenAddress, Settings } from '../settings.ts';
@@ -319,6 +320,7 @@ export class ClusterNode {
       commitTimeout: ticks(settings.commitTimeout),
       readTimeout: ticks(settings.readTimeout),
       maxEntries: settings.maxKeys,
+      maxRequests: MEMORY.requests,
       isDiskFull: this.#options.isDiskFull,
       entered: (changed) => this.#entered(changed, false),
       left: () => this.#left(),

@@ -68,6 +68,8 @@ export interface CoreOptions
   readonly absentVoterTimeout?: number;
   /** The number of stored entries from which this node, as a proposer, rejects new keys. */
   readonly maxEntries?: number;
+  /** How many requests may wait, and how many counters may be in flight. The default is MAX_WAITING. */
+  readonly maxRequests?: number;
   /** Whether this node is down to its disk reserve. */
   readonly isDiskFull?: (() => boolean) | undefined;
   /** Tests lower this to make operations wait for evictions. The default is MAX_RECENT_ENTRIES_BYTES. */
@@ -130,7 +132,7 @@ export class Core implements LocalNode {
   readonly #horizon: Horizon;
   readonly #closing: Closing;
   readonly #recovery: Recovery;
-  readonly #requests = new Requests();
+  readonly #requests: Requests;
   /** The last tick in which this node saw a write, from a client or from the leader. */
   #usedAt = -Infinity;
   #timedOutAt = -Infinity;
@@ -138,6 +140,7 @@ export class Core implements LocalNode {
   #clientWrites = 0;
 
   constructor(options: CoreOptions) {
+    this.#requests = new Requests(options.maxRequests);
     const { membership, supportedVersion = LATEST_VERSION } = options;
     const store = withReadErrors(options.store);
     this.#options = options;
@@ -171,7 +174,7 @@ export class Core implements LocalNode {
       },
     });
     const engine = this.#engine;
-    this.#overload = new Overload(engine);
+    this.#overload = new Overload(engine, options.maxRequests);
     this.#prefetcher = new Prefetcher(engine);
     this.#members = new Members({
       ...options,

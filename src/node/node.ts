@@ -28,6 +28,7 @@ import { Resolver } from '../net/resolver.ts';
 import type { Security } from '../net/security.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
+import { MEMORY, warnOfMemory } from '../observe/memory.ts';
 import { throttled } from '../observe/throttle.ts';
 import { Phases, recordingDelay } from '../observe/timing.ts';
 import { maxDescriptors, warnOfAddressSpace } from '../observe/ulimit.ts';
@@ -39,6 +40,7 @@ import { Metrics, metered } from '../statistics/metrics.ts';
 import { thresholdReporter } from '../statistics/policy-metrics.ts';
 import { archiveDirectory, freeBytes, usedBytes } from '../store/directory.ts';
 import { StoreInUseError } from '../store/errors.ts';
+import { JOURNAL_BYTES } from '../store/journal.ts';
 import { openLmdbStore } from '../store/lmdb-store.ts';
 import type { NodeStore } from '../store/store.ts';
 import { TraceFile } from '../trace/file.ts';
@@ -88,7 +90,7 @@ export async function startNode(
   timeShift?: () => number,
 ): Promise<RunningNode> {
   checkPeerAuthentication(settings);
-  warnOfAddressSpace(log);
+  for (const warn of [warnOfAddressSpace, warnOfMemory]) warn(log);
   const phases = new Phases();
   const directory = join(settings.data, settings.id);
   const policies = settings.policies === undefined ? null : await loadPolicies(settings.policies);
@@ -332,9 +334,9 @@ function createServers(parts: ServerParts) {
 
 function createConnectionLimits(throttledLog: Log): ConnectionLimits {
   const descriptors = maxDescriptors();
-  const limit = maxClients(descriptors);
+  const limit = Math.min(MEMORY.connections, maxClients(descriptors));
   const advice =
-    'Idle connections are being closed. Find the client that is leaking them, or raise `ulimit -n`.';
+    'Idle connections are being closed. Find the client that is leaking them, or raise `ulimit -n` and the memory limit.';
   return new ConnectionLimits({
     limit,
     full: () => throttledLog('warn', 'too many connections', { limit, descriptors, advice }),
@@ -422,9 +424,18 @@ async function openStore(
     metrics.checkpointBytes += bytes;
   };
   const space = spaceReporter(log, directory, metrics);
+  const journalBytes = Math.min(JOURNAL_BYTES, MEMORY.journalBytes);
   for (let attempt = 1; ; attempt += 1) {
     try {
-      return await openLmdbStore({ endPhase: phases.end, directory, durability, wrote, checkpointed, space });
+      return await openLmdbStore({
+        endPhase: phases.end,
+        directory,
+        durability,
+        journalBytes,
+        wrote,
+        checkpointed,
+        space,
+      });
     } catch (error) {
       if (!(error instanceof StoreInUseError) || performance.now() > deadline) throw error;
       if (attempt === 1) log('warn', 'waiting for another process to exit', { reason: explain(error) });

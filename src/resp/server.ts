@@ -1,14 +1,16 @@
 /** The Redis protocol server (https://redis.io/docs/latest/develop/reference/protocol-spec/). */
+
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import type { Api } from '../api/service.ts';
 import type { Access } from '../auth/access.ts';
-import { MAX_REDIS_CLIENTS_BYTES, WORK_PER_CONNECTION, WORK_PER_TURN } from '../limits.ts';
+import { WORK_PER_CONNECTION, WORK_PER_TURN } from '../limits.ts';
 import type { ConnectionLimits } from '../net/connection-limits.ts';
 import { bind, Listener } from '../net/listener.ts';
 import { MemoryBudget } from '../net/memory-budget.ts';
 import { Scheduler } from '../net/scheduler.ts';
 import type { Security } from '../net/security.ts';
 import { endWith } from '../net/sockets.ts';
+import { MEMORY } from '../observe/memory.ts';
 import type { Settings } from '../settings.ts';
 import { CommandError } from './arguments.ts';
 import { type Eviction, RespConnection } from './connection.ts';
@@ -40,7 +42,7 @@ export interface RespServerOptions extends Api {
   readonly security: Security;
   readonly durability: Settings['durability'];
   readonly scripts: ScriptCache;
-  /** Bytes that all connections may hold together. Defaults to MAX_REDIS_CLIENTS_BYTES. */
+  /** Bytes that all connections may hold together. Defaults to MEMORY.redisBytes. */
   readonly memoryLimit?: number | undefined;
   /** Called when a connection is closed because it holds too much memory. */
   readonly onEviction: (eviction: Eviction) => void;
@@ -51,7 +53,7 @@ const FULL = error('ERR max number of clients reached');
 const NO_TLS = error('ERR this port requires TLS');
 
 export function createRespServer(options: RespServerOptions): RespServer {
-  const { service, access, clients, security, memoryLimit = MAX_REDIS_CLIENTS_BYTES, onError } = options;
+  const { service, access, clients, security, memoryLimit = MEMORY.redisBytes, onError } = options;
   const connections = new Map<Socket, RespConnection>();
   const dismissible = new WeakSet<RespConnection>();
   let port = 0;

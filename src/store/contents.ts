@@ -152,7 +152,7 @@ export class Contents {
     return this.#entries;
   }
 
-  /** The used fraction of the names that a generation may have. */
+  /** The used fraction of the names that a generation of a full-size journal may have. */
   get fill(): number {
     const { registers, allPending, entries } = this.database;
     return (registers.current.size + allPending.current.size + entries.current.size) / NAMES_PER_GENERATION;

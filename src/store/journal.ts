@@ -170,7 +170,9 @@ export class Journal {
   /** Truncates that file, which must be fully checkpointed, to the limit. This must finish before `beginNext`. */
   async shrinkOther(): Promise<void> {
     const file = this.#file(1);
-    if (file.size <= this.#limit) return;
+    // A file is much longer than its full size if the node had more memory before.
+    const isOversized = fstatSync(file.descriptor).size > this.#location.bytes + GROWTH_STEP_BYTES;
+    if (file.size <= this.#limit && !isOversized) return;
     file.size = this.#limit;
     await truncate(file.descriptor, file.size);
   }
@@ -221,8 +223,8 @@ function writeAll(descriptor: number, bytes: Buffer, position: number): void {
 }
 
 export interface Generation extends Tail {
-  /** In commit order. */
-  readonly transactions: readonly Buffer[];
+  /** The offset of each transaction's entry, in commit order. */
+  readonly transactions: readonly number[];
   readonly previousEntries: number;
 }
 
@@ -238,11 +240,11 @@ export interface Recovered {
  * process may have left entries in the page cache only, and the node is about to rely on them.
  */
 export async function recover(location: JournalLocation, generation: number): Promise<Recovered> {
-  const older = parse(location, generation, await readDurably(location, generation));
+  for (const each of [generation, generation + 1]) await syncFile(location, each);
+  const older = parse(location, generation);
   if (older === null) throw damaged(location, generation, `generation ${generation} is missing`);
-  const other = await readDurably(location, generation + 1);
-  const newer = parse(location, generation + 1, other);
-  if (newer === null) return { current: older, previous: checkpointedBefore(location, older, other) };
+  const newer = parse(location, generation + 1);
+  if (newer === null) return { current: older, previous: checkpointedBefore(location, older) };
   if (newer.previousEntries === older.entries) return { current: newer, previous: older };
   const found = `expected ${newer.previousEntries} valid entries, found ${older.entries}`;
   throw damaged(location, generation, found);
@@ -284,14 +286,15 @@ const CHECKPOINTED_BYTES = 4_194_304;
  * The end of a checkpointed generation, which only saves scans. It may be incomplete, because the next one was about to
  * overwrite it.
  */
-function checkpointedBefore(location: JournalLocation, next: Generation, bytes: Buffer): Generation | null {
+function checkpointedBefore(location: JournalLocation, next: Generation): Generation | null {
   if (next.generation === FIRST_GENERATION) return null;
   try {
-    const found = parse(location, next.generation - 1, bytes);
+    const found = parse(location, next.generation - 1);
     if (found?.entries !== next.previousEntries) return null;
-    let first = found.transactions.length;
-    for (let size = 0; first > 0 && size < CHECKPOINTED_BYTES; first -= 1)
-      size += (found.transactions[first - 1] as Buffer).length;
+    const first = Math.max(
+      0,
+      found.transactions.findLastIndex((at) => found.end - at >= CHECKPOINTED_BYTES),
+    );
     return { ...found, transactions: found.transactions.slice(first) };
   } catch (error) {
     if (error instanceof StoreError) return null;
@@ -299,89 +302,134 @@ function checkpointedBefore(location: JournalLocation, next: Generation, bytes: 
   }
 }
 
-/** Calls `apply` with each transaction, and reports a MalformedError from it as damage. */
+/** Calls `apply` with each transaction, which is valid only during the call, and reports a MalformedError from it as damage. */
 export function replay(
   location: JournalLocation,
-  { generation, entries, transactions }: Generation,
+  { generation, entries, transactions, end }: Generation,
   apply: (transaction: Buffer) => void,
 ): void {
-  for (const [index, transaction] of transactions.entries())
-    decoded(location, generation, entries - transactions.length + index, () => apply(transaction));
+  reading(location, generation, (file) => {
+    for (const [index, at] of transactions.entries()) {
+      const transaction = file.read(at + HEADER_BYTES, transactions[index + 1] ?? end);
+      decoded(location, generation, entries - transactions.length + index, () => apply(transaction));
+    }
+  });
 }
 
 /** Null if the generation was never started. */
-function parse(location: JournalLocation, generation: number, bytes: Buffer): Generation | null {
-  if (bytes.length === 0) throw damaged(location, generation, 'it is empty');
-  const contents = contentsOf(location, generation, bytes);
-  const [first] = contents;
-  if (first === undefined) return null;
-  const { identity, fileBytes, previousEntries } = decoded(location, generation, 0, () =>
-    decodePreamble(new ByteReader(first)),
-  );
-  if (identity !== location.identity) throw damaged(location, generation, `it belongs to store ${identity}`);
-  if (bytes.length < fileBytes) {
-    const found = `expected ${fileBytes} bytes, found ${bytes.length}: it was truncated`;
-    throw damaged(location, generation, found);
-  }
-  const end = contents.reduce((sum, content) => sum + HEADER_BYTES + content.length, 0);
-  return { generation, entries: contents.length, end, previousEntries, transactions: contents.slice(1) };
+function parse(location: JournalLocation, generation: number): Generation | null {
+  return reading(location, generation, (file) => {
+    if (file.size === 0) throw damaged(location, generation, 'it is empty');
+    const { offsets, end } = entriesOf(location, generation, file);
+    if (offsets.length === 0) return null;
+    const first = file.read(HEADER_BYTES, offsets[1] ?? end);
+    const { identity, fileBytes, previousEntries } = decoded(location, generation, 0, () =>
+      decodePreamble(new ByteReader(first)),
+    );
+    if (identity !== location.identity)
+      throw damaged(location, generation, `it belongs to store ${identity}`);
+    if (file.size < fileBytes) {
+      const found = `expected ${fileBytes} bytes, found ${file.size}: it was truncated`;
+      throw damaged(location, generation, found);
+    }
+    return { generation, entries: offsets.length, end, previousEntries, transactions: offsets.slice(1) };
+  });
 }
 
-async function readDurably(location: JournalLocation, generation: number): Promise<Buffer> {
-  const { directory, durability } = location;
+async function syncFile(location: JournalLocation, generation: number): Promise<void> {
+  if (location.durability !== 'disk') return;
   try {
-    const file = await open(fileOf(directory, generation), durability === 'disk' ? 'r+' : 'r');
-    try {
-      if (durability === 'disk') await file.datasync();
-      return await file.readFile();
-    } finally {
-      await file.close();
-    }
+    const file = await open(fileOf(location.directory, generation), 'r+');
+    await file.datasync().finally(() => file.close());
   } catch (cause) {
     throw damaged(location, generation, 'it cannot be read', { cause });
   }
 }
 
-function contentsOf(location: JournalLocation, generation: number, bytes: Buffer): Buffer[] {
-  const contents: Buffer[] = [];
+/** Recovery reads this much at a time, because the files may have been written under a higher memory limit. */
+const WINDOW_BYTES = 1_048_576;
+
+interface FileReader {
+  readonly size: number;
+  /** The bytes from `start` up to `end`, which must be within the file. They are valid until the next call. */
+  read(start: number, end: number): Buffer;
+}
+
+function reading<T>(location: JournalLocation, generation: number, use: (file: FileReader) => T): T {
+  const attempt = <Result>(call: () => Result): Result => {
+    try {
+      return call();
+    } catch (cause) {
+      throw damaged(location, generation, 'it cannot be read', { cause });
+    }
+  };
+  const descriptor = attempt(() => openSync(fileOf(location.directory, generation), 'r'));
+  try {
+    const { size } = attempt(() => fstatSync(descriptor));
+    let window = Buffer.allocUnsafe(Math.min(size, WINDOW_BYTES));
+    let [from, to] = [0, 0];
+    const read = (start: number, end: number) => {
+      if (start < from || end > to) {
+        if (end - start > window.length) window = Buffer.allocUnsafe(end - start);
+        [from, to] = [start, Math.min(size, start + window.length)];
+        attempt(() => readAll(descriptor, window.subarray(0, to - from), from));
+      }
+      return window.subarray(start - from, end - from);
+    };
+    return use({ size, read });
+  } finally {
+    closeSync(descriptor);
+  }
+}
+
+function readAll(descriptor: number, bytes: Buffer, position: number): void {
+  for (let at = 0; at < bytes.length; ) {
+    const count = readSync(descriptor, bytes, at, bytes.length - at, position + at);
+    if (count === 0) throw new Error('it was truncated while it was being read');
+    at += count;
+  }
+}
+
+/** The offsets of the valid entries, and the end of the last one. */
+function entriesOf(location: JournalLocation, generation: number, file: FileReader) {
+  const offsets: number[] = [];
   let end = 0;
   for (;;) {
-    const content = contentAt(location, bytes, end, generation, contents.length);
-    if (content === null) break;
-    contents.push(content);
-    end += HEADER_BYTES + content.length;
+    const next = endOfEntry(location, file, end, generation, offsets.length);
+    if (next === null) break;
+    offsets.push(end);
+    end = next;
   }
   // Entries are written one at a time, so a valid entry after an invalid one means corruption rather than a crash.
-  const later = laterEntry(location, bytes, end, generation, contents.length);
-  if (later === null) return contents;
-  throw damaged(location, generation, `entry ${contents.length} is damaged, entry ${later} is not`);
+  const later = laterEntry(location, file, end, generation, offsets.length);
+  if (later === null) return { offsets, end };
+  throw damaged(location, generation, `entry ${offsets.length} is damaged, entry ${later} is not`);
 }
 
 /** Searches from `start` for a valid entry with a sequence number above `number`. Null if there is none. */
 function laterEntry(
   location: JournalLocation,
-  bytes: Buffer,
+  file: FileReader,
   start: number,
   generation: number,
   number: number,
 ): number | null {
   const pattern = Buffer.alloc(4);
   pattern.writeUInt32BE(generation);
-  const written = bytes.subarray(0, endOfWritten(bytes) + pattern.length);
-  for (let at = written.indexOf(pattern, start + 8); at >= 0; at = written.indexOf(pattern, at + 1)) {
-    if (at + 8 > bytes.length) return null;
-    const found = bytes.readUInt32BE(at + 4);
-    if (found > number && contentAt(location, bytes, at - 8, generation, found) !== null) return found;
+  // Zeros make up most of a new file, and are slow to search.
+  const zeros = Buffer.alloc(PAGE_BYTES + pattern.length - 1);
+  for (let page = start + 8; page < file.size; page += PAGE_BYTES) {
+    // A pattern that starts in this page may end in the next.
+    const bytes = () => file.read(page, Math.min(file.size, page + zeros.length));
+    if (zeros.equals(bytes())) continue;
+    for (let hit = bytes().indexOf(pattern); hit >= 0; hit = bytes().indexOf(pattern, hit + 1)) {
+      const at = page + hit;
+      if (at + 8 > file.size) return null;
+      const found = file.read(at + 4, at + 8).readUInt32BE();
+      if (found > number && endOfEntry(location, file, at - 8, generation, found) !== null) return found;
+    }
   }
   return null;
-}
-
-/** Skips the trailing zeros, which make up most of a new file and are slow to search. */
-function endOfWritten(bytes: Buffer): number {
-  const zeros = Buffer.alloc(PAGE_BYTES);
-  let end = bytes.length;
-  while (end >= PAGE_BYTES && zeros.equals(bytes.subarray(end - PAGE_BYTES, end))) end -= PAGE_BYTES;
-  return end;
 }
 
 function encodeEntry(
@@ -399,19 +447,18 @@ function encodeEntry(
 }
 
 /** Null if the entry is missing or incomplete. */
-function contentAt(
+function endOfEntry(
   location: JournalLocation,
-  bytes: Buffer,
+  file: FileReader,
   at: number,
   generation: number,
   number: number,
-): Buffer | null {
-  if (at + HEADER_BYTES > bytes.length) return null;
-  const end = at + HEADER_BYTES + bytes.readUInt32BE(at);
-  if (bytes.readUInt32BE(at + 8) !== generation || bytes.readUInt32BE(at + 12) !== number) return null;
-  if (end > bytes.length) return null;
-  if (bytes.readUInt32BE(at + 4) !== checksum(location, number, bytes.subarray(at + 8, end))) return null;
-  return bytes.subarray(at + HEADER_BYTES, end);
+): number | null {
+  if (at + HEADER_BYTES > file.size) return null;
+  const header = file.read(at, at + HEADER_BYTES);
+  if (header.readUInt32BE(8) !== generation || header.readUInt32BE(12) !== number) return null;
+  const [end, expected] = [at + HEADER_BYTES + header.readUInt32BE(0), header.readUInt32BE(4)];
+  return end <= file.size && checksum(location, number, file.read(at + 8, end)) === expected ? end : null;
 }
 
 function checksum({ identity }: JournalLocation, number: number, bytes: Buffer): number {

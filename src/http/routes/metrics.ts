@@ -5,6 +5,7 @@ import { performance } from 'node:perf_hooks';
 import type { ConfigReport, NodeService, NodeStats } from '../../api/service.ts';
 import { VERSION_NAMES } from '../../counter/version.ts';
 import { BUILD } from '../../observe/build.ts';
+import { anonymousMemory, MEMORY } from '../../observe/memory.ts';
 import type { Histogram, Labels, Metric } from '../../observe/prometheus.ts';
 import { maxDescriptors } from '../../observe/ulimit.ts';
 import type { Metrics, Outcomes, ProtocolMetrics, ScriptMetrics } from '../../statistics/metrics.ts';
@@ -325,6 +326,16 @@ function processMetrics({ loopDelays }: Metrics): readonly Metric[] {
   return [
     counter('process_cpu_seconds_total', 'Total user and system CPU time in seconds.', (user + system) / 1e6),
     gauge('process_resident_memory_bytes', 'Resident memory size in bytes.', rss),
+    gauge(
+      'quorate_memory_bytes',
+      'Resident memory that the kernel cannot reclaim, in bytes.',
+      anonymousMemory() ?? rss,
+    ),
+    gauge(
+      'quorate_memory_limit_bytes',
+      'Memory limit of the container or machine at startup, in bytes.',
+      MEMORY.limit,
+    ),
     gauge(
       'process_start_time_seconds',
       'Start time of the process since the Unix epoch in seconds.',

@@ -19,7 +19,6 @@ import {
   HTTP_TURN_MS,
   KEEP_ALIVE_GRACE_MS,
   KEEP_ALIVE_MS,
-  MAX_HTTP_BUFFERED_BYTES,
   MAX_PIPELINED,
   RANKS,
   SEND_TIMEOUT_MS,
@@ -27,6 +26,7 @@ import {
 import type { Rank } from '../../net/pool.ts';
 import { Scheduler, TimeSlice } from '../../net/scheduler.ts';
 import { receive, stopReceiving } from '../../net/sockets.ts';
+import { MEMORY } from '../../observe/memory.ts';
 import { authorizationOf, defaultFormOf } from '../dispatch.ts';
 import { isJson } from '../json.ts';
 import {
@@ -164,7 +164,7 @@ export class HttpConnections {
     if (bytes === 0) return;
     for (const ofRank of this.#buffering.toReversed())
       for (const oldest of ofRank.keys()) {
-        if (this.#bufferedBytes <= MAX_HTTP_BUFFERED_BYTES) return;
+        if (this.#bufferedBytes <= MEMORY.httpBytes) return;
         oldest.evict();
       }
   }

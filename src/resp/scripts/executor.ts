@@ -1,9 +1,9 @@
 /** Runs rounds and compiles scripts. Each of the two threads has one executor. */
+
 import type { NetEffect } from '../../counter/net-effect.ts';
 import type { OperationResult } from '../../counter/result.ts';
 import {
   FAST_SCRIPT_HEAP_BYTES,
-  MAX_SCRIPT_HEAP_BYTES,
   MAX_SCRIPT_REPLY_DEPTH,
   MAX_SCRIPT_STRING_BYTES,
   SCRIPT_CPU_LIMIT_MS,
@@ -11,6 +11,7 @@ import {
 } from '../../limits.ts';
 import { LimitExceeded, type LuaModule } from '../../lua/machine.ts';
 import { type LuaOutcome, Sandbox } from '../../lua/sandbox.ts';
+import { MEMORY } from '../../observe/memory.ts';
 import { error } from '../reply.ts';
 import type { Budget } from './budget.ts';
 import { errorOf, ReplyWriter } from './conversions.ts';
@@ -29,7 +30,7 @@ const POSTPONED = { type: 'postponed' } as const;
 
 const LIMITS: Readonly<Record<LimitExceeded['limit'], string>> = {
   time: `the script exceeded its time limit of ${SCRIPT_CPU_LIMIT_MS} ms`,
-  memory: `the script exceeded its memory limit of ${MAX_SCRIPT_HEAP_BYTES} bytes`,
+  memory: `the script exceeded its memory limit of ${MEMORY.scriptHeapBytes} bytes`,
   engine: 'the script made the Lua engine fail',
   stack: 'the script caused a stack overflow',
   size: `the script exceeded the size limit of ${MAX_SCRIPT_STRING_BYTES} bytes and ${MAX_SCRIPT_REPLY_DEPTH} levels for a reply or argument`,
@@ -62,7 +63,7 @@ export class Executor {
       engine,
       librariesFor(() => this.#execution as Execution),
       {
-        heapBytes: thread === 'fast' ? FAST_SCRIPT_HEAP_BYTES : MAX_SCRIPT_HEAP_BYTES,
+        heapBytes: thread === 'fast' ? FAST_SCRIPT_HEAP_BYTES : MEMORY.scriptHeapBytes,
         spend: (steps) => {
           this.#steps += steps;
           budget.spend(steps);

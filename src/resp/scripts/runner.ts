@@ -3,6 +3,7 @@
  * Concurrency Control, 1981). The waiting scripts of a counter run against this node's latest value, and their net effect
  * is committed only if the counter still has that value. Otherwise they run again (docs/internals/protocol.md, "Scripts").
  */
+
 import type { Result, Unavailable, Unknown } from '../../api/execute.ts';
 import { OVERLOADED, unavailable } from '../../api/reasons.ts';
 import type { Api } from '../../api/service.ts';
@@ -10,12 +11,8 @@ import type { Client } from '../../auth/access.ts';
 import { type IfUnchanged, observed } from '../../counter/ops/if-unchanged.ts';
 import type { OperationResult } from '../../counter/result.ts';
 import { NOTHING, type Value } from '../../counter/value.ts';
-import {
-  MAX_RESERVING_ROUND_MS,
-  MAX_WAITING,
-  SCRIPT_QUEUE_TIMEOUT_MS,
-  SCRIPTS_PER_ROUND,
-} from '../../limits.ts';
+import { MAX_RESERVING_ROUND_MS, SCRIPT_QUEUE_TIMEOUT_MS, SCRIPTS_PER_ROUND } from '../../limits.ts';
+import { MEMORY } from '../../observe/memory.ts';
 import type { ScriptMetrics } from '../../statistics/metrics.ts';
 import type { Failures, Interpreter, Job, JobOutcome, RoundOutcome, ThreadName } from './round.ts';
 
@@ -135,7 +132,8 @@ export class ScriptRunner {
       results: NO_RESULTS,
       failures: undefined,
     };
-    const rejection = this.#waiting + steps.length > MAX_WAITING ? OVERLOADED : client.acquire(steps.length);
+    const rejection =
+      this.#waiting + steps.length > MEMORY.requests ? OVERLOADED : client.acquire(steps.length);
     if (rejection !== null) this.#report(task, rejection);
     else {
       this.#waiting += steps.length;

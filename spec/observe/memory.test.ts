@@ -1,0 +1,57 @@
+import { readFileSync } from 'node:fs';
+import test from 'ava';
+import { MAX_IMPORT_BODY, MAX_OPERATIONS_IN_FLIGHT, MIN_MEMORY_BYTES } from '../../src/limits.ts';
+import { unlessGiven } from '../../src/net/node-command.ts';
+import { anonymousMemory, budgetsFor, memoryLimit, warnOfMemory } from '../../src/observe/memory.ts';
+import { JOURNAL_BYTES } from '../../src/store/journal.ts';
+
+const MIB = 1_048_576;
+
+test("without a container's limit, the machine's memory is the limit", (t) => {
+  // Unknown, cgroup v2 and cgroup v1.
+  for (const none of [0, 2 ** 64, 2 ** 63 - 4_096]) t.is(memoryLimit(none, 4e9), 4e9);
+  t.is(memoryLimit(256e6, 4e9), 256e6);
+});
+
+test('the smallest budgets still admit the largest requests', (t) => {
+  const smallest = budgetsFor(MIN_MEMORY_BYTES);
+  t.deepEqual({ ...budgetsFor(1), limit: MIN_MEMORY_BYTES }, smallest);
+  t.true(smallest.httpBytes > 2 * MAX_IMPORT_BODY);
+  // One token may hold half of them.
+  t.true(smallest.requests / 2 >= MAX_OPERATIONS_IN_FLIGHT);
+});
+
+test('the runbook lists the budgets', (t) => {
+  const text = readFileSync(new URL('../../docs/operations.md', import.meta.url), 'utf8');
+  const rows = (text.split('## Memory\n')[1] ?? '').split('\n').filter((line) => line.startsWith('|'));
+  for (const [column, limit] of [256, 512, 1_024].entries()) {
+    const budgets = budgetsFor(limit * MIB);
+    const listed = rows.slice(2).map((row) => Number(row.split('|')[column + 2]?.replace(/\D/g, '')));
+    const [journal, http, script, redis, grpc] = [
+      Math.min(JOURNAL_BYTES, budgets.journalBytes),
+      budgets.httpBytes,
+      budgets.scriptHeapBytes,
+      budgets.redisBytes,
+      budgets.grpcBytes,
+    ].map((bytes) => Math.floor(bytes / MIB));
+    t.deepEqual(listed, [journal, budgets.requests, budgets.connections, http, redis]);
+    t.deepEqual([script, grpc], [http, redis]);
+  }
+});
+
+test('a node warns only below the minimum', (t) => {
+  const reasons: unknown[] = [];
+  for (const limit of [200e6, 256e6]) warnOfMemory((_, __, fields) => reasons.push(fields?.reason), limit);
+  t.deepEqual(reasons, ['the limit is 200 MB, but a node needs 256 MB']);
+});
+
+test("anonymous memory excludes Node.js's own mapped code", (t) => {
+  const bytes = anonymousMemory() ?? 0;
+  t.true(bytes > MIB && bytes < process.memoryUsage.rss() - MIB);
+});
+
+test("the operator's flags win in any spelling", (t) => {
+  const flags = ['--max-semi-space-size=8', '--no-allocation-site-pretenuring', '--heap-growing-percent=50'];
+  const given = ['--max_semi_space_size=64', '--allocation-site-pretenuring'];
+  t.deepEqual(unlessGiven(flags, given), ['--heap-growing-percent=50']);
+});

@@ -1,0 +1,70 @@
+/** The memory that this process may use, and how a node divides it. */
+import { readFileSync } from 'node:fs';
+import { totalmem } from 'node:os';
+import {
+  FAST_SCRIPT_HEAP_BYTES,
+  MAX_CLIENTS,
+  MAX_GRPC_BUFFERED_BYTES,
+  MAX_HTTP_BUFFERED_BYTES,
+  MAX_REDIS_CLIENTS_BYTES,
+  MAX_SCRIPT_HEAP_BYTES,
+  MAX_WAITING,
+  MIN_MEMORY_BYTES,
+} from '../limits.ts';
+import type { Log } from './log.ts';
+
+const MIB = 1_048_576;
+/** What a node needs before any budget: Node.js, the program and its heap. */
+const BASE_BYTES = 128 * MIB;
+/** From this limit on, every budget has its full size. */
+const AMPLE_BYTES = 1_024 * MIB;
+/** Both journal files are also in the page cache, and their rows in memtables. */
+const JOURNAL_SHARE = 3 / 32;
+
+/**
+ * The container's limit in bytes, or the machine's memory if that is less. `process.constrainedMemory()` is 0 if the limit is
+ * unknown, but a number near 2^63 or 2^64 if there is none.
+ */
+export function memoryLimit(constrained = process.constrainedMemory(), total = totalmem()): number {
+  return Math.min(constrained || Infinity, total);
+}
+
+/** Divides `limit` bytes. Each budget grows in proportion to what the base leaves, up to its maximum in limits.ts. */
+export function budgetsFor(limit: number) {
+  const spare = Math.max(limit, MIN_MEMORY_BYTES) - BASE_BYTES;
+  const scaled = (max: number) => Math.floor(max * Math.min(1, spare / (AMPLE_BYTES - BASE_BYTES)));
+  return {
+    limit,
+    /** Of each file. The store has its own maximum. */
+    journalBytes: MIB * Math.floor((JOURNAL_SHARE * spare) / MIB),
+    /** Waiting requests, and as many counters in flight. */
+    requests: scaled(MAX_WAITING),
+    connections: scaled(MAX_CLIENTS),
+    httpBytes: scaled(MAX_HTTP_BUFFERED_BYTES),
+    redisBytes: scaled(MAX_REDIS_CLIENTS_BYTES),
+    grpcBytes: scaled(MAX_GRPC_BUFFERED_BYTES),
+    scriptHeapBytes: Math.max(FAST_SCRIPT_HEAP_BYTES, scaled(MAX_SCRIPT_HEAP_BYTES)),
+  } as const;
+}
+
+/** A limit that changes later takes effect with the next start. */
+export const MEMORY = budgetsFor(memoryLimit());
+
+/** The kernel kills a process without a word, so this is the only hint that the operator gets. */
+export function warnOfMemory(log: Log, limit = MEMORY.limit): void {
+  if (limit >= MIN_MEMORY_BYTES) return;
+  log('warn', 'memory is below the minimum', {
+    reason: `the limit is ${Math.floor(limit / 1e6)} MB, but a node needs ${MIN_MEMORY_BYTES / 1e6} MB`,
+    advice: 'Raise the limit, or the node may be killed under load. See docs/operations.md#memory',
+  });
+}
+
+/** The resident bytes that the kernel can't reclaim, which excludes mapped files. Only Linux reports them. */
+export function anonymousMemory(): number | null {
+  try {
+    const [, kibibytes] = /^RssAnon:\s+(\d+)/m.exec(readFileSync('/proc/self/status', 'utf8')) ?? [];
+    return kibibytes === undefined ? null : 1_024 * Number(kibibytes);
+  } catch {
+    return null;
+  }
+}
