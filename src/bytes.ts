@@ -15,6 +15,8 @@ import { isUtf8 } from 'node:buffer';
 
 /** The encoded size of 2^53 - 1. */
 const MAX_NATURAL_BYTES = 8;
+/** The weight of the fifth byte of a natural. */
+const HALF = 2 ** 28;
 /** Below this, twice an integer is still a safe JavaScript number. */
 const SMALL_INTEGERS = 2n ** 52n;
 const INITIAL_CAPACITY = 65_536;
@@ -110,10 +112,18 @@ export class ByteWriter {
     if (!(value >= 0 && Number.isSafeInteger(value)))
       throw new RangeError(`expected a natural, got ${value}`);
     this.#reserve(MAX_NATURAL_BYTES);
-    let rest = value;
-    // `>>>` would truncate to 32 bits. `&` is faster than `%`, which matters because every timestamp gets here.
-    for (; rest > 0x7f; rest = Math.floor(rest / 0x80)) this.#bytes[this.#length++] = (rest & 0x7f) | 0x80;
-    this.#bytes[this.#length++] = rest;
+    const bytes = this.#bytes;
+    let at = this.#length;
+    // Every timestamp gets here. Its two halves fit into 32-bit integers, which are faster than floating point.
+    let rest = value & (HALF - 1);
+    const high = (value / HALF) | 0;
+    if (high > 0) {
+      for (let shift = 0; shift < 28; shift += 7) bytes[at++] = (rest >> shift) | 0x80;
+      rest = high;
+    }
+    for (; rest > 0x7f; rest >>= 7) bytes[at++] = rest | 0x80;
+    bytes[at] = rest;
+    this.#length = at + 1;
   }
 
   /** Writes an integer of any size. */
@@ -363,7 +373,7 @@ export class ByteReader {
   #restOf(first: number, what: string): number {
     let value = first & 0x7f;
     for (let shift = 7; shift < 28; shift += 7) {
-      const byte = this.#nextByte(value, what);
+      const byte = this.#nextByte(value, 0, what);
       value |= (byte & 0x7f) << shift;
       if (byte < 0x80) return value;
     }
@@ -371,20 +381,20 @@ export class ByteReader {
   }
 
   #highBitsOf(low: number, what: string): number {
-    let value = low;
-    for (let scale = 2 ** 28; scale < 2 ** 53; scale *= 0x80) {
-      const byte = this.#nextByte(value, what);
-      value += (byte & 0x7f) * scale;
-      if (byte < 0x80 && value <= Number.MAX_SAFE_INTEGER) return value;
+    let high = 0;
+    for (let shift = 0; shift < 28; shift += 7) {
+      const byte = this.#nextByte(low, high, what);
+      high |= (byte & 0x7f) << shift;
+      if (byte < 0x80 && high < 2 ** 53 / HALF) return low + high * HALF;
     }
-    throw new MalformedError(what, NATURAL, value);
+    throw new MalformedError(what, NATURAL, low + high * HALF);
   }
 
-  /** The next byte of a natural whose earlier bytes add up to `value`. */
-  #nextByte(value: number, what: string): number {
+  /** The next byte of a natural whose earlier bytes add up to these two halves. */
+  #nextByte(low: number, high: number, what: string): number {
     const byte = this.#bytes[this.#at];
     if (byte === undefined) throw this.#ended(what);
-    if (byte === 0) throw new MalformedError(what, NATURAL, value);
+    if (byte === 0) throw new MalformedError(what, NATURAL, low + high * HALF);
     this.#at += 1;
     return byte;
   }

@@ -17,6 +17,7 @@ import {
   nodeRecords,
   pendingRecords,
   type RecordFormat,
+  recentRegisters,
   registerRecords,
   registersAbove,
   sharedRecords,
@@ -87,6 +88,7 @@ for (const [names, nodes] of Object.entries({ byName, 'by index': new NodeDictio
   roundTrip(`counter, ${names}`, counterRecords(nodes), register);
 }
 const counterOf = counterRecords(byName);
+roundTrip('counter in a memtable', { ...counterOf, ...recentRegisters(byName) }, register);
 
 const latin1 = fc.uint8Array().map((bytes) => Buffer.from(bytes).toString('latin1'));
 

@@ -17,10 +17,9 @@ export function withGuards<R extends WriteRequest>(
   principal?: Principal,
 ): R | null {
   if (request.type === 'sum') return null;
-  const mayAssign = (counter: string) => principal === undefined || principal.may('assign', counter);
   if (request.type === 'all or nothing') {
     const parts = request.parts.map((part) => {
-      const isFree = mayAssign(part.name) || isGoverned(part.name);
+      const isFree = mayAssign(principal, part.name) || isGoverned(part.name);
       const guard = isFree
         ? undefined
         : restriction({ ...plainAdd(part.amount), limits: part.limits, expiry: part.expiry });
@@ -29,14 +28,20 @@ export function withGuards<R extends WriteRequest>(
     return parts.some(hasGuard) ? { ...request, parts } : null;
   }
   const { counter, operations } = request;
-  const guardOf = mayAssign(counter) ? auditing : restriction;
+  const guardOf = mayAssign(principal, counter) ? auditing : restriction;
   if (!operations.some(guardOf) || isGoverned(counter)) return null;
   // A transaction is denied as a whole.
-  const isDenied = operations.some((one) => guardOf(one) === 'deny');
-  return {
-    ...request,
-    operations: operations.map((one) => ({ ...one, guard: isDenied ? 'deny' : guardOf(one) })),
-  };
+  const guards = operations.map(guardOf);
+  const isDenied = guards.includes('deny');
+  const guarded = operations.map((one, at) => {
+    const guard = isDenied ? 'deny' : guards[at];
+    return guard === undefined ? one : { ...one, guard };
+  });
+  return { ...request, operations: guarded };
+}
+
+function mayAssign(principal: Principal | undefined, counter: string): boolean {
+  return principal === undefined || principal.may('assign', counter);
 }
 
 function hasGuard({ guard }: Governed): boolean {

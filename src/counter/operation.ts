@@ -79,6 +79,8 @@ const entryKindsByType: {
   readonly [T in EntryOperation['type']]: EntryKind<EntryOperation & { readonly type: T }>;
 } = ENTRY_KINDS;
 const ALL_KINDS: Readonly<Record<AnyOperation['type'], AnyKind<AnyOperation>>> = { ...KINDS, ...ENTRY_KINDS };
+/** The `in` operator is several times slower once it has seen two types. */
+const ENTRY_TYPES = new Set(Object.keys(ENTRY_KINDS));
 const byCode = new Map(Object.values(ALL_KINDS).map((kind) => [kind.code, kind]));
 
 export function kindOf({ type }: Operation): Kind<Operation> {
@@ -86,7 +88,7 @@ export function kindOf({ type }: Operation): Kind<Operation> {
 }
 
 export function isEntryOperation(operation: AnyOperation): operation is EntryOperation {
-  return operation.type in ENTRY_KINDS;
+  return ENTRY_TYPES.has(operation.type);
 }
 
 /** Null if `operation` is not an entry operation. */

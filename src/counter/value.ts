@@ -287,6 +287,7 @@ export function expiresAt(value: Value, now: number): number | null {
  * @param isFinal Whether it is for a response, so that no operation will be applied to it.
  */
 export function summaryOf(value: Value, now: number, isFinal = false): Value {
+  if (value.meters.length === 0 && value.holds === null && value.credits === undefined) return value;
   const { total, exists, ttl } = value;
   let { meters } = value;
   let holds = summarized(value.holds);

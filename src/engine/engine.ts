@@ -21,7 +21,7 @@ import {
   type NodeId,
   type Vote,
 } from '../paxos/ballot.ts';
-import { Effects } from '../paxos/effects.ts';
+import { Effects, Queue } from '../paxos/effects.ts';
 import type { ReadReply } from '../paxos/reader.ts';
 import { type Chosen, EMPTY, type EntryWrite, type Store, StoreReadError } from '../store/store.ts';
 import { EntryRows } from './entry-rows.ts';
@@ -118,7 +118,7 @@ export class Engine {
   readonly #options: EngineOptions;
   readonly #effects = new Effects<CounterTypes, CounterReply>();
   /** The messages that the current counter has sent to itself. */
-  readonly #loopback: CounterMessage[] = [];
+  readonly #loopback = new Queue<CounterMessage>();
   readonly #outgoing: Outgoing;
   readonly #inbox: ReceivedFrame[] = [];
   #backlog = 0;
@@ -385,7 +385,7 @@ export class Engine {
       this.tracing?.stepped(loaded);
       for (let effect = effects.shift(); effect !== null; effect = effects.shift())
         this.#execute(loaded, effect);
-      if (this.#loopback.length === 0) return;
+      if (this.#loopback.isEmpty) return;
       loaded.counter.receive(this.environment.self, this.#loopback.shift() as CounterMessage);
     }
   }
@@ -433,7 +433,7 @@ export class Engine {
       else {
         this.#output(one.loaded, one.effect);
         // Most effects go to another node, and leave the counter nothing to do.
-        if (this.#loopback.length > 0) this.stepped(one.loaded);
+        if (!this.#loopback.isEmpty) this.stepped(one.loaded);
         this.counters.unpin(one.loaded);
       }
     }

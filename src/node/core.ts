@@ -380,13 +380,13 @@ export class Core implements LocalNode {
     if (operations.some(isClientWrite)) this.#clientWrites += 1;
     const replies = new Array<CoreReply>(operations.length);
     let missing = operations.length;
-    for (const [at, operation] of operations.entries()) {
+    for (let at = 0; at < operations.length; at += 1) {
       const request = this.#requests.add((reply) => {
         replies[at] = reply;
         missing -= 1;
         if (missing === 0) done(replies);
       });
-      loaded.counter.enqueue(request, operation, at === operations.length - 1);
+      loaded.counter.enqueue(request, operations[at] as Operation, at === operations.length - 1);
     }
     this.#engine.stepped(loaded);
   }

@@ -98,12 +98,9 @@ const PERSIST = {
   },
 } as const;
 
-/**
- * The effects of one step of one register, in order. `A` is the type of the replies to clients. All registers of a node
- * share one queue, like the message buffer of etcd's raft, which saves allocating and joining arrays in every step.
- */
-export class Effects<T extends TypeConfig, A = never> {
-  readonly #queue: (Effect<T, A> | null)[] = [];
+/** A FIFO queue that is emptied often. An array would give up its memory each time, and allocate it again. */
+export class Queue<E> {
+  readonly #items: (E | null)[] = [];
   #first = 0;
   #end = 0;
 
@@ -111,24 +108,30 @@ export class Effects<T extends TypeConfig, A = never> {
     return this.#first === this.#end;
   }
 
-  push(effect: Effect<T, A>): void {
-    this.#queue[this.#end] = effect;
+  push(item: E): void {
+    this.#items[this.#end] = item;
     this.#end += 1;
   }
 
-  /** Removes and returns the oldest effect, or returns null if there is none. */
-  shift(): Effect<T, A> | null {
+  /** Removes and returns the oldest item, or returns null if there is none. */
+  shift(): E | null {
     if (this.isEmpty) return null;
-    const effect = this.#queue[this.#first] as Effect<T, A>;
-    this.#queue[this.#first] = null;
+    const item = this.#items[this.#first] as E;
+    this.#items[this.#first] = null;
     this.#first += 1;
     if (this.isEmpty) {
       this.#first = 0;
       this.#end = 0;
     }
-    return effect;
+    return item;
   }
+}
 
+/**
+ * The effects of one step of one register, in order. `A` is the type of the replies to clients. All registers of a node
+ * share one queue, like the message buffer of etcd's raft, which saves allocating and joining arrays in every step.
+ */
+export class Effects<T extends TypeConfig, A = never> extends Queue<Effect<T, A>> {
   /** Removes and returns all effects. */
   take(): Effect<T, A>[] {
     const effects: Effect<T, A>[] = [];

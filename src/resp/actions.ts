@@ -30,7 +30,7 @@ export type CounterAction = {
   /** Formats the reply. `now` is in milliseconds since 1970, and `resolved` is the addition with its policy's bounds. */
   readonly reply: (result: OperationResult, now: number, resolved?: Resolved) => string;
   /** Names the command if a policy rules it out, although it would admit the same operation over HTTP. */
-  readonly conflictsWithPolicy?: string;
+  readonly conflictsWithPolicy?: string | undefined;
 } & (
   | { readonly type: 'read' }
   /** INCR and its variants, bounded to a signed 64-bit integer. */
@@ -103,7 +103,8 @@ export function together(
 
 /** Clients retry a whole transaction on CLUSTERDOWN, so it must not contain that code if any part may have run. */
 export function safeToReport(results: readonly ActionResult[]): readonly ActionResult[] {
-  if (results.every(({ outcome }) => outcome === 'not-counted')) return results;
+  const isNotCounted = ({ outcome }: ActionResult) => outcome === 'not-counted';
+  if (!results.some(isNotCounted) || results.every(isNotCounted)) return results;
   return results.map((one) =>
     one.outcome === 'not-counted'
       ? { ...one, reply: one.reply.replace(/^-CLUSTERDOWN/, '-NOREPLICAS') }
@@ -120,7 +121,8 @@ export const OVERFLOW = error('ERR increment or decrement would overflow');
 /** In a transaction, reads and increments become operations too, so that all those on one counter are atomic. */
 export function asOperation(action: Action): Action {
   if (action.type === 'operation' || action.type === 'script') return action;
-  return { ...action, type: 'operation', operation: operationOf(action) };
+  const { counter, reply, conflictsWithPolicy } = action;
+  return { type: 'operation', counter, operation: operationOf(action), reply, conflictsWithPolicy };
 }
 
 /** The permission that a client needs for `action`. */
@@ -144,29 +146,36 @@ export function runActions(
   readsLocally: boolean,
   done: (results: readonly ActionResult[]) => void,
 ): void {
+  if (isOneRequest(actions)) {
+    if (hasNoScript(actions)) submit(target, actions, readsLocally, done);
+    else submitScripts(target, actions, done);
+    return;
+  }
   const results = new Array<ActionResult>(actions.length);
   let missing = actions.length;
   for (const indexes of groupsOf(actions)) {
     const group = indexes.map((index) => actions[index] as Action);
-    const collect = (own: readonly ActionResult[]) => {
+    runActions(target, group, readsLocally, (own) => {
       for (const [at, result] of own.entries()) results[indexes[at] as number] = result;
       missing -= group.length;
       if (missing === 0) done(results);
-    };
-    if (hasNoScript(group)) submit(target, group, readsLocally, collect);
-    else submitScripts(target, group, collect);
+    });
   }
+}
+
+/** A request is one read, or all writes to one counter. */
+export function isOneRequest(actions: readonly Action[]): boolean {
+  if (actions.length <= 1) return actions.length === 1;
+  const first = (actions[0] as Action).counter;
+  return actions.every(({ type, counter }) => type !== 'read' && counter === first);
 }
 
 export function hasNoScript(actions: readonly Action[]): actions is readonly CounterAction[] {
   return actions.every(({ type }) => type !== 'script');
 }
 
-/** The indexes of the actions that make up each request: one read, or all writes to one counter. */
+/** The indexes of the actions that make up each request. */
 function groupsOf(actions: readonly Action[]): Iterable<readonly number[]> {
-  if (actions.length === 1) return [[0]];
-  const isOneWrite = actions.every(({ type, counter }) => type !== 'read' && counter === actions[0]?.counter);
-  if (isOneWrite && actions.length > 0) return [actions.map((_, index) => index)];
   return Map.groupBy(actions.keys(), (index) => {
     const { type, counter } = actions[index] as Action;
     return type === 'read' ? index : counter;
@@ -301,7 +310,8 @@ export function overLimit(
 
 /** The rejections that only a policy can cause, and that are errors for every command. */
 function planErrorOf(action: CounterAction, { result, time, resolved }: SuccessfulReply): string | null {
-  const [{ counter }, { type }] = [action, result];
+  const { counter } = action;
+  const { type } = result;
   if (type === 'no plan')
     return error(`ERR ${quote(counter)} has no plan, and its policy has no default; nothing was changed`);
   if (result.type === 'blocked')

@@ -27,9 +27,14 @@ export function integerIn(
   problem = 'value is not an integer or out of range',
   Rejection = CommandError,
 ): bigint {
-  const value = text !== undefined && INTEGER.test(text) ? BigInt(text) : null;
+  const value = text !== undefined && INTEGER.test(text) ? bigIntOf(text) : null;
   if (value === null || value < LOWEST || value > HIGHEST) throw new Rejection(`ERR ${problem}`);
   return value;
+}
+
+/** `BigInt` calls into V8's runtime, unless its argument is a 32-bit integer. */
+function bigIntOf(digits: string): bigint {
+  return digits.length < 10 ? BigInt(Number(digits) | 0) : BigInt(digits);
 }
 
 /** Reads the options that follow a command's positional arguments. */
@@ -79,6 +84,7 @@ const UNITS: Readonly<Record<string, readonly ['in' | 'at', bigint]>> = {
 
 /** Milliseconds since 1970. Peers and the store reject later times. */
 const LATEST = MAX_TIME_MS - 1;
+const LONGEST = BigInt(MAX_WINDOW_MS);
 
 export function isExpiry(word: string): boolean {
   return Object.hasOwn(UNITS, word);
@@ -87,19 +93,19 @@ export function isExpiry(word: string): boolean {
 /**
  * Parses an expiry. `word` is EX, PX, EXAT or PXAT, and `command` is used in the error message. Like Redis, it rejects a
  * time that overflows 64 bits of milliseconds. Libraries ask for huge TTLs when they mean "forever". An operation can't carry
- * such a duration, so it becomes a time, counted from `now` in Unix milliseconds.
+ * such a duration, so it becomes a time, counted from `clock.now` in Unix milliseconds.
  */
 export function expiryOf(
   word: string,
   text: string,
   command: string,
-  { now }: { readonly now: number },
+  clock: { readonly now: number },
   isPositive = true,
 ): Extract<Expiry, { readonly keepsFirst: boolean }> {
   const [type, unit] = UNITS[word] ?? (['in', 1n] as const);
   const time = integerIn(text) * unit;
-  const isLong = type === 'in' && time > MAX_WINDOW_MS;
-  const end = isLong ? time + BigInt(Math.floor(now)) : time;
+  const isLong = type === 'in' && time > LONGEST;
+  const end = isLong ? time + BigInt(Math.floor(clock.now)) : time;
   if (end > HIGHEST || time < (isPositive ? 1n : LOWEST))
     throw new CommandError(`ERR invalid expire time in '${command}' command`);
   return { type: isLong ? 'at' : type, time: Math.min(Number(end), LATEST), keepsFirst: false };

@@ -57,6 +57,8 @@ function usesDatabase({ flags }: RespCommand): boolean {
   return flags.some((flag) => flag === 'write' || flag === 'readonly' || flag === 'movablekeys');
 }
 
+const IS_QUEUED = immediate(QUEUED);
+
 /** Checks a command's actions, and queues it if there is a `transaction`. */
 function admit(
   command: Prepared,
@@ -80,11 +82,12 @@ function admit(
   countShadowConflict(command, context);
   if (transaction === null) return command;
   enqueue(transaction, command, args);
-  return immediate(QUEUED);
+  return IS_QUEUED;
 }
 
 /** To `execute`, CL.THROTTLE looks like any other addition, so it can't tell that a shadow policy would rule it out. */
-function countShadowConflict({ actions: [action] }: Prepared, { service }: CommandContext): void {
+function countShadowConflict({ actions }: Prepared, { service }: CommandContext): void {
+  const action = actions[0];
   if (action === undefined || action.type === 'script' || action.conflictsWithPolicy !== 'CL.THROTTLE')
     return;
   const policy = service.shadowOf(action.counter);
@@ -102,13 +105,15 @@ function checkConnectable(session: Session, { service }: CommandContext): void {
   throw new CommandError(`CLUSTERDOWN ${isolation.reason}`);
 }
 
-/** The last valid command name, as the client spelled it. Comparing a new string is much cheaper than a Map lookup. */
-let last: { readonly given: string; readonly command: RespCommand } | null = null;
+/** Recent command names, as clients spelled them. Comparing a new string is much cheaper than a Map lookup. */
+const recent = new Array<{ readonly given: string; readonly command: RespCommand } | null>(32).fill(null);
 
 function commandNamed(given: string): RespCommand | undefined {
+  const slot = (given.charCodeAt(0) + given.length) & (recent.length - 1);
+  const last = recent[slot];
   if (given === last?.given) return last.command;
   const command = COMMANDS.get(given) ?? COMMANDS.get(given.toUpperCase());
-  if (command !== undefined) last = { given, command };
+  if (command !== undefined) recent[slot] = { given: ownString(given), command };
   return command;
 }
 

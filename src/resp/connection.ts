@@ -18,6 +18,7 @@ import {
   type ActionResult,
   type ActionTarget,
   hasNoScript,
+  isOneRequest,
   type Prepared,
   replyTo,
   runActions,
@@ -374,39 +375,47 @@ export class RespConnection implements Consumer {
 
   #start(waiting: WaitingCommand): void {
     const prepared = waiting.prepared as Prepared;
-    const first = prepared.actions[0];
+    const { actions, work } = prepared;
+    const first = actions[0];
     waiting.prepared = null;
     if (first?.type === 'increment') {
       const isMerged = this.#options.increments.add(waiting.client, first, waiting);
       this.#timeSlice.spend((waiting.count >> 4) + (isMerged ? 0 : WORK_PER_INCREMENT));
-    } else this.#job = { waiting, steps: this.#execute(prepared, waiting) };
+      return;
+    }
+    // This connection's earlier increments must reach their counters first.
+    if (actions.some(({ type }) => type === 'operation')) this.#options.increments.flush();
+    if (work === undefined && isOneRequest(actions) && this.#hasRoomFor(actions.length))
+      this.#executeAtOnce(prepared, waiting);
+    else this.#job = { waiting, steps: this.#execute(prepared, waiting) };
+  }
+
+  #hasRoomFor(actions: number): boolean {
+    return this.#actionsInFlight === 0 || this.#actionsInFlight + actions <= MAX_OPERATIONS_IN_FLIGHT;
+  }
+
+  /** Most commands take only one step, and a job would cost more than that step. */
+  #executeAtOnce(prepared: Prepared, waiting: WaitingCommand): void {
+    const { actions } = prepared;
+    if (actions.length > 1) this.#timeSlice.spend(actions.length);
+    try {
+      this.#submit(waiting, actions, (results) => this.#complete(waiting, replyTo(prepared, results)));
+    } catch (thrown) {
+      this.#fail(waiting, thrown);
+    }
   }
 
   *#execute(prepared: Prepared, waiting: WaitingCommand): Steps {
     const { actions, work } = prepared;
-    // This connection's earlier increments must reach their counters first.
-    if (actions.some(({ type }) => type === 'operation')) this.#options.increments.flush();
     const all = new Array<ActionResult>(actions.length);
     let missing = actions.length;
-    for (const indexes of actions.length === 1 ? [[0]] : slicesOf(actions)) {
-      if (this.#actionsInFlight + indexes.length > MAX_OPERATIONS_IN_FLIGHT && this.#actionsInFlight > 0)
-        yield null;
-      this.#actionsInFlight += indexes.length;
+    for (const indexes of slicesOf(actions)) {
+      if (!this.#hasRoomFor(indexes.length)) yield null;
       const slice = indexes.map((index) => actions[index] as Action);
-      runActions(this.#target(waiting.client), slice, waiting.readsLocally, (results) => {
-        for (const [at, result] of results.entries()) {
-          const isUnwanted = this.#socket.destroyed && slice[at]?.type === 'script';
-          all[indexes[at] as number] = isUnwanted ? { ...result, reply: '' } : result;
-          if (!isUnwanted) this.#charge(waiting, result.reply.length);
-        }
+      this.#submit(waiting, slice, (results) => {
+        for (const [at, result] of results.entries()) all[indexes[at] as number] = result;
         missing -= indexes.length;
-        if (missing === 0 && work === undefined) {
-          waiting.reply = replyTo(prepared, all);
-          this.#finish(waiting);
-        }
-        this.#onActionsDone(indexes.length);
-        // A script's reply can be far larger than its command, and may have to wait for earlier replies.
-        if (this.#inFlightBytes > 2 * MAX_IN_FLIGHT_BYTES) this.#checkMemory();
+        if (missing === 0 && work === undefined) this.#complete(waiting, replyTo(prepared, all));
       });
       if (actions.length > 1) yield indexes.length;
     }
@@ -417,6 +426,30 @@ export class RespConnection implements Consumer {
       yield progress;
     }
     waiting.reply = '';
+  }
+
+  /** Runs some of a command's actions, and accounts for them and for the memory of their replies. */
+  #submit(
+    waiting: WaitingCommand,
+    actions: readonly Action[],
+    done: (results: readonly ActionResult[]) => void,
+  ): void {
+    this.#actionsInFlight += actions.length;
+    runActions(this.#target(waiting.client), actions, waiting.readsLocally, (all) => {
+      const results = this.#socket.destroyed
+        ? all.map((result, at) => (actions[at]?.type === 'script' ? { ...result, reply: '' } : result))
+        : all;
+      for (const { reply } of results) this.#charge(waiting, reply.length);
+      done(results);
+      this.#onActionsDone(actions.length);
+      // A script's reply can be far larger than its command, and may have to wait for earlier replies.
+      if (this.#inFlightBytes > 2 * MAX_IN_FLIGHT_BYTES) this.#checkMemory();
+    });
+  }
+
+  #complete(waiting: WaitingCommand, reply: string): void {
+    waiting.reply = reply;
+    this.#finish(waiting);
   }
 
   #resume({ steps }: RunningCommand): void {

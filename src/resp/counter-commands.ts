@@ -239,8 +239,8 @@ const increx: PrepareScriptable = (args, _, { service }) => {
   return { actions: command.actions.map((action) => ({ ...action, conflictsWithPolicy: 'PERSIST' })) };
 };
 
+const ALWAYS: readonly Condition[] = [];
 const EXPIRES_IF: Readonly<Record<string, readonly Condition[]>> = {
-  '': [],
   NX: ['endless'],
   XX: ['ending'],
   GT: ['sooner'],
@@ -249,17 +249,22 @@ const EXPIRES_IF: Readonly<Record<string, readonly Condition[]>> = {
   'XX LT': ['ending', 'later'],
 };
 
+/** Parses the options of EXPIRE and its variants. */
+function expiresIf(options: readonly string[]): readonly Condition[] {
+  if (options.length === 0) return ALWAYS;
+  const words = options.map((word) => word.toUpperCase());
+  const unknown = options.find((word) => !/^(?:NX|XX|GT|LT)$/i.test(word));
+  if (unknown !== undefined) throw new CommandError(`ERR Unsupported option ${excerpt(unknown)}`);
+  const only = EXPIRES_IF[[...new Set(words)].sort((a) => (a === 'XX' ? -1 : 1)).join(' ')];
+  if (only !== undefined) return only;
+  const which = words.includes('NX') ? 'NX and XX, GT or LT' : 'GT and LT';
+  throw new CommandError(`ERR ${which} options at the same time are not compatible`);
+}
+
 function expire(command: string, unit: string): PrepareScriptable {
   return (args, _, { service }) => {
     const [, key = '', time = ''] = args;
-    const words = args.slice(3).map((word) => word.toUpperCase());
-    const unknown = args.slice(3).find((word) => !/^(?:NX|XX|GT|LT)$/i.test(word));
-    if (unknown !== undefined) throw new CommandError(`ERR Unsupported option ${excerpt(unknown)}`);
-    const only = EXPIRES_IF[[...new Set(words)].sort((a) => (a === 'XX' ? -1 : 1)).join(' ')];
-    if (only === undefined) {
-      const which = words.includes('NX') ? 'NX and XX, GT or LT' : 'GT and LT';
-      throw new CommandError(`ERR ${which} options at the same time are not compatible`);
-    }
+    const only = expiresIf(args.slice(3));
     const expiry = expiryOf(unit, time, command, service, false);
     // A time in the past deletes the key.
     const isPast = expiry.time <= 0;

@@ -128,9 +128,15 @@ function reply({ action, times, callers }: IncrementRun, result: Result<'operati
   const { amount } = action;
   const first = result.type === 'applied' ? result.replies[0] : undefined;
   const counted = first?.type === 'applied' && first.result.type === 'counted' ? first.result : null;
+  if (counted !== null && times === 1) {
+    const caller = callers[0] as Caller;
+    caller.reply = integer(counted.value.total);
+    caller.onReply(caller);
+    return;
+  }
   const failure = counted === null ? resultOf(action, result, 0).reply : OVERFLOW;
   const { value, applied } = counted ?? { value: NOTHING, applied: 0n };
-  const succeeded = counted === null ? 0 : times === 1 || amount === 0n ? times : Number(applied / amount);
+  const succeeded = counted === null ? 0 : amount === 0n ? times : Number(applied / amount);
   // Numbers are faster to add and format than bigints.
   const [last, step] = [Number(value.total), Number(amount)];
   const isExact = Math.abs(last) + Math.abs(step * succeeded) <= Number.MAX_SAFE_INTEGER;

@@ -28,7 +28,7 @@ import {
 } from './actions.ts';
 import { CommandError } from './arguments.ts';
 import { type ByName, type CommandContext, PLAIN, type RespCommand } from './definition.ts';
-import { array, error, OK, type Work } from './reply.ts';
+import { error, OK, type Work } from './reply.ts';
 import type { Session, Transaction } from './session.ts';
 
 export const TRANSACTION_COMMANDS: ByName<RespCommand> = {
@@ -38,17 +38,19 @@ export const TRANSACTION_COMMANDS: ByName<RespCommand> = {
   EXEC: { ...PLAIN, arity: 1, isQueued: false, checksOwnArity: true, prepare: exec },
 };
 
+const DONE = immediate(OK);
+
 function multi(_: readonly string[], session: Session): Prepared {
   // This error doesn't abort the transaction, as in Redis.
   if (session.transaction !== null) return immediate(error('ERR MULTI calls can not be nested'));
   session.transaction = { commands: [], keys: 0, size: 0, bytes: 0, isBroken: false, hasDatabase: false };
-  return immediate(OK);
+  return DONE;
 }
 
 function discard(_: readonly string[], session: Session): Prepared {
   if (session.transaction === null) throw new CommandError('ERR DISCARD without MULTI');
   session.transaction = null;
-  return immediate(OK);
+  return DONE;
 }
 
 function exec(args: readonly string[], session: Session, { service }: CommandContext): Prepared {
@@ -74,12 +76,13 @@ function exec(args: readonly string[], session: Session, { service }: CommandCon
     join(all) {
       const results = safeToReport(all);
       let next = 0;
-      const replies = commands.map((command) => {
+      let reply = `*${commands.length}\r\n`;
+      for (const command of commands) {
         const own = results.slice(next, next + command.actions.length);
         next += own.length;
-        return replyTo(command, own);
-      });
-      return array(replies);
+        reply += replyTo(command, own);
+      }
+      return reply;
     },
   };
 }

@@ -26,6 +26,7 @@ import {
   nodeRecords,
   pendingRecords,
   type RecordFormat,
+  recentRegisters,
   registerRecords,
   registersAbove,
   type StoredEntry,
@@ -123,6 +124,7 @@ export class Contents {
   readonly #replayedUnfinished = new Set<string>();
   readonly #dictionary = new NodeDictionary();
   readonly #registers = registerRecords(this.#dictionary);
+  readonly #recentRegisters = recentRegisters(this.#dictionary);
   readonly #entries = entryRecords(this.#dictionary);
   readonly #sharedRecords = sharedRecords(this.#dictionary);
   readonly #totalsRecords = totalsRecords(this.#dictionary);
@@ -426,7 +428,9 @@ export class Contents {
   }
 
   #register(counter: string): CounterRegister | null {
-    return this.database.registers.read(counter, this.#registers);
+    const { registers } = this.database;
+    const recent = registers.readRecent(counter, this.#recentRegisters);
+    return recent === undefined ? registers.readStored(counter, this.#registers) : recent;
   }
 
   /** The due time of the record that a write replaces, or null if there is none. Throws if the name is invalid. */

@@ -274,7 +274,7 @@ export class OperationBatcher {
       if (isGuarded && boundsIn(operation)?.limits.some(hasHistory)) protects = true;
       return operation;
     };
-    const command = {
+    const command: { -readonly [K in keyof OperationBatch]: OperationBatch[K] } = {
       type,
       origin,
       number,
@@ -283,7 +283,7 @@ export class OperationBatcher {
       time,
       assumed: state.assignment,
     };
-    if (isGuarded && version >= V1_2) Object.assign(command, { assumesHistory: keepsHistory(state) });
+    if (isGuarded && version >= V1_2) command.assumesHistory = keepsHistory(state);
     return { command, isProtected: protects };
   }
 

@@ -147,10 +147,15 @@ export function skipState(from: ByteReader): string {
 /** The `deadAt` of an encoded state. */
 export function dueTimeOf(encoded: string): number | null {
   if ((encoded.charCodeAt(0) & HAS_DUE_TIME) === 0) return null;
-  // The head and the time are at most eleven bytes.
-  const from = readerOf(encoded.length <= SCRATCH_BYTES ? encoded : encoded.slice(0, 11));
-  from.natural('state head');
-  return from.natural('due time');
+  // The head and the time are valid naturals. Copying them for a ByteReader would take longer than this.
+  let at = 0;
+  while (encoded.charCodeAt(at) > 0x7f) at += 1;
+  for (let time = 0, scale = 1; ; scale *= 0x80) {
+    at += 1;
+    const byte = encoded.charCodeAt(at);
+    time += (byte & 0x7f) * scale;
+    if (!(byte > 0x7f)) return time;
+  }
 }
 
 /** Whether an encoded state has recent entries. */

@@ -66,6 +66,11 @@ export function readVote(from: ByteReader, ballot: Ballot, slot: number): Vote<C
   return new EncodedVote(ballot, slot, skipState(from), null);
 }
 
+/** Like `readVote`, for a state of `length` bytes that this node has encoded or validated before. */
+export function readValidVote(from: ByteReader, { ballot, slot }: VoteId, length: number): Vote<CounterState> {
+  return new EncodedVote(ballot, slot, from.characters(length, 'state'), null);
+}
+
 /** The Unix time in milliseconds from which a record is a candidate for purging, or null if it never is. */
 export function dueAt({ chosen }: Register<CounterTypes>): number | null {
   return chosen === null ? 0 : dueTimeOf(encodedState(chosen));
