@@ -9,6 +9,7 @@ import {
   type Decoder,
   decodeContent,
   dictionaryRecords,
+  dueRegisters,
   dueTimeOf,
   dueTimes,
   encodeRegister,
@@ -89,6 +90,7 @@ for (const [names, nodes] of Object.entries({ byName, 'by index': new NodeDictio
 }
 const counterOf = counterRecords(byName);
 roundTrip('counter in a memtable', { ...counterOf, ...recentRegisters(byName) }, register);
+roundTrip('due counter', { ...counterOf, ...dueRegisters(byName) }, register);
 
 const latin1 = fc.uint8Array().map((bytes) => Buffer.from(bytes).toString('latin1'));
 

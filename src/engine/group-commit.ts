@@ -138,7 +138,7 @@ export class GroupCommit {
 
   /** Whether the store still has the counter's record, although it was purged. */
   isPurging(name: string): boolean {
-    return this.#next.purged.has(name) || this.#running?.purged.has(name) === true;
+    return purges(this.#next, name) || (this.#running !== null && purges(this.#running, name));
   }
 
   /** Applies the purge in flight to a counter that was just loaded, and keeps it in memory until that is durable. */
@@ -303,6 +303,11 @@ export class GroupCommit {
   #notifyIdle(): void {
     for (const done of this.#idle.splice(0)) done();
   }
+}
+
+/** Even an empty Map would hash the name, which is slow for a new string. */
+function purges({ purged }: Flush, name: string): boolean {
+  return purged.size > 0 && purged.has(name);
 }
 
 function runAnyway(deferred: readonly Deferred[]): void {

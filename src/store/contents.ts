@@ -14,6 +14,7 @@ import {
   type Decoder,
   decodeDueTime,
   dictionaryRecords,
+  dueRegisters,
   dueTimeOf,
   dueTimes,
   encodeRegister,
@@ -125,6 +126,7 @@ export class Contents {
   readonly #dictionary = new NodeDictionary();
   readonly #registers = registerRecords(this.#dictionary);
   readonly #recentRegisters = recentRegisters(this.#dictionary);
+  readonly #dueRegisters = dueRegisters(this.#dictionary);
   readonly #entries = entryRecords(this.#dictionary);
   readonly #sharedRecords = sharedRecords(this.#dictionary);
   readonly #totalsRecords = totalsRecords(this.#dictionary);
@@ -253,7 +255,7 @@ export class Contents {
 
   due(time: number, limit: number, timed: Timed): NamedRegister[] {
     const { registers, dueIndex } = this.database;
-    const search = new Search(registers, this.#registers, time, limit);
+    const search = new Search(registers, this.#dueRegisters, time, limit);
     dueIndex.search(search, timed);
     return Array.from(search.found, ([counter, register]) => ({ counter, register }));
   }

@@ -132,9 +132,14 @@ function readerOf(encoded: string): ByteReader {
 /** Decodes the output of `encodeState` or `skipState`. Throws a MalformedError for bytes that `skipState` rejects. */
 export function decodeState(encoded: string): CounterState {
   const from = readerOf(encoded);
-  const state = readState(from, true);
+  const state = buildState(from);
   if (!from.isAtEnd) throw new MalformedError('state', `${from.position} bytes`, encoded.length);
   return state;
+}
+
+/** Decodes the next state. Throws a MalformedError. */
+export function buildState(from: ByteReader): CounterState {
+  return readState(from, true);
 }
 
 /** Validates the next state without building it, and returns its bytes. Throws a MalformedError. */

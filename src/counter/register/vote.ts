@@ -4,7 +4,14 @@ import type { Ballot, Vote, VoteId } from '../../paxos/ballot.ts';
 import type { Register } from '../../paxos/message.ts';
 import { NO_ENTRIES, stamped } from '../entries/recent-entries.ts';
 import { type CounterState, type CounterTypes, withEntries, zero } from './state.ts';
-import { decodeState, dueTimeOf, encodeState, hasRecentEntries, skipState } from './state-format.ts';
+import {
+  buildState,
+  decodeState,
+  dueTimeOf,
+  encodeState,
+  hasRecentEntries,
+  skipState,
+} from './state-format.ts';
 
 /** `state` is a getter, so spreading a vote loses it. Use `withId` instead. */
 class EncodedVote implements Vote<CounterState> {
@@ -66,9 +73,21 @@ export function readVote(from: ByteReader, ballot: Ballot, slot: number): Vote<C
   return new EncodedVote(ballot, slot, skipState(from), null);
 }
 
-/** Like `readVote`, for a state of `length` bytes that this node has encoded or validated before. */
-export function readValidVote(from: ByteReader, { ballot, slot }: VoteId, length: number): Vote<CounterState> {
-  return new EncodedVote(ballot, slot, from.characters(length, 'state'), null);
+/** Like `readVote`, for a state that is about to be used. Decoding it validates it too. */
+export function readDecodedVote(from: ByteReader, ballot: Ballot, slot: number): Vote<CounterState> {
+  const start = from.position;
+  const state = buildState(from);
+  return new EncodedVote(ballot, slot, from.last(from.position - start), state);
+}
+
+/** Like `readVote`, for a state that this node has encoded or validated before, and that ends at the position `end`. */
+export function readValidVote(
+  from: ByteReader,
+  ballot: Ballot,
+  slot: number,
+  end: number,
+): Vote<CounterState> {
+  return new EncodedVote(ballot, slot, from.characters(end - from.position, 'state'), null);
 }
 
 /** The Unix time in milliseconds from which a record is a candidate for purging, or null if it never is. */
