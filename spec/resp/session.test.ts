@@ -390,3 +390,14 @@ test('a command that hits a bug gets an error, and its connection is closed', as
   client.write(command('PING') + command('CLUSTER INFO') + command('PING'));
   t.is(await client.closed(), '+PONG\r\n-ERR internal error\r\n');
 });
+
+test('a command that hits a bug after waiting for an earlier one gets an error too', async (t) => {
+  const { client } = await serveResp(t, {
+    intercept({ request, proceed }) {
+      if (request.type === 'linearizable read') throw new TypeError('a bug');
+      proceed();
+    },
+  });
+  client.write(command('SET a 1') + command('GET a'));
+  t.is(await client.closed(), '+OK\r\n-ERR internal error\r\n');
+});
