@@ -127,7 +127,7 @@ export class Node implements Destination {
     const batchable = this.#batchable;
     if (performance.now() < this.#aloneUntil) for (const one of batchable.splice(0)) this.#alone.push(one);
     while (batchable.length > 0 && this.#hasRoom(this.#batches)) {
-      if (this.#ahead.size >= BATCHES_IN_FLIGHT && batchable.length < MAX_BATCH) break;
+      if (this.#shouldGather()) break;
       const exchange = this.#start(this.#take(batchable, MAX_BATCH), this.#batches);
       if (exchange?.load) this.#ahead.add(exchange);
     }
@@ -146,6 +146,13 @@ export class Node implements Destination {
     this.#ahead.clear();
     this.#flush();
   };
+
+  /** A request costs as much as dozens of calls in it, so a small batch doesn't follow on the heels of a larger one. */
+  #shouldGather(): boolean {
+    const { length } = this.#batchable;
+    if (length >= MAX_BATCH) return false;
+    return this.#ahead.size >= BATCHES_IN_FLIGHT || [...this.#ahead].some(({ load }) => load > length);
+  }
 
   #hasRoom(inFlight: ReadonlySet<Exchange>): boolean {
     return inFlight.size < MAX_REQUESTS && this.#attempts < MAX_ATTEMPTS_IN_FLIGHT;

@@ -12,6 +12,8 @@ export interface AttemptOptions {
 
 export class Nodes {
   readonly #nodes: readonly Node[];
+  /** Each rotation of `#nodes`. */
+  readonly #orders: readonly (readonly Node[])[];
   readonly #attemptTimeoutMs: number;
 
   /** Without `fetcher`, each node uses the runtime's cheapest way to send a request. */
@@ -19,6 +21,7 @@ export class Nodes {
     const headers = token === undefined ? {} : { Authorization: `Bearer ${token}` };
     // Sort the URLs so that all clients agree on the order, however they were configured.
     this.#nodes = [...new Set(urls.map(baseOf))].sort().map((url) => new Node(url, headers, fetcher));
+    this.#orders = this.#nodes.map((_, first, all) => [...all.slice(first), ...all.slice(0, first)]);
     this.#attemptTimeoutMs = attemptTimeoutMs;
   }
 
@@ -28,14 +31,16 @@ export class Nodes {
    */
   async *attempts(name: string, deadline: number, options: AttemptOptions = {}): AsyncGenerator<Attempt> {
     const { signal, isSingleShot = false } = options;
-    const first = hash(name) % this.#nodes.length;
-    const order = [...this.#nodes.slice(first), ...this.#nodes.slice(0, first)];
+    const order = this.#orders[hash(name) % this.#orders.length] as readonly Node[];
     for (let round = 0; ; round += 1) {
       const now = performance.now();
       if (isSingleShot) this.#probe(now);
       const penalty = ({ cooldownUntil, staleUntil }: Node) =>
         cooldownUntil > now ? cooldownUntil : Number(staleUntil > now);
-      for (const node of order.toSorted((one, other) => penalty(one) - penalty(other))) {
+      const ranked = order.some(penalty)
+        ? order.toSorted((one, other) => penalty(one) - penalty(other))
+        : order;
+      for (const node of ranked) {
         const left = deadline - performance.now();
         // An attempt with no time left for a response would only make the outcome unknown.
         if (left < MIN_ATTEMPT_MS || signal?.aborted) return;

@@ -152,7 +152,8 @@ async function setAndDelete({ quorate, random, own, unit }: Context): Promise<Cl
 export const CALLS = {
   'merged add': (context) => add(context),
   'merged add without a key': (context) => add(context, null),
-  'bounded add': (context) => add(context, context.random.chance(0.7) ? undefined : null, MAX),
+  'bounded add': (context) => add(context, undefined, MAX),
+  'bounded add without a key': (context) => add(context, null, MAX),
   'keyed add': (context) => add(context, context.own, MAX),
   'reused key': reuseKey,
   addAll,

@@ -30,7 +30,8 @@ const GROUPS: readonly {
   { kinds: ['hold', 'withHolds'], faultRate: 0.4 },
   { kinds: KINDS, faultRate: 0.1 },
   { kinds: KINDS, faultRate: 0.4, hasOutage: true },
-  { kinds: ['bounded add', 'keyed add'], faultRate: 0.5, hasOutage: true, bursts: 6 },
+  { kinds: ['bounded add', 'keyed add'], faultRate: 0.3, hasOutage: true, bursts: 6 },
+  { kinds: ['bounded add without a key'], faultRate: 0.6, bursts: 16 },
   { kinds: KINDS, faultRate: 0.3, hasOutage: true, bursts: 3 },
 ];
 
