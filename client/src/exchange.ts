@@ -45,6 +45,8 @@ export interface Destination {
   timedOut(isSilent: boolean): void;
   /** Called when `exchange.load` has fallen. */
   relieved(exchange: Exchange): void;
+  /** Called when the response to a batch begins. */
+  acceptedBatch(isLeader: boolean): void;
   /** Called when a batch was turned away as a whole. */
   rejectedBatch(): void;
 }
@@ -118,6 +120,7 @@ export class Exchange implements Receiver {
     [this.#status, this.#headers] = [status, headers];
     const isBatch = this.#items.length > 1 && status === 200;
     this.#hasLines = isBatch && headers.get('Content-Type')?.startsWith('application/x-ndjson') === true;
+    if (this.#hasLines) this.#node.acceptedBatch(headers.get('Quorate-Leader') !== null);
     return this.#hasLines;
   }
 

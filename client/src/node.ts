@@ -4,6 +4,7 @@ import {
   BATCH_RETRY_MS,
   BATCHES_IN_FLIGHT,
   COOLDOWN_MS,
+  LEADER_MS,
   MAX_ATTEMPTS_IN_FLIGHT,
   MAX_BATCH,
   MAX_BATCH_DELAY_MS,
@@ -48,6 +49,8 @@ export class Node implements Destination {
   cooldownUntil = 0;
   /** After returning stale data, the node is tried after the healthy ones until this time. */
   staleUntil = 0;
+  /** After serving a batch as the leader, the node is tried first for writes until this time. */
+  leaderUntil = 0;
   readonly #fetch: typeof fetch | undefined;
   readonly #batchable: Queued[] = [];
   readonly #alone: Queued[] = [];
@@ -109,6 +112,10 @@ export class Node implements Destination {
     if (exchange.load === 0 && !this.#batches.delete(exchange)) this.#singles.delete(exchange);
     this.#ahead.delete(exchange);
     if (this.#batchable.length + this.#alone.length > 0) this.#schedule();
+  }
+
+  acceptedBatch(isLeader: boolean): void {
+    this.leaderUntil = isLeader ? performance.now() + LEADER_MS : 0;
   }
 
   rejectedBatch(): void {

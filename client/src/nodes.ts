@@ -8,6 +8,8 @@ export interface AttemptOptions {
   readonly signal?: AbortSignal | undefined;
   /** The request can't be retried once it is sent, so it must not be the one that probes a node that has failed. */
   readonly isSingleShot?: boolean;
+  /** Starts at the leader if it is known, which makes batches larger and saves the nodes a hop. */
+  readonly prefersLeader?: boolean;
 }
 
 export class Nodes {
@@ -30,10 +32,12 @@ export class Nodes {
    * which lets it batch their writes. Hashing the name spreads counters across the nodes.
    */
   async *attempts(name: string, deadline: number, options: AttemptOptions = {}): AsyncGenerator<Attempt> {
-    const { signal, isSingleShot = false } = options;
-    const order = this.#orders[hash(name) % this.#orders.length] as readonly Node[];
+    const { signal, isSingleShot = false, prefersLeader = false } = options;
+    const start = performance.now();
+    const leader = prefersLeader ? this.#nodes.findIndex(({ leaderUntil }) => leaderUntil > start) : -1;
+    const order = this.#orders[leader >= 0 ? leader : hash(name) % this.#orders.length] as readonly Node[];
     for (let round = 0; ; round += 1) {
-      const now = performance.now();
+      const now = round === 0 ? start : performance.now();
       if (isSingleShot) this.#probe(now);
       const penalty = ({ cooldownUntil, staleUntil }: Node) =>
         cooldownUntil > now ? cooldownUntil : Number(staleUntil > now);

@@ -167,7 +167,9 @@ export class Writes {
       return requestOf(target, body(), sequence);
     };
     const sender = { isBatchable, prepare, onSlow: isSingleShot ? onSlow : undefined };
-    for await (const attempt of this.#nodes.attempts(name, deadline, { isSingleShot })) {
+    // Writes without a key stay spread out, so that the failure of one node leaves fewer of them in doubt.
+    const options = { isSingleShot, prefersLeader: isBatchable && !isSingleShot };
+    for await (const attempt of this.#nodes.attempts(name, deadline, options)) {
       if (!write.isAwaited) break;
       const wasInDoubt = write.isInDoubt;
       let reply = SEND_ALONE;

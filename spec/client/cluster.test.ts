@@ -32,6 +32,24 @@ test.serial('forty clients that share one limit get exactly that limit, and no c
   t.is(await clients[0]?.reset('shared'), 500n);
 });
 
+test.serial('once a batch has found the leader, concurrent writes go there', async (t) => {
+  const asked = new Set<string>();
+  const spy: typeof fetch = (url, options) => {
+    asked.add(new URL(String(url)).origin);
+    return fetch(url, options);
+  };
+  const quorate = new Quorate({ nodes, timeout: 60_000, attemptTimeout: 60_000, fetch: spy });
+  await eventually('only the leader is asked', async () => {
+    asked.clear();
+    await Promise.all(Array.from({ length: 30 }, (_, at) => quorate.delete(`gone ${at}`)));
+    const [node] = cluster.nodes.filter(({ url }) => asked.has(url));
+    return (
+      (asked.size === 1 && JSON.parse((await node?.request('GET', '/status'))?.body ?? '{}').isLeader) || null
+    );
+  });
+  t.pass();
+});
+
 test.serial('counters match the acknowledged writes when a node is killed under load', async (t) => {
   let asked = '';
   const spy: typeof fetch = (url, options) => {

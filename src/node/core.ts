@@ -221,7 +221,7 @@ export class Core implements LocalNode {
     return new Recovery({
       horizon: this.#horizon,
       recoveryDelay: this.#options.recoveryDelay,
-      isLeader: () => this.#election.term !== null,
+      isLeader: () => this.isLeader,
       isAble: () => this.hasMajority && this.#environment.isSynchronized,
       // Recovery frees capacity and limits its own concurrency, so it is exempt from load shedding.
       send: (counter, operation, done) => {
@@ -319,11 +319,15 @@ export class Core implements LocalNode {
     return this.#environment.version;
   }
 
+  get isLeader(): boolean {
+    return this.#election.term !== null;
+  }
+
   get stats(): CoreStats {
     const { shared, counters } = this.#engine;
     const { term } = this.#election;
     return {
-      isLeader: term !== null,
+      isLeader: this.isLeader,
       term: shared.highestTerm?.epoch === this.#environment.epoch ? shared.highestTerm.term : 0,
       commitLag: TICK_MS * Math.max(term?.lag ?? 0, this.#catchUp.lag),
       purged: this.#purge.purged,

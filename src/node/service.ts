@@ -370,6 +370,10 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     return this.#store.entryCount() / this.#maxKeys;
   }
 
+  get isLeader(): boolean {
+    return this.node.core?.isLeader ?? false;
+  }
+
   stats(): NodeStats {
     const now = performance.now();
     if (now - this.#pendingAt >= STATS_MAX_AGE_MS) {

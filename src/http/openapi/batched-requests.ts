@@ -47,6 +47,18 @@ export const BATCH_DOCS = {
       description:
         'One line per request, as soon as it is complete, with its `index`, its `status`, the `outcome` of a write, its ' +
         '`headers` and its JSON `body`. The outcome of a write whose line never arrives is unknown.',
+      headers: {
+        'Quorate-Leader': {
+          description: 'Present if the node is the leader, where writes cost the least.',
+          required: false,
+          schema: { const: 'true' },
+        },
+        'X-Accel-Buffering': {
+          description: 'Tells nginx to pass on each line at once.',
+          required: true,
+          schema: { const: 'no' },
+        },
+      },
       content: {
         'application/x-ndjson': {
           schema: TEXT,

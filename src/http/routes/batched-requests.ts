@@ -37,6 +37,7 @@ function serveAll({ app, client }: Call, { req, res }: Context, bytes: Buffer): 
   if (unknown !== undefined) throw invalid(`unknown field ${quote(unknown)}; expected requests`);
   if (!Array.isArray(requests) || requests.length === 0 || requests.length > MAX_BATCHED_REQUESTS)
     throw invalid(`requests must be a list of 1 to ${MAX_BATCHED_REQUESTS} requests, like ${EXAMPLE}`);
+  if (app.service.isLeader) res.setHeader('Quorate-Leader', 'true');
   const lines = new Lines(res, requests.length);
   requests.forEach((json, index) => {
     app.serveBatched(
