@@ -1,8 +1,10 @@
 /** Runs a node as a process: V8 flags, signals, systemd notification and exit codes. */
 
 import { execFile } from 'node:child_process';
+import { once } from 'node:events';
 import { flushCompileCache } from 'node:module';
 import { setFlagsFromString } from 'node:v8';
+import { Worker } from 'node:worker_threads';
 import { V8_FLAGS } from '../limits.ts';
 import { unlessGiven } from '../net/node-command.ts';
 import type { RunningNode } from '../node/node.ts';
@@ -108,9 +110,11 @@ async function shedTypeStripper(): Promise<void> {
   const settings = [execArgv, argv, Object.values(env)].join();
   if (!import.meta.url.endsWith('.ts') || process.connected || /--inspect|--import|\/fd\//.test(settings))
     return;
-  // The specifier is computed to keep the thread's code out of the bundle.
-  await import(`${import.meta.dirname}/../store/writer.worker.ts`);
-  flushCompileCache();
+  // Threads have their own cache, because they start with V8_FLAGS. The writer fills it before it replies.
+  const writer = new Worker(`${import.meta.dirname}/../store/writer.worker.ts`, { execArgv: [] });
+  writer.postMessage('close');
+  await once(writer, 'message');
+  await writer.terminate();
   process.execve?.(execPath, [execPath, ...execArgv, ...argv.slice(1)], {
     ...env,
     QUORATE_HAS_RESTARTED: '1',

@@ -3,6 +3,7 @@
  * their order, pace and timeouts. Keep the imports few: each costs memory and startup time.
  */
 import { closeSync, openSync, readFileSync } from 'node:fs';
+import { flushCompileCache } from 'node:module';
 import { constants } from 'node:os';
 import { dirname } from 'node:path';
 import { parentPort } from 'node:worker_threads';
@@ -187,6 +188,9 @@ async function handle(request: WriterRequest): Promise<Committed> {
   opened = null;
   return { isDone: true, bytes: 0 };
 }
+
+// In a checkout, this spares the next thread the type stripper's memory. A thread that is killed would never write the cache.
+flushCompileCache();
 
 const reply = (message: Reply) => parentPort?.postMessage(message);
 
