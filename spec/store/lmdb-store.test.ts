@@ -240,6 +240,26 @@ slowTest('a generation ends after a number of names, although the journal is not
   t.is((await readFile(`${directory}/journal-1`)).readUInt32BE(8), 2, 'generation 2 has started');
 });
 
+for (const [load, elapsedMs, generation] of [
+  ['a light load ends a generation early', 60_000, 2],
+  ['a heavy load keeps a generation going', 1_000, 0],
+] as const)
+  test.serial(`once its rows take several megabytes, ${load}`, async (t) => {
+    const directory = await temporaryDirectory(t);
+    let now = performance.now();
+    const clock = mock.method(performance, 'now', () => now);
+    t.teardown(() => clock.mock.restore());
+    const store = await openLmdbStore({ directory, durability: 'process', journalBytes: 8 * JOURNAL_BYTES });
+    const allPending = Array.from({ length: 13_000 }, (_, at) => ({
+      counter: `${at}`.padEnd(500, '.'),
+      pending: null,
+    }));
+    now += elapsedMs;
+    await persist(store, { ...writeOf(), allPending });
+    await store.close();
+    t.is((await readFile(`${directory}/journal-1`)).readUInt32BE(8), generation);
+  });
+
 const MAPS = '/proc/self/maps';
 
 (existsSync(MAPS) ? test : test.skip)('the data file is mapped only once, even as it grows', async (t) => {

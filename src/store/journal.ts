@@ -151,6 +151,11 @@ export class Journal {
     await this.#appendPreamble(previousEntries);
   }
 
+  /** The size of the current generation's entries. */
+  get usedBytes(): number {
+    return this.#end;
+  }
+
   /** The size of the current generation's file. */
   get fileBytes(): number {
     return this.#file(0).size;
