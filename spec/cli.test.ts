@@ -4,7 +4,7 @@ import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { MALLOC_SETTINGS, NODE_FLAGS } from '../src/limits.ts';
+import { MALLOC_SETTINGS } from '../src/limits.ts';
 import { BUILD } from '../src/observe/build.ts';
 import { LAUNCHER, SOURCE_LAUNCHER } from './built.ts';
 import { eventually, freePorts, NodeProcess } from './cluster/processes.ts';
@@ -22,10 +22,9 @@ async function run(args: readonly string[], environment: Readonly<Record<string,
   return { code: Number(code), output };
 }
 
-test.serial('the shell launchers pass NODE_FLAGS and MALLOC_SETTINGS to Node.js', async (t) => {
+test.serial('the shell launchers pass MALLOC_SETTINGS to Node.js', async (t) => {
   for (const path of ['../bin/quorate', '../challenge-skel/challenge/bin/challenge-executable']) {
     const text = await readFile(new URL(path, import.meta.url), 'utf8');
-    t.true(text.includes(` ${NODE_FLAGS.join(' ')} `), path);
     for (const [name, value] of Object.entries(MALLOC_SETTINGS))
       t.true(text.includes(` ${name}="\${${name}:-${value}}"`), path);
     t.regex(text, /ulimit -v.*\n +set -- --disable-wasm-trap-handler /, path);

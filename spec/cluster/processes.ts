@@ -5,7 +5,7 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { MALLOC_SETTINGS, NODE_FLAGS } from '../../src/limits.ts';
+import { MALLOC_SETTINGS } from '../../src/limits.ts';
 import { LAUNCHER } from '../built.ts';
 import type { Operation } from '../history/operation.ts';
 import { examineTraces } from '../trace/examine.ts';
@@ -83,8 +83,7 @@ export function grpcFlags(port: number): string[] {
 export function commandOf(program: string): string[] {
   const { nodeFlags } = NodeProcess;
   const variables = Object.entries(MALLOC_SETTINGS).map((setting) => setting.join('='));
-  if (/\.m?[jt]s$/.test(program))
-    return ['env', ...variables, process.execPath, ...NODE_FLAGS, ...nodeFlags, program];
+  if (/\.m?[jt]s$/.test(program)) return ['env', ...variables, process.execPath, ...nodeFlags, program];
   return nodeFlags.length === 0 ? [program] : ['env', `NODE_OPTIONS=${nodeFlags.join(' ')}`, program];
 }
 

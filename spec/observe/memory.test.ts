@@ -1,8 +1,10 @@
+import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { MAX_IMPORT_BODY, MAX_OPERATIONS_IN_FLIGHT, MIN_MEMORY_BYTES } from '../../src/limits.ts';
 import { unlessGiven } from '../../src/net/node-command.ts';
 import { anonymousMemory, budgetsFor, memoryLimit, warnOfMemory } from '../../src/observe/memory.ts';
+import { YoungGeneration } from '../../src/observe/young-generation.ts';
 import { JOURNAL_BYTES } from '../../src/store/journal.ts';
 
 const MIB = 1_048_576;
@@ -54,4 +56,35 @@ test("the operator's flags win in any spelling", (t) => {
   const flags = ['--max-semi-space-size=8', '--no-allocation-site-pretenuring', '--heap-growing-percent=50'];
   const given = ['--max_semi_space_size=64', '--allocation-site-pretenuring'];
   t.deepEqual(unlessGiven(flags, given), ['--heap-growing-percent=50']);
+});
+
+/** The size in MiB after `seconds` in which collections take `share` of the time, if V8 doubles it whenever it may. */
+function youngAfter(seconds: number, share: number, limit = 4e9): number {
+  const young = new YoungGeneration(budgetsFor(limit).youngBytes, 0);
+  let size = 2 * MIB;
+  for (let now = 50; now <= 1_000 * seconds; now += 50) if (young.collected(now, 50 * share, size)) size *= 2;
+  return size / MIB;
+}
+
+test('the young generation grows with the time spent collecting it, and with how long that lasts', (t) => {
+  t.deepEqual([youngAfter(60, 0.01), youngAfter(60, 0.05)], [2, 16]);
+  t.deepEqual([youngAfter(1, 0.25), youngAfter(5, 0.25), youngAfter(60, 0.25)], [16, 32, 64]);
+  const limits = [MIN_MEMORY_BYTES, 256 * MIB, 512 * MIB, 1_024 * MIB];
+  t.deepEqual(
+    limits.map((limit) => youngAfter(60, 0.25, limit)),
+    [16, 16, 32, 64],
+  );
+});
+
+test('V8 keeps the young generation at the governed size (Node.js 26.15, findings/v8-semi-space-growth-factor.sh)', (t) => {
+  const script = `
+    import { getHeapSpaceStatistics } from 'node:v8';
+    import { governYoungGeneration } from ${JSON.stringify(import.meta.resolve('../../src/observe/young-generation.ts'))};
+    const size = () => getHeapSpaceStatistics().find((space) => space.space_name === 'new_space').space_size;
+    governYoungGeneration(0);
+    const kept = new Array(30_000);
+    for (let at = 0; at < 2e6; at += 1) kept[at % kept.length] = [at];
+    console.log(size());`;
+  const size = Number(execFileSync(process.execPath, ['--input-type=module', '--eval', script]));
+  t.true(size <= 16 * MIB, `${size} bytes`);
 });

@@ -9,8 +9,8 @@ import { count as formatCount } from '../../dashboard/format.ts';
 import { Model } from '../../dashboard/model.ts';
 import { DEFAULT_PORT } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
-import { MALLOC_SETTINGS, NODE_FLAGS } from '../limits.ts';
-import { nodeCommand, unlessGiven } from '../net/node-command.ts';
+import { MALLOC_SETTINGS } from '../limits.ts';
+import { nodeCommand } from '../net/node-command.ts';
 import {
   consecutivePorts,
   freePorts,
@@ -117,7 +117,7 @@ function spawnMember(
   const address = `${LOOPBACK}:${port}`;
   const [, script = ''] = process.argv;
   const [command, ...loaded] = nodeCommand();
-  const node = [...loaded, ...process.execArgv, ...unlessGiven(NODE_FLAGS), script];
+  const node = [...loaded, ...process.execArgv, script];
   const addresses = ['--listen', address, '--advertise', address, '--redis', `${LOOPBACK}:${redisPort}`];
   const flags = [...addresses, '--data', data, '--log-level', 'warn'];
   if (policies !== undefined) flags.push('--policies', policies);

@@ -10,7 +10,9 @@ import { unlessGiven } from '../net/node-command.ts';
 import type { RunningNode } from '../node/node.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
+import { MEMORY } from '../observe/memory.ts';
 import { drainStdio } from '../observe/stdio.ts';
+import { governYoungGeneration } from '../observe/young-generation.ts';
 import type { Settings } from '../settings.ts';
 import { FullDiskError, isOutOfSpace, StoreError, StoreInUseError } from '../store/errors.ts';
 
@@ -23,9 +25,14 @@ const FULL_DISK_ADVICE =
 const SYSTEMD_ADVICE =
   'systemd will kill this node because it received no readiness notification. Install systemd-notify, or set Type=exec.';
 
+/** With one of these, the operator sizes the young generation. */
+const SEMI_SPACE_FLAGS = ['--min-semi-space-size', '--max-semi-space-size'];
+
 /** Resolves once the node is listening. The process then runs until it receives a signal or the node fails. */
 export async function runNode(settings: Settings): Promise<Log> {
   for (const flag of unlessGiven(V8_FLAGS)) setFlagsFromString(flag);
+  if (unlessGiven(SEMI_SPACE_FLAGS).length === SEMI_SPACE_FLAGS.length)
+    governYoungGeneration(MEMORY.youngBytes);
   // Importing these lazily makes `--help` and `quorate cluster` start much faster.
   const [{ createLog }, { startNode }] = await Promise.all([
     import('../observe/log.ts'),

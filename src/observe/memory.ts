@@ -20,6 +20,7 @@ const BASE_BYTES = 128 * MIB;
 const AMPLE_BYTES = 1_024 * MIB;
 /** Both journal files are also in the page cache, and their rows in memtables. */
 const JOURNAL_SHARE = 3 / 32;
+const YOUNG_SHARE = 1 / 7;
 
 /**
  * The container's limit in bytes, or the machine's memory if that is less. `process.constrainedMemory()` is 0 if the limit is
@@ -37,6 +38,8 @@ export function budgetsFor(limit: number) {
     limit,
     /** Of each file. The store has its own maximum. */
     journalBytes: MIB * Math.floor((JOURNAL_SHARE * spare) / MIB),
+    /** V8's young generation, which grows by doubling. */
+    youngBytes: YOUNG_SHARE * spare,
     /** Waiting requests, and as many counters in flight. */
     requests: scaled(MAX_WAITING),
     connections: scaled(MAX_CLIENTS),

@@ -1,7 +1,7 @@
 /** Controls nodes in a child process. It uses no timers, because a test may have replaced them. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { rm } from 'node:fs/promises';
-import { MALLOC_SETTINGS, NODE_FLAGS } from '../limits.ts';
+import { MALLOC_SETTINGS } from '../limits.ts';
 import type { Runtime } from './installation.ts';
 import { memoized } from './memoized.ts';
 import {
@@ -64,7 +64,7 @@ class Child {
 
   constructor({ path, env }: Runtime, program: string, onLog: (entry: LogEntry) => void) {
     // It prints only if it crashes.
-    this.#process = spawn(path, [...NODE_FLAGS, program], {
+    this.#process = spawn(path, [program], {
       env: { ...MALLOC_SETTINGS, ...env },
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
     });

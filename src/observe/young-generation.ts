@@ -1,0 +1,55 @@
+/**
+ * Sizes V8's young generation by the load. V8 doubles it whenever as much has survived as it holds, which any steady load
+ * brings about sooner or later. But a small fixed size is no better: with a backlog, requests outlive it, and collecting them
+ * from the old generation takes the CPU that the node needs to catch up.
+ */
+import { PerformanceObserver } from 'node:perf_hooks';
+import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
+import { YOUNG_GENERATION_STEPS } from '../limits.ts';
+
+/** Decides how large the young generation may get. Times are in milliseconds, and sizes are bytes of both semi-spaces. */
+export class YoungGeneration {
+  readonly #max: number;
+  #allowed = 0;
+  #since: number;
+  #paused = 0;
+
+  constructor(max: number, now: number) {
+    this.#max = max;
+    this.#since = now;
+  }
+
+  /** Notes collections that took `pause` in all and left it with `size`. Returns whether it may grow. */
+  collected(now: number, pause: number, size: number): boolean {
+    const step = YOUNG_GENERATION_STEPS.find(({ bytes }) => mayDouble(size, Math.min(bytes, this.#max)));
+    if (step === undefined) return false;
+    this.#paused += pause;
+    if (now - this.#since >= step.windowMs) {
+      this.#allowed = this.#paused >= step.pauseShare * (now - this.#since) ? step.bytes : 0;
+      [this.#since, this.#paused] = [now, 0];
+    }
+    return mayDouble(size, this.#allowed);
+  }
+}
+
+/** The reported size can be a few pages off. */
+function mayDouble(size: number, max: number): boolean {
+  return 1.9 * size <= max;
+}
+
+/** Limits the young generation of this process to `max` bytes, and to what its load needs. */
+export function governYoungGeneration(max: number): void {
+  const policy = new YoungGeneration(max, performance.now());
+  // V8 reads this flag each time it grows the space. On the command line, it replaces 1 with 2.
+  const allowGrowth = (isAllowed: boolean) =>
+    setFlagsFromString(`--semi-space-growth-factor=${isAllowed ? 2 : 1}`);
+  let isGrowing = false;
+  allowGrowth(isGrowing);
+  new PerformanceObserver((list) => {
+    const pause = list.getEntries().reduce((sum, { duration }) => sum + duration, 0);
+    const size = getHeapSpaceStatistics().find((space) => space.space_name === 'new_space')?.space_size ?? 0;
+    if (policy.collected(performance.now(), pause, size) === isGrowing) return;
+    isGrowing = !isGrowing;
+    allowGrowth(isGrowing);
+  }).observe({ entryTypes: ['gc'] });
+}
