@@ -184,8 +184,8 @@ export const SCRIPTED_POLICIES_MUTANTS: readonly TestedMutant[] = [
     name: 'an origin resolves a policy with a clock that is not synchronized',
     breaks: 'Assignments, 1',
     file: 'counter/batching/operation-batcher.ts',
-    from: '!environment.isSynchronized &&',
-    to: 'false &&',
+    from: '&& !environment.isSynchronized) return;',
+    to: '&& false) return;',
     test: ['engine/policies.test.ts', 'an origin whose clock is wrong'],
   },
 ];

@@ -29,7 +29,7 @@ import type { Durability } from './store.ts';
 export const JOURNAL_BYTES = 50_331_648;
 /** The files of a new store are this many times smaller, so that creating one is fast. Each grows when it is reused. */
 export const GROWTH = 48;
-const PAGES_PER_TURN = 32;
+const PAGES_PER_TURN = 128;
 /** A file grows by this much per flush, because an append may have to wait for that flush. */
 const GROWTH_STEP_BYTES = 1_048_576;
 const PAGE_BYTES = 4_096;
@@ -149,11 +149,6 @@ export class Journal {
     this.#end = 0;
     this.#next = 0;
     await this.#appendPreamble(previousEntries);
-  }
-
-  /** The size of the current generation's entries. */
-  get usedBytes(): number {
-    return this.#end;
   }
 
   /** The size of the current generation's file. */

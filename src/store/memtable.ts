@@ -114,9 +114,9 @@ function wordsFor(bytes: number): number {
   return (bytes + 3) >> 2;
 }
 
-/** For a typical record, a loop is faster than creating a view for the native call. */
+/** For a small record, a loop is faster than the native call. */
 function copy(source: Buffer, start: number, length: number, target: Buffer, at: number): void {
-  if (length > 128) target.set(source.subarray(start, start + length), at);
+  if (length > 56) source.copy(target, at, start, start + length);
   else for (let index = 0; index < length; index += 1) target[at + index] = source[start + index] as number;
 }
 

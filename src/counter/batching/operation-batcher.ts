@@ -226,7 +226,7 @@ export class OperationBatcher {
     }
     if (this.#inFlight !== null || this.#isReading || this.#reservedUntil > 0) return;
     // The proposer checks the assignment, but not the time, which decides whether an override has ended.
-    if (!environment.isSynchronized && (queue?.some(hasPolicy) || this.#keyed?.some(hasPolicy))) return;
+    if ((queue?.some(hasPolicy) || this.#keyed?.some(hasPolicy)) && !environment.isSynchronized) return;
     const { self, now } = environment;
     const keyed = this.#keyed === null || this.#keysWait(this.#keyed) ? NONE : this.#takeKeyed(this.#keyed);
     // Two changes of assignment must not share a batch, because both would be computed from the same one.
