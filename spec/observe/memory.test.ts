@@ -76,7 +76,7 @@ test('the young generation grows with the time spent collecting it, and with how
   );
 });
 
-test('V8 keeps the young generation at the governed size (Node.js 26.15, findings/v8-semi-space-growth-factor.sh)', (t) => {
+test('V8 keeps the young generation at the governed size (Node.js 26.10, findings/v8-semi-space-growth-factor.sh)', (t) => {
   const script = `
     import { getHeapSpaceStatistics } from 'node:v8';
     import { governYoungGeneration } from ${JSON.stringify(import.meta.resolve('../../src/observe/young-generation.ts'))};

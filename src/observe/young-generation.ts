@@ -40,7 +40,7 @@ function mayDouble(size: number, max: number): boolean {
 /** Limits the young generation of this process to `max` bytes, and to what its load needs. */
 export function governYoungGeneration(max: number): void {
   const policy = new YoungGeneration(max, performance.now());
-  // V8 reads this flag each time it grows the space. On the command line, it replaces 1 with 2.
+  // V8 reads this flag each time it grows the space. On the command line, 1 has no effect.
   const allowGrowth = (isAllowed: boolean) =>
     setFlagsFromString(`--semi-space-growth-factor=${isAllowed ? 2 : 1}`);
   let isGrowing = false;
