@@ -77,6 +77,8 @@ export class Exchange implements Receiver {
   #headers = NO_HEADERS;
   #hasLines = false;
   #hasReplied = false;
+  /** Whether an attempt has stopped waiting, so that the response may never end. */
+  #hasAbandoned = false;
   #text = '';
 
   constructor(node: Destination, items: readonly Item[]) {
@@ -177,6 +179,7 @@ export class Exchange implements Receiver {
     this.#cancels[index]?.();
     this.#waiting -= 1;
     if (this.#waiting === 0) clearTimeout(this.#timer);
+    if (this.#waiting === 0 && this.#hasAbandoned) this.#abort();
     item.resolve(reply);
     if (!this.#isSlow[index]) this.#relieve();
   }
@@ -209,8 +212,8 @@ export class Exchange implements Receiver {
       return;
     }
     const reason = `${this.#node.url} did not respond within ${Math.round(now - this.#start)} ms`;
+    this.#hasAbandoned = true;
     this.#settle(index, noReply(reason, true));
-    if (this.#waiting === 0) this.#abort();
   }
 }
 

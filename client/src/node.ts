@@ -133,13 +133,14 @@ export class Node implements Destination {
     this.#isScheduled = false;
     const batchable = this.#batchable;
     if (performance.now() < this.#aloneUntil) for (const one of batchable.splice(0)) this.#alone.push(one);
+    // These go first: they take at most MAX_REQUESTS of the attempts, whereas a backlog of batches takes all.
+    while (this.#alone.length > 0 && this.#hasRoom(this.#singles))
+      this.#start(this.#take(this.#alone, 1), this.#singles);
     while (batchable.length > 0 && this.#hasRoom(this.#batches)) {
       if (this.#shouldGather()) break;
       const exchange = this.#start(this.#take(batchable, MAX_BATCH), this.#batches);
       if (exchange?.load) this.#ahead.add(exchange);
     }
-    while (this.#alone.length > 0 && this.#hasRoom(this.#singles))
-      this.#start(this.#take(this.#alone, 1), this.#singles);
     if (batchable.length > 0 && this.#ahead.size > 0)
       this.#timer ??= setTimeout(this.#stopWaiting, MAX_BATCH_DELAY_MS);
     else {

@@ -1,4 +1,5 @@
 import test from 'ava';
+import { MAX_ATTEMPTS_IN_FLIGHT, MAX_BATCH } from '../../client/src/limits.ts';
 import { Quorate, type QuorateOptions } from '../../client/src/quorate.ts';
 import { Authenticator } from '../../src/auth/authenticator.ts';
 import { tokensOf } from '../auth/access.ts';
@@ -98,4 +99,39 @@ test('an oversized call is sent alone, and batches are bounded in size', async (
     paths.filter((path) => path !== '/counters/batch'),
     ['/counter/huge'],
   );
+});
+
+test('a call that travels alone does not wait for a backlog of batches', async (t) => {
+  const { urls } = await FakeCluster.start(t, 1);
+  const { promise: isBusy, resolve } = Promise.withResolvers<void>();
+  const { quorate, paths } = spying(urls, {}, (url, request) => {
+    resolve();
+    return fetch(url, request);
+  });
+  const backlog = Array.from({ length: MAX_ATTEMPTS_IN_FLIGHT + 2 * MAX_BATCH }, (_, at) =>
+    quorate.value(`c${at}`),
+  );
+  await isBusy;
+  await Promise.all([quorate.list({ prefix: 'x' }).next(), ...backlog]);
+  t.is(paths.indexOf('/counters'), MAX_ATTEMPTS_IN_FLIGHT / MAX_BATCH);
+});
+
+test('a batch is aborted once it waits only for attempts that have timed out', async (t) => {
+  const line = (index: number) =>
+    `${JSON.stringify({ index, status: 200, outcome: 'counted', headers: {}, body: { value: '1' } })}\n`;
+  const { readable, writable } = new TransformStream<string, string>();
+  let signal: AbortSignal | null | undefined;
+  // The node answers the second call late, and the first one never.
+  const { quorate } = spying(['http://node'], { attemptTimeout: 10 }, async (url, request) => {
+    if (!String(url).endsWith('/batch')) {
+      void writable.getWriter().write(line(1));
+      return new Response('{"value": "1"}', { headers: { 'Counter-Outcome': 'counted' } });
+    }
+    signal = request?.signal;
+    const headers = { 'Content-Type': 'application/x-ndjson' };
+    return new Response(readable.pipeThrough(new TextEncoderStream()), { headers });
+  });
+  const add = (key: string | null) => outcomeOf(quorate.add('c', 1, { max: 9, key }));
+  t.deepEqual(await Promise.all([add('k'), add(null)]), [1n, 1n]);
+  t.true(signal?.aborted, 'its connection would keep the process alive');
 });
