@@ -2,7 +2,7 @@
 
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
-import { flushCompileCache } from 'node:module';
+import { flushCompileCache, getCompileCacheDir } from 'node:module';
 import { setFlagsFromString } from 'node:v8';
 import { Worker } from 'node:worker_threads';
 import { V8_FLAGS } from '../limits.ts';
@@ -115,8 +115,8 @@ async function shedTypeStripper(): Promise<void> {
   if (!moduleLoadList.some((name) => name.includes('amaro')) || env.QUORATE_HAS_RESTARTED !== undefined)
     return;
   const settings = [execArgv, argv, Object.values(env)].join();
-  if (!import.meta.url.endsWith('.ts') || process.connected || /--inspect|--import|\/fd\//.test(settings))
-    return;
+  if (!import.meta.url.endsWith('.ts') || getCompileCacheDir() === undefined) return;
+  if (process.connected || /--inspect|--import|--require|(?:^|[ ,])-r[ ,]|\/fd\//.test(settings)) return;
   // Threads have their own cache, because they start with V8_FLAGS. The writer fills it before it replies.
   const writer = new Worker(`${import.meta.dirname}/../store/writer.worker.ts`, { execArgv: [] });
   writer.postMessage('close');
