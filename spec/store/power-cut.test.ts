@@ -79,13 +79,18 @@ function nextWrite(before: Store, slot: number, draw: Draw): StoreWrite {
   };
 }
 
-/** Creates counters and entries, and deletes those of two writes earlier, which the previous generation often has. */
+/**
+ * Creates counters and entries, and deletes those of two writes earlier, which the previous generation often has. Some names
+ * recur, so that LMDB has an older version of what is dropped.
+ */
 function shortLivedWrite(before: Store, slot: number, draw: Draw): StoreWrite {
-  const created = Array.from({ length: 12 }, (_, at) => `short${slot}-${at}`);
+  const recurring = Array.from({ length: 8 }, (_, at) => `recurring${at}`).filter(() => draw(2) === 0);
+  const created = [...recurring, ...Array.from({ length: 8 }, (_, at) => `short${slot}-${at}`)];
   const dead = before
     .registers('last', Infinity)
     .filter(({ register }) => (register.chosen?.slot ?? 0) < slot - draw(2) - 1 && draw(8) > 0)
-    .map(({ counter }) => counter);
+    .map(({ counter }) => counter)
+    .filter((name) => !recurring.includes(name));
   const entry = (name: string, isDeleted: boolean) => entryWrite(before, row(name, 'k', slot, T), isDeleted);
   return {
     counters: [
