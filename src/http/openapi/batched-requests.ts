@@ -23,8 +23,8 @@ export const BATCH_DOCS = {
   operationId: 'batch',
   description:
     'Serves independent requests for single counters as if each had been sent alone with the same token, in no particular ' +
-    'order. Each has its own idempotency key, permission check and response. Watches, lists, usage and the `PUT` or ' +
-    '`PATCH` of a plan cannot be in a batch.',
+    'order. Each has its own idempotency key, permission check and response. Watches, lists, details, usage and the ' +
+    '`PUT` or `PATCH` of a plan cannot be in a batch.',
   requestBody: {
     description: `1 to ${MAX_BATCHED_REQUESTS} requests in up to ${MAX_BATCHED_REQUESTS_BODY} bytes.`,
     content: {
