@@ -36,7 +36,8 @@ test('the runbook lists the budgets', (t) => {
       budgets.redisBytes,
       budgets.grpcBytes,
     ].map((bytes) => Math.floor(bytes / MIB));
-    t.deepEqual(listed, [journal, budgets.requests, budgets.connections, http, redis]);
+    const young = youngAfter(60, 0.25, limit * MIB);
+    t.deepEqual(listed, [journal, young, budgets.requests, budgets.connections, http, redis]);
     t.deepEqual([script, grpc], [http, redis]);
   }
 });
