@@ -252,7 +252,7 @@ for (const when of ['before', 'during']) {
     t.deepEqual([holders(cluster, 'x'), node.isWriting], ['a', when === 'during']);
     node.increment('x', 1);
     node.turn();
-    cluster.settle();
+    t.notThrows(() => cluster.settle(), 'the store accepts the writes');
     const replaced = node.writes.flatMap(({ counters }) => counters.map(({ replaces }) => replaces));
     // The store counts its records by what they replace.
     t.deepEqual(
