@@ -40,7 +40,7 @@ registerHooks({
   load(url, context, next) {
     const loaded = next(url, context);
     if (!/\/(src\/engine\/requests\.ts|dist\/[^/]+\.mjs)$/.test(url)) return loaded;
-    const source = String(loaded.source).replace('count <= MAX_WAITING', '$& && !globalThis.isQueueFull');
+    const source = String(loaded.source).replace('count <= this.#max', '$& && !globalThis.isQueueFull');
     return { ...loaded, source };
   },
 });
