@@ -1,6 +1,8 @@
 /** Checkpoints, and what reads cost. */
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { mock } from 'node:test';
+import { Worker } from 'node:worker_threads';
 import test, { type ExecutionContext } from 'ava';
 import { EMPTY_REGISTER } from '../../src/paxos/message.ts';
 import { dueTimes, pendingRecords } from '../../src/store/codec.ts';
@@ -327,6 +329,29 @@ test.serial('a checkpoint reports its bytes, also on a new thread', async (t) =>
   write(counterWrite('a', chosen(1, 1n << 800_000n)));
   const { bytes } = await costOf(contents);
   t.true(existsSync('/proc/thread-self/io') ? bytes > 100_000 && bytes < 300_000 : bytes === 0, `${bytes}`);
+});
+
+test.serial('the writer thread keeps no memory from earlier checkpoints', async (t) => {
+  const { write, checkpoint } = await opened(t);
+  const threads = new Set<Worker>();
+  const { postMessage } = Worker.prototype;
+  const spy = mock.method(Worker.prototype, 'postMessage', function (this: Worker, message: unknown) {
+    threads.add(this);
+    postMessage.call(this, message);
+  });
+  t.teardown(() => spy.mock.restore());
+  const sizes: number[] = [];
+  // With this many rows, the arrays of a memtable have their full size of 1 MB.
+  const rows = Array.from({ length: 17_000 }, (_, at) => counterWrite(`c${at}`, expiring(1, T)));
+  for (let count = 0; count < 4; count += 1) {
+    write(...rows);
+    await checkpoint();
+    for (const thread of threads) {
+      thread.ref();
+      sizes.push((await thread.getHeapStatistics()).external_memory);
+    }
+  }
+  t.true(Math.max(...sizes) - Math.min(...sizes) < 1_000_000, `${sizes}`);
 });
 
 test.serial('a checkpoint fails instead of creating a data file that was deleted', async (t) => {

@@ -87,8 +87,8 @@ class OpenFile {
     }
     const { kind, table: name } = writes;
     const table = this.#table(name, kind === 'index' || kind === 'move' ? entryKeys : nameKeys);
-    if (kind === 'records') return copyRecords(table, name, new Memtable(writes.image));
-    if (kind === 'index') return copyIndex(table, new Memtable(writes.image), writes.times);
+    if (kind === 'records') return copyRecords(table, name, writes.image);
+    if (kind === 'index') return copyIndex(table, writes.image, writes.times);
     return () => {
       if (kind === 'move') move(table, writes.moves);
       else
@@ -106,8 +106,9 @@ class OpenFile {
   }
 }
 
-function copyRecords(table: Database<Buffer, Key>, name: string, memtable: Memtable): WriteStep {
-  return inSteps(memtable.from(null), (row) => {
+function copyRecords(table: Database<Buffer, Key>, name: string, image: MemtableImage): WriteStep {
+  const memtable = new Memtable(image);
+  return inSteps(memtable.from(null), [image.runs], (row) => {
     const record = memtable.recordOf(row);
     const key = memtable.keyOf(record);
     const start = memtable.startOf(record);
@@ -121,7 +122,8 @@ function copyRecords(table: Database<Buffer, Key>, name: string, memtable: Memta
 }
 
 /** Writes in the index's own order. In the order of names, every transaction would dirty pages all over it. */
-function copyIndex(index: Database<Buffer, Key>, memtable: Memtable, times: Float64Array): WriteStep {
+function copyIndex(index: Database<Buffer, Key>, image: MemtableImage, times: Float64Array): WriteStep {
+  const memtable = new Memtable(image);
   const compare = (a: number, b: number) =>
     (times[a] as number) - (times[b] as number) || memtable.compareRows(a, b);
   const runs = new Int32Array(times.length);
@@ -131,7 +133,7 @@ function copyIndex(index: Database<Buffer, Key>, memtable: Memtable, times: Floa
     insertRow(runs, count, row, compare);
     count += 1;
   }
-  return inSteps(mergeRuns(runs.subarray(0, count), compare), (row) => {
+  return inSteps(mergeRuns(runs.subarray(0, count), compare), [image.runs, times, runs], (row) => {
     const entry: DueKey = [times[row] as number, memtable.keyOf(memtable.recordOf(row))];
     index.putSync(entry, NO_VALUE);
   });
@@ -144,14 +146,24 @@ function move(index: Database<Buffer, Key>, moves: readonly Move[]): void {
   }
 }
 
-function inSteps(rows: Iterator<number, void>, write: (row: number) => void): WriteStep {
+/**
+ * Frees `arrays` after the last row. This thread leaves so little other garbage that V8 would let 50 MB of them pile up, which
+ * a small container takes from the page cache.
+ */
+function inSteps(
+  rows: Iterator<number, void>,
+  arrays: readonly ArrayBufferView[],
+  write: (row: number) => void,
+): WriteStep {
   let next = rows.next();
   return (limit) => {
     for (let count = 0; next.done !== true && count < limit; count += 1) {
       write(next.value);
       next = rows.next();
     }
-    return next.done === true;
+    if (next.done !== true) return false;
+    for (const { buffer } of arrays) (buffer as ArrayBuffer).transfer(0);
+    return true;
   };
 }
 
