@@ -113,9 +113,9 @@ export class Client {
     return pause(this.#random.below(maxMs));
   }
 
-  async changePlan({ name, plans, changes }: Customer): Promise<void> {
+  async changePlan({ name, plans, changes }: Customer, to?: PlanName): Promise<void> {
     const others = plans.filter((plan) => plan !== changes.at(-1)?.plan);
-    const plan = this.#random.pick(others.length > 0 ? others : plans);
+    const plan = to ?? this.#random.pick(others.length > 0 ? others : plans);
     // The check of the limits goes by months in UTC, so the customers that reach theirs keep that calendar.
     const body = JSON.stringify({ plan, ...(plans.includes('pro') ? this.#random.pick(CALENDARS) : {}) });
     const start = this.#site.now;
@@ -160,9 +160,9 @@ export class Client {
     grants.length = 0;
   }
 
-  async write(customers: readonly Customer[]): Promise<void> {
+  /** Returns the outcome for the first name of the request. */
+  async write(customers: readonly Customer[], via = this.#random.pick(INTERFACES)) {
     const random = this.#random;
-    const via = random.pick(INTERFACES);
     const first = random.pick(customers);
     const second = random.pick(customers.filter((one) => one !== first));
     const amount = via === 'gateway' || via === 'incr' || via === 'grpc' ? 1 : 1 + random.below(3);
@@ -174,6 +174,7 @@ export class Client {
       (index === 0 ? first : second).writes.push(write);
       if (via === 'hold') await this.#endHold(`${pathOf(first.name)}/holds/${id}`, write);
     }
+    return results[0]?.outcome;
   }
 
   /** Commits the holds that were left open. */

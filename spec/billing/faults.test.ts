@@ -22,7 +22,6 @@ import {
   limitsExceeded,
   oldPlansUsed,
   type PlanName,
-  plansDuring,
   sum,
   totalsOf,
 } from './verdict.ts';
@@ -64,6 +63,21 @@ async function crossMidnight(site: Site, month: number, random: SeededRandom) {
   await heal();
   await victim.ready();
   await pause(1_000);
+}
+
+/** Under load, a slow machine may never complete some kind of write between two plan changes, so each kind also runs alone. */
+async function tryEveryInterface(support: Client, application: Client, customers: readonly Customer[]) {
+  for (const [plan, outcome] of [
+    ['suspended', 'rejected'],
+    ['pro', 'admitted'],
+  ] as const) {
+    await Promise.all(customers.map((customer) => support.changePlan(customer, plan)));
+    for (const via of INTERFACES)
+      await eventually(
+        `a write through "${via}" is ${outcome}`,
+        async () => (await application.write(customers, via)) === outcome || null,
+      );
+  }
 }
 
 async function run(t: ExecutionContext, months: number) {
@@ -118,6 +132,7 @@ async function run(t: ExecutionContext, months: number) {
       await site.travelTo(endOf(month) - 5_000);
       if (site.now > endOf(month)) t.log(`slow: the load missed the end of month ${month + 1}`);
       await repeating([...writers, ...changers, ...supporters], () => crossMidnight(site, month, random));
+      await tryEveryInterface(clientAt(month), clients[month + 1] as Client, customers.slice(0, 2));
       await eventually('the job gets a report while holds are open', bill);
       await Promise.all(clients.map((client) => client.finish()));
       await Promise.all(customers.map((customer) => clientAt(0).countCredits(customer)));
@@ -159,9 +174,6 @@ function tally(words: readonly string[]): string {
 
 function judge(t: ExecutionContext, customers: readonly Customer[], invoices: readonly Line[]) {
   const totals = customers.map((customer) => totalsOf(customer, invoices));
-  const decisive = customers.flatMap((one) =>
-    one.writes.filter((write) => plansDuring(one, write).length === 1),
-  );
   t.log('writes:', tally(customers.flatMap(({ writes }) => writes.map(({ outcome }) => outcome))));
   t.log(`${sum(customers.map(({ changes }) => changes.length))} plan changes, ${invoices.length} invoices`);
   t.log(
@@ -195,13 +207,6 @@ function judge(t: ExecutionContext, customers: readonly Customer[], invoices: re
       ({ acknowledged, unknown, billed }) => billed < acknowledged || billed > acknowledged + unknown,
     ),
     [],
-  );
-  const covered = new Set(decisive.map(({ via, outcome }) => `${via} ${outcome}`));
-  const cases = INTERFACES.flatMap((via) => [`${via} admitted`, `${via} rejected`]);
-  t.deepEqual(
-    cases.filter((one) => !covered.has(one)),
-    [],
-    'every interface was tested while only one plan could apply',
   );
 }
 
