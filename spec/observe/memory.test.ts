@@ -67,9 +67,9 @@ function youngAfter(seconds: number, share: number, limit = 4e9): number {
   return size / MIB;
 }
 
-test('the young generation grows with the time spent collecting it, and with how long that lasts', (t) => {
+test('the young generation grows with the time spent collecting it, within seconds of a backlog', (t) => {
   t.deepEqual([youngAfter(60, 0.01), youngAfter(60, 0.05)], [2, 16]);
-  t.deepEqual([youngAfter(1, 0.25), youngAfter(10, 0.25), youngAfter(60, 0.25)], [16, 32, 64]);
+  t.deepEqual([youngAfter(60, 0.07), youngAfter(3, 0.25)], [32, 64]);
   const limits = [MIN_MEMORY_BYTES, 256 * MIB, 512 * MIB, 1_024 * MIB];
   t.deepEqual(
     limits.map((limit) => youngAfter(60, 0.25, limit)),
