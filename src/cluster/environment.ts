@@ -14,13 +14,16 @@ import type { BatchNumber } from '../counter/register/state.ts';
 import type { ClusterVersion } from '../counter/version.ts';
 import {
   ADAPTIVE_TIMEOUT_FACTOR,
+  DISTANCE_NOISE_MS,
   HEDGE_FACTOR,
+  LINK_PROBE_INTERVAL_MS,
   MAX_ADAPTIVE_TIMEOUT_TICKS,
   MIN_ADAPTIVE_TIMEOUT_TICKS,
   MIN_HEDGE_TICKS,
   MIN_RESERVATION_TICKS,
   RETRIES_PER_TICK,
   SLOW_VOTER_COOLDOWN_TICKS,
+  ticks,
 } from '../limits.ts';
 import type { NodeId, VoteId } from '../paxos/ballot.ts';
 import type { Observation } from '../paxos/effects.ts';
@@ -35,6 +38,10 @@ export interface NetworkHealth {
   isSlow(node: NodeId): boolean;
   /** Whether the node, which may be this one, lacks fast, direct links to a majority, although another node has them. */
   isDegraded(node: NodeId): boolean;
+  /** The lowest round trip to the peer in milliseconds, or 0 if it is unknown. Queuing doesn't raise it. */
+  distance(node: NodeId): number;
+  /** Bounds on the milliseconds that one write from each reachable voter would take in all, if this node led. */
+  readonly remoteness: { readonly lowest: number; readonly highest: number };
   /** The ticks that a round trip to the peer takes right now. */
   lag(node: NodeId): number;
   /** What the peer has sent in response to messages that are at least this many ticks old has arrived. */
@@ -47,6 +54,8 @@ export interface NetworkHealth {
 const UNMEASURED: NetworkHealth = {
   isSlow: () => false,
   isDegraded: () => false,
+  distance: () => 0,
+  remoteness: { lowest: 0, highest: 0 },
   lag: () => 0,
   echoAge: () => 0,
   majorityLag: 0,
@@ -98,6 +107,8 @@ export class NodeEnvironment implements OriginEnvironment {
   #others: readonly NodeId[] = [];
   /** The quorum while no node is late. */
   #usualQuorum: readonly NodeId[] = [];
+  /** The ticks that its distance alone justifies waiting for that quorum. A leader without clients has no other samples. */
+  #quorumTimeout = 0;
   #sequence: number;
   #acks: Acks;
   readonly #open = new OpenBatches();
@@ -135,8 +146,14 @@ export class NodeEnvironment implements OriginEnvironment {
     const index = view.nodes.indexOf(this.self);
     this.isVoter = index >= 0;
     this.#others = [...view.nodes.slice(index + 1), ...view.nodes.slice(0, Math.max(0, index))];
-    this.#usualQuorum = this.#quorumOf(new Map());
+    this.#chooseQuorum();
     this.#updateAlive();
+  }
+
+  #chooseQuorum(): void {
+    this.#usualQuorum = this.#quorumOf(new Map());
+    const farthest = Math.max(...this.#usualQuorum.map((node) => this.network.distance(node)));
+    this.#quorumTimeout = Math.min(MAX_ADAPTIVE_TIMEOUT_TICKS, ticks(HEDGE_FACTOR * farthest));
   }
 
   linkUp(node: NodeId): void {
@@ -177,6 +194,7 @@ export class NodeEnvironment implements OriginEnvironment {
 
   tick(): void {
     this.now += 1;
+    if (this.now % ticks(LINK_PROBE_INTERVAL_MS) === 0) this.#chooseQuorum();
     for (const node of this.#usualQuorum)
       if (this.network.isSlow(node)) this.#lateUntil.set(node, this.now + 1);
   }
@@ -205,11 +223,15 @@ export class NodeEnvironment implements OriginEnvironment {
   /** Grows with the backlog here and on the links: while nothing completes there are no samples, and retries would crowd out the work. */
   get adaptiveTimeout(): number {
     const backlog = Math.max(Math.floor(this.inFlight / RETRIES_PER_TICK), 2 * this.network.majorityLag);
-    return Math.max(this.#adaptiveTimeout.ticks, Math.min(MAX_ADAPTIVE_TIMEOUT_TICKS, backlog));
+    return Math.max(
+      this.#adaptiveTimeout.ticks,
+      this.#quorumTimeout,
+      Math.min(MAX_ADAPTIVE_TIMEOUT_TICKS, backlog),
+    );
   }
 
   get hedge(): number {
-    return this.#adaptiveTimeout.hedge;
+    return Math.max(this.#adaptiveTimeout.hedge, this.#quorumTimeout);
   }
 
   get reservation(): number {
@@ -223,7 +245,7 @@ export class NodeEnvironment implements OriginEnvironment {
   }
 
   /**
-   * The nodes that an accept goes to first: normally a majority, one more if this node's own disk is slow, and all
+   * The nodes that an accept goes to first: normally the nearest majority, one more if this node's own disk is slow, and all
    * nodes while any is unreachable.
    */
   get quorum(): readonly NodeId[] {
@@ -235,9 +257,16 @@ export class NodeEnvironment implements OriginEnvironment {
 
   #quorumOf(late: ReadonlyMap<NodeId, number>): readonly NodeId[] {
     const rank = (node: NodeId) => (late.size > 0 && this.network.isSlow(node) ? 2 : Number(late.has(node)));
-    const others = this.#others.toSorted((a, b) => rank(a) - rank(b));
-    const count = majority(this.nodes.length) - (late.has(this.self) ? 0 : 1);
-    return [this.self, ...others.slice(0, count)];
+    const distance = (node: NodeId) => Math.floor(this.network.distance(node) / DISTANCE_NOISE_MS);
+    const others = this.#others.toSorted((a, b) => rank(a) - rank(b) || distance(a) - distance(b));
+    const asked = others.splice(0, majority(this.nodes.length) - (late.has(this.self) ? 0 : 1));
+    // One lost packet makes a vote late. That must not cost every write the way to a distant node.
+    const farthest = Math.max(...asked.map(distance));
+    return [
+      this.self,
+      ...asked,
+      ...others.filter((node) => rank(node) === 1 && distance(node) + 1 < farthest),
+    ];
   }
 
   nextSequence(): number {

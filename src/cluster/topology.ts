@@ -7,7 +7,7 @@ import { SLOW_AFTER_MS, SLOW_COOLDOWN_MS, SLOW_DELAY_FACTOR, SLOW_DELAY_MS, scal
 import { majority } from '../paxos/environment.ts';
 import type { Address } from './configuration.ts';
 
-/** A node's direct links, and the round-trip delay of each in milliseconds. */
+/** A node's direct links, and the delay of each: the milliseconds of a round trip that its distance doesn't explain. */
 export type LinkState = ReadonlyMap<Address, number>;
 
 export class Topology {

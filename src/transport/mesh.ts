@@ -15,6 +15,7 @@ import {
   BUSY_DISK_MS,
   FLAPPING_LINK_MS,
   LINK_PROBE_INTERVAL_MS,
+  MAX_DISTANCE_MS,
   RELAY_DELAY_MS,
   SLOW_COOLDOWN_MS,
   SLOW_LINK_COOLDOWN_MS,
@@ -37,7 +38,7 @@ import {
   type PeerRegistry,
 } from './hello.ts';
 import { type LamportClock, Link } from './link.ts';
-import { DelayHistory, Prober } from './prober.ts';
+import { DelayHistory, Distance, Prober } from './prober.ts';
 import type { LinkTimings } from './timings.ts';
 import { reset, Tunnel } from './tunnel.ts';
 
@@ -107,6 +108,9 @@ class PeerPaths {
   stateSentAt = 0;
   /** When it last became unreachable. */
   lostAt = 0;
+  distance = new Distance();
+  /** It outlasts the process, whose successor is probably in the same place. */
+  lastDistance = 0;
   history = new DelayHistory();
   slowness = new Suspicion();
   readonly logged = { isRelayed: false, isDegraded: false };
@@ -129,6 +133,7 @@ const SLOW_ADVICE =
 export class Mesh implements NetworkHealth {
   majorityLag = 0;
   majorityDelay = 0;
+  remoteness = { lowest: 0, highest: 0 };
   readonly #options: MeshOptions;
   readonly #topology = new Topology((node) => this.#routes.get(node)?.active !== null);
   readonly #routes = new Map<Address, PeerPaths>();
@@ -240,6 +245,11 @@ export class Mesh implements NetworkHealth {
     return address !== undefined && this.#topology.isDegraded(address);
   }
 
+  distance(node: NodeId): number {
+    const route = this.#reachable.get(node);
+    return route?.via === undefined ? (route?.lastDistance ?? 0) : this.#lagOf(route.relayed);
+  }
+
   /** The peer may respond on either path. */
   lag(node: NodeId): number {
     const route = this.#reachable.get(node);
@@ -316,7 +326,27 @@ export class Mesh implements NetworkHealth {
       return milliseconds === Infinity ? 0 : Math.floor(milliseconds / TICK_MS);
     };
     this.majorityLag = ticksOfMajority(({ active }) => this.#lagOf(active));
-    this.majorityDelay = ticksOfMajority(delayOf);
+    this.majorityDelay = ticksOfMajority((route) => route.lastDistance + delayOf(route));
+    this.remoteness = {
+      lowest: this.#remotenessBy(({ via, distance }) => (via === undefined ? (distance.lowest ?? 0) : 0)),
+      highest: this.#remotenessBy(({ via, distance }) =>
+        via === undefined ? distance.highest : MAX_DISTANCE_MS,
+      ),
+    };
+  }
+
+  /** A write takes a round trip to the leader, and one from there to a majority. */
+  #remotenessBy(distanceOf: (route: PeerPaths) => number): number {
+    const to = (voter: Address) => {
+      const route = this.#routes.get(voter);
+      if (route === undefined) return 0;
+      return route.active === null ? Infinity : distanceOf(route);
+    };
+    const [reachable, majority] = [
+      this.#topology.voters.map(to).filter(Number.isFinite),
+      this.#topology.ofMajority(to),
+    ];
+    return majority === Infinity ? 0 : reachable.reduce((sum, distance) => sum + distance + majority, 0);
   }
 
   /** Updates this node's link state. A slow disk delays replies just as a slow network does, so it counts for every link. */
@@ -324,9 +354,13 @@ export class Mesh implements NetworkHealth {
     const disk = Math.max(0, this.#options.gauges.flushTime() - BUSY_DISK_MS);
     const state = new Map<Address, number>();
     let hasChanged = false;
-    for (const { address, direct, history } of this.#routes.values()) {
+    for (const route of this.#routes.values()) {
+      const { address, direct, distance, history } = route;
       if (direct === null || !direct.prober.isProven) continue;
-      const delay = history.add(disk + direct.prober.delay(this.#now, this.#interval, this.#work));
+      const sample = direct.prober.delay(this.#now, this.#interval, this.#work);
+      distance.add(this.#now, direct.prober.roundTrip, sample);
+      route.lastDistance = distance.lowest ?? route.lastDistance;
+      const delay = history.add(disk + Math.max(0, sample - distance.allowance));
       state.set(address, delay);
       hasChanged ||= delay !== this.#state.get(address);
     }
@@ -370,9 +404,13 @@ export class Mesh implements NetworkHealth {
       return null;
     }
     // When all links slow down at once, some delays rise before the others do, but their lags show it already.
-    const detour = Math.max(relay.delay, this.#lagOf(this.#routes.get(relay.via)?.direct));
+    const via = this.#routes.get(relay.via) as PeerPaths;
+    const excessOf = ({ direct, distance }: PeerPaths) => this.#lagOf(direct) - distance.allowance;
+    const detour = Math.max(relay.delay, excessOf(via));
+    // A detour through a distant relay pays off only if the link is slower still.
+    const current = Math.min(delay, excessOf(route)) - via.distance.allowance;
     // The delay is infinite until the peer has reported a new link, and outlasts a fault by up to three seconds.
-    if (delay < Infinity && topology.isWorse(Math.min(delay, this.#lagOf(direct)), detour))
+    if (delay < Infinity && topology.isWorse(current, detour))
       route.avoidsDirectUntil = now + SLOW_LINK_COOLDOWN_MS;
     return isUnproven || now < route.avoidsDirectUntil ? relay : null;
   }
@@ -399,7 +437,9 @@ export class Mesh implements NetworkHealth {
     const elsewhere = this.#reachable.get(theirs.id);
     if (elsewhere !== undefined && elsewhere !== route) this.#disconnect(elsewhere, REPLACED);
     const isOutdated = route.active === null && this.#now - route.lostAt > SLOW_COOLDOWN_MS;
-    if (isOutdated || route.hello?.id !== theirs.id || route.hello.boot !== theirs.boot) {
+    const isNew = route.hello?.id !== theirs.id || route.hello.boot !== theirs.boot;
+    if (isNew) route.distance = new Distance();
+    if (isOutdated || isNew) {
       this.#disconnect(route, REPLACED);
       this.#topology.forget(route.address);
       route.history = new DelayHistory();

@@ -4,9 +4,14 @@ import type { LinkState } from '../cluster/topology.ts';
 import {
   DELAY_RANK,
   DELAY_SAMPLES,
+  DISTANCE_NOISE_MS,
+  DISTANCE_RANK,
   FULL_PACKET_BYTES,
   HEARTBEAT_TIMEOUT_MS,
+  MAX_DISTANCE_MS,
+  NEW_ROUTE_MS,
   PROBES_PER_PADDING,
+  SLOW_DELAY_FACTOR,
   WORK_ALLOWANCE,
 } from '../limits.ts';
 
@@ -59,6 +64,10 @@ export class Prober {
     this.#roundTrip = now - this.confirmedAt;
   }
 
+  get roundTrip(): number {
+    return this.#roundTrip;
+  }
+
   /** The latest round trip, or more if the next echo is overdue. That can take an `interval` at each end. */
   lag(now: number, interval: number): number {
     return Math.max(this.#roundTrip, now - this.confirmedAt - 2 * interval);
@@ -67,6 +76,39 @@ export class Prober {
   /** The part of the lag that work at either end doesn't explain. A busy leader's successor would be just as busy. */
   delay(now: number, interval: number, work: number): number {
     return Math.max(0, this.lag(now, interval) - WORK_ALLOWANCE * (work + this.#peerWork));
+  }
+}
+
+/** How far away a peer is: the lowest round trip of its link, like BBR's RTprop (Cardwell et al., ACM Queue 14(5), 2016). */
+export class Distance {
+  /** Null until there are enough samples. */
+  lowest: number | null = null;
+  /** Like `lowest` on a steady link, and more if jitter or queuing leaves it in doubt. */
+  highest = MAX_DISTANCE_MS;
+  readonly #samples: number[] = [];
+  #period: { readonly endsAt: number; lowestDelay: number } | null = null;
+
+  /** The part of a round trip that the distance explains. Only the rest can make a link slow. */
+  get allowance(): number {
+    return Math.min(
+      MAX_DISTANCE_MS,
+      SLOW_DELAY_FACTOR * (this.lowest ?? Math.min(...this.#samples, Infinity)),
+    );
+  }
+
+  /** `delay` is the round trip without the work at either end, so that a node that stays busy doesn't drift away. */
+  add(now: number, roundTrip: number, delay: number): void {
+    if (this.#samples.push(roundTrip) > DELAY_SAMPLES) this.#samples.shift();
+    const sorted = this.#samples.toSorted((a, b) => a - b);
+    if (sorted.length < DISTANCE_RANK) return;
+    this.#period ??= { endsAt: now + NEW_ROUTE_MS, lowestDelay: Infinity };
+    this.#period.lowestDelay = Math.min(this.#period.lowestDelay, delay);
+    this.lowest = Math.min(this.lowest ?? Infinity, sorted[DISTANCE_RANK - 1] as number);
+    if (now >= this.#period.endsAt) {
+      this.lowest = Math.max(this.lowest, this.#period.lowestDelay);
+      this.#period = null;
+    }
+    this.highest = Math.max(this.lowest, (sorted.at(-DELAY_RANK) ?? MAX_DISTANCE_MS) - DISTANCE_NOISE_MS);
   }
 }
 
