@@ -1,5 +1,8 @@
-import { execFile, spawn } from 'node:child_process';
+import { type ChildProcessByStdio, execFile, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
+import { createInterface } from 'node:readline';
+import type { Readable, Writable } from 'node:stream';
+import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 
 /** npm scripts put node_modules/.bin first on PATH, where a package has installed an unrelated program named nft. */
@@ -8,6 +11,16 @@ const run = (program: string, args: readonly string[]) => promisify(execFile)(pr
 
 /** What happens to a blocked packet: it is silently dropped, or rejected with a TCP reset. */
 export type Cut = 'drop' | 'reject';
+
+/** What happens to the packets between nodes. */
+export interface Distances {
+  /** In milliseconds, between two nodes that count from 1. Each direction takes half. */
+  roundTrip(a: number, b: number): number;
+  /** Each packet's delay varies by up to this share, either way. Defaults to 0. */
+  readonly jitter?: number;
+  /** The share of packets that are dropped, in each direction. Defaults to 0. */
+  readonly loss?: number;
+}
 
 /** Namespace names include the creator's PID, so that leftovers of a killed process can be recognized. */
 const PREFIX = 'quorate';
@@ -35,14 +48,20 @@ table inet cut {
 const bucket = (kbits: number) => `tbf rate ${kbits}kbit burst 4kb latency 400ms`;
 
 /** Returns the reason why this machine cannot create the network, or null if it can. */
-export function missing(): string | null {
+export function missing(moreTools: Readonly<Record<string, string>> = {}): string | null {
   if (process.getuid?.() !== 0) return 'creating network namespaces requires root';
   const tools = { ip: 'iproute2', nft: 'nftables', nsenter: 'util-linux', setpriv: 'util-linux' };
-  const absent = Object.entries(tools).filter(
+  const absent = Object.entries({ ...tools, ...moreTools }).filter(
     ([tool]) => !env.PATH.split(':').some((directory) => existsSync(`${directory}/${tool}`)),
   );
   if (absent.length === 0) return null;
   return `missing ${absent.map(([tool, from]) => `${tool} (from ${from})`).join(' and ')}`;
+}
+
+/** Like `missing`, for a network with delays. */
+export function missingForDelays(): string | null {
+  if (!existsSync('/dev/net/tun')) return 'missing /dev/net/tun';
+  return missing({ python3: 'python3' });
 }
 
 /** Network namespaces 1 to `size`, each with one address, joined by a bridge that this process can also reach. */
@@ -57,6 +76,7 @@ export class Network {
   /** Each of these removes a limit on bandwidth or packet size. */
   readonly #limits: (() => Promise<unknown>)[] = [];
 
+  #switch: Switch | null = null;
   #creating: Promise<void> = Promise.resolve();
   #removed = false;
 
@@ -118,6 +138,17 @@ export class Network {
     );
   }
 
+  /** Delays and drops packets between the nodes, but not those of clients. A later call replaces the distances. */
+  async delay({ roundTrip, jitter = 0, loss = 0 }: Distances): Promise<void> {
+    const delays = this.#all.flatMap((a) =>
+      this.#peersOf(a).map((b) => [this.address(a), this.address(b), roundTrip(a, b) / 2]),
+    );
+    const isFirst = this.#switch === null;
+    this.#switch ??= new Switch(this.#names.hub);
+    await this.#switch.configure({ delays, jitter, loss });
+    if (isFirst) await this.#routeThroughSwitch();
+  }
+
   /** Removes all limits on bandwidth and packet size. */
   async removeLimits(): Promise<void> {
     await Promise.all(this.#limits.splice(0).map((remove) => remove()));
@@ -152,12 +183,15 @@ export class Network {
 
   async plug(n: number): Promise<void> {
     await this.#ip(this.#names.of(n), 'link set eth0 up');
+    // An interface that goes down loses its routes.
+    if (this.#switch !== null) await this.#routePeers(n);
   }
 
   /** Removes the network, even while it is being created. */
   async remove(): Promise<void> {
     this.#removed = true;
     await this.#creating.catch(() => {});
+    this.#switch?.stop();
     // Deleting the namespace would remove the link too, but only after a delay.
     await run('ip', ['link', 'delete', this.#outside]).catch(() => {});
     await removeNamespaces(process.pid);
@@ -165,6 +199,32 @@ export class Network {
 
   get #all(): number[] {
     return Array.from({ length: this.size }, (_, index) => index + 1);
+  }
+
+  #peersOf(n: number): number[] {
+    return this.#all.filter((other) => other !== n);
+  }
+
+  /** Makes the hub a router between the nodes. Packets still pass their interfaces, so all other faults keep working. */
+  async #routeThroughSwitch(): Promise<void> {
+    const { hub } = this.#names;
+    const settings = `cd /proc/sys/net/ipv4 && echo 1 > ip_forward && echo 0 | tee conf/*/rp_filter`;
+    await run('ip', ['netns', 'exec', hub, 'sh', '-c', settings]);
+    await this.#ip(
+      hub,
+      `address add ${this.address(ROUTER)}/24 dev bridge`,
+      `link set ${SWITCH_DEVICE} txqueuelen 10000 up`,
+      `route add default dev ${SWITCH_DEVICE} table 1`,
+      'rule add iif bridge table 1',
+    );
+    for (const n of this.#all) await this.#routePeers(n);
+  }
+
+  async #routePeers(n: number): Promise<void> {
+    const routes = this.#peersOf(n).map(
+      (peer) => `route replace ${this.address(peer)} via ${this.address(ROUTER)}`,
+    );
+    await this.#ip(this.#names.of(n), ...routes);
   }
 
   async #create(): Promise<void> {
@@ -227,6 +287,33 @@ export class Network {
     for (const command of commands) {
       await run('ip', [...(namespace === null ? [] : ['-netns', namespace]), ...command.split(' ')]);
     }
+  }
+}
+
+/** The last part of the hub's address, which it has only in a network with delays. */
+const ROUTER = 253;
+const SWITCH_DEVICE = 'switch';
+
+/** The process that runs switch.py. */
+class Switch {
+  readonly #child: ChildProcessByStdio<Writable, Readable, null>;
+  readonly #replies: AsyncIterator<string>;
+
+  constructor(namespace: string) {
+    const program = fileURLToPath(new URL('./switch.py', import.meta.url));
+    const args = [`--net=/run/netns/${namespace}`, 'python3', program, SWITCH_DEVICE];
+    this.#child = spawn('nsenter', args, { stdio: ['pipe', 'pipe', 'inherit'], env });
+    this.#child.stdin.on('error', () => {});
+    this.#replies = createInterface(this.#child.stdout)[Symbol.asyncIterator]();
+  }
+
+  async configure(settings: object): Promise<void> {
+    this.#child.stdin.write(`${JSON.stringify(settings)}\n`);
+    if ((await this.#replies.next()).done) throw new Error('the switch has exited');
+  }
+
+  stop(): void {
+    this.#child.stdin.end();
   }
 }
 

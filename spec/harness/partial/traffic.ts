@@ -4,8 +4,6 @@ import type { Instance } from '../instance.ts';
 
 const REQUESTS_PER_SECOND = 600;
 const MIX = ['keyed', 'plain', 'keyed', 'hold', 'keyed', 'all', 'keyed', 'read', 'keyed'] as const;
-/** The time between operations. Each pass through the mix has one more request: the hold's commit. */
-const INTERVAL_MS = ((1_000 / REQUESTS_PER_SECOND) * (MIX.length + 1)) / MIX.length;
 const REQUEST_TIMEOUT_MS = 10_000;
 const AUDIT_TIMEOUT_MS = 30_000;
 const RETRY_MS = 100;
@@ -44,17 +42,19 @@ export class Traffic {
   readonly #timer: NodeJS.Timeout;
 
   /** Starts the load. No counter with this prefix may exist yet. */
-  constructor(nodes: readonly Instance[], prefix: string) {
+  constructor(nodes: readonly Instance[], prefix: string, requestsPerSecond = REQUESTS_PER_SECOND) {
     this.hot = `${prefix}-hot`;
     this.#prefix = prefix;
     this.#nodes = nodes;
     this.#targets = nodes;
     this.#idle = new Map(nodes.map((node) => [node, []]));
+    // Each pass through the mix has one more request: the hold's commit.
+    const interval = ((1_000 / requestsPerSecond) * (MIX.length + 1)) / MIX.length;
     const began = performance.now();
     let next = 0;
     this.#timer = setInterval(() => {
-      const due = (performance.now() - began) / INTERVAL_MS;
-      for (; next <= due; next += 1) this.#launch(next, began + next * INTERVAL_MS);
+      const due = (performance.now() - began) / interval;
+      for (; next <= due; next += 1) this.#launch(next, began + next * interval);
     }, 1);
   }
 

@@ -1,0 +1,36 @@
+/** The process that runs one scenario on a cluster of its own, and sends the rows to its parent. */
+import { cleanUpOnInterrupt, keep } from '../command.ts';
+import { Site } from '../site.ts';
+import { type Layout, NODES, roundTrip } from './layout.ts';
+import { type Row, SCENARIOS, type Scenario } from './scenarios.ts';
+
+export interface Job {
+  readonly name: string;
+  readonly layout: Layout;
+  readonly seconds: number;
+  readonly tarball: string;
+  readonly keepsLogs: boolean;
+}
+
+const { name, layout, seconds, tarball, keepsLogs }: Job = JSON.parse(process.argv[2] as string);
+
+cleanUpOnInterrupt();
+process.once('disconnect', () => void Site.removeAll().finally(() => process.exit()));
+
+const site = await Site.create(tarball, NODES.length, { isTraced: false });
+let rows: Row[] | null = null;
+try {
+  await site.network.delay({ roundTrip: (a, b) => roundTrip(layout, a, b) });
+  await Promise.all(site.instances.map((node) => node.start()));
+  const started = performance.now();
+  await Promise.all(site.instances.map((node) => node.configure(site.instances.map(({ node }) => node))));
+  await Promise.all(site.instances.map((node) => node.ready()));
+  rows = await (SCENARIOS[name] as Scenario).run({ site, layout, seconds, started });
+} finally {
+  if (keepsLogs || !rows?.every(({ isPassed }) => isPassed)) {
+    const logs = await Promise.all(site.instances.map((node) => site.log(node)));
+    console.error(`logs of ${layout.join(', ')}: ${await keep(logs)}`);
+  }
+  await site.remove();
+}
+process.send?.(rows, () => process.exit());

@@ -1,0 +1,180 @@
+import { setTimeout as pause } from 'node:timers/promises';
+import { metricsAt } from '../../../bench/load/metrics.ts';
+import type { Instance } from '../instance.ts';
+import { waits } from '../measures.ts';
+import { Traffic } from '../partial/traffic.ts';
+import { rolesIn } from '../partial/trial.ts';
+import type { Site } from '../site.ts';
+import { Clients, type Sample, type Send } from './clients.ts';
+import { bestLeaders, type Layout, minimums, roundTrip } from './layout.ts';
+
+/** The time that a new cluster has to find its best leader. */
+const SETTLE_MS = 15_000;
+const LATENCY_MARGIN_MS = 10;
+const RESTART_MARGIN_MS = 50;
+const JITTER_REQUESTS_PER_SECOND = 30;
+const LIGHT_PAUSE_MS = 20;
+
+interface Scene {
+  readonly site: Site;
+  readonly layout: Layout;
+  readonly seconds: number;
+  /** When the nodes were given their configuration. */
+  readonly started: number;
+}
+
+export interface Row {
+  readonly cells: readonly (string | number)[];
+  readonly isPassed: boolean;
+}
+
+export interface Scenario {
+  readonly columns: readonly string[];
+  /** How long it measures by default. */
+  readonly seconds: number;
+  readonly isInEveryOrder?: true;
+  run(scene: Scene): Promise<Row[]>;
+}
+
+export const SCENARIOS: Readonly<Record<string, Scenario>> = {
+  latency: {
+    columns: ['Leader', 'Median write at nodes 1 / 2 / 3, ms', 'Minimum', 'Failed'],
+    seconds: 5,
+    isInEveryOrder: true,
+    run: latency,
+  },
+  jitter: {
+    columns: ['Requests', 'Failed', 'New terms', 'Median, ms', 'p99', 'Slowest'],
+    seconds: 600,
+    run: jitter,
+  },
+  restart: {
+    columns: ['Restarted', 'Writes', 'Failed', 'Slowest, ms', 'Longest delay', 'Limit'],
+    seconds: 5,
+    run: restart,
+  },
+  contention: {
+    columns: ['Load', 'Requests', 'Failed', 'Median, ms', 'Slowest'],
+    seconds: 5,
+    run: contention,
+  },
+};
+
+/** Each client has its own counter, so that no write waits for another. */
+const add: Send = (http, { client }) => http.post(`/counter/own-${client}`, '1');
+
+async function measure(clients: Clients, ms: number): Promise<Sample[]> {
+  await pause(Math.max(0, ms));
+  return clients.stop();
+}
+
+function settle({ site, started }: Scene): Promise<unknown> {
+  return measure(new Clients(site.instances, 3, 100, add), started + SETTLE_MS - performance.now());
+}
+
+function medians(nodes: readonly Instance[], samples: readonly Sample[]): number[] {
+  return nodes.map((node) => waits(samples.filter((sample) => sample.node === node)).p50);
+}
+
+/** Returns `0`, or a count for each status, such as `3 × 520`. */
+function failures(samples: readonly Pick<Sample, 'status'>[]): string {
+  const failed = samples.filter(({ status }) => status !== 200);
+  const counts = [...Map.groupBy(failed, ({ status }) => status)].map(
+    ([status, { length }]) => `${length} × ${status || 'no response'}`,
+  );
+  return counts.join(', ') || '0';
+}
+
+async function latency(scene: Scene): Promise<Row[]> {
+  const { site, layout, seconds } = scene;
+  await settle(scene);
+  const samples = await measure(new Clients(site.instances, 3, LIGHT_PAUSE_MS, add), seconds * 1_000);
+  const { id } = (await rolesIn(site)).leader;
+  const best = bestLeaders(layout);
+  const least = minimums(layout, best.includes(id) ? id : (best[0] as number));
+  const measured = medians(site.instances, samples);
+  const failed = failures(samples);
+  const isFast = measured.every((ms, index) => ms <= (least[index] as number) + LATENCY_MARGIN_MS);
+  const cells = [id, measured.map(Math.round).join(' / '), least.join(' / '), failed];
+  return [{ cells, isPassed: isFast && failed === '0' }];
+}
+
+async function jitter(scene: Scene): Promise<Row[]> {
+  const { site, layout, seconds } = scene;
+  const term = async () => {
+    const metrics = await Promise.all(site.instances.map(({ url }) => metricsAt(url)));
+    return Math.max(...metrics.map((metric) => metric('quorate_term') ?? Number.NaN));
+  };
+  await settle(scene);
+  const before = await term();
+  await site.network.delay({ roundTrip: (a, b) => roundTrip(layout, a, b), jitter: 0.5, loss: 0.01 });
+  const traffic = new Traffic(site.instances, 'jitter', JITTER_REQUESTS_PER_SECOND);
+  await pause(seconds * 1_000);
+  const violations = await traffic.audit();
+  const newTerms = (await term()) - before;
+  const { samples } = traffic;
+  const failed = [failures(samples), ...violations].join('; ');
+  const { p50, p99, max } = waits(samples);
+  const cells = [samples.length, failed, newTerms, ...[p50, p99, max].map(Math.round)];
+  return [{ cells, isPassed: failed === '0' && newTerms === 0 }];
+}
+
+/** A write's delay is what it takes beyond its node's median before the first restart. */
+async function restart(scene: Scene): Promise<Row[]> {
+  const { site, layout, seconds } = scene;
+  const limit = 3 * Math.max(...layout) + RESTART_MARGIN_MS;
+  await settle(scene);
+  const calm = await measure(new Clients(site.instances, 3, LIGHT_PAUSE_MS, add), 2_000);
+  const usual = medians(site.instances, calm);
+  const rows: Row[] = [];
+  for (const node of site.instances) {
+    const { leader } = await rolesIn(site);
+    const others = site.instances.filter((other) => other !== node);
+    const clients = new Clients(others, 8, LIGHT_PAUSE_MS, (http, ids) =>
+      ids.client < 4
+        ? add(http, ids)
+        : http.post(`/counter/own-${ids.client}`, '1', `Idempotency-Key: ${node.id}-${ids.request}\r\n`),
+    );
+    await pause(1_000);
+    await node.stop('SIGTERM');
+    await node.start();
+    await node.ready();
+    const samples = await measure(clients, seconds * 1_000);
+    const delay = Math.max(
+      ...samples.map(({ node, start, end }) => end - start - (usual[node.id - 1] as number)),
+    );
+    const failed = failures(samples);
+    const name = node === leader ? `${node.id}, the leader` : node.id;
+    const cells = [name, samples.length, failed, Math.round(waits(samples).max), Math.round(delay), limit];
+    rows.push({ cells, isPassed: failed === '0' && delay <= limit });
+  }
+  return rows;
+}
+
+const BOTH = JSON.stringify({ counters: ['user', 'team'].map((name) => ({ name, amount: 1 })) });
+
+async function contention(scene: Scene): Promise<Row[]> {
+  const { site, seconds } = scene;
+  const loads: Record<string, [clients: number, Send]> = {
+    '100 keyed clients': [
+      100,
+      (http, { request }) => http.post('/counter/hot', '1', `Idempotency-Key: ${request}\r\n`),
+    ],
+    '30 all-or-nothing clients': [
+      30,
+      (http, { request }) => http.post('/counters?all', BOTH, `Idempotency-Key: all-${request}\r\n`),
+    ],
+  };
+  await settle(scene);
+  const rows: Row[] = [];
+  for (const [name, [count, send]] of Object.entries(loads)) {
+    const samples = await measure(new Clients(site.instances, count, 0, send), seconds * 1_000);
+    const failed = failures(samples);
+    const { p50, max } = waits(samples);
+    rows.push({
+      cells: [name, samples.length, failed, Math.round(p50), Math.round(max)],
+      isPassed: failed === '0',
+    });
+  }
+  return rows;
+}
