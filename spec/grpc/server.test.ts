@@ -1,16 +1,16 @@
 import { once } from 'node:events';
 import { constants } from 'node:http2';
-import { connect as connectTcp } from 'node:net';
+import { type AddressInfo, connect as connectTcp, createServer } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { deflateSync, gzipSync } from 'node:zlib';
-import ava from 'ava';
+import ava, { type ExecutionContext } from 'ava';
 import { Tokens } from '../../src/auth/tokens.ts';
 import { CALL_BYTES } from '../../src/grpc/call.ts';
 import { SHOULD_RATE_LIMIT } from '../../src/grpc/methods.ts';
 import {
   GRPC_BYTES_PER_TURN,
   GRPC_DESCRIPTORS_PER_TURN,
-  GRPC_IDLE_MS,
+  GRPC_MAX_AGE_MS,
   GRPC_SHARES_PER_TURN,
   MAX_DESCRIPTORS_PER_CALL,
   MAX_GRPC_HEALTH_BYTES,
@@ -24,7 +24,7 @@ import { ALL, listOf, tokensOf } from '../auth/access.ts';
 import { eventually } from '../cluster/processes.ts';
 import { authority, foreignAuthority, identity, securityOf } from '../net/credentials.ts';
 import { delayedWrites } from '../node/test-service.ts';
-import { framed, hit } from './client.ts';
+import { framed, GrpcClient, hit } from './client.ts';
 import { serveGrpc } from './serve.ts';
 
 const test = ava.serial;
@@ -32,6 +32,25 @@ const MESSAGE = SHOULD_RATE_LIMIT.requestSerialize(hit());
 const BODY = framed(MESSAGE);
 const GZIP = { 'grpc-encoding': 'gzip' };
 const OK = { code: 'OK' };
+/** Beyond the maximum age, whatever the jitter. */
+const OLD_MS = 1.2 * GRPC_MAX_AGE_MS;
+
+/** A client behind a link that can hold back the bytes in either direction. */
+async function distantClient(t: ExecutionContext, port: number, ca?: string) {
+  const far = connectTcp({ port, host: '127.0.0.1', noDelay: true }).on('error', () => {});
+  const relay = createServer({ noDelay: true }, (near) =>
+    near
+      .on('error', () => {})
+      .pipe(far)
+      .pipe(near),
+  );
+  await once(relay.listen(0, '127.0.0.1'), 'listening');
+  const client = new GrpcClient(`127.0.0.1:${(relay.address() as AddressInfo).port}`, ca ? { ca } : {});
+  t.teardown(() => [client.close(), far.destroy(), relay.close()]);
+  const [near] = await once(relay, 'connection');
+  for (const _ of [1, 2]) await client.check();
+  return { client, near, far };
+}
 
 test('calls are counted, and other methods are unimplemented', async (t) => {
   const client = (await serveGrpc(t)).connect();
@@ -200,7 +219,7 @@ test('over the memory limit, the connection that holds the most is closed', asyn
   t.is(evictions.length, 2);
 });
 
-test('idle connections are closed, even if the client never closes its side', async (t) => {
+test('old and silent connections are closed, even if the client never closes its side', async (t) => {
   const writes = delayedWrites();
   const { connect, server, port } = await serveGrpc(t, { intercept: writes.intercept });
   const [idle, busy] = [connect(), connect()];
@@ -211,12 +230,88 @@ test('idle connections are closed, even if the client never closes its side', as
   await eventually('the socket is closed', async () => silent.destroyed || (silent.write('P') && null));
   t.is(await idle.check(), 'SERVING');
   await eventually('the idle client is disconnected', async () => {
-    server.waited(GRPC_IDLE_MS + 1);
+    server.waited(OLD_MS);
     return idle.session.destroyed || null;
   });
   writes.release();
   t.like(await reply, OK);
-  t.false(busy.session.closed);
+  await busy.closed;
+});
+
+test('connections of the same age are not all closed at once', async (t) => {
+  const { connect, server } = await serveGrpc(t);
+  const clients = Array.from({ length: 40 }, () => connect());
+  const countOpen = async () => {
+    await Promise.all(clients.map(({ session }) => new Promise((resolve) => session.ping(resolve))));
+    return clients.filter(({ session }) => !session.closed).length;
+  };
+  for (const _ of [1, 2]) await Promise.all(clients.map((client) => client.check()));
+  server.waited(0.89 * GRPC_MAX_AGE_MS);
+  t.is(await countOpen(), clients.length);
+  server.waited(0.11 * GRPC_MAX_AGE_MS);
+  const open = await countOpen();
+  t.true(open > 0 && open < clients.length, `${open} are open`);
+});
+
+// After its own GOAWAY, Node.js 26 ignores new streams: findings/node-ignores-streams-after-a-graceful-goaway.sh.
+for (const cause of ['its maximum age', 'its maximum age with TLS', 'a shutdown'])
+  test(`a call that crosses the GOAWAY for ${cause} is served once`, async (t) => {
+    const hasTls = cause.endsWith('TLS');
+    const options = hasTls ? { security: securityOf({ own: await identity() }) } : {};
+    const { server, port, service } = await serveGrpc(t, {}, options);
+    const { client, near, far } = await distantClient(t, port, hasTls ? authority.certificate : undefined);
+    const lastStreamIds: number[] = [];
+    client.session.on('goaway', (_, lastStreamId) => lastStreamIds.push(lastStreamId));
+    far.unpipe(near);
+    if (cause === 'a shutdown') void server.stop(60_000);
+    else server.waited(OLD_MS);
+    await eventually('the GOAWAY is on its way', async () => far.readableLength > 0 || null);
+    const reply = client.send(BODY);
+    await once(near, 'data');
+    far.pipe(near);
+    t.like(await reply, OK);
+    await client.closed;
+    t.is(service.calls.length, 1);
+    t.is(lastStreamIds[0], 2 ** 31 - 1);
+  });
+
+test('an old connection is closed even if its client ignores the GOAWAY', async (t) => {
+  const { server, port } = await serveGrpc(t);
+  const { near, far } = await distantClient(t, port);
+  far.unpipe(near).resume();
+  await eventually('the node closes it', async () => {
+    server.waited(OLD_MS);
+    return far.readableEnded || far.destroyed || null;
+  });
+  t.pass();
+});
+
+test('a call that is canceled by the time the node reads it is not counted', async (t) => {
+  const { port, service } = await serveGrpc(t);
+  const { client, far } = await distantClient(t, port);
+  far.cork();
+  const stream = client.open().stream.end(BODY);
+  await eventually('the request is on its way', async () => far.writableLength > BODY.length || null);
+  const { writableLength } = far;
+  stream.close(constants.NGHTTP2_CANCEL);
+  await eventually('the cancellation is too', async () => far.writableLength > writableLength || null);
+  far.uncork();
+  await client.check();
+  t.deepEqual(service.calls, []);
+});
+
+test('a call whose deadline has passed before it starts is not counted', async (t) => {
+  const { connect, service } = await serveGrpc(t);
+  const client = connect();
+  for (const timeout of ['0m', '1n', '1u'])
+    t.like(await client.send(BODY, { 'grpc-timeout': timeout }), { code: 'DEADLINE_EXCEEDED' });
+  const { stream, reply } = client.open({ 'grpc-timeout': '5m' });
+  await client.check();
+  const start = performance.now();
+  await eventually('the deadline has passed', async () => performance.now() > start + 5 || null);
+  stream.end(BODY);
+  t.like(await reply, { code: 'DEADLINE_EXCEEDED' });
+  t.deepEqual(service.calls, []);
 });
 
 test('canceled calls count as in flight, up to half of the limit for each token', async (t) => {
@@ -255,10 +350,12 @@ test('more canceled calls than Node.js allows by default leave the connection op
 
 test('a short deadline expires, and one of 30 days does not', async (t) => {
   const writes = delayedWrites();
-  const client = (await serveGrpc(t, { intercept: writes.intercept })).connect();
+  const { connect, service } = await serveGrpc(t, { intercept: writes.intercept });
+  const client = connect();
   const reply = client.send(BODY, { 'grpc-timeout': '720H' });
   t.like(await client.send(BODY, { 'grpc-timeout': '20m' }), { code: 'DEADLINE_EXCEEDED' });
-  for (const _ of [1, 2]) writes.release();
+  await writes.arrived(1);
+  for (const _ of service.calls) writes.release();
   t.like(await reply, OK);
 });
 

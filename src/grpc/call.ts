@@ -10,6 +10,8 @@ export const CALL_BYTES = 12_288;
 const PREFIX_BYTES = 5;
 const ENCODINGS = ['gzip', 'deflate'];
 const EMPTY = Buffer.alloc(0);
+const TIMEOUT = /^(\d{1,8})([HMSmun])$/;
+const UNIT_MS = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 };
 
 export interface GrpcFailure {
   readonly code: status;
@@ -28,12 +30,23 @@ export class GrpcCall {
   waitedMs = 0;
   /** The memory that is charged to its connection. */
   bytes = 0;
+  /** On the `performance.now()` clock. */
+  readonly #deadline: number;
   #body = EMPTY;
   #length = 0;
 
   constructor(stream: ServerHttp2Stream, headers: IncomingHttpHeaders) {
     this.stream = stream;
     this.headers = headers;
+    const [, count, unit] = TIMEOUT.exec(String(headers['grpc-timeout'])) ?? [];
+    this.#deadline = unit
+      ? performance.now() + Number(count) * UNIT_MS[unit as keyof typeof UNIT_MS]
+      : Infinity;
+  }
+
+  /** How much longer its client waits. Infinity without a valid `grpc-timeout`. */
+  get remainingMs(): number {
+    return this.#deadline - performance.now();
   }
 
   /** Whether it can still get a response. */

@@ -4,9 +4,11 @@ import type { Socket } from 'node:net';
 import { status } from '@grpc/grpc-js';
 import type { Client } from '../auth/access.ts';
 import {
+  GRPC_AGE_JITTER,
   GRPC_BYTES_PER_TURN,
   GRPC_DESCRIPTORS_PER_TURN,
-  GRPC_IDLE_MS,
+  GRPC_DRAIN_MS,
+  GRPC_MAX_AGE_MS,
   LINGER_MS,
   REQUEST_TIMEOUT_MS,
   SEND_TIMEOUT_MS,
@@ -15,12 +17,15 @@ import type { ConnectionLimits } from '../net/connection-limits.ts';
 import type { Consumer, MemoryBudget } from '../net/memory-budget.ts';
 import { type Scheduler, TimeSlice } from '../net/scheduler.ts';
 import { CALL_BYTES, GrpcCall, type GrpcFailure } from './call.ts';
+import { Wire } from './wire.ts';
 
 export interface GrpcConnectionOptions {
   readonly clients: ConnectionLimits;
   readonly memory: MemoryBudget;
   /** Its unit is one connection's share of a turn. */
   readonly scheduler: Scheduler;
+  /** Starts HTTP/2. */
+  connect(wire: Wire): ServerHttp2Session;
   /** Checks the headers, and sets the call's `client` and `maxBytes`. */
   admit(call: GrpcCall): GrpcFailure | null;
   /** Returns how many descriptors the call has. */
@@ -34,29 +39,58 @@ const TIMED_OUT: GrpcFailure = {
   details: `the request did not arrive within ${REQUEST_TIMEOUT_MS / 1_000} s`,
 };
 
+const EXPIRED: GrpcFailure = {
+  code: status.DEADLINE_EXCEEDED,
+  details: 'the deadline passed before the call started; nothing was changed',
+};
+
 export class GrpcConnection implements Consumer {
   client: Client | null = null;
   reportedBytes = 0;
   readonly calls = new Set<GrpcCall>();
   readonly #socket: Socket;
+  readonly #wire: Wire;
   readonly #session: ServerHttp2Session;
   readonly #options: GrpcConnectionOptions;
-  /** Complete calls that wait for a later turn of the event loop. */
+  /** Complete calls that wait for their turn. */
   readonly #queue = new Set<GrpcCall>();
   readonly #slice: TimeSlice;
   #idleMs = 0;
+  #isDraining = false;
+  /** The time until the next GOAWAY. */
+  #leftMs = GRPC_MAX_AGE_MS * (1 + GRPC_AGE_JITTER * (2 * Math.random() - 1));
 
-  constructor(socket: Socket, session: ServerHttp2Session, options: GrpcConnectionOptions) {
+  constructor(socket: Socket, options: GrpcConnectionOptions) {
     this.#socket = socket;
-    this.#session = session;
+    this.#wire = new Wire(socket);
+    this.#session = options.connect(this.#wire);
     this.#options = options;
     this.#slice = new TimeSlice(options.scheduler, () => this.#resume());
     options.memory.add(this);
     socket.once('close', () => options.memory.delete(this));
-    session.on('stream', (stream, headers, _, raw) => this.#open(new GrpcCall(stream, headers), raw));
+    this.#session.on('stream', (stream, headers, _, raw) => this.#open(new GrpcCall(stream, headers), raw));
   }
 
-  /** Sends GOAWAY, which makes the client use a new connection, and lets open calls finish. */
+  /**
+   * Moves the client to a new connection without failing a call, as in gRFC A9. Once it has answered a ping that follows the
+   * first GOAWAY, all of its calls have arrived.
+   */
+  drain(): void {
+    if (this.#isDraining) return;
+    this.#isDraining = true;
+    this.#leftMs = GRPC_DRAIN_MS;
+    const session = this.#session;
+    const announce = () => {
+      if (session.closed || session.destroyed) return;
+      this.#wire.announceShutdown();
+      session.ping(() => this.end());
+    };
+    // The session's settings must be its first frame.
+    if (session.pendingSettingsAck) session.once('localSettings', announce);
+    else announce();
+  }
+
+  /** Sends the final GOAWAY, which refuses further calls. Open ones can finish, within their own timeouts. */
   end(): void {
     if (!this.#session.closed) this.#idleMs = 0;
     this.#session.close();
@@ -84,12 +118,15 @@ export class GrpcConnection implements Consumer {
       else if (headersSent) call.stream.close();
       else if (call.waitedMs > REQUEST_TIMEOUT_MS) call.reject(TIMED_OUT);
     }
+    this.#leftMs -= ms;
+    if (this.#leftMs < 0 && this.#isDraining) this.end();
+    else if (this.#leftMs < 0) this.drain();
     if (this.calls.size > 0) return;
     this.#idleMs += ms;
     const { closed, destroyed, pendingSettingsAck } = this.#session;
     // node:http2 waits for the client to close its side, which may never happen.
     if ((closed || destroyed) && this.#idleMs > LINGER_MS) this.destroy();
-    else if (this.#idleMs > (pendingSettingsAck ? REQUEST_TIMEOUT_MS : GRPC_IDLE_MS)) this.end();
+    else if (pendingSettingsAck && this.#idleMs > REQUEST_TIMEOUT_MS) this.end();
   }
 
   #open(call: GrpcCall, rawHeaders: readonly string[]): void {
@@ -123,16 +160,19 @@ export class GrpcConnection implements Consumer {
     };
     call.stream.on('data', receive).once('end', () => {
       call.stream.off('data', receive);
-      if (this.#slice.isAvailable()) this.#run(call);
-      else if (call.isOpen) this.#queue.add(call);
+      if (!call.isOpen) return;
+      // In a backlog, the call's cancellation may be among the bytes that this turn has yet to read.
+      this.#queue.add(call);
+      this.#slice.enqueue();
     });
   }
 
   #run(call: GrpcCall): void {
     if (!call.isOpen) return;
     try {
-      const message = call.take();
-      if ('code' in message) {
+      const message = call.remainingMs > 0 ? call.take() : null;
+      if (message === null) call.reject(EXPIRED);
+      else if ('code' in message) {
         // It may have been decompressed this far.
         this.#slice.spend(call.maxBytes / GRPC_BYTES_PER_TURN);
         call.reject(message);

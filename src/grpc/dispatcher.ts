@@ -1,9 +1,9 @@
 /**
- * Runs calls on @grpc/grpc-js, which handles deadlines, keepalive and responses. Its API has no access to HTTP/2 streams or
+ * Runs calls on @grpc/grpc-js, which handles deadlines and responses. Its API has no access to HTTP/2 streams or
  * options, which our limits need, so this file, and no other, uses two of its private fields.
  */
 import type { Http2Server, ServerHttp2Session, ServerOptions } from 'node:http2';
-import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
 import {
   type ConnectionInjector,
   Server,
@@ -13,13 +13,7 @@ import {
   status,
 } from '@grpc/grpc-js';
 import type { Client } from '../auth/access.ts';
-import {
-  GRPC_PING_INTERVAL_MS,
-  MAX_GRPC_RESETS_PER_SECOND,
-  MAX_GRPC_STREAMS,
-  MAX_HEADER_BYTES,
-  REQUEST_TIMEOUT_MS,
-} from '../limits.ts';
+import { MAX_GRPC_RESETS_PER_SECOND, MAX_GRPC_STREAMS, MAX_HEADER_BYTES } from '../limits.ts';
 import type { GrpcCall, GrpcFailure } from './call.ts';
 
 export type GrpcRespond = (failure: GrpcFailure | null, response?: object) => void;
@@ -50,7 +44,7 @@ const HTTP2_OPTIONS: ServerOptions = {
 };
 
 /** Longer ones can overflow in the library, and then expire at once. The node's own timeouts come first anyway. */
-const SHORT_TIMEOUT = /^(?:\d{1,8}[num]|\d{1,4}[SM])$/;
+const MAX_TIMEOUT_MS = 99_999_999;
 
 const OK = { code: status.OK, details: '' };
 
@@ -59,8 +53,6 @@ function unused(): void {}
 export class Dispatcher {
   readonly #server = new Server({
     'grpc.enable_channelz': 0,
-    'grpc.keepalive_time_ms': GRPC_PING_INTERVAL_MS,
-    'grpc.keepalive_timeout_ms': REQUEST_TIMEOUT_MS,
     // The request has been read already, so take over each call instead of starting a handler that would wait for it.
     interceptors: [
       (_, call) => {
@@ -87,25 +79,24 @@ export class Dispatcher {
     this.#http2.removeAllListeners('stream');
   }
 
-  /** Starts HTTP/2 on `socket`. Returns null if a TLS client did not negotiate it. */
-  connect(socket: Socket): ServerHttp2Session | null {
-    if ('alpnProtocol' in socket && socket.alpnProtocol !== 'h2') return null;
-    let session: ServerHttp2Session | null = null;
+  /** Starts HTTP/2 on `wire`. */
+  connect(wire: Duplex): ServerHttp2Session {
+    let session!: ServerHttp2Session;
     this.#http2.once('session', (created) => {
       session = created;
     });
-    this.#injector.injectConnection(socket);
+    this.#injector.injectConnection(wire);
     return session;
   }
 
   /** Runs a call whose request was `message`, and sends the response. Returns how many descriptors it has. */
-  run({ stream, headers, client }: GrpcCall, message: Buffer): number {
+  run({ stream, headers, client, remainingMs }: GrpcCall, message: Buffer): number {
     // Other metadata is left out, because the library prints values that it finds invalid, and one is a secret.
     const used: GrpcCall['headers'] = {
       ':path': headers[':path'],
       'content-type': headers['content-type'],
     };
-    if (SHORT_TIMEOUT.test(String(headers['grpc-timeout']))) used['grpc-timeout'] = headers['grpc-timeout'];
+    if (remainingMs < MAX_TIMEOUT_MS) used['grpc-timeout'] = `${Math.max(1, Math.ceil(remainingMs))}m`;
     this.#start(stream, used);
     const call = this.#intercepted.pop();
     // The library has rejected the content type.

@@ -71,7 +71,7 @@ export class GrpcServer {
   dismiss(): void {
     if (!this.#options.service.isolation()?.isLasting) return;
     for (const connection of this.#connections.values()) {
-      if (this.#dismissible.has(connection)) connection.end();
+      if (this.#dismissible.has(connection)) connection.drain();
       else this.#dismissible.add(connection);
     }
   }
@@ -80,7 +80,7 @@ export class GrpcServer {
   async stop(timeoutMs: number): Promise<number> {
     const closed = new Promise((resolve) => this.#server.close(resolve));
     this.#listener.close();
-    for (const connection of this.#connections.values()) connection.end();
+    for (const connection of this.#connections.values()) connection.drain();
     let aborted = 0;
     const timer = setTimeout(() => {
       for (const connection of this.#connections.values()) {
@@ -105,15 +105,15 @@ export class GrpcServer {
       });
     const isSpare = !clients.enter(socket);
     if (socket.destroyed) return;
-    const session = this.#dispatcher.connect(socket);
-    if (session === null) {
+    if ('alpnProtocol' in socket && socket.alpnProtocol !== 'h2') {
       this.#refuse(socket, 'the gRPC port requires the ALPN protocol h2');
       return;
     }
-    const connection = new GrpcConnection(socket, session, {
+    const connection = new GrpcConnection(socket, {
       clients,
       memory: this.#memory,
       scheduler: this.#scheduler,
+      connect: (wire) => this.#dispatcher.connect(wire),
       admit: (call) => this.#admit(call, socket, isSpare),
       run: (call, message) => this.#dispatcher.run(call, message),
       onEviction,

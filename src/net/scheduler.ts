@@ -107,9 +107,14 @@ export class TimeSlice {
       this.#spent = 0;
     }
     if (this.remaining > 0 && scheduler.spent < scheduler.limits.perTurn) return true;
-    this.#isQueued = true;
-    scheduler.enqueue(this.#resume);
+    this.enqueue();
     return false;
+  }
+
+  /** Joins the queue, which runs once this turn has read all sockets. */
+  enqueue(): void {
+    this.#isQueued = true;
+    this.#scheduler.enqueue(this.#resume);
   }
 
   spend(units: number): void {
