@@ -31,7 +31,7 @@ const EXTENDED = [
   'spec/resp/{keyspace,limits,manual,migration,policies}.test.ts',
   'spec/resp/scripts/{cache,failover}.test.ts',
   'spec/server/*.test.ts',
-  'spec/simulation/{changes,failover,lifecycle,pages,partial,simulation,time}.test.ts',
+  'spec/simulation/{changes,failover,far-nodes,lifecycle,pages,partial,simulation,time}.test.ts',
   'spec/store/{check,crash,damage,exclusion,full-disk,lmdb-store,power-cut,snapshot,space}.test.ts',
   'spec/sync/{catch-up,purge}.test.ts',
   'spec/tla/*.test.ts',

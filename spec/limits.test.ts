@@ -33,6 +33,8 @@ const RELATIONS = {
     limits.SCRIPT_WALL_LIMIT_MS < limits.SCRIPT_THREAD_TIMEOUT_MS,
   'a reservation outlasts the round that it waits for':
     limits.MAX_RESERVING_ROUND_MS < limits.MIN_RESERVATION_TICKS * limits.TICK_MS,
+  'no timeout follows the distance beyond what proxies are told to wait':
+    limits.REQUEST_ROUND_TRIPS * limits.MAX_DISTANCE_MS < 10_000,
   'a link survives a late heartbeat': limits.HEARTBEAT_TIMEOUT_MS > 2 * limits.HEARTBEAT_INTERVAL_MS,
   'probes replace heartbeats': limits.LINK_PROBE_INTERVAL_MS < limits.HEARTBEAT_INTERVAL_MS,
   'the group commit delay is shorter than a tick': limits.GROUP_COMMIT_DELAY_MS < limits.TICK_MS,

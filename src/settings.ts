@@ -28,10 +28,9 @@ export interface Settings {
   readonly removedData: 'keep' | 'archive';
   readonly durability: 'disk' | 'process';
   readonly minority: 'accept' | 'reject';
-  /** Milliseconds. */
-  readonly commitTimeout: number;
-  /** Milliseconds. */
-  readonly readTimeout: number;
+  /** Milliseconds. By default, both follow the distances between the nodes. */
+  readonly commitTimeout?: number;
+  readonly readTimeout?: number;
   /** For how many milliseconds idempotency keys and holds are remembered, unless a request asks for less. */
   readonly keyRetention: number;
   /** The number of stored idempotency keys and holds from which new ones are rejected. */
@@ -129,12 +128,14 @@ export const settingOptions = (data?: string): readonly Option[] => [
   )
     .choices(['accept', 'reject'])
     .default('accept'),
-  setting('--commit-timeout <duration>', 'how long an increment waits for a majority')
-    .default(1_000, '1s')
-    .argParser(parseDuration),
-  setting('--read-timeout <duration>', 'how long a consistent read waits for a majority')
-    .default(5_000, '5s')
-    .argParser(parseDuration),
+  setting(
+    '--commit-timeout <duration>',
+    'how long a write waits for a majority (default: 1s, or longer between distant nodes)',
+  ).argParser(parseDuration),
+  setting(
+    '--read-timeout <duration>',
+    'how long a consistent read waits for a majority (default: 5s, or longer between distant nodes)',
+  ).argParser(parseDuration),
   policiesOption(),
   ...keyOptions(),
   ...securityOptions(),

@@ -208,7 +208,7 @@ test('after a conflict, all operations wait for the retry, which goes first', (t
 
 test('operations wait for a retry for at most `reservation` ticks', (t) => {
   const origin = committing();
-  const { reservation } = origin.world;
+  const reservation = origin.world.reservation(origin.world.self);
   origin.decide(0);
   t.is(origin.counter.alarm, reservation);
   t.deepEqual(origin.tickAt(reservation - 1), []);
@@ -252,6 +252,6 @@ test('operations that wait for a retry are rejected as soon as the majority is l
   origin.decide(0);
   origin.world.alive = new Set(['a']);
   t.deepEqual(origin.turn(), ['reply 2: operation rejected']);
-  origin.tickAt(origin.world.reservation);
+  origin.tickAt(origin.world.reservation(origin.world.self));
   t.false(origin.counter.isPinned);
 });

@@ -26,6 +26,7 @@ export interface InstanceOptions {
   readonly logFile: string;
   /** Null disables tracing. */
   readonly traceFile: string | null;
+  readonly env: Readonly<Record<string, string>>;
 }
 
 export interface ResourceUsage {
@@ -75,6 +76,7 @@ export class Instance implements Target {
       stdio: ['ignore', log, log],
       env: {
         PATH: process.env.PATH,
+        ...this.#options.env,
         ...(traceFile === null ? {} : { QUORATE_TRACE: traceFile }),
         ...(dns === null ? {} : { QUORATE_ADVERTISE: dns.name }),
       },

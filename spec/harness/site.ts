@@ -22,6 +22,8 @@ export interface SiteOptions {
   readonly isTraced?: boolean;
   /** Whether the cluster lists its nodes by names, which `nameServer` resolves. Defaults to false. */
   readonly usesNames?: boolean;
+  /** More environment variables for the instances. */
+  readonly env?: Readonly<Record<string, string>>;
 }
 
 /** The environment for one scenario: a freshly extracted tarball, a network, and one instance per namespace. */
@@ -53,11 +55,11 @@ export class Site {
   static async create(
     tarball: string,
     size: number,
-    { isTraced = true, usesNames = false }: SiteOptions = {},
+    { isTraced = true, usesNames = false, env = {} }: SiteOptions = {},
   ): Promise<Site> {
     await removeLeftovers();
     const directory = await mkdtemp(join(tmpdir(), `${PREFIX}${process.pid}-`));
-    const site = new Site(size, directory, { isTraced, usesNames });
+    const site = new Site(size, directory, { isTraced, usesNames, env });
     try {
       await site.#prepare(tarball);
       if (usesNames) await site.#serveNames();
@@ -191,7 +193,7 @@ function instanceOf(
   id: number,
   network: Network,
   directory: string,
-  { isTraced, usesNames }: Required<SiteOptions>,
+  { isTraced, usesNames, env }: Required<SiteOptions>,
 ): Instance {
   return new Instance({
     id,
@@ -201,5 +203,6 @@ function instanceOf(
     folder: join(directory, 'site'),
     logFile: join(directory, `${id}.log`),
     traceFile: isTraced ? traceFile(directory, id) : null,
+    env,
   });
 }

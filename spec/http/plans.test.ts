@@ -326,3 +326,28 @@ test('the explanation of a plan covers blocks, credits and overage', async (t) =
   await merge({ blocked: true });
   t.regex(await verdict(), /^Blocked: the plan or the assignment has "blocked"/);
 });
+
+test("under a policy, reads of a customer's account wait only for a majority", async (t) => {
+  const eager: boolean[] = [];
+  const { port, service } = await serve(t, {
+    intercept: ({ request, proceed }) => {
+      if (request.type === 'linearizable read') eager.push(request.isEager === true);
+      proceed();
+    },
+  });
+  service.policies = POLICIES;
+  for (const [path, expected] of Object.entries({
+    '/counter/api:a/quota': true,
+    '/counter/api:a/usage': true,
+    '/counter/api:a/plan': true,
+    '/counter/api:a/credits': true,
+    '/gateway/api:a': true,
+    '/counter/api:a/consistent_value': false,
+    // These counters can have 202s.
+    '/counter/other/quota?max=5': false,
+    '/counter/shadow:a/quota': false,
+  })) {
+    const { status } = await ask(port, 'GET', path, { headers: { 'Quorate-Limit': 'cost=0' } });
+    t.deepEqual([status, eager.splice(0)[0]], [200, expected], path);
+  }
+});

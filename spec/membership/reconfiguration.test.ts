@@ -27,7 +27,7 @@ async function change(
     links: {
       identify: async (asked) => new Map(asked.map((address) => [address, address])),
       helloResults: new Map(),
-      mesh: { nearestFirst: () => 0, isSlow: () => false },
+      mesh: { nearestFirst: () => 0, isSlow: () => false, farthest: 0 },
       requestPeer: async () => ({ status: 200, hello: undefined, body: JSON.stringify(UNCONFIGURED) }),
     },
     greet,

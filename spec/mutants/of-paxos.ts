@@ -146,8 +146,8 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
     name: 'a read joins a round that was already sent',
     breaks: 'Linearizable reads: shared rounds',
     file: 'paxos/reader.ts',
-    from: "if (this.#rounds.some((round) => round.all === all && round.stage === 'asking')) return;",
-    to: "this.#rounds.find((round) => round.all === all && round.stage === 'asking')?.requests.push(...this.#queued.splice(0));",
+    from: "if (this.#rounds.some((round) => round.awaits === awaits && round.stage === 'asking')) return;",
+    to: "this.#rounds.find((round) => round.awaits === awaits && round.stage === 'asking')?.requests.push(...this.#queued.splice(0));",
   },
   {
     name: 'replies to a round from a previous incarnation are accepted',

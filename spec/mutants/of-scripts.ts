@@ -68,7 +68,7 @@ export const SCRIPTS_MUTANTS: readonly Mutant[] = inSimulation('scripts', [
     name: 'the origin does not wait for a retry',
     breaks: 'Scripts, 5',
     file: BATCHER,
-    from: 'this.#reservedUntil = environment.now + environment.reservation;',
+    from: 'this.#reservedUntil = environment.now + environment.reservation(environment.self);',
     to: ';',
   },
   {
@@ -96,14 +96,14 @@ export const SCRIPTS_MUTANTS: readonly Mutant[] = inSimulation('scripts', [
     name: "the proposer's reservation never expires",
     breaks: 'Scripts, 7',
     file: PROPOSER,
-    from: 'this.#reservation.until = now + reservation;',
-    to: 'this.#reservation.until = Infinity;',
+    from: 'environment.now + environment.reservation(machine.origin(reserved.conflict));',
+    to: 'Infinity;',
   },
   {
     name: 'the origin waits for a retry forever',
     breaks: 'Scripts, 7',
     file: BATCHER,
-    from: 'this.#reservedUntil = environment.now + environment.reservation;',
+    from: 'this.#reservedUntil = environment.now + environment.reservation(environment.self);',
     to: 'this.#reservedUntil = Infinity;',
   },
 ]);

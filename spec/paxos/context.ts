@@ -36,7 +36,7 @@ export function worldOf(self: NodeId, ...nodes: NodeId[]): World {
     quorum: nodes,
     adaptiveTimeout: 20,
     hedge: 20,
-    reservation: 20,
+    reservation: () => 20,
     minority: 'accept',
     horizon: 0,
     closed: [],

@@ -50,7 +50,7 @@ test('a retry that arrives before the conflict is known to be chosen is applied 
 
 test('a reservation lasts for `reservation` ticks from when the conflict is chosen', (t) => {
   const harness = reserved();
-  const until = 5 + harness.world.reservation;
+  const until = 5 + harness.world.reservation('b');
   t.is(harness.replica.alarm, until);
   t.deepEqual(harness.tickAt(until - 1), []);
   t.deepEqual(harness.tickAt(until), accepts('t2.a/3 = [a1 b1 c1]'));
@@ -60,7 +60,7 @@ test('a reservation that nothing waits for keeps the register in memory only unt
   const harness = conflicting();
   choose(harness, 2);
   t.true(harness.replica.isBusy);
-  t.deepEqual(harness.tickAt(harness.world.reservation), []);
+  t.deepEqual(harness.tickAt(harness.world.reservation('b')), []);
   t.deepEqual([harness.replica.isBusy, harness.replica.alarm], [false, null]);
 });
 
@@ -68,7 +68,7 @@ test('a duplicate of the conflicting command neither ends nor extends the reserv
   const harness = reserved();
   harness.world.now = 10;
   t.deepEqual(harness.submit('b1?0'), []);
-  t.is(harness.replica.alarm, 5 + harness.world.reservation);
+  t.is(harness.replica.alarm, 5 + harness.world.reservation('b'));
   t.deepEqual(harness.submit('b2?2'), accepts('t2.a/3 = [a1 b1 b2 c1]'));
 });
 
@@ -88,7 +88,7 @@ test('a vote has one conflict, and the other conflicting commands get the reserv
 test('a reservation expires without a majority too, and leaves no alarm', (t) => {
   const harness = reserved();
   t.deepEqual(harness.liveness('a'), []);
-  t.deepEqual(harness.tickAt(5 + harness.world.reservation), []);
+  t.deepEqual(harness.tickAt(5 + harness.world.reservation('b')), []);
   t.is(harness.replica.alarm, null);
   t.deepEqual(harness.liveness('a', 'b', 'c'), accepts('t2.a/3 = [a1 b1 c1]'));
 });

@@ -55,7 +55,6 @@ export interface HostOptions extends Settings {
 }
 
 /** The production commit and read timeouts, in ticks. */
-const COMMIT_TIMEOUT = ticks(1_000);
 const READ_TIMEOUT = ticks(3_000);
 
 /** The true time at which a run starts, as Unix time in milliseconds. */
@@ -184,7 +183,6 @@ export class Host {
       supportedVersion: this.supportedVersion,
       flushGroup: this.#flushGroup,
       inputsPerTurn: this.#inputsPerTurn,
-      commitTimeout: COMMIT_TIMEOUT,
       readTimeout: READ_TIMEOUT,
       failed: () => this.#failed(current()),
       entered: ({ configuration }) => {

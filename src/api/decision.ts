@@ -19,7 +19,7 @@ import type {
   Unknown,
 } from './execute.ts';
 import { type KeyName, requestKey, withKey } from './keys.ts';
-import { logUnknownPlan, planUnknown } from './policies.ts';
+import { accountRead, logUnknownPlan, planUnknown } from './policies.ts';
 import { admissionFailure, type Charge, explainRejection } from './quotas.ts';
 import { isolated, unavailable } from './reasons.ts';
 import type { Api } from './service.ts';
@@ -108,7 +108,7 @@ export function preview(gateway: Gateway, request: GatewayCheck, done: OnDecisio
   const { counter } = request;
   const failure = failureIfIsolated(gateway, counter, true);
   if (failure !== null) return void done(failure);
-  gateway.execute({ type: 'linearizable read', counter, all: false }, (result) =>
+  gateway.execute(accountRead(counter, gateway.service), (result) =>
     done(result.type === 'read' ? queried(gateway, request, result) : failed(gateway, counter, result)),
   );
 }

@@ -35,8 +35,17 @@ export type CounterRequest =
   | ({ readonly type: 'holds' } & HoldRange)
   /** Returns the latest value that this node knows to be chosen, without contacting other nodes. */
   | { readonly type: 'local read'; readonly counter: string }
-  /** Returns the latest value in the cluster. With `all`, it waits for every node instead of a majority. */
-  | { readonly type: 'linearizable read'; readonly counter: string; readonly all: boolean };
+  | LinearizableRead;
+
+/** Returns the latest value in the cluster. It needs a majority, but waits for all responsive nodes, which may have 202s. */
+export interface LinearizableRead {
+  readonly type: 'linearizable read';
+  readonly counter: string;
+  /** It fails unless every node replies. */
+  readonly all: boolean;
+  /** It waits only for a majority. Ignored with `all`. */
+  readonly isEager?: boolean;
+}
 
 export type WriteRequest = CounterWrite | AllOrNothingRequest;
 

@@ -27,6 +27,7 @@ import type {
   AppliedReply,
   Decided,
   Execute,
+  LinearizableRead,
   PartResult,
   Principal,
   Result,
@@ -73,6 +74,11 @@ export function withPolicies(
       );
     });
   };
+}
+
+/** A read of a counter's limits, usage, plan or credits. No write under a policy gets a 202, so a majority knows them all. */
+export function accountRead(counter: string, node: PolicySource): LinearizableRead {
+  return { type: 'linearizable read', counter, all: false, isEager: node.policyOf(counter) !== null };
 }
 
 /** A write that has timed out was sent on the assumption that this node's state is current. */

@@ -38,6 +38,8 @@ interface RecoveryOptions {
   readonly isLeader: () => boolean;
   /** Whether this node has a majority and cluster time. */
   readonly isAble: () => boolean;
+  /** The ticks that distance can make each of a coordinator's two rounds take. */
+  readonly minTimeout: () => number;
   readonly recoveryDelay?: number | undefined;
 }
 
@@ -76,7 +78,8 @@ export class Recovery {
 
   /** The leader goes first, so that normally only one node does the work. */
   #scan(): void {
-    const { horizon, isLeader, recoveryDelay = RECOVERY_DELAY_TICKS } = this.#options;
+    const { horizon, isLeader, minTimeout } = this.#options;
+    const { recoveryDelay = Math.max(RECOVERY_DELAY_TICKS, 2 * minTimeout()) } = this.#options;
     const delay = isLeader() ? recoveryDelay : 2 * recoveryDelay;
     for (const [id, until] of this.#pausedUntil) if (until <= this.#now) this.#pausedUntil.delete(id);
     const before = this.#seen;

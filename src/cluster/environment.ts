@@ -14,6 +14,7 @@ import type { BatchNumber } from '../counter/register/state.ts';
 import type { ClusterVersion } from '../counter/version.ts';
 import {
   ADAPTIVE_TIMEOUT_FACTOR,
+  COMMIT_TIMEOUT_TICKS,
   DISTANCE_NOISE_MS,
   HEDGE_FACTOR,
   LINK_PROBE_INTERVAL_MS,
@@ -21,8 +22,13 @@ import {
   MIN_ADAPTIVE_TIMEOUT_TICKS,
   MIN_HEDGE_TICKS,
   MIN_RESERVATION_TICKS,
+  READ_TIMEOUT_TICKS,
+  REQUEST_ROUND_TRIPS,
+  RESERVATION_ROUND_TRIPS,
   RETRIES_PER_TICK,
+  RETRY_ROUND_TRIPS,
   SLOW_VOTER_COOLDOWN_TICKS,
+  TICK_MS,
   ticks,
 } from '../limits.ts';
 import type { NodeId, VoteId } from '../paxos/ballot.ts';
@@ -40,6 +46,8 @@ export interface NetworkHealth {
   isDegraded(node: NodeId): boolean;
   /** The lowest round trip to the peer in milliseconds, or 0 if it is unknown. Queuing doesn't raise it. */
   distance(node: NodeId): number;
+  /** The distance to the farthest peer, even if its link is down, up to MAX_DISTANCE_MS. */
+  readonly farthest: number;
   /** Bounds on the milliseconds that one write from each reachable voter would take in all, if this node led. */
   readonly remoteness: { readonly lowest: number; readonly highest: number };
   /** The ticks that a round trip to the peer takes right now. */
@@ -51,10 +59,11 @@ export interface NetworkHealth {
   readonly majorityDelay: number;
 }
 
-const UNMEASURED: NetworkHealth = {
+export const UNMEASURED: NetworkHealth = {
   isSlow: () => false,
   isDegraded: () => false,
   distance: () => 0,
+  farthest: 0,
   remoteness: { lowest: 0, highest: 0 },
   lag: () => 0,
   echoAge: () => 0,
@@ -62,7 +71,10 @@ const UNMEASURED: NetworkHealth = {
   majorityDelay: 0,
 };
 
-export interface NodeEnvironmentOptions extends Minority {
+export interface NodeEnvironmentOptions extends Pick<Minority, 'minority'> {
+  /** In ticks. A timeout that is given here is fixed. The defaults follow the distances. */
+  readonly commitTimeout?: number | undefined;
+  readonly readTimeout?: number | undefined;
   readonly network?: NetworkHealth | undefined;
   readonly view: View;
   readonly incarnation: number;
@@ -85,7 +97,6 @@ export class NodeEnvironment implements OriginEnvironment {
   readonly incarnation: number;
   readonly random: Random;
   readonly isTraced: boolean;
-  readonly commitTimeout: number;
   readonly network: NetworkHealth;
   readonly alive = new Set<NodeId>();
   now = 0;
@@ -98,6 +109,8 @@ export class NodeEnvironment implements OriginEnvironment {
   isVoter = false;
   /** The number of counters with work in flight. The engine updates it every turn. */
   inFlight = 0;
+  /** The ticks that distance alone can make a request take. Nothing that waits for one should give up sooner. */
+  minTimeout = 0;
   readonly #adaptiveTimeout = new AdaptiveTimeout();
   readonly #options: NodeEnvironmentOptions;
   readonly #lateUntil = new Map<NodeId, number>();
@@ -118,7 +131,7 @@ export class NodeEnvironment implements OriginEnvironment {
   #lowestRecorded: BatchNumber | null = null;
 
   constructor(options: NodeEnvironmentOptions) {
-    const { view, incarnation, lastSequence = 0, random, isTraced, commitTimeout } = options;
+    const { view, incarnation, lastSequence = 0, random, isTraced } = options;
     this.#options = options;
     this.self = view.self;
     this.incarnation = incarnation;
@@ -126,7 +139,6 @@ export class NodeEnvironment implements OriginEnvironment {
     this.random = random;
     this.network = options.network ?? UNMEASURED;
     this.isTraced = isTraced;
-    this.commitTimeout = commitTimeout;
     this.#acks = options.acks;
     this.#lowestPending = options.hasPending ? { incarnation: 0, sequence: 0 } : null;
     this.enter(view);
@@ -194,6 +206,8 @@ export class NodeEnvironment implements OriginEnvironment {
 
   tick(): void {
     this.now += 1;
+    // It falls no faster than time passes, so that deadlines stay in the order of arrival.
+    this.minTimeout = Math.max(this.minTimeout - 1, REQUEST_ROUND_TRIPS * this.#farthest);
     if (this.now % ticks(LINK_PROBE_INTERVAL_MS) === 0) this.#chooseQuorum();
     for (const node of this.#usualQuorum)
       if (this.network.isSlow(node)) this.#lateUntil.set(node, this.now + 1);
@@ -220,12 +234,26 @@ export class NodeEnvironment implements OriginEnvironment {
     return this.#sequence;
   }
 
+  /** In ticks, which makes it 0 within a data center. */
+  get #farthest(): number {
+    return Math.floor(this.network.farthest / TICK_MS);
+  }
+
+  get commitTimeout(): number {
+    return this.#options.commitTimeout ?? Math.max(COMMIT_TIMEOUT_TICKS, this.minTimeout);
+  }
+
+  get readTimeout(): number {
+    return this.#options.readTimeout ?? Math.max(READ_TIMEOUT_TICKS, this.minTimeout);
+  }
+
   /** Grows with the backlog here and on the links: while nothing completes there are no samples, and retries would crowd out the work. */
   get adaptiveTimeout(): number {
     const backlog = Math.max(Math.floor(this.inFlight / RETRIES_PER_TICK), 2 * this.network.majorityLag);
     return Math.max(
       this.#adaptiveTimeout.ticks,
       this.#quorumTimeout,
+      RETRY_ROUND_TRIPS * this.#farthest,
       Math.min(MAX_ADAPTIVE_TIMEOUT_TICKS, backlog),
     );
   }
@@ -234,8 +262,10 @@ export class NodeEnvironment implements OriginEnvironment {
     return Math.max(this.#adaptiveTimeout.hedge, this.#quorumTimeout);
   }
 
-  get reservation(): number {
-    return Math.max(MIN_RESERVATION_TICKS, this.hedge);
+  reservation(origin: NodeId): number {
+    // The distance of a relayed peer includes queuing.
+    const distance = Math.min(this.#farthest, Math.floor(this.network.distance(origin) / TICK_MS));
+    return Math.max(MIN_RESERVATION_TICKS, this.hedge) + RESERVATION_ROUND_TRIPS * distance;
   }
 
   observed(observation: Observation): void {

@@ -39,14 +39,11 @@ type Chosen = Vote<CounterState> | null;
  */
 export class HoldLists {
   readonly #engine: Engine;
-  readonly #timeout: number;
   /** In the order of their next turns. */
   readonly #scans = new Map<Scan, PageDone>();
 
-  /** `timeout` is in ticks. */
-  constructor(engine: Engine, timeout: number) {
+  constructor(engine: Engine) {
     this.#engine = engine;
-    this.#timeout = timeout;
   }
 
   /** `read` is a linearizable read of the counter, which the page must not be older than. */
@@ -72,7 +69,7 @@ export class HoldLists {
         this.#scans.set(scan, done);
       } else {
         const page = scan.page();
-        if (page === null && scan.age < HOLD_SCAN_TICKS + this.#timeout) continue;
+        if (page === null && scan.age < HOLD_SCAN_TICKS + this.#engine.environment.readTimeout) continue;
         this.#end(scan, page ?? { type: 'no majority', unresponsive: [], began: null });
       }
       this.#engine.schedule();

@@ -19,6 +19,7 @@ import {
   FORWARDED_CHANGE_TIMEOUT_MS,
   GOSSIP_INTERVAL_MS,
   MAX_CLONE_CHECK_PEERS,
+  QUERY_ROUND_TRIPS,
   RECONFIGURATION_POLL_INTERVAL_MS,
   TRANSFER_TIMEOUT_MS,
 } from '../limits.ts';
@@ -33,7 +34,7 @@ import type { LocalNode } from './members.ts';
 
 interface ReconfigurationOptions {
   readonly links: Pick<Links, 'identify' | 'helloResults' | 'requestPeer'> & {
-    readonly mesh: Pick<Links['mesh'], 'nearestFirst' | 'isSlow'>;
+    readonly mesh: Pick<Links['mesh'], 'nearestFirst' | 'isSlow' | 'farthest'>;
   };
   /** Sends a handshake to each address. The results appear in `links.helloResults`. */
   readonly greet: (addresses: readonly Address[]) => Promise<unknown>;
@@ -296,10 +297,9 @@ async function latestEpoch(
     MAX_CLONE_CHECK_PEERS,
   );
   const query = { type: 'joinStatus', reservedBy: null } as const;
+  const timeout = CLONE_CHECK_TIMEOUT_MS + QUERY_ROUND_TRIPS * links.mesh.farthest;
   const statuses = await Promise.all(
-    queried.map((address) =>
-      queryPeer(links.requestPeer, address, query, joinStatusSchema, CLONE_CHECK_TIMEOUT_MS),
-    ),
+    queried.map((address) => queryPeer(links.requestPeer, address, query, joinStatusSchema, timeout)),
   );
   return Math.max(members.membership.configuration.epoch, ...statuses.map((one) => one?.epoch ?? 0));
 }

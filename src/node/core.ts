@@ -31,6 +31,7 @@ import { Peers } from '../membership/peers.ts';
 import { Upgrade } from '../membership/upgrade.ts';
 import { isTermBallot, type NodeId } from '../paxos/ballot.ts';
 import { hasResponsiveMajority, majority } from '../paxos/environment.ts';
+import type { ReadRequest } from '../paxos/reader.ts';
 import { withReadErrors } from '../store/store.ts';
 import { CatchUp } from '../sync/catch-up.ts';
 import { Closing } from '../sync/closing.ts';
@@ -53,8 +54,6 @@ export interface CoreOptions
   readonly membership: Membership;
   readonly transport: Transport;
   readonly schedule: Schedule;
-  /** In ticks. */
-  readonly readTimeout: number;
   /** Called when the store fails. From then on this node doesn't vote, and serves only local reads from memory. */
   readonly failed: (error: Error) => void;
   /** Called when this node enters a new epoch or learns more about the members. */
@@ -104,6 +103,8 @@ export interface CoreStats {
   /** The number of counters that have work in flight. */
   readonly inFlight: number;
 }
+
+type ReadOptions = Required<Omit<ReadRequest, 'request'>>;
 
 const NO_TIME: CoreReply = { type: 'no time' };
 
@@ -197,13 +198,12 @@ export class Core implements LocalNode {
     });
     engine.shared.passedTarget = (name) => this.#catchUp.passedTarget(name);
     this.#values = new Values(engine, options.clock, (counter, done) => this.read(counter, false, done));
-    this.#holdLists = new HoldLists(engine, options.readTimeout);
+    this.#holdLists = new HoldLists(engine);
     this.#snapshots = new Snapshots({
       ...options,
       engine,
       isCaughtUp: () => this.#members.isCaughtUp,
-      read: (counter, done) =>
-        this.#readRound(counter, false, this.#environment.now + options.readTimeout, done),
+      read: (counter, done) => this.#readRound(counter, this.#readOptions(false), done),
       term: () => this.#election.term,
       clientWrites: () => this.#clientWrites,
     });
@@ -221,6 +221,7 @@ export class Core implements LocalNode {
     return new Recovery({
       horizon: this.#horizon,
       recoveryDelay: this.#options.recoveryDelay,
+      minTimeout: () => this.#environment.minTimeout,
       isLeader: () => this.isLeader,
       isAble: () => this.hasMajority && this.#environment.isSynchronized,
       // Recovery frees capacity and limits its own concurrency, so it is exempt from load shedding.
@@ -267,6 +268,11 @@ export class Core implements LocalNode {
     if (hasResponsiveMajority(this.#environment)) return null;
     const hasTimeouts = this.#requests.hasTimedOut || now - this.#timedOutAt < UNREADY_AFTER_TIMEOUT_TICKS;
     return hasTimeouts ? 'this node is slower than its peers, and its requests are timing out' : null;
+  }
+
+  /** See `NodeService.minTimeout`. */
+  get minTimeout(): number {
+    return TICK_MS * this.#environment.minTimeout;
   }
 
   /** How many milliseconds flushes currently take. */
@@ -396,7 +402,21 @@ export class Core implements LocalNode {
   }
 
   read(counter: string, all: boolean, done: Done): void {
-    this.#readExpiring(counter, all, this.#environment.now + this.#options.readTimeout, done);
+    this.#readExpiring(counter, this.#readOptions(all), done);
+  }
+
+  /** A linearizable read that waits only for a majority, and so can miss the pending increments of any other node. */
+  readEagerly(counter: string, done: Done): void {
+    const environment = this.#environment;
+    this.#readExpiring(counter, { ...this.#readOptions(false), isEager: true }, (reply) => {
+      if (reply.type !== 'read') return done(reply);
+      // Clients shouldn't take a node for unreachable just because the read didn't wait for it.
+      done({ ...reply, unresponsive: reply.unresponsive.filter((node) => !environment.isResponsive(node)) });
+    });
+  }
+
+  #readOptions(all: boolean): ReadOptions {
+    return { all, isEager: false, deadline: this.#environment.now + this.#environment.readTimeout };
   }
 
   /** Reads one linearizable page of a counter's live holds. */
@@ -578,8 +598,8 @@ export class Core implements LocalNode {
    * reads again if the proposer finds the counter alive. A read on a node whose clock is not synchronized does the same, and
    * so does one that finds something alive that the closed time has ended.
    */
-  #readExpiring(counter: string, all: boolean, deadline: number, done: Done): void {
-    this.#readRound(counter, all, deadline, (reply) => {
+  #readExpiring(counter: string, options: ReadOptions, done: Done): void {
+    this.#readRound(counter, options, (reply) => {
       if (reply.type !== 'read' || !dependsOnTime(reply.vote?.state)) return done(reply);
       const state = reply.vote?.state ?? zero;
       const { from = 0, ends = Infinity } = state.ttl ?? {};
@@ -594,16 +614,16 @@ export class Core implements LocalNode {
         const time = reply.isSynchronized ? reply.time : ends;
         if (isGone && ends !== Infinity && !isClosed) done({ ...reply, time });
         else if (checked.type === 'no time') done(checked);
-        else if (this.#environment.now < deadline) this.#readExpiring(counter, all, deadline, done);
+        else if (this.#environment.now < options.deadline) this.#readExpiring(counter, options, done);
         else done({ type: 'no majority', unresponsive: [], began: null });
       });
     });
   }
 
-  #readRound(counter: string, all: boolean, deadline: number, done: Done): void {
+  #readRound(counter: string, { all, isEager, deadline }: ReadOptions, done: Done): void {
     const loaded = this.#admit(counter, this.#rejection(), done);
     if (loaded === null) return;
-    loaded.counter.read({ request: this.#requests.add(done), all, deadline });
+    loaded.counter.read({ request: this.#requests.add(done), all, isEager, deadline });
     this.#engine.stepped(loaded);
   }
 

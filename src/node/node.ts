@@ -214,6 +214,7 @@ function createScriptCache(links: () => Links, metrics: Metrics): ScriptCache {
     {
       alive: () => links().alive(),
       isSlow: (peer) => links().mesh.isSlow(peer),
+      farthest: () => links().mesh.farthest,
       send: (to, message) => links().sendScript(to, message),
     },
     metrics.scripts,

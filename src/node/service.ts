@@ -366,6 +366,10 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     return membersOf(membership).voters.some(({ name }) => name === membership.self);
   }
 
+  get minTimeout(): number {
+    return this.node.core?.minTimeout ?? 0;
+  }
+
   get keyUsage(): number {
     return this.#store.entryCount() / this.#maxKeys;
   }
@@ -460,7 +464,8 @@ function dispatch(
       core.value(counter, respond);
       break;
     case 'linearizable read':
-      core.read(counter, request.all, respond);
+      if (request.isEager && !request.all) core.readEagerly(counter, respond);
+      else core.read(counter, request.all, respond);
       break;
     case 'holds':
       core.listHolds(request, (reply) => done(reply.type === 'holds' ? reply : failureOf(reply, reasons)));

@@ -83,8 +83,8 @@ export interface Environment extends Acknowledged {
    * Ticks after which an accept is also sent to the nodes outside `quorum`. Nearly all replies arrive sooner.
    */
   readonly hedge: number;
-  /** Ticks for which a vote stays reserved for the retry of a conflicting command. */
-  readonly reservation: number;
+  /** Ticks for which a vote stays reserved for the retry of a conflicting command from `origin`. */
+  reservation(origin: NodeId): number;
   readonly random: Random;
   /** Returns a sequence number that increases with each call within an incarnation. */
   nextSequence(): number;

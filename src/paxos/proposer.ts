@@ -155,8 +155,10 @@ export class Proposer<T extends TypeConfig> {
   #complete(vote: VoteOf<T>): void {
     this.#phase = 'idle';
     this.#preemptions = 0;
-    const { now, reservation } = this.#context.environment;
-    if (this.#reservation !== null) this.#reservation.until = now + reservation;
+    const { machine, environment } = this.#context;
+    const reserved = this.#reservation;
+    if (reserved !== null)
+      reserved.until = environment.now + environment.reservation(machine.origin(reserved.conflict));
     this.#announce(vote, this.#asked);
     // In a term ballot, the leader's next advance notifies the other nodes.
     if (!isTermBallot(vote.ballot)) this.#notifyAll(vote);
@@ -324,10 +326,11 @@ export class Proposer<T extends TypeConfig> {
         (machine.needsTime(state, command) && (!environment.isSynchronized || time < environment.closedTime));
       if (isDropped) this.#commands = this.#commands.filter((other) => other !== command);
       else if (!machine.counts(state, command)) {
+        const origin = machine.origin(command);
         // Other writers would wait in vain for a retry that can't arrive in time.
         if (
           machine.conflicts(state, command, time) &&
-          environment.lag(machine.origin(command)) < environment.reservation
+          environment.lag(origin) < environment.reservation(origin)
         ) {
           if (this.#reservation !== null) continue;
           this.#reservation = { conflict: command, until: environment.now };

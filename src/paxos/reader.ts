@@ -49,6 +49,15 @@ export interface ReadRequest {
   readonly deadline: number;
 }
 
+/** The nodes that a round waits for. Reads share a round only if they agree on that. */
+const AWAITED = ['responsive', 'all', 'majority'] as const;
+type Awaited = (typeof AWAITED)[number];
+
+function awaitedBy({ all, isEager }: ReadRequest): Awaited {
+  if (all) return 'all';
+  return isEager ? 'majority' : 'responsive';
+}
+
 /** What a reader needs from the other roles of its register on this node. */
 type Local<T extends TypeConfig> = Pick<LocalRoles<T>, 'highest' | 'knows'> & {
   readonly effectiveVote: VoteOf<T> | null;
@@ -64,8 +73,7 @@ interface ReadRound<T extends TypeConfig> extends ClockReading {
   id: RoundId;
   /** The original ID. Each retry replaces `id`. */
   readonly began: RoundId;
-  /** Whether the round needs a reply from every node. */
-  readonly all: boolean;
+  readonly awaits: Awaited;
   readonly drained: readonly NodeId[];
   requests: ReadRequest[];
   readonly answers: Map<NodeId, ReadReport<T>>;
@@ -159,8 +167,7 @@ export class Reader<T extends TypeConfig> {
 
   turn(): void {
     if (this.#queued.length === 0) return;
-    this.#begin(false);
-    this.#begin(true);
+    for (const awaits of AWAITED) this.#begin(awaits);
   }
 
   answered(from: NodeId, { incarnation, sequence }: RoundId, answer: ReadReport<T>): void {
@@ -168,7 +175,7 @@ export class Reader<T extends TypeConfig> {
     if (round === undefined || round.stage !== 'asking' || round.answers.has(from)) return;
     // The read would have to wait until the slow node has delivered its pending increments.
     const wouldWait = answer.watermark !== null && this.#environment.lag(from) >= ticks(SLOW_DELAY_MS);
-    if (wouldWait && !round.all && isDispensable(this.#environment, from)) return;
+    if (wouldWait && round.awaits !== 'all' && isDispensable(this.#environment, from)) return;
     // Departing nodes may have pending increments, but they don't vote.
     if (this.#environment.nodes.includes(from)) round.answers.set(from, answer);
     const { chosen, commitPoint, watermark } = answer;
@@ -221,11 +228,11 @@ export class Reader<T extends TypeConfig> {
   }
 
   /** Starts a round unless one of the same kind is collecting replies. Joining that one could return stale data. */
-  #begin(all: boolean): void {
-    if (this.#rounds.some((round) => round.all === all && round.stage === 'asking')) return;
-    const requests = this.#queued.filter((request) => request.all === all);
+  #begin(awaits: Awaited): void {
+    if (this.#rounds.some((round) => round.awaits === awaits && round.stage === 'asking')) return;
+    const requests = this.#queued.filter((request) => awaitedBy(request) === awaits);
     if (requests.length === 0) return;
-    this.#queued = this.#queued.filter((request) => request.all !== all);
+    this.#queued = this.#queued.filter((request) => awaitedBy(request) !== awaits);
     const { incarnation } = this.#environment;
     const id = { incarnation, sequence: this.#environment.nextSequence() };
     const round: ReadRound<T> = {
@@ -233,7 +240,7 @@ export class Reader<T extends TypeConfig> {
       began: id,
       time: this.#environment.time,
       isSynchronized: this.#environment.isSynchronized,
-      all,
+      awaits,
       drained: this.#environment.drained,
       requests,
       answers: new Map(),
@@ -269,8 +276,9 @@ export class Reader<T extends TypeConfig> {
     if (round.stage !== 'asking') return false;
     const { machine, effects } = this.#context;
     const { self, nodes, now, epoch } = this.#environment;
-    const isPatient = now < round.wakeAt && !round.requests.every(({ isEager }) => isEager);
-    const isAwaited = (node: NodeId) => round.all || (isPatient && this.#environment.isResponsive(node));
+    const isPatient = now < round.wakeAt && round.awaits === 'responsive';
+    const isAwaited = (node: NodeId) =>
+      round.awaits === 'all' || (isPatient && this.#environment.isResponsive(node));
     const awaited = nodes.some((node) => !round.answers.has(node) && isAwaited(node));
     if (awaited || round.answers.size < majority(nodes.length) || this.#unresponsive(round).some(isAwaited))
       return false;

@@ -45,8 +45,6 @@ interface SnapshotsOptions {
   readonly term: () => Pick<Term, 'lastProposed'> | null;
   /** The number of writes that clients have sent to this node. */
   readonly clientWrites: () => number;
-  /** In ticks. */
-  readonly readTimeout: number;
 }
 
 interface SnapshotRound {
@@ -160,7 +158,7 @@ export class Snapshots {
    */
   finalize(all: boolean, done: DurableWait['done']): void {
     const { environment, shared } = this.#engine;
-    const deadline = environment.now + this.#options.readTimeout;
+    const deadline = environment.now + environment.readTimeout;
     const attempt = () =>
       this.#admit({ after: '', finalizes: all ? 'all' : 'majority', deadline, done: wait });
     const wait = (survey: SurveyReply): void => {
@@ -187,7 +185,7 @@ export class Snapshots {
 
   /** Lists the counters after `after` that have pending increments. The nodes that respond store this node's horizon first. */
   survey(after: string, done: (reply: SurveyReply) => void): void {
-    const deadline = this.#engine.environment.now + this.#options.readTimeout;
+    const deadline = this.#engine.environment.now + this.#engine.environment.readTimeout;
     this.#admit({ after, finalizes: null, done, deadline });
   }
 

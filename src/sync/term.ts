@@ -106,9 +106,8 @@ export class Term implements OwnTerm {
 
   /** Whether the leader should give up on this term and start the next one. */
   get isStuck(): boolean {
-    return (
-      this.isDurable && (this.lag >= STUCK_TERM_TICKS || this.#lastSlot - this.#committed >= MAX_OPEN_SLOTS)
-    );
+    const timeout = Math.max(STUCK_TERM_TICKS, this.#engine.environment.minTimeout);
+    return this.isDurable && (this.lag >= timeout || this.#lastSlot - this.#committed >= MAX_OPEN_SLOTS);
   }
 
   begin(): void {

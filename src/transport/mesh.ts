@@ -39,7 +39,7 @@ import {
 } from './hello.ts';
 import { type LamportClock, Link } from './link.ts';
 import { DelayHistory, Distance, Prober } from './prober.ts';
-import type { LinkTimings } from './timings.ts';
+import { atDistance, type LinkTimings } from './timings.ts';
 import { reset, Tunnel } from './tunnel.ts';
 
 /** What the mesh reports to the node. Peers are identified by ID; only hellos carry addresses. */
@@ -133,6 +133,7 @@ const SLOW_ADVICE =
 export class Mesh implements NetworkHealth {
   majorityLag = 0;
   majorityDelay = 0;
+  farthest = 0;
   remoteness = { lowest: 0, highest: 0 };
   readonly #options: MeshOptions;
   readonly #topology = new Topology((node) => this.#routes.get(node)?.active !== null);
@@ -250,6 +251,11 @@ export class Mesh implements NetworkHealth {
     return route?.via === undefined ? (route?.lastDistance ?? 0) : this.#lagOf(route.relayed);
   }
 
+  /** The timings of a direct link to `address`, which allow for its distance even while it is down. */
+  timingsOf(address: Address): LinkTimings {
+    return atDistance(this.#options.timings(), this.#routes.get(address)?.lastDistance ?? 0);
+  }
+
   /** The peer may respond on either path. */
   lag(node: NodeId): number {
     const route = this.#reachable.get(node);
@@ -327,6 +333,8 @@ export class Mesh implements NetworkHealth {
     };
     this.majorityLag = ticksOfMajority(({ active }) => this.#lagOf(active));
     this.majorityDelay = ticksOfMajority((route) => route.lastDistance + delayOf(route));
+    const distances = [...this.#routes.values()].map(({ lastDistance }) => lastDistance);
+    this.farthest = Math.min(MAX_DISTANCE_MS, Math.max(0, ...distances));
     this.remoteness = {
       lowest: this.#remotenessBy(({ via, distance }) => (via === undefined ? (distance.lowest ?? 0) : 0)),
       highest: this.#remotenessBy(({ via, distance }) =>
@@ -469,7 +477,7 @@ export class Mesh implements NetworkHealth {
     const link: Link = new Link({
       peer: route.address,
       channel,
-      timings,
+      timings: () => (isTunnel ? atDistance(timings(), this.farthest) : this.timingsOf(route.address)),
       log: throttledLog,
       clock,
       receiveClock: (message) => listener.receiveClock(id, message),

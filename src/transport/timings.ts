@@ -6,11 +6,14 @@ import {
   HANDSHAKE_TIMEOUT_MS,
   HEARTBEAT_INTERVAL_MS,
   HEARTBEAT_TIMEOUT_MS,
+  LINK_ROUND_TRIPS,
   LOOKUP_INTERVAL_MS,
   MAX_DIAL_BACKOFF_MS,
+  MAX_DISTANCE_MS,
   MIN_DIAL_BACKOFF_MS,
   SLOW_HANDSHAKE_TIMEOUT_MS,
   scaleOf,
+  TICK_MS,
   ticks,
 } from '../limits.ts';
 
@@ -32,5 +35,17 @@ export function linkTimings(nodes: number) {
     gossipDelay: ticks(GOSSIP_DELAY_MS * factor),
     gossipInterval: ticks(GOSSIP_INTERVAL_MS * factor),
     gossipIntervalAfterLink: ticks(GOSSIP_INTERVAL_PER_NODE_MS * nodes),
+  };
+}
+
+/** `timings` for a link whose lowest round trip takes `distance` milliseconds. */
+export function atDistance(timings: LinkTimings, distance: number): LinkTimings {
+  const extra = LINK_ROUND_TRIPS * Math.floor(Math.min(MAX_DISTANCE_MS, distance) / TICK_MS);
+  if (extra === 0) return timings;
+  return {
+    ...timings,
+    heartbeatTimeout: timings.heartbeatTimeout + extra,
+    connectTimeout: timings.connectTimeout + extra,
+    handshakeTimeout: timings.handshakeTimeout + extra,
   };
 }

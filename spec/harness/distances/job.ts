@@ -2,7 +2,7 @@
 import { cleanUpOnInterrupt, keep } from '../command.ts';
 import { Site } from '../site.ts';
 import { type Layout, NODES, roundTrip } from './layout.ts';
-import { type Row, SCENARIOS, type Scenario } from './scenarios.ts';
+import { REDIS_PORT, type Row, SCENARIOS, type Scenario } from './scenarios.ts';
 
 export interface Job {
   readonly name: string;
@@ -17,7 +17,10 @@ const { name, layout, seconds, tarball, keepsLogs }: Job = JSON.parse(process.ar
 cleanUpOnInterrupt();
 process.once('disconnect', () => void Site.removeAll().finally(() => process.exit()));
 
-const site = await Site.create(tarball, NODES.length, { isTraced: false });
+const site = await Site.create(tarball, NODES.length, {
+  isTraced: false,
+  env: { QUORATE_REDIS: `0.0.0.0:${REDIS_PORT}` },
+});
 let rows: Row[] | null = null;
 try {
   await site.network.delay({ roundTrip: (a, b) => roundTrip(layout, a, b) });

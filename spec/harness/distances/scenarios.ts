@@ -1,4 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
+import { Redis } from 'ioredis';
 import { metricsAt } from '../../../bench/load/metrics.ts';
 import type { Instance } from '../instance.ts';
 import { waits } from '../measures.ts';
@@ -14,6 +15,7 @@ const LATENCY_MARGIN_MS = 10;
 const RESTART_MARGIN_MS = 50;
 const JITTER_REQUESTS_PER_SECOND = 30;
 const LIGHT_PAUSE_MS = 20;
+export const REDIS_PORT = 6379;
 
 interface Scene {
   readonly site: Site;
@@ -153,22 +155,30 @@ async function restart(scene: Scene): Promise<Row[]> {
 
 const BOTH = JSON.stringify({ counters: ['user', 'team'].map((name) => ({ name, amount: 1 })) });
 
+const SCRIPT = "return redis.call('SET', KEYS[1], (redis.call('GET', KEYS[1]) or 0) + 1)";
+
+/** A script that fails counts as a 503. */
 async function contention(scene: Scene): Promise<Row[]> {
   const { site, seconds } = scene;
-  const loads: Record<string, [clients: number, Send]> = {
-    '100 keyed clients': [
-      100,
-      (http, { request }) => http.post('/counter/hot', '1', `Idempotency-Key: ${request}\r\n`),
-    ],
-    '30 all-or-nothing clients': [
-      30,
-      (http, { request }) => http.post('/counters?all', BOTH, `Idempotency-Key: all-${request}\r\n`),
-    ],
-  };
+  const nodes = site.instances;
+  const redis = nodes.map(({ id }) => new Redis(REDIS_PORT, site.network.address(id)));
+  const keyed: Send = (http, { request }) =>
+    http.post('/counter/hot', '1', `Idempotency-Key: ${request}\r\n`);
+  const both: Send = (http, { request }) =>
+    http.post('/counters?all', BOTH, `Idempotency-Key: all-${request}\r\n`);
+  const scriptOrAdd: Send = (http, { client }) =>
+    redis[client]?.eval(SCRIPT, 1, 'scripted').then(
+      () => ({ status: 200, body: '' }),
+      (error) => ({ status: 503, body: String(error) }),
+    ) ?? http.post('/counter/scripted', '1');
   await settle(scene);
   const rows: Row[] = [];
-  for (const [name, [count, send]] of Object.entries(loads)) {
-    const samples = await measure(new Clients(site.instances, count, 0, send), seconds * 1_000);
+  for (const [name, count, send] of [
+    ['100 keyed clients', 100, keyed],
+    ['30 all-or-nothing clients', 30, both],
+    ['scripts and adds at each node', 2 * nodes.length, scriptOrAdd],
+  ] as const) {
+    const samples = await measure(new Clients(nodes, count, 0, send), seconds * 1_000);
     const failed = failures(samples);
     const { p50, max } = waits(samples);
     rows.push({
@@ -176,5 +186,6 @@ async function contention(scene: Scene): Promise<Row[]> {
       isPassed: failed === '0',
     });
   }
+  for (const connection of redis) connection.disconnect();
   return rows;
 }

@@ -97,7 +97,9 @@ export class ScriptHost {
     };
     const options = {
       execute: execute as Execute,
-      service: Object.defineProperty({ peek, policyOf }, 'now', { get: () => host.time }) as NodeService,
+      service: Object.defineProperty({ peek, policyOf, minTimeout: 0 }, 'now', {
+        get: () => host.time,
+      }) as NodeService,
       interpreter: { run } as Interpreter,
       metrics: new ScriptMetrics(),
       onError(error: unknown) {

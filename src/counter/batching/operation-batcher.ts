@@ -417,7 +417,7 @@ export class OperationBatcher {
       const reply = { type: 'applied', result, slot: vote, time, number, position } as const;
       effects.reply(request, replyTo(operation, reply, batch.isProtected));
       if (reserves(operation) && result.type === 'not met')
-        this.#reservedUntil = environment.now + environment.reservation;
+        this.#reservedUntil = environment.now + environment.reservation(environment.self);
     }
     if (batch.keyed.length > 0) this.#settleKeyed(batch, outcome, vote);
   }

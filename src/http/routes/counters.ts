@@ -4,6 +4,7 @@ import type { Context } from 'koa';
 import type { Read } from '../../api/execute.ts';
 import { shadowName } from '../../api/names.ts';
 import { promisedOutcome } from '../../api/outcome.ts';
+import { accountRead } from '../../api/policies.ts';
 import { assignablePolicy } from '../../api/shadow.ts';
 import type { Operation } from '../../counter/operation.ts';
 import { DELETE } from '../../counter/ops/delete.ts';
@@ -216,7 +217,7 @@ function readQuota({ app, client, name, args }: Call, done: Respond): void {
   if (policy === undefined && !hasBounds)
     throw invalid('a quota requires max, limit or rate, like ?limit=1000/month');
   const read = (counter: string, then: (result: Read) => void) =>
-    client.limit(app)({ type: 'linearizable read', counter, all: false }, (result) =>
+    client.limit(app)(accountRead(counter, service), (result) =>
       result.type === 'read' ? then(result) : done(failureResponse(service.self, result)),
     );
   read(name, (result) => {

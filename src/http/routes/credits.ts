@@ -4,6 +4,7 @@ import { tokenOf } from '../../api/audit.ts';
 import type { AppliedReply, SuccessfulReply, Unavailable, Unknown } from '../../api/execute.ts';
 import { grantKey } from '../../api/keys.ts';
 import { outcomeOf, promisedOutcome } from '../../api/outcome.ts';
+import { accountRead } from '../../api/policies.ts';
 import { admissionFailure } from '../../api/quotas.ts';
 import { lacksKey } from '../../api/reasons.ts';
 import type { NodeService } from '../../api/service.ts';
@@ -196,7 +197,7 @@ function expiryJson(expires: number): string | null {
 }
 
 function readCredits({ app, client, name }: Call, done: Respond): void {
-  client.limit(app)({ type: 'linearizable read', counter: name, all: false }, (result) => {
+  client.limit(app)(accountRead(name, app.service), (result) => {
     const { self } = app.service;
     if (result.type !== 'read') return done(failureResponse(self, result));
     const { state, time } = result;

@@ -9,6 +9,8 @@ import {
   DEFAULT_TOP,
   MAX_CONCURRENT_DASHBOARD_QUERIES,
   MAX_DASHBOARD_RESPONSE_BYTES,
+  QUERY_ROUND_TRIPS,
+  REQUEST_ROUND_TRIPS,
   sharesOf,
 } from '../../limits.ts';
 import { httpRequest } from '../../net/http-client.ts';
@@ -146,8 +148,10 @@ function peerQueries({ service, agent }: App) {
     if (refusal !== null)
       throw new HttpProblem('unavailable', refusal.reason, { headers: { 'Retry-After': '1' } });
     const { authorization } = raw.fields.headers;
+    const travel = Math.ceil((QUERY_ROUND_TRIPS * service.minTimeout) / REQUEST_ROUND_TRIPS);
+    const timeout = DASHBOARD_PEER_TIMEOUT_MS + travel;
     return Promise.all(
-      urls.map((url) => (url === null ? null : fetchJson(agent, url, authorization))),
+      urls.map((url) => (url === null ? null : fetchJson(agent, url, authorization, timeout))),
     ).finally(() => pool.release(client));
   }
 
@@ -203,12 +207,17 @@ function onlyJson(json: object): HttpResponse {
 }
 
 /** Null unless the peer returns JSON with status 200 in time. */
-async function fetchJson(agent: Agent, url: string, authorization: string | undefined): Promise<unknown> {
+async function fetchJson(
+  agent: Agent,
+  url: string,
+  authorization: string | undefined,
+  timeout: number,
+): Promise<unknown> {
   try {
     const { status, body } = await httpRequest(url, {
       agent,
       headers: { accept: 'application/json', authorization },
-      signal: AbortSignal.timeout(DASHBOARD_PEER_TIMEOUT_MS),
+      signal: AbortSignal.timeout(timeout),
       maxBytes: MAX_DASHBOARD_RESPONSE_BYTES,
     });
     return status === 200 ? JSON.parse(body) : null;

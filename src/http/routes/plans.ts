@@ -2,6 +2,7 @@
 
 import type { SuccessfulReply } from '../../api/execute.ts';
 import { promisedOutcome } from '../../api/outcome.ts';
+import { accountRead } from '../../api/policies.ts';
 import type { NodeService } from '../../api/service.ts';
 import { assignablePolicy } from '../../api/shadow.ts';
 import type { Assignment, Policy } from '../../counter/limits/policy.ts';
@@ -102,7 +103,7 @@ function readPlan({ app, client, name }: Call, done: Respond): void {
   const { service } = app;
   const policy = assignablePolicy(service, name);
   if (policy === null) return void done(noPolicy(name));
-  client.limit(app)({ type: 'linearizable read', counter: name, all: false }, (result) => {
+  client.limit(app)(accountRead(name, service), (result) => {
     if (result.type !== 'read') return done(failureResponse(service.self, result));
     const { assignment } = result.state;
     const isUnknown = policy.resolve(assignment, result.time).bounds.mode === 'plan unknown';

@@ -1,7 +1,9 @@
 /** Reports usage by calendar period, for one counter or for a prefix. Times are Unix times in milliseconds. */
+
 import { createHash } from 'node:crypto';
 import type { Context } from 'koa';
 import type { OpenReport, Read, Request, Result } from '../../api/execute.ts';
+import { accountRead } from '../../api/policies.ts';
 import { NO_TIME, unavailable } from '../../api/reasons.ts';
 import { jsonLine } from '../../backup/records.ts';
 import { CALENDAR_UNITS } from '../../counter/limits/calendar.ts';
@@ -115,7 +117,7 @@ async function readUsage(call: Call, mayFinalize = true): Promise<UsageRead> {
   // The clocks were set back, so there may be new writes with earlier times.
   if (finality.closed.time > call.app.service.now) finality.closed = NOTHING_CLOSED;
   const { closed } = finality;
-  const read = await run(call, { type: 'linearizable read', counter: call.name, all: false });
+  const read = await run(call, accountRead(call.name, call.app.service));
   if (read.type !== 'read') return read;
   const { state } = read;
   const periods = usageOf(state, read.time, closed);

@@ -6,6 +6,7 @@
 import { hash } from 'node:crypto';
 import type { ScriptMessage } from '../../cluster/messages.ts';
 import {
+  RETRY_ROUND_TRIPS,
   SCRIPT_BYTES_PER_MESSAGE,
   SCRIPT_MESSAGES_PER_SECOND,
   SCRIPT_PEER_TIMEOUT_MS,
@@ -25,6 +26,8 @@ export interface ScriptPeers {
   /** The nodes that have a link to this one. */
   alive(): ReadonlySet<NodeId>;
   isSlow?(peer: NodeId): boolean;
+  /** The round trip to the farthest one, in milliseconds. */
+  farthest?(): number;
   /** The message may be lost. */
   send(to: NodeId, message: ScriptMessage): void;
 }
@@ -201,7 +204,8 @@ export class ScriptCache {
         this.#broadcasts.delete(request);
         resolve(found);
       };
-      const timer = setTimeout(end, SCRIPT_PEER_TIMEOUT_MS);
+      const travel = RETRY_ROUND_TRIPS * (this.#peers.farthest?.() ?? 0);
+      const timer = setTimeout(end, SCRIPT_PEER_TIMEOUT_MS + travel);
       const fast = [...peers].filter((peer) => !this.#peers.isSlow?.(peer));
       this.#broadcasts.set(request, { missing: new Set(fast.length > 0 ? fast : peers), sha, end });
       for (const peer of peers) this.#peers.send(peer, message(request));

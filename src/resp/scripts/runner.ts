@@ -120,7 +120,9 @@ export class ScriptRunner {
   }
 
   submit({ caller, client, counter, steps, done }: Submission): void {
-    const deadline = this.#timing.now() + SCRIPT_QUEUE_TIMEOUT_MS;
+    // The round ahead of it and its own first attempt may both have to travel.
+    const timeout = Math.max(SCRIPT_QUEUE_TIMEOUT_MS, 2 * this.#options.service.minTimeout);
+    const deadline = this.#timing.now() + timeout;
     const task = {
       caller,
       client,

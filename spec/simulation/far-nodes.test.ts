@@ -1,0 +1,179 @@
+/** Three nodes with the real mesh, at the distances between continents (docs/internals/protocol.md, "Timeouts"). */
+import test from 'ava';
+import type { Request, Result } from '../../src/api/execute.ts';
+import type { NodeService } from '../../src/api/service.ts';
+import { type Client, NO_TOKENS } from '../../src/auth/access.ts';
+import { int64Add } from '../../src/counter/ops/add.ts';
+import { valueIn, zero } from '../../src/counter/register/state.ts';
+import { latestValue } from '../../src/counter/value.ts';
+import type { Interpreter } from '../../src/resp/scripts/round.ts';
+import { ScriptCaller, ScriptRunner } from '../../src/resp/scripts/runner.ts';
+import { ScriptMetrics } from '../../src/statistics/metrics.ts';
+import { all, keyed, keyOf, part } from '../api/cluster.ts';
+import { type Machine, Site } from './partial/site.ts';
+
+type Three = readonly [Machine, Machine, Machine];
+
+const ADD = { type: 'sum', counter: 'hot', amount: 1n } as const;
+const READ = { type: 'linearizable read', counter: 'hot', all: false } as const;
+
+/** A settled cluster with these round trips between nodes 1–2, 1–3 and 2–3. */
+function cluster(...roundTrips: [number, number, number]): { site: Site; nodes: Three } {
+  const site = new Site(1, 3);
+  const nodes = site.machines as Three;
+  const [a, b, c] = nodes;
+  for (const [at, [from, to]] of (
+    [
+      [a, b],
+      [a, c],
+      [b, c],
+    ] as const
+  ).entries())
+    site.shape(from, to, { latency: (roundTrips[at] as number) / 2 });
+  site.runFor(2_000);
+  a.execute(ADD, () => {});
+  site.runFor(13_000);
+  return { site, nodes };
+}
+
+type Call = (done: (result: { readonly type: string }) => void) => void;
+
+/** Runs each call again as soon as it has ended, for `ms`. Returns the distinct outcomes. */
+function repeat(site: Site, ms: number, calls: readonly Call[]): string[] {
+  const [end, outcomes] = [site.agenda.now + ms, new Set<string>()];
+  let running = calls.length;
+  const next = (call: Call) => {
+    if (site.agenda.now >= end) running -= 1;
+    else
+      call(({ type }) => {
+        outcomes.add(type);
+        site.agenda.after(1, () => next(call));
+      });
+  };
+  calls.forEach(next);
+  while (running > 0) site.runFor(100);
+  return [...outcomes].sort();
+}
+
+function clients(nodes: Three, count: number, request: (id: string) => Request): Call[] {
+  let sent = 0;
+  return Array.from({ length: count }, (_, client) => (done) => {
+    sent += 1;
+    (nodes[client % 3] as Machine).execute(request(`request ${sent}`), done);
+  });
+}
+
+/** A client of the real script runner, whose script reads the counter and adds 1. */
+function scripts(site: Site, node: Machine): Call {
+  const { host } = node;
+  const service = {
+    get now() {
+      return host.time;
+    },
+    get minTimeout() {
+      return node.core.minTimeout;
+    },
+    peek: (counter: string) => latestValue(valueIn(node.core.peek(counter) ?? zero), host.time),
+    policyOf: () => null,
+  } as Partial<NodeService> as NodeService;
+  const schedule = (act: () => void) => site.agenda.after(1, () => host.run(host.proc, act));
+  const run: Interpreter['run'] = ({ jobs }, _, done) =>
+    schedule(() =>
+      done({
+        jobs: jobs.map(() => ({ type: 'done', results: [], usedKey: true })),
+        writes: [int64Add(BigInt(jobs.length))],
+      }),
+    );
+  const runner = new ScriptRunner(
+    {
+      execute: node.execute,
+      service,
+      interpreter: { run } as Interpreter,
+      metrics: new ScriptMetrics(),
+      onError(error) {
+        throw error;
+      },
+    },
+    { now: () => site.agenda.now, schedule },
+  );
+  const [caller, client] = [new ScriptCaller(1, () => {}), NO_TOKENS.anonymous as Client];
+  return (done) => runner.submit({ caller, client, counter: 'hot', steps: [], done });
+}
+
+function timed(site: Site, node: Machine, request: Request): { result: Result; ms: number } {
+  const start = site.agenda.now;
+  const ends: { result: Result; ms: number }[] = [];
+  node.execute(request, (result) => ends.push({ result, ms: site.agenda.now - start }));
+  while (ends[0] === undefined) site.runFor(10);
+  return ends[0];
+}
+
+for (const distance of [120, 380])
+  test(`scripts don't starve at ${distance} ms from the leader`, (t) => {
+    const { site, nodes } = cluster(20, distance, distance);
+    const term = site.leader.core.stats.term;
+    const adds: Call = (done) => nodes[0].execute(ADD, done);
+    t.deepEqual(repeat(site, 7_000, [adds, scripts(site, nodes[2])]), ['counted', 'done']);
+    t.is(site.leader.core.stats.term, term, 'no writer takes over while it waits for a reservation');
+  });
+
+for (const layout of [
+  [200, 100, 150],
+  [380, 380, 380],
+] as [number, number, number][]) {
+  test(`no request for a hot counter times out with round trips of ${layout.join(', ')} ms`, (t) => {
+    const { site, nodes } = cluster(...layout);
+    const { term } = site.leader.core.stats;
+    const adds = clients(nodes, 100, (id) => keyed('hot', int64Add(1n), keyOf(id)));
+    t.deepEqual(repeat(site, 4_000, adds), ['applied']);
+    const both = clients(nodes, 30, (id) => all(id, part('user', 1n), part('team', 1n)));
+    t.deepEqual(repeat(site, 6_000, both), ['all']);
+    const scripted = nodes.flatMap((node) => Array(2).fill(scripts(site, node)));
+    t.deepEqual(repeat(site, 8_000, [...scripted, ...clients(nodes, 3, () => ADD)]), ['counted', 'done']);
+    t.is(site.leader.core.stats.term, term);
+    t.deepEqual(
+      nodes.map(({ core }) => core.stats.recovered),
+      [0, 0, 0],
+      'recovery leaves live requests alone',
+    );
+  });
+}
+
+test('a write times out after a second among nodes that are up to 50 ms apart', (t) => {
+  const { site, nodes } = cluster(50, 50, 50);
+  for (const { host } of nodes.slice(1)) host.pause(true);
+  const { result, ms } = timed(site, nodes[0], keyed('hot', int64Add(1n), keyOf('key')));
+  t.is(result.type, 'unknown');
+  t.true(ms >= 980 && ms <= 1_020, `${ms} ms`);
+});
+
+test('a distant link survives the pause in which TCP retransmits a packet twice', (t) => {
+  const { site, nodes } = cluster(200, 100, 150);
+  const [a, b] = nodes;
+  site.wire(a, b).latency += 800;
+  site.runFor(150);
+  site.wire(a, b).latency -= 800;
+  for (let ms = 0; ms < 2_000; ms += 10) {
+    site.runFor(10);
+    if (!b.linked.has(a.node)) return t.fail(`the link is down after ${ms} ms`);
+  }
+  t.pass();
+});
+
+test('a read waits for the farthest node, unless it needs only a majority', (t) => {
+  const { site, nodes } = cluster(2, 300, 300);
+  const unresponsive = (result: Result) => (result.type === 'read' ? result.unresponsive : result.type);
+  const patient = timed(site, nodes[0], READ);
+  t.deepEqual(unresponsive(patient.result), []);
+  t.true(patient.ms >= 300, `${patient.ms} ms`);
+  // Neither a round in flight nor a read that arrives at the same time may hold it up.
+  nodes[0].execute(READ, () => {});
+  site.runFor(10);
+  nodes[0].execute(READ, () => {});
+  const eager = timed(site, nodes[0], { ...READ, isEager: true });
+  t.deepEqual(unresponsive(eager.result), [], 'a node is not unreachable just because nobody waited for it');
+  t.true(eager.ms < 10, `${eager.ms} ms`);
+  nodes[2].crash();
+  site.runFor(3_000);
+  t.deepEqual(unresponsive(timed(site, nodes[0], { ...READ, isEager: true }).result), [nodes[2].node]);
+});
