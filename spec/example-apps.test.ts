@@ -156,6 +156,30 @@ goTest('the ticket sale sells each order once (needs go)', (t) =>
   checkWithFaults(t, 'A ticket sale', { 'concert:seats': '10', 'concert:revenue': '250' }),
 );
 
+for (const [check, language, command] of [
+  [
+    pythonTest,
+    'Python',
+    `cd examples/python; python3 -c 'import quorate; quorate.Quorate().add("shed", 1, "a")'`,
+  ],
+  [goTest, 'Go', 'go run examples/go/main.go shed 1'],
+] as const)
+  check(`the ${language} client waits for the Retry-After of an overloaded node`, async (t) => {
+    const times: number[] = [];
+    const server = createServer((_, response) => {
+      const headers = { 'Quorate-Error': 'unavailable', 'Quorate-Overloaded': 'true', 'Retry-After': '1' };
+      if (times.push(performance.now()) === 1) response.writeHead(503, headers);
+      response.end('1');
+    });
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    t.teardown(() => server.close());
+    t.like(await shell(t, command, `http://127.0.0.1:${(server.address() as AddressInfo).port}`), {
+      code: 0,
+    });
+    const [first = 0, second = 0] = times;
+    t.true(second - first >= 1_000);
+  });
+
 curlTest('the Express app charges each request once, and reports the quota (needs curl)', async (t) => {
   const { nodes, attempts } = await faultyNodes(t);
   const app = spawn(process.execPath, ['examples/express/app.ts'], {

@@ -17,11 +17,13 @@ import {
   codeOf,
   isStale,
   noReply,
+  overloadOf,
   PLAN_UNKNOWN,
   type Reply,
   type ReplyHeaders,
   type Request,
 } from './reply.ts';
+import type { RetryBudget } from './retry-budget.ts';
 import { fetchFrom, type Transport, transportTo } from './transport.ts';
 
 export interface Attempt {
@@ -49,9 +51,13 @@ export class Node implements Destination {
   cooldownUntil = 0;
   /** After returning stale data, the node is tried after the healthy ones until this time. */
   staleUntil = 0;
+  /** How many requests the node has shed. It is tried after those with room until the latest one's Retry-After has passed. */
+  shed = 0;
+  overloadedUntil = 0;
   /** After serving a batch as the leader, the node is tried first for writes until this time. */
   leaderUntil = 0;
   readonly #fetch: typeof fetch | undefined;
+  readonly #budget: RetryBudget;
   readonly #batchable: Queued[] = [];
   readonly #alone: Queued[] = [];
   /** No batches are sent until this time. The node may have been upgraded by then. */
@@ -65,11 +71,17 @@ export class Node implements Destination {
   #timer: ReturnType<typeof setTimeout> | undefined;
   #isScheduled = false;
 
-  constructor(url: string, headers: Request['headers'], given: typeof fetch | undefined) {
+  constructor(
+    url: string,
+    headers: Request['headers'],
+    given: typeof fetch | undefined,
+    budget: RetryBudget,
+  ) {
     this.url = url;
     this.headers = headers;
     this.transport = transportTo(url, given);
     this.#fetch = given;
+    this.#budget = budget;
   }
 
   /** Never rejects. A network failure is returned as a Reply with status 0. */
@@ -94,8 +106,15 @@ export class Node implements Destination {
   }
 
   observe(status: number, headers: ReplyHeaders): void {
-    // A node that lacks one customer's plan still serves all others.
-    const isHealthy = (status > 0 && status < 500) || codeOf(headers) === PLAN_UNKNOWN;
+    const isServed = status > 0 && status < 500;
+    const retryAfterMs = isServed ? null : overloadOf(headers);
+    if (isServed) this.#budget.served();
+    else if (retryAfterMs !== null) {
+      this.shed += 1;
+      this.overloadedUntil = performance.now() + retryAfterMs;
+    }
+    // A node that sheds some requests, or lacks one customer's plan, still serves the others.
+    const isHealthy = isServed || retryAfterMs !== null || codeOf(headers) === PLAN_UNKNOWN;
     this.cooldownUntil = isHealthy ? 0 : performance.now() + COOLDOWN_MS;
     if (isStale(headers)) this.staleUntil = performance.now() + COOLDOWN_MS;
   }

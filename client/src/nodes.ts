@@ -1,8 +1,16 @@
 /** Node selection and failover. */
 import { QuorateError } from './errors.ts';
-import { BACKOFF_MS, COOLDOWN_MS, MAX_ATTEMPT_FACTOR, MAX_BACKOFF_MS, MIN_ATTEMPT_MS } from './limits.ts';
+import {
+  BACKOFF_MS,
+  COOLDOWN_MS,
+  MAX_ATTEMPT_FACTOR,
+  MAX_BACKOFF_MS,
+  MAX_BUDGET_PAUSE_MS,
+  MIN_ATTEMPT_MS,
+} from './limits.ts';
 import { type Attempt, Node } from './node.ts';
 import type { Reply, Request } from './reply.ts';
+import { RetryBudget } from './retry-budget.ts';
 
 export interface AttemptOptions {
   readonly signal?: AbortSignal | undefined;
@@ -17,12 +25,15 @@ export class Nodes {
   /** Each rotation of `#nodes`. */
   readonly #orders: readonly (readonly Node[])[];
   readonly #attemptTimeoutMs: number;
+  readonly #budget = new RetryBudget();
 
   /** Without `fetcher`, each node uses the runtime's cheapest way to send a request. */
   constructor(urls: readonly string[], attemptTimeoutMs: number, fetcher?: typeof fetch, token?: string) {
     const headers = token === undefined ? {} : { Authorization: `Bearer ${token}` };
     // Sort the URLs so that all clients agree on the order, however they were configured.
-    this.#nodes = [...new Set(urls.map(baseOf))].sort().map((url) => new Node(url, headers, fetcher));
+    this.#nodes = [...new Set(urls.map(baseOf))]
+      .sort()
+      .map((url) => new Node(url, headers, fetcher, this.#budget));
     this.#orders = this.#nodes.map((_, first, all) => [...all.slice(first), ...all.slice(0, first)]);
     this.#attemptTimeoutMs = attemptTimeoutMs;
   }
@@ -36,15 +47,12 @@ export class Nodes {
     const start = performance.now();
     const leader = prefersLeader ? this.#nodes.findIndex(({ leaderUntil }) => leaderUntil > start) : -1;
     const order = this.#orders[leader >= 0 ? leader : hash(name) % this.#orders.length] as readonly Node[];
+    /** The node that has shed this call. While it is overloaded, each attempt is charged to the retry budget. */
+    let busy = null as Node | null;
     for (let round = 0; ; round += 1) {
       const now = round === 0 ? start : performance.now();
       if (isSingleShot) this.#probe(now);
-      const penalty = ({ cooldownUntil, staleUntil }: Node) =>
-        cooldownUntil > now ? cooldownUntil : Number(staleUntil > now);
-      const ranked = order.some(penalty)
-        ? order.toSorted((one, other) => penalty(one) - penalty(other))
-        : order;
-      for (const node of ranked) {
+      for (const node of ranked(order, now)) {
         const left = deadline - performance.now();
         // An attempt with no time left for a response would only make the outcome unknown.
         if (left < MIN_ATTEMPT_MS || signal?.aborted) return;
@@ -52,12 +60,30 @@ export class Nodes {
         if (node.cooldownUntil > 0) node.cooldownUntil = now + COOLDOWN_MS;
         // Double the timeout each round, so that retries don't add to the load of a slow cluster.
         const timeoutMs = Math.min(left, this.#attemptTimeoutMs * Math.min(2 ** round, MAX_ATTEMPT_FACTOR));
-        yield { node, timeoutMs, deadline };
+        const { shed } = node;
+        try {
+          yield { node, timeoutMs, deadline };
+        } finally {
+          if (busy !== null && node.shed === shed) this.#budget.refund();
+        }
+        // A timeout at a node that is shedding is a sign of overload too.
+        if (node.shed > shed) busy = node;
+        else if (busy !== null && busy.overloadedUntil <= performance.now()) busy = null;
+        if (busy !== null) break;
       }
-      const left = deadline - performance.now();
-      if (left < 2 * MIN_ATTEMPT_MS) return;
-      const pause = Math.min(BACKOFF_MS * 2 ** round, MAX_BACKOFF_MS) * (0.5 + Math.random() / 2);
-      await sleep(Math.min(pause, left / 2), signal);
+      if (!(await backOff(round, MAX_BACKOFF_MS, deadline, signal))) return;
+      if (busy !== null && !(await this.#waitForBudget(busy, deadline, signal))) return;
+    }
+  }
+
+  /** Waits until a node has room or the Retry-After of `busy` has passed, and takes a retry from the budget. False if time is up. */
+  async #waitForBudget(busy: Node, deadline: number, signal?: AbortSignal): Promise<boolean> {
+    const retryAt = busy.overloadedUntil;
+    for (let round = 0; ; round += 1) {
+      const now = performance.now();
+      const isDue = now >= retryAt || this.#nodes.some((node) => penaltyOf(node, now) === 0);
+      if (isDue && this.#budget.take()) return true;
+      if (!(await backOff(round, MAX_BUDGET_PAUSE_MS, deadline, signal))) return false;
     }
   }
 
@@ -81,6 +107,31 @@ export class Nodes {
   request(attempt: Attempt, request: Request): Promise<Reply> {
     return attempt.node.send(attempt, { isBatchable: false, prepare: () => request });
   }
+}
+
+/** 0 for a healthy node, and then overloaded, stale and failed ones. Of those, the earliest failure comes first. */
+function penaltyOf({ cooldownUntil, staleUntil, overloadedUntil }: Node, now: number): number {
+  if (cooldownUntil > now) return cooldownUntil;
+  return staleUntil > now ? 2 : Number(overloadedUntil > now);
+}
+
+function ranked(order: readonly Node[], now: number): readonly Node[] {
+  const penalty = (node: Node) => penaltyOf(node, now);
+  return order.some(penalty) ? order.toSorted((one, other) => penalty(one) - penalty(other)) : order;
+}
+
+/** Pauses with exponential backoff and jitter. False if no attempt can follow. */
+async function backOff(
+  round: number,
+  maxMs: number,
+  deadline: number,
+  signal?: AbortSignal,
+): Promise<boolean> {
+  const left = deadline - performance.now();
+  if (left < 2 * MIN_ATTEMPT_MS) return false;
+  const pause = Math.min(BACKOFF_MS * 2 ** round, maxMs) * (0.5 + Math.random() / 2);
+  await sleep(Math.min(pause, left / 2), signal);
+  return !signal?.aborted;
 }
 
 function baseOf(text: string): string {

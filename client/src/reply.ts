@@ -108,6 +108,13 @@ export function isStale(headers: ReplyHeaders): boolean {
   return headers.get('Counter-Stale') !== null;
 }
 
+/** Milliseconds to wait if the node is overloaded, and otherwise null. Version 1.1 doesn't say. */
+export function overloadOf(headers: ReplyHeaders): number | null {
+  return headers.get('Quorate-Overloaded') === null
+    ? null
+    : 1_000 * (Number(headers.get('Retry-After')) || 1);
+}
+
 /** Whether every other node would respond the same way, so that a retry is pointless. */
 export function isFinal(status: number): boolean {
   return status >= 300 && status < 500 && status !== 408;

@@ -36,6 +36,14 @@ var ErrUnknown = errors.New("the outcome is unknown")
 // errNotApplied marks an attempt that a node has turned away for now.
 var errNotApplied = errors.New("not applied")
 
+// overloaded is such an attempt at an overloaded node.
+type overloaded struct {
+	error
+	retryAfter time.Duration
+}
+
+func (overloaded) Unwrap() error { return errNotApplied }
+
 // A redirect would turn a POST into a GET, whose response looks like that of a successful write.
 var httpClient = &http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 
@@ -94,6 +102,7 @@ func (c Client) call(ctx context.Context, method, path, body, key string) (int64
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	backoff := 20 * time.Millisecond
+	overloads := 0
 	inDoubt := false
 	for i := rand.Intn(len(c.Nodes)); ; i++ {
 		value, err := c.attempt(ctx, method, c.Nodes[i%len(c.Nodes)]+path, body, key)
@@ -112,10 +121,17 @@ func (c Client) call(ctx context.Context, method, path, body, key string) (int64
 		if !errors.Is(err, errNotApplied) && !errors.Is(err, syscall.ECONNREFUSED) {
 			inDoubt = true
 		}
+		pause := time.Duration(rand.Int63n(int64(backoff)))
+		// Quick retries would multiply the load.
+		var busy overloaded
+		if errors.As(err, &busy) {
+			pause = time.Duration(float64(busy.retryAfter<<overloads) * (1 + rand.Float64()/2))
+			overloads++
+		}
 		select {
 		case <-ctx.Done():
 			return 0, fmt.Errorf("%w; last attempt: %v", ErrUnknown, err)
-		case <-time.After(time.Duration(rand.Int63n(int64(backoff)))):
+		case <-time.After(pause):
 		}
 		if backoff < time.Second {
 			backoff *= 2
@@ -151,6 +167,9 @@ func (c Client) attempt(ctx context.Context, method, target, body, key string) (
 	switch status := response.StatusCode; {
 	case status == 200:
 		return strconv.ParseInt(text, 10, 64)
+	case status == 503 && response.Header.Get("Quorate-Overloaded") != "":
+		seconds, _ := strconv.Atoi(response.Header.Get("Retry-After"))
+		return 0, overloaded{fmt.Errorf("%s returned 503: %s", target, text), time.Duration(seconds) * time.Second}
 	case status == 503 && code != "":
 		return 0, fmt.Errorf("%w: %s returned 503: %s", errNotApplied, target, text)
 	case status >= 500 || status == 408 || status == 429:

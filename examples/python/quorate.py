@@ -87,9 +87,11 @@ class Quorate:
         target = f"{path}?{urlencode(query, doseq=True)}" if query else path
         deadline = time.monotonic() + self._timeout
         backoff = 0.02
+        overloads = 0
         in_doubt = False
         while True:
             connection = self._connections[0]
+            pause = random.uniform(0, backoff)
             try:
                 connection.request(method, target, str(amount), {**self._headers, **(headers or {})})
                 response = connection.getresponse()
@@ -109,12 +111,16 @@ class Quorate:
                         raise Unknown(f"{method} {path} may have been applied, and its retry got {failure}")
                     raise Rejected(response.status, code, body, in_doubt)
                 in_doubt |= code is None or response.status == 520
+                # Quick retries would multiply the load.
+                if response.getheader("Quorate-Overloaded"):
+                    pause = int(response.getheader("Retry-After")) * 2**overloads * random.uniform(1, 1.5)
+                    overloads += 1
             connection.close()
             self._connections.append(self._connections.pop(0))
-            if time.monotonic() >= deadline:
+            if time.monotonic() + pause >= deadline:
                 node = f"{connection.host}:{connection.port}"
                 raise Unknown(f"{method} {path} timed out; last attempt, at {node}: {failure}")
-            time.sleep(random.uniform(0, backoff))
+            time.sleep(pause)
             backoff = min(2 * backoff, 1)
 
 

@@ -64,10 +64,14 @@ async function linesOf(responses: readonly Promise<Response>[]): Promise<Respons
     async start(controller) {
       const send = async (pending: Promise<Response>, index: number) => {
         const response = await pending;
-        const [outcome, code] = ['Counter-Outcome', 'Quorate-Error'].map((name) =>
-          response.headers.get(name),
-        );
-        const line = { index, status: response.status, outcome, headers: { 'Quorate-Error': code } };
+        const names = ['Quorate-Error', 'Quorate-Overloaded', 'Retry-After'];
+        const headers = Object.fromEntries(names.map((name) => [name, response.headers.get(name)]));
+        const line = {
+          index,
+          status: response.status,
+          outcome: response.headers.get('Counter-Outcome'),
+          headers,
+        };
         controller.enqueue(Buffer.from(`${JSON.stringify({ ...line, body: await response.json() })}\n`));
       };
       await Promise.all(responses.map(send));
@@ -82,6 +86,20 @@ export const counted: Responder = () =>
 
 export const rejected: Responder = () =>
   Response.json({ detail: 'no majority' }, { status: 503, headers: { 'Counter-Outcome': 'not-counted' } });
+
+export const overloaded: Responder = ({ key }) =>
+  Response.json(
+    { detail: 'this node is overloaded' },
+    {
+      status: 503,
+      headers: {
+        'Counter-Outcome': key === '' ? 'not-counted' : 'unknown',
+        'Quorate-Error': 'unavailable',
+        'Quorate-Overloaded': 'true',
+        'Retry-After': '1',
+      },
+    },
+  );
 
 /** An error response from a node. */
 export const problem =

@@ -7,6 +7,7 @@ import { Write } from '../../client/src/write.ts';
 import {
   counted,
   failed,
+  overloaded,
   problem,
   type Responder,
   rejected,
@@ -376,3 +377,64 @@ test.serial(
     t.true((await pathsOfTwo()).includes('/counters/batch'));
   },
 );
+
+const CALLS = 200;
+const burst = (call: (name: string) => Promise<unknown>) =>
+  later(Promise.allSettled(Array.from({ length: CALLS }, (_, at) => call(`counter-${at}`))));
+const endings = (results: PromiseSettledResult<unknown>[]) => [
+  ...new Set(results.map((result) => (result.status === 'rejected' ? result.reason.name : 'ok'))),
+];
+
+for (const [kind, call, error] of [
+  ['writes', (quorate, name) => quorate.add(name, 1), 'NotCounted'],
+  ['writes without a key', (quorate, name) => quorate.add(name, 1, { key: null }), 'NotCounted'],
+  ["writes with the caller's key", (quorate, name) => quorate.add(name, 1, { key: 'own' }), 'Unknown'],
+  ['reads', (quorate, name) => quorate.get(name), 'QuorateError'],
+] as const satisfies [string, (quorate: Quorate, name: string) => unknown, string][])
+  test.serial(`retries of ${kind} add at most a tenth while all nodes are overloaded`, async (t) => {
+    const responses = { now: overloaded };
+    const { quorate, sent } = scripted((one) => responses.now(one), { timeout: 3_000 });
+    t.deepEqual(endings(await burst((name) => call(quorate, name))), [error]);
+    t.true(sent.length <= 1.1 * CALLS, `${sent.length} attempts`);
+    responses.now = counted;
+    const from = now;
+    t.deepEqual(endings(await burst((name) => call(quorate, name))), ['ok']);
+    t.is(now, from);
+  });
+
+test.serial('calls move from an overloaded node to the others before its Retry-After', async (t) => {
+  const { quorate, sent } = scripted((one) => (hostOf(one) === 'a' ? overloaded : counted)(one));
+  const from = now;
+  t.deepEqual(endings(await burst((name) => quorate.add(name, 1))), ['ok']);
+  t.true(now - from < 1_000, `${now - from} ms`);
+  sent.length = 0;
+  await burst((name) => quorate.add(name, 1));
+  t.false(sent.map(hostOf).includes('a'));
+});
+
+test.serial('calls that were shed succeed once a brief overload is over', async (t) => {
+  const until = now + 300;
+  const { quorate } = scripted((one) => (now < until ? overloaded : counted)(one));
+  t.deepEqual(endings(await burst((name) => quorate.add(name, 1))), ['ok']);
+});
+
+test.serial('an overloaded node is preferred to one that has failed, and gets its Retry-After', async (t) => {
+  const times: number[] = [];
+  const { quorate, sent } = scripted(
+    (one) => {
+      if (hostOf(one) === 'a') return failed('ECONNREFUSED')(one);
+      times.push(now);
+      return overloaded(one);
+    },
+    { nodes: ['http://a', 'http://b'], timeout: 1_900 },
+  );
+  await t.throwsAsync(later(quorate.add('seats', 1)), { instanceOf: NotCounted });
+  t.true(sent.filter((one) => hostOf(one) === 'a').length <= 1);
+  t.true(times.length === 2 && (times[1] as number) - (times[0] as number) >= 1_000, `${times}`);
+});
+
+test.serial('an overloaded reply does not settle an earlier attempt that was lost', async (t) => {
+  const responses = [failed('ECONNRESET')];
+  const { quorate } = scripted((one) => (responses.shift() ?? overloaded)(one), { timeout: 500 });
+  await t.throwsAsync(later(quorate.add('seats', 1)), { instanceOf: Unknown });
+});

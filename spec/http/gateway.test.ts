@@ -383,6 +383,21 @@ test("a node's own fault gets 503, even with unavailable=allow", async (t) => {
   }
 });
 
+test('a 503 says whether the node is overloaded', async (t) => {
+  for (const [failure, header] of [
+    [OVERLOADED, 'true'],
+    [unavailable(NO_TIME), undefined],
+  ] as const) {
+    const { port } = await serve(t, { intercept: responding(() => failure) });
+    const headers = { 'retry-after': '1', 'quorate-overloaded': header };
+    t.like(await ask(port, 'POST', '/counter/a', { body: '1' }), { status: 503, headers });
+    t.like(await ask(port, 'GET', '/counter/a/consistent_value'), { status: 503, headers });
+    const body = JSON.stringify({ requests: [{ method: 'POST', path: '/counter/a', body: '1' }] });
+    const batch = await ask(port, 'POST', '/counters/batch', { body });
+    t.is(JSON.parse(batch.text).headers['Quorate-Overloaded'], header);
+  }
+});
+
 test('a member that is cut off responds without waiting, and honors unavailable=allow', async (t) => {
   const cluster = TestCluster.led();
   cluster.isolate('c');

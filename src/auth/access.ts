@@ -2,7 +2,7 @@
 
 import { isWrite, withExistingKey } from '../api/creations.ts';
 import type { Execute, Request, Result, Unavailable } from '../api/execute.ts';
-import { unavailable } from '../api/reasons.ts';
+import { overloaded, unavailable } from '../api/reasons.ts';
 import type { Api, NodeService, Watcher } from '../api/service.ts';
 import { compareNames } from '../counter/name-order.ts';
 import { MAX_CONCURRENT_LISTS, MAX_WATCHERS, RANKS, sharesOf, UNRESERVED_KEYS } from '../limits.ts';
@@ -86,7 +86,7 @@ export class Client implements Holder {
   /** Takes `count` units of `pool`, or returns the rejection. */
   take(pool: Pool, count = 1): Unavailable | null {
     const refusal = pool.acquire(this, count);
-    return refusal && unavailable(refusal.reason);
+    return refusal && (pool === this.#pools.requests ? overloaded : unavailable)(refusal.reason);
   }
 
   /** Wraps `execute` in this token's allowances, so that its clients cannot exhaust the node. */

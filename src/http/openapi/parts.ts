@@ -103,6 +103,12 @@ const HEADERS = {
     const: 'false',
   }),
   'Retry-After': header('Seconds to wait before retrying.', { type: 'integer', minimum: 1 }),
+  'Quorate-Overloaded': header(
+    'The node is up but overloaded, so wait for `Retry-After`, and limit retries.',
+    {
+      const: 'true',
+    },
+  ),
   'X-Should-Retry': header('Tells SDKs not to retry, because a wait of up to a minute would not help.', {
     const: 'false',
   }),
@@ -193,7 +199,11 @@ export function errorResponse(
   const { json } = problem(code, detail);
   return {
     description,
-    headers: headersOf([ERROR_HEADER, ...headers]),
+    headers: headersOf([
+      ERROR_HEADER,
+      ...headers,
+      ...(code === 'unavailable' ? ['Quorate-Overloaded?' as const] : []),
+    ]),
     content: {
       'application/problem+json': { schema: schema('Problem'), example: { ...json, ...fields } },
     },

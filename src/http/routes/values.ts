@@ -155,13 +155,14 @@ function valueResponse(
 }
 
 export function unavailableResponse(
-  { reason, isIsolated, isDiskFull, policyError }: Unavailable,
+  { reason, isIsolated, isOverloaded, isDiskFull, policyError }: Unavailable,
   headers: Headers,
 ): HttpResponse {
   if (policyError === 'forbidden') return rejection('not-allowed', reason).response;
   if (policyError === 'policy-conflict') return problem(policyError, reason);
   const response = problem(policyError ?? (isDiskFull ? 'disk-full' : 'unavailable'), reason, {
     'Retry-After': RETRY_AFTER,
+    ...(isOverloaded && { 'Quorate-Overloaded': 'true' }),
     ...headers,
   });
   return isIsolated ? { ...response, closes: true } : response;

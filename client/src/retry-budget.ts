@@ -1,0 +1,31 @@
+import { RETRIES_PER_REPLY, RETRIES_PER_SECOND, RETRY_BUDGET } from './limits.ts';
+
+/** Limits the retries of requests that were shed, so that they don't multiply an overload. It is a token bucket, as in gRFC A6. */
+export class RetryBudget {
+  #tokens = RETRY_BUDGET;
+  #refilledAt = performance.now();
+
+  /** Whether one retry may be sent now. */
+  take(): boolean {
+    const now = performance.now();
+    this.#add(((now - this.#refilledAt) / 1_000) * RETRIES_PER_SECOND);
+    this.#refilledAt = now;
+    if (this.#tokens < 1) return false;
+    this.#tokens -= 1;
+    return true;
+  }
+
+  /** A retry that isn't shed is free, so that all calls can leave one overloaded node. */
+  refund(): void {
+    this.#add(1);
+  }
+
+  /** Call this for each request that a node has served. */
+  served(): void {
+    this.#add(RETRIES_PER_REPLY);
+  }
+
+  #add(tokens: number): void {
+    this.#tokens = Math.min(RETRY_BUDGET, this.#tokens + tokens);
+  }
+}
