@@ -11,7 +11,7 @@ const EXTENDED = [
   'spec/bench/*.test.ts',
   'spec/billing/*.test.ts',
   'spec/challenge/artifact.test.ts',
-  'spec/cli/{counters,credits,export,failover,import,members,quotas,tokens,top}.test.ts',
+  'spec/cli/{counters,credits,export,failover,import,leader,members,quotas,tokens,top}.test.ts',
   'spec/client/{adapters,checker,cluster,package,plans,runtimes}.test.ts',
   'spec/cluster/!(configuration|many).test.ts',
   'spec/codec/messages.test.ts',

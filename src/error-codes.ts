@@ -124,7 +124,7 @@ export const ERRORS = {
       'The node list conflicts with the current configuration, or with the state of a listed node. Nothing was ' +
       'changed.',
     'change-in-progress':
-      'An earlier membership change has not finished yet. Nothing was changed. Retry later.',
+      'An earlier change of the membership or the leader has not finished yet. Nothing was changed. Retry later.',
   }),
   ...withStatus(413, {
     'body-too-large': 'The request body exceeds the size limit. Nothing was changed.',

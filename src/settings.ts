@@ -1,7 +1,7 @@
 import { Argument, InvalidArgumentError, Option } from 'commander';
 import { canonicalHost, DEFAULT_PORT, parseNode } from './cluster/addresses.ts';
 import type { Address } from './cluster/configuration.ts';
-import { DEFAULT_MAX_ENTRIES, MAX_RETENTION_MS, MIN_RETENTION_MS } from './limits.ts';
+import { DEFAULT_MAX_ENTRIES, MAX_PRIORITY, MAX_RETENTION_MS, MIN_RETENTION_MS } from './limits.ts';
 import { LOG_LEVELS, type LogLevel } from './observe/levels.ts';
 
 /** The settings of one node. A flag overrides its environment variable, which overrides the default. */
@@ -28,6 +28,8 @@ export interface Settings {
   readonly removedData: 'keep' | 'archive';
   readonly durability: 'disk' | 'process';
   readonly minority: 'accept' | 'reject';
+  /** The healthy node with the highest priority leads. */
+  readonly priority: number;
   /** Milliseconds. By default, both follow the distances between the nodes. */
   readonly commitTimeout?: number;
   readonly readTimeout?: number;
@@ -128,6 +130,12 @@ export const settingOptions = (data?: string): readonly Option[] => [
   )
     .choices(['accept', 'reject'])
     .default('accept'),
+  setting(
+    '--priority <number>',
+    `from 0 to ${MAX_PRIORITY}; the healthy node with the highest priority leads`,
+  )
+    .default(0)
+    .argParser(parseCount(MAX_PRIORITY, 0)),
   setting(
     '--commit-timeout <duration>',
     'how long a write waits for a majority (default: 1s, or longer between distant nodes)',
@@ -282,10 +290,10 @@ export function parsePath(what: string) {
 }
 
 /** Returns a parser for integers from 1 to `max`. */
-export function parseCount(max: number) {
+export function parseCount(max: number, min = 1) {
   return (text: string): number => {
     const count = Number(text);
-    if (/^\d{1,16}$/.test(text) && count >= 1 && count <= max) return count;
-    throw new InvalidArgumentError(`Expected a number from 1 to ${max}.`);
+    if (/^\d{1,16}$/.test(text) && count >= min && count <= max) return count;
+    throw new InvalidArgumentError(`Expected a number from ${min} to ${max}.`);
   };
 }

@@ -168,7 +168,7 @@ test('a watch sends the current value and then each change', async (t) => {
     `id: ${last}\ndata: 7\n\n`,
     'an unchanged value is not resent',
   );
-  service.announceStop();
+  await service.announceStop();
   await once(response, 'end');
 });
 

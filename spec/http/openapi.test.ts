@@ -364,6 +364,13 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
       service: { configure: async () => ({ type, reason: 'as it is' }) },
     })),
   ],
+  'PUT /leader': [
+    { body: '{}' },
+    { service: { moveLeader: async () => UNAVAILABLE } },
+    ...(['conflict', 'undecided'] as const).map((type) => ({
+      service: { moveLeader: async () => ({ type, reason: 'as it is' }) },
+    })),
+  ],
   'GET /config': [
     {
       service: {
@@ -392,10 +399,17 @@ const fail = () => {
   throw new Error('a bug');
 };
 const BROKEN = Object.fromEntries(
-  ['intercept', 'watch', 'list', 'configure', 'configuration', 'readiness', 'stats'].map((name) => [
-    name,
-    fail,
-  ]),
+  [
+    'intercept',
+    'watch',
+    'list',
+    'configure',
+    'configuration',
+    'leader',
+    'moveLeader',
+    'readiness',
+    'stats',
+  ].map((name) => [name, fail]),
 );
 
 const authenticator = new Authenticator(tokensOf(ALL));

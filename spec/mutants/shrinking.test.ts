@@ -8,10 +8,11 @@ import { transcribe } from '../simulation/simulation.ts';
 import { SIMULATION_NAMES, SIMULATIONS, type SimulationName } from '../simulation/table.ts';
 
 /** Many seeds catch these mutants, so they need no pinned ones, but a run without any steps doesn't. */
-const MUTANTS: Record<SimulationName, string> = {
+const MUTANTS: Record<Exclude<SimulationName, 'placement'>, string> = {
   basic: 'batch numbers are reused after a restart',
   changes: 'the records of a node that is gone are kept',
   exports: 'batch numbers are reused after a restart',
+  handovers: 'batch numbers are reused after a restart',
   time: 'cluster time follows the local wall clock',
   partial: 'reads wait for slow nodes',
   lifecycle: 'a purge does not raise the purge point',
@@ -32,7 +33,8 @@ function sim(mutant: string, directory: string, options: readonly string[]) {
   });
 }
 
-for (const name of SIMULATION_NAMES) {
+// A run of --placement has no steps to remove.
+for (const name of SIMULATION_NAMES.filter((one) => one !== 'placement')) {
   test.serial(`--${name}: a failure shrinks to a few steps, which fail only with the bug`, (t) => {
     const directory = mkdtempSync(join(tmpdir(), 'quorate-shrinking-'));
     t.teardown(() => rmSync(directory, { recursive: true }));

@@ -6,6 +6,7 @@ import { MEMBERS_MUTANTS } from './of-members.ts';
 import { OPERATIONS_MUTANTS } from './of-operations.ts';
 import { PARTIAL_MUTANTS, SCRIPTED_PARTIAL_MUTANTS } from './of-partial-failures.ts';
 import { PAXOS_MUTANTS } from './of-paxos.ts';
+import { PLACEMENT_MUTANTS } from './of-placement.ts';
 import { POLICIES_MUTANTS, SCRIPTED_POLICIES_MUTANTS } from './of-policies.ts';
 import { RECOVERY_MUTANTS, SCRIPTED_RECOVERY_MUTANTS } from './of-recovery.ts';
 import { RESIZES_MUTANTS } from './of-resizes.ts';
@@ -30,6 +31,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...POLICIES_MUTANTS,
   ...ACCOUNTS_MUTANTS,
   ...PARTIAL_MUTANTS,
+  ...PLACEMENT_MUTANTS,
 ];
 
 export const SCRIPTED_MUTANTS: readonly TestedMutant[] = [

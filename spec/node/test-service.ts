@@ -93,6 +93,13 @@ export class TestService extends Service<ServedNode> {
     return results[0] as Result<R['type']>;
   }
 
+  override moveLeader(node: string | null) {
+    const result = super.moveLeader(node);
+    this.cluster.quiet();
+    this.cluster.tick(1);
+    return result;
+  }
+
   protected override perform(request: Call['request'], respond: Call['respond']): void {
     const proceed = (done = respond) => {
       this.#inFlight += 1;

@@ -46,6 +46,7 @@ export interface HostOptions extends Settings {
   ) => void;
   /** The mesh of the current process, if links are simulated in that much detail. */
   readonly mesh?: () => Mesh;
+  readonly priorityOf?: () => number;
   readonly sendClock: (host: Host, to: NodeId, message: ClockMessage) => void;
   /** Called when the process exits, with the client operations that were in flight. */
   readonly ended: (operations: Iterable<Operation>) => void;
@@ -168,6 +169,7 @@ export class Host {
       store: tracing?.store(store) ?? store,
       transport: tracing?.transport(transport) ?? transport,
       network: this.#options.mesh?.(),
+      priority: this.#options.priorityOf?.(),
       tracing,
       random: this.#rngs.core.next,
       clock:

@@ -81,6 +81,18 @@ export function drawExportingPlan(seed: number): Plan {
   return seed % 3 === 0 ? { ...plan, ...drawChanges(rng(seed, 'changes')) } : plan;
 }
 
+/** A run in which operators also move the leadership, and stop nodes gracefully. */
+export function drawHandovers(seed: number): Plan {
+  const plan = seed % 3 === 0 ? drawChangingPlan(seed) : drawPlan(seed);
+  const [random, steps] = [rng(seed, 'handovers'), [...plan.steps]];
+  for (let at = random.between(0, 500); at < FAULT_PHASE_MS; at += random.between(0, 600)) {
+    const [node, to] = [random.pick(plan.nodes), random.pick(plan.nodes)];
+    if (random.chance(0.8)) steps.push({ kind: 'move leader', at, node, to: random.chance(0.8) ? to : null });
+    else steps.push({ kind: 'restart', at, node, for: random.between(10, 400) });
+  }
+  return { ...plan, steps: steps.sort((a, b) => a.at - b.at) };
+}
+
 function planOf(seed: number, random: SeededRandom, profile: (random: SeededRandom) => Drawn): Plan {
   const drawn = profile(random);
   return {

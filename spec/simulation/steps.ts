@@ -32,6 +32,7 @@ type Operate =
   | { readonly kind: 'configure'; readonly node: NodeId }
   | { readonly kind: 'jump'; readonly node: NodeId; readonly ticks: number }
   | { readonly kind: 'wipe'; readonly node: NodeId }
+  | { readonly kind: 'move leader'; readonly node: NodeId; readonly to: NodeId | null }
   /** An operator asks `node` to change the membership. `forgets` also forgets removed nodes that are down. */
   | {
       readonly kind: 'change';
@@ -43,6 +44,8 @@ type Operate =
 /** A fault ends after `for` milliseconds, or when all faults stop. */
 type Fault = { readonly for: number } & (
   | { readonly kind: 'crash'; readonly nodes: readonly NodeId[] }
+  /** The node hands over the leadership and keeps running, until it restarts at the end. */
+  | { readonly kind: 'restart'; readonly node: NodeId }
   | { readonly kind: 'pause'; readonly node: NodeId }
   | { readonly kind: 'slow process'; readonly node: NodeId; readonly takes: number }
   | { readonly kind: 'clock'; readonly node: NodeId; readonly rate: number }
@@ -96,6 +99,11 @@ export function perform(step: Step, cluster: Cluster, world: World): void {
     case 'change':
       cluster.change(step.node, step.voters, step.forgets);
       break;
+    case 'move leader': {
+      const host = cluster.host(step.node);
+      host.run(host.proc, ({ core }) => core.moveLeader(step.to, (result) => world.history.count(result)));
+      break;
+    }
     case 'wipe':
       cluster.wipe(step.node);
       cluster.host(step.node).start();
@@ -154,6 +162,16 @@ function begin(
       return () => {
         for (const node of step.nodes) cluster.host(node).start();
       };
+    case 'restart': {
+      const host = cluster.host(step.node);
+      const { proc } = host;
+      host.run(proc, ({ core }) => core.retire(() => {}));
+      return () => {
+        if (host.proc !== proc) return;
+        host.crash();
+        host.start();
+      };
+    }
     case 'cut':
       for (const [from, to] of step.ways) network.cut(from, to, true);
       return () => {

@@ -132,16 +132,22 @@ type NodeMessage = TermMessage | CatchUpMessage | PageMessage;
 
 /** The fields of each message, other than its type. */
 export const nodeMessages: Table<NodeMessage> = {
-  heartbeat: fc
-    .record({
+  heartbeat: fc.record(
+    {
       epoch: natural,
       commitPoint,
       highest: nullable(ballot),
       leader: nullable(termBallot),
       isCandidate: fc.boolean(),
       position: natural,
-    })
-    .chain((fields) => fc.constantFrom(fields, { ...fields, isDiskFull: true as const })),
+      isDiskFull: fc.constant(true as const),
+      priority: fc.integer({ min: 1, max: 100 }),
+      remoteness: fc.integer({ min: 1 }),
+      isPinned: fc.constant(true as const),
+      nominee: fc.tuple(ballot, fc.boolean()).map(([{ node }, isPinned]) => ({ node, isPinned })),
+    },
+    { requiredKeys: ['epoch', 'commitPoint', 'highest', 'leader', 'isCandidate', 'position'] },
+  ),
   advance: fc
     .tuple(ranges, fc.record({ ballot: termBallot, votes, entries }))
     .map(([slots, rest]) => ({ ...slots, ...rest })),

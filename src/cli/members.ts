@@ -100,6 +100,22 @@ export function forgetMembers(names: readonly string[], options: MembersFlags): 
   });
 }
 
+/** Moves the leadership to `address` and pins it there, or with null, unpins it. Both are safe to repeat on the next node. */
+export function moveLeader(address: Address | null, nodes: Targets): Promise<void> {
+  return failOver(nodes, async (node) => {
+    const response = await requestNode(node, '/leader', { method: 'PUT', json: { node: address } });
+    if (response.code === 'outcome-unknown') throw new CommandFailure(reasonIn(response), 'unknown');
+    if (response.status === 404)
+      throw new Error(`${node} runs a version before 1.2, which cannot move the leadership`);
+    expectOk(node, response);
+    console.log(
+      address === null
+        ? 'Priorities and distances now choose the leader.'
+        : `${address} is the leader, until it stops or you run: quorate move-leader --auto`,
+    );
+  });
+}
+
 function expectMember({ actors, leavers }: MembersResponse, address: Address): void {
   if ([...actors, ...leavers.map((leaver) => leaver.address)].includes(address)) return;
   if (actors.length === 0)

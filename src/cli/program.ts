@@ -25,7 +25,7 @@ import type { ClusterOptions } from './local-cluster.ts';
 import type { MembersFlags } from './members.ts';
 import { runNode } from './run.ts';
 import type { StatusOptions } from './status.ts';
-import { DEFAULT_TARGETS, parseNodeOption } from './targets.ts';
+import { DEFAULT_TARGETS, parseNodeOption, type Targets } from './targets.ts';
 import type { TokenGrant } from './tokens.ts';
 
 /** An action that imports a module and calls its function `name` with the command's arguments and options. */
@@ -403,6 +403,20 @@ const CLIENTS_HELP = `
 Block client traffic until the restore has finished. A retry that arrives before its idempotency key counts again. A
 counter that a client creates first is skipped, and --overwrite discards what the client wrote.`;
 
+function addLeaderCommand(program: Command): void {
+  withNodeOptions(program.command('move-leader'))
+    .description('Move the leadership to a node, where it stays until that node stops or fails.')
+    .argument('[address]', 'address of the new leader', parseAddress)
+    .option('--auto', 'let priorities and distances choose the leader again')
+    .action(
+      async (address: Address | undefined, options: { node: Targets; auto?: true }, command: Command) => {
+        if ((address === undefined) !== (options.auto === true))
+          command.error('error: specify either an address or --auto');
+        await (await import('./members.ts')).moveLeader(address ?? null, options.node);
+      },
+    );
+}
+
 function addMemberCommands(program: Command): void {
   const members = withNodeOptions(program.command('members'))
     .helpCommand(true)
@@ -597,6 +611,7 @@ addPlanCommands(program);
 addCreditCommands(program);
 addInspectionCommands(program);
 addMemberCommands(program);
+addLeaderCommand(program);
 addUsageCommand(program);
 addBackupCommands(program);
 addCertsCommand(program);

@@ -114,6 +114,7 @@ export const token = process.env.QUORATE_TOKEN?.trim() || undefined;
 const AUTHORIZATION = token === undefined ? {} : { Authorization: `Bearer ${token}` };
 
 interface NodeRequest {
+  readonly method?: 'PUT';
   readonly json?: unknown;
   readonly accept?: string;
   /** Gives up on the node, which is reported as a timeout. */
@@ -121,17 +122,18 @@ interface NodeRequest {
 }
 
 /**
- * Sends a GET, or a POST if `json` is given. Rejects with a NoResponseError, or if the node's certificate is not
+ * Sends a GET by default, or a POST if `json` is given. Rejects with a NoResponseError, or if the node's certificate is not
  * trusted.
  */
 export async function requestNode(
   node: Target,
   path: string,
-  { json, accept = 'text/plain', signal }: NodeRequest = {},
+  { method, json, accept = 'text/plain', signal }: NodeRequest = {},
 ): Promise<NodeResponse> {
   const { url, agent } = routeTo(urlOf(node, path));
   try {
     const response = await httpRequest(url, {
+      method,
       signal,
       agent,
       json,

@@ -40,6 +40,20 @@ export interface Heartbeat {
   readonly isDiskFull?: true;
   /** The position of the sender's store. Peers remember it to detect an old copy of that store. */
   readonly position: number;
+  /** The sender's --priority, unless it is 0. This and the following fields need cluster version 1.2. */
+  readonly priority?: number;
+  /** The upper bound of its `NetworkHealth.remoteness`, unless it is 0. */
+  readonly remoteness?: number;
+  /** Set if the sender leads because an operator has chosen it. */
+  readonly isPinned?: true;
+  /** The node that is to take over from `leader`, and from no later one. */
+  readonly nominee?: Nominee;
+}
+
+export interface Nominee {
+  readonly node: NodeId;
+  /** Whether it is an operator's choice. */
+  readonly isPinned: boolean;
 }
 
 /** The leader's commit point has moved over a range of slots (docs/internals/protocol.md, "Commit points"). */

@@ -19,32 +19,57 @@ import {
   encodeVoteId,
 } from './protocol.ts';
 
-const [IS_CANDIDATE, IS_DISK_FULL] = [1, 2];
-
-function heartbeatFlags(flags: number) {
-  const isCandidate = (flags & IS_CANDIDATE) !== 0;
-  return flags & IS_DISK_FULL ? { isCandidate, isDiskFull: true as const } : { isCandidate };
-}
+const [IS_CANDIDATE, IS_DISK_FULL, HAS_PRIORITY, HAS_REMOTENESS, IS_PINNED, HAS_NOMINEE] = [
+  1, 2, 4, 8, 16, 32,
+];
 
 export const termCodecs: Codecs<TermMessage> = {
   heartbeat: {
-    encode(to, { epoch, commitPoint, highest, leader, isCandidate, isDiskFull, position }, nodes) {
-      to.natural(epoch);
-      encodeOptionalId(to, commitPoint, nodes);
-      encodeOptionalBallot(to, highest, nodes);
-      encodeOptionalBallot(to, leader, nodes);
-      to.natural((isCandidate ? IS_CANDIDATE : 0) + (isDiskFull ? IS_DISK_FULL : 0));
-      to.natural(position);
+    encode(to, heartbeat, nodes) {
+      const { priority, remoteness, nominee } = heartbeat;
+      to.natural(heartbeat.epoch);
+      encodeOptionalId(to, heartbeat.commitPoint, nodes);
+      encodeOptionalBallot(to, heartbeat.highest, nodes);
+      encodeOptionalBallot(to, heartbeat.leader, nodes);
+      to.natural(
+        (heartbeat.isCandidate ? IS_CANDIDATE : 0) +
+          (heartbeat.isDiskFull ? IS_DISK_FULL : 0) +
+          (priority ? HAS_PRIORITY : 0) +
+          (remoteness ? HAS_REMOTENESS : 0) +
+          (heartbeat.isPinned ? IS_PINNED : 0) +
+          (nominee ? HAS_NOMINEE : 0),
+      );
+      to.natural(heartbeat.position);
+      if (priority) to.natural(priority);
+      if (remoteness) to.natural(remoteness);
+      if (nominee === undefined) return;
+      nodes.encode(to, nominee.node);
+      to.natural(Number(nominee.isPinned));
     },
-    decode: (from, nodes) => ({
-      type: 'heartbeat',
-      epoch: from.natural('epoch'),
-      commitPoint: decodeCommitPoint(from, nodes),
-      highest: decodeOptionalBallot(from, nodes, 'highest ballot'),
-      leader: from.optional('leader', () => decodeTermBallot(from, nodes, 'leader')),
-      ...heartbeatFlags(from.choice(2 * IS_DISK_FULL, 'heartbeat flags')),
-      position: from.natural('store position'),
-    }),
+    decode(from, nodes) {
+      const epoch = from.natural('epoch');
+      const commitPoint = decodeCommitPoint(from, nodes);
+      const highest = decodeOptionalBallot(from, nodes, 'highest ballot');
+      const leader = from.optional('leader', () => decodeTermBallot(from, nodes, 'leader'));
+      const flags = from.choice(2 * HAS_NOMINEE, 'heartbeat flags');
+      const has = (flag: number) => (flags & flag) !== 0;
+      return {
+        type: 'heartbeat',
+        epoch,
+        commitPoint,
+        highest,
+        leader,
+        isCandidate: has(IS_CANDIDATE),
+        ...(has(IS_DISK_FULL) && { isDiskFull: true }),
+        position: from.natural('store position'),
+        ...(has(HAS_PRIORITY) && { priority: from.natural('priority') }),
+        ...(has(HAS_REMOTENESS) && { remoteness: from.natural('remoteness') }),
+        ...(has(IS_PINNED) && { isPinned: true }),
+        ...(has(HAS_NOMINEE) && {
+          nominee: { node: nodes.decode(from, 'nominee'), isPinned: from.choice(2, 'isPinned') === 1 },
+        }),
+      };
+    },
   },
   advance: {
     encode(to, advance, nodes) {

@@ -8,7 +8,8 @@ import { PeerAuthError } from './challenge-response.ts';
 export interface HttpRequest {
   /** From `Security.agent`, which adds TLS and authentication. Node's global agent could go through a proxy. */
   readonly agent: Agent;
-  /** The body of a POST. Without it, the request is a GET. */
+  /** The default is POST with a body, and GET without one. */
+  readonly method?: Method | undefined;
   readonly json?: unknown;
   readonly headers: Readonly<Record<string, string | undefined>>;
   /** Milliseconds to establish the connection, and for the whole request. */
@@ -40,7 +41,8 @@ export async function httpRequest(url: string, options: HttpRequest): Promise<Re
   const tooLong = new AbortController();
   try {
     const response = await got(url, {
-      ...(json === undefined ? {} : { method: 'POST', json }),
+      method: options.method ?? (json === undefined ? 'GET' : 'POST'),
+      ...(json === undefined ? {} : { json }),
       agent: { http: agent },
       headers,
       timeout,

@@ -319,6 +319,7 @@ export class ClusterNode {
       isAdmitted: () => this.admissionWarnings === '',
       commitTimeout: settings.commitTimeout && ticks(settings.commitTimeout),
       readTimeout: settings.readTimeout && ticks(settings.readTimeout),
+      priority: settings.priority,
       maxEntries: settings.maxKeys,
       maxRequests: MEMORY.requests,
       isDiskFull: this.#options.isDiskFull,

@@ -38,6 +38,7 @@ import { Closing } from '../sync/closing.ts';
 import { Election, type Freshness } from '../sync/election.ts';
 import { Follower } from '../sync/follower.ts';
 import { Horizon } from '../sync/horizon.ts';
+import type { MoveResult } from '../sync/placement.ts';
 import { Purge } from '../sync/purge.ts';
 import {
   type Opened,
@@ -69,6 +70,8 @@ export interface CoreOptions
   readonly maxEntries?: number;
   /** How many requests may wait, and how many counters may be in flight. The default is MAX_WAITING. */
   readonly maxRequests?: number;
+  /** The candidate with the highest priority leads. The default is 0. */
+  readonly priority?: number | undefined;
   /** Whether this node is down to its disk reserve. */
   readonly isDiskFull?: (() => boolean) | undefined;
   /** Tests lower this to make operations wait for evictions. The default is MAX_RECENT_ENTRIES_BYTES. */
@@ -327,6 +330,26 @@ export class Core implements LocalNode {
 
   get isLeader(): boolean {
     return this.#election.term !== null;
+  }
+
+  /** The leader that this node follows, and whether an operator has chosen it. */
+  get leader(): { readonly node: NodeId; readonly isPinned: boolean } | null {
+    const node = this.#engine.shared.leader?.node;
+    if (node === undefined) return null;
+    const { placement, heartbeats } = this.#election;
+    return { node, isPinned: this.isLeader ? placement.isPinned : heartbeats.get(node)?.isPinned === true };
+  }
+
+  /** See `Placement.move`. `done` is not called if the store fails. */
+  moveLeader(node: NodeId | null, done: (result: MoveResult) => void): void {
+    this.#election.placement.move(node, done);
+    this.#engine.schedule();
+  }
+
+  /** See `Placement.retire`. `done` is not called if the store fails. */
+  retire(done: () => void): void {
+    this.#election.placement.retire(done);
+    this.#engine.schedule();
   }
 
   get stats(): CoreStats {

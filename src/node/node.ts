@@ -73,7 +73,7 @@ export interface RunningNode {
   /** Resolves when the node has been removed from its cluster and is no longer needed. It must then be stopped. */
   readonly left: Promise<void>;
   /**
-   * Shuts down gracefully: stops accepting requests, completes those in flight, and closes the store. Rejects if the
+   * Shuts down gracefully: hands over the leadership, stops accepting requests, completes those in flight, and closes the store. Rejects if the
    * disk hangs.
    */
   stop(): Promise<void>;
@@ -154,7 +154,7 @@ export async function startNode(
       log('info', 'stopping');
       tokenFile?.close();
       policyFile?.close();
-      service.announceStop();
+      await service.announceStop();
       const cut = await servers.stop(SHUTDOWN_TIMEOUT_MS);
       await service.node.stop();
       for (const timer of timers) clearInterval(timer);

@@ -28,6 +28,7 @@ import {
 } from '../api/reasons.ts';
 import type {
   ClockStatus,
+  ConfigFailure,
   ConfigReport,
   ConfigRequest,
   ConfigResult,
@@ -61,6 +62,7 @@ import type { SnapshotReply } from '../sync/snapshots.ts';
 import { ClusterNode, type ClusterNodeOptions } from './cluster-node.ts';
 import type { Core } from './core.ts';
 import { HealthLog } from './health.ts';
+import { handOver, moveLeader } from './leadership.ts';
 import { Watches } from './watches.ts';
 
 const UNCONFIGURED =
@@ -325,6 +327,17 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     return this.node.report;
   }
 
+  leader(): ReturnType<NodeService['leader']> {
+    const leader = this.node.core?.leader;
+    return { node: leader ? this.node.addressOf(leader.node) : null, pinned: leader?.isPinned ?? false };
+  }
+
+  async moveLeader(node: Address | null): Promise<ConfigFailure | null> {
+    const { core } = this.node;
+    if (core?.hasMajority) return moveLeader(core, node);
+    return { type: 'unavailable', reason: this.readiness().reason };
+  }
+
   readiness(): Readiness {
     const { failure, readiness } = this.node;
     if (failure !== null) return { ready: false, reason: storeFailed(failure) };
@@ -413,11 +426,13 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     return this.node.admission.rejection?.reason ?? this.node.bootstrap.inactiveReason ?? UNCONFIGURED;
   }
 
-  /** Fails the readiness check, so that load balancers stop sending requests. */
-  announceStop(): void {
+  /** Fails the readiness check, so that load balancers stop sending requests, and hands over the leadership. */
+  async announceStop(): Promise<void> {
     this.#health = null;
     this.#watches.end();
     this.node.announceStop();
+    const { core, failure } = this.node;
+    if (core !== null && failure === null) await handOver(core);
   }
 }
 

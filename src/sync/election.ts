@@ -1,5 +1,5 @@
 import type { ClusterTime } from '../cluster/clocks.ts';
-import type { Heartbeat, TermMessage } from '../cluster/messages.ts';
+import type { Heartbeat, Nominee, TermMessage } from '../cluster/messages.ts';
 import type { Engine } from '../engine/engine.ts';
 import {
   COUNTERS_PER_PAGE,
@@ -27,6 +27,7 @@ import {
   voteId,
 } from '../paxos/ballot.ts';
 import { majority, majorityAlive } from '../paxos/environment.ts';
+import { type Candidate, Placement } from './placement.ts';
 import { Term } from './term.ts';
 
 /** Whether a node has learned what it missed while it was down or had no majority. */
@@ -36,6 +37,7 @@ interface ElectionOptions {
   readonly engine: Engine;
   readonly clock: Pick<ClusterTime, 'hasFailed'>;
   readonly isDiskFull?: (() => boolean) | undefined;
+  readonly priority?: number | undefined;
   /** The maximum number of records to examine per page. */
   readonly pageSize?: number | undefined;
 }
@@ -49,6 +51,7 @@ export class Election {
   term: Term | null = null;
   /** The latest heartbeat of each peer on its current link. */
   readonly heartbeats = new Map<NodeId, Heartbeat>();
+  readonly placement: Placement;
   readonly #options: ElectionOptions;
   readonly #engine: Engine;
   /** The last heartbeat that this node sent, and the tick in which it did. */
@@ -74,6 +77,7 @@ export class Election {
   constructor(options: ElectionOptions) {
     this.#options = options;
     this.#engine = options.engine;
+    this.placement = new Placement(options.engine, options.priority ?? 0, () => this.#candidates);
   }
 
   get freshness(): Freshness {
@@ -116,6 +120,7 @@ export class Election {
       if (message.epoch > environment.epoch) return;
       for (const ballot of [message.leader, message.highest]) if (ballot !== null) shared.see(ballot);
       this.#review();
+      if (message.epoch === environment.epoch) this.#acceptNomination(message.nominee, message.leader);
     } else if (message.type === 'durable') entries.reported(from, message.commitPoint);
     else if (message.type === 'prepareAll') this.#promise(from, message);
     else if (this.term === null || compareBallots(message.ballot, this.term.ballot) !== 0) return;
@@ -125,9 +130,20 @@ export class Election {
 
   turn(): void {
     this.#review();
+    this.#acceptNomination(this.placement.nominee, this.#engine.shared.leader);
     this.term?.turn();
     if (this.#hasNews) this.#broadcast();
     else this.#reportEntries();
+  }
+
+  /** A nomination that was made under another leader is out of date. */
+  #acceptNomination(nominee: Nominee | undefined, leader: Ballot | null): void {
+    const { environment, shared } = this.#engine;
+    if (nominee?.node !== environment.self || !this.#isCandidate) return;
+    if (compareBallots(leader, shared.leader) !== 0) return;
+    if (this.term === null) this.#beginTerm();
+    this.placement.isPinned = nominee.isPinned;
+    this.#review();
   }
 
   /** Reports to the leader that entries are on this node's disk. A busy counter has no space for new ones until a majority has. */
@@ -145,6 +161,7 @@ export class Election {
     this.#reviewFreshness();
     this.#judgeLeader();
     this.#planFence();
+    this.placement.tick();
     this.term?.tick();
     const { now, nodes } = this.#engine.environment;
     const interval = PROGRESS_HEARTBEAT_TICKS * scaleOf(nodes.length);
@@ -205,6 +222,7 @@ export class Election {
       isCandidate: this.#isCandidate,
       ...(this.#reportsFullDisk && { isDiskFull: true }),
       position: store.position(),
+      ...this.placement.standing,
     };
   }
 
@@ -217,6 +235,8 @@ export class Election {
     const { environment, shared } = this.#engine;
     const sent = this.#sent;
     if (sent?.epoch !== environment.epoch || sent.leader !== this.#trusted(shared.leader)) return true;
+    const { nominee, isPinned } = this.placement;
+    if (sent.nominee !== nominee || (sent.isPinned === true) !== isPinned) return true;
     if ((sent.isDiskFull === true) !== this.#reportsFullDisk) return true;
     if (sent.isCandidate !== this.#isCandidate || (sent.highest === null && shared.highest !== null))
       return true;
@@ -244,12 +264,21 @@ export class Election {
     return environment.isVoter && majorityAlive(environment);
   }
 
+  /** A stopping leader carries on while its successor takes over. Without one, it resigns. */
   get #isSound(): boolean {
+    if (this.placement.isRetiring && this.placement.nominee === undefined) return false;
     return this.#canLead && !this.#options.clock.hasFailed && !this.#engine.groupCommit.isSlow;
   }
 
   get #isCandidate(): boolean {
-    return this.#isSound && !this.#engine.environment.isDegraded;
+    return this.#isSound && !this.#engine.environment.isDegraded && !this.placement.isRetiring;
+  }
+
+  get #candidates(): Candidate[] {
+    const { environment, shared } = this.#engine;
+    const others = this.#voters.filter((voter) => this.#stands(voter));
+    const own = { ...this.placement.standing, commitPoint: shared.commitPoint };
+    return this.#isCandidate ? [[environment.self, own], ...others] : others;
   }
 
   /** A degraded node's heartbeat may be long out of date. */
@@ -263,7 +292,7 @@ export class Election {
 
   /** A degraded node's new term would reach its peers late, and depose the leader that they have elected by then. */
   get #shouldYield(): boolean {
-    return this.#engine.environment.isDegraded && this.#hasOtherCandidate;
+    return (this.#engine.environment.isDegraded || this.placement.isRetiring) && this.#hasOtherCandidate;
   }
 
   /** The heartbeats of the reachable voters that are in this node's epoch. */
@@ -288,9 +317,11 @@ export class Election {
         this.#beginTerm();
     }
     const leader = this.#liveLeader;
-    if (leader === shared.leader) return;
-    shared.leader = leader;
-    engine.livenessChanged();
+    if (leader !== shared.leader) {
+      shared.leader = leader;
+      engine.livenessChanged();
+    }
+    this.placement.review();
   }
 
   #reviewTerm(term: Term): void {
@@ -368,6 +399,7 @@ export class Election {
   #setTerm(term: Term | null): void {
     this.term?.end();
     this.term = term;
+    if (term === null) this.placement.isPinned = false;
     if (this.#engine.environment.now >= this.#fenceAt) this.#fenceAt = Infinity;
     this.#engine.shared.ownTerm = term;
     this.#engine.livenessChanged();

@@ -26,6 +26,8 @@ export interface Wire {
   maxBytes: number;
   bytesPerMs: number;
   latency: number;
+  /** Draws the milliseconds that one frame takes in addition, which may be negative. */
+  extra?: () => number;
 }
 
 export const INTACT: Wire = { maxBytes: Infinity, bytesPerMs: Infinity, latency: 0.5 };
@@ -72,13 +74,14 @@ class Socket implements Connection {
   }
 
   #carry(bytes: number, arrive: () => void): void {
-    const { maxBytes, bytesPerMs, latency } = this.#wire;
+    const { maxBytes, bytesPerMs, latency, extra } = this.#wire;
     const { agenda } = this.#machine.world;
     const { other } = this;
     const { host } = other.#machine;
     this.#isBlocked ||= bytes > maxBytes;
     if (this.#isBlocked) return;
-    this.#arrivesAt = Math.max(this.#arrivesAt + 1e-6, agenda.now + latency) + bytes / bytesPerMs;
+    this.#arrivesAt =
+      Math.max(this.#arrivesAt + 1e-6, agenda.now + latency + (extra?.() ?? 0)) + bytes / bytesPerMs;
     agenda.after(this.#arrivesAt - agenda.now, () =>
       host.run(host.proc, () => {
         other.ticksSinceRead = 0;
@@ -96,6 +99,9 @@ export class Machine {
   admit: PeerRegistry['admit'] = () => null;
   cpuTime = 0;
   receivedBytes = 0;
+  sentAccepts = 0;
+  /** It takes effect at the next start. */
+  priority = 0;
   readonly logged: string[] = [];
   /** The peers that it has a direct link to. */
   readonly linked = new Set<NodeId>();
@@ -107,8 +113,12 @@ export class Machine {
     this.host = new Host(node, world, {
       minority: 'accept',
       mesh: () => this.mesh,
+      priorityOf: () => this.priority,
       send: (host, _, to, messages, acks) => {
         for (const message of messages) watch(host, message, world.history, world.agenda.now);
+        this.sentAccepts += messages.filter(
+          (one) => one.type === 'counter' && one.message.type === 'accept',
+        ).length;
         this.mesh.linkTo(to)?.send(messages, acks);
       },
       sendClock: (_, to, message) => this.mesh.linkTo(to)?.sendClock(message),

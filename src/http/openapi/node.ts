@@ -115,6 +115,52 @@ const configuration = {
   },
 };
 
+const LEADER = success("This node's view of the leader. The text format is also JSON.", {
+  json: { node: '10.0.0.2', pinned: true },
+  schema: object({
+    node: { type: ['string', 'null'], description: 'Null during an election, and before the first write.' },
+    pinned: { type: 'boolean', description: 'Whether it leads regardless of priorities and distances.' },
+  }),
+});
+
+const leader = { operationId: 'leader', responses: { ...INTERNAL_ERROR, 200: LEADER } };
+
+const moveLeader = {
+  operationId: 'moveLeader',
+  requestBody: {
+    required: true,
+    content: {
+      'application/json': {
+        schema: object({
+          node: { type: ['string', 'null'], description: "A member's address, or null to unpin the leader." },
+        }),
+        example: { node: '10.0.0.1' },
+      },
+    },
+  },
+  responses: {
+    200: LEADER,
+    409: errorResponse(
+      'config-conflict',
+      'The node cannot lead, or the cluster version is below 1.2. Nothing was changed.',
+      '10.0.0.2 is unreachable, slow, stopping or still catching up',
+    ),
+    503: errorResponse('unavailable', 'A majority is unreachable. Nothing was changed.', 'no majority', {
+      headers: ['Retry-After'],
+    }),
+    520: errorResponse(
+      'outcome-unknown',
+      'The change may still take effect; check `GET /leader`.',
+      '10.0.0.2 did not confirm the change in time',
+    ),
+    400: errorResponse(
+      'bad-request',
+      'The body is malformed.',
+      'expected a JSON object like {"node": "10.0.0.2"}',
+    ),
+  },
+};
+
 const COUNT = { type: 'integer', minimum: 0 };
 const TIMES = { type: 'array', items: COUNT };
 const TIMES_EXAMPLE = BOUNDS.map(() => 0);
@@ -369,6 +415,8 @@ const reference = {
 export const nodeDocs = {
   configure,
   configuration,
+  leader,
+  moveLeader,
   live,
   ready,
   status,

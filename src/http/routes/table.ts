@@ -11,6 +11,7 @@ import { dashboardRoutes } from './dashboard.ts';
 import { docsRoutes } from './docs.ts';
 import { gatewayRoutes } from './gateway.ts';
 import { holdRoutes } from './holds.ts';
+import { leaderRoutes } from './leader.ts';
 import { listRoutes } from './lists.ts';
 import { planRoutes } from './plans.ts';
 import { statusRoutes } from './status.ts';
@@ -25,7 +26,14 @@ export const SECTIONS: Readonly<Record<string, readonly Route[]>> = {
   Gateways: gatewayRoutes,
   Usage: usageRoutes,
   Backups: backupRoutes,
-  Node: [...configRoutes, ...statusRoutes, ...activityRoutes, ...docsRoutes, ...dashboardRoutes],
+  Node: [
+    ...configRoutes,
+    ...leaderRoutes,
+    ...statusRoutes,
+    ...activityRoutes,
+    ...docsRoutes,
+    ...dashboardRoutes,
+  ],
 };
 
 export const ROUTES: readonly Route[] = Object.values(SECTIONS).flat();

@@ -1,0 +1,77 @@
+import { inSimulation, type Mutant } from './mutant.ts';
+
+const file = 'sync/placement.ts';
+
+/** Rules of docs/internals/protocol.md, "Distances" and "Handovers". */
+export const PLACEMENT_MUTANTS: readonly Mutant[] = inSimulation('placement', [
+  {
+    name: 'distance counts as slowness',
+    breaks: 'Distances, 1',
+    file: 'transport/mesh.ts',
+    from: 'Math.max(0, sample - distance.allowance)',
+    to: 'sample',
+  },
+  {
+    name: 'the quorum ignores distance',
+    breaks: 'Distances, 2',
+    file: 'cluster/environment.ts',
+    from: ' || distance(a) - distance(b))',
+    to: ')',
+  },
+  {
+    name: 'a nearby voter is not asked after one late vote',
+    breaks: 'Distances, 2',
+    file: 'cluster/environment.ts',
+    from: 'rank(node) === 1 &&',
+    to: 'false &&',
+  },
+  {
+    name: 'the hedge ignores distance',
+    breaks: 'Distances, 2',
+    file: 'cluster/environment.ts',
+    from: 'Math.max(this.#adaptiveTimeout.hedge, this.#quorumTimeout)',
+    to: 'MIN_HEDGE_TICKS',
+  },
+  {
+    name: 'a distant leader stays',
+    breaks: 'Handovers, 2',
+    file,
+    from: 'return isRemote &&',
+    to: 'return false &&',
+  },
+  {
+    name: 'jitter moves the leader',
+    breaks: 'Handovers, 2',
+    file,
+    from: 'const { lowest } = network.remoteness;',
+    to: 'const { highest: lowest } = network.remoteness;',
+  },
+  {
+    name: 'priorities are ignored',
+    breaks: 'Handovers, 2',
+    file,
+    from: 'return priority > this.#priority ? node : null;',
+    to: 'return null;',
+  },
+  {
+    name: 'a crashing node takes over again and again',
+    breaks: 'Handovers, 2',
+    file,
+    from: 'PLACEMENT_DELAY_TICKS * 2 ** count',
+    to: 'PLACEMENT_DELAY_TICKS',
+  },
+  {
+    name: "the operator's choice is overruled",
+    breaks: 'Handovers, 3',
+    file,
+    from: 'this.#isLeader && !this.isPinned &&',
+    to: 'this.#isLeader &&',
+  },
+  {
+    name: 'a stopping leader does not hand over',
+    breaks: 'Handovers, 4',
+    file,
+    from: 'else this.#nominate(successor[0]);',
+    to: 'else this.#finishRetiring();',
+  },
+]);

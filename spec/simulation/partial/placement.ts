@@ -1,0 +1,283 @@
+/** Checks where the leader ends up at real distances, and what a move costs (docs/internals/protocol.md, "Handovers"). */
+import { int64Add } from '../../../src/counter/ops/add.ts';
+import { majority } from '../../../src/paxos/environment.ts';
+import type { MoveResult } from '../../../src/sync/placement.ts';
+import { keyed, keyOf } from '../../api/cluster.ts';
+import type { SeededRandom } from '../../history/random.ts';
+import type { AnyPlan, Observer, Report, Simulation } from '../simulation.ts';
+import { must, Violation } from '../violation.ts';
+import { rng } from '../world.ts';
+import { type Machine, Site } from './site.ts';
+
+/** The round trips 1–2, 1–3 and 2–3 in milliseconds. */
+const LAYOUTS = [
+  [35, 2, 35],
+  [12, 70, 80],
+  [200, 100, 150],
+] as const;
+const SETTLED_MS = 15_000;
+
+interface Write {
+  readonly machine: Machine;
+  readonly start: number;
+  took: number;
+}
+
+function expect(invariant: string, holds: boolean, detail: () => string): void {
+  if (!holds) throw new Violation(invariant, detail());
+}
+
+/** A cluster across regions. Its clients take turns among counters, so that no write waits for another. */
+class Regions {
+  readonly site: Site;
+  readonly random: SeededRandom;
+  readonly writes: Write[] = [];
+  /** The machines that have clients. */
+  serving: readonly Machine[];
+  /** Each node that has led, in order. */
+  readonly leaders: Machine[] = [];
+  /** The longest pause between writes. The invariants cost more with each one, so they are rare while nobody watches. */
+  #pace = 600;
+
+  constructor(site: Site, random: SeededRandom) {
+    [this.site, this.random, this.serving] = [site, random, site.machines];
+    const order = site.machines.map((machine) => ({ machine, key: random.next() }));
+    const places = order.sort((a, b) => a.key - b.key).map(({ machine }) => machine);
+    const layout = random.pick(LAYOUTS);
+    for (const [a, b] of site.pairs) {
+      // Further nodes share a region with one of the first three.
+      const [from, to] = [places.indexOf(a) % 3, places.indexOf(b) % 3];
+      site.shape(a, b, { latency: from === to ? 0.5 : (layout[from + to - 1] as number) / 2 });
+    }
+    site.every(
+      () => random.between(0, this.#pace),
+      () => this.#write(random.pick(this.serving)),
+    );
+    site.every(
+      () => 50,
+      () => site.machines.some(({ host }) => host.proc?.core.isLeader) && this.#noteLeader(),
+    );
+  }
+
+  roundTrip(a: Machine, b: Machine): number {
+    return a === b ? 0 : 2 * this.site.wire(a, b).latency;
+  }
+
+  /** The least that a write at `machine` takes if `leader` leads. */
+  minimum(machine: Machine, leader: Machine): number {
+    const distances = this.site.machines.map((other) => this.roundTrip(leader, other)).sort((a, b) => a - b);
+    return this.roundTrip(machine, leader) + (distances[majority(distances.length) - 1] as number);
+  }
+
+  /** The leader must make the average write about as fast as any of `among` could. */
+  expectBestLeader(among = this.site.machines): void {
+    const { machines, leader } = this.site;
+    const mean = (one: Machine) =>
+      machines.reduce((sum, machine) => sum + this.minimum(machine, one), 0) / machines.length;
+    const isBest = among.includes(leader) && mean(leader) <= Math.min(...among.map(mean)) + 3;
+    expect('best leader', isBest, () => `${leader.node} leads: ${machines.map(mean).join(', ')} ms`);
+  }
+
+  /** Runs `during`, and returns the writes that began meanwhile, once they have had time to finish. All must have counted. */
+  watch(during: () => void): Write[] {
+    const from = this.writes.length;
+    this.#pace = 200;
+    during();
+    this.#pace = 600;
+    const writes = this.writes.slice(from);
+    this.site.runFor(1_500);
+    for (const { machine, start, took } of writes)
+      expect('no failure', took < Infinity, () => `the write at ${machine.node} at ${start} ms`);
+    return writes;
+  }
+
+  /** Returns how often the leadership moved meanwhile. */
+  movesIn(milliseconds: number): number {
+    const before = this.leaders.length;
+    this.site.runFor(milliseconds);
+    return this.leaders.length - before;
+  }
+
+  /** Runs until `begin` calls back, which it must do within three seconds. */
+  await<T>(begin: (done: (result: T) => void) => void): T {
+    const results: T[] = [];
+    begin((result) => results.push(result));
+    for (let waited = 0; results.length === 0 && waited < 3_000; waited += 5) this.site.runFor(5);
+    expect('one result', results.length === 1, () => `${results.length} results`);
+    return results[0] as T;
+  }
+
+  #noteLeader(): void {
+    if (this.leaders.at(-1) !== this.site.leader) this.leaders.push(this.site.leader);
+  }
+
+  #write(machine: Machine): void {
+    const { agenda } = this.site;
+    const write = { machine, start: agenda.now, took: Infinity };
+    const number = this.writes.push(write);
+    const name = `counter ${number % 16}`;
+    const request = this.random.chance(0.2)
+      ? keyed(name, int64Add(1n), keyOf(`${number}`))
+      : ({ type: 'sum', counter: name, amount: 1n } as const);
+    machine.execute(request, ({ type }) => {
+      if (type === 'counted' || type === 'applied') write.took = agenda.now - write.start;
+    });
+  }
+}
+
+function distances(regions: Regions): void {
+  const { site, random } = regions;
+  site.runFor(SETTLED_MS);
+  regions.expectBestLeader();
+  const { leader, machines } = site;
+  const accepts = leader.sentAccepts;
+  const writes = regions.watch(() => site.runFor(3_000));
+  for (const { machine, took } of writes) {
+    const minimum = regions.minimum(machine, leader);
+    expect('latency', took <= minimum + 10, () => `${took} ms at ${machine.node}, instead of ${minimum}`);
+  }
+  const [sent, needed] = [
+    leader.sentAccepts - accepts,
+    regions.writes.length - regions.writes.indexOf(writes[0] as Write),
+  ];
+  expect('no hedging', sent <= (needed + 10) * (majority(machines.length) - 1), () => `${sent} accepts`);
+  for (const { mesh, node } of machines)
+    expect('not slow', !machines.some((other) => mesh.isSlow(other.node)), () => `${node} sees a slow peer`);
+  // A nearby voter that is late once is still asked.
+  const near = machines
+    .filter((one) => one !== leader)
+    .sort((a, b) => regions.roundTrip(leader, a) - regions.roundTrip(leader, b))[0] as Machine;
+  near.host.pause(true);
+  site.runFor(random.between(150, 250));
+  near.host.pause(false);
+  site.runFor(1_000);
+  for (const { machine, took } of regions.watch(() => site.runFor(1_000)))
+    expect('latency after a pause', took <= regions.minimum(machine, leader) + 10, () => `${took} ms`);
+}
+
+/** ±50% jitter, and 1% of the frames wait for a retransmission. */
+function jitter(regions: Regions): void {
+  const { site, random } = regions;
+  site.runFor(random.pick([0, SETTLED_MS]));
+  for (const [a, b] of site.pairs) {
+    const { latency } = site.wire(a, b);
+    const extra = () => latency * random.between(-0.5, 0.5) + (random.chance(0.01) ? 200 + 2 * latency : 0);
+    site.shape(a, b, { extra });
+  }
+  site.runFor(SETTLED_MS);
+  const moves = regions.movesIn(30_000);
+  expect('stable leader', moves === 0, () => `it moved ${moves} times`);
+}
+
+function rollingRestart(regions: Regions): void {
+  const { site } = regions;
+  site.runFor(SETTLED_MS);
+  const longest = Math.max(...site.pairs.map(([a, b]) => regions.roundTrip(a, b)));
+  for (const machine of site.machines) {
+    const { leader } = site;
+    regions.serving = site.machines.filter((other) => other !== machine);
+    const writes = regions.watch(() => {
+      site.runFor(500);
+      regions.await((done) => machine.core.retire(() => done(null)));
+      expect('handover', site.leader !== machine, () => `${machine.node} still leads`);
+      site.runFor(50);
+      machine.crash();
+      site.runFor(1_000);
+      machine.start();
+      site.runFor(7_000);
+    });
+    for (const { machine: at, took, start } of writes) {
+      const limit = regions.minimum(at, leader) + 3 * longest + 50;
+      expect(
+        'delay',
+        took <= limit,
+        () => `${took} ms at ${at.node} at ${start} ms, while ${machine.node} restarted`,
+      );
+    }
+  }
+}
+
+function priorities(regions: Regions): void {
+  const { site, random } = regions;
+  for (const machine of site.machines) {
+    machine.crash();
+    machine.priority = random.pick([0, 1, 1, 7]);
+    machine.start();
+  }
+  const highest = Math.max(...site.machines.map(({ priority }) => priority));
+  const preferred = site.machines.filter(({ priority }) => priority === highest);
+  site.runFor(SETTLED_MS);
+  regions.expectBestLeader(preferred);
+  const { leader } = site;
+  regions.serving = site.machines.filter((other) => other !== leader);
+  // It crashes a second after each time that it takes over.
+  let terms = 0;
+  for (let waited = 0; waited < 40_000; waited += 100) {
+    site.runFor(100);
+    if (!leader.core.isLeader) continue;
+    terms += 1;
+    site.runFor(1_000);
+    leader.crash();
+    site.runFor(1_000);
+    leader.start();
+    waited += 2_000;
+  }
+  expect('backoff', terms <= 2 + site.machines.length, () => `${leader.node} led ${terms} times`);
+  expect('return', preferred.length > 1 || terms > 1, () => `${leader.node} never led again`);
+}
+
+function operator(regions: Regions): void {
+  const { site, random } = regions;
+  const move = (to: Machine | null, at = random.pick(regions.serving)) =>
+    regions.await<MoveResult>((done) => at.core.moveLeader(to?.node ?? null, done));
+  site.runFor(random.between(3_000, 8_000));
+  regions.watch(() => {
+    for (const target of [random.pick(site.machines), random.pick(site.machines)]) {
+      expect(
+        'moved',
+        move(target) === 'moved' && site.leader === target,
+        () => `${target.node} does not lead`,
+      );
+      site.runFor(500);
+      expect('pinned', regions.movesIn(7_000) === 0, () => `${target.node} lost the leadership`);
+    }
+    expect('unpinned', move(null) === 'moved', () => 'it is still pinned');
+    site.runFor(SETTLED_MS);
+  });
+  regions.expectBestLeader();
+  const down = random.pick(site.machines.filter((one) => one !== site.leader));
+  regions.serving = site.machines.filter((one) => one !== down);
+  down.crash();
+  site.runFor(1_000);
+  expect('unfit', move(down) === 'unfit', () => `${down.node} was nominated`);
+}
+
+export const SCENARIOS = { distances, jitter, rollingRestart, priorities, operator };
+
+interface PlacementPlan extends AnyPlan {
+  readonly scenario: keyof typeof SCENARIOS;
+}
+
+export const PLACEMENT: Simulation<PlacementPlan> = { draw, run };
+
+function draw(seed: number): PlacementPlan {
+  const names = Object.keys(SCENARIOS) as PlacementPlan['scenario'][];
+  return { seed, scenario: names[seed % names.length] as PlacementPlan['scenario'], steps: [] };
+}
+
+function run({ seed, scenario }: PlacementPlan, { log }: Observer = {}): Report {
+  const random = rng(seed, 'placement');
+  const site = new Site(seed, random.pick([3, 3, 3, 5]), log);
+  return must('no exceptions', () => {
+    SCENARIOS[scenario](new Regions(site, random));
+    const { agenda, machines } = site;
+    return {
+      seed,
+      nodes: machines.length,
+      events: agenda.events,
+      counts: { [scenario]: 1 },
+      convergedIn: 0,
+      virtualMs: agenda.now,
+    };
+  });
+}

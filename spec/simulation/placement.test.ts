@@ -1,0 +1,16 @@
+import test from 'ava';
+import { isFull } from '../extent.ts';
+import { SCENARIOS } from './partial/placement.ts';
+import { SIMULATIONS } from './table.ts';
+
+const SEEDS = {
+  placement: Object.keys(SCENARIOS).length * (isFull ? 40 : 1),
+  handovers: isFull ? 2_000 : 30,
+};
+
+for (const name of ['placement', 'handovers'] as const)
+  test(`--${name}: seeds 1 to ${SEEDS[name]} pass`, (t) => {
+    const { draw, run } = SIMULATIONS[name];
+    for (let seed = 1; seed <= SEEDS[name]; seed += 1)
+      t.notThrows(() => run(draw(seed)), `replay it with: npm run sim -- --${name} --seed ${seed}`);
+  });

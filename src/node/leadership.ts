@@ -1,0 +1,42 @@
+/** The operator's side of a handover: addresses instead of IDs, and a bound on the wait. See sync/placement.ts. */
+import { setTimeout as pause } from 'node:timers/promises';
+import type { ConfigFailure } from '../api/service.ts';
+import type { Address } from '../cluster/configuration.ts';
+import { membersOf } from '../cluster/membership.ts';
+import { HANDOVER_TIMEOUT_TICKS, TICK_MS } from '../limits.ts';
+import type { MoveResult } from '../sync/placement.ts';
+import type { Core } from './core.ts';
+
+/** A core that has failed or been replaced gets no more ticks, and would never call back. */
+function within<T>(fallback: T, begin: (done: (result: T) => void) => void): Promise<T> {
+  const timeout = pause(1.5 * TICK_MS * HANDOVER_TIMEOUT_TICKS, fallback, { ref: false });
+  return Promise.race([new Promise<T>(begin), timeout]);
+}
+
+/** Resolves once another node leads, or none can take over. */
+export function handOver(core: Core): Promise<void> {
+  return within<void>(undefined, (done) => core.retire(done));
+}
+
+/** See `NodeService.moveLeader`. */
+export async function moveLeader(core: Core, address: Address | null): Promise<ConfigFailure | null> {
+  const { voters } = membersOf(core.members.membership);
+  const target = voters.find((voter) => voter.address === address);
+  if (address !== null && target === undefined) {
+    const members = voters.map((voter) => voter.address).join(', ');
+    return { type: 'conflict', reason: `${address} is not a member; the members are ${members}` };
+  }
+  const name = address ?? 'the leader';
+  switch (await within<MoveResult>('timed out', (done) => core.moveLeader(target?.name ?? null, done))) {
+    case 'moved':
+      return null;
+    case 'unfit':
+      return { type: 'conflict', reason: `${name} is unreachable, slow, stopping or still catching up` };
+    case 'busy':
+      return { type: 'conflict', isTransient: true, reason: 'the leadership is already being moved' };
+    case 'unsupported':
+      return { type: 'conflict', reason: 'moving the leadership requires cluster version 1.2' };
+    case 'timed out':
+      return { type: 'undecided', reason: `${name} did not confirm the change in time; check GET /leader` };
+  }
+}

@@ -1,0 +1,184 @@
+import type { Heartbeat, Nominee } from '../cluster/messages.ts';
+import { V1_2 } from '../counter/version.ts';
+import type { Engine } from '../engine/engine.ts';
+import {
+  DISTANCE_GAIN_MS,
+  HANDOVER_TIMEOUT_TICKS,
+  MAX_PLACEMENT_BACKOFF_TICKS,
+  MIN_REMOTE_WRITE_MS,
+  PLACEMENT_DELAY_TICKS,
+  SUCCESSOR_LAG_TICKS,
+  scaleOf,
+} from '../limits.ts';
+import { compareVotes, highestVote, type NodeId, type VoteId } from '../paxos/ballot.ts';
+
+/** What a heartbeat says about its sender's claim to lead. */
+export type Standing = Pick<Heartbeat, 'priority' | 'remoteness' | 'isPinned' | 'nominee'>;
+
+/** A node that could lead. */
+export type Candidate = readonly [NodeId, Standing & Pick<Heartbeat, 'commitPoint'>];
+
+/** `unfit` is a node that is unreachable, slow, stopping or behind. After `timed out`, the move may still take effect. */
+export type MoveResult = 'moved' | 'unfit' | 'busy' | 'unsupported' | 'timed out';
+
+interface Handover {
+  readonly nominee: Nominee;
+  readonly deadline: number;
+  /** Set if an operator has asked for it. */
+  readonly done?: (result: MoveResult) => void;
+}
+
+/**
+ * Moves the leadership while nothing is wrong (docs/internals/protocol.md, "Handovers"): to a node with a higher priority, to one
+ * that makes writes faster, to the operator's choice, or away from a node that is stopping. It only names a successor, which
+ * then starts a term, as after TimeoutNow in Raft (Ongaro, Consensus: Bridging Theory and Practice, section 3.10).
+ */
+export class Placement {
+  /** Whether an operator has chosen this node, which then stays the leader regardless of priorities and distances. */
+  isPinned = false;
+  isRetiring = false;
+  readonly #engine: Engine;
+  readonly #priority: number;
+  readonly #candidates: () => readonly Candidate[];
+  #handover: Handover | null = null;
+  #retired: (() => void) | null = null;
+  /** The node that would be a better leader than this one, and since when. */
+  #better: { readonly node: NodeId; readonly since: number } | null = null;
+  /** How often this node has nominated each of the others lately, and the last tick in which it did. */
+  readonly #attempts = new Map<NodeId, { readonly count: number; readonly at: number }>();
+  /** The highest commit point at the last two samples. A successor must have reached the older one. */
+  #marks: readonly [older: VoteId | null, newer: VoteId | null] = [null, null];
+
+  /** `candidates` includes this node if it is one. */
+  constructor(engine: Engine, priority: number, candidates: () => readonly Candidate[]) {
+    this.#engine = engine;
+    this.#priority = priority;
+    this.#candidates = candidates;
+  }
+
+  get nominee(): Nominee | undefined {
+    return this.#handover?.nominee;
+  }
+
+  /** Empty while any member is too old to read it. */
+  get standing(): Standing {
+    if (!this.#isSupported) return {};
+    const [priority, { nominee }] = [this.#priority, this];
+    const remoteness = this.#engine.environment.network.remoteness.highest;
+    return {
+      ...(priority > 0 && { priority }),
+      ...(remoteness > 0 && { remoteness }),
+      ...(this.isPinned && { isPinned: true }),
+      ...(nominee && { nominee }),
+    };
+  }
+
+  /** Makes `node` the leader and pins it. With null, it unpins the current one. */
+  move(node: NodeId | null, done: (result: MoveResult) => void): void {
+    const { environment, shared } = this.#engine;
+    const nominee = { node: node ?? shared.leader?.node ?? '', isPinned: node !== null };
+    if (!this.#isSupported) done('unsupported');
+    else if (this.#handover?.done !== undefined || this.isRetiring) done('busy');
+    else if (node === null && shared.highest === null) done('moved');
+    else if (!this.#successors.some(([one]) => one === nominee.node)) done('unfit');
+    else this.#handover = { nominee, deadline: environment.now + HANDOVER_TIMEOUT_TICKS, done };
+  }
+
+  /** Stops being a candidate for good. Calls `done` once another node leads, or none can take over. */
+  retire(done: () => void): void {
+    this.isRetiring = true;
+    this.#retired = done;
+    if (this.#handover?.done !== undefined) this.#end('timed out');
+    this.review();
+  }
+
+  tick(): void {
+    const { now } = this.#engine.environment;
+    if (now % SUCCESSOR_LAG_TICKS === 0)
+      this.#marks = [this.#marks[1], highestVote(this.#candidates().map(([, one]) => one.commitPoint))];
+    if (this.#handover !== null && now >= this.#handover.deadline) {
+      this.#end('timed out');
+      this.#finishRetiring();
+    }
+    const mayMove = this.#isLeader && !this.isPinned && !this.isRetiring && this.#handover === null;
+    const node = mayMove ? this.#betterLeader : null;
+    if (node !== this.#better?.node) this.#better = node === null ? null : { node, since: now };
+    if (this.#better !== null) this.#nominateInTime(this.#better);
+  }
+
+  /** Call this whenever the leader or a heartbeat may have changed. */
+  review(): void {
+    if (this.#handover !== null) this.#reviewHandover(this.#handover);
+    if (this.#retired === null || (this.#handover !== null && this.#isLeader)) return;
+    const [successor] = this.#isLeader && this.#isSupported ? this.#successors : [];
+    if (successor === undefined) this.#finishRetiring();
+    else this.#nominate(successor[0]);
+  }
+
+  #reviewHandover({ nominee, done }: Handover): void {
+    const [, standing] = this.#candidates().find(([node]) => node === nominee.node) ?? [];
+    const leads = this.#engine.shared.leader?.node === nominee.node;
+    if (standing === undefined) this.#end('timed out');
+    else if (
+      done === undefined ? !this.#isLeader : leads && (standing.isPinned ?? false) === nominee.isPinned
+    )
+      this.#end('moved');
+  }
+
+  get #isLeader(): boolean {
+    return this.#engine.shared.ownTerm !== null;
+  }
+
+  get #isSupported(): boolean {
+    return this.#engine.environment.version >= V1_2;
+  }
+
+  /** The candidates that are up to date, the best first. */
+  get #successors(): Candidate[] {
+    return this.#candidates()
+      .filter(([, { commitPoint }]) => compareVotes(commitPoint, this.#marks[0]) >= 0)
+      .sort(
+        ([, a], [, b]) => (b.priority ?? 0) - (a.priority ?? 0) || (a.remoteness ?? 0) - (b.remoteness ?? 0),
+      );
+  }
+
+  /** This node's lower bound is compared with the other's upper bound, so that neither jitter nor load moves the leader. */
+  get #betterLeader(): NodeId | null {
+    const { self, nodes, alive, network } = this.#engine.environment;
+    const best = this.#isSupported ? this.#successors.find(([node]) => node !== self) : undefined;
+    if (best === undefined) return null;
+    const [node, { priority = 0, remoteness = 0 }] = best;
+    if (priority !== this.#priority) return priority > this.#priority ? node : null;
+    const { lowest } = network.remoteness;
+    const isRemote = lowest >= alive.size * MIN_REMOTE_WRITE_MS * scaleOf(nodes.length);
+    return isRemote && lowest - remoteness >= alive.size * DISTANCE_GAIN_MS ? node : null;
+  }
+
+  /** A node that keeps losing the leadership, for example because it crashes, waits twice as long for it each time. */
+  #nominateInTime({ node, since }: { readonly node: NodeId; readonly since: number }): void {
+    const { now } = this.#engine.environment;
+    for (const [one, { at }] of this.#attempts)
+      if (now - at > 2 * MAX_PLACEMENT_BACKOFF_TICKS) this.#attempts.delete(one);
+    const count = this.#attempts.get(node)?.count ?? 0;
+    if (now - since < Math.min(MAX_PLACEMENT_BACKOFF_TICKS, PLACEMENT_DELAY_TICKS * 2 ** count)) return;
+    this.#attempts.set(node, { count: count + 1, at: now });
+    this.#nominate(node);
+  }
+
+  #nominate(node: NodeId): void {
+    const deadline = this.#engine.environment.now + HANDOVER_TIMEOUT_TICKS;
+    this.#handover = { nominee: { node, isPinned: false }, deadline };
+  }
+
+  #end(result: MoveResult): void {
+    const done = this.#handover?.done;
+    this.#handover = null;
+    done?.(result);
+  }
+
+  #finishRetiring(): void {
+    const done = this.#retired;
+    this.#retired = null;
+    done?.();
+  }
+}
