@@ -131,7 +131,7 @@ export const SCRIPTED_PARTIAL_MUTANTS: readonly TestedMutant[] = [
     file: 'api/recovery.ts',
     from: '2 * minTimeout()',
     to: '0',
-    test: ['simulation/far-nodes.test.ts', 'no request for a hot counter times out with round trips of 380'],
+    test: ['simulation/far-nodes.test.ts', 'recovery gives a distant coordinator'],
   },
   {
     name: 'the retry timeout ignores the farthest node',

@@ -139,6 +139,19 @@ for (const layout of [
   });
 }
 
+test('recovery gives a distant coordinator the time for both of its rounds', (t) => {
+  const { site, nodes } = cluster(200, 200, 200);
+  const { leader } = site;
+  const coordinator = nodes.find((node) => node !== leader) as Machine;
+  coordinator.execute(all('key', part('user', 1n), part('team', 1n)), () => {});
+  site.runFor(200);
+  coordinator.crash();
+  site.runFor(6_000);
+  t.is(leader.core.stats.recovered, 0);
+  site.runFor(3_000);
+  t.is(leader.core.stats.recovered, 1);
+});
+
 test('a write times out after a second among nodes that are up to 50 ms apart', (t) => {
   const { site, nodes } = cluster(50, 50, 50);
   for (const { host } of nodes.slice(1)) host.pause(true);
