@@ -23,7 +23,7 @@ import {
   type ReplyHeaders,
   type Request,
 } from './reply.ts';
-import type { RetryBudget } from './retry-budget.ts';
+import { RetryBudget } from './retry-budget.ts';
 import { fetchFrom, type Transport, transportTo } from './transport.ts';
 
 export interface Attempt {
@@ -75,7 +75,7 @@ export class Node implements Destination {
     url: string,
     headers: Request['headers'],
     given: typeof fetch | undefined,
-    budget: RetryBudget,
+    budget = new RetryBudget(),
   ) {
     this.url = url;
     this.headers = headers;

@@ -62,6 +62,22 @@ async function untilError(
   });
 }
 
+/** Makes exactly these nodes reject every operation as overloaded. */
+export async function overload(cluster: ProcessCluster, victims: readonly NodeProcess[]): Promise<void> {
+  await announce(cluster, { overloaded: victims.map(({ node }) => node) });
+  for (const node of cluster.nodes)
+    await eventually(`node ${node.id} has noticed`, async () => {
+      const { status, headers } = await node.request('POST', '/counter/probe', '1');
+      return (victims.includes(node) ? headers.has('quorate-overloaded') : status === 200) || null;
+    });
+  if (victims.length !== 1) return;
+  await eventually('the node has forgotten that others were overloaded', async () => {
+    const options = { method: 'HEAD', headers: { 'Quorate-Limit': 'limit=1/1s' } };
+    const { headers } = await fetch(`${victims[0]?.url}/gateway/probe`, options);
+    return !headers.has('x-envoy-ratelimited') || null;
+  });
+}
+
 async function restartEmpty(cluster: ProcessCluster, victim: NodeProcess): Promise<void> {
   await victim.stop('SIGKILL');
   await rename(cluster.home(victim), `${cluster.home(victim)}.saved`);
@@ -97,10 +113,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: 'overloaded',
-    async inject(cluster, victim) {
-      await announce(cluster, { overloaded: victim.node });
-      await untilError(victim, 'POST', '/counter/probe', /overloaded/);
-    },
+    inject: (cluster, victim) => overload(cluster, [victim]),
     heal: (cluster) => announce(cluster, {}),
   },
   {

@@ -7,10 +7,10 @@ import { registerHooks } from 'node:module';
 import { Socket } from 'node:net';
 import { join } from 'node:path';
 
-/** Each member is the HOST:PORT of a node. */
+/** Nodes are named by their HOST:PORT. */
 export interface Injected {
   readonly cutOff?: string;
-  readonly overloaded?: string;
+  readonly overloaded?: readonly string[];
 }
 
 const flag = (name: string) => process.argv[process.argv.indexOf(name) + 1] ?? '';
@@ -33,7 +33,7 @@ process.on('SIGUSR2', () => {
   for (const [socket, to] of dialed) if (isCut(to)) socket.destroy(new Error('the partition has healed'));
   injected = JSON.parse(readFileSync(join(flag('--data'), 'fault.json'), 'utf8'));
   for (const [socket, to] of dialed) if (isCut(to)) socket.pause().cork();
-  Object.assign(globalThis, { isQueueFull: injected.overloaded === flag('--listen') });
+  Object.assign(globalThis, { isQueueFull: injected.overloaded?.includes(flag('--listen')) });
 });
 
 registerHooks({

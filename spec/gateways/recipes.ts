@@ -126,6 +126,7 @@ export const HOSTILE = {
   'Idempotency-Key': 'same',
   'X-Request-Id': 'same',
   'Quorate-Limit': 'limit=999/1m&cost=0&request=same',
+  'Quorate-Overload': 'forged',
   'Quorate-Token': 'forged',
   'X-Forwarded-For': '192.0.2.1',
   'X-Real-IP': '192.0.2.1',

@@ -14,6 +14,8 @@ export interface Reply {
   readonly code: string;
   readonly details: string;
   readonly message: Buffer;
+  /** Its headers and trailers. */
+  readonly fields: Readonly<Record<string, string>>;
 }
 
 /** A request with one descriptor, for the counter `DOMAIN/user=USER`, with a limit per year. */
@@ -61,6 +63,7 @@ export class GrpcClient {
           code: status[Number(fields['grpc-status'])] ?? 'RESET',
           details: decodeURI(fields['grpc-message'] ?? ''),
           message: Buffer.concat(chunks).subarray(5),
+          fields,
         });
       stream.on('response', receive).on('trailers', receive).on('end', finish).on('close', finish);
     });
@@ -76,11 +79,11 @@ export class GrpcClient {
 
   /** `response` has only default values unless `code` is `OK`. */
   async shouldRateLimit(request: object = hit(), headers?: OutgoingHttpHeaders) {
-    const { code, details, message } = await this.send(
+    const { message, ...reply } = await this.send(
       framed(SHOULD_RATE_LIMIT.requestSerialize(request)),
       headers,
     );
-    return { code, details, response: SHOULD_RATE_LIMIT.responseDeserialize(message) as RateLimitResponse };
+    return { ...reply, response: SHOULD_RATE_LIMIT.responseDeserialize(message) as RateLimitResponse };
   }
 
   /** Returns `SERVING`, `NOT_SERVING`, or the code of the error. */

@@ -383,6 +383,25 @@ test("a node's own fault gets 503, even with unavailable=allow", async (t) => {
   }
 });
 
+test('Quorate-Overload replaces the 503 of an overloaded node, and no other', async (t) => {
+  const both = { 'Quorate-Overload': 'node=404&cluster=529' };
+  for (const [failure, scope, status] of [
+    [OVERLOADED, 'node', 404],
+    [OVERLOADED, 'cluster', 529],
+    [unavailable(NO_TIME), 'cluster', 503],
+  ] as const) {
+    const { check } = await start(t, { intercept: responding(() => failure), reportOverload: () => scope });
+    const headers = {
+      'counter-outcome': 'not-counted',
+      'x-envoy-ratelimited': status === 529 ? 'true' : undefined,
+    };
+    t.like(await check('limit=1/1m'), { status: 503, headers });
+    t.like(await check('limit=1/1m', both), { status, headers });
+    t.like(await check('limit=1/1m&request=a', both), { status, headers: { 'counter-outcome': 'unknown' } });
+    t.is((await check('limit=1/1m', { 'Quorate-Overload': 'cluster=200' })).status, 400);
+  }
+});
+
 test('a 503 says whether the node is overloaded', async (t) => {
   for (const [failure, header] of [
     [OVERLOADED, 'true'],

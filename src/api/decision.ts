@@ -87,6 +87,9 @@ export function retryAdvice(waitMs: number): Readonly<Record<string, string>> {
   return waitMs > MAX_SDK_WAIT_MS ? { 'X-Should-Retry': 'false' } : {};
 }
 
+/** Envoy doesn't retry a response with this header, whatever its status. */
+export const ENVOY_NO_RETRY = { 'x-envoy-ratelimited': 'true' };
+
 /** An amount of 0 asks whether anything remains. Adding 0 can't tell, because it always fits. A refund of 0 is still a refund. */
 export function isQuery({ amount, saturates }: Add): boolean {
   return amount === 0n && !saturates;

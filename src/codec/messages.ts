@@ -38,6 +38,7 @@ type LinkMessageType =
   | 'acks'
   | 'clockProbe'
   | 'clockReading'
+  | 'overloadNotice'
   | (ScriptMessage | MeshMessage)['type'];
 
 /** Every message code. Changing the meaning of one needs a new protocol version. */
@@ -86,6 +87,7 @@ const CODES = {
   fetchScript: 48,
   flushScripts: 49,
   scriptReply: 50,
+  overloadNotice: 54,
 
   // Each takes a whole frame, whose rest is its payload.
   linkProbe: 51,
@@ -203,6 +205,13 @@ function decodeClockMessage(code: number, from: ByteReader): ClockMessage {
   };
 }
 
+/** Says that the sender has just shed a gateway's check. Since version 1.2. */
+export function overloadFrame(): Buffer {
+  const to = writer.begin(HEADER_BYTES);
+  to.natural(CODES.overloadNotice);
+  return fillHeader(to.copied());
+}
+
 export function scriptFrame(message: ScriptMessage): Buffer {
   const to = writer.begin(HEADER_BYTES);
   to.natural(CODES[message.type]);
@@ -233,6 +242,7 @@ export interface FrameListener {
   readonly clock: (clock: number) => void;
   readonly acks: (acks: Acks) => void;
   readonly time: (message: ClockMessage) => void;
+  readonly overload?: (() => void) | undefined;
   readonly script?: ((message: ScriptMessage) => void) | undefined;
 }
 
@@ -253,6 +263,7 @@ export function decodeFrame(payload: Buffer, nodes: NodeCodec, listener: FrameLi
     const scriptCodec = scriptCodecsByCode[code];
     if (code === CODES.clockProbe || code === CODES.clockReading)
       listener.time(decodeClockMessage(code, from));
+    else if (code === CODES.overloadNotice) listener.overload?.();
     else if (scriptCodec === undefined) messages.push(decodeMessage(code, from, nodes));
     else {
       const message = scriptCodec.decode(from, nodes);

@@ -2,6 +2,8 @@
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import { unzipSync } from 'node:zlib';
 import { status } from '@grpc/grpc-js';
+import { ENVOY_NO_RETRY } from '../api/decision.ts';
+import type { NodeService } from '../api/service.ts';
 import type { Client } from '../auth/access.ts';
 
 /** Estimated bytes of a stream, the library's objects and a response. */
@@ -16,6 +18,16 @@ const UNIT_MS = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 };
 export interface GrpcFailure {
   readonly code: status;
   readonly details: string;
+  readonly metadata?: Readonly<Record<string, string>>;
+}
+
+/** The first is for clients with a retry policy (gRFC A6). */
+const PUSHBACK = { 'grpc-retry-pushback-ms': '1000', ...ENVOY_NO_RETRY };
+
+/** The failure of a call that is shed. */
+export function overloadFailure(service: NodeService, details: string): GrpcFailure {
+  const failure = { code: status.UNAVAILABLE, details };
+  return service.reportOverload() === 'node' ? failure : { ...failure, metadata: PUSHBACK };
 }
 
 const NOT_UNARY: GrpcFailure = { code: status.INTERNAL, details: 'expected exactly one complete message' };
@@ -92,7 +104,7 @@ export class GrpcCall {
   }
 
   /** Responds with an error, and discards the request. */
-  reject({ code, details }: GrpcFailure): void {
+  reject({ code, details, metadata }: GrpcFailure): void {
     this.#body = EMPTY;
     if (!this.isOpen) return;
     const headers = {
@@ -100,6 +112,7 @@ export class GrpcCall {
       'grpc-status': code,
       'grpc-message': encodeURI(details),
       'grpc-accept-encoding': ENCODINGS.join(),
+      ...metadata,
     };
     this.stream.respond(headers, { endStream: true });
     this.stream.resume();

@@ -6,6 +6,7 @@ import type { Http2Server, ServerHttp2Session, ServerOptions } from 'node:http2'
 import type { Duplex } from 'node:stream';
 import {
   type ConnectionInjector,
+  Metadata,
   Server,
   ServerCredentials,
   ServerInterceptingCall,
@@ -104,7 +105,9 @@ export class Dispatcher {
     const method = this.#methods.get(headers[':path']) as Method;
     return method.serve(message, client, (failure, response) => {
       if (failure === null) call.sendMessage(response, unused);
-      call.sendStatus(failure ?? OK);
+      call.sendStatus(
+        failure ? { ...failure, metadata: Metadata.fromHttp2Headers(failure.metadata ?? {}) } : OK,
+      );
     });
   }
 

@@ -18,7 +18,7 @@ import {
 import { Pool } from '../net/pool.ts';
 import type { Log } from '../observe/log.ts';
 import { MEMORY } from '../observe/memory.ts';
-import { CALL_BYTES, type GrpcFailure } from './call.ts';
+import { CALL_BYTES, type GrpcFailure, overloadFailure } from './call.ts';
 import type { GrpcRespond, Method } from './dispatcher.ts';
 import { type RateLimitRequest, shouldRateLimit } from './rate-limit.ts';
 
@@ -50,10 +50,7 @@ export const HEALTH_CHECK = load<{ service: string }>(
 
 /** Estimated bytes of a descriptor's operation in flight. */
 const DESCRIPTOR_BYTES = 2_048;
-const OVERLOADED: GrpcFailure = {
-  code: status.UNAVAILABLE,
-  details: 'too many calls are in flight on this node; nothing was changed',
-};
+const TOO_MANY_CALLS = 'too many calls are in flight on this node; nothing was changed';
 const MALFORMED: GrpcFailure = { code: status.INTERNAL, details: 'cannot decode the message' };
 const TOO_MANY_FIELDS: GrpcFailure = {
   code: status.RESOURCE_EXHAUSTED,
@@ -128,7 +125,7 @@ function rateLimiter(options: MethodOptions): MethodHandler<RateLimitRequest> {
   const pool = new Pool('bytes in flight', sharesOf(inFlightLimit));
   return (request, done, caller, length) => {
     const client = caller as Client;
-    if (pool.refusal(client) !== null) return done(OVERLOADED);
+    if (pool.refusal(client) !== null) return done(overloadFailure(service, TOO_MANY_CALLS));
     const descriptors = Math.min(request.descriptors.length, MAX_DESCRIPTORS_PER_CALL);
     const bytes = CALL_BYTES + 2 * length + descriptors * DESCRIPTOR_BYTES;
     shouldRateLimit(
@@ -137,7 +134,7 @@ function rateLimiter(options: MethodOptions): MethodHandler<RateLimitRequest> {
       (failure, response) => {
         pool.release(client, bytes);
         // The library throws on half of a surrogate pair, with which a shortened name can end.
-        done(failure && { code: failure.code, details: failure.details.toWellFormed() }, response);
+        done(failure && { ...failure, details: failure.details.toWellFormed() }, response);
       },
     );
     // Last, so that a call that throws doesn't stay charged.

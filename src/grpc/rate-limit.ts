@@ -19,6 +19,7 @@ import { type ClusterVersion, V1_2 } from '../counter/version.ts';
 import { MAX_ALL_OR_NOTHING, MAX_DESCRIPTORS_PER_CALL } from '../limits.ts';
 import { quote } from '../observe/quote.ts';
 import { namePart } from '../policy/patterns.ts';
+import { type GrpcFailure, overloadFailure } from './call.ts';
 import { counterName, type Descriptor, overrideBounds } from './descriptors.ts';
 import {
   bareVerdict,
@@ -45,11 +46,6 @@ export interface RateLimitContext extends Gateway {
   readonly client: Client;
 }
 
-export interface CallError {
-  readonly code: status;
-  readonly details: string;
-}
-
 /** What one descriptor asks for. With an amount of 0, it reads the counter, and `add` only supplies the bounds. */
 interface Hit extends GatewayCheck {
   readonly policy: Policy | null;
@@ -70,7 +66,7 @@ const UNCHECKED = bareVerdict(Code.UNKNOWN);
 export function shouldRateLimit(
   request: RateLimitRequest,
   context: RateLimitContext,
-  done: (error: CallError | null, response?: RateLimitResponse) => void,
+  done: (error: GrpcFailure | null, response?: RateLimitResponse) => void,
 ): void {
   const hits = hitsOf(request, context);
   if ('code' in hits) return void done(hits);
@@ -78,9 +74,9 @@ export function shouldRateLimit(
   if (charges.length > MAX_ALL_OR_NOTHING) return void done(invalid(TOO_MANY_CHARGES));
   const others = hits.filter((hit) => !isBilled(hit));
   const verdicts = new Map<Hit, DescriptorVerdict>();
-  let failure: CallError | null = null;
+  let failure: GrpcFailure | null = null;
   let waiting = hits.length;
-  const record = (hit: Hit, verdict: DescriptorVerdict | CallError) => {
+  const record = (hit: Hit, verdict: DescriptorVerdict | GrpcFailure) => {
     if ('code' in verdict) failure ??= verdict;
     else verdicts.set(hit, verdict);
     waiting -= 1;
@@ -135,7 +131,7 @@ function billedCharges(hits: readonly Hit[]): Charge[] {
 function hitsOf(
   { domain, descriptors, hitsAddend }: RateLimitRequest,
   context: RateLimitContext,
-): Hit[] | CallError {
+): Hit[] | GrpcFailure {
   if (domain.length === 0) return invalid('the domain must not be empty');
   if (descriptors.length === 0 || descriptors.length > MAX_DESCRIPTORS_PER_CALL)
     return invalid(
@@ -161,7 +157,7 @@ function hitsOf(
   return hits;
 }
 
-function invalid(details: string): CallError {
+function invalid(details: string): GrpcFailure {
   return { code: status.INVALID_ARGUMENT, details };
 }
 
@@ -185,7 +181,7 @@ function whyForbidden(counter: string, add: Add, { client, service }: RateLimitC
 function perform(
   hit: Hit,
   context: RateLimitContext,
-  done: (verdict: DescriptorVerdict | CallError) => void,
+  done: (verdict: DescriptorVerdict | GrpcFailure) => void,
 ): void {
   if (hit.policy === null && hit.add.limits.length === 0) unlimited(hit, context, () => done(ADMITTED));
   else check(context, hit, (decision) => done(verdictOf(hit, decision, context)));
@@ -205,11 +201,12 @@ const TIMED_OUT = 'the commit was not confirmed in time, so the hits may or may 
 function verdictOf(
   { counter, policy, add }: Hit,
   decision: Decision,
-  { logs }: Gateway,
-): DescriptorVerdict | CallError {
+  { service, logs }: Gateway,
+): DescriptorVerdict | GrpcFailure {
   if (decision.type !== 'judged') {
     const { failure } = decision;
     const details = failure.reason ?? TIMED_OUT;
+    if (failure.type === 'unavailable' && failure.isOverloaded) return overloadFailure(service, details);
     if (decision.type === 'unchecked') return { code: status.UNAVAILABLE, details };
     if (!isRefund(add)) return REJECTED;
     const policyError = failure.type === 'unavailable' ? failure.policyError : undefined;

@@ -1,7 +1,7 @@
 /** This node as a member of its cluster: its store, its links and, once it is configured, its core. */
 
 import { LIST_CHANGED } from '../api/reasons.ts';
-import type { ConfigReport, Readiness } from '../api/service.ts';
+import type { ConfigReport, OverloadScope, Readiness } from '../api/service.ts';
 import { ClusterClock } from '../cluster/clocks.ts';
 import type { Address } from '../cluster/configuration.ts';
 import type { Instance } from '../cluster/instance.ts';
@@ -179,6 +179,12 @@ export class ClusterNode {
 
   get report(): ConfigReport {
     return reportOf(this.#membership, this.#core, this.reachability, this.links);
+  }
+
+  reportOverload(): OverloadScope {
+    const { mesh } = this.links;
+    mesh.announceOverload();
+    return mesh.peersHaveRoom ? 'node' : 'cluster';
   }
 
   /** Call this every TICK_MS. */

@@ -36,6 +36,7 @@ import type {
   Listing,
   NodeService,
   NodeStats,
+  OverloadScope,
   Readiness,
   Watcher,
 } from '../api/service.ts';
@@ -84,7 +85,7 @@ const NO_STATS = {
 /** What the service uses of a `ClusterNode`. None of it involves sockets or timers, so tests can supply it. */
 export interface ServedNode
   extends Pick<ClusterNode, 'id' | 'core' | 'membership' | 'version' | 'addressOf' | 'tick' | 'announceStop'>,
-    Pick<ClusterNode, 'failure' | 'readiness' | 'report' | 'admissionWarnings'> {
+    Pick<ClusterNode, 'failure' | 'readiness' | 'report' | 'admissionWarnings' | 'reportOverload'> {
   readonly clock: ClusterTime & ClockStatus;
   readonly bootstrap: Pick<ClusterNode['bootstrap'], 'configure' | 'inactiveReason'>;
   readonly admission: {
@@ -368,6 +369,10 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     if (this.#isServing || (this.node.core?.hasMajority && this.#isolatedFor < ISOLATION_GRACE_TICKS))
       return null;
     return { reason: this.readiness().reason, isLasting: this.#isolatedFor >= ISOLATION_GRACE_TICKS };
+  }
+
+  reportOverload(): OverloadScope {
+    return this.node.reportOverload();
   }
 
   get hasLostMajority(): boolean {

@@ -11,11 +11,14 @@ import type { NetworkHealth } from '../cluster/environment.ts';
 import type { PeerMessage, Probe, ScriptMessage, Segment } from '../cluster/messages.ts';
 import { type LinkState, Suspicion, Topology } from '../cluster/topology.ts';
 import type { Acks } from '../counter/batching/acks.ts';
+import { V1_2 } from '../counter/version.ts';
 import {
   BUSY_DISK_MS,
   FLAPPING_LINK_MS,
   LINK_PROBE_INTERVAL_MS,
   MAX_DISTANCE_MS,
+  OVERLOAD_NOTICE_INTERVAL_MS,
+  OVERLOAD_NOTICE_TTL_MS,
   RELAY_DELAY_MS,
   SLOW_COOLDOWN_MS,
   SLOW_LINK_COOLDOWN_MS,
@@ -150,6 +153,8 @@ export class Mesh implements NetworkHealth {
   #cpuTime: number;
   /** The most CPU time between two ticks since the last review. */
   #work = 0;
+  /** When this node last announced an overload, and when any peer did. */
+  readonly #overload = { sentAt: -Infinity, heardAt: -Infinity };
 
   constructor(options: MeshOptions) {
     this.#options = options;
@@ -210,6 +215,19 @@ export class Mesh implements NetworkHealth {
 
   alive(): ReadonlySet<NodeId> {
     return new Set(this.#reachable.keys());
+  }
+
+  /** Tells the peers that this node is shedding gateways' checks, unless it has just done so. */
+  announceOverload(): void {
+    if (this.#readClock() - this.#overload.sentAt < OVERLOAD_NOTICE_INTERVAL_MS) return;
+    this.#overload.sentAt = this.#now;
+    for (const { active, hello } of this.#reachable.values())
+      if (hello !== null && hello.supportedVersion >= V1_2) active?.link.sendOverload();
+  }
+
+  /** Whether a peer is reachable, and none has announced an overload lately. */
+  get peersHaveRoom(): boolean {
+    return this.#reachable.size > 0 && this.#now - this.#overload.heardAt >= OVERLOAD_NOTICE_TTL_MS;
   }
 
   /** Closes all paths to a peer. It may reconnect. */
@@ -480,6 +498,9 @@ export class Mesh implements NetworkHealth {
       timings: () => (isTunnel ? atDistance(timings(), this.farthest) : this.timingsOf(route.address)),
       log: throttledLog,
       clock,
+      receiveOverload: () => {
+        this.#overload.heardAt = this.#readClock();
+      },
       receiveClock: (message) => listener.receiveClock(id, message),
       receiveScript: (message) => scripts?.receive(id, message),
       receive: (messages, acks) => {

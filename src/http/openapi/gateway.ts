@@ -3,15 +3,28 @@ import type { RouteDocs } from '../route.ts';
 import { LIMITS, NOTICES, SLOT } from './counters.ts';
 import { errorResponse, object, schema, success, TEXT } from './parts.ts';
 
+const listOf = (parameters: readonly Parameter[]) =>
+  parameters.map(({ name, description }) => `- \`${name}\`: ${description}`).join('\n');
+
 const options = (parameters: readonly Parameter[]) => ({
   name: 'Quorate-Limit',
   in: 'header',
   required: true,
   description: `The options, in the syntax of a query string. A counter without a policy requires \`limit\` or \`rate\`.
 
-${parameters.map(({ name, description }) => `- \`${name}\`: ${description}`).join('\n')}`,
+${listOf(parameters)}`,
   schema: TEXT,
   example: 'limit=100/1m&key=X-Api-Key',
+});
+
+const overload = (parameters: readonly Parameter[]) => ({
+  name: 'Quorate-Overload',
+  in: 'header',
+  description: `Replaces the 503 of an overloaded node, for gateways that fail over by status.
+
+${listOf(parameters)}`,
+  schema: TEXT,
+  example: 'cluster=529',
 });
 
 const token = {
@@ -81,9 +94,9 @@ const check = {
     ),
     503: errorResponse(
       'limit-unavailable',
-      'This node cannot check the limit, for example because it has no majority. Try another one.',
+      'This node cannot check the limit, for example because it has no majority. Try another one. `Quorate-Overload` can change this status.',
       'the rate limit cannot be checked right now',
-      { headers: ['Counter-Outcome?', 'Retry-After'] },
+      { headers: ['Counter-Outcome?', 'Retry-After', 'Quorate-Overloaded?'] },
     ),
     520: errorResponse(
       'outcome-unknown',
@@ -93,7 +106,7 @@ const check = {
   },
 };
 
-/** `parameters` are those of Quorate-Limit. */
-export function gatewayDocs(parameters: readonly Parameter[]): RouteDocs {
-  return { ...check, parameters: [options(parameters), token] };
+/** `parameters` are those of Quorate-Limit, and `statuses` those of Quorate-Overload. */
+export function gatewayDocs(parameters: readonly Parameter[], statuses: readonly Parameter[]): RouteDocs {
+  return { ...check, parameters: [options(parameters), overload(statuses), token] };
 }

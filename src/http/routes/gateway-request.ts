@@ -3,6 +3,7 @@
 import { hash } from 'node:crypto';
 import { type KeyName, requestKey } from '../../api/keys.ts';
 import { InvalidName, nameFromBytes } from '../../api/names.ts';
+import type { OverloadScope } from '../../api/service.ts';
 import type { Add } from '../../counter/ops/add.ts';
 import { MAX_KEY_BYTES, MAX_OPERATION_DIGITS } from '../../limits.ts';
 import { quote } from '../../observe/quote.ts';
@@ -79,6 +80,25 @@ const REQUEST: Parameter<string> = {
 /** The parameters of Quorate-Limit. The other bounds are left out, because they could make a counter permanent. */
 export const OPTIONS = [...LIMIT_PARAMETERS, KEY, ID, ADDRESS, COST, REQUEST, STATUS, UNAVAILABLE];
 
+const NODE = choice(
+  'node',
+  ['404'],
+  'The status if only this node is overloaded. nginx then tries another without marking it as down.',
+);
+const CLUSTER = choice(
+  'cluster',
+  ['529'],
+  'The status if other nodes are overloaded too, so that the gateway must not retry.',
+);
+
+/** The parameters of Quorate-Overload. It is a header of its own, because version 1.1 would reject them in Quorate-Limit. */
+export const OVERLOAD_OPTIONS = [NODE, CLUSTER];
+
+const parseOverload = cached((text) => {
+  const options = parseQuery(withoutTrailingSpace(text), OVERLOAD_OPTIONS);
+  return { node: Number(options.get(NODE) ?? 503), cluster: Number(options.get(CLUSTER) ?? 503) };
+});
+
 /** How long an idle counter is kept. It also stays until its limits have reset. */
 const EXPIRY = { expire: '1m' };
 
@@ -90,6 +110,7 @@ export interface GatewayRequest {
   readonly key: KeyName | null;
   /** The status of a rejection. */
   readonly status: number;
+  readonly overloadStatus: Readonly<Record<OverloadScope, number>>;
   readonly failsOpen: boolean;
 }
 
@@ -117,6 +138,7 @@ export function gatewayRequestOf({
     add,
     key,
     status,
+    overloadStatus: parseOverload(fields.valuesOf('quorate-overload').join('&')),
     failsOpen: options.get(UNAVAILABLE) === 'allow',
   };
 }

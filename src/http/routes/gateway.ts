@@ -6,7 +6,14 @@
  * headers that the gateway overwrites. The response may reach the end user, so an error reveals nothing about the cluster.
  */
 
-import { check, gatewayLogs, type Judged, looksBlocked, retryAdvice } from '../../api/decision.ts';
+import {
+  check,
+  ENVOY_NO_RETRY,
+  gatewayLogs,
+  type Judged,
+  looksBlocked,
+  retryAdvice,
+} from '../../api/decision.ts';
 import type { Read, Unavailable, Unknown } from '../../api/execute.ts';
 import { outcomeOfFailure } from '../../api/outcome.ts';
 import { ALLOWANCE_PERIOD_MS } from '../../limits.ts';
@@ -22,7 +29,7 @@ import {
   withOutcome,
 } from '../response.ts';
 import { type App, type Call, perApp, type Route } from '../route.ts';
-import { type GatewayRequest, gatewayRequestOf, OPTIONS } from './gateway-request.ts';
+import { type GatewayRequest, gatewayRequestOf, OPTIONS, OVERLOAD_OPTIONS } from './gateway-request.ts';
 import { replayed } from './keys.ts';
 import { addResponse } from './operations.ts';
 import { headroomOf, OVER_LIMIT } from './quotas.ts';
@@ -37,7 +44,7 @@ export const gatewayRoutes: readonly Route[] = [
     scope: 'handler',
     isForwarded: true,
     lane: () => 'operation',
-    docs: gatewayDocs(OPTIONS),
+    docs: gatewayDocs(OPTIONS, OVERLOAD_OPTIONS),
     serve,
     onProblem: (app, { json }) =>
       logsOf(app).invalid('warn', 'gateway request invalid', {
@@ -147,8 +154,24 @@ function unchecked(
     return looksBlocked(app.service, counter)
       ? { ...denied(request, 'no plan allows this request'), outcome, closes }
       : { status: 200, headers: {}, text: outcome, json: { outcome }, outcome, closes };
-  const detail = 'the rate limit cannot be checked right now';
-  return { ...problem('limit-unavailable', detail, { 'Retry-After': RETRY_AFTER }), outcome, closes };
+  if (failure.type === 'unavailable' && failure.isOverloaded) return { ...shed(app, request), outcome };
+  return { ...problem('limit-unavailable', UNCHECKED, { 'Retry-After': RETRY_AFTER }), outcome, closes };
+}
+
+const UNCHECKED = 'the rate limit cannot be checked right now';
+
+function shed({ service }: App, { overloadStatus }: GatewayRequest): HttpResponse {
+  const scope = service.reportOverload();
+  const status = overloadStatus[scope];
+  const headers = {
+    'Retry-After': RETRY_AFTER,
+    'Quorate-Overloaded': 'true',
+    ...(scope === 'cluster' && ENVOY_NO_RETRY),
+  };
+  return {
+    ...problem('limit-unavailable', UNCHECKED, headers, { status, title: reasonPhrase(status) }),
+    status,
+  };
 }
 
 function mayAffectAllNodes({ service }: App, failure: Unavailable | Unknown): boolean {
