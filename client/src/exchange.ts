@@ -25,6 +25,7 @@ export interface Sender {
 
 /** An attempt that is being sent. */
 export interface Item {
+  readonly attempt: { isShed?: boolean };
   readonly request: Request;
   readonly timeoutMs: number;
   /** When the whole call times out, on the `performance.now()` clock. */
@@ -40,7 +41,7 @@ export interface Destination {
   readonly headers: Request['headers'];
   readonly transport: Transport;
   /** Called for each reply. */
-  observe(status: number, headers: ReplyHeaders): void;
+  observe(attempt: Item['attempt'], status: number, headers: ReplyHeaders): void;
   /** Called when an attempt times out. `isSilent` means that no other attempt in its request has a reply either. */
   timedOut(isSilent: boolean): void;
   /** Called when `exchange.load` has fallen. */
@@ -166,9 +167,10 @@ export class Exchange implements Receiver {
   }
 
   #reply(index: number, reply: Reply): void {
-    if (!this.#items[index]) return;
+    const item = this.#items[index];
+    if (!item) return;
     this.#hasReplied = true;
-    this.#node.observe(reply.status, reply.headers);
+    this.#node.observe(item.attempt, reply.status, reply.headers);
     this.#settle(index, reply);
   }
 

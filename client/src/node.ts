@@ -32,6 +32,8 @@ export interface Attempt {
   readonly timeoutMs: number;
   /** When the whole call times out, on the `performance.now()` clock. */
   readonly deadline: number;
+  /** Set once the node has rejected it as overloaded. */
+  isShed?: boolean;
 }
 
 interface Queued {
@@ -51,8 +53,7 @@ export class Node implements Destination {
   cooldownUntil = 0;
   /** After returning stale data, the node is tried after the healthy ones until this time. */
   staleUntil = 0;
-  /** How many requests the node has shed. It is tried after those with room until the latest one's Retry-After has passed. */
-  shed = 0;
+  /** After shedding a request, the node is tried after those with room until this time, which its Retry-After sets. */
   overloadedUntil = 0;
   /** After serving a batch as the leader, the node is tried first for writes until this time. */
   leaderUntil = 0;
@@ -93,11 +94,11 @@ export class Node implements Destination {
   }
 
   /** Starts a request whose response is a stream. */
-  async open(request: Request, signal: AbortSignal): Promise<Response> {
+  async open(attempt: Attempt, request: Request, signal: AbortSignal): Promise<Response> {
     try {
       const headers = { ...request.headers, ...this.headers };
       const response = await fetchFrom(this.url, this.#fetch, { ...request, headers }, signal);
-      this.observe(response.status, response.headers);
+      this.observe(attempt, response.status, response.headers);
       return response;
     } catch (error) {
       this.cooldownUntil = performance.now() + COOLDOWN_MS;
@@ -105,12 +106,12 @@ export class Node implements Destination {
     }
   }
 
-  observe(status: number, headers: ReplyHeaders): void {
+  observe(attempt: Item['attempt'], status: number, headers: ReplyHeaders): void {
     const isServed = status > 0 && status < 500;
     const retryAfterMs = isServed ? null : overloadOf(headers);
     if (isServed) this.#budget.served();
     else if (retryAfterMs !== null) {
-      this.shed += 1;
+      attempt.isShed = true;
       this.overloadedUntil = performance.now() + retryAfterMs;
     }
     // A node that sheds some requests, or lacks one customer's plan, still serves the others.
@@ -200,7 +201,7 @@ export class Node implements Destination {
         continue;
       }
       const timeoutMs = Math.min(attempt.timeoutMs, deadline - now);
-      const item = { request, timeoutMs, deadline, sender, resolve };
+      const item = { attempt, request, timeoutMs, deadline, sender, resolve };
       const own = request.path.length + (request.body?.length ?? 0) + (request.key?.length ?? 0);
       // An oversized request could get a whole batch rejected.
       if (own > MAX_BATCHED_LENGTH) {

@@ -60,14 +60,13 @@ export class Nodes {
         if (node.cooldownUntil > 0) node.cooldownUntil = now + COOLDOWN_MS;
         // Double the timeout each round, so that retries don't add to the load of a slow cluster.
         const timeoutMs = Math.min(left, this.#attemptTimeoutMs * Math.min(2 ** round, MAX_ATTEMPT_FACTOR));
-        const { shed } = node;
+        const attempt: Attempt = { node, timeoutMs, deadline, isShed: false };
         try {
-          yield { node, timeoutMs, deadline };
+          yield attempt;
         } finally {
-          if (busy !== null && node.shed === shed) this.#budget.refund();
+          if (busy !== null && !attempt.isShed) this.#budget.refund();
         }
-        // A timeout at a node that is shedding is a sign of overload too.
-        if (node.shed > shed) busy = node;
+        if (attempt.isShed) busy = node;
         else if (busy !== null && busy.overloadedUntil <= performance.now()) busy = null;
         if (busy !== null) break;
       }

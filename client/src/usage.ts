@@ -173,9 +173,9 @@ class Stream {
     return { ...(await this.#get(attempt, path)), hasTrailer: false };
   }
 
-  async #get({ node }: Attempt, path: string) {
+  async #get(attempt: Attempt, path: string) {
     const request = { method: 'GET', path, headers: { Accept: 'application/json' } } as const;
-    const response = await this.within(node.open(request, this.#controller.signal));
+    const response = await this.within(attempt.node.open(attempt, request, this.#controller.signal));
     if (response.status === 200 && response.headers.get('Content-Type')?.includes('ndjson'))
       return { response, detail: null };
     const { detail = 'no report' } = parseObject(await this.within(response.text()));

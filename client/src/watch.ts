@@ -105,18 +105,15 @@ async function latest(nodes: Nodes, attempt: Attempt, path: string): Promise<Rep
 }
 
 /** Yields the states that one node sends, until the connection closes or stays idle for too long. */
-async function* states(
-  { node, timeoutMs }: Attempt,
-  path: string,
-  signal?: AbortSignal,
-): AsyncGenerator<Reply['json']> {
+async function* states(attempt: Attempt, path: string, signal?: AbortSignal): AsyncGenerator<Reply['json']> {
+  const { node, timeoutMs } = attempt;
   const controller = new AbortController();
   const end = () => controller.abort();
   signal?.addEventListener('abort', end);
   let timer = setTimeout(end, timeoutMs);
   try {
     const headers = { Accept: 'text/event-stream' };
-    const response = await node.open({ method: 'GET', path, headers }, controller.signal);
+    const response = await node.open(attempt, { method: 'GET', path, headers }, controller.signal);
     const { status, body } = response;
     const isStream = response.headers.get('Content-Type')?.startsWith('text/event-stream');
     if (isFinal(status) || (status === 200 && !isStream))

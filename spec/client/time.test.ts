@@ -1,6 +1,7 @@
 /** Timeouts and retries, tested with a fake clock that advances only when nothing else can run. */
 import { mock } from 'node:test';
 import test from 'ava';
+import { sleep } from '../../client/src/nodes.ts';
 import { HoldEnded, NotCounted, Quorate, Unknown } from '../../client/src/quorate.ts';
 import type { Reply } from '../../client/src/reply.ts';
 import { Write } from '../../client/src/write.ts';
@@ -437,4 +438,16 @@ test.serial('an overloaded reply does not settle an earlier attempt that was los
   const responses = [failed('ECONNRESET')];
   const { quorate } = scripted((one) => (responses.shift() ?? overloaded)(one), { timeout: 500 });
   await t.throwsAsync(later(quorate.add('seats', 1)), { instanceOf: Unknown });
+});
+
+test.serial('a call that was not shed itself fails over even if the retry budget is spent', async (t) => {
+  const responses: Responder[] = [() => sleep(50).then(() => Promise.reject(new Error('reset'))), counted];
+  const { quorate } = scripted(
+    (one) => (one.url.includes('seats') ? (responses.shift() as Responder) : overloaded)(one),
+    { timeout: 400 },
+  );
+  const added = quorate.add('seats', 1);
+  pass(1);
+  await new Promise(setImmediate);
+  await Promise.all([burst((name) => quorate.get(name)), t.notThrowsAsync(added)]);
 });
