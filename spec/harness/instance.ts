@@ -34,6 +34,20 @@ export interface ResourceUsage {
   readonly fds: number;
 }
 
+/** What an instance's network namespace has counted so far, across restarts. */
+export interface Traffic {
+  /** Outgoing connections that were established. */
+  readonly connections: number;
+  /** Those that were refused or abandoned. */
+  readonly failedConnections: number;
+  readonly packets: number;
+  /** The bytes sent, without the headers of IP and TCP. */
+  readonly bytes: number;
+}
+
+/** IPv4, and TCP with timestamps. */
+const PACKET_HEADER_BYTES = 52;
+
 /** One instance, run the way the challenge runs it: a black box with a port and a process. */
 export class Instance implements Target {
   readonly id: number;
@@ -147,6 +161,27 @@ export class Instance implements Target {
     } catch {
       return null;
     }
+  }
+
+  /** The instance must be running. */
+  async traffic(): Promise<Traffic> {
+    const files = ['snmp', 'netstat'].map((name) =>
+      readFile(`/proc/${this.#child?.pid}/net/${name}`, 'utf8'),
+    );
+    const rows = (await Promise.all(files))
+      .flatMap((text) => text.split('\n'))
+      .map((line) => line.split(' '));
+    const count = (group: string, name: string) => {
+      const [names = [], values = []] = rows.filter(([first]) => first === `${group}:`);
+      return Number(values[names.indexOf(name)]);
+    };
+    const [failedConnections, packets] = [count('Tcp', 'AttemptFails'), count('Ip', 'OutRequests')];
+    return {
+      connections: count('Tcp', 'ActiveOpens') - failedConnections,
+      failedConnections,
+      packets,
+      bytes: count('IpExt', 'OutOctets') - PACKET_HEADER_BYTES * packets,
+    };
   }
 
   async #until(what: string, holds: () => Promise<boolean>): Promise<void> {

@@ -6,9 +6,12 @@ export function isPassed({ violations }: Report): boolean {
 }
 
 export function missedExpectations({ expectations }: Report): string[] {
-  return expectations
-    .filter(({ measured, limit }) => measured > limit)
-    .map(({ what, measured, limit }) => `${what}: ${ms(measured)}, limit ${ms(limit)}`);
+  return expectations.filter(({ measured, limit }) => measured > limit).map(describeExpectation);
+}
+
+function describeExpectation({ what, measured, limit, unit }: Report['expectations'][number]): string {
+  const format = (value: number) => (unit === undefined ? ms(value) : `${value.toFixed(0)} ${unit}`);
+  return `${what}: ${format(measured)}${limit === Infinity ? '' : ` (limit ${format(limit)})`}`;
 }
 
 /** Phases shorter than this many seconds are omitted from the report. */
@@ -45,9 +48,8 @@ export function show(report: Report): string {
       `  after ${after}: all writes readable in ${ms(firstReads)}, on every node in ${ms(fullAgreement)}; all nodes return 200 in ${ms(firstSuccess)}`,
     );
   }
-  for (const { what, measured, limit } of expectations) {
-    lines.push(`  ${measured <= limit ? 'ok  ' : 'SLOW'} ${what}: ${ms(measured)} (limit ${ms(limit)})`);
-  }
+  for (const one of expectations)
+    lines.push(`  ${one.measured <= one.limit ? 'ok  ' : 'SLOW'} ${describeExpectation(one)}`);
   const outcomes = Object.entries(counts).map(([outcome, count]) => `${count} ${outcome}`);
   lines.push(`  ${outcomes.join(', ')}; local reads converged in ${ms(report.agreedWithin)}`);
   lines.push(`  ${formatResources(samples)}`);

@@ -7,7 +7,7 @@ import { type Availability, availability } from './measures.ts';
 import type { Cut } from './network.ts';
 import { HOT, type Scenario } from './scenarios/scenario.ts';
 import { Site } from './site.ts';
-import { type Recovery, Stage } from './stage.ts';
+import { type Expectation, type Recovery, Stage } from './stage.ts';
 
 export interface RunOptions {
   readonly tarball: string;
@@ -38,11 +38,7 @@ export interface Report extends Omit<RunOptions, 'tarball'> {
   readonly counts: Readonly<Record<string, number>>;
   readonly availability: readonly Availability[];
   readonly recoveries: readonly Recovery[];
-  readonly expectations: readonly {
-    readonly what: string;
-    readonly measured: number;
-    readonly limit: number;
-  }[];
+  readonly expectations: readonly (Omit<Expectation, 'measure'> & { readonly measured: number })[];
   /** Milliseconds from the end of the load until local reads agreed on all nodes. */
   readonly agreedWithin: number;
   readonly samples: readonly Sample[];
@@ -113,9 +109,8 @@ export async function runScenario(scenario: Scenario, options: RunOptions): Prom
       counts: Object.fromEntries(verdict.counts),
       availability: seen,
       recoveries: stage.recoveries,
-      expectations: expectations.map(({ what, limit, measure }) => ({
-        what,
-        limit,
+      expectations: expectations.map(({ measure, ...expectation }) => ({
+        ...expectation,
         measured: measure(seen),
       })),
       agreedWithin: verdict.agreedWithin,

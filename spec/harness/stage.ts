@@ -2,7 +2,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Load } from '../history/load.ts';
 import { InvariantViolation } from '../history/operation.ts';
 import type { SeededRandom } from '../history/random.ts';
-import type { Instance } from './instance.ts';
+import type { Instance, Traffic } from './instance.ts';
 import {
   type Availability,
   acknowledged,
@@ -25,11 +25,13 @@ export interface Recovery {
   readonly fullAgreement: number;
 }
 
-/** A latency limit that a scenario sets in addition to correctness. It is evaluated after the run. */
+/** A limit that a scenario sets in addition to correctness. It is evaluated after the run. */
 export interface Expectation {
   readonly what: string;
-  /** Milliseconds. */
+  /** Infinity if the figure is only reported. */
   readonly limit: number;
+  /** Defaults to milliseconds. */
+  readonly unit?: string;
   measure(availability: readonly Availability[]): number;
 }
 
@@ -172,6 +174,36 @@ export class Stage {
     const what = `after ${after}: time until all acknowledged writes are readable`;
     this.expectations.push({ what, limit, measure: () => firstReads });
     this.phase(`${after}, recovered`);
+  }
+
+  /** Waits until every member has a direct link to every other one. */
+  async linked(): Promise<void> {
+    for (const node of this.members)
+      await within(`${node.node} has direct links to all of its peers`, async () => {
+        const { status, body } = await node.request('/config');
+        return status === 200 && !/"(unreachableSince|via)"/.test(body);
+      });
+  }
+
+  /** What all instances together send while `act` runs. They must be running before and after it. */
+  async trafficOf(act: () => Promise<void>): Promise<Traffic> {
+    const read = () => Promise.all(this.nodes.map((node) => node.traffic()));
+    const before = await read();
+    await act();
+    const after = await read();
+    const total = (all: readonly Traffic[], key: keyof Traffic) =>
+      all.reduce((sum, one) => sum + one[key], 0);
+    const grown = (key: keyof Traffic) => total(after, key) - total(before, key);
+    return {
+      connections: grown('connections'),
+      failedConnections: grown('failedConnections'),
+      packets: grown('packets'),
+      bytes: grown('bytes'),
+    };
+  }
+
+  expectCount(what: string, count: number, unit: string, limit = Infinity): void {
+    this.expectations.push({ what, limit, unit, measure: () => count });
   }
 
   /** Expects that this side never goes more than `limit` milliseconds without a 200. */

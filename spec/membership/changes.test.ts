@@ -144,6 +144,27 @@ test.serial(
   },
 );
 
+test.serial(
+  'peers check a restarted node over their links, and respond to its hello with the result',
+  async (t) => {
+    const [a, b, c] = await machines(t, 3);
+    const queries: unknown[] = [];
+    for (const { server } of [a, b])
+      server.on('request', ({ url }) => url === '/peer/query' && queries.push(url));
+    // On a slow machine, a check can outlast the hello, or a link can time out.
+    await eventually('a restart needs one hello per peer and no HTTP query', async () => {
+      await c.stop();
+      for (const peer of [a, b]) await peer.says('/readyz', /2 of 3/);
+      queries.length = 0;
+      await c.start();
+      const results = [...(c.service?.node.links.helloResults.values() ?? [])];
+      await c.says('/readyz', /3 of 3/);
+      return (`${results}` === 'admitted,admitted' && queries.length === 0) || null;
+    });
+    t.pass();
+  },
+);
+
 test.serial('a clone is rejected even by a node that is partitioned from the original', async (t) => {
   const [a, b, c, copy] = await machines(t, 3);
   cut(c, b, copy);

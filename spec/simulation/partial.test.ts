@@ -2,6 +2,7 @@ import test from 'ava';
 import { isFull } from '../extent.ts';
 import { FAULTS } from './partial/faults.ts';
 import { PARTIAL } from './partial/run.ts';
+import { Site } from './partial/site.ts';
 
 const SEEDS = Object.keys(FAULTS).length * (isFull ? 60 : 4);
 
@@ -38,4 +39,16 @@ test('no link is bypassed when all of them slow down at once', (t) => {
     PARTIAL.run(PARTIAL.draw(seed), { log: { lines, withMessages: false } });
     t.notRegex(lines.join('\n'), /link relayed/, `seed ${seed}`);
   }
+});
+
+test('an idle node in a cluster of 21 receives at most three times as much as with version 1.0', (t) => {
+  const site = new Site(1, 21);
+  site.machines[0]?.execute({ type: 'sum', counter: 'first', amount: 1n }, () => {});
+  // Probes are padded for eight more seconds.
+  site.runFor(10_000);
+  for (const machine of site.machines) machine.receivedBytes = 0;
+  site.runFor(6_000);
+  const perSecond = site.machines.reduce((sum, { receivedBytes }) => sum + receivedBytes, 0) / 21 / 6;
+  t.log(`${Math.round(perSecond)} bytes per node and second`);
+  t.true(perSecond <= 3 * 750);
 });

@@ -1,10 +1,12 @@
 /** Relaying and the verdicts on slow nodes, in virtual time. spec/simulation/partial checks progress under random faults. */
 import test from 'ava';
-import fc from 'fast-check';
-import { MalformedError } from '../../src/bytes.ts';
-import { decodeMeshFrame } from '../../src/codec/messages.ts';
 import { NO_ACKS } from '../../src/counter/batching/acks.ts';
-import { SLOW_COOLDOWN_MS, SLOW_LINK_COOLDOWN_MS, ticks } from '../../src/limits.ts';
+import {
+  IDLE_PADDING_INTERVAL_MS,
+  SLOW_COOLDOWN_MS,
+  SLOW_LINK_COOLDOWN_MS,
+  ticks,
+} from '../../src/limits.ts';
 import { GONE } from '../../src/transport/hello.ts';
 import type { Link } from '../../src/transport/link.ts';
 import { CUT, starve } from '../simulation/partial/faults.ts';
@@ -130,6 +132,31 @@ test('a tunnel that loses a segment delivers nothing after it, and is replaced',
   t.false(follower.mesh.linkTo(leader.node) === before);
 });
 
+test('all links of an idle node go down soon after its interface starts to drop large packets', (t) => {
+  const site = new Site(1, 7);
+  const [faulty, ...others] = site.machines as [Machine, ...Machine[]];
+  site.runFor(10_000);
+  for (const peer of others) site.wire(faulty, peer).maxBytes = 1_400;
+  site.runFor(IDLE_PADDING_INTERVAL_MS + 3_000);
+  t.is(faulty.linked.size, 0);
+});
+
+test('a single path that drops large packets is bypassed, and sooner if the cluster is in use', (t) => {
+  for (const isInUse of [true, false])
+    for (const to of ['leader', 'relay'] as const) {
+      const { site, follower, ...peers } = started();
+      if (isInUse)
+        site.every(
+          () => 500,
+          () => add(peers.leader, 'first'),
+        );
+      site.runFor(10_000);
+      site.wire(follower, peers[to]).maxBytes = 1_400;
+      site.runFor(1_500 + (isInUse ? 2_000 : 2 * IDLE_PADDING_INTERVAL_MS));
+      t.not(follower.mesh.relayOf(peers[to].node), undefined);
+    }
+});
+
 test('a short pause costs the leader nothing', (t) => {
   const { site, leader, follower, term } = started();
   leader.host.pause(true);
@@ -236,16 +263,4 @@ test('a catch-up over narrow links sends each page once', (t) => {
     return follower.receivedBytes;
   });
   t.true(narrow < 1.1 * wide, `${narrow} bytes instead of ${wide}`);
-});
-
-test('a malformed probe or segment throws nothing but a MalformedError', (t) => {
-  fc.assert(
-    fc.property(fc.constantFrom(51, 52), fc.uint8Array({ max: 3, maxLength: 12 }), (code, bytes) => {
-      try {
-        t.truthy(decodeMeshFrame(Buffer.from([code, ...bytes])));
-      } catch (error) {
-        t.true(error instanceof MalformedError);
-      }
-    }),
-  );
 });

@@ -16,7 +16,7 @@ import { OPEN, type Security } from '../../src/net/security.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import { GONE, type Hello, type LinkSettings } from '../../src/transport/hello.ts';
 import { Links } from '../../src/transport/links.ts';
-import type { Invitation } from '../../src/transport/peer-routes.ts';
+import type { Invitation, PeerHandlers } from '../../src/transport/peer-routes.ts';
 import { STOPPED_GAUGES } from '../clock.ts';
 
 export type LinkEvent =
@@ -50,6 +50,8 @@ export interface TestNode {
   admit: (hello: Hello) => string | null;
   /** Replace this to remember peers. */
   known: (peer: NodeId) => RememberedInstance | null;
+  /** Replace this to answer queries. */
+  onQuery: NonNullable<PeerHandlers['onQuery']>;
   configure(nodes: readonly NodeId[], other?: Partial<LinkSettings>): void;
   /** Destroys all accepted connections. */
   cut(): void;
@@ -86,6 +88,7 @@ export async function startNode(
         return reason === null ? null : { status: GONE, reason };
       },
       known: (peer) => started.known(peer),
+      onQuery: (query) => started.onQuery(query),
       clusterState: () => ({
         configuration: started.configuration,
         stores: {},
@@ -136,6 +139,7 @@ export async function startNode(
     configuration: firstConfiguration([]),
     admit: () => null,
     known: () => null,
+    onQuery: async () => ({ known: null, other: 'none' }),
     configure(nodes, other = {}) {
       const settings = {
         self: node,

@@ -196,6 +196,15 @@ export interface Probe {
   readonly payload: Buffer;
 }
 
+/** The body of a POST /peer/query, or of its response. Since version 1.2. */
+export interface LinkQuery {
+  readonly type: 'query';
+  readonly isReply: boolean;
+  /** A reply repeats the number of its query. */
+  readonly number: number;
+  readonly payload: Buffer;
+}
+
 /** One frame of a tunnel. */
 export interface Segment {
   readonly type: 'segment';
@@ -209,7 +218,7 @@ export interface Segment {
 }
 
 /** The messages between meshes, which bypass the core. */
-export type MeshMessage = Probe | Segment;
+export type MeshMessage = Probe | Segment | LinkQuery;
 
 /** Any message that the core sends to a peer. */
 export type PeerMessage =

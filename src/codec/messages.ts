@@ -16,7 +16,7 @@ import { FRAME_TARGET_BYTES, MAX_TIME_MS } from '../limits.ts';
 import { memberMessageSchema, parseJson } from './configuration.ts';
 import { counterCodecs } from './counter-messages.ts';
 import { fillHeader, HEADER_BYTES } from './frame.ts';
-import { probeCodec, segmentCodec } from './mesh-messages.ts';
+import { type ProbeCodec, queryCodec, segmentCodec } from './mesh-messages.ts';
 import { byName } from './node-table.ts';
 import { pageCodecs } from './page-messages.ts';
 import {
@@ -92,6 +92,7 @@ const CODES = {
   // Each takes a whole frame, whose rest is its payload.
   linkProbe: 51,
   segment: 52,
+  query: 53,
 } as const satisfies Record<CounterMessage['type'] | NodeMessage['type'] | LinkMessageType, number>;
 
 /** For rare messages with many fields. */
@@ -219,20 +220,22 @@ export function scriptFrame(message: ScriptMessage): Buffer {
   return fillHeader(to.copied());
 }
 
-export function meshFrame(message: MeshMessage): Buffer {
+export function meshFrame(message: MeshMessage, probeCodec: ProbeCodec): Buffer {
   const to = writer.begin(HEADER_BYTES);
   to.natural(CODES[message.type]);
   if (message.type === 'segment') segmentCodec.encode(to, message, byName);
+  else if (message.type === 'query') queryCodec.encode(to, message, byName);
   else probeCodec.encode(to, message, byName);
   return fillHeader(Buffer.concat([to.written, message.payload]));
 }
 
 /** Null for any other kind of frame. The result shares memory with `payload`. Throws a MalformedError. */
-export function decodeMeshFrame(payload: Buffer): MeshMessage | null {
+export function decodeMeshFrame(payload: Buffer, probeCodec: ProbeCodec): MeshMessage | null {
   const code = payload[0];
-  if (code !== CODES.segment && code !== CODES.linkProbe) return null;
+  if (code !== CODES.segment && code !== CODES.linkProbe && code !== CODES.query) return null;
   const from = new ByteReader(payload).seek(1);
-  const head = (code === CODES.segment ? segmentCodec : probeCodec).decode(from, byName);
+  const codec = code === CODES.segment ? segmentCodec : code === CODES.query ? queryCodec : probeCodec;
+  const head = codec.decode(from, byName);
   return Object.assign(head, { payload: payload.subarray(from.position) });
 }
 

@@ -3,23 +3,23 @@
  * accepts a link from a new process of a known node, it asks its other peers whether they are connected to a different
  * process with that ID. Once the link is up, it notifies them, so that they drop the older process.
  */
+import { setTimeout as pause } from 'node:timers/promises';
 import type { Address } from '../cluster/configuration.ts';
 import type { Instance, RememberedInstance } from '../cluster/instance.ts';
 import type { PeerMemory } from '../cluster/membership.ts';
-import { CLONE_CHECK_TIMEOUT_MS, MAX_CLONE_CHECK_PEERS } from '../limits.ts';
+import {
+  CLONE_CHECK_TIMEOUT_MS,
+  MAX_CLONE_CHECK_PEERS,
+  PEER_REQUEST_TIMEOUT_MS,
+  QUERY_ROUND_TRIPS,
+} from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import type { Hello } from '../transport/hello.ts';
 import type { Links } from '../transport/links.ts';
-import {
-  type CloneReport,
-  cloneReportSchema,
-  NONCE_PATH,
-  type PeerQuery,
-  queryPeer,
-} from '../transport/peer-routes.ts';
+import { type CloneReport, cloneReportSchema, NONCE_PATH, type PeerQuery } from '../transport/peer-routes.ts';
 
 interface CloneDetectorOptions {
-  readonly links: () => Pick<Links, 'alive' | 'requestPeer' | 'drop' | 'mesh'>;
+  readonly links: () => Pick<Links, 'alive' | 'query' | 'requestPeer' | 'drop' | 'mesh'>;
   /** The last process of node `id` that was connected to this node. */
   readonly remembered: (id: NodeId) => PeerMemory | null;
   readonly addressOf: (id: NodeId) => Address;
@@ -31,6 +31,7 @@ interface CloneCheck {
   /** The latest handshake from the process being checked. */
   hello: Hello;
   result: CloneReport['other'] | 'asking';
+  ended?: Promise<void>;
 }
 
 export class CloneDetector {
@@ -67,8 +68,15 @@ export class CloneDetector {
       return check.result === 'none' && !isLinked;
     }
     if (this.#options.links().alive().size === 0) return true;
-    void this.#check({ hello, result: 'asking' });
+    const started: CloneCheck = { hello, result: 'asking' };
+    started.ended = this.#check(started);
     return false;
+  }
+
+  /** Waits for the check of node `id`, but for much less time than its hello waits for a response. */
+  async checked(id: NodeId): Promise<void> {
+    const timeout = pause(PEER_REQUEST_TIMEOUT_MS / 4, undefined, { ref: false });
+    await Promise.race([this.#checks.get(id)?.ended, timeout]);
   }
 
   linkUp(hello: Hello): void {
@@ -92,7 +100,7 @@ export class CloneDetector {
     }
     if (!this.#hasOtherLink(id, instance.boot)) return { known: this.known(id), other: 'none' };
     const response = await links().requestPeer(addressOf(id), NONCE_PATH, {
-      timeoutMs: CLONE_CHECK_TIMEOUT_MS / 2,
+      timeoutMs: this.#timeout / 2,
     });
     const known = this.known(id);
     if (!this.#hasOtherLink(id, instance.boot)) return { known, other: 'none' };
@@ -123,10 +131,15 @@ export class CloneDetector {
       .slice(0, MAX_CLONE_CHECK_PEERS);
     const responses = await Promise.all(
       peers.map((peer) =>
-        queryPeer(links().requestPeer, addressOf(peer), query, cloneReportSchema, CLONE_CHECK_TIMEOUT_MS),
+        links().query({ id: peer, address: addressOf(peer) }, query, cloneReportSchema, this.#timeout),
       ),
     );
     return responses.filter((response) => response !== null);
+  }
+
+  /** A query includes the peer's own request to the other process, which gets half of this. */
+  get #timeout(): number {
+    return CLONE_CHECK_TIMEOUT_MS + 2 * QUERY_ROUND_TRIPS * this.#options.links().mesh.farthest;
   }
 
   #hasOtherLink(id: NodeId, boot: string): boolean {

@@ -134,6 +134,7 @@ export class ClusterNode {
         return name === null ? null : this.cloneDetector.known(name);
       },
       clusterState,
+      cloneChecked: (id) => this.cloneDetector.checked(id),
       onQuery: (query) =>
         query.type === 'cloneCheck'
           ? this.cloneDetector.answerCheck(query)
@@ -216,7 +217,9 @@ export class ClusterNode {
     }
     const { advertise = address } = this.#options.settings;
     const hasStayed = advertise === address && isHere(address, this.#options.listening());
-    if (hasStayed && this.admission.rejection === null) this.#join(membership);
+    if (!hasStayed || this.admission.rejection !== null) return;
+    this.#join(membership);
+    this.links.postponeGossip(answered);
   }
 
   /**

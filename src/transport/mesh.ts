@@ -41,7 +41,8 @@ import {
   type PeerRegistry,
 } from './hello.ts';
 import { type LamportClock, Link } from './link.ts';
-import { DelayHistory, Distance, Prober } from './prober.ts';
+import type { LinkQueries } from './link-queries.ts';
+import { DelayHistory, Distance, Padding, Prober } from './prober.ts';
 import { atDistance, type LinkTimings } from './timings.ts';
 import { reset, Tunnel } from './tunnel.ts';
 
@@ -74,6 +75,7 @@ export interface MeshOptions {
   /** A function, because the timings change with the size of the cluster. */
   readonly timings: () => LinkTimings;
   readonly listener: MeshListener;
+  readonly queries?: LinkQueries;
   readonly scripts?: {
     linkUp(peer: NodeId): void;
     receive(from: NodeId, message: ScriptMessage): void;
@@ -141,6 +143,7 @@ export class Mesh implements NetworkHealth {
   readonly #options: MeshOptions;
   readonly #topology = new Topology((node) => this.#routes.get(node)?.active !== null);
   readonly #routes = new Map<Address, PeerPaths>();
+  readonly #padding = new Padding();
   readonly #reachable = new Map<NodeId, PeerPaths>();
   /** Null while this node has no configuration. */
   #settings: LinkSettings | null = null;
@@ -190,6 +193,7 @@ export class Mesh implements NetworkHealth {
     route.direct?.link.close(REPLACED);
     const path = this.#openPath(route, channel, theirs, (reason) => {
       route.direct = null;
+      this.#padding.demand(this.#now);
       if (isReopened && this.#readClock() - path.since < FLAPPING_LINK_MS) {
         route.history.flapped();
         if (route.relayed === null) route.slowness.confirm();
@@ -334,6 +338,8 @@ export class Mesh implements NetworkHealth {
     topology.review(elapsed);
     const delayOf = ({ address, via }: PeerPaths) =>
       via === undefined ? topology.delay(self, address) : topology.delayVia(self, via, address);
+    const probers = [...this.#routes.values()].flatMap(({ direct }) => direct?.prober ?? []);
+    this.#padding.review(this.#now, this.#interval, probers);
     for (const route of this.#routes.values()) {
       for (const path of [route.direct, route.relayed]) path?.prober.send(this.#now, this.#work, this.#state);
       this.#steer(settings, route);
@@ -487,7 +493,7 @@ export class Mesh implements NetworkHealth {
     theirs: Hello,
     closed: (reason: string) => void,
   ): LinkPath {
-    const { log, throttledLog = log, clock, timings, listener, scripts } = this.#options;
+    const { log, throttledLog = log, clock, timings, listener, scripts, queries } = this.#options;
     const { id } = theirs;
     const since = this.#readClock();
     const isTunnel = channel instanceof Tunnel;
@@ -495,6 +501,7 @@ export class Mesh implements NetworkHealth {
     const link: Link = new Link({
       peer: route.address,
       channel,
+      version: theirs.supportedVersion,
       timings: () => (isTunnel ? atDistance(timings(), this.farthest) : this.timingsOf(route.address)),
       log: throttledLog,
       clock,
@@ -505,17 +512,22 @@ export class Mesh implements NetworkHealth {
       receiveScript: (message) => scripts?.receive(id, message),
       receive: (messages, acks) => {
         if (isTunnel) route.tunnelUsedAt = this.#now;
+        if (messages.some(({ type }) => type !== 'heartbeat')) this.#padding.demand(this.#now);
         listener.receive(id, messages, acks);
       },
       receiveMesh: (message) => {
         if (message.type === 'linkProbe') {
           prober.receive(this.#readClock(), message);
           this.#heard(route, message);
-        } else if (isTunnel) link.close('protocol error: a tunnel inside a tunnel');
+        } else if (message.type === 'query') queries?.receive(link, message);
+        else if (isTunnel) link.close('protocol error: a tunnel inside a tunnel');
         else if (message.isForwarded) this.#receiveSegment(link, message);
         else this.#forward(link, message);
       },
-      closed,
+      closed: (reason) => {
+        queries?.linkClosed(link);
+        closed(reason);
+      },
     });
     return { link, prober, since };
   }

@@ -22,12 +22,15 @@ import type { Security } from '../net/security.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import type { LinkAcceptor } from './accept.ts';
 import {
+  decodeHello,
   FORBIDDEN,
   HELLO_HEADER,
+  type Hello,
   instanceSchema,
   LINK_PATH,
   LINK_PROTOCOL,
   type LinkRejection,
+  TOO_EARLY,
 } from './hello.ts';
 import type { RequestPeer } from './peer-client.ts';
 
@@ -49,7 +52,7 @@ const invitationSchema = z.object({
   cluster: z.array(addressSchema).min(1).max(MAX_NODES),
 });
 
-const querySchema = z.discriminatedUnion('type', [
+export const querySchema = z.discriminatedUnion('type', [
   /** Can the receiver join a cluster? `reservedBy` is about to propose it, so it must stay available for that node. */
   z.object({ type: z.literal('joinStatus'), reservedBy: addressSchema.nullable() }),
   /** Is the receiver linked to another process of node `id`? With `isLinked`, it must stop accepting earlier ones. */
@@ -91,6 +94,8 @@ export async function queryPeer<T>(
 export interface PeerHandlers {
   /** Accepts or rejects an invitation. The result becomes the HTTP response either way. */
   readonly invited: (invitation: Invitation) => Promise<LinkRejection>;
+  /** Resolves once the check for a clone of this node has ended, or has taken too long to wait for. */
+  readonly cloneChecked?: (id: NodeId) => Promise<void>;
   readonly onQuery?: (query: PeerQuery) => Promise<JoinStatus | CloneReport>;
 }
 
@@ -116,8 +121,13 @@ export function addPeerRoutes(
     }
     if (ctx.status >= 400) ctx.set(ERROR_HEADER, PEER_REJECTED);
   });
-  router.get(HELLO_PATH, (ctx) => {
-    const { ours, rejection } = acceptor.check(ctx.req);
+  router.get(HELLO_PATH, async (ctx) => {
+    let { ours, rejection } = acceptor.check(ctx.req);
+    // A short wait saves the sender a second hello.
+    if (rejection?.status === TOO_EARLY) {
+      await handlers.cloneChecked?.((decodeHello(ctx.get(HELLO_HEADER)) as Hello).id);
+      ({ ours, rejection } = acceptor.check(ctx.req));
+    }
     if (ours !== null) ctx.set(HELLO_HEADER, ours);
     ctx.status = rejection?.status ?? 200;
     ctx.body = `${rejection?.reason ?? 'hello'}\n`;

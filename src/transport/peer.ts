@@ -92,6 +92,11 @@ export class Peer {
     this.#ticksSinceGossip = Infinity;
   }
 
+  postponeGossip(): void {
+    this.#ticksDown = 0;
+    this.#ticksSinceGossip = 0;
+  }
+
   stopDialing(): void {
     this.#dialer?.stop();
   }
@@ -101,8 +106,7 @@ export class Peer {
     this.#refreshAddresses();
     if (this.link !== null) {
       this.#wasLinked = true;
-      this.#ticksDown = 0;
-      this.#ticksSinceGossip = 0;
+      this.postponeGossip();
       return;
     }
     const { gossipDelay, gossipInterval, gossipIntervalAfterLink } = this.#options.timings();

@@ -8,6 +8,7 @@ import {
   DISTANCE_RANK,
   FULL_PACKET_BYTES,
   HEARTBEAT_TIMEOUT_MS,
+  IDLE_PADDING_INTERVAL_MS,
   MAX_DISTANCE_MS,
   NEW_ROUTE_MS,
   PROBES_PER_PADDING,
@@ -31,7 +32,9 @@ export class Prober {
   /** The latest echo. What the peer sent in response to anything before this time has arrived. */
   confirmedAt: number;
   #peerWork = 0;
-  #sent = 0;
+  /** The probes since the last padded one, or since the handshake, which is padded too. */
+  unpadded = 0;
+  padsNext = false;
   #sentState: LinkState | null = null;
 
   /** `send` returns false if it drops the probe. */
@@ -41,16 +44,16 @@ export class Prober {
   }
 
   send(now: number, work: number, state: LinkState): void {
-    this.#sent += 1;
+    this.unpadded = this.padsNext ? 0 : this.unpadded + 1;
     const isSent = this.#send({
       type: 'linkProbe',
       sentAt: now,
       echo: this.#offset === null ? null : Math.min(now + this.#offset, Number.MAX_SAFE_INTEGER),
       work,
       state: state === this.#sentState ? null : state,
-      // Otherwise an idle link would look healthy on a path that drops full-size packets.
-      payload: this.#sent % PROBES_PER_PADDING === 0 ? PADDING : NO_PAYLOAD,
+      payload: this.padsNext ? PADDING : NO_PAYLOAD,
     });
+    this.padsNext = false;
     this.#offset = null;
     if (isSent) this.#sentState = state;
   }
@@ -76,6 +79,33 @@ export class Prober {
   /** The part of the lag that work at either end doesn't explain. A busy leader's successor would be just as busy. */
   delay(now: number, interval: number, work: number): number {
     return Math.max(0, this.lag(now, interval) - WORK_ALLOWANCE * (work + this.#peerWork));
+  }
+}
+
+/**
+ * Chooses the probes to pad, without which a link would look healthy on a path that drops full-size packets. Padding is most of
+ * what an idle node would send, so it tests just one link at a time. A faulty interface fails that test, and a lost link has all
+ * others tested.
+ */
+export class Padding {
+  #demandedAt = -Infinity;
+  #paddedAt = 0;
+
+  /** Call this when a link is in use or is lost. */
+  demand(now: number): void {
+    this.#demandedAt = now;
+  }
+
+  /** Call this every `interval`, before the probers of the direct links send. */
+  review(now: number, interval: number, probers: readonly Prober[]): void {
+    let due = probers.filter(({ unpadded }) => unpadded + 1 >= PROBES_PER_PADDING);
+    // Reviews are a little more than an interval apart, so a single period could end before each link is due.
+    if (now - this.#demandedAt > 2 * PROBES_PER_PADDING * interval) {
+      if (now - this.#paddedAt < IDLE_PADDING_INTERVAL_MS) return;
+      due = due.sort((a, b) => b.unpadded - a.unpadded).slice(0, 1);
+    }
+    for (const prober of due) prober.padsNext = true;
+    if (due.length > 0) this.#paddedAt = now;
   }
 }
 

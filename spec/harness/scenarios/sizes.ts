@@ -1,5 +1,5 @@
 import type { Stage } from '../stage.ts';
-import type { Scenario } from './scenario.ts';
+import { HOT, type Scenario } from './scenario.ts';
 
 const smoke: Scenario = {
   name: 'smoke',
@@ -33,6 +33,44 @@ const twentyOne: Scenario = {
     await Promise.all(sides.minority.map((node) => node.start()));
     await stage.recover();
     await stage.wait(2);
+  },
+};
+
+/** Three times what version 1.0 sent with 21 nodes, per node and second. */
+const IDLE_BYTES = 2_250;
+const RESTART_CONNECTIONS = 800;
+
+const overhead: Scenario = {
+  name: 'overhead',
+  goal: '21 idle instances send little, and restarting 10 of them at once opens few connections.',
+  nodes: 21,
+  load: { pace: 5_000 },
+  async prepare(stage) {
+    // A cluster has no leader until its first write.
+    await stage.load.increment(stage.node(1), HOT);
+    await stage.linked();
+    await stage.wait(8);
+    const began = performance.now();
+    const { bytes, packets } = await stage.trafficOf(() => stage.wait(12));
+    const nodeSeconds = (stage.nodes.length * (performance.now() - began)) / 1_000;
+    stage.expectCount('idle traffic per node, without headers', bytes / nodeSeconds, 'B/s', IDLE_BYTES);
+    stage.expectCount('idle traffic per node, with ACKs', packets / nodeSeconds, 'packets/s');
+  },
+  async run(stage) {
+    // Every other one, because the lower address dials.
+    const minority = stage.nodes
+      .filter(({ id }) => id % 2 === 0)
+      .slice(0, stage.nodes.length - stage.majority);
+    stage.phase('restart', { others: stage.others(...minority) });
+    const { connections, failedConnections } = await stage.trafficOf(async () => {
+      await Promise.all(minority.map((node) => node.stop('SIGKILL')));
+      await Promise.all(minority.map((node) => node.start()));
+      await stage.recover();
+      await stage.linked();
+      await stage.wait(2);
+    });
+    stage.expectCount('the restart opened', connections, 'connections', RESTART_CONNECTIONS);
+    stage.expectCount('nodes that were down refused', failedConnections, 'connections');
   },
 };
 
@@ -109,4 +147,4 @@ async function inject(stage: Stage, seconds: number): Promise<void> {
   }
 }
 
-export const sizes: readonly Scenario[] = [smoke, twentyOne, tenThousand, soak];
+export const sizes: readonly Scenario[] = [smoke, twentyOne, overhead, tenThousand, soak];

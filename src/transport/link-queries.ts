@@ -1,0 +1,45 @@
+/** Queries over the links, which save the connection that each HTTP request to a peer opens. */
+import type { LinkQuery } from '../cluster/messages.ts';
+import { V1_2 } from '../counter/version.ts';
+import { AwakeTimer } from '../net/awake-timer.ts';
+import type { Link } from './link.ts';
+
+export class LinkQueries {
+  readonly #respond: (query: string) => Promise<string>;
+  readonly #pending = new Map<number, { readonly link: Link; settle(reply: string | null): void }>();
+  #lastNumber = 0;
+
+  /** `respond` must not reject. */
+  constructor(respond: (query: string) => Promise<string>) {
+    this.#respond = respond;
+  }
+
+  /** Resolves with null if the peer is too old for queries, if the link has a backlog or closes, or if no reply arrives in time. */
+  send(link: Link, query: string, timeoutMs: number): Promise<string | null> {
+    if (link.version < V1_2 || link.bufferedBytes > 0) return Promise.resolve(null);
+    const number = ++this.#lastNumber;
+    return new Promise((resolve) => {
+      const settle = (reply: string | null) => {
+        timer.cancel();
+        this.#pending.delete(number);
+        resolve(reply);
+      };
+      const timer = new AwakeTimer(timeoutMs, () => settle(null));
+      this.#pending.set(number, { link, settle });
+      link.sendMesh({ type: 'query', isReply: false, number, payload: Buffer.from(query) });
+    });
+  }
+
+  receive(link: Link, { isReply, number, payload }: LinkQuery): void {
+    const pending = this.#pending.get(number);
+    if (!isReply)
+      void this.#respond(payload.toString()).then((reply) =>
+        link.sendMesh({ type: 'query', isReply: true, number, payload: Buffer.from(reply) }),
+      );
+    else if (pending?.link === link) pending.settle(payload.toString());
+  }
+
+  linkClosed(link: Link): void {
+    for (const pending of this.#pending.values()) if (pending.link === link) pending.settle(null);
+  }
+}
