@@ -97,11 +97,12 @@ async function program(input: string): Promise<Part> {
   const { default: config }: { default: RollupOptions } = await import(join(root, 'rollup.config.mjs'));
   const build = await rollup({ ...config, input: join(root, input) });
   const { output } = await build.generate({
-    file: 'quorate.cjs',
+    entryFileNames: 'quorate.cjs',
+    // Each dynamic import is a separate file, so that a node compiles only what it uses.
+    chunkFileNames: '[name].cjs',
+    dynamicImportInCjs: false,
     format: 'cjs',
     assetFileNames: 'assets/[name][extname]',
-    // Otherwise each dynamic import would become a separate file.
-    inlineDynamicImports: true,
   });
   const entries: Entry[] = [{ path: 'licenses/quorate', content: await readFile(join(root, 'LICENSE')) }];
   const components: Component[] = [];

@@ -1,5 +1,16 @@
 import { spawnSync } from 'node:child_process';
-import { chmod, copyFile, mkdir, readdir, readFile, rename, stat, writeFile } from 'node:fs/promises';
+import {
+  chmod,
+  copyFile,
+  mkdir,
+  readdir,
+  readFile,
+  rename,
+  rm,
+  stat,
+  truncate,
+  writeFile,
+} from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
@@ -127,6 +138,47 @@ isolated(
     t.is(await read(network), '5');
   },
 );
+
+isolated('a node loads gRPC only if it serves it', async (t, site) => {
+  const lib = site.path('/challenge/lib');
+  const network = await site.network();
+  const program = site.spawn(network, [EXECUTABLE, '1', '--grpc', '127.0.0.1:8081']);
+  await program.live();
+  t.is(await program.stop('SIGTERM'), 0);
+  for (const file of (await readdir(lib)).filter((name) => name.endsWith('.cjs')))
+    if ((await readFile(join(lib, file), 'utf8')).includes('grpc-node-js')) {
+      await rm(join(lib, file));
+      t.log(`removed ${file}`);
+    }
+  t.is(await (await site.run([EXECUTABLE, '1', '--grpc', '127.0.0.1:8081'])).exited(), 1);
+  await start(site, network, '1');
+});
+
+for (const [owner, parent] of [
+  [UID, '/challenge'],
+  [0, '/tmp'],
+] as const)
+  isolated(`nodes share a private compile cache in ${parent}, and survive damage to it`, async (t, site) => {
+    await site.chown('/challenge', owner);
+    const networks = [await site.network(), await site.network()] as const;
+    const [first] = await Promise.all([start(site, networks[0], '1'), start(site, networks[1], '2')]);
+    await first.stop('SIGKILL');
+    const home = dirname(dataOf(first));
+    t.is(dirname(home), parent);
+    t.is((await stat(site.path(home))).mode & 0o777, 0o700);
+    const cachedModules = async (id: string) => {
+      const program = await start(site, networks[0], id, { NODE_DEBUG_NATIVE: 'COMPILE_CACHE' });
+      await program.stop('SIGKILL');
+      return program.output.match(/cache for \S+ ?\S*\.cjs was accepted/g)?.length ?? 0;
+    };
+    const cached = await cachedModules('1');
+    t.true(cached > 0);
+    const cache = site.path(join(home, '.compile-cache'));
+    for (const entry of await readdir(cache, { recursive: true, withFileTypes: true }))
+      if (entry.isFile()) await truncate(join(entry.parentPath, entry.name), 30);
+    t.is(await cachedModules('1'), 0);
+    t.is(await cachedModules('3'), cached);
+  });
 
 isolated('the bundled C library resolves names', async (t, site) => {
   await mkdir(site.path('/etc'));

@@ -2,41 +2,21 @@
  * The entry point of the challenge executable. It receives only an ID and picks its own data directory. The bundle
  * places this file in the `lib` directory of the extracted archive.
  */
-import { dirname } from 'node:path';
+import { access, constants } from 'node:fs/promises';
+import { enableCompileCache } from 'node:module';
+import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { Command } from 'commander';
-import { idArgument, type Settings, settingOptions } from '../../settings.ts';
-import { checkFileSystem } from '../../store/data-directory.ts';
-import { runProgram } from '../exit.ts';
-import { runNode } from '../run.ts';
-import { candidateDirectories, chooseDirectory, extractionKeys } from './data-directory.ts';
+import {
+  candidateDirectories,
+  chooseDirectory,
+  type DirectoryChoice,
+  extractionKeys,
+} from './data-directory.ts';
 
-interface ChallengeOptions extends Omit<Settings, 'id' | 'data'> {
-  readonly data?: string;
-}
+/** No ID starts with a dot. */
+const CACHE_DIRECTORY = '.compile-cache';
 
-const program = new Command('challenge-executable')
-  .description(
-    'Run a node of Quorate, a replicated counter database. It starts serving counters once any node has ' +
-      'received the node list through POST /config.',
-  )
-  .addArgument(idArgument)
-  .showHelpAfterError(
-    'Usage: challenge-executable <id>, with a different ID for each node: 1, 2, … (see --help)',
-  )
-  .addHelpText(
-    'after',
-    `
-Without --data, the data is stored next to the program. If that fails, the node
-tries /var/tmp, /tmp, $TMPDIR, $HOME and the working directory. Each ID and each
-extracted copy of the program has its own data.`,
-  )
-  .action(async (id: string, options: ChallengeOptions) => {
-    await runNode({ ...options, id, data: options.data ?? (await findDirectory(id)) });
-  });
-for (const option of settingOptions()) program.addOption(option);
-
-async function findDirectory(id: string): Promise<string> {
+async function findDirectory(id: string, attempt: DirectoryChoice['attempt']): Promise<string> {
   const uid = process.getuid?.() ?? 0;
   const file = fileURLToPath(import.meta.url);
   const folder = dirname(dirname(file));
@@ -47,7 +27,7 @@ async function findDirectory(id: string): Promise<string> {
     environment: process.env,
     cwd: workingDirectory(),
   });
-  return chooseDirectory({ candidates, id, uid, attempt: checkFileSystem });
+  return chooseDirectory({ candidates, id, uid, attempt });
 }
 
 function workingDirectory(): string | null {
@@ -58,4 +38,19 @@ function workingDirectory(): string | null {
   }
 }
 
-runProgram(program);
+/**
+ * The cache holds code, so it goes where the data would: in a directory that only this user can write to. Instances share it,
+ * because Node.js replaces each file atomically, and ignores one that is damaged.
+ */
+async function cacheCompiledCode(): Promise<void> {
+  const isWritable = (directory: string) => access(directory, constants.W_OK);
+  // Worker threads use the cache only through this variable.
+  process.env.NODE_COMPILE_CACHE ??= join(await findDirectory(CACHE_DIRECTORY, isWritable), CACHE_DIRECTORY);
+  enableCompileCache();
+}
+
+void cacheCompiledCode()
+  // Without a cache, the node only starts more slowly.
+  .catch(() => {})
+  .then(() => import('./program.ts'))
+  .then(({ runChallenge }) => runChallenge(findDirectory));
