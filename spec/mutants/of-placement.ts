@@ -19,13 +19,6 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = inSimulation('placement', [
     to: ')',
   },
   {
-    name: 'a nearby voter is not asked after one late vote',
-    breaks: 'Distances, 2',
-    file: 'cluster/environment.ts',
-    from: 'rank(node) === 1 &&',
-    to: 'false &&',
-  },
-  {
     name: 'the hedge ignores distance',
     breaks: 'Distances, 2',
     file: 'cluster/environment.ts',

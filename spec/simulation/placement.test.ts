@@ -8,6 +8,11 @@ const SEEDS = {
   handovers: isFull ? 2_000 : 30,
 };
 
+test('a pin outlasts an automatic handover that is in flight', (t) => {
+  const { draw, run } = SIMULATIONS.placement;
+  t.notThrows(() => run(draw(74)));
+});
+
 for (const name of ['placement', 'handovers'] as const)
   test(`--${name}: seeds 1 to ${SEEDS[name]} pass`, (t) => {
     const { draw, run } = SIMULATIONS[name];

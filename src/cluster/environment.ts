@@ -289,14 +289,8 @@ export class NodeEnvironment implements OriginEnvironment {
     const rank = (node: NodeId) => (late.size > 0 && this.network.isSlow(node) ? 2 : Number(late.has(node)));
     const distance = (node: NodeId) => Math.floor(this.network.distance(node) / DISTANCE_NOISE_MS);
     const others = this.#others.toSorted((a, b) => rank(a) - rank(b) || distance(a) - distance(b));
-    const asked = others.splice(0, majority(this.nodes.length) - (late.has(this.self) ? 0 : 1));
-    // One lost packet makes a vote late. That must not cost every write the way to a distant node.
-    const farthest = Math.max(...asked.map(distance));
-    return [
-      this.self,
-      ...asked,
-      ...others.filter((node) => rank(node) === 1 && distance(node) + 1 < farthest),
-    ];
+    const count = majority(this.nodes.length) - (late.has(this.self) ? 0 : 1);
+    return [this.self, ...others.slice(0, count)];
   }
 
   nextSequence(): number {

@@ -141,6 +141,8 @@ export class Election {
     const { environment, shared } = this.#engine;
     if (nominee?.node !== environment.self || !this.#isCandidate) return;
     if (compareBallots(leader, shared.leader) !== 0) return;
+    // A pin would not last, because this node's own nominee may have taken over already.
+    if (this.term !== null && (this.placement.nominee ?? nominee).node !== environment.self) return;
     if (this.term === null) this.#beginTerm();
     this.placement.isPinned = nominee.isPinned;
     this.#review();

@@ -78,7 +78,7 @@ export class Placement {
     const { environment, shared } = this.#engine;
     const nominee = { node: node ?? shared.leader?.node ?? '', isPinned: node !== null };
     if (!this.#isSupported) done('unsupported');
-    else if (this.#handover?.done !== undefined || this.isRetiring) done('busy');
+    else if (this.#handover !== null || this.isRetiring) done('busy');
     else if (node === null && shared.highest === null) done('moved');
     else if (!this.#successors.some(([one]) => one === nominee.node)) done('unfit');
     else this.#handover = { nominee, deadline: environment.now + HANDOVER_TIMEOUT_TICKS, done };
