@@ -34,8 +34,8 @@ export function parse(args: readonly string[]): Plan {
     const { name, nodes = options.nodes, burnIn = 15, rate = 500, limit = 1_000_000 } = bench;
     if (nodes !== options.nodes)
       program.error(`error: ${name} requires --nodes ${nodes}, not ${options.nodes}`);
-    if (name !== 'tail' && (options.cpus ?? options.memory) !== undefined)
-      program.error(`error: only tail supports --cpus and --memory, not ${name}`);
+    if (!['tail', 'overload', 'reconnects'].includes(name) && (options.cpus ?? options.memory) !== undefined)
+      program.error(`error: only tail, overload and reconnects support --cpus and --memory, not ${name}`);
     const seconds = hours === undefined ? bench.seconds : hours * 3_600;
     return { bench, settings: { seconds, burnIn, rate, limit, ...options } };
   });
@@ -77,8 +77,8 @@ function command(): Command {
     .option('--rate <count>', 'operations per second for soak and usage (default: 500), upgrade (200), tail (3000) and recipes (20)', integer(1, 100_000))
     .option('--brief', 'run only the main part of a scenario', false)
     .option('--rows <list>', 'rows of tail, each as NAME[@RATE][:SECONDS]. The rate max is full speed', rows, ALL_ROWS)
-    .option('--cpus <cores>', 'CPU limit of each node in tail', number(0.01, 1_024))
-    .option('--memory <MiB>', 'memory limit of each node in tail', integer(16, 1_048_576))
+    .option('--cpus <cores>', 'CPU limit of each node in tail, overload and reconnects', number(0.01, 1_024))
+    .option('--memory <MiB>', 'memory limit of each node in those', integer(16, 1_048_576))
     .option('--every-second', 'print the latency of each second of tail', false)
     .option('--keyed', 'send a new idempotency key with each increment of churn and failover, and each counter of upgrade', false)
     .option('--outage', 'keep one node down until the load of churn ends', false)

@@ -5,6 +5,7 @@ import { capacity } from './capacity.ts';
 import { churn } from './churn.ts';
 import { failover } from './failover.ts';
 import { join } from './join.ts';
+import { overload, reconnects } from './overload.ts';
 import { recipes } from './recipes.ts';
 import { soak } from './soak.ts';
 import { tail } from './tail.ts';
@@ -12,7 +13,19 @@ import { upgrade } from './upgrade.ts';
 import { usage } from './usage.ts';
 
 /** The benchmarks that follow a cluster through a sequence of events, and so aren't rows of the table. */
-export const SCENARIOS = [tail, failover, recipes, capacity, join, usage, churn, upgrade, soak];
+export const SCENARIOS = [
+  tail,
+  failover,
+  overload,
+  reconnects,
+  recipes,
+  capacity,
+  join,
+  usage,
+  churn,
+  upgrade,
+  soak,
+];
 
 /** Everything that the command line can name. */
 export const NAMES = [

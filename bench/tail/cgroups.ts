@@ -10,6 +10,8 @@ export interface Limits {
   readonly cpus?: number;
   /** MiB per node, including its share of the page cache. */
   readonly memory?: number;
+  /** The period of the CPU quota in microseconds. With a short one, a node is like a slow machine, and doesn't stall. */
+  readonly period?: number;
 }
 
 type Controller = 'cpu' | 'memory';
@@ -62,10 +64,14 @@ export function parentFor(controller: Controller, self = '/proc/self'): Place {
 }
 
 /** The files to write, in order. The kernel has those for swap only if it accounts for swap. */
-function settingsOf(controller: Controller, version: 1 | 2, { cpus = 0, memory = 0 }: Limits) {
-  const [quota, bytes] = [Math.round(cpus * PERIOD), memory * 2 ** 20];
+function settingsOf(
+  controller: Controller,
+  version: 1 | 2,
+  { cpus = 0, memory = 0, period = PERIOD }: Limits,
+) {
+  const [quota, bytes] = [Math.round(cpus * period), memory * 2 ** 20];
   return {
-    cpu: [{ 'cpu.cfs_period_us': PERIOD, 'cpu.cfs_quota_us': quota }, { 'cpu.max': `${quota} ${PERIOD}` }],
+    cpu: [{ 'cpu.cfs_period_us': period, 'cpu.cfs_quota_us': quota }, { 'cpu.max': `${quota} ${period}` }],
     memory: [
       { 'memory.limit_in_bytes': bytes, 'memory.memsw.limit_in_bytes': bytes },
       { 'memory.max': bytes, 'memory.swap.max': 0 },

@@ -327,6 +327,17 @@ tests:
           - { labels: '{instance="b", severity="warning"}', value: 1 }
           - { labels: '{instance="b", severity="critical"}', value: 1 }
 
+  - name: One node keeps shedding, and another has shed a single burst
+    interval: 1m
+    input_series:
+      - { series: 'quorate_shed_requests_total{instance="a", protocol="http"}', values: "0+600x10" }
+      - { series: 'quorate_shed_requests_total{instance="b", protocol="http"}', values: "0 0 600x8" }
+    promql_expr_test:
+      - eval_time: 8m
+        expr: count by (instance) (ALERTS{alertname="QuorateOverloaded", alertstate="firing"})
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+
   - name: One request gets plan-unknown
     interval: 1m
     input_series:

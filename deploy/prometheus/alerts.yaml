@@ -223,6 +223,13 @@ groups:
         annotations:
           summary: "The event loop of {{ $labels.instance }} keeps stalling for over 100 ms"
           description: All requests on the node wait meanwhile. Check for CPU throttling, swapping and overload.
+      - alert: QuorateOverloaded
+        expr: sum without (protocol) (rate(quorate_shed_requests_total[2m])) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is overloaded, and sheds {{ $value | humanize }} requests per second"
+          description: Find the busiest clients, or add CPU. See "Overload" in docs/operations.md.
       - alert: QuorateOpenFiles
         expr: process_open_fds{job=~"quorate.*"} / process_max_fds > 0.9
         for: 5m

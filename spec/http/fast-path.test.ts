@@ -46,9 +46,10 @@ async function answersTo(pieces: readonly string[]): Promise<string> {
   const connections = new HttpConnections({
     ...OPTIONS,
     // Delay some responses, so that they complete out of order.
-    serveFast(request, done) {
-      if (request.body === '2') serveFast(request, (known) => void setImmediate().then(() => done(known)));
-      else serveFast(request, done);
+    serveFast(request, done, socket) {
+      if (request.body === '2')
+        serveFast(request, (known) => void setImmediate().then(() => done(known)), socket);
+      else serveFast(request, done, socket);
     },
     connectHttp() {
       left = 'left to node:http: ';

@@ -59,6 +59,7 @@ type ServeOptions = TestServiceOptions &
     | 'bodyTimeoutMs'
     | 'metrics'
     | 'log'
+    | 'shedder'
   > &
   Pick<HttpServerOptions, 'headTimeoutMs' | 'upgrades' | 'clients' | 'security'>;
 
@@ -76,6 +77,7 @@ export async function serve(t: ExecutionContext, options: ServeOptions = {}): Pr
     upgrades,
     clients,
     security,
+    shedder,
     ...serviceOptions
   } = options;
   const service = new TestService({ ...(metrics && { policyMetrics: metrics.policies }), ...serviceOptions });
@@ -90,6 +92,7 @@ export async function serve(t: ExecutionContext, options: ServeOptions = {}): Pr
     onError,
     ...(authenticator === undefined ? {} : { authenticator }),
     ...(metrics === undefined ? {} : { metrics, execute: metered(service.execute, metrics.http) }),
+    ...(shedder === undefined ? {} : { shedder }),
     ...(peerRoutes === undefined ? {} : { peerRoutes }),
     ...(bodyTimeoutMs === undefined ? {} : { bodyTimeoutMs }),
   });

@@ -10,7 +10,7 @@ import {
 import { OPEN, type Security } from '../../src/net/security.ts';
 import type { Eviction } from '../../src/resp/connection.ts';
 import { ScriptCache } from '../../src/resp/scripts/cache.ts';
-import { createRespServer, type RespServer } from '../../src/resp/server.ts';
+import { createRespServer, type RespServer, type RespServerOptions } from '../../src/resp/server.ts';
 import type { Settings } from '../../src/settings.ts';
 import { ScriptMetrics } from '../../src/statistics/metrics.ts';
 import { operationsText } from '../../src/trace/events.ts';
@@ -31,7 +31,7 @@ export interface ServedResp {
 
 export async function serveResp(
   t: ExecutionContext,
-  options: TestServiceOptions = {},
+  { shedder, ...options }: TestServiceOptions & Pick<RespServerOptions, 'shedder'> = {},
   limits: ConnectionLimitsOptions = UNLIMITED,
   security: Security = OPEN,
   access: Access = NO_TOKENS,
@@ -50,6 +50,7 @@ export async function serveResp(
     durability,
     scripts: new ScriptCache(NO_PEERS, new ScriptMetrics()),
     memoryLimit,
+    ...(shedder && { shedder }),
     onEviction: (eviction) => evictions.push(eviction),
     onError,
   });

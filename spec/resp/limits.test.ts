@@ -89,6 +89,9 @@ test.serial(
   async (t) => {
     const { client, connect, meter } = await serveMetered(t);
     const busy = await Promise.all(Array.from({ length: 40 }, connect));
+    // While the node accepts, it starts requests at the end of an iteration, which the meter would count with the next one's.
+    for (const one of busy) one.write(command('SELECT 0'));
+    await Promise.all(busy.map((one) => one.received('+OK')));
     for (const one of busy) one.write(command('DBSIZE').repeat(3));
     const finished = busy.map((one) => one.received(':900\r\n'.repeat(3)));
     await busy[0]?.received(':900');

@@ -92,7 +92,7 @@ export class Client implements Holder {
   /** Wraps `execute` in this token's allowances, so that its clients cannot exhaust the node. */
   limit(api: Api): Execute {
     const { execute } = api;
-    if (this === anonymous) return execute;
+    if (this === anonymous || api.isShedding) return execute;
     return (request, done) => {
       if (request.type === 'local read') return execute(request, done);
       const count = operationsIn(request);

@@ -31,7 +31,7 @@ import { Outgoing } from './outgoing.ts';
 import type { Requests } from './requests.ts';
 import { SharedRegisters } from './shared.ts';
 
-/** Calls `run` once, after all pending I/O events have been handled. The server uses `setImmediate`. */
+/** Calls `run` once, after all pending I/O events have been handled. The server uses `nextTurn`. */
 export type Schedule = (run: () => void) => void;
 
 /** How a node's commit point has moved: over its own slots, by following an advance, or by a catch-up. */

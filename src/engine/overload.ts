@@ -4,7 +4,7 @@ import { majorityAlive } from '../paxos/environment.ts';
 import type { Engine } from './engine.ts';
 
 /**
- * Load shedding (docs/how-it-works.md, "Overload"). It limits how many counters have work in flight, since each one holds
+ * The last resort in an overload (docs/how-it-works.md, "Overload"). It limits how many counters have work in flight, since each one holds
  * memory and retries until its work is done. More work for a counter that is already in flight joins its batch.
  */
 export class Overload {

@@ -2,15 +2,17 @@
 
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { status } from '@grpc/grpc-js';
-import type { Access } from '../auth/access.ts';
+import { OVERLOADED } from '../api/reasons.ts';
+import type { Access, Client } from '../auth/access.ts';
 import { Authenticator } from '../auth/authenticator.ts';
 import { GRPC_SHARES_PER_TURN } from '../limits.ts';
 import { bind, Listener } from '../net/listener.ts';
 import { MemoryBudget } from '../net/memory-budget.ts';
 import { Scheduler } from '../net/scheduler.ts';
 import type { Security } from '../net/security.ts';
+import type { Shedder } from '../net/shedder.ts';
 import { MEMORY } from '../observe/memory.ts';
-import type { GrpcCall, GrpcFailure } from './call.ts';
+import { type GrpcCall, type GrpcFailure, overloadFailure } from './call.ts';
 import { GrpcConnection, type GrpcConnectionOptions } from './connection.ts';
 import { Dispatcher, type Methods } from './dispatcher.ts';
 import { createMethods, type MethodOptions } from './methods.ts';
@@ -20,6 +22,9 @@ export interface GrpcServerOptions
     Pick<GrpcConnectionOptions, 'clients' | 'onEviction'> {
   readonly access: Access;
   readonly security: Security;
+  readonly shedder?: Shedder;
+  /** Called for each call that is shed. */
+  readonly onShed?: () => void;
   /** Bytes that all open calls may hold together. Defaults to MEMORY.grpcBytes. */
   readonly memoryLimit?: number;
 }
@@ -144,9 +149,21 @@ export class GrpcServer {
     const client = this.#authenticator.clientOf(call.headers.authorization, false, socket);
     if ('code' in client) return { code: status.UNAUTHENTICATED, details: client.reason };
     call.client = client;
-    if (!this.#authenticator.requiresToken || this.#options.clients.claim(socket, call.client)) return null;
+    if (!this.#authenticator.requiresToken || this.#options.clients.claim(socket, call.client))
+      return this.#shed(call, client);
     this.#connections.get(socket)?.end();
     return tooManyConnections('token');
+  }
+
+  /** Each call is a caller of its own, because one connection carries those of many end users. */
+  #shed({ stream }: GrpcCall, client: Client): GrpcFailure | null {
+    const { shedder, onShed, service } = this.#options;
+    if (shedder?.admit(client, stream) === false) {
+      onShed?.();
+      return overloadFailure(service, OVERLOADED.reason);
+    }
+    stream.once('close', () => shedder?.release(client, stream, !stream.headersSent));
+    return null;
   }
 }
 

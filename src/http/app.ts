@@ -5,9 +5,10 @@ import Router from '@koa/router';
 import Koa from 'koa';
 import type { Api } from '../api/service.ts';
 import { NO_TOKENS } from '../auth/access.ts';
-import { Authenticator, type Remote } from '../auth/authenticator.ts';
+import { Authenticator } from '../auth/authenticator.ts';
 import { REQUEST_TIMEOUT_MS } from '../limits.ts';
 import { OPEN } from '../net/security.ts';
+import { Shedder } from '../net/shedder.ts';
 import { Metrics } from '../statistics/metrics.ts';
 import { SnapshotAbortedError } from '../store/errors.ts';
 import { requireClient } from './authorization.ts';
@@ -17,7 +18,7 @@ import { isDisconnect, type OnError } from './errors.ts';
 import { DOCUMENT } from './openapi/document.ts';
 import { parseQuery } from './query.ts';
 import { type Respond, respond } from './response.ts';
-import type { App, FastRoute, RawRequest } from './route.ts';
+import type { App, ClientSocket, FastRoute, RawRequest } from './route.ts';
 import { matchOf, routesAt, unrouted } from './router.ts';
 import { isRead, targetOf } from './target.ts';
 
@@ -30,6 +31,7 @@ export interface AppOptions extends Api {
   readonly hosts?: readonly string[] | undefined;
   /** Collects client request metrics. */
   readonly metrics?: Metrics;
+  readonly shedder?: Shedder;
   readonly log?: App['log'];
   /** When the node's TLS certificate chain expires. Null without TLS. */
   readonly certificateExpiry?: () => Date | null;
@@ -46,7 +48,8 @@ export interface AppOptions extends Api {
 export interface Handler {
   readonly serve: RequestListener;
   /** Never throws. */
-  readonly serveFast: (request: RawRequest<FastRoute>, done: Respond, socket?: Remote) => void;
+  readonly serveFast: (request: RawRequest<FastRoute>, done: Respond, socket: ClientSocket) => void;
+  readonly shedder: Shedder;
   readonly tokenIn: Authenticator['tokenIn'];
   /** Whether browsers may use this Host header. */
   readonly allowsHost: (host: string) => boolean;
@@ -57,6 +60,7 @@ export function createHandler(options: AppOptions): Handler {
   const {
     authenticator = new Authenticator(NO_TOKENS),
     metrics = new Metrics(),
+    shedder = new Shedder(),
     log = () => {},
     certificateExpiry = () => null,
     agent = OPEN.agent({ keepAlive: true }),
@@ -70,12 +74,14 @@ export function createHandler(options: AppOptions): Handler {
     agent,
     certificateExpiry,
     document: DOCUMENT,
-    serveBatched: (client, parse, done) => dispatchBatched(app, client, parse, done, onError),
+    serveBatched: (client, parse, done, socket) => dispatchBatched(app, client, parse, done, onError, socket),
+    shedder,
   };
   const browsers = { service, origins, hosts, requiresToken: authenticator.requiresToken };
   return {
     serve: createKoa(app, browsers, options).callback(),
     serveFast: (request, done, socket) => dispatchFast(app, request, done, onError, socket),
+    shedder,
     tokenIn: (authorization) => authenticator.tokenIn(authorization),
     allowsHost: (host) => allowsHost(browsers, host),
   };

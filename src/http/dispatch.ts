@@ -2,9 +2,11 @@
 
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import type { Context } from 'koa';
+import { isWrite as isWriteRequest } from '../api/creations.ts';
+import { OVERLOADED } from '../api/reasons.ts';
 import { Client } from '../auth/access.ts';
-import type { Remote } from '../auth/authenticator.ts';
 import { MAX_INCREMENT_BODY } from '../limits.ts';
+import { hasHungUp } from '../net/sockets.ts';
 import { quote } from '../observe/quote.ts';
 import { authorize, requireClient } from './authorization.ts';
 import { cached } from './cache.ts';
@@ -16,13 +18,19 @@ import {
   type App,
   type BatchedRequest,
   type Call,
+  type ClientSocket,
   type FastRoute,
+  isUrgent,
   isWrite,
+  type KoaRoute,
+  perApp,
   type RawRequest,
   type Route,
 } from './route.ts';
 import { batchableAt, matchOf } from './router.ts';
+import { batchedRequestsRoute } from './routes/batched-requests.ts';
 import { hasKey, rejectRepeatedKeys } from './routes/keys.ts';
+import { ROUTES } from './routes/table.ts';
 import { decodeName, isCounterPath, isRead, type RequestTarget, splitTarget, targetOf } from './target.ts';
 import { readBody, tooLarge } from './wire/body.ts';
 
@@ -38,7 +46,7 @@ function authenticate(
   { authenticator }: App,
   route: Route,
   headers: IncomingHttpHeaders,
-  socket?: Remote,
+  socket: ClientSocket,
 ): Client {
   if (route.permission === 'public') return NOBODY;
   const authorization = authorizationOf(route, headers);
@@ -93,7 +101,68 @@ function withJsonBody({ app, client, raw, name, args }: Call, { integer, paramet
   return { app, client, raw, name, args: all, body: isAbsent ? '' : digitsOf(field, json[field]), field };
 }
 
-function serve(app: App, client: Client, raw: RawRequest<FastRoute>, done: Respond): void {
+/** A local read costs no more than its rejection. The requests of a batch are shed one by one, because some may be commits. */
+const SHEDDABLE = new Set(
+  ROUTES.filter(
+    (route) =>
+      !isUrgent(route) &&
+      route !== batchedRequestsRoute &&
+      !('lane' in route && route.lane?.('') === 'local read'),
+  ),
+);
+
+/** The node as a request sees it that is shed. Its route then responds as to any overload, with the outcome that it may promise. */
+const shedding = perApp(
+  (app): App => ({
+    ...app,
+    isShedding: true,
+    execute(request, done) {
+      if (request.type === 'local read') return app.execute(request, done);
+      app.metrics.http.countShed(!isWriteRequest(request));
+      done(OVERLOADED);
+    },
+  }),
+);
+
+function serve(
+  app: App,
+  client: Client,
+  raw: RawRequest<FastRoute>,
+  done: Respond,
+  socket: ClientSocket,
+): void {
+  const { shedder } = app;
+  if (!SHEDDABLE.has(raw.route)) return void run(app, client, raw, done);
+  if (!shedder.admit(client, socket, hasHungUp(socket))) return void run(shedding(app), client, raw, done);
+  let isReleased = false;
+  const release = () => {
+    if (!isReleased) shedder.release(client, socket, hasHungUp(socket));
+    isReleased = true;
+  };
+  try {
+    run(app, client, raw, (response) => {
+      release();
+      done(response);
+    });
+  } catch (error) {
+    release();
+    throw error;
+  }
+}
+
+async function handle(route: KoaRoute, call: Call, ctx: Context, body: Buffer): Promise<HttpResponse | null> {
+  const { app, client } = call;
+  const { socket } = ctx.req;
+  if (!app.shedder.admit(client, socket, hasHungUp(socket)))
+    return route.handle({ ...call, app: shedding(app) }, ctx, body);
+  try {
+    return await route.handle(call, ctx, body);
+  } finally {
+    app.shedder.release(client, socket, hasHungUp(socket));
+  }
+}
+
+function run(app: App, client: Client, raw: RawRequest<FastRoute>, done: Respond): void {
   const { route, body } = raw;
   const call = callOf(app, client, raw);
   if (isJson(body)) route.serve(withJsonBody(call, route), done);
@@ -113,12 +182,12 @@ export function dispatchFast(
   raw: RawRequest<FastRoute>,
   done: Respond,
   onError: OnError,
-  socket?: Remote,
+  socket: ClientSocket,
 ): void {
   const { route, query } = raw;
   const { headers } = raw.fields;
   try {
-    serve(app, authenticate(app, route, headers, socket), raw, done);
+    serve(app, authenticate(app, route, headers, socket), raw, done, socket);
   } catch (error) {
     const head = { route, method: route.method, path: route.path, query, headers };
     const response = failedRequest(error, head, onError);
@@ -137,6 +206,7 @@ export function dispatchBatched(
   parse: () => BatchedRequest,
   done: Respond,
   onError: OnError,
+  socket: ClientSocket,
 ): void {
   let head = UNPARSED;
   try {
@@ -145,7 +215,13 @@ export function dispatchBatched(
     const { route, segments } = batchableAt(method, path);
     head = { route, method, path, query, headers };
     if (body.length > MAX_INCREMENT_BODY) throw tooLarge(MAX_INCREMENT_BODY);
-    serve(app, client, { route, segments, query, fields: { headers, valuesOf: () => [] }, body }, done);
+    serve(
+      app,
+      client,
+      { route, segments, query, fields: { headers, valuesOf: () => [] }, body },
+      done,
+      socket,
+    );
   } catch (error) {
     done(failedRequest(error, head, onError));
   }
@@ -173,11 +249,13 @@ export async function dispatch(
   }
   if ('handle' in route) {
     const call = callOf(app, client, { route, segments, query, fields, body: '' });
-    if (route.maxBody === undefined) return route.handle(call, ctx, NO_BODY);
+    const respond = (body: Buffer) =>
+      SHEDDABLE.has(route) ? handle(route, call, ctx, body) : route.handle(call, ctx, body);
+    if (route.maxBody === undefined) return respond(NO_BODY);
     const body = await readBody(ctx, route.maxBody(call.args), bodyTimeoutMs);
     // The token may have been revoked while the body was arriving. A handler that authorizes notices that itself.
     if (route.scope !== 'handler') authenticate(app, route, headers, req.socket);
-    return route.handle(call, ctx, body);
+    return respond(body);
   }
   const raw = { route, segments, query, fields, body: '' };
   if (route.method !== 'GET') {
@@ -188,7 +266,7 @@ export async function dispatch(
     // The token may have been revoked in the meantime.
     client = authenticate(app, route, headers, req.socket);
   }
-  return await new Promise((done) => serve(app, client, raw, done));
+  return await new Promise((done) => serve(app, client, raw, done, req.socket));
 }
 
 const PRECONDITIONS = ['if-match', 'if-none-match', 'if-unmodified-since'];

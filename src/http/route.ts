@@ -3,15 +3,18 @@
  * all read it. routes/table.ts lists the records, and dispatch.ts applies one to a request.
  */
 import type { Agent, IncomingHttpHeaders } from 'node:http';
+import type { Socket } from 'node:net';
 import type { Context } from 'koa';
 import type { Api } from '../api/service.ts';
 import type { Client } from '../auth/access.ts';
 import type { Authenticator } from '../auth/authenticator.ts';
+import type { Shedder } from '../net/shedder.ts';
 import type { Log } from '../observe/log.ts';
 import type { Metrics } from '../statistics/metrics.ts';
 import type { JsonObject } from './json.ts';
 import type { Arguments, Ignores, Parameter } from './query.ts';
 import type { Form, HttpResponse, Respond } from './response.ts';
+import { isCounterPath } from './target.ts';
 
 export type Route = KoaRoute | FastRoute;
 
@@ -33,6 +36,8 @@ interface RouteBase {
   readonly form?: Form;
   /** Whether a write with this raw query is idempotent even without an Idempotency-Key. */
   readonly isKeyed?: (query: string) => boolean;
+  /** Exempts a route of counters from load shedding. See `isUrgent`. */
+  readonly isUrgent?: true;
   /** Matches only requests whose Accept header has this media type. List the route before any other with its path. */
   readonly accepts?: string;
   /**
@@ -99,8 +104,16 @@ export interface App extends Api {
   /** The OpenAPI document. A route can't import it, because it is built from the routes. */
   readonly document: object;
   /** Serves one request of a batch through its own route. Never throws: an error of `parse` becomes the response too. */
-  readonly serveBatched: (client: Client, parse: () => BatchedRequest, done: Respond) => void;
+  readonly serveBatched: (
+    client: Client,
+    parse: () => BatchedRequest,
+    done: Respond,
+    socket: ClientSocket,
+  ) => void;
+  readonly shedder: Shedder;
 }
+
+export type ClientSocket = Pick<Socket, 'remoteAddress' | 'destroyed' | 'readableEnded'>;
 
 /** A request in the body of `POST /counters/batch`. Its strings have one character per byte. */
 export interface BatchedRequest {
@@ -145,6 +158,11 @@ export interface Call {
 
 export function isWrite({ method, permission }: Route): boolean {
   return method !== 'GET' || permission === 'add';
+}
+
+/** Whether the route is served ahead of others and never shed, like all those for probes and operators. */
+export function isUrgent({ isUrgent, path, permission, isForwarded }: Route): boolean {
+  return isUrgent ?? (permission === 'assign' || !(isForwarded || isCounterPath(path)));
 }
 
 export const PLACEHOLDER = /\{(\w+)\}/g;

@@ -35,7 +35,9 @@ for (const route of ROUTES) {
 }
 
 /** Routes on the raw path, because after decoding, `%2F` would look like `/`. Null if there is no route. */
-export function matchOf(request: IncomingMessage): Pick<RawRequest, 'route' | 'segments'> | null {
+export function matchOf(
+  request: Pick<IncomingMessage, 'url' | 'method' | 'headers'>,
+): Pick<RawRequest, 'route' | 'segments'> | null {
   const { url = '', method = '', headers } = request;
   const { path } = splitTarget(url);
   for (const layer of ROUTERS.get(resourceOf(path))?.match(path, method).pathAndMethod ?? []) {

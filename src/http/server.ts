@@ -130,6 +130,7 @@ export class HttpServer {
       settled: () => this.#checkDrained(),
       requestTimeoutMs: headTimeoutMs,
     });
+    handler.shedder.queued = () => this.#connections.scheduler.queued;
     this.#handleSpecialRequests(upgrades);
   }
 

@@ -5,12 +5,13 @@
 import { once } from 'node:events';
 import type { AddressInfo, Server, Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
-import { REQUEST_TIMEOUT_MS } from '../limits.ts';
+import { LISTEN_BACKLOG, REQUEST_TIMEOUT_MS } from '../limits.ts';
 import { authenticateAsServer, CHALLENGE, PeerAuthError, untilReadable } from './challenge-response.ts';
 import type { ConnectionLimits } from './connection-limits.ts';
 import { type Tls, tlsServer } from './handshake.ts';
 import { asPeerAuthError, type Security } from './security.ts';
 import { adopt, limitReadAhead } from './sockets.ts';
+import { acceptInBursts } from './turns.ts';
 
 export interface ListenerOptions {
   readonly security: Security;
@@ -111,8 +112,10 @@ export async function bind(
   host?: string,
   action = 'listen',
 ): Promise<AddressInfo> {
+  acceptInBursts(server);
   // Otherwise the workers of node:cluster would share the port, even port 0, although each has its own database.
-  await once(server.listen({ port, host, exclusive: true }), 'listening').catch((cause: Error) => {
+  server.listen({ port, host, exclusive: true, backlog: LISTEN_BACKLOG });
+  await once(server, 'listening').catch((cause: Error) => {
     throw new Error(`cannot ${action} on ${host ?? 'all addresses'}, port ${port}: ${cause.message}`, {
       cause,
     });

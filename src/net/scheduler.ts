@@ -5,6 +5,7 @@
  * in a later turn. Time slices are refilled at the end of a turn, but only once some work has added up, so a lightly loaded
  * node schedules almost nothing.
  */
+import { nextTurn, postpone } from './turns.ts';
 
 /** Each protocol chooses its own unit of work. */
 export interface SchedulerLimits {
@@ -24,10 +25,16 @@ export class Scheduler {
   /** Units that all connections have spent since then. */
   spent = 0;
   readonly #queue = new Set<() => void>();
+  /** These take every other place in the queue, so that they neither wait for a long one nor starve it. */
+  readonly #urgent = new Set<() => void>();
   #isScheduled = false;
 
   constructor(limits: SchedulerLimits) {
     this.limits = limits;
+  }
+
+  get queued(): number {
+    return this.#queue.size;
   }
 
   spend(units: number): void {
@@ -36,19 +43,20 @@ export class Scheduler {
     if (this.spent >= this.limits.perConnection / 2) this.#schedule();
   }
 
-  enqueue(resume: () => void): void {
-    this.#queue.add(resume);
+  enqueue(resume: () => void, isUrgent = false): void {
+    (isUrgent ? this.#urgent : this.#queue).add(resume);
     this.#schedule();
   }
 
   cancel(resume: () => void): void {
     this.#queue.delete(resume);
+    this.#urgent.delete(resume);
   }
 
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    setImmediate(this.#run);
+    nextTurn(this.#run);
   }
 
   readonly #run = (): void => {
@@ -58,16 +66,26 @@ export class Scheduler {
     const { perTurn, maxResumed = Infinity, maxMs = Infinity } = this.limits;
     const deadline = performance.now() + maxMs;
     // A connection that uses up its time slice again joins the end of the queue, and must not run twice.
-    let left = Math.min(this.#queue.size, maxResumed);
-    for (const resume of this.#queue) {
-      this.#queue.delete(resume);
+    const queues = [this.#urgent, this.#queue].map((queue) => ({
+      queue,
+      order: queue.values(),
+      left: queue.size,
+    }));
+    // Which queue starts alternates too, because the first connection may use up the whole turn.
+    for (let at = this.round, resumed = 0; resumed < maxResumed; at += 1) {
+      const next = queues[at % 2]?.left ? queues[at % 2] : queues[(at + 1) % 2];
+      if (!next?.left) break;
+      next.left -= 1;
+      const resume = next.order.next().value;
+      if (resume === undefined) continue;
+      next.queue.delete(resume);
       resume();
-      left -= 1;
-      if (left === 0 || this.spent >= perTurn || performance.now() > deadline) break;
+      resumed += 1;
+      if (this.spent >= perTurn || performance.now() > deadline) break;
     }
     // New requests get a shared time slice of their own, so that they don't wait behind a long queue of busy connections.
     this.spent = 0;
-    if (this.#queue.size > 0) this.#schedule();
+    if (this.#queue.size + this.#urgent.size > 0) this.#schedule();
   };
 }
 
@@ -75,14 +93,17 @@ export class Scheduler {
 export class TimeSlice {
   readonly #scheduler: Scheduler;
   readonly #resume: () => void;
+  readonly #isUrgent: () => boolean;
   #round = 0;
   #spent = 0;
   #isQueued = false;
 
-  /** `resume` is called in a later turn, after `isAvailable` has returned false. */
-  constructor(scheduler: Scheduler, resume: () => void) {
+  /** `resume` is called in a later turn, after `isAvailable` has returned false. `isUrgent` is asked at that time. */
+  constructor(scheduler: Scheduler, resume: () => void, isUrgent = () => false) {
     this.#scheduler = scheduler;
+    this.#isUrgent = isUrgent;
     this.#resume = () => {
+      if (!this.#isQueued) return;
       this.#isQueued = false;
       resume();
     };
@@ -106,15 +127,15 @@ export class TimeSlice {
       this.#round = scheduler.round;
       this.#spent = 0;
     }
-    if (this.remaining > 0 && scheduler.spent < scheduler.limits.perTurn) return true;
-    this.enqueue();
-    return false;
+    if (this.remaining <= 0 || scheduler.spent >= scheduler.limits.perTurn) this.enqueue();
+    else this.#isQueued = postpone(this.#resume);
+    return !this.#isQueued;
   }
 
   /** Joins the queue, which runs once this turn has read all sockets. */
   enqueue(): void {
     this.#isQueued = true;
-    this.#scheduler.enqueue(this.#resume);
+    this.#scheduler.enqueue(this.#resume, this.#isUrgent());
   }
 
   spend(units: number): void {

@@ -20,6 +20,7 @@ import { Bootstrap } from '../membership/bootstrap.ts';
 import { CloneDetector } from '../membership/clone-detection.ts';
 import { Reachability, readinessOf, reportOf } from '../membership/report.ts';
 import { isHere, linkSettingsOf, locate } from '../membership/self-discovery.ts';
+import { nextTurn } from '../net/turns.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
 import { MEMORY } from '../observe/memory.ts';
@@ -320,7 +321,7 @@ export class ClusterNode {
       lastSequence: this.#lastSequence,
       random: Math.random,
       clock: this.clock,
-      schedule: setImmediate,
+      schedule: nextTurn,
       delay: (run) => setTimeout(run, GROUP_COMMIT_DELAY_MS),
       // Without fsync, delaying a write gains nothing.
       flushGroup: settings.durability === 'disk' ? GROUP_COMMIT_SIZE : Infinity,

@@ -278,6 +278,16 @@ export class Core implements LocalNode {
     return TICK_MS * this.#environment.minTimeout;
   }
 
+  /** Roughly how many milliseconds a write travels: to the leader and back, and to a majority and back. */
+  get travelTime(): number {
+    const { network, nodes } = this.#environment;
+    const distances = nodes.map((node) => network.distance(node)).sort((a, b) => a - b);
+    const leader = this.#engine.shared.leader?.node;
+    return (
+      (leader === undefined ? 0 : network.distance(leader)) + (distances[majority(nodes.length) - 1] ?? 0)
+    );
+  }
+
   /** How many milliseconds flushes currently take. */
   get flushTime(): number {
     return TICK_MS * this.#engine.groupCommit.flushTicks;

@@ -11,6 +11,7 @@ import type { GrpcServer } from '../grpc/server.ts';
 import { createHandler } from '../http/app.ts';
 import { HttpServer } from '../http/server.ts';
 import {
+  BUSY_UTILIZATION,
   DISK_CHECK_INTERVAL_MS,
   HISTORY_INTERVAL_MS,
   ISOLATION_DISCONNECT_INTERVAL_MS,
@@ -26,6 +27,7 @@ import { ConnectionLimits } from '../net/connection-limits.ts';
 import { type CredentialPeers, CredentialReloader } from '../net/credential-reload.ts';
 import { Resolver } from '../net/resolver.ts';
 import type { Security } from '../net/security.ts';
+import { type Conditions, Shedder } from '../net/shedder.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
 import { MEMORY, warnOfMemory } from '../observe/memory.ts';
@@ -109,7 +111,7 @@ export async function startNode(
   const boot = randomUUID();
   const throttledLog = throttled(log);
   const scripts = createScriptCache(() => service.node.links, metrics);
-  const parts = { security, scripts, throttledLog };
+  const parts = { security, scripts, throttledLog, shedder: new Shedder() };
   const linkOptions = { ...parts, log, clock: trace ?? undefined, random: Math.random, nonce: boot };
   const service: Service = createService({
     settings: bound,
@@ -141,7 +143,7 @@ export async function startNode(
   });
   phases.end('rejoin');
   policyFile?.start();
-  const timers = startTimers(service, metrics, servers, directory, log);
+  const timers = startTimers({ ...parts, service, metrics, log }, servers, directory);
   return {
     started: { listen: hostAndPort(bound.listen), directory, ...identityOf(store), ...phases.durations },
     port: bound.listen.port,
@@ -241,10 +243,19 @@ async function measureDisk(directory: string, metrics: Metrics): Promise<number 
   return free;
 }
 
-function startTimers(service: Service, metrics: Metrics, servers: Servers, directory: string, log: Log) {
+function startTimers(
+  parts: Pick<ServerParts, 'service' | 'metrics' | 'shedder' | 'log'>,
+  servers: Servers,
+  directory: string,
+) {
+  const { service, metrics, shedder, log } = parts;
   const checkDisk = diskMonitor(log, directory, () => measureDisk(directory, metrics));
   void checkDisk();
-  const tick = recordingDelay(metrics.loopDelays, TICK_MS, () => service.tick());
+  const conditions = conditionsOf(service);
+  const tick = recordingDelay(metrics.loopDelays, TICK_MS, () => {
+    service.tick();
+    shedder.tick(performance.now(), conditions);
+  });
   return [
     setInterval(tick, TICK_MS),
     setInterval(() => servers.dismiss(), ISOLATION_DISCONNECT_INTERVAL_MS),
@@ -254,7 +265,24 @@ function startTimers(service: Service, metrics: Metrics, servers: Servers, direc
   ];
 }
 
+/** The utilization is that since the previous call. */
+function conditionsOf({ node }: Service): () => Conditions {
+  let previous = performance.eventLoopUtilization();
+  return () => {
+    const current = performance.eventLoopUtilization();
+    const { utilization } = performance.eventLoopUtilization(current, previous);
+    previous = current;
+    const isBusy = utilization >= BUSY_UTILIZATION || node.links.mesh.hasBusyPeer;
+    // A write to a busy counter also waits for the batch before it.
+    return {
+      isCpuBound: isBusy && node.core?.hasMajority === true,
+      travelMs: 2 * (node.core?.travelTime ?? 0),
+    };
+  };
+}
+
 interface ServerParts {
+  readonly shedder: Shedder;
   readonly settings: Settings;
   readonly service: Service;
   readonly access: Access;
@@ -270,6 +298,7 @@ interface ServerParts {
 /** Creates the HTTP server and, if they are enabled, the Redis and gRPC servers. They share one connection limit. */
 function createServers(parts: ServerParts) {
   const { settings, service, access, security, scripts, metrics, log, throttledLog, grpcModule } = parts;
+  const { shedder } = parts;
   const onThreshold = thresholdReporter(service, metrics.policies, log);
   const onError = (error: unknown) => {
     const stack = error instanceof Error ? error.stack : undefined;
@@ -285,6 +314,7 @@ function createServers(parts: ServerParts) {
     origins: settings.allowOrigins,
     hosts: settings.allowHosts,
     metrics,
+    shedder,
     certificateExpiry: () => security.credentials.tls?.expiresAt ?? null,
     peerRoutes: addRoutes,
     agent,
@@ -298,6 +328,8 @@ function createServers(parts: ServerParts) {
           service,
           execute: metered(service.execute, metrics.redis, onThreshold),
           scripts,
+          shedder,
+          onShed: (isRead) => metrics.redis.countShed(isRead),
           access,
           clients,
           security,
@@ -322,6 +354,8 @@ function createServers(parts: ServerParts) {
       service,
       execute: metered(service.execute, metrics.grpc, onThreshold),
       metrics: metrics.grpc,
+      shedder,
+      onShed: () => metrics.grpc.countShed(false),
       access,
       clients,
       security,

@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net';
+import { OVERLOADED } from '../api/reasons.ts';
 import type { Client } from '../auth/access.ts';
 import {
   MAX_IN_FLIGHT_BYTES,
@@ -12,11 +13,13 @@ import {
 } from '../limits.ts';
 import { type Consumer, OVERHEAD_BYTES, STRING_BYTES } from '../net/memory-budget.ts';
 import { type Scheduler, TimeSlice } from '../net/scheduler.ts';
-import { receive } from '../net/sockets.ts';
+import type { Shedder } from '../net/shedder.ts';
+import { hasHungUp, receive } from '../net/sockets.ts';
 import {
   type Action,
   type ActionResult,
   type ActionTarget,
+  failureOf,
   hasNoScript,
   isOneRequest,
   type Prepared,
@@ -41,6 +44,7 @@ const BYTES_PER_UNIT = 128;
 const MAX_BATCH_DELAY_MS = 10;
 /** Estimated bytes of one reply to a repeated increment, before the replies are joined. */
 const INTEGER_REPLY_BYTES = 64;
+const SHED = failureOf(OVERLOADED);
 
 /**
  * Why the node closed a connection: its unread replies exceeded the `output` limit, or all connections exceeded the
@@ -58,6 +62,9 @@ interface RespConnectionOptions extends CommandContext {
   readonly increments: Increments;
   readonly runner: ScriptRunner;
   readonly scheduler: Scheduler;
+  readonly shedder: Shedder;
+  /** Called for each command that is shed. */
+  readonly onShed: (isRead: boolean) => void;
   /** Called when the connection gets its first command in flight, and when it has none left. */
   readonly busy: (socket: Socket) => void;
   readonly idle: (socket: Socket) => void;
@@ -76,6 +83,8 @@ interface WaitingCommand extends Caller, Ordered {
   readonly readsLocally: boolean;
   /** Whether it is MULTI, or was queued by it. */
   readonly isQueued: boolean;
+  /** Whether the shedder counts it as in flight. */
+  isAdmitted: boolean;
 }
 
 /** Yields the same as `Work`, or null to wait until no action is in flight. */
@@ -221,6 +230,7 @@ export class RespConnection implements Consumer {
   }
 
   #dropJob(): void {
+    if (this.#job !== null) this.#release(this.#job.waiting);
     this.#job = null;
     this.#isJobWaiting = false;
     this.#timeSlice.cancel();
@@ -378,6 +388,7 @@ export class RespConnection implements Consumer {
     const { actions, work } = prepared;
     const first = actions[0];
     waiting.prepared = null;
+    if (this.#sheds(waiting, prepared)) return;
     if (first?.type === 'increment') {
       const isMerged = this.#options.increments.add(waiting.client, first, waiting);
       this.#timeSlice.spend((waiting.count >> 4) + (isMerged ? 0 : WORK_PER_INCREMENT));
@@ -388,6 +399,21 @@ export class RespConnection implements Consumer {
     if (work === undefined && isOneRequest(actions) && this.#hasRoomFor(actions.length))
       this.#executeAtOnce(prepared, waiting);
     else this.#job = { waiting, steps: this.#execute(prepared, waiting) };
+  }
+
+  /** Replies with an error if the node is overloaded. A transaction is shed as a whole. */
+  #sheds(waiting: WaitingCommand, prepared: Prepared): boolean {
+    const { actions, work } = prepared;
+    const { shedder, onShed } = this.#options;
+    const isRead = actions.every(({ type }) => type === 'read');
+    if (work !== undefined || (isRead && waiting.readsLocally)) return false;
+    waiting.isAdmitted = shedder.admit(waiting.client, this.#socket, hasHungUp(this.#socket));
+    if (waiting.isAdmitted) return false;
+    for (let count = 0; count < waiting.count; count += 1) onShed(isRead);
+    const reply = replyTo(prepared, new Array<ActionResult>(actions.length).fill(SHED));
+    this.#replyImmediately(waiting, reply.repeat(waiting.count));
+    this.#finish(waiting);
+    return true;
   }
 
   #hasRoomFor(actions: number): boolean {
@@ -492,6 +518,7 @@ export class RespConnection implements Consumer {
       client: client as Client,
       readsLocally,
       isQueued: transaction !== null,
+      isAdmitted: false,
     };
     const { consumed } = this.#reader;
     this.#charge(waiting, OVERHEAD_BYTES + consumed - this.#position);
@@ -505,9 +532,17 @@ export class RespConnection implements Consumer {
     this.#inFlightBytes += bytes;
   }
 
+  #release(waiting: WaitingCommand): void {
+    if (waiting.isAdmitted)
+      this.#options.shedder.release(waiting.client, this.#socket, hasHungUp(this.#socket));
+    waiting.isAdmitted = false;
+  }
+
   readonly #finish = (caller: Caller): void => {
+    const waiting = caller as WaitingCommand;
+    this.#release(waiting);
     const hadReady = this.#order.hasReady;
-    this.#order.finish(caller as WaitingCommand);
+    this.#order.finish(waiting);
     // Defer this, because the engine may be in the middle of delivering results.
     if (!hadReady && this.#order.hasReady) queueMicrotask(() => this.#serve());
     this.#reply();

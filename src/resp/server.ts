@@ -9,6 +9,7 @@ import { bind, Listener } from '../net/listener.ts';
 import { MemoryBudget } from '../net/memory-budget.ts';
 import { Scheduler } from '../net/scheduler.ts';
 import type { Security } from '../net/security.ts';
+import { Shedder } from '../net/shedder.ts';
 import { endWith } from '../net/sockets.ts';
 import { MEMORY } from '../observe/memory.ts';
 import type { Settings } from '../settings.ts';
@@ -42,6 +43,9 @@ export interface RespServerOptions extends Api {
   readonly security: Security;
   readonly durability: Settings['durability'];
   readonly scripts: ScriptCache;
+  readonly shedder?: Shedder;
+  /** Called for each command that is shed. */
+  readonly onShed?: (isRead: boolean) => void;
   /** Bytes that all connections may hold together. Defaults to MEMORY.redisBytes. */
   readonly memoryLimit?: number | undefined;
   /** Called when a connection is closed because it holds too much memory. */
@@ -60,6 +64,8 @@ export function createRespServer(options: RespServerOptions): RespServer {
   const interpreter = createInterpreter(onError);
   const runner = new ScriptRunner({ ...options, interpreter, metrics: options.scripts.metrics });
   const shared = {
+    shedder: new Shedder(),
+    onShed: () => {},
     ...options,
     interpreter,
     runner,

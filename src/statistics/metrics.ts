@@ -40,6 +40,8 @@ export class ProtocolMetrics {
   readonly readTimes = new Histogram();
   /** Writes and linearizable reads in flight. */
   waiting = 0;
+  /** The writes and linearizable reads that were rejected because too many were waiting. They count as failures too. */
+  shed = 0;
   /** The writes that a majority decided, and the sum of their latencies. */
   decided = 0;
   decidedSeconds = 0;
@@ -52,10 +54,15 @@ export class ProtocolMetrics {
     this.activity = activity;
   }
 
-  /** Counts a request that a node without a majority has failed at once, instead of executing it. */
+  /** Counts a request that the node has failed at once, instead of executing it. */
   countFailure(isRead: boolean): void {
     if (isRead) this.reads.linearizable.failed += 1;
     else this.changes['not-counted'] += 1;
+  }
+
+  countShed(isRead: boolean): void {
+    this.shed += 1;
+    this.countFailure(isRead);
   }
 }
 

@@ -14,6 +14,7 @@ import type { Acks } from '../counter/batching/acks.ts';
 import { V1_2 } from '../counter/version.ts';
 import {
   BUSY_DISK_MS,
+  BUSY_UTILIZATION,
   FLAPPING_LINK_MS,
   LINK_PROBE_INTERVAL_MS,
   MAX_DISTANCE_MS,
@@ -276,6 +277,12 @@ export class Mesh implements NetworkHealth {
   /** The timings of a direct link to `address`, which allow for its distance even while it is down. */
   timingsOf(address: Address): LinkTimings {
     return atDistance(this.#options.timings(), this.#routes.get(address)?.lastDistance ?? 0);
+  }
+
+  /** Whether any peer's event loop is busy. */
+  get hasBusyPeer(): boolean {
+    const routes = this.#reachable.values();
+    return routes.some(({ active }) => (active?.prober.peerWork ?? 0) >= BUSY_UTILIZATION * TICK_MS);
   }
 
   /** The peer may respond on either path. */

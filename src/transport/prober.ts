@@ -67,6 +67,11 @@ export class Prober {
     this.#roundTrip = now - this.confirmedAt;
   }
 
+  /** The most CPU time that the peer has lately spent between two ticks. */
+  get peerWork(): number {
+    return this.#peerWork;
+  }
+
   get roundTrip(): number {
     return this.#roundTrip;
   }

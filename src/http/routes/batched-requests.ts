@@ -44,6 +44,7 @@ function serveAll({ app, client }: Call, { req, res }: Context, bytes: Buffer): 
       client,
       () => requestOf(json),
       (response) => lines.add(index, response),
+      req.socket,
     );
   });
   return null;

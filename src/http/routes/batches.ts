@@ -4,6 +4,7 @@ import type { Context } from 'koa';
 import type { Result } from '../../api/execute.ts';
 import type { KeyName } from '../../api/keys.ts';
 import { isReplay, type Outcome, promisedOutcome } from '../../api/outcome.ts';
+import { OVERLOADED } from '../../api/reasons.ts';
 import type { Add } from '../../counter/ops/add.ts';
 import {
   BOUNDS_PER_TURN,
@@ -20,18 +21,18 @@ import { badRequest, invalid, within } from '../errors.ts';
 import { expecting, isJson, parseObject, writeFormat } from '../json.ts';
 import { counterDocs } from '../openapi/counters.ts';
 import type { Arguments } from '../query.ts';
-import { defaultTo, type HttpResponse } from '../response.ts';
+import { defaultTo, type HttpResponse, withOutcome } from '../response.ts';
 import { type Call, perApp, type Route } from '../route.ts';
 import { decodeName } from '../target.ts';
 import { textOf } from '../wire/body.ts';
 import { serveAllOrNothing } from './all-or-nothing.ts';
 import { BATCH_EXAMPLE, batchItemOf, countersOf, ITEM_EXAMPLE } from './batch-items.ts';
-import { keyOf, replayed } from './keys.ts';
+import { hasKey, keyOf, replayed } from './keys.ts';
 import { addOperationOf, addResponse, operationRequest, sumResponse, writeResponse } from './operations.ts';
 import { ADD_PARAMETERS, ALL, BATCH_PARAMETERS, HOLD_ID, HOLD_TTL, parseAmount } from './parameters.ts';
 import { OVER_LIMIT } from './quotas.ts';
 import { RoundRobin } from './round-robin.ts';
-import type { NodeInfo } from './values.ts';
+import { failureResponse, type NodeInfo } from './values.ts';
 
 export const batchRoutes: readonly Route[] = [
   {
@@ -206,7 +207,7 @@ async function addMany(call: Call, ctx: Context, bytes: Buffer): Promise<HttpRes
   const { service } = app;
   const isAll = call.args.has(ALL);
   const turn = () => turnsOf(app).next(ctx.req.socket);
-  if (!isAll) await turn();
+  if (!isAll && !app.isShedding) await turn();
   const body = textOf(bytes, isAll ? expecting(BATCH_EXAMPLE) : EXPECTED);
   const hasDocument = isAll || isDocument(body);
   if (hasDocument) defaultTo(ctx, 'json');
@@ -216,6 +217,13 @@ async function addMany(call: Call, ctx: Context, bytes: Buffer): Promise<HttpRes
   // The hold's ID may have come from the body, where the route's `isKeyed` can't see it.
   ctx.state.isKeyed = args.has(HOLD_ID);
   if (args.has(ALL)) return serveAllOrNothing(call, args, document.counters);
+  if (app.isShedding) {
+    app.metrics.http.countShed(false);
+    return withOutcome(
+      failureResponse(service.self, OVERLOADED),
+      promisedOutcome(OVERLOADED, hasKey(ctx.req.headers)),
+    );
+  }
   const misplaced = [HOLD_ID, HOLD_TTL].find((parameter) => args.has(parameter));
   if (misplaced !== undefined) throw invalid(`${misplaced.name} requires all, like ?all&hold=cart-7&ttl=60s`);
   const key = keyOf(ctx.req.headers, service);

@@ -62,6 +62,11 @@ function requestMetrics({ http, redis, grpc }: Metrics): readonly Metric[] {
       'Number of writes and linearizable reads in flight.',
       protocols.map(([protocol, { waiting }]) => [{ protocol }, waiting]),
     ),
+    counter(
+      'quorate_shed_requests_total',
+      'Total number of writes and linearizable reads that were rejected because the queue was too long.',
+      protocols.map(([protocol, { shed }]) => [{ protocol }, shed]),
+    ),
   ];
 }
 

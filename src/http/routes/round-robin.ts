@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net';
+import { nextTurn } from '../../net/turns.ts';
 import { badRequest } from '../errors.ts';
 
 /** Requests for many counters take turns: one handles a page or a batch, then the node serves everything else. */
@@ -31,7 +32,7 @@ export class RoundRobin {
   #schedule(): void {
     if (this.#isScheduled || this.#queue.size === 0) return;
     this.#isScheduled = true;
-    setImmediate(() => {
+    nextTurn(() => {
       this.#isScheduled = false;
       const [run] = this.#queue;
       if (run === undefined) return;

@@ -38,7 +38,8 @@ import {
   type Respond,
   reasonPhrase,
 } from '../response.ts';
-import type { Lane } from '../route.ts';
+import { isUrgent, type Lane } from '../route.ts';
+import { matchOf } from '../router.ts';
 import { hasKey } from '../routes/keys.ts';
 import { Exchange, type HttpInput } from './exchange.ts';
 import { FastParser, type FastRequest } from './fast-parser.ts';
@@ -82,6 +83,9 @@ const EXCHANGE_COST = ALL_HTTP_BYTES_PER_TURN / HTTP_CONNECTIONS_PER_TURN;
 const MAX_PIECES = 8;
 /** Buffers below this size don't count against the shared budget. They are part of the cost of any connection. */
 const SMALL_BYTES = 4_096;
+const REQUEST_LINE = /^([A-Z]+) (\/\S*) HTTP/;
+/** Enough for the longest name and hold ID. */
+const MAX_URGENT_LINE = 4_096;
 const LEADING_NEWLINES = /^[\r\n]+/;
 
 export class HttpConnections {
@@ -222,7 +226,7 @@ class HttpConnection {
   constructor(socket: Socket, all: HttpConnections) {
     this.#socket = socket;
     this.#all = all;
-    this.#timeSlice = new TimeSlice(all.scheduler, this.#advance);
+    this.#timeSlice = new TimeSlice(all.scheduler, this.#advance, () => this.#isUrgent());
     receive(socket, this.#receive);
     socket.on('end', this.#end).on('close', this.#close).on('drain', this.#advance).on('error', ignore);
   }
@@ -288,6 +292,15 @@ class HttpConnection {
     this.#throttle();
     this.#account();
   };
+
+  /** Whether the next request goes ahead of others that wait for a turn. Peers' requests have no route in the table. */
+  #isUrgent(): boolean {
+    const line = REQUEST_LINE.exec(this.#input.slice(0, MAX_URGENT_LINE));
+    if (line === null) return false;
+    const [, method = '', url = ''] = line;
+    const route = matchOf({ method, url, headers: {} })?.route;
+    return route === undefined ? url.startsWith('/peer/') : isUrgent(route);
+  }
 
   #isOpen(): boolean {
     // node:http ends the socket after a malformed request, and after a response that closes the connection.

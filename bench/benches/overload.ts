@@ -1,0 +1,161 @@
+/** A cluster beyond its capacity: what becomes of requests, and of new connections. */
+import { setTimeout as pause } from 'node:timers/promises';
+import { LoadClient } from '../../src/cli/load-client.ts';
+import { closedLoop, meanwhile } from '../load/closed-loop.ts';
+import { otherCode, THIS_CODE } from '../load/code.ts';
+import { GatewayPool, Tally, TIMEOUT_MS } from '../load/gateway-pool.ts';
+import { Durations } from '../load/histogram.ts';
+import { perSecond } from '../load/measured.ts';
+import { cpuOf } from '../load/process-stats.ts';
+import { type RunningQuorate, succeed } from '../load/quorate.ts';
+import { LIMIT } from '../load/requests.ts';
+import type { Report } from '../report/report.ts';
+import { withCgroups } from '../tail/cgroups.ts';
+import { type Bench, type Settings, START_SECONDS, Violated, withQuorate } from './bench.ts';
+
+const [PREFIX, COUNTERS, CLIENTS] = ['overload:', 10_000, 256];
+/** The load before and after the overload as a share of the capacity, and the seconds that it lasts. */
+const NORMAL = { load: 0.5, seconds: 4, recovery: 2 };
+const CAPACITY_SECONDS = 4;
+/** Microseconds. With the usual 100 ms, throttling alone would take most of a request's timeout. */
+const CPU_PERIOD = 10_000;
+const BURST = { connections: 500, rounds: 3 };
+
+const nextPath = () => `/counter/${PREFIX}${Math.floor(Math.random() * COUNTERS)}?limit=${LIMIT}`;
+const nextRequest = () => `POST ${nextPath()} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 1\r\n\r\n1`;
+
+type WithCluster = <T>(use: (running: RunningQuorate) => Promise<T>) => Promise<T>;
+
+/** Measures this code, or with `--against`, that one instead. */
+function scenario(
+  measure: (withCluster: WithCluster, settings: Settings, report: Report) => Promise<void>,
+): Bench['run'] {
+  return (settings, report) => {
+    const { nodes, against } = settings;
+    const { program } = against === undefined ? THIS_CODE : otherCode(against);
+    const withCluster: WithCluster = (use) =>
+      withCgroups(nodes, { ...settings, period: CPU_PERIOD }, (cgroups) =>
+        withQuorate({ nodes, program, before: cgroups.map(({ enter }) => enter) }, use),
+      );
+    return measure(withCluster, settings, report);
+  };
+}
+
+export const overload: Bench = {
+  name: 'overload',
+  description: "goodput and responses at twice the capacity, from a gateway's connection pool",
+  seconds: 15,
+  duration: ({ seconds, burnIn }) =>
+    2 * (START_SECONDS + NORMAL.seconds) + CAPACITY_SECONDS + seconds + 2 * burnIn,
+  run: scenario(async (withCluster, settings, report) => {
+    const capacity = await withCluster(async (running) => {
+      const found = await capacityOf(running, settings, report);
+      await exceed(running, found, settings, report);
+      return found;
+    });
+    if (settings.brief) return;
+    const cold = new Tally();
+    await withCluster((running) =>
+      withPool(running, (pool) => pool.offer(settings.burnIn, NORMAL.load * capacity, () => cold)),
+    );
+    report.atMost(0, 'requests shed at half the capacity, right after a start', cold.shed);
+    report.figure('share with a 200 in time, right after a start', cold.ok / cold.offered, '');
+  }),
+};
+
+async function capacityOf(running: RunningQuorate, { burnIn }: Settings, report: Report): Promise<number> {
+  const clients = Array.from({ length: CLIENTS }, (_, at) => running.http(running.node(at)));
+  const workers = clients.map((client) => () => succeed(client.post(nextPath(), '1')));
+  const cpu = () => cpuOf(running.pids);
+  const measured = await closedLoop(workers, { seconds: CAPACITY_SECONDS, warmUp: burnIn, cpu });
+  for (const client of clients) client.close();
+  report.measurement(`capacity, ${CLIENTS} clients`, measured);
+  return perSecond(measured);
+}
+
+async function withPool(running: RunningQuorate, use: (pool: GatewayPool) => Promise<void>): Promise<void> {
+  const ports = running.cluster.nodes.map(({ url }) => Number(new URL(url).port));
+  const pool = new GatewayPool(ports, nextRequest);
+  try {
+    await use(pool);
+    while (!pool.isIdle) await pause(10);
+  } finally {
+    pool.close();
+  }
+}
+
+async function exceed(running: RunningQuorate, capacity: number, settings: Settings, report: Report) {
+  const [before, during, recovery, after] = [new Tally(), new Tally(), new Tally(), new Tally()];
+  const sum = async () => {
+    await pause(1_000);
+    return Number(await running.sum(PREFIX));
+  };
+  const initial = await sum();
+  const normal = NORMAL.load * capacity;
+  await withPool(running, async (pool) => {
+    await pool.offer(NORMAL.seconds, normal, () => before);
+    await pool.offer(settings.seconds, 2 * capacity, () => during);
+    await pool.offer(NORMAL.seconds, normal, (second) => (second < NORMAL.recovery ? recovery : after));
+  });
+  const { ok, shed, late, unsent, offered } = during;
+  report.atMost(0, 'requests shed at half the capacity', before.shed);
+  report.atLeast(0.6, 'goodput at twice the capacity vs. the capacity', ok / settings.seconds / capacity);
+  report.atLeast(0.95, `share with a 200 or a 503 within ${TIMEOUT_MS} ms`, (ok + shed) / offered);
+  report.figure('share that timed out', late / offered, '');
+  report.figure('share that found no connection', unsent / offered, '');
+  report.atLeast(0.99, `share with a 200 in time, ${NORMAL.recovery} s afterward`, after.ok / after.offered);
+  const total = (of: (tally: Tally) => number) => of(before) + of(during) + of(recovery) + of(after);
+  const [least, most] = [total(({ ok }) => ok), total(({ ok, late, other }) => ok + late + other)];
+  const counted = (await sum()) - initial;
+  if (!(counted >= least && counted <= most))
+    throw new Violated(`${counted} requests were counted, but the responses allow ${least} to ${most}`);
+}
+
+export const reconnects: Bench = {
+  name: 'reconnects',
+  description: 'a burst of requests on new connections vs. open ones, at a saturated node',
+  seconds: 1,
+  burnIn: 10,
+  duration: ({ seconds, burnIn }) => START_SECONDS + burnIn + 2 * BURST.rounds * (seconds + 1),
+  run: scenario((withCluster, settings, report) =>
+    withCluster(async (running) => {
+      const { url } = (await running.roles()).leader;
+      const open = (count: number) => Promise.all(Array.from({ length: count }, () => LoadClient.open(url)));
+      const [load, idle] = [await open(CLIENTS), await open(BURST.connections)];
+      const [onOpen, onNew] = [new Durations(), new Durations()];
+      let shed = 0;
+      const workers = load.map((client) => async () => {
+        if ((await client.post(nextPath(), '1')).status === 503) shed += 1;
+      });
+      await meanwhile(workers, async () => {
+        // A connection that stays silent for too long would be closed.
+        await burst(idle, new Durations());
+        await pause(1_000 * settings.burnIn);
+        for (let round = 0; round < BURST.rounds; round += 1) {
+          shed += await burst(idle, onOpen);
+          await pause(1_000 * settings.seconds);
+          const fresh = idle.map(() => new LoadClient(url));
+          shed += await burst(fresh, onNew);
+          for (const client of fresh) client.close();
+          await pause(1_000 * settings.seconds);
+        }
+      });
+      for (const client of [...load, ...idle]) client.close();
+      report.figure(`p90 on ${BURST.connections} open connections`, onOpen.at(90), 'ms');
+      report.figure(`p90 on ${BURST.connections} new connections`, onNew.at(90), 'ms');
+      report.figure('requests shed', shed, '');
+      report.atMost(3, 'p90 on new connections vs. open ones', onNew.at(90) / onOpen.at(90));
+    }),
+  ),
+};
+
+/** Sends one request on each client at once. Returns how many were shed. */
+async function burst(clients: readonly LoadClient[], durations: Durations): Promise<number> {
+  const start = performance.now();
+  const send = async (client: LoadClient) => {
+    const { status } = await client.post(nextPath(), '1');
+    durations.record(performance.now() - start);
+    return status;
+  };
+  return (await Promise.all(clients.map(send))).filter((status) => status === 503).length;
+}

@@ -1,0 +1,179 @@
+import test from 'ava';
+import { RANKS, SHED_WARM_UP } from '../../src/limits.ts';
+import type { Holder } from '../../src/net/pool.ts';
+import { type Conditions, Shedder } from '../../src/net/shedder.ts';
+
+const [A, B] = ['a', 'b'].map((name): Holder => ({ name, rank: RANKS.global })) as [Holder, Holder];
+/** Requests per millisecond. */
+const CAPACITY = 5;
+const TIMEOUT_MS = 250;
+
+interface Waiting {
+  readonly token: Holder;
+  readonly caller: object;
+  readonly since: number;
+}
+
+/** A first-in, first-out server in virtual time. A rejection costs it a fifth of a request. */
+class Model {
+  /** The connections in the kernel. */
+  readonly kernel = { age: 0, drops: 0 };
+  readonly shedder = new Shedder({ backlogAge: () => this.kernel.age, drop: () => void this.kernel.drops++ });
+  conditions: Conditions = { isCpuBound: true, travelMs: 0 };
+  capacity = CAPACITY;
+  /** The least time that a request takes. */
+  latency = 0;
+  timeout = TIMEOUT_MS;
+  readonly queue: Waiting[] = [];
+  #now = 0;
+  #budget = 0;
+  #counts = new Map<Holder, { ok: number; shed: number; late: number }>();
+
+  /** A node that has been running for a while. */
+  static warm(): Model {
+    const model = new Model();
+    model.offer(1_000 + SHED_WARM_UP.ms, 2);
+    return model;
+  }
+
+  send(count: number, token = A, caller?: object): void {
+    for (let sent = 0; sent < count; sent += 1) {
+      const waiting = { token, caller: caller ?? {}, since: this.#now };
+      if (this.shedder.admit(token, waiting.caller)) this.queue.push(waiting);
+      else {
+        this.of(token).shed += 1;
+        this.#budget -= 0.2;
+      }
+    }
+  }
+
+  /** Calls `each` every millisecond, and returns what became of token A's requests meanwhile. */
+  run(ms: number, each = () => {}) {
+    this.#counts = new Map();
+    for (const end = this.#now + ms; this.#now < end; this.#now += 1) {
+      each();
+      this.#budget = Math.min(this.#budget, 1) + this.capacity;
+      while (this.#budget >= 1 && this.#now - (this.queue[0]?.since ?? Infinity) >= this.latency) {
+        const { token, caller, since } = this.queue.shift() as Waiting;
+        const isLate = this.#now - since > this.timeout;
+        this.shedder.release(token, caller, isLate);
+        this.of(token)[isLate ? 'late' : 'ok'] += 1;
+        this.#budget -= 1;
+      }
+      if (this.#now % 10 === 0) this.shedder.tick(this.#now, () => this.conditions);
+    }
+    return this.of(A);
+  }
+
+  offer(ms: number, rate: number) {
+    return this.run(ms, () => this.send(rate));
+  }
+
+  of(token: Holder) {
+    const counts = this.#counts.get(token) ?? { ok: 0, shed: 0, late: 0 };
+    this.#counts.set(token, counts);
+    return counts;
+  }
+}
+
+for (const capacity of [1, 5])
+  test(`at twice a capacity of ${capacity},000/s, requests are answered in time, and service returns to normal`, (t) => {
+    const model = Model.warm();
+    model.capacity = capacity;
+    const { ok, shed, late } = model.offer(10_000, 2 * capacity);
+    t.true(ok >= 0.6 * capacity * 10_000, `${ok} succeeded`);
+    t.true(late <= 0.05 * (ok + shed + late), `${late} were late`);
+    model.capacity = 2 * capacity;
+    model.offer(1_000, capacity);
+    t.false(model.shedder.isShedding);
+    t.like(model.offer(1_000, capacity), { shed: 0, late: 0 });
+  });
+
+test('a burst that drains is not shed, nor are the requests behind it', (t) => {
+  const model = Model.warm();
+  model.send(5_000);
+  t.is(model.offer(6_000, 4).shed, 0);
+  t.is(model.offer(200, 3 * CAPACITY).shed + model.offer(3_000, 4).shed, 0);
+});
+
+for (const ms of [150, 400, 2_000])
+  test(`the backlog of a pause of ${ms} ms is not shed`, (t) => {
+    const model = Model.warm();
+    model.capacity = 0;
+    const during = model.offer(ms, 4);
+    model.capacity = CAPACITY;
+    t.is(during.shed + model.offer(5 * ms, 4).shed, 0);
+  });
+
+test('a node that is still compiling its code sheds nothing, even if it was idle for long', (t) => {
+  const model = new Model();
+  model.run(2 * SHED_WARM_UP.ms);
+  model.capacity = 2;
+  t.is(model.offer(SHED_WARM_UP.ms, 3).shed, 0);
+  t.true(model.offer(2_000, 3).shed > 0);
+});
+
+for (const [clients, pipeline] of [
+  [512, 1],
+  [64, 256],
+] as const)
+  test(`${clients} clients that wait for ${pipeline} replies each are not shed, however slow the node is`, (t) => {
+    const model = Model.warm();
+    Object.assign(model, { capacity: 1, timeout: Infinity });
+    const callers = Array.from({ length: clients }, () => ({}));
+    let turn = 0;
+    const refill = () => {
+      for (let count = model.queue.length; count < clients * pipeline; count += 1)
+        model.send(1, A, callers[turn++ % clients]);
+    };
+    t.is(model.run(5_000, refill).shed, 0);
+  });
+
+test('waiting for distant nodes, a disk or a majority is not overload', (t) => {
+  for (const conditions of [
+    { isCpuBound: true, travelMs: 600 },
+    { isCpuBound: false, travelMs: 0 },
+  ]) {
+    const model = Object.assign(Model.warm(), { conditions, latency: 600 });
+    t.is(model.offer(5_000, 3).shed, 0);
+  }
+});
+
+test('a busy token does not take the share of another', (t) => {
+  const model = Model.warm();
+  const both = () => {
+    model.send(10, B);
+    model.send(1, A);
+  };
+  t.is(model.run(3_000, both).shed, 0);
+  t.like(model.run(2_000, both), { shed: 0, late: 0 });
+  t.true(model.of(B).ok >= 2 * 2_000, 'the busy token gets the rest');
+});
+
+test('clients that retry at once leave the node time for requests', (t) => {
+  const model = Model.warm();
+  model.offer(5_000, 6 * CAPACITY);
+  t.true(model.offer(2_000, 6 * CAPACITY).shed <= 0.81 * 6 * CAPACITY * 2_000);
+});
+
+test('a backlog of connections is overload only once their clients give up', (t) => {
+  const model = Model.warm();
+  model.kernel.age = 500;
+  model.offer(500, 4);
+  t.false(model.shedder.isShedding);
+  t.is(model.kernel.drops, 0);
+  model.run(200, () => {
+    const caller = {};
+    if (model.shedder.admit(A, caller, true)) model.shedder.release(A, caller, true);
+  });
+  t.true(model.shedder.isShedding);
+  t.true(model.kernel.drops > 0);
+  t.false(model.shedder.admit(A, {}, true), 'nobody waits for this one');
+  t.true(model.shedder.admit(A, {}));
+});
+
+test('requests that wait to be parsed count as backlog', (t) => {
+  const model = Model.warm();
+  model.shedder.queued = () => 3_000;
+  t.true(model.offer(1_000, CAPACITY).shed > 0);
+});

@@ -1,0 +1,91 @@
+import { connect, createServer } from 'node:net';
+import { setImmediate } from 'node:timers/promises';
+import ava, { type ExecutionContext } from 'ava';
+import { ACCEPT_SLICES } from '../../src/limits.ts';
+import { ConnectionLimits } from '../../src/net/connection-limits.ts';
+import { bind } from '../../src/net/listener.ts';
+import { Scheduler, TimeSlice } from '../../src/net/scheduler.ts';
+import { ACCEPTS, acceptInBursts, nextTurn } from '../../src/net/turns.ts';
+import { serveGrpc } from '../grpc/serve.ts';
+import { serve } from '../http/harness.ts';
+import { serveResp } from '../resp/harness.ts';
+import { rawClient } from './raw-client.ts';
+
+const test = ava.serial;
+/** Within the smallest default of net.core.somaxconn. */
+const BURST = 100;
+
+function stopClock(t: ExecutionContext) {
+  const clock = { now: performance.now() };
+  performance.now = () => clock.now;
+  t.teardown(() => void Reflect.deleteProperty(performance, 'now'));
+  return clock;
+}
+
+for (const [protocol, start] of Object.entries({ HTTP: serve, Redis: serveResp, gRPC: serveGrpc }))
+  test(`a busy node accepts a burst of ${protocol} connections within a few turns (libuv/libuv#3696)`, async (t) => {
+    const { port } = await start(t);
+    stopClock(t);
+    const { enter } = ConnectionLimits.prototype;
+    let [accepted, turns] = [0, 0];
+    ConnectionLimits.prototype.enter = () => ++accepted > 0;
+    t.teardown(() => void Object.assign(ConnectionLimits.prototype, { enter }));
+    const sockets = Array.from({ length: BURST }, () => connect(port, '127.0.0.1').on('error', () => {}));
+    while (accepted < BURST) {
+      await new Promise<void>(nextTurn);
+      if (accepted > 0) turns += 1;
+    }
+    for (const socket of sockets) socket.destroy();
+    t.true(turns < BURST / 10, `it took ${turns} turns`);
+  });
+
+test('requests wait while connections keep arriving, but not for long', async (t) => {
+  const clock = stopClock(t);
+  const ran: string[] = [];
+  const slice = new TimeSlice(new Scheduler({ perConnection: 1, perTurn: 1 }), () => ran.push('request'));
+  const server = createServer();
+  acceptInBursts(server);
+  const accept = async () => {
+    server.emit('connection');
+    await setImmediate();
+  };
+  await accept();
+  t.false(slice.isAvailable());
+  nextTurn(() => ran.push('engine'));
+  for (let count = 0; count < 5; count += 1) await accept();
+  t.deepEqual(ran, []);
+  clock.now += ACCEPT_SLICES.first;
+  await accept();
+  t.deepEqual(ran, ['request', 'engine']);
+  await setImmediate();
+  t.true(slice.isAvailable());
+});
+
+test('a backlog is dropped only if it is old enough, and the port then accepts again', async (t) => {
+  const clock = stopClock(t);
+  let served = 0;
+  const server = createServer((socket) => {
+    socket.end('served');
+    if (++served !== 1 && served !== 5) return;
+    if (served === 5) clock.now += 200;
+    ACCEPTS.drop(100);
+  });
+  t.teardown(() => void server.close());
+  const { port } = await bind(server, 0, '127.0.0.1');
+  const ask = () => rawClient(t, connect(port, '127.0.0.1')).closed();
+  const replies = await Promise.all(Array.from({ length: 20 }, ask));
+  t.is(replies.filter((reply) => reply === 'served').length, 5);
+  await setImmediate();
+  await setImmediate();
+  t.is(await ask(), 'served');
+});
+
+test('urgent connections take every other place in the queue', async (t) => {
+  const scheduler = new Scheduler({ perConnection: 1, perTurn: 1, maxResumed: 4 });
+  const ran: string[] = [];
+  for (const name of ['a', 'b', 'c', 'd', 'X', 'Y', 'Z']) scheduler.enqueue(() => ran.push(name), name < 'a');
+  await new Promise<void>(nextTurn);
+  t.deepEqual(ran.toSorted(), ['X', 'Y', 'a', 'b']);
+  await new Promise<void>(nextTurn);
+  t.is(ran.length, 7);
+});

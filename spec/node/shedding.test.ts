@@ -1,0 +1,125 @@
+/** How each protocol uses the shedder. spec/net/shedder.test.ts tests when it sheds. */
+import test from 'ava';
+import type { Holder } from '../../src/net/pool.ts';
+import { Shedder } from '../../src/net/shedder.ts';
+import { Metrics } from '../../src/statistics/metrics.ts';
+import { eventually } from '../cluster/processes.ts';
+import { hit } from '../grpc/client.ts';
+import { serveGrpc } from '../grpc/serve.ts';
+import { ask, serve } from '../http/harness.ts';
+import { command, replies, serveResp } from '../resp/harness.ts';
+
+class Switch extends Shedder {
+  isOn = true;
+  admitted = 0;
+  released = 0;
+
+  override admit(holder: Holder, caller: object): boolean {
+    if (this.isOn) return false;
+    this.admitted += 1;
+    return super.admit(holder, caller);
+  }
+
+  override release(...args: Parameters<Shedder['release']>): void {
+    this.released += 1;
+    super.release(...args);
+  }
+}
+
+const KEY = { 'Idempotency-Key': 'k' };
+const PARTS = JSON.stringify({ counters: ['c', 'd'].map((name) => ({ name, amount: 1 })) });
+const SHEDDABLE = [
+  ['POST', '/counter/a', '1', {}, 'not-counted'],
+  ['POST', '/counter/a?max=5', '1', {}, 'not-counted'],
+  ['POST', '/counters', 'a 1\nb 1\n', {}, 'not-counted'],
+  ['POST', '/counters?all', PARTS, {}, 'not-counted'],
+  ['GET', '/gateway/g', '', { 'Quorate-Limit': 'limit=5/1m' }, 'not-counted'],
+  ['GET', '/counter/a/consistent_value', '', {}, undefined],
+  // An earlier attempt may have counted.
+  ['POST', '/counter/a', '1', KEY, 'unknown'],
+  ['POST', '/counters?all', PARTS, KEY, 'unknown'],
+  ['PUT', '/counter/a/holds/h', '1', {}, 'unknown'],
+] as const;
+
+for (const [name, extra] of Object.entries({ 'fast path': {}, Koa: { 'Content-Encoding': 'identity' } }))
+  test(`${name}: a shed request gets 503 and a true outcome, and never reaches the node`, async (t) => {
+    const [shedder, metrics] = [new Switch(), new Metrics()];
+    const { port, service } = await serve(t, { shedder, metrics });
+    for (const [method, path, body, own, outcome] of SHEDDABLE) {
+      const { status, headers } = await ask(port, method, path, { body, headers: { ...own, ...extra } });
+      const found = [
+        status,
+        headers['counter-outcome'],
+        'retry-after' in headers,
+        headers['quorate-overloaded'],
+      ];
+      t.deepEqual(found, [503, outcome, true, 'true'], `${method} ${path}`);
+    }
+    t.deepEqual(service.calls, []);
+    t.true(metrics.http.shed >= SHEDDABLE.length);
+    shedder.isOn = false;
+    for (const [method, path, body, own] of SHEDDABLE)
+      t.true((await ask(port, method, path, { body, headers: { ...own, ...extra } })).status < 300, path);
+    for (const path of ['/counter/a', '/counters'])
+      t.is((await ask(port, 'POST', path, { body: 'x', headers: extra })).status, 400);
+    t.like(shedder, { admitted: SHEDDABLE.length + 2, released: SHEDDABLE.length + 2 });
+  });
+
+test('probes, operators, local reads, and commits and voids of holds are never shed', async (t) => {
+  const shedder = Object.assign(new Switch(), { isOn: false });
+  const { port } = await serve(t, { shedder });
+  for (const id of ['x', 'y', 'z']) await ask(port, 'PUT', `/counter/a/holds/${id}`, { body: '1' });
+  shedder.isOn = true;
+  for (const path of ['/livez', '/readyz', '/status', '/metrics', '/config', '/counter/a'])
+    t.is((await ask(port, 'GET', path)).status, 200, path);
+  t.is((await ask(port, 'POST', '/counter/a/holds/x/commit')).status, 200);
+  t.is((await ask(port, 'DELETE', '/counter/a/holds/y')).status, 200);
+  const requests = [
+    { method: 'POST', path: '/counter/a', body: '1' },
+    { method: 'POST', path: '/counter/a/holds/z/commit' },
+  ];
+  const { text } = await ask(port, 'POST', '/counters/batch', { body: JSON.stringify({ requests }) });
+  const lines = text.trim().split('\n');
+  t.like(
+    lines.map((line) => JSON.parse(line)),
+    [
+      { index: 0, status: 503, outcome: 'not-counted' },
+      { index: 1, status: 200, outcome: 'counted' },
+    ],
+  );
+});
+
+test('Redis: each shed command gets NOREPLICAS, and those without a counter still work', async (t) => {
+  const shedder = new Switch();
+  const { service, connect } = await serveResp(t, { shedder });
+  const send = async (...lines: string[]) => {
+    const client = await connect();
+    client.write([...lines, 'PING'].map(command).join(''));
+    return replies(await client.received('PONG'));
+  };
+  const shed = '-NOREPLICAS this node is overloaded; retry later';
+  const lines = ['INCR a', 'INCR a', 'INCR a', 'GET a', 'SET a 5', 'DEL a b'];
+  t.is(await send(...lines), `${lines.map(() => shed).join(' ')} +PONG`);
+  t.regex(await send('MULTI', 'INCR a', 'INCR b', 'EXEC'), /^\+OK \+QUEUED \+QUEUED .*overloaded.* \+PONG$/);
+  t.deepEqual(service.calls, []);
+  t.is(await send('READONLY', 'GET a'), '+OK $-1 +PONG');
+  shedder.isOn = false;
+  t.is(await send(...lines), ':1 :2 :3 $1 3 +OK :1 +PONG');
+  t.true(shedder.admitted > 0);
+  t.is(shedder.released, shedder.admitted);
+});
+
+test('gRPC: a shed call is UNAVAILABLE, and health checks still pass', async (t) => {
+  const shedder = new Switch();
+  const { service, connect } = await serveGrpc(t, {}, { shedder });
+  const client = connect();
+  t.like(await client.shouldRateLimit(hit()), {
+    code: 'UNAVAILABLE',
+    details: 'this node is overloaded; retry later',
+  });
+  t.deepEqual(service.calls, []);
+  t.like(await client.send(Buffer.alloc(5), { ':path': '/grpc.health.v1.Health/Check' }), { code: 'OK' });
+  shedder.isOn = false;
+  t.like(await client.shouldRateLimit(hit()), { code: 'OK' });
+  await eventually('the call is released', async () => shedder.released === 1 || null);
+});

@@ -1,0 +1,197 @@
+/**
+ * Sheds requests by waiting time (docs/how-it-works.md, "Overload"), for all protocols together.
+ *
+ * Like CoDel (Nichols and Jacobson, ACM Queue 10(5), 2012), it tolerates a queue that drains, and acts on one that stands. But a
+ * request waits in many places: in the kernel, in this node's engine and in the leader's. Once it has left this node it can't be
+ * called back, so the shedder works at the entrance. It computes the wait from the backlog and the throughput (Little's law),
+ * and admits as many callers as the cluster serves within the target.
+ *
+ * A caller is a connection, or a call of gRPC. A pipeline counts once, because it stops when its replies do.
+ */
+import {
+  MAX_SHED_CREDIT,
+  MAX_SHED_PER_ADMITTED,
+  SHED_CALLERS,
+  SHED_END_MS,
+  SHED_LIMIT_GROWTH,
+  SHED_RECONNECTS,
+  SHED_RULES,
+  SHED_TARGET_MS,
+  SHED_WARM_UP,
+  SHED_WINDOW_MS,
+} from '../limits.ts';
+import type { Holder } from './pool.ts';
+import { ACCEPTS } from './turns.ts';
+
+/** What else can make requests wait. Shedding would not shorten that. */
+export interface Conditions {
+  /** Whether the node has a majority, and its event loop or a peer's is busy. If not, requests wait for a disk or a timeout. */
+  readonly isCpuBound: boolean;
+  /** The milliseconds that the distance between the nodes explains. */
+  readonly travelMs: number;
+}
+
+/** One token's part of the load. */
+interface TokenLoad {
+  requests: number;
+  /** Its requests in the current window, including those that were shed. */
+  arrivals: number;
+  /** Its fraction of all arrivals in the previous window. */
+  fraction: number;
+  /** The arrivals that are admitted in any case, if it asked for less than an equal share in the previous window. */
+  guaranteed: number;
+}
+
+const MAX_WINDOWS = Math.max(...SHED_RULES.map(({ windows }) => windows));
+
+export class Shedder {
+  /** The connections whose next request waits to be parsed. */
+  queued: () => number = () => 0;
+  /** How many callers may wait. Infinity unless the node is overloaded. */
+  #limit = Infinity;
+  /** The number of requests in flight for each caller, and in all. */
+  readonly #callers = new Map<object, number>();
+  #requests = 0;
+  readonly #tokens = new Map<Holder, TokenLoad>();
+  /** How many requests may be shed before another must be admitted. */
+  #credit = MAX_SHED_CREDIT;
+  #window = newWindow(0);
+  /** The peak backlog of each of the latest consecutive windows in which requests waited too long. */
+  #standing: number[] = [];
+  #shedAt = 0;
+  #served = 0;
+  #warmAt = Infinity;
+  readonly #accepts: typeof ACCEPTS;
+
+  constructor(accepts = ACCEPTS) {
+    this.#accepts = accepts;
+  }
+
+  get isShedding(): boolean {
+    return this.#limit !== Infinity;
+  }
+
+  /** False if the request must be rejected. Otherwise, call `release` when it has ended. `isAbandoned` says that the client has stopped waiting. */
+  admit(holder: Holder, caller: object, isAbandoned = false): boolean {
+    const token = this.#loadOf(holder);
+    const own = this.#callers.get(caller) ?? 0;
+    const queued = this.queued();
+    const callers = this.#callers.size + queued + (own === 0 ? 1 : 0);
+    const window = this.#window;
+    token.arrivals += 1;
+    window.arrivals += 1;
+    if (isAbandoned) window.expired += 1;
+    if (isAbandoned && this.isShedding) return false;
+    if (callers > this.#limit && this.#credit > 0 && !this.#isWithinShare(token, callers, queued)) {
+      this.#credit -= 1;
+      window.hasShed = true;
+      return false;
+    }
+    this.#credit = Math.min(MAX_SHED_CREDIT, this.#credit + MAX_SHED_PER_ADMITTED);
+    this.#callers.set(caller, own + 1);
+    this.#requests += 1;
+    token.requests += 1;
+    window.callers = Math.max(window.callers, callers);
+    window.backlog = Math.max(window.backlog, this.#requests + queued);
+    return true;
+  }
+
+  release(holder: Holder, caller: object, isAbandoned: boolean): void {
+    const own = this.#callers.get(caller) as number;
+    if (own === 1) this.#callers.delete(caller);
+    else this.#callers.set(caller, own - 1);
+    this.#requests -= 1;
+    this.#loadOf(holder).requests -= 1;
+    this.#window.served += 1;
+    if (isAbandoned) this.#window.abandoned += 1;
+  }
+
+  /** Call this more often than every SHED_WINDOW_MS. `measure` is called once per window. */
+  tick(now: number, measure: () => Conditions): void {
+    const window = this.#window;
+    const elapsed = now - window.start;
+    // A stall says nothing about the capacity, so however long it is, it counts as one window.
+    if (elapsed < SHED_WINDOW_MS || (window.served === 0 && this.#requests > 0)) return;
+    const conditions = measure();
+    const isStorm = conditions.isCpuBound && this.#limitReconnects(window);
+    this.#served += window.served;
+    if (this.#served >= SHED_WARM_UP.first) this.#warmAt = Math.min(this.#warmAt, now + SHED_WARM_UP.ms);
+    const isWarm = now >= this.#warmAt || this.#served >= SHED_WARM_UP.requests;
+    if (window.hasShed || isStorm) this.#shedAt = now;
+    if (now - this.#shedAt >= SHED_END_MS) this.#limit = Infinity;
+    const wait = (window.backlog * elapsed) / window.served;
+    if (window.served === 0 || !isWarm) this.#standing = [];
+    else if (this.isShedding)
+      this.#adjustLimit(window.hasShed || isStorm, limitFor(window, wait, conditions));
+    else if (isStorm || this.#isOverloaded(window, wait, conditions)) {
+      this.#limit = limitFor(window, wait, conditions);
+      this.#shedAt = now;
+      this.#standing = [];
+    }
+    const share = window.served / this.#tokens.size;
+    for (const [holder, token] of this.#tokens) {
+      if (token.arrivals + token.requests === 0) this.#tokens.delete(holder);
+      token.fraction = token.arrivals && token.arrivals / window.arrivals;
+      token.guaranteed = this.#tokens.size > 1 && token.arrivals <= share ? share : 0;
+      token.arrivals = 0;
+    }
+    this.#window = { ...newWindow(now), callers: this.#callers.size, backlog: this.#requests };
+  }
+
+  /** Unless the limit was reached, the throughput says only what clients have asked for. */
+  #adjustLimit(isReached: boolean, measured: number): void {
+    this.#limit = isReached ? (this.#limit + measured) / 2 : this.#limit * SHED_LIMIT_GROWTH;
+  }
+
+  /**
+   * A client that gives up comes back on a new connection, which costs as much as several requests, and so makes more clients
+   * give up. To end that, the open connections must get prompt replies, and the new ones must not wait behind dead ones.
+   */
+  #limitReconnects({ abandoned, expired }: Window): boolean {
+    const accepts = this.#accepts;
+    const isStorm =
+      abandoned + expired >= SHED_RECONNECTS.abandoned && accepts.backlogAge() >= SHED_RECONNECTS.acceptMs;
+    if (isStorm && expired >= SHED_RECONNECTS.expired) accepts.drop(SHED_RECONNECTS.acceptMs);
+    return isStorm;
+  }
+
+  #isOverloaded(window: Window, wait: number, { isCpuBound, travelMs }: Conditions): boolean {
+    const isCrowded = isCpuBound && window.callers > SHED_CALLERS.always;
+    const rules = isCrowded ? SHED_RULES.filter(({ waitMs }) => wait >= waitMs + travelMs) : [];
+    const standing = rules.length === 0 ? [] : [...this.#standing, window.backlog].slice(-MAX_WINDOWS);
+    this.#standing = standing;
+    // Clients that wait for their replies can't build a longer queue than there are of them.
+    if (window.callers <= SHED_CALLERS.patient && window.abandoned === 0) return false;
+    const isAtLeastAs = (windowsAgo: number) => window.backlog >= (standing.at(-1 - windowsAgo) ?? Infinity);
+    return isAtLeastAs(1) && rules.some(({ windows }) => isAtLeastAs(windows - 1));
+  }
+
+  /** Whether the token has less than an equal share of the throughput, or of the callers that may wait. */
+  #isWithinShare(token: TokenLoad, callers: number, queued: number): boolean {
+    const { requests, arrivals, fraction, guaranteed } = token;
+    if (arrivals <= guaranteed) return true;
+    // The token of a request that is not parsed yet is unknown.
+    const part = (1 + requests + queued * fraction) / (1 + this.#requests + queued);
+    return part * callers <= this.#limit / this.#tokens.size;
+  }
+
+  #loadOf(holder: Holder): TokenLoad {
+    let token = this.#tokens.get(holder);
+    if (token === undefined) {
+      token = { requests: 0, arrivals: 0, fraction: 0, guaranteed: 0 };
+      this.#tokens.set(holder, token);
+    }
+    return token;
+  }
+}
+
+/** `callers` and `backlog`, which counts requests, are peaks. Clients gave up on `expired` requests even before they started. */
+function newWindow(start: number) {
+  return { start, arrivals: 0, served: 0, abandoned: 0, expired: 0, callers: 0, backlog: 0, hasShed: false };
+}
+
+type Window = ReturnType<typeof newWindow>;
+
+function limitFor({ callers }: Window, wait: number, { travelMs }: Conditions): number {
+  return Math.max(SHED_CALLERS.always, (callers * (SHED_TARGET_MS + travelMs)) / wait);
+}

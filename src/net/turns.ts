@@ -1,0 +1,93 @@
+/**
+ * Lets a busy node accept many connections between two turns of work. Node.js accepts one connection per port and iteration of
+ * the event loop (libuv/libuv#3696), so a burst of 500 would otherwise wait for 500 turns. While connections keep arriving, the
+ * node's work is put off, and an iteration takes only microseconds. Unlike more listening sockets, this needs neither descriptors
+ * nor SO_REUSEPORT, with which a port in use would no longer be an error.
+ *
+ * The state is global, because the event loop is.
+ */
+import type { Server } from 'node:net';
+import { ACCEPT_SLICES, LISTEN_BACKLOG } from '../limits.ts';
+
+/** The connections that wait in the kernel for one port. */
+interface Backlog {
+  readonly since: number;
+  /** Whether the current iteration has taken one. If not, there are none left. */
+  hasMore: boolean;
+  /** How many more to close. */
+  toDrop: number;
+}
+
+/** The work that waits until no more connections do. Null unless the node is accepting. */
+let postponed: Record<'requests' | 'turns', (() => void)[]> | null = null;
+const backlogs = new Map<Server, Backlog>();
+
+export function acceptInBursts(server: Server): void {
+  const taken = () => {
+    const backlog = backlogs.get(server) ?? { since: performance.now(), hasMore: true, toDrop: 0 };
+    backlog.hasMore = true;
+    backlogs.set(server, backlog);
+    if (postponed === null) accept();
+    return backlog;
+  };
+  server.prependListener('connection', taken);
+  server.on('drop', () => {
+    const backlog = taken();
+    if (--backlog.toDrop <= 0) server.maxConnections = Infinity;
+  });
+}
+
+function accept(): void {
+  postponed = { requests: [], turns: [] };
+  const { first, later, lastsMs } = ACCEPT_SLICES;
+  setImmediate(endIteration, performance.now() + (ACCEPTS.backlogAge() < lastsMs ? first : later));
+}
+
+function endIteration(deadline: number): void {
+  for (const [server, backlog] of backlogs) {
+    if (!backlog.hasMore) {
+      backlogs.delete(server);
+      server.maxConnections = Infinity;
+    }
+    backlog.hasMore = false;
+  }
+  const mayHaveMore = backlogs.size > 0;
+  if (mayHaveMore && performance.now() < deadline) return void setImmediate(endIteration, deadline);
+  // This is the order of an ordinary iteration, on which the limits per turn depend.
+  const work = [...(postponed?.requests ?? []), ...(postponed?.turns ?? [])];
+  postponed = null;
+  for (const run of work) run();
+  if (mayHaveMore) accept();
+}
+
+/** What the shedder needs for the connections that wait in the kernel. Times are in milliseconds. */
+export const ACCEPTS = {
+  /** For how long some connection has always been waiting to be accepted. */
+  backlogAge(): number {
+    return backlogs.values().reduce((age, { since }) => Math.max(age, performance.now() - since), 0);
+  },
+  /** Closes the connections in each backlog of at least this age. Node.js does that cheaply, without creating sockets. */
+  drop(age: number): void {
+    for (const [server, backlog] of backlogs) {
+      if (performance.now() - backlog.since < age || backlog.toDrop > 0) continue;
+      backlog.toDrop = LISTEN_BACKLOG;
+      server.maxConnections = 0;
+    }
+  },
+};
+
+/** If the node is accepting connections, returns true and calls `run` afterward. */
+export function postpone(run: () => void): boolean {
+  postponed?.requests.push(run);
+  return postponed !== null;
+}
+
+/** `setImmediate` for work that can make a turn long. */
+export function nextTurn(run: () => void): void {
+  setImmediate(runOrPostpone, run);
+}
+
+function runOrPostpone(run: () => void): void {
+  if (postponed === null) run();
+  else postponed.turns.push(run);
+}
