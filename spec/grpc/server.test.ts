@@ -240,17 +240,18 @@ test('old and silent connections are closed, even if the client never closes its
 
 test('connections of the same age are not all closed at once', async (t) => {
   const { connect, server } = await serveGrpc(t);
-  const clients = Array.from({ length: 40 }, () => connect());
-  const countOpen = async () => {
-    await Promise.all(clients.map(({ session }) => new Promise((resolve) => session.ping(resolve))));
-    return clients.filter(({ session }) => !session.closed).length;
-  };
-  for (const _ of [1, 2]) await Promise.all(clients.map((client) => client.check()));
-  server.waited(0.89 * GRPC_MAX_AGE_MS);
-  t.is(await countOpen(), clients.length);
-  server.waited(0.11 * GRPC_MAX_AGE_MS);
-  const open = await countOpen();
-  t.true(open > 0 && open < clients.length, `${open} are open`);
+  let open = Array.from({ length: 20 }, () => connect());
+  for (const _ of [1, 2]) await Promise.all(open.map((client) => client.check()));
+  /** How many are open after each step. */
+  const counts: number[] = [];
+  for (const share of [0.5, ...Array(31).fill(0.02)]) {
+    server.waited(share * GRPC_MAX_AGE_MS);
+    await Promise.all(open.map(({ session }) => new Promise((resolve) => session.ping(resolve))));
+    open = open.filter(({ session }) => !session.closed);
+    counts.push(open.length);
+  }
+  t.deepEqual([counts[0], counts.at(-1)], [20, 0]);
+  t.true(new Set(counts).size > 3, `${counts}`);
 });
 
 // After its own GOAWAY, Node.js 26 ignores new streams: findings/node-ignores-streams-after-a-graceful-goaway.sh.
