@@ -26,6 +26,20 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = inSimulation('placement', [
     to: 'MIN_HEDGE_TICKS',
   },
   {
+    name: 'a frozen node accepts a lapsed nomination',
+    breaks: 'Handovers, 1',
+    file: 'sync/election.ts',
+    from: 'environment.epoch && isFresh',
+    to: 'environment.epoch',
+  },
+  {
+    name: 'handovers count as failures',
+    breaks: 'Handovers, 2',
+    file,
+    from: 'this.#attempts.clear();',
+    to: '',
+  },
+  {
     name: 'a distant leader stays',
     breaks: 'Handovers, 2',
     file,

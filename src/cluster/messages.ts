@@ -46,7 +46,7 @@ export interface Heartbeat {
   readonly remoteness?: number;
   /** Set if the sender leads because an operator has chosen it. */
   readonly isPinned?: true;
-  /** The node that is to take over from `leader`, and from no later one. */
+  /** The node that is to take over from `leader`. */
   readonly nominee?: Nominee;
 }
 

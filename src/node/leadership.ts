@@ -33,7 +33,7 @@ export async function moveLeader(core: Core, address: Address | null): Promise<C
     case 'unfit':
       return { type: 'conflict', reason: `${name} is unreachable, slow, stopping or still catching up` };
     case 'busy':
-      return { type: 'conflict', isTransient: true, reason: 'the leadership is already being moved' };
+      return { type: 'conflict', isTransient: true, reason: 'the leadership is already changing' };
     case 'unsupported':
       return { type: 'conflict', reason: 'moving the leadership requires cluster version 1.2' };
     case 'timed out':

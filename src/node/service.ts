@@ -335,8 +335,8 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
 
   async moveLeader(node: Address | null): Promise<ConfigFailure | null> {
     const { core } = this.node;
-    if (core?.hasMajority) return moveLeader(core, node);
-    return { type: 'unavailable', reason: this.readiness().reason };
+    const { ready, reason } = this.readiness();
+    return core !== null && ready ? moveLeader(core, node) : { type: 'unavailable', reason };
   }
 
   readiness(): Readiness {

@@ -7,6 +7,7 @@ import {
   ELECTION_STAGGER_TICKS,
   FLAPPING_LINK_MS,
   HEALTHY_LEADER_TICKS,
+  HEARTBEAT_TIMEOUT_MS,
   IDLE_HEARTBEAT_FACTOR,
   MAX_DEGRADED_LEADERS,
   MIN_ADAPTIVE_TIMEOUT_TICKS,
@@ -120,7 +121,11 @@ export class Election {
       if (message.epoch > environment.epoch) return;
       for (const ballot of [message.leader, message.highest]) if (ballot !== null) shared.see(ballot);
       this.#review();
-      if (message.epoch === environment.epoch) this.#acceptNomination(message.nominee, message.leader);
+      // A node that was frozen reads nominations that have lapsed, and doesn't know yet who leads by now.
+      const isFresh =
+        environment.lag(from) < ticks(HEARTBEAT_TIMEOUT_MS + environment.network.distance(from));
+      if (message.epoch === environment.epoch && isFresh)
+        this.#acceptNomination(message.nominee, message.leader);
     } else if (message.type === 'durable') entries.reported(from, message.commitPoint);
     else if (message.type === 'prepareAll') this.#promise(from, message);
     else if (this.term === null || compareBallots(message.ballot, this.term.ballot) !== 0) return;
@@ -136,7 +141,7 @@ export class Election {
     else this.#reportEntries();
   }
 
-  /** A nomination that was made under another leader is out of date. */
+  /** A heartbeat that names another leader is out of date. */
   #acceptNomination(nominee: Nominee | undefined, leader: Ballot | null): void {
     const { environment, shared } = this.#engine;
     if (nominee?.node !== environment.self || !this.#isCandidate) return;
@@ -144,7 +149,7 @@ export class Election {
     // A pin would not last, because this node's own nominee may have taken over already.
     if (this.term !== null && (this.placement.nominee ?? nominee).node !== environment.self) return;
     if (this.term === null) this.#beginTerm();
-    this.placement.isPinned = nominee.isPinned;
+    this.placement.accepted(nominee);
     this.#review();
   }
 

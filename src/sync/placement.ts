@@ -80,8 +80,15 @@ export class Placement {
     if (!this.#isSupported) done('unsupported');
     else if (this.#handover !== null || this.isRetiring) done('busy');
     else if (node === null && shared.highest === null) done('moved');
+    else if (nominee.node === '') done('busy');
     else if (!this.#successors.some(([one]) => one === nominee.node)) done('unfit');
     else this.#handover = { nominee, deadline: environment.now + HANDOVER_TIMEOUT_TICKS, done };
+  }
+
+  /** Call this when this node leads because of a nomination. Its predecessor has then not failed, so there is no backoff. */
+  accepted({ isPinned }: Nominee): void {
+    this.isPinned = isPinned;
+    this.#attempts.clear();
   }
 
   /** Stops being a candidate for good. Calls `done` once another node leads, or none can take over. */

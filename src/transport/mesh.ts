@@ -518,6 +518,8 @@ export class Mesh implements NetworkHealth {
       receiveClock: (message) => listener.receiveClock(id, message),
       receiveScript: (message) => scripts?.receive(id, message),
       receive: (messages, acks) => {
+        // After a pause, the lag must show how old these are.
+        this.#readClock();
         if (isTunnel) route.tunnelUsedAt = this.#now;
         if (messages.some(({ type }) => type !== 'heartbeat')) this.#padding.demand(this.#now);
         listener.receive(id, messages, acks);

@@ -247,7 +247,50 @@ function operator(regions: Regions): void {
   expect('unfit', move(down) === 'unfit', () => `${down.node} was nominated`);
 }
 
-export const SCENARIOS = { distances, jitter, rollingRestart, priorities, operator };
+/** A nominee freezes, and reads its nomination after the operator has given up and chosen another node. */
+function frozenNominee(regions: Regions): void {
+  const { site } = regions;
+  site.runFor(SETTLED_MS);
+  const [frozen, chosen] = site.machines.filter((one) => one !== site.leader) as [Machine, Machine];
+  const move = (to: Machine | null) =>
+    regions.await<MoveResult>((done) => chosen.core.moveLeader(to?.node ?? null, done));
+  regions.serving = [chosen];
+  frozen.host.pause(true);
+  expect('timeout', move(frozen) === 'timed out', () => `${frozen.node} has confirmed`);
+  expect('moved', move(chosen) === 'moved', () => `${chosen.node} does not lead`);
+  site.runFor(1_500);
+  frozen.host.pause(false);
+  expect('pinned', regions.movesIn(3_000) === 0, () => `${chosen.node} lost the leadership`);
+}
+
+/** Moves by an operator don't count against the node with the priority. */
+function repeatedMoves(regions: Regions): void {
+  const { site, random } = regions;
+  const [preferred, other] = [site.machines[1], site.machines[2]] as [Machine, Machine];
+  preferred.crash();
+  preferred.priority = 1;
+  preferred.start();
+  site.runFor(random.between(8_000, 9_000));
+  for (let round = 0; round < 3; round += 1) {
+    for (const node of [other.node, null]) regions.await((done) => other.core.moveLeader(node, done));
+    site.runFor(5_000);
+    expect(
+      'return',
+      site.leader === preferred,
+      () => `${preferred.node} does not lead after ${round + 1} moves`,
+    );
+  }
+}
+
+export const SCENARIOS = {
+  distances,
+  jitter,
+  rollingRestart,
+  priorities,
+  operator,
+  frozenNominee,
+  repeatedMoves,
+};
 
 interface PlacementPlan extends AnyPlan {
   readonly scenario: keyof typeof SCENARIOS;

@@ -145,7 +145,7 @@ const moveLeader = {
       'The node cannot lead, or the cluster version is below 1.2. Nothing was changed.',
       '10.0.0.2 is unreachable, slow, stopping or still catching up',
     ),
-    503: errorResponse('unavailable', 'A majority is unreachable. Nothing was changed.', 'no majority', {
+    503: errorResponse('unavailable', 'This node is not ready. Nothing was changed.', 'no majority', {
       headers: ['Retry-After'],
     }),
     520: errorResponse(

@@ -43,7 +43,9 @@ async function move({ app, client }: Call, node: Address | null): Promise<HttpRe
     node,
     outcome: failure?.type ?? 'moved',
   });
-  return failure === null ? jsonResponse({ ...app.service.leader() }) : configResponse([], failure);
+  if (failure !== null) return configResponse([], failure);
+  // Another operator's move may have followed already.
+  return jsonResponse({ node: node ?? app.service.leader().node, pinned: node !== null });
 }
 
 function parseLeader(body: Buffer): Address | null {
