@@ -29,8 +29,8 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = inSimulation('placement', [
     name: 'a frozen node accepts a lapsed nomination',
     breaks: 'Handovers, 1',
     file: 'sync/election.ts',
-    from: 'environment.epoch && isFresh',
-    to: 'environment.epoch',
+    from: 'return network.lag(from) >=',
+    to: 'return 0 >=',
   },
   {
     name: 'handovers count as failures',

@@ -507,7 +507,9 @@ export class Core implements LocalNode {
     if (this.#engine.failure !== null) return;
     if (acks !== NO_ACKS) this.#environment.receiveAcks(acks);
     const isKept = ({ type }: PeerMessage) => type !== 'counter' && type !== 'advance';
-    const kept = this.#overload.isInboxFull ? messages.filter(isKept) : messages;
+    const isLapsed = (message: PeerMessage) => this.#election.isLapsed(from, message);
+    const current = messages.some(isLapsed) ? messages.filter((message) => !isLapsed(message)) : messages;
+    const kept = this.#overload.isInboxFull ? current.filter(isKept) : current;
     if (this.#prefetcher.isActive) for (const message of kept) this.#prefetcher.receive(from, message);
     else this.#engine.receive(from, kept);
   }

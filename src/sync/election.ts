@@ -1,5 +1,5 @@
 import type { ClusterTime } from '../cluster/clocks.ts';
-import type { Heartbeat, Nominee, TermMessage } from '../cluster/messages.ts';
+import type { Heartbeat, Nominee, PeerMessage, TermMessage } from '../cluster/messages.ts';
 import type { Engine } from '../engine/engine.ts';
 import {
   COUNTERS_PER_PAGE,
@@ -121,11 +121,7 @@ export class Election {
       if (message.epoch > environment.epoch) return;
       for (const ballot of [message.leader, message.highest]) if (ballot !== null) shared.see(ballot);
       this.#review();
-      // A node that was frozen reads nominations that have lapsed, and doesn't know yet who leads by now.
-      const isFresh =
-        environment.lag(from) < ticks(HEARTBEAT_TIMEOUT_MS + environment.network.distance(from));
-      if (message.epoch === environment.epoch && isFresh)
-        this.#acceptNomination(message.nominee, message.leader);
+      if (message.epoch === environment.epoch) this.#acceptNomination(message.nominee, message.leader);
     } else if (message.type === 'durable') entries.reported(from, message.commitPoint);
     else if (message.type === 'prepareAll') this.#promise(from, message);
     else if (this.term === null || compareBallots(message.ballot, this.term.ballot) !== 0) return;
@@ -139,6 +135,16 @@ export class Election {
     this.term?.turn();
     if (this.#hasNews) this.#broadcast();
     else this.#reportEntries();
+  }
+
+  /**
+   * Whether `message` has a nomination that may have lapsed on its way, as it does while this node is frozen. Ask when it
+   * arrives, because its link may be replaced before its turn.
+   */
+  isLapsed(from: NodeId, message: PeerMessage): boolean {
+    if (message.type !== 'heartbeat' || message.nominee === undefined) return false;
+    const { network } = this.#engine.environment;
+    return network.lag(from) >= ticks(HEARTBEAT_TIMEOUT_MS + network.distance(from));
   }
 
   /** A heartbeat that names another leader is out of date. */
