@@ -8,6 +8,7 @@ import type { Client } from '../../src/auth/access.ts';
 import { Authenticator } from '../../src/auth/authenticator.ts';
 import { MAX_CONCURRENT_LISTS, MAX_WAITING, MAX_WATCHERS } from '../../src/limits.ts';
 import { ConnectionLimits } from '../../src/net/connection-limits.ts';
+import { eventually } from '../cluster/processes.ts';
 import { ask, connectRaw, get, serve } from '../http/harness.ts';
 import { apiOf, type Call, TestService } from '../node/test-service.ts';
 import { listOf, tokensOf } from './access.ts';
@@ -80,6 +81,8 @@ test.serial("customers' reports take no surveys or slots from billing and backup
   const { held, state, status, flood } = await start(t);
   for (const token of CUSTOMERS) t.is(await flood(token, `/usage?prefix=${token}`, 4), 503);
   t.is(await flood('backup', '/export', 3), 503);
+  // The rejection can overtake the admitted exports, whose turn comes once the connections are accepted.
+  await eventually('the admitted requests have begun', async () => held.length >= 4 || null);
   t.is(held.length, 4);
   state.holds = false;
   t.deepEqual([await status('billing', '/usage?prefix=api:'), await status('ops', '/export')], [200, 200]);

@@ -32,6 +32,7 @@ function serviceOn(
     requestPeer: async () => null,
     configure: () => {},
     invite: () => {},
+    postponeGossip: () => {},
     leave: () => {},
     send: () => {},
   };
