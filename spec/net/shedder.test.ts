@@ -168,7 +168,7 @@ test('a backlog of connections is overload only once their clients give up', (t)
   });
   t.true(model.shedder.isShedding);
   t.true(model.kernel.drops > 0);
-  t.false(model.shedder.admit(A, {}, true), 'nobody waits for this one');
+  t.false(model.shedder.admit(A, {}, true), 'its client has disconnected');
   t.true(model.shedder.admit(A, {}));
 });
 

@@ -184,7 +184,11 @@ test('a read waits for the farthest node, unless it needs only a majority', (t) 
   site.runFor(10);
   nodes[0].execute(READ, () => {});
   const eager = timed(site, nodes[0], { ...READ, isEager: true });
-  t.deepEqual(unresponsive(eager.result), [], 'a node is not unreachable just because nobody waited for it');
+  t.deepEqual(
+    unresponsive(eager.result),
+    [],
+    'a node that the read did not wait for is not reported as unresponsive',
+  );
   t.true(eager.ms < 10, `${eager.ms} ms`);
   nodes[2].crash();
   site.runFor(3_000);

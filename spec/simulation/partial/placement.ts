@@ -37,7 +37,7 @@ class Regions {
   serving: readonly Machine[];
   /** Each node that has led, in order. */
   readonly leaders: Machine[] = [];
-  /** The longest pause between writes. The invariants cost more with each one, so they are rare while nobody watches. */
+  /** The longest pause between writes. The invariants cost more with each one, so they are rare outside of `watch`. */
   #pace = 600;
 
   constructor(site: Site, random: SeededRandom) {
