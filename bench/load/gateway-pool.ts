@@ -5,6 +5,7 @@ import { preciseMetronome } from './metronome.ts';
 const MAX_CONNECTIONS = 3_000;
 export const TIMEOUT_MS = 250;
 const MAX_LAG_MS = 50;
+const TURN_MS = 2;
 
 /** What became of the requests. `late` ones timed out or lost their connection, and `unsent` ones found none. */
 export class Tally {
@@ -36,6 +37,7 @@ export class GatewayPool {
   readonly #idle: Socket[][];
   /** Oldest first. */
   readonly #busy = new Map<Socket, Pending>();
+  readonly #due: Omit<Pending, 'sent'>[] = [];
   #turn = 0;
   readonly #timer = setInterval(() => this.#expire(), 10);
 
@@ -51,12 +53,26 @@ export class GatewayPool {
     let start: number | undefined;
     await preciseMetronome.beat(rate, seconds, (due) => {
       start ??= due;
-      this.#send({ due, sent: performance.now(), tally: tallyOf((due - start) / 1_000) });
+      if (this.#due.push({ due, tally: tallyOf((due - start) / 1_000) }) === 1) setImmediate(this.#sendDue);
     });
   }
 
+  /** A request on a new connection leaves only in a later turn, so a long turn would hold it back until it times out. */
+  readonly #sendDue = (): void => {
+    const end = performance.now() + TURN_MS;
+    let count = 0;
+    for (const { due, tally } of this.#due) {
+      const sent = performance.now();
+      if (sent > end) break;
+      this.#send({ due, sent, tally });
+      count += 1;
+    }
+    this.#due.splice(0, count);
+    if (this.#due.length > 0) setImmediate(this.#sendDue);
+  };
+
   get isIdle(): boolean {
-    return this.#busy.size === 0;
+    return this.#busy.size + this.#due.length === 0;
   }
 
   close(): void {

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { RANKS, SHED_WARM_UP } from '../../src/limits.ts';
+import { RANKS, SHED_CALLERS, SHED_RECONNECTS, SHED_WARM_UP } from '../../src/limits.ts';
 import type { Holder } from '../../src/net/pool.ts';
 import { type Conditions, Shedder } from '../../src/net/shedder.ts';
 
@@ -84,7 +84,7 @@ for (const capacity of [1, 5])
     t.true(ok >= 0.6 * capacity * 10_000, `${ok} succeeded`);
     t.true(late <= 0.05 * (ok + shed + late), `${late} were late`);
     model.capacity = 2 * capacity;
-    model.offer(1_000, capacity);
+    model.offer(2_000, capacity);
     t.false(model.shedder.isShedding);
     t.like(model.offer(1_000, capacity), { shed: 0, late: 0 });
   });
@@ -176,4 +176,21 @@ test('requests that wait to be parsed count as backlog', (t) => {
   const model = Model.warm();
   model.shedder.queued = () => 3_000;
   t.true(model.offer(1_000, CAPACITY).shed > 0);
+});
+
+test('an overloaded node admits few requests while connections wait to be accepted', (t) => {
+  const model = Model.warm();
+  model.offer(3_000, 2 * CAPACITY);
+  t.true(model.queue.length > SHED_CALLERS.always);
+  model.kernel.age = SHED_RECONNECTS.acceptMs;
+  model.capacity = CAPACITY / 2;
+  model.offer(500, CAPACITY);
+  t.true(model.queue.length <= SHED_CALLERS.accepting, `${model.queue.length} are in flight`);
+});
+
+test('a short lull does not end an overload, or its return would start another reconnect storm', (t) => {
+  const model = Model.warm();
+  model.offer(3_000, 2 * CAPACITY);
+  model.offer(1_000, CAPACITY / 2);
+  t.true(model.shedder.isShedding);
 });

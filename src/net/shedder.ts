@@ -82,7 +82,8 @@ export class Shedder {
     window.arrivals += 1;
     if (isAbandoned) window.expired += 1;
     if (isAbandoned && this.isShedding) return false;
-    if (callers > this.#limit && this.#credit > 0 && !this.#isWithinShare(token, callers, queued)) {
+    const limit = this.#currentLimit();
+    if (callers > limit && this.#credit > 0 && !this.#isWithinShare(token, callers / limit, queued)) {
       this.#credit -= 1;
       window.hasShed = true;
       return false;
@@ -138,6 +139,15 @@ export class Shedder {
     this.#window = { ...newWindow(now), callers: this.#callers.size, backlog: this.#requests };
   }
 
+  /**
+   * The requests of connections that wait to be accepted are backlog too, but can't be counted. Until the node has caught up with
+   * them, its time is better spent on a 503, which leaves the client with a connection, than on a write.
+   */
+  #currentLimit(): number {
+    const isAccepting = this.isShedding && this.#accepts.backlogAge() >= SHED_RECONNECTS.acceptMs;
+    return isAccepting ? SHED_CALLERS.accepting : this.#limit;
+  }
+
   /** Unless the limit was reached, the throughput says only what clients have asked for. */
   #adjustLimit(isReached: boolean, measured: number): void {
     this.#limit = isReached ? (this.#limit + measured) / 2 : this.#limit * SHED_LIMIT_GROWTH;
@@ -151,7 +161,7 @@ export class Shedder {
     const accepts = this.#accepts;
     const isStorm =
       abandoned + expired >= SHED_RECONNECTS.abandoned && accepts.backlogAge() >= SHED_RECONNECTS.acceptMs;
-    if (isStorm && expired >= SHED_RECONNECTS.expired) accepts.drop(SHED_RECONNECTS.acceptMs);
+    if (isStorm && expired >= SHED_RECONNECTS.expired) accepts.drop(SHED_RECONNECTS.dropMs);
     return isStorm;
   }
 
@@ -166,13 +176,13 @@ export class Shedder {
     return isAtLeastAs(1) && rules.some(({ windows }) => isAtLeastAs(windows - 1));
   }
 
-  /** Whether the token has less than an equal share of the throughput, or of the callers that may wait. */
-  #isWithinShare(token: TokenLoad, callers: number, queued: number): boolean {
+  /** Whether the token has less than an equal share of the throughput, or of the limit. `fullness` is callers per limit. */
+  #isWithinShare(token: TokenLoad, fullness: number, queued: number): boolean {
     const { requests, arrivals, fraction, guaranteed } = token;
     if (arrivals <= guaranteed) return true;
     // The token of a request that is not parsed yet is unknown.
     const part = (1 + requests + queued * fraction) / (1 + this.#requests + queued);
-    return part * callers <= this.#limit / this.#tokens.size;
+    return part * fullness <= 1 / this.#tokens.size;
   }
 
   #loadOf(holder: Holder): TokenLoad {
