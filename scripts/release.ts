@@ -19,8 +19,8 @@ const folder = `quorate-${PACKAGE_VERSION}-linux-x64`;
 const README = `Quorate ${PACKAGE_VERSION}: a replicated counter database. This directory runs as is on x86-64 Linux, because it includes its own
 Node.js and C library.
 
-    bin/quorate cluster      start a three-node demo cluster on this machine
-    bin/quorate start 1      start one node, with its data in quorate-data/1
+    bin/quorate cluster --demo   start three nodes on this machine, with sample customers
+    bin/quorate start 1          start one node, with its data in quorate-data/1
     bin/quorate --help
 
 You can symlink bin/quorate into a directory on your PATH. To run a node under systemd, see quorate.service.

@@ -8,6 +8,8 @@ import { readdir } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
+import { Quorate } from '../client/src/quorate.ts';
+import type { TopReport } from '../src/http/routes/activity.ts';
 import { LAUNCHER } from './built.ts';
 import { eventually, freePorts } from './cluster/processes.ts';
 import { slowTest } from './extent.ts';
@@ -44,8 +46,15 @@ async function startCluster(
 
 test.serial('quorate cluster prints working examples and cleans up on exit', async (t) => {
   const temporaries = await temporaryDirectory(t);
-  const { child, output } = await startCluster(t, [], { TMPDIR: temporaries });
-  const [add = '', , read = ''] = [...output.matchAll(/^ {2}curl .*?(http:[^\s;]+)/gm)].map(([, url]) => url);
+  const { child, output } = await startCluster(t, ['--policies', 'examples/policies.yaml'], {
+    TMPDIR: temporaries,
+  });
+  const urls = [...output.matchAll(/^ {2}curl .*?(http:[^\s;']+)/gm)].map(([, url]) => url);
+  const [add = '', read = '', limited = '', plan = '', call = ''] = urls;
+  t.is((await fetch(limited, { method: 'POST', body: '4' })).status, 409);
+  t.is((await fetch(plan, { method: 'PATCH', body: /-d '(.*?)'/.exec(output)?.[1] ?? '' })).status, 200);
+  t.is(await (await fetch(call, { method: 'POST', body: '1' })).text(), '1');
+  t.regex(output, /run: quorate cluster --demo/);
   t.is(await (await fetch(add, { method: 'POST', body: '5' })).text(), '5');
   t.is(await (await fetch(read)).text(), '5');
   const redisPorts = [...output.matchAll(/redis:\/\/127\.0\.0\.1:(\d+) +\(pid/g)].map(([, port]) =>
@@ -62,6 +71,47 @@ test.serial('quorate cluster prints working examples and cleans up on exit', asy
   t.is(code, 0);
   for (const pid of pids) t.throws(() => process.kill(pid, 0), { code: 'ESRCH' });
   t.deepEqual(await readdir(temporaries), []);
+});
+
+test.serial('the demo rejects five customers until they are unblocked, even with a dead node', async (t) => {
+  const temporaries = await temporaryDirectory(t);
+  // As under `npm start`.
+  const environment = { TMPDIR: temporaries, QUORATE_POLICIES: 'examples/policies.yaml' };
+  const { child, output } = await startCluster(t, ['--demo'], environment);
+  const members = [...output.matchAll(/(http:\S+) .*\(pid (\d+)\)/g)];
+  const nodes = members.map(([, url = '']) => url);
+  const quorate = new Quorate({ nodes, timeout: 60_000 });
+  const names = ['api:globex', 'llm:hooli', 'llm:umbrella', 'api:initech', 'llm:wonka'];
+  await eventually('exactly these customers are rejected', async () => {
+    const tops = await Promise.all(nodes.map(async (node) => (await fetch(`${node}/top`)).json()));
+    const rejected = (tops as TopReport[]).flatMap((top) => top.rejected.map(({ name }) => name));
+    return `${[...new Set(rejected)].sort()}` === `${names.toSorted()}` ? true : null;
+  });
+  t.is((await quorate.quota('llm:umbrella')).remaining, 4_000n);
+  const pastMonths = async () => (await quorate.usage('api:acme')).periods.filter(({ open }) => !open);
+  t.deepEqual(new Set((await pastMonths()).map(({ plan }) => plan)), new Set(['free', 'basic', 'pro']));
+
+  process.kill(Number(members[0]?.[2]), 'SIGKILL');
+  const before = await Promise.all(names.map((name) => quorate.consistentValue(name)));
+  await quorate.reset('api:globex');
+  await quorate.grantCredits('llm:hooli', 'goodwill', 1_000_000);
+  await quorate.setPlan('llm:umbrella', { plan: 'team' });
+  await quorate.setPlan('api:initech', { plan: 'pro' });
+  await quorate.setPlan('llm:wonka', { plan: 'starter' });
+  await eventually('their calls are counted', async () => {
+    const values = await Promise.all(names.map((name) => quorate.consistentValue(name)));
+    return values.every((value, at) => value > 0n && value !== before[at]) ? true : null;
+  });
+  child.kill('SIGINT');
+  t.deepEqual(await once(child, 'exit'), [0, null]);
+  t.deepEqual(await readdir(temporaries), []);
+});
+
+test.serial("the demo never uses a user's data or policies", async (t) => {
+  for (const flag of ['--data', '--policies']) {
+    const run = promisify(execFile)(process.execPath, [LAUNCHER, 'cluster', '--demo', flag, 'mine']);
+    await t.throwsAsync(run, { code: 1, message: new RegExp(`cannot be used with option '${flag} `) });
+  }
 });
 
 test.serial('quorate cluster uses the given ports, and fails if they are in use', async (t) => {

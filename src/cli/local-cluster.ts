@@ -1,7 +1,7 @@
 /** `quorate cluster`: a local cluster for development and testing, with one process per node. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -24,10 +24,14 @@ import {
 } from '../node/local-ports.ts';
 import { makeNonBlocking } from '../observe/stdio.ts';
 import { createPeerClient, type RequestPeer } from '../transport/peer-client.ts';
+import { DEMO_POLICIES, Demo } from './demo.ts';
+import { introduction } from './introduction.ts';
 import { onStop } from './run.ts';
 
 export interface ClusterOptions extends LocalCluster {
   readonly policies?: string;
+  /** It replaces `policies`, and rules out `data`. */
+  readonly demo?: true;
 }
 
 interface LocalMember {
@@ -69,22 +73,37 @@ export async function runCluster(options: ClusterOptions): Promise<number> {
   makeNonBlocking(process.stdout, (lines) => console.log(`\n${lines} lines of output were dropped.`));
   makeNonBlocking(process.stderr);
   const directory = data ?? (await mkdtemp(join(tmpdir(), 'quorate-')));
+  let traffic: Promise<void> | undefined;
   try {
+    const settings = options.demo ? await withDemoPolicies(options, directory) : options;
     const redis = await redisPorts(options);
     for (const [index, port] of (await httpPorts(options)).entries())
-      members.push(spawnMember(index, port, redis[index] ?? 0, directory, options));
+      members.push(spawnMember(index, port, redis[index] ?? 0, directory, settings));
     const nodes = members.map(({ node }) => node);
     const poll = () => Promise.all(members.map((member) => stateOf(member, nodes, peers.requestPeer)));
     await untilReady(members, poll, stopping.signal);
-    if (!stopping.signal.aborted) console.log(introduction(members, options));
+    if (options.demo) {
+      const urls = members.map(({ url }) => url);
+      const demo = new Demo(urls, stopping.signal);
+      await demo.seed();
+      traffic = demo.sendTraffic();
+    }
+    if (!stopping.signal.aborted) console.log(await introduction(members, settings));
     const rates = ratesOf(members, peers.requestPeer);
     await showStatus(members, poll, rates, stopping.signal);
     return 0;
   } finally {
+    stopping.abort();
     kill(members, 'SIGTERM');
-    await Promise.all(members.map(({ exited }) => exited));
+    await Promise.all([traffic, ...members.map(({ exited }) => exited)]);
     if (data === undefined) await rm(directory, { recursive: true, force: true });
   }
+}
+
+async function withDemoPolicies(options: ClusterOptions, directory: string): Promise<ClusterOptions> {
+  const policies = join(directory, 'policies.yaml');
+  await writeFile(policies, DEMO_POLICIES);
+  return { ...options, policies };
 }
 
 /** Unless ports are required, uses consecutive ones from 7777 if they are all free, and ephemeral ones otherwise. */
@@ -250,38 +269,6 @@ class StatusLine {
 
 function wait(ms: number, stopping: AbortSignal): Promise<void> {
   return pause(ms, undefined, { signal: stopping }).catch(() => {});
-}
-
-function introduction(members: readonly LocalMember[], { data, policies }: ClusterOptions): string {
-  const [first, second] = [members[0]?.url, members.at(1)?.url ?? members[0]?.url];
-  const examples: [command: string, comment: string][] = [
-    [`curl -d 5 ${first}/counter/apples; echo`, 'add 5 and print the new value'],
-    [`curl ${first}/counter/apples; echo`, 'local read, which may be stale'],
-    [`curl ${second}/counter/apples/consistent_value; echo`, 'linearizable read'],
-    [`redis-cli -u ${members[0]?.redisUrl} incr apples`, 'the same counter over the Redis protocol'],
-  ];
-  if (members.length > 2)
-    examples.push([`kill -9 ${members.at(-1)?.process.pid}`, 'kill one node; the others keep serving']);
-  const width = Math.max(...examples.map(([command]) => command.length));
-  return [
-    '',
-    `Quorate: ${members.length} ${members.length === 1 ? 'node' : 'nodes'}, ready.`,
-    ...members.map(
-      ({ id, url, redisUrl, grpcAddress, process: { pid } }) =>
-        `  node ${id}  ${url}  ${redisUrl}${grpcAddress === null ? '' : `  gRPC ${grpcAddress}`}  (pid ${pid})`,
-    ),
-    data === undefined ? '  The data is temporary. Use --data DIR to keep it.' : `  The data is in ${data}.`,
-    ...(policies === undefined
-      ? []
-      : [`  The policies are in ${policies}, which is reloaded when it changes.`]),
-    `  Dashboard: ${first}/`,
-    '',
-    'Try:',
-    ...examples.map(([command, comment]) => `  ${command.padEnd(width)}  # ${comment}`),
-    '',
-    'Press Ctrl-C to stop the cluster.',
-    '',
-  ].join('\n');
 }
 
 function kill(members: readonly LocalMember[], signal: 'SIGTERM' | 'SIGKILL'): void {

@@ -1,5 +1,8 @@
 /** Terminal output shared by the commands. */
 
+/** What Quorate is. */
+export const PITCH = 'A replicated database of exact counters, and on them limits, plans and credits';
+
 export function formatCounters(count: number): string {
   return count === 1 ? '1 counter' : `${count} counters`;
 }

@@ -23,6 +23,7 @@ import type { CheckOptions } from './check.ts';
 import { reportUsageError } from './exit.ts';
 import type { ClusterOptions } from './local-cluster.ts';
 import type { MembersFlags } from './members.ts';
+import { PITCH } from './output.ts';
 import { runNode } from './run.ts';
 import type { StatusOptions } from './status.ts';
 import { DEFAULT_TARGETS, parseNodeOption, type Targets } from './targets.ts';
@@ -113,7 +114,16 @@ function addNodeCommands(program: Command): void {
       parseCount(65_535),
     )
     .addOption(policiesOption())
-    .action(async (options: ClusterOptions) => {
+    .addOption(
+      new Option(
+        '--demo',
+        'start with sample plans, customers and light traffic, all of which are deleted on exit',
+      ).conflicts('data'),
+    )
+    .action(async (options: ClusterOptions, command: Command) => {
+      // `npm start` sets QUORATE_POLICIES, which the demo ignores.
+      if (options.demo && command.getOptionValueSource('policies') === 'cli')
+        command.error("error: option '--demo' cannot be used with option '--policies <file>'");
       const { runCluster } = await import('./local-cluster.ts');
       process.exitCode = await runCluster(options);
     });
@@ -597,7 +607,7 @@ function parseAllowance(text: string): number {
 }
 
 export const program = new Command('quorate')
-  .description('A highly available, replicated counter database.')
+  .description(`${PITCH}.`)
   .version(BUILD.version, '--version', 'print the version and the commit')
   .helpCommand(false)
   .showHelpAfterError('(run with --help for usage)')
