@@ -12,7 +12,7 @@ const EXTENDED = [
   'spec/billing/*.test.ts',
   'spec/challenge/artifact.test.ts',
   'spec/cli/{counters,credits,export,failover,import,leader,members,quotas,tokens,top}.test.ts',
-  'spec/client/{adapters,checker,cluster,package,plans,runtimes}.test.ts',
+  'spec/client/{adapters,checker,cluster,middleware,package,plans,runtimes}.test.ts',
   'spec/cluster/!(configuration|many).test.ts',
   'spec/codec/messages.test.ts',
   'spec/counter/{chosen,model,state-size}.test.ts',

@@ -25,7 +25,7 @@ const curlTest = needs('curl', '--version');
 
 const [closedPort] = await freePorts(1);
 const DEAD_NODE = `http://127.0.0.1:${closedPort}`;
-const cluster = await ProcessCluster.start(3);
+const cluster = await ProcessCluster.start(3, ['--policies', join(root, 'examples/policies.yaml')]);
 test.after.always(() => cluster.dispose());
 
 /** What happens to the first attempts of each write. The node applies the first two. */
@@ -36,10 +36,11 @@ async function faultyNodes(t: ExecutionContext) {
   const attempts = new Map<string, string[]>();
   const forward = (node: NodeProcess, incoming: IncomingMessage, outgoing: ServerResponse) => {
     const { method, url, headers } = incoming;
-    const write = `${method} ${url} ${headers['idempotency-key']}`;
+    const isWrite = method !== 'GET' || 'quorate-limit' in headers;
+    const write = `${method} ${url} ${headers['idempotency-key'] ?? headers['quorate-limit']}`;
     const earlier = attempts.get(write) ?? [];
-    const fault = method === 'GET' ? undefined : FAULTS[earlier.length];
-    if (method !== 'GET') attempts.set(write, [...earlier, node.id]);
+    const fault = isWrite ? FAULTS[earlier.length] : undefined;
+    if (isWrite) attempts.set(write, [...earlier, node.id]);
     if (fault === 503) return void outgoing.writeHead(503).end('no majority');
     const upstream = request(`${node.url}${url}`, { method, headers }, async (response) => {
       const body = await text(response);
@@ -193,13 +194,10 @@ curlTest('the Express app charges each request once, and reports the quota (need
   const get = (path: string, key: string) =>
     fetch(`http://${host}${path}`, { headers: { 'X-API-Key': key } });
 
-  await checkSession(t, section('A rate-limited API').replaceAll('127.0.0.1:3000', host));
-  const rejected = await get('/hello', 'key-1');
-  t.is(rejected.headers.get('X-RateLimit-Remaining'), '0');
-  t.regex(rejected.headers.get('Retry-After') ?? '', /^\d+$/);
-  t.is(rejected.headers.get('X-Should-Retry'), null);
-  t.is((await get('/hello', 'key-2')).headers.get('X-RateLimit-Remaining'), '4');
-  t.like(await (await get('/quota', 'key-1')).json(), { value: '5', remaining: '0' });
+  const session = section('A rate-limited API').replaceAll('127.0.0.1:3000', host);
+  await checkSession(t, session.replaceAll('127.0.0.1:7777', `${cluster.nodes[0]?.node}`));
+  t.regex((await get('/hello', 'key-2')).headers.get('RateLimit') ?? '', /"month";r=999;/);
+  t.like(await (await get('/quota', 'key-1')).json(), { value: '2', remaining: '0' });
   t.is((await get('/hello', 'wrong')).status, 401);
   assertFailedOver(t, attempts);
 });

@@ -28,6 +28,7 @@ import { brand } from './brand.ts';
 import { type Credits, creditsOf, type Grant, type GrantOptions, grantOf, grantTarget } from './credits.ts';
 import type { Duration } from './durations.ts';
 import { NotCounted, QuorateError, Unknown } from './errors.ts';
+import { Gateway } from './gateway.ts';
 import {
   type CommitOptions,
   HOLD_OPTIONS,
@@ -40,6 +41,7 @@ import {
 import { serializable } from './json.ts';
 import { randomId } from './keys.ts';
 import { ATTEMPT_TIMEOUT_MS, MAX_TIMEOUT_MS, MIN_ATTEMPT_MS, MIN_TIMEOUT_MS, TIMEOUT_MS } from './limits.ts';
+import { Middleware } from './middleware.ts';
 import { Nodes } from './nodes.ts';
 import { type Notices, noticesOf, noticesOfShare } from './notices.ts';
 import {
@@ -101,6 +103,7 @@ export {
 } from './errors.ts';
 export type { CommitOptions, Hold, HoldOptions, HoldRef, ResizeOptions } from './holds.ts';
 export { jsonReplacer } from './json.ts';
+export type { Middleware, MiddlewareOptions } from './middleware.ts';
 export type { Notices, Threshold } from './notices.ts';
 export type { Assignment, AssignmentPatch, Plan, PlanBounds, PlanFields } from './plans.ts';
 export type { Counter, Entry, LimitQuota, ListOptions, LiveHold, Quota, Stock } from './reads.ts';
@@ -150,6 +153,8 @@ export interface QuorateOptions {
 }
 
 export class Quorate {
+  /** Enforces plans on HTTP requests, as in `app.use(quorate.middleware.express({ name, fail: 'closed' }))`. */
+  readonly middleware: Middleware;
   readonly #nodes: Nodes;
   readonly #timeoutMs: number;
   readonly #writes: Writes;
@@ -176,6 +181,7 @@ export class Quorate {
     this.#writes = new Writes(this.#nodes, this.#timeoutMs);
     this.#reads = new Reads(this.#nodes, this.#timeoutMs);
     this.#holds = new Holds(this.#writes, this.#reads);
+    this.middleware = new Middleware(new Gateway(this.#nodes, this.#timeoutMs, token));
   }
 
   /**

@@ -73,7 +73,7 @@ export const MAY_BE_FORWARDED = [408, 409, 499];
 
 /** The error code of a response. One that doesn't come from a node, such as a proxy's error page, has none. */
 export function codeOf(headers: ReplyHeaders): string {
-  return headers.get('Quorate-Error') ?? 'bad-response';
+  return headers.get('Quorate-Cause') ?? headers.get('Quorate-Error') ?? 'bad-response';
 }
 
 /** Whether a failed attempt explains a call's failure better than the earlier `code`. A dead node must not hide a missing plan. */

@@ -96,7 +96,7 @@ const check = {
       'limit-unavailable',
       'This node cannot check the limit, for example because it has no majority. Try another one. `Quorate-Overload` can change this status.',
       'the rate limit cannot be checked right now',
-      { headers: ['Counter-Outcome?', 'Retry-After', 'Quorate-Overloaded?'] },
+      { headers: ['Counter-Outcome?', 'Retry-After', 'Quorate-Overloaded?', 'Quorate-Cause?'] },
     ),
     520: errorResponse(
       'outcome-unknown',

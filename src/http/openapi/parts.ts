@@ -103,6 +103,9 @@ const HEADERS = {
     const: 'false',
   }),
   'Retry-After': header('Seconds to wait before retrying.', { type: 'integer', minimum: 1 }),
+  'Quorate-Cause': header("The node is up, but its policy file lacks the customer's plan.", {
+    const: 'plan-unknown',
+  }),
   'Quorate-Overloaded': header(
     'The node is up but overloaded, so wait for `Retry-After`, and limit retries.',
     {

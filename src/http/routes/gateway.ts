@@ -155,7 +155,9 @@ function unchecked(
       ? { ...denied(request, 'no plan allows this request'), outcome, closes }
       : { status: 200, headers: {}, text: outcome, json: { outcome }, outcome, closes };
   if (failure.type === 'unavailable' && failure.isOverloaded) return { ...shed(app, request), outcome };
-  return { ...problem('limit-unavailable', UNCHECKED, { 'Retry-After': RETRY_AFTER }), outcome, closes };
+  const lacksPlan = failure.type === 'unavailable' && failure.policyError === 'plan-unknown';
+  const headers = { 'Retry-After': RETRY_AFTER, ...(lacksPlan && { 'Quorate-Cause': 'plan-unknown' }) };
+  return { ...problem('limit-unavailable', UNCHECKED, headers), outcome, closes };
 }
 
 const UNCHECKED = 'the rate limit cannot be checked right now';

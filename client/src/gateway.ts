@@ -1,0 +1,89 @@
+/**
+ * Asks the cluster whether to admit a request, at the nodes' endpoint for gateways. An `add` can't decide that: it reports work
+ * that is already done, so in soft mode it charges even a blocked customer, and without a policy it counts without a limit.
+ */
+import { QuorateError } from './errors.ts';
+import { randomId } from './keys.ts';
+import { MAX_CALLS, MAX_PER_COUNTER } from './limits.ts';
+import { NOT_SENT } from './node.ts';
+import type { Nodes } from './nodes.ts';
+import { Queues } from './queue.ts';
+import { isFinal, PLAN_UNKNOWN, type Reply, type Request } from './reply.ts';
+
+export type Verdict =
+  | { readonly type: 'admitted' | 'rejected'; readonly reply: Reply }
+  /**
+   * Only an `outage` may fail open. `busy` means that this process has more checks than it can send to a healthy cluster, which
+   * a flood of requests could bring about. After `misconfigured`, only an operator can help.
+   */
+  | { readonly type: 'outage' | 'busy' | 'misconfigured'; readonly error: QuorateError };
+
+export class Gateway {
+  readonly #nodes: Nodes;
+  readonly #timeoutMs: number;
+  readonly #headers: Request['headers'];
+  readonly #counters = new Queues(MAX_PER_COUNTER);
+  #calls = 0;
+
+  constructor(nodes: Nodes, timeoutMs: number, token: string | undefined) {
+    this.#nodes = nodes;
+    this.#timeoutMs = timeoutMs;
+    this.#headers = token === undefined ? {} : { 'Quorate-Token': token };
+  }
+
+  /** Charges `cost` once if it fits. `name` and `cost` must be valid. Never rejects. */
+  async check(name: string, cost: bigint): Promise<Verdict> {
+    if (this.#calls >= MAX_CALLS) return this.#unsent(`${MAX_CALLS} checks are already pending`);
+    const headers = { 'Quorate-Limit': `cost=${cost}&request=${randomId()}`, ...this.#headers };
+    const request = { method: 'GET', path: `/gateway/${encodeURIComponent(name)}`, headers } as const;
+    const deadline = performance.now() + this.#timeoutMs;
+    this.#calls += 1;
+    try {
+      return await this.#counters.run(name, () => this.#retry(name, request, deadline));
+    } finally {
+      this.#calls -= 1;
+    }
+  }
+
+  async #retry(name: string, request: Request, deadline: number): Promise<Verdict> {
+    let failure: Reply | null = null;
+    // A check must not probe a node that has failed: if that node stays frozen for longer than the request's ID is
+    // remembered, it could count the check again.
+    for await (const attempt of this.#nodes.attempts(name, deadline, { isSingleShot: true })) {
+      const reply = await this.#nodes.request(attempt, request);
+      if (reply === NOT_SENT) continue;
+      // Another server at the node's address may respond with 200 to anything.
+      if (reply.status === 200 && reply.json.name === name) return { type: 'admitted', reply };
+      if (reply.code === 'rate-limited') return { type: 'rejected', reply };
+      if (reply.status === 200 || isFinal(reply.status)) return misconfigured(name, reply);
+      if (!lacksPlan(failure)) failure = reply;
+    }
+    if (failure === null) return this.#unsent(NOT_SENT.reason);
+    if (lacksPlan(failure)) return misconfigured(name, failure);
+    const message = `no node could check the limit within ${this.#timeoutMs} ms: ${failure.reason}`;
+    return { type: 'outage', error: new QuorateError(failure.code, message) };
+  }
+
+  #unsent(reason: string): Verdict {
+    const type = this.#nodes.hasHealthy ? 'busy' : 'outage';
+    return { type, error: new QuorateError('too-many-calls', reason) };
+  }
+}
+
+function lacksPlan(reply: Reply | null): boolean {
+  return reply?.code === PLAN_UNKNOWN;
+}
+
+/** A node's own messages for these are meant for the operator of a gateway, or for its end users. */
+const EXPLANATIONS: Readonly<Record<string, string>> = {
+  'no-policy': "no policy matches it. Check its prefix, and the nodes' --policies",
+  'not-allowed': "the client's token is missing or invalid, or lacks the add permission for it",
+  [PLAN_UNKNOWN]: "its plan is not in the nodes' policy file",
+};
+
+function misconfigured(name: string, reply: Reply): Verdict {
+  // The check is valid, so the node can only be missing a limit.
+  const code = reply.code === 'bad-request' ? 'no-policy' : reply.code;
+  const message = `cannot check ${JSON.stringify(name)}: ${EXPLANATIONS[code] ?? reply.reason}`;
+  return { type: 'misconfigured', error: new QuorateError(code, message) };
+}

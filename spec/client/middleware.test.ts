@@ -1,0 +1,456 @@
+/** The middleware in real frameworks, against three real nodes that require a token. Only the first has the plan `new`. */
+import { hash } from 'node:crypto';
+import { once } from 'node:events';
+import { readFile, rm, writeFile } from 'node:fs/promises';
+import type { Server } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import test, { type ExecutionContext } from 'ava';
+import express from 'express';
+import Fastify from 'fastify';
+import { Hono } from 'hono';
+import Koa from 'koa';
+import { MAX_CALLS } from '../../client/src/limits.ts';
+import { type MiddlewareOptions, Quorate, type QuorateOptions } from '../../client/src/quorate.ts';
+import { eventually, freePorts, type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
+import { blocksOf } from '../markdown.ts';
+import { createDirectory } from '../store/temporary.ts';
+
+const LIMIT = 10;
+const POLICIES = `policies:
+  paid: { prefix: "paid:", expire: never, plans: { one: { limit: 1/1d } } }
+  soft: { prefix: "soft:", expire: never, mode: soft, limit: 2/1d }
+  shadow: { prefix: "shadow:", expire: never, mode: shadow, limit: 1/1d }
+  api:
+    prefix: "api:"
+    expire: never
+    default: free
+    history: 3
+    plans:
+      free: { limit: ${LIMIT}/year }
+`;
+const TOKENS = [
+  { name: 'admin', admin: true },
+  { name: 'app', add: ['api:', 'paid:', 'soft:', 'shadow:', 'none:'] },
+  { name: 'frugal', add: ['api:'], newCounters: 1 },
+].map((token) => ({ ...token, sha256: hash('sha256', token.name) }));
+
+const directory = await createDirectory();
+const path = (file: string) => join(directory, file);
+await writeFile(path('old.yaml'), POLICIES);
+await writeFile(path('new.yaml'), `${POLICIES}      new: { limit: 50/year }\n`);
+await writeFile(path('tokens.json'), JSON.stringify(TOKENS));
+await writeFile(path('secret'), 'a'.repeat(64), { mode: 0o600 });
+const files = ['new.yaml', 'old.yaml', 'old.yaml'];
+const flags = ['--tokens', path('tokens.json'), '--secret', path('secret'), '--policies'];
+const cluster = await ProcessCluster.spawn(3, () => [...flags, path(`${files.shift()}`)]);
+await cluster.configure('admin');
+const [deadUrl = ''] = (await freePorts(1)).map((port) => `http://127.0.0.1:${port}`);
+test.after.always(() => Promise.all([cluster.dispose(), rm(directory, { recursive: true })]));
+const urls = cluster.nodes.map(({ url }) => url);
+
+const clientOf = (options: Partial<QuorateOptions> = {}) =>
+  new Quorate({ nodes: urls, token: 'app', timeout: 60_000, ...options });
+const admin = clientOf({ token: 'admin' });
+test.before(async () => {
+  for (const node of cluster.nodes)
+    await eventually('the cluster version is 1.2', async () =>
+      /"clusterVersion": ?"1.2"/.exec((await node.request('GET', '/status', undefined, 'admin')).body),
+    );
+});
+
+type Options = MiddlewareOptions<[customer: string | null | undefined]>;
+type Send = (customer?: string) => Promise<Response>;
+/** Starts an app with a middleware for each of `all`. `handle` returns the body of an admitted request. */
+type Start = (
+  t: ExecutionContext,
+  quorate: Quorate,
+  all: readonly Options[],
+  handle: () => ReadableStream<Uint8Array>,
+) => Promise<Send>;
+
+const init = (customer?: string) => ({ headers: customer === undefined ? {} : { customer } });
+
+async function listening(t: ExecutionContext, server: Server): Promise<Send> {
+  if (!server.listening) await once(server, 'listening');
+  t.teardown(() => server.close().closeAllConnections());
+  return (customer) => fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, init(customer));
+}
+
+/** The options that don't depend on the framework. Each form's `name` also checks that TypeScript infers its argument. */
+const shared = ({ fail, cost, onError }: Options) => ({
+  fail,
+  cost: typeof cost === 'function' ? () => cost(null) : cost,
+  onError: onError && ((error: Parameters<typeof onError>[0]) => onError(error, null)),
+});
+
+const FRAMEWORKS: Readonly<Record<string, Start>> = {
+  async Fetch(_, { middleware }, all, handle) {
+    const handler = all.reduceRight(
+      (inner, one) =>
+        middleware.fetch({ ...shared(one), name: (request) => one.name(request.headers.get('customer')) })(
+          inner,
+        ),
+      async (_: Request) => new Response(handle()),
+    );
+    return (customer) =>
+      handler(new Request('http://app', init(customer))).catch(() => new Response('', { status: 500 }));
+  },
+  async Hono(_, { middleware }, all, handle) {
+    const app = new Hono().onError((_, c) => c.text('', 500));
+    for (const one of all)
+      app.use(middleware.hono({ ...shared(one), name: (c) => one.name(c.req.header('customer')) }));
+    app.get('/', () => new Response(handle()));
+    return async (customer) => app.request('/', init(customer));
+  },
+  Express(t, { middleware }, all, handle) {
+    const app = express().set('env', 'test');
+    for (const one of all)
+      app.use(middleware.express({ ...shared(one), name: (req) => one.name(req.get('customer')) }));
+    app.get('/', (_, response) => void Readable.from(handle()).pipe(response));
+    return listening(t, app.listen(0, '127.0.0.1'));
+  },
+  Koa(t, { middleware }, all, handle) {
+    const app = Object.assign(new Koa(), { silent: true });
+    for (const one of all)
+      app.use(middleware.koa({ ...shared(one), name: (ctx) => one.name(ctx.get('customer')) }));
+    app.use((ctx) => {
+      ctx.body = Readable.from(handle());
+    });
+    return listening(t, app.listen(0, '127.0.0.1'));
+  },
+  async Fastify(t, { middleware }, all, handle) {
+    // An asynchronous onSend hook delays the rejection, which must not let the handler run.
+    const app = Fastify().addHook('onSend', () => new Promise((resolve) => setImmediate(resolve)));
+    for (const one of all)
+      app.addHook(
+        'onRequest',
+        middleware.fastify({
+          ...shared(one),
+          name: (request) => one.name(request.headers.customer as string),
+        }),
+      );
+    app.get('/', async () => Readable.from(handle()));
+    await app.listen({ port: 0, host: '127.0.0.1' });
+    return listening(t, app.server);
+  },
+};
+
+/** An app whose middlewares fail open and take the name from the request, unless `changes` say otherwise. */
+async function appOf(
+  t: ExecutionContext,
+  framework: string,
+  quorate: Quorate,
+  ...changes: Partial<Options>[]
+) {
+  const app = { errors: [] as string[], handled: 0, body: () => new Blob(['hello']).stream() };
+  const onError: Options['onError'] = ({ code }) => app.errors.push(code);
+  const all = (changes.length > 0 ? changes : [{}]).map(
+    (change): Options => ({ name: async (customer) => customer, fail: 'open', onError, ...change }),
+  );
+  const send = await (FRAMEWORKS[framework] as Start)(t, quorate, all, () => {
+    app.handled += 1;
+    return app.body();
+  });
+  const statuses = async (...customers: string[]) => {
+    const found = [];
+    for (const customer of customers) found.push((await send(customer)).status);
+    return found;
+  };
+  return Object.assign(app, { send, statuses });
+}
+
+const remainingIn = ({ headers }: Response) =>
+  [...(headers.get('RateLimit') ?? '').matchAll(/;r=(\d+)/g)].map(([, amount]) => Number(amount));
+
+for (const framework of Object.keys(FRAMEWORKS)) {
+  test.serial(
+    `${framework}: responses have the standard headers, and nothing about the cluster`,
+    async (t) => {
+      const app = await appOf(t, framework, clientOf(), { cost: async () => 6 });
+      const [admitted, rejected] = [await app.send(`api:${framework}`), await app.send(`api:${framework}`)];
+      t.deepEqual([admitted.status, await admitted.text(), app.handled], [200, 'hello', 1]);
+      t.is(admitted.headers.get('Retry-After'), null);
+      t.is(rejected.status, 429);
+      t.regex(`${rejected.headers.get('Retry-After')}`, /^\d+$/);
+      t.regex(`${rejected.headers.get('Content-Type')}`, /^application\/problem\+json/);
+      t.deepEqual(await rejected.json(), {
+        title: 'Too Many Requests',
+        status: 429,
+        code: 'rate-limited',
+        detail: 'rate limit exceeded',
+      });
+      for (const response of [admitted, rejected]) {
+        t.deepEqual(remainingIn(response), [4]);
+        t.regex(`${response.headers.get('RateLimit-Policy')}`, /^"year";q=10;w=\d+$/);
+        t.notRegex([...response.headers.keys()].join(), /counter|quorate|idempotent/);
+      }
+    },
+  );
+
+  test.serial(`${framework}: a response streams, with the limits of both middlewares`, async (t) => {
+    const app = await appOf(
+      t,
+      framework,
+      clientOf(),
+      { name: (id) => `soft:${id}` },
+      { name: (id) => `api:${id}`, cost: 7 },
+    );
+    const stream = new TransformStream();
+    const writer = stream.writable.getWriter();
+    app.body = () => stream.readable;
+    void writer.write(Buffer.from('first'));
+    const response = await app.send(`both ${framework}`);
+    t.deepEqual(remainingIn(response).sort(), [1, 3]);
+    void writer.close();
+    t.is(await response.text(), 'first');
+    t.deepEqual(remainingIn(await app.send(`both ${framework}`)).sort(), [0, 3]);
+  });
+
+  test.serial(`${framework}: a request without a name is never admitted`, async (t) => {
+    const app = await appOf(t, framework, clientOf());
+    t.is((await app.send()).status, 400);
+    t.deepEqual([app.handled, app.errors], [0, ['invalid-argument']]);
+    for (const thrown of [new Error('no session'), 'no session']) {
+      const failing = await appOf(t, framework, clientOf(), { name: () => Promise.reject(thrown) });
+      t.is((await failing.send()).status, 500);
+      t.is(failing.handled, 0);
+    }
+  });
+
+  test.serial(`${framework}: an outage fails open or closed as chosen, and is reported`, async (t) => {
+    const quorate = clientOf({ nodes: [deadUrl], timeout: 200 });
+    const [open, closed] = [
+      await appOf(t, framework, quorate),
+      await appOf(t, framework, quorate, { fail: 'closed' }),
+    ];
+    const [admitted, rejected] = await Promise.all([open.send('api:a'), closed.send('api:a')]);
+    t.deepEqual([admitted.status, remainingIn(admitted), open.errors.length], [200, [], 1]);
+    t.deepEqual([rejected.status, rejected.headers.get('Retry-After'), closed.handled], [503, '1', 0]);
+    t.notRegex(await rejected.text(), /127\.0\.0\.1|node/);
+  });
+}
+
+test.serial(
+  'a blocked customer and one without a plan get 429 without Retry-After, and pay nothing',
+  async (t) => {
+    const app = await appOf(t, 'Fetch', clientOf());
+    for (const name of ['api:blocked', 'soft:blocked']) await admin.setPlan(name, { blocked: true });
+    for (const name of ['api:blocked', 'soft:blocked', 'paid:stranger']) {
+      const { status, headers } = await app.send(name);
+      t.deepEqual(
+        [status, headers.get('Retry-After'), headers.get('X-Should-Retry')],
+        [429, null, 'false'],
+        name,
+      );
+      t.is(await admin.consistentValue(name), 0n);
+    }
+    t.deepEqual(app.errors, []);
+  },
+);
+
+test.serial('soft mode rejects without charging, and shadow mode admits', async (t) => {
+  const app = await appOf(t, 'Fetch', clientOf());
+  t.deepEqual(await app.statuses('soft:a', 'soft:a', 'soft:a'), [200, 200, 429]);
+  t.is(await admin.consistentValue('soft:a'), 2n);
+  t.deepEqual(await app.statuses('shadow:a', 'shadow:a', 'shadow:a'), [200, 200, 200]);
+  t.deepEqual(app.errors, []);
+});
+
+test.serial('credits extend the allowance, and a cost of 0 asks whether anything remains', async (t) => {
+  const paying = await appOf(t, 'Fetch', clientOf(), { cost: BigInt(LIMIT) });
+  const asking = await appOf(t, 'Fetch', clientOf(), { cost: 0 });
+  t.deepEqual(remainingIn(await asking.send('api:credits')), [LIMIT]);
+  t.deepEqual(await paying.statuses('api:credits', 'api:credits'), [200, 429]);
+  t.deepEqual(await asking.statuses('api:credits'), [429]);
+  await admin.grantCredits('api:credits', 'payment', LIMIT);
+  t.deepEqual(await asking.statuses('api:credits'), [200]);
+  t.deepEqual(await paying.statuses('api:credits', 'api:credits'), [200, 429]);
+});
+
+test.serial('an invalid name or cost gets 400, even when failing open', async (t) => {
+  const names = [
+    '',
+    '..',
+    `api:${'a'.repeat(509)}`,
+    'api:\ud800',
+    'api:undefined',
+    'api:null/a',
+    `api:${{}}`,
+    7,
+    null,
+  ];
+  const costs = [-1, 0.5, Number.NaN, 2 ** 53, 10n ** 30n, '1', undefined];
+  for (const change of [
+    ...names.map((name) => ({ name: () => name as string })),
+    ...costs.map((cost) => ({ cost: () => cost as number })),
+  ]) {
+    const app = await appOf(t, 'Fetch', clientOf(), change);
+    t.deepEqual([await app.statuses('api:valid'), app.errors], [[400], ['invalid-argument']]);
+  }
+  t.is(await admin.get('api:valid'), null);
+});
+
+test.serial('any valid name is charged to exactly that counter', async (t) => {
+  for (const name of ['api:a/../b?c#d', 'api:%2F, e\u0301\n', 'api:nullable', `api:${'é'.repeat(254)}`]) {
+    const app = await appOf(t, 'Fetch', clientOf(), { name: () => name, fail: 'closed' });
+    t.deepEqual([await app.statuses(''), await admin.consistentValue(name)], [[200], 1n]);
+  }
+});
+
+test.serial('a misconfiguration gets 500 and is reported, even when failing open', async (t) => {
+  await clientOf({ nodes: urls.slice(0, 1), token: 'admin' }).setPlan('api:early', { plan: 'new' });
+  const cases: [string, Partial<QuorateOptions>, string][] = [
+    ['none:a', {}, 'no-policy'],
+    ['paid:a', { token: 'frugal' }, 'not-allowed'],
+    ['api:a', { token: 'wrong' }, 'not-allowed'],
+    ['api:a', { token: undefined }, 'not-allowed'],
+    ['api:a', { fetch: async () => new Response('another server') }, 'bad-response'],
+    ['api:early', { nodes: [...urls.slice(1), deadUrl], timeout: 3_000 }, 'plan-unknown'],
+  ];
+  for (const [name, options, code] of cases) {
+    const app = await appOf(t, 'Fetch', clientOf(options));
+    const response = await app.send(name);
+    t.deepEqual([response.status, app.errors], [500, [code]]);
+    t.notRegex(await response.text(), /127\.0\.0\.1|token|policy|plan/);
+  }
+  t.is(await admin.get('none:a'), null);
+  t.deepEqual(await (await appOf(t, 'Fetch', clientOf(), { fail: 'closed' })).statuses('api:early'), [200]);
+});
+
+test.serial("made-up names that use up the token's new counters do not fail open", async (t) => {
+  const app = await appOf(t, 'Fetch', clientOf({ nodes: urls.slice(0, 1), token: 'frugal' }));
+  t.true((await app.statuses('api:new 1', 'api:new 2', 'api:new 3')).includes(429));
+  t.deepEqual(app.errors, []);
+});
+
+test.serial('more checks than the client can send to a healthy cluster do not fail open', async (t) => {
+  const { promise, resolve } = Promise.withResolvers<void>();
+  const fetch = () => promise.then(() => Response.json({ name: 'api:flood' }));
+  const app = await appOf(t, 'Fetch', clientOf({ fetch, attemptTimeout: 60_000 }));
+  const pending = Array.from({ length: MAX_CALLS }, () => app.send('api:flood'));
+  t.deepEqual([await app.statuses('api:flood'), app.errors], [[503], ['too-many-calls']]);
+  resolve();
+  await Promise.all(pending);
+});
+
+test.serial(
+  'errors go to the console once per code by default, and a broken onError changes nothing',
+  async (t) => {
+    const [lines, { error }] = [[] as unknown[], console];
+    console.error = (line) => lines.push(line);
+    t.teardown(() => Object.assign(console, { error }));
+    const silent = await appOf(t, 'Fetch', clientOf(), { onError: undefined });
+    await Promise.all([silent.send(), silent.send()]);
+    await silent.send('none:a');
+    t.is(lines.length, 2);
+    t.regex(`${lines[1]}`, /"none:a": no policy matches it/);
+    const broken = await appOf(t, 'Fetch', clientOf(), { onError: () => Promise.reject('broken') });
+    t.deepEqual([await broken.statuses('none:a'), lines[2]], [[500], 'broken']);
+  },
+);
+
+test.serial('invalid options throw when the middleware is created', (t) => {
+  const name = () => 'api:a';
+  for (const options of [
+    { name },
+    { name, fail: true },
+    { name: 'api:a', fail: 'open' },
+    { name, fail: 'open', cost: -1 },
+    { name, fail: 'open', onError: 'log' },
+    { name, fail: 'open', limit: 5 },
+  ])
+    t.throws(() => admin.middleware.express(options as never), { code: 'invalid-argument' });
+});
+
+test.serial('a Fetch handler gets all of its arguments, and may return any response', async (t) => {
+  const limited = clientOf().middleware.fetch({ name: () => 'api:responses', fail: 'closed' });
+  const handler = limited((_, response: Response | undefined) => response);
+  const respond = (response?: Response) => handler(new Request('http://app'), response);
+  const reused = new Response(null, { status: 204 });
+  const proxied = await fetch('data:,proxied');
+  const originals = [reused, reused, Response.redirect('http://elsewhere/'), proxied];
+  for (const [at, original] of originals.entries()) {
+    const response = (await respond(original)) as Response;
+    t.deepEqual(
+      [response.status, response.headers.get('Location'), remainingIn(response), await response.text()],
+      [
+        original.status,
+        original.headers.get('Location'),
+        [LIMIT - 1 - at],
+        original === proxied ? 'proxied' : '',
+      ],
+    );
+  }
+  for (const special of [Response.error(), undefined]) t.is(await respond(special), special);
+});
+
+test.serial('the line in the README enforces a plan', async (t) => {
+  const [line = ''] = blocksOf(await readFile(new URL('../../README.md', import.meta.url), 'utf8'), 'js');
+  const app = express().use((request, _, next) => {
+    Object.assign(request, { user: { id: 'readme' } });
+    next();
+  });
+  new Function('app', 'quorate', line)(app, clientOf());
+  const send = await listening(t, app.use((_, response) => response.end()).listen(0, '127.0.0.1'));
+  t.deepEqual(remainingIn(await send()), [LIMIT - 1]);
+});
+
+/** Each framework has its own customer, whose checks go to `victim` first. Returns their names. */
+async function admitsExactly(t: ExecutionContext, victim: NodeProcess, signal: 'SIGSTOP' | 'SIGKILL') {
+  const apps = await Promise.all(
+    Object.keys(FRAMEWORKS).map(async (framework) => {
+      const name = await nameAt(victim, `api:${framework} ${signal}`);
+      return { framework, name, app: await appOf(t, framework, clientOf()) };
+    }),
+  );
+  const burst = async ({ app, name }: (typeof apps)[number], length: number) =>
+    (await Promise.all(Array.from({ length }, () => app.send(name)))).map(({ status }) => status);
+  // The fault hits while the first burst is in flight.
+  const first = apps.map((one) => burst(one, LIMIT / 2));
+  await Promise.race(first);
+  victim.signal(signal);
+  const second = apps.map((one) => burst(one, 2 * LIMIT));
+  for (const [at, { framework, app }] of apps.entries()) {
+    const statuses = (await Promise.all([first[at], second[at]])).flat().sort();
+    t.deepEqual(statuses, [...Array(LIMIT).fill(200), ...Array(1.5 * LIMIT).fill(429)], framework);
+    t.deepEqual([app.handled, app.errors], [LIMIT, []], framework);
+  }
+  return apps.map(({ name }) => name);
+}
+
+/** A name for which a client tries `node` first. */
+async function nameAt(node: NodeProcess, prefix: string): Promise<string> {
+  const fetch = async (url: unknown) =>
+    Response.json({ value: `${url}`.startsWith(`${node.url}/`) ? '1' : '0' });
+  const probe = clientOf({ fetch });
+  for (let at = 0; ; at += 1) if ((await probe.value(`${prefix} ${at}`)) === 1n) return `${prefix} ${at}`;
+}
+
+const leader = () =>
+  eventually('a node leads', async () => {
+    for (const node of cluster.nodes)
+      if (JSON.parse((await node.request('GET', '/status', undefined, 'admin')).body).isLeader) return node;
+    return null;
+  });
+
+test.serial(
+  'each framework admits exactly the limit while the leader is frozen, and counts once',
+  async (t) => {
+    const victim = await leader();
+    const names = await admitsExactly(t, victim, 'SIGSTOP');
+    // With more room, the checks that waited at the frozen node would count again if they had no ID.
+    const others = clientOf({ nodes: urls.filter((url) => url !== victim.url), token: 'admin' });
+    for (const name of names) await others.setPlan(name, { limit: '1000/year' });
+    victim.signal('SIGCONT');
+    await victim.ready();
+    const thawed = clientOf({ nodes: [victim.url], token: 'admin' });
+    for (const name of names) t.is((await thawed.add(name, 1)).value, BigInt(LIMIT + 1));
+  },
+);
+
+test.serial('each framework admits exactly the limit when the leader is killed', async (t) => {
+  for (const name of await admitsExactly(t, await leader(), 'SIGKILL'))
+    t.is(await admin.consistentValue(name), BigInt(LIMIT));
+});
