@@ -16,6 +16,7 @@ const EXTENDED = [
   'spec/cluster/!(configuration|many).test.ts',
   'spec/codec/messages.test.ts',
   'spec/counter/{chosen,model,state-size}.test.ts',
+  'spec/dashboard/support.test.ts',
   'spec/engine/overload.test.ts',
   'spec/example-apps.test.ts',
   'spec/gateways/*.test.ts',

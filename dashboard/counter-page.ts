@@ -1,14 +1,24 @@
-/** The page of one counter: its value, plan, past periods, TTL, holds, windows and remaining quota, and a form to increment it. */
+/** The page of one counter. Under a policy, it is a customer's page, with the verdict first and the actions next. */
 import type { Details } from '../src/http/routes/activity.ts';
+import type { Customer, CustomerReport } from '../src/http/routes/customers.ts';
+import { ActionDialog } from './action-dialog.ts';
+import { ACTIONS, type Action } from './actions.ts';
 import { tile } from './charts.ts';
-import { type Child, h, render, textTable } from './dom.ts';
-import { count, digits, duration, escapeName, plural } from './format.ts';
+import {
+  historyChart,
+  historyTable,
+  limitsOf,
+  type Meter,
+  planFacts,
+  statusOf,
+  verdictBox,
+} from './customer.ts';
+import { type Child, h, render, textTable, wrappable } from './dom.ts';
+import { count, duration, escapeName, plural } from './format.ts';
 import { type FromNodes, MAX_RANGE_MS } from './model.ts';
-import { factsOf, LIMIT_HEADINGS, PERIOD_HEADINGS, pastPeriodRows, UNKNOWN_PLAN, verdictOf } from './plan.ts';
+import { instant, LIMIT_HEADINGS } from './plan.ts';
 import { plot } from './plot.ts';
-import { type Loaded, load, urlOf } from './request.ts';
-
-type Meter = Omit<Details['meters'][number], 'type'>;
+import { type Loaded, load } from './request.ts';
 
 /** The response of `GET /counter/NAME/quota`. */
 interface Quota {
@@ -34,21 +44,19 @@ interface Holds {
   readonly next: string | null;
 }
 
+const NO_MAJORITY = 'this needs a node that is ready and has a majority';
 const SHOWN_HOLDS = 20;
 const ROUTE = '#/counter/';
-const TOKEN_FIELD = {
-  name: 'token',
-  type: 'password',
-  pattern: '[ -~]*',
-  placeholder: 'Token',
-  'aria-label': 'Token',
-};
+/** A list of holds is a linearizable read, and may have to scan many that have ended. */
+const HOLDS_INTERVAL_MS = 5_000;
 
-export function linkToCounter(name: string, text = escapeName(name)): Child {
-  return h('a', { href: `${ROUTE}${encodeURIComponent(name)}` }, text);
+export const hrefOf = (name: string) => `${ROUTE}${encodeURIComponent(name)}`;
+
+export function linkToCounter(name: string): Child {
+  return h('a', { href: hrefOf(name) }, escapeName(name));
 }
 
-/** The counter that a URL's fragment refers to, or null if it is the overview's. */
+/** The counter that a URL's fragment refers to, or null if it is that of a view. */
 export function counterIn(hash: string): string | null {
   try {
     return hash.startsWith(ROUTE) ? decodeURIComponent(hash.slice(ROUTE.length)) || null : null;
@@ -62,7 +70,7 @@ export class CounterPage {
   readonly element = document.createElement('div');
   readonly #name: string;
   readonly #path: string;
-  #details: Loaded<Details> | null = null;
+  #report: Loaded<CustomerReport> | null = null;
   #windows: Windows = { meters: [], peer: null };
   #isStale = false;
   #points: { readonly at: number; readonly value: number }[] = [];
@@ -70,16 +78,20 @@ export class CounterPage {
   #limits = '';
   #quota: Loaded<Quota> | null = null;
   #holds: Loaded<Holds> | null = null;
-  /** The outcome of the last increment, as shown to the user. */
+  #holdsLoadedAt = -Infinity;
+  /** The outcome of the last action, as shown to the user. */
   #outcome = '';
-  /** The browser's saved login is read-only, so the form prompts for a token once the node requires one. */
-  #needsToken = false;
   #requestId = 0;
 
   constructor(name: string) {
     this.#name = name;
     this.#path = `/counter/${encodeURIComponent(name)}`;
     this.#show();
+  }
+
+  /** Null until the page has loaded. */
+  get isCustomer(): boolean | null {
+    return this.#report?.body ? this.#report.body.customer.plan !== null : null;
   }
 
   /** The details are a local read, which succeeds even on a node that is missing writes. */
@@ -89,17 +101,20 @@ export class CounterPage {
 
   async refresh(): Promise<void> {
     if (this.#name === '.' || this.#name === '..') {
-      this.#details = { body: null, failure: 'a browser cannot put this name in a URL' };
+      this.#report = { body: null, failure: 'a browser cannot put this name in a URL' };
       this.#show();
       return;
     }
     this.#requestId += 1;
     const requestId = this.#requestId;
-    const [details, quota] = await Promise.all([load<Details>(`${this.#path}/details`), this.#loadQuota()]);
-    const windows = await this.#loadWindows(details.body);
+    const path = `/dashboard/customers/${encodeURIComponent(this.#name)}`;
+    const [report, quota] = await Promise.all([load<CustomerReport>(path), this.#loadQuota()]);
+    const details = report.body?.customer ?? null;
+    const windows = await this.#loadWindows(details);
     if (requestId !== this.#requestId) return;
-    [this.#details, this.#windows, this.#quota] = [details, windows, quota];
-    const point = { at: performance.now(), value: Number(details.body?.value) };
+    [this.#report, this.#windows, this.#quota] = [report, windows, quota];
+    if (details?.holds.count) void this.#refreshHolds();
+    const point = { at: performance.now(), value: Number(details?.value) };
     if (Number.isFinite(point.value))
       this.#points = [...this.#points.filter(({ at }) => point.at - at <= MAX_RANGE_MS), point];
     this.#show();
@@ -119,101 +134,123 @@ export class CounterPage {
   async #loadQuota(): Promise<Loaded<Quota> | null> {
     if (this.#limits === '') return null;
     // It is a linearizable read, which would only time out.
-    if (this.#isStale) return { body: null, failure: 'this needs a node that is ready and has a majority' };
+    if (this.#isStale) return { body: null, failure: NO_MAJORITY };
     return load(`${this.#path}/quota?${this.#limits}`);
   }
 
+  async #refreshHolds(): Promise<void> {
+    if (this.#isStale || performance.now() - this.#holdsLoadedAt < HOLDS_INTERVAL_MS) return;
+    this.#holdsLoadedAt = performance.now();
+    this.#holds = await load(`${this.#path}/holds?limit=${SHOWN_HOLDS}`);
+    this.#show();
+  }
+
   #show(): void {
-    const { body = null, failure = null } = this.#details ?? {};
+    const { body: report = null, failure = null } = this.#report ?? {};
+    const status = failure === null ? 'Loading…' : `Could not load the details: ${failure}.`;
+    render(
+      this.element,
+      h('h1', { tabindex: -1 }, escapeName(this.#name)),
+      report === null ? h('p', { class: 'empty' }, status) : this.#sections(report),
+    );
+  }
+
+  #sections(report: CustomerReport): Child {
+    const { customer } = report;
+    const { plan, holds } = customer;
     const chart = {
       label: 'The value',
-      caption: () => this.#tiles(),
+      caption: () => this.#tiles(customer),
       points: this.#points,
       lines: { counted: ({ value }: { readonly value: number }) => value },
       scale: (value: number) => (Math.abs(value) < 1e9 ? count(value) : value.toExponential(1)),
       resolution: 1,
     };
-    const { meters, peer } = this.#windows;
-    const plan = body?.plan;
-    const title = plan ? 'Windows outside the plan' : 'Windows and limits';
-    const windows =
-      body === null
-        ? h(
-            'p',
-            { class: 'empty' },
-            failure === null ? 'Loading…' : `Could not load the details: ${failure}.`,
-          )
-        : meters.length === 0
-          ? h('p', { class: 'empty' }, 'No window or limit is active.')
-          : [
-              metersTable(meters),
-              h('small', {}, `Each maximum is from the latest request that ${peer ?? 'this node'} received.`),
-            ];
-    render(
-      this.element,
-      h(
-        'header',
-        {},
-        h('a', { href: '#/' }, '← Overview'),
-        h('h2', { tabindex: -1 }, escapeName(this.#name)),
+    const limits = limitsOf(customer);
+    const history = [historyChart(customer), historyTable(customer)];
+    return [
+      plan === null
+        ? plot(chart, () => this.#show())
+        : h('section', { 'aria-label': 'Verdict' }, verdictBox(report, this.#isStale), this.#actions(report)),
+      section('Limits', limits.length === 0 || !customer.isKnown ? null : metersTable(limits)),
+      section('Plan and credits', customer.isKnown ? planFacts(customer) : null),
+      section(
+        plan === null ? 'Windows and limits' : 'Windows outside the plan',
+        this.#windowsTable(customer),
       ),
-      plot(chart, () => this.#show()),
-      section('Plan', body && planSection(body)),
-      section('Windows', plan && meters.length === 0 ? null : [h('h3', {}, title), windows]),
-      section('Holds', body?.holds.count ? this.#holdsSection() : null),
-      section('Usage history', body && historySection(body)),
+      section('Live holds', holds.count > 0 ? this.#holdsTable() : null),
+      section('Usage history', history.some((part) => part !== null) ? history : null),
       // A policy would replace the limit that the user enters.
-      section('Remaining quota', plan && plan.mode !== 'shadow' ? null : this.#quotaSection()),
-      this.#addSection(),
+      section('Remaining quota', plan && plan.mode !== 'shadow' ? null : this.#quotaForm()),
+    ];
+  }
+
+  #actions(report: CustomerReport): Child {
+    if (!report.mayAssign) return null;
+    const { cause } = statusOf(report.customer);
+    const button = (action: Action) => {
+      const onclick = (event: MouseEvent) => {
+        // The second click of a double click on Confirm may land here.
+        if (event.detail <= 1) new ActionDialog(action, report, (outcome) => this.#finish(outcome));
+      };
+      const isRemedy = cause !== null && action.remedies.includes(cause);
+      return h('button', { type: 'button', class: isRemedy ? 'main' : null, onclick }, action.label);
+    };
+    const available = ACTIONS.filter((action) => action.isAvailable(report.customer));
+    return h(
+      'div',
+      { class: 'buttons', role: 'group', 'aria-label': 'Actions' },
+      available.map(button),
+      h('output', {}, this.#outcome),
     );
   }
 
-  #tiles(): Child {
-    const details = this.#details?.body ?? null;
-    const isStale = details !== null && this.#isStale;
-    const note = isStale
-      ? "this node's copy, may be stale"
-      : details?.exists === false
-        ? 'does not exist'
-        : '';
-    const ttl = details === null ? '–' : details.ttlMs === null ? 'None' : duration(details.ttlMs);
-    const holds = details === null ? '' : `by ${plural(details.holds.count, 'hold')}`;
+  #finish(outcome: string): void {
+    this.#outcome = outcome;
+    void this.refresh();
+  }
+
+  #windowsTable({ plan }: Customer): Child {
+    const { meters, peer } = this.#windows;
+    if (meters.length === 0)
+      return plan === null ? h('p', { class: 'empty' }, 'No window or limit is active.') : null;
     return [
-      tile('Value', null, [wrappable(details?.value ?? null), ''], note, isStale),
-      tile('Held', null, [wrappable(details?.held ?? null), ''], holds, false),
-      tile('TTL', null, [ttl, ''], '', false),
+      metersTable(meters),
+      h('small', {}, `Each maximum is from the latest request that ${peer ?? 'this node'} received.`),
     ];
   }
 
-  /** A list may have to scan many ended holds, so it is loaded only on request. */
-  #holdsSection(): Child {
-    const submit = async (event: SubmitEvent) => {
-      event.preventDefault();
-      this.#holds = await load(`${this.#path}/holds?limit=${SHOWN_HOLDS}`);
-      this.#show();
-    };
+  #tiles({ value, exists, held, holds, ttlMs }: Details): Child {
+    const note = this.#isStale ? "this node's copy, may be stale" : exists ? '' : 'does not exist';
+    return [
+      tile('Value', null, [wrappable(value), ''], note, this.#isStale),
+      tile('Held', null, [wrappable(held), ''], `by ${plural(holds.count, 'hold')}`, false),
+      tile('TTL', null, [ttlMs === null ? 'None' : duration(ttlMs), ''], '', false),
+    ];
+  }
+
+  #holdsTable(): Child {
     const { body = null, failure = null } = this.#holds ?? {};
-    const rows = body?.holds.map(({ id, amount, expiresAt }) => [
+    const reason = this.#isStale ? NO_MAJORITY : failure;
+    if (body === null || reason !== null)
+      return h(
+        'p',
+        { class: 'empty' },
+        reason === null ? 'Loading…' : `Could not list the holds: ${reason}.`,
+      );
+    const rows = body.holds.map(({ id, amount, expiresAt }) => [
       id === null ? '–' : h('span', { class: 'hold-id' }, escapeName(id)),
       wrappable(amount),
-      new Date(expiresAt).toLocaleString(),
+      `${instant(Date.parse(expiresAt), 'UTC')} UTC`,
     ]);
-    const stock =
-      body && body.available !== body.value ? [h('b', {}, wrappable(body.available)), ' available'] : null;
     return [
-      h('h3', {}, 'Holds'),
-      h(
-        'form',
-        { onsubmit: submit },
-        h('button', { type: 'submit' }, body === null ? 'List holds' : 'Refresh'),
-        h('output', {}, failure === null ? stock : `Could not list the holds: ${failure}.`),
-      ),
-      rows?.length ? textTable(['ID', 'Amount', 'Expires'], rows) : null,
-      body?.next ? h('small', {}, 'This is the first page. To list all holds, run quorate hold ls.') : null,
+      body.available === body.value ? null : h('p', {}, h('b', {}, wrappable(body.available)), ' available'),
+      textTable(['ID', 'Amount', 'Expires'], rows),
+      body.next ? h('small', {}, 'This is the first page. To list all holds, run quorate hold ls.') : null,
     ];
   }
 
-  #quotaSection(): Child {
+  #quotaForm(): Child {
     const submit = (event: SubmitEvent) => {
       const text = `${formOf(event).get('limit')}`.trim();
       this.#limits = `${new URLSearchParams(text === '' || text.includes('=') ? text : { limit: text })}`;
@@ -221,7 +258,6 @@ export class CounterPage {
     };
     const { body = null, failure = null } = this.#quota ?? {};
     return [
-      h('h3', {}, 'Remaining quota'),
       h(
         'p',
         { class: 'hint' },
@@ -244,50 +280,6 @@ export class CounterPage {
       body === null || body.limits.length === 0 ? null : metersTable(body.limits),
     ];
   }
-
-  #addSection(): Child {
-    const submit = (event: SubmitEvent) => {
-      const form = formOf(event);
-      void this.#add(`${form.get('amount')}`, `${form.get('token') ?? ''}`);
-    };
-    return h(
-      'section',
-      {},
-      h('h3', {}, 'Increment'),
-      h(
-        'form',
-        { onsubmit: submit },
-        h('input', { name: 'amount', value: '1', inputmode: 'numeric', 'aria-label': 'Amount' }),
-        h('button', { type: 'submit', class: 'main' }, 'Add'),
-        this.#needsToken ? h('input', TOKEN_FIELD) : null,
-        h('output', {}, this.#outcome),
-      ),
-    );
-  }
-
-  async #add(amount: string, token: string): Promise<void> {
-    try {
-      const response = await fetch(urlOf(this.#path), {
-        method: 'POST',
-        body: amount,
-        credentials: token === '' ? 'same-origin' : 'omit',
-        // The custom header proves to the node that this is a same-origin request, even if a proxy rewrites Host.
-        headers: { 'Quorate-Dashboard': '1', ...(token === '' ? {} : { Authorization: `Bearer ${token}` }) },
-      });
-      this.#outcome = describeOutcome(
-        response.headers.get('Counter-Outcome'),
-        (await response.text()).trim(),
-      );
-      if (response.status === 401 || (response.status === 403 && token === '')) {
-        this.#needsToken = true;
-        this.#outcome = 'Not applied: enter a token with write permission.';
-      }
-    } catch {
-      this.#outcome = 'No response. The increment may or may not have been applied.';
-    }
-    this.#show();
-    await this.refresh();
-  }
 }
 
 function hasMaximum({ meters }: Windows): boolean {
@@ -309,49 +301,15 @@ function metersTable(meters: readonly Meter[]): Child {
   return textTable(LIMIT_HEADINGS, meters.map(cells));
 }
 
-function planSection({ plan, planUnknown, meters, periods, credits }: Details): Child {
-  if (plan === null) return null;
-  const limits = meters.filter(({ inPlan }) => inPlan);
-  const facts = factsOf(plan, Date.now());
-  if (credits !== undefined) facts.push(['Credits left', digits(credits)]);
-  const { isExhausted, text } = planUnknown ? UNKNOWN_PLAN : verdictOf(plan, limits, periods);
-  return [
-    h('h3', {}, 'Plan'),
-    h('p', { class: isExhausted ? 'bad' : null }, text),
-    h(
-      'dl',
-      {},
-      facts.map(([label, value]) => [h('dt', {}, label), h('dd', {}, value)]),
-    ),
-    limits.length === 0 ? null : metersTable(limits),
-  ];
-}
-
-function historySection({ periods }: Details): Child {
-  const rows = pastPeriodRows(periods);
-  return rows.length === 0 ? null : [h('h3', {}, 'Usage history'), textTable(PERIOD_HEADINGS, rows)];
-}
-
 /** An empty section keeps its place, so that the forms after it keep their focus and their text. */
 function section(label: string, content: Child): Child {
-  return h('section', { 'aria-label': label, hidden: content === null }, content);
+  return h(
+    'section',
+    { 'aria-label': label, hidden: content === null },
+    content && [h('h2', {}, label), content],
+  );
 }
 
 function outsidePlan(details: Details | null): Meter[] {
   return details?.meters.filter(({ inPlan }) => !inPlan) ?? [];
-}
-
-/** Formats a value so that it can wrap after any thousands separator. */
-export function wrappable(value: string | null): Child {
-  return value === null
-    ? '–'
-    : digits(value)
-        .split(/(?<=,)/)
-        .map((group) => [group, h('wbr')]);
-}
-
-function describeOutcome(outcome: string | null, text: string): string {
-  if (outcome === 'counted') return `New value: ${digits(text)}.`;
-  if (outcome === 'recorded') return 'Stored on this node. It will be applied when a majority is reachable.';
-  return `${outcome === 'unknown' ? 'Outcome unknown' : 'Not applied'}: ${text}.`;
 }

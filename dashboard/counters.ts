@@ -1,6 +1,6 @@
 /** The list of counters, with each one's value on each node. */
-import { linkToCounter, wrappable } from './counter-page.ts';
-import { type Child, h, render } from './dom.ts';
+import { linkToCounter } from './counter-page.ts';
+import { type Child, h, render, wrappable } from './dom.ts';
 import type { FromNodes, NodeView } from './model.ts';
 import { load } from './request.ts';
 
@@ -108,13 +108,11 @@ export class CounterList {
 
   #emptyState(): Child {
     const name = this.#prefix;
-    if (name === '')
-      return h(
-        'p',
-        { class: 'empty' },
-        'There are no counters yet. To create one, type its name in the search field.',
-      );
-    return h('p', { class: 'empty' }, `No counters start with “${name}”. `, linkToCounter(name, 'Create it'));
+    return h(
+      'p',
+      { class: 'empty' },
+      name === '' ? 'There are no counters yet.' : `No counters start with “${name}”.`,
+    );
   }
 
   /** Merges the nodes' pages, and returns the first PAGE_SIZE names with each node's value. */

@@ -1,4 +1,5 @@
 /** A minimal virtual DOM. It patches only what changed, which preserves focus, selections and typed text. */
+import { digits } from './format.ts';
 
 type Value = string | number | boolean | null | ((event: never) => void);
 type Attributes = Readonly<Record<string, Value>>;
@@ -31,6 +32,15 @@ export function textTable(headings: readonly string[], rows: readonly (readonly 
       rows.map((cells) => h('tr', {}, cells.map(cell))),
     ),
   );
+}
+
+/** Formats a value so that it can wrap after any thousands separator. */
+export function wrappable(value: string | null): Child {
+  return value === null
+    ? '–'
+    : digits(value)
+        .split(/(?<=,)/)
+        .map((group) => [group, h('wbr')]);
 }
 
 /** Patches the content of `parent` to match `children`. */
@@ -75,7 +85,9 @@ function element(
     else if (value === null || value === false) result.removeAttribute(name);
     else if (result.getAttribute(name) !== `${value}`) result.setAttribute(name, `${value}`);
   }
-  for (const name of result.getAttributeNames()) if (!(name in attributes)) result.removeAttribute(name);
+  // The browser sets `open` when the user expands an element.
+  for (const name of result.getAttributeNames())
+    if (!(name in attributes) && name !== 'open') result.removeAttribute(name);
   render(result, ...children);
   return result;
 }

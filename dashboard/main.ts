@@ -2,8 +2,9 @@ import type { ClusterTop } from '../src/http/routes/dashboard.ts';
 import { charts } from './charts.ts';
 import { CounterPage, counterIn } from './counter-page.ts';
 import { CounterList } from './counters.ts';
-import { render } from './dom.ts';
-import { diagnose } from './health.ts';
+import { CustomerList } from './customers.ts';
+import { type Child, h, render } from './dom.ts';
+import { diagnose, type Finding } from './health.ts';
 import { type History, mergeHistories } from './history.ts';
 import { type ClusterStatus, type FromNodes, MAX_GAP_MS, Model, type View } from './model.ts';
 import { diagram, footer, health, lost, membership, nodesTable, SEVERITIES } from './overview.ts';
@@ -17,9 +18,11 @@ const STATUS_INTERVAL_MS = 200;
 const STATUS_INTERVAL_PER_NODE_MS = 40;
 const COUNTERS_INTERVAL_MS = 1_000;
 const RANKINGS_INTERVAL_MS = 3_000;
+const VIEWS = { customers: 'Customers', cluster: 'Cluster' } as const;
 
 const model = new Model();
 const counters = new CounterList(byId('counters'));
+const customers = new CustomerList(byId('customers'));
 let view: View | null = null;
 /** When `view` was loaded, as a Unix time in milliseconds. */
 let updatedAt = Date.now();
@@ -27,8 +30,10 @@ let updatedAt = Date.now();
 let failure: string | null = null;
 let errorStatus: number | undefined;
 let needsHistory = true;
-/** Null while the overview is shown. */
+/** Null while a view is shown. */
 let counterPage: CounterPage | null = null;
+/** Null while a counter's page is shown, and until the first status says which view to open. */
+let shown: keyof typeof VIEWS | null = null;
 
 function byId(id: string): HTMLElement {
   const element = document.getElementById(id);
@@ -37,27 +42,42 @@ function byId(id: string): HTMLElement {
 }
 
 function redraw(): void {
+  if (view === null && failure === null) return;
   const findings = view === null || failure !== null ? null : diagnose(view);
   const severity = findings?.[0].severity ?? 'critical';
-  render(
-    byId('health'),
+  const banner =
     view === null || findings === null
       ? lost(view, updatedAt, `${failure}`, errorStatus)
-      : health(view, findings),
-  );
+      : health(view, findings);
+  // Elsewhere, a warning gets only one line, so that a customer's verdict stays on the first screen.
+  render(byId('health'), shown === 'cluster' || severity === 'critical' ? banner : warning(findings?.[0]));
+  render(byId('views'), viewLinks());
   document.documentElement.setAttribute('data-severity', severity);
   document.title = severity === 'healthy' ? 'Quorate' : `${SEVERITIES[severity]} · Quorate`;
   document.body.classList.toggle('lost', failure !== null);
   if (view === null || view.nodes.length === 0) return;
   render(byId('footer'), footer(view));
   counterPage?.setStale(failure !== null || !view.cluster.own.ready);
-  if (counterPage !== null) return;
+  if (shown !== 'cluster') return;
   const availability = failure !== null ? 'lost' : severity === 'critical' ? 'outage' : 'available';
   render(byId('charts'), charts(view, availability, redraw));
   render(byId('diagram'), diagram(view));
   render(byId('nodes'), nodesTable(view));
   render(byId('policies'), policiesTable(view));
   render(byId('membership'), membership(view));
+}
+
+function warning(finding: Finding | undefined): Child {
+  if (finding?.severity !== 'warning') return null;
+  return h('p', { class: 'bad' }, h('a', { href: '#/cluster' }, `Cluster warning: ${finding.headline}`));
+}
+
+function viewLinks(): Child {
+  const current =
+    shown ?? (counterPage?.isCustomer ? 'customers' : counterPage?.isCustomer === false ? 'cluster' : null);
+  return Object.entries(VIEWS).map(([name, label]) =>
+    h('a', { class: 'view', href: `#/${name}`, 'aria-current': name === current ? 'page' : null }, label),
+  );
 }
 
 async function refreshStatus(): Promise<void> {
@@ -69,16 +89,18 @@ async function refreshStatus(): Promise<void> {
     needsHistory ||= Date.now() - updatedAt > MAX_GAP_MS;
     updatedAt = Date.now();
     view = model.update(status.body, performance.now());
-    if (isFirst && hasCluster()) refreshContent();
+    if (counterPage === null && shown === null) navigate();
+    else if (isFirst && hasCluster()) refreshContent();
   }
   redraw();
 }
 
 const hasCluster = () => view !== null && view.nodes.length > 0;
+const hasPolicies = () => Boolean(view?.cluster.own.policies);
 
 /** The history is large, so it is loaded only at first and after a gap. The status polls continue it. */
 async function refreshHistory(): Promise<void> {
-  if (!needsHistory) return;
+  if (!needsHistory || shown !== 'cluster') return;
   needsHistory = false;
   const { body } = await load<FromNodes<History>>('/dashboard/history');
   if (body === null) needsHistory = true;
@@ -86,11 +108,15 @@ async function refreshHistory(): Promise<void> {
 }
 
 async function refreshCounters(): Promise<void> {
-  if (hasCluster()) await (counterPage?.refresh() ?? counters.refresh(view?.nodes));
+  if (hasCluster()) await (shown === 'cluster' ? counters.refresh(view?.nodes) : counterPage?.refresh());
+}
+
+async function refreshCustomers(): Promise<void> {
+  if (hasCluster() && shown === 'customers') await customers.refresh(hasPolicies());
 }
 
 async function refreshRankings(): Promise<void> {
-  if (!hasCluster() || counterPage !== null) return;
+  if (!hasCluster() || shown !== 'cluster') return;
   const top = await load<ClusterTop>('/dashboard/top');
   render(byId('rankings'), rankings(top));
   if (top.body !== null) counters.restrictTo(top.body.prefixes);
@@ -98,16 +124,27 @@ async function refreshRankings(): Promise<void> {
 
 function refreshContent(): void {
   void refreshCounters();
+  void refreshCustomers();
   void refreshRankings();
+  void refreshHistory();
+}
+
+function viewIn(hash: string): typeof shown {
+  if (hash === '#/customers' || hash === '#/cluster') return hash === '#/cluster' ? 'cluster' : 'customers';
+  if (view === null) return null;
+  return hasCluster() && hasPolicies() ? 'customers' : 'cluster';
 }
 
 function navigate(): void {
   const name = counterIn(location.hash);
   counterPage = name === null ? null : new CounterPage(name);
-  byId('overview').hidden = counterPage !== null;
+  shown = name === null ? viewIn(location.hash) : null;
+  for (const id of Object.keys(VIEWS)) byId(id).hidden = id !== shown;
   byId('counter').replaceChildren(...(counterPage === null ? [] : [counterPage.element]));
-  if (counterPage !== null) scrollTo(0, 0);
-  counterPage?.element.querySelector('h2')?.focus({ preventScroll: true });
+  if (shown !== 'cluster') scrollTo(0, 0);
+  counterPage?.element.querySelector('h1')?.focus({ preventScroll: true });
+  if (shown === 'customers') byId('customers').querySelector('input')?.select();
+  redraw();
   refreshContent();
 }
 
@@ -118,4 +155,5 @@ void poll(refreshStatus, () =>
 );
 void poll(refreshHistory, () => COUNTERS_INTERVAL_MS);
 void poll(refreshCounters, () => COUNTERS_INTERVAL_MS);
+void poll(refreshCustomers, () => RANKINGS_INTERVAL_MS);
 void poll(refreshRankings, () => RANKINGS_INTERVAL_MS);

@@ -22,8 +22,29 @@ export interface LimitUsage {
   readonly resetsInMs: number | null;
 }
 
+/** What an amount was rejected by. `time` is a Unix time in milliseconds, and `bounds` are those of the plan at that time. */
+export interface PastRejection {
+  readonly time: number;
+  readonly amount: string | null;
+  readonly limits: readonly string[];
+  readonly bounds: object | null;
+}
+
+export type Cause =
+  | 'Unknown plan'
+  | 'No plan'
+  | 'Blocked'
+  | 'Allowance spent'
+  | 'Credits spent'
+  | 'Limit reached'
+  | 'Call too large'
+  | 'Rate limited';
+
 export interface Verdict {
-  readonly isExhausted: boolean;
+  /** Null if nothing is in the customer's way. */
+  readonly cause: Cause | null;
+  /** The limit behind the cause, if any. */
+  readonly limit?: string | undefined;
   readonly text: string;
 }
 
@@ -34,17 +55,21 @@ const CONSEQUENCES = {
 };
 
 export const UNKNOWN_PLAN: Verdict = {
-  isExhausted: true,
+  cause: 'Unknown plan',
   text: "Failing: the assigned plan is not in this node's policy file, or no longer combines with the overrides.",
 };
 
-interface Assignment {
+export interface Assignment extends PlanBounds {
   readonly plan?: string | undefined;
   readonly until?: string | undefined;
-  readonly then?: { readonly plan?: string | undefined } | undefined;
+  readonly then?: Assignment | undefined;
 }
 
-interface PlanBounds {
+export interface PlanBounds {
+  readonly limit?: string | readonly string[] | undefined;
+  readonly max?: string | undefined;
+  readonly rate?: string | undefined;
+  readonly burst?: string | undefined;
   readonly overage?: string | undefined;
   readonly blocked?: boolean | undefined;
 }
@@ -63,7 +88,7 @@ export function factsOf({ policy, mode, plan, assignment, bounds }: Plan, now: n
   ];
 }
 
-function listFields(fields: object | null, empty = 'none'): string {
+export function listFields(fields: object | null, empty = 'none'): string {
   const parts = Object.entries(fields ?? {}).map(([name, value]) =>
     name === 'then'
       ? `then (${listFields(value, 'no assignment')})`
@@ -72,18 +97,26 @@ function listFields(fields: object | null, empty = 'none'): string {
   return parts.join(', ') || empty;
 }
 
-/** Whether the customer is blocked, by which limits, and until when. `now` is a Unix time in milliseconds. */
+/** For how long a rejection explains the present: one by a rate limit, which refills, and one of an amount that still doesn't fit. */
+const RELEVANT_MS = { rate: 600_000, amount: 86_400_000 };
+
+/**
+ * Whether the customer is blocked, by which limits, and until when. `now` is a Unix time in milliseconds. Only the latest
+ * `rejection` can tell that calls fail although something is left.
+ */
 export function verdictOf(
-  { mode, plan, assignment, bounds, bill }: Plan,
+  plan: Plan,
   limits: readonly LimitUsage[],
   periods: readonly Period[],
   now = Date.now(),
+  rejection: PastRejection | null = null,
 ): Verdict {
-  if (plan === null) {
+  const { mode, assignment, bounds, bill } = plan;
+  if (plan.plan === null) {
     const consequence = CONSEQUENCES[mode === 'soft' ? 'enforce' : mode];
-    return { isExhausted: true, text: `${consequence}: no plan is assigned, and the policy has no default.` };
+    return { cause: 'No plan', text: `${consequence}: no plan is assigned, and the policy has no default.` };
   }
-  const { blocked, overage }: PlanBounds = bounds ?? {};
+  const { blocked, overage, rate }: PlanBounds = bounds ?? {};
   const end = Date.parse((assignment as Assignment | null)?.until ?? '');
   const until = end > now ? end : Infinity;
   const change = until === Infinity ? '' : ` The assignment changes at ${instant(until, 'UTC')} UTC.`;
@@ -92,28 +125,100 @@ export function verdictOf(
       mode === 'soft'
         ? 'Blocked (soft mode: costs are counted, but holds and gateways reject)'
         : CONSEQUENCES[mode];
-    return { isExhausted: true, text: `${consequence}: the plan or the assignment has "blocked".${change}` };
+    return { cause: 'Blocked', text: `${consequence}: the plan or the assignment has "blocked".${change}` };
   }
-  const finite = limits.flatMap(({ remaining }) =>
-    remaining === null || remaining === 'unlimited' ? [] : BigInt(remaining),
-  );
-  const [least] = finite.sort((a, b) => Number(a - b));
-  if (least === undefined) return { isExhausted: false, text: 'Not blocked: the plan is unlimited.' };
+  const finite = limits.filter((limit) => roomIn(limit) !== null).sort(byRoom);
+  const [tightest] = finite;
+  if (tightest === undefined) return { cause: null, text: 'Not blocked: the plan is unlimited.' };
   const allowance = limits.find(({ policy }) => policy === bill);
-  if (least > 0n) {
+  const full = limits.filter(({ remaining }) => remaining === '0');
+  const lasting = full.includes(allowance as LimitUsage) ? allowance : full.find((one) => !isRate(one));
+  const explained = lasting === undefined && rejection && explainedBy(rejection, plan, finite, now);
+  if (explained) return explained;
+  if (full.length === 0) {
+    // A token bucket refills within seconds, so it says little about how much is left.
+    const least = roomIn(finite.find(({ policy }) => policy !== 'rate') ?? tightest) as bigint;
     const room = least < UNLIMITED_ROOM ? `room for ${digits(`${least}`)} more now` : 'unlimited overage';
+    const pace = rate === undefined ? '' : `, at a rate of ${rate}`;
     return {
-      isExhausted: false,
-      text: `Not blocked: the plan has ${room}.${beyondAllowance(allowance, overage)}`,
+      cause: null,
+      text: `Not blocked: the plan has ${room}${pace}.${beyondAllowance(allowance, overage)}`,
     };
   }
-  const reasons = limits
-    .filter(({ remaining }) => remaining === '0')
-    .map((limit) => whyExhausted(limit, periods, until));
+  const reasons = full.map((limit) =>
+    limit === allowance && limit.max === '0'
+      ? 'the plan includes no usage'
+      : whyExhausted(limit, periods, until),
+  );
   const extras =
     overage === undefined ? 'the plan has no overage' : `the overage of ${digits(overage)} is used up too`;
   const rest = allowance?.remaining === '0' ? ` No credits are available, and ${extras}.` : '';
-  return { isExhausted: true, text: `${CONSEQUENCES[mode]}: ${reasons.join('; ')}.${rest}${change}` };
+  return {
+    cause: causeOf(lasting, allowance, periods),
+    limit: (lasting ?? tightest).policy,
+    text: `${CONSEQUENCES[mode]}: ${reasons.join('; ')}.${rest}${change}`,
+  };
+}
+
+function roomIn({ remaining }: LimitUsage): bigint | null {
+  return remaining === null || remaining === 'unlimited' ? null : BigInt(remaining);
+}
+
+const byRoom = (a: LimitUsage, b: LimitUsage) => Number((roomIn(a) ?? 0n) - (roomIn(b) ?? 0n));
+
+/** A token bucket, or a window of seconds or minutes. */
+function isRate({ policy }: LimitUsage): boolean {
+  return /^(rate|\d+(ms|s|m))$/.test(policy);
+}
+
+function causeOf(
+  limit: LimitUsage | undefined,
+  allowance: LimitUsage | undefined,
+  periods: readonly Period[],
+): Cause {
+  if (limit === undefined) return 'Rate limited';
+  if (limit !== allowance) return 'Limit reached';
+  const hadCredits = limit.max === '0' || periods.some(({ open, credited }) => open && BigInt(credited) > 0n);
+  return hadCredits ? 'Credits spent' : 'Allowance spent';
+}
+
+/** Null unless the rejected call would be rejected again, or calls are still arriving too fast. */
+function explainedBy(
+  { time, amount, limits, bounds }: PastRejection,
+  { mode, bounds: current }: Plan,
+  finite: readonly LimitUsage[],
+  now: number,
+): Verdict | null {
+  const age = Math.max(1, now - time);
+  const mostIn = (limit: LimitUsage) => (isRate(limit) ? BigInt(`${limit.max}`) : (roomIn(limit) as bigint));
+  const tooSmall = amount === null ? undefined : finite.find((limit) => mostIn(limit) < BigInt(amount));
+  if (tooSmall !== undefined && age < RELEVANT_MS.amount) {
+    const room = isRate(tooSmall)
+      ? 'never admits that much'
+      : `has only ${digits(`${mostIn(tooSmall)}`)} left`;
+    const text = `${CONSEQUENCES[mode]} for large calls: the latest needed ${digits(`${amount}`)}, but ${nameOf(tooSmall)} ${room}.`;
+    return { cause: 'Call too large', limit: tooSmall.policy, text };
+  }
+  const rate = finite.find((limit) => isRate(limit) && limits.includes(limit.policy));
+  if (rate === undefined || age >= RELEVANT_MS.rate) return null;
+  const size = sizeOf(rate.policy, current);
+  if (size !== sizeOf(rate.policy, bounds)) return null;
+  const text = `Rate limited: calls arrive faster than ${size}. The latest was rejected ${duration(age)} ago.`;
+  return { cause: 'Rate limited', limit: rate.policy, text };
+}
+
+/** Like "100/1m", or "5/1s with a burst of 10". */
+export function sizeOf(policy: string, bounds: object | null): string | undefined {
+  const { limit = [], max, rate, burst }: PlanBounds = bounds ?? {};
+  if (policy === 'total') return max;
+  if (policy !== 'rate') return [limit].flat().find((one) => one.endsWith(`/${policy}`));
+  return burst === undefined || rate?.startsWith(`${burst}/`) ? rate : `${rate} with a burst of ${burst}`;
+}
+
+function nameOf({ policy, max }: LimitUsage): string {
+  const size = digits(`${max}`);
+  if (policy === 'total') return `the maximum of ${size}`;
+  return policy === 'rate' ? `the burst of ${size}` : `the limit of ${size}/${policy}`;
 }
 
 /** The `remaining` of an allowance with unlimited overage. */
@@ -131,18 +236,9 @@ function beyondAllowance(allowance: LimitUsage | undefined, overage: string | un
   return `${start}, and ${overage === undefined ? 'credits' : 'credits and overage'} add ${digits(`${extra}`)}.`;
 }
 
-function whyExhausted(
-  { policy, max, used, held, resetsInMs }: LimitUsage,
-  periods: readonly Period[],
-  until: number,
-): string {
-  const size = digits(`${max}`);
-  const limit =
-    policy === 'total'
-      ? `the maximum of ${size}`
-      : policy === 'rate'
-        ? `the burst of ${size}`
-        : `the limit of ${size}/${policy}`;
+function whyExhausted(usage: LimitUsage, periods: readonly Period[], until: number): string {
+  const { policy, max, used, held, resetsInMs } = usage;
+  const limit = nameOf(usage);
   if (max === '0') return `${limit} admits nothing`;
   if (policy === 'rate')
     return `${limit} is used up, and refills gradually within ${duration(resetsInMs ?? 0)}`;
@@ -203,6 +299,6 @@ export function periodRows(periods: readonly Period[]): string[][] {
 }
 
 /** Like "2027-02-01 00:00:00", which is how Swedish writes it. */
-function instant(time: number, timeZone: string): string {
+export function instant(time: number, timeZone: string): string {
   return new Date(Math.round(time / 1_000) * 1_000).toLocaleString('sv', { timeZone });
 }

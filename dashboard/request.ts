@@ -1,4 +1,6 @@
 const TIMEOUT_MS = 2_000;
+/** Longer than the node's own timeout, whose response says more. */
+const WRITE_TIMEOUT_MS = 15_000;
 
 /** A failure is a lowercase phrase that explains it. It has an HTTP `status` if the node responded. */
 export type Loaded<T> =
@@ -6,7 +8,7 @@ export type Loaded<T> =
   | { readonly body: null; readonly failure: string; readonly status?: number };
 
 /** A relative URL would inherit any credentials in the page's URL, and `fetch` rejects those. */
-export const urlOf = (path: string) => `${location.origin}${path}`;
+const urlOf = (path: string) => `${location.origin}${path}`;
 
 /** Fetches JSON from the serving node. Never rejects. */
 export async function load<T>(path: string): Promise<Loaded<T>> {
@@ -21,6 +23,31 @@ export async function load<T>(path: string): Promise<Loaded<T>> {
       : { body: null, failure: body.detail ?? response.statusText, status: response.status };
   } catch {
     return { body: null, failure: 'the node is not responding' };
+  }
+}
+
+export interface Sent {
+  readonly outcome: 'applied' | 'not applied' | 'unknown';
+  readonly reason: string;
+}
+
+/** Sends a write with an idempotency key to the serving node. Never rejects. */
+export async function send(method: string, path: string, key: string, body?: object): Promise<Sent> {
+  try {
+    const response = await fetch(urlOf(path), {
+      method,
+      body: body === undefined ? null : JSON.stringify(body),
+      // The custom header proves that this page sent the request, so the node accepts the browser's login for it.
+      headers: { Accept: 'application/json', 'Idempotency-Key': key, 'Quorate-Dashboard': '1' },
+      signal: AbortSignal.timeout(WRITE_TIMEOUT_MS),
+    });
+    const { detail: reason = response.statusText } = await response.json();
+    if (response.ok) return { outcome: 'applied', reason };
+    // Only the node can promise that a 5xx changed nothing. A proxy can't.
+    const isFinal = response.status < 500 || response.headers.get('Counter-Outcome') === 'not-counted';
+    return { outcome: isFinal ? 'not applied' : 'unknown', reason };
+  } catch {
+    return { outcome: 'unknown', reason: 'the node is not responding' };
   }
 }
 

@@ -26,7 +26,7 @@ export const ERRORS = {
   ...withStatus(403, {
     'not-allowed':
       'The token lacks permission for this request. Nothing was changed. Basic authentication, which browsers ' +
-      'use, only allows reads.',
+      "use, allows only reads and the dashboard's actions.",
     'cross-origin':
       'A web page from another origin attempted a write. Nothing was changed. To let the page use counters, add' +
       ' its origin to --allow-origins.',

@@ -3,17 +3,17 @@
  * the page shows each fault. Needs root, iproute2, nftables and Chromium.
  */
 import { strict as assert } from 'node:assert';
-import { execFileSync } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Command } from 'commander';
-import { type Browser, chromium, type Locator, type Page } from 'playwright-core';
+import type { Browser, Locator, Page } from 'playwright-core';
 import { buildChallenge } from '../../scripts/challenge.ts';
 import { number } from '../command-line.ts';
 import { missing } from '../harness/network.ts';
 import { Site } from '../harness/site.ts';
+import { launchBrowser, PHONE } from './browser.ts';
 import { checkFiveNodes } from './five-nodes.ts';
 import { Load } from './load.ts';
 import { checkTokens } from './tokens.ts';
@@ -21,10 +21,7 @@ import { checkTokens } from './tokens.ts';
 /** The page must show a failed node or link within this time. */
 const DETECTION_TIMEOUT_MS = 1_000;
 const TIMEOUT_MS = 60_000;
-/** These flags keep Chromium from contacting Google's servers. */
-const FLAGS = ['--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking'];
 const WIDE = { width: 1_200, height: 1_010 };
-const PHONE = { width: 390, height: 844 };
 
 interface Options {
   readonly seconds: number;
@@ -44,7 +41,7 @@ await new Command('dashboard')
     const tarball = join(directory, 'challenge.tar.gz');
     await buildChallenge(tarball);
     const site = await Site.create(tarball, 3, { isTraced: false });
-    const browser = await chromium.launch({ executablePath: chromiumPath(), args: FLAGS });
+    const browser = await launchBrowser();
     try {
       await checkTokens(browser, directory, TIMEOUT_MS);
       await checkFiveNodes(browser, TIMEOUT_MS);
@@ -58,12 +55,6 @@ await new Command('dashboard')
     process.exit();
   })
   .parseAsync();
-
-function chromiumPath(): string {
-  return execFileSync('sh', ['-c', 'command -v chromium || command -v google-chrome'], {
-    encoding: 'utf8',
-  }).trim();
-}
 
 /** Saves a screenshot of the whole page, if `--states` asks for it. */
 type Capture = (state: string) => Promise<unknown>;
@@ -98,7 +89,7 @@ async function checkDashboard(
   }
   await capture('healthy');
   await checkCounterPage(page, url, capture);
-  await checkPhone(page, capture);
+  await checkPhone(page, url, capture);
   await checkLinks(page, site);
   await checkOutage(page, site, capture);
   load.end();
@@ -151,16 +142,16 @@ async function checkCounterPage(page: Page, url: string, capture: Capture): Prom
     .waitFor();
   await checkQuota(page, 'many', /^Could not check: /);
   await checkQuota(page, '60/1h', /^15 remaining$/);
-  await add(page, '1000');
+  await fetch(counter, { method: 'POST', body: '1000' });
   await expectFigure(page, 'Value', /^1,005$/);
   await capture('counter');
   await page.reload();
   await expectFigure(page, 'Value', /^1,005$/);
-  await page.getByRole('link', { name: 'Overview' }).click();
-  console.log('the page of a counter shows its TTL, holds, windows and quota, and increments it');
+  await page.getByRole('link', { name: 'Cluster', exact: true }).click();
+  console.log('the page of a counter shows its TTL, holds, windows and quota');
 }
 
-async function checkPhone(page: Page, capture: Capture): Promise<void> {
+async function checkPhone(page: Page, url: string, capture: Capture): Promise<void> {
   const expectFits = async () =>
     assert.equal(
       await page.evaluate('document.documentElement.scrollWidth - innerWidth'),
@@ -170,8 +161,8 @@ async function checkPhone(page: Page, capture: Capture): Promise<void> {
   await page.setViewportSize(PHONE);
   const long = 'z'.repeat(100);
   await page.getByRole('searchbox').fill(long);
-  await page.getByRole('link', { name: 'Create it' }).click();
-  await add(page, '9'.repeat(40));
+  await fetch(`${url}/counter/${long}`, { method: 'POST', body: '9'.repeat(40) });
+  await page.getByRole('region', { name: 'Counters', exact: true }).getByRole('link', { name: long }).click();
   await expectFigure(page, 'Value', /^9,999,/);
   await expectFits();
   await capture('phone-counter');
@@ -236,12 +227,6 @@ function figure(page: Page, title: string): Locator {
 
 async function expectFigure(page: Page, title: string, hasText: RegExp): Promise<void> {
   await figure(page, title).filter({ hasText }).waitFor();
-}
-
-async function add(page: Page, amount: string): Promise<void> {
-  await page.getByRole('textbox', { name: 'Amount' }).fill(amount);
-  await page.getByRole('button', { name: 'Add', exact: true }).click();
-  await page.getByText(/^New value: /).waitFor();
 }
 
 async function checkQuota(page: Page, limit: string, expected: RegExp): Promise<void> {

@@ -9,6 +9,8 @@ import { freePorts, NodeProcess } from '../cluster/processes.ts';
 const TOKENS = {
   ops: { admin: true },
   shop: { read: ['shop/', 'cart/'], add: ['shop/'] },
+  support: { read: ['api:'], assign: ['api:'] },
+  viewer: { read: ['api:'] },
   prometheus: {},
 };
 
@@ -16,9 +18,18 @@ export async function checkTokens(browser: Browser, directory: string, timeoutMs
   const [file, secret] = [join(directory, 'tokens.json'), join(directory, 'secret')];
   await writeFile(file, JSON.stringify(listOf(TOKENS)));
   await writeFile(secret, 's'.repeat(32));
+  const policies = join(directory, 'policies.yaml');
+  await writeFile(policies, 'policies: { api: { prefix: "api:", expire: never, limit: 5/day } }');
   const [port = 0] = await freePorts(1);
-  const node = new NodeProcess('tokens', port, directory, ['--tokens', file, '--secret', secret]);
-  const open = async (password: string, url = node.url) => {
+  const node = new NodeProcess('tokens', port, directory, [
+    '--tokens',
+    file,
+    '--secret',
+    secret,
+    '--policies',
+    policies,
+  ]);
+  const open = async (password: string, url = `${node.url}/#/cluster`) => {
     const page = await browser.newPage({ httpCredentials: { username: '', password } });
     page.setDefaultTimeout(timeoutMs);
     await page.goto(url);
@@ -32,19 +43,20 @@ export async function checkTokens(browser: Browser, directory: string, timeoutMs
   try {
     await post('/config', JSON.stringify({ actors: [node.node] }));
     await node.ready();
-    await post('/counters', 'shop/a 1\ncart/b 1\nsalaries 1');
+    await post('/counters', 'shop/a 1\ncart/b 1\nsalaries 1\napi:acme 5');
     await checkPrefixes(await open('shop'));
-    await checkIncrement(await open('shop', `http://shop:shop@${node.node}/#/counter/shop%2Fa`));
+    await checkReadOnly(await open('viewer', `${node.url}/#/counter/api:acme`));
+    await checkAction(await open('support', `http://support:support@${node.node}/#/counter/api:acme`));
     await checkDotName(await open('ops', `${node.url}/#/counter/.`));
     const page = await open('prometheus');
-    await page.getByText('This token may not read any counters.').waitFor();
+    await page.locator('#cluster').getByText('This token may not read any counters.').waitFor();
     await writeFile(file, JSON.stringify(listOf({ ops: TOKENS.ops })));
     await page.getByRole('heading', { level: 1, name: 'The token is no longer valid' }).waitFor();
     await page.close();
   } finally {
     await node.stop('SIGKILL');
   }
-  console.log('a token sees only its own counters, and the page reports when it is revoked');
+  console.log('a token sees only its own counters and actions, and the page reports when it is revoked');
 }
 
 async function checkPrefixes(page: Page): Promise<void> {
@@ -67,13 +79,16 @@ async function checkDotName(page: Page): Promise<void> {
   await page.close();
 }
 
-/** The page's URL contains the credentials, as a bookmark's may. */
-async function checkIncrement(page: Page): Promise<void> {
-  await page.getByRole('heading', { level: 1, name: 'One node, ready' }).waitFor();
-  const add = page.getByRole('button', { name: 'Add', exact: true });
-  await add.click();
-  await page.getByLabel('Token').fill('shop');
-  await add.click();
-  await page.getByText('New value: 2.').waitFor();
+async function checkReadOnly(page: Page): Promise<void> {
+  await page.getByRole('heading', { name: 'Limit reached' }).waitFor();
+  assert.equal(await page.getByRole('button').count(), 0);
+  await page.close();
+}
+
+/** One login is enough. The page's URL contains the credentials, as a bookmark's may. */
+async function checkAction(page: Page): Promise<void> {
+  await page.getByRole('button', { name: 'Reset quota' }).click();
+  await page.getByRole('button', { name: 'Confirm' }).click();
+  await page.getByRole('heading', { name: 'Active' }).waitFor();
   await page.close();
 }

@@ -8,6 +8,7 @@ import {
   boundsAt,
   fitsNoWindow,
   isContention,
+  roomBelow,
   roomUnder,
 } from '../counter/limits/bounds.ts';
 import { CALENDAR_MS, unitIn } from '../counter/limits/calendar.ts';
@@ -225,6 +226,13 @@ const CONTENTION = [
 /** The names of the policies that have no room for `amount`. */
 function violatedBy(amount: bigint, quotas: readonly Quota[]): string[] {
   return quotas.filter((one) => amount > remainingIn(one)).map(({ policy }) => policy);
+}
+
+/** The names of the limits that have no room for `charge`, and `total` if its `max` has none. */
+export function exceededBy(charge: Charge, value: Value, now: number): string[] {
+  const { amount, max } = charge;
+  const limits = violatedBy(amount, quotasOf(charge, value, now));
+  return max !== null && amount > roomBelow(value, max) ? ['total', ...limits] : limits;
 }
 
 /** The error code and the reason for a rejection that has nothing to do with the amount. Null for all others. */

@@ -35,8 +35,12 @@ export class Authenticator {
     return this.#access.anonymous === null;
   }
 
-  /** `reads` is true for read-only requests. */
-  clientOf(authorization: string | undefined, reads: boolean, socket?: Remote): Client | Unauthenticated {
+  /** `allowsBasic` is true for a read, and for a write that only the dashboard can have sent. */
+  clientOf(
+    authorization: string | undefined,
+    allowsBasic: boolean,
+    socket?: Remote,
+  ): Client | Unauthenticated {
     const { anonymous } = this.#access;
     if (anonymous !== null) return anonymous;
     const known = this.#known(authorization ?? '');
@@ -47,8 +51,11 @@ export class Authenticator {
     }
     const { client, isBasic } = known;
     // Browsers attach Basic credentials automatically, even to requests forged by another site.
-    if (isBasic && !reads)
-      return { code: 'not-allowed', reason: `Basic authentication is read-only: ${ADVICE}` };
+    if (isBasic && !allowsBasic)
+      return {
+        code: 'not-allowed',
+        reason: `Basic authentication is only for reads and the dashboard: ${ADVICE}`,
+      };
     return client;
   }
 

@@ -79,7 +79,7 @@ export function show(name: string, options: RequestOptions): Promise<void> {
     const { periods } = usage;
     const quota = plan.plan === null ? null : await quorate.quota(name);
     const limits = quota === null ? [] : [...limitsOf(plan, quota), ...unlimitedOf(plan, periods)];
-    const { isExhausted, text } = verdictOf(plan, limits, periods);
+    const { cause, text } = verdictOf(plan, limits, periods);
     const rows = limits.map(({ policy, used, held, max, remaining, resetsInMs }) => [
       policy,
       ...[used, held, max, remaining].map((amount) => digits(`${amount}`)),
@@ -90,7 +90,13 @@ export function show(name: string, options: RequestOptions): Promise<void> {
       [LIMIT_HEADINGS, ...rows],
       [PERIOD_HEADINGS, ...pastPeriodRows(periods)],
     ];
-    print(withTables(text, tables), { ...plan, exhausted: isExhausted, explanation: text, limits, periods });
+    print(withTables(text, tables), {
+      ...plan,
+      exhausted: cause !== null,
+      explanation: text,
+      limits,
+      periods,
+    });
   });
 }
 
@@ -101,12 +107,12 @@ function keepUnknownPlan(error: unknown): QuorateError {
 
 /** The node can't resolve the limits, but the usage is stored with the counter. */
 function showUnknownPlan({ message }: QuorateError, usage: Usage, print: Print): void {
-  const { isExhausted, text } = UNKNOWN_PLAN;
+  const { text } = UNKNOWN_PLAN;
   const tables = [
     [PERIOD_HEADINGS.with(0, 'Open period'), ...periodRows(usage.periods.filter(({ open }) => open))],
     [PERIOD_HEADINGS, ...pastPeriodRows(usage.periods)],
   ];
-  const json = { ...usage, planUnknown: true, exhausted: isExhausted, explanation: text, limits: [] };
+  const json = { ...usage, planUnknown: true, exhausted: true, explanation: text, limits: [] };
   print(withTables(`${text}\nCause: ${message.trim()}\n${HINTS[PLAN_UNKNOWN]}`, tables), json);
 }
 

@@ -106,6 +106,11 @@ export type OperationResult = {
 
 export type Rejected = OperationResult & { readonly type: Rejection };
 
+/** Whether the counter's plan, its lack of one, or the request's bounds left no room for an amount. */
+export function isRejectedByPlan({ type }: OperationResult): boolean {
+  return type === 'out of bounds' || type === 'no plan' || type === 'blocked';
+}
+
 export function succeeded(before: Value, value: Value): OperationResult {
   const applied = value.total - before.total;
   return { type: 'counted', before: before.exists ? before.total : null, value, applied };

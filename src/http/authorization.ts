@@ -7,14 +7,14 @@ import { HttpProblem, rejection } from './errors.ts';
 /** Browsers prompt for a user name and password only if `Basic` comes first. */
 const CHALLENGE = { 'WWW-Authenticate': 'Basic realm="Quorate", charset="UTF-8", Bearer realm="Quorate"' };
 
-/** Throws an HttpProblem if authentication fails. `reads` is true for read-only requests. */
+/** Throws an HttpProblem if authentication fails. */
 export function requireClient(
   authenticator: Authenticator,
   authorization: string | undefined,
-  reads: boolean,
+  allowsBasic: boolean,
   socket?: Remote,
 ): Client {
-  const result = authenticator.clientOf(authorization, reads, socket);
+  const result = authenticator.clientOf(authorization, allowsBasic, socket);
   if (!('code' in result)) return result;
   const { code, reason } = result;
   throw code === 'token-needed'

@@ -59,7 +59,9 @@ function authenticate(
     authenticator.reportFailure(authorization, socket);
     throw rejection('not-allowed', 'the gateway must send a valid token in the Quorate-Token header');
   }
-  const client = requireClient(authenticator, authorization, !isWrite(route), socket);
+  // Another site's page can't send this header, because no preflight allows it.
+  const isDashboardAction = route.permission === 'assign' && headers['quorate-dashboard'] !== undefined;
+  const client = requireClient(authenticator, authorization, !isWrite(route) || isDashboardAction, socket);
   if (route.permission === 'admin' && !client.may('admin', ''))
     throw rejection('not-allowed', `this requires an admin token, which ${quote(client.name)} is not`);
   return client;

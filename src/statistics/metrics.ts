@@ -14,6 +14,7 @@ import { Histogram } from '../observe/prometheus.ts';
 import { Activity } from './activity.ts';
 import { ActivityHistory } from './history.ts';
 import { type OnThreshold, PolicyMetrics } from './policy-metrics.ts';
+import { Rejections } from './rejections.ts';
 
 /** Only a sum can be `recorded`. */
 const noOutcomes = (): Outcomes => ({ counted: 0, refused: 0, 'not-counted': 0, unknown: 0 });
@@ -48,8 +49,10 @@ export class ProtocolMetrics {
   /** The same writes as in `changes`, by counter. The protocols share it. */
   readonly activity: Activity;
   readonly policies: PolicyMetrics;
+  readonly rejections: Rejections;
 
-  constructor(activity = new Activity(), policies = new PolicyMetrics()) {
+  constructor(activity = new Activity(), policies = new PolicyMetrics(), rejections = new Rejections()) {
+    this.rejections = rejections;
     this.policies = policies;
     this.activity = activity;
   }
@@ -93,9 +96,10 @@ export class Metrics {
   readonly activity = new Activity();
   readonly history = new ActivityHistory();
   readonly policies = new PolicyMetrics();
-  readonly http = new ProtocolMetrics(this.activity, this.policies);
-  readonly redis = new ProtocolMetrics(this.activity, this.policies);
-  readonly grpc = new ProtocolMetrics(this.activity, this.policies);
+  readonly rejections = new Rejections();
+  readonly http = new ProtocolMetrics(this.activity, this.policies, this.rejections);
+  readonly redis = new ProtocolMetrics(this.activity, this.policies, this.rejections);
+  readonly grpc = new ProtocolMetrics(this.activity, this.policies, this.rejections);
   readonly scripts = new ScriptMetrics();
   /** How late each tick was. */
   readonly loopDelays = new Histogram();
@@ -132,6 +136,7 @@ export function metered(execute: Execute, metrics: ProtocolMetrics, onThreshold?
   const onDecision = (counter: string, reply: Decided) => {
     if (reply.isReplay) return;
     metrics.policies.countDecision(reply);
+    metrics.rejections.record(counter, reply);
     if (reply.result.notices === undefined) return;
     for (const threshold of reply.result.notices.thresholds) onThreshold?.(counter, threshold, reply);
   };

@@ -4,7 +4,7 @@ import type { Decided } from '../api/execute.ts';
 import type { PolicyEvents } from '../api/service.ts';
 import { partsOf } from '../counter/limits/calendar.ts';
 import type { Policy } from '../counter/limits/policy.ts';
-import type { Threshold } from '../counter/result.ts';
+import { isRejectedByPlan, type Threshold } from '../counter/result.ts';
 import { MAX_PLAN_METRICS } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
 import { spanOf } from '../policy/syntax.ts';
@@ -27,8 +27,7 @@ export class PolicyMetrics implements PolicyEvents {
 
   countDecision({ result, resolved }: Decided): void {
     if (resolved === undefined) return;
-    const isRejected =
-      result.type === 'out of bounds' || result.type === 'no plan' || result.type === 'blocked';
+    const isRejected = isRejectedByPlan(result);
     if (!isRejected && result.type !== 'counted') return;
     const outcome = isRejected ? 'rejected' : result.notices?.isOverLimit ? 'over-limit' : 'admitted';
     const { policy, name } = resolved.plan;

@@ -516,7 +516,7 @@ function hasGuard({ operation }: QueuedOperation | KeyedRequest): boolean {
 }
 
 /** `operation` as its policy or its guard has it for a counter with `state`. */
-function resolvedFor<O extends AnyOperation>(
+export function resolvedFor<O extends AnyOperation>(
   state: CounterState,
   requested: O,
   now: number,

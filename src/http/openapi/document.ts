@@ -40,7 +40,7 @@ and a 408 for late headers are also always plain text.`,
         type: 'http',
         scheme: 'basic',
         description:
-          "Read-only access. The password is the token, and the user name is the token's name or empty.",
+          "For reads and the dashboard. The password is the token, and the user name is the token's name or empty.",
       },
     },
   },

@@ -1,8 +1,9 @@
 /** The routes that help in an incident: the busiest counters, one counter's details, and the node's recent history. */
 
-import type { Read, Result } from '../../api/execute.ts';
+import type { Read, Result, Unavailable, Unknown } from '../../api/execute.ts';
 import { shadowName } from '../../api/names.ts';
 import { type PlannedBounds, type QuotaUsage, quotaOf, remainingIn } from '../../api/quotas.ts';
+import type { NodeService } from '../../api/service.ts';
 import type { Address } from '../../cluster/configuration.ts';
 import { creditsLeft } from '../../counter/accounts/credits.ts';
 import { held } from '../../counter/holds/hold-groups.ts';
@@ -17,7 +18,7 @@ import type { Metrics } from '../../statistics/metrics.ts';
 import { activityDocs } from '../openapi/activity.ts';
 import { pageLimit } from '../query.ts';
 import { jsonResponse } from '../response.ts';
-import type { Route } from '../route.ts';
+import type { App, Route } from '../route.ts';
 import { periodJson, withPlan } from '../usage-columns.ts';
 import { planJson } from './plans.ts';
 import { failureResponse, heldOf, localReadResponse } from './values.ts';
@@ -32,19 +33,11 @@ export const activityRoutes: readonly Route[] = [
     permission: 'read',
     form: 'indented',
     docs: activityDocs.details,
-    async handle({ app: { execute, service, metrics }, name }) {
-      const read = (counter: string) =>
-        new Promise<Result<'local read'>>((done) => execute({ type: 'local read', counter }, done));
-      const result = await read(name);
-      const response = localReadResponse(name, service, result, 'value');
-      if (result.type !== 'read') return response;
-      const policy = service.policies?.match(name) ?? service.policies?.matchShadow(name) ?? null;
-      const charged = policy?.mode === 'shadow' ? await read(shadowName(name)) : result;
-      if (charged.type !== 'read') return failureResponse(service.self, charged);
-      return jsonResponse(
-        detailsOf(name, result, charged, policy, metrics.activity.boundsOf(name)),
-        response.headers,
-      );
+    async handle({ app, name }) {
+      const copy = await readCopy(app, name);
+      if (copy.type !== 'copy') return failureResponse(app.service.self, copy);
+      const { headers } = localReadResponse(name, app.service, copy.own, 'value');
+      return jsonResponse(detailsOf(app, name, copy), headers);
     },
   },
   {
@@ -91,14 +84,34 @@ function topReport(node: Address | null, { hottest, rejected }: Top, prefixes: r
 /** The response of `GET /top`. */
 export type TopReport = ReturnType<typeof topReport>;
 
-/** `charged` is the counter that has the meters of `policy`. */
-function detailsOf(
+/** The policy that a counter's plan comes from, which may be in shadow mode. */
+export function anyPolicyOf({ policies }: NodeService, name: string): DefinedPolicy | null {
+  return policies?.match(name) ?? policies?.matchShadow(name) ?? null;
+}
+
+/** This node's copy of a counter. `charged` is the counter that has the meters of `policy`. */
+export interface Copy {
+  readonly type: 'copy';
+  readonly own: Read;
+  readonly charged: Read;
+  readonly policy: DefinedPolicy | null;
+}
+
+export async function readCopy(
+  { execute, service }: App,
   name: string,
-  { state, time }: Read,
-  charged: Read,
-  policy: DefinedPolicy | null,
-  requested: UpperBounds | null,
-) {
+): Promise<Copy | Unavailable | Unknown> {
+  const read = (counter: string) =>
+    new Promise<Result<'local read'>>((done) => execute({ type: 'local read', counter }, done));
+  const own = await read(name);
+  if (own.type !== 'read') return own;
+  const policy = anyPolicyOf(service, name);
+  const charged = policy?.mode === 'shadow' ? await read(shadowName(name)) : own;
+  return charged.type === 'read' ? { type: 'copy', own, charged, policy } : charged;
+}
+
+export function detailsOf({ metrics }: App, name: string, { own: { state, time }, charged, policy }: Copy) {
+  const requested = metrics.activity.boundsOf(name);
   const value = visibleValue(state, time);
   const { assignment } = state;
   const plan = policy?.resolve(assignment, time);

@@ -109,7 +109,7 @@ export const counterRoutes: readonly Route[] = [
     integer: { field: 'value' },
     lane: () => 'operation',
     docs: counterDocs.set,
-    serve: (call, done) => write(call, setOperationOf(call), setResponse, done),
+    serve: (call, done) => serveSet(call, setOperationOf(call), done),
   },
   {
     method: 'DELETE',
@@ -170,6 +170,10 @@ function setOperationOf({ args, body, field }: Call): SetValue {
     expiry: ttl === null ? { type: 'never' } : { type: 'in', time: ttl, keepsFirst: false },
     only: expected === null ? NO_CONDITIONS : [{ type: 'equal', total: expected }],
   };
+}
+
+export function serveSet(call: Call, operation: SetValue, done: Respond): void {
+  write(call, operation, setResponse, done);
 }
 
 function write<O extends Operation>(

@@ -28,7 +28,8 @@ import { LIST_PARAMETERS, PREFIX, serveList } from './lists.ts';
 import { statusOf } from './status.ts';
 
 /** The only paths that a node queries on another's behalf. Its connections are trusted with more, such as `/peer/`. */
-const RELAYED_PATH = /^\/(?:status|status\/history|top|counters\?.*|counter\/[\w%.!~*'()-]+\/details)$/;
+const RELAYED_PATH =
+  /^\/(?:status|status\/history|top|(?:counters|dashboard\/rejections)\?.*|counter\/[\w%.!~*'()-]+\/details|dashboard\/rejections\/[\w%.!~*'()-]+)$/;
 
 /** Allows only same-origin resources, and forbids framing. */
 const SECURITY: Headers = {
@@ -53,7 +54,7 @@ function fileRoute(path: string, name: string): Route {
   };
 }
 
-function textParameter(name: string, description: string): Parameter<string> {
+export function textParameter(name: string, description: string): Parameter<string> {
   return { name, parse: (text) => text, description, schema: { type: 'string' } };
 }
 
@@ -134,7 +135,7 @@ export const dashboardRoutes: readonly Route[] = [
 
 const queriesOf = perApp(peerQueries);
 
-function queryPeers(call: Call, path: string): Promise<object> {
+export function queryPeers(call: Call, path: string): Promise<object> {
   return queriesOf(call.app).queryAll(path, call);
 }
 
@@ -202,7 +203,7 @@ function clusterTop(own: Top, peers: readonly (TopReport | null)[], prefixes: re
   };
 }
 
-function onlyJson(json: object): HttpResponse {
+export function onlyJson(json: object): HttpResponse {
   return { status: 200, headers: {}, text: '', json: { ...json }, form: 'json' };
 }
 

@@ -21,7 +21,7 @@ import { type Customer, customerOf } from './plans.ts';
 import { RoundRobin } from './round-robin.ts';
 import { availableOf, stockOf, unavailableResponse } from './values.ts';
 
-function nameParameter(name: string, description: string, example: string): Parameter<string> {
+export function nameParameter(name: string, description: string, example: string): Parameter<string> {
   const parse = (text: string) => {
     if (Buffer.byteLength(text) <= MAX_NAME_BYTES) return text;
     throw invalid(`${name} may have at most ${MAX_NAME_BYTES} bytes`);
@@ -41,7 +41,7 @@ export const PREFIX = nameParameter(
   'Includes only counters whose names start with this prefix.',
   'shop/',
 );
-const AFTER = nameParameter('after', 'Starts the page after this name.', 'shop/apples');
+export const AFTER = nameParameter('after', 'Starts the page after this name.', 'shop/apples');
 const LIMIT = pageLimit(COUNTERS_PER_LIST, COUNTERS_PER_LIST, 'The maximum number of counters per page.');
 const SUM = lenientFlag(
   'sum',
@@ -185,18 +185,26 @@ const LOCAL = { 'Counter-Consistency': 'local' };
 const turnsOf = perApp(() => new RoundRobin());
 const poolOf = perApp(() => new Pool('concurrent list and sum requests', sharesOf(MAX_CONCURRENT_LISTS)));
 
-/** Serves a list or a sum. Each scans a whole prefix, so only a few run at a time and they take turns. */
-export async function serveList(
-  { app, client, args }: Call,
+/** Serves a list or a sum. */
+export function serveList(
+  call: Call,
   overrides: Partial<ListRequest> = {},
   serve = list,
 ): Promise<HttpResponse> {
-  const request = { ...listRequest(args), ...overrides };
+  const request = { ...listRequest(call.args), ...overrides };
+  return scanning(call, (turns) => (request.isSum ? sum : serve)(call.app.service, turns, request));
+}
+
+/** A scan may cover a whole prefix, so only a few run at a time and they take turns. */
+export async function scanning(
+  { app, client }: Call,
+  scan: (turns: RoundRobin) => Promise<HttpResponse>,
+): Promise<HttpResponse> {
   const pool = poolOf(app);
   const rejection = client.take(pool);
   if (rejection !== null) return unavailableResponse(rejection, {});
   try {
-    return await (request.isSum ? sum : serve)(app.service, turnsOf(app), request);
+    return await scan(turnsOf(app));
   } finally {
     pool.release(client);
   }

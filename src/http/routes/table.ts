@@ -7,6 +7,7 @@ import { batchRoutes } from './batches.ts';
 import { configRoutes } from './config.ts';
 import { counterRoutes } from './counters.ts';
 import { creditRoutes } from './credits.ts';
+import { customerRoutes } from './customers.ts';
 import { dashboardRoutes } from './dashboard.ts';
 import { docsRoutes } from './docs.ts';
 import { gatewayRoutes } from './gateway.ts';
@@ -33,6 +34,7 @@ export const SECTIONS: Readonly<Record<string, readonly Route[]>> = {
     ...activityRoutes,
     ...docsRoutes,
     ...dashboardRoutes,
+    ...customerRoutes,
   ],
 };
 

@@ -1,0 +1,218 @@
+/** The parts of a customer's page and of its row in the list. */
+import type { Customer, CustomerReport } from '../src/http/routes/customers.ts';
+import { type Child, h, textTable, wrappable } from './dom.ts';
+import { digits, duration, plural } from './format.ts';
+import {
+  type Assignment,
+  instant,
+  listFields,
+  PERIOD_HEADINGS,
+  type PlanBounds,
+  pastPeriodRows,
+  UNKNOWN_PLAN,
+  type Verdict,
+  verdictOf,
+} from './plan.ts';
+
+export type Meter = Omit<Customer['meters'][number], 'type'>;
+
+export interface Status extends Verdict {
+  readonly label: string;
+  readonly tone: 'good' | 'bad' | 'neutral';
+}
+
+const NOT_FOUND =
+  'Nothing is recorded under this name: no usage, plan, credits or recent rejection. Check its spelling.';
+
+export function statusOf(customer: Customer): Status {
+  const { plan, planUnknown, periods, rejection, time, isKnown } = customer;
+  if (plan === null || !isKnown)
+    return { cause: null, text: NOT_FOUND, label: 'No such customer', tone: 'neutral' };
+  const verdict = planUnknown ? UNKNOWN_PLAN : verdictOf(plan, limitsOf(customer), periods, time, rejection);
+  if (verdict.cause === null) return { ...verdict, label: 'Active', tone: 'good' };
+  return plan.mode === 'shadow'
+    ? { ...verdict, label: `${verdict.cause} (shadow)`, tone: 'neutral' }
+    : { ...verdict, label: verdict.cause, tone: 'bad' };
+}
+
+export function badge({ label, tone }: Status): Child {
+  return h('span', { class: `badge ${tone}` }, label);
+}
+
+export function limitsOf({ meters }: Customer): Meter[] {
+  return meters.filter(({ inPlan }) => inPlan);
+}
+
+/** The allowance, or else the plan's longest limit. */
+export function mainLimitOf(customer: Customer): Meter | undefined {
+  const limits = limitsOf(customer);
+  const longest = ['year', 'month', 'week', 'day'].map((unit) =>
+    limits.find(({ policy }) => policy === unit),
+  );
+  return limits.find(({ policy }) => policy === customer.plan?.bill) ?? longest.find(Boolean) ?? limits[0];
+}
+
+/** Like "per month". */
+export function periodOf(policy: string): string {
+  return policy === 'total' ? 'in total' : policy === 'rate' ? 'in a burst' : `per ${policy}`;
+}
+
+export function usageBar({ policy, used, held, max }: Meter): Child {
+  if (max === null || max === '0')
+    return [wrappable(used), h('small', {}, ` ${max === null ? 'of unlimited' : 'used, none included'}`)];
+  return [
+    wrappable(used),
+    h('small', {}, ' of ', wrappable(max), ` ${periodOf(policy)}`),
+    h('progress', { value: Number(used) + Number(held), max: Number(max), 'aria-hidden': 'true' }),
+  ];
+}
+
+export function verdictBox({ customer, silentNodes }: CustomerReport, isStale: boolean): Child {
+  const status = statusOf(customer);
+  return h(
+    'div',
+    { class: `verdict ${status.tone}` },
+    h('h2', {}, status.label),
+    h('p', {}, status.text),
+    customer.isKnown ? h('p', { class: 'rejection' }, describeRejection(customer, silentNodes)) : null,
+    isStale ? h('p', { class: 'bad' }, 'This node is not ready, so its copy may be stale.') : null,
+  );
+}
+
+function describeRejection({ rejection, time }: Customer, silentNodes: number): Child {
+  const gap = silentNodes === 0 ? '' : ` ${plural(silentNodes, 'node')} could not be asked.`;
+  if (rejection === null) return `No recent rejection.${gap}`;
+  const { amount, limits, plan, bounds, node } = rejection;
+  const by = limits.map((limit) => (limit === 'rate' ? 'the rate limit' : `the limit ${periodOf(limit)}`));
+  const isBlocked = (bounds as PlanBounds | null)?.blocked === true;
+  const other =
+    bounds === null ? '' : plan === null ? ', for lack of a plan' : isBlocked ? ', by a block' : '';
+  return [
+    h('b', {}, 'Latest rejection: '),
+    amount === null ? 'the commit or growth of a hold' : `an amount of ${digits(amount)}`,
+    by.length === 0 ? other : `, by ${by.join(' and ')}`,
+    `, ${duration(Math.max(1, time - rejection.time))} ago (${instant(rejection.time, 'UTC')} UTC, on ${node}).${gap}`,
+  ];
+}
+
+/** What the assignment turns into, and when. Null if it stays as it is. */
+export function scheduledChange({ plan, time }: Customer): string | null {
+  const { until, then }: Assignment = plan?.assignment ?? {};
+  if (until === undefined || Date.parse(until) <= time) return null;
+  const next = then === undefined ? "the plan's own limits" : listFields(then, 'the default plan');
+  return `${instant(Date.parse(until), 'UTC')} UTC: ${next}`;
+}
+
+/** The overrides of the assignment that are in effect. */
+export function overridesOf({ plan, time }: Customer): Assignment {
+  const stored: Assignment = plan?.assignment ?? {};
+  const hasEnded = stored.until !== undefined && Date.parse(stored.until) <= time;
+  const { limit, max, rate, burst, overage, blocked } = hasEnded ? (stored.then ?? {}) : stored;
+  const all = Object.entries({ limit, max, rate, burst, overage, blocked });
+  return Object.fromEntries(all.filter(([, value]) => value !== undefined));
+}
+
+export function facts(rows: readonly (readonly [string, Child])[]): Child {
+  return h(
+    'dl',
+    {},
+    rows.map(([label, value]) => (value === null ? null : [h('dt', {}, label), h('dd', {}, value)])),
+  );
+}
+
+export function planFacts(customer: Customer): Child {
+  const { plan, credits, value } = customer;
+  if (plan === null) return null;
+  const { overage, rate }: PlanBounds = plan.bounds ?? {};
+  return facts([
+    [
+      'Plan',
+      `${plan.plan ?? 'none'}, of the policy ${plan.policy}${plan.mode === 'enforce' ? '' : ` (${plan.mode} mode)`}`,
+    ],
+    ['Overrides', listFields(overridesOf(customer), '') || null],
+    ['Rate', rate ?? null],
+    ['Credits', plan.bill === null && credits === undefined ? null : `${digits(credits ?? '0')} left`],
+    [
+      'Overage',
+      overage === undefined ? null : `${overage === 'unlimited' ? '' : 'up to '}${digits(overage)}`,
+    ],
+    ['Scheduled change', scheduledChange(customer)],
+    ['Counter value', wrappable(value)],
+  ]);
+}
+
+const PAYERS = { included: 'Included', credited: 'Credits', over: 'Overage' } as const;
+type Payer = keyof typeof PAYERS;
+
+/** One bar for each line of an invoice, latest first. Without lines, it shows the periods of the longest limit. */
+export function historyChart(customer: Customer): Child {
+  const unit = mainLimitOf(customer)?.policy;
+  const lines = customer.periods.filter((one) => one.plan !== null || one.unit === unit).reverse();
+  if (lines.length === 0) return null;
+  const payers = Object.keys(PAYERS) as Payer[];
+  // A refund can make `over` negative.
+  const sizesOf = (line: (typeof lines)[number]) => payers.map((payer) => Math.max(0, Number(line[payer])));
+  const sum = (sizes: readonly number[]) => sizes.reduce((a, b) => a + b, 0);
+  const longest = Math.max(1, ...lines.map((line) => sum(sizesOf(line))));
+  const rows = lines.map((line, at) => {
+    const sizes = sizesOf(line).map((size) => (100 * size) / longest);
+    const label = payers.map((payer) => `${PAYERS[payer]}: ${digits(line[payer])}`).join(', ');
+    const bars = payers.map((payer, index) =>
+      h('rect', {
+        class: payer,
+        x: `${sum(sizes.slice(0, index))}%`,
+        width: `${sizes[index]}%`,
+        height: '100%',
+      }),
+    );
+    const start = instant(Date.parse(line.start), line.zone).slice(0, 'YYYY-MM-DD'.length);
+    return h(
+      'tr',
+      {},
+      h(
+        'th',
+        { scope: 'row' },
+        lines[at - 1]?.start === line.start ? null : [start, line.open ? h('small', {}, ' so far') : null],
+      ),
+      h('td', {}, line.plan ?? '–'),
+      h('td', { class: 'bar' }, h('svg', { role: 'img', 'aria-label': label }, h('title', {}, label), bars)),
+      h('td', { class: 'number' }, wrappable(line.used)),
+    );
+  });
+  const key = (payer: Payer) =>
+    h(
+      'small',
+      {},
+      h('svg', { 'aria-hidden': 'true' }, h('rect', { class: payer, width: '100%', height: '100%' })),
+      PAYERS[payer],
+    );
+  const headings = ['Period from', 'Plan', payers.map(key), 'Used'];
+  return h(
+    'table',
+    { class: 'history' },
+    h(
+      'thead',
+      {},
+      h(
+        'tr',
+        {},
+        headings.map((text, at) =>
+          h('th', { scope: 'col', class: [null, null, 'bar', 'number'][at] ?? null }, text),
+        ),
+      ),
+    ),
+    h('tbody', {}, rows),
+  );
+}
+
+export function historyTable({ periods }: Customer): Child {
+  const rows = pastPeriodRows(periods);
+  if (rows.length === 0) return null;
+  const scroller = { class: 'scroller', tabindex: 0, role: 'group', 'aria-label': 'Past periods' };
+  return h(
+    'details',
+    {},
+    h('summary', {}, 'All past periods'),
+    h('div', scroller, textTable(PERIOD_HEADINGS, rows)),
+  );
+}

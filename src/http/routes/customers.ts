@@ -1,0 +1,344 @@
+/** The dashboard's view of customers, which are the counters under a policy (docs/dashboard.md). */
+import type { Read } from '../../api/execute.ts';
+import { isShadowName } from '../../api/names.ts';
+import { governed } from '../../api/policies.ts';
+import { outermost } from '../../auth/access.ts';
+import { granted, NO_EXPIRY } from '../../counter/accounts/credits.ts';
+import { resolvedFor } from '../../counter/batching/operation-batcher.ts';
+import { compareNames } from '../../counter/name-order.ts';
+import { applyOperation, type Operation } from '../../counter/operation.ts';
+import type { WithVerdict } from '../../counter/ops/assign.ts';
+import type { SetValue } from '../../counter/ops/set.ts';
+import { type CounterState, valueIn } from '../../counter/register/state.ts';
+import { COUNTERS_PER_LIST, DASHBOARD_PAGE, DASHBOARD_TOP, MAX_NAME_BYTES } from '../../limits.ts';
+import { quote } from '../../observe/quote.ts';
+import { boundsJson } from '../../policy/bounds.ts';
+import { patching } from '../../policy/change.ts';
+import type { DefinedPolicy } from '../../policy/policies.ts';
+import { InvalidBounds } from '../../policy/syntax.ts';
+import type { RememberedRejection } from '../../statistics/rejections.ts';
+import { HttpProblem, invalid } from '../errors.ts';
+import { parseObject, writeFormat } from '../json.ts';
+import { flag } from '../query.ts';
+import type { HttpResponse } from '../response.ts';
+import type { App, Call, Route } from '../route.ts';
+import { anyPolicyOf, type Copy, type Details, detailsOf, readCopy } from './activity.ts';
+import { serveSet } from './counters.ts';
+import { onlyJson, queryPeers, textParameter } from './dashboard.ts';
+import { AFTER, nameParameter, scanning } from './lists.ts';
+import { bodyInteger } from './parameters.ts';
+import type { RoundRobin } from './round-robin.ts';
+import { failureResponse, unavailableResponse } from './values.ts';
+
+const SEARCH = nameParameter('search', "The start of a name, with or without its policy's prefix.", 'acme');
+const PATCH = textParameter('patch', 'A merge patch of the assignment.');
+const CREDITS = textParameter('credits', 'An amount of credits to grant.');
+const RESET = flag('reset', 'Resets the quota.');
+
+/** Unlike a delete, it keeps the customer in the list. */
+const SET_TO_ZERO: SetValue = { type: 'set', total: 0n, expiry: { type: 'never' }, only: [] };
+
+export const customerRoutes: readonly Route[] = [
+  {
+    method: 'GET',
+    path: '/dashboard/customers',
+    summary: 'Search for customers',
+    permission: 'token',
+    parameters: [SEARCH, AFTER],
+    docs: 'unlisted',
+    handle: (call) => scanning(call, (turns) => search(call, turns)),
+  },
+  {
+    method: 'GET',
+    path: '/dashboard/customers/{name}',
+    summary: "Read a counter's details, and its latest rejection on any node",
+    permission: 'read',
+    docs: 'unlisted',
+    handle: show,
+  },
+  {
+    method: 'GET',
+    path: '/dashboard/customers/{name}/preview',
+    summary: "Read a customer's details before and after a change, without making it",
+    permission: 'assign',
+    parameters: [PATCH, CREDITS, RESET],
+    docs: 'unlisted',
+    handle: preview,
+  },
+  // A set needs `add`, with which support could also charge the customer.
+  {
+    method: 'POST',
+    path: '/dashboard/customers/{name}/reset',
+    summary: "Reset a customer's quota",
+    permission: 'assign',
+    form: 'json',
+    docs: 'unlisted',
+    serve(call, done) {
+      requirePolicy(call, true);
+      serveSet(call, SET_TO_ZERO, done);
+    },
+  },
+  {
+    method: 'GET',
+    path: '/dashboard/rejections',
+    summary: "List this node's rejections for one page of a search",
+    permission: 'token',
+    parameters: [SEARCH, AFTER],
+    docs: 'unlisted',
+    handle: (call) => onlyJson({ rejections: rejectionsFor(call, searchedPrefixes(call)) }),
+  },
+  {
+    method: 'GET',
+    path: '/dashboard/rejections/{name}',
+    summary: "Read a customer's latest rejection on this node",
+    permission: 'read',
+    docs: 'unlisted',
+    handle: (call) => onlyJson({ rejections: rejectionOf(call) }),
+  },
+];
+
+function rejectionJson({ service }: App, name: string, { time, amount, plan, limits }: RememberedRejection) {
+  return {
+    name,
+    node: service.self,
+    time,
+    amount: amount === null ? null : `${amount}`,
+    limits,
+    /** Null if the customer had none, or if it is unknown like the amount. */
+    plan: plan?.name ?? null,
+    bounds: plan && boundsJson(plan.bounds),
+  };
+}
+
+export type Rejection = ReturnType<typeof rejectionJson>;
+
+export interface Customer extends Details {
+  /** False if the cluster has nothing under this name, which may be mistyped. */
+  readonly isKnown: boolean;
+  readonly rejection: Rejection | null;
+  /** When the details were read, as a Unix time in milliseconds. A browser's clock may be wrong. */
+  readonly time: number;
+}
+
+/** The response of `GET /dashboard/customers/NAME`. */
+export interface CustomerReport {
+  readonly customer: Customer;
+  /** Those of its policy. */
+  readonly plans: readonly string[];
+  readonly mayAssign: boolean;
+  /** The nodes whose rejections are unknown. */
+  readonly silentNodes: number;
+}
+
+/** The response of `GET /dashboard/customers`. Its customers have only their open periods. */
+export interface SearchResults {
+  readonly customers: readonly Customer[];
+  readonly next: string | null;
+  /** The latest to be rejected. Only on the first page without a search. */
+  readonly rejected: readonly Customer[];
+  /** The first of the prefixes that were searched, and those that the token may read. */
+  readonly searched: readonly string[];
+  readonly readable: readonly string[];
+}
+
+/** The response of `GET /dashboard/customers/NAME/preview`. */
+export type Preview = Readonly<Record<'before' | 'after', Customer>>;
+
+function rejectionOf({ app, name }: Call): Rejection[] {
+  const found = app.metrics.rejections.get(name);
+  return found === undefined ? [] : [rejectionJson(app, name, found)];
+}
+
+/** Enough for the page even after it is merged with those of other nodes: the first ones by name, and the latest ones. */
+function rejectionsFor({ app, args }: Call, prefixes: readonly string[]): Rejection[] {
+  const [isSearch, after] = [Boolean(args.get(SEARCH)), args.get(AFTER) ?? ''];
+  const hasPrefix = prefixTest(prefixes);
+  const matching = [...app.metrics.rejections].filter(
+    ([name]) => hasPrefix(name) && anyPolicyOf(app.service, name) !== null,
+  );
+  const listed = matching.filter(
+    ([name, { plan }]) => (isSearch || plan?.name !== null) && compareNames(name, after) > 0,
+  );
+  const first = least(listed, DASHBOARD_PAGE + 1, ([a], [b]) => compareNames(a, b));
+  const latest = least(matching, DASHBOARD_TOP, ([, a], [, b]) => b.time - a.time);
+  return [...new Set([...first, ...latest])].map(([name, one]) => rejectionJson(app, name, one));
+}
+
+/** A binary search, because there may be a thousand policies. None of `prefixes` may start with another. */
+function prefixTest(prefixes: readonly string[]): (name: string) => boolean {
+  const sorted = prefixes.toSorted();
+  return (name) => {
+    let [low, high] = [0, sorted.length];
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if ((sorted[middle] as string) <= name) low = middle + 1;
+      else high = middle;
+    }
+    return low > 0 && name.startsWith(sorted[low - 1] as string);
+  };
+}
+
+/** The first `count` of `items` in the order of `compare`. Sorting them all would take a long turn. */
+function least<T>(items: readonly T[], count: number, compare: (a: T, b: T) => number): T[] {
+  let found: T[] = [];
+  for (const item of items) if (found.push(item) > 8 * count) found = found.sort(compare).slice(0, count);
+  return found.sort(compare).slice(0, count);
+}
+
+/** The latest rejection of each name on this node and its peers. A node of version 1.1 has none. */
+async function inCluster(call: Call, path: string, own: readonly Rejection[]) {
+  const peers: ({ readonly rejections: readonly Rejection[] } | null)[] = Object.values(
+    await queryPeers(call, path),
+  );
+  const all = [...own, ...peers.flatMap((peer) => peer?.rejections ?? [])].sort((a, b) => a.time - b.time);
+  return {
+    latest: new Map(all.map((one) => [one.name, one])),
+    silentNodes: peers.filter((peer) => peer === null).length,
+  };
+}
+
+/** The text as a whole name and under each policy's prefix, as far as the token may read. They are disjoint, and in byte order. */
+function searchedPrefixes({ app, client, args }: Call): string[] {
+  const text = args.get(SEARCH) ?? '';
+  const wanted = (app.service.policies?.all ?? []).flatMap(({ prefix }) =>
+    [text, text.toLowerCase()].flatMap((one) => [prefix + one, ...(one.startsWith(prefix) ? [one] : [])]),
+  );
+  const readable = client.readablePrefixes();
+  const allowed = outermost(wanted).flatMap((prefix) =>
+    client.may('read', prefix) ? prefix : readable.filter((one) => one.startsWith(prefix)),
+  );
+  return allowed.filter((prefix) => Buffer.byteLength(prefix) <= MAX_NAME_BYTES);
+}
+
+async function search(call: Call, turns: RoundRobin): Promise<HttpResponse> {
+  const { app, client, args, raw } = call;
+  const [isSearch, after] = [Boolean(args.get(SEARCH)), args.get(AFTER) ?? ''];
+  const prefixes = searchedPrefixes(call);
+  const [stored, { latest }] = await Promise.all([
+    storedNames(app, turns, prefixes, after),
+    inCluster(call, `/dashboard/rejections?${raw.query}`, rejectionsFor(call, prefixes)),
+  ]);
+  if ('type' in stored) return { ...unavailableResponse(stored, {}), form: 'json' };
+  // A customer without a plan is not stored, so only its rejection tells that it exists.
+  const unstored = [...(isSearch ? latest.keys() : [])].filter(
+    (name) => compareNames(name, after) > 0 && compareNames(name, stored.next ?? name) <= 0,
+  );
+  const names = [...new Set([...stored.names, ...unstored])].sort(compareNames);
+  const recent = [...latest.values()].sort((a, b) => b.time - a.time).map(({ name }) => name);
+  const rows = async (wanted: readonly string[]) => {
+    const all = await Promise.all(wanted.map((name) => rowOf(app, name, latest.get(name) ?? null)));
+    return all.filter((row) => row !== null);
+  };
+  return onlyJson({
+    customers: await rows(names.slice(0, DASHBOARD_PAGE)),
+    next: names.length > DASHBOARD_PAGE ? (names[DASHBOARD_PAGE - 1] as string) : stored.next,
+    rejected: await rows(isSearch || after !== '' ? [] : recent.slice(0, DASHBOARD_TOP)),
+    searched: prefixes.slice(0, DASHBOARD_TOP),
+    readable: client.readablePrefixes(),
+  } satisfies SearchResults);
+}
+
+/** More than a page of names, unless there are no more, or so many records are not customers that the scan stops at `next`. */
+async function storedNames({ service }: App, turns: RoundRobin, prefixes: readonly string[], after: string) {
+  const names: string[] = [];
+  let scanned = 0;
+  for (const prefix of prefixes) {
+    if (compareNames(prefix, after) < 0 && !after.startsWith(prefix)) continue;
+    let last = after.startsWith(prefix) && after !== '' ? after : null;
+    do {
+      await turns.next();
+      const page = service.list(last, DASHBOARD_PAGE + 1, prefix, true);
+      if (page.type === 'unavailable') return page;
+      names.push(
+        ...page.records.filter((name) => !isShadowName(name) && anyPolicyOf(service, name) !== null),
+      );
+      scanned += page.records.length;
+      if (names.length > DASHBOARD_PAGE || scanned >= COUNTERS_PER_LIST)
+        return { names, next: page.records.at(-1) ?? null };
+      last = page.next;
+    } while (last !== null);
+  }
+  return { names, next: null };
+}
+
+/** Null if the counter is only a record that waits to be purged. */
+async function rowOf(app: App, name: string, rejection: Rejection | null): Promise<Customer | null> {
+  const copy = await readCopy(app, name);
+  if (copy.type !== 'copy') return null;
+  const customer = customerOf(app, name, copy, rejection);
+  if (customer.plan === null || !customer.isKnown) return null;
+  return { ...customer, periods: customer.periods.filter(({ open }) => open) };
+}
+
+function customerOf(app: App, name: string, copy: Copy, rejection: Rejection | null = null): Customer {
+  const details = detailsOf(app, name, copy);
+  const { exists, holds, plan, credits, periods } = details;
+  const isKnown =
+    exists || holds.count + periods.length > 0 || Boolean(plan?.assignment || credits || rejection);
+  return { ...details, isKnown, rejection, time: copy.own.time };
+}
+
+async function show(call: Call): Promise<HttpResponse> {
+  const { app, client, name } = call;
+  const policy = anyPolicyOf(app.service, name);
+  const path = `/dashboard/rejections/${encodeURIComponent(name)}`;
+  const found = policy && (await inCluster(call, path, rejectionOf(call)));
+  const copy = await readCopy(app, name);
+  if (copy.type !== 'copy') return { ...failureResponse(app.service.self, copy), form: 'json' };
+  return onlyJson({
+    customer: customerOf(app, name, copy, found?.latest.get(name)),
+    plans: [...(policy?.plans.keys() ?? [])],
+    mayAssign: client.may('assign', name),
+    silentNodes: found?.silentNodes ?? 0,
+  } satisfies CustomerReport);
+}
+
+function requirePolicy({ app, name }: Call, isEnforced: boolean): DefinedPolicy {
+  const policy = anyPolicyOf(app.service, name);
+  if (policy !== null && !(isEnforced && policy.mode === 'shadow')) return policy;
+  throw new HttpProblem('no-policy', `no policy on this node limits ${quote(name)}`);
+}
+
+async function preview(call: Call): Promise<HttpResponse> {
+  const { app, name } = call;
+  const copy = await readCopy(app, name);
+  if (copy.type !== 'copy') return { ...failureResponse(app.service.self, copy), form: 'json' };
+  const own = { ...copy.own, state: stateAfter(call, copy.own) };
+  const changed = { ...copy, own, charged: copy.charged === copy.own ? own : copy.charged };
+  return onlyJson({
+    before: customerOf(app, name, copy),
+    after: customerOf(app, name, changed),
+  } satisfies Preview);
+}
+
+/** Applies the change to this node's copy of the counter, with the code that would commit it. */
+function stateAfter(call: Call, { state, time }: Read): CounterState {
+  const { app, args, name: counter } = call;
+  const { service } = app;
+  const [patch, amount] = [args.get(PATCH), args.get(CREDITS)];
+  const policy = requirePolicy(call, patch === null);
+  if (amount !== null) {
+    const grant = { tag: 0, expires: NO_EXPIRY, left: bodyInteger(amount, 'credits') };
+    if (grant.left < 1n) throw invalid('the amount must be at least 1');
+    return { ...state, credits: granted(state.credits, grant, time) ?? state.credits ?? [] };
+  }
+  if (patch === null && !args.has(RESET)) throw invalid('one of patch, credits and reset is required');
+  const requested = patch === null ? SET_TO_ZERO : parsePatch(policy, patch);
+  const write = governed({ type: 'operations', counter, operations: [requested] }, service);
+  const planned = (write?.type === 'operations' ? write.operations[0] : requested) as Operation;
+  const operation = resolvedFor(state, planned, time, service.clusterVersion);
+  const { verdict } = operation as WithVerdict;
+  if (verdict?.type === 'invalid') throw invalid(verdict.reason);
+  if (verdict !== undefined && verdict.type !== 'changed')
+    throw invalid("this needs a plan that is in this node's policy file, and cluster version 1.2");
+  const { value } = applyOperation(valueIn(state), operation, time, service.clusterVersion);
+  return { ...state, ...value, assignment: verdict?.assignment ?? state.assignment };
+}
+
+function parsePatch(policy: DefinedPolicy, text: string) {
+  try {
+    return patching(policy, parseObject('patch', text, writeFormat('{"plan": "pro"}')));
+  } catch (error) {
+    throw error instanceof InvalidBounds ? invalid(error.message) : error;
+  }
+}

@@ -1,0 +1,68 @@
+/**
+ * Each customer's latest rejection on this node, which tells support why calls fail although something is left. It is kept only in
+ * memory, because a rejection must cost no flush.
+ */
+import type { Decided } from '../api/execute.ts';
+import { exceededBy } from '../api/quotas.ts';
+import type { Plan } from '../counter/limits/policy.ts';
+import { isRejectedByPlan } from '../counter/result.ts';
+import { REMEMBERED_REJECTIONS } from '../limits.ts';
+
+export interface RememberedRejection {
+  /** A Unix time in milliseconds. */
+  readonly time: number;
+  /** Null for the commit or the growth of a hold, whose reply has neither the part that didn't fit nor the plan. */
+  readonly amount: bigint | null;
+  readonly plan: Plan | null;
+  /** The limits that had no room, like `month`, `1m`, `rate` or `total`. */
+  readonly limits: readonly string[];
+}
+
+/** Two generations approximate an LRU cache. */
+class Generations {
+  newer = new Map<string, RememberedRejection>();
+  older = new Map<string, RememberedRejection>();
+
+  set(name: string, rejection: RememberedRejection): void {
+    this.older.delete(name);
+    if (this.newer.set(name, rejection).size === REMEMBERED_REJECTIONS)
+      [this.newer, this.older] = [new Map(), this.newer];
+  }
+
+  delete(name: string): void {
+    if (!this.newer.delete(name)) this.older.delete(name);
+  }
+}
+
+export class Rejections {
+  readonly #customers = new Generations();
+  /** Anyone can make up names without a plan, which must not displace those of customers. */
+  readonly #others = new Generations();
+
+  /** Ignores all but the first reply that rejects an amount under a policy, or a change of a hold. */
+  record(name: string, { result, resolved, time }: Decided): void {
+    if (!isRejectedByPlan(result) || (resolved === undefined && result.hold === undefined)) return;
+    if (resolved !== undefined && resolved.amount <= 0n) return;
+    const limits =
+      resolved !== undefined && result.type === 'out of bounds'
+        ? exceededBy(resolved, result.value, time)
+        : [];
+    const [table, other] = resolved?.plan.name
+      ? [this.#customers, this.#others]
+      : [this.#others, this.#customers];
+    other.delete(name);
+    table.set(name, { time, amount: resolved?.amount ?? null, plan: resolved?.plan ?? null, limits });
+  }
+
+  get(name: string): RememberedRejection | undefined {
+    return this.#maps.find((map) => map.has(name))?.get(name);
+  }
+
+  *[Symbol.iterator](): Generator<[name: string, RememberedRejection]> {
+    for (const map of this.#maps) yield* map;
+  }
+
+  get #maps() {
+    return [this.#customers.newer, this.#customers.older, this.#others.newer, this.#others.older];
+  }
+}
