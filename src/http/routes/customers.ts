@@ -110,12 +110,12 @@ function rejectionJson({ service }: App, name: string, { time, amount, plan, lim
   };
 }
 
-export type Rejection = ReturnType<typeof rejectionJson>;
+export type LatestRejection = ReturnType<typeof rejectionJson>;
 
 export interface Customer extends Details {
   /** False if the cluster has nothing under this name, which may be mistyped. */
   readonly isKnown: boolean;
-  readonly rejection: Rejection | null;
+  readonly rejection: LatestRejection | null;
   /** When the details were read, as a Unix time in milliseconds. A browser's clock may be wrong. */
   readonly time: number;
 }
@@ -144,13 +144,13 @@ export interface SearchResults {
 /** The response of `GET /dashboard/customers/NAME/preview`. */
 export type Preview = Readonly<Record<'before' | 'after', Customer>>;
 
-function rejectionOf({ app, name }: Call): Rejection[] {
+function rejectionOf({ app, name }: Call): LatestRejection[] {
   const found = app.metrics.rejections.get(name);
   return found === undefined ? [] : [rejectionJson(app, name, found)];
 }
 
 /** Enough for the page even after it is merged with those of other nodes: the first ones by name, and the latest ones. */
-function rejectionsFor({ app, args }: Call, prefixes: readonly string[]): Rejection[] {
+function rejectionsFor({ app, args }: Call, prefixes: readonly string[]): LatestRejection[] {
   const [isSearch, after] = [Boolean(args.get(SEARCH)), args.get(AFTER) ?? ''];
   const hasPrefix = prefixTest(prefixes);
   const matching = [...app.metrics.rejections].filter(
@@ -186,8 +186,8 @@ function least<T>(items: readonly T[], count: number, compare: (a: T, b: T) => n
 }
 
 /** The latest rejection of each name on this node and its peers. A node of version 1.1 has none. */
-async function inCluster(call: Call, path: string, own: readonly Rejection[]) {
-  const peers: ({ readonly rejections: readonly Rejection[] } | null)[] = Object.values(
+async function inCluster(call: Call, path: string, own: readonly LatestRejection[]) {
+  const peers: ({ readonly rejections: readonly LatestRejection[] } | null)[] = Object.values(
     await queryPeers(call, path),
   );
   const all = [...own, ...peers.flatMap((peer) => peer?.rejections ?? [])].sort((a, b) => a.time - b.time);
@@ -262,7 +262,7 @@ async function storedNames({ service }: App, turns: RoundRobin, prefixes: readon
 }
 
 /** Null if the counter is only a record that waits to be purged. */
-async function rowOf(app: App, name: string, rejection: Rejection | null): Promise<Customer | null> {
+async function rowOf(app: App, name: string, rejection: LatestRejection | null): Promise<Customer | null> {
   const copy = await readCopy(app, name);
   if (copy.type !== 'copy') return null;
   const customer = customerOf(app, name, copy, rejection);
@@ -270,7 +270,7 @@ async function rowOf(app: App, name: string, rejection: Rejection | null): Promi
   return { ...customer, periods: customer.periods.filter(({ open }) => open) };
 }
 
-function customerOf(app: App, name: string, copy: Copy, rejection: Rejection | null = null): Customer {
+function customerOf(app: App, name: string, copy: Copy, rejection: LatestRejection | null = null): Customer {
   const details = detailsOf(app, name, copy);
   const { exists, holds, plan, credits, periods } = details;
   const isKnown =

@@ -17,7 +17,7 @@ import { planDocs } from '../openapi/plans.ts';
 import { type Arguments, flag, type Parameter, pageLimit } from '../query.ts';
 import { defaultTo, type HttpResponse, jsonResponse } from '../response.ts';
 import { type Call, perApp, type Route } from '../route.ts';
-import { type Customer, customerOf } from './plans.ts';
+import { type PlanEntry, planEntryOf } from './plans.ts';
 import { RoundRobin } from './round-robin.ts';
 import { availableOf, stockOf, unavailableResponse } from './values.ts';
 
@@ -165,7 +165,7 @@ async function listPlans(
   turns: RoundRobin,
   request: ListRequest,
 ): Promise<HttpResponse> {
-  const counters: Customer[] = [];
+  const counters: PlanEntry[] = [];
   let [read, next]: [number, string | null] = [0, null];
   for await (const page of pagesOf(service, turns, request)) {
     if (page.type === 'unavailable') return unavailableResponse(page, {});
@@ -173,7 +173,7 @@ async function listPlans(
     const existing = new Set(values.map(([name]) => name));
     for (const name of records)
       if (existing.has(name) || assignments?.has(name))
-        counters.push(customerOf(service, name, assignments?.get(name) ?? NO_ASSIGNMENT));
+        counters.push(planEntryOf(service, name, assignments?.get(name) ?? NO_ASSIGNMENT));
     [read, next] = [read + records.length, page.next];
     if (read >= COUNTERS_PER_LIST) break;
   }

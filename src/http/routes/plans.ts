@@ -81,7 +81,7 @@ export function planJson(name: string, policy: Policy, assignment: Assignment, n
 }
 
 /** An item of `GET /plans`. It doesn't resolve the bounds, which would flush the cache of plans. */
-export function customerOf({ policies, now }: NodeService, name: string, assignment: Assignment) {
+export function planEntryOf({ policies, now }: NodeService, name: string, assignment: Assignment) {
   const policy = policies?.match(name) ?? policies?.matchShadow(name);
   return {
     name,
@@ -93,7 +93,7 @@ export function customerOf({ policies, now }: NodeService, name: string, assignm
   };
 }
 
-export type Customer = ReturnType<typeof customerOf>;
+export type PlanEntry = ReturnType<typeof planEntryOf>;
 
 function noPolicy(name: string): HttpResponse {
   return problem('no-policy', `no policy on this node matches ${quote(name)}; nothing was changed`);
