@@ -1,18 +1,18 @@
 /** `quorate plan ls`, and the listing that it shares with `quorate policies check --node`. */
-import type { Customer } from '../http/routes/plans.ts';
+import type { PlanEntry } from '../http/routes/plans.ts';
 import { Failover } from './failover.ts';
 import { requestOk } from './request.ts';
 import type { Targets } from './targets.ts';
 
 /** The counters under `prefix` that exist or have an assignment. It ends only at a page that says it is the last. */
-export async function* customersOf(nodes: Targets, prefix: string): AsyncGenerator<Customer> {
+export async function* customersOf(nodes: Targets, prefix: string): AsyncGenerator<PlanEntry> {
   const failover = new Failover(nodes);
   for (let after: string | null = ''; after !== null; ) {
     const path = `/plans?${new URLSearchParams({ prefix, after })}`;
     const { body } = await failover.run((node, signal) =>
       requestOk(node, path, { accept: 'application/json', signal }),
     );
-    const page: { counters: Customer[]; next: string | null } = JSON.parse(body);
+    const page: { counters: PlanEntry[]; next: string | null } = JSON.parse(body);
     yield* page.counters;
     after = page.next;
   }
