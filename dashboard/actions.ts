@@ -132,6 +132,23 @@ function fixedEnd(customer: Customer, policy: string): string | null {
   return others(stored) === others(then) ? null : until;
 }
 
+const dayOf = (time: number) => new Date(time).toISOString().slice(0, 'YYYY-MM-DD'.length);
+
+/** By default, a raise neither ends within a long period, which would block the customer again, nor reaches into the next one. */
+function usualEnd({ periods, time }: Customer, policy: string): number {
+  const period = periods.findLast(
+    ({ open, unit }) => open && unit === policy && /^(week|month|year)$/.test(unit),
+  );
+  return period === undefined ? Date.parse(dayOf(time)) + 8 * DAY_MS : Date.parse(period.end);
+}
+
+/** Null if the date is missing or has passed. */
+function endOf(date: string, customer: Customer, policy: string): string | null {
+  const usual = usualEnd(customer, policy);
+  const end = date === dayOf(usual - 1) ? usual : Date.parse(date) + DAY_MS;
+  return end > customer.time ? new Date(end).toISOString() : null;
+}
+
 const raiseLimit: Action = {
   label: 'Raise a limit',
   done: 'The limit was raised.',
@@ -148,12 +165,11 @@ const raiseLimit: Action = {
     );
     const policy = `${form.get('limit') ?? likely}`;
     const end = fixedEnd(customer, policy);
-    const day = (time: number) => new Date(time).toISOString().slice(0, 10);
     const date = {
       type: 'date',
       name: 'through',
-      value: day(customer.time + 7 * DAY_MS),
-      min: day(customer.time),
+      value: dayOf(usualEnd(customer, policy) - 1),
+      min: dayOf(customer.time),
     };
     const per = policy === 'rate' ? `per ${boundsOf(customer).rate?.split('/')[1]}` : periodOf(policy);
     return [
@@ -173,8 +189,7 @@ const raiseLimit: Action = {
     const { rate = '', burst } = boundsOf(customer);
     const current = BigInt(sizeOf(policy, boundsOf(customer))?.split('/')[0] ?? 0);
     if (size === null || size <= current) return `Enter a whole number above ${digits(`${current}`)}.`;
-    const end = new Date(Date.parse(`${form.get('through')}`) + DAY_MS);
-    const until = fixedEnd(customer, policy) ?? (end.getTime() > customer.time ? end.toISOString() : null);
+    const until = fixedEnd(customer, policy) ?? endOf(`${form.get('through')}`, customer, policy);
     if (until === null) return 'Choose today or a later date.';
     if (policy === 'total') return patch({ max: `${size}`, until });
     if (policy === 'rate') {

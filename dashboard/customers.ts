@@ -68,7 +68,7 @@ export class CustomerList {
         { role: 'search', onsubmit: (event: SubmitEvent) => this.#submit(event) },
         h('input', {
           type: 'search',
-          placeholder: 'Search by name, with or without its prefix',
+          placeholder: 'Search by name…',
           'aria-label': 'Search customers',
           autocomplete: 'off',
           autocapitalize: 'off',

@@ -49,9 +49,9 @@ function redraw(): void {
     view === null || findings === null
       ? lost(view, updatedAt, `${failure}`, errorStatus)
       : health(view, findings);
-  // Elsewhere, a warning gets only one line, so that a customer's verdict stays on the first screen.
-  render(byId('health'), shown === 'cluster' || severity === 'critical' ? banner : warning(findings?.[0]));
-  render(byId('views'), viewLinks());
+  // Elsewhere, a warning gets only a badge, so that a customer's verdict stays on the first screen, and nothing moves.
+  render(byId('health'), shown === 'cluster' || severity === 'critical' ? banner : null);
+  render(byId('views'), viewLinks(findings?.[0]));
   document.documentElement.setAttribute('data-severity', severity);
   document.title = severity === 'healthy' ? 'Quorate' : `${SEVERITIES[severity]} · Quorate`;
   document.body.classList.toggle('lost', failure !== null);
@@ -67,16 +67,18 @@ function redraw(): void {
   render(byId('membership'), membership(view));
 }
 
-function warning(finding: Finding | undefined): Child {
-  if (finding?.severity !== 'warning') return null;
-  return h('p', { class: 'bad' }, h('a', { href: '#/cluster' }, `Cluster warning: ${finding.headline}`));
-}
-
-function viewLinks(): Child {
+function viewLinks(finding: Finding | undefined): Child {
+  const hasWarning = finding?.severity === 'warning' && shown !== 'cluster';
+  const warning = hasWarning ? h('span', { class: 'badge bad', title: finding.headline }, 'Warning') : null;
   const current =
     shown ?? (counterPage?.isCustomer ? 'customers' : counterPage?.isCustomer === false ? 'cluster' : null);
   return Object.entries(VIEWS).map(([name, label]) =>
-    h('a', { class: 'view', href: `#/${name}`, 'aria-current': name === current ? 'page' : null }, label),
+    h(
+      'a',
+      { class: 'view', href: `#/${name}`, 'aria-current': name === current ? 'page' : null },
+      label,
+      name === 'cluster' ? warning : null,
+    ),
   );
 }
 

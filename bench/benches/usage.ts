@@ -7,7 +7,7 @@ import { forEach, LIMIT, sendBatch, withPolicies } from '../load/requests.ts';
 import type { Report } from '../report/report.ts';
 import { type Bench, type Settings, withQuorate } from './bench.ts';
 
-const [COUNTERS, BATCH] = [100, 100];
+const [COUNTERS, BATCH, SEARCHES] = [100, 100, 60];
 
 /** Returns the seconds that it took. Throws unless the response has at least `lines` lines. */
 async function download(url: string, lines: number): Promise<number> {
@@ -20,9 +20,28 @@ async function download(url: string, lines: number): Promise<number> {
   return (performance.now() - start) / 1_000;
 }
 
+/** The milliseconds that the slowest took, of searches for whole names, for their first characters, for nothing, and of the list. */
+async function slowestSearch(running: RunningQuorate, customers: KeySpace, count: number): Promise<number> {
+  let slowest = 0;
+  for (let at = 0; at < SEARCHES; at += 1) {
+    const name = customers.name(Math.floor((count * at) / SEARCHES));
+    const text = name.slice(customers.prefix.length);
+    const query = [`search=${text}`, `search=${text.slice(0, 2)}`, 'search=none', `after=${name}`, ''][
+      at % 5
+    ];
+    const start = performance.now();
+    const { status, body } = await running.node(at).request('GET', `/dashboard/customers?${query}`);
+    slowest = Math.max(slowest, performance.now() - start);
+    if (status !== 200 || body.includes('"name"') === (query === 'search=none'))
+      throw new Error(`${query}: got ${status}: ${body}`);
+  }
+  return slowest;
+}
+
 export const usage: Bench = {
   name: 'usage',
-  description: "a usage report vs. an export, and its effect on other clients' latency",
+  description:
+    "a usage report vs. an export, its effect on other clients' latency, and the dashboard's search",
   seconds: 15,
   duration: ({ seconds, burnIn, limit }) => 10 + burnIn + seconds + limit / 12_000,
   run(settings, report) {
@@ -41,6 +60,11 @@ async function measure(running: RunningQuorate, customers: KeySpace, settings: S
     const names = Array.from({ length: BATCH }, (_, index) => customers.name(at * BATCH + index));
     return succeed(sendBatch(client, names));
   });
+  report.atMost(
+    300,
+    'slowest search of the dashboard, in ms',
+    await slowestSearch(running, customers, limit),
+  );
   const keys = new KeySpace(COUNTERS);
   const load = await KeySpaceLoad.open({ keys, seed }, async (index) => {
     const client = running.http(running.node(index));

@@ -16,6 +16,7 @@ import { Site } from '../harness/site.ts';
 import { launchBrowser, PHONE } from './browser.ts';
 import { checkFiveNodes } from './five-nodes.ts';
 import { Load } from './load.ts';
+import { takeScreenshots } from './screenshots.ts';
 import { checkTokens } from './tokens.ts';
 
 /** The page must show a failed node or link within this time. */
@@ -43,6 +44,7 @@ await new Command('dashboard')
     const site = await Site.create(tarball, 3, { isTraced: false });
     const browser = await launchBrowser();
     try {
+      if (options.screenshots !== undefined) await takeScreenshots(browser, options.screenshots);
       await checkTokens(browser, directory, TIMEOUT_MS);
       await checkFiveNodes(browser, TIMEOUT_MS);
       await site.open();
@@ -59,11 +61,7 @@ await new Command('dashboard')
 /** Saves a screenshot of the whole page, if `--states` asks for it. */
 type Capture = (state: string) => Promise<unknown>;
 
-async function checkDashboard(
-  site: Site,
-  browser: Browser,
-  { seconds, screenshots, states }: Options,
-): Promise<void> {
+async function checkDashboard(site: Site, browser: Browser, { seconds, states }: Options): Promise<void> {
   const pageErrors: string[] = [];
   const page = await browser.newPage({ viewport: WIDE });
   page.setDefaultTimeout(TIMEOUT_MS);
@@ -83,10 +81,6 @@ async function checkDashboard(
   await checkActivity(page);
   // The history has no p99, so it appears with the first figures that the page measures itself.
   await page.getByText(/^p99 \d/).waitFor();
-  for (const colorScheme of screenshots === undefined ? [] : (['dark', 'light'] as const)) {
-    await page.emulateMedia({ colorScheme });
-    await page.screenshot({ path: join(screenshots ?? '', `dashboard-${colorScheme}.png`) });
-  }
   await capture('healthy');
   await checkCounterPage(page, url, capture);
   await checkPhone(page, url, capture);

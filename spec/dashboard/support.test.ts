@@ -152,7 +152,7 @@ check('with a node dead, the keyboard alone finds, blocks, unblocks and resets a
       await page.keyboard.press('Tab');
     await page.keyboard.press('Enter');
   };
-  await page.getByRole('link', { name: 'Cluster warning: Node 3 is unreachable' }).waitFor();
+  await page.getByTitle('Node 3 is unreachable').waitFor();
   await page.keyboard.type('Initech');
   await page.keyboard.press('Enter');
   await page.getByText('1 node could not be asked.').waitFor();

@@ -14,15 +14,21 @@ import {
   factsOf,
   LIMIT_HEADINGS,
   type LimitUsage,
+  type PastRejection,
   PERIOD_HEADINGS,
   pastPeriodRows,
   periodRows,
   UNKNOWN_PLAN,
   verdictOf,
 } from '../../dashboard/plan.ts';
+import type { CustomerReport } from '../http/routes/customers.ts';
 import { PHASE_MEMBERS, SCHEDULE_MEMBERS } from '../policy/parsed-assignment.ts';
 import { HINTS, type Print, type RequestOptions, type WriteOptions, withClient } from './counters.ts';
 import { table } from './output.ts';
+import { requestOk } from './request.ts';
+import type { Targets } from './targets.ts';
+
+const REJECTION_TIMEOUT_MS = 2_000;
 
 interface SetOptions extends WriteOptions, Omit<Assignment, 'then'> {
   readonly then?: string;
@@ -71,15 +77,17 @@ export function clear(name: string, options: WriteOptions & Pick<Assignment, 're
 /** Answers "why was this customer blocked?" */
 export function show(name: string, options: RequestOptions): Promise<void> {
   return withClient(options, async (quorate, print) => {
-    const [plan, usage] = await Promise.all([
+    const [plan, usage, rejection] = await Promise.all([
       quorate.getPlan(name).catch(keepUnknownPlan),
       quorate.usage(name),
+      latestRejection(name, options.node),
     ]);
     if (plan instanceof QuorateError) return showUnknownPlan(plan, usage, print);
     const { periods } = usage;
     const quota = plan.plan === null ? null : await quorate.quota(name);
     const limits = quota === null ? [] : [...limitsOf(plan, quota), ...unlimitedOf(plan, periods)];
-    const { cause, text } = verdictOf(plan, limits, periods);
+    const { text } = verdictOf(plan, limits, periods, Date.now(), rejection);
+    const exhausted = verdictOf(plan, limits, periods).cause !== null;
     const rows = limits.map(({ policy, used, held, max, remaining, resetsInMs }) => [
       policy,
       ...[used, held, max, remaining].map((amount) => digits(`${amount}`)),
@@ -92,12 +100,27 @@ export function show(name: string, options: RequestOptions): Promise<void> {
     ];
     print(withTables(text, tables), {
       ...plan,
-      exhausted: cause !== null,
+      exhausted,
       explanation: text,
       limits,
       periods,
     });
   });
+}
+
+/** Null if there is none, or no node tells in time. Those of version 1.1 can't. */
+async function latestRejection(name: string, nodes: Targets): Promise<PastRejection | null> {
+  const done = new AbortController();
+  const signal = AbortSignal.any([done.signal, AbortSignal.timeout(REJECTION_TIMEOUT_MS)]);
+  const path = `/dashboard/customers/${encodeURIComponent(name)}`;
+  try {
+    const { body } = await Promise.any(nodes.map((node) => requestOk(node, path, { signal })));
+    return (JSON.parse(body) as CustomerReport).customer.rejection;
+  } catch {
+    return null;
+  } finally {
+    done.abort();
+  }
 }
 
 function keepUnknownPlan(error: unknown): QuorateError {
