@@ -1,16 +1,20 @@
 /** Runs the programs in examples/ with the commands in their README, against three nodes behind proxies that fail every write. */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
-import { cp } from 'node:fs/promises';
+import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { cp, rm } from 'node:fs/promises';
 import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { join } from 'node:path';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
+import { setDefaultCACertificates } from 'node:tls';
 import test, { type ExecutionContext } from 'ava';
-import { freePorts, type NodeProcess, ProcessCluster } from './cluster/processes.ts';
-import { sessionOf } from './markdown.ts';
+import { parse } from 'yaml';
+import { quorate } from './cli/quorate.ts';
+import { eventually, freePorts, type NodeProcess, ProcessCluster } from './cluster/processes.ts';
+import { blocksOf, sessionOf } from './markdown.ts';
 import { temporaryDirectory } from './store/temporary.ts';
 
 const root = join(import.meta.dirname, '..');
@@ -22,11 +26,24 @@ const needs = (tool: string, ...args: string[]) =>
 const pythonTest = needs('python3', '--version');
 const goTest = needs('go', 'version');
 const curlTest = needs('curl', '--version');
+/** Debian's packages are not visible to another Python that comes first in PATH. */
+const fastApiPython = ['python3', '/usr/bin/python3'].find(
+  (python) => spawnSync(python, ['-c', 'import fastapi, uvicorn']).status === 0,
+);
+const fastApiTest = fastApiPython === undefined ? test.serial.skip : curlTest;
 
 const [closedPort] = await freePorts(1);
 const DEAD_NODE = `http://127.0.0.1:${closedPort}`;
-const cluster = await ProcessCluster.start(3, ['--policies', join(root, 'examples/policies.yaml')]);
-test.after.always(() => cluster.dispose());
+/** One cluster serves all examples, so it gets the policies of both files. */
+const policies = join(mkdtempSync(join(tmpdir(), 'quorate-spec-')), 'policies.json');
+const policiesIn = (file: string) => parse(readFileSync(join(root, 'examples', file), 'utf8')).policies;
+writeFileSync(
+  policies,
+  JSON.stringify({ policies: { ...policiesIn('policies.yaml'), ...policiesIn('ai/policies.yaml') } }),
+);
+const cluster = await ProcessCluster.start(3, ['--policies', policies]);
+const NODES = cluster.nodes.map(({ url }) => url).join();
+test.after.always(() => cluster.dispose().then(() => rm(dirname(policies), { recursive: true })));
 
 /** What happens to the first attempts of each write. The node applies the first two. */
 const FAULTS = ['lost response', 520, 503] as const;
@@ -200,4 +217,151 @@ curlTest('the Express app charges each request once, and reports the quota (need
   t.like(await (await get('/quota', 'key-1')).json(), { value: '2', remaining: '0' });
   t.is((await get('/hello', 'wrong')).status, 401);
   assertFailedOver(t, attempts);
+});
+
+pythonTest("the Python client's introduction counts each write once (needs python3)", async (t) => {
+  const { nodes, attempts } = await faultyNodes(t);
+  const [program] = blocksOf(section('The Python client'), 'python');
+  const result = await shell(t, 'cd examples/python; python3 -', nodes, program);
+  t.deepEqual(result, { output: `${25_000_000 + 5_000 - 1 - 1_200}\n`, code: 0 });
+  assertFailedOver(t, attempts);
+});
+
+pythonTest('the Python client verifies certificates, and sends its token (needs python3)', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const [ca, tokens, file] = [
+    join(directory, 'ca.pem'),
+    join(directory, 'tokens'),
+    join(directory, '127.0.0.1'),
+  ];
+  await quorate('certs', '--dir', directory, '127.0.0.1');
+  const token = (await quorate('tokens', 'add', 'app', '--admin', '--file', tokens)).output.trim();
+  setDefaultCACertificates([readFileSync(ca, 'utf8')]);
+  const tls = ['--tls-cert', `${file}.pem`, '--tls-key', `${file}-key.pem`, '--tls-ca', ca];
+  const secured = await (await ProcessCluster.spawn(1, [...tls, '--tokens', tokens])).configure(token);
+  t.teardown(() => secured.dispose());
+  const add = async (variables: string) => {
+    const program = `import quorate
+client = quorate.Quorate(timeout=0, attempt_timeout=60)
+client.value("a")
+client.enforce("a", 7, fail_open=False, limit="7/1d")
+print(client.value("a"))`;
+    return (await shell(t, `cd examples/python; ${variables} python3 -`, `${secured.nodes[0]?.url}`, program))
+      .output;
+  };
+  t.regex(await add(`QUORATE_TOKEN=${token}`), /Outage: .*CERTIFICATE_VERIFY_FAILED/);
+  t.regex(await add(`QUORATE_TLS_CA=${ca}`), /Rejected: token-needed/);
+  t.is(await add(`QUORATE_TLS_CA=${ca} QUORATE_TOKEN=${token}`), '7\n');
+});
+
+/** Starts the FastAPI app. `call` sends a GET, or a POST if it has a body, as the customer Globex. */
+async function startApi(t: ExecutionContext, nodes: string, timeout = 60) {
+  const [port] = await freePorts(1);
+  const host = `127.0.0.1:${port}`;
+  const args = ['-B', '-m', 'uvicorn', '--app-dir', 'examples/python', 'api:app', '--port', `${port}`];
+  const app = spawn(`${fastApiPython}`, [...args, '--log-level', 'warning'], {
+    cwd: root,
+    env: {
+      PATH: process.env.PATH,
+      QUORATE_NODES: nodes,
+      QUORATE_TIMEOUT: `${timeout}`,
+      WEBHOOK_SECRET: 'secret',
+    },
+    stdio: ['ignore', 'ignore', 'pipe'],
+  });
+  const log = text(app.stderr);
+  t.teardown(async () => {
+    app.kill();
+    t.log(await log);
+  });
+  const call = (path: string, body?: object, secret = 'secret') =>
+    fetch(`http://${host}${path}`, {
+      headers: { 'X-API-Key': 'key-2', 'X-Webhook-Secret': secret, 'Content-Type': 'application/json' },
+      ...(body && { method: 'POST', body: JSON.stringify(body) }),
+    });
+  await eventually('the app listens', () => call('/').catch(() => null));
+  return { host, call };
+}
+
+fastApiTest('the FastAPI app counts each payment and each request once (needs FastAPI)', async (t) => {
+  const { nodes, attempts } = await faultyNodes(t);
+  const { host } = await startApi(t, nodes);
+  await checkSession(t, section('A FastAPI app').replaceAll('127.0.0.1:8000', host));
+  assertFailedOver(t, attempts);
+});
+
+fastApiTest('without a cluster, the FastAPI app fails open only for search (needs FastAPI)', async (t) => {
+  const { call } = await startApi(t, DEAD_NODE, 0);
+  const payment = { id: 'pi_2', org: 'globex', cents: 1 };
+  t.like(await call('/search'), { status: 200 });
+  t.like(await call('/complete', { text: 'a' }), { status: 503 });
+  t.like(await call('/stream', { text: 'a' }), { status: 503 });
+  t.like(await call('/webhooks/payment', payment), { status: 503 });
+  t.like(await call('/webhooks/payment', payment, 'wrong'), { status: 401 });
+});
+
+/** Freezes the node that the Python client tries first, and waits until the others serve writes. */
+async function freezeFirstNode(t: ExecutionContext) {
+  const [frozen, ...others] = cluster.nodes;
+  frozen?.signal('SIGSTOP');
+  t.teardown(() => frozen?.signal('SIGCONT'));
+  for (const node of others)
+    await eventually(`node ${node.id} serves writes`, async () =>
+      (await node.request('POST', '/counter/probe?min=0', '1')).status === 200 ? true : null,
+    );
+}
+
+fastApiTest(
+  'with a frozen node, the FastAPI app charges exactly what was used (needs FastAPI)',
+  async (t) => {
+    await freezeFirstNode(t);
+    const { call } = await startApi(t, NODES);
+    const post = async (hook: string, event: object) =>
+      t.like(await call(`/webhooks/${hook}`, { org: 'globex', ...event }), { status: 200 });
+    const settledValue = () =>
+      eventually('no hold is live', async () => {
+        const response = await fetch(`${cluster.nodes[1]?.url}/counter/org:globex/quota`, {
+          headers: { Accept: 'application/json' },
+        });
+        const { value, held } = (await response.json()) as Record<string, string>;
+        return held === '0' ? Number(value) : null;
+      });
+
+    await post('payment', { id: 'pi_3', cents: 2 });
+    await post('payment', { id: 'pi_4', cents: 500, refunded: true });
+    await post('payment', { id: 'pi_4', cents: 500 });
+    const searches = await Promise.all(Array.from({ length: 30 }, () => call('/search')));
+    t.deepEqual(searches.map(({ status }) => status).sort(), [
+      ...Array(20).fill(200),
+      ...Array(10).fill(429),
+    ]);
+    for (const { status, headers } of [...searches, await call('/stream', { text: 'a' })]) {
+      t.regex(
+        `${headers.get('RateLimit')} ${headers.get('RateLimit-Policy')}`,
+        /^"month";r=\d+.* "month";q=/,
+      );
+      t.is(headers.get('X-Should-Retry'), status === 429 ? 'false' : null);
+    }
+
+    await post('subscription', { plan: 'team', changed_at_ms: 2 });
+    await post('subscription', { plan: 'prepaid', changed_at_ms: 1 });
+    t.is(await (await call('/stream', { text: 'a b c' })).text(), 'a b c ');
+    t.is(await settledValue(), 20_000 + 150);
+
+    // This stream would take over an hour.
+    const abandoned = await call('/stream', { text: 'a '.repeat(100_000), max_tokens: 100_000 });
+    t.true(abandoned.headers.has('RateLimit'));
+    const reader = abandoned.body?.getReader();
+    await reader?.read();
+    await reader?.cancel();
+    const tokens = ((await settledValue()) - 20_150) / 50;
+    t.true(tokens >= 1 && tokens < 100_000, `${tokens} tokens`);
+  },
+);
+
+pythonTest('with a frozen node, the Python client passes its own tests (needs python3)', async (t) => {
+  await freezeFirstNode(t);
+  const command = `PYTHONPATH=examples/python python3 -B '${join(root, 'spec/example_client.py')}'`;
+  const { output, code } = await shell(t, command, NODES);
+  t.is(code, 0, output);
 });

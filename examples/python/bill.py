@@ -88,7 +88,7 @@ def final_usage(rows):
     for row in rows:
         start, end = timestamp(row["start"]), timestamp(row["end"])
         # Under version 1.1 or without a policy, setting a counter splits its period into several rows.
-        usage[row["name"], row["plan"], start, end, row["unit"]].update({part: int(row[part]) for part in PARTS})
+        usage[row["name"], row["plan"], start, end, row["unit"]].update({part: row[part] for part in PARTS})
         if not row["final"]:
             unfinished.add(end)
     if not unfinished:

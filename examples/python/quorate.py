@@ -1,54 +1,183 @@
-"""A minimal Quorate client that retries safely across nodes. It needs only the standard library, so copy it."""
+"""A Quorate client that retries safely across nodes. It needs only Python 3.9 and its standard library, so copy it.
 
+Use `Quorate` in scripts, Django and Flask, and `AsyncQuorate` under asyncio. Amounts are ints of any size. Bounds are
+keywords such as max=300 or limit="100/60s", and a counter under a policy needs none. The dicts that methods return have
+the fields of the HTTP responses in docs/reference.md.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import atexit
 import http.client
 import json
+import logging
+import operator
 import os
 import random
+import re
+import ssl
+import threading
 import time
+import uuid
+from collections import deque
+from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import suppress
+from datetime import datetime
+from email.message import Message
+from typing import TYPE_CHECKING, Any, TypeVar
 from urllib.parse import quote, urlencode, urlsplit
 
+if TYPE_CHECKING:
+    from typing import Concatenate, ParamSpec
+
+    P = ParamSpec("P")
+T = TypeVar("T")
+Json = dict[str, Any]
+
 LOCAL_NODES = "http://127.0.0.1:7777,http://127.0.0.1:7778,http://127.0.0.1:7779"
-ATTEMPT_TIMEOUT = 2  # seconds
+CONCURRENCY = 64  # the threads of an AsyncQuorate, and the idle connections to each node
+IDLE_SECONDS = 30  # a node closes an idle connection after 65
+SETTLE_SECONDS = 3600  # how long a `Hold` keeps retrying its commit or void
+MAX_VOIDS = 1000  # with more holds than this, a void isn't retried in the background
+ACCEPT_JSON = {"Accept": "application/json"}
+
+log = logging.getLogger("quorate")
 
 
 class Rejected(Exception):
-    """A node returned a 4xx, such as 409 for an exceeded limit. Retrying the same request won't help."""
+    """The request got a 4xx, and `code` says why. Retrying it won't help."""
 
-    def __init__(self, status, code, detail, in_doubt):
-        super().__init__(f"{code}: {detail}")
-        self.status = status
-        self.code = code
+    def __init__(self, status: int, code: str | None, detail: str, in_doubt: bool, headers: dict[str, str]) -> None:
+        super().__init__(status, code, detail, in_doubt, headers)
+        self.status, self.code, self.detail = status, code, detail
         self.in_doubt = in_doubt  # An earlier attempt may still be on its way.
+        self.headers = headers  # RateLimit, Retry-After and the like, to pass on to your own caller.
+
+    def __str__(self) -> str:
+        return f"{self.code}: {self.detail}"
+
+
+class OverLimit(Rejected):
+    """The amount doesn't fit, or the customer is blocked or has no plan. Nothing was counted. Send a 429."""
 
 
 class Unknown(Exception):
-    """No node gave a definite response in time. A write may have been applied, so repeat it with the same key."""
+    """No node gave a definite response in time. A write may have been applied, so repeat it with the same key or ID."""
+
+    in_doubt = True  # False if none of this call's attempts can be applied.
+
+
+class Outage(Unknown):
+    """The outcome is unknown because the cluster is unreachable, is overloaded or has no majority."""
 
 
 class Quorate:
-    """Keeps one connection open, so use one instance per thread. `timeout` is in seconds, and includes retries."""
+    """Create one per process: it is safe to share between threads, and to create before a fork.
 
-    def __init__(self, nodes=None, token=None, timeout=30, attempt_timeout=ATTEMPT_TIMEOUT):
+    The defaults come from QUORATE_NODES, QUORATE_TOKEN and QUORATE_TLS_CA. Proxies in the environment are ignored.
+    A call moves to the next node after `attempt_timeout` seconds of silence, and stops retrying after `timeout`.
+    Every call can raise `Rejected` or `Unknown`.
+    """
+
+    def __init__(
+        self,
+        nodes: Sequence[str] | None = None,
+        token: str | None = None,
+        timeout: float = 30,
+        attempt_timeout: float = 2,
+        tls: ssl.SSLContext | None = None,
+    ) -> None:
         nodes = nodes or os.environ.get("QUORATE_NODES", LOCAL_NODES).split(",")
         token = token or os.environ.get("QUORATE_TOKEN")
-        self._connections = [_connection(node, attempt_timeout) for node in nodes]
-        self._headers = {"Authorization": f"Bearer {token}"} if token else {}
+        # Otherwise http.client would fail on every node, and quote the token in its error.
+        if token and not re.fullmatch("[!-~]+", token):
+            raise ValueError("the token must be the output of `quorate tokens add`, without whitespace")
+        self._nodes = [_Node(node, attempt_timeout, tls) for node in nodes]
+        self._current, self._is_down = 0, False
+        self._token = token
         self._timeout = timeout
+        self._patience = max(timeout, attempt_timeout)
 
-    def add(self, name, amount, key, **bounds):
-        """Adds to a counter once per key, and returns the new value. Bounds are like max=300 or limit="100/60s"."""
-        # Percent-encoding makes any key a valid header value.
-        headers = {"Idempotency-Key": quote(key, safe="")}
-        return self._request("POST", _path(name), bounds, amount, headers)
+    def enforce(self, /, name: str, cost: int = 1, *, fail_open: bool, **bounds: Any) -> dict[str, str]:
+        """Charges one request to a plan, and returns the RateLimit headers for its response. Raises `OverLimit`.
 
-    def value(self, name):
-        """Returns a counter's value (linearizable read)."""
-        return self._request("GET", _path(name, "consistent_value"))
-
-    def hold(self, name, hold_id, amount, ttl="60s", **bounds):
-        """Reserves an amount. A hold's ID makes all of its requests safe to retry, so they need no key."""
+        During an `Outage`, the request may or may not be counted, and `fail_open` admits it. Nothing else fails open:
+        not an invalid token, a name without a policy, or a backlog of calls to a healthy cluster.
+        """
+        # Unlike `add`, the endpoint for gateways also rejects in soft mode, and stores the request's ID only briefly.
+        check = {"Quorate-Limit": _query({**bounds, "cost": _digits(cost), "request": uuid.uuid4()})}
+        if self._token:
+            check["Quorate-Token"] = self._token
         try:
-            self._request("PUT", _path(name, "holds", hold_id), {"ttl": ttl, **bounds}, amount)
+            return self._request("POST", _path(name, root="gateway"), _verdict, None, "", {**ACCEPT_JSON, **check})
+        except Outage as error:
+            if not fail_open:
+                raise
+            log.warning("admitted a request without checking its plan: %s", error)
+            return {}
+
+    def add(self, /, name: str, amount: int, key: str, **bounds: Any) -> int:
+        """Adds to a counter once per key, and returns the new value. Raises `OverLimit` if the amount doesn't fit."""
+        return self._request("POST", _path(name), _value, bounds, _digits(amount), _key(key))
+
+    def value(self, name: str) -> int:
+        """Returns a counter's value. Like all reads here, it is linearizable."""
+        return self._request("GET", _path(name, "consistent_value"), _value)
+
+    def quota(self, /, name: str, **bounds: Any) -> Json:
+        """Returns `plan`, what is `remaining` including credits and overage, and the state of each of the `limits`."""
+        return self._json("GET", _path(name, "quota"), bounds)
+
+    def usage(self, name: str) -> list[Json]:
+        """Returns a row for each period and plan, with `start`, `end`, `included`, `credited`, `over` and `final`."""
+        return list(self._json("GET", _path(name, "usage"))["periods"])
+
+    def plan(self, name: str) -> Json:
+        """Returns the `plan` and the `bounds` in effect, and the stored `assignment`."""
+        return self._json("GET", _path(name, "plan"))
+
+    def set_plan(self, /, name: str, *, key: str | None = None, **fields: Any) -> Json:
+        """Merges fields such as plan="pro", limit="500/month" or until="period-end" into an assignment. None unsets.
+
+        From a webhook, pass the event's time as `revision`. An older event then gets `Rejected` with `plan-superseded`.
+        """
+        patch = json.dumps(fields, default=datetime.isoformat, allow_nan=False)
+        # The key keeps a late attempt from undoing a later change.
+        return self._json("PATCH", _path(name, "plan"), None, patch, _key(key or str(uuid.uuid4())))
+
+    def credits(self, name: str) -> Json:
+        """Returns the unexpired credits: all that are `left`, and `credits` by expiry."""
+        return self._json("GET", _path(name, "credits"))
+
+    def grant_credits(self, name: str, grant_id: str, amount: int, expires: datetime | str | None = None) -> Json:
+        """Grants credits once per ID, such as a payment's. `expires` is a time with a zone, or "period-end"."""
+        query = {"expires": expires.isoformat() if isinstance(expires, datetime) else expires}
+        try:
+            return self._json("PUT", _path(name, "credits", grant_id), query, _digits(amount))
+        except Rejected as error:
+            # Other rejections of a grant aren't stored, so a delayed attempt could still succeed.
+            if error.in_doubt and error.status == 409 and error.code != "grant-revoked":
+                raise Unknown(f"the credits may be granted, and a retry got {error}") from error
+            raise
+
+    def revoke_credits(self, name: str, grant_id: str) -> Json:
+        """Takes back what is left of a grant, once. If it comes first, the grant is rejected with `grant-revoked`."""
+        return self._json("DELETE", _path(name, "credits", grant_id))
+
+    def holding(self, name: str, amount: int, ttl: str = "60s", **bounds: Any) -> Hold:
+        """Reserves the most that a `with` block can cost, and then counts what it did cost. See `Hold`."""
+        return Hold(self, name, amount, ttl, bounds)
+
+    def hold(self, /, name: str, hold_id: str, amount: int, ttl: str = "60s", **bounds: Any) -> dict[str, str]:
+        """Places a hold that any process can commit or void, and returns the RateLimit headers. Raises `OverLimit`.
+
+        After `Unknown`, void the ID and use a new one, because a delayed attempt could still place this one.
+        """
+        path = _path(name, "holds", hold_id)
+        try:
+            return self._request("PUT", path, _admission, {"ttl": ttl, **bounds}, _digits(amount))
         except Rejected as error:
             # The rejection of a hold isn't stored, so a delayed attempt could still place it.
             if error.in_doubt and error.status == 409 and error.code != "hold-ended":
@@ -58,92 +187,436 @@ class Quorate:
                     raise Unknown(f"the hold may be placed, and could not be voided: {failure}") from error
             raise
 
-    def commit(self, name, hold_id, amount, force=False):
+    def commit(self, name: str, hold_id: str, amount: int, force: bool = False) -> int:
         """Counts the final amount, releases the hold, and returns the new value. `force` ignores the bounds."""
         path = _path(name, "holds", hold_id, "commit")
-        return self._request("POST", f"{path}?force" if force else path, amount=amount)
+        return self._request("POST", f"{path}?force" if force else path, _value, None, _digits(amount))
 
-    def void(self, name, hold_id):
-        """Releases a hold without counting it."""
-        self._request("DELETE", _path(name, "holds", hold_id))
+    def void(self, name: str, hold_id: str) -> int:
+        """Releases a hold without counting it, and returns the counter's value."""
+        return self._request("DELETE", _path(name, "holds", hold_id), _value)
 
-    def usage_report(self, **query):
+    def usage_report(self, /, **query: Any) -> Iterator[Json]:
         """Iterates over the rows of GET /usage. It reads the whole report first, so that a truncated one is retried."""
         query = {**query, "format": "ndjson"}
-        for _ in range(len(self._connections)):
+        for _ in self._nodes:
             try:
-                return self._request("GET", "/usage", {**query, "trailer": ""}, parse=_verified_rows)
+                return self._request("GET", "/usage", _verified_rows, {**query, "trailer": ""})
             except Rejected as error:
                 if 'unknown query parameter "trailer"' not in str(error):
                     raise
-            rows = self._request("GET", "/usage", query, parse=_direct_rows)
+            rows = self._request("GET", "/usage", _direct_rows, query)
             if rows is not None:
                 return rows
-            self._connections.append(self._connections.pop(0))
+            self._current = (self._current + 1) % len(self._nodes)
         raise Unknown("a node of version 1.1 cannot prove through a proxy that a report is complete")
 
-    def _request(self, method, path, query=None, amount="", headers=None, parse=lambda body, _: int(body)):
+    def close(self, timeout: float = 30) -> None:
+        """Ends the open holds with what they have reported, and waits up to `timeout` seconds for pending commits."""
+        _finish([hold for hold in _holds.copy() if hold._quorate is self], timeout)
+        for node in self._nodes:
+            node.disconnect()
+
+    def _json(self, method: str, path: str, query: Json | None = None, body: str = "", key: Json | None = None) -> Json:
+        return self._request(method, path, _object, query, body, {**ACCEPT_JSON, **(key or {})})
+
+    def _request(
+        self,
+        method: str,
+        path: str,
+        parse: Callable[[str, Message], T],
+        query: Json | None = None,
+        body: str = "",
+        headers: Mapping[str, str] | None = None,
+    ) -> T:
         """Sends the same request to one node after another, until one of them gives a definite response."""
-        target = f"{path}?{urlencode(query, doseq=True)}" if query else path
-        deadline = time.monotonic() + self._timeout
-        backoff = 0.02
-        overloads = 0
-        in_doubt = False
+        target = f"{path}?{_query(query or {})}".rstrip("?")
+        headers = {**(headers or {}), **({"Authorization": f"Bearer {self._token}"} if self._token else {})}
+        queued = getattr(_call, "queued", 0)
+        if queued > self._patience:
+            raise (Outage if self._is_down else Unknown)(f"{method} {path} timed out while queued behind other calls")
+        deadline = time.monotonic() + self._timeout - queued
+        index, backoff, overloads, in_doubt, is_outage = self._current, 0.02, 0, False, True
         while True:
-            connection = self._connections[0]
-            pause = random.uniform(0, backoff)
+            node, pause, is_sent = self._nodes[index], random.uniform(0, backoff), False
             try:
-                connection.request(method, target, str(amount), {**self._headers, **(headers or {})})
-                response = connection.getresponse()
-                body = response.read().decode(errors="replace").strip()
-                if response.status == 200:
-                    return parse(body, response)
+                connection = node.connect()
+                is_sent = True
+                status, fields, text = node.send(connection, method, target, body, headers)
+                if status < 500:
+                    self._is_down = False
+                if status == 200:
+                    return parse(text, fields)
             except (OSError, http.client.HTTPException, ValueError) as error:
                 # The node may have applied the request before the connection broke.
                 failure = repr(error)
-                in_doubt |= not isinstance(error, ConnectionRefusedError)
+                in_doubt |= is_sent
+                node.disconnect()
             else:
-                code, failure = response.getheader("Quorate-Error"), f"{response.status} {body}"
+                # Only a node's errors have a code. A proxy can send a 409 or a 499 for a request that it has forwarded.
+                code, failure = fields["Quorate-Error"], f"{status} {text}"
+                if 300 <= status < 500 and status != 408 and (code or status not in (409, 429, 499)):
+                    raise _error(status, fields, text, in_doubt and method != "GET")
                 # 503 means "not applied" and 520 means "unknown". With a key, both are safe to retry.
-                if response.status < 500 and response.status not in (408, 429):
-                    # Only a node's errors have a code.
-                    if in_doubt and (code is None or response.status in (401, 403)):
-                        raise Unknown(f"{method} {path} may have been applied, and its retry got {failure}")
-                    raise Rejected(response.status, code, body, in_doubt)
-                in_doubt |= code is None or response.status == 520
+                in_doubt |= code is None or status == 520
+                is_outage &= code != "plan-unknown" and status != 429
                 # Quick retries would multiply the load.
-                if response.getheader("Quorate-Overloaded"):
-                    pause = int(response.getheader("Retry-After")) * 2**overloads * random.uniform(1, 1.5)
+                if fields["Quorate-Overloaded"]:
+                    pause = int(fields["Retry-After"] or 1) * 2**overloads * random.uniform(1, 1.5)
                     overloads += 1
-            connection.close()
-            self._connections.append(self._connections.pop(0))
+            failed, index = index, (index + 1) % len(self._nodes)
+            # Later calls avoid the node too, unless another thread has already moved on.
+            if self._current == failed:
+                self._current = index
             if time.monotonic() + pause >= deadline:
-                node = f"{connection.host}:{connection.port}"
-                raise Unknown(f"{method} {path} timed out; last attempt, at {node}: {failure}")
+                self._is_down = is_outage
+                kind = Outage if is_outage else Unknown
+                unknown = kind(f"{method} {path} timed out; last attempt, at {node.url.netloc}: {failure}")
+                unknown.in_doubt = in_doubt
+                raise unknown
             time.sleep(pause)
             backoff = min(2 * backoff, 1)
 
 
-def _verified_rows(body, _):
-    *lines, trailer = body.split("\n")
+class Hold:
+    """A context manager for `with` or `async with`. If entering it raises, such as `OverLimit`, nothing is counted.
+
+    When the block ends, however it does, the last `report` is counted, even beyond the plan, because the work is done.
+    Without a report, the whole amount is counted, or nothing if the block raised or was canceled. To charge several
+    counters, enter one hold for each in the same statement, and report to each.
+
+    Each hold has a thread, which extends it while the block runs, and which no cancellation can interrupt. If the
+    cluster is unavailable at the end, the block exits after the client's timeout, and the thread keeps retrying the
+    commit for an hour. If it gives up, or the process exits first, it logs an error with the arguments for
+    `Quorate.commit`. If the process is killed, the hold expires after its TTL, and counts nothing.
+    """
+
+    def __init__(self, quorate: Quorate, name: str, amount: int, ttl: str, bounds: Json) -> None:
+        self.name, self.id, self.amount = name, str(uuid.uuid4()), operator.index(amount)
+        self.headers: dict[str, str] = {}  # The RateLimit headers, as of the placement.
+        self.value: int | None = None  # The counter's value, once the commit or the void is confirmed.
+        self._quorate = quorate
+        self._used: int | None = None
+        self._ended = threading.Event()
+        self._placed: Future[None] = _running()
+        self._settled: Future[Rejected | None] = _running()
+        self._thread = threading.Thread(target=self._run, args=(ttl, bounds), name="quorate-hold", daemon=True)
+
+    def report(self, used: int) -> None:
+        """Sets the total that the block has used so far. It doesn't block, so call it for every chunk of a stream."""
+        if self._ended.is_set():
+            raise RuntimeError("the hold has ended, so report inside its block")
+        try:
+            if operator.index(used) * self.amount < 0:
+                raise ValueError(f"the amount must have the sign of the hold; got {used}")
+            self._used = operator.index(used)
+        finally:
+            # An invalid report still shows that work was done, so its error must not void the hold.
+            if self._used is None:
+                self._used = self.amount
+
+    def __enter__(self) -> Hold:
+        self._start()
+        try:
+            self._placed.result()
+        except BaseException:
+            self._end(0)
+            raise
+        return self
+
+    async def __aenter__(self) -> Hold:
+        self._start()
+        try:
+            await asyncio.wrap_future(self._placed)
+        except BaseException:
+            self._end(0)
+            raise
+        return self
+
+    def __exit__(self, failure: type[BaseException] | None, *_: object) -> None:
+        self._end(0 if failure else self.amount)
+        self._thread.join(self._quorate._patience)
+        self._check(failure)
+
+    async def __aexit__(self, failure: type[BaseException] | None, *_: object) -> None:
+        # This comes before any await, because Starlette cancels every await of a request whose client has gone.
+        self._end(0 if failure else self.amount)
+        settled = asyncio.wrap_future(self._settled)
+        try:
+            await asyncio.wait([settled], timeout=self._quorate._patience)
+        finally:
+            settled.cancel()
+        self._check(failure)
+
+    def _start(self) -> None:
+        self._thread.start()
+        _holds.add(self)
+        self._settled.add_done_callback(lambda _: _holds.discard(self))
+
+    def _end(self, default: int) -> None:
+        if self._used is None:
+            self._used = default
+        self._ended.set()
+
+    def _check(self, failure: type[BaseException] | None) -> None:
+        if not self._settled.done():
+            log.warning("still retrying %s", self._settlement())
+        elif (rejection := self._settled.result()) and not failure:
+            raise rejection
+
+    def _settlement(self) -> str:
+        return (
+            f"commit({self.name!r}, {self.id!r}, {self._used}, force=True)" if self._used else f"the void of {self.id}"
+        )
+
+    def _run(self, ttl: str, bounds: Json) -> None:
+        quorate, rejection, sent_at = self._quorate, None, time.monotonic()
+        try:
+            self.headers = quorate.hold(self.name, self.id, self.amount, ttl, **bounds)
+        except Exception as error:
+            self._placed.set_exception(error)
+            # The hold may still be placed, and would then block the customer's balance until it expires.
+            if isinstance(error, Unknown) and error.in_doubt:
+                self._settle(0)
+        else:
+            self._placed.set_result(None)
+            while not self._ended.wait(sent_at + _seconds(ttl) / 3 - time.monotonic()):
+                sent_at = time.monotonic()
+                # If the hold expires, others can take its room, but the forced commit still counts.
+                with suppress(Rejected, Unknown):
+                    quorate._request("POST", _path(self.name, "holds", self.id, "extend"), _value, {"ttl": ttl})
+            rejection = self._settle(self._used or 0)
+        finally:
+            self._settled.set_result(rejection)
+
+    def _settle(self, used: int) -> Rejected | None:
+        quorate, deadline, in_doubt = self._quorate, time.monotonic() + SETTLE_SECONDS, False
+        while True:
+            try:
+                if used:
+                    self.value = quorate.commit(self.name, self.id, used, force=True)
+                else:
+                    self.value = quorate.void(self.name, self.id)
+                return None
+            except (Rejected, Unknown) as error:
+                in_doubt |= isinstance(error, Unknown)
+                # After an unanswered attempt, a 401 or a 403 doesn't mean that the commit failed.
+                if isinstance(error, Rejected) and not (in_doubt and error.status in (401, 403)):
+                    log.error("%s was rejected: %s", self._settlement(), error)
+                    return error if used else None
+                # Requests keep arriving during an outage, so limit the voids. A hold that isn't voided expires.
+                if time.monotonic() >= deadline or (not used and len(_holds) > MAX_VOIDS):
+                    log.error("gave up on %s: %s", self._settlement(), error)
+                    return None
+            time.sleep(random.uniform(0.5, 1.5))
+
+
+def _in_thread(
+    method: Callable[Concatenate[Quorate, P], T],
+) -> Callable[Concatenate[AsyncQuorate, P], Coroutine[Any, Any, T]]:
+    async def call(self: AsyncQuorate, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        since = time.monotonic()
+        future: Future[T] = _running()
+
+        def run() -> None:
+            _call.queued = time.monotonic() - since
+            try:
+                future.set_result(method(self._quorate, *args, **kwargs))
+            except BaseException as error:
+                future.set_exception(error)
+
+        self._threads.submit(run)
+        return await asyncio.wrap_future(future)
+
+    call.__doc__ = method.__doc__
+    return call
+
+
+class AsyncQuorate:
+    """Has the arguments and the methods of `Quorate`, and runs them in its own threads, off the event loop.
+
+    Canceling a call only stops the waiting: the write goes on, and counts at most once. Await `close` on shutdown.
+    """
+
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        self._quorate = Quorate(*args, **kwargs)
+        self._threads = ThreadPoolExecutor(CONCURRENCY, "quorate")
+        self.holding = self._quorate.holding
+
+    enforce = _in_thread(Quorate.enforce)
+    add = _in_thread(Quorate.add)
+    value = _in_thread(Quorate.value)
+    quota = _in_thread(Quorate.quota)
+    usage = _in_thread(Quorate.usage)
+    usage_report = _in_thread(Quorate.usage_report)
+    plan = _in_thread(Quorate.plan)
+    set_plan = _in_thread(Quorate.set_plan)
+    credits = _in_thread(Quorate.credits)
+    grant_credits = _in_thread(Quorate.grant_credits)
+    revoke_credits = _in_thread(Quorate.revoke_credits)
+    hold = _in_thread(Quorate.hold)
+    commit = _in_thread(Quorate.commit)
+    void = _in_thread(Quorate.void)
+
+    async def close(self, timeout: float = 30) -> None:
+        """Like `Quorate.close`, and also waits for the calls whose tasks were canceled."""
+        await asyncio.to_thread(self._threads.shutdown)
+        await asyncio.to_thread(self._quorate.close, timeout)
+
+
+class _Node:
+    """A node's idle connections. Each step is one operation on a deque, so it needs no lock."""
+
+    def __init__(self, url: str, timeout: float, tls: ssl.SSLContext | None) -> None:
+        self.url = urlsplit(url.strip())
+        if self.url.scheme not in ("http", "https") or not self.url.hostname or self.url.username or self.url.port == 0:
+            raise ValueError(f"a node must be a URL such as http://10.0.0.1:7777; got {url!r}")
+        if self.url.scheme == "https" and tls is None:
+            tls = ssl.create_default_context(cafile=os.environ.get("QUORATE_TLS_CA") or None)
+        self._timeout, self._tls = timeout, tls
+        self._idle: deque[tuple[http.client.HTTPConnection, float, int]] = deque(maxlen=CONCURRENCY)
+
+    def connect(self) -> http.client.HTTPConnection:
+        with suppress(IndexError):
+            while True:
+                connection, since, pid = self._idle.pop()
+                # After a fork, two processes on one socket would read each other's responses.
+                if pid == os.getpid() and time.monotonic() - since < IDLE_SECONDS:
+                    return connection
+                connection.close()
+        if self.url.scheme == "https":
+            connection = http.client.HTTPSConnection(self.url.netloc, timeout=self._timeout, context=self._tls)
+        else:
+            connection = http.client.HTTPConnection(self.url.netloc, timeout=self._timeout)
+        connection.connect()
+        return connection
+
+    def send(
+        self, connection: http.client.HTTPConnection, method: str, target: str, body: str, headers: Mapping[str, str]
+    ) -> tuple[int, Message, str]:
+        try:
+            connection.request(method, self.url.path.rstrip("/") + target, body, headers)
+            response = connection.getresponse()
+            text = response.read().decode(errors="replace").strip()
+        except BaseException:
+            connection.close()
+            raise
+        self._idle.append((connection, time.monotonic(), os.getpid()))
+        return response.status, response.headers, text
+
+    def disconnect(self) -> None:
+        with suppress(IndexError):
+            while True:
+                self._idle.pop()[0].close()
+
+
+_call = threading.local()  # `queued` is how many seconds the current call of an AsyncQuorate waited for its thread.
+_holds: set[Hold] = set()  # Those that aren't settled yet.
+
+
+def _finish(holds: Sequence[Hold], timeout: float) -> None:
+    deadline = time.monotonic() + timeout
+    for hold in holds:
+        hold._end(0)
+    for hold in holds:
+        hold._thread.join(deadline - time.monotonic())
+        if hold._thread.is_alive() and hold._used:
+            log.error("gave up on %s: the client is closing", hold._settlement())
+
+
+atexit.register(lambda: _finish(list(_holds), 30))
+
+
+def _running() -> Future[Any]:
+    """Returns a future that can't be canceled."""
+    future: Future[Any] = Future()
+    future.set_running_or_notify_cancel()
+    return future
+
+
+def _error(status: int, fields: Message, text: str, in_doubt: bool) -> Rejected | Unknown:
+    code, outcome = fields["Quorate-Error"], fields["Counter-Outcome"]
+    with suppress(ValueError, LookupError, TypeError):
+        text = json.loads(text)["detail"]
+    # A 401, a 403 or a proxy's 4xx says nothing about earlier attempts.
+    is_invalid = (code, outcome) == ("bad-request", "not-counted") or (code and status == 422)
+    if in_doubt and not (outcome == "refused" or is_invalid or code in ("hold-ended", "rate-limited")):
+        return Unknown(f"the write may have been applied, and its retry got {status} {text}")
+    headers = _rate_limit(fields)
+    if code not in ("rate-limited", "quota-exceeded", "out-of-bounds", "contention", "no-plan", "blocked"):
+        return Rejected(status, code, text, in_doubt, headers)
+    # Keeps the SDKs of OpenAI and Anthropic from retrying unless a short wait helps.
+    if float(headers.get("Retry-After", "inf")) > 60:
+        headers["X-Should-Retry"] = "false"
+    return OverLimit(status, code, text, in_doubt, headers)
+
+
+def _rate_limit(fields: Message) -> dict[str, str]:
+    return {name: fields[name] for name in ("RateLimit", "RateLimit-Policy", "Retry-After") if name in fields}
+
+
+def _value(text: str, _: Message) -> int:
+    return int(text)
+
+
+def _admission(text: str, fields: Message) -> dict[str, str]:
+    int(text)  # Any other body is from a proxy.
+    return _rate_limit(fields)
+
+
+def _verdict(text: str, fields: Message) -> dict[str, str]:
+    _object(text, fields)
+    return _rate_limit(fields)
+
+
+def _object(text: str, _: Message) -> Json:
+    result = json.loads(text, object_hook=_with_integers)
+    if not isinstance(result, dict) or "name" not in result:
+        raise ValueError("the response is not from a node")
+    return result
+
+
+_AMOUNTS = {"value", "amount", "max", "used", "held", "remaining", "left", "revoked", "included", "credited", "over"}
+
+
+def _with_integers(fields: Json) -> Json:
+    """A node sends amounts as strings, because most JSON parsers would round them."""
+    return {name: int(one) if name in _AMOUNTS and isinstance(one, str) else one for name, one in fields.items()}
+
+
+def _verified_rows(text: str, _: Message) -> Iterator[Json]:
+    *lines, trailer = text.split("\n")
     if json.loads(trailer or "{}").get("rows") != len(lines):
         raise ValueError("the report is truncated")
-    return map(json.loads, lines)
+    return (_with_integers(json.loads(line)) for line in lines)
 
 
-def _direct_rows(body, response):
+def _direct_rows(text: str, fields: Message) -> Iterator[Json] | None:
     """Version 1.1 has no trailer, and HTTP detects a cut only without a proxy, which would change these headers."""
-    is_direct = [response.getheader(name) for name in ("Keep-Alive", "Server", "Via")] == ["timeout=65", None, None]
-    return (json.loads(line) for line in body.split("\n") if line) if is_direct else None
+    is_direct = [fields[name] for name in ("Keep-Alive", "Server", "Via")] == ["timeout=65", None, None]
+    return (_with_integers(json.loads(line)) for line in text.split("\n") if line) if is_direct else None
 
 
-def _connection(node, timeout):
-    url = urlsplit(node.strip())
-    if url.scheme not in ("http", "https"):
-        raise ValueError(f"a node must be a URL such as http://10.0.0.1:7777; got {node!r}")
-    kind = http.client.HTTPSConnection if url.scheme == "https" else http.client.HTTPConnection
-    return kind(url.netloc, timeout=timeout)
+def _digits(amount: int) -> str:
+    return f"{operator.index(amount):d}"
 
 
-def _path(*segments):
-    return "/counter/" + "/".join(quote(segment, safe="") for segment in segments)
+def _seconds(duration: str) -> float:
+    number = duration.rstrip("smhd")
+    return int(number) * {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}[duration[len(number) :]]
+
+
+def _key(key: str) -> dict[str, str]:
+    # Percent-encoding makes any key a valid header value.
+    return {"Idempotency-Key": quote(key, safe="")}
+
+
+def _query(parameters: Json) -> str:
+    return urlencode({name: one for name, one in parameters.items() if one is not None}, doseq=True)
+
+
+def _path(*segments: str, root: str = "counter") -> str:
+    # A proxy would normalize these away, and send the request to another route.
+    if any(segment in ("", ".", "..") for segment in segments):
+        raise ValueError('a name or an ID cannot be empty, "." or ".."')
+    return f"/{root}/" + "/".join(quote(segment, safe="") for segment in segments)

@@ -7,7 +7,9 @@ import sys
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qsl, urlsplit
 
-from quorate import Quorate, Rejected, Unknown
+from quorate import OverLimit, Quorate, Rejected, Unknown
+
+quorate = Quorate()
 
 
 def search(headers, query):
@@ -20,12 +22,12 @@ def export(headers, query):
     rows = query.get("rows", "")
     if not (rows.isascii() and rows.isdigit() and len(rows) < 10):
         return 400, "rows must be a number below a billion"
-    quorate, customer, key = Quorate(), headers["X-Customer"], headers["X-Request-Id"]
+    customer, key = headers["X-Customer"], headers["X-Request-Id"]
     try:
         quorate.add(f"exports:{customer}", 1, key)
         quorate.add(f"api:{customer}", int(rows), key)
     except Rejected as error:
-        return 429 if error.status == 409 else 500, str(error)
+        return 429 if isinstance(error, OverLimit) else 500, str(error)
     except Unknown:
         return 503, "try again later"
     return 200, f"{rows} rows"
