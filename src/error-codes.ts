@@ -4,7 +4,7 @@
  */
 export const ERRORS = {
   ...withStatus(400, {
-    'bad-request': 'The request is malformed. Nothing was changed. The message says what was expected.',
+    'bad-request': 'The request is malformed. A write has no effect. The message says what was expected.',
     'min-required': 'A negative amount requires "min", the lowest value allowed. Nothing was changed.',
     'policy-conflict':
       "The request would erase usage or bypass the limits of the counter's policy, as window and the ttl of a PUT " +
@@ -20,35 +20,35 @@ export const ERRORS = {
   }),
   ...withStatus(401, {
     'token-needed':
-      'The token is missing, mistyped or revoked. Nothing was changed. Send "Authorization: Bearer TOKEN" with ' +
+      'The token is missing, mistyped or revoked. A write has no effect. Send "Authorization: Bearer TOKEN" with ' +
       'a token created by `quorate tokens add`.',
   }),
   ...withStatus(403, {
     'not-allowed':
-      'The token lacks permission for this request. Nothing was changed. Basic authentication, which browsers ' +
+      'The token lacks permission for this request. A write has no effect. Basic authentication, which browsers ' +
       "use, allows only reads and the dashboard's actions.",
     'cross-origin':
       'A web page from another origin attempted a write. Nothing was changed. To let the page use counters, add' +
       ' its origin to --allow-origins.',
     'host-not-allowed':
-      'A browser used an unknown host name over plain HTTP, as in a DNS rebinding attack. Nothing was changed. ' +
+      'A browser used an unknown host name over plain HTTP, as in a DNS rebinding attack. A write has no effect. ' +
       'If the name is yours, add it to --allow-hosts, or use the IP address or HTTPS.',
   }),
   ...withStatus(404, {
     'not-found': 'The path does not exist.',
     'no-policy':
-      "The counter's name does not start with the prefix of any policy on this node, so it cannot have a plan or credits. This " +
-      'request changed nothing. Check the name with `quorate policies check`.',
+      "The counter's name does not start with the prefix of any policy on this node, so it cannot have a plan or credits. " +
+      'A write has no effect. Check the name with `quorate policies check`.',
     'hold-not-found':
-      'The counter has no hold with this ID: it was never placed, or is no longer remembered. The counter was not ' +
-      'changed. After a commit gets this error, the ID can no longer be used for a hold.',
+      'The counter has no hold with this ID: it was never placed, or is no longer remembered. A write has no ' +
+      'effect on the counter. After a commit gets this error, the ID can no longer be used for a hold.',
   }),
   ...withStatus(405, {
     'method-not-allowed':
       'The path does not support this method. The Allow header lists the methods that it supports.',
   }),
   ...withStatus(408, {
-    'request-timeout': 'The request headers or body did not arrive in time. Nothing was changed.',
+    'request-timeout': 'The request headers or body did not arrive in time. A write has no effect.',
   }),
   ...withStatus(409, {
     'out-of-bounds':
@@ -63,7 +63,7 @@ export const ERRORS = {
       'Retry-After says when the window resets or the bucket has enough tokens. A rejection is final for its ' +
       'Idempotency-Key, so retry with a new one.',
     'no-plan':
-      'The counter has no assigned plan, and its policy has no default. Nothing was changed. Assign a plan with ' +
+      'The counter has no assigned plan, and its policy has no default. A write has no effect. Assign a plan with ' +
       'PUT /counter/NAME/plan, and retry with a new Idempotency-Key if there was one.',
     blocked:
       'The counter\'s plan or assignment has "blocked". Nothing was changed. After it is unblocked, retry with a new ' +
@@ -130,13 +130,13 @@ export const ERRORS = {
     'body-too-large': 'The request body exceeds the size limit. Nothing was changed.',
   }),
   ...withStatus(414, {
-    'uri-too-long': 'The URL or the counter name exceeds the length limit. Nothing was changed.',
+    'uri-too-long': 'The URL or the counter name exceeds the length limit. A write has no effect.',
   }),
   ...withStatus(415, {
     'unsupported-encoding': 'Compressed request bodies are not supported. Nothing was changed.',
   }),
   ...withStatus(417, {
-    'expectation-failed': 'The only supported Expect header is 100-continue. Nothing was changed.',
+    'expectation-failed': 'The only supported Expect header is 100-continue. A write has no effect.',
   }),
   ...withStatus(422, {
     'key-reused':
@@ -161,10 +161,10 @@ export const ERRORS = {
       'The status is 403 if Quorate-Limit has status=403.',
   }),
   ...withStatus(431, {
-    'headers-too-large': 'The request headers exceed the size limit. Nothing was changed.',
+    'headers-too-large': 'The request headers exceed the size limit. A write has no effect.',
   }),
   ...withStatus(500, {
-    'internal-error': 'A read failed because of a bug. Nothing was changed. Please report it.',
+    'internal-error': 'A read failed because of a bug. Please report it.',
   }),
   ...withStatus(501, {
     'not-implemented': 'The CONNECT method is not supported.',
@@ -172,10 +172,10 @@ export const ERRORS = {
   ...withStatus(503, {
     unavailable:
       'The node cannot serve the request now, for example because it has no majority or is overloaded. This ' +
-      'request changed nothing. Retry at any node, with the same Idempotency-Key if there was one.',
+      'attempt of a write has no effect. Retry at any node, with the same Idempotency-Key if there was one.',
     'plan-unknown':
       "The counter's assigned plan is not in this node's policy file, or no longer combines with its overrides. This " +
-      'request changed nothing. Retry at another node, and fix the file or the assignment.',
+      'attempt of a write has no effect. Retry at another node, and fix the file or the assignment.',
     'too-many-keys':
       'The cluster stores as many idempotency keys and holds as --max-keys allows. This request changed nothing. ' +
       'Retry later with the same key. To store fewer, send a shorter Idempotency-TTL or use sequences.',
@@ -183,7 +183,7 @@ export const ERRORS = {
       'A node is low on disk space, so the cluster rejects new counters, idempotency keys and holds. This request ' +
       'changed nothing. Retry later, with the same Idempotency-Key if there was one.',
     'too-many-connections':
-      'The node or the token has reached its connection limit. Nothing was changed. Retry later.',
+      'The node or the token has reached its connection limit. A write has no effect. Retry later.',
     'limit-unavailable':
       'From /gateway/NAME: the limit cannot be checked now, for example because the node has no majority. The gateway ' +
       'should try another node.',

@@ -77,6 +77,10 @@ test('a route that a node of 1.0 lacks is not blamed on a slash in the name', as
   await t.throwsAsync(usage('a', options), { message });
 });
 
+test('usage rejects a name that would change the path', async (t) => {
+  await t.throwsAsync(usage('..', { node: ['127.0.0.1:9'] }), { message: /name cannot be "\.\."/ });
+});
+
 test('watch --available repeats a number only in JSON, where other fields have changed', async (t) => {
   const events = [
     [10, -2, 8],

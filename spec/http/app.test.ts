@@ -151,7 +151,7 @@ test('an unexpected error goes to onError, and the client learns only whether an
       t.notRegex(reply.text + JSON.stringify(reply.headers), /xyzzy|at |\.ts/);
       t.regex(
         reply.text,
-        method === 'GET' ? /nothing was changed/ : /unknown whether the request took effect/,
+        method === 'GET' ? /internal error(?!;)/ : /unknown whether the request took effect/,
       );
     }
   }

@@ -125,11 +125,11 @@ const cases: readonly Case[] = [
   {
     request: 'GET /counter/c/consistent_value?nodes=some',
     status: 400,
-    says: /^nodes must be all; got "some";/,
+    says: /^nodes must be all; got "some"$/,
   },
-  { request: 'GET /counter/c/consistent_value?nodes=', status: 400, says: /got "";/ },
-  { request: 'GET /counter/c/consistent_value?nodes', status: 400, says: /got "";/ },
-  { request: 'GET /counter/c/consistent_value?nodes=all&nodes=ALL', status: 400, says: /only once; got 2;/ },
+  { request: 'GET /counter/c/consistent_value?nodes=', status: 400, says: /got ""$/ },
+  { request: 'GET /counter/c/consistent_value?nodes', status: 400, says: /got ""$/ },
+  { request: 'GET /counter/c/consistent_value?nodes=all&nodes=ALL', status: 400, says: /only once; got 2$/ },
   { request: 'GET /counter/a#b/value', status: 400, says: /encode it as %23$/ },
   {
     request: 'POST /counter/',

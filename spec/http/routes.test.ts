@@ -6,6 +6,7 @@ import { flag } from '../../src/http/query.ts';
 import { jsonResponse } from '../../src/http/response.ts';
 import { isWrite, PLACEHOLDER, type Route } from '../../src/http/route.ts';
 import { ROUTES } from '../../src/http/routes/table.ts';
+import { isCounterPath } from '../../src/http/target.ts';
 import { ALL, tokensOf } from '../auth/access.ts';
 import { testBothPaths } from './both-paths.ts';
 import { ask, type Reply, serve } from './harness.ts';
@@ -13,10 +14,19 @@ import { ask, type Reply, serve } from './harness.ts';
 const pathOf = ({ path }: Route) => path.replace(PLACEHOLDER, 'c');
 const headersOf = ({ accepts = 'text/plain' }: Route) => ({ Accept: `${accepts}, text/plain` });
 
-function isRejected(t: ExecutionContext, { status, headers, text }: Reply, says: string, what: string) {
+function isRejected(
+  t: ExecutionContext,
+  { status, headers, text }: Reply,
+  says: string,
+  what: string,
+  assures = true,
+) {
   t.deepEqual([status, headers['quorate-error']], [400, 'bad-request'], what);
-  t.regex(text, new RegExp(`^${says}.*; nothing was changed\n$`), what);
+  t.regex(text, new RegExp(`^${says}`), what);
+  t.is(text.endsWith('; nothing was changed\n'), assures, what);
 }
+
+const ASSURANCE = /nothing was changed|changed nothing|not changed/i;
 
 /** Invalid queries for the route, each with the start of its error. */
 function* badQueries({ parameters = [], ignores }: Route): Generator<readonly [string, string]> {
@@ -39,10 +49,12 @@ testBothPaths(
       for (const [query, says] of badQueries(route)) {
         const request = `${route.method} ${pathOf(route)}?${query}`;
         const reply = await send(request, 'integer' in route ? '1' : '', headersOf(route));
-        isRejected(t, reply, says, request);
+        isRejected(t, reply, says, request, isWrite(route));
         t.is(
           reply.headers['counter-outcome'],
-          ['add', 'assign'].includes(route.permission) ? 'not-counted' : undefined,
+          ['add', 'assign'].includes(route.permission) && isCounterPath(route.path)
+            ? 'not-counted'
+            : undefined,
           request,
         );
       }
@@ -83,7 +95,7 @@ testBothPaths(
       for (const query of ['', '_=1700000000', '0.123', 'nocache', 't=1&t=2', 'cb=%zz'])
         t.like(await send(`GET ${path}?${query}`), { status: 200, text: '0' }, query);
       for (const query of ['Nodes=3', 'ndoes=ALL', 'all', '_=1&nodes[]=x', 'consistent=true'])
-        isRejected(t, await send(`GET ${path}?${query}`), 'unknown query parameter', query);
+        isRejected(t, await send(`GET ${path}?${query}`), 'unknown query parameter', query, false);
     }
     t.is((await send('GET /counter/c/value?nodes=all')).status, 400);
     t.is((await send('GET /counter/c/consistent_value?_=1&nodes=all')).status, 200);
@@ -115,6 +127,37 @@ test('every route enforces the permission in its record', async (t) => {
     if (isWrite(route)) t.true(['add', 'assign', 'admin'].includes(permission), path);
   }
 });
+
+testBothPaths(
+  'a failed read never says that nothing was changed',
+  async (t, { send }) => {
+    const { paths, components } = JSON.parse(
+      (await send('GET /openapi.json', '', { Authorization: 'Bearer ops' })).text,
+    );
+    let failures = 0;
+    for (const route of ROUTES.filter((one) => !isWrite(one) && one.accepts === undefined)) {
+      // The counter has no policy, bounds or holds.
+      for (const token of ['wrong', 'adder', 'reader'])
+        for (const Accept of ['text/plain', 'application/json']) {
+          const { status, text } = await send(`GET ${pathOf(route)}`, '', {
+            Accept,
+            Authorization: `Bearer ${token}`,
+          });
+          if (status < 400) continue;
+          failures += 1;
+          t.notRegex(text, ASSURANCE, route.path);
+        }
+      const { 200: _, ...errors } = paths[route.path]?.get.responses ?? {};
+      for (const response of Object.values<{ $ref?: string }>(errors)) {
+        const shared = components.responses[response.$ref?.split('/').at(-1) ?? ''];
+        const { description, content } = shared ?? response;
+        t.notRegex(JSON.stringify([description, content]), ASSURANCE, route.path);
+      }
+    }
+    t.true(failures > 50);
+  },
+  { authenticator: new Authenticator(tokensOf(ALL)) },
+);
 
 test('the OpenAPI document and a 404 list the same routes as the table', async (t) => {
   const { port } = await serve(t);

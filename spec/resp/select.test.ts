@@ -53,3 +53,23 @@ test(
   "EVAL redis.pcall('SELECT',1);redis.call('INCR','a') 1 a; GET a",
   '-ERR $1 1',
 );
+
+test('only a failed write says that nothing was changed', async (t) => {
+  const { client } = await serveResp(t);
+  const script = 'repeat\tuntil(false)';
+  const commands = [
+    `EVAL_RO ${script} 0`,
+    `EVAL_RO ${script} 1 a`,
+    'SELECT 1',
+    'GET a',
+    'SCAN 0',
+    'INCR a',
+    'QUIT',
+  ];
+  client.write(commands.map(command).join(''));
+  const lines = (await client.closed()).split('\r\n').filter((line) => line.startsWith('-'));
+  t.deepEqual(
+    lines.map((line) => line.endsWith('; nothing was changed')),
+    [false, false, false, false, false, true],
+  );
+});

@@ -9,6 +9,17 @@ export type Outcome = (typeof OUTCOMES)[number];
 /** The outcomes of a write that has no result. */
 export type FailureOutcome = Extract<Outcome, 'not-counted' | 'unknown'>;
 
+const ASSURANCE =
+  /; (?:nothing was changed|this request changed nothing|the counter was not changed)(?=\s*$)/;
+
+/**
+ * An error message as a read gets it. Reads and writes share most of their errors, which end by assuring a writer that there was
+ * no effect. A reader would only wonder what might have changed.
+ */
+export function withoutAssurance(message: string): string {
+  return message.replace(ASSURANCE, '');
+}
+
 /** What this attempt did, for a request that is a single write. Metrics count attempts. */
 export function outcomeOf(result: Result): Outcome {
   switch (result.type) {

@@ -31,7 +31,7 @@ import type { NodeService, ShadowVerdict } from './service.ts';
 
 const RESERVED: Unavailable = {
   type: 'unavailable',
-  reason: 'names that start with U+10FFFF and "shadow:" are reserved; this request changed nothing',
+  reason: 'names that start with U+10FFFF and "shadow:" are reserved',
   policyError: 'policy-conflict',
 };
 

@@ -6,6 +6,7 @@ import { createHistogram } from 'node:perf_hooks';
 import * as z from 'zod';
 import { count, time } from '../../dashboard/format.ts';
 import { explain } from '../observe/explain.ts';
+import { forCommandLine } from './advice.ts';
 import { CommandFailure } from './exit.ts';
 import { failOver } from './failover.ts';
 import { LoadClient } from './load-client.ts';
@@ -120,5 +121,5 @@ const pathOf = (name: string) => `/counter/${encodeURIComponent(name)}`;
 async function bodyOf(response: ReturnType<LoadClient['get']>): Promise<string> {
   const { status, body } = await response;
   if (status === 200) return body;
-  throw new Error(`a request returned ${status}: ${body.trim()}`);
+  throw new Error(`a request returned ${status}: ${forCommandLine(body.trim())}`);
 }

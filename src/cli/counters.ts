@@ -16,10 +16,11 @@ import {
 import { escapeName } from '../../dashboard/format.ts';
 import type { ErrorCode } from '../error-codes.ts';
 import { explain } from '../observe/explain.ts';
+import { forCommandLine } from './advice.ts';
 import { CommandFailure, exitOnOutputError } from './exit.ts';
 import { describe, probe } from './failover.ts';
 import { ProgressLine } from './output.ts';
-import { explainNotFound, fetchNode, token, urlOf } from './request.ts';
+import { fetchNode, token, urlOf } from './request.ts';
 import type { Targets } from './targets.ts';
 
 export interface RequestOptions {
@@ -167,7 +168,7 @@ export function watch(name: string, options: ReadOptions): Promise<void> {
   });
 }
 
-/** A node's messages give advice for HTTP clients. This is the equivalent for the command line. */
+/** What to do about an error, by its code. */
 export const HINTS: Readonly<Record<string, string>> = {
   'token-needed': 'Set QUORATE_TOKEN to a valid token.',
   'tls-required': 'Pass the CA certificate with --tls-ca.',
@@ -200,14 +201,13 @@ async function diagnose(nodes: Targets, code: string): Promise<{ report: string;
 }
 
 async function failureOf(error: unknown, nodes: Targets): Promise<CommandFailure> {
-  const message = explain(error).trim();
+  const message = forCommandLine(explain(error).trim());
   if (error instanceof OutOfBounds || error instanceof HoldEnded)
     return new CommandFailure(message, 'refused');
   const source = error instanceof Unknown ? (error.cause ?? error) : error;
   const code = source instanceof QuorateError ? source.code : '';
   const { report, hint } = await diagnose(nodes, code);
-  const reason = code === 'not-found' ? explainNotFound(message) : message;
-  const text = `${reason}${report}${hint === undefined ? '' : `\n${hint}`}`;
+  const text = `${message}${report}${hint === undefined ? '' : `\n${hint}`}`;
   return new CommandFailure(
     text,
     error instanceof Unknown || error instanceof Mismatch ? 'unknown' : 'not changed',

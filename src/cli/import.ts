@@ -52,7 +52,8 @@ export async function importCounters(file: string, options: ImportOptions): Prom
 
 async function run(file: string, options: ImportOptions, files: AsyncDisposableStack): Promise<void> {
   const { backup, summary } = await openVerified(file, files).catch((error: unknown) => {
-    throw new Error(`${file === '-' ? 'stdin' : file}: ${explain(error)}. Nothing was changed.`);
+    const effect = options.check ? '' : '. Nothing was changed.';
+    throw new Error(`${file === '-' ? 'stdin' : file}: ${explain(error)}${effect}`);
   });
   const { counters, entries } = summary;
   if (options.check) {

@@ -431,7 +431,7 @@ function addMemberCommands(program: Command): void {
   const members = withNodeOptions(program.command('members'))
     .helpCommand(true)
     .description("List the cluster's nodes, or change the membership without downtime.")
-    .option('--json', 'print the response of GET /config as JSON')
+    .option('--json', 'print the members as JSON')
     .action(lazy(() => import('./members.ts'), 'showMembers'));
   const options = () => members.opts<MembersFlags>();
   members

@@ -13,6 +13,7 @@ import { clientContext } from '../net/handshake.ts';
 import { httpRequest, httpStream, type ReceivedResponse, type StreamedResponse } from '../net/http-client.ts';
 import { OPEN, Security } from '../net/security.ts';
 import { peerUrl } from '../transport/peer-client.ts';
+import { forCommandLine } from './advice.ts';
 import { isUrl, type Target } from './targets.ts';
 
 /** In milliseconds. A membership change can take 15 seconds to respond. */
@@ -213,19 +214,11 @@ export function jsonOf({ body }: NodeResponse): Record<string, unknown> {
 }
 
 /** The error message in a response. Empty for a proxy's HTML error page. */
-export function reasonIn({ body, headers, code }: NodeResponse): string {
+export function reasonIn({ body, headers }: NodeResponse): string {
   const type = String(headers['content-type']);
   if (type.startsWith('text/html')) return '';
   const reason = type === 'application/problem+json' ? String(JSON.parse(body).detail) : body.trim();
-  return code === 'not-found' ? explainNotFound(reason) : reason;
-}
-
-/** Replaces a node's advice on how to spell a path, because commands spell theirs correctly. */
-export function explainNotFound(message: string): string {
-  return message.replace(
-    /(no such path: "[^"]*").*/s,
-    '$1; either the node needs an upgrade for this command, or its URL in --node is wrong',
-  );
+  return forCommandLine(reason);
 }
 
 /** Enough attempts for a node to restart or join, which takes seconds. */

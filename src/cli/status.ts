@@ -3,6 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { ago, count, time } from '../../dashboard/format.ts';
 import { diagnose } from '../../dashboard/health.ts';
 import { type ClusterStatus, Model, type NodeView, roleOf, type View } from '../../dashboard/model.ts';
+import { forCommandLine } from './advice.ts';
 import { exitOnOutputError } from './exit.ts';
 import { Failover, failOver } from './failover.ts';
 import { table } from './output.ts';
@@ -69,7 +70,7 @@ async function countLive({ cluster: { own } }: View, node: Target): Promise<numb
 function formatStatus(view: View, node: Target, live: number | null): string {
   const findings = diagnose(view);
   const [{ headline, detail, advice }] = findings;
-  if (view.cluster.own.rejectedBy !== undefined) return `${headline}. ${detail}\n${advice}`;
+  if (view.cluster.own.rejectedBy !== undefined) return `${headline}. ${forCommandLine(detail)}\n${advice}`;
   if (view.nodes.length === 0)
     return `${headline}. To create a cluster, run: quorate members add ADDRESS… --node ${node}`;
   // A node of release 1.0 doesn't report the cluster version.
@@ -84,7 +85,7 @@ function formatStatus(view: View, node: Target, live: number | null): string {
   ]);
   return [
     ...findings.flatMap((one) => [
-      `${one.headline}. ${one.detail}`,
+      `${one.headline}. ${forCommandLine(one.detail)}`,
       ...(one.advice === null ? [] : [one.advice]),
     ]),
     '',

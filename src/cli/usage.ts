@@ -1,6 +1,7 @@
 /** `quorate usage`: shows one counter's periods, or writes a report for a prefix. */
 
 import { createHash } from 'node:crypto';
+import { pathOf } from '../../client/src/arguments.ts';
 import { parseObject } from '../../client/src/reply.ts';
 import { isDirect, lacksTrailers, UNPROVABLE } from '../../client/src/usage.ts';
 import { MAX_BACKUP_LINE_BYTES } from '../limits.ts';
@@ -28,7 +29,7 @@ export async function usage(name: string | undefined, options: UsageOptions): Pr
   if (misplaced !== undefined)
     throw new Error(`--${misplaced} is for a report, so use --prefix instead of a counter's name`);
   const { node, json } = options;
-  const path = `/counter/${encodeURIComponent(name)}/usage`;
+  const path = `${pathOf(name)}/usage`;
   const { body } = await failOver(node, (one, signal) =>
     requestOk(one, path, { accept: 'application/json', signal }),
   );

@@ -41,7 +41,7 @@ const TIMED_OUT: GrpcFailure = {
 
 const EXPIRED: GrpcFailure = {
   code: status.DEADLINE_EXCEEDED,
-  details: 'the deadline passed before the call started; nothing was changed',
+  details: 'the deadline passed before the call started',
 };
 
 export class GrpcConnection implements Consumer {

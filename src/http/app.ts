@@ -14,11 +14,11 @@ import { SnapshotAbortedError } from '../store/errors.ts';
 import { requireClient } from './authorization.ts';
 import { allowOrigins, allowsHost, type BrowserOptions, guardAgainstPages } from './browsers.ts';
 import { dispatch, dispatchBatched, dispatchFast, failedRequest, headOf } from './dispatch.ts';
-import { isDisconnect, type OnError } from './errors.ts';
+import { forReader, isDisconnect, type OnError } from './errors.ts';
 import { DOCUMENT } from './openapi/document.ts';
 import { parseQuery } from './query.ts';
 import { type Respond, respond } from './response.ts';
-import type { App, ClientSocket, FastRoute, RawRequest } from './route.ts';
+import { type App, type ClientSocket, type FastRoute, isWrite, type RawRequest } from './route.ts';
 import { matchOf, routesAt, unrouted } from './router.ts';
 import { isRead, targetOf } from './target.ts';
 
@@ -115,7 +115,7 @@ function createKoa(app: App, browsers: BrowserOptions, options: AppOptions): Koa
       if (match === null) return await next();
       const response = await dispatch(app, match, ctx, bodyTimeoutMs);
       if (response === null) ctx.respond = false;
-      else respond(ctx, response);
+      else respond(ctx, isWrite(match.route) ? response : forReader(response));
     } catch (error) {
       // A body that arrived with the headers isn't parsed yet, and responding before that would close the connection.
       await Promise.resolve();

@@ -10,7 +10,7 @@ import { hasHungUp } from '../net/sockets.ts';
 import { quote } from '../observe/quote.ts';
 import { authorize, requireClient } from './authorization.ts';
 import { cached } from './cache.ts';
-import { invalid, type OnError, outcomeOfError, rejection, responseTo } from './errors.ts';
+import { forReader, invalid, type OnError, outcomeOfError, rejection, responseTo } from './errors.ts';
 import { digitsOf, isJson, parseObject, writeFormat } from './json.ts';
 import { type Arguments, NO_ARGUMENTS, parseQuery } from './query.ts';
 import { defaultTo, type Form, type HttpResponse, type Respond, withOutcome } from './response.ts';
@@ -164,8 +164,9 @@ async function handle(route: KoaRoute, call: Call, ctx: Context, body: Buffer): 
   }
 }
 
-function run(app: App, client: Client, raw: RawRequest<FastRoute>, done: Respond): void {
+function run(app: App, client: Client, raw: RawRequest<FastRoute>, respond: Respond): void {
   const { route, body } = raw;
+  const done: Respond = isWrite(route) ? respond : (response) => respond(forReader(response));
   const call = callOf(app, client, raw);
   if (isJson(body)) route.serve(withJsonBody(call, route), done);
   else if (body === '' || route.integer !== undefined) route.serve(call, done);

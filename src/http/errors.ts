@@ -1,6 +1,6 @@
 /** Converts any error thrown while handling a request into a response. */
 
-import type { FailureOutcome } from '../api/outcome.ts';
+import { type FailureOutcome, withoutAssurance } from '../api/outcome.ts';
 import { ERRORS, type ErrorCode } from '../error-codes.ts';
 import { InvalidBounds } from '../policy/syntax.ts';
 import { type Headers, type HttpResponse, problem } from './response.ts';
@@ -53,10 +53,18 @@ export type OnError = (error: unknown) => void;
  */
 export function responseTo(error: unknown, reads: boolean, onError: OnError): HttpResponse {
   const known = problemOf(error);
-  if (known !== null) return known.response;
+  if (known !== null) return reads ? forReader(known.response) : known.response;
   onError(error);
-  if (reads) return problem('internal-error', 'internal error; nothing was changed');
+  if (reads) return problem('internal-error', 'internal error');
   return problem('outcome-unknown', 'internal error; it is unknown whether the request took effect');
+}
+
+/** Every response to a read goes through here. See `withoutAssurance`. */
+export function forReader(response: HttpResponse): HttpResponse {
+  if (response.status < 400) return response;
+  const { text, json } = response;
+  const detail = typeof json.detail === 'string' && { detail: withoutAssurance(json.detail) };
+  return { ...response, text: withoutAssurance(text), json: { ...json, ...detail } };
 }
 
 /** The statuses of requests that were turned away for a reason that an earlier attempt may not have had. */
@@ -90,7 +98,7 @@ export function within<T>(where: () => string, parse: () => T): T {
   }
 }
 
-/** For requests that may be writes. The message assures the client that there was no effect. */
+/** If the request is a write, the message assures the client that there was no effect. */
 export function rejection(code: ErrorCode, detail: string): HttpProblem {
   return new HttpProblem(code, detail, { saysUnchanged: true });
 }

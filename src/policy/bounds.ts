@@ -30,8 +30,7 @@ export function boundsFrom(fields: Fields): Bounds {
     expiry: window === undefined ? expire : { type: 'lifetime', time: window },
   };
   if (warn === undefined) return bounds;
-  if (fields.limit === undefined)
-    throw new InvalidBounds('warn requires a limit, like limit=1000/month', 'warn');
+  if (fields.limit === undefined) throw new InvalidBounds('warn requires a limit, like 1000/month', 'warn');
   if (new Set(warn).size < warn.length)
     throw new InvalidBounds('each percentage in warn must be different', 'warn');
   return { ...bounds, warn: warn.toSorted((a, b) => a - b) };
@@ -56,7 +55,7 @@ function limitsOf({
     const { unit } = anchor;
     if (!periods.includes(unit))
       throw new InvalidBounds(
-        `anchor=${dayOf(anchor)} is a day of the ${unit}, so it requires a limit like 1000/${unit}`,
+        `anchor ${dayOf(anchor)} is a day of the ${unit}, so it requires a limit like 1000/${unit}`,
         'anchor',
       );
     if (anchorOf(unit) !== anchor)
@@ -64,7 +63,7 @@ function limitsOf({
   }
   if ((zone ?? history) !== undefined && periods.every((period) => typeof period === 'number')) {
     const name = zone === undefined ? 'history' : 'zone';
-    throw new InvalidBounds(`${name} requires a calendar limit, like limit=1000/month`, name);
+    throw new InvalidBounds(`${name} requires a calendar limit, like 1000/month`, name);
   }
   return limits.map(({ max, period }): Limit => {
     if (typeof period === 'number') return { type: 'window', max, length: period };
@@ -77,7 +76,7 @@ function limitsOf({
 /** Turns `rate` and `burst` into at most one token bucket. */
 function bucketOf({ rate, burst, window = Infinity }: Fields): Limit[] {
   if (rate === undefined && burst !== undefined)
-    throw new InvalidBounds('burst requires rate, like rate=10/1s&burst=20', 'burst');
+    throw new InvalidBounds('burst requires rate, like 10/1s', 'burst');
   if (rate === undefined) return [];
   const { count, length } = rate;
   if (length > window)

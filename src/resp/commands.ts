@@ -1,6 +1,7 @@
 /** Looks up and validates a command, and turns it into actions on counters. */
 import { ownString } from '../api/names.ts';
-import { immediate, type Prepared } from './actions.ts';
+import { withoutAssurance } from '../api/outcome.ts';
+import { immediate, type Prepared, replyTo } from './actions.ts';
 import { CommandError, excerpt } from './arguments.ts';
 import { type CommandContext, checkCount, errorReply, type RespCommand } from './definition.ts';
 import { QUEUED } from './reply.ts';
@@ -11,11 +12,27 @@ import { authorize, checkBatchSize, enqueue } from './transactions.ts';
 
 /** `args` is the command name followed by its arguments. An invalid command becomes an error reply with no actions. */
 export function prepare(args: readonly string[], session: Session, context: CommandContext): Prepared {
+  let prepared: Prepared;
   try {
-    return plan(args, session, context);
+    prepared = plan(args, session, context);
   } catch (thrown) {
-    return rejection(thrown, session);
+    prepared = rejection(thrown, session);
   }
+  // Once a plain read is running, it shares no such error with writes.
+  const type = prepared.actions[0]?.type;
+  const mayAssure = type === undefined || type === 'script';
+  return mayAssure && commandNamed(args[0] ?? '')?.flags.includes('readonly') ? asRead(prepared) : prepared;
+}
+
+/** See `withoutAssurance`. */
+function asRead(prepared: Prepared): Prepared {
+  const { lookUp } = prepared;
+  if (lookUp !== undefined) return { ...prepared, lookUp: (target) => lookUp(target).then(asRead) };
+  const join: Prepared['join'] = (results) => {
+    const reply = replyTo(prepared, results);
+    return reply.startsWith('-') ? withoutAssurance(reply) : reply;
+  };
+  return { ...prepared, join };
 }
 
 function rejection(thrown: unknown, session: Session): Prepared {

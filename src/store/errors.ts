@@ -36,7 +36,7 @@ export class NoStoreError extends StoreError {
 /** An upgrade must not skip a minor version. Version 1.1 converts the data file, and raises the cluster version. */
 export function needsVersion1_1(directory: string, reason: string): NoStoreError {
   return new NoStoreError(
-    `${directory}: ${reason}, so it must be upgraded through Quorate 1.1; nothing was changed. Run 1.1 on every member, ` +
+    `${directory}: ${reason}, so it must be upgraded through Quorate 1.1, which can still open it. Run 1.1 on every member, ` +
       'and remove any that are gone for good. Once `quorate status` shows cluster version 1.1 on each node, upgrade to this version',
   );
 }

@@ -32,7 +32,7 @@ const ERRORS = {
 };
 
 function notFound(description: string, headers: readonly Header[]) {
-  const detail = 'this counter has no hold with the ID "job-7"; the counter was not changed';
+  const detail = 'this counter has no hold with the ID "job-7"';
   return errorResponse('hold-not-found', description, detail, { headers, fields: FIELDS });
 }
 

@@ -610,64 +610,60 @@ const EARLY = { headers: ['Counter-Outcome?'] } as const;
 export const RESPONSES = {
   BadRequest: errorResponse(
     'bad-request',
-    'The path is malformed, or a parameter is unknown, repeated or malformed. Nothing was changed.',
-    'unknown query parameter "node"; expected nodes; nothing was changed',
+    'The path is malformed, or a parameter is unknown, repeated or malformed. A write has no effect.',
+    'unknown query parameter "node"; expected nodes',
     EARLY,
   ),
   Unauthorized: errorResponse(
     'token-needed',
-    'The node runs with `--tokens`, and the token is missing or invalid. Nothing was changed.',
-    'this node requires a token: send "Authorization: Bearer TOKEN"; nothing was changed',
+    'The node runs with `--tokens`, and the token is missing or invalid. A write has no effect.',
+    'this node requires a token: send "Authorization: Bearer TOKEN"',
     { headers: ['Counter-Outcome?', 'WWW-Authenticate'] },
   ),
   Forbidden: errorResponse(
     'not-allowed',
     'The token lacks the required permission, or a web page sent the request from an origin or to a ' +
-      'host name that is not allowed. Nothing was changed.',
-    'the token "shop" may not read "pears", only names that start with "shop/"; nothing was changed',
+      'host name that is not allowed. A write has no effect.',
+    'the token "shop" may not read "pears", only names that start with "shop/"',
     EARLY,
   ),
   RequestTimeout: errorResponse(
     'request-timeout',
-    `The headers or body did not arrive within ${REQUEST_TIMEOUT_MS / 1_000} seconds. Nothing was changed.`,
+    `The headers or body did not arrive within ${REQUEST_TIMEOUT_MS / 1_000} seconds. A write has no effect.`,
     'the request did not arrive in time',
     EARLY,
   ),
   BodyTooLarge: errorResponse(
     'body-too-large',
-    'The body is too large. Nothing was changed.',
+    'The body is too large. A write has no effect.',
     `the body may have at most ${MAX_INCREMENT_BODY} bytes`,
     EARLY,
   ),
   PathTooLong: errorResponse(
     'uri-too-long',
-    `The path and query exceed ${MAX_URL_BYTES} bytes, or a counter name exceeds ${MAX_NAME_BYTES}. Nothing was changed.`,
+    `The path and query exceed ${MAX_URL_BYTES} bytes, or a counter name exceeds ${MAX_NAME_BYTES}. A write has no effect.`,
     `a counter's name may have at most ${MAX_NAME_BYTES} bytes; this one has 600`,
     EARLY,
   ),
   Compressed: errorResponse(
     'unsupported-encoding',
-    'The body is compressed. Nothing was changed.',
+    'The body is compressed. A write has no effect.',
     'compressed bodies are not supported; send it without Content-Encoding',
     EARLY,
   ),
   Expectation: errorResponse(
     'expectation-failed',
-    'The request has an `Expect` header other than `100-continue`. Nothing was changed.',
+    'The request has an `Expect` header other than `100-continue`. A write has no effect.',
     'the only supported Expect value is 100-continue',
     EARLY,
   ),
   HeadersTooLarge: errorResponse(
     'headers-too-large',
-    `The request headers exceed ${MAX_HEADER_BYTES} bytes. Nothing was changed.`,
+    `The request headers exceed ${MAX_HEADER_BYTES} bytes. A write has no effect.`,
     `the request headers may have at most ${MAX_HEADER_BYTES} bytes`,
     EARLY,
   ),
-  InternalError: errorResponse(
-    'internal-error',
-    'An internal error; please report it. Nothing was changed.',
-    'internal error; nothing was changed',
-  ),
+  InternalError: errorResponse('internal-error', 'An internal error; please report it.', 'internal error'),
 };
 
 export function sharedResponse(name: keyof typeof RESPONSES): Json {

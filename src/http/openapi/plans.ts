@@ -16,7 +16,7 @@ const PLAN = {
 };
 
 function noPolicy(headers: readonly Header[]) {
-  const detail = 'no policy on this node matches "apples"; nothing was changed';
+  const detail = 'no policy on this node matches "apples"';
   return errorResponse('no-policy', 'The counter has no policy.', detail, { headers });
 }
 

@@ -219,7 +219,9 @@ function readQuota({ app, client, name, args }: Call, done: Respond): void {
   // A shadow policy only answers the requests that would be invalid without it.
   const policy = (hasBounds ? service.policyOf(name) : assignablePolicy(service, name)) ?? undefined;
   if (policy === undefined && !hasBounds)
-    throw invalid('a quota requires max, limit or rate, like ?limit=1000/month');
+    throw invalid(
+      'a quota requires max, limit or rate, like ?limit=1000/month, unless the counter has a policy',
+    );
   const read = (counter: string, then: (result: Read) => void) =>
     client.limit(app)(accountRead(counter, service), (result) =>
       result.type === 'read' ? then(result) : done(failureResponse(service.self, result)),

@@ -1,0 +1,41 @@
+/** A node words its errors for HTTP clients. Every message that a command repeats goes through here, whatever the node's version. */
+
+const UPGRADE = 'either the node needs an upgrade for this command, or its URL in --node is wrong';
+
+/** In order. A pattern must not start with a quote. */
+const REWORDINGS: readonly (readonly [RegExp, string])[] = [
+  // Commands spell their paths, methods and parameters correctly. `quorate usage` retries without `trailer`.
+  [/(no such path: "[^"]*").*/s, `$1; ${UPGRADE}`],
+  [/[A-Z]+ is not allowed on this path, only [A-Z, ]+/, UPGRADE],
+  [/unknown query parameter "(?!trailer)(\w+)"; expected [^;\n]*/, 'the node needs an upgrade for --$1'],
+  // These two have a hint instead.
+  [/, like \?min=0, or "min": 0 in JSON|: send "Authorization: Bearer TOKEN"/, ''],
+  [/like \??(\w+)=([\w/]+)&(\w+)=/, 'like --$1 $2 --$3 '],
+  [/like \??(\w+)=/, 'like --$1 '],
+  [/use \?force/, 'use --force'],
+  [/restore with overwrite/, 'restore with --overwrite'],
+  [/void it with DELETE/, 'run `quorate hold void`'],
+  [/Idempotency-Key/, 'idempotency key'],
+  [/Idempotency-TTL/, '--retention'],
+  [
+    / in the body| with a bound, a key or PUT| or POST \/config \{.*?\}|; expected a JSON object like \{.*?\}/,
+    '',
+  ],
+  [/(?:the body|a path and query) may have/, 'the request may have'],
+  [/GET \/config/, '`quorate members`'],
+  [/GET \/leader/, '`quorate status`'],
+  [/POST the (?:new )?node list to ([^\s;]+)/, 'run `quorate members add ADDRESS… --node $1`'],
+];
+
+/** Messages quote names and other input, which must stay as they are. */
+const QUOTED = /"(?:[^"\\]|\\.)*"/;
+
+export function forCommandLine(message: string): string {
+  return REWORDINGS.reduce(
+    (text, [pattern, replacement]) =>
+      text.replace(new RegExp(`${QUOTED.source}|${pattern.source}`, `g${pattern.flags}`), (found) =>
+        found.startsWith('"') ? found : found.replace(pattern, replacement),
+      ),
+    message,
+  );
+}
