@@ -16,8 +16,8 @@ const client = join(root, 'client');
 const target = join(root, 'dist/release');
 const folder = `quorate-${PACKAGE_VERSION}-linux-x64`;
 
-const README = `Quorate ${PACKAGE_VERSION}: a replicated counter database. This directory runs as is on x86-64 Linux, because it includes its own
-Node.js and C library.
+const README = `Quorate ${PACKAGE_VERSION}: a replicated database of exact counters, and on them limits, plans and credits.
+This directory runs as is on x86-64 Linux, because it includes its own Node.js and C library.
 
     bin/quorate cluster --demo   start three nodes on this machine, with sample customers
     bin/quorate start 1          start one node, with its data in quorate-data/1

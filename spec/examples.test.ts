@@ -59,9 +59,9 @@ async function startShell(t: ExecutionContext, script: string, directory?: strin
 }
 
 /** Runs the `console` blocks in one shell, and compares the whole session with the documented one. */
-async function checkSession(t: ExecutionContext, markdown: string) {
+async function checkSession(t: ExecutionContext, markdown: string, directory?: string) {
   const { script, session } = sessionOf(markdown);
-  const { output, exitCode } = await startShell(t, script);
+  const { output, exitCode } = await startShell(t, script, directory);
   if (t.is(await exitCode, 0)) t.is(await output, session);
 }
 
@@ -73,7 +73,7 @@ test.serial('no example is in a kind of code block that these tests would miss',
   const tags = (path: string) => [...new Set(read(path).match(/^```\w+/gm))];
   t.deepEqual(['docs/recipes.md', 'docs/tutorial.md', 'docs/billing.md', 'client/README.md'].map(tags), [
     ['```console'],
-    ['```console'],
+    ['```yaml', '```console'],
     ['```console'],
     ['```sh', '```js'],
   ]);
@@ -94,7 +94,9 @@ shellTest('the README prints what it says (needs curl)', async (t) => {
 });
 
 shellTest('the tutorial prints what the docs say (needs curl)', async (t) => {
-  await checkSession(t, withPorts(read('docs/tutorial.md'), await freePorts(3)));
+  const [tutorial, clone] = [read('docs/tutorial.md'), await temporaryDirectory(t)];
+  await writeFile(join(clone, 'plans.yaml'), blocksOf(tutorial, 'yaml').join(''));
+  await checkSession(t, withPorts(tutorial, await freePorts(3)), clone);
 });
 
 const hasStack = spawnSync('sh', ['-c', 'command -v nginx && command -v python3']).status === 0;

@@ -1,4 +1,4 @@
-/** The client for Quorate, a replicated counter database. */
+/** The client for Quorate: exact counters, and on them limits, plans and credits. */
 
 import { type Allowance, allowanceOf } from './allowance.ts';
 import {

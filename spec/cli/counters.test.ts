@@ -169,7 +169,7 @@ test.serial('bash completes commands, options and counter names', async (t) => {
 
 test.serial('quorate without a command suggests next steps', async (t) => {
   const there = execFileSync(process.execPath, [LAUNCHER], { env: { ...process.env, QUORATE_NODE: node } });
-  t.regex(there.toString(), /A node is running at .*\n\n.*quorate add apples 5/);
+  t.regex(there.toString(), /A node is running at .*\n\n.*quorate plan ls/);
   const [port = 0] = await freePorts(1);
   const nobody = { ...process.env, QUORATE_NODE: `127.0.0.1:${port}` };
   t.regex(

@@ -39,6 +39,18 @@ for (const path of walk(program, [])) {
   });
 }
 
+test.serial('quorate --help groups the commands, starting with those for customers', async (t) => {
+  const { output: help } = await run('--help');
+  t.regex(help, /exact counters, and on them limits, plans and credits/);
+  t.regex(help, /\n\nCustomers and plans:\n {2}plan /);
+  t.deepEqual(help.match(/^\S.*:$/gm)?.slice(0, 3), [
+    'Options:',
+    'Customers and plans:',
+    'Counters and limits:',
+  ]);
+  t.notRegex(help, /^Commands:/m);
+});
+
 test.serial('help for an unknown command is an error', async (t) => {
   t.like(await run('help', 'members', 'nope'), { code: 1 });
   t.regex(output, /unknown command 'members nope'/);

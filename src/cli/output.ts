@@ -1,7 +1,8 @@
 /** Terminal output shared by the commands. */
+import manifest from '../../package.json' with { type: 'json' };
 
 /** What Quorate is. */
-export const PITCH = 'A replicated database of exact counters, and on them limits, plans and credits';
+export const PITCH = manifest.description;
 
 export function formatCounters(count: number): string {
   return count === 1 ? '1 counter' : `${count} counters`;

@@ -65,7 +65,7 @@ const OPEN_NODE_ADVICE =
   'Other machines can read and write every counter. Either block the port with a firewall, or start the node with ' +
   '--tokens FILE (see `quorate tokens add`) and with --secret FILE or --tls-ca FILE.';
 
-function addNodeCommands(program: Command): void {
+function addStartCommand(program: Command): void {
   const start = program
     .command('start')
     .description(
@@ -77,7 +77,9 @@ function addNodeCommands(program: Command): void {
       if (isOpen(options)) log('warn', 'authentication disabled', { advice: OPEN_NODE_ADVICE });
     });
   for (const option of settingOptions('quorate-data')) start.addOption(option);
+}
 
+function addCheckCommand(program: Command): void {
   const check = program
     .command('check')
     .description("Verify a stopped node's data directory and suggest next steps. Never modifies the data.")
@@ -89,10 +91,12 @@ function addNodeCommands(program: Command): void {
   for (const option of settingOptions('quorate-data')) {
     if (option.attributeName() === 'data') check.addOption(option);
   }
+}
 
+function addClusterCommand(program: Command): void {
   program
     .command('cluster')
-    .description('Run a local cluster for development and testing.')
+    .description('Run a local cluster for development and testing. Try it with --demo.')
     .option('--nodes <count>', 'number of nodes', parseCount(MAX_NODES), 3)
     .option(
       '--data <directory>',
@@ -366,6 +370,9 @@ function addInspectionCommands(program: Command): void {
   withNodeOptions(program.command('welcome', { hidden: true })).action(async ({ node }: StatusOptions) =>
     (await import('./status.ts')).welcome(node, program.version() ?? ''),
   );
+}
+
+function addCompletionCommand(program: Command): void {
   program
     .command('completion')
     .description('Print a shell completion script for commands, options and counter names.')
@@ -532,7 +539,9 @@ const fileOption = () =>
 const collect = (text: string, previous: string[] = []) => [...previous, text];
 
 function addPoliciesCommand(program: Command): void {
-  const policies = program.command('policies').description('Work with a policy file.');
+  const policies = program
+    .command('policies')
+    .description('Check a policy file, which defines the plans and their limits.');
   withNodeOptions(policies.command('check'))
     .description(
       'Validate a policy file, and show the policy and the plans that each name gets. With --node, also list the customers whom it would break.',
@@ -614,20 +623,33 @@ export const program = new Command('quorate')
   .configureOutput({ outputError: reportUsageError })
   .configureHelp({ showGlobalOptions: true });
 
-addNodeCommands(program);
-addCounterCommands(program);
-addHoldCommands(program);
+program.commandsGroup('Customers and plans:');
 addPlanCommands(program);
 addCreditCommands(program);
-addInspectionCommands(program);
-addMemberCommands(program);
-addLeaderCommand(program);
 addUsageCommand(program);
-addBackupCommands(program);
-addCertsCommand(program);
-addTokenCommands(program);
 addPoliciesCommand(program);
 
+program.commandsGroup('Counters and limits:');
+addCounterCommands(program);
+addHoldCommands(program);
+
+program.commandsGroup('Cluster:');
+addClusterCommand(program);
+addStartCommand(program);
+addMemberCommands(program);
+addLeaderCommand(program);
+addInspectionCommands(program);
+
+program.commandsGroup('Backup and recovery:');
+addBackupCommands(program);
+addCheckCommand(program);
+
+program.commandsGroup('Security:');
+addTokenCommands(program);
+addCertsCommand(program);
+
+program.commandsGroup('Other:');
+addCompletionCommand(program);
 // Commander's own help command looks only one level deep, so `quorate help members add` would describe `members`.
 program
   .command('help')

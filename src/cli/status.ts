@@ -6,7 +6,7 @@ import { type ClusterStatus, Model, type NodeView, roleOf, type View } from '../
 import { forCommandLine } from './advice.ts';
 import { exitOnOutputError } from './exit.ts';
 import { Failover, failOver } from './failover.ts';
-import { table } from './output.ts';
+import { PITCH, table } from './output.ts';
 import { isTransient, jsonOf, type NodeResponse, requestNode, requestOk, urlOf } from './request.ts';
 import { isUrl, type Target, type Targets } from './targets.ts';
 
@@ -108,7 +108,9 @@ export async function welcome(nodes: Targets, version: string): Promise<void> {
   const next = nextSteps(response, node);
   console.log(
     [
-      `Quorate ${version}, a replicated counter database.`,
+      `Quorate ${version}`,
+      `${PITCH}.`,
+      '',
       response === null ? `No node is running at ${node}.` : `A node is running at ${node}.`,
       '',
       table([...next, ['quorate --help', 'list all commands']].map((row) => ['', ...row])),
@@ -119,6 +121,7 @@ export async function welcome(nodes: Targets, version: string): Promise<void> {
 function nextSteps(response: NodeResponse | null, node: Target): string[][] {
   if (response === null)
     return [
+      ['quorate cluster --demo', 'try it with sample customers, plans and credits'],
       ['quorate cluster', 'run a local three-node cluster'],
       ['quorate start 1', 'run a single node with persistent data'],
     ];
@@ -131,6 +134,8 @@ function nextSteps(response: NodeResponse | null, node: Target): string[][] {
       ['quorate members add ADDRESS…', 'create a cluster from several running nodes'],
     ];
   return [
+    ['quorate plan ls', 'list the customers and their plans'],
+    ['quorate plan show NAME', "explain a customer's limits and usage"],
     ['quorate add apples 5', 'add 5 to a counter and print its value'],
     ['quorate status', 'show the cluster status'],
     [urlOf(node, '/'), 'open the dashboard in a browser'],

@@ -10,7 +10,8 @@ export const DOCUMENT = {
     title: 'Quorate',
     version: BUILD.release,
     summary: manifest.description,
-    description: `Every node serves every path.
+    description: `Quorate keeps exact counters, and on them limits, plans and credits. A customer is a counter under a policy: assign
+it a plan, grant it credits, and add to it for each call. Every node serves every path.
 
 Requests and responses are JSON, and errors are RFC 9457 problem details. Integers in responses are strings, so that they stay
 exact beyond 2^53.
