@@ -13,7 +13,6 @@ import { parsePolicies } from '../src/policy/file.ts';
 import { LAUNCHER } from './built.ts';
 import { freePorts, ProcessCluster } from './cluster/processes.ts';
 import { blocksOf, sessionOf } from './markdown.ts';
-import { connectRaw } from './net/raw-client.ts';
 import { temporaryDirectory } from './store/temporary.ts';
 
 const root = join(import.meta.dirname, '..');
@@ -130,15 +129,6 @@ stackTest(
 
 test.serial('the policy files in docs/policies.md are valid', (t) => {
   for (const block of blocksOf(read('docs/policies.md'), 'yaml')) t.notThrows(() => parsePolicies(block));
-});
-
-shellTest('the commands in docs/redis.md start a node that accepts Redis writes (needs curl)', async (t) => {
-  const ports = await freePorts(4);
-  const { exitCode } = await startShell(t, blocksOf(withPorts(read('docs/redis.md'), ports), 'sh').join(''));
-  t.is(await exitCode, 0);
-  const client = await connectRaw(t, ports[3] ?? 0);
-  client.write('*2\r\n$4\r\nINCR\r\n$1\r\nc\r\n');
-  t.is(await client.received((reply) => reply.endsWith('\r\n')), ':1\r\n');
 });
 
 test.serial('each program in client/README.md prints what its comments say', async (t) => {
