@@ -20,7 +20,7 @@ export interface MiddlewareOptions<Args extends unknown[]> {
 
 // The client imports no framework, so these describe the parts that it uses.
 
-/** Applies where TypeScript can't infer the framework's own type from the place of the call. */
+/** Applies unless TypeScript infers the framework's own type, or the options' functions declare it. */
 // biome-ignore lint/suspicious/noExplicitAny: `unknown` would reject every use of the request.
 type Untyped = any;
 
@@ -81,13 +81,16 @@ export class Middleware {
     handler: (...args: [...Args, ...Rest]) => Awaitable<Result>,
   ) => (...args: [...Args, ...Rest]) => Promise<Response | Result> {
     const decide = this.#decider(options);
-    return (handler) =>
-      async (...args) => {
+    return (handler) => {
+      const limited = async (...args: Parameters<typeof handler>) => {
         const { headers, rejection } = await decide(...(args as Untyped));
         if (rejection !== null) return new Response(rejection.body, { status: rejection.status, headers });
         const response = await handler(...args);
         return response && withHeaders(response, headers);
       };
+      // Deno.serve passes no arguments to a function that declares none.
+      return Object.defineProperty(limited, 'length', { value: 2 });
+    };
   }
 
   /** For `app.use` or a route of Hono. The options' functions get the context. */
@@ -142,7 +145,7 @@ export class Middleware {
   /** An `onRequest` or `preHandler` hook for Fastify. The options' functions get the request. */
   fastify<Req = Untyped>(
     options: MiddlewareOptions<[request: Req]>,
-  ): (request: Req, reply: unknown, done: (error?: Error) => void) => void {
+  ): (request: unknown, reply: unknown, done: (error?: Error) => void) => void {
     const decide = this.#decider(options);
     // After an async hook, Fastify runs the handler unless the reply has already been sent, which an `onSend` hook can delay.
     return (request, given, done) => {
@@ -154,7 +157,7 @@ export class Middleware {
         reply.send(rejection.body);
         return false;
       };
-      proceed(decide(request).then(deliver), done);
+      proceed(decide(request as Req).then(deliver), done);
     };
   }
 

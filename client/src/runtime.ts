@@ -1,15 +1,17 @@
 /** The differences between the `fetch` of Node.js, Deno, Bun and browsers that decide whether a write may have been applied. */
 
-const { Bun, Deno, navigator, process } = globalThis as {
+const { Bun, Deno, EdgeRuntime, navigator, process } = globalThis as {
   readonly process?: { getBuiltinModule?(name: string): unknown };
   readonly Bun?: { readonly version: string };
   readonly Deno?: unknown;
+  /** Set by Next.js and Vercel, where the functions of `process` exist, but throw. */
+  readonly EdgeRuntime?: unknown;
   readonly navigator?: { readonly userAgent?: string };
 };
 
 /** Other runtimes imitate the modules of Node.js, often on top of their `fetch`. Node.js 20 has no `navigator`. */
 const IS_NODE =
-  Bun === undefined && Deno === undefined && /^Node\.js/.test(navigator?.userAgent ?? 'Node.js');
+  (Bun ?? Deno ?? EdgeRuntime) === undefined && /^Node\.js/.test(navigator?.userAgent ?? 'Node.js');
 
 /** A module of Node.js, without an import that bundlers would try to resolve. Null elsewhere, and before Node.js 20.16. */
 export function builtInModule<T>(name: string): T | null {

@@ -78,7 +78,7 @@ async function listening(t: ExecutionContext, server: Server): Promise<Send> {
   return (customer) => fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, init(customer));
 }
 
-/** The options that don't depend on the framework. Each form's `name` also checks that TypeScript infers its argument. */
+/** The options that don't depend on the framework. */
 const shared = ({ fail, cost, onError }: Options) => ({
   fail,
   cost: typeof cost === 'function' ? () => cost(null) : cost,
@@ -123,15 +123,10 @@ const FRAMEWORKS: Readonly<Record<string, Start>> = {
   async Fastify(t, { middleware }, all, handle) {
     // An asynchronous onSend hook delays the rejection, which must not let the handler run.
     const app = Fastify().addHook('onSend', () => new Promise((resolve) => setImmediate(resolve)));
-    for (const one of all)
-      app.addHook(
-        'onRequest',
-        middleware.fastify({
-          ...shared(one),
-          name: (request) => one.name(request.headers.customer as string),
-        }),
-      );
-    app.get('/', async () => Readable.from(handle()));
+    const onRequest = all.map((one) =>
+      middleware.fastify({ ...shared(one), name: (request) => one.name(request.headers.customer) }),
+    );
+    app.get('/', { onRequest }, async () => Readable.from(handle()));
     await app.listen({ port: 0, host: '127.0.0.1' });
     return listening(t, app.server);
   },
@@ -367,6 +362,8 @@ test.serial('invalid options throw when the middleware is created', (t) => {
 test.serial('a Fetch handler gets all of its arguments, and may return any response', async (t) => {
   const limited = clientOf().middleware.fetch({ name: () => 'api:responses', fail: 'closed' });
   const handler = limited((_, response: Response | undefined) => response);
+  // Deno 2.9.10 would otherwise omit them: see findings/deno-serve-omits-rest-arguments.sh.
+  t.is(handler.length, 2);
   const respond = (response?: Response) => handler(new Request('http://app'), response);
   const reused = new Response(null, { status: 204 });
   const proxied = await fetch('data:,proxied');

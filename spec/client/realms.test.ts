@@ -1,3 +1,5 @@
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
 import { runInNewContext } from 'node:vm';
 import test from 'ava';
 
@@ -25,4 +27,16 @@ test("a counter's name in an error message can't make a request look unsent", (t
   const message =
     'error sending request for url (http://a/counter/SELF_SIGNED_CERT): client error (SendRequest)';
   t.false(isBeforeSending(new TypeError(message)));
+});
+
+// In Next.js 16.5.3, that runtime has no `navigator`, and the functions of its `process` throw.
+test("a client can be created in Next.js's edge runtime", async (t) => {
+  const program = `
+    const url = ${JSON.stringify(import.meta.resolve('../../client/src/quorate.ts'))};
+    delete globalThis.navigator;
+    globalThis.EdgeRuntime = 'edge-runtime';
+    process.getBuiltinModule = () => process.exit(3);
+    const { Quorate } = await import(url);
+    new Quorate({ nodes: ['http://a'] });`;
+  await t.notThrowsAsync(promisify(execFile)(process.execPath, ['--input-type=module', '--eval', program]));
 });
