@@ -1,4 +1,4 @@
-/** Runs the Express app at the top of docs/redis.md against three nodes. Only its ports, limit and window are replaced. */
+/** Runs the Express app at the top of docs/redis.md against three nodes. Only its ports and its window are replaced. */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import type { AddressInfo } from 'node:net';
@@ -9,7 +9,7 @@ import { eventually } from '../../cluster/processes.ts';
 import { blocksOf } from '../../markdown.ts';
 import { RedisCluster } from '../nodes.ts';
 
-const LIMIT = 20;
+const LIMIT = 100;
 const [snippet = ''] = blocksOf(
   readFileSync(new URL('../../../docs/redis.md', import.meta.url), 'utf8'),
   'js',
@@ -19,7 +19,7 @@ const [snippet = ''] = blocksOf(
 async function startApp(t: ExecutionContext, ports: readonly number[]) {
   const program = snippet
     .replace(/\b63(?:79|80|81)\b/g, (port) => `${ports[Number(port) - 6379]}`)
-    .replace('windowMs: 60_000, limit: 100', `windowMs: 3_600_000, limit: ${LIMIT}`)
+    .replace('windowMs: 60_000', 'windowMs: 3_600_000')
     .replace(/from '(.+)'/g, (_, name) => `from '${import.meta.resolve(name)}'`);
   const url = `data:text/javascript,${encodeURIComponent(program)}#${crypto.randomUUID()}`;
   const { app, redis }: { app: Express; redis: Cluster } = await import(url);
@@ -60,12 +60,11 @@ for (const [fault, signal] of [
       const send = await startApp(t, ports);
       t.is(await send(5), 5);
       cluster.nodes[all.indexOf(primary)]?.process.signal(signal);
-      const during = await send(5);
+      t.is(await send(5), 5);
       const sendToNew = await startApp(t, ports);
-      const admitted = 5 + during + (await sendToNew(LIMIT));
-      t.is(during, 5);
+      t.is(await sendToNew(5), 5);
       // On a slow machine, ioredis may give up on a healthy node too, and its retry then counts twice.
-      t.true(admitted <= LIMIT, `${admitted}`);
+      t.true((await sendToNew(LIMIT)) <= LIMIT - 15);
       t.is(await send(1), 0);
     },
   );
