@@ -123,7 +123,7 @@ const addressesOf = (ports: readonly number[]) => ports.map((port) => ({ host: '
 /** The clients of the table in docs/redis.md, with its settings. */
 const CLUSTER_MODES: Readonly<Record<string, Open>> = {
   async ioredis(key, ports) {
-    const client = new Cluster(addressesOf(ports), { redisOptions: { socketTimeout: 2_000 } }).on(
+    const client = new Cluster(addressesOf(ports), { redisOptions: { socketTimeout: 3_000 } }).on(
       'error',
       () => {},
     );
