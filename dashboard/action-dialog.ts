@@ -5,7 +5,7 @@ import { limitsOf, periodOf, scheduledChange, statusOf } from './customer.ts';
 import { type Child, h, render } from './dom.ts';
 import { digits, escapeName } from './format.ts';
 import { sizeOf } from './plan.ts';
-import { load, send } from './request.ts';
+import { customerPath, load, send } from './request.ts';
 
 export class ActionDialog {
   readonly #element = document.createElement('dialog');
@@ -60,7 +60,7 @@ export class ActionDialog {
     const change = this.#action.change(this.#form, customer);
     if (typeof change === 'string') this.#effect = h('p', { class: 'hint' }, change);
     else {
-      const path = `/dashboard/customers/${encodeURIComponent(customer.name)}/preview`;
+      const path = `${customerPath(customer.name)}/preview`;
       const { body, failure } = await load<Preview>(`${path}?${new URLSearchParams(change.preview)}`);
       if (requestId !== this.#requestId) return;
       const isOutdated = body !== null && assignmentIn(body.before) !== assignmentIn(customer);
@@ -77,7 +77,11 @@ export class ActionDialog {
   async #confirm(event: SubmitEvent): Promise<void> {
     event.preventDefault();
     const change = this.#change;
-    if (change === null || this.#isSending) return;
+    if (this.#isSending) return;
+    if (change === null) {
+      this.#error = 'Not applied yet. Check the effect, and then confirm.';
+      return this.#show();
+    }
     [this.#isSending, this.#error] = [true, null];
     this.#show();
     const { method, body } = change;

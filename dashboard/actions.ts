@@ -1,9 +1,10 @@
 /** What support can do for a customer. Each action turns its form into one idempotent request, and into the preview of that. */
 import type { Customer, CustomerReport } from '../src/http/routes/customers.ts';
-import { limitsOf, mainLimitOf, overridesOf, periodOf, type Status } from './customer.ts';
+import { limitsOf, mainLimitOf, overridesOf, periodOf, type Status, scheduleOf } from './customer.ts';
 import { type Child, h } from './dom.ts';
 import { digits } from './format.ts';
 import { type Assignment, type Cause, instant, listFields, type PlanBounds, sizeOf } from './plan.ts';
+import { customerPath } from './request.ts';
 
 export interface Change {
   /** The query of `GET /dashboard/customers/NAME/preview`. */
@@ -30,17 +31,23 @@ export interface Action {
 }
 
 const DAY_MS = 86_400_000;
+const SIZES = ['limit', 'max', 'rate', 'burst', 'overage'] as const;
 const MAX_RADIO_BUTTONS = 6;
 
-const counterPath = (name: string) => `/counter/${encodeURIComponent(name)}`;
 const boundsOf = ({ plan }: Customer): PlanBounds => plan?.bounds ?? {};
 const hasPlan = ({ isKnown, plan, planUnknown }: Customer) => isKnown && Boolean(plan?.plan) && !planUnknown;
 const isEnforced = (customer: Customer) => hasPlan(customer) && customer.plan?.mode !== 'shadow';
 
-function patch(body: object): Change {
+function patch({ plan }: Customer, body: object): Change {
+  const query = new URLSearchParams({ expected: JSON.stringify(plan?.assignment) });
   const preview = { patch: JSON.stringify(body) };
-  return { preview, method: 'PATCH', path: (name) => `${counterPath(name)}/plan`, body };
+  return { preview, method: 'PATCH', path: (name) => `${customerPath(name)}/plan?${query}`, body };
 }
+
+const checkbox = (name: string, text: string, checked = false) =>
+  h('label', {}, h('input', { type: 'checkbox', name, checked }), text);
+
+const timeOf = (time: string) => `${instant(Date.parse(time), 'UTC')} UTC`;
 
 const field = (label: string, control: Child) =>
   h('label', { class: 'field' }, h('span', { class: 'label' }, label), control);
@@ -74,9 +81,17 @@ function choice(
   return h('fieldset', {}, h('legend', {}, label), options.map(radio));
 }
 
-function sizeOverrides(customer: Customer): Assignment {
-  const { blocked: _, ...sizes } = overridesOf(customer);
-  return sizes;
+/** The sizes that override the plan's: those that end with the assignment, and those that stay, or take their place then. */
+function sizeOverrides(customer: Customer) {
+  const current = overridesOf(customer);
+  const next = scheduleOf(customer)?.next ?? current;
+  const of = (phase: Assignment, fields: readonly (typeof SIZES)[number][]) =>
+    Object.fromEntries(fields.flatMap((name) => (phase[name] === undefined ? [] : [[name, phase[name]]])));
+  const temporary = of(
+    current,
+    SIZES.filter((name) => `${current[name]}` !== `${next[name]}`),
+  );
+  return { temporary, lasting: of(next, SIZES) };
 }
 
 const changePlan: Action = {
@@ -87,59 +102,39 @@ const changePlan: Action = {
   isAvailable: ({ plan }) => plan !== null,
   fields({ customer, plans }) {
     const current = customer.plan?.plan;
-    const overrides = listFields(sizeOverrides(customer), '');
+    const options = plans.map((plan) => [plan, plan === current ? `${plan} (current)` : plan] as const);
+    const { temporary, lasting } = sizeOverrides(customer);
+    const [ending, staying] = [listFields(temporary, ''), listFields(lasting, '')];
     return [
-      choice(
-        'Plan',
-        'plan',
-        plans.map((plan) => [plan, plan === current ? `${plan} (current)` : plan]),
-      ),
-      overrides === ''
-        ? null
-        : h(
-            'label',
-            {},
-            h('input', { type: 'checkbox', name: 'clear' }),
-            `Remove the overrides: ${overrides}`,
-          ),
+      choice('Plan', 'plan', options),
+      // An earlier raise would otherwise cap a larger plan.
+      ending === '' ? null : checkbox('end', `End the temporary overrides: ${ending}`, true),
+      staying === '' ? null : checkbox('remove', `Remove the lasting overrides: ${staying}`),
     ];
   },
   change(form, customer) {
+    const { temporary, lasting } = sizeOverrides(customer);
     const plan = form.get('plan');
-    if (!plan) return 'Choose a plan.';
-    const cleared = form.has('clear') ? Object.keys(sizeOverrides(customer)) : [];
-    return patch({ plan, ...Object.fromEntries(cleared.map((name) => [name, null])) });
+    const body = Object.fromEntries([
+      // A plan applies after a scheduled change too, so the current one would make a trial last.
+      ...(plan && plan !== customer.plan?.plan ? [['plan', plan]] : []),
+      ...Object.keys(form.has('end') ? temporary : {}).map((name) => [name, lasting[name] ?? null]),
+      ...Object.keys(form.has('remove') ? lasting : {}).map((name) => [name, null]),
+    ]);
+    return Object.keys(body).length === 0 ? 'Choose another plan.' : patch(customer, body);
   },
 };
 
 const raisable = (customer: Customer) => limitsOf(customer).filter(({ max }) => max !== null);
 
-/**
- * An assignment has only one `until`. If that ends a trial or a block, or starts a downgrade, a raise must not move it. Nor may it
- * move the end of another limit's raise.
- */
-function fixedEnd(customer: Customer, policy: string): string | null {
-  const stored: Assignment = customer.plan?.assignment ?? {};
-  const { until, then = { plan: stored.plan } } = stored;
-  if (until === undefined || Date.parse(until) <= customer.time) return null;
-  const others = ({ plan, limit = [], max, rate, burst, overage, blocked }: Assignment) =>
-    JSON.stringify([
-      [plan, overage, blocked],
-      [limit].flat().filter((one) => !one.endsWith(`/${policy}`)),
-      policy === 'total' || max,
-      policy === 'rate' || [rate, burst],
-    ]);
-  return others(stored) === others(then) ? null : until;
-}
-
 const dayOf = (time: number) => new Date(time).toISOString().slice(0, 'YYYY-MM-DD'.length);
 
 /** By default, a raise neither ends within a long period, which would block the customer again, nor reaches into the next one. */
-function usualEnd({ periods, time }: Customer, policy: string): number {
-  const period = periods.findLast(
-    ({ open, unit }) => open && unit === policy && /^(week|month|year)$/.test(unit),
-  );
-  return period === undefined ? Date.parse(dayOf(time)) + 8 * DAY_MS : Date.parse(period.end);
+function usualEnd(customer: Customer, policy: string): number {
+  const { time } = customer;
+  const left = limitsOf(customer).find((limit) => limit.policy === policy)?.resetsInMs;
+  const isLong = /^(week|month|year)$/.test(policy);
+  return isLong && left ? Math.round((time + left) / 1_000) * 1_000 : Date.parse(dayOf(time)) + 8 * DAY_MS;
 }
 
 /** Null if the date is missing or has passed. */
@@ -149,11 +144,12 @@ function endOf(date: string, customer: Customer, policy: string): string | null 
   return end > customer.time ? new Date(end).toISOString() : null;
 }
 
+/** An assignment has only one `until`, so a raise must share that of a trial, a downgrade or an earlier raise. */
 const raiseLimit: Action = {
   label: 'Raise a limit',
   done: 'The limit was raised.',
-  note: 'The current limit returns by itself afterward. What a higher allowance admits is billed as included.',
-  remedies: ['Limit reached', 'Call too large', 'Rate limited'],
+  note: 'What a higher allowance admits is billed as included.',
+  remedies: ['Limit reached', 'Reserved by holds', 'Call too large', 'Rate limited'],
   isAvailable: (customer) => hasPlan(customer) && raisable(customer).length > 0,
   fields({ customer }, status, form) {
     const options = raisable(customer).map(({ policy, max }): [string, string] => [
@@ -164,7 +160,7 @@ const raiseLimit: Action = {
       options.some(([one]) => one === policy),
     );
     const policy = `${form.get('limit') ?? likely}`;
-    const end = fixedEnd(customer, policy);
+    const end = scheduleOf(customer)?.until ?? null;
     const date = {
       type: 'date',
       name: 'through',
@@ -177,11 +173,7 @@ const raiseLimit: Action = {
       amountField(`New limit ${per}`, 'size'),
       end === null
         ? field('Through (UTC)', h('input', date))
-        : h(
-            'p',
-            {},
-            `It lasts until the change that is scheduled for ${instant(Date.parse(end), 'UTC')} UTC.`,
-          ),
+        : h('p', {}, `It lasts until the change that is scheduled for ${timeOf(end)}.`),
     ];
   },
   change(form, customer) {
@@ -189,16 +181,16 @@ const raiseLimit: Action = {
     const { rate = '', burst } = boundsOf(customer);
     const current = BigInt(sizeOf(policy, boundsOf(customer))?.split('/')[0] ?? 0);
     if (size === null || size <= current) return `Enter a whole number above ${digits(`${current}`)}.`;
-    const until = fixedEnd(customer, policy) ?? endOf(`${form.get('through')}`, customer, policy);
+    const until = scheduleOf(customer)?.until ?? endOf(`${form.get('through')}`, customer, policy);
     if (until === null) return 'Choose today or a later date.';
-    if (policy === 'total') return patch({ max: `${size}`, until });
+    if (policy === 'total') return patch(customer, { max: `${size}`, until });
     if (policy === 'rate') {
       const larger = burst !== undefined && BigInt(burst) < size && { burst: `${size}` };
-      return patch({ rate: `${size}/${rate.split('/')[1]}`, ...larger, until });
+      return patch(customer, { rate: `${size}/${rate.split('/')[1]}`, ...larger, until });
     }
     // A list replaces the stored one.
     const kept = [overridesOf(customer).limit ?? []].flat().filter((one) => !one.endsWith(`/${policy}`));
-    return patch({ limit: [...kept, `${size}/${policy}`], until });
+    return patch(customer, { limit: [...kept, `${size}/${policy}`], until });
   },
 };
 
@@ -226,7 +218,7 @@ const grantCredits: Action = {
     return {
       preview: { credits: `${amount}` },
       method: 'PUT',
-      path: (name, id) => `${counterPath(name)}/credits/${id}`,
+      path: (name, id) => `/counter/${encodeURIComponent(name)}/credits/${id}`,
       body: { amount: `${amount}`, ...(expires && { expires }) },
     };
   },
@@ -241,7 +233,7 @@ const resetQuota: Action = {
   change: () => ({
     preview: { reset: '' },
     method: 'POST',
-    path: (name) => `/dashboard/customers/${encodeURIComponent(name)}/reset`,
+    path: (name) => `${customerPath(name)}/reset`,
   }),
 };
 
@@ -251,7 +243,7 @@ const block: Action = {
   note: 'New calls and holds are rejected until you unblock the customer. Work that is already reserved is still billed.',
   remedies: [],
   isAvailable: (customer) => hasPlan(customer) && !boundsOf(customer).blocked,
-  change: () => patch({ blocked: true }),
+  change: (_, customer) => patch(customer, { blocked: true }),
 };
 
 /** It doesn't override a blocked plan, because that override would also defeat every later suspension. */
@@ -261,7 +253,18 @@ const unblock: Action = {
   note: "The plan's limits apply again.",
   remedies: ['Blocked'],
   isAvailable: (customer) => overridesOf(customer).blocked === true,
-  change: () => patch({ blocked: null }),
+  // A block applies after a scheduled change too, so it hides whether that change was going to suspend the customer.
+  fields({ customer }) {
+    const { until = '', then }: Assignment = customer.plan?.assignment ?? {};
+    const isPending = then?.blocked === true && Date.parse(until) > customer.time;
+    return isPending
+      ? checkbox('again', `Block again with the change that is scheduled for ${timeOf(until)}`)
+      : null;
+  },
+  change(form, customer) {
+    const { until }: Assignment = customer.plan?.assignment ?? {};
+    return patch(customer, { blocked: null, ...(form.has('again') && { until }) });
+  },
 };
 
 export const ACTIONS: readonly Action[] = [changePlan, raiseLimit, grantCredits, resetQuota, block, unblock];

@@ -18,7 +18,7 @@ import { count, duration, escapeName, plural } from './format.ts';
 import { type FromNodes, MAX_RANGE_MS } from './model.ts';
 import { instant, LIMIT_HEADINGS } from './plan.ts';
 import { plot } from './plot.ts';
-import { type Loaded, load } from './request.ts';
+import { customerPath, type Loaded, load } from './request.ts';
 
 /** The response of `GET /counter/NAME/quota`. */
 interface Quota {
@@ -107,7 +107,7 @@ export class CounterPage {
     }
     this.#requestId += 1;
     const requestId = this.#requestId;
-    const path = `/dashboard/customers/${encodeURIComponent(this.#name)}`;
+    const path = customerPath(this.#name);
     const [report, quota] = await Promise.all([load<CustomerReport>(path), this.#loadQuota()]);
     const details = report.body?.customer ?? null;
     const windows = await this.#loadWindows(details);

@@ -54,7 +54,11 @@ export function mainLimitOf(customer: Customer): Meter | undefined {
 
 /** Like "per month". */
 export function periodOf(policy: string): string {
-  return policy === 'total' ? 'in total' : policy === 'rate' ? 'in a burst' : `per ${policy}`;
+  return policy === 'total'
+    ? 'in total'
+    : policy === 'rate'
+      ? 'in a burst'
+      : `per ${policy.replace(/^1([smh])$/, (_, unit: 's' | 'm' | 'h') => ({ s: 'second', m: 'minute', h: 'hour' })[unit])}`;
 }
 
 export function usageBar({ policy, used, held, max }: Meter): Child {
@@ -83,24 +87,35 @@ function describeRejection({ rejection, time }: Customer, silentNodes: number): 
   const gap = silentNodes === 0 ? '' : ` ${plural(silentNodes, 'node')} could not be asked.`;
   if (rejection === null) return `No recent rejection.${gap}`;
   const { amount, limits, plan, bounds, node } = rejection;
-  const by = limits.map((limit) => (limit === 'rate' ? 'the rate limit' : `the limit ${periodOf(limit)}`));
+  const by = limits.map((limit) =>
+    limit === 'rate' ? 'the rate limit' : limit === 'total' ? 'the maximum' : `the limit ${periodOf(limit)}`,
+  );
   const isBlocked = (bounds as PlanBounds | null)?.blocked === true;
   const other =
     bounds === null ? '' : plan === null ? ', for lack of a plan' : isBlocked ? ', by a block' : '';
   return [
     h('b', {}, 'Latest rejection: '),
-    amount === null ? 'the commit or growth of a hold' : `an amount of ${digits(amount)}`,
+    `an amount of ${digits(amount)}`,
     by.length === 0 ? other : `, by ${by.join(' and ')}`,
     `, ${duration(Math.max(1, time - rejection.time))} ago (${instant(rejection.time, 'UTC')} UTC, on ${node}).${gap}`,
   ];
 }
 
-/** What the assignment turns into, and when. Null if it stays as it is. */
-export function scheduledChange({ plan, time }: Customer): string | null {
-  const { until, then }: Assignment = plan?.assignment ?? {};
+/** The end of the assignment, and what follows. Null if it stays as it is. */
+export function scheduleOf({ plan, time }: Customer): { until: string; next: Assignment } | null {
+  const { until, then, revision: _, ...current }: Assignment = plan?.assignment ?? {};
   if (until === undefined || Date.parse(until) <= time) return null;
-  const next = then === undefined ? "the plan's own limits" : listFields(then, 'the default plan');
-  return `${instant(Date.parse(until), 'UTC')} UTC: ${next}`;
+  const lasting = Object.entries(current).filter(([field]) => /^(plan|zone|anchor)$/.test(field));
+  const next = then ?? Object.fromEntries(lasting);
+  return listFields(next) === listFields(current) ? null : { until, next };
+}
+
+export function scheduledChange(customer: Customer): string | null {
+  const schedule = scheduleOf(customer);
+  return (
+    schedule &&
+    `${instant(Date.parse(schedule.until), 'UTC')} UTC: ${listFields(schedule.next, 'the default plan')}`
+  );
 }
 
 /** The overrides of the assignment that are in effect. */

@@ -47,7 +47,7 @@ export class CustomerList {
       `/dashboard/customers?${new URLSearchParams({ search: text })}`,
     );
     const all = body?.customers ?? [];
-    const exact = all.filter(({ name }) => body?.searched.includes(name));
+    const exact = all.filter(({ name }) => body?.meant.includes(name));
     const [only, other] = exact.length > 0 ? exact : all;
     if (only !== undefined && other === undefined && text === this.#text) location.hash = hrefOf(only.name);
   }
@@ -96,7 +96,7 @@ export class CustomerList {
     );
   }
 
-  #emptyState({ searched, next }: SearchResults): Child {
+  #emptyState({ meant, next }: SearchResults): Child {
     const say = (...content: Child[]) => h('p', { class: 'empty', role: 'status' }, content);
     const demo = ['To see some, run ', h('code', {}, 'quorate cluster --demo'), '.'];
     if (!this.#hasPolicies)
@@ -104,11 +104,8 @@ export class CustomerList {
     if (next !== null || this.#pages.length > 1) return say('There are no customers on this page.');
     if (this.#text === '') return say('There are no customers yet. ', demo);
     return say(
-      `No customer starts with “${escapeName(this.#text)}”. `,
-      searched.map((name, at) => [
-        at === 0 ? 'To give a new one a plan, open ' : ' or ',
-        linkToCounter(name),
-      ]),
+      `No customer starts with “${escapeName(this.#text)}”. Check its spelling and case. `,
+      meant.map((name, at) => [at === 0 ? 'To give a new one a plan, open ' : ' or ', linkToCounter(name)]),
     );
   }
 

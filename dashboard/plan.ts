@@ -25,7 +25,7 @@ export interface LimitUsage {
 /** What an amount was rejected by. `time` is a Unix time in milliseconds, and `bounds` are those of the plan at that time. */
 export interface PastRejection {
   readonly time: number;
-  readonly amount: string | null;
+  readonly amount: string;
   readonly limits: readonly string[];
   readonly bounds: object | null;
 }
@@ -37,6 +37,7 @@ export type Cause =
   | 'Allowance spent'
   | 'Credits spent'
   | 'Limit reached'
+  | 'Reserved by holds'
   | 'Call too large'
   | 'Rate limited';
 
@@ -63,6 +64,7 @@ export interface Assignment extends PlanBounds {
   readonly plan?: string | undefined;
   readonly until?: string | undefined;
   readonly then?: Assignment | undefined;
+  readonly revision?: number | undefined;
 }
 
 export interface PlanBounds {
@@ -138,7 +140,10 @@ export function verdictOf(
   if (full.length === 0) {
     // A token bucket refills within seconds, so it says little about how much is left.
     const least = roomIn(finite.find(({ policy }) => policy !== 'rate') ?? tightest) as bigint;
-    const room = least < UNLIMITED_ROOM ? `room for ${digits(`${least}`)} more now` : 'unlimited overage';
+    const room =
+      least >= UNLIMITED_ROOM && overage === 'unlimited'
+        ? 'unlimited overage'
+        : `room for ${digits(`${least}`)} more now`;
     const pace = rate === undefined ? '' : `, at a rate of ${rate}`;
     return {
       cause: null,
@@ -177,6 +182,7 @@ function causeOf(
   periods: readonly Period[],
 ): Cause {
   if (limit === undefined) return 'Rate limited';
+  if (BigInt(limit.held) > 0n && BigInt(limit.used) < BigInt(`${limit.max}`)) return 'Reserved by holds';
   if (limit !== allowance) return 'Limit reached';
   const hadCredits = limit.max === '0' || periods.some(({ open, credited }) => open && BigInt(credited) > 0n);
   return hadCredits ? 'Credits spent' : 'Allowance spent';
@@ -191,12 +197,12 @@ function explainedBy(
 ): Verdict | null {
   const age = Math.max(1, now - time);
   const mostIn = (limit: LimitUsage) => (isRate(limit) ? BigInt(`${limit.max}`) : (roomIn(limit) as bigint));
-  const tooSmall = amount === null ? undefined : finite.find((limit) => mostIn(limit) < BigInt(amount));
+  const tooSmall = finite.find((limit) => mostIn(limit) < BigInt(amount));
   if (tooSmall !== undefined && age < RELEVANT_MS.amount) {
     const room = isRate(tooSmall)
       ? 'never admits that much'
       : `has only ${digits(`${mostIn(tooSmall)}`)} left`;
-    const text = `${CONSEQUENCES[mode]} for large calls: the latest needed ${digits(`${amount}`)}, but ${nameOf(tooSmall)} ${room}.`;
+    const text = `${CONSEQUENCES[mode]}: the latest call needed ${digits(amount)}, but ${nameOf(tooSmall)} ${room}.`;
     return { cause: 'Call too large', limit: tooSmall.policy, text };
   }
   const rate = finite.find((limit) => isRate(limit) && limits.includes(limit.policy));

@@ -10,6 +10,8 @@ export type Loaded<T> =
 /** A relative URL would inherit any credentials in the page's URL, and `fetch` rejects those. */
 const urlOf = (path: string) => `${location.origin}${path}`;
 
+export const customerPath = (name: string) => `/dashboard/customers/${encodeURIComponent(name)}`;
+
 /** Fetches JSON from the serving node. Never rejects. */
 export async function load<T>(path: string): Promise<Loaded<T>> {
   try {

@@ -250,7 +250,7 @@ test.serial('quorate plan explains a rejection, and lifts it', async (t) => {
     ],
   });
   t.like(await run('add api:r/1 3'), { code: 2 });
-  t.regex((await run('plan show api:r/1')).output, /^Blocked for large calls: the latest needed 3, /);
+  t.regex((await run('plan show api:r/1')).output, /^Blocked: the latest call needed 3, /);
   t.regex((await run('plan clear api:r/1')).output, /^Assignment +none$/m);
   t.regex((await run('plan show paid:x')).output, /^Blocked: no plan/);
   t.like(await run('add paid:x'), { code: 2 });

@@ -138,6 +138,48 @@ check('a raise neither moves a scheduled downgrade nor drops another override', 
   t.deepEqual([limit, until, then], [['50/day', '3000000/month'], '2030-03-01T00:00:00Z', { plan: 'free' }]);
 });
 
+/** Opens an action's dialog once the page shows `text`. */
+async function begin(t: ExecutionContext, name: string, text: string, action: string): Promise<Page> {
+  const page = await open(t, `#/counter/${name}`);
+  await page.getByText(text).first().waitFor();
+  await button(page, action).click();
+  return page;
+}
+
+async function confirm(page: Page, row: RegExp, outcome: string): Promise<void> {
+  await effect(page, row).waitFor();
+  await button(page, 'Confirm').click();
+  await page.getByText(outcome).waitFor();
+}
+
+check('a plan that changes after the preview is not overwritten', async (t) => {
+  await patch('api:raced', { plan: 'pro' });
+  const page = await begin(t, 'api:raced', 'pro, of the policy', 'Raise a limit');
+  await page.keyboard.type('2000000');
+  await effect(page, /^Scheduled change – 2030-03-01 00:00:00 UTC/).waitFor();
+  const contract = await patch('api:raced', { limit: '5000000/month' });
+  await confirm(page, /^Limit per month/, 'Not applied: the plan was changed in the meantime');
+  t.deepEqual(await read('api:raced/plan'), JSON.parse(contract));
+});
+
+check('a raise on a trial ends early without making the trial last, and caps no later plan', async (t) => {
+  const until = '2030-02-20T00:00:00Z';
+  for (const plan of ['slow (current)', 'pro']) {
+    const name = `api:trial-${plan.slice(0, 3)}`;
+    await patch(name, { plan: 'slow', limit: '2000/month', until });
+    const page = await begin(t, name, 'limit 2000/month', 'Change plan');
+    await page.getByRole('radio', { name: plan }).click();
+    await confirm(
+      page,
+      plan === 'pro' ? /^Plan slow pro$/ : /^Limit per month 2,000 1,000$/,
+      'The plan was changed.',
+    );
+    const { assignment, bounds } = await read(`${name}/plan`);
+    if (plan === 'pro') t.deepEqual([bounds.limit].flat(), ['1000000/month']);
+    else t.deepEqual(assignment, { plan: 'slow', until, then: {} });
+  }
+});
+
 check('with a node dead, the keyboard alone finds, blocks, unblocks and resets a customer', async (t) => {
   await nodeAt(2).stop('SIGKILL');
   t.teardown(() =>
@@ -167,7 +209,8 @@ check('with a node dead, the keyboard alone finds, blocks, unblocks and resets a
     await page.getByText(outcome).waitFor();
     t.is(await call('api:initech', 1), status);
   }
-  t.is((await read('api:initech/usage')).periods.at(-1).used, '1116002');
+  const { periods } = JSON.parse((await nodeAt(0).request('GET', '/counter/api:initech/usage')).body);
+  t.is(periods.at(-1).used, '1116002');
   t.regex(nodeAt(0).log, /"counter set".*"api:initech"/);
 });
 

@@ -17,6 +17,7 @@ const TOKENS = {
   ops: { admin: true },
   support: { read: ['api:'], assign: ['api:'] },
   tenant: { read: ['api:g'] },
+  webhook: { assign: ['api:'] },
 };
 const DASHBOARD = { 'Quorate-Dashboard': '1', 'Sec-Fetch-Site': 'same-origin' };
 
@@ -53,6 +54,9 @@ test('a search tries the text under every prefix, and finds a customer that has 
   t.deepEqual(await names('search=GLOB'), ['api:glob', 'api:globex', 'partner:globex']);
   t.deepEqual(await names('search=api:a'), ['api:acme']);
   t.deepEqual(await names(''), ['api:acme', 'api:glob', 'api:globex', 'api:not-globex']);
+  await send('POST /counter/api:Zeta', 1);
+  for (const text of ['zeta', 'API:zet']) t.deepEqual(await names(`search=${text}`), ['api:Zeta'], text);
+  t.deepEqual(await names('search=api'), await names(''));
 });
 
 test('pages list each customer once, across policies', async (t) => {
@@ -79,6 +83,7 @@ test('a token sees only the customers and rejections that it may read', async (t
     t.notRegex((await send(`GET /dashboard/${path}`, '', 'tenant')).text, /acme|partner/, path);
   for (const path of ['customers/api:acme', 'rejections/api:acme', 'customers/api:globex/preview?reset'])
     t.is((await send(`GET /dashboard/${path}`, '', 'tenant')).status, 403, path);
+  t.is((await send('GET /dashboard/customers/api:acme/preview?reset', '', 'webhook')).status, 403);
   t.false((await get<CustomerReport>('/api:globex', 'tenant')).mayAssign);
   t.true((await get<CustomerReport>('/api:globex', 'support')).mayAssign);
 });
@@ -93,7 +98,7 @@ test('a rejection explains the verdict for as long as the same call would fail',
   t.deepEqual(verdict(await customer('api:a')), {
     cause: 'Call too large',
     limit: 'month',
-    text: 'Blocked for large calls: the latest needed 70, but the limit of 100/month has only 40 left.',
+    text: 'Blocked: the latest call needed 70, but the limit of 100/month has only 40 left.',
   });
   await send('PATCH /counter/api:a/plan', '{"plan": "paced"}');
   t.regex(verdict(await customer('api:a')).text, /the burst of 5 never admits that much/);
@@ -102,6 +107,21 @@ test('a rejection explains the verdict for as long as the same call would fail',
   t.is(verdict(await customer('api:a')).cause, 'Rate limited');
   await send('PATCH /counter/api:a/plan', '{"rate": "50/1s"}');
   t.is(verdict(await customer('api:a')).cause, null);
+});
+
+test('a rejected commit or resize is explained by the part that was not reserved', async (t) => {
+  const { send, customer } = await start(t);
+  await send('POST /counter/api:a', 90);
+  await send('PUT /counter/api:a/holds/job?ttl=1m', 5);
+  for (const [request, amount] of [
+    ['resize?revision=1', 30],
+    ['commit', 50],
+  ] as const) {
+    t.is((await send(`POST /counter/api:a/holds/job/${request}`, amount)).status, 409);
+    t.regex(verdict(await customer('api:a')).text, new RegExp(`needed ${amount - 5}, .* only 5 left`));
+  }
+  await send('PUT /counter/api:a/holds/other?ttl=1m', 5);
+  t.is(verdict(await customer('api:a')).cause, 'Reserved by holds');
 });
 
 test("rejections take bounded memory, and made-up names don't displace those of customers", async (t) => {

@@ -289,6 +289,8 @@ function describeViolation(charge: Charge, value: Value, now: number): string {
 function describeUsage(quota: Quota): string {
   const { policy, max, used, held } = quota;
   const remaining = remainingIn(quota);
+  if (max === 0n && quota.room !== undefined)
+    return `the plan includes no usage, so only credits and overage can pay: ${remaining} are left`;
   const extra =
     remaining > 0n && remaining > max - used - held ? `, credits and overage leave ${remaining}` : '';
   const where =

@@ -133,10 +133,10 @@ export class Metrics {
 /** Wraps `execute` to record the requests of one protocol in `metrics`. */
 export function metered(execute: Execute, metrics: ProtocolMetrics, onThreshold?: OnThreshold): Execute {
   const { changes, reads, changeTimes, readTimes, activity } = metrics;
-  const onDecision = (counter: string, reply: Decided) => {
+  const onDecision: OnDecision = (counter, reply, operation) => {
     if (reply.isReplay) return;
     metrics.policies.countDecision(reply);
-    metrics.rejections.record(counter, reply);
+    metrics.rejections.record(counter, reply, operation);
     if (reply.result.notices === undefined) return;
     for (const threshold of reply.result.notices.thresholds) onThreshold?.(counter, threshold, reply);
   };
@@ -183,14 +183,16 @@ export function metered(execute: Execute, metrics: ProtocolMetrics, onThreshold?
   };
 }
 
+type OnDecision = (counter: string, reply: Decided, operation?: BatchedOperation) => void;
+
 /** Of a rejected all-or-nothing request, only the part that caused it counts. */
-function forEachDecision(
-  request: Request,
-  result: Result,
-  visit: (counter: string, reply: Decided) => void,
-): void {
+function forEachDecision(request: Request, result: Result, visit: OnDecision): void {
   if (result.type === 'applied' && 'counter' in request) {
-    for (const reply of result.replies) if (reply.type === 'applied') visit(request.counter, reply);
+    const operations = request.type === 'operations' ? request.operations : undefined;
+    for (let at = 0; at < result.replies.length; at += 1) {
+      const reply = result.replies[at] as AppliedReply;
+      if (reply.type === 'applied') visit(request.counter, reply, operations?.[at]);
+    }
   } else if (result.type === 'all') for (const one of result.results) visit(one.part.name, one);
   else if (result.type === 'none') visit(result.cause.part.name, result.cause);
 }

@@ -5,14 +5,17 @@
 import type { Decided } from '../api/execute.ts';
 import { exceededBy } from '../api/quotas.ts';
 import type { Plan } from '../counter/limits/policy.ts';
+import { type AnyOperation, entryKindOf } from '../counter/operation.ts';
+import type { CommitHold } from '../counter/ops/commit-hold.ts';
 import { isRejectedByPlan } from '../counter/result.ts';
 import { REMEMBERED_REJECTIONS } from '../limits.ts';
 
 export interface RememberedRejection {
   /** A Unix time in milliseconds. */
   readonly time: number;
-  /** Null for the commit or the growth of a hold, whose reply has neither the part that didn't fit nor the plan. */
-  readonly amount: bigint | null;
+  /** For the commit or the growth of a hold, the part that was not reserved. */
+  readonly amount: bigint;
+  /** Null for a commit, whose reply doesn't have it. */
   readonly plan: Plan | null;
   /** The limits that had no room, like `month`, `1m`, `rate` or `total`. */
   readonly limits: readonly string[];
@@ -39,19 +42,21 @@ export class Rejections {
   /** Anyone can make up names without a plan, which must not displace those of customers. */
   readonly #others = new Generations();
 
-  /** Ignores all but the first reply that rejects an amount under a policy, or a change of a hold. */
-  record(name: string, { result, resolved, time }: Decided): void {
-    if (!isRejectedByPlan(result) || (resolved === undefined && result.hold === undefined)) return;
-    if (resolved !== undefined && resolved.amount <= 0n) return;
-    const limits =
-      resolved !== undefined && result.type === 'out of bounds'
-        ? exceededBy(resolved, result.value, time)
-        : [];
+  /** Ignores a reply unless it rejects a positive amount under a policy, or the commit of a hold. */
+  record(name: string, { result, resolved, time }: Decided, operation?: AnyOperation): void {
+    if (!isRejectedByPlan(result)) return;
+    const { hold } = result;
+    const isCommit = operation !== undefined && entryKindOf(operation)?.holdMetric === 'commit';
+    const requested = isCommit ? ((operation as CommitHold).amount ?? hold?.amount) : resolved?.amount;
+    const amount = (requested ?? 0n) - (hold?.status === 'held' ? hold.amount : 0n);
+    if (requested === undefined || amount <= 0n) return;
+    const isOver = resolved !== undefined && result.type === 'out of bounds';
+    const limits = isOver ? exceededBy({ ...resolved, amount }, result.value, time) : [];
     const [table, other] = resolved?.plan.name
       ? [this.#customers, this.#others]
       : [this.#others, this.#customers];
     other.delete(name);
-    table.set(name, { time, amount: resolved?.amount ?? null, plan: resolved?.plan ?? null, limits });
+    table.set(name, { time, amount, plan: resolved?.plan ?? null, limits });
   }
 
   get(name: string): RememberedRejection | undefined {

@@ -7,16 +7,18 @@ import { granted, NO_EXPIRY } from '../../counter/accounts/credits.ts';
 import { resolvedFor } from '../../counter/batching/operation-batcher.ts';
 import { compareNames } from '../../counter/name-order.ts';
 import { applyOperation, type Operation } from '../../counter/operation.ts';
-import type { WithVerdict } from '../../counter/ops/assign.ts';
+import type { Assign, Change, WithVerdict } from '../../counter/ops/assign.ts';
 import type { SetValue } from '../../counter/ops/set.ts';
 import { type CounterState, valueIn } from '../../counter/register/state.ts';
 import { COUNTERS_PER_LIST, DASHBOARD_PAGE, DASHBOARD_TOP, MAX_NAME_BYTES } from '../../limits.ts';
 import { quote } from '../../observe/quote.ts';
+import { assignmentJson } from '../../policy/assignment.ts';
 import { boundsJson } from '../../policy/bounds.ts';
 import { patching } from '../../policy/change.ts';
 import type { DefinedPolicy } from '../../policy/policies.ts';
 import { InvalidBounds } from '../../policy/syntax.ts';
 import type { RememberedRejection } from '../../statistics/rejections.ts';
+import { authorize } from '../authorization.ts';
 import { HttpProblem, invalid } from '../errors.ts';
 import { parseObject, writeFormat } from '../json.ts';
 import { flag } from '../query.ts';
@@ -27,11 +29,16 @@ import { serveSet } from './counters.ts';
 import { onlyJson, queryPeers, textParameter } from './dashboard.ts';
 import { AFTER, nameParameter, scanning } from './lists.ts';
 import { bodyInteger } from './parameters.ts';
+import { withBody } from './plans.ts';
 import type { RoundRobin } from './round-robin.ts';
 import { failureResponse, unavailableResponse } from './values.ts';
 
 const SEARCH = nameParameter('search', "The start of a name, with or without its policy's prefix.", 'acme');
 const PATCH = textParameter('patch', 'A merge patch of the assignment.');
+const EXPECTED = textParameter(
+  'expected',
+  'The JSON of the assignment that the patch was previewed against.',
+);
 const CREDITS = textParameter('credits', 'An amount of credits to grant.');
 const RESET = flag('reset', 'Resets the quota.');
 
@@ -65,6 +72,14 @@ export const customerRoutes: readonly Route[] = [
     docs: 'unlisted',
     handle: preview,
   },
+  {
+    ...withBody((policy, json, { args }) => ifUnchanged(patching(policy, json), args.get(EXPECTED))),
+    method: 'PATCH',
+    path: '/dashboard/customers/{name}/plan',
+    summary: "Change a customer's plan or overrides, unless someone else has in the meantime",
+    parameters: [EXPECTED],
+    docs: 'unlisted',
+  },
   // A set needs `add`, with which support could also charge the customer.
   {
     method: 'POST',
@@ -97,14 +112,26 @@ export const customerRoutes: readonly Route[] = [
   },
 ];
 
+/** The proposer checks the assignment that a change was decided against, so this condition is atomic. */
+function ifUnchanged(operation: Assign, expected: string | null): Assign {
+  const { patch, decide } = operation.change as Change;
+  const outdated = {
+    type: 'invalid',
+    reason: 'the plan was changed in the meantime, so start again',
+  } as const;
+  const checked: Change['decide'] = (context) =>
+    JSON.stringify(assignmentJson(context.assignment)) === expected ? decide(context) : outdated;
+  return { ...operation, change: { patch, decide: checked } };
+}
+
 function rejectionJson({ service }: App, name: string, { time, amount, plan, limits }: RememberedRejection) {
   return {
     name,
     node: service.self,
     time,
-    amount: amount === null ? null : `${amount}`,
+    amount: `${amount}`,
     limits,
-    /** Null if the customer had none, or if it is unknown like the amount. */
+    /** Null if the customer had none, and for a commit. */
     plan: plan?.name ?? null,
     bounds: plan && boundsJson(plan.bounds),
   };
@@ -136,8 +163,9 @@ export interface SearchResults {
   readonly next: string | null;
   /** The latest to be rejected. Only on the first page without a search. */
   readonly rejected: readonly Customer[];
-  /** The first of the prefixes that were searched, and those that the token may read. */
-  readonly searched: readonly string[];
+  /** The first few names that the whole text may mean, whether or not they exist. */
+  readonly meant: readonly string[];
+  /** The prefixes that the token may read. */
   readonly readable: readonly string[];
 }
 
@@ -197,12 +225,38 @@ async function inCluster(call: Call, path: string, own: readonly LatestRejection
   };
 }
 
+function withoutPrefix(text: string, prefix: string): string {
+  return text.slice(0, prefix.length).toLowerCase() === prefix.toLowerCase()
+    ? text.slice(prefix.length)
+    : text;
+}
+
+/** Names are in byte order, so a search can't ignore case, but it tries the usual spellings. */
+function casesOf(text: string): string[] {
+  const lower = text.toLowerCase();
+  return [text, lower, lower.replace(/^./u, (first) => first.toUpperCase()), text.toUpperCase()];
+}
+
+/** The whole names that the text may mean, as it was typed. */
+function namesFor({ app, client, args }: Call): string[] {
+  const text = args.get(SEARCH) ?? '';
+  const policies = app.service.policies?.all ?? [];
+  const names =
+    anyPolicyOf(app.service, text) === null ? policies.map(({ prefix }) => prefix + text) : [text];
+  const usable = names.filter((name) => client.may('read', name) && anyPolicyOf(app.service, name) !== null);
+  return [...new Set(usable)].slice(0, DASHBOARD_TOP);
+}
+
 /** The text as a whole name and under each policy's prefix, as far as the token may read. They are disjoint, and in byte order. */
 function searchedPrefixes({ app, client, args }: Call): string[] {
   const text = args.get(SEARCH) ?? '';
-  const wanted = (app.service.policies?.all ?? []).flatMap(({ prefix }) =>
-    [text, text.toLowerCase()].flatMap((one) => [prefix + one, ...(one.startsWith(prefix) ? [one] : [])]),
-  );
+  // With less of a prefix, the first letters of a name would list all customers of that policy.
+  const endsWithinPrefix = (prefix: string) =>
+    prefix.startsWith(text) && /[^\p{L}\p{N}]/u.test(prefix.slice(text.length - 1, text.length + 1));
+  const wanted = (app.service.policies?.all ?? []).flatMap(({ prefix }) => [
+    ...(endsWithinPrefix(prefix) ? [prefix] : []),
+    ...[text, withoutPrefix(text, prefix)].flatMap(casesOf).map((one) => prefix + one),
+  ]);
   const readable = client.readablePrefixes();
   const allowed = outermost(wanted).flatMap((prefix) =>
     client.may('read', prefix) ? prefix : readable.filter((one) => one.startsWith(prefix)),
@@ -233,7 +287,7 @@ async function search(call: Call, turns: RoundRobin): Promise<HttpResponse> {
     customers: await rows(names.slice(0, DASHBOARD_PAGE)),
     next: names.length > DASHBOARD_PAGE ? (names[DASHBOARD_PAGE - 1] as string) : stored.next,
     rejected: await rows(isSearch || after !== '' ? [] : recent.slice(0, DASHBOARD_TOP)),
-    searched: prefixes.slice(0, DASHBOARD_TOP),
+    meant: namesFor(call),
     readable: client.readablePrefixes(),
   } satisfies SearchResults);
 }
@@ -300,7 +354,8 @@ function requirePolicy({ app, name }: Call, isEnforced: boolean): DefinedPolicy 
 }
 
 async function preview(call: Call): Promise<HttpResponse> {
-  const { app, name } = call;
+  const { app, client, name } = call;
+  authorize(client, 'read', name);
   const copy = await readCopy(app, name);
   if (copy.type !== 'copy') return { ...failureResponse(app.service.self, copy), form: 'json' };
   const own = { ...copy.own, state: stateAfter(call, copy.own) };

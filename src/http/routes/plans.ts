@@ -35,10 +35,10 @@ const PLAN_REVISION: Parameter<number> = {
 };
 
 /** A route whose body is JSON, whatever its Content-Type says. */
-function withBody(change: (policy: Policy, json: unknown) => Assign) {
+export function withBody(change: (policy: Policy, json: unknown, call: Call) => Assign) {
   const handle: KoaRoute['handle'] = (call, _, body) => {
     const json = parseObject('the body', textOf(body, expecting(EXAMPLE)), writeFormat(EXAMPLE));
-    return new Promise((done) => assign(call, (policy) => change(policy, json), done));
+    return new Promise((done) => assign(call, (policy) => change(policy, json, call), done));
   };
   return { ...SHARED, permission: 'assign', maxBody: () => MAX_INCREMENT_BODY, handle } as const;
 }
