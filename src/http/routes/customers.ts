@@ -10,7 +10,14 @@ import { applyOperation, type Operation } from '../../counter/operation.ts';
 import type { Assign, Change, WithVerdict } from '../../counter/ops/assign.ts';
 import type { SetValue } from '../../counter/ops/set.ts';
 import { type CounterState, valueIn } from '../../counter/register/state.ts';
-import { COUNTERS_PER_LIST, DASHBOARD_PAGE, DASHBOARD_TOP, MAX_NAME_BYTES } from '../../limits.ts';
+import {
+  COUNTERS_PER_LIST,
+  DASHBOARD_PAGE,
+  DASHBOARD_TOP,
+  MAX_NAME_BYTES,
+  MAX_POLICIES_FOR_SPELLINGS,
+  SEEKS_PER_TURN,
+} from '../../limits.ts';
 import { quote } from '../../observe/quote.ts';
 import { assignmentJson } from '../../policy/assignment.ts';
 import { boundsJson } from '../../policy/bounds.ts';
@@ -253,10 +260,12 @@ function searchedPrefixes({ app, client, args }: Call): string[] {
   // With less of a prefix, the first letters of a name would list all customers of that policy.
   const endsWithinPrefix = (prefix: string) =>
     prefix.startsWith(text) && /[^\p{L}\p{N}]/u.test(prefix.slice(text.length - 1, text.length + 1));
-  const wanted = (app.service.policies?.all ?? []).flatMap(({ prefix }) => [
-    ...(endsWithinPrefix(prefix) ? [prefix] : []),
-    ...[text, withoutPrefix(text, prefix)].flatMap(casesOf).map((one) => prefix + one),
-  ]);
+  const policies = app.service.policies?.all ?? [];
+  const spellings = policies.length > MAX_POLICIES_FOR_SPELLINGS ? (one: string) => [one] : casesOf;
+  const wanted = policies.flatMap(({ prefix }) => {
+    if (endsWithinPrefix(prefix)) return prefix;
+    return [...new Set([text, withoutPrefix(text, prefix)].flatMap(spellings))].map((one) => prefix + one);
+  });
   const readable = client.readablePrefixes();
   const allowed = outermost(wanted).flatMap((prefix) =>
     client.may('read', prefix) ? prefix : readable.filter((one) => one.startsWith(prefix)),
@@ -295,12 +304,12 @@ async function search(call: Call, turns: RoundRobin): Promise<HttpResponse> {
 /** More than a page of names, unless there are no more, or so many records are not customers that the scan stops at `next`. */
 async function storedNames({ service }: App, turns: RoundRobin, prefixes: readonly string[], after: string) {
   const names: string[] = [];
-  let scanned = 0;
+  let [scanned, seeks] = [0, 0];
   for (const prefix of prefixes) {
     if (compareNames(prefix, after) < 0 && !after.startsWith(prefix)) continue;
     let last = after.startsWith(prefix) && after !== '' ? after : null;
     do {
-      await turns.next();
+      if (seeks++ % SEEKS_PER_TURN === 0) await turns.next();
       const page = service.list(last, DASHBOARD_PAGE + 1, prefix, true);
       if (page.type === 'unavailable') return page;
       names.push(
