@@ -11,7 +11,7 @@ import { text } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
 import { parsePolicies } from '../src/policy/file.ts';
 import { LAUNCHER } from './built.ts';
-import { freePorts, ProcessCluster } from './cluster/processes.ts';
+import { eventually, freePorts, ProcessCluster } from './cluster/processes.ts';
 import { blocksOf, sessionOf } from './markdown.ts';
 import { temporaryDirectory } from './store/temporary.ts';
 
@@ -84,13 +84,40 @@ for (const recipe of recipes) {
   );
 }
 
-shellTest('the README prints what it says (needs curl)', async (t) => {
-  const plans = join(await temporaryDirectory(t), 'plans.yaml');
-  await writeFile(plans, /^cat > plans\.yaml <<END\n(.*?)^END$/ms.exec(read('README.md'))?.[1] ?? '');
-  const fresh = await ProcessCluster.start(1, ['--policies', plans]);
-  t.teardown(() => fresh.dispose());
-  await checkSession(t, withPorts(read('README.md'), Array(3).fill(portOf(fresh))));
-});
+shellTest(
+  'the app in the README enforces a plan, spends credits and is unblocked (needs curl)',
+  async (t) => {
+    const fileIn = (markdown: string, name: string) =>
+      new RegExp(`^cat > ${name} <<'?END'?\n(.*?)^END$`, 'ms').exec(markdown)?.[1] ?? '';
+    const plans = join(await temporaryDirectory(t), 'plans.yaml');
+    await writeFile(plans, fileIn(read('README.md'), 'plans.yaml'));
+    const fresh = await ProcessCluster.start(1, ['--policies', plans]);
+    t.teardown(() => fresh.dispose());
+    const [port, [appPort]] = [portOf(fresh), await freePorts(1)];
+    const readme = withPorts(read('README.md'), Array(3).fill(port)).replace(/\b3000\b/g, `${appPort}`);
+
+    // spec/client/package.test.ts installs the client.
+    const app = fileIn(readme, 'app.mjs').replace("'quorate-client'", "'./client/src/quorate.ts'");
+    start(t, process.execPath, ['--input-type=module', '--eval', app], root);
+    const call = (customer: string) =>
+      fetch(`http://127.0.0.1:${appPort}`, { headers: { 'X-Customer': customer } }).then(
+        ({ ok }) => ok,
+        () => false,
+      );
+    await eventually('the app is listening', async () => (await call('probe')) || null);
+
+    const { script, session } = sessionOf(readme);
+    const { output } = await startShell(t, `export QUORATE_NODE=127.0.0.1:${port}\n${script}`);
+    t.is(await output, session);
+
+    // "Change plan" in the dashboard, which spec/dashboard/support.test.ts clicks in a browser.
+    await fetch(`http://127.0.0.1:${port}/counter/api:acme/plan`, {
+      method: 'PATCH',
+      body: '{"plan": "pro"}',
+    });
+    t.true(await call('acme'));
+  },
+);
 
 shellTest('the tutorial prints what the docs say (needs curl)', async (t) => {
   const [tutorial, clone] = [read('docs/tutorial.md'), await temporaryDirectory(t)];

@@ -1,7 +1,7 @@
 /** The middleware in real frameworks, against three real nodes that require a token. Only the first has the plan `new`. */
 import { hash } from 'node:crypto';
 import { once } from 'node:events';
-import { readFile, rm, writeFile } from 'node:fs/promises';
+import { rm, writeFile } from 'node:fs/promises';
 import type { Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -14,7 +14,6 @@ import Koa from 'koa';
 import { MAX_CALLS } from '../../client/src/limits.ts';
 import { type MiddlewareOptions, Quorate, type QuorateOptions } from '../../client/src/quorate.ts';
 import { eventually, freePorts, type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
-import { blocksOf } from '../markdown.ts';
 import { createDirectory } from '../store/temporary.ts';
 
 const LIMIT = 10;
@@ -381,17 +380,6 @@ test.serial('a Fetch handler gets all of its arguments, and may return any respo
     );
   }
   for (const special of [Response.error(), undefined]) t.is(await respond(special), special);
-});
-
-test.serial('the line in the README enforces a plan', async (t) => {
-  const [line = ''] = blocksOf(await readFile(new URL('../../README.md', import.meta.url), 'utf8'), 'js');
-  const app = express().use((request, _, next) => {
-    Object.assign(request, { user: { id: 'readme' } });
-    next();
-  });
-  new Function('app', 'quorate', line)(app, clientOf());
-  const send = await listening(t, app.use((_, response) => response.end()).listen(0, '127.0.0.1'));
-  t.deepEqual(remainingIn(await send()), [LIMIT - 1]);
 });
 
 /** Each framework has its own customer, whose checks go to `victim` first. Returns their names. */

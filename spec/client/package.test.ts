@@ -60,6 +60,11 @@ test.before(async () => {
   await shell(install);
 });
 
+test('the main README installs the client with the same command', async (t) => {
+  const command = install.replace('install', 'install express').replace('../quorate', '"$OLDPWD"');
+  t.true((await readFile(join(root, 'README.md'), 'utf8')).includes(command));
+});
+
 test("the README's private CA example writes to a node over TLS", async (t) => {
   const certs = join(directory, 'certs');
   t.like(await quorate('certs', '--dir', certs, '127.0.0.1'), { code: 0 });
