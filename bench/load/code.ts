@@ -10,6 +10,8 @@ import { NodeProcess } from '../../spec/cluster/processes.ts';
 /** A version of Quorate. */
 export interface Code {
   readonly name: string;
+  /** The directory of its sources. */
+  readonly checkout: string;
   /** Its entry point. */
   readonly program: string;
   /** The source of its JavaScript client. */
@@ -27,6 +29,7 @@ const BUNDLED = ['{src,client/src,dashboard,scripts}/**', 'package{,-lock}.json'
 
 export const THIS_CODE: Code = {
   name: 'this code',
+  checkout: ROOT,
   client: join(ROOT, CLIENT),
   get program() {
     return NodeProcess.defaultProgram;
@@ -53,7 +56,7 @@ export function otherCode(against: string): Code {
 }
 
 function codeIn(checkout: string, name: string): Code {
-  return { name, program: programOf(name, checkout), client: join(checkout, CLIENT) };
+  return { name, checkout, program: programOf(name, checkout), client: join(checkout, CLIENT) };
 }
 
 /** Results are published, so they name a checkout by its commit rather than its path. */

@@ -2,9 +2,8 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
-import { eventually, grpcFlags, NodeProcess, ProcessCluster } from '../cluster/processes.ts';
-import { EXAMPLES } from './job.ts';
+import { eventually, grpcFlags, type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
+import { travelTo, useClock } from './settable-clock.ts';
 
 export type Row = Readonly<Record<'name' | 'plan' | 'unit' | 'start' | 'end' | 'used', string>> & {
   readonly final: boolean;
@@ -24,9 +23,7 @@ export class CalendarCluster {
 
   static async create(policies: string, time: string): Promise<CalendarCluster> {
     const created = new CalendarCluster(await mkdtemp(join(tmpdir(), 'quorate-calendar-')));
-    process.env.CLOCK_FILE = join(created.directory, 'clock');
-    NodeProcess.nodeFlags = ['--import', pathToFileURL(join(EXAMPLES, 'saas/clock.mjs')).href];
-    await writeFile(process.env.CLOCK_FILE, time);
+    await useClock(join(created.directory, 'clock'), time);
     await writeFile(created.policies, policies);
     return created;
   }
@@ -47,13 +44,8 @@ export class CalendarCluster {
   }
 
   /** Sets the clocks, and waits until cluster time has followed on every node. */
-  async travelTo(time: string): Promise<void> {
-    await writeFile(join(this.directory, 'clock'), time);
-    const ended = [62_000, 61_000].map((ago) => new Date(Date.parse(time) - ago).toISOString()).join('..');
-    for (const node of this.nodes)
-      await eventually(`node ${node.id} reaches ${time}`, async () =>
-        (await node.request('GET', `/usage?prefix=none&ended=${ended}`)).status === 200 ? true : null,
-      );
+  travelTo(time: string): Promise<void> {
+    return travelTo(join(this.directory, 'clock'), time, this.nodes);
   }
 
   /** Sends `request`, such as `POST /counter/a`, to one node after another, with one key, until it has a definite response. */
