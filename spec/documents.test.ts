@@ -60,6 +60,14 @@ test('every page and section that the source, an alert or an example names exist
   }
 });
 
+test('no entry appears twice in the changelog', (t) => {
+  const entries: string[] = read('CHANGELOG.md').match(/^- .*/gm) ?? [];
+  t.deepEqual(
+    entries.filter((entry, index) => entries.indexOf(entry) !== index),
+    [],
+  );
+});
+
 test('the index links to every page', (t) => {
   const index = read('docs/README.md');
   for (const page of files('docs', '.md').filter((path) => path !== 'docs/README.md'))
