@@ -503,7 +503,8 @@ export const SCHEMAS = {
   Assignment: {
     ...closed({
       ...PHASE,
-      until: UNTIL,
+      // A response always has a time. Generated clients get a date type, and can send `period-end` in a patch.
+      until: { ...UNTIL, format: 'date-time' },
       then: { ...closed(PHASE), description: THEN },
       revision: PLAN_REVISION,
     }),
