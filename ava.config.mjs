@@ -15,6 +15,7 @@ const EXTENDED = [
   'spec/client/{adapters,checker,cluster,middleware,package,plans,runtimes}.test.ts',
   'spec/cluster/!(configuration|many).test.ts',
   'spec/codec/messages.test.ts',
+  'spec/compatibility/*.test.ts',
   'spec/counter/{chosen,model,state-size}.test.ts',
   'spec/dashboard/support.test.ts',
   'spec/engine/overload.test.ts',

@@ -631,33 +631,3 @@ test.serial('a truncated backup is rejected before anything is written, from a f
   const listed = service.list(null, 10);
   t.deepEqual(listed.type === 'page' && listed.values.find(([name]) => name === 'a')?.[1].total, 1n);
 });
-
-/** Each file in `releases` was exported by that release, after the same requests. Add one for every new backup version. */
-for (const release of ['1.0.0', '1.1.0']) {
-  test.serial(`a backup from ${release} restores values, TTLs, limits, keys and holds`, async (t) => {
-    const file = `${import.meta.dirname}/releases/${release}.ndjson`;
-    const { createdAt } = JSON.parse((await readFile(file, 'utf8')).split('\n')[0] as string);
-    const { port } = await serve(t, { clock: { now: Date.parse(createdAt) } });
-    t.like(await restore(file, `127.0.0.1:${port}`), { expired: 0, conflicts: 0, entries: { created: 5 } });
-    const both = '{"counters":[{"name":"user","amount":2,"limit":"100/1d"},{"name":"org","amount":3}]}';
-    for (const [expected, line, body = '', key] of [
-      [/^200 12345678901234567890124$/, 'POST /counter/plain', '1'],
-      [/^409 /, 'POST /counter/login?max=3&window=1h', '1'],
-      [/^200 4$/, 'POST /counter/orders?limit=10/1d', '4', 'order'],
-      [/^409 4 of 10/, 'POST /counter/orders?limit=10/1d', '7'],
-      [/^200 4$/, 'GET /counter/monthly/quota?limit=10/month&zone=Asia/Tokyo'],
-      [/^200 20$/, 'POST /counter/tokens/holds/job/commit', '20'],
-      [/^200 80$/, 'GET /counter/tokens/quota?rate=1/1h&burst=100'],
-      [/^409 /, 'POST /counter/stock?max=10', '7'],
-      [/^200 4$/, 'POST /counter/stock/holds/cart/commit'],
-      [/^200 .*"org","value":"3"/, 'POST /counters?all', both, 'both'],
-      [/"session","value":"7","expiresAt"/, 'GET /export'],
-      [release === '1.0.0' ? /^200 / : /"api:acme","value":"5".*"history":.*"assignment":/, 'GET /export'],
-    ] as const) {
-      const [method, path] = line.split(' ') as [string, string];
-      const headers = key === undefined ? {} : { 'Idempotency-Key': key };
-      const { status, text } = await ask(port, method, path, { headers, body });
-      t.regex(`${status} ${text.trim()}`, expected, line);
-    }
-  });
-}

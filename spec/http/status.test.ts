@@ -1,26 +1,12 @@
-import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
 import type { Result } from '../../src/api/execute.ts';
 import { metricsOf } from '../../src/http/routes/metrics.ts';
 import { BOUNDS, exposition, Histogram } from '../../src/observe/prometheus.ts';
 import { Metrics, metered } from '../../src/statistics/metrics.ts';
+import { documentedMetrics } from '../compatibility/names.ts';
 import { type Call, TestService } from '../node/test-service.ts';
 import { ask, serve } from './harness.ts';
-
-const reference = readFileSync(join(import.meta.dirname, '../../docs/reference.md'), 'utf8');
-
-/** The type and labels of each metric in docs/reference.md. */
-function documented(): Map<string, string> {
-  const [, section = ''] = reference.split('\n## Metrics\n');
-  const [table = ''] = section.split('\n## ');
-  const rows = table.matchAll(/^\| (`.+?) +\| (\w+) +\| (.*?) +\|/gm);
-  return new Map(
-    [...rows].flatMap(([, names = '', type, labels = '']) =>
-      names.split(', ').map((name) => [name.replaceAll('`', ''), `${type} ${labels}`] as const),
-    ),
-  );
-}
 
 test('the reference documents exactly the metrics that a node exports', async (t) => {
   const metrics = new Metrics();
@@ -50,11 +36,11 @@ test('the reference documents exactly the metrics that a node exports', async (t
       const names = [...labels.matchAll(/(\w+)="/g)].flatMap(([, label = '']) =>
         label === 'le' ? [] : label,
       );
-      return [name, `${type} ${names.map((label) => `\`${label}\``).join(', ')}`] as const;
+      return [name, [`type ${type}`, ...names.map((label) => `label ${label}`)]];
     },
   );
   if (process.platform !== 'linux') return t.true(answered.length > 0);
-  t.deepEqual([...documented()], answered);
+  t.deepEqual(Object.entries(documentedMetrics(join(import.meta.dirname, '../..'))), answered);
   t.true(text.includes('\nquorate_tls_certificate_expiry_timestamp_seconds 1800000000\n'));
   t.deepEqual(text.match(/^quorate_file_rejected.*/gm), ['quorate_file_rejected{file="policies"} 1']);
   t.true(text.includes('quorate_link_up{peer="10.0.0.2"} 0\n'));

@@ -1,0 +1,45 @@
+/** Imports the backup that each release has taken of the features in scenario.ts. */
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import test from 'ava';
+import { importCounters } from '../../src/cli/import.ts';
+import { parsePolicies } from '../../src/policy/file.ts';
+import { backupOf, recordsIn } from '../cli/backups.ts';
+import { serve } from '../http/harness.ts';
+import { FEATURES, FEBRUARY, POLICIES, send } from './scenario.ts';
+
+const RELEASES = join(import.meta.dirname, 'releases');
+const fileOf = (release: string) => join(RELEASES, release, 'backup.ndjson');
+const versionOf = (backup: string): number => JSON.parse(backup.slice(0, backup.indexOf('\n'))).version;
+
+/** Omits the token buckets, which refill until they are exported. */
+async function contentsOf(backup: string) {
+  return (await recordsIn(backup)).filter((record) => !('expiry' in record && record.expiry === 'bucket'));
+}
+
+// The import runs in this process, and prints its progress.
+console.log = console.error = () => {};
+
+for (const release of readdirSync(RELEASES)) {
+  test(`a backup from ${release} restores every feature of that release`, async (t) => {
+    const backup = readFileSync(fileOf(release), 'utf8');
+    const { port, service } = await serve(t, { clock: { now: Date.parse(FEBRUARY) + 300_000 } });
+    service.policies = parsePolicies(POLICIES);
+    const url = `http://127.0.0.1:${port}`;
+    await importCounters(fileOf(release), { node: [`127.0.0.1:${port}`], json: true });
+
+    const exported = await (await fetch(`${url}/export`)).text();
+    t.deepEqual(await contentsOf(exported), await contentsOf(backup));
+    for (const { name, checks } of FEATURES.filter(({ since }) => since <= versionOf(backup)))
+      for (const [expected, ...request] of checks)
+        t.regex(await send(url, request), expected, `${name}: ${request.join(' ')}`);
+  });
+}
+
+test('every backup version since 1.0.0 has a stored backup, and features of its own', async (t) => {
+  const latest = versionOf(await backupOf([]));
+  const versions = Array.from({ length: latest - 1 }, (_, index) => index + 2);
+  const stored = readdirSync(RELEASES).map((release) => versionOf(readFileSync(fileOf(release), 'utf8')));
+  t.deepEqual([...new Set(stored)].sort(), versions);
+  t.deepEqual([...new Set(FEATURES.map(({ since }) => since))], versions);
+});

@@ -1,0 +1,192 @@
+/** What each stored backup holds: the requests that its release has served, and what must follow from them after an import. */
+
+/** A request line, its body and its idempotency key. */
+export type Request = readonly [line: string, body?: string, key?: string];
+
+export interface Feature {
+  readonly name: string;
+  /** The first backup version that has it. */
+  readonly since: number;
+  /** Sent in January, so that their period is closed in the backup. */
+  readonly earlier?: readonly Request[];
+  /** Sent on the day of the backup. */
+  readonly requests: readonly Request[];
+  /** Sent after the import, each with a pattern for its status and body. */
+  readonly checks: readonly (readonly [RegExp, ...Request])[];
+}
+
+export const [JANUARY, FEBRUARY] = ['2030-01-15T12:00:00Z', '2030-02-02T12:00:00Z'];
+
+export const POLICIES = `policies:
+  api:
+    prefix: "api:"
+    expire: never
+    history: 3
+    default: free
+    plans: { free: { limit: 10/month }, pro: { limit: 100/month } }
+  daily: { prefix: "daily:", expire: never, limit: 5/day }
+`;
+
+/** A UUIDv7 from `FEBRUARY`. */
+const UUID = `${Date.parse(FEBRUARY).toString(16).padStart(12, '0').replace(/.{8}/, '$&-')}-7000-8000-000000000000`;
+const BOTH = '{"counters":[{"name":"user","amount":2,"limit":"100/1d"},{"name":"org","amount":3}]}';
+
+export const FEATURES: readonly Feature[] = [
+  {
+    name: 'values',
+    since: 2,
+    requests: [
+      ['POST /counter/plain', '12345678901234567890123'],
+      ['PUT /counter/caf%C3%A9', '-5'],
+      ['POST /counter/deleted', '1'],
+      ['DELETE /counter/deleted'],
+    ],
+    checks: [
+      [/^200 12345678901234567890124$/, 'POST /counter/plain', '1'],
+      [/^200 -5$/, 'GET /counter/caf%C3%A9/consistent_value'],
+      [/^200 0$/, 'GET /counter/deleted/consistent_value'],
+    ],
+  },
+  {
+    name: 'TTLs',
+    since: 2,
+    requests: [
+      ['PUT /counter/session?ttl=1h', '7'],
+      ['POST /counter/login?max=3&window=1h', '3'],
+      ['POST /counter/idle?expire=1h', '2'],
+    ],
+    checks: [
+      [/"value": ?"7".*"ttlMs": ?3[0-6]\d{5}\b/s, 'GET /counter/session/details'],
+      [/"value": ?"2".*"ttlMs": ?3[0-6]\d{5}\b/s, 'GET /counter/idle/details'],
+      [/^409 /, 'POST /counter/login?max=3&window=1h', '1'],
+    ],
+  },
+  {
+    name: 'limits',
+    since: 2,
+    requests: [
+      ['POST /counter/monthly?limit=10/month&zone=Asia/Tokyo&anchor=15', '6'],
+      ['POST /counter/bucket?rate=1/1h&burst=100', '60'],
+    ],
+    checks: [
+      [/^200 4$/, 'GET /counter/monthly/quota?limit=10/month&zone=Asia/Tokyo&anchor=15'],
+      [/^200 40$/, 'GET /counter/bucket/quota?rate=1/1h&burst=100'],
+    ],
+  },
+  {
+    name: 'idempotency keys',
+    since: 2,
+    requests: [
+      ['POST /counter/orders?limit=10/1d', '4', 'order'],
+      ['POST /counter/sequence', '1', `${UUID}/1`],
+      ['POST /counter/sequence', '1', `${UUID}/2`],
+      ['POST /counters?all', BOTH, 'both'],
+    ],
+    checks: [
+      [/^200 4$/, 'POST /counter/orders?limit=10/1d', '4', 'order'],
+      [/^409 4 of 10/, 'POST /counter/orders?limit=10/1d', '7'],
+      [/^200 2$/, 'POST /counter/sequence', '1', `${UUID}/2`],
+      [/^409 /, 'POST /counter/sequence', '1', `${UUID}/1`],
+      [/^200 .*"org","value":"3"/, 'POST /counters?all', BOTH, 'both'],
+    ],
+  },
+  {
+    name: 'holds',
+    since: 2,
+    requests: [
+      ['PUT /counter/stock/holds/cart?max=10&ttl=1h', '4'],
+      ['PUT /counter/stock/holds/voided?max=10&ttl=1h', '1'],
+      ['DELETE /counter/stock/holds/voided'],
+      ['PUT /counter/stock/holds/paid?max=10&ttl=1h', '2'],
+      ['POST /counter/stock/holds/paid/commit', '1'],
+      ['PUT /counter/tokens/holds/job?rate=1/1h&burst=100&ttl=1h', '30'],
+    ],
+    checks: [
+      [/^409 /, 'POST /counter/stock?max=10', '6'],
+      [/^409 /, 'POST /counter/stock/holds/voided/commit'],
+      [/^200 1$/, 'POST /counter/stock/holds/paid/commit', '1'],
+      [/^200 5$/, 'POST /counter/stock/holds/cart/commit'],
+      [/^200 20$/, 'POST /counter/tokens/holds/job/commit', '20'],
+      [/^200 80$/, 'GET /counter/tokens/quota?rate=1/1h&burst=100'],
+    ],
+  },
+  {
+    name: 'resized holds',
+    since: 3,
+    requests: [
+      ['PUT /counter/seats/holds/party?max=10&ttl=1h', '2'],
+      ['POST /counter/seats/holds/party/resize?revision=2', '6'],
+    ],
+    checks: [
+      [/^200 .*"id":"party","amount":"6"/, 'GET /counter/seats/holds'],
+      [/^409 /, 'POST /counter/seats/holds/party/resize?revision=1', '3'],
+      [/^200 6$/, 'POST /counter/seats/holds/party/commit'],
+    ],
+  },
+  {
+    name: 'assignments and history',
+    since: 3,
+    earlier: [
+      ['PUT /counter/api:acme/plan', '{"plan":"pro","zone":"Europe/Berlin"}'],
+      ['POST /counter/api:acme', '70'],
+      ['POST /counter/metered?limit=unlimited/month&history=2', '8'],
+    ],
+    requests: [
+      ['POST /counter/api:acme', '5'],
+      ['PUT /counter/api:acme/holds/job?ttl=1h', '20'],
+      ['PUT /counter/api:trial/plan', '{"limit":"50/month","until":"2030-02-10T00:00:00Z"}'],
+      ['POST /counter/daily:acme', '2'],
+    ],
+    checks: [
+      [/^200 75$/, 'GET /counter/api:acme/quota'],
+      [/^200 95$/, 'POST /counter/api:acme/holds/job/commit'],
+      [
+        /"pro".*"end":"2030-01-31T23:00:00.000Z","used":"70".*"pro".*"used":"25"/,
+        'GET /counter/api:acme/usage',
+      ],
+      [/"end":"2030-02-01T00:00:00.000Z","used":"8"/, 'GET /counter/metered/usage'],
+      [/^200 50$/, 'GET /counter/api:trial/quota'],
+      [/"until":"2030-02-10T00:00:00/, 'GET /counter/api:trial/plan'],
+      [/^200 3$/, 'GET /counter/daily:acme/quota'],
+    ],
+  },
+  {
+    name: 'lines, credits and schedules',
+    since: 4,
+    earlier: [
+      ['POST /counter/api:hooli', '10'],
+      ['PATCH /counter/api:hooli/plan', '{"plan":"pro","overage":50}'],
+      ['PUT /counter/api:hooli/credits/spent', '{"amount":20}'],
+      ['POST /counter/api:hooli', '115'],
+    ],
+    requests: [
+      ['PUT /counter/api:hooli/credits/bought', '{"amount":30,"expires":"period-end"}'],
+      ['PUT /counter/api:hooli/credits/refunded', '{"amount":7}'],
+      ['DELETE /counter/api:hooli/credits/refunded'],
+      ['DELETE /counter/api:hooli/credits/late'],
+      ['PATCH /counter/api:hooli/plan', '{"until":"period-end","then":{"plan":"free"},"revision":5}'],
+      ['PATCH /counter/api:fraud/plan', '{"blocked":true}'],
+    ],
+    checks: [
+      [
+        /"free".*"included":"10".*"pro".*"included":"90","credited":"20","over":"5"/,
+        'GET /counter/api:hooli/usage',
+      ],
+      [/^200 .*"left":"30"/, 'PUT /counter/api:hooli/credits/bought', '{"amount":30}'],
+      [/^200 .*"revoked":"7","left":"30"/, 'PUT /counter/api:hooli/credits/refunded', '{"amount":7}'],
+      [/^409 /, 'PUT /counter/api:hooli/credits/late', '{"amount":1}'],
+      [/^200 180$/, 'GET /counter/api:hooli/quota'],
+      [/"then":\{"plan":"free"/, 'GET /counter/api:hooli/plan'],
+      [/^409 /, 'PATCH /counter/api:hooli/plan', '{"plan":"free","revision":4}'],
+      [/^409 .*blocks it/, 'POST /counter/api:fraud', '1'],
+    ],
+  },
+];
+
+/** Returns the status and the body, as in `200 5`. */
+export async function send(url: string, [line, body, key]: Request): Promise<string> {
+  const [method, path] = line.split(' ') as [string, string];
+  const headers = key === undefined ? {} : { 'Idempotency-Key': key };
+  const response = await fetch(`${url}${path}`, { method, headers, body: body ?? null });
+  return `${response.status} ${(await response.text()).trim()}`;
+}
