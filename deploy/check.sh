@@ -17,6 +17,9 @@
 # needs grpcurl, etcd, kube-apiserver, kube-controller-manager, kube-scheduler and kubectl (conda-forge: etcd,
 # kubernetes-server, kubernetes-client). The fourth needs prometheus and promtool. The fifth needs the first line of packages
 # above, and Debian's prometheus.
+#
+# The release workflow runs `deploy/check.sh container docker`, which is the first form's test of the image `quorate`. It uses
+# this machine's Docker and port 7777 instead of namespaces.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -129,18 +132,25 @@ image() {
   for applet in $(busybox --list); do ln -s busybox "$base/bin/$applet" 2>/dev/null || true; done
   tar -C "$base" -c . | podman import - docker.io/library/busybox:1.37
   buildah build --isolation chroot --pull-never --tag quorate --file deploy/Containerfile dist/release
+  container podman
+}
 
-  local run=(podman run --detach --name node --network host --read-only --volume data:/data quorate)
+# Tests the image `quorate` with the given engine.
+container() {
+  local engine=$1 name=quorate-check-$$
+  local run=("$engine" run --detach --name "$name" --publish 127.0.0.1:7777:7777 --read-only --volume "$name:/data" quorate)
   "${run[@]}"
-  eventually podman exec node quorate members add 127.0.0.1
+  eventually "$engine" exec "$name" quorate members add 127.0.0.1
   expect 5 "$(curl -fsS -d 5 http://127.0.0.1:7777/counter/apples)"
-  podman stop --time 5 node
-  expect 0 "$(podman inspect --format '{{.State.ExitCode}}' node)"
-  podman rm node
+  curl -fsS -o /dev/null http://127.0.0.1:7777/dashboard/main.ts
+  "$engine" stop -t 5 "$name"
+  expect 0 "$("$engine" container inspect --format '{{.State.ExitCode}}' "$name")"
+  "$engine" rm "$name"
   "${run[@]}"
   eventually value
   expect 5 "$(value)"
-  podman rm --force node
+  "$engine" rm --force "$name"
+  "$engine" volume rm "$name"
 }
 
 services() {

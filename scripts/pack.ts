@@ -2,10 +2,19 @@
 import { execFileSync } from 'node:child_process';
 import { cpSync, globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, relative } from 'node:path';
 import { BUILD, packageVersionOf } from '../src/observe/build.ts';
 
 export const PACKAGE_VERSION = packageVersionOf(BUILD);
+
+const root = join(import.meta.dirname, '..');
+
+/** npm rejects a package with provenance unless it names the repository whose workflow built it. */
+function repositoryOf(source: string): object | undefined {
+  const { GITHUB_SERVER_URL: server, GITHUB_REPOSITORY: name } = process.env;
+  if (!server || !name) return undefined;
+  return { type: 'git', url: `git+${server}/${name}.git`, directory: relative(root, source) || undefined };
+}
 
 /** Packs the built package in `source`, except the `exclude` entries of its `files`. Returns the tarball's path in `target`. */
 export function pack(source: string, target: string, exclude: readonly string[] = []): string {
@@ -18,7 +27,8 @@ export function pack(source: string, target: string, exclude: readonly string[] 
     const files = [...manifest.files, 'README.md', 'LICENSE'].filter((path) => !exclude.includes(path));
     for (const path of globSync(files, { cwd: source }))
       cpSync(join(source, path), join(copy, path), { recursive: true, dereference: true });
-    const text = JSON.stringify({ ...manifest, version: PACKAGE_VERSION }, null, 2);
+    const stamped = { ...manifest, version: PACKAGE_VERSION, repository: repositoryOf(source) };
+    const text = JSON.stringify(stamped, null, 2);
     writeFileSync(join(copy, 'package.json'), `${text}\n`);
     execFileSync('npm', ['pack', '--loglevel=error', '--pack-destination', target], { cwd: copy });
   } finally {
@@ -28,5 +38,4 @@ export function pack(source: string, target: string, exclude: readonly string[] 
 }
 
 // `npm run pack:client` packs into the directory in which npm was started.
-if (import.meta.main)
-  console.log(pack(join(import.meta.dirname, '../client'), process.env.INIT_CWD ?? process.cwd()));
+if (import.meta.main) console.log(pack(join(root, 'client'), process.env.INIT_CWD ?? process.cwd()));

@@ -31,6 +31,7 @@ const program = join(home, 'dist/quorate.mjs');
 // Lay the package out the way npm installs it.
 test.before(async () => {
   bundle();
+  Object.assign(process.env, { GITHUB_SERVER_URL: 'https://github.com', GITHUB_REPOSITORY: 'Owner/name' });
   // Compressing Node.js takes too long. `npm run test:consumers` installs the real tarball.
   await execute('tar', ['-xzf', pack(root, directory, ['dist/runtime']), '-C', directory]);
   await symlink(join(root, 'dist/runtime'), join(home, 'dist/runtime'));
@@ -204,6 +205,11 @@ test("the package has the build's version, and adds only quorate to a project's 
     );
 });
 
+test('a package that a workflow builds names its repository, as npm requires for provenance', async (t) => {
+  const { repository } = JSON.parse(await readFile(join(home, 'package.json'), 'utf8'));
+  t.deepEqual(repository, { type: 'git', url: 'git+https://github.com/Owner/name.git' });
+});
+
 test('the SBOM lists the bundled packages and their native code, and no test dependency', async (t) => {
   const components = componentsIn(await readFile(join(root, 'dist/sbom.cdx.json'), 'utf8'));
   const named = (name: string) => components.find((component) => component.name === name);
@@ -256,9 +262,10 @@ test('the optional LMDB binaries match the bundled LMDB version', async (t) => {
 });
 
 test('the Kubernetes manifests use the image of this version', async (t) => {
-  const manifests = await readFile(join(root, 'deploy/kubernetes.yaml'), 'utf8');
-  const images = [...manifests.matchAll(/image: (.*)/g)].map(([, image]) => image);
-  t.deepEqual(images, Array(2).fill(`quorate:${manifest.version}`));
+  const files = ['kubernetes.yaml', 'kubernetes-backup.yaml'];
+  const manifests = await Promise.all(files.map((file) => readFile(join(root, 'deploy', file), 'utf8')));
+  const images = [...manifests.join('').matchAll(/image: (.*)/g)].map(([, image]) => image);
+  t.deepEqual(images, Array(3).fill(`quorate:${manifest.version}`));
 });
 
 onLinux('quorate uses its own Node.js and libatomic.so.1, even when started through a symlink', async (t) => {
