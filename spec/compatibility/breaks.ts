@@ -43,7 +43,9 @@ type Mismatch<Old, New, At extends string, Flow> = Flow extends 'in'
     ? never
     : Flow extends 'out'
       ? `${At} returns something else`
-      : Mismatch<Old, New, At, 'in'>;
+      : [Old] extends [New]
+        ? never
+        : `${At} is incompatible`;
 
 type Reverse<Flow> = Flow extends 'in' ? 'out' : Flow extends 'out' ? 'in' : 'any';
 

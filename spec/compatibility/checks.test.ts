@@ -83,6 +83,7 @@ const MODULE = `
 export interface Options { readonly max?: number | bigint; readonly rate?: { count: number; burst?: number } }
 export interface Added { readonly value: bigint; readonly plan?: string }
 export type Work<T> = (holding: { report(amount: number | bigint): void }) => T;
+export type Hook<Args extends unknown[], T, S = string> = (...args: Args) => T | S;
 export interface Unused { readonly unit: 'day' }
 export declare function parse(text: string): Date;
 export declare class Client {
@@ -96,7 +97,7 @@ export declare class Client {
 const TYPE_CHANGES: [from: string, to: string, expected: RegExp | null][] = [
   ['function parse', 'function read', /\.parse was removed/],
   ['interface Unused', 'interface Other', /no exported member 'Unused'/],
-  ["'day'", "'week'", /\.Unused.unit accepts less/],
+  ["'day'", "'week'", /\.Unused.unit is incompatible/],
   ['stop(): void;', '', /\.Client\(\).stop was removed/],
   ['; token?: string', '', /\.Client\(0\).token was removed/],
   ['token?:', 'token:', /\.Client\(0\).token accepts less/],
@@ -110,6 +111,7 @@ const TYPE_CHANGES: [from: string, to: string, expected: RegExp | null][] = [
   ['; readonly plan?: string', '', /\.add\(\).plan was removed/],
   ['; ttl?: number', '', /\.list\(\).ttl was removed/],
   ['report(amount: number | bigint', 'report(amount: number', /\.run\(0\)\(0\).report\(0\) accepts less/],
+  ['nodes: string[]; token?: string', 'urls?: string[]', /\.nodes was removed\n.*\.token was removed/],
   ['): Date', '): string', /\.parse\(\) returns something else/],
 
   ['stop(): void;', 'stop(force?: boolean): void; start(): void;', null],
@@ -129,6 +131,10 @@ test('the comparison of types reports breaks, but not additions', (t) => {
   const breaks = typeBreaks(
     declarations(TYPE_CHANGES.map(() => MODULE)),
     declarations(TYPE_CHANGES.map(([from, to]) => edit(MODULE, from, to))),
+  );
+  t.deepEqual(
+    breaks.filter((message) => !message.includes('case')),
+    [],
   );
   for (const [index, [from, to, expected]] of TYPE_CHANGES.entries()) {
     const own = breaks.filter((message) => message.includes(`case${index}_`));

@@ -91,8 +91,11 @@ function typesIn(module: string, { modules }: Declarations): string[] {
     ([, isType, list = '']) => list.match(isType ? /\w+(?=,| $)/g : /(?<=type )\w+/g) ?? [],
   );
   const all = Object.values(modules).join('');
-  const isGeneric = (name: string) => new RegExp(`^export \\w+ ${name}<[^=>]+>`, 'm').test(all);
-  return [...declared, ...reexported].map((name) => (isGeneric(name) ? `${name}<string>` : name));
+  return [...declared, ...reexported].map((name) => {
+    const [, list = ''] = new RegExp(`^export \\w+ ${name}<(.+?)> (?:[{=]|extends)`, 'm').exec(all) ?? [];
+    const required = list.split(', ').filter((parameter) => parameter !== '' && !parameter.includes(' = '));
+    return required.length === 0 ? name : `${name}<${required.map(() => 'any')}>`;
+  });
 }
 
 /** A module that fails to compile for each break of `entry`, with an error that lists the messages. */
@@ -102,7 +105,8 @@ function checkOf(entry: string, before: Declarations): string {
     `import type * as Old from './old/${entry}.ts';`,
     `import type * as New from './new/${entry}.ts';`,
     'declare function check(messages: never): void;',
-    'declare function messagesOf<T>(): T;',
+    // Without the suffix, tsc would print the name of a union instead of its members.
+    `declare function messagesOf<T>(): \`\${T & string}!\`;`,
     `check(messagesOf<Breaks<typeof Old, typeof New, '${entry}'>>());`,
     ...typesIn(entry, before).map(
       (type) => `check(messagesOf<Breaks<Old.${type}, New.${type}, '${entry}.${type}', 'any'>>());`,
@@ -140,9 +144,11 @@ export function typeBreaks(before: Declarations, after: Declarations): string[] 
     if (status !== 0 && errors.length === 0) throw new Error(`tsc failed: ${stdout}${stderr}`);
     const messages = errors.flatMap((error) =>
       error.startsWith('Argument of type \'"')
-        ? [...error.matchAll(/"(.+?)"/g)].map(([, message = '']) => message)
+        ? [...error.matchAll(/"(.+?)!"/g)].map(([, message = '']) => message)
         : error.replaceAll(`${directory}/`, ''),
     );
-    return [...new Set(messages)].sort();
+    // A missing export has an error of its own, and makes the messages `any`.
+    const isEcho = (message: string) => message.includes('{any}!') && stdout.includes('no exported member');
+    return [...new Set(messages)].filter((message) => !isEcho(message)).sort();
   });
 }
