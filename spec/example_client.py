@@ -313,6 +313,10 @@ class Client(unittest.IsolatedAsyncioTestCase):
         # Mistakes don't fail open, even after an unanswered attempt. The first name has no policy.
         for name, cost in (self.name, 1), ("org:" + "a" * 2_000, 1), ("org:a", -1), ("org:a", 10**200):
             self.assertRaises((Rejected, Unknown), self.scripted(lambda _: None).enforce, name, cost, fail_open=True)
+        for name in f"org:{None}", "org:":
+            self.assertRaises(ValueError, quorate.enforce, name, fail_open=True)
+        self.assertRaisesRegex(Rejected, "no policy matches", quorate.enforce, self.name, fail_open=True)
+        self.assertRaises(AttributeError, quorate.holding, self.name, 1, ttl=None)
         outdated = self.through(lambda *_: (503, {"Quorate-Error": "plan-unknown"}, b""), timeout=0)
         self.assertRaises(Unknown, outdated.enforce, self.name, fail_open=True)
 

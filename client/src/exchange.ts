@@ -231,7 +231,7 @@ function isTurnedAway(status: number): boolean {
  * Calls `expire` after `timeoutMs`, and returns a function that cancels it. The timeout runs in slices, so a busy event loop
  * uses up only one of them. Otherwise an overloaded client would blame the nodes, and add retries to its load.
  */
-function whenTimedOut(timeoutMs: number, deadline: number, expire: () => void): () => void {
+export function whenTimedOut(timeoutMs: number, deadline: number, expire: () => void): () => void {
   let timer: ReturnType<typeof setTimeout>;
   // The exchange's own timer was the first slice.
   const count = ATTEMPT_SLICES - 1;

@@ -4,7 +4,7 @@
  */
 import { QuorateError } from './errors.ts';
 import { randomId } from './keys.ts';
-import { MAX_CALLS, MAX_PER_COUNTER } from './limits.ts';
+import { COOLDOWN_MS, MAX_CALLS, MAX_PER_COUNTER } from './limits.ts';
 import { NOT_SENT } from './node.ts';
 import type { Nodes } from './nodes.ts';
 import { Queues } from './queue.ts';
@@ -24,6 +24,9 @@ export class Gateway {
   readonly #headers: Request['headers'];
   readonly #counters = new Queues(MAX_PER_COUNTER);
   #calls = 0;
+  /** Until this time, or until a check is decided, the cluster is known to be down. */
+  #downUntil = 0;
+  #probe: Promise<boolean> | null = null;
 
   constructor(nodes: Nodes, timeoutMs: number, token: string | undefined) {
     this.#nodes = nodes;
@@ -33,20 +36,28 @@ export class Gateway {
 
   /** Charges `cost` once if it fits. `name` and `cost` must be valid. Never rejects. */
   async check(name: string, cost: bigint): Promise<Verdict> {
-    if (this.#calls >= MAX_CALLS) return this.#unsent(`${MAX_CALLS} checks are already pending`);
+    if (this.#calls >= MAX_CALLS) {
+      const error = new QuorateError('too-many-calls', `${MAX_CALLS} checks are already pending`);
+      return { type: performance.now() < this.#downUntil ? 'outage' : 'busy', error };
+    }
     const headers = { 'Quorate-Limit': `cost=${cost}&request=${randomId()}`, ...this.#headers };
     const request = { method: 'GET', path: `/gateway/${encodeURIComponent(name)}`, headers } as const;
     const deadline = performance.now() + this.#timeoutMs;
     this.#calls += 1;
     try {
-      return await this.#counters.run(name, () => this.#retry(name, request, deadline));
+      const verdict = await this.#counters.run(name, () => this.#retry(name, request, deadline));
+      if ('reply' in verdict) this.#downUntil = 0;
+      return verdict.type === 'busy' && (await this.#isDown()) ? { ...verdict, type: 'outage' } : verdict;
     } finally {
       this.#calls -= 1;
     }
   }
 
+  /** Returns `busy` for any failure that the nodes haven't confirmed. */
   async #retry(name: string, request: Request, deadline: number): Promise<Verdict> {
     let failure: Reply | null = null;
+    const failed = new Set<unknown>();
+    let isShed = false;
     // A check must not probe a node that has failed: if that node stays frozen for longer than the request's ID is
     // remembered, it could count the check again.
     for await (const attempt of this.#nodes.attempts(name, deadline, { isSingleShot: true })) {
@@ -57,16 +68,27 @@ export class Gateway {
       if (reply.code === 'rate-limited') return { type: 'rejected', reply };
       if (reply.status === 200 || isFinal(reply.status)) return misconfigured(name, reply);
       if (!lacksPlan(failure)) failure = reply;
+      if (reply.status >= 500) failed.add(attempt.node);
+      isShed ||= attempt.isShed === true;
+      // Ask early, so that the answer doesn't add to the timeout.
+      if (reply.status === 0 && !this.#nodes.hasHealthy) void this.#isDown();
     }
-    if (failure === null) return this.#unsent(NOT_SENT.reason);
+    if (failure === null) return { type: 'busy', error: new QuorateError('too-many-calls', NOT_SENT.reason) };
     if (lacksPlan(failure)) return misconfigured(name, failure);
     const message = `no node could check the limit within ${this.#timeoutMs} ms: ${failure.reason}`;
-    return { type: 'outage', error: new QuorateError(failure.code, message) };
+    const isConfirmed = isShed || 2 * failed.size > this.#nodes.size;
+    return { type: isConfirmed ? 'outage' : 'busy', error: new QuorateError(failure.code, message) };
   }
 
-  #unsent(reason: string): Verdict {
-    const type = this.#nodes.hasHealthy ? 'busy' : 'outage';
-    return { type, error: new QuorateError('too-many-calls', reason) };
+  /** A timeout doesn't show an outage, because a flood also makes checks wait, in a queue or for the event loop. */
+  async #isDown(): Promise<boolean> {
+    if (performance.now() < this.#downUntil) return true;
+    this.#probe ??= this.#nodes.isAnyReady().then((isReady) => {
+      this.#probe = null;
+      if (!isReady) this.#downUntil = performance.now() + this.#timeoutMs + COOLDOWN_MS;
+      return !isReady;
+    });
+    return this.#probe;
   }
 }
 

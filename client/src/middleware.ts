@@ -205,8 +205,8 @@ interface Invalid {
   readonly error: QuorateError;
 }
 
-/** What a template literal makes of a missing value or an object, as a whole part of a name. */
-const PLACEHOLDER = /(?:^|[:/=])(?:undefined|null|NaN|\[object \w+\])(?:$|[:/])/;
+/** What a template literal makes of a missing value or an object, as a whole part of a name, or a prefix alone. */
+const PLACEHOLDER = /(?:^|[:/=])(?:undefined|null|NaN|\[object \w+\])(?:$|[:/])|^[^:]*:$/;
 
 function nameOf(given: string | null | undefined): string {
   const name = given as string;

@@ -93,6 +93,26 @@ export class Node implements Destination {
     });
   }
 
+  /** Calls `done` at most once, and returns a function that aborts the request. It bypasses the queues. */
+  askIfReady(done: (isReady: boolean) => void): () => void {
+    let status = 0;
+    let finish = (isReady: boolean) => {
+      finish = () => {};
+      done(isReady);
+    };
+    const head = (received: number) => {
+      status = received;
+      return false;
+    };
+    const receiver = { head, text() {}, end: () => finish(status === 200), fail: () => finish(false) };
+    try {
+      return this.transport({ method: 'GET', path: '/readyz', headers: this.headers }, receiver);
+    } catch {
+      finish(false);
+      return () => {};
+    }
+  }
+
   /** Starts a request whose response is a stream. */
   async open(attempt: Attempt, request: Request, signal: AbortSignal): Promise<Response> {
     try {

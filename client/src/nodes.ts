@@ -1,5 +1,6 @@
 /** Node selection and failover. */
 import { QuorateError } from './errors.ts';
+import { whenTimedOut } from './exchange.ts';
 import {
   BACKOFF_MS,
   COOLDOWN_MS,
@@ -94,6 +95,24 @@ export class Nodes {
       const attempt = { node, timeoutMs: this.#attemptTimeoutMs, deadline: node.cooldownUntil };
       void this.request(attempt, { method: 'GET', path: '/readyz', headers: {} });
     }
+  }
+
+  /** Asks all nodes at once, ahead of their queues, and waits for at most one attempt's timeout. Never rejects. */
+  isAnyReady(): Promise<boolean> {
+    return new Promise((resolve) => {
+      let left = this.#nodes.length;
+      const finish = (isReady: boolean) => {
+        resolve(isReady);
+        for (const cancel of cancels.splice(0)) cancel();
+      };
+      const cancels = [whenTimedOut(this.#attemptTimeoutMs, Infinity, () => finish(false))];
+      for (const node of this.#nodes)
+        cancels.push(node.askIfReady((isReady) => (isReady || --left === 0) && finish(isReady)));
+    });
+  }
+
+  get size(): number {
+    return this.#nodes.length;
   }
 
   /** Whether some node has neither failed nor reported stale data. */

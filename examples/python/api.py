@@ -8,7 +8,7 @@ import hmac
 import logging
 import os
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 
 from fastapi import Depends, FastAPI, Header, HTTPException, Request, Response
 from fastapi.responses import JSONResponse, StreamingResponse
@@ -27,6 +27,9 @@ quorate = AsyncQuorate(timeout=float(os.environ.get("QUORATE_TIMEOUT", 5)), atte
 
 @asynccontextmanager
 async def lifespan(_: FastAPI) -> AsyncIterator[None]:
+    # Without a policy, a hold would limit nothing. This raises `Rejected` then, so the app doesn't start.
+    with suppress(Unknown):
+        await quorate.plan("org:startup-check")
     yield
     await quorate.close()
 

@@ -89,7 +89,8 @@ class Quorate:
         attempt_timeout: float = 2,
         tls: ssl.SSLContext | None = None,
     ) -> None:
-        nodes = nodes or os.environ.get("QUORATE_NODES", LOCAL_NODES).split(",")
+        nodes = nodes or os.environ.get("QUORATE_NODES", LOCAL_NODES)
+        nodes = nodes.split(",") if isinstance(nodes, str) else nodes
         token = token or os.environ.get("QUORATE_TOKEN")
         # Otherwise http.client would fail on every node, and quote the token in its error.
         if token and not re.fullmatch("[!-~]+", token):
@@ -106,12 +107,19 @@ class Quorate:
         During an `Outage`, the request may or may not be counted, and `fail_open` admits it. Nothing else fails open:
         not an invalid token, a name without a policy, or a backlog of calls to a healthy cluster.
         """
+        # All requests without a customer would otherwise be admitted as the same one.
+        if re.search("[:/=]None($|[:/])|^[^:]*:$", name):
+            raise ValueError(f"the name {name!r} was built from a missing value")
         # Unlike `add`, the endpoint for gateways also rejects in soft mode, and stores the request's ID only briefly.
         check = {"Quorate-Limit": _query({**bounds, "cost": _digits(cost), "request": uuid.uuid4()})}
         if self._token:
             check["Quorate-Token"] = self._token
         try:
             return self._request("POST", _path(name, root="gateway"), _verdict, None, "", {**ACCEPT_JSON, **check})
+        except Rejected as error:
+            if error.code == "bad-request" and "requires limit" in error.detail:
+                error.detail = f"no policy matches {name!r}; check its prefix, and the nodes' --policies"
+            raise
         except Outage as error:
             if not fail_open:
                 raise
@@ -296,6 +304,7 @@ class Hold:
         self.headers: dict[str, str] = {}  # The RateLimit headers, as of the placement.
         self.value: int | None = None  # The counter's value, once the commit or the void is confirmed.
         self._quorate = quorate
+        self._interval = _seconds(ttl) / 3
         self._used: int | None = None
         self._ended = threading.Event()
         self._placed: Future[None] = _running()
@@ -380,7 +389,7 @@ class Hold:
                 self._settle(0)
         else:
             self._placed.set_result(None)
-            while not self._ended.wait(sent_at + _seconds(ttl) / 3 - time.monotonic()):
+            while not self._ended.wait(sent_at + self._interval - time.monotonic()):
                 sent_at = time.monotonic()
                 # If the hold expires, others can take its room, but the forced commit still counts.
                 with suppress(Rejected, Unknown):

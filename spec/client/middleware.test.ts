@@ -270,6 +270,7 @@ test.serial('an invalid name or cost gets 400, even when failing open', async (t
     `api:${'a'.repeat(509)}`,
     'api:\ud800',
     'api:undefined',
+    'api:',
     'api:null/a',
     `api:${{}}`,
     7,
@@ -327,6 +328,23 @@ test.serial('more checks than the client can send to a healthy cluster do not fa
   t.deepEqual([await app.statuses('api:flood'), app.errors], [[503], ['too-many-calls']]);
   resolve();
   await Promise.all(pending);
+});
+
+test.serial('checks that time out because the application is busy do not fail open', async (t) => {
+  const timeout = 300;
+  await admin.setPlan('api:busy', { blocked: true });
+  const app = await appOf(t, 'Fetch', clientOf({ timeout, attemptTimeout: 60_000 }));
+  // The event loop stalls once the first checks are on their way.
+  setImmediate(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2 * timeout));
+  const responses = await Promise.all(Array.from({ length: 500 }, () => app.send('api:busy')));
+  t.deepEqual(responses.filter(({ ok }) => ok).length, 0);
+});
+
+test.serial('a check that times out does not fail open while a node is ready', async (t) => {
+  const losing: typeof fetch = (url, init) =>
+    `${url}`.endsWith('/readyz') ? fetch(url, init) : new Promise(() => {});
+  const app = await appOf(t, 'Fetch', clientOf({ fetch: losing, timeout: 200, attemptTimeout: 60_000 }));
+  t.deepEqual(await app.statuses('api:late'), [503]);
 });
 
 test.serial(

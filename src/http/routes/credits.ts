@@ -100,7 +100,10 @@ function historyProblem(service: NodeService, name: string, id: string): HttpRes
   if (policy.mode === 'shadow')
     return reject('no-history', `credits require an enforced policy, but ${policy.name} is in shadow mode`);
   if (policy.billingUnit !== null) return null;
-  return reject('no-history', `credits require a policy with history, but ${policy.name} has none`);
+  return reject(
+    'no-history',
+    `credits require a policy with history, but ${policy.name} has none: add "history: 3" to it`,
+  );
 }
 
 type GrantOperation = GrantCredits | typeof REVOKE;
