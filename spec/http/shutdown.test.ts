@@ -1,4 +1,5 @@
 import test from 'ava';
+import { MIN_IDLE_MS } from '../../src/limits.ts';
 import { delayedWrites } from '../node/test-service.ts';
 import { connectRaw, echo, head, post, serve } from './harness.ts';
 
@@ -43,13 +44,16 @@ test('shutdown lets requests in flight finish and closes idle connections', asyn
   t.is(service.calls.length, 4);
 });
 
-test('shutdown serves a request that was already in transit', async (t) => {
+test('shutdown serves a request that was already in transit, even after a stall', async (t) => {
   const { port, stop } = await serve(t);
   const client = await connectRaw(t, port);
   client.write(post('c', '2'));
   await client.received(/\r\n\r\n2$/);
+  // After this phase of the event loop, timers run before sockets are read.
+  await new Promise(setImmediate);
   const stopped = stop(60_000);
   client.write(post('c', '3'));
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2 * MIN_IDLE_MS);
   await stopped;
   t.regex(await client.closed(), /\r\nConnection: close\r\n.*\r\n5$/s);
 });

@@ -12,7 +12,7 @@ test('a node without a majority ends watches and rejects lists, but still serves
   const stream = await fetch(url, EVENTS);
   cut(c, a, b);
   t.regex(
-    await stream.text(),
+    (await stream.text()).replaceAll(': keep-alive\n\n', ''),
     /^id: \S+\ndata: 5\n\nevent: error\ndata: \{.*"code":"unavailable".*"status":503.*no majority.*\}\n\n$/,
   );
   t.is((await fetch(url, EVENTS)).status, 503);

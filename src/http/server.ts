@@ -22,6 +22,7 @@ import {
 import { ConnectionLimits, UNLIMITED } from '../net/connection-limits.ts';
 import { bind, Listener } from '../net/listener.ts';
 import { OPEN, type Security } from '../net/security.ts';
+import { nextTurn } from '../net/turns.ts';
 import type { Handler } from './app.ts';
 import { isFromBrowser } from './browsers.ts';
 import { authorizationOf, failedRequest, headOf } from './dispatch.ts';
@@ -226,6 +227,8 @@ export class HttpServer {
     this.#connections.isStopping = true;
     // A connection that looks idle may have a request in transit. Wait briefly, so that it gets a response.
     await pause(Math.min(boundMs, MIN_IDLE_MS));
+    // After a stall, the timer fires before the sockets are read.
+    await new Promise<void>(nextTurn);
     const closed = new Promise((resolve) => this.#server.close(resolve));
     this.#listener.close();
     await new Promise<void>((resolve) => {
