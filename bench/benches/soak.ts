@@ -31,7 +31,7 @@ type Part = LineOf<'part'>;
 export const soak: Bench = {
   name: 'soak',
   description:
-    'hours of counters, keys, holds, plans and faults: the values must be exact, and nothing may grow',
+    'hours of counters, keys, holds, plans, credits, resets and faults: values and invoices must be exact, and nothing may grow',
   seconds: 4 * 3_600,
   duration: ({ seconds }) => seconds + 200,
   run: (settings, report) =>
@@ -83,7 +83,9 @@ async function runSoak(
       began = at;
       const { latency } = durations;
       if (latency === null) continue;
-      const samples = await Promise.all(cluster.nodes.map((node) => sampleOf(node, cluster.home(node))));
+      const samples = await Promise.all(
+        cluster.nodes.map((node) => sampleOf(node, cluster.home(node), plans)),
+      );
       const nodes = samples.filter((sample) => sample !== null);
       report.part({ at, perSecond, latency, nodes, faults: injected.slice(reported) });
       reported = injected.length;
@@ -98,7 +100,8 @@ async function runSoak(
     report.progress.show('reading back the counters');
     await revive(cluster.nodes);
     await traffic.verify(cluster.nodes);
-    if (problems.length === 0) await awaitPurge(cluster.nodes, workload.permanent, report, interrupted);
+    if (problems.length === 0)
+      await awaitPurge(cluster.nodes, workload.permanent, plans, report, interrupted);
   } catch (error) {
     problems.push(explain(error));
   }
@@ -130,10 +133,11 @@ async function inject(
   }
 }
 
-/** Throws unless every node ends up storing exactly `permanent` records, and no key or hold. An interrupt skips this. */
+/** Throws unless every node ends up storing exactly `permanent` records, and no entry but the grants. An interrupt skips this. */
 async function awaitPurge(
   nodes: readonly NodeProcess[],
   permanent: number,
+  plans: Plans,
   report: Report,
   interrupted: AbortSignal,
 ): Promise<void> {
@@ -141,7 +145,7 @@ async function awaitPurge(
   const since = performance.now();
   for (const node of nodes) {
     const isPurged = async () => {
-      const stored = await storedAt(node).catch(() => null);
+      const stored = await storedAt(node, plans).catch(() => null);
       return interrupted.aborted || (stored?.records === permanent && stored.keys === 0) ? true : null;
     };
     await eventually(
@@ -161,11 +165,22 @@ function reportTotals({ pools, shortLived, unknown }: Workload, plans: Plans, re
   report.figure('short-lived counters, all gone', shortLived, 'counters');
   report.figure('plan changes', plans.total('assigned'), 'requests');
   report.figure('rejections under a plan, all checked', plans.total('rejected'), 'requests');
+  const { totals, lines } = plans.accounts;
+  for (const [name, count] of Object.entries(totals)) report.figure(`accounts: ${name}`, count, 'requests');
+  report.figure('accounts: invoice lines, all exact', lines.length, 'lines');
+  for (const column of ['included', 'credited', 'over'] as const)
+    report.figure(
+      `accounts: ${column}`,
+      lines.reduce((sum, line) => sum + line[column], 0),
+      'units',
+    );
 }
 
-async function storedAt({ url }: NodeProcess) {
+/** The keys leave out the IDs of grants, which are meant to outlast the run. */
+async function storedAt({ url }: NodeProcess, { accounts }: Plans) {
   const metric = await metricsAt(url);
-  return { records: metric('quorate_store_records'), keys: metric('quorate_store_keys') };
+  const [records, entries = 0] = [metric('quorate_store_records'), metric('quorate_store_keys')];
+  return { records, keys: entries - accounts.totals.grants };
 }
 
 /** Restarts the nodes that an interrupt has left down in the middle of a fault. */
@@ -183,11 +198,15 @@ async function revive(nodes: readonly NodeProcess[]): Promise<void> {
 }
 
 /** Returns null while the node is down or its data directory is missing. */
-async function sampleOf(node: NodeProcess, home: string): Promise<Part['nodes'][number] | null> {
+async function sampleOf(
+  node: NodeProcess,
+  home: string,
+  plans: Plans,
+): Promise<Part['nodes'][number] | null> {
   try {
     const descriptors = descriptorsOf(node.pid);
     const [memory, disk] = [rssOf(node.pid) / MB, diskOf(home) / MB];
-    return { name: node.id, memory, disk, descriptors, ...(await storedAt(node)) };
+    return { name: node.id, memory, disk, descriptors, ...(await storedAt(node, plans)) };
   } catch {
     return null;
   }

@@ -4,7 +4,9 @@ import type { NodeProcess } from '../../spec/cluster/processes.ts';
 import { SeededRandom } from '../../spec/history/random.ts';
 import { MAX_HISTORY } from '../../src/limits.ts';
 import { keyHeader } from '../load/requests.ts';
+import { Accounts } from './accounts.ts';
 import { ACCEPT_JSON, type FailoverClient } from './client.ts';
+import type { Unit } from './ledger.ts';
 import type { PolicyFile } from './policy-file.ts';
 import { Pool, TTL } from './pool.ts';
 
@@ -31,9 +33,10 @@ interface Customer {
 
 export class Plans {
   readonly pool = new Pool('customers with a plan', 'customer-');
+  readonly accounts: Accounts;
   readonly #customers: readonly Customer[];
   readonly #file: PolicyFile;
-  readonly #unit: string;
+  readonly #unit: Unit;
   readonly #random: SeededRandom;
   /** The limit in the file, which only rises. Each node has one of these two. */
   readonly #listed = { loaded: 0, written: 0 };
@@ -42,6 +45,7 @@ export class Plans {
     this.#file = file;
     // The history must cover the whole run.
     this.#unit = seconds < (MAX_HISTORY - 1) * 3_600 ? 'hour' : 'month';
+    this.accounts = new Accounts(this.#unit, seed);
     this.#random = new SeededRandom(seed + 1);
     // The workload creates each counter with one unit.
     const created = { assigned: 0, started: 1, admitted: 1, rejected: 0 };
@@ -63,6 +67,7 @@ export class Plans {
     const plans = { listed: planOf(limit), suspended: planOf(0) };
     const policies = {
       customers: { prefix: this.pool.prefix, ...billed, default: 'listed', plans },
+      accounts: this.accounts.policy,
       visitors: { prefix: VISITOR, expire: TTL, limit: `1/${TTL}` },
       ...Object.fromEntries(METERED.map((prefix) => [prefix, { prefix, ...billed, limit: meter }])),
     };

@@ -1,7 +1,8 @@
 import { Sums } from '../load/sums.ts';
 
 /** The TTL of holds and of short-lived counters. A fault can outlast it, so some commits are late. */
-export const TTL = '3s';
+export const TTL_MS = 3_000;
+export const TTL = `${TTL_MS / 1_000}s`;
 /** Few enough counters for requests to contend. */
 const SIZE = 20;
 

@@ -6,7 +6,7 @@ import { localSum } from '../load/quorate.ts';
 import { keyHeader, MAX } from '../load/requests.ts';
 import { ACCEPT_JSON, type FailoverClient, type Send, UnknownOutcome } from './client.ts';
 import { type Plans, VISITOR } from './plans.ts';
-import { Pool, TTL } from './pool.ts';
+import { Pool, TTL, TTL_MS } from './pool.ts';
 
 const SHORT_LIVED = 'short-';
 /** A hold reserves more than is committed, so that counting the wrong one of the two shows in the sum. */
@@ -35,7 +35,10 @@ export class Workload {
 
   /** The number of counters that have no TTL. */
   get permanent(): number {
-    return this.pools.reduce((count, { counters }) => count + counters.length, 0);
+    return this.pools.reduce(
+      (count, { counters }) => count + counters.length,
+      this.#plans?.accounts.size ?? 0,
+    );
   }
 
   /** The number of short-lived counters that were created. */
@@ -57,6 +60,7 @@ export class Workload {
       };
       await Promise.all(clients.map(write));
     }
+    await this.#plans?.accounts.begin(this.#random.pick(clients));
   }
 
   /** Performs a random operation. Throws if a response is wrong. */
@@ -64,6 +68,7 @@ export class Workload {
     const percentile = this.#random.below(100);
     if (percentile < 10) await client.read(this.#random.pick(this.#plain.counters));
     else if (percentile < 25 && this.#plans) await this.#plans.operate(client);
+    else if (percentile < 35 && this.#plans) await this.#plans.accounts.operate(client);
     else if (percentile < 60) await this.#increment(client);
     else if (percentile < 75) await this.#incrementWithKey(client);
     else if (percentile < 85) await this.#hold(client);
@@ -93,6 +98,7 @@ export class Workload {
     }
     for (const { counters } of this.pools)
       await this.#plans?.verifyUsage(this.#random.pick(clients), counters);
+    await this.#plans?.accounts.verify(this.#random.pick(clients), this.#random.pick(nodes));
   }
 
   async #increment(client: FailoverClient): Promise<void> {
@@ -170,8 +176,14 @@ export class Workload {
     const path = `/counter/${isVisitor ? VISITOR : SHORT_LIVED}${this.#shortLived}`;
     const isDeleted = this.#random.chance(0.25);
     const query = isDeleted || isVisitor ? '' : `?expire=${TTL}`;
-    const values = [await client.retry((to) => to.post(path + query, '1', keyHeader('create')))];
-    if (isDeleted) values.push(await client.retry((to) => to.delete(path, keyHeader('delete'))));
-    if (values.some((value) => value !== '1')) throw new Error(`${path} returned ${values} instead of 1`);
+    const since = performance.now();
+    const created = await client.retry((to) => to.post(path + query, '1', keyHeader('create')));
+    if (created !== '1') throw new Error(`${path} returned ${created} instead of 1`);
+    if (!isDeleted) return;
+    const deleted = await client.retry((to) => to.delete(path, keyHeader('delete')));
+    // A fault can delay the delete until the policy's TTL has passed. Half of it allows for cluster time's error.
+    const mayHaveExpired = isVisitor && performance.now() - since > TTL_MS / 2;
+    if (deleted !== '1' && !(deleted === '0' && mayHaveExpired))
+      throw new Error(`deleting ${path} returned ${deleted} instead of 1`);
   }
 }
