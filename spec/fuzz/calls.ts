@@ -1,13 +1,16 @@
-/** The input that the fuzzer sends. None of it may change a counter. */
+/** The input that the fuzzer sends. None of it may change a counter, other than the scratch counters of requests.ts. */
 import { connect } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import type { SeededRandom } from '../history/random.ts';
+import { oddRequest } from './requests.ts';
 
 export interface Target {
   readonly http: { readonly host: string; readonly port: number };
   readonly redis: { readonly host: string; readonly port: number };
   /** For a node with TLS and tokens: a token that is allowed to write the fuzzer's counters. */
   readonly token?: string | undefined;
+  /** Likewise, a token that may call every route. */
+  readonly admin?: string | undefined;
   /** A recording of what another node sent over its link, without TLS. */
   readonly link: Buffer;
   /** Recordings of what nodes and clients sent to the TLS node, including an authenticated increment. */
@@ -16,6 +19,8 @@ export interface Target {
 
 export interface Call {
   readonly kind: string;
+  /** Set for a complete request, whose response is checked. */
+  readonly route?: string;
   readonly to: Target['http'];
   readonly bytes: Buffer;
   /** Whether to complete a TLS handshake first, without a client certificate. */
@@ -26,9 +31,11 @@ export interface Call {
 /** The fuzzer closes each connection after this many milliseconds. */
 const TIMEOUT_MS = 2_000;
 const NAME = 'bench-fuzz';
+/** The share of connections that send a complete request with odd values. */
+const ODD_SHARE = 0.2;
 
 const http = (line: string, fields = '', body = '') =>
-  `${line} HTTP/1.1\r\nHost: node\r\n${fields}${body && `Content-Length: ${body.length}\r\n`}\r\n${body}`;
+  `${line} HTTP/1.1\r\nHost: node\r\n${fields}${body && `Content-Length: ${Buffer.byteLength(body)}\r\n`}\r\n${body}`;
 const resp = (...words: string[]) =>
   `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
 
@@ -77,7 +84,21 @@ const READS = {
   ),
 };
 
-export function callOf(random: SeededRandom, target: Target): Call {
+function oddCall(random: SeededRandom, { http: to, admin }: Target, calls: number): Call {
+  const { route, line, body } = oddRequest(random, calls);
+  const fields = [
+    'Connection: close\r\n',
+    admin === undefined ? '' : `Authorization: Bearer ${admin}\r\nQuorate-Token: ${admin}\r\n`,
+    random.chance(0.5) ? 'Content-Type: application/json\r\n' : '',
+    line.startsWith('GET /gateway/') ? 'Quorate-Limit: cost=2\r\n' : '',
+  ];
+  const bytes = Buffer.from(http(line, fields.join(''), body));
+  return { kind: 'odd values', route, to, bytes, isInTls: admin !== undefined, ending: 'silence' };
+}
+
+/** `calls` is the number of earlier ones. */
+export function callOf(random: SeededRandom, target: Target, calls: number): Call {
+  if (random.chance(ODD_SHARE)) return oddCall(random, target, calls);
   const noise = (most: number) =>
     Buffer.from(Array.from({ length: 1 + random.below(most) }, () => random.below(256)));
   const cut = (whole: Buffer | string) => Buffer.from(whole).subarray(0, random.below(whole.length));
@@ -113,12 +134,16 @@ export function callOf(random: SeededRandom, target: Target): Call {
   return { kind, to: target[port], bytes: make(), isInTls, ending };
 }
 
-/** Resolves once the connection is closed. */
-export function send({ to, bytes, isInTls, ending }: Call): Promise<void> {
+/** Resolves once the connection is closed, with the status of an HTTP response or else null. */
+export function send({ to, bytes, isInTls, ending }: Call): Promise<number | null> {
   const plain = connect(to);
   const socket = isInTls ? connectTls({ socket: plain, rejectUnauthorized: false }) : plain;
   const timer = setTimeout(() => plain.destroy(), TIMEOUT_MS);
+  let status: number | null = null;
   socket.on('error', () => {}).resume();
+  socket.once('data', (chunk: Buffer) => {
+    status = Number(/^HTTP\/1\.1 (\d+)/.exec(chunk.toString('latin1', 0, 12))?.[1]) || null;
+  });
   socket.once(isInTls ? 'secureConnect' : 'connect', () => {
     if (ending === 'close') socket.end(bytes);
     else socket.write(bytes, () => ending === 'reset' && !plain.destroyed && plain.resetAndDestroy());
@@ -128,7 +153,7 @@ export function send({ to, bytes, isInTls, ending }: Call): Promise<void> {
       .on('error', () => {})
       .once('close', () => {
         clearTimeout(timer);
-        resolve();
+        resolve(status);
       }),
   );
 }

@@ -9,10 +9,12 @@ import { Command } from 'commander';
 import { withTokens } from '../../bench/load/tokens.ts';
 import { stopAll } from '../../bench/resources.ts';
 import { Certificates } from '../../bench/soak/certificates.ts';
+import { PolicyFile } from '../../bench/soak/policy-file.ts';
 import { integer } from '../command-line.ts';
 import { SeededRandom } from '../history/random.ts';
-import { callOf, send } from './calls.ts';
-import { Site } from './site.ts';
+import { type Call, callOf, send } from './calls.ts';
+import { POLICIES, ROUTE_NAMES } from './requests.ts';
+import { type Finding, Site } from './site.ts';
 
 const SAMPLES = 120;
 /** The pause between the client's increments, and between bursts of fuzzed connections. */
@@ -31,21 +33,50 @@ const { seconds, rate, seed } = new Command('fuzz')
   .parse()
   .opts<{ seconds: number; rate: number; seed: number }>();
 
+/** What became of the complete requests. */
+class Responses {
+  readonly #statuses = new Map<number | null, number>();
+  readonly #served = new Set<string>();
+  #failed: string | null = null;
+
+  record({ route, bytes }: Call, status: number | null): void {
+    if (route === undefined) return;
+    this.#statuses.set(status, (this.#statuses.get(status) ?? 0) + 1);
+    if (status === 200) this.#served.add(route);
+    if (status === 500) this.#failed ??= bytes.toString();
+  }
+
+  finding(): Finding {
+    const statuses = [...this.#statuses]
+      .map(([status, count]) => `${status ?? 'no response'} ${count}`)
+      .sort();
+    const never = ROUTE_NAMES.filter((route) => !this.#served.has(route));
+    const served = `${this.#served.size} routes returned a 200, and these never did: ${never.join(', ') || 'none'}`;
+    const failed = this.#failed === null ? '' : `; this got a 500: ${JSON.stringify(this.#failed)}`;
+    return [this.#failed === null, `odd values: ${statuses.join(', ')}; ${served}${failed}`];
+  }
+}
+
 for (const signal of ['SIGINT', 'SIGTERM']) {
   process.on(signal, () => void stopAll().finally(() => process.exit(130)));
 }
 
 console.log(`seed ${seed}, ${seconds} s, ${rate} connections per second to each of two nodes`);
 const holds = await withTokens((tokens) =>
-  Certificates.with(({ flags }) =>
-    Site.with({ name: 'open' }, (open) =>
-      Site.with({ name: 'TLS and tokens', flags, tokens }, async (secured) => {
-        // Replay only one peer's link. Posing as both peers would legitimately isolate an open node.
-        const link = open.tap.recordings.findLast((bytes) => bytes.includes('GET /peer/link'));
-        if (link === undefined) throw new Error('no link was recorded');
-        const tls = secured.tap.recordings.filter(({ length }) => length > 0);
-        return (await Promise.all([open, secured].map((site) => visit(site, link, tls)))).every(Boolean);
-      }),
+  Certificates.with((certificates) =>
+    PolicyFile.with(POLICIES, ({ flags }) =>
+      Site.with({ name: 'open', flags }, (open) =>
+        Site.with(
+          { name: 'TLS and tokens', flags: [...flags, ...certificates.flags], tokens },
+          async (secured) => {
+            // Replay only one peer's link. Posing as both peers would legitimately isolate an open node.
+            const link = open.tap.recordings.findLast((bytes) => bytes.includes('GET /peer/link'));
+            if (link === undefined) throw new Error('no link was recorded');
+            const tls = secured.tap.recordings.filter(({ length }) => length > 0);
+            return (await Promise.all([open, secured].map((site) => visit(site, link, tls)))).every(Boolean);
+          },
+        ),
+      ),
     ),
   ),
 );
@@ -56,6 +87,7 @@ async function visit(site: Site, link: Buffer, tls: readonly Buffer[]): Promise<
   const random = new SeededRandom(seed);
   const target = { ...site.target, link, tls };
   const sent = new Map<string, number>();
+  const responses = new Responses();
   const inFlight = new Set<Promise<void>>();
   const since = performance.now();
   const now = () => (performance.now() - since) / 1_000;
@@ -67,9 +99,9 @@ async function visit(site: Site, link: Buffer, tls: readonly Buffer[]): Promise<
     // Send less on a busy machine. Catching up in one burst would stall the taps, and with them the links.
     const due = Math.min(now() * rate, calls + (2 * rate * PAUSE_MS) / 1_000);
     for (; calls < due; calls += 1) {
-      const next = callOf(random, target);
+      const next = callOf(random, target, calls);
       sent.set(next.kind, (sent.get(next.kind) ?? 0) + 1);
-      const sending = send(next);
+      const sending = send(next).then((status) => responses.record(next, status));
       inFlight.add(sending);
       void sending.then(() => inFlight.delete(sending));
     }
@@ -80,7 +112,7 @@ async function visit(site: Site, link: Buffer, tls: readonly Buffer[]): Promise<
     repeat(PAUSE_MS, call),
   ]);
   await Promise.all(inFlight);
-  const findings = await site.findings();
+  const findings = [...(await site.findings()), responses.finding()];
   const kinds = [...sent].map(([kind, count]) => `${kind} ${count}`).sort();
   console.log(`\n${site.name}: ${calls} connections: ${kinds.join(', ')}`);
   for (const [holds, text] of findings) console.log(`  ${holds ? 'ok    ' : 'FAILED'} ${text}`);

@@ -7,6 +7,7 @@ import { type Point, trendOf } from '../../bench/soak/trend.ts';
 import { LoadClient } from '../../src/cli/load-client.ts';
 import { eventually, type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
 import type { Target } from './calls.ts';
+import { SCRATCH } from './requests.ts';
 import { Tap } from './tap.ts';
 
 const REDIS_HOST = '127.0.0.2';
@@ -73,9 +74,14 @@ export class Site {
     );
   }
 
-  get target(): Pick<Target, 'http' | 'redis' | 'token'> {
+  get target(): Pick<Target, 'http' | 'redis' | 'token' | 'admin'> {
     const port = portOf(this.#node);
-    return { http: { host: '127.0.0.1', port }, redis: { host: REDIS_HOST, port }, token: this.#token };
+    return {
+      http: { host: '127.0.0.1', port },
+      redis: { host: REDIS_HOST, port },
+      token: this.#token,
+      admin: this.#admin,
+    };
   }
 
   /** Sends one increment, and checks that the node returns the correct total. */
@@ -137,7 +143,7 @@ export class Site {
       .trim()
       .split('\n')
       .slice(1, -1)
-      .filter((line) => !line.includes('"id":'))
+      .filter((line) => !line.includes('"id":') && !line.startsWith(`{"name":"${SCRATCH}`))
       .join(' ');
     const expected = JSON.stringify({ name: COUNTER, value: String(this.#acknowledged) });
     return [counters === expected, `counters: ${counters || body}`];
