@@ -1,6 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { statfsSync } from 'node:fs';
 import { loadavg, tmpdir } from 'node:os';
+import { setTimeout as pause } from 'node:timers/promises';
 import { hasCommit, PREVIOUS_RELEASE } from '../spec/check-out.ts';
 import { GATEWAYS } from '../spec/gateways/recipes.ts';
 import { missing } from '../spec/harness/network.ts';
@@ -13,6 +14,15 @@ import { requireCgroups } from './tail/cgroups.ts';
 
 const FREE_GB = 10;
 const IDLE_LOAD = 1;
+const IDLE_WAIT_SECONDS = 300;
+
+/** The load average takes a few minutes to fall after a build, a soak or an interrupted run. */
+export async function awaitIdle(): Promise<void> {
+  for (let waited = 0; waited < IDLE_WAIT_SECONDS && (loadavg()[0] ?? 0) > IDLE_LOAD; waited += 1) {
+    if (waited === 0) console.log('waiting for the machine to be idle');
+    await pause(1_000);
+  }
+}
 
 /** Lists what the published run lacks, because a benchmark would only skip it, long after the start. */
 export async function missingPrerequisites(): Promise<string[]> {

@@ -1,40 +1,51 @@
 /** The steps of the published run. Each is a command line of `npm run bench`. */
 import { PREVIOUS_RELEASE } from '../spec/check-out.ts';
-import { TABLE } from './table/rows.ts';
 
-/** The run is stopped after this long. A test keeps its planned duration within 90% of it. */
+/** The run is stopped after this long. A test keeps its planned duration within 75% of it. */
 export const BUDGET_SECONDS = 3_600;
 
-/** The rows of the README's plot run longest. */
-const HEADLINE = [
-  'policy:90,policy-quickack:90',
-  'policy@12000:30,policy-quickack@12000:30',
-  'policy@max:20,policy-quickack@max:20',
-];
-/** `script` and `ttl60` always run at 3,000/s, and need a baseline at that rate. */
-const LIMITER = [
-  'new:45,valkey-quickack:30,existing:20',
-  'new@3000:30,script:30,ttl60:70,unkeyed:20,keyed:30,full:20,full-ttl:20',
-];
-const TAIL = 'tail --rate 6000 --burn-in 17';
+const AGAINST = `--against ${PREVIOUS_RELEASE}`;
+const tail = (options: string, ...rows: string[]) => `tail --burn-in 15 ${options} --rows ${rows.join(',')}`;
+const table = (names: string) => `${names} --burn-in 12 --warm-up 0.5`;
 
-/** By the question that they answer. */
+/** By the section of docs/performance.md that cites them. A row brings its baseline, and no other row is measured. */
 export const STEPS: Readonly<Record<string, readonly string[]>> = {
-  'the write under a policy': [`${TAIL} --rows ${HEADLINE.join(',')}`],
-  'the same on small nodes': [
-    `${TAIL} --cpus 1 --rows policy:20,policy@max:20`,
-    `${TAIL} --cpus 0.5 --rows policy@3000:20,policy@max:20`,
+  'writes under a policy': [
+    tail(`--rate 3000 ${AGAINST}`, 'policy:40', 'policy-against:40', 'policy-quickack:15'),
+    tail(`--rate 6000 ${AGAINST}`, 'policy:20', 'policy-against:20', 'policy-quickack:15', 'policy@max:12'),
   ],
-  "a rate limiter's load": [`${TAIL} --rows ${LIMITER.join(',')}`],
-  'capacity, and the cost of each feature': Object.keys(TABLE).map(
-    (group) => `${group} --burn-in 12 --warm-up 0.5`,
-  ),
-  'change since the previous release': [
-    `policy --against ${PREVIOUS_RELEASE} --pairs 3 --seconds 4 --burn-in 9`,
+  'small nodes': [tail('--cpus 0.5', 'policy@max:12'), tail('--cpus 1', 'policy@max:12')],
+  'the JavaScript client': [table(`client-many client-hot ${AGAINST} --pairs 1 --seconds 4`)],
+  overload: [
+    'overload --cpus 0.45 --burn-in 12',
+    'overload --burn-in 12 --brief',
+    `overload --cpus 0.45 --burn-in 12 --brief ${AGAINST}`,
+    'reconnects',
   ],
-  'memory and disk': ['capacity', 'churn --seconds 120'],
-  failover: ['failover', 'recipes --brief'],
-  'membership changes and reports': ['join --seconds 4', 'usage'],
+  'tail latency': [
+    tail('--rate 6000', 'new:20', 'valkey-quickack:15', 'existing:10'),
+    tail(`--rate 3000 ${AGAINST}`, 'new:20', 'new-against:20', 'script:15', 'unkeyed:10', 'keyed:15'),
+    tail('--rate 3000', 'full:10', 'full-ttl:10'),
+  ],
+  'three nodes': [
+    table('at-leader at-follower throughput'),
+    table(`plain bound ${AGAINST} --pairs 2 --seconds 3`),
+  ],
+  'policies and usage history': [table('policy history --seconds 6'), table('usage --seconds 8')],
+  gateways: [table('grpc'), 'recipes --brief --seconds 8'],
+  'large key spaces': [table('keyspace')],
+  'short-lived counters': ['churn --seconds 40'],
+  'bounds, tokens, TLS, keys, holds and all-or-nothing requests': [
+    table('bound batch key hold all-or-nothing dashboard token tls --seconds 4'),
+    table('entries'),
+  ],
+  'Lua scripts': [table('scripts')],
+  'a new node, failover, cluster size and stored counters': [
+    'join --seconds 4',
+    'failover',
+    table('scale'),
+    'capacity',
+  ],
 };
 
 /** Shortens a step so far that it only shows whether it works. Of two options with the same name, the last one counts. */

@@ -45,8 +45,8 @@ export const overload: Bench = {
   name: 'overload',
   description: "goodput and responses at twice the capacity, from a gateway's connection pool",
   seconds: 15,
-  duration: ({ seconds, burnIn }) =>
-    2 * (START_SECONDS + NORMAL.seconds) + CAPACITY_SECONDS + seconds + 2 * burnIn,
+  duration: ({ seconds, burnIn, brief }) =>
+    (brief ? 1 : 2) * (START_SECONDS + burnIn) + 2 * NORMAL.seconds + CAPACITY_SECONDS + seconds,
   run: scenario(async (withCluster, settings, report) => {
     const capacity = await withCluster(async (running) => {
       const found = await capacityOf(running, settings, report);
