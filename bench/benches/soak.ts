@@ -33,7 +33,7 @@ export const soak: Bench = {
   description:
     'hours of counters, keys, holds, plans, credits, resets and faults: values and invoices must be exact, and nothing may grow',
   seconds: 4 * 3_600,
-  duration: ({ seconds }) => seconds + 200,
+  duration: ({ seconds }) => seconds + 260,
   run: (settings, report) =>
     Certificates.with((certificates) =>
       PolicyFile.with({}, (file) => {
