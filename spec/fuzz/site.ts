@@ -5,7 +5,8 @@ import type { Tokens } from '../../bench/load/tokens.ts';
 import { withResource } from '../../bench/resources.ts';
 import { type Point, trendOf } from '../../bench/soak/trend.ts';
 import { LoadClient } from '../../src/cli/load-client.ts';
-import { eventually, type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
+import { KEEP_ALIVE_MS } from '../../src/limits.ts';
+import { eventually, type NodeProcess, ProcessCluster, TIMEOUT_MS } from '../cluster/processes.ts';
 import type { Target } from './calls.ts';
 import { SCRATCH } from './requests.ts';
 import { Tap } from './tap.ts';
@@ -161,7 +162,9 @@ export class Site {
   async #leftOpen(): Promise<Finding> {
     const [before = 0] = this.#descriptors;
     const isBack = async () => (this.#open() <= before + SPARE_DESCRIPTORS ? true : null);
-    const holds = await eventually('descriptors are closed', isBack).catch(() => false);
+    // The dashboard's routes leave idle connections to the peers, which close them after KEEP_ALIVE_MS.
+    const within = KEEP_ALIVE_MS + TIMEOUT_MS;
+    const holds = await eventually('descriptors are closed', isBack, within).catch(() => false);
     const most = Math.max(...this.#descriptors);
     return [holds, `sockets and files: ${before} before, at most ${most}, ${this.#open()} after`];
   }
