@@ -173,3 +173,18 @@ test("a browser's login may do only what needs assign, and only from the dashboa
   for (const request of ['POST /counter/api:g', 'DELETE /counter/api:g?erase', 'POST /config'])
     t.is(await status('ops', request, DASHBOARD), 403, request);
 });
+
+test('a change applies only to the assignment that was previewed, and its retry still succeeds', async (t) => {
+  const { port, customer } = await start(t);
+  const change = async (plan: string, key: string) => {
+    const headers = { Authorization: 'Bearer support', 'Idempotency-Key': key };
+    const body = JSON.stringify({ plan });
+    return (await ask(port, 'PATCH', '/dashboard/customers/api:a/plan?expected=null', { body, headers }))
+      .status;
+  };
+  t.deepEqual(
+    [await change('pro', 'a'), await change('paced', 'b'), await change('pro', 'a')],
+    [200, 400, 200],
+  );
+  t.is((await customer('api:a')).plan?.plan, 'pro');
+});
