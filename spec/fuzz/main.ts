@@ -35,21 +35,20 @@ const { seconds, rate, seed } = new Command('fuzz')
 
 /** What became of the complete requests. */
 class Responses {
-  readonly #statuses = new Map<number | null, number>();
+  readonly #statuses = new Map<number | string, number>();
   readonly #served = new Set<string>();
   #failed: string | null = null;
 
   record({ route, bytes }: Call, status: number | null): void {
     if (route === undefined) return;
-    this.#statuses.set(status, (this.#statuses.get(status) ?? 0) + 1);
+    const outcome = status ?? `no response in time to ${route}`;
+    this.#statuses.set(outcome, (this.#statuses.get(outcome) ?? 0) + 1);
     if (status === 200) this.#served.add(route);
     if (status === 500) this.#failed ??= bytes.toString();
   }
 
   finding(): Finding {
-    const statuses = [...this.#statuses]
-      .map(([status, count]) => `${status ?? 'no response'} ${count}`)
-      .sort();
+    const statuses = [...this.#statuses].map(([outcome, count]) => `${outcome} ${count}`).sort();
     const never = ROUTE_NAMES.filter((route) => !this.#served.has(route));
     const served = `${this.#served.size} routes returned a 200, and these never did: ${never.join(', ') || 'none'}`;
     const failed = this.#failed === null ? '' : `; this got a 500: ${JSON.stringify(this.#failed)}`;
