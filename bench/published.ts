@@ -1,18 +1,20 @@
 /** The steps of the published run. Each is a command line of `npm run bench`. */
 import { PREVIOUS_RELEASE } from '../spec/check-out.ts';
 
-/** The run is stopped after this long. A test keeps its planned duration within 75% of it. */
+/** The run is stopped after this long. A test keeps its planned duration within 80% of it. */
 export const BUDGET_SECONDS = 3_600;
 
 const AGAINST = `--against ${PREVIOUS_RELEASE}`;
 const tail = (options: string, ...rows: string[]) => `tail --burn-in 15 ${options} --rows ${rows.join(',')}`;
+/** A, B, C, B, A: a machine that speeds up or slows down during the step favors no row. */
+const mirrored = (...rows: string[]) => [...rows, ...rows.toReversed().slice(1)];
 const table = (names: string) => `${names} --burn-in 12 --warm-up 0.5`;
 
 /** By the section of docs/performance.md that cites them. A row brings its baseline, and no other row is measured. */
 export const STEPS: Readonly<Record<string, readonly string[]>> = {
   'writes under a policy': [
-    tail(`--rate 3000 ${AGAINST}`, 'policy:40', 'policy-against:40', 'policy-quickack:15'),
-    tail(`--rate 6000 ${AGAINST}`, 'policy:20', 'policy-against:20', 'policy-quickack:15', 'policy@max:12'),
+    tail(`--rate 3000 ${AGAINST}`, ...mirrored('policy:30', 'policy-against:30', 'policy-quickack:15')),
+    tail('--rate 6000', ...mirrored('policy:20', 'policy-quickack:15'), 'policy@max:12'),
   ],
   'small nodes': [tail('--cpus 0.5', 'policy@max:12'), tail('--cpus 1', 'policy@max:12')],
   'the JavaScript client': [table(`client-many client-hot ${AGAINST} --pairs 1 --seconds 4`)],

@@ -88,8 +88,7 @@ const nameOf = ({ title, rate }: Planned, limits: Limits) =>
   `${title}: ${[formatRate(rate), ...formatLimits(limits)].join(', ')}`;
 
 function groupsOf(settings: Settings): Group[] {
-  const planned = settings.rows.map((text) => plan(text, settings));
-  const rows = new Map(planned.map((row) => [`${row.id}@${row.rate}`, row])).values();
+  const rows = settings.rows.map((text) => plan(text, settings));
   return [...Map.groupBy(rows, (row) => (row.counters === 'limit' ? 'shared' : row)).values()] as Group[];
 }
 

@@ -24,10 +24,23 @@ function ofTimelines(command: string, timelines: readonly LineOf<'timeline'>[]):
         title: `${command}: p99 of each second, ${group}`,
         x: { label: 'seconds', scale: 'linear' },
         y: MS,
-        series: ones.map(({ name, points }) => ({ name: name.replace(`: ${group}`, ''), points })),
+        series: [...Map.groupBy(ones, ({ name }) => name)].map(([name, rounds]) => ({
+          name: name.replace(`: ${group}`, ''),
+          points: joined(rounds),
+        })),
       },
     ]),
   }));
+}
+
+/** Puts the rounds of a row end to end. */
+function joined(rounds: readonly LineOf<'timeline'>[]): Series['points'] {
+  const all: [number, number][] = [];
+  for (const { points } of rounds) {
+    const [start = 0] = all.at(-1) ?? [];
+    for (const [at, value] of points) all.push([start + at, value]);
+  }
+  return all;
 }
 
 /** Plots resource usage and latency over time in a single image. */

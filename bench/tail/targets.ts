@@ -1,4 +1,4 @@
-import { type Measured, p99, perSecond, serverCpu } from '../load/measured.ts';
+import { type Compared, type Measured, p99, perSecond, serverCpu } from '../load/measured.ts';
 import type { Report } from '../report/report.ts';
 import type { Activity } from './activity.ts';
 import { formatRate, type Planned, type RowId } from './rows.ts';
@@ -60,12 +60,21 @@ const RATIOS: readonly Ratio[] = [
   ['p99', 'evicted', ['warm'], 'atMost', 3],
 ];
 
+const mean = (values: readonly number[]) => values.reduce((sum, value) => sum + value, 0) / values.length;
+
+/** The ratio of the means of two rows' rounds. The spread covers every pair, so it shows how much the machine alone can move the ratio. */
+function compare(own: readonly number[], other: readonly number[]): Compared {
+  const value = mean(own) / mean(other);
+  const pairs = own.flatMap((one) => other.map((baseline) => one / baseline));
+  return pairs.length === 1 ? { value } : { value, spread: [Math.min(...pairs), Math.max(...pairs)] };
+}
+
 /** Reports the ratios for which `last` was the last row to run. Only rows with the same rate are compared. */
 export function reportRatios(
   last: Planned,
   remaining: readonly Planned[],
   results: readonly Result[],
-  report: Report,
+  report: Pick<Report, 'skipped' | 'figure' | 'atLeast' | 'atMost'>,
 ): void {
   for (const [quantity, id, baselines, demand, bound = 0] of RATIOS) {
     // An open loop fixes the throughput.
@@ -74,13 +83,16 @@ export function reportRatios(
     if (!isPart(last) || remaining.some(isPart)) continue;
     const of = QUANTITIES[quantity];
     const parts = results.filter(({ row }) => isPart(row));
-    const one = parts.find(({ row }) => row.id === id);
-    const others = parts.filter((part) => part !== one).sort((a, b) => of(a) - of(b));
-    const other = others.at(quantity === 'throughput' ? -1 : 0);
-    if (one === undefined || other === undefined) continue;
-    const name = `${quantity}, ${id} vs. ${other.row.id}, ${formatRate(last.rate)}`;
-    const ratio = of(one) / of(other);
-    if (!Number.isFinite(ratio)) report.skipped(name, 'a row was too short for a checkpoint');
+    const roundsOf = (wanted: RowId) => parts.filter(({ row }) => row.id === wanted).map(of);
+    const others = baselines
+      .map((baseline) => ({ baseline, rounds: roundsOf(baseline) }))
+      .filter(({ rounds }) => rounds.length > 0)
+      .sort((a, b) => mean(a.rounds) - mean(b.rounds));
+    const [own, other] = [roundsOf(id), others.at(quantity === 'throughput' ? -1 : 0)];
+    if (own.length === 0 || other === undefined) continue;
+    const name = `${quantity}, ${id} vs. ${other.baseline}, ${formatRate(last.rate)}`;
+    const ratio = compare(own, other.rounds);
+    if (!Number.isFinite(ratio.value)) report.skipped(name, 'a row was too short for a checkpoint');
     else if (demand === undefined) report.figure(name, ratio, 'x');
     else report[demand](bound, name, ratio);
   }

@@ -16,10 +16,10 @@ test('names and titles are unique, and every baseline is a row of the same group
   }
 });
 
-test('the published run is planned to take at most 45 minutes', (t) => {
+test('the published run is planned to take at most 48 minutes', (t) => {
   const steps = Object.values(STEPS).flat();
   const planned = steps.reduce((sum, step) => sum + parse(step.split(' ')).seconds, 0);
-  t.true(planned <= 0.75 * BUDGET_SECONDS, `${planned} s`);
+  t.true(planned <= 0.8 * BUDGET_SECONDS, `${planned} s`);
 });
 
 test('every benchmark command in the docs is valid', (t) => {

@@ -1,9 +1,11 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import test from 'ava';
+import { Durations } from '../../bench/load/histogram.ts';
 import { Connection, Responses } from '../../bench/tail/connection.ts';
 import { Generator } from '../../bench/tail/generator.ts';
 import { plan } from '../../bench/tail/rows.ts';
+import { reportRatios } from '../../bench/tail/targets.ts';
 
 test('responses are the same wherever the stream is split', (t) => {
   const lines = ['+OK', '*2', ':12', ':1', '$2', '-5', '$-1', '-ERR one', '*1', '-ERR two', '*-1', ':0'];
@@ -77,4 +79,22 @@ test('a row has the default rate and duration unless it or the command line sets
   t.like(plan('keyed', defaults), { rate: 2_000, seconds: 300 });
   t.like(plan('keyed@50:2', defaults), { rate: 50, seconds: 2 });
   for (const text of ['nonsense', 'new@0', 'new:x', 'restart@max']) t.throws(() => plan(text, defaults));
+});
+
+test('a ratio waits for all rounds of its rows, compares their means, and shows the extremes', (t) => {
+  const rounds = { new: [100, 300], 'new-against': [200, 600] };
+  const results = Object.entries(rounds).flatMap(([id, peaks]) =>
+    peaks.map((memory) => ({
+      row: plan(id, { rate: 1, seconds: 1, burnIn: 0, limit: 1 }),
+      ...{ memory, activity: null, operations: 1, seconds: 1 },
+      ...{ durations: new Durations(), cpu: { servers: 0, generator: 0 } },
+    })),
+  );
+  const ratios: unknown[] = [];
+  const atMost = (_: number, name: string, ratio: unknown) => name.includes('memory') && ratios.push(ratio);
+  const report = { atMost, atLeast: () => {}, figure: () => {}, skipped: () => {} };
+  const remaining = results.map(({ row }) => row);
+  for (const [at, { row }] of results.entries())
+    reportRatios(row, remaining.slice(at + 1), results.slice(0, at + 1), report);
+  t.deepEqual(ratios, [{ value: 0.5, spread: [100 / 600, 300 / 200] }]);
 });
