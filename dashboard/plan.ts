@@ -147,7 +147,7 @@ export function verdictOf(
     const pace = rate === undefined ? '' : `, at a rate of ${rate}`;
     return {
       cause: null,
-      text: `Not blocked: the plan has ${room}${pace}.${beyondAllowance(allowance, overage)}`,
+      text: `Not blocked: the plan has ${room}${pace}.${beyondAllowance(allowance, overage, periods)}`,
     };
   }
   const reasons = full.map((limit) =>
@@ -182,7 +182,7 @@ function causeOf(
   periods: readonly Period[],
 ): Cause {
   if (limit === undefined) return 'Rate limited';
-  if (BigInt(limit.held) > 0n && BigInt(limit.used) < BigInt(`${limit.max}`)) return 'Reserved by holds';
+  if (BigInt(limit.held) > 0n && ownRoom(limit, periods) > 0n) return 'Reserved by holds';
   if (limit !== allowance) return 'Limit reached';
   const hadCredits = limit.max === '0' || periods.some(({ open, credited }) => open && BigInt(credited) > 0n);
   return hadCredits ? 'Credits spent' : 'Allowance spent';
@@ -230,16 +230,44 @@ function nameOf({ policy, max }: LimitUsage): string {
 /** The `remaining` of an allowance with unlimited overage. */
 const UNLIMITED_ROOM = 999_999_999_999_999n;
 
-/** Explains why more remains than the allowance has left, if so. */
-function beyondAllowance(allowance: LimitUsage | undefined, overage: string | undefined): string {
+/**
+ * The part of a limit's `used` that credits and overage paid for, which leaves the limit's own room alone. Null if a reset has
+ * made the period's rows differ from `used`.
+ */
+function paidBeyond({ policy, used }: LimitUsage, periods: readonly Period[]) {
+  const rows = periods.filter(({ open, unit }) => open && unit === policy);
+  const sum = (of: 'used' | 'credited' | 'over') => rows.reduce((total, row) => total + BigInt(row[of]), 0n);
+  const [credited, over] = [sum('credited'), sum('over')];
+  const isKnown = (credited === 0n && over === 0n) || sum('used') === BigInt(used);
+  return isKnown ? { credited, over, total: credited + over } : null;
+}
+
+/** What a limit has left without credits and overage, before holds. It can be negative. */
+function ownRoom(limit: LimitUsage, periods: readonly Period[]): bigint {
+  return BigInt(`${limit.max}`) - BigInt(limit.used) + (paidBeyond(limit, periods)?.total ?? 0n);
+}
+
+/** Explains why more remains than the allowance less what is used, if so. */
+function beyondAllowance(
+  allowance: LimitUsage | undefined,
+  overage: string | undefined,
+  periods: readonly Period[],
+): string {
   if (!allowance?.max || !allowance.remaining || allowance.max === 'unlimited') return '';
-  const rest = BigInt(allowance.max) - BigInt(allowance.used) - BigInt(allowance.held);
+  const paid = paidBeyond(allowance, periods);
+  if (paid === null) return '';
+  const rest = ownRoom(allowance, periods) - BigInt(allowance.held);
   const own = rest > 0n ? rest : 0n;
   const extra = BigInt(allowance.remaining) - own;
-  if (extra <= 0n) return '';
+  const payer = paid.over <= 0n ? 'Credits' : paid.credited > 0n ? 'Credits and overage' : 'Overage';
+  const earlier =
+    own > 0n && paid.total > 0n
+      ? ` ${payer} paid for ${digits(`${paid.total}`)} of the ${digits(allowance.used)} used.`
+      : '';
+  if (extra <= 0n) return earlier;
   const start = ` The limit of ${digits(allowance.max)}/${allowance.policy} has ${digits(`${own}`)} left`;
-  if (overage === 'unlimited') return `${start}. After that, credits pay, and then overage.`;
-  return `${start}, and ${overage === undefined ? 'credits' : 'credits and overage'} add ${digits(`${extra}`)}.`;
+  if (overage === 'unlimited') return `${start}. After that, credits pay, and then overage.${earlier}`;
+  return `${start}, and ${overage === undefined ? 'credits' : 'credits and overage'} add ${digits(`${extra}`)}.${earlier}`;
 }
 
 function whyExhausted(usage: LimitUsage, periods: readonly Period[], until: number): string {
@@ -248,7 +276,7 @@ function whyExhausted(usage: LimitUsage, periods: readonly Period[], until: numb
   if (max === '0') return `${limit} admits nothing`;
   if (policy === 'rate')
     return `${limit} is used up, and refills gradually within ${duration(resetsInMs ?? 0)}`;
-  if (BigInt(used) < BigInt(`${max}`)) return `${limit} is used up while holds reserve ${digits(held)}`;
+  if (ownRoom(usage, periods) > 0n) return `${limit} is used up while holds reserve ${digits(held)}`;
   if (resetsInMs === null) return `${limit} is used up`;
   // A period's own end is exact, whatever this machine's clock says. After a change of zone or anchor, several can be open.
   const [period, other] = periods.filter((one) => one.open && one.unit === policy && `${one.used}` === used);

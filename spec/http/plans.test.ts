@@ -351,3 +351,34 @@ test("under a policy, reads of a customer's account wait only for a majority", a
     t.deepEqual([status, eager.splice(0)[0]], [200, expected], path);
   }
 });
+
+test('after a limit is raised, the explanation does not count spent credits or overage as available', async (t) => {
+  const { merge, add, send } = await customer(t);
+  const verdict = async () => {
+    const { plan, meters, periods } = (await send('GET', '/details')).json;
+    return verdictOf(plan, meters, periods, START);
+  };
+  await send('PUT', '/credits/a', { amount: 5 });
+  await merge({ overage: 2 });
+  await add(107);
+  await merge({ limit: '200/month', overage: null });
+  const paid = 'Credits and overage paid for 7 of the 107 used.';
+  t.is((await verdict()).text, `Not blocked: the plan has room for 100 more now. ${paid}`);
+  await send('PUT', '/credits/b', { amount: 50 });
+  t.is(
+    (await verdict()).text,
+    `Not blocked: the plan has room for 150 more now. The limit of 200/month has 100 left, and credits add 50. ${paid}`,
+  );
+  await send('DELETE', '/credits/b');
+  await merge({ limit: '105/month' });
+  await send('PUT', '/holds/rest', 5);
+  t.like(await verdict(), { cause: 'Reserved by holds' });
+  t.regex((await verdict()).text, /while holds reserve 5\./);
+  await send('DELETE', '/holds/rest');
+  // The period's rows outlast a reset, so they no longer say who paid for what the limit counts.
+  await send('DELETE', '');
+  await send('PUT', '/credits/c', { amount: 1 });
+  await add(106);
+  await merge({ limit: '200/month' });
+  t.is((await verdict()).text, 'Not blocked: the plan has room for 95 more now.');
+});
