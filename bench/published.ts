@@ -26,7 +26,13 @@ export const STEPS: Readonly<Record<string, readonly string[]>> = {
   ],
   'tail latency': [
     tail('--rate 6000', 'new:20', 'valkey-quickack:15', 'existing:10'),
-    tail(`--rate 3000 ${AGAINST}`, 'new:20', 'new-against:20', 'script:15', 'unkeyed:10', 'keyed:15'),
+    tail(
+      `--rate 3000 ${AGAINST}`,
+      ...mirrored('new:20', 'new-against:20'),
+      'script:15',
+      'unkeyed:10',
+      'keyed:15',
+    ),
     tail('--rate 3000', 'full:10', 'full-ttl:10'),
   ],
   'three nodes': [
