@@ -235,7 +235,7 @@ function reportActivity({ name, row, server }: Subject, result: Result, report: 
 }
 
 async function verify(
-  { name, row, server, keys }: Subject,
+  { name, row, server, keys, cluster }: Subject,
   { counts }: Generator,
   report: Report,
 ): Promise<void> {
@@ -247,6 +247,8 @@ async function verify(
   if (row.effect === 'expiring') return report.figure(`${name}: responses verified`, counts.returned, '');
   if (row.effect === 'increment') keys.acknowledge(counts.returned, counts.failed);
   report.progress.show(`${name}: verifying the sum`);
+  // A node that fell behind rejects sums until it has caught up, which takes a while on a fraction of a core.
+  for (const node of cluster?.nodes ?? []) await caughtUp(node);
   await keys.verify(server);
   report.sums(name, keys);
 }
