@@ -1,4 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
+import { SLOW_LINK_COOLDOWN_MS } from '../../src/limits.ts';
 import type { Load } from '../history/load.ts';
 import { InvariantViolation } from '../history/operation.ts';
 import type { SeededRandom } from '../history/random.ts';
@@ -178,11 +179,15 @@ export class Stage {
 
   /** Waits until every member has a direct link to every other one. */
   async linked(): Promise<void> {
-    for (const node of this.members)
-      await within(`${node.node} has direct links to all of its peers`, async () => {
+    // A link can be slow while many nodes start on few cores, and is then bypassed for a while.
+    const timeoutMs = SLOW_LINK_COOLDOWN_MS + RECOVERY_TIMEOUT_MS;
+    for (const node of this.members) {
+      const isLinked = async () => {
         const { status, body } = await node.request('/config');
         return status === 200 && !/"(unreachableSince|via)"/.test(body);
-      });
+      };
+      await within(`${node.node} has direct links to all of its peers`, isLinked, timeoutMs);
+    }
   }
 
   /** What all instances together send while `act` runs. They must be running before and after it. */
@@ -245,11 +250,15 @@ export class Stage {
   }
 }
 
-async function within(what: string, holds: () => Promise<boolean>): Promise<void> {
-  const deadline = performance.now() + RECOVERY_TIMEOUT_MS;
+async function within(
+  what: string,
+  holds: () => Promise<boolean>,
+  timeoutMs = RECOVERY_TIMEOUT_MS,
+): Promise<void> {
+  const deadline = performance.now() + timeoutMs;
   while (!(await holds())) {
     if (performance.now() > deadline)
-      throw new InvariantViolation(`timed out after ${RECOVERY_TIMEOUT_MS} ms: ${what}`);
+      throw new InvariantViolation(`timed out after ${timeoutMs} ms: ${what}`);
     await pause(POLL_MS);
   }
 }
