@@ -88,6 +88,14 @@ export class Prober {
 }
 
 /**
+ * For how long all links are padded after a demand, if probes are `interval` apart. Reviews are a little further apart than that,
+ * so a single cycle could end before each link is due.
+ */
+export function paddingPeriod(interval: number): number {
+  return 2 * PROBES_PER_PADDING * interval;
+}
+
+/**
  * Chooses the probes to pad, without which a link would look healthy on a path that drops full-size packets. Padding is most of
  * what an idle node would send, so it tests just one link at a time. A faulty interface fails that test, and a lost link has all
  * others tested.
@@ -104,8 +112,7 @@ export class Padding {
   /** Call this every `interval`, before the probers of the direct links send. */
   review(now: number, interval: number, probers: readonly Prober[]): void {
     let due = probers.filter(({ unpadded }) => unpadded + 1 >= PROBES_PER_PADDING);
-    // Reviews are a little more than an interval apart, so a single period could end before each link is due.
-    if (now - this.#demandedAt > 2 * PROBES_PER_PADDING * interval) {
+    if (now - this.#demandedAt > paddingPeriod(interval)) {
       if (now - this.#paddedAt < IDLE_PADDING_INTERVAL_MS) return;
       due = due.sort((a, b) => b.unpadded - a.unpadded).slice(0, 1);
     }

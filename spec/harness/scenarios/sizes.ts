@@ -1,3 +1,6 @@
+import { setTimeout as pause } from 'node:timers/promises';
+import { LINK_PROBE_INTERVAL_MS, scaleOf } from '../../../src/limits.ts';
+import { paddingPeriod } from '../../../src/transport/prober.ts';
 import type { Stage } from '../stage.ts';
 import { HOT, type Scenario } from './scenario.ts';
 
@@ -49,7 +52,9 @@ const overhead: Scenario = {
     // A cluster has no leader until its first write.
     await stage.load.increment(stage.node(1), HOT);
     await stage.linked();
-    await stage.wait(8);
+    // The node's timers don't follow --scale.
+    await pause(paddingPeriod(LINK_PROBE_INTERVAL_MS * scaleOf(stage.nodes.length)));
+    await stage.wait(2);
     const began = performance.now();
     const { bytes, packets } = await stage.trafficOf(() => stage.wait(12));
     const nodeSeconds = (stage.nodes.length * (performance.now() - began)) / 1_000;
