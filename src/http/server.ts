@@ -144,11 +144,11 @@ export class HttpServer {
 
   /**
    * Stops accepting connections and waits up to `boundMs` for requests in flight. Returns how many were
-   * aborted. Upgraded connections stay open until then, because writes need the peer links, but they don't
-   * delay shutdown.
+   * aborted. Upgraded connections don't delay that. They stay open until then, and until `others` settles,
+   * because the requests on every port need the peer links.
    */
-  stop(boundMs: number): Promise<{ readonly cut: number }> {
-    this.#stopping ??= this.#stopWithin(boundMs);
+  stop(boundMs: number, others?: Promise<unknown>): Promise<{ readonly cut: number }> {
+    this.#stopping ??= this.#stopWithin(boundMs, others);
     return this.#stopping;
   }
 
@@ -223,7 +223,10 @@ export class HttpServer {
     else rejectConnection(socket, headProblem(error));
   }
 
-  async #stopWithin(boundMs: number): Promise<{ readonly cut: number }> {
+  async #stopWithin(
+    boundMs: number,
+    others: Promise<unknown> | undefined,
+  ): Promise<{ readonly cut: number }> {
     this.#connections.isStopping = true;
     // A connection that looks idle may have a request in transit. Wait briefly, so that it gets a response.
     await pause(Math.min(boundMs, MIN_IDLE_MS));
@@ -239,6 +242,7 @@ export class HttpServer {
       };
       this.#checkDrained();
     });
+    await Promise.allSettled([others]);
     const cut = this.#connections.inFlight;
     for (const socket of this.#sockets) socket.destroy();
     await closed;

@@ -254,6 +254,7 @@ function startTimers(
   const conditions = conditionsOf(service);
   const tick = recordingDelay(metrics.loopDelays, TICK_MS, () => {
     service.tick();
+    servers.redis?.tick();
     shedder.tick(performance.now(), conditions);
   });
   return [
@@ -330,6 +331,7 @@ function createServers(parts: ServerParts) {
           scripts,
           shedder,
           onShed: (isRead) => metrics.redis.countShed(isRead),
+          waitsForMajority: true,
           access,
           clients,
           security,
@@ -400,11 +402,9 @@ class Servers {
 
   /** Gives requests in flight `timeoutMs` to finish. Resolves with the number that were aborted. */
   async stop(timeoutMs: number): Promise<number> {
-    const [{ cut }, connections = 0, calls = 0] = await Promise.all([
-      this.server.stop(timeoutMs),
-      this.redis?.stop(timeoutMs),
-      this.grpc?.stop(timeoutMs),
-    ]);
+    const others = Promise.all([this.redis?.stop(timeoutMs), this.grpc?.stop(timeoutMs)]);
+    const { cut } = await this.server.stop(timeoutMs, others);
+    const [connections = 0, calls = 0] = await others;
     this.#agent.destroy();
     return cut + connections + calls;
   }

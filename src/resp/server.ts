@@ -25,6 +25,8 @@ import { createInterpreter } from './scripts/threads.ts';
 export interface RespServer {
   /** With port 0, the operating system picks a port. Rejects if the address can't be bound. */
   listen(port: number, host?: string): Promise<AddressInfo>;
+  /** Call this every TICK_MS if the server `waitsForMajority`. */
+  tick(): void;
   /**
    * Call this every ISOLATION_DISCONNECT_INTERVAL_MS. On a node without a majority, it closes the connections that
    * were already open at the previous call, so that their clients fail over. Each gets its outstanding replies first,
@@ -43,6 +45,11 @@ export interface RespServerOptions extends Api {
   readonly security: Security;
   readonly durability: Settings['durability'];
   readonly scripts: ScriptCache;
+  /**
+   * Whether commands wait until a restarted node has reached a majority, or ISOLATION_GRACE_TICKS have passed. Redis clients
+   * reconnect as soon as the port opens, send all that they have queued, and don't retry after an error.
+   */
+  readonly waitsForMajority?: boolean;
   readonly shedder?: Shedder;
   /** Called for each command that is shed. */
   readonly onShed?: (isRead: boolean) => void;
@@ -57,10 +64,11 @@ const FULL = error('ERR max number of clients reached');
 const NO_TLS = error('ERR this port requires TLS');
 
 export function createRespServer(options: RespServerOptions): RespServer {
-  const { service, access, clients, security, memoryLimit = MEMORY.redisBytes, onError } = options;
+  const { service, clients, security, memoryLimit = MEMORY.redisBytes, onError } = options;
   const connections = new Map<Socket, RespConnection>();
   const dismissible = new WeakSet<RespConnection>();
   let port = 0;
+  let isHeld = options.waitsForMajority === true;
   const interpreter = createInterpreter(onError);
   const runner = new ScriptRunner({ ...options, interpreter, metrics: options.scripts.metrics });
   const shared = {
@@ -81,21 +89,12 @@ export function createRespServer(options: RespServerOptions): RespServer {
     busy: (socket: Socket) => clients.busy(socket),
     idle: (socket: Socket) => clients.idle(socket),
   };
-  /** AUTH fails if the token has reached its connection limit. */
-  const accessOf = (socket: Socket): Access => ({
-    anonymous: access.anonymous,
-    reportFailure: (attempt) => access.reportFailure(attempt),
-    authenticate(secret, name) {
-      const client = access.authenticate(secret, name);
-      if (client === null || client === access.anonymous || clients.claim(socket, client)) return client;
-      throw new CommandError('ERR max number of clients reached for this token');
-    },
-  });
   const serve = (socket: Socket) => {
     const isAdmitted = clients.enter(socket);
     if (isAdmitted)
-      connections.set(socket, new RespConnection(socket, { ...shared, access: accessOf(socket) }));
+      connections.set(socket, new RespConnection(socket, { ...shared, access: accessOf(socket, options) }));
     else endWith(socket.on('error', () => {}).resume(), FULL);
+    if (isAdmitted && isHeld) socket.pause();
     socket.once('close', () => {
       connections.delete(socket);
       clients.leave(socket);
@@ -114,6 +113,11 @@ export function createRespServer(options: RespServerOptions): RespServer {
       server.on('error', onError);
       port = address.port;
       return address;
+    },
+    tick() {
+      if (!isHeld || (service.self !== null && service.isolation()?.isLasting === false)) return;
+      isHeld = false;
+      for (const socket of connections.keys()) socket.resume();
     },
     dismiss() {
       if (!service.isolation()?.isLasting) return;
@@ -136,6 +140,19 @@ export function createRespServer(options: RespServerOptions): RespServer {
       runner.close();
       await interpreter.close();
       return dropped;
+    },
+  };
+}
+
+/** AUTH fails if the token has reached its connection limit. */
+function accessOf(socket: Socket, { access, clients }: RespServerOptions): Access {
+  return {
+    anonymous: access.anonymous,
+    reportFailure: (attempt) => access.reportFailure(attempt),
+    authenticate(secret, name) {
+      const client = access.authenticate(secret, name);
+      if (client === null || client === access.anonymous || clients.claim(socket, client)) return client;
+      throw new CommandError('ERR max number of clients reached for this token');
     },
   };
 }

@@ -1,0 +1,57 @@
+/** What the clients of a node see when it is restarted. */
+import ava, { type ExecutionContext } from 'ava';
+import { SHOULD_RATE_LIMIT } from '../../src/grpc/methods.ts';
+import { framed, GrpcClient, hit } from '../grpc/client.ts';
+import { connectRaw } from '../net/raw-client.ts';
+import { eventually, grpcFlags, type NodeProcess, ProcessCluster } from './processes.ts';
+
+const test = ava.serial;
+
+/** The lower address dials, so all links of this node arrive at its HTTP port. */
+function dialedByAll({ nodes }: ProcessCluster): NodeProcess {
+  return nodes.toSorted((a, b) => (a.url < b.url ? -1 : 1)).at(-1) as NodeProcess;
+}
+
+test('a stopping node keeps its links until the requests on all of its ports have finished', async (t) => {
+  const cluster = await ProcessCluster.start(3, grpcFlags);
+  t.teardown(() => cluster.dispose());
+  const node = dialedByAll(cluster);
+  const client = new GrpcClient(node.grpcAddress);
+  t.teardown(() => client.close());
+  const { stream, reply } = client.open();
+  // The node reads a connection in order, so it has then seen the open call too.
+  t.like(await client.shouldRateLimit(), { code: 'OK' });
+  const stopped = node.stop('SIGTERM');
+  const isClosed = () =>
+    connectRaw(t, Number(new URL(node.url).port)).then(
+      () => null,
+      () => true,
+    );
+  await eventually('the HTTP port is closed', isClosed);
+  stream.end(framed(SHOULD_RATE_LIMIT.requestSerialize(hit())));
+  t.like(await reply, { code: 'OK' });
+  t.is(await stopped, 0);
+});
+
+const REDIS_HOST = '127.0.0.2';
+
+/** Restarts `node`, and sends a command as soon as its port opens, like a client that reconnects and flushes its queue. */
+async function firstReplyAfterRestart(t: ExecutionContext, node: NodeProcess): Promise<string> {
+  await node.stop('SIGKILL');
+  const started = node.start();
+  const connect = () => connectRaw(t, Number(new URL(node.url).port), REDIS_HOST).catch(() => null);
+  const client = await eventually('the Redis port is open', connect);
+  client.write('INCR a\r\n');
+  client.endWriting();
+  await started;
+  return client.closed();
+}
+
+test('Redis commands wait for a restarted node to rejoin, but not for a majority that is down', async (t) => {
+  const cluster = await ProcessCluster.start(3, (port) => ['--redis', `${REDIS_HOST}:${port}`]);
+  t.teardown(() => cluster.dispose());
+  const node = dialedByAll(cluster);
+  for (const value of [1, 2, 3]) t.is(await firstReplyAfterRestart(t, node), `:${value}\r\n`);
+  for (const other of cluster.nodes) if (other !== node) await other.stop('SIGKILL');
+  t.regex(await firstReplyAfterRestart(t, node), /^-(CLUSTERDOWN|NOREPLICAS) /);
+});
