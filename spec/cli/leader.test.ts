@@ -34,6 +34,8 @@ test.serial('the leadership follows a priority, an operator and a graceful stop'
   await third.start();
   await eventually('it is unpinned', async () => (await move('--auto')).code === 0 || null);
   await leads('the node with a priority leads', third);
+  const change = `"message":"leader changed","leader":"${third.node}","previous":"`;
+  await eventually('the change is logged', async () => first.log.includes(change) || null);
 
   // An election would pick the first node, and the priority would take three seconds more. On a busy machine, a nominee can be unfit.
   await eventually('a stopping leader hands over', async () => {

@@ -4,6 +4,7 @@ import type { ConfigFailure } from '../api/service.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { membersOf } from '../cluster/membership.ts';
 import { HANDOVER_TIMEOUT_TICKS, TICK_MS } from '../limits.ts';
+import type { Log } from '../observe/log.ts';
 import type { MoveResult } from '../sync/placement.ts';
 import type { Core } from './core.ts';
 
@@ -11,6 +12,16 @@ import type { Core } from './core.ts';
 function within<T>(fallback: T, begin: (done: (result: T) => void) => void): Promise<T> {
   const timeout = pause(1.5 * TICK_MS * HANDOVER_TIMEOUT_TICKS, fallback, { ref: false });
   return Promise.race([new Promise<T>(begin), timeout]);
+}
+
+/** Returns a function that takes the current leader, and logs each new one. A vacancy is either brief, or logged as `not ready`. */
+export function leaderLog(log: Log): (leader: Address | null) => void {
+  let previous: Address | undefined;
+  return (leader) => {
+    if (leader === null || leader === previous) return;
+    log('info', 'leader changed', { leader, previous });
+    previous = leader;
+  };
 }
 
 /** Resolves once another node leads, or none can take over. */

@@ -63,7 +63,7 @@ import type { SnapshotReply } from '../sync/snapshots.ts';
 import { ClusterNode, type ClusterNodeOptions } from './cluster-node.ts';
 import type { Core } from './core.ts';
 import { HealthLog } from './health.ts';
-import { handOver, moveLeader } from './leadership.ts';
+import { handOver, leaderLog, moveLeader } from './leadership.ts';
 import { Watches } from './watches.ts';
 
 const UNCONFIGURED =
@@ -133,6 +133,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   #pendingAt = -Infinity;
   /** Null during shutdown. */
   #health: HealthLog | null;
+  readonly #logLeader: ReturnType<typeof leaderLog>;
 
   constructor(node: Node, options: ServiceOptions) {
     this.keyRetention = options.settings.keyRetention;
@@ -143,6 +144,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     this.shadow = new Shadow(this, this.#executeIfSpace);
     this.execute = this.shadow.wrap(withPolicies(this.#executeIfSpace, this, options.log));
     this.#health = new HealthLog(options.log, () => this.readiness());
+    this.#logLeader = leaderLog(options.log);
     this.#reasons = {
       addressOf: (id) => this.node.addressOf(id),
       doubts: () => this.node.admissionWarnings,
@@ -160,6 +162,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     this.#isolatedFor = this.#isServing ? 0 : this.#isolatedFor + 1;
     this.#watches.tick();
     this.#health?.tick();
+    this.#logLeader(this.leader().node);
   }
 
   get now(): number {
