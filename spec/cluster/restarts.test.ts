@@ -6,6 +6,9 @@ import { connectRaw } from '../net/raw-client.ts';
 import { eventually, grpcFlags, type NodeProcess, ProcessCluster } from './processes.ts';
 
 const test = ava.serial;
+const REDIS_HOST = '127.0.0.2';
+const redisFlags = (port: number) => ['--redis', `${REDIS_HOST}:${port}`];
+const portOf = ({ url }: NodeProcess) => Number(new URL(url).port);
 
 /** The lower address dials, so all links of this node arrive at its HTTP port. */
 function dialedByAll({ nodes }: ProcessCluster): NodeProcess {
@@ -21,25 +24,21 @@ test('a stopping node keeps its links until the requests on all of its ports hav
   const { stream, reply } = client.open();
   // The node reads a connection in order, so it has then seen the open call too.
   t.like(await client.shouldRateLimit(), { code: 'OK' });
+  const idle = await connectRaw(t, portOf(node));
+  idle.write('GET /livez HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n');
+  await idle.received('ok');
   const stopped = node.stop('SIGTERM');
-  const isClosed = () =>
-    connectRaw(t, Number(new URL(node.url).port)).then(
-      () => null,
-      () => true,
-    );
-  await eventually('the HTTP port is closed', isClosed);
+  await idle.closed();
   stream.end(framed(SHOULD_RATE_LIMIT.requestSerialize(hit())));
   t.like(await reply, { code: 'OK' });
   t.is(await stopped, 0);
 });
 
-const REDIS_HOST = '127.0.0.2';
-
 /** Restarts `node`, and sends a command as soon as its port opens, like a client that reconnects and flushes its queue. */
 async function firstReplyAfterRestart(t: ExecutionContext, node: NodeProcess): Promise<string> {
   await node.stop('SIGKILL');
   const started = node.start();
-  const connect = () => connectRaw(t, Number(new URL(node.url).port), REDIS_HOST).catch(() => null);
+  const connect = () => connectRaw(t, portOf(node), REDIS_HOST).catch(() => null);
   const client = await eventually('the Redis port is open', connect);
   client.write('INCR a\r\n');
   client.endWriting();
@@ -48,10 +47,41 @@ async function firstReplyAfterRestart(t: ExecutionContext, node: NodeProcess): P
 }
 
 test('Redis commands wait for a restarted node to rejoin, but not for a majority that is down', async (t) => {
-  const cluster = await ProcessCluster.start(3, (port) => ['--redis', `${REDIS_HOST}:${port}`]);
+  const cluster = await ProcessCluster.start(3, redisFlags);
   t.teardown(() => cluster.dispose());
   const node = dialedByAll(cluster);
   for (const value of [1, 2, 3]) t.is(await firstReplyAfterRestart(t, node), `:${value}\r\n`);
   for (const other of cluster.nodes) if (other !== node) await other.stop('SIGKILL');
   t.regex(await firstReplyAfterRestart(t, node), /^-(CLUSTERDOWN|NOREPLICAS) /);
+});
+
+test('the other nodes stop naming a node as the Redis primary while it is still draining', async (t) => {
+  const cluster = await ProcessCluster.start(3, (port) => [...redisFlags(port), ...grpcFlags(port)]);
+  t.teardown(() => cluster.dispose());
+  const topologyAt = async (node: NodeProcess) => {
+    const client = await connectRaw(t, portOf(node), REDIS_HOST);
+    client.write('CLUSTER NODES\r\nQUIT\r\n');
+    const lines = (await client.closed()).split('\n');
+    return (of: NodeProcess) => lines.find((line) => line.includes(`:${portOf(of)}@`))?.split(' ')[2];
+  };
+  const primary = await eventually('there is a primary', async () => {
+    const roleOf = await topologyAt(cluster.nodes[0] as NodeProcess);
+    const roles = cluster.nodes.map(roleOf);
+    return roles.includes(undefined)
+      ? null
+      : (cluster.nodes.find((node) => roleOf(node)?.endsWith('master')) ?? null);
+  });
+  const client = new GrpcClient(primary.grpcAddress);
+  t.teardown(() => client.close());
+  client.open();
+  await client.shouldRateLimit();
+  const stopped = primary.stop('SIGTERM');
+  const other = cluster.nodes.find((node) => node !== primary) as NodeProcess;
+  const role = await eventually('its role changes', async () => {
+    const found = (await topologyAt(other))(primary) ?? 'gone';
+    return found === 'master' ? null : found;
+  });
+  t.is(role, 'slave');
+  client.close();
+  await stopped;
 });

@@ -17,7 +17,6 @@ const OPTIONS: HttpConnectionsOptions = {
   connectHttp: (socket) => ({ parse: () => socket.destroy(), end: () => {} }),
   busy: () => {},
   idle: () => {},
-  settled: () => {},
   requestTimeoutMs: 60_000,
 };
 
@@ -264,14 +263,9 @@ test('bytes handed to node:http are not overwritten by reads from other connecti
 
 test('shutdown waits for a response that the client has not read yet', async (t) => {
   const text = 'x'.repeat(30_000_000);
-  let settled = () => {};
-  const hasSettled = new Promise<void>((resolve) => {
-    settled = resolve;
-  });
   const connections = new HttpConnections({
     ...OPTIONS,
     serveFast: (_, done) => done({ status: 200, headers: {}, text, json: {} }),
-    settled: () => settled(),
   });
   const sockets: Socket[] = [];
   const server = createServer({ allowHalfOpen: true }, (socket) => {
@@ -285,8 +279,7 @@ test('shutdown waits for a response that the client has not read yet', async (t)
   await client.received('HTTP/1.1 200 OK');
   t.is(connections.inFlight, 1, 'a request is in flight until its response is sent');
   connections.isStopping = true;
-  await hasSettled;
-  t.is(connections.inFlight, 0);
+  while (connections.unfinished > 0) await setImmediate();
   for (const socket of sockets) socket.destroy();
   t.true((await client.closed()).endsWith(text));
 });

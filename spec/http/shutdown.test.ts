@@ -1,4 +1,4 @@
-import test from 'ava';
+import test, { type ExecutionContext } from 'ava';
 import { MIN_IDLE_MS } from '../../src/limits.ts';
 import { delayedWrites } from '../node/test-service.ts';
 import { connectRaw, echo, head, post, serve } from './harness.ts';
@@ -57,6 +57,47 @@ test('shutdown serves a request that was already in transit, even after a stall'
   await stopped;
   t.regex(await client.closed(), /\r\nConnection: close\r\n.*\r\n5$/s);
 });
+
+// Its clients reconnect after `Connection: close`. Unlike a refusal, a reset would leave the outcome of their requests unknown.
+test('shutdown refuses new connections before it closes the first open one', async (t) => {
+  const { port, stop } = await serve(t);
+  const stopped = stop(60_000);
+  await t.throwsAsync(connectRaw(t, port), { code: 'ECONNREFUSED' });
+  await stopped;
+});
+
+/** A node that is stopping while its only request is still arriving. */
+async function stopDuringUpload(t: ExecutionContext, start: string, boundMs: number) {
+  const { port, stop } = await serve(t);
+  const [idle, client] = [await connectRaw(t, port), await connectRaw(t, port)];
+  client.write(post('c', '1') + start);
+  await client.received(/\r\n\r\n1$/);
+  const stopped = stop(boundMs);
+  await idle.closed();
+  return { client, stopped };
+}
+
+for (const [part, request] of Object.entries({
+  body: post('c', '41'),
+  'head, outside the fast path,':
+    'PUT /counter/c HTTP/1.1\r\nHost: quorate\r\nContent-Encoding: identity\r\nContent-Length: 2\r\n\r\n42',
+})) {
+  const cut = part === 'body' ? -1 : -5;
+
+  test(`shutdown waits for a request whose ${part} is still arriving`, async (t) => {
+    const { client, stopped } = await stopDuringUpload(t, request.slice(0, cut), 60_000);
+    client.write(request.slice(cut));
+    t.regex(await client.closed(), /\r\nConnection: close\r\n.*\r\n42$/s);
+    t.deepEqual(await stopped, { cut: 0 });
+  });
+
+  test(`a request whose ${part} never arrives delays shutdown until its client leaves, or the deadline`, async (t) => {
+    const leaving = await stopDuringUpload(t, request.slice(0, cut), 3_600_000);
+    leaving.client.reset();
+    t.deepEqual(await leaving.stopped, { cut: 0 });
+    t.deepEqual(await (await stopDuringUpload(t, request.slice(0, cut), 1)).stopped, { cut: 1 });
+  });
+}
 
 test('shutdown aborts the requests that are still in flight at its deadline', async (t) => {
   const { intercept, arrived } = delayedWrites();

@@ -27,7 +27,6 @@ async function listen(t: ExecutionContext) {
       arrived();
     },
     connectHttp: (socket) => ({ parse: () => socket.destroy(), end: () => {} }),
-    settled: () => {},
     busy: () => {},
     idle: () => {},
     requestTimeoutMs: HEAD_TIMEOUT_MS,

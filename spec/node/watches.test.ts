@@ -19,3 +19,16 @@ test('a watch ends after its first error, which frees its slot', (t) => {
   watch();
   t.is(received.pop(), 'read');
 });
+
+test('a stopping node rejects new watches, which would otherwise delay its exit', (t) => {
+  const watches = new Watches((_counter, done) =>
+    done({ type: 'read', state: zero, slot: null, time: 0, unresponsive: [] }),
+  );
+  const received: string[] = [];
+  const watch = () => watches.begin('c', ({ type }) => received.push(type));
+  watch();
+  watches.end();
+  watch();
+  for (let tick = 0; tick < WATCH_POLL_INTERVAL_TICKS; tick += 1) watches.tick();
+  t.deepEqual(received, ['read', 'unavailable', 'unavailable']);
+});

@@ -18,6 +18,7 @@ import {
   MAX_HEADER_FIELDS,
   MIN_IDLE_MS,
   REQUEST_TIMEOUT_MS,
+  TICK_MS,
 } from '../limits.ts';
 import { ConnectionLimits, UNLIMITED } from '../net/connection-limits.ts';
 import { bind, Listener } from '../net/listener.ts';
@@ -73,7 +74,6 @@ export class HttpServer {
   readonly #spare = new WeakSet<Socket>();
   readonly #sockets = new Set<Socket>();
   #stopping: Promise<{ readonly cut: number }> | null = null;
-  #drained = () => {};
 
   constructor(handler: Handler, options: HttpServerOptions) {
     const { evicted = () => {}, upgrades, security = OPEN, headTimeoutMs = REQUEST_TIMEOUT_MS } = options;
@@ -105,7 +105,7 @@ export class HttpServer {
     // A client that half-closes its connection still expects the response.
     Object.assign(server, { httpAllowHalfOpen: true });
     // `close` calls this. node:http would consider a connection idle while the fast path is serving it.
-    server.closeIdleConnections = () => this.#connections.closeIdle();
+    server.closeIdleConnections = () => {};
     const httpListeners = server.listeners('connection');
     server.removeAllListeners('connection');
     this.#listener = new Listener({
@@ -128,7 +128,6 @@ export class HttpServer {
       rankOf: (socket) => clients.rankOf(socket),
       busy: (socket) => clients.busy(socket),
       idle: (socket) => clients.idle(socket),
-      settled: () => this.#checkDrained(),
       requestTimeoutMs: headTimeoutMs,
     });
     handler.shedder.queued = () => this.#connections.scheduler.queued;
@@ -213,10 +212,6 @@ export class HttpServer {
     sendResponse(req, outgoing, failedRequest(error, headOf(req), this.#onError), 'text');
   }
 
-  #checkDrained(): void {
-    if (this.#connections.inFlight === 0) this.#drained();
-  }
-
   /** All earlier requests of the connection are answered, because node:http gets one request at a time. */
   #rejectMalformed(error: Error, socket: Socket): void {
     if (this.#connections.responseOn(socket)?.headersSent === true) socket.destroy();
@@ -227,23 +222,19 @@ export class HttpServer {
     boundMs: number,
     others: Promise<unknown> | undefined,
   ): Promise<{ readonly cut: number }> {
+    // The port closes first, because each response from now on makes its client reconnect.
+    const closed = new Promise((resolve) => this.#server.close(resolve));
     this.#connections.isStopping = true;
     // A connection that looks idle may have a request in transit. Wait briefly, so that it gets a response.
     await pause(Math.min(boundMs, MIN_IDLE_MS));
     // After a stall, the timer fires before the sockets are read.
     await new Promise<void>(nextTurn);
-    const closed = new Promise((resolve) => this.#server.close(resolve));
+    this.#connections.closeIdle();
     this.#listener.close();
-    await new Promise<void>((resolve) => {
-      const timer = setTimeout(resolve, boundMs);
-      this.#drained = () => {
-        clearTimeout(timer);
-        resolve();
-      };
-      this.#checkDrained();
-    });
+    const deadline = AbortSignal.timeout(boundMs);
+    while (this.#connections.unfinished > 0 && !deadline.aborted) await pause(TICK_MS);
     await Promise.allSettled([others]);
-    const cut = this.#connections.inFlight;
+    const cut = this.#connections.unfinished;
     for (const socket of this.#sockets) socket.destroy();
     await closed;
     this.#connections.close();

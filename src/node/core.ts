@@ -350,6 +350,11 @@ export class Core implements LocalNode {
     return { node, isPinned: this.isLeader ? placement.isPinned : heartbeats.get(node)?.isPinned === true };
   }
 
+  /** See `Election.isUnfit`. */
+  isUnfit(node: NodeId): boolean {
+    return this.#election.isUnfit(node);
+  }
+
   /** See `Placement.move`. `done` is not called if the store fails. */
   moveLeader(node: NodeId | null, done: (result: MoveResult) => void): void {
     this.#election.placement.move(node, done);

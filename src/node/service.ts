@@ -336,6 +336,10 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     return { node: leader ? this.node.addressOf(leader.node) : null, pinned: leader?.isPinned ?? false };
   }
 
+  isUnfit(id: string): boolean {
+    return this.node.core?.isUnfit(id) ?? false;
+  }
+
   async moveLeader(node: Address | null): Promise<ConfigFailure | null> {
     const { core } = this.node;
     const { ready, reason } = this.readiness();

@@ -3,12 +3,16 @@ import { unavailable } from '../api/reasons.ts';
 import type { Watcher } from '../api/service.ts';
 import { MAX_WATCHERS, WATCH_POLL_INTERVAL_TICKS } from '../limits.ts';
 
+const STOPPING = unavailable('this node is stopping');
+const FULL = unavailable(`this node reached its limit of ${MAX_WATCHERS} watchers; try another node`);
+
 /** Polls the watched counters every WATCH_POLL_INTERVAL_TICKS, and passes their values to the watchers. */
 export class Watches {
   readonly #value: (counter: string, done: Watcher) => void;
   readonly #watched = new Map<string, Set<Watcher>>();
   #count = 0;
   #ticks = 0;
+  #hasEnded = false;
 
   constructor(value: (counter: string, done: Watcher) => void) {
     this.#value = value;
@@ -16,8 +20,8 @@ export class Watches {
 
   /** Returns a function that cancels the watch. */
   begin(counter: string, watcher: Watcher): () => void {
-    if (this.#count >= MAX_WATCHERS) {
-      watcher(unavailable(`this node reached its limit of ${MAX_WATCHERS} watchers; try another node`));
+    if (this.#hasEnded || this.#count >= MAX_WATCHERS) {
+      watcher(this.#hasEnded ? STOPPING : FULL);
       return () => {};
     }
     const watchers = this.#watched.get(counter) ?? new Set();
@@ -33,9 +37,10 @@ export class Watches {
     for (const [counter, watchers] of this.#watched) this.#poll(counter, watchers);
   }
 
+  /** Ends all watches, and rejects later ones. */
   end(): void {
-    for (const [counter, watchers] of this.#watched)
-      this.#notify(counter, watchers, unavailable('this node is stopping'));
+    this.#hasEnded = true;
+    for (const [counter, watchers] of this.#watched) this.#notify(counter, watchers, STOPPING);
   }
 
   #remove(counter: string, watcher: Watcher): void {

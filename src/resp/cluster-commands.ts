@@ -20,7 +20,8 @@ interface Node {
   /** The port that other nodes connect to. */
   readonly busPort: number;
   readonly isSelf: boolean;
-  readonly isSlow: boolean;
+  /** Whether it is slow, or stopping. A stopping node closes its Redis port up to three seconds before its links. */
+  readonly isUnfit: boolean;
 }
 
 /** The reachable nodes that serve the Redis protocol. */
@@ -34,7 +35,7 @@ export function nodesOf(service: NodeService): readonly Node[] {
             ...nodeEndpoint(redis),
             busPort: nodeEndpoint(address).port,
             isSelf: address === service.self,
-            isSlow: slow === true,
+            isUnfit: slow === true || service.isUnfit(id),
           },
         ],
   );
@@ -52,7 +53,7 @@ function topologyOf(service: NodeService, { socket }: Session): readonly Node[] 
   if (isolation !== null) throw new CommandError(`CLUSTERDOWN ${isolation.reason}`);
   // A node that listens on `::` sees IPv4 addresses in their mapped form.
   const client = socket.remoteAddress?.replace(/^::ffff:/, '');
-  const rank = ({ id, isSlow }: Node) => `${Number(isSlow)}${hash('sha1', `${id} ${client}`)}`;
+  const rank = ({ id, isUnfit }: Node) => `${Number(isUnfit)}${hash('sha1', `${id} ${client}`)}`;
   return nodesOf(service).toSorted((a, b) => (rank(a) < rank(b) ? -1 : 1));
 }
 

@@ -94,6 +94,12 @@ export class Election {
     return null;
   }
 
+  /** Whether `node` says that it should not lead, because it is stopping, slow or unwell. */
+  isUnfit(node: NodeId): boolean {
+    if (node === this.#engine.environment.self) return !this.#isCandidate;
+    return this.heartbeats.get(node)?.isCandidate === false;
+  }
+
   linkUp(node: NodeId): void {
     this.heartbeats.delete(node);
     this.#review();

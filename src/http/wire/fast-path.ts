@@ -60,8 +60,6 @@ export interface HttpConnectionsOptions {
   /** Called when a connection goes from no requests in flight to some, and back. */
   readonly busy: (socket: Socket) => void;
   readonly idle: (socket: Socket) => void;
-  /** Called when a response has been sent or its client has disconnected. */
-  readonly settled: () => void;
   /** Called when a connection is closed because all connections together buffer too much. */
   readonly evicted?: (socket: Socket) => void;
   /** The rank of the connection's token. */
@@ -146,10 +144,14 @@ export class HttpConnections {
     this.account(connection, socket, 0);
   }
 
+  /** The requests in flight, and those that have begun to arrive. This takes time in proportion to the connections. */
+  get unfinished(): number {
+    return this.#connections.values().reduce((count, one) => count + Number(one.hasUnstarted), this.inFlight);
+  }
+
   /** Records that `count` responses were sent or can no longer be sent. */
   settle(count: number): void {
     this.inFlight -= count;
-    this.options.settled();
   }
 
   closeIdle(): void {
@@ -233,6 +235,11 @@ class HttpConnection {
 
   get response(): ServerResponse | null {
     return this.#exchange?.response ?? null;
+  }
+
+  /** Whether it has received some or all of a request that is not in flight yet. */
+  get hasUnstarted(): boolean {
+    return !this.#isOver && (this.#exchange === null ? /\S/.test(this.#input) : this.response === null);
   }
 
   /** A connection is not idle while a request is arriving or a response is still being sent. */
