@@ -25,7 +25,8 @@ test.after.always(() => cluster.dispose().then(() => rm(directory, { recursive: 
 const nodes = cluster.nodes.map(({ url }) => url);
 process.env.QUORATE_NODES = nodes.join();
 const { bill, complete, onPayment } = await import('../../examples/ai/app.ts');
-const quorate = new Quorate({ nodes, timeout: 60_000 });
+// A jump of the clock expires the client's keys, which it can replace only if no attempt has timed out.
+const quorate = new Quorate({ nodes, timeout: 60_000, attemptTimeout: 30_000 });
 const creditsOf = async (org: string) => (await quorate.credits(`org:${org}`)).left;
 
 /** Spends `cost` dollars on the large model, after holding `most`. */
