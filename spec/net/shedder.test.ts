@@ -1,7 +1,7 @@
 import test from 'ava';
 import { RANKS, SHED_CALLERS, SHED_RECONNECTS, SHED_WARM_UP } from '../../src/limits.ts';
 import type { Holder } from '../../src/net/pool.ts';
-import { type Conditions, Shedder } from '../../src/net/shedder.ts';
+import { type Caller, type Conditions, Shedder } from '../../src/net/shedder.ts';
 
 const [A, B] = ['a', 'b'].map((name): Holder => ({ name, rank: RANKS.global })) as [Holder, Holder];
 /** Requests per millisecond. */
@@ -10,7 +10,7 @@ const TIMEOUT_MS = 250;
 
 interface Waiting {
   readonly token: Holder;
-  readonly caller: object;
+  readonly caller: Caller;
   readonly since: number;
 }
 
@@ -36,9 +36,16 @@ class Model {
     return model;
   }
 
-  send(count: number, token = A, caller?: object): void {
+  send(count: number, token = A, caller?: Caller): void {
+    const since = this.#now;
+    const isLate = () => this.#now - since > this.timeout;
     for (let sent = 0; sent < count; sent += 1) {
-      const waiting = { token, caller: caller ?? {}, since: this.#now };
+      const own = {
+        get isAbandoned() {
+          return isLate();
+        },
+      };
+      const waiting = { token, caller: caller ?? own, since };
       if (this.shedder.admit(token, waiting.caller)) this.queue.push(waiting);
       else {
         this.of(token).shed += 1;
@@ -56,7 +63,7 @@ class Model {
       while (this.#budget >= 1 && this.#now - (this.queue[0]?.since ?? Infinity) >= this.latency) {
         const { token, caller, since } = this.queue.shift() as Waiting;
         const isLate = this.#now - since > this.timeout;
-        this.shedder.release(token, caller, isLate);
+        this.shedder.release(token, caller);
         this.of(token)[isLate ? 'late' : 'ok'] += 1;
         this.#budget -= 1;
       }
@@ -120,7 +127,7 @@ for (const [clients, pipeline] of [
   test(`${clients} clients that wait for ${pipeline} replies each are not shed, however slow the node is`, (t) => {
     const model = Model.warm();
     Object.assign(model, { capacity: 1, timeout: Infinity });
-    const callers = Array.from({ length: clients }, () => ({}));
+    const callers = Array.from({ length: clients }, () => ({ isAbandoned: false }));
     let turn = 0;
     const refill = () => {
       for (let count = model.queue.length; count < clients * pipeline; count += 1)
@@ -163,13 +170,21 @@ test('a backlog of connections is overload only once their clients give up', (t)
   t.false(model.shedder.isShedding);
   t.is(model.kernel.drops, 0);
   model.run(200, () => {
-    const caller = {};
-    if (model.shedder.admit(A, caller, true)) model.shedder.release(A, caller, true);
+    const caller = { isAbandoned: true };
+    if (model.shedder.admit(A, caller)) model.shedder.release(A, caller);
   });
   t.true(model.shedder.isShedding);
   t.true(model.kernel.drops > 0);
-  t.false(model.shedder.admit(A, {}, true), 'its client has disconnected');
-  t.true(model.shedder.admit(A, {}));
+  t.false(model.shedder.admit(A, { isAbandoned: true }), 'its client has disconnected');
+  t.true(model.shedder.admit(A, { isAbandoned: false }));
+});
+
+test('a reconnect storm is noticed as soon as clients give up, even if it keeps every request from ending', (t) => {
+  const model = Model.warm();
+  model.kernel.age = SHED_RECONNECTS.acceptMs;
+  model.capacity = 0;
+  t.is(model.offer(TIMEOUT_MS, 2 * CAPACITY).shed, 0);
+  t.true(model.offer(20, 2 * CAPACITY).shed > 0);
 });
 
 test('requests that wait to be parsed count as backlog', (t) => {

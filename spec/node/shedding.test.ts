@@ -1,28 +1,31 @@
 /** How each protocol uses the shedder. spec/net/shedder.test.ts tests when it sheds. */
 import test from 'ava';
 import type { Holder } from '../../src/net/pool.ts';
-import { Shedder } from '../../src/net/shedder.ts';
+import { type Caller, hasGivenUp, Shedder } from '../../src/net/shedder.ts';
 import { Metrics } from '../../src/statistics/metrics.ts';
 import { eventually } from '../cluster/processes.ts';
 import { hit } from '../grpc/client.ts';
 import { serveGrpc } from '../grpc/serve.ts';
 import { ask, serve } from '../http/harness.ts';
 import { command, replies, serveResp } from '../resp/harness.ts';
+import { delayedWrites } from './test-service.ts';
 
 class Switch extends Shedder {
   isOn = true;
   admitted = 0;
   released = 0;
+  abandoned = 0;
 
-  override admit(holder: Holder, caller: object): boolean {
+  override admit(holder: Holder, caller: Caller): boolean {
     if (this.isOn) return false;
     this.admitted += 1;
     return super.admit(holder, caller);
   }
 
-  override release(...args: Parameters<Shedder['release']>): void {
+  override release(holder: Holder, caller: Caller): void {
     this.released += 1;
-    super.release(...args);
+    if (hasGivenUp(caller)) this.abandoned += 1;
+    super.release(holder, caller);
   }
 }
 
@@ -122,4 +125,13 @@ test('gRPC: a shed call is UNAVAILABLE, and health checks still pass', async (t)
   shedder.isOn = false;
   t.like(await client.shouldRateLimit(hit()), { code: 'OK' });
   await eventually('the call is released', async () => shedder.released === 1 || null);
+  t.is(shedder.abandoned, 0);
+});
+
+test('gRPC: a call that outlasts its deadline counts as abandoned, even if no cancellation has arrived', async (t) => {
+  const shedder = Object.assign(new Switch(), { isOn: false });
+  const { connect } = await serveGrpc(t, { intercept: delayedWrites().intercept }, { shedder });
+  t.like(await connect().shouldRateLimit(hit(), { 'grpc-timeout': '20m' }), { code: 'DEADLINE_EXCEEDED' });
+  await eventually('the call is released', async () => shedder.released === 1 || null);
+  t.is(shedder.abandoned, 1);
 });

@@ -61,6 +61,12 @@ export class GrpcCall {
     return this.#deadline - performance.now();
   }
 
+  /** Whether its client has stopped waiting. In a backlog, the deadline tells that long before the cancellation is read. */
+  get isAbandoned(): boolean {
+    const { closed, destroyed, headersSent } = this.stream;
+    return this.remainingMs <= 0 || ((closed || destroyed) && !headersSent);
+  }
+
   /** Whether it can still get a response. */
   get isOpen(): boolean {
     return !(this.stream.headersSent || this.stream.closed || this.stream.destroyed);

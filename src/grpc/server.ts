@@ -156,13 +156,13 @@ export class GrpcServer {
   }
 
   /** Each call is a caller of its own, because one connection carries those of many end users. */
-  #shed({ stream }: GrpcCall, client: Client): GrpcFailure | null {
+  #shed(call: GrpcCall, client: Client): GrpcFailure | null {
     const { shedder, onShed, service } = this.#options;
-    if (shedder?.admit(client, stream) === false) {
+    if (shedder?.admit(client, call) === false) {
       onShed?.();
       return overloadFailure(service, OVERLOADED.reason);
     }
-    stream.once('close', () => shedder?.release(client, stream, !stream.headersSent));
+    call.stream.once('close', () => shedder?.release(client, call));
     return null;
   }
 }

@@ -6,7 +6,6 @@ import { isWrite as isWriteRequest } from '../api/creations.ts';
 import { OVERLOADED } from '../api/reasons.ts';
 import { Client } from '../auth/access.ts';
 import { MAX_INCREMENT_BODY } from '../limits.ts';
-import { hasHungUp } from '../net/sockets.ts';
 import { quote } from '../observe/quote.ts';
 import { authorize, requireClient } from './authorization.ts';
 import { cached } from './cache.ts';
@@ -135,10 +134,10 @@ function serve(
 ): void {
   const { shedder } = app;
   if (!SHEDDABLE.has(raw.route)) return void run(app, client, raw, done);
-  if (!shedder.admit(client, socket, hasHungUp(socket))) return void run(shedding(app), client, raw, done);
+  if (!shedder.admit(client, socket)) return void run(shedding(app), client, raw, done);
   let isReleased = false;
   const release = () => {
-    if (!isReleased) shedder.release(client, socket, hasHungUp(socket));
+    if (!isReleased) shedder.release(client, socket);
     isReleased = true;
   };
   try {
@@ -155,12 +154,11 @@ function serve(
 async function handle(route: KoaRoute, call: Call, ctx: Context, body: Buffer): Promise<HttpResponse | null> {
   const { app, client } = call;
   const { socket } = ctx.req;
-  if (!app.shedder.admit(client, socket, hasHungUp(socket)))
-    return route.handle({ ...call, app: shedding(app) }, ctx, body);
+  if (!app.shedder.admit(client, socket)) return route.handle({ ...call, app: shedding(app) }, ctx, body);
   try {
     return await route.handle(call, ctx, body);
   } finally {
-    app.shedder.release(client, socket, hasHungUp(socket));
+    app.shedder.release(client, socket);
   }
 }
 

@@ -5,9 +5,8 @@
  * request waits in many places: in the kernel, in this node's engine and in the leader's. Once it has left this node it can't be
  * called back, so the shedder works at the entrance. It computes the wait from the backlog and the throughput (Little's law),
  * and admits as many callers as the cluster serves within the target.
- *
- * A caller is a connection, or a call of gRPC. A pipeline counts once, because it stops when its replies do.
  */
+import type { Socket } from 'node:net';
 import {
   MAX_SHED_CREDIT,
   MAX_SHED_PER_ADMITTED,
@@ -22,6 +21,14 @@ import {
 } from '../limits.ts';
 import type { Holder } from './pool.ts';
 import { ACCEPTS } from './turns.ts';
+
+/** A connection, or a call of gRPC. A pipeline counts once, because it stops when its replies do. */
+export type Caller = Pick<Socket, 'destroyed' | 'readableEnded'> | { readonly isAbandoned: boolean };
+
+/** A client that closes its connection looks like one that only half-closes it, until a write fails. */
+export function hasGivenUp(caller: Caller): boolean {
+  return 'isAbandoned' in caller ? caller.isAbandoned : caller.destroyed || caller.readableEnded;
+}
 
 /** What else can make requests wait. Shedding would not shorten that. */
 export interface Conditions {
@@ -49,8 +56,8 @@ export class Shedder {
   queued: () => number = () => 0;
   /** How many callers may wait. Infinity unless the node is overloaded. */
   #limit = Infinity;
-  /** The number of requests in flight for each caller, and in all. */
-  readonly #callers = new Map<object, number>();
+  /** The number of requests in flight for each caller, longest waiting first, and in all. */
+  readonly #callers = new Map<Caller, number>();
   #requests = 0;
   readonly #tokens = new Map<Holder, TokenLoad>();
   /** How many requests may be shed before another must be admitted. */
@@ -58,6 +65,8 @@ export class Shedder {
   #window = newWindow(0);
   /** The peak backlog of each of the latest consecutive windows in which requests waited too long. */
   #standing: number[] = [];
+  /** Those of the previous window. */
+  #conditions: Conditions = { isCpuBound: false, travelMs: 0 };
   #shedAt = 0;
   #served = 0;
   #warmAt = Infinity;
@@ -71,8 +80,9 @@ export class Shedder {
     return this.#limit !== Infinity;
   }
 
-  /** False if the request must be rejected. Otherwise, call `release` when it has ended. `isAbandoned` says that the client has stopped waiting. */
-  admit(holder: Holder, caller: object, isAbandoned = false): boolean {
+  /** False if the request must be rejected. Otherwise, call `release` when it has ended. */
+  admit(holder: Holder, caller: Caller): boolean {
+    const isAbandoned = hasGivenUp(caller);
     const token = this.#loadOf(holder);
     const own = this.#callers.get(caller) ?? 0;
     const queued = this.queued();
@@ -97,38 +107,51 @@ export class Shedder {
     return true;
   }
 
-  release(holder: Holder, caller: object, isAbandoned: boolean): void {
+  release(holder: Holder, caller: Caller): void {
     const own = this.#callers.get(caller) as number;
     if (own === 1) this.#callers.delete(caller);
     else this.#callers.set(caller, own - 1);
     this.#requests -= 1;
     this.#loadOf(holder).requests -= 1;
     this.#window.served += 1;
-    if (isAbandoned) this.#window.abandoned += 1;
+    if (hasGivenUp(caller)) this.#window.abandoned += 1;
   }
 
   /** Call this more often than every SHED_WINDOW_MS. `measure` is called once per window. */
   tick(now: number, measure: () => Conditions): void {
     const window = this.#window;
-    const elapsed = now - window.start;
     // A stall says nothing about the capacity, so however long it is, it counts as one window.
-    if (elapsed < SHED_WINDOW_MS || (window.served === 0 && this.#requests > 0)) return;
-    const conditions = measure();
-    const isStorm = conditions.isCpuBound && this.#limitReconnects(window);
+    const isOver = now - window.start >= SHED_WINDOW_MS && (window.served > 0 || this.#requests === 0);
+    if (isOver) this.#conditions = measure();
+    // A storm can't wait for the end of the window, because it feeds on every delay, and can itself stall the node.
+    if (this.#conditions.isCpuBound && this.#limitReconnects(window) && this.#isWarm(now)) {
+      window.hasShed = true;
+      if (!this.isShedding) this.#start(now, SHED_CALLERS.always);
+    }
+    if (isOver) this.#endWindow(now);
+  }
+
+  #isWarm(now: number): boolean {
+    return now >= this.#warmAt || this.#served >= SHED_WARM_UP.requests;
+  }
+
+  #start(now: number, limit: number): void {
+    this.#limit = limit;
+    this.#shedAt = now;
+    this.#standing = [];
+  }
+
+  #endWindow(now: number): void {
+    const [window, conditions] = [this.#window, this.#conditions];
     this.#served += window.served;
     if (this.#served >= SHED_WARM_UP.first) this.#warmAt = Math.min(this.#warmAt, now + SHED_WARM_UP.ms);
-    const isWarm = now >= this.#warmAt || this.#served >= SHED_WARM_UP.requests;
-    if (window.hasShed || isStorm) this.#shedAt = now;
+    if (window.hasShed) this.#shedAt = now;
     if (now - this.#shedAt >= SHED_END_MS) this.#limit = Infinity;
-    const wait = (window.backlog * elapsed) / window.served;
-    if (window.served === 0 || !isWarm) this.#standing = [];
-    else if (this.isShedding)
-      this.#adjustLimit(window.hasShed || isStorm, limitFor(window, wait, conditions));
-    else if (isStorm || this.#isOverloaded(window, wait, conditions)) {
-      this.#limit = limitFor(window, wait, conditions);
-      this.#shedAt = now;
-      this.#standing = [];
-    }
+    const wait = (window.backlog * (now - window.start)) / window.served;
+    if (window.served === 0 || !this.#isWarm(now)) this.#standing = [];
+    else if (this.isShedding) this.#adjustLimit(window.hasShed, limitFor(window, wait, conditions));
+    else if (this.#isOverloaded(window, wait, conditions))
+      this.#start(now, limitFor(window, wait, conditions));
     const share = window.served / this.#tokens.size;
     for (const [holder, token] of this.#tokens) {
       if (token.arrivals + token.requests === 0) this.#tokens.delete(holder);
@@ -157,12 +180,19 @@ export class Shedder {
    * A client that gives up comes back on a new connection, which costs as much as several requests, and so makes more clients
    * give up. To end that, the open connections must get prompt replies, and the new ones must not wait behind dead ones.
    */
-  #limitReconnects({ abandoned, expired }: Window): boolean {
+  #limitReconnects(window: Window): boolean {
     const accepts = this.#accepts;
+    const { acceptMs, dropMs, abandoned, expired } = SHED_RECONNECTS;
     const isStorm =
-      abandoned + expired >= SHED_RECONNECTS.abandoned && accepts.backlogAge() >= SHED_RECONNECTS.acceptMs;
-    if (isStorm && expired >= SHED_RECONNECTS.expired) accepts.drop(SHED_RECONNECTS.dropMs);
+      accepts.backlogAge() >= acceptMs && this.#abandonedIn(window) + window.expired >= abandoned;
+    if (isStorm && window.expired >= expired) accepts.drop(dropMs);
     return isStorm;
+  }
+
+  /** This includes requests in flight. Otherwise, the slower the node, the later it would learn that clients are giving up. */
+  #abandonedIn({ abandoned }: Window): number {
+    const oldest = this.#callers.keys().take(SHED_CALLERS.inspected);
+    return oldest.reduce((count, caller) => count + Number(hasGivenUp(caller)), abandoned);
   }
 
   #isOverloaded(window: Window, wait: number, { isCpuBound, travelMs }: Conditions): boolean {
@@ -171,7 +201,7 @@ export class Shedder {
     const standing = rules.length === 0 ? [] : [...this.#standing, window.backlog].slice(-MAX_WINDOWS);
     this.#standing = standing;
     // Clients that wait for their replies can't build a longer queue than there are of them.
-    if (window.callers <= SHED_CALLERS.patient && window.abandoned === 0) return false;
+    if (window.callers <= SHED_CALLERS.patient && this.#abandonedIn(window) === 0) return false;
     const isAtLeastAs = (windowsAgo: number) => window.backlog >= (standing.at(-1 - windowsAgo) ?? Infinity);
     return isAtLeastAs(1) && rules.some(({ windows }) => isAtLeastAs(windows - 1));
   }

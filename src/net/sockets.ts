@@ -51,11 +51,6 @@ export function endWith(socket: Duplex, message: string): void {
   socket.once('close', () => clearTimeout(timer));
 }
 
-/** A client that closes its connection looks like one that only half-closes it, until a write fails. */
-export function hasHungUp(socket: Pick<Socket, 'destroyed' | 'readableEnded'>): boolean {
-  return socket.destroyed || socket.readableEnded;
-}
-
 /** Bytes that a paused TLS socket still reads. */
 const READ_AHEAD_BYTES = 256;
 

@@ -14,7 +14,7 @@ import {
 import { type Consumer, OVERHEAD_BYTES, STRING_BYTES } from '../net/memory-budget.ts';
 import { type Scheduler, TimeSlice } from '../net/scheduler.ts';
 import type { Shedder } from '../net/shedder.ts';
-import { hasHungUp, receive } from '../net/sockets.ts';
+import { receive } from '../net/sockets.ts';
 import {
   type Action,
   type ActionResult,
@@ -407,7 +407,7 @@ export class RespConnection implements Consumer {
     const { shedder, onShed } = this.#options;
     const isRead = actions.every(({ type }) => type === 'read');
     if (work !== undefined || (isRead && waiting.readsLocally)) return false;
-    waiting.isAdmitted = shedder.admit(waiting.client, this.#socket, hasHungUp(this.#socket));
+    waiting.isAdmitted = shedder.admit(waiting.client, this.#socket);
     if (waiting.isAdmitted) return false;
     for (let count = 0; count < waiting.count; count += 1) onShed(isRead);
     const reply = replyTo(prepared, new Array<ActionResult>(actions.length).fill(SHED));
@@ -533,8 +533,7 @@ export class RespConnection implements Consumer {
   }
 
   #release(waiting: WaitingCommand): void {
-    if (waiting.isAdmitted)
-      this.#options.shedder.release(waiting.client, this.#socket, hasHungUp(this.#socket));
+    if (waiting.isAdmitted) this.#options.shedder.release(waiting.client, this.#socket);
     waiting.isAdmitted = false;
   }
 
