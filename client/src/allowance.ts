@@ -33,7 +33,7 @@ export function allowanceOf(
   max: unknown,
 ): Allowance {
   const limits = limitsIn(headers.get('RateLimit') ?? '', headers.get('RateLimit-Policy') ?? '');
-  const amounts = limits.map(({ remaining }) => remaining);
+  const amounts: bigint[] = [];
   // Only the node knows a plan's `max`.
   if (typeof json.plan === 'string' && isInteger(json.remaining))
     amounts.push(BigInt(String(json.remaining)));
@@ -42,9 +42,38 @@ export function allowanceOf(
     const held = atLeastZero(BigInt(String(json.held ?? 0)));
     amounts.push(atLeastZero(BigInt(String(max)) - BigInt(String(json.value)) - held));
   }
+  return allowanceWithin(limits, amounts);
+}
+
+/** What was left before the last `later` units of a write that had no bounds of its own. */
+export function allowanceOfShare(reply: Parameters<typeof allowanceOf>[0], later: bigint): Allowance {
+  const after = allowanceOf(reply, undefined);
+  if (later === 0n || after.remaining === null) return after;
+  const { overLimit, limits: usages } = reply.json;
+  // In the shadow mode of version 1.1, a sum that is over the limit is not part of the usage.
+  if (overLimit === true && after.remaining > 0n) return after;
+  const limits = after.limits.map((limit, at) => {
+    const { used = 0, held = 0 } = (Array.isArray(usages) && usages[at]) || {};
+    // Soft mode charges beyond a limit, but `remaining` stops at 0.
+    const isExceeded = overLimit === true && limit.remaining === 0n;
+    const room = isExceeded ? limit.max - BigInt(used) - BigInt(held) : limit.remaining;
+    return serializable({ ...limit, remaining: withinRange(room + later) });
+  });
+  return allowanceWithin(limits, [withinRange(after.remaining + later)]);
+}
+
+function allowanceWithin(limits: readonly LimitAllowance[], others: readonly bigint[]): Allowance {
   let remaining: bigint | null = null;
-  for (const amount of amounts) if (remaining === null || amount < remaining) remaining = amount;
+  for (const amount of [...limits.map((limit) => limit.remaining), ...others])
+    if (remaining === null || amount < remaining) remaining = amount;
   return { remaining, limits };
+}
+
+/** The most that a RateLimit header can say, which also stands for an unlimited overage. */
+const MAX_UNITS = 999_999_999_999_999n;
+
+function withinRange(amount: bigint): bigint {
+  return amount > MAX_UNITS ? MAX_UNITS : atLeastZero(amount);
 }
 
 /** Each item of a list, with the parameters that it may have in any order. */

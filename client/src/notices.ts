@@ -43,7 +43,7 @@ export function noticesOfShare(json: Reply['json'], amount: bigint, later: bigin
   return {
     plan: notices.plan,
     // In the shadow mode of version 1.1, a sum that is over the limit is not part of the usage.
-    overLimit: notices.overLimit && exceedsWith(exceedsWith(0n) ? -later : sum - later),
+    overLimit: notices.overLimit && amount > 0n && exceedsWith(exceedsWith(0n) ? -later : sum - later),
     thresholds: notices.thresholds.filter(isCrossed),
   };
 }

@@ -1,6 +1,6 @@
 /** The client for Quorate: exact counters, and on them limits, plans and credits. */
 
-import { type Allowance, allowanceOf } from './allowance.ts';
+import { type Allowance, allowanceOf, allowanceOfShare } from './allowance.ts';
 import {
   type AddOptions,
   BOUNDS,
@@ -202,7 +202,13 @@ export class Quorate {
     if (!hasBounds(parameters) && integer >= 0n && typeof options.key !== 'string') {
       const { reply, later, sum } = await this.#writes.sum(target, integer);
       const notices = noticesOfShare(reply.json, integer, later, sum);
-      return addedOf(reply, integerIn(reply.json.value, reply) - later, integer, notices);
+      return addedOf(
+        reply,
+        integerIn(reply.json.value, reply) - later,
+        integer,
+        notices,
+        allowanceOfShare(reply, later),
+      );
     }
     const reply = await this.#writes.one(target, `${integer}`);
     const { value, applied = integer } = reply.json;
@@ -211,7 +217,7 @@ export class Quorate {
       integerIn(value, reply),
       integerIn(applied, reply),
       noticesOf(reply.json),
-      parameters.max,
+      allowanceOf(reply, parameters.max),
     );
   }
 
@@ -547,9 +553,14 @@ brand(Quorate, 'Quorate');
 const ADD_OPTIONS = [...BOUNDS, 'saturate', ...KEY_OPTIONS];
 const WITH_HOLD_OPTIONS = [...HOLD_OPTIONS, 'force'];
 
-function addedOf(reply: Reply, value: bigint, applied: bigint, notices: Notices, max?: unknown): Added {
+function addedOf(
+  reply: Reply,
+  value: bigint,
+  applied: bigint,
+  notices: Notices,
+  { remaining, limits }: Allowance,
+): Added {
   const { json, headers } = reply;
-  const { remaining, limits } = allowanceOf(reply, max);
   const { plan, overLimit, thresholds } = notices;
   return serializable({
     value,

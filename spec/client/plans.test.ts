@@ -140,6 +140,23 @@ test.serial('concurrent plain adds get exactly the limit, and only one of them a
   t.deepEqual(await overLimit('shadow:a'), [true, true, true, true, true]);
 });
 
+test.serial('each of the adds in a sum reports what was left after its own amount', async (t) => {
+  const left = async (name: string, amounts: readonly number[]) => {
+    const results = await Promise.all(amounts.map((amount) => quorate.add(name, amount)));
+    return results.map(
+      ({ remaining, limits, overLimit }) => `${remaining} ${limits[0]?.remaining} ${overLimit}`,
+    );
+  };
+  t.deepEqual(await left('api:share', [2, 3, 5]), ['8 8 false', '5 5 false', '0 0 false']);
+  t.deepEqual(await left('soft:share', [1, 1, 2, 0, 1]), [
+    '2 2 false',
+    '1 1 false',
+    '0 0 true',
+    '0 0 false',
+    '0 0 true',
+  ]);
+});
+
 test.serial('holds, all-or-nothing adds and requests with their own limits report thresholds', async (t) => {
   const thresholds = [{ policy: 'year', percent: 80 }];
   t.like(await quorate.commit(await quorate.hold('api:d', 9)), { thresholds });
