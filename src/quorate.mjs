@@ -11,6 +11,10 @@ if (major < 24 || (major === 24 && minor < 9)) {
   );
   process.exit(1);
 }
+// A container's first process gets no default action for a signal, so it would ignore one that arrives before a handler is installed.
+if (process.pid === 1)
+  for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP'])
+    process.on(signal, (_, number) => process.listenerCount(signal) === 1 && process.exit(128 + number));
 const { dirname } = import.meta;
 // Type stripping and compilation take much of the startup time. The cache is skipped if it isn't writable.
 if (basename(dirname) === 'src') {
