@@ -291,6 +291,8 @@ export function quantile(q: number, counts: readonly number[], bounds: readonly 
   return bounds.at(-1) ?? null;
 }
 
-export function roleOf({ isLeader }: Status): string {
-  return isLeader ? 'leader' : 'follower';
+/** Older nodes report neither a pin nor a priority. */
+export function roleOf({ isLeader, isPinned, priority }: Status): string {
+  const role = isLeader ? 'leader' : 'follower';
+  return isPinned ? `${role} (pinned)` : priority > 0 ? `${role} (priority ${priority})` : role;
 }

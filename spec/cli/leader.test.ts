@@ -32,6 +32,11 @@ test.serial('the leadership follows a priority, an operator and a graceful stop'
 
   third.extraFlags = ['--priority', '5'];
   await third.start();
+  await eventually('the status explains who leads', async () => {
+    await pin();
+    const { output } = await quorate('status', '--node', first.node);
+    return (/ leader \(pinned\) /.test(output) && / follower \(priority 5\) /.test(output)) || null;
+  });
   await eventually('it is unpinned', async () => (await move('--auto')).code === 0 || null);
   await leads('the node with a priority leads', third);
   const change = `"message":"leader changed","leader":"${third.node}","previous":"`;

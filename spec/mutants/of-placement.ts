@@ -75,6 +75,20 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = inSimulation('placement', [
     to: 'this.#isLeader &&',
   },
   {
+    name: 'a move fails before its nomination has lapsed',
+    breaks: 'Handovers, 3',
+    file,
+    from: 'if (done === undefined) {',
+    to: "if (standing === undefined) return this.#end('timed out'); if (done === undefined) {",
+  },
+  {
+    name: 'an unpin takes the leadership back',
+    breaks: 'Handovers, 3',
+    file,
+    from: 'if (!leads && !nominee.isPinned)',
+    to: 'if (false)',
+  },
+  {
     name: 'a stopping leader does not hand over',
     breaks: 'Handovers, 4',
     file,

@@ -90,6 +90,8 @@ export interface CoreOptions
 /** What the metrics report about terms, commit points and purging. */
 export interface CoreStats {
   readonly isLeader: boolean;
+  readonly isPinned: boolean;
+  readonly priority: number;
   /** The number of the highest known term in this epoch, or 0 if there is none. */
   readonly term: number;
   /** Milliseconds for which this node's commit point has been behind a peer's, or stuck if it is the leader. */
@@ -369,9 +371,11 @@ export class Core implements LocalNode {
 
   get stats(): CoreStats {
     const { shared, counters } = this.#engine;
-    const { term } = this.#election;
+    const { term, placement } = this.#election;
     return {
       isLeader: this.isLeader,
+      isPinned: this.isLeader && placement.isPinned,
+      priority: this.#options.priority ?? 0,
       term: shared.highestTerm?.epoch === this.#environment.epoch ? shared.highestTerm.term : 0,
       commitLag: TICK_MS * Math.max(term?.lag ?? 0, this.#catchUp.lag),
       purged: this.#purge.purged,

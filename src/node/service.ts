@@ -72,6 +72,8 @@ const UNCONFIGURED =
 /** The statistics of a node that has no core. */
 const NO_STATS = {
   isLeader: false,
+  isPinned: false,
+  priority: 0,
   term: 0,
   commitLag: 0,
   purged: 0,
@@ -411,6 +413,8 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     }
     const {
       isLeader,
+      isPinned,
+      priority,
       term,
       commitLag,
       purged,
@@ -425,6 +429,8 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
       purged,
       keys: { stored: this.#store.entryCount(), max: this.#maxKeys, purged: purgedEntries },
       isLeader,
+      isPinned,
+      priority,
       term,
       commitLag: commitLag / 1_000,
       catchUps: { incremental: catchUps - fullResyncs, full: fullResyncs },

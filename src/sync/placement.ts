@@ -125,10 +125,14 @@ export class Placement {
   #reviewHandover({ nominee, done }: Handover): void {
     const [, standing] = this.#candidates().find(([node]) => node === nominee.node) ?? [];
     const leads = this.#engine.shared.leader?.node === nominee.node;
-    if (standing === undefined) this.#end('timed out');
-    else if (
-      done === undefined ? !this.#isLeader : leads && (standing.isPinned ?? false) === nominee.isPinned
-    )
+    if (done === undefined) {
+      if (standing === undefined || !this.#isLeader) this.#handover = null;
+      return;
+    }
+    // An unpin names the leader of its time, and would give the leadership back to it.
+    if (!leads && !nominee.isPinned) this.#end('busy');
+    // A silent nominee may still accept, and undo the operator's next move. So the failure waits for the deadline.
+    else if (leads && standing !== undefined && (standing.isPinned ?? false) === nominee.isPinned)
       this.#end('moved');
   }
 

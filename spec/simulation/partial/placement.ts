@@ -249,18 +249,28 @@ function operator(regions: Regions): void {
 
 /** A nominee freezes, and reads its nomination after the operator has given up and chosen another node. */
 function frozenNominee(regions: Regions): void {
-  const { site } = regions;
+  const { site, random } = regions;
   site.runFor(SETTLED_MS);
-  const [frozen, chosen] = site.machines.filter((one) => one !== site.leader) as [Machine, Machine];
+  const frozen = random.pick(site.machines.filter((one) => one !== site.leader));
+  const chosen = random.pick(site.machines.filter((one) => one !== site.leader && one !== frozen));
   const move = (to: Machine | null) =>
     regions.await<MoveResult>((done) => chosen.core.moveLeader(to?.node ?? null, done));
   regions.serving = [chosen];
   frozen.host.pause(true);
+  const since = site.agenda.now;
   expect('timeout', move(frozen) === 'timed out', () => `${frozen.node} has confirmed`);
+  // A real node was given up after 410 ms, and still accepted its nomination 100 ms later.
+  expect(
+    'lapse',
+    site.agenda.now - since >= 1_000,
+    () => `the move failed after ${site.agenda.now - since} ms`,
+  );
   expect('moved', move(chosen) === 'moved', () => `${chosen.node} does not lead`);
-  site.runFor(1_500);
+  site.runFor(random.pick([0, 0, 100, 1_500]));
   frozen.host.pause(false);
-  expect('pinned', regions.movesIn(3_000) === 0, () => `${chosen.node} lost the leadership`);
+  site.runFor(3_000);
+  const isPinned = site.leader === chosen && chosen.core.stats.isPinned;
+  expect('pinned', isPinned, () => `${chosen.node} lost the leadership`);
 }
 
 /** Moves by an operator don't count against the node with the priority. */
@@ -282,6 +292,26 @@ function repeatedMoves(regions: Regions): void {
   }
 }
 
+/** One operator unpins the leader while another moves the leadership. In either order, the new leader stays. */
+function concurrentUnpin(regions: Regions): void {
+  const { site, random } = regions;
+  site.runFor(SETTLED_MS);
+  const best = site.leader;
+  const pinned = random.pick(site.machines.filter((one) => one !== best));
+  regions.await((done) => pinned.core.moveLeader(pinned.node, done));
+  site.runFor(1_000);
+  const [mover, unpinner] = random.chance(0.5)
+    ? [pinned, best]
+    : [best, site.machines.find((one) => one !== best && one !== pinned)];
+  const moves = regions.leaders.length;
+  mover.core.moveLeader(best.node, () => {});
+  site.runFor(random.between(0, regions.roundTrip(best, pinned) / 2));
+  unpinner?.core.moveLeader(null, () => {});
+  site.runFor(2_500);
+  const isKept = site.leader === best && regions.leaders.length === moves + 1;
+  expect('unpin', isKept, () => `${pinned.node} got the leadership back`);
+}
+
 export const SCENARIOS = {
   distances,
   jitter,
@@ -290,6 +320,7 @@ export const SCENARIOS = {
   operator,
   frozenNominee,
   repeatedMoves,
+  concurrentUnpin,
 };
 
 interface PlacementPlan extends AnyPlan {

@@ -192,6 +192,8 @@ const STATUS = {
   purged: 20,
   keys: { stored: 5_000, max: DEFAULT_MAX_ENTRIES, purged: 300 },
   isLeader: true,
+  isPinned: false,
+  priority: 0,
   term: 1,
   commitLag: 0,
   catchUps: { incremental: 0, full: 0 },
@@ -271,6 +273,8 @@ const status = {
               'rejects new ones, and how many expired ones it has purged.',
           },
           isLeader: { type: 'boolean' },
+          isPinned: { type: 'boolean', description: 'Whether the node leads because of `PUT /leader`.' },
+          priority: { ...COUNT, description: "A member's `--priority`." },
           term: { ...COUNT, description: 'The current term. Terms start over in each epoch.' },
           commitLag: {
             type: 'number',
