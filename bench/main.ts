@@ -29,8 +29,6 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   });
 }
 
-// The scheduling policy that deploy/quorate.service sets.
-NodeProcess.wrapper = ['chrt', '--batch', '0'];
 process.exitCode = await main();
 
 async function main(): Promise<number> {
@@ -38,6 +36,9 @@ async function main(): Promise<number> {
     const { runs, seconds, nodeFlags, sources, results } = parse(process.argv.slice(2));
     NodeProcess.nodeFlags = nodeFlags?.match(/\S+/g) ?? [];
     requireDefaultScheduling();
+    // A waking node shouldn't preempt the load generator. But a node with limits runs as it would in a container.
+    if (runs.every(({ settings }) => (settings.cpus ?? settings.memory) === undefined))
+      NodeProcess.wrapper = ['chrt', '--batch', '0'];
     console.log(`planned: ${formatMinutes(seconds)}`);
     chooseCode(sources);
     await withTemporaryDirectory(async () => {
