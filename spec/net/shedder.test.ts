@@ -1,7 +1,7 @@
 import test from 'ava';
 import { RANKS, SHED_CALLERS, SHED_RECONNECTS, SHED_WARM_UP } from '../../src/limits.ts';
 import type { Holder } from '../../src/net/pool.ts';
-import { type Caller, type Conditions, Shedder } from '../../src/net/shedder.ts';
+import { type Conditions, type SheddableCaller, Shedder } from '../../src/net/shedder.ts';
 
 const [A, B] = ['a', 'b'].map((name): Holder => ({ name, rank: RANKS.global })) as [Holder, Holder];
 /** Requests per millisecond. */
@@ -10,7 +10,7 @@ const TIMEOUT_MS = 250;
 
 interface Waiting {
   readonly token: Holder;
-  readonly caller: Caller;
+  readonly caller: SheddableCaller;
   readonly since: number;
 }
 
@@ -36,7 +36,7 @@ class Model {
     return model;
   }
 
-  send(count: number, token = A, caller?: Caller): void {
+  send(count: number, token = A, caller?: SheddableCaller): void {
     const since = this.#now;
     const isLate = () => this.#now - since > this.timeout;
     for (let sent = 0; sent < count; sent += 1) {

@@ -1,7 +1,7 @@
 /** How each protocol uses the shedder. spec/net/shedder.test.ts tests when it sheds. */
 import test from 'ava';
 import type { Holder } from '../../src/net/pool.ts';
-import { type Caller, hasGivenUp, Shedder } from '../../src/net/shedder.ts';
+import { hasGivenUp, type SheddableCaller, Shedder } from '../../src/net/shedder.ts';
 import { Metrics } from '../../src/statistics/metrics.ts';
 import { eventually } from '../cluster/processes.ts';
 import { hit } from '../grpc/client.ts';
@@ -16,13 +16,13 @@ class Switch extends Shedder {
   released = 0;
   abandoned = 0;
 
-  override admit(holder: Holder, caller: Caller): boolean {
+  override admit(holder: Holder, caller: SheddableCaller): boolean {
     if (this.isOn) return false;
     this.admitted += 1;
     return super.admit(holder, caller);
   }
 
-  override release(holder: Holder, caller: Caller): void {
+  override release(holder: Holder, caller: SheddableCaller): void {
     this.released += 1;
     if (hasGivenUp(caller)) this.abandoned += 1;
     super.release(holder, caller);

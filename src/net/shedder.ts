@@ -23,10 +23,10 @@ import type { Holder } from './pool.ts';
 import { ACCEPTS } from './turns.ts';
 
 /** A connection, or a call of gRPC. A pipeline counts once, because it stops when its replies do. */
-export type Caller = Pick<Socket, 'destroyed' | 'readableEnded'> | { readonly isAbandoned: boolean };
+export type SheddableCaller = Pick<Socket, 'destroyed' | 'readableEnded'> | { readonly isAbandoned: boolean };
 
 /** A client that closes its connection looks like one that only half-closes it, until a write fails. */
-export function hasGivenUp(caller: Caller): boolean {
+export function hasGivenUp(caller: SheddableCaller): boolean {
   return 'isAbandoned' in caller ? caller.isAbandoned : caller.destroyed || caller.readableEnded;
 }
 
@@ -57,7 +57,7 @@ export class Shedder {
   /** How many callers may wait. Infinity unless the node is overloaded. */
   #limit = Infinity;
   /** The number of requests in flight for each caller, longest waiting first, and in all. */
-  readonly #callers = new Map<Caller, number>();
+  readonly #callers = new Map<SheddableCaller, number>();
   #requests = 0;
   readonly #tokens = new Map<Holder, TokenLoad>();
   /** How many requests may be shed before another must be admitted. */
@@ -81,7 +81,7 @@ export class Shedder {
   }
 
   /** False if the request must be rejected. Otherwise, call `release` when it has ended. */
-  admit(holder: Holder, caller: Caller): boolean {
+  admit(holder: Holder, caller: SheddableCaller): boolean {
     const isAbandoned = hasGivenUp(caller);
     const token = this.#loadOf(holder);
     const own = this.#callers.get(caller) ?? 0;
@@ -107,7 +107,7 @@ export class Shedder {
     return true;
   }
 
-  release(holder: Holder, caller: Caller): void {
+  release(holder: Holder, caller: SheddableCaller): void {
     const own = this.#callers.get(caller) as number;
     if (own === 1) this.#callers.delete(caller);
     else this.#callers.set(caller, own - 1);
