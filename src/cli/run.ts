@@ -5,9 +5,10 @@ import { once } from 'node:events';
 import { flushCompileCache, getCompileCacheDir } from 'node:module';
 import { setFlagsFromString } from 'node:v8';
 import { Worker } from 'node:worker_threads';
-import { V8_FLAGS } from '../limits.ts';
+import { v8Flags } from '../limits.ts';
 import { unlessGiven } from '../net/node-command.ts';
 import type { RunningNode } from '../node/node.ts';
+import { availableCores } from '../observe/cores.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
 import { MEMORY } from '../observe/memory.ts';
@@ -30,7 +31,7 @@ const SEMI_SPACE_FLAGS = ['--min-semi-space-size', '--max-semi-space-size'];
 
 /** Resolves once the node is listening. The process then runs until it receives a signal or the node fails. */
 export async function runNode(settings: Settings): Promise<Log> {
-  for (const flag of unlessGiven(V8_FLAGS)) setFlagsFromString(flag);
+  for (const flag of unlessGiven(v8Flags(availableCores()))) setFlagsFromString(flag);
   if (unlessGiven(SEMI_SPACE_FLAGS).length === SEMI_SPACE_FLAGS.length)
     governYoungGeneration(MEMORY.youngBytes);
   // Importing these lazily makes `--help` and `quorate cluster` start much faster.
@@ -117,7 +118,7 @@ async function shedTypeStripper(): Promise<void> {
   const settings = [execArgv, argv, Object.values(env)].join();
   if (!import.meta.url.endsWith('.ts') || getCompileCacheDir() === undefined) return;
   if (process.connected || /--inspect|--import|--require|(?:^|[ ,])-r[ ,]|\/fd\//.test(settings)) return;
-  // Threads have their own cache, because they start with V8_FLAGS. The writer fills it before it replies.
+  // Threads have their own cache, because they start with `v8Flags`. The writer fills it before it replies.
   const writer = new Worker(`${import.meta.dirname}/../store/writer.worker.ts`, { execArgv: [] });
   writer.postMessage('close');
   await once(writer, 'message');
