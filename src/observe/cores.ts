@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 
-/** The number of cores that this process may use, which is a fraction under some CPU quotas. `root` is that of the file system. */
+/** The number of cores that this process may use, which is a fraction under some CPU quotas. Tests pass another `root`. */
 export function availableCores(root = '/'): number {
   return Math.min(availableParallelism(), quotaOfCgroupV1(root));
 }
