@@ -128,3 +128,10 @@ test.serial('seed 1663: operations count once if their own vote drops their verd
   const entries = plan.entries && { ...plan.entries, bursts: 1 };
   t.truthy(RESIZES.run({ ...plan, entries }).counts['verdicts dropped in their own vote']);
 });
+
+test.serial(
+  "seed 9938862: an operation may wait for space if an open vote has the chosen vote's state",
+  (t) => {
+    t.notThrows(() => ENTRIES.run(ENTRIES.draw(9_938_862)));
+  },
+);

@@ -85,8 +85,7 @@ interface Write {
 
 /** What a proposer knows besides the derivation of its vote. */
 export interface Proposer {
-  /** The state of its chosen vote. */
-  readonly chosen: CounterState;
+  readonly chosen: Vote<CounterState> | null;
   readonly horizon: number;
   readonly closed: ClosedTimes;
   /** Whether it may have as many rows as it is allowed to. */
@@ -176,7 +175,8 @@ export class Ledger extends History {
   ): void {
     const { base, commands, time } = derivation;
     // The base is either a proposal, chosen or not, or an effective chosen vote that only shares its ID.
-    const state = base !== null && 'state' in base ? (base.state as CounterState) : by.chosen;
+    const state =
+      base !== null && 'state' in base ? (base.state as CounterState) : (by.chosen?.state ?? zero);
     const named = base === null ? undefined : this.#proposals.get(nameOf(counter, base));
     const parent =
       base !== null && 'state' in base && named?.state === state ? named : this.#chosenUpTo(counter, base);
@@ -219,7 +219,9 @@ export class Ledger extends History {
       let outcome = outcomeOf(vote.state, command);
       // Later batches of this vote may have pushed its verdicts out, although its operations were applied.
       if (outcome?.verdicts === '' && command.keyed.length > 0 && at < commands.length - 1) {
-        let after = machine.rebased(state, state === by.chosen);
+        // An open vote can share its state with the chosen one.
+        const isOpen = base !== null && 'state' in base && compareVotes(base, by.chosen) > 0;
+        let after = machine.rebased(state, !isOpen);
         for (const one of commands.slice(0, at + 1)) after = machine.apply(after, one, time, counter);
         outcome = outcomeOf(after, command);
         if (outcome?.verdicts) this.count('verdicts dropped in their own vote');

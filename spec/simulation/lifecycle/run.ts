@@ -2,7 +2,7 @@
 import type { PeerMessage } from '../../../src/cluster/messages.ts';
 import type { CounterEffect } from '../../../src/counter/register/counter.ts';
 import { counterMachine } from '../../../src/counter/register/machine.ts';
-import { type CounterTypes, zero } from '../../../src/counter/register/state.ts';
+import type { CounterTypes } from '../../../src/counter/register/state.ts';
 import { visibleValue } from '../../../src/counter/value.ts';
 import type { LoadedCounter } from '../../../src/engine/loaded-counters.ts';
 import type { NodeId } from '../../../src/paxos/ballot.ts';
@@ -100,7 +100,7 @@ function run(plan: LifecyclePlan, { log, tracing }: Observer = {}, pinned: Lifec
   const proposerAt = (node: NodeId, { counter }: LoadedCounter): Proposer => {
     const { proc, disk } = cluster.host(node);
     return {
-      chosen: counter.register.chosen?.state ?? zero,
+      chosen: counter.register.chosen,
       horizon: proc?.core.horizon ?? 0,
       closed: proc?.core.closed ?? [],
       isFull: disk.entries.size >= (settings.maxEntries ?? Infinity),
