@@ -12,6 +12,11 @@ test('a pin outlasts an automatic handover that is in flight', (t) => {
   t.notThrows(() => PLACEMENT.run({ seed: 74, scenario: 'operator', steps: [] }));
 });
 
+test('two retransmissions on each of its links do not make a leader slow', (t) => {
+  for (const seed of [9_822_281, 9_996_129])
+    t.notThrows(() => PLACEMENT.run({ seed, scenario: 'jitter', steps: [] }), `seed ${seed}`);
+});
+
 for (const name of ['placement', 'handovers'] as const)
   test(`--${name}: seeds 1 to ${SEEDS[name]} pass`, (t) => {
     const { draw, run } = SIMULATIONS[name];

@@ -3,9 +3,11 @@ import { NO_PAYLOAD, type Probe } from '../cluster/messages.ts';
 import type { LinkState } from '../cluster/topology.ts';
 import {
   DELAY_RANK,
+  DELAY_RUN,
   DELAY_SAMPLES,
   DISTANCE_NOISE_MS,
   DISTANCE_RANK,
+  DISTANCE_UPPER_RANK,
   FULL_PACKET_BYTES,
   HEARTBEAT_TIMEOUT_MS,
   IDLE_PADDING_INTERVAL_MS,
@@ -150,29 +152,31 @@ export class Distance {
       this.lowest = Math.max(this.lowest, this.#period.lowestDelay);
       this.#period = null;
     }
-    this.highest = Math.max(this.lowest, (sorted.at(-DELAY_RANK) ?? MAX_DISTANCE_MS) - DISTANCE_NOISE_MS);
+    this.highest = Math.max(this.lowest, (sorted.at(-DISTANCE_UPPER_RANK) ?? MAX_DISTANCE_MS) - DISTANCE_NOISE_MS);
   }
 }
 
 /** The recent delays to one peer. They outlive the connection, so that a link that flaps counts as slow. */
 export class DelayHistory {
   readonly #samples: number[] = [];
-  /** The lowest sample on the current connection, so that a link that comes back slow isn't taken for fast at first. */
-  #lowest = Infinity;
+  /** How many of them are from the current connection, so that a link that comes back slow isn't taken for fast at first. */
+  #current = 0;
 
   reopened(): void {
-    this.#lowest = Infinity;
+    this.#current = 0;
   }
 
   flapped(): void {
     for (let count = 0; count < DELAY_RANK; count += 1) this.add(HEARTBEAT_TIMEOUT_MS);
   }
 
-  /** Returns the upper quartile, rounded down to two significant bits and to 8 ms, so that it rarely changes. */
+  /** Returns the delay, rounded down to two significant bits and to 8 ms, so that it rarely changes. */
   add(sample: number): number {
     if (this.#samples.push(sample) > DELAY_SAMPLES) this.#samples.shift();
-    this.#lowest = Math.min(this.#lowest, sample);
-    const delay = Math.max(this.#lowest, this.#samples.toSorted((a, b) => b - a)[DELAY_RANK - 1] ?? 0);
+    this.#current = Math.min(DELAY_RUN, this.#current + 1);
+    const lasting = Math.min(...this.#samples.slice(-this.#current));
+    const recurring = this.#samples.toSorted((a, b) => b - a)[DELAY_RANK - 1] ?? 0;
+    const delay = Math.max(lasting, recurring);
     const step = Math.max(8, 2 ** (Math.floor(Math.log2(delay)) - 1));
     return step * Math.floor(delay / step);
   }
