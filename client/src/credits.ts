@@ -37,7 +37,7 @@ export interface Credits {
 
 export function grantTarget(name: string, id: string, method: Target['method'], query = ''): Target {
   const path = `${grantPathOf(name, id)}${query}`;
-  return { name, method, path, headers: {}, key: id, mayRepeat: true };
+  return { name, method, path, headers: {}, key: id, mayRepeat: true, isUrgent: true };
 }
 
 export function grantOf(reply: Reply): Grant {

@@ -578,6 +578,7 @@ function addedOf(
 
 function targetOf(name: string, method: Target['method'], suffix: string, options: KeyOptions): Target {
   const key = options.key === null && NEEDS_KEYS ? undefined : options.key;
+  const isPlan = suffix.startsWith('/plan');
   return {
     name,
     method,
@@ -585,7 +586,8 @@ function targetOf(name: string, method: Target['method'], suffix: string, option
     headers: keyHeaders(options),
     key,
     mayRepeat: typeof key === 'string',
-    isBatchable: !suffix.startsWith('/plan'),
+    isBatchable: !isPlan,
+    isUrgent: isPlan,
   };
 }
 

@@ -17,6 +17,8 @@ export interface Target extends Omit<Request, 'body' | 'key'> {
   readonly forgetsRejection?: boolean;
   /** Whether its route can be in a batch. */
   readonly isBatchable?: boolean;
+  /** Nodes never shed it, so it must not wait for the writes that they do. */
+  readonly isUrgent?: boolean;
 }
 
 /** A call's part in a successful request. */

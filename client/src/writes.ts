@@ -26,6 +26,12 @@ const LARGEST_SUM = 10n ** BigInt(MAX_DIGITS) - 1n;
 /** Signals that a merged sum was not applied, so each call must retry with its own amount. */
 const SPLIT = new Error('the sum was split');
 
+/** Writes that share their limits. One that is shed keeps its place while it backs off. */
+class Lane {
+  calls = 0;
+  readonly counters = new Queues(MAX_PER_COUNTER);
+}
+
 export class Writes {
   readonly #nodes: Nodes;
   readonly #timeoutMs: number;
@@ -34,12 +40,12 @@ export class Writes {
   readonly #open = new Map<string, Write>();
   /** Each target has one sum in flight at a time. */
   readonly #sums = new Queues(1);
-  readonly #counters = new Queues(MAX_PER_COUNTER);
+  readonly #ordinary = new Lane();
+  readonly #urgent = new Lane();
   /** The holds for which an earlier call has left an attempt that may still place them. */
   readonly #holdsInDoubt = new RecentSet<[name: string, id: string]>(MAX_HOLDS_IN_DOUBT);
   /** The counters that responses have shown to be under a policy, which must decide on each amount separately. */
   readonly #governed = new RecentSet<[name: string]>(MAX_GOVERNED);
-  #calls = 0;
 
   constructor(nodes: Nodes, timeoutMs: number) {
     this.#nodes = nodes;
@@ -119,23 +125,28 @@ export class Writes {
   }
 
   async #call(target: Target, begin: () => Promise<Share>): Promise<Share> {
-    if (this.#calls >= MAX_CALLS) {
+    const lane = this.#laneOf(target);
+    if (lane.calls >= MAX_CALLS) {
       const [code, reason] = ['too-many-calls', `${MAX_CALLS} writes are already pending`];
       throw target.mayRepeat
         ? unknown(target, reason, new QuorateError(code, reason))
         : notCounted(code, reason);
     }
-    this.#calls += 1;
+    lane.calls += 1;
     try {
       return await begin();
     } finally {
-      this.#calls -= 1;
+      lane.calls -= 1;
     }
+  }
+
+  #laneOf({ isUrgent }: Target): Lane {
+    return isUrgent ? this.#urgent : this.#ordinary;
   }
 
   /** A write without a key may stay at a slow node until its deadline, so it must not take one of its counter's slots. */
   #enqueue({ target }: Write, task: () => Promise<void>): Promise<void> {
-    return target.key === null ? task() : this.#counters.run(target.name, task);
+    return target.key === null ? task() : this.#laneOf(target).counters.run(target.name, task);
   }
 
   #sendSum(id: string, write: Write): Promise<void> {

@@ -36,7 +36,7 @@ test("a call with a caller's key is Unknown if it is turned away, unless it is i
 
   const { quorate } = respondingWith();
   const pending = Array.from({ length: 10_000 }, () => quorate.add('c'));
-  t.like(await t.throwsAsync(quorate.commit({ name: 'c', id: 'k' })), unknown('too-many-calls'));
+  t.like(await t.throwsAsync(quorate.add('c', 1, { key: 'k' })), unknown('too-many-calls'));
   await Promise.all(pending);
 });
 

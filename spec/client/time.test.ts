@@ -1,6 +1,7 @@
 /** Timeouts and retries, tested with a fake clock that advances only when nothing else can run. */
 import { mock } from 'node:test';
 import test from 'ava';
+import { MAX_BATCH_DELAY_MS, MAX_CALLS } from '../../client/src/limits.ts';
 import { sleep } from '../../client/src/nodes.ts';
 import { HoldEnded, NotCounted, Quorate, Unknown } from '../../client/src/quorate.ts';
 import type { Reply } from '../../client/src/reply.ts';
@@ -418,6 +419,26 @@ test.serial('calls that were shed succeed once a brief overload is over', async 
   const { quorate } = scripted((one) => (now < until ? overloaded : counted)(one));
   t.deepEqual(endings(await burst((name) => quorate.add(name, 1))), ['ok']);
 });
+
+for (const [kind, call] of [
+  ['commit', (quorate) => quorate.commit({ name: 'seats', id: 'h' })],
+  ['void', (quorate) => quorate.void({ name: 'seats', id: 'h' })],
+  ['grant', (quorate) => quorate.grantCredits('seats', 'g', 1)],
+  ['revocation', (quorate) => quorate.revokeCredits('seats', 'g')],
+  ['plan change', (quorate) => quorate.setPlan('seats', { plan: 'pro' })],
+  ['cleared plan', (quorate) => quorate.clearPlan('seats')],
+] as const satisfies [string, (quorate: Quorate) => Promise<unknown>][])
+  test.serial(`a ${kind} does not wait for the adds that nodes are shedding`, async (t) => {
+    const isAdd = ({ url }: Sent) => url.includes('?max');
+    const invalid = problem(400, 'bad-request', 'not-counted');
+    const { quorate } = scripted((one) => (isAdd(one) ? overloaded : invalid)(one), { timeout: 200 });
+    const adds = Array.from({ length: MAX_CALLS }, () => quorate.add('seats', 1, { max: 9 }).catch(() => {}));
+    const from = now;
+    await t.throwsAsync(later<unknown>(call(quorate)), { code: 'bad-request' });
+    t.true(now - from <= MAX_BATCH_DELAY_MS, `${now - from} ms`);
+    pass(200);
+    await Promise.all(adds);
+  });
 
 test.serial('an overloaded node is preferred to one that has failed, and gets its Retry-After', async (t) => {
   const times: number[] = [];
