@@ -7,6 +7,11 @@ export class Queues {
     this.#concurrency = concurrency;
   }
 
+  /** Whether a task with this name is running. */
+  has(name: string): boolean {
+    return this.#queues.has(name);
+  }
+
   async run<T>(name: string, task: () => Promise<T>): Promise<T> {
     const queue = this.#queues.get(name) ?? { running: 0, waiting: [] };
     if (queue.running === 0) this.#queues.set(name, queue);

@@ -46,6 +46,8 @@ export class Writes {
   readonly #holdsInDoubt = new RecentSet<[name: string, id: string]>(MAX_HOLDS_IN_DOUBT);
   /** The counters that responses have shown to be under a policy, which must decide on each amount separately. */
   readonly #governed = new RecentSet<[name: string]>(MAX_GOVERNED);
+  /** The counters that they have shown to have no policy. */
+  readonly #plain = new RecentSet<[name: string]>(MAX_GOVERNED);
 
   constructor(nodes: Nodes, timeoutMs: number) {
     this.#nodes = nodes;
@@ -73,7 +75,8 @@ export class Writes {
       const open = this.#open.get(id);
       if (open !== undefined && open.sum + amount <= LARGEST_SUM) return open.join(amount);
       const write = new Write(target, this.#timeoutMs);
-      this.#open.set(id, write);
+      // The first call for a counter goes alone, and its response shows whether the next ones may be summed.
+      if (this.#sums.has(id) || this.#plain.has(target.name)) this.#open.set(id, write);
       const share = write.join(amount);
       void this.#sendSum(id, write);
       return share;
@@ -209,7 +212,10 @@ export class Writes {
     // Some of the amounts may fit, even though their sum doesn't.
     if (result instanceof OutOfBounds && write.isCombined) write.failed(SPLIT);
     else if (result === null || result instanceof Error) write.failed(result ?? write.failure(write.reason));
-    else write.succeeded(result);
+    else {
+      if (result.json.plan === undefined) this.#plain.add(name);
+      write.succeeded(result);
+    }
   }
 
   #nextKey(name: string, previous: Key | null): Key {

@@ -137,7 +137,7 @@ test("the adapters' counters expire, and so does one that add writes with expire
   }
 });
 
-test('a burst on one key is sent as one request, so it cannot delay the block', async (t) => {
+test('a burst on one key is summed, so it cannot delay the block', async (t) => {
   const cluster = await FakeCluster.start(t, 1);
   const options = { points: 5, duration: 60, blockDuration: 600 };
   const limiter = new RateLimiterQuorate({ storeClient: clientOf(cluster.urls), ...options });
@@ -148,7 +148,7 @@ test('a burst on one key is sent as one request, so it cannot delay the block', 
   );
   t.deepEqual(
     cluster.received.map(({ step }) => step.type),
-    ['add', 'set'],
+    ['add', 'add', 'set'],
   );
 });
 

@@ -10,6 +10,7 @@ import { eventually, type NodeProcess, ProcessCluster } from '../cluster/process
 const POLICIES = `policies:
   paid: { prefix: "paid:", expire: never, plans: { one: { max: 2 } } }
   soft: { prefix: "soft:", expire: never, mode: soft, limit: 3/1d }
+  extra: { prefix: "extra:", expire: never, mode: soft, history: 2, limit: 10/year, overage: 5 }
   shadow: { prefix: "shadow:", expire: never, mode: shadow, limit: 3/1d }
   api:
     prefix: "api:"
@@ -140,22 +141,36 @@ test.serial('concurrent plain adds get exactly the limit, and only one of them a
   t.deepEqual(await overLimit('shadow:a'), [true, true, true, true, true]);
 });
 
-test.serial('each of the adds in a sum reports what was left after its own amount', async (t) => {
-  const left = async (name: string, amounts: readonly number[]) => {
-    const results = await Promise.all(amounts.map((amount) => quorate.add(name, amount)));
-    return results.map(
-      ({ remaining, limits, overLimit }) => `${remaining} ${limits[0]?.remaining} ${overLimit}`,
-    );
-  };
-  t.deepEqual(await left('api:share', [2, 3, 5]), ['8 8 false', '5 5 false', '0 0 false']);
-  t.deepEqual(await left('soft:share', [1, 1, 2, 0, 1]), [
-    '2 2 false',
-    '1 1 false',
-    '0 0 true',
-    '0 0 false',
-    '0 0 true',
-  ]);
+async function leftAfter(client: Quorate, name: string, amounts: readonly number[]): Promise<string[]> {
+  const results = await Promise.all(amounts.map((amount) => client.add(name, amount)));
+  return results.map(
+    ({ remaining, limits, overLimit }) => `${remaining} ${limits[0]?.remaining} ${overLimit}`,
+  );
+}
+
+test.serial("a counter's first concurrent adds each get their own verdict on the overage", async (t) => {
+  const expected = ['11 11 false', '7 7 false', '3 3 false', '0 0 true'];
+  t.deepEqual((await leftAfter(clientOf(), 'extra:share', [4, 4, 4, 4])).sort(), expected.sort());
 });
+
+test.serial(
+  'if a counter has just got a policy, each add in a sum reports what was left after it',
+  async (t) => {
+    const left = async (name: string, amounts: readonly number[]) => {
+      const earlier = [Response.json({ value: '0' }, { headers: { 'Counter-Outcome': 'counted' } })];
+      const client = new Quorate({
+        nodes: [updated.url],
+        timeout: 60_000,
+        fetch: async (url, init) => earlier.shift() ?? fetch(url, init),
+      });
+      await client.add(name, 0);
+      return leftAfter(client, name, amounts);
+    };
+    t.deepEqual(await left('api:share', [2, 3, 5]), ['8 8 false', '5 5 false', '0 0 false']);
+    const soft = await left('soft:share', [1, 1, 2, 0, 1]);
+    t.deepEqual(soft, ['2 2 false', '1 1 false', '0 0 true', '0 0 false', '0 0 true']);
+  },
+);
 
 test.serial('holds, all-or-nothing adds and requests with their own limits report thresholds', async (t) => {
   const thresholds = [{ policy: 'year', percent: 80 }];

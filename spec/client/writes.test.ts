@@ -13,12 +13,15 @@ const patient = (nodes: string[]) => new Quorate({ nodes, timeout: 60_000, attem
 const keyOf = ({ key }: Received) => `${key?.id}/${key?.sequence?.number}`;
 const sumOf = ({ step }: Received) => (step.type === 'add' ? step.amount : null);
 
-test('concurrent increments share one request, and each call gets its own value', async (t) => {
+test('increments of a counter without a policy share one request, and each call gets its own value', async (t) => {
   const { urls, received } = await FakeCluster.start(t);
   const quorate = patient(urls);
   const amounts = Array.from({ length: 100 }, (_, index) => index);
-  const responses = await Promise.all(amounts.map((amount) => quorate.add('seats', amount)));
-  t.deepEqual(received.map(sumOf), [4_950n]);
+  const burst = (name: string) => Promise.all(amounts.map((amount) => quorate.add(name, amount)));
+  await burst('new');
+  await quorate.add('seats', 0);
+  const responses = await burst('seats');
+  t.deepEqual(received.map(sumOf), [0n, 4_950n, 0n, 4_950n]);
   t.regex(`${responses[0]?.slot}`, /^a1\w+-10\.0\.0\.\d-a\d$/);
   let sum = 0n;
   for (const [index, { value, applied, slot }] of responses.entries()) {

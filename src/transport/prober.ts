@@ -152,7 +152,10 @@ export class Distance {
       this.lowest = Math.max(this.lowest, this.#period.lowestDelay);
       this.#period = null;
     }
-    this.highest = Math.max(this.lowest, (sorted.at(-DISTANCE_UPPER_RANK) ?? MAX_DISTANCE_MS) - DISTANCE_NOISE_MS);
+    this.highest = Math.max(
+      this.lowest,
+      (sorted.at(-DISTANCE_UPPER_RANK) ?? MAX_DISTANCE_MS) - DISTANCE_NOISE_MS,
+    );
   }
 }
 
