@@ -1,5 +1,5 @@
 import test from 'ava';
-import { RANKS, SHED_CALLERS, SHED_RECONNECTS, SHED_WARM_UP } from '../../src/limits.ts';
+import { MAX_PIPELINED, RANKS, SHED_CALLERS, SHED_RECONNECTS, SHED_WARM_UP } from '../../src/limits.ts';
 import type { Holder } from '../../src/net/pool.ts';
 import { type Conditions, type SheddableCaller, Shedder } from '../../src/net/shedder.ts';
 
@@ -135,6 +135,47 @@ for (const [clients, pipeline] of [
     };
     t.is(model.run(5_000, refill).shed, 0);
   });
+
+/** Returns a function that refills `count` endless pipelines of a token, as far as they have room. */
+function pipelines(model: Model, token: Holder, count: number): () => void {
+  const callers = Array.from({ length: count }, () => ({ isAbandoned: false }));
+  return () => {
+    const inFlight = Map.groupBy(model.queue, ({ caller }) => caller);
+    for (const caller of callers) {
+      let own = inFlight.get(caller)?.length ?? 0;
+      while (own++ < MAX_PIPELINED && model.shedder.hasRoom(token, caller)) model.send(1, token, caller);
+    }
+  };
+}
+
+test('long pipelines use the whole capacity, but keep no request waiting for long', (t) => {
+  const model = Model.warm();
+  const refill = pipelines(model, A, 60);
+  model.run(500, refill);
+  const { ok, shed, late } = model.run(2_000, refill);
+  t.deepEqual([shed, late], [0, 0]);
+  t.true(ok >= 0.99 * CAPACITY * 2_000, `${ok} succeeded`);
+});
+
+test("one connection gets its token's share beside many pipelines of another", (t) => {
+  const model = Object.assign(Model.warm(), { timeout: Infinity });
+  const refills = [pipelines(model, B, 100), pipelines(model, A, 1)];
+  const { ok } = model.run(3_000, () => refills.map((refill) => refill()));
+  t.true(ok >= 0.25 * CAPACITY * 3_000, `${ok} succeeded`);
+});
+
+test('pipelines are not held back by the wait for distant nodes or a disk', (t) => {
+  for (const conditions of [
+    { isCpuBound: true, travelMs: 300 },
+    { isCpuBound: false, travelMs: 0 },
+  ]) {
+    const model = Object.assign(Model.warm(), { conditions, latency: 300, timeout: Infinity });
+    const refill = pipelines(model, A, 10);
+    model.run(5_000, refill);
+    const { ok } = model.run(2_000, refill);
+    t.true(ok >= 0.9 * CAPACITY * 2_000, `${ok} succeeded`);
+  }
+});
 
 test('waiting for distant nodes, a disk or a majority is not overload', (t) => {
   for (const conditions of [

@@ -1,4 +1,5 @@
 /** How each protocol uses the shedder. spec/net/shedder.test.ts tests when it sheds. */
+import { mock } from 'node:test';
 import test from 'ava';
 import type { Holder } from '../../src/net/pool.ts';
 import { hasGivenUp, type SheddableCaller, Shedder } from '../../src/net/shedder.ts';
@@ -6,9 +7,9 @@ import { Metrics } from '../../src/statistics/metrics.ts';
 import { eventually } from '../cluster/processes.ts';
 import { hit } from '../grpc/client.ts';
 import { serveGrpc } from '../grpc/serve.ts';
-import { ask, serve } from '../http/harness.ts';
+import { ask, connectRaw, post, serve } from '../http/harness.ts';
 import { command, replies, serveResp } from '../resp/harness.ts';
-import { delayedWrites } from './test-service.ts';
+import { delayedWrites, type Intercept } from './test-service.ts';
 
 class Switch extends Shedder {
   isOn = true;
@@ -91,6 +92,83 @@ test('probes, operators, local reads, and commits and voids of holds are never s
     ],
   );
 });
+
+/** Gives each caller room for two requests. */
+class Narrow extends Shedder {
+  isBusy = false;
+  inFlight = 0;
+  peak = 0;
+
+  override get isSaturated(): boolean {
+    return this.isBusy;
+  }
+
+  override hasRoom(): boolean {
+    return this.inFlight < 2;
+  }
+
+  override admit(): boolean {
+    this.peak = Math.max(this.peak, ++this.inFlight);
+    return true;
+  }
+
+  override release(): void {
+    this.inFlight -= 1;
+  }
+}
+
+const NAMES = ['a', 'b', 'c', 'd', 'e'];
+const ADDS = NAMES.map((name) => ({ method: 'POST', path: `/counter/${name}`, body: '1' }));
+const nextTurn: Intercept = (call) => void setImmediate(call.proceed);
+
+async function statusesOf(port: number, requests: readonly object[]): Promise<number[]> {
+  const { text } = await ask(port, 'POST', '/counters/batch', { body: JSON.stringify({ requests }) });
+  const lines = text
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line));
+  return lines.sort((a, b) => a.index - b.index).map(({ status }) => status);
+}
+
+test('Redis: a pipeline starts its commands as there is room', async (t) => {
+  const shedder = new Narrow();
+  const client = await (await serveResp(t, { shedder, intercept: nextTurn })).connect();
+  client.write([...NAMES.map((name) => `INCR ${name}`), 'PING'].map(command).join(''));
+  t.is(replies(await client.received('PONG')), ':1 :1 :1 :1 :1 +PONG');
+  t.is(shedder.peak, 2);
+});
+
+test('HTTP: a pipeline starts its requests as there is room', async (t) => {
+  const shedder = new Narrow();
+  const { port } = await serve(t, { shedder, intercept: nextTurn });
+  const client = await connectRaw(t, port);
+  client.write([...NAMES.map((name) => post(name, '1')), post('last', '4242')].join(''));
+  await client.received('\r\n\r\n4242');
+  t.is(shedder.peak, 2);
+});
+
+test.serial('a batch starts its requests as there is room', async (t) => {
+  const shedder = Object.assign(new Narrow(), { isBusy: true });
+  const { port } = await serve(t, { shedder, intercept: nextTurn });
+  mock.timers.enable({ apis: ['setTimeout'] });
+  t.teardown(() => mock.timers.reset());
+  t.deepEqual(await statusesOf(port, ADDS), [200, 200, 200, 200, 200]);
+  t.is(shedder.peak, 2);
+});
+
+for (const [isBusy, status] of [
+  [true, 503],
+  [false, 200],
+] as const)
+  test(`batched adds that find no room get ${status} at ${isBusy ? 'a busy' : 'an idle'} node, and commits are served`, async (t) => {
+    const shedder = Object.assign(new Narrow(), { isBusy });
+    const { port } = await serve(t, { shedder });
+    await ask(port, 'PUT', '/counter/held/holds/h', { body: '1' });
+    shedder.inFlight = 2;
+    const commit = { method: 'POST', path: '/counter/held/holds/h/commit' };
+    t.deepEqual(await statusesOf(port, [...ADDS, commit]), [...ADDS.map(() => status), 200]);
+    t.is((await ask(port, 'GET', '/counter/a/value')).text.trim(), isBusy ? '0' : '1');
+  });
 
 test('Redis: each shed command gets NOREPLICAS, and those without a counter still work', async (t) => {
   const shedder = new Switch();

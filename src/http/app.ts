@@ -74,7 +74,7 @@ export function createHandler(options: AppOptions): Handler {
     agent,
     certificateExpiry,
     document: DOCUMENT,
-    serveBatched: (client, parse, done, socket) => dispatchBatched(app, client, parse, done, onError, socket),
+    serveBatched: (...request) => dispatchBatched(app, onError, ...request),
     shedder,
   };
   const browsers = { service, origins, hosts, requiresToken: authenticator.requiresToken };

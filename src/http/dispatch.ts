@@ -203,11 +203,12 @@ const UNPARSED: Head = { route: undefined, method: 'POST', path: '/counters', qu
 /** Serves a request of a batch, whose `client` is already authenticated. Never throws. */
 export function dispatchBatched(
   app: App,
+  onError: OnError,
   client: Client,
   parse: () => BatchedRequest,
   done: Respond,
-  onError: OnError,
   socket: ClientSocket,
+  isOverdue: boolean,
 ): void {
   let head = UNPARSED;
   try {
@@ -216,13 +217,9 @@ export function dispatchBatched(
     const { route, segments } = batchableAt(method, path);
     head = { route, method, path, query, headers };
     if (body.length > MAX_INCREMENT_BODY) throw tooLarge(MAX_INCREMENT_BODY);
-    serve(
-      app,
-      client,
-      { route, segments, query, fields: { headers, valuesOf: () => [] }, body },
-      done,
-      socket,
-    );
+    const raw = { route, segments, query, fields: { headers, valuesOf: () => [] }, body };
+    if (isOverdue && SHEDDABLE.has(route)) run(shedding(app), client, raw, done);
+    else serve(app, client, raw, done, socket);
   } catch (error) {
     done(failedRequest(error, head, onError));
   }

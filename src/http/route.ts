@@ -103,12 +103,13 @@ export interface App extends Api {
   readonly certificateExpiry: () => Date | null;
   /** The OpenAPI document. A route can't import it, because it is built from the routes. */
   readonly document: object;
-  /** Serves one request of a batch through its own route. Never throws: an error of `parse` becomes the response too. */
+  /** Serves one request of a batch through its own route. Never throws: an error of `parse` becomes the response too. An overdue one is shed, unless it is urgent. */
   readonly serveBatched: (
     client: Client,
     parse: () => BatchedRequest,
     done: Respond,
     socket: ClientSocket,
+    isOverdue: boolean,
   ) => void;
   readonly shedder: Shedder;
 }

@@ -4,12 +4,14 @@
  * Like CoDel (Nichols and Jacobson, ACM Queue 10(5), 2012), it tolerates a queue that drains, and acts on one that stands. But a
  * request waits in many places: in the kernel, in this node's engine and in the leader's. Once it has left this node it can't be
  * called back, so the shedder works at the entrance. It computes the wait from the backlog and the throughput (Little's law),
- * and admits as many callers as the cluster serves within the target.
+ * and admits as many callers as the cluster serves within the target. Pipelines and batches get backpressure by the same measure.
  */
 import type { Socket } from 'node:net';
 import {
+  MAX_PIPELINED,
   MAX_SHED_CREDIT,
   MAX_SHED_PER_ADMITTED,
+  PIPELINE_TARGET_MS,
   SHED_CALLERS,
   SHED_END_MS,
   SHED_LIMIT_GROWTH,
@@ -59,6 +61,8 @@ export class Shedder {
   /** The number of requests in flight for each caller, longest waiting first, and in all. */
   readonly #callers = new Map<SheddableCaller, number>();
   #requests = 0;
+  /** How many requests may be in flight before pipelines must wait. */
+  #pipelineLimit = MAX_PIPELINED;
   readonly #tokens = new Map<Holder, TokenLoad>();
   /** How many requests may be shed before another must be admitted. */
   #credit = MAX_SHED_CREDIT;
@@ -78,6 +82,23 @@ export class Shedder {
 
   get isShedding(): boolean {
     return this.#limit !== Infinity;
+  }
+
+  /** Whether requests wait for the CPU, and not for V8 to compile the code. */
+  get isSaturated(): boolean {
+    return this.#conditions.isCpuBound && this.#isWarm(this.#window.start);
+  }
+
+  /**
+   * Whether a pipeline or a batch may start another request. If not, it has one in flight, and should ask again when that ends.
+   * Each token and each caller may have an equal share of the limit.
+   */
+  hasRoom(holder: Holder | null, caller: SheddableCaller): boolean {
+    const limit = this.#pipelineLimit;
+    if (this.#requests < limit) return true;
+    this.#window.isFull = true;
+    if ((this.#callers.get(caller) ?? 0) < limit / this.#callers.size) return true;
+    return holder !== null && this.#loadOf(holder).requests < limit / this.#tokens.size;
   }
 
   /** False if the request must be rejected. Otherwise, call `release` when it has ended. */
@@ -152,6 +173,7 @@ export class Shedder {
     else if (this.isShedding) this.#adjustLimit(window.hasShed, limitFor(window, wait, conditions));
     else if (this.#isOverloaded(window, wait, conditions))
       this.#start(now, limitFor(window, wait, conditions));
+    this.#adjustPipelineLimit(window, now - window.start, conditions);
     const share = window.served / this.#tokens.size;
     for (const [holder, token] of this.#tokens) {
       if (token.arrivals + token.requests === 0) this.#tokens.delete(holder);
@@ -174,6 +196,18 @@ export class Shedder {
   /** Unless the limit was reached, the throughput says only what clients have asked for. */
   #adjustLimit(isReached: boolean, measured: number): void {
     this.#limit = isReached ? (this.#limit + measured) / 2 : this.#limit * SHED_LIMIT_GROWTH;
+  }
+
+  /** With CPU to spare, requests wait for a disk or a link, which serves more of them in the same time. */
+  #adjustPipelineLimit(
+    { served, isFull }: Window,
+    elapsed: number,
+    { isCpuBound, travelMs }: Conditions,
+  ): void {
+    const limit = this.#pipelineLimit;
+    const measured = (served * (PIPELINE_TARGET_MS + travelMs)) / elapsed;
+    const next = isFull && !isCpuBound ? 2 * limit : (limit + measured) / 2;
+    this.#pipelineLimit = Math.max(MAX_PIPELINED, next);
   }
 
   /**
@@ -227,7 +261,8 @@ export class Shedder {
 
 /** `callers` and `backlog`, which counts requests, are peaks. Clients gave up on `expired` requests even before they started. */
 function newWindow(start: number) {
-  return { start, arrivals: 0, served: 0, abandoned: 0, expired: 0, callers: 0, backlog: 0, hasShed: false };
+  const counts = { arrivals: 0, served: 0, abandoned: 0, expired: 0, callers: 0, backlog: 0 };
+  return { start, ...counts, hasShed: false, isFull: false };
 }
 
 type Window = ReturnType<typeof newWindow>;

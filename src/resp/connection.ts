@@ -261,7 +261,9 @@ export class RespConnection implements Consumer {
     if (this.#hasEnded || this.#isLookingUp) return false;
     if (this.#blocked !== null) return !this.isBusy;
     const isFull = this.#order.size >= MAX_PIPELINED || this.#inFlightBytes >= MAX_IN_FLIGHT_BYTES;
-    return !isFull && this.#reader.hasInput;
+    return (
+      !isFull && this.#reader.hasInput && this.#options.shedder.hasRoom(this.#session.client, this.#socket)
+    );
   }
 
   #step(): void {

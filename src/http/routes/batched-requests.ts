@@ -2,13 +2,18 @@
 
 import type { IncomingHttpHeaders, ServerResponse } from 'node:http';
 import type { Context } from 'koa';
-import { BATCH_FLUSH_MS, MAX_BATCHED_REQUESTS, MAX_BATCHED_REQUESTS_BODY } from '../../limits.ts';
+import {
+  BATCH_FLUSH_MS,
+  MAX_BATCH_WAIT_MS,
+  MAX_BATCHED_REQUESTS,
+  MAX_BATCHED_REQUESTS_BODY,
+} from '../../limits.ts';
 import { quote } from '../../observe/quote.ts';
 import { invalid } from '../errors.ts';
 import { expecting, objectOf, parseObject, writeFormat } from '../json.ts';
 import { BATCH_DOCS } from '../openapi/batched-requests.ts';
 import type { HttpResponse } from '../response.ts';
-import type { BatchedRequest, Call, Route } from '../route.ts';
+import type { BatchedRequest, Call, ClientSocket, Route } from '../route.ts';
 import { textOf } from '../wire/body.ts';
 import { hasKey } from './keys.ts';
 
@@ -29,7 +34,7 @@ const EXAMPLE = `{"requests": [${REQUEST_EXAMPLE}]}`;
 const FORMAT = writeFormat(EXAMPLE, MAX_BATCHED_REQUESTS);
 const FIELDS = ['method', 'path', 'body', 'key', 'retention'];
 
-function serveAll({ app, client }: Call, { req, res }: Context, bytes: Buffer): null {
+function serveAll(call: Call, { req, res }: Context, bytes: Buffer): null {
   if (hasKey(req.headers) || req.headers['idempotency-ttl'] !== undefined)
     throw invalid('a batch takes no Idempotency-Key or Idempotency-TTL; give each request a key of its own');
   const { requests, ...others } = parseObject('the body', textOf(bytes, expecting(EXAMPLE)), FORMAT);
@@ -37,17 +42,44 @@ function serveAll({ app, client }: Call, { req, res }: Context, bytes: Buffer): 
   if (unknown !== undefined) throw invalid(`unknown field ${quote(unknown)}; expected requests`);
   if (!Array.isArray(requests) || requests.length === 0 || requests.length > MAX_BATCHED_REQUESTS)
     throw invalid(`requests must be a list of 1 to ${MAX_BATCHED_REQUESTS} requests, like ${EXAMPLE}`);
-  if (app.service.isLeader) res.setHeader('Quorate-Leader', 'true');
-  const lines = new Lines(res, requests.length);
-  requests.forEach((json, index) => {
-    app.serveBatched(
-      client,
-      () => requestOf(json),
-      (response) => lines.add(index, response),
-      req.socket,
-    );
-  });
+  if (call.app.service.isLeader) res.setHeader('Quorate-Leader', 'true');
+  startAll(call, requests, new Lines(res, requests.length), req.socket);
   return null;
+}
+
+/** Like a pipeline, a batch starts its requests as there is room. But its client times each one, so they can't wait for long. */
+function startAll(
+  { app, client }: Call,
+  requests: readonly unknown[],
+  lines: Lines,
+  socket: ClientSocket,
+): void {
+  const { shedder } = app;
+  let next = 0;
+  let timer: NodeJS.Timeout | undefined;
+  const start = (isOverdue: boolean) => {
+    const index = next++;
+    const done = (response: HttpResponse) => {
+      lines.add(index, response);
+      // Defer this, because the engine may be in the middle of delivering results.
+      if (timer !== undefined) queueMicrotask(startWhatFits);
+    };
+    app.serveBatched(client, () => requestOf(requests[index]), done, socket, isOverdue);
+  };
+  const startWhatFits = () => {
+    while (next < requests.length && shedder.hasRoom(client, socket)) start(false);
+    if (next < requests.length) timer ??= setTimeout(endWait, MAX_BATCH_WAIT_MS);
+    else {
+      clearTimeout(timer);
+      timer = undefined;
+    }
+  };
+  const endWait = () => {
+    startWhatFits();
+    timer = undefined;
+    while (next < requests.length) start(shedder.isSaturated);
+  };
+  startWhatFits();
 }
 
 function requestOf(json: unknown): BatchedRequest {

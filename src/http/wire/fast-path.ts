@@ -48,6 +48,8 @@ import { CUT_OFF, LATE, rejectConnection } from './malformed.ts';
 export interface HttpConnectionsOptions {
   /** Never throws. */
   readonly serveFast: (request: FastRequest, done: Respond, socket: Socket) => void;
+  /** Whether a connection that has requests in flight may start another. */
+  readonly hasRoom?: (socket: Socket) => boolean;
   /**
    * Called on the first request and whenever the token changes. Returning false leaves the request to
    * node:http.
@@ -345,6 +347,7 @@ class HttpConnection {
     const inFlight = this.#waiting.length;
     if (inFlight >= MAX_PIPELINED || this.#socket.writableNeedDrain) return false;
     if (inFlight > 0 && (this.#lane === 'alone' || this.#all.isStopping)) return false;
+    if (inFlight > 0 && this.#all.options.hasRoom?.(this.#socket) === false) return false;
     const request = this.#parser.parse(this.#input, 0);
     if (request === 'cut' && this.#pieces <= MAX_PIECES) {
       this.#isCut = true;
