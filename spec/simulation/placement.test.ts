@@ -1,6 +1,8 @@
 import test from 'ava';
+import type { MoveResult } from '../../src/sync/placement.ts';
 import { isFull } from '../extent.ts';
 import { PLACEMENT, SCENARIOS } from './partial/placement.ts';
+import { type Machine, Site } from './partial/site.ts';
 import { SIMULATIONS } from './table.ts';
 
 const SEEDS = {
@@ -15,6 +17,39 @@ test('a pin outlasts an automatic handover that is in flight', (t) => {
 test('two retransmissions on each of its links do not make a leader slow', (t) => {
   for (const seed of [9_822_281, 9_996_129])
     t.notThrows(() => PLACEMENT.run({ seed, scenario: 'jitter', steps: [] }), `seed ${seed}`);
+});
+
+/** Three nodes that have been written to, and the one of them that has a priority. */
+function prioritized(): { site: Site; preferred: Machine } {
+  const site = new Site(1, 3);
+  const preferred = site.machines[2] as Machine;
+  preferred.crash();
+  preferred.priority = 1;
+  preferred.start();
+  preferred.execute({ type: 'sum', counter: 'first', amount: 1n }, () => {});
+  site.runFor(8_000);
+  return { site, preferred };
+}
+
+test('membership changes do not count against the node with the priority', (t) => {
+  const { site, preferred } = prioritized();
+  const voters = site.machines.map(({ node }) => ({ address: node, id: node }));
+  for (let change = 1; change <= 3; change += 1) {
+    preferred.core.propose({ voters, drained: [] });
+    site.runFor(2_000);
+    t.not(site.leader.node, preferred.node);
+    site.runFor(3_000);
+    t.is(site.leader.node, preferred.node, `after ${change} changes`);
+  }
+});
+
+test('a repeated move shares the result of the one in progress, and another one is rejected', (t) => {
+  const { site, preferred } = prioritized();
+  const results: MoveResult[] = [];
+  for (const index of [0, 0, 1])
+    preferred.core.moveLeader((site.machines[index] as Machine).node, (result) => results.push(result));
+  site.runFor(1_000);
+  t.deepEqual(results, ['busy', 'moved', 'moved']);
 });
 
 for (const name of ['placement', 'handovers'] as const)

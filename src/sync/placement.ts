@@ -24,8 +24,8 @@ export type MoveResult = 'moved' | 'unfit' | 'busy' | 'unsupported' | 'timed out
 interface Handover {
   readonly nominee: Nominee;
   readonly deadline: number;
-  /** Set if an operator has asked for it. */
-  readonly done?: (result: MoveResult) => void;
+  /** Set if operators have asked for it, with one callback for each request. */
+  readonly done?: ((result: MoveResult) => void)[];
 }
 
 /**
@@ -44,8 +44,8 @@ export class Placement {
   #retired: (() => void) | null = null;
   /** The node that would be a better leader than this one, and since when. */
   #better: { readonly node: NodeId; readonly since: number } | null = null;
-  /** How often this node has nominated each of the others lately, and the last tick in which it did. */
-  readonly #attempts = new Map<NodeId, { readonly count: number; readonly at: number }>();
+  /** How often this node has nominated each of the others lately, and the last tick and epoch in which it did. */
+  readonly #attempts = new Map<NodeId, Readonly<Record<'count' | 'at' | 'epoch', number>>>();
   /** The highest commit point at the last two samples. A successor must have reached the older one. */
   #marks: readonly [older: VoteId | null, newer: VoteId | null] = [null, null];
 
@@ -77,12 +77,15 @@ export class Placement {
   move(node: NodeId | null, done: (result: MoveResult) => void): void {
     const { environment, shared } = this.#engine;
     const nominee = { node: node ?? shared.leader?.node ?? '', isPinned: node !== null };
+    const current = this.#handover;
+    const isRepeat = current?.nominee.node === nominee.node && current.nominee.isPinned === nominee.isPinned;
     if (!this.#isSupported) done('unsupported');
-    else if (this.#handover !== null || this.isRetiring) done('busy');
+    else if (isRepeat && current.done !== undefined) current.done.push(done);
+    else if (current !== null || this.isRetiring) done('busy');
     else if (node === null && shared.highest === null) done('moved');
     else if (nominee.node === '') done('busy');
     else if (!this.#successors.some(([one]) => one === nominee.node)) done('unfit');
-    else this.#handover = { nominee, deadline: environment.now + HANDOVER_TIMEOUT_TICKS, done };
+    else this.#handover = { nominee, deadline: environment.now + HANDOVER_TIMEOUT_TICKS, done: [done] };
   }
 
   /** Call this when this node leads because of a nomination. Its predecessor has then not failed, so there is no backoff. */
@@ -167,12 +170,13 @@ export class Placement {
 
   /** A node that keeps losing the leadership, for example because it crashes, waits twice as long for it each time. */
   #nominateInTime({ node, since }: { readonly node: NodeId; readonly since: number }): void {
-    const { now } = this.#engine.environment;
-    for (const [one, { at }] of this.#attempts)
-      if (now - at > 2 * MAX_PLACEMENT_BACKOFF_TICKS) this.#attempts.delete(one);
+    const { now, epoch } = this.#engine.environment;
+    // A membership change ends the term of any leader, so it is not the nominee's fault.
+    for (const [one, last] of this.#attempts)
+      if (now - last.at > 2 * MAX_PLACEMENT_BACKOFF_TICKS || last.epoch !== epoch) this.#attempts.delete(one);
     const count = this.#attempts.get(node)?.count ?? 0;
     if (now - since < Math.min(MAX_PLACEMENT_BACKOFF_TICKS, PLACEMENT_DELAY_TICKS * 2 ** count)) return;
-    this.#attempts.set(node, { count: count + 1, at: now });
+    this.#attempts.set(node, { count: count + 1, at: now, epoch });
     this.#nominate(node);
   }
 
@@ -182,9 +186,9 @@ export class Placement {
   }
 
   #end(result: MoveResult): void {
-    const done = this.#handover?.done;
+    const callbacks = this.#handover?.done ?? [];
     this.#handover = null;
-    done?.(result);
+    for (const done of callbacks) done(result);
   }
 
   #finishRetiring(): void {
