@@ -164,6 +164,24 @@ test("one connection gets its token's share beside many pipelines of another", (
   t.true(ok >= 0.25 * CAPACITY * 3_000, `${ok} succeeded`);
 });
 
+test('after an idle time, one pipeline fills the limit, but another can still start', (t) => {
+  const model = Object.assign(Model.warm(), { conditions: { isCpuBound: false, travelMs: 0 } });
+  model.offer(2_000, 1);
+  model.run(10);
+  for (let count = 0; count < 2; count += 1) pipelines(model, A, 1)();
+  t.is(model.queue.length, 1.5 * MAX_PIPELINED);
+});
+
+test('a node is saturated only if it is short of CPU, and has compiled its code', (t) => {
+  const [cold, busy, idle] = [new Model(), Model.warm(), Model.warm()];
+  idle.conditions = { isCpuBound: false, travelMs: 0 };
+  for (const model of [cold, busy, idle]) model.offer(1_000, 2);
+  t.deepEqual(
+    [cold, busy, idle].map(({ shedder }) => shedder.isSaturated),
+    [false, true, false],
+  );
+});
+
 test('pipelines are not held back by the wait for distant nodes or a disk', (t) => {
   for (const conditions of [
     { isCpuBound: true, travelMs: 300 },
