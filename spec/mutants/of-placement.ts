@@ -57,8 +57,8 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = inSimulation('placement', [
     name: 'priorities are ignored',
     breaks: 'Handovers, 2',
     file,
-    from: 'return priority > this.#priority ? node : null;',
-    to: 'return null;',
+    from: 'return priority > this.#priority;',
+    to: 'return false;',
   },
   {
     name: 'a crashing node takes over again and again',

@@ -19,6 +19,11 @@ test('two retransmissions on each of its links do not make a leader slow', (t) =
     t.notThrows(() => PLACEMENT.run({ seed, scenario: 'jitter', steps: [] }), `seed ${seed}`);
 });
 
+test('a distant leader hands over in time even if two better nodes take turns at being the best', (t) => {
+  for (const seed of [10_100_265, 10_112_937, 10_117_369])
+    t.notThrows(() => PLACEMENT.run({ seed, scenario: 'jitter', steps: [] }), `seed ${seed}`);
+});
+
 /** Three nodes that have been written to, and the one of them that has a priority. */
 function prioritized(): { site: Site; preferred: Machine } {
   const site = new Site(1, 3);

@@ -42,8 +42,8 @@ export class Placement {
   readonly #candidates: () => readonly Candidate[];
   #handover: Handover | null = null;
   #retired: (() => void) | null = null;
-  /** The node that would be a better leader than this one, and since when. */
-  #better: { readonly node: NodeId; readonly since: number } | null = null;
+  /** The nodes that would be better leaders than this one, the best first, and since when. Jitter keeps changing their order. */
+  #better = new Map<NodeId, number>();
   /** How often this node has nominated each of the others lately, and the last tick and epoch in which it did. */
   readonly #attempts = new Map<NodeId, Readonly<Record<'count' | 'at' | 'epoch', number>>>();
   /** The highest commit point at the last two samples. A successor must have reached the older one. */
@@ -111,9 +111,10 @@ export class Placement {
       this.#finishRetiring();
     }
     const mayMove = this.#isLeader && !this.isPinned && !this.isRetiring && this.#handover === null;
-    const node = mayMove ? this.#betterLeader : null;
-    if (node !== this.#better?.node) this.#better = node === null ? null : { node, since: now };
-    if (this.#better !== null) this.#nominateInTime(this.#better);
+    const better = mayMove && this.#isSupported ? this.#successors.filter((one) => this.#isBetter(one)) : [];
+    this.#better = new Map(better.map(([node]) => [node, this.#better.get(node) ?? now]));
+    const [best] = this.#better;
+    if (best !== undefined) this.#nominateInTime(...best);
   }
 
   /** Call this whenever the leader or a heartbeat may have changed. */
@@ -157,19 +158,17 @@ export class Placement {
   }
 
   /** This node's lower bound is compared with the other's upper bound, so that neither jitter nor load moves the leader. */
-  get #betterLeader(): NodeId | null {
+  #isBetter([node, { priority = 0, remoteness = 0 }]: Candidate): boolean {
     const { self, nodes, alive, network } = this.#engine.environment;
-    const best = this.#isSupported ? this.#successors.find(([node]) => node !== self) : undefined;
-    if (best === undefined) return null;
-    const [node, { priority = 0, remoteness = 0 }] = best;
-    if (priority !== this.#priority) return priority > this.#priority ? node : null;
+    if (node === self) return false;
+    if (priority !== this.#priority) return priority > this.#priority;
     const { lowest } = network.remoteness;
     const isRemote = lowest >= alive.size * MIN_REMOTE_WRITE_MS * scaleOf(nodes.length);
-    return isRemote && lowest - remoteness >= alive.size * DISTANCE_GAIN_MS ? node : null;
+    return isRemote && lowest - remoteness >= alive.size * DISTANCE_GAIN_MS;
   }
 
   /** A node that keeps losing the leadership, for example because it crashes, waits twice as long for it each time. */
-  #nominateInTime({ node, since }: { readonly node: NodeId; readonly since: number }): void {
+  #nominateInTime(node: NodeId, since: number): void {
     const { now, epoch } = this.#engine.environment;
     // A membership change ends the term of any leader, so it is not the nominee's fault.
     for (const [one, last] of this.#attempts)
