@@ -17,6 +17,8 @@ import type { Receiver, Transport } from './transport.ts';
 export interface Sender {
   /** Cleared after a batch has timed out as a whole, because a proxy may be holding it back for one slow request. */
   isBatchable: boolean;
+  /** Whether it goes ahead of the attempts that are not. */
+  readonly isUrgent?: boolean;
   /** Called right before the request is sent, which may be never. Returns null if the call has ended while it was queued. */
   prepare(): Request | null;
   /** For a request that can't fail over. It is called after the attempt's timeout, and the request keeps waiting until the deadline. */

@@ -45,6 +45,12 @@ interface Queued {
 /** The reply to an attempt that left the queue without being sent. */
 export const NOT_SENT = noReply('the request was queued behind others', false);
 
+function enqueue(queue: Queued[], one: Queued): void {
+  const isOrdinary = (other?: Queued) => other !== undefined && !other.sender.isUrgent;
+  if (isOrdinary(one) || !isOrdinary(queue.at(-1))) queue.push(one);
+  else queue.splice(queue.findIndex(isOrdinary), 0, one);
+}
+
 export class Node implements Destination {
   readonly url: string;
   readonly headers: Request['headers'];
@@ -88,7 +94,7 @@ export class Node implements Destination {
   /** Never rejects. A network failure is returned as a Reply with status 0. */
   send(attempt: Attempt, sender: Sender): Promise<Reply> {
     return new Promise((resolve) => {
-      (sender.isBatchable ? this.#batchable : this.#alone).push({ attempt, sender, resolve });
+      enqueue(sender.isBatchable ? this.#batchable : this.#alone, { attempt, sender, resolve });
       this.#schedule();
     });
   }

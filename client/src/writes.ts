@@ -46,7 +46,7 @@ export class Writes {
   readonly #holdsInDoubt = new RecentSet<[name: string, id: string]>(MAX_HOLDS_IN_DOUBT);
   /** The counters that responses have shown to be under a policy, which must decide on each amount separately. */
   readonly #governed = new RecentSet<[name: string]>(MAX_GOVERNED);
-  /** The counters that they have shown to have no policy. */
+  /** The counters that responses to adds have shown to have none. Most other responses never name a plan. */
   readonly #plain = new RecentSet<[name: string]>(MAX_GOVERNED);
 
   constructor(nodes: Nodes, timeoutMs: number) {
@@ -58,7 +58,11 @@ export class Writes {
   async sum(target: Target, amount: bigint): Promise<Share> {
     const since = performance.now();
     try {
-      if (!this.#governed.has(target.name)) return await this.#combine(target, amount);
+      if (!this.#governed.has(target.name)) {
+        const share = await this.#combine(target, amount);
+        if (share.later === 0n && share.reply.json.plan === undefined) this.#plain.add(target.name);
+        return share;
+      }
     } catch (error) {
       if (error !== SPLIT) throw error;
       this.#governed.add(target.name);
@@ -168,7 +172,7 @@ export class Writes {
 
   async #send(write: Write, body: () => string, onSlow = () => {}): Promise<void> {
     const { target, deadline } = write;
-    const { name, isBatchable = false } = target;
+    const { name, isBatchable = false, isUrgent = false } = target;
     const isSingleShot = target.key === null;
     let sequence = null as Key | null;
     let result: Reply | Error | null = null;
@@ -180,7 +184,7 @@ export class Writes {
       write.isInDoubt = true;
       return requestOf(target, body(), sequence);
     };
-    const sender = { isBatchable, prepare, onSlow: isSingleShot ? onSlow : undefined };
+    const sender = { isBatchable, isUrgent, prepare, onSlow: isSingleShot ? onSlow : undefined };
     // Writes without a key stay spread out, so that the failure of one node leaves fewer of them in doubt.
     const options = { isSingleShot, prefersLeader: isBatchable && !isSingleShot };
     for await (const attempt of this.#nodes.attempts(name, deadline, options)) {
@@ -212,10 +216,7 @@ export class Writes {
     // Some of the amounts may fit, even though their sum doesn't.
     if (result instanceof OutOfBounds && write.isCombined) write.failed(SPLIT);
     else if (result === null || result instanceof Error) write.failed(result ?? write.failure(write.reason));
-    else {
-      if (result.json.plan === undefined) this.#plain.add(name);
-      write.succeeded(result);
-    }
+    else write.succeeded(result);
   }
 
   #nextKey(name: string, previous: Key | null): Key {

@@ -150,7 +150,10 @@ async function leftAfter(client: Quorate, name: string, amounts: readonly number
 
 test.serial("a counter's first concurrent adds each get their own verdict on the overage", async (t) => {
   const expected = ['11 11 false', '7 7 false', '3 3 false', '0 0 true'];
-  t.deepEqual((await leftAfter(clientOf(), 'extra:share', [4, 4, 4, 4])).sort(), expected.sort());
+  const client = clientOf();
+  // Its response names no plan.
+  await client.set('extra:share', 0);
+  t.deepEqual((await leftAfter(client, 'extra:share', [4, 4, 4, 4])).sort(), expected.sort());
 });
 
 test.serial(

@@ -440,6 +440,20 @@ for (const [kind, call] of [
     await Promise.all(adds);
   });
 
+test.serial('a commit overtakes the adds to other counters that are queued for a slow node', async (t) => {
+  const slowly: Responder = (one) => sleep(100).then(() => counted(one));
+  const invalid = problem(400, 'bad-request', 'not-counted');
+  const { quorate } = scripted((one) => (one.url.includes('commit') ? invalid : slowly)(one), {
+    nodes: ['http://a'],
+  });
+  const adds = Array.from({ length: 2_000 }, (_, at) => quorate.add(`counter-${at}`));
+  await later(sleep(10));
+  const from = now;
+  await t.throwsAsync(later(quorate.commit({ name: 'seats', id: 'h' })), { code: 'bad-request' });
+  t.true(now - from <= 100 + MAX_BATCH_DELAY_MS, `${now - from} ms`);
+  await later(Promise.all(adds));
+});
+
 test.serial('an overloaded node is preferred to one that has failed, and gets its Retry-After', async (t) => {
   const times: number[] = [];
   const { quorate, sent } = scripted(

@@ -172,10 +172,23 @@ test('after an idle time, one pipeline fills the limit, but another can still st
   t.is(model.queue.length, 1.5 * MAX_PIPELINED);
 });
 
+test('a burst that fills the limit briefly does not saturate a node', (t) => {
+  const model = Model.warm();
+  const refill = pipelines(model, A, 8);
+  model.run(400, () => {
+    refill();
+    if (model.shedder.isSaturated) t.fail();
+  });
+  model.run(1_000, refill);
+  t.true(model.shedder.isSaturated);
+  model.offer(1_000, 1);
+  t.false(model.shedder.isSaturated);
+});
+
 test('a node is saturated only if it is short of CPU, and has compiled its code', (t) => {
   const [cold, busy, idle] = [new Model(), Model.warm(), Model.warm()];
   idle.conditions = { isCpuBound: false, travelMs: 0 };
-  for (const model of [cold, busy, idle]) model.offer(1_000, 2);
+  for (const model of [cold, busy, idle]) model.run(1_000, pipelines(model, A, 60));
   t.deepEqual(
     [cold, busy, idle].map(({ shedder }) => shedder.isSaturated),
     [false, true, false],

@@ -12,6 +12,7 @@ import {
   MAX_SHED_CREDIT,
   MAX_SHED_PER_ADMITTED,
   PIPELINE_TARGET_MS,
+  SATURATED_WINDOWS,
   SHED_CALLERS,
   SHED_END_MS,
   SHED_LIMIT_GROWTH,
@@ -63,6 +64,8 @@ export class Shedder {
   #requests = 0;
   /** How many requests may be in flight before pipelines must wait. */
   #pipelineLimit = MAX_PIPELINED;
+  /** Rises with each window in which they had to, and falls with each other one. */
+  #fullWindows = 0;
   readonly #tokens = new Map<Holder, TokenLoad>();
   /** How many requests may be shed before another must be admitted. */
   #credit = MAX_SHED_CREDIT;
@@ -84,14 +87,18 @@ export class Shedder {
     return this.#limit !== Infinity;
   }
 
-  /** Whether requests wait for the CPU, and not for V8 to compile the code. */
+  /** Whether pipelines have a standing queue for the CPU, which is not due to V8 compiling the code. */
   get isSaturated(): boolean {
-    return this.#conditions.isCpuBound && this.#isWarm(this.#window.start);
+    return (
+      this.#fullWindows >= SATURATED_WINDOWS &&
+      this.#conditions.isCpuBound &&
+      this.#isWarm(this.#window.start)
+    );
   }
 
   /**
    * Whether a pipeline or a batch may start another request. If not, it has one in flight, and should ask again when that ends.
-   * Each token and each caller may have an equal share of the limit.
+   * It may if its token or the caller itself has less than an equal share of the limit.
    */
   hasRoom(holder: Holder | null, caller: SheddableCaller): boolean {
     const limit = this.#pipelineLimit;
@@ -208,6 +215,7 @@ export class Shedder {
     const measured = (served * (PIPELINE_TARGET_MS + travelMs)) / elapsed;
     const next = isFull && !isCpuBound ? 2 * limit : (limit + measured) / 2;
     this.#pipelineLimit = Math.max(MAX_PIPELINED, next);
+    this.#fullWindows = Math.max(0, Math.min(2 * SATURATED_WINDOWS, this.#fullWindows + (isFull ? 1 : -1)));
   }
 
   /**
