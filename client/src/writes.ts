@@ -68,7 +68,10 @@ export class Writes {
       this.#governed.add(target.name);
     }
     const reply = await this.one(target, `${amount}`, since);
-    if (reply.json.plan === undefined) this.#governed.delete(target.name);
+    if (reply.json.plan === undefined) {
+      this.#governed.delete(target.name);
+      this.#plain.add(target.name);
+    }
     return { reply, later: 0n, sum: amount };
   }
 

@@ -3,7 +3,7 @@ import test from 'ava';
 import { NotCounted, Unknown } from '../../client/src/quorate.ts';
 import { counted, failed, problem, type Responder, respondingWith, scripted } from './scripted.ts';
 
-test('adds are not combined while their counter is known to be under a policy', async (t) => {
+test('adds are combined only while their counter is known to have no policy', async (t) => {
   let plan: string | undefined = 'free';
   const { quorate, sent } = scripted(() =>
     Response.json({ value: '7', plan }, { headers: { 'Counter-Outcome': 'counted' } }),
@@ -15,7 +15,7 @@ test('adds are not combined while their counter is known to be under a policy', 
   await twice();
   t.deepEqual(
     sent.map(({ body }) => body),
-    ['2', '1', '1', '2'],
+    ['1', '1', '1', '1', '2'],
   );
 });
 
