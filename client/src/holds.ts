@@ -240,7 +240,7 @@ function targetOf(
     key: id,
     mayRepeat: true,
     isBatchable: true,
-    isUrgent: method === 'DELETE' || suffix.startsWith('/commit'),
+    isUrgent: method === 'DELETE' || /^\/(commit|extend)/.test(suffix),
   };
 }
 

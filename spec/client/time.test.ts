@@ -423,6 +423,7 @@ test.serial('calls that were shed succeed once a brief overload is over', async 
 for (const [kind, call] of [
   ['commit', (quorate) => quorate.commit({ name: 'seats', id: 'h' })],
   ['void', (quorate) => quorate.void({ name: 'seats', id: 'h' })],
+  ['hold extension', (quorate) => quorate.extend({ name: 'seats', id: 'h' })],
   ['grant', (quorate) => quorate.grantCredits('seats', 'g', 1)],
   ['revocation', (quorate) => quorate.revokeCredits('seats', 'g')],
   ['plan change', (quorate) => quorate.setPlan('seats', { plan: 'pro' })],

@@ -69,13 +69,14 @@ for (const [name, extra] of Object.entries({ 'fast path': {}, Koa: { 'Content-En
     t.like(shedder, { admitted: SHEDDABLE.length + 2, released: SHEDDABLE.length + 2 });
   });
 
-test('probes, operators, local reads, and commits and voids of holds are never shed', async (t) => {
+test('probes, operators, local reads, and commits, voids and extensions of holds are never shed', async (t) => {
   const shedder = Object.assign(new Switch(), { isOn: false });
   const { port } = await serve(t, { shedder });
   for (const id of ['x', 'y', 'z']) await ask(port, 'PUT', `/counter/a/holds/${id}`, { body: '1' });
   shedder.isOn = true;
   for (const path of ['/livez', '/readyz', '/status', '/metrics', '/config', '/counter/a'])
     t.is((await ask(port, 'GET', path)).status, 200, path);
+  t.is((await ask(port, 'POST', '/counter/a/holds/x/extend')).status, 200);
   t.is((await ask(port, 'POST', '/counter/a/holds/x/commit')).status, 200);
   t.is((await ask(port, 'DELETE', '/counter/a/holds/y')).status, 200);
   const requests = [

@@ -103,7 +103,10 @@ export interface App extends Api {
   readonly certificateExpiry: () => Date | null;
   /** The OpenAPI document. A route can't import it, because it is built from the routes. */
   readonly document: object;
-  /** Serves one request of a batch through its own route. Never throws: an error of `parse` becomes the response too. An overdue one is shed, unless it is urgent. */
+  /**
+   * Serves one request of a batch through its own route. An overdue one is shed, unless it is urgent. Never throws: an error of
+   * `parse` becomes the response too.
+   */
   readonly serveBatched: (
     client: Client,
     parse: () => BatchedRequest,

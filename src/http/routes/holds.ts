@@ -92,6 +92,8 @@ export const holdRoutes: readonly Route[] = [
     permission: 'add',
     parameters: [HOLD_TTL],
     isKeyed: () => true,
+    // The work under a hold has been admitted, and a hold that expires may no longer fit when it is committed.
+    isUrgent: true,
     docs: holdDocs.extend,
     serve: (call, done) => serveHold(call, { type: 'extend-hold', ttl: holdTtlOf(call.args) }, done),
   },
