@@ -97,7 +97,7 @@ export class Exchange implements Receiver {
     const sliceMs = Math.min(...items.map(({ timeoutMs }) => timeoutMs)) / ATTEMPT_SLICES;
     this.#timer = setTimeout(() => this.#startTimers(sliceMs), sliceMs);
     try {
-      this.#abort = this.#node.transport(this.#requestOf(items), this);
+      this.#abort = this.#node.transport.send(this.#requestOf(items), this);
     } catch (error) {
       this.fail(error);
     }

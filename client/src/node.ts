@@ -24,7 +24,7 @@ import {
   type Request,
 } from './reply.ts';
 import { RetryBudget } from './retry-budget.ts';
-import { fetchFrom, type Transport, transportTo } from './transport.ts';
+import { type Streamed, type Transport, transportTo } from './transport.ts';
 
 export interface Attempt {
   readonly node: Node;
@@ -63,7 +63,6 @@ export class Node implements Destination {
   overloadedUntil = 0;
   /** After serving a batch as the leader, the node is tried first for writes until this time. */
   leaderUntil = 0;
-  readonly #fetch: typeof fetch | undefined;
   readonly #budget: RetryBudget;
   readonly #batchable: Queued[] = [];
   readonly #alone: Queued[] = [];
@@ -87,7 +86,6 @@ export class Node implements Destination {
     this.url = url;
     this.headers = headers;
     this.transport = transportTo(url, given);
-    this.#fetch = given;
     this.#budget = budget;
   }
 
@@ -112,7 +110,7 @@ export class Node implements Destination {
     };
     const receiver = { head, text() {}, end: () => finish(status === 200), fail: () => finish(false) };
     try {
-      return this.transport({ method: 'GET', path: '/readyz', headers: this.headers }, receiver);
+      return this.transport.send({ method: 'GET', path: '/readyz', headers: this.headers }, receiver);
     } catch {
       finish(false);
       return () => {};
@@ -120,10 +118,10 @@ export class Node implements Destination {
   }
 
   /** Starts a request whose response is a stream. */
-  async open(attempt: Attempt, request: Request, signal: AbortSignal): Promise<Response> {
+  async open(attempt: Attempt, request: Request, signal: AbortSignal): Promise<Streamed> {
     try {
       const headers = { ...request.headers, ...this.headers };
-      const response = await fetchFrom(this.url, this.#fetch, { ...request, headers }, signal);
+      const response = await this.transport.open({ ...request, headers }, signal);
       this.observe(attempt, response.status, response.headers);
       return response;
     } catch (error) {

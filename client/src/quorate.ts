@@ -148,7 +148,7 @@ export interface QuorateOptions {
   readonly timeout?: number | undefined;
   /** How long to wait for one node before trying the next, in milliseconds. Defaults to 500. */
   readonly attemptTimeout?: number | undefined;
-  /** Sends all requests. By default, the client uses node:http on Node.js, and the global `fetch` for streams and elsewhere. */
+  /** Sends all requests. By default, the client uses node:http on Node.js, and the global `fetch` elsewhere. */
   readonly fetch?: typeof fetch | undefined;
 }
 

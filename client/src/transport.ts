@@ -11,41 +11,68 @@ export interface Receiver {
   fail(error: unknown): void;
 }
 
-/** Sends a request to one node, and returns a function that aborts it. It never follows a redirect or resends a write. */
-export type Transport = (request: Request, receiver: Receiver) => () => void;
+/** A response whose body is read only as fast as it is consumed. */
+export interface Streamed {
+  readonly status: number;
+  readonly headers: ReplyHeaders;
+  readonly pieces: AsyncIterable<string>;
+}
+
+/** The way to one node. It never follows a redirect or resends a write. */
+export interface Transport {
+  /** Returns a function that aborts the request. */
+  send(request: Request, receiver: Receiver): () => void;
+  /** For a response that may be long or endless. Abort `signal` to release its connection. */
+  open(request: Request, signal: AbortSignal): Promise<Streamed>;
+}
 
 /** `base` is the node's URL, without a trailing slash. `given` is the user's `fetch`. */
 export function transportTo(base: string, given: typeof fetch | undefined): Transport {
   const http = given === undefined ? builtInModule<Http>(base.startsWith('https:') ? 'https' : 'http') : null;
-  if (http !== null) return overHttp(http, base);
-  return (request, receiver) => {
-    const controller = new AbortController();
-    fetchFrom(base, given, request, controller.signal)
-      .then((response) => read(response, receiver))
-      .catch((error) => receiver.fail(error));
-    return () => controller.abort();
+  return http === null ? overFetch(given, base) : overHttp(http, base);
+}
+
+export async function textOf({ pieces }: Streamed): Promise<string> {
+  let text = '';
+  for await (const piece of pieces) text += piece;
+  return text;
+}
+
+function overFetch(given: typeof fetch | undefined, base: string): Transport {
+  const start = async ({ method, path, headers, body }: Request, signal: AbortSignal) => {
+    const once = method === 'GET' ? {} : withoutResending(body);
+    // A redirect would turn a POST into a GET, whose response looks like that of a successful write.
+    const init = { method, headers, ...(body && { body }), ...once, redirect: 'manual', signal } as const;
+    return (given ?? fetch)(`${base}${path}`, init);
+  };
+  return {
+    send(request, receiver) {
+      const controller = new AbortController();
+      start(request, controller.signal)
+        .then((response) => read(response, receiver))
+        .catch((error) => receiver.fail(error));
+      return () => controller.abort();
+    },
+    async open(request, signal) {
+      const response = await start(request, signal);
+      return { status: response.status, headers: response.headers, pieces: piecesOf(response) };
+    },
   };
 }
 
-export async function fetchFrom(
-  base: string,
-  given: typeof fetch | undefined,
-  { method, path, headers, body }: Request,
-  signal: AbortSignal,
-): Promise<Response> {
-  const once = method === 'GET' ? {} : withoutResending(body);
-  // A redirect would turn a POST into a GET, whose response looks like that of a successful write.
-  const init = { method, headers, ...(body && { body }), ...once, redirect: 'manual', signal } as const;
-  return (given ?? fetch)(`${base}${path}`, init);
+async function read(response: Response, receiver: Receiver): Promise<void> {
+  if (receiver.head(response.status, response.headers))
+    for await (const piece of piecesOf(response)) receiver.text(piece);
+  else receiver.text(await response.text());
+  receiver.end();
 }
 
-async function read(response: Response, receiver: Receiver): Promise<void> {
-  if (receiver.head(response.status, response.headers) && response.body) {
-    const [reader, decoder] = [response.body.getReader(), new TextDecoder()];
-    for (let next = await reader.read(); !next.done; next = await reader.read())
-      receiver.text(decoder.decode(next.value, { stream: true }));
-  } else receiver.text(await response.text());
-  receiver.end();
+/** Not every runtime can iterate over a `ReadableStream`. */
+async function* piecesOf(response: Response): AsyncGenerator<string> {
+  if (!response.body) return yield await response.text();
+  const [reader, decoder] = [response.body.getReader(), new TextDecoder()];
+  for (let next = await reader.read(); !next.done; next = await reader.read())
+    yield decoder.decode(next.value, { stream: true });
 }
 
 /** The parts of node:http that the client uses. It is compiled without the types of Node.js. */
@@ -59,7 +86,7 @@ interface Outgoing {
   destroy(): void;
 }
 
-interface Incoming {
+interface Incoming extends AsyncIterable<string> {
   readonly statusCode: number;
   readonly headers: Readonly<Record<string, string | undefined>>;
   setEncoding(encoding: 'utf8'): void;
@@ -73,8 +100,11 @@ function overHttp(http: Http, base: string): Transport {
   const { hostname, port, pathname } = new URL(base);
   const host = hostname.replace(/^\[|\]$/g, '');
   const prefix = pathname === '/' ? '' : pathname;
-  return ({ method, path, headers, body }, receiver) => {
-    const fail = (error: unknown) => receiver.fail(error);
+  const start = (
+    { method, path, headers, body }: Request,
+    respond: (response: Incoming, headers: ReplyHeaders) => void,
+    fail: (error: unknown) => void,
+  ) => {
     // Some firewalls turn away a request without a User-Agent.
     const options = {
       host,
@@ -85,15 +115,30 @@ function overHttp(http: Http, base: string): Transport {
     };
     const outgoing = http.request(options, (response) => {
       const fields = response.headers;
-      receiver.head(response.statusCode, { get: (name) => fields[name.toLowerCase()] ?? null });
       response.setEncoding('utf8');
-      response.on('data', (piece) => receiver.text(piece));
-      response.on('end', () => receiver.end());
       response.on('error', fail);
+      respond(response, { get: (name) => fields[name.toLowerCase()] ?? null });
     });
     outgoing.on('error', fail);
     // Given a string, node:http would encode the headers along with it, which changes a non-ASCII key.
     outgoing.end(body ? encoder.encode(body) : undefined);
     return () => outgoing.destroy();
+  };
+  return {
+    send(request, receiver) {
+      const respond = (response: Incoming, headers: ReplyHeaders) => {
+        receiver.head(response.statusCode, headers);
+        response.on('data', (piece) => receiver.text(piece));
+        response.on('end', () => receiver.end());
+      };
+      return start(request, respond, (error) => receiver.fail(error));
+    },
+    open: (request, signal) =>
+      new Promise((resolve, reject) => {
+        signal.throwIfAborted();
+        const respond = (pieces: Incoming, headers: ReplyHeaders) =>
+          resolve({ status: pieces.statusCode, headers, pieces });
+        signal.addEventListener('abort', start(request, respond, reject));
+      }),
   };
 }

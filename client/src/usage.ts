@@ -7,6 +7,7 @@ import { MAX_EVENT_LENGTH, REPORT_IDLE_TIMEOUT_MS } from './limits.ts';
 import type { Attempt } from './node.ts';
 import type { Nodes } from './nodes.ts';
 import { codeOf, integerIn, isFinal, parseObject, type Reply } from './reply.ts';
+import { type Streamed, textOf } from './transport.ts';
 
 /** The usage in one calendar period under one plan. */
 export interface Period {
@@ -178,15 +179,14 @@ class Stream {
     const response = await this.within(attempt.node.open(attempt, request, this.#controller.signal));
     if (response.status === 200 && response.headers.get('Content-Type')?.includes('ndjson'))
       return { response, detail: null };
-    const { detail = 'no report' } = parseObject(await this.within(response.text()));
+    const { detail = 'no report' } = parseObject(await this.within(textOf(response)));
     return { response, detail: String(detail) };
   }
 
-  async *lines({ body }: Response): AsyncGenerator<string> {
-    if (body === null) return;
-    const reader = body.pipeThrough(new TextDecoderStream()).getReader();
+  async *lines({ pieces }: Streamed): AsyncGenerator<string> {
+    const reader = pieces[Symbol.asyncIterator]();
     for (let rest = ''; ; ) {
-      const { done, value } = await this.within(reader.read());
+      const { done, value } = await this.within(reader.next());
       if (done && rest !== '') throw new Error('it ended in the middle of a row');
       if (done) return;
       const lines = `${rest}${value}`.split('\n');

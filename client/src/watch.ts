@@ -6,6 +6,7 @@ import type { Attempt } from './node.ts';
 import { type Nodes, sleep } from './nodes.ts';
 import type { Stock } from './reads.ts';
 import { codeOf, isFinal, type Reply } from './reply.ts';
+import { textOf } from './transport.ts';
 
 export interface State {
   readonly value: bigint;
@@ -114,22 +115,19 @@ async function* states(attempt: Attempt, path: string, signal?: AbortSignal): As
   try {
     const headers = { Accept: 'text/event-stream' };
     const response = await node.open(attempt, { method: 'GET', path, headers }, controller.signal);
-    const { status, body } = response;
+    const { status } = response;
     const isStream = response.headers.get('Content-Type')?.startsWith('text/event-stream');
     if (isFinal(status) || (status === 200 && !isStream))
       throw new QuorateError(
         codeOf(response.headers),
-        `${node.url} returned ${status} instead of an event stream: ${await response.text()}`,
+        `${node.url} returned ${status} instead of an event stream: ${await textOf(response)}`,
       );
-    if (status !== 200 || body === null)
-      throw new Error(`it returned ${status}: ${(await response.text()).trim()}`);
-    const reader = body.pipeThrough(new TextDecoderStream()).getReader();
-    for (let text = ''; ; ) {
-      const { done, value } = await reader.read();
-      if (done) return;
+    if (status !== 200) throw new Error(`it returned ${status}: ${(await textOf(response)).trim()}`);
+    let text = '';
+    for await (const piece of response.pieces) {
       clearTimeout(timer);
       timer = setTimeout(end, WATCH_IDLE_TIMEOUT_MS);
-      const events = `${text}${value}`.replaceAll('\r\n', '\n').split('\n\n');
+      const events = `${text}${piece}`.replaceAll('\r\n', '\n').split('\n\n');
       text = events.pop() ?? '';
       if (text.length > MAX_EVENT_LENGTH) throw new Error(`an event exceeded ${MAX_EVENT_LENGTH} characters`);
       yield* events.flatMap(stateOf);

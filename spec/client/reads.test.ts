@@ -189,6 +189,18 @@ test('a watch closes its connection when its signal aborts or its loop exits', a
   for await (const _ of quorate.watch('seats', { signal: controller.signal })) t.fail();
 });
 
+// Node.js 26.15 keeps connecting for 10 s after a fetch is aborted (findings/node-fetch-connects-after-an-abort.sh).
+test('on Node.js, watches and reports use the same transport as other calls', async (t) => {
+  const modes: unknown[] = [];
+  const quorate = await clientOf(t, (request, response) => {
+    modes.push(request.headers['sec-fetch-mode']);
+    response.writeHead(request.url === '/livez' ? 200 : 400).end();
+  });
+  await t.throwsAsync(quorate.watch('seats').next(), { message: /returned 400/ });
+  await t.throwsAsync(quorate.usageReport({ prefix: 'seats' }).next(), { message: /returned 400/ });
+  t.deepEqual(modes, [undefined, undefined, undefined], 'only fetch sends Sec-Fetch-Mode');
+});
+
 test('a watch fails if the response is not an event stream', async (t) => {
   const quorate = await clientOf(t, (_, response) => response.end('5'));
   const message = /returned 200 instead of an event stream: 5$/;
