@@ -182,7 +182,7 @@ test('Redis: each shed command gets NOREPLICAS, and those without a counter stil
   const shed = '-NOREPLICAS this node is overloaded; retry later';
   const lines = ['INCR a', 'INCR a', 'INCR a', 'GET a', 'SET a 5', 'DEL a b'];
   t.is(await send(...lines), `${lines.map(() => shed).join(' ')} +PONG`);
-  t.regex(await send('MULTI', 'INCR a', 'INCR b', 'EXEC'), /^\+OK \+QUEUED \+QUEUED .*overloaded.* \+PONG$/);
+  t.is(await send('MULTI', 'INCR a', 'INCR b', 'EXEC'), `+OK +QUEUED +QUEUED ${shed} +PONG`);
   t.deepEqual(service.calls, []);
   t.is(await send('READONLY', 'GET a'), '+OK $-1 +PONG');
   shedder.isOn = false;

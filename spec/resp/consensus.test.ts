@@ -22,7 +22,7 @@ test('a transaction that exceeds the limit of waiting requests is rejected as a 
   const send = await clientOf(t, cluster, 'a');
   cluster.isLost = (_from, _to, message) => 'counter' in message && message.counter === 'stuck';
   for (let i = 1; i < MAX_WAITING; i += 1) cluster.testNode('a').core.read('stuck', false, () => {});
-  t.regex(await send('MULTI', 'INCR k', 'EXPIRE k 60', 'EXEC'), /\*2 -NOREPLICAS .* -NOREPLICAS /);
+  t.regex(await send('MULTI', 'INCR k', 'EXPIRE k 60', 'EXEC'), /^\+OK \+QUEUED \+QUEUED -NOREPLICAS /);
   t.is(await send('GET k'), '$-1');
 });
 

@@ -7,37 +7,39 @@ import { command, replies, serveResp } from './harness.ts';
 
 const reason = 'no majority';
 const isolation = () => ({ reason, isLasting: true });
+const [DOWN, OTHER] = [`-CLUSTERDOWN ${reason}`, `-NOREPLICAS ${reason}`];
+const UNKNOWN = '-ERR late; the write may be applied once or not at all';
 
-test('commands get CLUSTERDOWN, except local reads and a transaction that may have partly run', async (t) => {
+test('commands get CLUSTERDOWN, except local reads', async (t) => {
   const { client } = await serveResp(t, {
     isolation,
-    intercept: responding(({ request, counter }) => {
-      if (request.type !== 'operations') return null;
-      return counter === 'a' ? isolated(reason) : { type: 'unknown', reason: 'late' };
-    }),
+    intercept: responding(({ request }) => (request.type === 'operations' ? isolated(reason) : null)),
     list: () => isolated(reason),
   });
   const rejected = ['INCR a', 'GET a', 'CLUSTER SLOTS', 'CLUSTER SHARDS', 'CLUSTER NODES'];
-  const lines = [
-    ...rejected,
-    'SCAN 0',
-    'DBSIZE',
-    'MULTI',
-    'INCR a',
-    'INCR b',
-    'EXEC',
-    'READONLY',
-    'GET a',
-    'QUIT',
-  ];
+  const lines = [...rejected, 'SCAN 0', 'DBSIZE', 'READONLY', 'GET a', 'QUIT'];
   client.write(lines.map(command).join(''));
-  const [down, other] = [`-CLUSTERDOWN ${reason} `, `-NOREPLICAS ${reason} `];
-  const unknown = '-ERR late; the write may be applied once or not at all ';
-  t.is(
-    replies(await client.closed()),
-    `${down.repeat(rejected.length)}${other.repeat(2)}+OK +QUEUED +QUEUED *2 ${other}${unknown}+OK $-1 +OK`,
-  );
+  t.is(replies(await client.closed()), `${`${DOWN} `.repeat(rejected.length)}${OTHER} ${OTHER} +OK $-1 +OK`);
 });
+
+for (const [queued, expected] of [
+  [['INCR down', 'PTTL down'], DOWN],
+  [['INCR down', 'PING', 'DBSIZE'], DOWN],
+  [['INCR down', 'INCR late'], UNKNOWN],
+  [['DEL down late', 'PING'], UNKNOWN],
+  [['INCR down', 'INCR up', 'INCR late'], `*3 ${OTHER} :1 ${UNKNOWN}`],
+  [['INCR down', 'INCR up', 'PING'], `*3 ${OTHER} :1 +PONG`],
+] as const)
+  test(`EXEC fails only if no key succeeded, and with CLUSTERDOWN only if none may have: ${queued}`, async (t) => {
+    const { client } = await serveResp(t, {
+      intercept: responding(({ counter }) => {
+        if (counter === 'up') return null;
+        return counter === 'down' ? isolated(reason) : { type: 'unknown', reason: 'late' };
+      }),
+    });
+    client.write(['MULTI', ...queued, 'EXEC', 'QUIT'].map(command).join(''));
+    t.is(replies(await client.closed()), `+OK ${'+QUEUED '.repeat(queued.length)}${expected} +OK`);
+  });
 
 test('a connection is closed after its outstanding replies, and later commands do not run', async (t) => {
   const { intercept, arrived, release } = delayedWrites();

@@ -101,10 +101,9 @@ export function together(
   };
 }
 
-/** Clients retry a whole transaction on CLUSTERDOWN, so it must not contain that code if any part may have run. */
+/** Clients retry a whole transaction on CLUSTERDOWN, so one that has partly run must not contain that code. */
 export function safeToReport(results: readonly ActionResult[]): readonly ActionResult[] {
-  const isNotCounted = ({ outcome }: ActionResult) => outcome === 'not-counted';
-  if (!results.some(isNotCounted) || results.every(isNotCounted)) return results;
+  if (!results.some(({ outcome }) => outcome === 'not-counted')) return results;
   return results.map((one) =>
     one.outcome === 'not-counted'
       ? { ...one, reply: one.reply.replace(/^-CLUSTERDOWN/, '-NOREPLICAS') }

@@ -74,6 +74,8 @@ function exec(args: readonly string[], session: Session, { service }: CommandCon
   return {
     actions,
     join(all) {
+      const failure = failureOfAll(all);
+      if (failure !== null) return failure;
       const results = safeToReport(all);
       let next = 0;
       let reply = `*${commands.length}\r\n`;
@@ -87,6 +89,15 @@ function exec(args: readonly string[], session: Session, { service }: CommandCon
   };
 }
 
+/**
+ * The error for a transaction in which nothing succeeded, or else null. It must be the reply to EXEC itself: Redis never reports
+ * an outage inside that array, so libraries don't look for one there.
+ */
+function failureOfAll(results: readonly ActionResult[]): string | null {
+  if (results.some(({ outcome }) => outcome === 'answered')) return null;
+  return (results.find(({ outcome }) => outcome === 'unknown') ?? results[0])?.reply ?? null;
+}
+
 /** Not `flatMap`, which is several times slower. */
 function operationsOf(commands: readonly Prepared[]): Action[] {
   const all: Action[] = [];
@@ -98,7 +109,7 @@ function operationsOf(commands: readonly Prepared[]): Action[] {
 function inOrder(queued: readonly Prepared[]): Prepared {
   const commands = queued.some(({ work }) => work !== undefined) ? queued.map(withProbes) : queued;
   const actions = operationsOf(commands);
-  return { actions, work: (results) => replyInOrder(commands, actions, safeToReport(results)) };
+  return { actions, work: (results) => replyInOrder(commands, actions, results) };
 }
 
 /** Reads a script's key before and after it, because its reply doesn't show `existenceBefore` what it did. */
@@ -109,12 +120,15 @@ function withProbes(command: Prepared): Prepared {
   return { actions: [probe, script, probe], join: (results) => replyTo(command, results.slice(1, 2)) };
 }
 
-/** Produces the reply to EXEC. `actions` are those of all `commands`, and `results` has one entry for each. */
+/** Produces the reply to EXEC. `actions` are those of all `commands`, and `all` has one result for each. */
 function* replyInOrder(
   commands: readonly Prepared[],
   actions: readonly Action[],
-  results: readonly ActionResult[],
+  all: readonly ActionResult[],
 ): Work {
+  const failure = failureOfAll(all);
+  if (failure !== null) return yield failure;
+  const results = safeToReport(all);
   yield `*${commands.length}\r\n`;
   let next = 0;
   for (const command of commands) {

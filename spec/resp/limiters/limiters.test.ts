@@ -141,6 +141,28 @@ test.serial('@fastify/rate-limit keeps rejecting when its backoff grows beyond t
   t.true((await client.pttl('fastify-rate-limit-/backoff')) > 3_650 * DAY_MS);
 });
 
+// With ioredis, rate-limiter-flexible 11.6.2 doesn't look for errors inside the reply to EXEC (lib/RateLimiterRedis.js).
+test.serial('rate-limiter-flexible reports an error when its node has no majority', async (t) => {
+  const [node, ...others] = cluster.nodes;
+  const calls = await Promise.all(
+    (Object.keys(CLIENTS) as ClientName[]).flatMap((name) =>
+      (['consume', 'get', 'block'] as const).map(async (method) => {
+        const { limiter } = await closing(t, flexible(name, node?.redisPort as number, 10, 0));
+        await limiter.get('cut off');
+        return () => limiter[method]('cut off', 1 as never);
+      }),
+    ),
+  );
+  for (const { process } of others) process.signal('SIGSTOP');
+  try {
+    const message = /^CLUSTERDOWN|once or not at all$/;
+    await Promise.all(calls.map((call) => t.throwsAsync(call(), { message })));
+  } finally {
+    for (const { process } of others) process.signal('SIGCONT');
+    await Promise.all(cluster.nodes.map(({ process }) => process.ready()));
+  }
+});
+
 for (const role of ['leader', 'follower'] as const)
   test.serial(`no limiter admits more than the limit when the ${role} is killed`, async (t) => {
     const starting = Object.entries(NPM_LIMITERS).map(async ([name, start]) => {

@@ -345,6 +345,6 @@ test.serial('without a majority, only scripts that use no key succeed', async (t
   const { send } = await c.connect(t);
   cluster.isolate('c');
   for (const source of [ADD, READ]) t.regex(await send(evalOn('hot', source)), /^-CLUSTERDOWN /);
-  t.regex(await send('MULTI', evalOn('hot', ADD), 'GET hot', 'EXEC'), /\*2 -CLUSTERDOWN .* -CLUSTERDOWN /);
+  t.regex(await send('MULTI', evalOn('hot', ADD), 'GET hot', 'EXEC'), /QUEUED -CLUSTERDOWN /);
   t.is(await send(evalOn('hot', 'return 1')), ':1');
 });
