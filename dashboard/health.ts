@@ -197,8 +197,8 @@ function nodeFindings(node: NodeView): (Finding | null)[] {
   const name = `Node ${number}`;
   if (status === null) {
     if (state !== 'cut off' || !isLinked) return [];
-    const detail = 'It is connected, but does not report its status in time.';
-    return [warning(`${name} is slow to respond`, detail, 'Check its CPU load and its log.')];
+    const detail = 'It is connected, but responds too slowly or rejects your token.';
+    return [warning(`${name} does not report its status`, detail, 'Check its log, CPU load and token file.')];
   }
   const { ready, reason, disk, clock, keys, commitLag, nodes } = status;
   // A node without a majority is already covered by the findings about nodes and links.
@@ -235,6 +235,24 @@ function nodeFindings(node: NodeView): (Finding | null)[] {
       `${name} rejected its policy file`,
       'The previous policies remain in effect there, but the node cannot restart with this file.',
       'Fix the file. For the reason, run “quorate policies check FILE”, or find “policies not read” in its log.',
+    ],
+    [
+      status.tokensRejected,
+      `${name} rejected its token file`,
+      'The previous tokens remain in effect there, including any that you meant to revoke.',
+      'Fix the file. For the reason, find “tokens not read” in its log.',
+    ],
+    [
+      status.credentialsRejected,
+      `${name} rejected its certificate, key or secret`,
+      'The previous ones remain in effect there, but the node cannot restart with these files.',
+      'Fix the files. The reason is in its log.',
+    ],
+    [
+      status.claimedBy !== undefined,
+      `${name} is claimed by another cluster`,
+      `The cluster of ${status.claimedBy} lists it as a member, so that cluster's clients may be using the wrong database.`,
+      see('A lost disk'),
     ],
     [
       ready && commitLag > MAX_COMMIT_LAG_SECONDS,

@@ -133,7 +133,7 @@ test('a fault is a warning while the serving node has a majority, and critical w
   t.regex(`${outage.advice}`, /^Restart or reconnect at least 1 of 10.0.0.2 and 10.0.0.3/);
 });
 
-test("a peer's disk, clock, keys, lag, policies and readiness each cause a warning", (t) => {
+test("a peer's disk, clock, keys, lag, files, claims and readiness each cause a warning", (t) => {
   const findings = (changes: Partial<ClusterStatus['own']>) => {
     const others = { [ADDRESSES[1]]: { ...status(2, []), ...changes }, [ADDRESSES[2]]: status(3, []) };
     const view = new Model().update({ own: status(1, []), others }, 0);
@@ -146,6 +146,9 @@ test("a peer's disk, clock, keys, lag, policies and readiness each cause a warni
     [{ keys: { stored: 90, max: 100, purged: 0 } }, 'Node 2 stores 90 of at most 100 keys'],
     [{ policies: '0123456789abcdef' }, 'The nodes have different policies'],
     [{ policiesRejected: true }, 'Node 2 rejected its policy file'],
+    [{ tokensRejected: true }, 'Node 2 rejected its token file'],
+    [{ credentialsRejected: true }, 'Node 2 rejected its certificate, key or secret'],
+    [{ claimedBy: '10.0.0.9' }, 'Node 2 is claimed by another cluster'],
     [{ commitLag: 61 }, 'Node 2 is lagging'],
     [{ ready: false }, 'Node 2 is not ready'],
   ] as const)

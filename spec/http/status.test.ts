@@ -121,3 +121,15 @@ test('metrics report relayed links, slow peers and failing lookups', (t) => {
     'quorate_peer_lookup_failing{peer="n2"} 1',
   ]);
 });
+
+test('the status names each kind of file that the node has rejected', async (t) => {
+  for (const kind of ['tokens', 'credentials']) {
+    const metrics = Object.assign(new Metrics(), { files: { [kind]: { isRejected: true } } });
+    const { text } = await ask((await serve(t, { metrics })).port, 'GET', '/status');
+    t.like(JSON.parse(text), {
+      tokensRejected: false,
+      credentialsRejected: false,
+      [`${kind}Rejected`]: true,
+    });
+  }
+});

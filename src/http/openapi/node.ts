@@ -171,6 +171,8 @@ const STATUS = {
   clusterVersion: '1.2',
   policies: null,
   policiesRejected: false,
+  tokensRejected: false,
+  credentialsRejected: false,
   tzdata: '2026e',
   started: '2026-12-01T12:00:00.000Z',
   uptime: 61.5,
@@ -242,6 +244,8 @@ const status = {
             description:
               'Whether the policy file is unreadable or invalid, so that the previous policies remain in effect.',
           },
+          tokensRejected: { type: 'boolean', description: 'The same for the token file.' },
+          credentialsRejected: { type: 'boolean', description: 'The same for the TLS files and the secret.' },
           tzdata: { ...TEXT, description: 'The version of the time zone data that calendar limits use.' },
           started: { type: 'string', format: 'date-time' },
           uptime: { type: 'number', description: 'Seconds since the node started.' },

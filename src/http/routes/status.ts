@@ -55,7 +55,7 @@ export const statusRoutes: readonly Route[] = [
 /** The node's status. Counts are cumulative since it started. */
 export function statusOf(
   service: NodeService,
-  { http, redis, grpc, flushTimes, journalBytes, disk, policies }: Metrics,
+  { http, redis, grpc, flushTimes, journalBytes, disk, policies, files }: Metrics,
 ) {
   const sum = (of: (served: ProtocolMetrics) => number) => of(http) + of(redis) + of(grpc);
   const times = (of: (served: ProtocolMetrics) => Histogram) =>
@@ -70,6 +70,8 @@ export function statusOf(
     policies: service.policies?.digest ?? null,
     // The reason is only logged, because it can quote prefixes that this token may not read.
     policiesRejected: service.isPolicyFileRejected,
+    tokensRejected: isRejected(files.tokens),
+    credentialsRejected: isRejected(files.credentials),
     tzdata: TZDATA,
     started: new Date(performance.timeOrigin).toISOString(),
     /** In seconds. */
@@ -106,6 +108,8 @@ export function statusOf(
     disk,
   };
 }
+
+const isRejected = (file: Metrics['files'][string] | undefined) => (file ? file.isRejected : false);
 
 /** The sum over the policy's plans. */
 function decisionsOf({ name, mode }: Policy, { decisions, conflicts }: Metrics['policies']) {
