@@ -128,6 +128,15 @@ test.serial('a membership change whose response is lost has an unknown outcome',
   t.like(await run([lossy, b.node], `members add ${a.node}`), { code: 3 });
 });
 
+test.serial('so does a move of the leadership, unless another node completes it', async (t) => {
+  const broken = await proxy(t, a, /^PUT/, (response) => response.destroy());
+  const lossy = await proxy(t, a, /^PUT/, (response) => response.writeHead(502).end());
+  for (const nodes of [[broken], [lossy], [broken, dead]])
+    t.like(await run(nodes, 'move-leader --auto'), { code: 3 }, `${nodes}`);
+  t.like(await run([dead], 'move-leader --auto'), { code: 1 });
+  await succeeds(t, [broken, b.node], 'move-leader --auto');
+});
+
 test.serial('a broken download starts over at another node for a file, and fails for a pipe', async (t) => {
   const broken = await proxy(t, a, /^GET \/(export|usage)/, breakOff);
   const shortened = await proxy(t, b, /^GET \/export/, (response, body) => response.end(body.slice(0, -20)));
@@ -205,6 +214,15 @@ test.serial('an emptied node is skipped, and can be replaced through the same li
   await eventually('the node is rejected', async () => a.log.includes('"rejected"') || null);
   await succeeds(t, [a.url, b.url], 'export', /apples/);
   t.like(await run([empty.url, a.url], `members add ${empty.node}`), { code: 1 });
+  for (const [node, line] of [
+    [a, 'members'],
+    [a, `members add ${a.node}`],
+    [empty, `members add ${empty.node} ${a.node}`],
+  ] as const) {
+    const { code, errors } = await run([node.url], line);
+    t.is(code, 1, `${line} must not lead to a second database`);
+    t.regex(errors, /was rejected by .* quorate members replace /s);
+  }
   await succeeds(t, [a.url, b.url], `members replace ${a.node} ${a.node}`, new RegExp(`--node ${b.url}\n`));
 });
 

@@ -1,11 +1,14 @@
 /** How commands report a failing node. */
 import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { type AddressInfo, createServer as createTcpServer } from 'node:net';
+import { mock } from 'node:test';
 import test, { type ExecutionContext } from 'ava';
 import { bench } from '../../src/cli/bench.ts';
 import { add } from '../../src/cli/counters.ts';
 import { resize } from '../../src/cli/holds.ts';
+import { addMembers } from '../../src/cli/members.ts';
+import { UnavailableError, withRetries } from '../../src/cli/request.ts';
 import { usage } from '../../src/cli/usage.ts';
 import { slowTest } from '../extent.ts';
 import { quorate } from './quorate.ts';
@@ -16,6 +19,34 @@ async function fakeNode(t: ExecutionContext, handler: RequestListener): Promise<
   await once(server, 'listening');
   return `127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
+
+/** Makes each reading of the clock a minute later than the last. */
+function speedUpTime(t: ExecutionContext): void {
+  let now = performance.now();
+  const mocked = mock.method(performance, 'now', () => (now += 60_000));
+  t.teardown(() => mocked.mock.restore());
+}
+
+test.serial('a membership change stops waiting for a transfer that has lost its majority', async (t) => {
+  const nodes = [
+    { address: 'a', id: 'a', carriedOver: 0.5 },
+    { address: 'b', id: 'b', carriedOver: 0, unreachableSince: '2026-12-30T00:00:00Z' },
+  ];
+  const report = JSON.stringify({ actors: ['a', 'b'], epoch: 2, nodes, leavers: [] });
+  const node = await fakeNode(t, ({ method }, response) =>
+    response.writeHead(method === 'POST' ? 202 : 200).end(report),
+  );
+  speedUpTime(t);
+  const failure = await t.throwsAsync(addMembers(['b'], { node: [node] }), { message: /stalled.* b\b/ });
+  t.like(failure, { kind: 'unknown' });
+});
+
+test.serial('attempts that are slow to fail are retried for minutes, not for half an hour', async (t) => {
+  let attempts = 0;
+  speedUpTime(t);
+  await t.throwsAsync(withRetries(() => Promise.reject(new UnavailableError(`attempt ${++attempts}`))));
+  t.true(attempts > 1 && attempts <= 5, `${attempts} attempts`);
+});
 
 test('bench reports an unknown outcome if its node dies', async (t) => {
   const node = await fakeNode(t, ({ method, url, headers, socket }, response) => {
@@ -106,11 +137,15 @@ test('watch --available repeats a number only in JSON, where other fields have c
 slowTest('status and welcome time out on a hung node', async (t) => {
   const node = await fakeNode(t, () => {});
   const began = performance.now();
-  const [status, welcome] = await Promise.all([
+  const silent = createTcpServer((socket) => socket.on('error', () => {})).listen(0, '127.0.0.1');
+  t.teardown(() => void silent.close());
+  await once(silent, 'listening');
+  const [status, secure, welcome] = await Promise.all([
     quorate('status', '--node', node),
+    quorate('status', '--node', `https://127.0.0.1:${(silent.address() as AddressInfo).port}`),
     quorate('welcome', '--node', node),
   ]);
-  t.regex(status.errors, /did not respond \(ETIMEDOUT\)/);
+  for (const { errors } of [status, secure]) t.regex(errors, /did not respond \(ETIMEDOUT\)/);
   t.regex(welcome.output, /No node is running/);
   t.true(performance.now() - began < 50_000);
 });

@@ -52,7 +52,11 @@ const CONNECT_WAIT_MS = 3_000;
 const SHORT_ID = 8;
 
 export async function showMembers(options: MembersFlags): Promise<void> {
-  await failOver(options.node, async (node) => print(await clusterAt(node, options.node), node, options));
+  await failOver(options.node, async (node) => {
+    const report = await clusterAt(node, options.node);
+    if (report.epoch === 0) await expectUnclaimed([node]);
+    print(report, node, options);
+  });
 }
 
 export function addMembers(addresses: readonly Address[], options: MembersFlags): Promise<void> {
@@ -79,10 +83,29 @@ export async function replaceMember(previous: Address, next: Address, options: M
       throw new Error(`${next} is not responding, so it was not replaced. Start a node there first.`);
   };
   return failOver(options.node, async (node) => {
-    // A node that lost its data doesn't know its cluster, but it knows which member rejected it.
-    const { rejectedBy } = jsonOf(await requestNode(node, '/readyz', { accept: 'application/json' }));
-    await changeAt(typeof rejectedBy === 'string' ? peerOf(node, rejectedBy) : node, options, plan, verify);
+    const member = await rejecterOf(node);
+    await changeAt(member === null ? node : peerOf(node, member), options, plan, verify);
   });
+}
+
+/** A node that lost its data doesn't know its cluster, but it knows which member rejected it. */
+async function rejecterOf(node: Target, signal?: AbortSignal): Promise<Address | null> {
+  const { rejectedBy } = jsonOf(await requestNode(node, '/readyz', { accept: 'application/json', signal }));
+  return typeof rejectedBy === 'string' ? rejectedBy : null;
+}
+
+/** In a new cluster of `actors`, a node that lost its data would serve a second database to its old cluster's clients. */
+async function expectUnclaimed(nodes: Targets, actors: readonly Address[] = []): Promise<void> {
+  const check = async (node: Target) => {
+    const member = await rejecterOf(node, AbortSignal.timeout(COMPARE_MS)).catch(() => null);
+    if (member === null || actors.includes(member)) return;
+    throw new Error(
+      `${node} was rejected by ${member}, whose cluster lists it as a member. If it has lost its data, run: ` +
+        `quorate members replace ADDRESS ADDRESS --node ${peerOf(node, member)}\n` +
+        'To use it in a new cluster, remove it from that one, and start it with an empty data directory.',
+    );
+  };
+  await Promise.all(nodes.map(check));
 }
 
 /** Each name is an address, or a full or abbreviated ID. */
@@ -101,10 +124,16 @@ export function forgetMembers(names: readonly string[], options: MembersFlags): 
 }
 
 /** Moves the leadership to `address` and pins it there, or with null, unpins it. Both are safe to repeat on the next node. */
-export function moveLeader(address: Address | null, nodes: Targets): Promise<void> {
-  return failOver(nodes, async (node) => {
-    const response = await requestNode(node, '/leader', { method: 'PUT', json: { node: address } });
+export async function moveLeader(address: Address | null, nodes: Targets): Promise<void> {
+  let mayTakeEffect = false;
+  const attempt = async (node: Target, signal?: AbortSignal) => {
+    const request = { method: 'PUT', json: { node: address }, signal } as const;
+    const response = await requestNode(node, '/leader', request).catch((error: unknown) => {
+      mayTakeEffect ||= error instanceof NoResponseError && error.mayHaveArrived;
+      throw error;
+    });
     if (response.code === 'outcome-unknown') throw new CommandFailure(reasonIn(response), 'unknown');
+    mayTakeEffect ||= isInDoubt(response);
     if (response.status === 404)
       throw new Error(`${node} runs a version before 1.2, which cannot move the leadership`);
     expectOk(node, response);
@@ -112,6 +141,13 @@ export function moveLeader(address: Address | null, nodes: Targets): Promise<voi
       address === null
         ? 'Priorities and distances now choose the leader.'
         : `${address} is the leader, until it stops or you run: quorate move-leader --auto`,
+    );
+  };
+  await failOver(nodes, attempt).catch((error: Error) => {
+    if (!mayTakeEffect) throw error;
+    throw new CommandFailure(
+      `${error.message}\nThe outcome is unknown; check \`quorate status\`.`,
+      'unknown',
     );
   });
 }
@@ -128,7 +164,7 @@ async function reportOf(node: Target, signal?: AbortSignal): Promise<MembersResp
   return MembersResponse.parse(JSON.parse(body));
 }
 
-/** How long a hung node can delay `expectOneCluster`. */
+/** How long a hung node can delay `expectOneCluster` or `expectUnclaimed`. */
 const COMPARE_MS = 2_000;
 
 /** Rejects if two ready nodes have no member in common. One that isn't ready may just have an old configuration. */
@@ -166,23 +202,29 @@ export async function hasAllCounters(node: Target): Promise<boolean> {
   );
 }
 
-/** `waitForTransfer` gives up after this long without progress. */
 const STALLED_MS = 30_000;
+
+/** Returns a function that takes each new report, and tells whether the transfer has made no progress for STALLED_MS. */
+function stallDetector(): (report: MembersResponse) => boolean {
+  let [shares, since] = ['', performance.now()];
+  return (report) => {
+    const [latest, now] = [transferProgress(report).join(), performance.now()];
+    if (latest !== shares) [shares, since] = [latest, now];
+    return now - since >= STALLED_MS;
+  };
+}
 
 /** Waits for a state transfer to finish. Returns false if none is running, it stalls, or the node doesn't respond. */
 export async function waitForTransfer(node: Target): Promise<boolean> {
-  let [shares, deadline] = ['', Infinity];
-  while (performance.now() < deadline) {
+  const hasStalled = stallDetector();
+  for (let hasWaited = false; ; hasWaited = true) {
     const report = await reportOf(node).catch(() => null);
-    if (report === null) break;
-    if (transferProgress(report).every((share) => share >= 1)) return shares !== '';
-    if (shares === '')
-      console.error('Waiting: counters are still being transferred after a membership change');
-    if (transferProgress(report).join() !== shares) deadline = performance.now() + STALLED_MS;
-    shares = transferProgress(report).join();
+    if (report === null) return false;
+    if (transferProgress(report).every((share) => share >= 1)) return hasWaited;
+    if (hasStalled(report)) return false;
+    if (!hasWaited) console.error('Waiting: counters are still being transferred after a membership change');
     await pause(POLL_MS);
   }
-  return false;
 }
 
 function change(options: MembersFlags, plan: (report: MembersResponse) => Change): Promise<void> {
@@ -201,6 +243,8 @@ async function changeAt(
   const { epoch } = before;
   const wanted = { ...plan(before), ...(epoch === 0 ? {} : { epoch }) };
   if (!options.force) expectMajorityRemains(before, wanted);
+  if (epoch === 0)
+    await expectUnclaimed([node, ...wanted.actors.map((actor) => peerOf(node, actor))], wanted.actors);
   const after = await follow(node, before, wanted);
   verify?.(before, after);
   print(after, node, options);
@@ -229,6 +273,7 @@ async function follow(node: Target, before: MembersResponse, wanted: Change): Pr
   const progress = new ProgressLine();
   // The initial configuration is acknowledged before the nodes have connected.
   const meetUntil = before.epoch === 0 ? performance.now() + CONNECT_WAIT_MS : 0;
+  const hasStalled = stallDetector();
   let latest = before;
   let status: number | null = null;
   const posted = post(node, wanted).then((result) => {
@@ -243,12 +288,22 @@ async function follow(node: Target, before: MembersResponse, wanted: Change): Pr
       const isDone =
         status === 200 ? performance.now() > meetUntil || areConnected(latest) : isTransferred(latest);
       if (hasAnswered && isDone) return latest;
+      if (hasAnswered && hasStalled(latest)) throw stalled(latest);
       progress.show('Transferring counters', Math.min(...transferProgress(latest)));
       if (hasAnswered) await pause(POLL_MS);
     }
   } finally {
     progress.end();
   }
+}
+
+function stalled({ nodes }: MembersResponse): CommandFailure {
+  const down = nodes.flatMap(({ address, unreachableSince }) => (unreachableSince ? [address] : []));
+  const cause = down.length === 0 ? '' : `, and these nodes are unreachable: ${down.join(', ')}`;
+  return new CommandFailure(
+    `The change is committed, but its transfer has stalled${cause}. It resumes by itself; check \`quorate members\`.`,
+    'unknown',
+  );
 }
 
 /**

@@ -224,15 +224,19 @@ export function reasonIn({ body, headers }: NodeResponse): string {
 /** Enough attempts for a node to restart or join, which takes seconds. */
 const MAX_ATTEMPTS = 30;
 const RETRY_DELAY_MS = 1_000;
+/** Counts from the first failure. An attempt at a hung node takes a minute. */
+const MAX_RETRY_MS = 180_000;
 
 /** Retries `attempt` while it rejects with a NoResponseError or an UnavailableError, and prints each new reason. */
 export async function withRetries<T>(attempt: () => Promise<T>): Promise<T> {
   let lastMessage = '';
+  let deadline: number | undefined;
   for (let attempts = 1; ; attempts += 1) {
     try {
       return await attempt();
     } catch (error) {
-      if (!isTransient(error) || attempts === MAX_ATTEMPTS) throw error;
+      deadline ??= performance.now() + MAX_RETRY_MS;
+      if (!isTransient(error) || attempts === MAX_ATTEMPTS || performance.now() >= deadline) throw error;
       if (error.message !== lastMessage) console.error(`Waiting: ${error.message}`);
       lastMessage = error.message;
     }

@@ -213,7 +213,7 @@ async function openWith(
           // The challenge-response is bound to the TLS session, so with a secret any certificate will do.
           rejectUnauthorized: tls.pem.ca !== undefined || secret === null,
         });
-  const abort = () => socket.destroy(new Error('timed out'));
+  const abort = () => socket.destroy(Object.assign(new Error('timed out'), { code: 'ETIMEDOUT' }));
   signal.addEventListener('abort', abort, { once: true });
   // A broken connection can emit several errors at any time. Its users listen for `close` instead.
   socket.on('error', () => {});
