@@ -1,4 +1,5 @@
 /** One node: its health, and the attempts that are waiting to be sent to it, alone or in batches. */
+import { Backlog } from './backlog.ts';
 import { type Destination, Exchange, type Item, type Sender } from './exchange.ts';
 import {
   BATCH_RETRY_MS,
@@ -45,12 +46,6 @@ interface Queued {
 /** The reply to an attempt that left the queue without being sent. */
 export const NOT_SENT = noReply('the request was queued behind others', false);
 
-function enqueue(queue: Queued[], one: Queued): void {
-  const isOrdinary = (other?: Queued) => other !== undefined && !other.sender.isUrgent;
-  if (isOrdinary(one) || !isOrdinary(queue.at(-1))) queue.push(one);
-  else queue.splice(queue.findIndex(isOrdinary), 0, one);
-}
-
 export class Node implements Destination {
   readonly url: string;
   readonly headers: Request['headers'];
@@ -64,8 +59,8 @@ export class Node implements Destination {
   /** After serving a batch as the leader, the node is tried first for writes until this time. */
   leaderUntil = 0;
   readonly #budget: RetryBudget;
-  readonly #batchable: Queued[] = [];
-  readonly #alone: Queued[] = [];
+  readonly #batchable = new Backlog<Queued>(MAX_BATCH);
+  readonly #alone = new Backlog<Queued>(1);
   /** No batches are sent until this time. The node may have been upgraded by then. */
   #aloneUntil = 0;
   /** What is in flight. Attempts that have timed out don't count, or they could block a node that is back. */
@@ -92,7 +87,10 @@ export class Node implements Destination {
   /** Never rejects. A network failure is returned as a Reply with status 0. */
   send(attempt: Attempt, sender: Sender): Promise<Reply> {
     return new Promise((resolve) => {
-      enqueue(sender.isBatchable ? this.#batchable : this.#alone, { attempt, sender, resolve });
+      (sender.isBatchable ? this.#batchable : this.#alone).push(
+        { attempt, sender, resolve },
+        sender.isUrgent,
+      );
       this.#schedule();
     });
   }
@@ -148,7 +146,7 @@ export class Node implements Destination {
     this.cooldownUntil = performance.now() + COOLDOWN_MS;
     if (!isSilent) return;
     // They would only time out too, so they move on to the next node.
-    for (const { resolve } of [...this.#batchable.splice(0), ...this.#alone.splice(0)]) resolve(NOT_SENT);
+    for (const { resolve } of [...this.#batchable.clear(), ...this.#alone.clear()]) resolve(NOT_SENT);
   }
 
   relieved(exchange: Exchange): void {
@@ -176,7 +174,8 @@ export class Node implements Destination {
   readonly #flush = (): void => {
     this.#isScheduled = false;
     const batchable = this.#batchable;
-    if (performance.now() < this.#aloneUntil) for (const one of batchable.splice(0)) this.#alone.push(one);
+    if (performance.now() < this.#aloneUntil)
+      for (const one of batchable.clear()) this.#alone.push(one, one.sender.isUrgent);
     // These go first: they take at most MAX_REQUESTS of the attempts, whereas a backlog of batches takes all.
     while (this.#alone.length > 0 && this.#hasRoom(this.#singles))
       this.#start(this.#take(this.#alone, 1), this.#singles);
@@ -211,12 +210,12 @@ export class Node implements Destination {
   }
 
   /** Removes the attempts for one request from `queue`. */
-  #take(queue: Queued[], max: number): Item[] {
+  #take(queue: Backlog<Queued>, max: number): Item[] {
     const now = performance.now();
     const items: Item[] = [];
-    let [taken, length] = [0, 0];
-    while (taken < queue.length && items.length < max && length < MAX_BATCH_LENGTH) {
-      const { attempt, sender, resolve } = queue[taken++] as Queued;
+    let length = 0;
+    while (queue.length > 0 && items.length < max && length < MAX_BATCH_LENGTH) {
+      const { attempt, sender, resolve } = queue.shift() as Queued;
       const { deadline } = attempt;
       // An attempt with no time left for a response would only make the outcome unknown.
       const request = deadline - now < MIN_ATTEMPT_MS ? null : sender.prepare();
@@ -224,6 +223,7 @@ export class Node implements Destination {
         resolve(NOT_SENT);
         continue;
       }
+      queue.countSent();
       const timeoutMs = Math.min(attempt.timeoutMs, deadline - now);
       const item = { attempt, request, timeoutMs, deadline, sender, resolve };
       const own = request.path.length + (request.body?.length ?? 0) + (request.key?.length ?? 0);
@@ -235,7 +235,6 @@ export class Node implements Destination {
       items.push(item);
       length += own;
     }
-    queue.splice(0, taken);
     return items;
   }
 

@@ -199,7 +199,8 @@ export class Quorate {
     const target = targetOf(name, 'POST', queryOf(parameters, { saturate: options.saturate }), options);
     const integer = integerOf('the amount', amount);
     // Send a negative amount on its own. Inside a sum, the node couldn't reject it for lacking `min`.
-    if (!hasBounds(parameters) && integer >= 0n && typeof options.key !== 'string') {
+    // A plan can bound a saturating add that has no bounds of its own.
+    if (!hasBounds(parameters) && !options.saturate && integer >= 0n && typeof options.key !== 'string') {
       const { reply, later, sum } = await this.#writes.sum(target, integer);
       const notices = noticesOfShare(reply.json, integer, later, sum);
       return addedOf(

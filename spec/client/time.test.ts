@@ -441,8 +441,9 @@ for (const [kind, call] of [
     await Promise.all(adds);
   });
 
+const slowly: Responder = (one) => sleep(100).then(() => counted(one));
+
 test.serial('a commit overtakes the adds to other counters that are queued for a slow node', async (t) => {
-  const slowly: Responder = (one) => sleep(100).then(() => counted(one));
   const invalid = problem(400, 'bad-request', 'not-counted');
   const { quorate } = scripted((one) => (one.url.includes('commit') ? invalid : slowly)(one), {
     nodes: ['http://a'],
@@ -454,6 +455,34 @@ test.serial('a commit overtakes the adds to other counters that are queued for a
   t.true(now - from <= 100 + MAX_BATCH_DELAY_MS, `${now - from} ms`);
   await later(Promise.all(adds));
 });
+
+test.serial('a commit also overtakes them at a node that takes no batches', async (t) => {
+  const fetch = async (url: unknown) => {
+    if (String(url).endsWith('/batch')) return new Response(null, { status: 404 });
+    await sleep(100);
+    return counted({} as Sent);
+  };
+  const quorate = new Quorate({ nodes: ['http://a'], fetch });
+  const adds = Array.from({ length: 2_000 }, (_, at) => quorate.add(`counter-${at}`));
+  await later(sleep(50));
+  const from = now;
+  await later(quorate.commit({ name: 'seats', id: 'h' }).catch(() => {}));
+  t.true(now - from <= 200, `${now - from} ms`);
+  await later(Promise.all(adds));
+});
+
+for (const [kind, write, read] of [
+  ['commits', (quorate, name) => quorate.commit({ name, id: 'h' }), (quorate) => quorate.get('seats')],
+  ['grants', (quorate, name) => quorate.grantCredits(name, 'g', 1), (quorate) => quorate.getPlan('seats')],
+] as const satisfies [string, ...((quorate: Quorate, name: string) => Promise<unknown>)[]][])
+  test.serial(`a backlog of ${kind} does not starve a read`, async (t) => {
+    const { quorate, sent } = scripted(slowly, { nodes: ['http://a'] });
+    const writes = Array.from({ length: 3_000 }, (_, at) => write(quorate, `counter-${at}`).catch(() => {}));
+    await later(sleep(10));
+    await later(Promise.all([read(quorate).catch(() => {}), ...writes]));
+    const at = sent.findIndex(({ url }) => url.includes('seats'));
+    t.true(at >= 0 && at < 1_100, `it was request ${at}`);
+  });
 
 test.serial('an overloaded node is preferred to one that has failed, and gets its Retry-After', async (t) => {
   const times: number[] = [];

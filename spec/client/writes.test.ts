@@ -262,3 +262,11 @@ test('setPlan merges for a node of version 1.1 where it can, and never replaces 
   t.is(await putFor({}, { plan: 'pro', max: 2, until }), 'method-not-allowed');
   t.is(await putFor({ max: '1', until }, { max: 2 }), 'method-not-allowed');
 });
+
+test('a saturating add is never summed, and reports what a plan let it apply', async (t) => {
+  const headers = { 'Counter-Outcome': 'counted' };
+  const { quorate, sent } = scripted(() => Response.json({ value: '2', applied: '0' }, { headers }));
+  const results = await Promise.all([1, 2, 3].map(() => quorate.add('jobs', 5, { saturate: true })));
+  for (const result of results) t.like(result, { value: 2n, applied: 0n });
+  t.is(sent.length, 3);
+});
