@@ -26,7 +26,7 @@ export function complete(org: string, user: string, model: keyof typeof PRICES, 
 export async function bill(org: string, allowance: bigint, year: number, month: number) {
   const [name, end] = [`org:${org}`, Date.UTC(year, month)];
   const isOver = Date.now() > end + 300_000;
-  const rows = (await quorate.usage(name)).periods.filter((row) => row.end.getTime() === end);
+  const rows = (await quorate.usage(name)).periods.filter((row) => row.plan !== null && +row.end === end);
   if (!isOver || rows.some((row) => !row.final)) throw new Error('the month is not final; try again later');
   const unused = rows.reduce((left, row) => left - row.included, allowance);
   const expires = new Date(Date.UTC(year + 1, month));

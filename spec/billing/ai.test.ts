@@ -33,18 +33,19 @@ const creditsOf = async (org: string) => (await quorate.credits(`org:${org}`)).l
 const spend = (org: string, user: string, cost: number, most = cost) =>
   complete(org, user, 'large', most * 20_000, async () => ({ text: 'Paris', tokens: cost * 20_000 }));
 
-/** Sets the clocks, and waits until both live nodes report that all of Acme's earlier months are final. */
-async function travelTo(time: string) {
+/** Sets the clocks, and waits until both live nodes report that all of the organization's periods are final. */
+async function travelTo(time: string, org = 'acme') {
   writeFileSync(clock, time);
   for (const node of nodes.slice(1))
     await eventually(`${node} reaches ${time}`, async () => {
-      const { periods } = await new Quorate({ nodes: [node], timeout: 60_000 }).usage('org:acme');
+      const { periods } = await new Quorate({ nodes: [node], timeout: 60_000 }).usage(`org:${org}`);
       return periods.every(({ final }) => final) || null;
     });
 }
 
 test.before(async () => {
   for (const org of ['acme', 'globex', 'idle']) await quorate.setPlan(`org:${org}`, { plan: 'team' });
+  await quorate.setPlan('org:daily', { plan: 'team', limit: `${dollars(10)}/day` });
   await cluster.nodes[0]?.stop('SIGKILL');
   await quorate.add('probe', 1);
 });
@@ -115,3 +116,17 @@ test.serial(
     t.deepEqual([await creditsOf('acme'), await creditsOf('globex')], [0n, dollars(5)]);
   },
 );
+
+test.serial("a daily limit's row for the last day is not billed again", async (t) => {
+  await spend('daily', 'dan', 1);
+  writeFileSync(clock, '2025-05-31T12:00:00Z');
+  for (const node of nodes.slice(1))
+    await eventually(`${node} reaches the last day`, async () => {
+      const { periods } = await new Quorate({ nodes: [node], timeout: 60_000 }).usage('org:daily');
+      return periods.some(({ final }) => final) || null;
+    });
+  await spend('daily', 'dan', 5);
+  await travelTo('2025-06-02T00:00:00Z', 'daily');
+  t.is(await bill('daily', dollars(20), 2025, 5), 0n);
+  t.is(await creditsOf('daily'), dollars(14));
+});
