@@ -146,6 +146,40 @@ test('a downgrade at renewal keeps the billing day and a block, and can be cance
   }
 });
 
+test("a downgrade ends a contract's sizes even during a raise", async (t) => {
+  const { merge } = await customer(t);
+  await merge({ plan: 'pro', limit: '5000/month', anchor: 20 });
+  await merge({ limit: '8000/month', until: at(DAY) });
+  const { then } = await merge({ until: 'period-end', then: { plan: 'free' } });
+  t.deepEqual(then, { plan: 'free', anchor: 20 });
+  await merge({ then: { max: 7 } });
+  t.like(await merge({ then: { plan: 'pro' } }), { then: { plan: 'pro', max: '7' } }, 'then alone merges');
+});
+
+test('a temporary change never moves a scheduled change of plan by accident', async (t) => {
+  const { merge, patch, plan } = await customer(t);
+  const { until } = await merge({ plan: 'pro' }).then(() => merge({ until: 'period-end', then: {} }));
+  const before = await plan();
+  for (const change of [{ limit: '8000/month' }, { blocked: true }, { max: null }])
+    t.like(await patch({ ...change, until: at(DAY) }), { status: 400, json: { code: 'bad-request' } });
+  t.deepEqual(await plan(), before);
+  for (const same of [until, 'period-end']) t.like(await merge({ max: 5, until: same }), { max: '5', until });
+  for (const [hours, intended] of [{}, { plan: 'pro' }, { max: 6, then: { plan: 'free' } }].entries())
+    t.like(await merge({ ...intended, until: at(DAY + hours * HOUR) }), { until: at(DAY + hours * HOUR) });
+});
+
+test('a billing day and a zone that come with a trial outlast it, unless then has its own', async (t) => {
+  const cycle = { anchor: 15, zone: 'Europe/Berlin' };
+  for (const [then, expected] of [
+    [undefined, cycle],
+    [{ plan: 'free' }, { plan: 'free', ...cycle }],
+    [{ anchor: 3, zone: null }, { anchor: 3 }],
+  ] as const) {
+    const { merge } = await customer(t);
+    t.deepEqual((await merge({ plan: 'pro', max: 5, ...cycle, until: at(DAY), then })).then, expected);
+  }
+});
+
 test('period-end is the end of the open period, of the billing unit or else of the longest limit', async (t) => {
   const { merge, add, send } = await customer(t);
   await add(1);

@@ -59,14 +59,16 @@ test('a node says what to do when a reload turns on history, or changes the bill
   const reloader = new Reloader(loaded, target, (level, message, fields) => {
     if (level === 'warn') warnings.push(`${message}: ${fields?.advice}`);
   });
-  const after = async (limit: string) => {
-    await writeFile(file, `policies: { a: { prefix: a, expire: never, history: 2, limit: ${limit} } }`);
+  const after = async (limit: string, history = 'history: 2,') => {
+    await writeFile(file, `policies: { a: { prefix: a, expire: never, ${history} limit: ${limit} } }`);
     await reloader.reload();
     return warnings.splice(0).join('\n');
   };
   t.regex(await after('5/month'), /^history turned on: .*`quorate usage --prefix a --retain`[^\n]*$/);
   t.is(await after('6/month'), '');
   t.regex(await after('6/week'), /^billing unit changed: .*from month to week/);
+  t.regex(await after('6/week', ''), /^history turned off: .*credits/);
+  t.is(await after('7/week', ''), '');
   reloader.close();
 });
 

@@ -60,10 +60,25 @@ export function patching(policy: Policy, json: unknown): Assign {
   const patch = parsePatch(json);
   for (const plan of [patch.plan, patch.next?.plan]) if (plan !== undefined) planFields(file, plan);
   const text = JSON.stringify(patchJson(patch));
-  return changeOf(policy, `patch ${text}`, text, patch.revision, ({ assignment, now }) => {
-    const stored = decodeAssignment(assignment);
-    return stored && patched(file, assignmentAt(stored, now), patch);
+  return changeOf(policy, `patch ${text}`, text, patch.revision, (context) => {
+    const stored = decodeAssignment(context.assignment);
+    if (stored === null) return null;
+    const current = assignmentAt(stored, context.now);
+    const result = patched(file, current, patch);
+    if (result && overlooksPlanChange(current, patch) && untilOf(policy, result, context) !== current.until)
+      throw new InvalidBounds(
+        `the plan changes at ${untilJson(current.until)}, and another until would move that change too; ` +
+          'use the same until, or name the plan to confirm',
+      );
+    return result;
   });
+}
+
+/** Whether `patch` is a temporary change of other fields, while the assignment's only `until` is in use for a change of plan. */
+function overlooksPlanChange(current: ParsedAssignment, patch: Patch): boolean {
+  const namesPlan = patch.plan !== undefined || patch.removed.includes('plan') || patch.next !== undefined;
+  const isTemporary = typeof patch.until === 'number' && !isEmpty(patch);
+  return isTemporary && !namesPlan && phaseAt(current, Infinity).plan !== current.plan;
 }
 
 /** `compute` returns null if this node's policies can't determine the result. A `revision` of null removes the stored one. */
@@ -84,7 +99,7 @@ function changeOf(
       const form = context.version < V1_2 ? withoutNeedlessThen(result) : result;
       const assignment = encodeAssignment({
         ...form,
-        until: form.until === PERIOD_END ? periodEnd(policy, form, context) : form.until,
+        until: untilOf(policy, form, context),
         revision: revision === null ? undefined : (revision ?? stored),
       });
       if (context.version < V1_2 && hasNewMembers(assignment))
@@ -98,12 +113,13 @@ function changeOf(
   return { type: 'assign', assignment: request, change: { patch, decide } };
 }
 
-/** After a change of zone, the open period doesn't end when its calendar says. */
-function periodEnd(
+/** Turns `period-end` into a time. After a change of zone, the open period doesn't end when its calendar says. */
+function untilOf(
   policy: Policy,
-  { plan, overrides }: Phase,
+  { plan, overrides, until }: ParsedAssignment,
   { value, now, version }: ChangeContext,
 ): number {
+  if (until !== PERIOD_END) return until;
   const found = policy.resolve(encodeAssignment({ plan, overrides, until: Infinity }), now);
   const calendars = planAt(found, version)
     .bounds.limits.filter((limit) => limit.type === 'calendar')
@@ -231,19 +247,26 @@ function scheduleOf(
   if (!isTemporary && patch.next === undefined && isEmpty(patch))
     throw new InvalidBounds('until alone moves the end of a temporary assignment, but this counter has none');
   const stored = isTemporary ? phaseAt(current, Infinity) : current;
-  const before = patch.next && current.next === undefined ? newThen(current, patch.next) : stored;
-  const lasting = patch.until === undefined ? merged(before, patch) : before;
+  const isNew = current.next === undefined || patch.until !== undefined;
+  const before = patch.next && isNew ? newThen(stored, patch.next) : stored;
+  const lasting = merged(before, patch.until === undefined ? patch : cycleIn(patch));
   if (patch.next) return { until, next: merged(lasting, patch.next) };
   const scheduled = { ...first, until, next: lasting };
   return isTemporary && current.next === undefined ? withoutNeedlessThen(scheduled) : scheduled;
 }
 
+/** The zone and the billing day that a patch sets. If they ended with `until`, the customer would get a second allowance. */
+function cycleIn(patch: Patch): PhasePatch {
+  const entries = Object.entries(lastingOf(patch).overrides).filter(([, value]) => value !== undefined);
+  return { plan: undefined, overrides: Object.fromEntries(entries), removed: [] };
+}
+
 /**
- * What a `then` is merged into if there is none yet. A downgrade at renewal must neither move the billing day nor lift a
- * block, but it ends the contract's sizes. An empty `then` returns to the default plan.
+ * What a new `then` is merged into, where `stored` is what would last without it. A downgrade at renewal must neither move the
+ * billing day nor lift a block, but it ends the contract's sizes. An empty `then` returns to the default plan.
  */
-function newThen(current: ParsedAssignment, given: PhasePatch): Phase {
-  const { plan, overrides } = lastingOf(current);
-  const { blocked } = current.until === Infinity ? current.overrides : overrides;
+function newThen(stored: Phase, given: PhasePatch): Phase {
+  const { plan, overrides } = lastingOf(stored);
+  const { blocked } = stored.overrides;
   return { plan: isEmpty(given) ? undefined : plan, overrides: { ...overrides, blocked } };
 }

@@ -66,7 +66,9 @@ async function parseInThread(text: string, ...signals: AbortSignal[]): Promise<P
 /** What an operator must know if counters that were billed by the unit `before` come under `policy`. Null if nothing. */
 export function billingWarning(before: DefinedPolicy['billingUnit'], policy: DefinedPolicy): string | null {
   const { name, prefix, billingUnit } = policy;
-  if (billingUnit === null || billingUnit === before) return null;
+  if (billingUnit === before) return null;
+  if (billingUnit === null)
+    return `The policy ${name} turns off history. New usage gets no lines to bill, and its customers' credits no longer pay for anything.`;
   if (before !== null)
     return `The policy ${name} changes the billing unit from ${before} to ${billingUnit}. That starts a new cycle, and the old lines stay.`;
   const quoted = /^[\w:./=-]+$/.test(prefix) ? prefix : `'${prefix.replaceAll("'", "'\\''")}'`;
@@ -136,7 +138,9 @@ export class PolicyReloader extends FileReloader<string> {
         before?.match(policy.prefix);
       const advice = billingWarning(old?.billingUnit ?? null, policy);
       if (advice === null) continue;
-      if (old?.billingUnit) this.#log('warn', 'billing unit changed', { policy: policy.name, advice });
+      if (policy.billingUnit === null)
+        this.#log('warn', 'history turned off', { policy: policy.name, advice });
+      else if (old?.billingUnit) this.#log('warn', 'billing unit changed', { policy: policy.name, advice });
       else this.#log('warn', 'history turned on', { policy: policy.name, advice });
     }
   }
