@@ -22,6 +22,7 @@ import type { Keyspace } from './keyspace.ts';
 import { error, type Work } from './reply.ts';
 import type { ScriptCall } from './scripts/round.ts';
 import type { Submission } from './scripts/runner.ts';
+import { isThreadFailure } from './scripts/thread-failures.ts';
 
 export type Action = CounterAction | ScriptAction;
 
@@ -215,9 +216,11 @@ function submitScripts(
       group.map((action, at): ActionResult => {
         if (outcome.type !== 'done') return failureOf(outcome as Unavailable | Unknown);
         const result = outcome.results[at] as string | OperationResult;
-        if (action.type === 'script') return { reply: result as string, outcome: 'answered' };
+        if (action.type === 'script' && !isThreadFailure(result as string))
+          return { reply: result as string, outcome: 'answered' };
         // The thread failed, so none of the steps ran.
-        if (typeof result === 'string') return { reply: result, outcome: 'not-counted' };
+        if (action.type === 'script' || typeof result === 'string')
+          return { reply: result as string, outcome: 'not-counted' };
         return { reply: action.reply(result, outcome.time), outcome: 'answered', result };
       }),
     ),

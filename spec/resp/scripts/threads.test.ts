@@ -5,6 +5,7 @@ import test from 'ava';
 import { int64Add } from '../../../src/counter/ops/add.ts';
 import { NOTHING, type Value } from '../../../src/counter/value.ts';
 import { MAX_THREAD_SCRIPT_BYTES, SCRIPT_QUEUE_TIMEOUT_MS, SCRIPT_SLICE_MS } from '../../../src/limits.ts';
+import { type Action, type ActionTarget, runActions } from '../../../src/resp/actions.ts';
 import { FastBudget } from '../../../src/resp/scripts/budget.ts';
 import { scriptOf } from '../../../src/resp/scripts/cache.ts';
 import { Executor } from '../../../src/resp/scripts/executor.ts';
@@ -129,6 +130,27 @@ test('if a thread crashes, its scripts fail and the next script starts a new thr
   });
   t.is(await interpreter.compile(scriptOf('return 1')), stopped);
   t.deepEqual(errors, ['Error: crash', 'Error: crash']);
+});
+
+test("a thread's failure means that the script didn't run, which fails its transaction as a whole", (t) => {
+  const outcomes = [
+    '-ERR the thread that runs scripts has stopped; nothing was changed\r\n',
+    '-ERR its own\r\n',
+  ].map((reply) => {
+    const runScripts: ActionTarget['runScripts'] = (_counter, _steps, done) =>
+      done({ type: 'done', results: [reply], time: 0 });
+    let outcome = '';
+    runActions(
+      { runScripts } as ActionTarget,
+      [{ type: 'script', counter: 'k' } as Action],
+      false,
+      ([result]) => {
+        outcome = `${result?.outcome}`;
+      },
+    );
+    return outcome;
+  });
+  t.deepEqual(outcomes, ['not-counted', 'answered']);
 });
 
 test('a thread keeps the process alive only while it has work', async (t) => {

@@ -16,7 +16,7 @@ import type { Session } from '../session.ts';
 import { scriptOf } from './cache.ts';
 import type { Script, ScriptCall } from './round.ts';
 import type { ScriptOutcome } from './runner.ts';
-import { isThreadFailure } from './threads.ts';
+import { isThreadFailure } from './thread-failures.ts';
 
 const NO_SCRIPT = error('NOSCRIPT No matching script. Please use EVAL.');
 const SHA = /^[0-9a-f]{40}$/;

@@ -1,12 +1,7 @@
 /** The main thread's side of the threads that run Lua. It loads no Lua code itself. */
 import { Worker } from 'node:worker_threads';
-import {
-  SCRIPT_QUEUE_TIMEOUT_MS,
-  SCRIPT_THREAD_ADDRESS_BYTES,
-  SCRIPT_THREAD_TIMEOUT_MS,
-} from '../../limits.ts';
+import { SCRIPT_THREAD_ADDRESS_BYTES, SCRIPT_THREAD_TIMEOUT_MS } from '../../limits.ts';
 import { freeAddressSpace } from '../../observe/ulimit.ts';
-import { error } from '../reply.ts';
 import {
   MessageReader,
   RequestWriter,
@@ -15,21 +10,9 @@ import {
   type ThreadRequest,
 } from './messages.ts';
 import type { Interpreter, Job, JobOutcome, RoundOutcome, Script, ScriptRound, ThreadName } from './round.ts';
+import { BUSY, NO_ADDRESS_SPACE, STOPPED } from './thread-failures.ts';
 
 const WORKER = new URL('./script.worker.ts', import.meta.url);
-
-const BUSY = error(
-  `NOREPLICAS the script waited over ${SCRIPT_QUEUE_TIMEOUT_MS} ms for other scripts; nothing was changed`,
-);
-const STOPPED = error('ERR the thread that runs scripts has stopped; nothing was changed');
-const NO_ADDRESS_SPACE = error(
-  'ERR ulimit -v leaves too little address space to run scripts; nothing was changed',
-);
-
-/** Whether `reply` comes from a busy or failed thread rather than from the script. */
-export function isThreadFailure(reply: string): boolean {
-  return reply === BUSY || reply === STOPPED || reply === NO_ADDRESS_SPACE;
-}
 
 /** Receives the outcome of a request, which it must read, or the error reply if there is none. */
 type Callback = (outcome: MessageReader | string) => void;
