@@ -155,6 +155,61 @@ test('a negative hold is committed to the open period', (t) => {
   t.deepEqual(customer.lines, ['free 50/0/0', 'free 0/0/-20']);
 });
 
+for (const [steps, line, left] of [
+  [[800, 'reset', -300], 'pro 500/0/0', 1_350],
+  [[800, 'reset', -900], 'pro 0/0/-100', 1_950],
+  [[1_030, 'reset', -40], 'pro 990/0/0', 1_090],
+  [[1_020, 'reset', 300, -20], 'pro 1300/0/0', 770],
+  [[1_020, 'reset', 1_010, 'reset', -40], 'pro 1990/0/0', 1_090],
+  // Using what a refund has freed undoes it.
+  [[800, 'reset', -300, 1_350], 'pro 1800/0/50', 0],
+  [[800, 'reset', -900, 1_050, 'reset', 1_900], 'pro 2800/0/50', 0],
+  [[1_050, 'reset', -20, 1_070], 'pro 2000/0/100', 0],
+] as const)
+  for (const refund of ['an addition', 'a hold'])
+    test(`a refund by ${refund} follows the lines: ${steps.join(', ')}`, (t) => {
+      const customer = new Customer();
+      customer.assign({ plan: 'pro' });
+      for (const step of steps)
+        if (step === 'reset') customer.send(DELETE);
+        else if (step > 0 || refund === 'an addition') t.is(customer.add(step), 'counted');
+        else for (const operation of [hold('h', BigInt(step)), commit('h')]) customer.send(operation);
+      t.deepEqual([customer.lines, customer.left], [[line], left]);
+    });
+
+test('a refund after a reset puts nothing over on a plan without overage', (t) => {
+  const customer = new Customer();
+  customer.grant('a', 5);
+  customer.add(100);
+  customer.send(DELETE);
+  customer.add(-60);
+  t.deepEqual(customer.lines, ['free 40/0/0']);
+  t.is(customer.add(165), 'counted');
+  t.deepEqual([customer.lines, customer.left], [['free 200/5/0'], 0]);
+});
+
+test('a refund that names no plan follows the lines after a reset', (t) => {
+  const limit = 'expire: never, limit: 1000/month';
+  const customer = new Customer(`${limit}, history: 3`);
+  customer.add(800);
+  customer.send(DELETE);
+  customer.policy = policyWith(limit);
+  customer.add(-300);
+  t.deepEqual(customer.lines, ['default 500/0/0']);
+  customer.send(hold('h', -600n));
+  customer.send(commit('h'));
+  t.deepEqual([customer.lines, customer.left], [['default 0/0/-100'], 1_000]);
+});
+
+test('a refund pays nothing for usage from before its period had lines', (t) => {
+  const limits = 'expire: never, history: 3, limit: [100/day, 1000/month]';
+  const customer = new Customer(`${limits}, bill: day`);
+  customer.add(30);
+  customer.policy = policyWith(limits);
+  customer.add(-20);
+  t.is(customer.lines.at(-1), 'default -20/0/0');
+});
+
 for (const history of ['history: 3,', ''])
   test(`changes of zone grant no fresh quota ${history ? 'with' : 'without'} history`, (t) => {
     const customer = new Customer(`expire: never, ${history} ${WITHOUT_OVERAGE}`);

@@ -82,6 +82,27 @@ export const ACCOUNTS_MUTANTS: readonly Mutant[] = inSimulation('accounts', [
     simulation: 'policies',
   },
   {
+    name: 'a reset decides what a refund is worth',
+    breaks: 'Accounts, 4',
+    file: 'counter/accounts/account.ts',
+    from: 'return splitOf(amount, included, over, 0n, 0n)',
+    to: 'return split',
+  },
+  {
+    name: 'a refund of included usage comes back as overage',
+    breaks: 'Accounts, 4',
+    file: 'counter/accounts/account.ts',
+    from: 'restored = over > 0n ?',
+    to: 'restored = true ?',
+  },
+  {
+    name: 'a refund of overage comes back as included usage',
+    breaks: 'Accounts, 4',
+    file: 'counter/accounts/account.ts',
+    from: 'restored = over > 0n ?',
+    to: 'restored = false ?',
+  },
+  {
     name: 'a reset erases lines',
     breaks: 'Accounts, 6',
     file: 'counter/accounts/account.ts',

@@ -122,9 +122,14 @@ export class AccountModel {
 
   refund(amount: number): void {
     const period = this.#opened();
-    const included = Math.min(period.included, Math.max(0, amount - Math.max(0, period.over)));
-    this.#book(period, this.plan, 'included', -included);
-    this.#book(period, this.plan, 'over', included - amount);
+    // The line and the totals for admission follow the same rule, each by its own amounts.
+    const lower = (target: Omit<Line, 'credited'>, { included, over }: Omit<Line, 'credited'>) => {
+      const part = Math.min(included, Math.max(0, amount - Math.max(0, over)));
+      target.included -= part;
+      target.over -= amount - part;
+    };
+    lower(lineOf(period, this.plan), invoiceOf(period));
+    lower(period, period);
   }
 
   hold(id: string, amount: number, ttl: number): Verdict {
@@ -228,7 +233,12 @@ export class AccountModel {
       return part;
     };
     pay('included', allowance - period.included);
-    pay('over', -period.over);
+    const { over } = invoiceOf(period);
+    const reused = pay('over', -period.over);
+    // What a refund took from the lines' `included` goes back there.
+    const restored = over > 0 ? 0 : Math.max(0, reused + over);
+    lineOf(period, plan).over -= restored;
+    lineOf(period, plan).included += restored;
     const pools = this.#usableAt(admittedAt);
     const needed = sum(this.periods, (other) => {
       const room = Math.max(0, other.allowance - other.included) + Math.max(0, other.overage - other.over);
@@ -243,12 +253,21 @@ export class AccountModel {
     pay('over', owed);
   }
 
-  #book(period: Period, { name }: Plan, field: keyof Line, amount: number): void {
-    const line = period.lines.get(name) ?? { included: 0, credited: 0, over: 0 };
-    period.lines.set(name, line);
-    line[field] += amount;
+  #book(period: Period, plan: Plan, field: keyof Line, amount: number): void {
+    lineOf(period, plan)[field] += amount;
     if (field !== 'credited') period[field] += amount;
   }
+}
+
+function lineOf({ lines }: Period, { name }: Plan): Line {
+  const line = lines.get(name) ?? { included: 0, credited: 0, over: 0 };
+  lines.set(name, line);
+  return line;
+}
+
+function invoiceOf({ lines }: Period): Omit<Line, 'credited'> {
+  const all = [...lines.values()];
+  return { included: sum(all, ({ included }) => included), over: sum(all, ({ over }) => over) };
 }
 
 function sum<T>(items: readonly T[], amountOf: (item: T) => number): number {

@@ -9,7 +9,7 @@ import { unitIn } from '../limits/calendar.ts';
 import { charged, closedEarly, isClosed, type Limit, type Meter, withHistory } from '../limits/meters.ts';
 import { type Value, valueWith } from '../value.ts';
 import { type Credits, creditsLeft, spent } from './credits.ts';
-import { between, EMPTY_LEDGER, type Ledger, splitOf, withLine, withOverage } from './ledger.ts';
+import { between, EMPTY_LEDGER, type Ledger, type Split, splitOf, withLine, withOverage } from './ledger.ts';
 import type { Billing } from './terms.ts';
 
 export function isAllowance(limit: Limit, billing: Billing | null | undefined): billing is Billing {
@@ -134,12 +134,36 @@ export function booked(
     over: before.over + split.over,
     allowance: isAdmission && amount >= 0n ? allowance : before.allowance,
     waived: before.waived,
-    lines: withLine(before.lines, plan, split),
+    lines: withLine(before.lines, plan, invoiced(period, amount, split)),
   };
   return {
     period: withUsage(period, period.used + split.included, withOverage(ledger, overage ?? before.overage)),
     credits: spent(credits, split.credited, time),
   };
+}
+
+/**
+ * What a line gets of `amount`, given its `split` for admission. They differ only after a reset, which must not decide what a refund
+ * is worth. Admission can't follow the lines too, because an origin recomputes it from a summary, which has none.
+ */
+function invoiced(period: Meter, amount: bigint, split: Split): Split {
+  const freed = -(period.ledger?.over ?? 0n);
+  if (amount >= 0n && freed <= 0n) return split;
+  const { included, over } = refundable(period);
+  if (amount < 0n) return splitOf(amount, included, over, 0n, 0n);
+  // Admission's `over` is also negative for a refund that lowered the lines' `included`. Using that again must stay free.
+  const restored = over > 0n ? 0n : atLeastZero(between(0n, split.over, freed) + over);
+  return { included: split.included + restored, credited: split.credited, over: split.over - restored };
+}
+
+/** The sums of the lines, or the totals for admission if they are higher, as in a period that got its lines late. */
+function refundable({ used, ledger = EMPTY_LEDGER }: Meter): Omit<Split, 'credited'> {
+  let [included, over] = [0n, 0n];
+  for (const line of ledger.lines) {
+    included += line.included;
+    over += line.over;
+  }
+  return { included: included > used ? included : used, over: over > ledger.over ? over : ledger.over };
 }
 
 /** Spelled out, because a spread is several times slower. */
@@ -153,7 +177,7 @@ export function chargedWithoutPlan(one: Meter, amount: bigint): Meter {
   const after = charged(one, amount);
   const last = one.ledger?.lines.at(-1);
   if (one.ledger === undefined || last === undefined || after === one) return after;
-  const included = after.used - one.used;
+  const included = amount < 0n ? -between(0n, -amount, refundable(one).included) : amount;
   const lines = withLine(one.ledger.lines, last.plan, { included, credited: 0n, over: amount - included });
   return withUsage(one, after.used, { ...one.ledger, lines });
 }
