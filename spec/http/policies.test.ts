@@ -15,6 +15,12 @@ const POLICIES = parsePolicies(`policies:
   staff: { prefix: "api:staff:", expire: never, limit: unlimited/month }
   paid: { prefix: "paid:", expire: never, plans: { pro: { limit: 1/1m } } }
   jobs: { prefix: "jobs:", expire: never, max: 2 }
+  seats:
+    prefix: "seats:"
+    expire: never
+    history: 3
+    default: large
+    plans: { large: { limit: 1000/month }, small: { limit: 1000/month, max: 10 } }
   soft: { prefix: "soft:", expire: never, mode: soft, limit: 1/1m }
   shadow: { prefix: "shadow:", expire: never, mode: shadow, limit: 1/1m }
 `);
@@ -225,4 +231,26 @@ test('a gateway hides a shadow limit, and still enforces its own', async (t, ses
       status,
       headers: { 'ratelimit-policy': '"1h";q=1;w=3600' },
     });
+});
+
+test('saturate neither refunds nor charges an account that is already beyond its bound', async (t, {
+  send,
+  json,
+}) => {
+  const add = async (query: string, amount: string, headers = {}) =>
+    (await json(`POST /counter/seats:a?saturate${query}`, amount, headers)).json;
+  await add('', '100');
+  await send('PUT /counter/seats:a/plan', '{"plan":"small"}');
+  const unchanged = { code: 'out-of-bounds', value: '100' };
+  for (const amount of ['1', '0']) t.like(await add('', amount), unchanged);
+  t.like(await add('', '1', { 'Idempotency-Key': 'a' }), unchanged);
+  for (const amount of ['-1', '0']) t.like(await add('&min=200', amount), unchanged);
+  t.like(await add('&min=5', '-200'), { value: '5', applied: '-95' });
+  t.like(await add('', '20'), { value: '10', applied: '5' });
+  t.like(await add('', '1'), { value: '10', applied: '0' });
+});
+
+test('without history, saturate brings a counter back within its bound', async (t, { send, json }) => {
+  await send('POST /counter/api:a', '8');
+  t.like((await json('POST /counter/api:a?saturate&max=3', '1')).json, { value: '3', applied: '-5' });
 });

@@ -214,6 +214,14 @@ export const SCRIPTED_ACCOUNTS_MUTANTS: readonly TestedMutant[] = [
     test: ['counter/accounts.test.ts', 'neither a TTL nor a purge'],
   },
   {
+    name: 'saturating refunds an account',
+    breaks: 'Accounts, 11',
+    file: 'counter/ops/add.ts',
+    from: 'reverses && terms?.billing ?',
+    to: 'false ?',
+    test: ['http/policies.test.ts', 'saturate neither refunds nor charges'],
+  },
+  {
     name: 'a change of assignment does not label old periods',
     breaks: 'Accounts, 9',
     file: 'counter/ops/assign.ts',

@@ -27,6 +27,7 @@ import {
   resolved,
   setsExpiry,
 } from '../operation.ts';
+import { withoutReversal } from '../ops/add.ts';
 import { type Assign, decided, type WithVerdict } from '../ops/assign.ts';
 import {
   type AppliedBatch,
@@ -534,7 +535,12 @@ export function resolvedFor<O extends AnyOperation>(
           now,
           version,
         }) as AnyOperation as O);
-  return guarded(resolved(operation, assignment, now, version), state, protects, version);
+  const planned: AnyOperation = resolved(operation, assignment, now, version);
+  const checked =
+    planned.type === 'add' && planned.saturates
+      ? withoutReversal(planned, valueAt(state, now, version).total)
+      : planned;
+  return guarded(checked as O, state, protects, version);
 }
 
 function replyTo(operation: AnyOperation, reply: OperationReply, isProtected: boolean): OperationReply {

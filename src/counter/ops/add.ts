@@ -114,6 +114,17 @@ export function saturated(value: Value, requested: bigint, { min, max }: Bounds)
   return min === null ? amount : clamp(roomAbove(value, min), amount, 0n);
 }
 
+/**
+ * `operation` as an ordinary addition if saturating would move an account against its sign, which would refund or charge what nobody
+ * asked for. The origin decides this by the total that it knows, because `saturated` must agree with the nodes of release 1.2.0.
+ */
+export function withoutReversal(operation: Add, total: bigint): Add {
+  const { amount, min, max, terms } = operation;
+  const reverses =
+    (amount >= 0n && max !== null && total > max) || (amount <= 0n && min !== null && total < min);
+  return reverses && terms?.billing ? { ...operation, saturates: false } : operation;
+}
+
 /** The sum of the repetitions that fit. If not even the first one does, returns its amount for the caller to reject. */
 function repeatedAmount({ amount, min, max, times = 1 }: Add, total: bigint): bigint {
   if (times === 1 || amount === 0n) return amount;
