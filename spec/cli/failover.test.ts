@@ -223,6 +223,8 @@ test.serial('an emptied node is skipped, and can be replaced through the same li
     t.is(code, 1, `${line} must not lead to a second database`);
     t.regex(errors, /was rejected by .* quorate members replace /s);
   }
+  // The bootstrap jobs in deploy/ ask each node in turn.
+  await succeeds(t, [a.url], 'members --json', /"epoch":0/);
   await succeeds(t, [a.url, b.url], `members replace ${a.node} ${a.node}`, new RegExp(`--node ${b.url}\n`));
 });
 

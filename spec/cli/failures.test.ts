@@ -41,6 +41,20 @@ test.serial('a membership change stops waiting for a transfer that has lost its 
   t.like(failure, { kind: 'unknown' });
 });
 
+test.serial('it keeps waiting while the nodes copy keys, which shows no progress', async (t) => {
+  let polls = 0;
+  const node = await fakeNode(t, ({ method }, response) => {
+    const nodes = [{ address: 'a', id: 'a', carriedOver: ++polls < 6 ? 0.99 : 1 }];
+    response
+      .writeHead(method === 'POST' ? 202 : 200)
+      .end(JSON.stringify({ actors: ['a'], epoch: 2, nodes, leavers: [] }));
+  });
+  speedUpTime(t);
+  const log = mock.method(console, 'log', () => {});
+  t.teardown(() => log.mock.restore());
+  await t.notThrowsAsync(addMembers(['a'], { node: [node], json: true }));
+});
+
 test.serial('attempts that are slow to fail are retried for minutes, not for half an hour', async (t) => {
   let attempts = 0;
   speedUpTime(t);

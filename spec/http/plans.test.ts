@@ -168,6 +168,22 @@ test('a temporary change never moves a scheduled change of plan by accident', as
     t.like(await merge({ ...intended, until: at(DAY + hours * HOUR) }), { until: at(DAY + hours * HOUR) });
 });
 
+test('nor does it move the start or the end of a block', async (t) => {
+  for (const scheduled of [{ blocked: true }, { then: { blocked: true } }]) {
+    const { merge, patch } = await customer(t);
+    await merge({ ...scheduled, until: at(2 * DAY) });
+    t.like(await patch({ max: 5, until: at(DAY) }), { status: 400 });
+    t.like(await merge({ blocked: true, until: at(DAY) }), { until: at(DAY) });
+  }
+});
+
+test('a weekday that comes with a temporary limit leaves the billing day', async (t) => {
+  const { merge } = await customer(t);
+  await merge({ anchor: 15 });
+  const { then } = await merge({ limit: '20/week', anchor: 'wed', until: at(DAY) });
+  t.deepEqual(new Set(then.anchor), new Set([15, 'wed']));
+});
+
 test('a billing day and a zone that come with a trial outlast it, unless then has its own', async (t) => {
   const cycle = { anchor: 15, zone: 'Europe/Berlin' };
   for (const [then, expected] of [

@@ -54,7 +54,8 @@ const SHORT_ID = 8;
 export async function showMembers(options: MembersFlags): Promise<void> {
   await failOver(options.node, async (node) => {
     const report = await clusterAt(node, options.node);
-    if (report.epoch === 0) await expectUnclaimed([node]);
+    // The table would advise creating a cluster. Scripts need the JSON to find out whether there is one.
+    if (report.epoch === 0 && !options.json) await expectUnclaimed([node]);
     print(report, node, options);
   });
 }
@@ -284,11 +285,15 @@ async function follow(node: Target, before: MembersResponse, wanted: Change): Pr
       await Promise.race([posted, pause(POLL_MS)]);
       const hasAnswered = status !== null;
       const peers = [...latest.actors, ...wanted.actors].map((actor) => peerOf(node, actor));
+      const previous = latest;
       latest = await latestOf([node, ...peers], latest);
       const isDone =
         status === 200 ? performance.now() > meetUntil || areConnected(latest) : isTransferred(latest);
       if (hasAnswered && isDone) return latest;
-      if (hasAnswered && hasStalled(latest)) throw stalled(latest);
+      // A lack of progress alone proves nothing, because copying keys and holds shows none.
+      const isBlocked =
+        latest === previous || [before, latest].some(({ actors }) => !hasMajority(actors, latest));
+      if (hasStalled(latest) && hasAnswered && isBlocked) throw stalled(latest);
       progress.show('Transferring counters', Math.min(...transferProgress(latest)));
       if (hasAnswered) await pause(POLL_MS);
     }
@@ -297,8 +302,17 @@ async function follow(node: Target, before: MembersResponse, wanted: Change): Pr
   }
 }
 
-function stalled({ nodes }: MembersResponse): CommandFailure {
-  const down = nodes.flatMap(({ address, unreachableSince }) => (unreachableSince ? [address] : []));
+function unreachableIn({ nodes }: MembersResponse): Address[] {
+  return nodes.flatMap(({ address, unreachableSince }) => (unreachableSince ? [address] : []));
+}
+
+function hasMajority(actors: readonly Address[], report: MembersResponse): boolean {
+  const down = unreachableIn(report);
+  return actors.filter((actor) => !down.includes(actor)).length >= majority(actors.length);
+}
+
+function stalled(report: MembersResponse): CommandFailure {
+  const down = unreachableIn(report);
   const cause = down.length === 0 ? '' : `, and these nodes are unreachable: ${down.join(', ')}`;
   return new CommandFailure(
     `The change is committed, but its transfer has stalled${cause}. It resumes by itself; check \`quorate members\`.`,

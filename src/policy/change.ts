@@ -65,20 +65,23 @@ export function patching(policy: Policy, json: unknown): Assign {
     if (stored === null) return null;
     const current = assignmentAt(stored, context.now);
     const result = patched(file, current, patch);
-    if (result && overlooksPlanChange(current, patch) && untilOf(policy, result, context) !== current.until)
+    const field = overlookedBy(patch, current);
+    if (result && field && untilOf(policy, result, context) !== current.until)
       throw new InvalidBounds(
-        `the plan changes at ${untilJson(current.until)}, and another until would move that change too; ` +
-          'use the same until, or name the plan to confirm',
+        `${field} changes at ${untilJson(current.until)}, and another until would move that change too; ` +
+          `use the same until, or set ${field} to confirm`,
       );
     return result;
   });
 }
 
-/** Whether `patch` is a temporary change of other fields, while the assignment's only `until` is in use for a change of plan. */
-function overlooksPlanChange(current: ParsedAssignment, patch: Patch): boolean {
-  const namesPlan = patch.plan !== undefined || patch.removed.includes('plan') || patch.next !== undefined;
-  const isTemporary = typeof patch.until === 'number' && !isEmpty(patch);
-  return isTemporary && !namesPlan && phaseAt(current, Infinity).plan !== current.plan;
+/** The scheduled change that `patch` would move with its `until`, although it is about other fields. */
+function overlookedBy(patch: Patch, current: ParsedAssignment): 'plan' | 'blocked' | undefined {
+  if (typeof patch.until !== 'number' || patch.next !== undefined || isEmpty(patch)) return undefined;
+  const [given, now, later] = [patch, current, phaseAt(current, Infinity)].map(phaseJson);
+  return (['plan', 'blocked'] as const).find(
+    (name) => now?.[name] !== later?.[name] && given?.[name] === undefined && !patch.removed.includes(name),
+  );
 }
 
 /** `compute` returns null if this node's policies can't determine the result. A `revision` of null removes the stored one. */
@@ -249,16 +252,18 @@ function scheduleOf(
   const stored = isTemporary ? phaseAt(current, Infinity) : current;
   const isNew = current.next === undefined || patch.until !== undefined;
   const before = patch.next && isNew ? newThen(stored, patch.next) : stored;
-  const lasting = merged(before, patch.until === undefined ? patch : cycleIn(patch));
+  const lasting = merged(before, patch.until === undefined ? patch : cycleIn(patch, before));
   if (patch.next) return { until, next: merged(lasting, patch.next) };
   const scheduled = { ...first, until, next: lasting };
   return isTemporary && current.next === undefined ? withoutNeedlessThen(scheduled) : scheduled;
 }
 
 /** The zone and the billing day that a patch sets. If they ended with `until`, the customer would get a second allowance. */
-function cycleIn(patch: Patch): PhasePatch {
-  const entries = Object.entries(lastingOf(patch).overrides).filter(([, value]) => value !== undefined);
-  return { plan: undefined, overrides: Object.fromEntries(entries), removed: [] };
+function cycleIn({ overrides: { zone, anchor } }: Patch, lasting: Phase): PhasePatch {
+  // The weekday of a temporary weekly limit must not replace the day of the month.
+  const kept = lasting.overrides.anchor?.filter(({ unit }) => !anchor?.some((one) => one.unit === unit));
+  const overrides = { ...(zone && { zone }), ...(anchor && { anchor: [...(kept ?? []), ...anchor] }) };
+  return { plan: undefined, overrides, removed: [] };
 }
 
 /**
