@@ -27,18 +27,44 @@ function speedUpTime(t: ExecutionContext): void {
   t.teardown(() => mocked.mock.restore());
 }
 
-test.serial('a membership change stops waiting for a transfer that has lost its majority', async (t) => {
-  const nodes = [
-    { address: 'a', id: 'a', carriedOver: 0.5 },
-    { address: 'b', id: 'b', carriedOver: 0, unreachableSince: '2026-12-30T00:00:00Z' },
-  ];
-  const report = JSON.stringify({ actors: ['a', 'b'], epoch: 2, nodes, leavers: [] });
-  const node = await fakeNode(t, ({ method }, response) =>
-    response.writeHead(method === 'POST' ? 202 : 200).end(report),
-  );
-  speedUpTime(t);
-  const failure = await t.throwsAsync(addMembers(['b'], { node: [node] }), { message: /stalled.* b\b/ });
-  t.like(failure, { kind: 'unknown' });
+/** Nothing listens on these ports. The nodes with the numbers in `down` are unreachable. */
+function transferOf(size: number, down: readonly number[]) {
+  const nodes = Array.from({ length: size }, (_, at) => ({
+    address: `127.0.0.1:${at + 1}`,
+    id: `${at + 1}`,
+    carriedOver: 0.5,
+    ...(down.includes(at + 1) && { unreachableSince: '2026-12-30T00:00:00Z' }),
+  }));
+  return { actors: nodes.map(({ address }) => address), epoch: 2, nodes, leavers: [] };
+}
+
+for (const [lost, during] of [
+  ['the new majority', transferOf(4, [3, 4])],
+  ['the old majority', transferOf(5, [2, 3])],
+  ['all nodes', null],
+] as const)
+  test.serial(`a membership change stops waiting for a transfer that has lost ${lost}`, async (t) => {
+    let report: object | null = transferOf(3, []);
+    const node = await fakeNode(t, ({ method, socket }, response) => {
+      if (report === null) return void socket.destroy();
+      response.writeHead(method === 'POST' ? 202 : 200).end(JSON.stringify(report));
+      if (method === 'POST') report = during;
+    });
+    speedUpTime(t);
+    const message = during === null ? /has stalled\./ : /has stalled.* unreachable: .*127.0.0.1:3/;
+    const failure = await t.throwsAsync(addMembers(['127.0.0.1:4'], { node: [node] }), { message });
+    t.like(failure, { kind: 'unknown' });
+  });
+
+test('a rejected node may be configured together with the member that rejected it', async (t) => {
+  const empty = { actors: [], epoch: 0, nodes: [], leavers: [] };
+  const node = await fakeNode(t, ({ method, url }, response) => {
+    if (method === 'POST') response.writeHead(409).end('the node has decided');
+    else response.end(JSON.stringify(url === '/readyz' ? { rejectedBy: '127.0.0.1:1' } : empty));
+  });
+  await t.throwsAsync(addMembers([node, '127.0.0.1:1'], { node: [node] }), {
+    message: 'the node has decided',
+  });
 });
 
 test.serial('it keeps waiting while the nodes copy keys, which shows no progress', async (t) => {

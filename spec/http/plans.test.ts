@@ -173,7 +173,8 @@ test('nor does it move the start or the end of a block', async (t) => {
     const { merge, patch } = await customer(t);
     await merge({ ...scheduled, until: at(2 * DAY) });
     t.like(await patch({ max: 5, until: at(DAY) }), { status: 400 });
-    t.like(await merge({ blocked: true, until: at(DAY) }), { until: at(DAY) });
+    const blocked = 'then' in scheduled ? true : null;
+    t.like(await merge({ blocked, max: 5, until: at(DAY) }), { until: at(DAY) });
   }
 });
 
