@@ -10,6 +10,7 @@ import { type Governed, NO_ASSIGNMENT, type Resolved } from '../limits/policy.ts
 import {
   type AnyOperation,
   applyOperation,
+  atOrigin,
   type BatchedOperation,
   boundsIn,
   changeIn,
@@ -27,7 +28,6 @@ import {
   resolved,
   setsExpiry,
 } from '../operation.ts';
-import { withoutReversal } from '../ops/add.ts';
 import { type Assign, decided, type WithVerdict } from '../ops/assign.ts';
 import {
   type AppliedBatch,
@@ -535,12 +535,8 @@ export function resolvedFor<O extends AnyOperation>(
           now,
           version,
         }) as AnyOperation as O);
-  const planned: AnyOperation = resolved(operation, assignment, now, version);
-  const checked =
-    planned.type === 'add' && planned.saturates
-      ? withoutReversal(planned, valueAt(state, now, version).total)
-      : planned;
-  return guarded(checked as O, state, protects, version);
+  const planned = atOrigin(resolved(operation, assignment, now, version), () => valueAt(state, now, version));
+  return guarded(planned, state, protects, version);
 }
 
 function replyTo(operation: AnyOperation, reply: OperationReply, isProtected: boolean): OperationReply {

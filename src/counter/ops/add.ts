@@ -77,6 +77,8 @@ export const add: Kind<Add> = {
   isWrite: () => true,
   bounds: (operation) => operation,
   takesPlan: false,
+  atOrigin: (operation, known) =>
+    operation.saturates ? withoutReversal(operation, known().total) : operation,
   withPolicyExpiry: (operation) => operation,
   underPolicy: ({ amount, saturates, expiry }) =>
     unlessFixedTtl(expiry, amount < 0n || saturates ? 'needs assign' : 'allowed'),
@@ -118,7 +120,7 @@ export function saturated(value: Value, requested: bigint, { min, max }: Bounds)
  * `operation` as an ordinary addition if saturating would move an account against its sign, which would refund or charge what nobody
  * asked for. The origin decides this by the total that it knows, because `saturated` must agree with the nodes of release 1.2.0.
  */
-export function withoutReversal(operation: Add, total: bigint): Add {
+function withoutReversal(operation: Add, total: bigint): Add {
   const { amount, min, max, terms } = operation;
   const reverses =
     (amount >= 0n && max !== null && total > max) || (amount <= 0n && min !== null && total < min);
