@@ -117,8 +117,8 @@ export function saturated(value: Value, requested: bigint, { min, max }: Bounds)
 }
 
 /**
- * `operation` as an ordinary addition if saturating would move an account against its sign, which would refund or charge what nobody
- * asked for. The origin decides this by the total that it knows, because `saturated` must agree with the nodes of release 1.2.0.
+ * Turns off saturation for an account that is already beyond a bound, where it would turn a charge into a refund, or the reverse.
+ * The origin decides this from its own copy, because `saturated` must return the same result as in version 1.2.0.
  */
 function withoutReversal(operation: Add, total: bigint): Add {
   const { amount, min, max, terms } = operation;
