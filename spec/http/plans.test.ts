@@ -156,6 +156,27 @@ test("a downgrade ends a contract's sizes even during a raise", async (t) => {
   t.like(await merge({ then: { plan: 'pro' } }), { then: { plan: 'pro', max: '7' } }, 'then alone merges');
 });
 
+test('a contract outlasts a scheduled change that names no plan', async (t) => {
+  const contract = { plan: 'pro', limit: '5000/month', max: '9000' };
+  for (const then of [{ blocked: true }, { anchor: 20 }, { limit: '6000/month' }]) {
+    const { merge } = await customer(t);
+    await merge(contract);
+    t.deepEqual((await merge({ until: at(DAY), then })).then, { ...contract, ...then });
+  }
+});
+
+test('a customer who pays before or after the end of a grace period keeps their contract', async (t) => {
+  for (const paidAfter of [HOUR, 2 * DAY]) {
+    const { merge, remaining, clock } = await customer(t);
+    await merge({ limit: '5000/month' });
+    await merge({ until: at(DAY), then: { blocked: true } });
+    clock.now += paidAfter;
+    await merge({ blocked: null });
+    clock.now += DAY;
+    t.is(await remaining(), '5000');
+  }
+});
+
 test('a temporary change never moves a scheduled change of plan by accident', async (t) => {
   const { merge, patch, plan } = await customer(t);
   const { until } = await merge({ plan: 'pro' }).then(() => merge({ until: 'period-end', then: {} }));
@@ -176,6 +197,28 @@ test('nor does it move the start or the end of a block', async (t) => {
     const blocked = 'then' in scheduled ? true : null;
     t.like(await merge({ blocked, max: 5, until: at(DAY) }), { until: at(DAY) });
   }
+});
+
+test('nor does a scheduled change of other fields move either', async (t) => {
+  const [downgrade, block] = [{ plan: 'free' }, { blocked: true }];
+  for (const [pending, then, confirmation] of [
+    [{ then: downgrade }, block, downgrade],
+    [block, downgrade, { blocked: null }],
+    [block, {}, { plan: null, blocked: null }],
+  ]) {
+    const { merge, patch } = await customer(t);
+    await merge({ plan: 'pro' });
+    await merge({ ...pending, until: at(2 * DAY) });
+    for (const until of [at(DAY), at(3 * DAY)]) t.like(await patch({ until, then }), { status: 400 });
+    t.is((await patch({ until: at(2 * DAY), then })).status, 200);
+    t.like(await merge({ until: at(DAY), then: { ...then, ...confirmation } }), { until: at(DAY) });
+  }
+});
+
+test("a blocked customer's limit can be raised for a day, and the block lasts", async (t) => {
+  const { merge } = await customer(t);
+  await merge({ blocked: true });
+  t.deepEqual((await merge({ limit: '200/month', until: at(DAY) })).then, { blocked: true });
 });
 
 test('a weekday that comes with a temporary limit leaves the billing day', async (t) => {

@@ -77,11 +77,22 @@ export function patching(policy: Policy, json: unknown): Assign {
 
 /** The scheduled change that `patch` would move with its `until`, although it is about other fields. */
 function overlookedBy(patch: Patch, current: ParsedAssignment): 'plan' | 'blocked' | undefined {
-  if (typeof patch.until !== 'number' || patch.next !== undefined || isEmpty(patch)) return undefined;
-  const [given, now, later] = [patch, current, phaseAt(current, Infinity)].map(phaseJson);
-  return (['plan', 'blocked'] as const).find(
-    (name) => now?.[name] !== later?.[name] && given?.[name] === undefined && !patch.removed.includes(name),
-  );
+  const { until, next } = patch;
+  if (current.until === Infinity || typeof until !== 'number') return undefined;
+  if (next === null || (next === undefined && isEmpty(patch))) return undefined;
+  const [now, later] = [phaseJson(current), phaseJson(phaseAt(current, Infinity))];
+  const isNamed = (name: 'plan' | 'blocked') =>
+    names(patch, name) || (next !== undefined && (name === 'plan' ? choosesPlan(next) : names(next, name)));
+  return (['plan', 'blocked'] as const).find((name) => now[name] !== later[name] && !isNamed(name));
+}
+
+function names(patch: PhasePatch, field: string): boolean {
+  return phaseJson(patch)[field] !== undefined || patch.removed.includes(field);
+}
+
+/** An empty `then` stands for the default plan. */
+function choosesPlan(then: PhasePatch): boolean {
+  return names(then, 'plan') || isEmpty(then);
 }
 
 /** `compute` returns null if this node's policies can't determine the result. A `revision` of null removes the stored one. */
@@ -268,9 +279,10 @@ function cycleIn({ overrides: { zone, anchor } }: Patch, lasting: Phase): PhaseP
 
 /**
  * What a new `then` is merged into, where `stored` is what would last without it. A downgrade at renewal must neither move the
- * billing day nor lift a block, but it ends the contract's sizes. An empty `then` returns to the default plan.
+ * billing day nor lift a block, but it ends the contract's sizes. Other changes, such as a block after a grace period, keep them.
  */
 function newThen(stored: Phase, given: PhasePatch): Phase {
+  if (!choosesPlan(given)) return stored;
   const { plan, overrides } = lastingOf(stored);
   const { blocked } = stored.overrides;
   return { plan: isEmpty(given) ? undefined : plan, overrides: { ...overrides, blocked } };
