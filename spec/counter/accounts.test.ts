@@ -177,6 +177,22 @@ for (const [steps, line, left] of [
       t.deepEqual([customer.lines, customer.left], [[line], left]);
     });
 
+test('the proposer never saturates an amount into a larger one, or one of the opposite sign', (t) => {
+  const customer = new Customer();
+  customer.add(80);
+  const saturate = (amount: bigint, min: bigint | null, max: bigint | null) =>
+    customer.send({ ...add(amount), min, max, saturates: true });
+  for (const amount of [-1n, 0n, 1n]) {
+    saturate(amount, 0n, 10n);
+    saturate(amount, 90n, null);
+    t.deepEqual(customer.lines, ['free 80/0/0']);
+  }
+  saturate(50n, 90n, 95n);
+  t.deepEqual(customer.lines, ['free 95/0/0']);
+  saturate(-200n, 5n, 10n);
+  t.deepEqual(customer.lines, ['free 5/0/0']);
+});
+
 test('a refund after a reset puts nothing over on a plan without overage', (t) => {
   const customer = new Customer();
   customer.grant('a', 5);

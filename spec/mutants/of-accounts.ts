@@ -217,8 +217,8 @@ export const SCRIPTED_ACCOUNTS_MUTANTS: readonly TestedMutant[] = [
     name: 'saturating refunds an account',
     breaks: 'Accounts, 11',
     file: 'counter/ops/add.ts',
-    from: 'reverses && terms?.billing ?',
-    to: 'false ?',
+    from: 'terms?.billing && !isPart',
+    to: 'false',
     test: ['http/policies.test.ts', 'saturate neither refunds nor charges'],
   },
   {

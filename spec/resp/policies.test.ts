@@ -215,3 +215,12 @@ test.serial('a plan binds the next command at another node, but not a retry', as
   await eventually('the plan is unknown', async () => (await send(['INCR paid:a'])) === 'NOREPLICAS' || null);
   t.like(await logged('plan unknown'), { counter: 'paid:a', policy: 'paid', plan: 'large' });
 });
+
+test('SATURATE on an account goes by the earlier commands of its transaction', async (t) => {
+  const exec = async (...commands: string[]) =>
+    (await replies(['MULTI', ...commands, 'EXEC'], 'support')).at(-1);
+  const saturate = 'INCREX kept:saturated BYINT 5 UBOUND 3 SATURATE';
+  t.is(await exec('INCRBY kept:saturated 8', saturate), '8,8,0');
+  t.is(await exec('DEL kept:saturated', saturate), '1,3,3');
+  t.is(await exec('SET kept:saturated 500', saturate), 'OK,500,0');
+});

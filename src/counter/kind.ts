@@ -14,8 +14,6 @@ import type { ClusterVersion } from './version.ts';
 export interface AnyKind<O extends { readonly type: string }> {
   /** Identifies the kind on the wire. It must be unique. */
   readonly code: number;
-  /** What an origin sends in place of the operation, given the value that it knows. `known` is lazy, because few operations need it. */
-  atOrigin?(operation: O, known: () => Value): O;
   /** The permission that a client needs. A `read` operation must never change the value. */
   readonly right: 'read' | 'add' | 'assign' | 'admin';
   /** The lowest cluster version at which every member knows the kind. */

@@ -183,11 +183,6 @@ export function changeIn(operation: AnyOperation): Change | undefined {
   return (operation as Assign).change;
 }
 
-/** See `AnyKind.atOrigin`. */
-export function atOrigin<O extends AnyOperation>(operation: O, known: () => Value): O {
-  return (ALL_KINDS[operation.type].atOrigin?.(operation, known) as O | undefined) ?? operation;
-}
-
 export function isResolved<O extends AnyOperation>(operation: O): operation is O & Resolved {
   return (operation as Partial<Resolved>).plan !== undefined;
 }

@@ -10,7 +10,6 @@ import { type Governed, NO_ASSIGNMENT, type Resolved } from '../limits/policy.ts
 import {
   type AnyOperation,
   applyOperation,
-  atOrigin,
   type BatchedOperation,
   boundsIn,
   changeIn,
@@ -535,8 +534,7 @@ export function resolvedFor<O extends AnyOperation>(
           now,
           version,
         }) as AnyOperation as O);
-  const planned = atOrigin(resolved(operation, assignment, now, version), () => valueAt(state, now, version));
-  return guarded(planned, state, protects, version);
+  return guarded(resolved(operation, assignment, now, version), state, protects, version);
 }
 
 function replyTo(operation: AnyOperation, reply: OperationReply, isProtected: boolean): OperationReply {

@@ -77,8 +77,6 @@ export const add: Kind<Add> = {
   isWrite: () => true,
   bounds: (operation) => operation,
   takesPlan: false,
-  atOrigin: (operation, known) =>
-    operation.saturates ? withoutReversal(operation, known().total) : operation,
   withPolicyExpiry: (operation) => operation,
   underPolicy: ({ amount, saturates, expiry }) =>
     unlessFixedTtl(expiry, amount < 0n || saturates ? 'needs assign' : 'allowed'),
@@ -109,22 +107,16 @@ function apply(value: Value, operation: Add, now: number, version: ClusterVersio
   return addWithin(value, saturates ? saturated(value, amount, operation) : amount, operation, now, version);
 }
 
-/** The amount that takes the total as far as the bounds allow. Holds reduce it, at most to 0. */
-export function saturated(value: Value, requested: bigint, { min, max }: Bounds): bigint {
+/**
+ * The amount that takes the total as far as the bounds allow. Holds reduce it, at most to 0. An account must not be billed or
+ * refunded what nobody asked for, so an amount that would grow or change its sign is returned for the caller to reject.
+ */
+export function saturated(value: Value, requested: bigint, { min, max, terms }: Bounds): bigint {
   const amount = clamp(value.total + requested, min, max) - value.total;
+  const isPart = requested < 0n ? requested <= amount && amount <= 0n : 0n <= amount && amount <= requested;
+  if (terms?.billing && !isPart) return requested;
   if (amount > 0n) return max === null ? amount : clamp(roomBelow(value, max), 0n, amount);
   return min === null ? amount : clamp(roomAbove(value, min), amount, 0n);
-}
-
-/**
- * Turns off saturation for an account that is already beyond a bound, where it would turn a charge into a refund, or the reverse.
- * The origin decides this from its own copy, because `saturated` must return the same result as in version 1.2.0.
- */
-function withoutReversal(operation: Add, total: bigint): Add {
-  const { amount, min, max, terms } = operation;
-  const reverses =
-    (amount >= 0n && max !== null && total > max) || (amount <= 0n && min !== null && total < min);
-  return reverses && terms?.billing ? { ...operation, saturates: false } : operation;
 }
 
 /** The sum of the repetitions that fit. If not even the first one does, returns its amount for the caller to reject. */
