@@ -202,3 +202,21 @@ test('a change applies only to the assignment that was previewed, and its retry 
   );
   t.is((await customer('api:a')).plan?.plan, 'pro');
 });
+
+test('a change that is confirmed after its end is rejected, but an earlier one still replays', async (t) => {
+  const { port, clock, customer } = await start(t);
+  const until = '2030-01-16T00:00:00Z';
+  const raise = (name: string) =>
+    ask(port, 'PATCH', `/dashboard/customers/${name}/plan?expected=null`, {
+      body: JSON.stringify({ limit: '900/month', until }),
+      headers: { Authorization: 'Bearer support', 'Idempotency-Key': 'raise' },
+    });
+  clock.now = Date.parse(until) - 1_000;
+  t.is((await raise('api:early')).status, 200);
+  clock.now = Date.parse(until);
+  const late = await raise('api:late');
+  t.is(late.status, 400);
+  t.regex(late.text, /was to last until 2030-01-16T00:00:00Z, which has passed/);
+  t.is((await customer('api:late')).plan?.assignment, null);
+  t.is((await raise('api:early')).status, 200);
+});

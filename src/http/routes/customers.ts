@@ -123,12 +123,15 @@ export const customerRoutes: readonly Route[] = [
 /** The proposer checks the assignment that a change was decided against, so this condition is atomic. */
 function ifUnchanged(operation: Assign, expected: string | null): Assign {
   const { patch, decide } = operation.change as Change;
-  const outdated = {
-    type: 'invalid',
-    reason: 'the plan was changed in the meantime, so start again',
-  } as const;
-  const checked: Change['decide'] = (context) =>
-    JSON.stringify(assignmentJson(context.assignment)) === expected ? decide(context) : outdated;
+  const { until = '' }: { until?: string } = JSON.parse(patch ?? '{}');
+  const outdated = (why: string) => ({ type: 'invalid', reason: `${why}, so start again` }) as const;
+  const checked: Change['decide'] = (context) => {
+    if (JSON.stringify(assignmentJson(context.assignment)) !== expected)
+      return outdated('the plan was changed in the meantime');
+    // If the dialog was left open for that long, the change would succeed without any effect.
+    if (Date.parse(until) <= context.now) return outdated(`it was to last until ${until}, which has passed`);
+    return decide(context);
+  };
   return { ...operation, change: { patch, decide: checked } };
 }
 
