@@ -93,7 +93,7 @@ export class ActionDialog {
     );
     this.#isSending = false;
     if (outcome === 'applied') return this.#element.close(this.#action.done);
-    this.#isUnsettled ||= outcome === 'unknown';
+    if (outcome !== 'not applied') this.#isUnsettled = outcome === 'unknown';
     // A key keeps its rejection.
     if (!this.#isUnsettled) this.#id = newId();
     this.#error = this.#isUnsettled

@@ -29,7 +29,8 @@ export async function load<T>(path: string): Promise<Loaded<T>> {
 }
 
 export interface Sent {
-  readonly outcome: 'applied' | 'not applied' | 'unknown';
+  /** `not applied` is about this attempt, and `rejected` about all attempts with its key. */
+  readonly outcome: 'applied' | 'rejected' | 'not applied' | 'unknown';
   readonly reason: string;
 }
 
@@ -43,10 +44,13 @@ export async function send(method: string, path: string, key: string, body?: obj
       headers: { Accept: 'application/json', 'Idempotency-Key': key, 'Quorate-Dashboard': '1' },
       signal: AbortSignal.timeout(WRITE_TIMEOUT_MS),
     });
-    const { detail: reason = response.statusText } = await response.json();
+    const { code, detail: reason = response.statusText } = await response.json();
     if (response.ok) return { outcome: 'applied', reason };
+    const promised = response.headers.get('Counter-Outcome');
+    // A key stores the rejection of a change of plan, but not that of a grant.
+    if (code === 'bad-request' && promised === 'refused') return { outcome: 'rejected', reason };
     // Only the node can promise that a 5xx changed nothing. A proxy can't.
-    const isFinal = response.status < 500 || response.headers.get('Counter-Outcome') === 'not-counted';
+    const isFinal = response.status < 500 || promised === 'not-counted';
     return { outcome: isFinal ? 'not applied' : 'unknown', reason };
   } catch {
     return { outcome: 'unknown', reason: 'the node is not responding' };

@@ -162,6 +162,20 @@ check('a plan that changes after the preview is not overwritten', async (t) => {
   t.deepEqual(await read('api:raced/plan'), JSON.parse(contract));
 });
 
+check('a retry that finds the plan changed settles an unknown outcome', async (t) => {
+  await patch('api:overtaken', { plan: 'pro' });
+  const page = await begin(t, 'api:overtaken', 'pro, of the policy', 'Block');
+  await page.route('**/plan?*', (route) => route.abort(), { times: 1 });
+  await confirm(page, /^State Active Blocked$/, 'It is not known whether this was applied');
+  await patch('api:overtaken', { plan: 'slow' });
+  await button(page, 'Retry').click();
+  const alert = page.getByRole('alert').filter({ hasText: 'the plan was changed in the meantime' });
+  t.regex(`${await alert.textContent()}`, /^Not applied: /);
+  await button(page, 'Cancel').click();
+  await page.getByText('slow, of the policy').waitFor();
+  t.is(await page.getByText('may have been applied').count(), 0);
+});
+
 check('a raise on a trial ends early without making the trial last, and caps no later plan', async (t) => {
   const until = '2030-02-20T00:00:00Z';
   for (const plan of ['slow (current)', 'pro']) {
