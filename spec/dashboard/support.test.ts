@@ -117,6 +117,10 @@ check('a double click grants once, even if the response is lost', async (t) => {
     events.map((line) => JSON.parse(line).outcome),
     ['applied', 'replayed'],
   );
+  // The audit trail is the only record of the ID, which it takes to revoke the grant.
+  const { id, grant } = JSON.parse(events[0] as string);
+  t.is(id, nodeAt(0).id);
+  t.is(JSON.parse(await cluster.succeed(`DELETE /counter/api:acme/credits/${grant}`)).revoked, '700');
 });
 
 check('a raise neither moves a scheduled downgrade nor drops another override', async (t) => {

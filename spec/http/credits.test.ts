@@ -201,10 +201,10 @@ for (const hasFile of [true, false]) {
     t.deepEqual((await send(`GET ${path}/usage`, '', 'shop')).json.periods, []);
     const by = { counter: 'api:a', token: 'billing', outcome: 'applied' };
     t.deepEqual(events, [
-      { event: 'credits granted', ...by, id: 'g', amount: '50', expires: null },
-      { event: 'credits granted', ...by, id: 'other', amount: '9', expires: FEBRUARY },
-      { event: 'credits granted', ...by, id: 'g', amount: '50', expires: null, outcome: 'replayed' },
-      { event: 'credits revoked', ...by, id: 'g', amount: '50' },
+      { event: 'credits granted', ...by, grant: 'g', amount: '50', expires: null },
+      { event: 'credits granted', ...by, grant: 'other', amount: '9', expires: FEBRUARY },
+      { event: 'credits granted', ...by, grant: 'g', amount: '50', expires: null, outcome: 'replayed' },
+      { event: 'credits revoked', ...by, grant: 'g', amount: '50' },
       { event: 'counter erased', ...by, token: 'support', previous: '12' },
     ]);
   });

@@ -4,8 +4,13 @@ import { makeNonBlocking } from './stdio.ts';
 
 const DROPPED_ADVICE = 'Nothing was reading stderr. Check the terminal or the log collector.';
 
+/** Every line has the node's `id`, a `level` and a `message`, so an event's own fields need other names. */
+export type LogFields = Readonly<
+  Record<string, unknown> & Partial<Record<'id' | 'level' | 'message', never>>
+>;
+
 /** Logs one line. Anything that can happen on every request must use `debug` or a throttled log. */
-export type Log = (level: LogLevel, event: string, fields?: Readonly<Record<string, unknown>>) => void;
+export type Log = (level: LogLevel, event: string, fields?: LogFields) => void;
 
 /** Logs to stderr: JSON lines, or human-readable lines on a terminal. */
 export function createLog(level: LogLevel, context: Readonly<Record<string, unknown>>): Log {

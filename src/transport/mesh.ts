@@ -209,7 +209,7 @@ export class Mesh implements NetworkHealth {
     route.direct = path;
     route.history.reopened();
     owner.linkUp(path.link);
-    log('info', 'link up', { peer, id, incarnation });
+    log('info', 'link up', { peer, store: id, incarnation });
     this.#select(route);
   }
 

@@ -147,7 +147,7 @@ function audit(
   const applied = reply.type === 'applied' && reply.result.type === 'counted' ? reply : null;
   if (applied === null && reply.type !== 'unknown') return;
   const outcome = applied === null ? 'unknown' : applied.isReplay ? 'replayed' : 'applied';
-  const fields = { counter: name, token: tokenOf(client), outcome, id };
+  const fields = { counter: name, token: tokenOf(client), outcome, grant: id };
   const grant = applied?.result.grant;
   if (operation.type === 'revoke')
     log('info', 'credits revoked', { ...fields, amount: grant?.revoked?.toString() });
