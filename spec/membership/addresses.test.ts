@@ -35,6 +35,16 @@ slowTest(
   },
 );
 
+test.serial('a second lost disk at one address is noticed before the first is forgotten', async (t) => {
+  const [a, b, c] = await machines(t, 3);
+  for (const machine of [a, a, c, c]) {
+    await machine.startOn();
+    await machine.says('/readyz', /has lost its store/);
+    t.regex(await b.configure([a, b, c]), /^200/);
+    t.is(await machine.ask(VALUE), '200 5');
+  }
+});
+
 test.serial(
   'the wiped first node of a cluster that has grown does not start a second database',
   async (t) => {

@@ -62,6 +62,7 @@ test('a peer without a link is sent the configuration, whichever side dials', as
   const { configuration } = b;
   const invitation = {
     address: higher.node,
+    from: b.node,
     configuration,
     stores: {},
     moves: {},
@@ -116,7 +117,7 @@ test('an unconfigured node receives the invitation, and the sender logs its resp
   );
   const { configuration } = a;
   const state = { configuration, stores: {}, moves: {}, drained: [], cluster: [a.node, b.node] };
-  t.deepEqual(b.invitations[0], { address: b.node, ...state });
+  t.deepEqual(b.invitations[0], { address: b.node, from: a.node, ...state });
   const sent = () => a.logged.find(({ event }) => event === 'configuration sent');
   await until(() => sent() !== undefined);
   t.deepEqual(sent()?.fields, { peer: b.node, status: 202 });

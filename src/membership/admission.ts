@@ -2,9 +2,10 @@
 
 import { parseNode } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
-import { checkInstance, type Instance, staleness } from '../cluster/instance.ts';
+import { checkInstance, type Instance, lostStore, staleness } from '../cluster/instance.ts';
 import {
   addressesOf,
+  type ClusterState,
   checkMembership,
   type Membership,
   memberNamed,
@@ -148,6 +149,17 @@ export class Admission {
   }
 
   /**
+   * Rejects an unconfigured node if `from` lists another store as the voter at its address, `to`. A hello doesn't say so while
+   * a replaced node has that address too, because it could reach either.
+   */
+  checkListed(state: ClusterState, from: Address, to: Address): void {
+    const { membership, store } = this.#options;
+    const id = membersOf(state).voters.find(({ address }) => address === to)?.id ?? store.identity;
+    if (id !== store.identity && membership() === null && this.#rejection === null)
+      this.#rejectSelf({ from, to, known: null }, lostStore(id, store.identity));
+  }
+
+  /**
    * Whether the peer's record describes a different node: one that had this address before this node moved here, or
    * one that this node replaced while the peer was out of touch.
    */
@@ -172,7 +184,7 @@ export class Admission {
     return null;
   }
 
-  #rejectSelf({ from: by, to, known }: Hello, cause: string): string {
+  #rejectSelf({ from: by, to, known }: Pick<Hello, 'from' | 'to' | 'known'>, cause: string): string {
     const { store, log, rejected, membership } = this.#options;
     const isOldCopy = known?.identity === store.identity;
     const empty = isOldCopy ? 'restart it with an empty data directory and ' : '';

@@ -210,14 +210,16 @@ export class Bootstrap {
     return reconfiguration.change(request);
   }
 
-  async #invited({ address, ...state }: Invitation): Promise<LinkRejection> {
+  async #invited({ address, from, ...state }: Invitation): Promise<LinkRejection> {
     const node = this.#node;
     const { epoch, voters } = state.configuration;
     if (this.inactiveReason !== null) return HAS_CONFIG;
     if (node.core !== null && (epoch === 1 || !neverHadMajority(node.core.members.membership)))
       return HAS_CONFIG;
-    if (epoch > 1 && !voters.some(({ id }) => id === this.#store.identity))
+    if (epoch > 1 && !voters.some(({ id }) => id === this.#store.identity)) {
+      if (from !== undefined) node.admission.checkListed(state, from, address);
       return { status: 409, reason: `that configuration lists a different node at ${address}` };
+    }
     const { rejection } = node.admission;
     if (rejection?.isOldCopy) return { status: 409, reason: rejection.reason };
     const obstacle = epoch === 1 || wasMember(node.membership, state) ? null : this.#obstacle();

@@ -43,10 +43,13 @@ const QUERY_PATH = '/peer/query';
 /** The cluster's state, offered to a node that lacks it. `address` is where the sender reached that node. */
 export interface Invitation extends ClusterState {
   readonly address: Address;
+  /** The sender's address. Older releases omit it. */
+  readonly from?: Address | undefined;
 }
 
 const invitationSchema = z.object({
   address: addressSchema,
+  from: addressSchema.optional(),
   configuration: configurationSchema,
   ...gossipSchema.shape,
   cluster: z.array(addressSchema).min(1).max(MAX_NODES),

@@ -155,8 +155,8 @@ export class Peer {
   }
 
   async #sendConfiguration(): Promise<void> {
-    const { peer, clusterState, requestPeer, log } = this.#options;
-    const invitation: Invitation = { address: peer, ...clusterState() };
+    const { peer, settings, clusterState, requestPeer, log } = this.#options;
+    const invitation: Invitation = { address: peer, from: settings.self, ...clusterState() };
     const response = await requestPeer(peer, INVITATION_PATH, { json: invitation });
     log('debug', 'configuration sent', { peer, status: response?.status ?? null });
   }
