@@ -377,6 +377,15 @@ test('no wait and no reset is later than until', async (t) => {
   }
 });
 
+test('the wait for until is still reported after periods of the next plan have passed', async (t) => {
+  const { clock, merge, add } = await customer(t);
+  await merge({ blocked: true, until: at(5 * DAY), then: { plan: 'pro', blocked: false } });
+  for (const days of [0, 1, 2, 3, 4]) {
+    clock.now = START + days * DAY;
+    t.like(await add(1), { status: 409, headers: { 'retry-after': `${((5 - days) * DAY) / 1000}` } });
+  }
+});
+
 test('a gateway and Redis get the wait until a block ends', async (t) => {
   const { merge, service, port } = await customer(t);
   const { connect, service: redis } = await serveResp(t, { cluster: service.cluster });

@@ -180,7 +180,7 @@ export class DefinedPolicy implements Policy, Definition {
   readonly billingUnit: Policy['billingUnit'];
   readonly defaultPlan: string | null;
   readonly plans: Definition['plans'];
-  /** Each plan is valid until one of its periods or its overrides end. */
+  /** Each plan is valid until its overrides end, or one of its periods or those of the next plan. */
   readonly #cache = new Map<
     Assignment,
     { readonly plan: Plan; readonly from: number; readonly to: number }
@@ -212,7 +212,8 @@ export class DefinedPolicy implements Policy, Definition {
         ? this.#unusable(this.planName(assignment, now), 'plan unknown')
         : this.#scheduled(parsed, now);
     let to = plan.next?.from ?? Infinity;
-    for (const limit of plan.bounds.limits) if (limit.type === 'calendar') to = Math.min(to, limit.ends[0]);
+    for (const limit of [...plan.bounds.limits, ...(plan.next?.bounds.limits ?? [])])
+      if (limit.type === 'calendar') to = Math.min(to, limit.ends[0]);
     if (cached === undefined) this.#makeRoom();
     this.#cache.set(assignment, { plan, from: now, to });
     return plan;
