@@ -437,6 +437,13 @@ test.serial("a resumed import keeps holds live if only their counter's assignmen
   }
 });
 
+test.serial('the warning about a skipped counter names credits as a possible difference', async (t) => {
+  const { address } = await nodeAt(t);
+  for (const left of ['107', '100'])
+    await restore(await fileOf(t, [{ name: 'a', value: '1', credits: [{ tag: 1, left }] }]), address);
+  t.regex(printed.join('\n'), /"a" has different credits/);
+});
+
 test.serial('a hold whose counter is not in the backup does not take over a reservation', async (t) => {
   const old = await nodeAt(t);
   const fresh = await nodeAt(t, old.clock.now);

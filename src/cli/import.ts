@@ -359,7 +359,7 @@ class Restorer {
     this.#conflicts += 1;
     const difference =
       found.assignment === assignment
-        ? 'has a different TTL, different rate limit windows or different holds'
+        ? 'has different credits, usage or holds, or a different TTL'
         : 'has a different assignment';
     const how =
       existing === value
