@@ -43,6 +43,7 @@ export function worldOf(self: NodeId, ...nodes: NodeId[]): World {
     closedTime: 0,
     version: LATEST_VERSION,
     commitTimeout: 100,
+    connectedBy: 0,
     nextRandom: 0,
     lastSequence: 0,
     ackNumbers: new Map(),

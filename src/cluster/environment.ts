@@ -75,6 +75,8 @@ export interface NodeEnvironmentOptions extends Pick<Minority, 'minority'> {
   /** In ticks. A timeout that is given here is fixed. The defaults follow the distances. */
   readonly commitTimeout?: number | undefined;
   readonly readTimeout?: number | undefined;
+  /** See `Minority`. The default is 0. */
+  readonly connectedBy?: number;
   readonly network?: NetworkHealth | undefined;
   readonly view: View;
   readonly incarnation: number;
@@ -228,6 +230,10 @@ export class NodeEnvironment implements OriginEnvironment {
 
   get minority(): Minority['minority'] {
     return this.#options.isAdmitted?.() === false ? 'reject' : this.#options.minority;
+  }
+
+  get connectedBy(): number {
+    return this.#options.connectedBy ?? 0;
   }
 
   get lastSequence(): number {

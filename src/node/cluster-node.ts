@@ -14,7 +14,7 @@ import {
   relocated,
 } from '../cluster/membership.ts';
 import type { ClusterVersion } from '../counter/version.ts';
-import { GROUP_COMMIT_DELAY_MS, GROUP_COMMIT_SIZE, ticks } from '../limits.ts';
+import { GROUP_COMMIT_DELAY_MS, GROUP_COMMIT_SIZE, ISOLATION_GRACE_TICKS, ticks } from '../limits.ts';
 import { Admission, admissionWarnings, logAbandoned } from '../membership/admission.ts';
 import { Bootstrap } from '../membership/bootstrap.ts';
 import { CloneDetector } from '../membership/clone-detection.ts';
@@ -326,6 +326,7 @@ export class ClusterNode {
       // Without fsync, delaying a write gains nothing.
       flushGroup: settings.durability === 'disk' ? GROUP_COMMIT_SIZE : Infinity,
       minority: settings.minority,
+      connectedBy: ISOLATION_GRACE_TICKS,
       isAdmitted: () => this.admissionWarnings === '',
       commitTimeout: settings.commitTimeout && ticks(settings.commitTimeout),
       readTimeout: settings.readTimeout && ticks(settings.readTimeout),

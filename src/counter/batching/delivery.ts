@@ -24,6 +24,8 @@ export interface Minority {
   readonly minority: 'accept' | 'reject';
   /** The number of ticks after which a client gets a response, even if its write is not committed. */
   readonly commitTimeout: number;
+  /** Until this tick, a node without a majority may just be opening its links, so increments wait for one. */
+  readonly connectedBy: number;
 }
 
 export type OriginContext<A> = Context<CounterTypes, A, OriginEnvironment>;

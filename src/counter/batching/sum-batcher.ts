@@ -119,11 +119,14 @@ export class SumBatcher {
 
   increment(request: number, amount: bigint): void {
     const { environment, effects } = this.#context;
-    if (!majorityAlive(environment) && environment.minority === 'reject') {
+    const hasMajority = majorityAlive(environment);
+    if (!hasMajority && environment.minority === 'reject') {
       effects.reply(request, { type: 'rejected' });
       return;
     }
-    const deadline = environment.now + environment.commitTimeout;
+    const { now, commitTimeout, connectedBy } = environment;
+    const waitsForLinks = !hasMajority && now < connectedBy;
+    const deadline = Math.min(now + commitTimeout, waitsForLinks ? connectedBy : Infinity);
     const open = this.#open;
     if (open === null) {
       const increments = [{ request, amount, runningSum: amount, deadline }];
@@ -134,10 +137,15 @@ export class SumBatcher {
     }
   }
 
-  /** Seals and sends the open batch. Without a majority, responds to its increments immediately. */
+  /**
+   * Seals and sends the open batch. Without a majority, responds to its increments immediately, except right after a start:
+   * on a healthy network, a read at another node must not miss an acknowledged increment.
+   */
   turn(): void {
+    const { environment } = this.#context;
     this.#seal();
-    if (!majorityAlive(this.#context.environment)) this.#timeOut(Number.MAX_VALUE);
+    if (!majorityAlive(environment) && environment.now >= environment.connectedBy)
+      this.#timeOut(Number.MAX_VALUE);
   }
 
   tick(): void {

@@ -1,0 +1,21 @@
+/** A 202 on a healthy network could be missing from the next linearizable read at another node. */
+import test from 'ava';
+import { cut, machines } from './machines.ts';
+
+test.serial('the first increments of a new cluster wait for its links', async (t) => {
+  const [a, b, c] = await machines(t, 0);
+  const add = async (node: typeof a) => {
+    await node.configure([a, b, c]);
+    return (await node.ask('/counter/a', '1')).slice(0, 3);
+  };
+  t.deepEqual(await Promise.all([a, b, c].map(add)), ['200', '200', '200']);
+});
+
+test.serial('so does the first increment after a restart, but not for long', async (t) => {
+  const [a, b, c] = await machines(t, 3);
+  await c.startOn(c.disk);
+  t.is(await c.ask('/counter/a', '1'), '200 6');
+  cut(c, a, b);
+  await c.startOn(c.disk);
+  t.is(await c.ask('/counter/a', '1'), '202 recorded');
+});
