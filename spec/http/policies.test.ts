@@ -250,6 +250,21 @@ test('saturate neither refunds nor charges an account that is already beyond its
   t.like(await add('', '1'), { value: '10', applied: '0' });
 });
 
+test('a rejection of saturate is about the amount that it would have added', async (t, { send, json }) => {
+  const add = (query: string, amount: string) => json(`POST /counter/seats:a?saturate${query}`, amount);
+  const reason = async (query: string, amount: string) =>
+    `${(await add(query, amount)).json.detail}`.replace('; nothing was changed', '');
+  await add('', '100');
+  t.is(await reason('&max=1050', '5000'), '100 of 1000 in the current month are used, and this adds 950');
+  await send('PUT /counter/seats:a/plan', '{"plan":"small"}');
+  t.is(await reason('', '1'), 'the value is 100: adding 1 would exceed max=10');
+  t.is(await reason('', '950'), 'the value is 100: adding 950 would exceed max=10');
+  t.is(await reason('&min=200', '-1'), 'the value is 100: adding -1 would go below min=200');
+  const until = new Date(START + 5_000);
+  await send('PATCH /counter/seats:a/plan', JSON.stringify({ until, then: { max: 101 } }));
+  t.is((await add('', '50')).headers['retry-after'], '5');
+});
+
 test('without history, saturate brings a counter back within its bound', async (t, { send, json }) => {
   await send('POST /counter/api:a', '8');
   t.like((await json('POST /counter/api:a?saturate&max=3', '1')).json, { value: '3', applied: '-5' });

@@ -167,10 +167,15 @@ export interface Charge extends PlannedBounds {
   readonly saturates?: boolean;
 }
 
+/** What `charge` tries to add to `value` under `bounds`. */
+function amountOf(charge: Charge, value: Value, bounds: Bounds = charge): bigint {
+  return charge.saturates ? saturated(value, charge.amount, bounds) : charge.amount;
+}
+
 /** When a rejected charge is worth retrying, or null if waiting won't help. All times are Unix times in milliseconds. */
 export function retryTimeOf(charge: Charge, result: Rejected, now: number): number | null {
   const { value } = result;
-  const amount = charge.saturates ? saturated(value, charge.amount, charge) : charge.amount;
+  const amount = amountOf(charge, value);
   return byUntil(fitsNoWindow(amount, charge, value) ? null : result.retryAt, charge, result, now);
 }
 
@@ -181,12 +186,13 @@ export function byUntil(
   { type, value }: Rejected,
   now: number,
 ): number | null {
-  const { plan, amount, min, max } = charge;
+  const { plan, min, max } = charge;
   if (plan?.next === undefined) return retryAt;
   const { from, bounds } = plan.next;
   if (retryAt !== null) return Math.min(retryAt, from);
   if (type !== 'out of bounds' && type !== 'blocked' && type !== 'no plan') return null;
   const later = { ...bounds, min, max: max === plan.bounds.max ? bounds.max : max };
+  const amount = amountOf(charge, value, later);
   const next = admit(value, amount, later, now, LATEST_VERSION);
   const helps = next.type === 'admitted' || (next.retryAt !== null && !fitsNoWindow(amount, later, value));
   return helps ? from : null;
@@ -199,14 +205,14 @@ export function byUntil(
  */
 export function explainRejection(charge: Charge, result: Rejected, now: number) {
   const { value } = result;
-  const amount = charge.saturates ? saturated(value, charge.amount, charge) : charge.amount;
+  const amount = amountOf(charge, value);
   const retryAt = retryTimeOf(charge, result, now);
   const isContended = isContention(result, charge.amount, charge, now);
   const [code, reason]: readonly [ErrorCode, string] = (isContended
     ? CONTENTION
     : admissionFailure(result)) ?? [
     retryAt === null ? 'out-of-bounds' : 'quota-exceeded',
-    describeViolation(charge, value, now),
+    describeViolation({ ...charge, amount }, value, now),
   ];
   const wait: Headers = retryAt === null ? {} : { 'Retry-After': `${secondsOf(retryAt - now)}` };
   const quotas = quotasOf(charge, withoutUnfinished(value), now);
@@ -272,16 +278,15 @@ export function admissionFailure({ type, value }: Rejected): readonly [ErrorCode
 }
 
 function describeViolation(charge: Charge, value: Value, now: number): string {
-  const { amount, min, max, saturates = false } = charge;
+  const { amount, min, max } = charge;
   const reserved = amount === 0n ? 0n : held(value.holds, amount > 0n ? 'up' : 'down');
   const before = `the value is ${value.total}${reserved === 0n ? '' : `, and holds reserve ${reserved}`}`;
   const [highest, lowest] = amount > 0n ? [reserved, 0n] : [0n, reserved];
-  if (!saturates && max !== null && value.total + highest + amount > max)
+  if (max !== null && value.total + highest + amount > max)
     return `${before}: adding ${amount} would exceed max=${max}`;
-  if (!saturates && min !== null && value.total + lowest + amount < min)
+  if (min !== null && value.total + lowest + amount < min)
     return `${before}: adding ${amount} would go below min=${min}`;
   const full = quotasOf({ ...charge, max: null }, value, now).filter((one) => amount > remainingIn(one));
-  // With `saturate`, a lower bound can make the applied amount larger than the requested one.
   if (full.length === 0) return `adding ${amount} would exceed a limit`;
   return full.map((one) => `${describeUsage(one)}, and this adds ${amount}`).join('; ');
 }
