@@ -239,3 +239,13 @@ test('a delete with an unknown outcome is in the audit trail', (t) => {
   for (const name of ['api:a', 'free']) execute(write(name, DELETE), () => {});
   t.deepEqual(lines, [['counter deleted', 'unknown']]);
 });
+
+test('the audit trail has the value of a set whose outcome is unknown', (t) => {
+  const { service } = setUp({ intercept: ({ respond }) => respond({ type: 'unknown' }) });
+  const lines: unknown[] = [];
+  const execute = withPolicies(service.execute, service, (_, event, fields) =>
+    lines.push([event, fields?.outcome, fields?.value]),
+  );
+  execute(write('api:a', SET), () => {});
+  t.deepEqual(lines, [['counter set', 'unknown', '3']]);
+});

@@ -12,6 +12,7 @@ import {
   kindOf,
   type Operation,
   policyRuleOf,
+  totalIn,
 } from '../counter/operation.ts';
 import { writesIn } from '../counter/ops/if-unchanged.ts';
 import type { Log } from '../observe/log.ts';
@@ -56,7 +57,7 @@ export function auditWrites(
         else log('info', 'plan assigned', change);
       } else if (freesSpace) log('info', 'counter deleted', { ...fields, previous });
       else if (effectInScript(operation)?.total === 'kept') log('info', 'TTL changed', fields);
-      else log('info', 'counter set', { ...fields, previous, value: applied?.result.value.total.toString() });
+      else log('info', 'counter set', { ...fields, previous, value: totalIn(operation)?.toString() });
     }
   }
 }

@@ -34,7 +34,7 @@ import { resizeHold } from './ops/resize-hold.ts';
 import { restore } from './ops/restore.ts';
 import { restoreEntry } from './ops/restore-entry.ts';
 import { revoke } from './ops/revoke.ts';
-import { set } from './ops/set.ts';
+import { type SetValue, set } from './ops/set.ts';
 import { voidHold } from './ops/void-hold.ts';
 import type { OperationResult } from './result.ts';
 import { isSameValue, NOTHING, type Value, valueAt } from './value.ts';
@@ -181,6 +181,11 @@ export function resolved<O extends AnyOperation & Governed>(
 /** The change of assignment that the origin has yet to decide for `operation`, if any. */
 export function changeIn(operation: AnyOperation): Change | undefined {
   return (operation as Assign).change;
+}
+
+/** The total that `operation` replaces the counter's with, if it is a set. */
+export function totalIn(operation: AnyOperation): bigint | undefined {
+  return (operation as SetValue).total;
 }
 
 export function isResolved<O extends AnyOperation>(operation: O): operation is O & Resolved {
