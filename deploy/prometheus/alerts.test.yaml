@@ -310,15 +310,15 @@ tests:
         exp_samples:
           - { labels: '{instance="a"}', value: 1 }
 
-  - name: One node approaches its limit of keys, one hovers at it, and one has a higher limit
+  - name: One node approaches half of its limit of keys, one hovers at the limit, and one has a higher limit
     interval: 1m
     input_series:
-      - { series: 'quorate_store_keys{instance="a"}', values: "850x10" }
+      - { series: 'quorate_store_keys{instance="a"}', values: "480x10" }
       - { series: 'quorate_store_keys_max{instance="a"}', values: "1000x10" }
       - { series: 'quorate_store_keys{instance="b"}', values: "1000 995 1000 995 1000 995 1000" }
       - { series: 'quorate_store_keys_max{instance="b"}', values: "1000x10" }
       - { series: 'quorate_store_keys{instance="c"}', values: "1000x10" }
-      - { series: 'quorate_store_keys_max{instance="c"}', values: "2000x10" }
+      - { series: 'quorate_store_keys_max{instance="c"}', values: "2500x10" }
     promql_expr_test:
       - eval_time: 6m
         expr: count by (instance, severity) (ALERTS{alertname="QuorateKeysNearLimit", alertstate="firing"})

@@ -154,13 +154,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has had an unfinished all-or-nothing request for {{ $value | humanizeDuration }}"
           description: It reserves capacity, and holds up the purging of keys. See "Too many keys" in docs/operations.md.
+      # At half of the limit, nodes start to ignore the request IDs of gateways and of the client's middleware.
       - alert: QuorateKeysNearLimit
-        expr: quorate_store_keys / quorate_store_keys_max > 0.8
+        expr: quorate_store_keys / quorate_store_keys_max > 0.45
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} stores {{ $value | humanizePercentage }} of the keys that --max-keys allows"
-          description: At the limit, new idempotency keys and holds are rejected. See "Too many keys" in docs/operations.md.
+          description: From 50%, a failover can count a gateway's request twice. See "Too many keys" in docs/operations.md.
       # Purging keeps a full node just below its limit.
       - alert: QuorateKeysNearLimit
         expr: quorate_store_keys / quorate_store_keys_max > 0.98
