@@ -327,6 +327,17 @@ tests:
           - { labels: '{instance="b", severity="warning"}', value: 1 }
           - { labels: '{instance="b", severity="critical"}', value: 1 }
 
+  - name: One node keeps dropping the connections of a client that leaks them, and another has dropped a single burst
+    interval: 1m
+    input_series:
+      - { series: 'quorate_dropped_connections_total{instance="a"}', values: "0+1x15" }
+      - { series: 'quorate_dropped_connections_total{instance="b"}', values: "0 0 600x13" }
+    promql_expr_test:
+      - eval_time: 12m
+        expr: count by (instance) (ALERTS{alertname="QuorateTooManyConnections", alertstate="firing"})
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+
   - name: One node keeps shedding, and another has shed a single burst
     interval: 1m
     input_series:

@@ -231,6 +231,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is overloaded, and sheds {{ $value | humanize }} requests per second"
           description: Find the busiest clients, or add CPU. See "Overload" in docs/operations.md.
+      # A node, and above all a single token, usually reaches its connection limit long before the descriptors run out.
+      - alert: QuorateTooManyConnections
+        expr: increase(quorate_dropped_connections_total[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} keeps closing or rejecting connections at its limit"
+          description: Find the client that leaks connections. See "Open files" in docs/operations.md.
       - alert: QuorateOpenFiles
         expr: process_open_fds{job=~"quorate.*"} / process_max_fds > 0.9
         for: 5m

@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 import { mock } from 'node:test';
 import test from 'ava';
 import { Authenticator } from '../../src/auth/authenticator.ts';
-import { MAX_CONCURRENT_LISTS, MIN_IDLE_MS, SPARE_CONNECTIONS } from '../../src/limits.ts';
+import { MAX_CONCURRENT_LISTS, MIN_IDLE_MS, RANKS, SPARE_CONNECTIONS } from '../../src/limits.ts';
 import { ConnectionLimits } from '../../src/net/connection-limits.ts';
 import { OPEN } from '../../src/net/security.ts';
 import { ALL, tokensOf } from '../auth/access.ts';
@@ -47,6 +47,23 @@ test.serial('a health check does not abort requests from a proxy that holds all 
   for (const socket of proxied) clients.busy(socket);
   t.true(arrive(clients, 'probe').isServed);
   t.false(proxied.some(({ destroyed }) => destroyed));
+});
+
+test.serial('a connection that is closed or rejected at a limit is reported with its token', (t) => {
+  const dropped: unknown[] = [];
+  const clients = new ConnectionLimits({ ...limitOf(2), dropped: (token) => dropped.push(token) });
+  const leaky = { name: 'leaky', rank: RANKS.service };
+  const [first, second] = [arrive(clients, 'a').socket, arrive(clients, 'a').socket];
+  t.true(clients.claim(first, leaky));
+  t.deepEqual(dropped, []);
+  t.false(clients.claim(second, leaky));
+  now += MIN_IDLE_MS;
+  t.true(clients.claim(second, leaky));
+  t.deepEqual(dropped, ['leaky', 'leaky']);
+  t.true(arrive(clients, 'b').isServed);
+  clients.busy(second);
+  t.false(arrive(clients, 'b').isServed);
+  t.deepEqual(dropped, ['leaky', 'leaky', undefined]);
 });
 
 for (const [path, field] of [

@@ -15,6 +15,8 @@ export interface ConnectionLimitsOptions {
   readonly limit: number;
   /** Called when the limit is reached, and not again until the count has dropped by 10%. */
   readonly full: () => void;
+  /** Called for each connection that is closed or rejected at a limit, with the name of its token if it has one. */
+  readonly dropped?: (token: string | undefined) => void;
 }
 
 export const UNLIMITED: ConnectionLimitsOptions = { limit: Infinity, full: () => {} };
@@ -59,6 +61,7 @@ export class ConnectionLimits {
     if (this.#connected.size < limit + SPARE_CONNECTIONS) this.#assign(socket, owner);
     else socket.destroy();
     this.idle(socket);
+    if (!hasCapacity) this.#options.dropped?.(undefined);
     return hasCapacity;
   }
 
@@ -75,7 +78,10 @@ export class ConnectionLimits {
       if (other === socket || owner === null) return false;
       return refusal?.rank === null ? owner === token : owner.rank >= token.rank;
     };
-    if (refusal !== null && !this.#closeLongestIdle(isEvictable)) return false;
+    if (refusal !== null && !this.#closeLongestIdle(isEvictable)) {
+      this.#options.dropped?.(token.name);
+      return false;
+    }
     this.#release(socket);
     this.#assign(socket, token);
     return true;
@@ -153,6 +159,7 @@ export class ConnectionLimits {
   }
 
   #close(socket: Socket): void {
+    this.#options.dropped?.(this.#tokenOf(socket)?.name);
     this.leave(socket);
     socket.destroy();
   }

@@ -321,7 +321,7 @@ function createServers(parts: ServerParts) {
     agent,
     onError,
   });
-  const clients = createConnectionLimits(throttledLog);
+  const clients = createConnectionLimits(log, metrics);
   const redis =
     settings.redis === undefined
       ? null
@@ -369,14 +369,21 @@ function createServers(parts: ServerParts) {
   return new Servers(server, redis, grpc, agent);
 }
 
-function createConnectionLimits(throttledLog: Log): ConnectionLimits {
+function createConnectionLimits(log: Log, metrics: Metrics): ConnectionLimits {
   const descriptors = maxDescriptors();
   const limit = Math.min(MEMORY.connections, maxClients(descriptors));
   const advice =
     'Idle connections are being closed. Find the client that is leaking them, or raise `ulimit -n` and the memory limit.';
+  const throttledLog = throttled(log, { by: ['token'] });
+  const warn = (token?: string) =>
+    throttledLog('warn', 'too many connections', { token, limit, descriptors, advice });
   return new ConnectionLimits({
     limit,
-    full: () => throttledLog('warn', 'too many connections', { limit, descriptors, advice }),
+    full: warn,
+    dropped(token) {
+      metrics.droppedConnections += 1;
+      warn(token);
+    },
   });
 }
 

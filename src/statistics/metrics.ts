@@ -101,6 +101,8 @@ export class Metrics {
   readonly redis = new ProtocolMetrics(this.activity, this.policies, this.rejections);
   readonly grpc = new ProtocolMetrics(this.activity, this.policies, this.rejections);
   readonly scripts = new ScriptMetrics();
+  /** The client connections that were closed or rejected at a limit. */
+  droppedConnections = 0;
   /** How late each tick was. */
   readonly loopDelays = new Histogram();
   /** The latency of journal writes, including the flush. */

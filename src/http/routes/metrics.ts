@@ -28,7 +28,7 @@ export function metricsOf(service: NodeService, metrics: Metrics): readonly Metr
   ];
 }
 
-function requestMetrics({ http, redis, grpc }: Metrics): readonly Metric[] {
+function requestMetrics({ http, redis, grpc, droppedConnections }: Metrics): readonly Metric[] {
   const protocols = Object.entries({ http, redis, grpc });
   const times = (of: 'changeTimes' | 'readTimes') =>
     protocols.map(([protocol, served]) => [{ protocol }, served[of]] as const);
@@ -66,6 +66,11 @@ function requestMetrics({ http, redis, grpc }: Metrics): readonly Metric[] {
       'quorate_shed_requests_total',
       'Total number of writes and linearizable reads that were rejected because the queue was too long.',
       protocols.map(([protocol, { shed }]) => [{ protocol }, shed]),
+    ),
+    counter(
+      'quorate_dropped_connections_total',
+      'Total number of client connections that were closed or rejected at a connection limit.',
+      droppedConnections,
     ),
   ];
 }
