@@ -228,10 +228,17 @@ function forgetLostNodes(world: LifecycleWorld, cluster: Cluster): void {
   const isGone = () => lost.every(({ node }) => world.history.latest?.gone.includes(node));
   if (isGone()) return;
   for (const host of lost) host.crash();
-  cluster.change(cluster.members[0] as NodeId, cluster.members, true);
-  if (!waitUntil(world, COMMIT_TIMEOUT_MS, isGone)) throw new Error('a lost node is never forgotten');
-  finishChanges(world, cluster);
-  settle(world, cluster);
+  const forget = () => {
+    const { epoch } = cluster;
+    cluster.change(cluster.members[0] as NodeId, cluster.members, true);
+    waitUntil(world, COMMIT_TIMEOUT_MS, () => cluster.epoch > epoch);
+    finishChanges(world, cluster);
+    settle(world, cluster);
+  };
+  forget();
+  // A change that had timed out wins this epoch if a voter has accepted it. The operator then gets a 409, and tries again.
+  if (!isGone()) forget();
+  if (!isGone()) throw new Error('a lost node is never forgotten');
 }
 
 /** Retries every request that has never been answered, until all have been. */
