@@ -174,3 +174,17 @@ test('a chosen state with a batch that this node never sent means that another p
   });
   t.throws(() => driver.counted('2.1', 12), { message: /has applied batch 2\.1 from a/ });
 });
+
+test('right after a start, only an increment without a majority is recorded before its timeout', (t) => {
+  for (const [alive, atDeadline] of [
+    [['a'], true],
+    [['a', 'b'], false],
+  ] as const) {
+    const driver = new SumBatcherDriver();
+    Object.assign(driver.world, { connectedBy: 10 });
+    driver.liveness(...alive);
+    const isRecorded = (lines: string[]) => lines.some((line) => line.includes('recorded'));
+    t.false(isRecorded([...driver.increments(5), ...driver.tickAt(9)]));
+    t.is(isRecorded(driver.tickAt(10)), atDeadline);
+  }
+});

@@ -185,7 +185,12 @@ test('a temporary change never moves a scheduled change of plan by accident', as
     t.like(await patch({ ...change, until: at(DAY) }), { status: 400, json: { code: 'bad-request' } });
   t.deepEqual(await plan(), before);
   for (const same of [until, 'period-end']) t.like(await merge({ max: 5, until: same }), { max: '5', until });
-  for (const [hours, intended] of [{}, { plan: 'pro' }, { max: 6, then: { plan: 'free' } }].entries())
+  for (const [hours, intended] of [
+    {},
+    { plan: 'pro' },
+    { max: 6, then: { plan: 'free' } },
+    { then: {} },
+  ].entries())
     t.like(await merge({ ...intended, until: at(DAY + hours * HOUR) }), { until: at(DAY + hours * HOUR) });
 });
 

@@ -133,6 +133,24 @@ test('a rejection takes effect even if it cannot be persisted, and the log expla
   t.regex(logged.join('\n'), /rejection not saved.*ENOSPC.*free space/);
 });
 
+test('an invitation rejects only an unconfigured node at the address of a voter with another store', async (t) => {
+  for (const [id, isConfigured, isRejected] of [
+    ['another', false, true],
+    ['another', true, false],
+    // This voter has never started, so it has no store to lose.
+    [null, false, false],
+  ] as const) {
+    const disk = new MemoryDisk('own');
+    const first = firstMembership('own', SELF, [SELF, PEER]);
+    if (isConfigured) disk.membership = first;
+    const { service } = serviceOn(t, disk);
+    await service.node.resume();
+    const configuration = { ...first.configuration, epoch: 2, voters: [{ address: SELF, id }] };
+    service.node.admission.checkListed({ ...first, stores: {}, configuration }, PEER, SELF);
+    t.is(service.readiness().rejectedBy, isRejected ? PEER : undefined);
+  }
+});
+
 test('a readmitted node does not reuse its batch numbers', async (t) => {
   const disk = new MemoryDisk('own');
   const first = firstMembership('own', SELF, [SELF, PEER]);
