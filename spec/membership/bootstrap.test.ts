@@ -11,11 +11,12 @@ test.serial('the first increments of a new cluster wait for its links', async (t
   t.deepEqual(await Promise.all([a, b, c].map(add)), ['200', '200', '200']);
 });
 
-test.serial('so does the first increment after a restart, but not for long', async (t) => {
+test.serial('so does the first increment after a restart, unless no majority responds', async (t) => {
   const [a, b, c] = await machines(t, 3);
   await c.startOn(c.disk);
   t.is(await c.ask('/counter/a', '1'), '200 6');
   cut(c, a, b);
   await c.startOn(c.disk);
+  c.freeze();
   t.is(await c.ask('/counter/a', '1'), '202 recorded');
 });

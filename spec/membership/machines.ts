@@ -55,6 +55,8 @@ export class Machine {
   log = '';
   hasLeft = false;
   service: Service | null = null;
+  /** Stops the node's ticks, so that nothing times out. */
+  freeze = () => {};
   readonly cables = new Cables(NO_CREDENTIALS);
   readonly server = createServer().listen(0, '127.0.0.1');
   #stop: (() => Promise<void>) | null = null;
@@ -125,6 +127,7 @@ export class Machine {
     server.on('request', serve).on('upgrade', accept);
     // Tick faster than real time, because some tests wait for handshakes that are five seconds apart.
     const clock = setInterval(() => service.tick(), TICK_MS / 3);
+    this.freeze = () => clearInterval(clock);
     this.#stop = async () => {
       this.#stop = null;
       server.off('request', serve).off('upgrade', accept).closeAllConnections();

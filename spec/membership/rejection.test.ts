@@ -2,7 +2,6 @@
 import test, { type ExecutionContext } from 'ava';
 import { firstMembership } from '../../src/cluster/membership.ts';
 import { LATEST_VERSION } from '../../src/counter/version.ts';
-import { ISOLATION_GRACE_TICKS } from '../../src/limits.ts';
 import { createService } from '../../src/node/service.ts';
 import type { Settings } from '../../src/settings.ts';
 import { clusterOf } from '../../src/transport/hello.ts';
@@ -161,7 +160,6 @@ test('a readmitted node does not reuse its batch numbers', async (t) => {
     new Promise<string>((resolve) => {
       service.execute({ type: 'sum', counter, amount: 1n }, ({ type }) => resolve(type));
     });
-  for (let tick = 0; tick < ISOLATION_GRACE_TICKS; tick += 1) service.node.core?.tick();
   t.is(await increment('before'), 'recorded');
   const known = { ...instanceOn('the store before'), id: 'own', position: 0 };
   listener()?.admit({

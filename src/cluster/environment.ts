@@ -76,7 +76,7 @@ export interface NodeEnvironmentOptions extends Pick<Minority, 'minority'> {
   readonly commitTimeout?: number | undefined;
   readonly readTimeout?: number | undefined;
   /** See `Minority`. The default is 0. */
-  readonly connectedBy?: number;
+  readonly connectedBy?: () => number;
   readonly network?: NetworkHealth | undefined;
   readonly view: View;
   readonly incarnation: number;
@@ -233,7 +233,7 @@ export class NodeEnvironment implements OriginEnvironment {
   }
 
   get connectedBy(): number {
-    return this.#options.connectedBy ?? 0;
+    return this.#options.connectedBy?.() ?? 0;
   }
 
   get lastSequence(): number {

@@ -80,6 +80,8 @@ export class ClusterNode {
   #lastSequence = 0;
   #endTrace = () => {};
   #isStopping = false;
+  /** Whether a majority responded to this node's first hellos, and their links are still opening. */
+  #expectsMajority = false;
   /** Whether everything is durable and the store is about to close, so that its errors no longer matter. */
   #hasSettled = false;
   /** New addresses that peers have announced, and that are being verified. */
@@ -192,6 +194,7 @@ export class ClusterNode {
   /** Call this every TICK_MS. */
   tick(): void {
     this.#core?.tick();
+    if (this.#expectsMajority && this.#core?.hasMajority) this.#expectsMajority = false;
     this.links.tick();
     this.clock.tick();
     this.admission.claims.tick();
@@ -311,6 +314,8 @@ export class ClusterNode {
     const tracing = tracer === null ? undefined : new TraceRecorder(tracer, self);
     this.#endTrace = () => tracer?.end();
     const throttledLog = throttled(this.#options.log, { by: ['counter'] });
+    const responses = [...this.links.helloResults.values()].filter((result) => typeof result === 'string');
+    this.#expectsMajority = responses.length + 1 > nodes.length / 2;
     this.#core = new Core({
       membership,
       startsAtLatest,
@@ -326,7 +331,7 @@ export class ClusterNode {
       // Without fsync, delaying a write gains nothing.
       flushGroup: settings.durability === 'disk' ? GROUP_COMMIT_SIZE : Infinity,
       minority: settings.minority,
-      connectedBy: ISOLATION_GRACE_TICKS,
+      connectedBy: () => (this.#expectsMajority ? ISOLATION_GRACE_TICKS : 0),
       isAdmitted: () => this.admissionWarnings === '',
       commitTimeout: settings.commitTimeout && ticks(settings.commitTimeout),
       readTimeout: settings.readTimeout && ticks(settings.readTimeout),

@@ -24,7 +24,7 @@ export interface Minority {
   readonly minority: 'accept' | 'reject';
   /** The number of ticks after which a client gets a response, even if its write is not committed. */
   readonly commitTimeout: number;
-  /** Until this tick, a node without a majority may just be opening its links, so increments wait for one. */
+  /** Until this tick, increments wait for a majority, because this node is opening its first links. Otherwise 0. */
   readonly connectedBy: number;
 }
 
