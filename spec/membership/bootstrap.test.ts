@@ -20,3 +20,12 @@ test.serial('so does the first increment after a restart, unless no majority res
   c.freeze();
   t.is(await c.ask('/counter/a', '1'), '202 recorded');
 });
+
+test.serial('a node that has had a majority no longer waits for one', async (t) => {
+  const [a, b, c] = await machines(t, 3);
+  c.service?.tick();
+  c.freeze();
+  cut(c, a, b);
+  await c.says('/readyz', /no majority/);
+  t.is(await c.ask('/counter/a', '1'), '202 recorded');
+});
