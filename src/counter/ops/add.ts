@@ -108,8 +108,8 @@ function apply(value: Value, operation: Add, now: number, version: ClusterVersio
 }
 
 /**
- * The amount that takes the total as far as the bounds allow. Holds reduce it, at most to 0. An account must not be billed or
- * refunded what nobody asked for, so an amount that would grow or change its sign is returned for the caller to reject.
+ * The amount that takes the total as far as the bounds allow. Holds reduce it, at most to 0. For an account, clamping must never
+ * increase the amount or reverse its sign, which would change the invoice. In that case it returns `requested`, which the caller rejects.
  */
 export function saturated(value: Value, requested: bigint, { min, max, terms }: Bounds): bigint {
   const amount = clamp(value.total + requested, min, max) - value.total;
