@@ -2,7 +2,9 @@
 import { checkOptions, type Integer, integerOf, invalid, pathOf, show } from './arguments.ts';
 import { QuorateError } from './errors.ts';
 import type { Gateway, Verdict } from './gateway.ts';
-import { LOG_INTERVAL_MS, MAX_DIGITS } from './limits.ts';
+import { MAX_DIGITS } from './limits.ts';
+import { throttledLog } from './log.ts';
+import { hasBody } from './runtime.ts';
 
 type Awaitable<T> = T | PromiseLike<T>;
 
@@ -25,8 +27,9 @@ export interface MiddlewareOptions<Args extends unknown[]> {
 type Untyped = any;
 
 interface HonoContext {
-  readonly res: { readonly status: number };
-  header(name: string, value: string, options: { append: boolean }): void;
+  readonly finalized: boolean;
+  get res(): Response;
+  set res(response: Response | undefined);
   body(data: string, status: Rejection['status'], headers: Fields): Response;
 }
 
@@ -104,8 +107,12 @@ export class Middleware {
       if (rejection !== null) return context.body(rejection.body, rejection.status, headers);
       // Hono drops earlier headers if the handler returns a Response of its own.
       await next();
-      if (hasOrdinaryStatus(context.res))
-        for (const [name, value] of Object.entries(headers)) context.header(name, value, { append: true });
+      // Hono reports a handler that has returned nothing.
+      if (!context.finalized) return undefined;
+      const response = withHeaders(context.res, headers);
+      // Hono would otherwise copy the new response, and overwrite its headers with those of the old one.
+      context.res = undefined;
+      context.res = response;
       return undefined;
     };
   }
@@ -163,7 +170,7 @@ export class Middleware {
 
   #decider<Args extends unknown[]>(options: MiddlewareOptions<Args>): (...args: Args) => Promise<Decision> {
     checkOptions(options, ['name', 'cost', 'fail', 'onError']);
-    const { name, cost = 1, fail, onError = throttledLog() } = options;
+    const { name, cost = 1, fail, onError = logErrors() } = options;
     if (typeof name !== 'function')
       throw invalid(`name must be a function of the request; got ${show(name)}`);
     if (typeof onError !== 'function') throw invalid(`onError must be a function; got ${show(onError)}`);
@@ -274,20 +281,16 @@ function proceed(isAdmitted: Promise<boolean>, next: (error?: Error) => void): v
   isAdmitted.then((admitted) => admitted && next(), next);
 }
 
-/** A WebSocket upgrade and a network error can't be copied. */
-function hasOrdinaryStatus({ status }: { readonly status: number }): boolean {
-  return status >= 200;
-}
-
 /** Changes the response in place if it can, because a copy loses its class, and turns a body of known length into a stream. */
 function withHeaders(response: Response, headers: Fields): Response {
-  if (!hasOrdinaryStatus(response)) return response;
+  // A WebSocket upgrade and a network error can't be copied.
+  if (response.status < 200) return response;
   const appendTo = (target: Response) => {
     for (const [name, value] of Object.entries(headers)) target.headers.append(name, value);
     return target;
   };
   // A handler may return one response without a body again and again, to different customers.
-  if (response.body === null) return appendTo(new Response(null, response));
+  if (!hasBody(response)) return appendTo(new Response(null, response));
   try {
     return appendTo(response);
   } catch {
@@ -297,12 +300,8 @@ function withHeaders(response: Response, headers: Fields): Response {
 }
 
 /** An outage fails every request, and anyone can send invalid ones. */
-function throttledLog(): (error: QuorateError) => void {
-  const quietUntil = new Map<string, number>();
-  return ({ code, message }) => {
-    const now = performance.now();
-    if (now < (quietUntil.get(code) ?? 0)) return;
-    quietUntil.set(code, now + LOG_INTERVAL_MS);
-    console.error(`quorate: a request was not checked against its limit (${code}): ${message}`);
-  };
+function logErrors(): (error: QuorateError) => void {
+  const log = throttledLog();
+  return ({ code, message }) =>
+    log(code, `a request was not checked against its limit (${code}): ${message}`);
 }

@@ -39,6 +39,15 @@ export function withoutResending(body = ''): object {
   return { body: stream, duplex: 'half' };
 }
 
+/** Before 1.5, Bun sends a text as `application/octet-stream` once its `body` has been read, so look at that of a copy. */
+export function hasBody(response: Response): boolean {
+  if (!/^1\.[0-4]\./.test(Bun?.version ?? '') || response.bodyUsed) return response.body !== null;
+  const { body } = response.clone();
+  // The copy would otherwise buffer all of a stream.
+  body?.cancel().catch(() => {});
+  return body !== null;
+}
+
 /** The codes or messages of errors that occur before a connection is established. */
 const NOT_CONNECTED = [
   // Node.js and Bun

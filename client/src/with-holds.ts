@@ -6,6 +6,7 @@ import { HoldEnded, NotCounted, QuorateError, Unknown } from './errors.ts';
 import type { CommitOptions, Hold, HoldOptions, HoldRef, Holds } from './holds.ts';
 import { serializable } from './json.ts';
 import { EXTENSIONS_PER_TTL, HOLD_TTL_MS, MAX_DIGITS } from './limits.ts';
+import { throttledLog } from './log.ts';
 import { sleep } from './nodes.ts';
 
 export type WithHoldOptions<S extends string = string> = HoldOptions<S> & CommitOptions;
@@ -27,7 +28,7 @@ export interface Holding {
   /**
    * Sets the amount to commit, even if the function then throws, for one counter or by default for those in `reportTo`. The
    * last call wins, and 0 voids the hold. An invalid call throws, but shows that work was done: every hold that has no valid
-   * report is then committed in full.
+   * report is then committed in full. Once the function has ended, a call only logs that it came too late.
    */
   report(amount: Integer, name?: string): void;
 }
@@ -91,8 +92,10 @@ export async function withHolds<T>(
   const placed = await place();
   if (id !== undefined) await renew(holds, placed, id, ttl);
   const reports = new Map<string, bigint>();
+  let pending: CommitFailed['pending'] | undefined;
   const report: Holding['report'] = (amount, name) => {
     const names = name === undefined ? (reportTo ?? placed.map((hold) => hold.name)) : [name];
+    if (pending !== undefined) return logIfLost(amount, names, pending);
     const mistake = names.map((one) => mistakeIn(amount, one, placed)).find((one) => one !== null);
     if (mistake === undefined) {
       for (const one of names) reports.set(one, BigInt(amount));
@@ -111,7 +114,7 @@ export async function withHolds<T>(
     ending = { thrown };
   }
   keepalive.stop();
-  const pending = placed.map(({ name, id, retention, amount }) => ({
+  pending = placed.map(({ name, id, retention, amount }) => ({
     name,
     id,
     retention,
@@ -123,6 +126,19 @@ export async function withHolds<T>(
   if (failure !== null) throw new CommitFailed(failure.cause, ending.result, failure.pending, ending.thrown);
   if ('thrown' in ending) throw ending.thrown;
   return ending.result as T;
+}
+
+const log = throttledLog();
+
+/** An exception would crash an application whose stream calls back once more after it was canceled. */
+function logIfLost(amount: Integer, names: readonly string[], settled: CommitFailed['pending']): void {
+  const hold = settled.find((one) => names.includes(one.name) && `${one.amount}` !== `${amount}`);
+  if (hold === undefined) return;
+  log(
+    'late report',
+    `report(${amount}) for ${show(hold.name)} was ignored, because the function had ended with an amount of ${hold.amount}. ` +
+      'If it streams a response, it must wait for the end of the stream.',
+  );
 }
 
 /** Why no node would commit this amount to the hold on `name`, or null if one would. */

@@ -102,6 +102,19 @@ test('withHold returns the result, and commits the reported amount or else the w
   );
 });
 
+test.serial('a report that comes too late to be committed is logged', async (t) => {
+  const { quorate, usage } = await start(t);
+  const [lines, { error }] = [[] as string[], console];
+  console.error = (line) => lines.push(line);
+  t.teardown(() => Object.assign(console, { error }));
+  const report = await quorate.withHold('c', 40, {}, (holding) => holding.report);
+  report(40);
+  t.deepEqual(lines, []);
+  for (const amount of [1, 2, 0.5]) report(amount);
+  t.regex(lines.join('|'), /^quorate: report\(1\) for "c" was ignored, because the function had ended[^|]*$/);
+  t.deepEqual(await usage('c'), [40n, 0n]);
+});
+
 test('withHold voids the hold if the function reports 0, or throws without a report', async (t) => {
   const { quorate, usage } = await start(t);
   const error = new Error('the model is down');

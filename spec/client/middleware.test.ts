@@ -400,6 +400,21 @@ test.serial('a Fetch handler gets all of its arguments, and may return any respo
   for (const special of [Response.error(), undefined]) t.is(await respond(special), special);
 });
 
+test.serial('a Hono handler may return a reused or an immutable response', async (t) => {
+  const reused = new Response(null, { status: 204 });
+  const responses = [reused, reused, await fetch('data:,proxied')];
+  const limited = clientOf().middleware.hono({ name: () => 'api:hono responses', fail: 'closed' });
+  const app = new Hono()
+    .use(limited, limited)
+    .get('/:at', (c) => responses[Number(c.req.param('at'))] as Response);
+  app.onError((error, c) => c.text(error.message, 500));
+  for (const [at, text] of ['', '', 'proxied'].entries()) {
+    const response = await app.request(`/${at}`);
+    t.deepEqual([remainingIn(response).toSorted(), await response.text()], [[8 - 2 * at, 9 - 2 * at], text]);
+  }
+  t.regex(await (await app.request('/3')).text(), /not finalized/);
+});
+
 /** Each framework has its own customer, whose checks go to `victim` first. Returns their names. */
 async function admitsExactly(t: ExecutionContext, victim: NodeProcess, signal: 'SIGSTOP' | 'SIGKILL') {
   const apps = await Promise.all(

@@ -9,6 +9,7 @@ import { Quorate, type QuorateOptions } from '../../client/src/quorate.ts';
 import { type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
 
 const RUNTIMES = { node: [], deno: ['run', '--no-config', '--allow-net'], bun: [] };
+const ENV = { ...process.env, NO_PROXY: '127.0.0.1', no_proxy: '127.0.0.1', DENO_NO_UPDATE_CHECK: '1' };
 const PATIENT = { timeout: 60_000, attemptTimeout: 30_000 };
 
 const cluster = await ProcessCluster.start(3);
@@ -20,15 +21,16 @@ const observer = new Quorate({ nodes: urls.slice(1), ...PATIENT });
 /** Resolves to `ok` or to the name of the error. */
 type Call = (options: QuorateOptions, method: keyof Quorate, ...args: unknown[]) => Promise<string>;
 
+const isInstalled = (runtime: string) => spawnSync(runtime, ['--version']).status === 0;
+
 function onEachRuntime(
   title: string,
   body: (t: ExecutionContext, call: Call, prefix: string) => Promise<void>,
 ) {
   for (const [runtime, flags] of Object.entries(RUNTIMES)) {
-    const isInstalled = spawnSync(runtime, ['--version']).status === 0;
-    (isInstalled ? test.serial : test.serial.skip)(`${runtime}: ${title}`, (t) => {
+    (isInstalled(runtime) ? test.serial : test.serial.skip)(`${runtime}: ${title}`, (t) => {
       const child = spawn(runtime, [...flags, join(import.meta.dirname, 'remote.ts')], {
-        env: { ...process.env, NO_PROXY: '127.0.0.1', no_proxy: '127.0.0.1', DENO_NO_UPDATE_CHECK: '1' },
+        env: ENV,
         stdio: ['pipe', 'pipe', 'inherit'],
       });
       t.teardown(() => void child.kill());
@@ -41,6 +43,12 @@ function onEachRuntime(
     });
   }
 }
+
+// Bun 1.3.14 and 1.4.0 drop the type once `body` is read: see findings/bun-changes-the-type-of-a-text-response.sh.
+(isInstalled('bun') ? test : test.skip)('bun: a text keeps its type behind a middleware', (t) => {
+  const { stdout, stderr } = spawnSync('bun', [join(import.meta.dirname, 'bun-server.ts')], { env: ENV });
+  t.is(`${stdout}${stderr}`, 'text/plain left hello\n'.repeat(2));
+});
 
 /** Proxies to all nodes. Setting `fault` drops the next response, so the node has applied that request. */
 async function proxies(t: ExecutionContext) {

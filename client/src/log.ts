@@ -1,0 +1,12 @@
+import { LOG_INTERVAL_MS } from './limits.ts';
+
+/** Returns a function that writes to the console at most one line of each kind per interval. */
+export function throttledLog(): (kind: string, line: string) => void {
+  const quietUntil = new Map<string, number>();
+  return (kind, line) => {
+    const now = performance.now();
+    if (now < (quietUntil.get(kind) ?? 0)) return;
+    quietUntil.set(kind, now + LOG_INTERVAL_MS);
+    console.error(`quorate: ${line}`);
+  };
+}
