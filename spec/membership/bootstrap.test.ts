@@ -1,5 +1,6 @@
 /** A 202 on a healthy network could be missing from the next linearizable read at another node. */
 import test from 'ava';
+import { ISOLATION_GRACE_TICKS, TICK_MS } from '../../src/limits.ts';
 import { cut, machines } from './machines.ts';
 
 test.serial('the first increments of a new cluster wait for its links', async (t) => {
@@ -28,4 +29,23 @@ test.serial('a node that has had a majority no longer waits for one', async (t) 
   cut(c, a, b);
   await c.says('/readyz', /no majority/);
   t.is(await c.ask('/counter/a', '1'), '202 recorded');
+});
+
+test.serial('the node that restarts first waits for its links once a majority has sent hellos', async (t) => {
+  const [a, b, c] = await machines(t, 3);
+  for (const node of [a, b, c]) await node.stop();
+  await a.start();
+  a.freeze();
+  for (let tick = 0; tick < ISOLATION_GRACE_TICKS; tick += 1) a.service?.tick();
+  await b.start();
+  b.freeze();
+  const result = new Promise<string>((resolve) => {
+    a.service?.execute({ type: 'sum', counter: 'a', amount: 1n }, ({ type }) => resolve(type));
+  });
+  // Without ticks, neither node dials.
+  await a.says('/readyz', /no majority/);
+  const clock = setInterval(() => {
+    for (const node of [a, b]) node.service?.tick();
+  }, TICK_MS);
+  t.is(await result.finally(() => clearInterval(clock)), 'counted');
 });

@@ -26,11 +26,12 @@ import type { Log } from '../observe/log.ts';
 import { MEMORY } from '../observe/memory.ts';
 import { throttled } from '../observe/throttle.ts';
 import type { NodeId } from '../paxos/ballot.ts';
+import { majority } from '../paxos/environment.ts';
 import type { ListenAddress, Settings } from '../settings.ts';
 import type { NodeStore } from '../store/store.ts';
 import type { TraceFile } from '../trace/file.ts';
 import { TraceRecorder } from '../trace/recorder.ts';
-import type { Hello, LinkSettings } from '../transport/hello.ts';
+import { clusterOf, type Hello, type LinkSettings } from '../transport/hello.ts';
 import type { Links, LinksListener } from '../transport/links.ts';
 import { INVITATION_PATH } from '../transport/peer-routes.ts';
 import { Core } from './core.ts';
@@ -80,8 +81,10 @@ export class ClusterNode {
   #lastSequence = 0;
   #endTrace = () => {};
   #isStopping = false;
-  /** Whether a majority responded to this node's first hellos, and their links are still opening. */
-  #expectsMajority = false;
+  /** The members whose hellos this process has admitted. */
+  readonly #heardFrom = new Set<Address>();
+  /** See `Minority`. Null until this node has heard from a majority, and 0 once it has had links to one. */
+  #connectedBy: number | null = null;
   /** Whether everything is durable and the store is about to close, so that its errors no longer matter. */
   #hasSettled = false;
   /** New addresses that peers have announced, and that are being verified. */
@@ -131,7 +134,11 @@ export class ClusterNode {
       },
       receive: (from, messages, acks) => this.#core?.receive(from, messages, acks),
       receiveClock: (from, message) => this.clock.receive(from, message),
-      admit: (hello) => this.admission.check(hello),
+      admit: (hello) => {
+        const rejection = this.admission.check(hello);
+        if (rejection === null) this.#heard(hello);
+        return rejection;
+      },
       known: (address, id) => {
         const name = this.#membership === null ? null : nameAt(this.#membership, address, id);
         return name === null ? null : this.cloneDetector.known(name);
@@ -194,7 +201,7 @@ export class ClusterNode {
   /** Call this every TICK_MS. */
   tick(): void {
     this.#core?.tick();
-    if (this.#expectsMajority && this.#core?.hasMajority) this.#expectsMajority = false;
+    if (this.#connectedBy !== 0 && this.#core?.hasMajority) this.#connectedBy = 0;
     this.links.tick();
     this.clock.tick();
     this.admission.claims.tick();
@@ -314,8 +321,7 @@ export class ClusterNode {
     const tracing = tracer === null ? undefined : new TraceRecorder(tracer, self);
     this.#endTrace = () => tracer?.end();
     const throttledLog = throttled(this.#options.log, { by: ['counter'] });
-    const responses = [...this.links.helloResults.values()].filter((result) => typeof result === 'string');
-    this.#expectsMajority = responses.length + 1 > nodes.length / 2;
+    this.#connectedBy = null;
     this.#core = new Core({
       membership,
       startsAtLatest,
@@ -331,7 +337,7 @@ export class ClusterNode {
       // Without fsync, delaying a write gains nothing.
       flushGroup: settings.durability === 'disk' ? GROUP_COMMIT_SIZE : Infinity,
       minority: settings.minority,
-      connectedBy: () => (this.#expectsMajority ? ISOLATION_GRACE_TICKS : 0),
+      connectedBy: () => this.#connectedBy ?? 0,
       isAdmitted: () => this.admissionWarnings === '',
       commitTimeout: settings.commitTimeout && ticks(settings.commitTimeout),
       readTimeout: settings.readTimeout && ticks(settings.readTimeout),
@@ -351,6 +357,28 @@ export class ClusterNode {
       },
     });
     this.#entered(membership, true);
+    this.#expectLinks(membership);
+  }
+
+  /** A peer that starts after this node has missed its first hello, and sends its own before a link can open. */
+  #heard({ from, cluster }: Hello): void {
+    const membership = this.#membership;
+    if (membership === null || this.#heardFrom.has(from)) return;
+    if (cluster !== clusterOf(membership.cluster) || !addressesOf(membership).includes(from)) return;
+    this.#heardFrom.add(from);
+    this.#expectLinks(membership);
+  }
+
+  /** Lets increments wait for this node's first links, as soon as a majority is known to be running. */
+  #expectLinks(membership: Membership): void {
+    if (this.#core === null || this.#connectedBy !== null) return;
+    const { voters } = membersOf(membership);
+    const isRunning = (address: Address) =>
+      address === membership.address ||
+      this.#heardFrom.has(address) ||
+      typeof this.links.helloResults.get(address) === 'string';
+    if (voters.filter(({ address }) => isRunning(address)).length >= majority(voters.length))
+      this.#connectedBy = this.#core.age + ISOLATION_GRACE_TICKS;
   }
 
   /** Updates the links and the clock after the membership has changed. */

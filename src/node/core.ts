@@ -251,6 +251,11 @@ export class Core implements LocalNode {
     return this.#environment.alive;
   }
 
+  /** The number of ticks so far. */
+  get age(): number {
+    return this.#environment.now;
+  }
+
   /** Whether this node is a voter with links to a majority of the voters. */
   get hasMajority(): boolean {
     const { isVoter, alive, nodes } = this.#environment;
