@@ -49,3 +49,18 @@ test.serial('the node that restarts first waits for its links once a majority ha
   }, TICK_MS);
   t.is(await result.finally(() => clearInterval(clock)), 'counted');
 });
+
+test.serial(
+  'a node that was configured before its peers started contacts the first one at once',
+  async (t) => {
+    const [a, b, c] = await machines(t, 0);
+    for (const node of [b, c]) await node.stop();
+    a.freeze();
+    await a.configure([a, b, c]);
+    t.regex(await a.ask('/counter/a', '1'), /^503 .*no peer has responded/);
+    await b.start();
+    b.freeze();
+    await b.configure([a, b, c]);
+    await a.says('/readyz', /^(?!.*no peer has responded)/s);
+  },
+);

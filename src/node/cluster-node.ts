@@ -367,6 +367,8 @@ export class ClusterNode {
     if (cluster !== clusterOf(membership.cluster) || !addressesOf(membership).includes(from)) return;
     this.#heardFrom.add(from);
     this.#expectLinks(membership);
+    // Until a peer has responded, this node rejects increments instead of letting them wait.
+    if (this.#core !== null && this.admissionWarnings !== '') void this.greet(membership, [from]);
   }
 
   /** Lets increments wait for this node's first links, as soon as a majority is known to be running. */
