@@ -34,6 +34,18 @@ export interface ResourceUsage {
   readonly fds: number;
 }
 
+/** Null if the process has exited. Until it is reaped, it still has a status file, but no memory. */
+export async function usageOf(pid: number): Promise<ResourceUsage | null> {
+  try {
+    const status = await readFile(`/proc/${pid}/status`, 'utf8');
+    const [, kilobytes] = /VmRSS:\s+(\d+) kB/.exec(status) ?? [];
+    const fds = await readdir(`/proc/${pid}/fd`);
+    return kilobytes === undefined ? null : { rssBytes: Number(kilobytes) * 1_024, fds: fds.length };
+  } catch {
+    return null;
+  }
+}
+
 /** What an instance's network namespace has counted so far, across restarts. */
 export interface Traffic {
   /** Outgoing connections that were established. */
@@ -153,14 +165,7 @@ export class Instance implements Target {
 
   async usage(): Promise<ResourceUsage | null> {
     const pid = this.#child?.pid;
-    try {
-      const status = await readFile(`/proc/${pid}/status`, 'utf8');
-      const [, kilobytes] = /VmRSS:\s+(\d+) kB/.exec(status) ?? [];
-      const fds = await readdir(`/proc/${pid}/fd`);
-      return { rssBytes: Number(kilobytes) * 1_024, fds: fds.length };
-    } catch {
-      return null;
-    }
+    return pid === undefined ? null : usageOf(pid);
   }
 
   /** The instance must be running. */
