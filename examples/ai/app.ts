@@ -3,9 +3,8 @@ import { Quorate } from '../../client/src/quorate.ts';
 
 type Generate = (signal: AbortSignal) => Promise<{ text: string; tokens: number }>;
 
-const { QUORATE_NODES = 'http://127.0.0.1:7777,http://127.0.0.1:7778,http://127.0.0.1:7779', QUORATE_TOKEN } =
-  process.env;
-const quorate = new Quorate({ nodes: QUORATE_NODES.split(','), token: QUORATE_TOKEN });
+const urls = process.env.QUORATE_NODES ?? 'http://127.0.0.1:7777,http://127.0.0.1:7778,http://127.0.0.1:7779';
+const quorate = new Quorate({ nodes: urls.split(','), token: process.env.QUORATE_TOKEN });
 /** Millionths of a dollar per token. */
 const PRICES = { small: 2, large: 50 };
 
