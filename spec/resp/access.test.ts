@@ -1,11 +1,11 @@
 import test, { type ExecutionContext } from 'ava';
+import { Tokens } from '../../src/auth/tokens.ts';
 import { UNLIMITED } from '../../src/net/connection-limits.ts';
 import { OPEN } from '../../src/net/security.ts';
 import { ALL, listOf, tokensOf } from '../auth/access.ts';
 import { command, incrCall, replies, serveResp } from './harness.ts';
 
-async function guarded(t: ExecutionContext) {
-  const tokens = tokensOf(ALL);
+async function guarded(t: ExecutionContext, tokens = tokensOf(ALL)) {
   const served = await serveResp(t, {}, UNLIMITED, OPEN, tokens);
   let seen = 0;
   /** Sends each line after the reply to the previous one. */
@@ -146,6 +146,23 @@ test('revoking a token also affects connections that are already authenticated',
     ['INCR shop/a', NOAUTH],
     ['AUTH shop', WRONGPASS],
   ]);
+});
+
+test('the audit trail names a revoked token that is still in use on an open connection', async (t) => {
+  const lines: string[] = [];
+  const tokens = new Tokens((_level, _event, fields) => lines.push(`${fields?.token}: ${fields?.reason}`));
+  tokens.replace(listOf(ALL));
+  const { expect } = await guarded(t, tokens);
+  await expect([['AUTH shop', '+OK']]);
+  // The secret is rotated, so the name still exists.
+  tokens.replace(listOf({ shop: { sha256: '0'.repeat(64) } }));
+  await expect([['INCR shop/a', NOAUTH]]);
+  t.deepEqual(lines, ['shop: revoked token']);
+  await expect([
+    ['RESET', '+RESET'],
+    ['INCR shop/a', NOAUTH],
+  ]);
+  t.deepEqual(lines, ['shop: revoked token', 'null: no token']);
 });
 
 test('token allowances apply to Redis commands', async (t) => {

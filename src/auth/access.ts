@@ -167,6 +167,8 @@ export interface FailedAuthentication {
   /** Empty if the client sent none. */
   readonly secret: string;
   readonly name: string | null;
+  /** The name of the token that the connection had authenticated with, if that has been revoked since. */
+  readonly revoked?: string | undefined;
 }
 
 export interface Access {

@@ -129,9 +129,10 @@ export class Tokens implements Access {
     return client === undefined || (name !== null && name !== client.name) ? null : client;
   }
 
-  reportFailure({ protocol, from, secret, name }: FailedAuthentication): void {
+  reportFailure(attempt: FailedAuthentication): void {
+    const { protocol, from, secret, name } = attempt;
     const hash = hashOf(secret);
-    const [valid, revoked] = [this.#clients.get(hash)?.name, this.#revoked.get(hash)];
+    const [valid, revoked] = [this.#clients.get(hash)?.name, attempt.revoked ?? this.#revoked.get(hash)];
     // An unknown user name may be a secret in the wrong place.
     const token = valid ?? revoked ?? (this.#names.has(name) ? name : null);
     const reason = valid

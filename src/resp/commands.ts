@@ -52,6 +52,7 @@ function plan(args: readonly string[], session: Session, context: CommandContext
       from: session.socket.remoteAddress,
       secret: '',
       name: null,
+      revoked: session.client?.name,
     });
     throw new CommandError('NOAUTH Authentication required.');
   }
