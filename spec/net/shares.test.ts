@@ -71,9 +71,10 @@ for (const [path, field] of [
   ['Koa', TO_NODE_HTTP],
 ] as const) {
   test.serial(`a token is limited to half of the connections: ${path}`, async (t) => {
+    const dropped: unknown[] = [];
     const { port } = await serve(t, {
       authenticator: new Authenticator(tokensOf(ALL)),
-      clients: new ConnectionLimits(limitOf(4)),
+      clients: new ConnectionLimits({ ...limitOf(4), dropped: (token) => dropped.push(token) }),
     });
     const add = async (token: string, expected: RegExp) => {
       const client = await connectRaw(t, port);
@@ -86,6 +87,7 @@ for (const [path, field] of [
     await (
       await add('adder', /^HTTP\/1.1 503.*not-counted.*this token reached its connection limit/s)
     ).closed();
+    t.deepEqual(dropped, ['adder']);
     await add('ops', /^HTTP\/1.1 200.*\n3$/s);
     now += MIN_IDLE_MS;
     await add('adder', /^HTTP\/1.1 200/);

@@ -15,7 +15,7 @@ export interface ConnectionLimitsOptions {
   readonly limit: number;
   /** Called when the limit is reached, and not again until the count has dropped by 10%. */
   readonly full: () => void;
-  /** Called for each connection that is closed or rejected at a limit, with the name of its token if it has one. */
+  /** Called once for each connection that is closed or rejected at a limit, with the name of its token if it has one. */
   readonly dropped?: (token: string | undefined) => void;
 }
 
@@ -38,6 +38,8 @@ export class ConnectionLimits {
   #greedy: OwnedSockets | null = null;
   /** Connections with no request in flight and when they became idle, longest idle first. */
   readonly #idle = new Map<Socket, number>();
+  /** A rejected connection can be claimed again, as when the fast path hands it to node:http, or evicted before it closes. */
+  readonly #dropped = new WeakSet<Socket>();
   #isFull = false;
 
   constructor(options: ConnectionLimitsOptions) {
@@ -61,7 +63,7 @@ export class ConnectionLimits {
     if (this.#connected.size < limit + SPARE_CONNECTIONS) this.#assign(socket, owner);
     else socket.destroy();
     this.idle(socket);
-    if (!hasCapacity) this.#options.dropped?.(undefined);
+    if (!hasCapacity) this.#report(socket, undefined);
     return hasCapacity;
   }
 
@@ -79,7 +81,7 @@ export class ConnectionLimits {
       return refusal?.rank === null ? owner === token : owner.rank >= token.rank;
     };
     if (refusal !== null && !this.#closeLongestIdle(isEvictable)) {
-      this.#options.dropped?.(token.name);
+      this.#report(socket, token.name);
       return false;
     }
     this.#release(socket);
@@ -158,8 +160,14 @@ export class ConnectionLimits {
     return false;
   }
 
+  #report(socket: Socket, token: string | undefined): void {
+    if (this.#dropped.has(socket)) return;
+    this.#dropped.add(socket);
+    this.#options.dropped?.(token);
+  }
+
   #close(socket: Socket): void {
-    this.#options.dropped?.(this.#tokenOf(socket)?.name);
+    this.#report(socket, this.#tokenOf(socket)?.name);
     this.leave(socket);
     socket.destroy();
   }
