@@ -231,8 +231,26 @@ test('a busy token does not take the share of another', (t) => {
 
 test('clients that retry at once leave the node time for requests', (t) => {
   const model = Model.warm();
+  // Those of an earlier overload have given up, but these wait.
+  model.offer(3_000, 3 * CAPACITY);
+  model.offer(4_000, 1);
+  model.timeout = Infinity;
   model.offer(5_000, 6 * CAPACITY);
   t.true(model.offer(2_000, 6 * CAPACITY).shed <= 0.81 * 6 * CAPACITY * 2_000);
+});
+
+test('if clients give up, a node that must shed most requests still admits only what it serves in time', (t) => {
+  const model = Model.warm();
+  model.offer(4_000, 3 * CAPACITY);
+  const { ok, late } = model.offer(20_000, 3 * CAPACITY);
+  t.is(late, 0);
+  t.true(ok >= 0.45 * CAPACITY * 20_000, `${ok} succeeded`);
+});
+
+test('even if clients give up, rejections never take all of the time', (t) => {
+  const model = Model.warm();
+  model.offer(3_000, 6 * CAPACITY);
+  t.true(model.offer(2_000, 6 * CAPACITY).shed <= 0.95 * 6 * CAPACITY * 2_000);
 });
 
 test('a backlog of connections is overload only once their clients give up', (t) => {

@@ -69,6 +69,8 @@ export class Shedder {
   readonly #tokens = new Map<Holder, TokenLoad>();
   /** How many requests may be shed before another must be admitted. */
   #credit = MAX_SHED_CREDIT;
+  /** Whether clients have given up during this overload. */
+  #isImpatient = false;
   #window = newWindow(0);
   /** The peak backlog of each of the latest consecutive windows in which requests waited too long. */
   #standing: number[] = [];
@@ -126,7 +128,8 @@ export class Shedder {
       window.hasShed = true;
       return false;
     }
-    this.#credit = Math.min(MAX_SHED_CREDIT, this.#credit + MAX_SHED_PER_ADMITTED);
+    const earned = MAX_SHED_PER_ADMITTED[this.#isImpatient ? 'impatient' : 'patient'];
+    this.#credit = Math.min(MAX_SHED_CREDIT, this.#credit + earned);
     this.#callers.set(caller, own + 1);
     this.#requests += 1;
     token.requests += 1;
@@ -180,6 +183,8 @@ export class Shedder {
     else if (this.isShedding) this.#adjustLimit(window.hasShed, limitFor(window, wait, conditions));
     else if (this.#isOverloaded(window, wait, conditions))
       this.#start(now, limitFor(window, wait, conditions));
+    if (!this.isShedding) this.#isImpatient = false;
+    else if (window.abandoned + window.expired >= SHED_RECONNECTS.abandoned) this.#isImpatient = true;
     this.#adjustPipelineLimit(window, now - window.start, conditions);
     const share = window.served / this.#tokens.size;
     for (const [holder, token] of this.#tokens) {
