@@ -97,12 +97,13 @@ async function exceed(running: RunningQuorate, capacity: number, settings: Setti
     await pool.offer(settings.seconds, 2 * capacity, () => during);
     await pool.offer(NORMAL.seconds, normal, (second) => (second < NORMAL.recovery ? recovery : after));
   });
-  const { ok, shed, late, unsent, offered } = during;
+  const { ok, shed, late, unsent, skipped, offered } = during;
   report.atMost(0, 'requests shed at half the capacity', before.shed);
   report.atLeast(0.6, 'goodput at twice the capacity vs. the capacity', ok / settings.seconds / capacity);
   report.atLeast(0.95, `share with a 200 or a 503 within ${TIMEOUT_MS} ms`, (ok + shed) / offered);
   report.figure('share that timed out', late / offered, '');
   report.figure('share that found no connection', unsent / offered, '');
+  report.figure('share that the generator was too busy to send', skipped / offered, '');
   report.atLeast(0.99, `share with a 200 in time, ${NORMAL.recovery} s afterward`, after.ok / after.offered);
   const total = (of: (tally: Tally) => number) => of(before) + of(during) + of(recovery) + of(after);
   const [least, most] = [total(({ ok }) => ok), total(({ ok, late, other }) => ok + late + other)];

@@ -4,19 +4,24 @@ import { preciseMetronome } from './metronome.ts';
 
 const MAX_CONNECTIONS = 3_000;
 export const TIMEOUT_MS = 250;
+/** A generator that is short of CPU would otherwise build a queue of its own, and every response would look late. */
 const MAX_LAG_MS = 50;
 const TURN_MS = 2;
 
-/** What became of the requests. `late` ones timed out or lost their connection, and `unsent` ones found none. */
+/**
+ * What became of the requests. `late` ones timed out or lost their connection, `unsent` ones found none, and the generator was too
+ * far behind to send the `skipped` ones.
+ */
 export class Tally {
   ok = 0;
   shed = 0;
   other = 0;
   late = 0;
   unsent = 0;
+  skipped = 0;
 
   get offered(): number {
-    return this.ok + this.shed + this.other + this.late + this.unsent;
+    return this.ok + this.shed + this.other + this.late + this.unsent + this.skipped;
   }
 }
 
@@ -64,7 +69,8 @@ export class GatewayPool {
     for (const { due, tally } of this.#due) {
       const sent = performance.now();
       if (sent > end) break;
-      this.#send({ due, sent, tally });
+      if (sent - due > MAX_LAG_MS) tally.skipped += 1;
+      else this.#send({ due, sent, tally });
       count += 1;
     }
     this.#due.splice(0, count);
@@ -82,8 +88,7 @@ export class GatewayPool {
 
   #send(pending: Pending): void {
     const at = this.#turn++ % this.#ports.length;
-    // A generator that has fallen behind would never catch up if it still opened connections.
-    const socket = this.#idle[at]?.pop() ?? (pending.sent - pending.due > MAX_LAG_MS ? null : this.#open(at));
+    const socket = this.#idle[at]?.pop() ?? this.#open(at);
     if (socket === null) pending.tally.unsent += 1;
     else {
       this.#busy.set(socket, pending);
