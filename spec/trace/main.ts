@@ -9,7 +9,7 @@ interface Options {
   readonly killed: boolean;
 }
 
-const program = new Command('trace')
+const program: Command = new Command('trace')
   .description('Check the traces of all nodes in a cluster against the rules of the protocol.')
   .argument('<files...>', 'trace files written by `quorate start --trace FILE`, one per node')
   .option('--history <files...>', 'client histories recorded by the harness', [])
@@ -21,6 +21,7 @@ const program = new Command('trace')
       killed,
       ...(history.length > 0 ? { onEvent: (line) => client.observe(line) } : {}),
     });
+    if (summary.events === 0) program.error('error: the files have no events, so nothing was checked');
     if (violation !== null) console.error(describe(violation));
     const contradictions = violation === null && history.length > 0 ? client.contradictions() : [];
     for (const contradiction of contradictions) console.error(contradiction);
