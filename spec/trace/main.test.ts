@@ -20,3 +20,14 @@ test('the command fails if the files have no events', (t) => {
     t.regex(stderr, /no events/);
   }
 });
+
+test("the command reports that a peer's trace is missing", (t) => {
+  const head = (number: number) => ({ node: 'a', incarnation: 1, number, clock: number });
+  const lines = [
+    { ...head(1), event: 'started', address: 'a:1', nodes: ['a', 'b:1'], store: 'a', after: null },
+    { ...head(2), event: 'link up', peer: 'b' },
+  ];
+  const { status, stderr } = trace(t, lines.map((line) => `${JSON.stringify(line)}\n`).join(''));
+  t.is(status, 1);
+  t.regex(stderr, /every node has a trace\n.*no file has the events of b/);
+});

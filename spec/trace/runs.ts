@@ -71,6 +71,12 @@ export class Runs {
     );
     demand(line.clock > run.clock, 'the logical clock increases', () => `it was ${run.clock}`);
     this.#name(line.event === 'entered' ? namesIn(line) : []);
+    if (line.event === 'link up')
+      demand(
+        this.#names.includes(line.peer),
+        'every node has a trace',
+        () => `no file has the events of ${line.peer}: pass the traces of all nodes`,
+      );
     isWellFormed(line, this.#names);
     run.number = line.number;
     run.clock = line.clock;
