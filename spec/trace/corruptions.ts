@@ -23,24 +23,47 @@ import {
 } from './forgery.ts';
 import { ballotOf, operationsOf } from './names.ts';
 
-/** Adds 1 to the value in the first 200 response to an operation with a key, or without one. */
+/** Whether `line` is a 200 response to an operation with a key, or without one. */
+function isSuccess(lines: readonly Forged[], line: Forged, isKeyed: boolean): boolean {
+  const { node, counter, batch, position, status } = line;
+  if (status !== 200) return false;
+  const sealed = lines.find(
+    (one) =>
+      one.event === 'operations sealed' &&
+      one.node === node &&
+      one.counter === counter &&
+      one.batch === batch,
+  );
+  return (operationsOf(text(sealed?.operations))[Number(position)]?.key !== undefined) === isKeyed;
+}
+
+/** Adds 1 to the value in the first such response. */
 function changeResult(isKeyed: boolean): Corruption {
   return (lines, ...rest) => {
-    const matches = ({ node, counter, batch, position, status }: Forged) => {
-      if (status !== 200) return false;
-      const sealed = lines.find(
-        (one) =>
-          one.event === 'operations sealed' &&
-          one.node === node &&
-          one.counter === counter &&
-          one.batch === batch,
-      );
-      return (operationsOf(text(sealed?.operations))[Number(position)]?.key !== undefined) === isKeyed;
-    };
+    const matches = (line: Forged) => isSuccess(lines, line, isKeyed);
     return change('operations answered', matches, ({ value }) => ({ value: `${BigInt(text(value)) + 1n}` }))(
       lines,
       ...rest,
     );
+  };
+}
+
+/** Turns a 200 into a 503. Only the origin's next batch shows that no other response will follow. */
+function denyResult(isKeyed: boolean): Corruption {
+  return (lines, ...rest) => {
+    const isFollowed = (line: Forged) =>
+      lines
+        .slice(lines.indexOf(line))
+        .some(
+          ({ event, node, counter, incarnation }) =>
+            event === 'operations sealed' &&
+            node === line.node &&
+            counter === line.counter &&
+            incarnation === line.incarnation,
+        );
+    const denial = { status: 503, batch: null, position: undefined, value: undefined, vote: undefined };
+    const matches = (line: Forged) => isSuccess(lines, line, isKeyed) && isFollowed(line);
+    return change('operations answered', matches, () => denial)(lines, ...rest);
   };
 }
 
@@ -82,6 +105,12 @@ export const corruptions: readonly Case[] = [
     'an operation is answered with a wrong value',
     changeResult(false),
     /the result follows from the state before the batch/,
+  ],
+  ['an applied operation gets a 503', denyResult(false), /an applied operation gets its result or a 520/],
+  [
+    'an applied operation with a key gets a 503',
+    denyResult(true),
+    /an applied operation gets its result or a 520/,
   ],
   [
     'a rejected operation is answered as applied',

@@ -1,5 +1,6 @@
 /** The trace checker's state for one counter. Apart from its entries, its size is bounded, however long the trace is. */
 
+import { decodeVerdicts } from '../../src/counter/entries/keys.ts';
 import {
   type BatchNumber,
   type Command,
@@ -76,6 +77,8 @@ export interface OperationSeal {
   readonly batch: OperationBatch;
   /** The verdicts on its operations with a key, once a chosen state has them. */
   verdicts: string;
+  /** How many of its operations a chosen state has decided. The others may be sent again in a later batch. */
+  decided: number;
   /** The indexes of the operations that were answered. */
   readonly answered: Set<number>;
 }
@@ -256,9 +259,11 @@ export class CounterSpec {
     proposal.isChosen = true;
     this.cluster.chosen += 1;
     this.entries.chosen(proposal);
-    for (const { origin, number, verdicts } of proposal.state?.batches ?? []) {
-      const seal = verdicts === '' ? undefined : this.site(origin).operationSeals.find(number);
-      if (seal !== undefined) seal.verdicts = verdicts;
+    for (const { origin, number, verdicts, isSkipped } of proposal.state?.batches ?? []) {
+      const seal = isSkipped ? undefined : this.site(origin).operationSeals.find(number);
+      if (seal === undefined || seal.verdicts !== '') continue;
+      seal.verdicts = verdicts;
+      seal.decided = seal.batch.operations.length + decodeVerdicts(verdicts).length;
     }
     const { epoch } = proposal.ballot;
     this.#chosenIn.set(epoch, voteId(higherVote(this.#chosenIn.get(epoch) ?? null, proposal) ?? proposal));

@@ -56,6 +56,7 @@ export const operationRules: Rules<
       'batch numbers increase',
       () => `${line.batch} is not after the last`,
     );
+    if (seals.last?.incarnation === number.incarnation) checkAnswered(seals.find(seals.last));
     const all = operationsOf(line.operations);
     const operations = all.filter((one) => one.key === undefined);
     const keyed = all.filter((one) => one.key !== undefined);
@@ -75,7 +76,7 @@ export const operationRules: Rules<
       ...(assumed !== undefined && { assumed }),
       ...(assumesHistory !== undefined && { assumesHistory }),
     };
-    seals.add(number, { text: line.operations, batch, verdicts: '', answered: new Set() });
+    seals.add(number, { text: line.operations, batch, verdicts: '', decided: 0, answered: new Set() });
   },
 
   'operations submitted'(spec, _site, line) {
@@ -146,6 +147,17 @@ export const operationRules: Rules<
     checkReplay(outcome as AppliedBatch, position - batch.operations.length, line);
   },
 };
+
+/** A 503 names no batch. But an origin has one batch in flight, so it must have answered for that before it seals the next. */
+function checkAnswered(seal: OperationSeal | undefined): void {
+  if (seal === undefined) return;
+  for (let position = 0; position < seal.decided; position += 1)
+    demand(
+      seal.answered.has(position),
+      'an applied operation gets its result or a 520',
+      () => `operation ${position} of ${numberText(seal.batch.number)} got a 503, or no response`,
+    );
+}
 
 /** The origin replays the operations without a key. For the others, the proposer has recorded a verdict. */
 function resultAt(
