@@ -289,14 +289,24 @@ function withHeaders(response: Response, headers: Fields): Response {
     for (const [name, value] of Object.entries(headers)) target.headers.append(name, value);
     return target;
   };
+  const { headers: own, status, statusText } = response;
+  const copyWith = (body: Response['body']) =>
+    appendTo(new Response(body, { status, statusText, headers: new Headers(own) }));
   // A handler may return one response without a body again and again, to different customers.
-  if (!hasBody(response)) return appendTo(new Response(null, response));
+  if (!hasBody(response)) return copyWith(null);
   try {
+    // Version 1 of @hono/node-server goes back to a response's initial headers once its body has been read.
+    if (response.headers !== own) replaceAll(response.headers, own);
     return appendTo(response);
   } catch {
     // The headers of a response from `fetch` are immutable.
-    return appendTo(new Response(response.body, response));
+    return copyWith(response.body);
   }
+}
+
+function replaceAll(target: Headers, source: Headers): void {
+  for (const name of [...target.keys()]) target.delete(name);
+  for (const [name, value] of source) target.append(name, value);
 }
 
 /** An outage fails every request, and anyone can send invalid ones. */

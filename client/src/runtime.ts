@@ -39,9 +39,13 @@ export function withoutResending(body = ''): object {
   return { body: stream, duplex: 'half' };
 }
 
-/** Before 1.5, Bun sends a text as `application/octet-stream` once its `body` has been read, so look at that of a copy. */
+/**
+ * Once a response's `body` has been read, Deno sends it without its length, and Bun before 1.5 sends a text as
+ * `application/octet-stream`. So look at that of a copy.
+ */
 export function hasBody(response: Response): boolean {
-  if (!/^1\.[0-4]\./.test(Bun?.version ?? '') || response.bodyUsed) return response.body !== null;
+  const isFragile = Deno !== undefined || /^1\.[0-4]\./.test(Bun?.version ?? '');
+  if (!isFragile || response.bodyUsed) return response.body !== null;
   const { body } = response.clone();
   // The copy would otherwise buffer all of a stream.
   body?.cancel().catch(() => {});

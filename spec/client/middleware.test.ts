@@ -400,6 +400,44 @@ test.serial('a Fetch handler gets all of its arguments, and may return any respo
   for (const special of [Response.error(), undefined]) t.is(await respond(special), special);
 });
 
+/** Like the class that @hono/node-server 1.19 puts in place of the global one, it has other headers until its body is read. */
+class LazyResponse extends Response {
+  constructor(body: string | null, init: ResponseInit) {
+    super(body, init);
+    const early = new Headers(init.headers);
+    const readBody = () => {
+      for (const name of ['headers', 'body']) Reflect.deleteProperty(this, name);
+      return this.body;
+    };
+    Object.defineProperties(this, {
+      headers: { configurable: true, value: early },
+      body: { configurable: true, get: readBody },
+    });
+  }
+}
+
+test.serial(
+  'a response keeps the changes to its headers, even if reading its body undoes them',
+  async (t) => {
+    const limited = clientOf().middleware.fetch({ name: () => 'api:lazy responses', fail: 'closed' });
+    for (const [at, body] of ['hello', null].entries()) {
+      const original = new LazyResponse(body, { headers: { 'X-Powered-By': 'Hono' } });
+      original.headers.delete('X-Powered-By');
+      for (const cookie of ['a=1', 'b=2']) original.headers.append('Set-Cookie', cookie);
+      const response = await limited(() => original)(new Request('http://app'));
+      t.deepEqual(
+        [
+          response.headers.has('X-Powered-By'),
+          response.headers.getSetCookie(),
+          remainingIn(response),
+          await response.text(),
+        ],
+        [false, ['a=1', 'b=2'], [LIMIT - 1 - at], body ?? ''],
+      );
+    }
+  },
+);
+
 test.serial('a Hono handler may return a reused or an immutable response', async (t) => {
   const reused = new Response(null, { status: 204 });
   const responses = [reused, reused, await fetch('data:,proxied')];

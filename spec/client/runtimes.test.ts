@@ -45,10 +45,16 @@ function onEachRuntime(
 }
 
 // Bun 1.3.14 and 1.4.0 drop the type once `body` is read: see findings/bun-changes-the-type-of-a-text-response.sh.
-(isInstalled('bun') ? test : test.skip)('bun: a text keeps its type behind a middleware', (t) => {
-  const { stdout, stderr } = spawnSync('bun', [join(import.meta.dirname, 'bun-server.ts')], { env: ENV });
-  t.is(`${stdout}${stderr}`, 'text/plain left hello\n'.repeat(2));
-});
+// Deno 2.9.6 drops the length.
+for (const [runtime, flags] of Object.entries({ bun: [], deno: ['run', '--no-lock', '--allow-net'] }))
+  (isInstalled(runtime) ? test : test.skip)(
+    `${runtime}: a text keeps its type and length behind a middleware`,
+    (t) => {
+      const args = [...flags, join(import.meta.dirname, 'text-server.ts')];
+      const { stdout, stderr } = spawnSync(runtime, args, { env: ENV });
+      t.is(`${stdout}${stderr}`, 'text/plain 5 left hello\n'.repeat(2));
+    },
+  );
 
 /** Proxies to all nodes. Setting `fault` drops the next response, so the node has applied that request. */
 async function proxies(t: ExecutionContext) {
