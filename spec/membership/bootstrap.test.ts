@@ -1,7 +1,8 @@
 /** A 202 on a healthy network could be missing from the next linearizable read at another node. */
 import test from 'ava';
+import type { Membership } from '../../src/cluster/membership.ts';
 import { ISOLATION_GRACE_TICKS, TICK_MS } from '../../src/limits.ts';
-import { cut, machines } from './machines.ts';
+import { cut, type Machine, machines } from './machines.ts';
 
 test.serial('the first increments of a new cluster wait for its links', async (t) => {
   const [a, b, c] = await machines(t, 0);
@@ -64,3 +65,68 @@ test.serial(
     await a.says('/readyz', /^(?!.*no peer has responded)/s);
   },
 );
+
+/** Records the addresses that the node contacts from now on. No hello is sent, so no peer responds. */
+function contactsOf({ service }: Machine): string[] {
+  const contacts: string[] = [];
+  const greet = async (_: Membership, addresses: readonly string[]) => {
+    contacts.push(...addresses);
+    return [];
+  };
+  Object.assign(service?.node ?? {}, { greet });
+  return contacts;
+}
+
+test.serial('it contacts only the other members of its own cluster, and each of them once', async (t) => {
+  const [a, b, c, d] = await machines(t, 0);
+  for (const node of [b, c]) await node.stop();
+  a.freeze();
+  await a.configure([a, b, c]);
+  const contacts = contactsOf(a);
+  const membership = a.service?.node.membership as Membership;
+  const helloFrom = (from: Machine, cluster = membership.cluster) =>
+    d.service?.node.greet(
+      {
+        ...membership,
+        cluster,
+        address: from.address,
+        initialAddress: from.address,
+        self: from.disk.identity,
+      },
+      [a.address],
+    );
+  await helloFrom(b, [a.address, b.address]);
+  await helloFrom(d);
+  t.deepEqual(contacts, []);
+  // A process that runs on a copy of its data greets it under its own address.
+  await helloFrom(a);
+  t.deepEqual(contacts, []);
+  for (const from of [c, c]) await helloFrom(from);
+  t.deepEqual(contacts, [c.address]);
+});
+
+test.serial('the hello of a node that has lost its data is no reason to wait for links', async (t) => {
+  const [a, b, c] = await machines(t, 3);
+  for (const node of [a, b, c]) await node.stop();
+  await a.start();
+  a.freeze();
+  await b.startOn();
+  await b.configure([a, b, c]);
+  t.is(await a.ask('/counter/a', '1'), '202 recorded');
+});
+
+test.serial('nor is a first hello, once the node has had a majority', async (t) => {
+  const [a, b, c] = await machines(t, 3);
+  await b.stop();
+  await c.startOn(c.disk);
+  await c.says('/readyz', /2 of 3/);
+  c.service?.tick();
+  c.freeze();
+  await a.stop();
+  await c.says('/readyz', /no majority/);
+  const contacts = contactsOf(c);
+  await b.start();
+  b.freeze();
+  t.is(await c.ask('/counter/a', '1'), '202 recorded');
+  t.deepEqual(contacts, []);
+});

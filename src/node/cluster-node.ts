@@ -81,7 +81,7 @@ export class ClusterNode {
   #lastSequence = 0;
   #endTrace = () => {};
   #isStopping = false;
-  /** The members whose hellos this process has admitted. */
+  /** The other members whose hellos this process has admitted. */
   readonly #heardFrom = new Set<Address>();
   /** See `Minority`. Null until this node has heard from a majority, and 0 once it has had links to one. */
   #connectedBy: number | null = null;
@@ -363,7 +363,7 @@ export class ClusterNode {
   /** A peer that starts after this node has missed its first hello, and sends its own before a link can open. */
   #heard({ from, cluster }: Hello): void {
     const membership = this.#membership;
-    if (membership === null || this.#heardFrom.has(from)) return;
+    if (membership === null || from === membership.address || this.#heardFrom.has(from)) return;
     if (cluster !== clusterOf(membership.cluster) || !addressesOf(membership).includes(from)) return;
     this.#heardFrom.add(from);
     this.#expectLinks(membership);
