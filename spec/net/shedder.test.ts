@@ -239,6 +239,17 @@ test('clients that retry at once leave the node time for requests', (t) => {
   t.true(model.offer(2_000, 6 * CAPACITY).shed <= 0.81 * 6 * CAPACITY * 2_000);
 });
 
+test('so they do if a client half-closes its connection now and then', (t) => {
+  const model = Model.warm();
+  model.timeout = Infinity;
+  const halfClosed = { destroyed: false, readableEnded: true };
+  for (let second = 0; second < 6; second += 1) {
+    model.send(1, A, halfClosed);
+    model.offer(1_000, 6 * CAPACITY);
+  }
+  t.true(model.offer(2_000, 6 * CAPACITY).shed <= 0.81 * 6 * CAPACITY * 2_000);
+});
+
 test('if clients give up, a node that must shed most requests still admits only what it serves in time', (t) => {
   const model = Model.warm();
   model.offer(4_000, 3 * CAPACITY);
