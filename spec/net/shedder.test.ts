@@ -258,7 +258,7 @@ test('if clients give up, a node that must shed most requests still admits only 
   t.true(ok >= 0.45 * CAPACITY * 20_000, `${ok} succeeded`);
 });
 
-test('even if clients give up, rejections never take all of the time', (t) => {
+test('even if clients give up, a node admits at least one request in 20', (t) => {
   const model = Model.warm();
   model.offer(3_000, 6 * CAPACITY);
   t.true(model.offer(2_000, 6 * CAPACITY).shed <= 0.95 * 6 * CAPACITY * 2_000);
