@@ -109,6 +109,11 @@ test.serial('a report that comes too late to be committed is logged', async (t) 
   t.teardown(() => Object.assign(console, { error }));
   const report = await quorate.withHold('c', 40, {}, (holding) => holding.report);
   report(40);
+  const both = await quorate.withHolds(BOTH, TO_BOTH, (holding) => {
+    holding.report(3, 'org');
+    return holding;
+  });
+  both.report(3, 'org');
   t.deepEqual(lines, []);
   for (const amount of [1, 2, 0.5]) report(amount);
   t.regex(lines.join('|'), /^quorate: report\(1\) for "c" was ignored, because the function had ended[^|]*$/);
