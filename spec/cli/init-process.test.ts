@@ -3,11 +3,23 @@ import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { type AddressInfo, createServer } from 'node:net';
+import { join } from 'node:path';
 import test from 'ava';
 import { LAUNCHER } from '../built.ts';
+import { LONG_AMOUNT, rotateJournal } from '../cluster/journal.ts';
+import { eventually, ProcessCluster } from '../cluster/processes.ts';
+import { slowTest } from '../extent.ts';
+import { firstLine, start } from '../store/programs/child.ts';
 
 const UNSHARE = ['--map-root-user', '--pid', '--fork', '--kill-child'];
-const namespaceTest = spawnSync('unshare', [...UNSHARE, 'true']).status === 0 ? test : test.skip;
+const hasNamespaces = spawnSync('unshare', [...UNSHARE, 'true']).status === 0;
+const namespaceTest = hasNamespaces ? test : test.skip;
+const slowNamespaceTest = hasNamespaces ? slowTest : test.skip;
+
+/** Sends SIGTERM to the command that `unshare` has forked. */
+async function terminateChildOf(pid: number | undefined): Promise<void> {
+  process.kill(Number(await readFile(`/proc/${pid}/task/${pid}/children`, 'utf8')), 'SIGTERM');
+}
 
 namespaceTest('as PID 1, a command that has no handler for SIGTERM yet still exits', async (t) => {
   const silent = createServer((socket) => socket.resume().on('error', () => {})).listen(0, '127.0.0.1');
@@ -22,6 +34,24 @@ namespaceTest('as PID 1, a command that has no handler for SIGTERM yet still exi
   });
   await once(silent, 'connection');
   const exit = once(child, 'exit');
-  process.kill(Number(await readFile(`/proc/${child.pid}/task/${child.pid}/children`, 'utf8')), 'SIGTERM');
+  await terminateChildOf(child.pid);
   t.deepEqual(await exit, [143, null]);
+});
+
+slowNamespaceTest('as PID 1, a node whose disk hangs still exits', async (t) => {
+  const cluster = await ProcessCluster.start(1);
+  t.teardown(() => cluster.dispose());
+  const [node] = cluster.nodes;
+  if (node === undefined) throw new RangeError('no node');
+  await node.stop('SIGTERM');
+  await node.start(`set -- unshare ${UNSHARE.join(' ')} "$@"`);
+  await node.ready();
+  await firstLine(start(t, 'block', join(cluster.home(node), 'quorate.mdb')));
+  await rotateJournal(cluster.home(node), (counter) =>
+    node.request('POST', `/counter/${counter}`, LONG_AMOUNT),
+  );
+  await terminateChildOf(node.pid);
+  await eventually('the node exits', async () => node.unexpectedExit);
+  t.is(await node.exited(), 137);
+  t.regex(node.log, /"exiting after a failure".*the disk has not responded.*\n$/);
 });

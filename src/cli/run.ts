@@ -6,7 +6,7 @@ import { flushCompileCache, getCompileCacheDir } from 'node:module';
 import { setFlagsFromString } from 'node:v8';
 import { Worker } from 'node:worker_threads';
 import { v8Flags } from '../limits.ts';
-import { unlessGiven } from '../net/node-command.ts';
+import { nodeCommand, unlessGiven } from '../net/node-command.ts';
 import type { RunningNode } from '../node/node.ts';
 import { availableCores } from '../observe/cores.ts';
 import { explain } from '../observe/explain.ts';
@@ -71,7 +71,6 @@ export async function runNode(settings: Settings): Promise<Log> {
 function superviseNode(node: RunningNode, settings: Settings, log: Log, diskAdvice: string): void {
   let failure: unknown = null;
   let isStopping = false;
-  const kill = () => process.kill(process.pid, 'SIGKILL');
   const stop = async () => {
     if (isStopping) return;
     isStopping = true;
@@ -103,6 +102,16 @@ function superviseNode(node: RunningNode, settings: Settings, log: Log, diskAdvi
   });
   // It is safe for a second Ctrl-C to kill the node, because everything it acknowledged is durable.
   onStop(stop, kill);
+}
+
+/** Ends the process without waiting for its threads. */
+function kill(): void {
+  process.kill(process.pid, 'SIGKILL');
+  if (process.pid !== 1) return;
+  // A container's first process ignores even a SIGKILL from inside. Replacing its program ends the threads too.
+  const command = nodeCommand();
+  const env = { ...process.env, NODE_OPTIONS: '' };
+  process.execve?.(command[0], [...command, '--eval', 'process.exit(137)'], env);
 }
 
 /**
