@@ -136,7 +136,7 @@ function slowNodes({ cluster: { own }, nodes }: View): Finding[] {
       warning(
         `Node ${number} is slow`,
         own.ready ? 'Requests to the other nodes do not wait for it.' : sentence(own.reason),
-        `Check the CPU load and the network of ${address}. ${see('A partial network failure')}`,
+        `Check the CPU load, the disk and the network of ${address}. ${see('A partial network failure')}`,
       ),
     );
 }

@@ -54,7 +54,7 @@ tests:
           - exp_labels: { severity: warning, instance: a, peer: b }
             exp_annotations:
               summary: b responds slowly to a
-              description: Check its CPU load and its network. See "A partial network failure" in docs/operations.md.
+              description: Check its CPU load, its disk and its network. See "A partial network failure" in docs/operations.md.
       - eval_time: 10m
         alertname: QuorateLookupFailing
         exp_alerts:

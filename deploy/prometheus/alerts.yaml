@@ -88,7 +88,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.peer }} responds slowly to {{ $labels.instance }}"
-          description: Check its CPU load and its network. See "A partial network failure" in docs/operations.md.
+          description: Check its CPU load, its disk and its network. See "A partial network failure" in docs/operations.md.
       - alert: QuorateLookupFailing
         expr: avg_over_time(quorate_peer_lookup_failing[5m]) > 0.5
         for: 5m

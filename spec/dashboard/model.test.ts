@@ -257,7 +257,7 @@ test('every node names a relayed link, a slow node and a failing lookup', (t) =>
       { via: '10.0.0.2' },
       /^Nodes 1 and 3 have a broken .* 10.0.0.1 and 10.0.0.3 \(relayed through 10.0.0.2\)/,
     ],
-    [{ slow: true }, /^Node 3 is slow: .* 10.0.0.3/],
+    [{ slow: true }, /^Node 3 is slow: .* disk .* 10.0.0.3/],
     [{ lookupError: 'ENOTFOUND' }, /^DNS lookups of 10.0.0.3 are failing: .* on 10.0.0.1: ENOTFOUND/],
   ] as const) {
     for (const asked of [1, 2, 3] as const) {
