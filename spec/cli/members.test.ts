@@ -77,6 +77,18 @@ test.serial(
   },
 );
 
+test.serial('status names a node that was removed while it was down, until it is forgotten', async (t) => {
+  const { first, last, members } = await clusterOf(t, 3);
+  await last.stop('SIGKILL');
+  t.like(await members('remove', last.node), { code: 0 });
+  const status = async () => (await quorate('status', '--node', first.node)).output;
+  const waiting = await status();
+  t.true(waiting.includes(`${last.node} was removed`), waiting);
+  const [, command = ''] = /quorate (members forget .+)/.exec(waiting) ?? [];
+  t.like(await quorate(...command.split(' ')), { code: 0 });
+  t.notRegex(await status(), /was removed/);
+});
+
 test.serial('an impossible change prints one error message and exits with code 1', async (t) => {
   const { first, members } = await clusterOf(t, 1);
   const [port = 0] = await freePorts(1);
