@@ -99,7 +99,9 @@ test.serial(
     });
     const rejected = await first.request('GET', '/counter/a/consistent_value?nodes=all');
     t.is(rejected.status, 503);
-    t.true(rejected.body.includes(third.node));
+    t.is(rejected.body, `this read needs every node; no response from ${third.node}\n`);
+    // Only a node without a majority sends its clients elsewhere.
+    t.not(rejected.headers.get('connection'), 'close');
     t.truthy(rejected.headers.get('retry-after'));
   },
 );

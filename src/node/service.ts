@@ -21,6 +21,7 @@ import {
   failureOf,
   isolated,
   NO_TIME,
+  needsEveryNode,
   type Reasons,
   resultOf,
   storeFailed,
@@ -304,15 +305,14 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
       return opened.type === 'unavailable' ? { close() {} } : opened;
     };
     const finish = (reply: SnapshotReply) => {
-      const unresponsive = 'unresponsive' in reply ? reply.unresponsive.map(addressOf) : [];
       if (reply.type === 'snapshot')
-        done(opened.type === 'unavailable' ? opened : { ...opened, unresponsive });
-      else if (all && core.hasMajority && unresponsive.length > 0)
         done(
-          unavailable(
-            `a report of ended periods needs every node; no response from ${unresponsive.join(', ')}`,
-          ),
+          opened.type === 'unavailable'
+            ? opened
+            : { ...opened, unresponsive: reply.unresponsive.map(addressOf) },
         );
+      else if (all && lacksMinority(core, reply))
+        done(needsEveryNode('a report of ended periods', reply, this.#reasons));
       else done(failureOf(reply, this.#reasons));
     };
     core.awaitSnapshot(reopen, finish, all);
@@ -497,8 +497,12 @@ function dispatch(
       core.value(counter, respond);
       break;
     case 'linearizable read':
-      if (request.isEager && !request.all) core.readEagerly(counter, respond);
-      else core.read(counter, request.all, respond);
+      if (request.all)
+        core.read(counter, true, (reply) =>
+          lacksMinority(core, reply) ? done(needsEveryNode('this read', reply, reasons)) : respond(reply),
+        );
+      else if (request.isEager) core.readEagerly(counter, respond);
+      else core.read(counter, false, respond);
       break;
     case 'holds':
       core.listHolds(request, (reply) => done(reply.type === 'holds' ? reply : failureOf(reply, reasons)));
@@ -506,6 +510,11 @@ function dispatch(
     default:
       request satisfies never;
   }
+}
+
+/** Whether a request that needs every node has failed although this node isn't isolated. */
+function lacksMinority(core: Core, reply: CoreReply): reply is CoreReply & { readonly type: 'no majority' } {
+  return reply.type === 'no majority' && reply.unresponsive.length > 0 && core.hasMajority;
 }
 
 /** Runs a scan of the local store, and reports a read error as `unavailable`. */
