@@ -13,11 +13,13 @@ export interface Finding {
   readonly advice: string | null;
 }
 
-/** These are the thresholds of the alerts in deploy/prometheus/alerts.yaml. */
-export const LOW_DISK_BYTES = 256 * 1024 * 1024;
-const MAX_CLOCK_OFFSET_MS = 500;
-const MAX_KEY_USAGE = 0.8;
-const MAX_COMMIT_LAG_SECONDS = 60;
+/** The thresholds of these alerts in deploy/prometheus/alerts.yaml: bytes, seconds, or a fraction of `--max-keys`. */
+export const THRESHOLDS = {
+  QuorateDiskAlmostFull: 256 * 1024 * 1024,
+  QuorateClockOffset: 0.5,
+  QuorateKeysNearLimit: 0.45,
+  QuorateCommitLag: 60,
+} as const;
 
 /** A large cluster can have hundreds of broken links. */
 const MAX_NAMED_LINKS = 10;
@@ -41,7 +43,7 @@ export function diagnose(view: View): readonly [Finding, ...Finding[]] {
     ...failingLookups(view),
     ...nodes.flatMap(nodeFindings),
     differentPolicies(view),
-    ...replaced(view),
+    ...awaited(view),
   ].filter((finding) => finding !== null);
   if (first !== undefined) return [first, ...rest];
   const headline = nodes.length === 1 ? 'One node, ready' : `All ${nodes.length} nodes are connected`;
@@ -116,17 +118,20 @@ function rejected(view: View): Finding[] {
     );
 }
 
-/** A removed node whose address now belongs to a member isn't running there, so waiting for it to drain won't help. */
-function replaced({ cluster: { own } }: View): Finding[] {
+/** The removed nodes that haven't drained. One whose address now belongs to a member isn't running there, so waiting won't help. */
+function awaited({ cluster: { own } }: View): Finding[] {
   return own.leavers
-    .filter(({ address, drained }) => !drained && own.actors.includes(address))
-    .map(({ address, id }) =>
-      warning(
-        `The node at ${address} was replaced`,
-        'The cluster is still waiting for any increments that were pending (status 202) on its old disk.',
-        `If its old disk is permanently lost, run: quorate members forget ${id} --node ${own.node}`,
-      ),
-    );
+    .filter(({ drained }) => !drained)
+    .map(({ address, id }) => {
+      const isReplaced = own.actors.includes(address);
+      const disk = isReplaced ? 'its old disk' : 'its disk';
+      const forget = `If ${disk} is permanently lost, run: quorate members forget ${id} --node ${own.node}`;
+      return warning(
+        `The node at ${address} was ${isReplaced ? 'replaced' : 'removed'}`,
+        `The cluster is still waiting for any increments that were pending (status 202) on ${disk}.`,
+        isReplaced ? forget : `Start it, or leave it running, until it exits by itself. ${forget}`,
+      );
+    });
 }
 
 function slowNodes({ cluster: { own }, nodes }: View): Finding[] {
@@ -207,7 +212,13 @@ function nodeFindings(node: NodeView): (Finding | null)[] {
   const findings: readonly (readonly [boolean, ...Parameters<typeof warning>])[] = [
     [!ready && hasMajority, `${name} is not ready`, sentence(reason), 'If this lasts, check its log.'],
     [
-      disk.free !== null && disk.free < LOW_DISK_BYTES,
+      disk.isFull,
+      `The disk of node ${number} is full`,
+      'The cluster rejects new counters, idempotency keys and holds.',
+      `Free up space or enlarge the volume. ${see('A full disk')}`,
+    ],
+    [
+      !disk.isFull && disk.free !== null && disk.free < THRESHOLDS.QuorateDiskAlmostFull,
       `${name} has ${bytes(disk.free)} of disk space left`,
       'The cluster rejects new counters when a disk is full.',
       `Free up space or enlarge the volume. ${see('A full disk')}`,
@@ -219,15 +230,15 @@ function nodeFindings(node: NodeView): (Finding | null)[] {
       'Synchronize the clocks, or start the nodes that are down.',
     ],
     [
-      Math.abs(clock.wallOffset) > MAX_CLOCK_OFFSET_MS,
+      Math.abs(clock.wallOffset) > 1_000 * THRESHOLDS.QuorateClockOffset,
       `The clock of node ${number} is ${time(Math.abs(clock.wallOffset) / 1_000).join(' ')} ${clock.wallOffset > 0 ? 'ahead' : 'behind'}`,
       'The cluster tolerates only a minority of wrong clocks.',
       'Check NTP on that machine.',
     ],
     [
-      keys.stored > MAX_KEY_USAGE * keys.max,
+      keys.stored > THRESHOLDS.QuorateKeysNearLimit * keys.max,
       `${name} stores ${count(keys.stored)} of at most ${count(keys.max)} keys`,
-      'At the limit, new idempotency keys and holds are rejected.',
+      "From half of that, a failover can count a gateway's request twice. At the limit, new idempotency keys and holds are rejected.",
       see('Too many keys'),
     ],
     [
@@ -255,7 +266,7 @@ function nodeFindings(node: NodeView): (Finding | null)[] {
       see('A lost disk'),
     ],
     [
-      ready && commitLag > MAX_COMMIT_LAG_SECONDS,
+      ready && commitLag > THRESHOLDS.QuorateCommitLag,
       `${name} is lagging`,
       'Its local reads are stale.',
       see('A lagging node'),

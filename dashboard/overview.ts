@@ -1,7 +1,7 @@
 /** The cluster's health, and the nodes with their links. */
 import { type Child, h } from './dom.ts';
 import { ago, bytes, count, plural, time } from './format.ts';
-import { type Finding, LOW_DISK_BYTES } from './health.ts';
+import { type Finding, THRESHOLDS } from './health.ts';
 import { type LinkView, type NodeView, roleOf, type View } from './model.ts';
 
 /** Above this many nodes, the diagram shows only the links that are down or relayed. */
@@ -166,7 +166,7 @@ function row(node: NodeView, view: View): Child {
     [time(rates?.p99 ?? null).join(' '), 'number wide'],
     [time(rates?.flush ?? null).join(' '), 'number wide'],
     [bytes(status?.disk.used ?? null), 'number wide'],
-    [bytes(free), free !== null && free < LOW_DISK_BYTES ? 'number bad' : 'number'],
+    [bytes(free), free !== null && free < THRESHOLDS.QuorateDiskAlmostFull ? 'number bad' : 'number'],
     [
       status === null ? '–' : h('span', { title: status.version }, status.version.replace(/\+.*/, '')),
       'number wide',
@@ -203,11 +203,9 @@ function reach({ number, state, since, rejection }: NodeView, { links, nodes }: 
 }
 
 /** The progress of a membership change, or null if none is in progress. */
-export function membership({ cluster: { own }, nodes }: View): Child {
+export function membership({ nodes }: View): Child {
   const behind = nodes.filter(({ carriedOver }) => carriedOver < 1);
-  // `diagnose` reports the nodes that were replaced at the same address.
-  const leaving = own.leavers.filter(({ address, drained }) => !drained && !own.actors.includes(address));
-  if (behind.length === 0 && leaving.length === 0) return null;
+  if (behind.length === 0) return null;
   return h(
     'section',
     { class: 'change' },
@@ -221,12 +219,7 @@ export function membership({ cluster: { own }, nodes }: View): Child {
         h('span', { class: 'number' }, `${Math.floor(100 * carriedOver)}%`),
       ),
     ),
-    behind.length === 0
-      ? null
-      : h('p', {}, 'Each bar shows how many of the counters the node has transferred.'),
-    leaving.map(({ address }) =>
-      h('p', {}, `${address} was removed. Keep it running until its pending increments are applied.`),
-    ),
+    h('p', {}, 'Each bar shows how many of the counters the node has transferred.'),
   );
 }
 

@@ -1,6 +1,7 @@
 /** Static checks of deploy/prometheus. `deploy/check.sh prometheus` runs those files in a real Prometheus. */
 import { readFileSync } from 'node:fs';
 import test from 'ava';
+import { THRESHOLDS } from '../dashboard/health.ts';
 import dashboard from '../deploy/prometheus/grafana.json' with { type: 'json' };
 
 const read = (path: string) => readFileSync(new URL(`../${path}`, import.meta.url), 'utf8');
@@ -27,4 +28,15 @@ test('rules and panels use only documented metrics, and every alert is documente
   }
   const guide = read('docs/operations.md');
   for (const [, alert] of alerts.matchAll(/- alert: (\w+)/g)) t.true(guide.includes(`\`${alert}\``), alert);
+});
+
+test('`quorate status` and the dashboard warn at the thresholds of the alerts', (t) => {
+  for (const [alert, threshold] of Object.entries(THRESHOLDS)) {
+    const [, product = ''] = new RegExp(`- alert: ${alert}\\n +expr: .* [<>] (.+)`).exec(alerts) ?? [];
+    t.is(
+      product.split(' * ').reduce((result, factor) => result * Number(factor), 1),
+      threshold,
+      alert,
+    );
+  }
 });

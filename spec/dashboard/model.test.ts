@@ -1,6 +1,6 @@
 import test from 'ava';
 import { bytes, duration, escapeName } from '../../dashboard/format.ts';
-import { diagnose, LOW_DISK_BYTES } from '../../dashboard/health.ts';
+import { diagnose, THRESHOLDS } from '../../dashboard/health.ts';
 import { mergeHistories } from '../../dashboard/history.ts';
 import { type ClusterStatus, Model, quantile } from '../../dashboard/model.ts';
 import { statusOf } from '../../src/http/routes/status.ts';
@@ -139,11 +139,15 @@ test("a peer's disk, clock, keys, lag, files, claims and readiness each cause a 
     const view = new Model().update({ own: status(1, []), others }, 0);
     return diagnose(view).map(({ severity, headline }) => `${severity}: ${headline}`);
   };
+  const full = new Metrics();
+  full.disk = { used: 1, free: 12e6 };
+  full.space = { available: 12e6, reserve: 16e6, isFull: true };
   for (const [changes, headline] of [
-    [{ disk: { used: 1, free: 12e6 } }, 'Node 2 has 12 MB of disk space left'],
+    [{ disk: { used: 1, free: 12e6, isFull: false } }, 'Node 2 has 12 MB of disk space left'],
+    [status(2, [], full), 'The disk of node 2 is full'],
     [{ clock: { isSynchronized: true, wallOffset: -3_000 } }, 'The clock of node 2 is 3.0 s behind'],
     [{ clock: { isSynchronized: false, wallOffset: 0 } }, 'Node 2 has no cluster time'],
-    [{ keys: { stored: 90, max: 100, purged: 0 } }, 'Node 2 stores 90 of at most 100 keys'],
+    [{ keys: { stored: 46, max: 100, purged: 0 } }, 'Node 2 stores 46 of at most 100 keys'],
     [{ policies: '0123456789abcdef' }, 'The nodes have different policies'],
     [{ policiesRejected: true }, 'Node 2 rejected its policy file'],
     [{ tokensRejected: true }, 'Node 2 rejected its token file'],
@@ -153,8 +157,10 @@ test("a peer's disk, clock, keys, lag, files, claims and readiness each cause a 
     [{ ready: false }, 'Node 2 is not ready'],
   ] as const)
     t.deepEqual(findings(changes), [`warning: ${headline}`]);
-  t.deepEqual(findings({ disk: { used: null, free: null } }), ['healthy: All 3 nodes are connected']);
-  t.is(LOW_DISK_BYTES, LOW_DISK_SPACE_BYTES);
+  t.deepEqual(findings({ disk: { used: null, free: null, isFull: false } }), [
+    'healthy: All 3 nodes are connected',
+  ]);
+  t.is(THRESHOLDS.QuorateDiskAlmostFull, LOW_DISK_SPACE_BYTES);
 });
 
 test('in an outage, pending increments are not counted as throughput and have no latency', (t) => {

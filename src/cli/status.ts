@@ -88,7 +88,6 @@ function formatStatus(view: View, node: Target, live: number | null): string {
       `${one.headline}. ${forCommandLine(one.detail)}`,
       ...(one.advice === null ? [] : [one.advice]),
     ]),
-    ...departures(view, node),
     '',
     table([['NODE', 'STATE', 'ROLE', 'INCREMENTS/S', 'READS/S', 'P99', 'VERSION'], ...rows]),
     '',
@@ -97,16 +96,6 @@ function formatStatus(view: View, node: Target, live: number | null): string {
     ...(policies ? [`Policies: ${policies}`] : []),
     `Dashboard: ${urlOf(node, '/')}`,
   ].join('\n');
-}
-
-/** The dashboard has a section for these. `diagnose` reports the nodes that were replaced at the same address. */
-function departures({ cluster: { own } }: View, node: Target): string[] {
-  return own.leavers
-    .filter(({ address, drained }) => !drained && !own.actors.includes(address))
-    .flatMap(({ address, id }) => [
-      `${address} was removed. The cluster is still waiting for any increments that were pending (status 202) on it.`,
-      `Start it or leave it running until it exits. If it is permanently lost, run: quorate members forget ${id} --node ${node}`,
-    ]);
 }
 
 /** `quorate` without a command: suggests the next steps. */

@@ -213,7 +213,7 @@ const STATUS = {
     flushes: [7, ...TIMES_EXAMPLE],
   },
   journalBytes: 1_234,
-  disk: { used: 52_428_800, free: 10_737_418_240 },
+  disk: { used: 52_428_800, free: 10_737_418_240, isFull: false },
 };
 
 const status = {
@@ -328,9 +328,14 @@ const status = {
           },
           journalBytes: { ...COUNT, description: 'Bytes written to the journal.' },
           disk: {
-            ...object({ used: { type: ['integer', 'null'] }, free: { type: ['integer', 'null'] } }),
+            ...object({
+              used: { type: ['integer', 'null'] },
+              free: { type: ['integer', 'null'] },
+              isFull: { type: 'boolean' },
+            }),
             description:
-              'The size of the data directory and the free space on its disk, in bytes. Null if unknown.',
+              'The size of the data directory and the free space on its disk, in bytes, or null if unknown. ' +
+              '`isFull` means that the node is down to its reserve.',
           },
         },
         {

@@ -55,7 +55,7 @@ export const statusRoutes: readonly Route[] = [
 /** The node's status. Counts are cumulative since it started. */
 export function statusOf(
   service: NodeService,
-  { http, redis, grpc, flushTimes, journalBytes, disk, policies, files }: Metrics,
+  { http, redis, grpc, flushTimes, journalBytes, disk, space, policies, files }: Metrics,
 ) {
   const sum = (of: (served: ProtocolMetrics) => number) => of(http) + of(redis) + of(grpc);
   const times = (of: (served: ProtocolMetrics) => Histogram) =>
@@ -105,7 +105,7 @@ export function statusOf(
       flushes: flushTimes.counts,
     },
     journalBytes,
-    disk,
+    disk: { ...disk, isFull: space?.isFull === true },
   };
 }
 
