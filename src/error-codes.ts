@@ -69,7 +69,7 @@ export const ERRORS = {
       'The counter\'s plan or assignment has "blocked". Nothing was changed. After it is unblocked, retry with a new ' +
       'Idempotency-Key if there was one. A commit can still count what its hold reserves, or use "force".',
     'no-history':
-      'Only a counter under an enforced policy with "history" can have credits. This request changed nothing. Add ' +
+      'Only a counter under an enforced or soft policy with "history" can have credits. This request changed nothing. Add ' +
       'history to the policy, and retry with the same ID.',
     'grant-revoked':
       'The ID was revoked before its grant arrived, as when a refund overtakes its payment. Nothing was changed, and ' +
@@ -121,8 +121,8 @@ export const ERRORS = {
       "Nothing was changed. Check the nodes' clocks, and retry with a new Idempotency-Key if there was one. From " +
       'cluster version 1.2 on, a request with a key or a hold ID gets a 503 instead, and can keep it.',
     'config-conflict':
-      'The node list conflicts with the current configuration, or with the state of a listed node. Nothing was ' +
-      'changed.',
+      'The node list conflicts with the current configuration, or with the state of a listed node. From ' +
+      'PUT /leader: that node cannot lead now. Nothing was changed.',
     'change-in-progress':
       'An earlier change of the membership or the leader has not finished yet. Nothing was changed. Retry later.',
   }),
@@ -156,8 +156,8 @@ export const ERRORS = {
   }),
   ...withStatus(429, {
     'rate-limited':
-      'From /gateway/NAME: the request is over the limit, has no plan, or cannot be counted. Nothing was changed, except that a soft ' +
-      'policy counts the request. Retry-After says when to try again. ' +
+      'From /gateway/NAME: the request is over the limit, is blocked, has no plan, or cannot be counted. It was not ' +
+      'charged, even under a soft policy. If waiting helps, Retry-After says for how long. ' +
       'The status is 403 if Quorate-Limit has status=403.',
   }),
   ...withStatus(431, {
@@ -187,7 +187,8 @@ export const ERRORS = {
     'limit-unavailable':
       'From /gateway/NAME: the limit cannot be checked now, for example because the node has no majority. The gateway ' +
       'should try another node.',
-    'not-ready': 'From GET /readyz: the node has no majority, is catching up, or is shutting down.',
+    'not-ready':
+      'From GET /readyz: the node has no majority, is catching up, is too slow, or is shutting down.',
     'not-configured':
       'From GET /readyz: the node does not belong to a cluster yet. Send it a node list with POST /config.',
     'node-rejected':
@@ -198,7 +199,7 @@ export const ERRORS = {
     'outcome-unknown':
       'The write is applied once or not at all, possibly later. If the request had an Idempotency-Key, retry it' +
       ' to learn the outcome. Without a key, a retry can apply the write twice. An all-or-nothing request may be ' +
-      'partly counted and partly held until it is retried with the same key.',
+      'partly counted and partly held until the cluster finishes it, which takes no retry.',
   }),
 };
 

@@ -64,7 +64,10 @@ export interface KeyOptions<S extends string = string> {
 }
 
 export interface AddOptions<S extends string = string> extends Bounds<S>, KeyOptions<S> {
-  /** Adds as much as `min` and `max` allow instead of rejecting the write. */
+  /**
+   * Adds as much as `min` and `max` allow instead of rejecting the write. Under a policy with history, it is still rejected if
+   * that would enlarge or reverse the amount.
+   */
   readonly saturate?: boolean | undefined;
 }
 

@@ -439,7 +439,8 @@ export class Quorate {
 
   /**
    * Atomically merges `fields` into a counter's assignment, or with `replace`, replaces it. Null removes a field. With `until`,
-   * the change is temporary. Every write that starts afterward uses it, on any node. A retry never overwrites a later change.
+   * the change is temporary, except for `zone` and `anchor`. Every write that starts afterward uses it, on any node. A retry
+   * never overwrites a later change.
    *
    * Throws `NotCounted` if nothing was changed, with the code `plan-superseded` if the stored revision is higher, and
    * `Unknown` if the outcome could not be determined.

@@ -302,7 +302,10 @@ function addPlanCommands(program: Command): void {
     parseCount(Number.MAX_SAFE_INTEGER),
   ] as const;
   set
-    .option('--until <time>', "undo the change at this time, such as 2027-02-01T00:00:00Z or 'period-end'")
+    .option(
+      '--until <time>',
+      "undo the change at this time, such as 2027-02-01T00:00:00Z or 'period-end'; --zone and --anchor last",
+    )
     .option('--then <plan>', 'what follows --until instead: a plan, or JSON such as {"limit": "500/month"}')
     .option(...revision)
     .option('--unset <field>', 'remove a field, such as limit or until (repeatable)', collect)

@@ -209,7 +209,7 @@ const read = (operationId: string) => ({
     }),
     503: errorResponse(
       'unavailable',
-      `The node is not configured yet, or has reached its limit of ${MAX_WATCHERS} watchers.`,
+      `The node is not configured yet. A watch also gets it if the node is stopping, has no majority, or has ${MAX_WATCHERS} watchers.`,
       `this node reached its limit of ${MAX_WATCHERS} watchers; try another node`,
       { headers: ['Counter-Node?', 'Retry-After?'] },
     ),

@@ -55,7 +55,7 @@ const grant = {
   operationId: 'grantCredits',
   description:
     'Adds prepaid credits, which pay for usage after the allowance. An ID counts once, and a retry may have another `expires`. ' +
-    'Requires the `assign` permission, and an enforced policy with `history`.',
+    'Requires the `assign` permission, and an enforced or soft policy with `history`.',
   parameters: [ID],
   responses: {
     ...ERRORS,

@@ -75,7 +75,7 @@ const configure = {
     ),
     409: errorResponse(
       'config-conflict',
-      'Another membership change was committed first, or a listed node cannot join. Nothing was changed.',
+      'Another membership change was committed first or is unfinished (`change-in-progress`), or a listed node cannot join. Nothing was changed.',
       'another change was committed first: the members are 10.0.0.1, 10.0.0.4',
     ),
     428: errorResponse(
@@ -142,7 +142,7 @@ const moveLeader = {
     200: LEADER,
     409: errorResponse(
       'config-conflict',
-      'The node cannot lead, or the cluster version is below 1.2. Nothing was changed.',
+      'The node cannot lead, the leadership is already changing (`change-in-progress`), or the cluster version is below 1.2. Nothing was changed.',
       '10.0.0.2 is unreachable, slow, stopping or still catching up',
     ),
     503: errorResponse('unavailable', 'This node is not ready. Nothing was changed.', 'no majority', {

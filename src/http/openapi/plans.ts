@@ -43,8 +43,9 @@ const update = {
   operationId: 'updatePlan',
   description:
     "Atomically merges the fields into the counter's assignment. With `until`, the change is temporary, and the previous " +
-    'assignment is kept as `then`. Without it, the change applies both before and after a stored `until`. Requires the ' +
-    '`assign` permission.',
+    'assignment is kept as `then`, but a new `zone` or `anchor` lasts. Without it, the change applies both before and after a ' +
+    'stored `until`. While a change of `plan` or `blocked` is pending, a patch with other fields and a different `until` gets ' +
+    '400, unless it or its `then` has that field. Requires the `assign` permission.',
   requestBody: { content: { 'application/merge-patch+json': PATCH, 'application/json': PATCH } },
 };
 

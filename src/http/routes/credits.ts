@@ -98,7 +98,10 @@ function historyProblem(service: NodeService, name: string, id: string): HttpRes
     problem(code, `${reason}; this request changed nothing`, byNode(service.self), { name, id });
   if (policy === null) return reject('no-policy', `no policy on this node matches ${quote(name)}`);
   if (policy.mode === 'shadow')
-    return reject('no-history', `credits require an enforced policy, but ${policy.name} is in shadow mode`);
+    return reject(
+      'no-history',
+      `credits require an enforced or soft policy, but ${policy.name} is in shadow mode`,
+    );
   if (policy.billingUnit !== null) return null;
   return reject(
     'no-history',

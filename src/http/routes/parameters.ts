@@ -72,7 +72,8 @@ export const LIMIT_PARAMETERS = BOUND_PARAMETERS.filter(
 
 export const SATURATE = flag(
   'saturate',
-  'Clamps the result to `min` or `max` instead of rejecting the request.',
+  'Clamps the result to `min` or `max` instead of rejecting the request. Under a policy with `history`, it is still rejected if ' +
+    'that would enlarge or reverse the amount.',
 );
 
 export const HOLD_TTL: Parameter<number> = {
