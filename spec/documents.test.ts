@@ -1,6 +1,8 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import test from 'ava';
+import type { Command } from 'commander';
+import { program } from '../src/cli/program.ts';
 import { ERRORS, PEER_REJECTED } from '../src/error-codes.ts';
 import { settingOptions } from '../src/settings.ts';
 
@@ -105,6 +107,17 @@ test('the reference lists every option with its environment variable', (t) => {
   for (const { long, envVar } of settingOptions()) {
     t.regex(reference, new RegExp(`\`${long} [^\`]+\` +\\| \`${envVar}\``), `${long}`);
   }
+});
+
+test('the reference names exactly the commands that lack --json', (t) => {
+  const hasJson = ({ options, commands }: Command): boolean =>
+    options.some(({ long }) => long === '--json') || (commands.length > 0 && commands.every(hasJson));
+  const lacking = program
+    .createHelp()
+    .visibleCommands(program)
+    .filter((command) => !hasJson(command));
+  const [, named = ''] = /^All commands except (.+) accept `--json`/m.exec(reference) ?? [];
+  t.deepEqual(named.match(/(?<=`)[\w-]+(?=`)/g)?.sort(), lacking.map((command) => command.name()).sort());
 });
 
 test('the reference lists every error code with its status, and no others', (t) => {
