@@ -137,6 +137,7 @@ spec:
             - name: QUORATE_REMOVED_DATA
               value: archive
             # A key takes about 300 bytes, so this many fit on the volume below. Raise both together.
+            # With gateways or the client's middleware, stay below half of it: see docs/operations.md#too-many-keys.
             - name: QUORATE_MAX_KEYS
               value: "2000000"
           ports:
