@@ -94,7 +94,7 @@ test('/status reports the disk space, and /status/history the samples', async (t
   metrics.disk = { used: 1_000, free: 2_000 };
   await ask(port, 'GET', '/counter/a');
   metrics.sample(5_000);
-  t.deepEqual((await getJson(port, '/status')).disk, metrics.disk);
+  t.deepEqual((await getJson(port, '/status')).disk, { ...metrics.disk, isFull: false });
   t.deepEqual(await getJson(port, '/status/history'), {
     intervalMs: 2_000,
     samples: [{ time: 5_000, counted: 0, pending: 0, rejected: 0, failed: 0, reads: 1, latencyMs: null }],
