@@ -144,7 +144,7 @@ test("a peer's disk, clock, keys, lag, files, claims and readiness each cause a 
   full.space = { available: 12e6, reserve: 16e6, isFull: true };
   for (const [changes, headline] of [
     [{ disk: { used: 1, free: 12e6, isFull: false } }, 'Node 2 has 12 MB of disk space left'],
-    [status(2, [], full), 'The disk of node 2 is full'],
+    [{ disk: status(2, [], full).disk }, 'The disk of node 2 is full'],
     [{ clock: { isSynchronized: true, wallOffset: -3_000 } }, 'The clock of node 2 is 3.0 s behind'],
     [{ clock: { isSynchronized: false, wallOffset: 0 } }, 'Node 2 has no cluster time'],
     [{ keys: { stored: 46, max: 100, purged: 0 } }, 'Node 2 stores 46 of at most 100 keys'],
