@@ -7,6 +7,8 @@ import { backupOf } from '../../src/backup/export.ts';
 import { isEntry } from '../../src/backup/records.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
+import { ERASE } from '../../src/counter/ops/erase.ts';
+import { GET } from '../../src/counter/ops/get.ts';
 import { isUnchanged, observed } from '../../src/counter/ops/if-unchanged.ts';
 import { NOTHING } from '../../src/counter/value.ts';
 import { MAX_ALL_OR_NOTHING, MAX_NAME_BYTES, ticks } from '../../src/limits.ts';
@@ -132,9 +134,42 @@ test('2: a full store does not stop recovery', (t) => {
   t.deepEqual(afterTenSeconds(api), NONE);
 });
 
-test('2: a hold whose counter was deleted commits without counting', (t) => {
+test('2: an amount is either in the value that a delete returns, or counted after it', (t) => {
+  for (const amount of [5n, -5n]) {
+    const api = abandon(
+      new ApiCluster(),
+      ['commit-hold x'],
+      all('move', part('x', amount), part('y', -amount)),
+    );
+    const deleted = api.run({ type: 'operations', counter: 'x', operations: [int64Add(1n), DELETE] });
+    t.like(deleted, {
+      replies: [{ type: 'applied' }, { result: { applied: -1n, value: { total: 0n, exists: false } } }],
+    });
+    t.deepEqual(afterTenSeconds(api), [`${amount}+0`, `${-amount}+0`]);
+  }
+});
+
+test('2: a counter that was deleted while it was held still expires', (t) => {
+  const bucket = { type: 'bucket', count: 1n, length: MINUTE, max: 5n } as const;
+  for (const bounds of [
+    { expiry: { type: 'lifetime', time: MINUTE } },
+    { expiry: { type: 'idle', time: MINUTE } },
+    { limits: [bucket] },
+  ] as const)
+    for (const lost of ['commit-hold x', 'hold y']) {
+      const api = abandon(new ApiCluster(), [lost], all('order', part('x', 1n, bounds), part('y', 1n)));
+      api.run({ type: 'operations', counter: 'x', operations: [DELETE] });
+      afterTenSeconds(api);
+      purgeAt(api, DAY);
+      t.like(api.run({ type: 'operations', counter: 'x', operations: [GET] }), {
+        replies: [{ result: { value: NOTHING } }],
+      });
+    }
+});
+
+test('2: a hold whose counter was erased commits without counting', (t) => {
   const api = abandon(new ApiCluster(), ['commit-hold x']);
-  api.run({ type: 'operations', counter: 'x', operations: [DELETE, int64Add(2n)] });
+  api.run({ type: 'operations', counter: 'x', operations: [ERASE, int64Add(2n)] });
   t.deepEqual(afterTenSeconds(api), ['2+0', '1+0']);
   t.like(api.run(order), { type: 'all' });
 });

@@ -268,9 +268,9 @@ const SEMANTICS: readonly Mutant[] = [
   {
     name: 'deleting a counter keeps its holds',
     breaks: 'Holds, 2',
-    file: 'counter/ops/delete.ts',
-    from: 'succeeded(value, NOTHING)',
-    to: 'succeeded(value, { ...NOTHING, holds: value.holds && { ...value.holds, groups: value.holds.groups.map((group) => ({ ...group, metered: [] })) } })',
+    file: 'counter/value.ts',
+    from: 'holds.groups.filter(isUnfinishedGroup)',
+    to: 'holds.groups',
   },
   {
     name: "a hold's group is found by its expiry",

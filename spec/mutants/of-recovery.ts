@@ -31,7 +31,21 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = inSimulation('entries', [
     to: '',
   },
   {
-    name: 'a deleted part counts late',
+    name: 'a delete discards the amount of an unfinished hold',
+    breaks: 'Recovery, 2',
+    file: 'counter/ops/delete.ts',
+    from: 'version < V1_2 ? NOTHING : onlyUnfinished(value)',
+    to: 'NOTHING',
+  },
+  {
+    name: 'a delete keeps unfinished holds before cluster version 1.2',
+    breaks: 'Recovery, 2',
+    file: 'counter/ops/delete.ts',
+    from: 'version < V1_2 ? NOTHING : onlyUnfinished(value)',
+    to: 'onlyUnfinished(value)',
+  },
+  {
+    name: 'an erased part counts late',
     breaks: 'Recovery, 2',
     file: 'counter/ops/commit-hold.ts',
     from: ' && hold.request === undefined',

@@ -59,6 +59,7 @@ const SCENARIOS = [
       'recovery finds a part committed',
       'request finished in a backup',
       'contention',
+      'delete keeps an unfinished hold',
     ],
   },
   {

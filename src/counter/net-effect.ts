@@ -7,7 +7,7 @@ import { type Expiry, ttlFrom, type Value, visibleValue } from './value.ts';
 
 /** Immutable, so a failed script is rolled back by going back to an earlier one. */
 export interface NetEffect {
-  /** Whether the counter was deleted, which also drops its holds. */
+  /** Whether the counter was deleted, which also ends holds. */
   readonly deletes: boolean;
   /** Whether it then expired, which keeps them. */
   readonly expires: boolean;

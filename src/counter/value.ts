@@ -275,6 +275,14 @@ export function withoutUnfinished(value: Value): Value {
   return valueWith(total, exists, ttl, meters, holdsOf(holds.generation, holds.groups.slice(0, at)), credits);
 }
 
+/** A missing counter with the unfinished holds of `value`. A pure token bucket stays one, or it would never expire again. */
+export function onlyUnfinished({ ttl, holds }: Value): Value {
+  const kept = holds && heldOnlyIn(holdsOf(holds.generation, holds.groups.filter(isUnfinishedGroup)), []);
+  return kept === null
+    ? NOTHING
+    : valueWith(0n, false, ttl?.kind === 'bucket' ? ttl : null, [], kept, undefined);
+}
+
 /** When the counter expires, as clients see it, or null if it has no TTL. Unfinished holds can delay that briefly. */
 export function expiresAt(value: Value, now: number): number | null {
   return value.ttl && Math.max(now, withoutUnfinished(value).ttl?.ends ?? now);

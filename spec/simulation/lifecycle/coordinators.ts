@@ -85,7 +85,7 @@ export class Coordinators {
       for (const part of parts) {
         const model = this.#world.history.modelOf(part.name);
         const { content: hold, expiresAt = 0 } = model.entries.get(key.id) ?? {};
-        // Below the horizon, a hold on a deleted counter needs no recovery.
+        // Below the horizon, a hold on an erased counter needs no recovery.
         const isKept = this.#cluster.members.every(
           (node) => this.#cluster.host(node).disk.shared.acks.horizon < expiresAt,
         );

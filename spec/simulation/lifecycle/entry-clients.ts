@@ -4,7 +4,9 @@ import { type Bounds, UNBOUNDED } from '../../../src/counter/limits/bounds.ts';
 import type { Limit } from '../../../src/counter/limits/meters.ts';
 import type { AnyOperation, EntryOperation, Operation } from '../../../src/counter/operation.ts';
 import { DELETE } from '../../../src/counter/ops/delete.ts';
+import { ERASE } from '../../../src/counter/ops/erase.ts';
 import { GET } from '../../../src/counter/ops/get.ts';
+import { V1_2 } from '../../../src/counter/version.ts';
 import { uuidAt } from '../../counter/uuids.ts';
 import type { SeededRandom } from '../../history/random.ts';
 import type { Cluster } from '../cluster.ts';
@@ -84,9 +86,14 @@ export class EntryClients {
       else if (kind === 'several') this.#several(host);
       else if (kind === 'no key')
         this.#clients.apply(host, counter, this.#asOfNow(host, this.#operation(counter)));
-      else if (kind === 'delete') this.#clients.apply(host, counter, DELETE);
+      else if (kind === 'delete') this.#clients.apply(host, counter, this.#removal(host));
       else if (this.#sent.length > 0) this.#attempt(host, random.pick(this.#sent));
     }
+  }
+
+  /** Only an erase ends unfinished holds, once the cluster version allows it. */
+  #removal({ disk }: Host): Operation {
+    return disk.shared.acks.version >= V1_2 && this.random.chance(0.5) ? ERASE : DELETE;
   }
 
   /** Describes a request that has never been answered, if there is one. */

@@ -107,7 +107,9 @@ export class Model {
       return this.#answer({ type }, now);
     }
     if (operation.type === 'if-unchanged') return this.#applyIfUnchanged(operation, now);
-    if (operation.type === 'delete') this.usage = new Usage();
+    if (operation.type === 'delete' && this.version >= V1_2) {
+      if (usage.delete(({ ends }) => ends >= NEVER)) this.#count('delete keeps an unfinished hold');
+    } else if (operation.type === 'delete' || operation.type === 'erase') this.usage = new Usage();
     else if (operation.type === 'set' || operation.type === 'expire') {
       if (operation.type === 'set') usage.replace(operation.total);
       usage.ttl = usage.ttlAfter({ ...UNBOUNDED, expiry: operation.expiry }, now);

@@ -136,6 +136,15 @@ export class Usage {
     this.#account = Symbol('total');
   }
 
+  /** The holds that `stays` picks still affect the total. Returns whether there are any. */
+  delete(stays: (hold: Reservation) => boolean): boolean {
+    for (const [hold, one] of this.holds) if (!stays(one)) this.holds.delete(hold);
+    this.replace(0n);
+    this.exists = false;
+    if (this.ttl?.kind !== 'bucket' || this.holds.size === 0) this.ttl = null;
+    return this.holds.size > 0;
+  }
+
   replace(total: bigint): void {
     this.total = total;
     this.exists = true;
@@ -231,7 +240,9 @@ export class Usage {
   /** Releases a live hold, and counts `amount` in those of its accounts that are still open. */
   commit(hold: symbol, amount: bigint, bounds: Bounds, now: number): void {
     const { accounts } = this.holds.get(hold) as Reservation;
-    const renews = accounts.includes(this.#account) && (bounds.expiry?.type ?? 'idle') === 'idle';
+    const type = bounds.expiry?.type ?? 'idle';
+    const renews =
+      accounts.includes(this.#account) && (type === 'idle' || (type === 'lifetime' && !this.exists));
     const ttl = renews ? this.ttlAfter(bounds, now) : this.ttl;
     this.#release(hold, amount);
     this.#charge(accounts, amount);

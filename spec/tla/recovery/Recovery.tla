@@ -167,6 +167,7 @@ Choose(c) ==
   /\ entry' = [entry EXCEPT ![c].status = "held"]
   /\ UNCHANGED <<attempt, clock, horizon, barrier, commits>>
 
+\* An erase, or a delete before cluster version 1.2. A later delete keeps the hold, so it changes nothing here.
 Delete(c) ==
   /\ entry[c].status = "held"
   /\ entry' = [entry EXCEPT ![c] = Purged([entry[c] EXCEPT !.isDeleted = TRUE], horizon)]

@@ -98,7 +98,8 @@ function apply(
   const bounds = boundsFor(hold, operation);
   let after = isLive ? withReserved(value, hold, reserved, bounds, now) : value;
   let isOverLimit = false;
-  // Only a delete releases an unfinished hold. It then commits as if just before that, which leaves nothing to count.
+  // Only an erase, or a delete before cluster version 1.2, releases an unfinished hold. It then commits as if
+  // just before that, which leaves nothing to count.
   if (amount !== reserved && hold.request === undefined) {
     const exemptions = {
       force: operation.force,
@@ -157,9 +158,10 @@ function withReserved(value: Value, hold: Hold, amount: bigint, bounds: Bounds, 
   const { meters: charged, holds } = released(value, hold, amount);
   const { meters, credits } = billed(value, charged, hold, amount, bounds, now);
   if (!affectsTotal) return valueWith(value.total, value.exists, value.ttl, meters, holds, credits);
-  // A commit renews an idle TTL, but doesn't start a window or remove a TTL.
+  // A commit renews an idle TTL, but doesn't remove a TTL. It starts a window only if it recreates a deleted counter.
   const { expiry } = bounds;
-  const ttl = expiry === null || expiry.type === 'idle' ? ttlAfter(value, bounds, now) : value.ttl;
+  const renews = expiry === null || expiry.type === 'idle' || (expiry.type === 'lifetime' && !value.exists);
+  const ttl = renews ? ttlAfter(value, bounds, now) : value.ttl;
   return valueWith(value.total + amount, true, ttl, meters, holds, credits);
 }
 

@@ -2,12 +2,21 @@ import { afterReset, isAccount } from '../accounts/account.ts';
 import { type Kind, scriptEffect } from '../kind.ts';
 import type { WithPlan } from '../limits/policy.ts';
 import { rejected, succeeded } from '../result.ts';
-import { type Condition, decodeConditions, encodeConditions, meets, NOTHING, valueWith } from '../value.ts';
-import { OLDEST_VERSION } from '../version.ts';
+import {
+  type Condition,
+  decodeConditions,
+  encodeConditions,
+  meets,
+  NOTHING,
+  onlyUnfinished,
+  valueWith,
+} from '../value.ts';
+import { OLDEST_VERSION, V1_2 } from '../version.ts';
 
 /**
  * Deletes the counter, along with its TTL, its meters and its holds. It succeeds even if the counter doesn't exist. Under a policy
- * with history, it keeps what a set keeps.
+ * with history, it keeps what a set keeps. From cluster version 1.2 on, it always keeps the unfinished holds: their amounts are
+ * missing from the value that it returns, so they must count afterward.
  */
 export interface Delete extends WithPlan {
   readonly type: 'delete';
@@ -32,10 +41,11 @@ export const remove: Kind<Delete> = {
   freesSpace: true,
   assigns: null,
   optimistic: null,
-  apply(value, { only = [], currentPlan }) {
+  apply(value, { only = [], currentPlan }, _now, version) {
     if (!meets(value, only, null)) return rejected('not met', value);
     const hasHistory = currentPlan !== undefined && value.meters.some(({ history }) => history !== undefined);
-    if (!hasHistory && !isAccount(value)) return succeeded(value, NOTHING);
+    if (!hasHistory && !isAccount(value))
+      return succeeded(value, version < V1_2 ? NOTHING : onlyUnfinished(value));
     const { meters, holds } = afterReset(value);
     return succeeded(value, valueWith(0n, false, null, meters, holds, value.credits));
   },
