@@ -276,3 +276,27 @@ testBothPaths(
     t.like(await send(`POST /counter/c?max=${max}`, '1'), { status: 409 });
   },
 );
+
+testBothPaths(
+  'if only holds are in the way, Retry-After is no later than their expiry',
+  async (t, { send }) => {
+    const waitFor = async (request: string, amount: string) => {
+      const { status, headers } = await send(request, amount);
+      t.is(status, 409);
+      return headers['retry-after'];
+    };
+    for (const [at, bounds] of ['limit=10/1h', 'max=10&expire=1h', 'max=10&window=1h'].entries()) {
+      const counter = `/counter/c${at}`;
+      await send(`POST ${counter}?${bounds}`, '2');
+      await send(`PUT ${counter}/holds/a?${bounds}&ttl=4s`, '3');
+      await send(`PUT ${counter}/holds/b?${bounds}&ttl=8s`, '4');
+      t.is(await waitFor(`POST ${counter}?${bounds}`, '8'), '8', bounds);
+      t.is(await waitFor(`PUT ${counter}/holds/c?${bounds}`, '8'), '8', bounds);
+      t.is(await waitFor(`POST ${counter}?${bounds}`, '9'), '3600', bounds);
+      await send(`POST ${counter}/holds/b/commit`);
+      t.is(await waitFor(`POST ${counter}?${bounds}`, '8'), '3600', bounds);
+    }
+    await send('PUT /counter/brief/holds/a?limit=1/2s&ttl=8s', '1');
+    t.is(await waitFor('POST /counter/brief?limit=1/2s', '1'), '2');
+  },
+);

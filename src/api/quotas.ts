@@ -176,7 +176,20 @@ function amountOf(charge: Charge, value: Value, bounds: Bounds = charge): bigint
 export function retryTimeOf(charge: Charge, result: Rejected, now: number): number | null {
   const { value } = result;
   const amount = amountOf(charge, value);
-  return byUntil(fitsNoWindow(amount, charge, value) ? null : result.retryAt, charge, result, now);
+  const retryAt = fitsNoWindow(amount, charge, value) ? null : result.retryAt;
+  return byUntil(retryAt && Math.min(retryAt, releasedAt(amount, charge, value, now)), charge, result, now);
+}
+
+/**
+ * When the last hold expires, if only holds keep `amount` out, and otherwise Infinity. They may count far less than they reserve,
+ * so a client must not wait for the end of a month because of them.
+ */
+function releasedAt(amount: bigint, bounds: Bounds, value: Value, now: number): number {
+  const ends = withoutUnfinished(value).holds?.groups.at(-1)?.ends;
+  if (ends === undefined) return Infinity;
+  return admit({ ...value, holds: null }, amount, bounds, now, LATEST_VERSION).type === 'admitted'
+    ? ends
+    : Infinity;
 }
 
 /** `retryAt`, or the `until` of the assignment if that is earlier. Without `retryAt`, what follows must be able to admit the charge. */
