@@ -1,5 +1,5 @@
 /** Membership changes with operator mistakes, or with a node in an unusual state. */
-import test, { type ExecutionContext } from 'ava';
+import test from 'ava';
 import { NO_TOKENS } from '../../src/auth/access.ts';
 import { eventually } from '../cluster/processes.ts';
 import { cut, heal, type Machine, machines } from './machines.ts';
@@ -244,29 +244,15 @@ test.serial(
   },
 );
 
-/** Replaces the only node of a cluster, empties it, and waits until its successor has tried to reconnect. */
-async function retired(t: ExecutionContext) {
-  const [a, b] = await machines(t, 1);
-  t.regex(await a.configure([b], { epoch: 1 }), /^200/);
-  await a.leaves();
-  await a.startOn();
-  let contacts = 0;
-  a.server.on('upgrade', () => contacts++).on('request', () => contacts++);
-  await eventually('its successor contacts it again', async () => contacts > 1 || null);
-  return [a, b] as const;
-}
-
-test.serial('a node that was removed and emptied is not told that it has lost its disk', async (t) => {
-  const [a, b] = await retired(t);
-  t.regex(await a.ask('/readyz'), /^503 this node is not configured yet/);
-  t.notRegex(a.log, /"rejected"/);
-  t.regex(await b.configure([a, b]), /^200/);
-  t.is(await a.ask(VALUE), '200 5');
-});
-
-test.serial('a node that was removed and emptied can start a cluster, but not its old one', async (t) => {
-  const [a] = await retired(t);
-  t.regex(await a.configure([a]), /^409 .*has lost its store/);
-  const [, , , , other] = await machines(t, 0);
-  t.regex(await a.configure([a, other]), /^200/);
-});
+test.serial(
+  'a removed and emptied node cannot start its old cluster while the members are down',
+  async (t) => {
+    const [a, b] = await machines(t, 1);
+    t.regex(await a.configure([b], { epoch: 1 }), /^200/);
+    await a.leaves();
+    await a.startOn();
+    await eventually('its successor rejects it', async () => /"rejected"/.test(a.log) || null);
+    await b.stop();
+    t.regex(await a.configure([a]), /^409 .*has lost its store/);
+  },
+);

@@ -58,8 +58,6 @@ interface AdmissionOptions {
 export class Admission {
   /** Whether a rejection has been cleared. The configuration from before the rejection no longer applies. */
   wasRejectionCleared = false;
-  /** A member of a cluster that has removed an earlier store at this address. It must hear of a bootstrap here. */
-  formerPeer: Address | null = null;
   readonly claims: Claims;
   readonly #options: AdmissionOptions;
   #rejection: StoreRejection | null;
@@ -125,11 +123,6 @@ export class Admission {
       const nodes = membersOf(current).voters.map(({ address }) => address);
       const reason = `${current.address} holds counters of another cluster (${nodes.join(', ')})`;
       return { status: FOREIGN, reason };
-    }
-    // Members keep contacting a removed node until the next change. If it was emptied since, it has lost nothing.
-    if (current === null && this.#addresses === null && hello.isToVoter === false) {
-      if (hello.known !== null) this.formerPeer = from;
-      return null;
     }
     const mismatch = current === null ? null : checkMembership(current, hello);
     const peer = current === null ? null : memberNamed(current, id);

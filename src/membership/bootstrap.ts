@@ -158,7 +158,7 @@ export class Bootstrap {
     if (node.failure !== null) return unavailable(storeFailed(node.failure));
     if (this.inactiveReason !== null) return unavailable(this.inactiveReason);
     if (!this.#canBootstrap(addresses)) return this.#change(request);
-    const formerPeer = node.admission.rejection?.by ?? node.admission.formerPeer;
+    const rejectedBy = node.admission.rejection === null ? [] : [node.admission.rejection.by];
     await node.admission.begin(addresses);
     if (node.admission.rejection !== null) return rejected(node);
     const { settings, listening } = this.#options;
@@ -174,7 +174,7 @@ export class Bootstrap {
     const others = addresses.filter((other) => other !== address);
     const [startsAtLatest] = await Promise.all([
       supportLatest(node, others),
-      node.greet(membership, formerPeer === null ? others : [...new Set([...others, formerPeer])]),
+      node.greet(membership, [...new Set([...others, ...rejectedBy])]),
     ]);
     if (node.admission.rejection !== null) return rejected(node);
     const foreign = foreignNode(node, others);
