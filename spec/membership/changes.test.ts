@@ -245,7 +245,7 @@ test.serial(
 );
 
 test.serial(
-  'a removed and emptied node cannot start its old cluster while the members are down',
+  'a removed and emptied node cannot start a cluster with a former peer that is down',
   async (t) => {
     const [a, b] = await machines(t, 1);
     t.regex(await a.configure([b], { epoch: 1 }), /^200/);
@@ -253,6 +253,6 @@ test.serial(
     await a.startOn();
     await eventually('its successor rejects it', async () => /"rejected"/.test(a.log) || null);
     await b.stop();
-    t.regex(await a.configure([a]), /^409 .*has lost its store/);
+    t.regex(await a.configure([a, b]), /^409 .*has lost its store/);
   },
 );
