@@ -362,7 +362,7 @@ test('a node that lacks the stored plan leaves a patch to another one, and its k
 });
 
 test('no wait and no reset is later than until', async (t) => {
-  for (const throttle of [{ limit: '10/month' }, { limit: '0/month' }, { max: 0 }, { blocked: true }]) {
+  for (const throttle of [{ limit: '9/month' }, { limit: '0/month' }, { max: 0 }, { blocked: true }]) {
     const { merge, add, send } = await customer(t);
     await add(9);
     await send('PUT', '/holds/old', 1);
