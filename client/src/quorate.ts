@@ -306,7 +306,7 @@ export class Quorate {
     return this.#reads.quota(name, `${pathOf(name)}/quota${queryOf(parametersOf(bounds))}`);
   }
 
-  /** Resets a counter to 0 and returns its previous value. Under a policy with history, its billed usage and its credits stay. */
+  /** Resets a counter to 0 and returns its previous value. If it has history, its billed usage and its credits stay. */
   async reset<S extends string = string>(name: string, options: DeleteOptions<S> = {}): Promise<bigint> {
     const reply = await this.#delete(name, options);
     return integerIn(reply.json.value, reply);

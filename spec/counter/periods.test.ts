@@ -7,6 +7,7 @@ import type { Limit } from '../../src/counter/limits/meters.ts';
 import { usageOf } from '../../src/counter/limits/usage.ts';
 import { applyOperation, type BatchedOperation, type Operation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
+import { ERASE } from '../../src/counter/ops/erase.ts';
 import { deadAt, valueIn, zero } from '../../src/counter/register/state.ts';
 import { decodeState, encodeState } from '../../src/counter/register/state-format.ts';
 import { summaryOf, valueAt } from '../../src/counter/value.ts';
@@ -88,7 +89,7 @@ test("a proposer whose clock is behind doesn't reopen a period", (t) => {
   ]);
 });
 
-test('a set and a fixed TTL close the period early, and only a delete erases it', (t) => {
+test('a set and a fixed TTL close the period early, and only an erase removes it', (t) => {
   const customer = new Customer();
   customer.run(JAN, charge(100n, JAN), RESET, charge(3n, JAN));
   customer.run(JAN, { type: 'expire', expiry: { type: 'in', time: HOUR, keepsFirst: false }, only: [] });
@@ -98,7 +99,10 @@ test('a set and a fixed TTL close the period early, and only a delete erases it'
     [JAN, FEB, 100n],
     [JAN, FEB, 3n],
   ]);
+  t.deepEqual(applyOperation(valueIn(customer.state), DELETE, MAR, V1_1).value.meters, []);
   customer.run(MAR, DELETE);
+  t.is(customer.rows(MAR).length, 2);
+  customer.run(MAR, ERASE);
   t.deepEqual(customer.rows(MAR), []);
 });
 

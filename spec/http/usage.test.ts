@@ -376,3 +376,19 @@ for (const path of ['/usage', '/counter/api:acme/usage']) {
     t.deepEqual(service.node.core?.closed, [{ era: 0, time: MIDNIGHT }]);
   });
 }
+
+test('a delete keeps the history that comes from requests too, and an erase removes it', async (t) => {
+  const { clock, send, rows } = await start(t);
+  const add = (amount: string) => send('POST', '/counter/own?limit=10/month&history=3', amount);
+  const used = async () =>
+    (await rows('/usage?prefix=own&ended=2027-01-01..2027-03-01')).map((row) => row.used).sort();
+  await add('7');
+  clock.now = MIDNIGHT + 1_000;
+  await add('8');
+  await send('DELETE', '/counter/own');
+  t.like(JSON.parse(await add('9')), { value: '9' });
+  clock.now = Date.UTC(2027, 2, 2);
+  t.deepEqual(await used(), ['7', '8', '9']);
+  await send('DELETE', '/counter/own?erase');
+  t.deepEqual(await used(), []);
+});

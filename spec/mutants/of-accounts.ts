@@ -114,8 +114,8 @@ export const ACCOUNTS_MUTANTS: readonly Mutant[] = inSimulation('accounts', [
     name: 'a delete without the policy erases lines',
     breaks: 'Accounts, 6',
     file: 'counter/ops/delete.ts',
-    from: '!hasHistory && !isAccount(value)',
-    to: '!hasHistory',
+    from: '!(keepsHistory && hasHistory) && !isAccount(value)',
+    to: '!(currentPlan && hasHistory)',
     simulation: 'policies',
   },
   {

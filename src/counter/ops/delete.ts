@@ -14,9 +14,9 @@ import {
 import { OLDEST_VERSION, V1_2 } from '../version.ts';
 
 /**
- * Deletes the counter, along with its TTL, its meters and its holds. It succeeds even if the counter doesn't exist. Under a policy
- * with history, it keeps what a set keeps. From cluster version 1.2 on, it always keeps the unfinished holds: their amounts are
- * missing from the value that it returns, so they must count afterward.
+ * Deletes the counter, along with its TTL, its meters and its holds. It succeeds even if the counter doesn't exist. From cluster
+ * version 1.2 on, a counter with history or credits keeps what a set keeps. Any other keeps its unfinished holds: their amounts
+ * are missing from the value that the delete returns, so they must count afterward.
  */
 export interface Delete extends WithPlan {
   readonly type: 'delete';
@@ -43,8 +43,9 @@ export const remove: Kind<Delete> = {
   optimistic: null,
   apply(value, { only = [], currentPlan }, _now, version) {
     if (!meets(value, only, null)) return rejected('not met', value);
-    const hasHistory = currentPlan !== undefined && value.meters.some(({ history }) => history !== undefined);
-    if (!hasHistory && !isAccount(value))
+    const keepsHistory = version >= V1_2 || currentPlan !== undefined;
+    const hasHistory = value.meters.some(({ history }) => history !== undefined);
+    if (!(keepsHistory && hasHistory) && !isAccount(value))
       return succeeded(value, version < V1_2 ? NOTHING : onlyUnfinished(value));
     const { meters, holds } = afterReset(value);
     return succeeded(value, valueWith(0n, false, null, meters, holds, value.credits));
