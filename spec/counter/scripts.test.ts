@@ -2,6 +2,8 @@
 import { deepStrictEqual, throws } from 'node:assert/strict';
 import test from 'ava';
 import fc from 'fast-check';
+import { boundsAt } from '../../src/counter/limits/bounds.ts';
+import type { Limit } from '../../src/counter/limits/meters.ts';
 import { isSupported, NO_EFFECT, withOperation, writesOf } from '../../src/counter/net-effect.ts';
 import { applyOperation, isReadOnly, type Operation, setsExpiry } from '../../src/counter/operation.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
@@ -220,6 +222,17 @@ test('ENX sets a TTL after an earlier command has made the counter expire', (t) 
     total: 1n,
     ttl: { ends: START + 500 },
   });
+});
+
+test('a counter with history that expires and is then deleted has holds that reserve nothing', (t) => {
+  const expire = { type: 'expire', expiry: { type: 'at', time: 0, keepsFirst: false }, only: [] } as const;
+  const monthly: Limit = { type: 'calendar', max: 9n, calendar: 'month/1/UTC', ends: [0, 0], history: 3 };
+  const { limits } = boundsAt({ ...PLAIN, limits: [monthly] }, START);
+  const value = after(add(1n), hold('h', 5n, { limits }));
+  const { value: expected, writes } = runScript(value, [expire, DELETE], START);
+  const committed = visibleValue(applyOperation(value, ifUnchanged(value, ...writes), START).value, START);
+  t.is(observed(committed).up, 0n);
+  t.deepEqual(committed, expected);
 });
 
 test('commands that are rejected or only read have no net effect', (t) => {

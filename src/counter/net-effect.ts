@@ -7,9 +7,9 @@ import { type Expiry, ttlFrom, type Value, visibleValue } from './value.ts';
 
 /** Immutable, so a failed script is rolled back by going back to an earlier one. */
 export interface NetEffect {
-  /** Whether the counter was deleted, which also ends holds. */
+  /** Whether the counter was deleted, which also ends holds unless it has history. */
   readonly deletes: boolean;
-  /** Whether it then expired, which keeps them. */
+  /** Whether it expired, before or after that. The holds that remain then reserve nothing. */
   readonly expires: boolean;
   /** What was written after that: a new total if `replaces`, and otherwise an amount to add. Null if nothing was. */
   readonly amount: bigint | null;
@@ -44,7 +44,7 @@ export function withOperation(
   if (result.type !== 'counted') return effect;
   if (own.total === 'kept' && result.applied !== 0n)
     throw new TypeError(`a ${operation.type} operation changed the total, but its kind says that it doesn't`);
-  if (own.total === 'deleted') return { ...NO_EFFECT, deletes: true };
+  if (own.total === 'deleted') return { ...NO_EFFECT, deletes: true, expires: effect.expires };
   if (own.total === 'kept' && own.expiry === null) return effect;
   const { deletes, expires } = effect;
   const { total, ttl } = result.value;
