@@ -87,7 +87,7 @@ function hasValue({ exists, holds, meters, credits }: Value): boolean {
   return exists || holds !== null || meters.length > 0 || credits !== undefined;
 }
 
-/** A delete may store a new key, because clients that send one with every write must be able to free space too. One that leaves lines or credits frees nothing. */
+/** A delete may store a new key, because clients that send one with every write must be able to free space too. One that leaves history or credits frees nothing. */
 function deletesCounter(request: WriteRequest, rows: LocalRows, now: number): boolean {
   if (request.type !== 'operations' || request.operations.length > 1) return false;
   const [operation] = request.operations;

@@ -69,7 +69,7 @@ export interface Kind<O extends { readonly type: string }> extends AnyKind<O> {
  * spec/counter/scripts.test.ts compares the declared effect of every kind with its `apply`.
  */
 export interface ScriptEffect {
-  /** `added` keeps the meters, `replaced` clears them, and `deleted` also ends holds. Amounts come from the result. */
+  /** `added` keeps the meters, `replaced` clears them, and `deleted` may also end holds. Amounts come from the result. */
   readonly total: 'kept' | 'added' | 'replaced' | 'deleted';
   readonly expiry: Expiry | null;
 }

@@ -301,7 +301,7 @@ export function summaryOf(value: Value, now: number, isFinal = false): Value {
   let holds = summarized(value.holds);
   if (meters.some(isClosedPeriod)) {
     const last = meters.filter(isClosedPeriod).reduce((a, b) => (droppedAt(b) > droppedAt(a) ? b : a));
-    // A delete keeps the holds if any period has a ledger.
+    // On nodes of 1.2.0, a delete without a plan keeps the holds only if some period has a ledger.
     const witness = isFinal || last.ledger ? last : meters.find(({ ledger }) => ledger !== undefined);
     // The holds of a closed period may need credits.
     const isHeld = ({ tag }: Meter) => value.credits !== undefined && heldIn(holds, tag) > 0n;

@@ -10,7 +10,7 @@ const CHECKS_BEFORE_WARNING = 3;
 const DISK_ADVICE =
   'Free up space, or move the data to a larger disk. New counters are rejected if the disk fills up.';
 const FULL_ADVICE =
-  'New counters, idempotency keys and holds are rejected until enough have expired. Enlarge the volume, or delete counters.';
+  'New counters, idempotency keys and holds are rejected until enough have expired. Enlarge the volume, or delete counters. Those with history must be erased, so bill them first.';
 const EXPORT_ADVICE = 'Download the backup faster, or at a time with fewer writes, or enlarge the volume.';
 
 /** Logs when this node becomes ready or stops being ready, and why. */

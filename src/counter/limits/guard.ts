@@ -39,7 +39,7 @@ export function guarded<O extends AnyOperation & Governed>(
   const { guard } = operation;
   if (guard === 'deny' && protects) return denied(operation as BatchedOperation) as O;
   const bounds = guard === 'deny' || guard === 'restrict' ? boundsIn(operation) : null;
-  // The periods of an assigned counter may be from version 1.1, so that only the origin can tell that they are billed.
+  // The periods of an assigned counter may be from version 1.1, and a proposer of 1.2.0 deletes those unless it gets a plan.
   if (bounds === null)
     return guard !== undefined && state.assignment && version >= V1_2 ? withAnyPlan(operation) : operation;
   if (version < V1_2) return state.assignment ? { ...operation, expiry: null } : operation;

@@ -181,7 +181,7 @@ const reset = {
   operationId: 'reset',
   description:
     'Resets the counter to 0, ends all its windows and holds, and returns the previous value. The counter is ' +
-    'omitted from lists until it is written again. Under a policy with `history`, its lines, credits and holds stay, unless it is erased.',
+    'omitted from lists until it is written again. If it has `history`, its usage history, credits and holds stay, unless it is erased.',
   parameters: idempotency,
   responses: {
     ...WRITE_ERRORS,
