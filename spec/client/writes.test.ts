@@ -163,7 +163,7 @@ test('calendar limits and token buckets reject a write until they have capacity,
       { policy: 'week', max: 50n, used: 7n, held: 1n, remaining: 42n, resetsInMs: 3_600_000 },
     ],
   });
-  t.like(await t.throwsAsync(quorate.add('plan', 3, plan)), { code: 'quota-exceeded', retryAfter: 3_600 });
+  t.like(await t.throwsAsync(quorate.add('plan', 4, plan)), { code: 'quota-exceeded', retryAfter: 3_600 });
 
   const bucket = { rate: { count: 1, period: '2s', burst: 3 } };
   await quorate.add('bucket', 3, bucket);
