@@ -103,6 +103,13 @@ test.serial(
     // Only a node without a majority sends its clients elsewhere.
     t.not(rejected.headers.get('connection'), 'close');
     t.truthy(rejected.headers.get('retry-after'));
+    await cluster.nodes[1]?.stop('SIGKILL');
+    await eventually(
+      'it loses its majority',
+      async () => (await first.request('GET', '/readyz')).status === 503 || null,
+    );
+    const isolated = await first.request('GET', '/counter/a/consistent_value?nodes=all');
+    t.is(isolated.headers.get('connection'), 'close');
   },
 );
 
