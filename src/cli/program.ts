@@ -304,7 +304,7 @@ function addPlanCommands(program: Command): void {
   set
     .option(
       '--until <time>',
-      "undo the change at this time, such as 2027-02-01T00:00:00Z or 'period-end'; --zone and --anchor last",
+      "undo the change at this time, such as 2027-02-01T00:00:00Z or 'period-end'; --zone and --anchor are not undone",
     )
     .option('--then <plan>', 'what follows --until instead: a plan, or JSON such as {"limit": "500/month"}')
     .option(...revision)
