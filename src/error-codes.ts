@@ -114,8 +114,8 @@ export const ERRORS = {
       "The counter's assignment has a higher revision, so this change is out of date. Nothing was changed, and there " +
       'is no need to retry. The response has the stored "revision".',
     'too-many-holds':
-      "The counter's holds have too many different expiry times, which happens only after clocks were set back. " +
-      'Nothing was changed. Retry when some of the holds have ended.',
+      "The counter's holds have too many different expiry times, because clocks were set back, or are spread " +
+      'over too many closed periods, because the counter was reset again and again. Nothing was changed. Retry when some of the holds have ended.',
     'period-ended':
       'A calendar limit could not be applied, because its current and next periods had both ended by then. ' +
       "Nothing was changed. Check the nodes' clocks, and retry with a new Idempotency-Key if there was one. From " +

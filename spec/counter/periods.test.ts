@@ -14,12 +14,17 @@ import { summaryOf, valueAt } from '../../src/counter/value.ts';
 import { V1_1 } from '../../src/counter/version.ts';
 import { FINAL_AFTER_MS, MAX_CLOSED_PERIODS, PURGE_DELAY_MS } from '../../src/limits.ts';
 import { FakeRows, keyed, runOn } from './batches.ts';
-import { add, commit, extend, hold, rate } from './operations.ts';
+import { add, commit, extend, hold, rate, resize } from './operations.ts';
 
 const [HOUR, DAY] = [3_600_000, 86_400_000];
 const month = (index: number) => Date.UTC(2027, index);
 const [JAN, FEB, MAR] = [month(0), month(1), month(2)];
 const RESET: Operation = { type: 'set', total: 0n, expiry: null, only: [] };
+const expireIn = (time: number): Operation => ({
+  type: 'expire',
+  expiry: { type: 'in', time, keepsFirst: false },
+  only: [],
+});
 
 function charge(amount: bigint, now: number, calendar = 'month/1/UTC', history = 12) {
   const limit: Limit = { type: 'calendar', max: 100n, calendar, ends: [0, 0], history };
@@ -42,6 +47,11 @@ class Customer {
 
   rows(now: number) {
     return usageOf(this.state, now).map(({ start, end, used }) => [start, end, used]);
+  }
+
+  /** The sum of the rows of the period that starts at `from`. */
+  billed(from: number, now: number) {
+    return usageOf(this.state, now).reduce((sum, { start, used }) => (start === from ? sum + used : sum), 0n);
   }
 }
 
@@ -92,7 +102,7 @@ test("a proposer whose clock is behind doesn't reopen a period", (t) => {
 test('a set and a fixed TTL close the period early, and only an erase removes it', (t) => {
   const customer = new Customer();
   customer.run(JAN, charge(100n, JAN), RESET, charge(3n, JAN));
-  customer.run(JAN, { type: 'expire', expiry: { type: 'in', time: HOUR, keepsFirst: false }, only: [] });
+  customer.run(JAN, expireIn(HOUR));
   t.like(customer.add(JAN, 1n), [{ type: 'fixed ttl' }]);
   t.true((deadAt(customer.state) as number) > MAR);
   t.deepEqual(customer.rows(MAR), [
@@ -131,11 +141,73 @@ test('many sets in one period lose no usage, and push out no earlier period', (t
   customer.run(FEB, ...sets(FEB));
   customer.run(FEB, commit('job'));
   customer.run(MAR, ...sets(MAR));
-  const periods = usageOf(customer.state, MAR);
-  const billed = (from: number) =>
-    periods.reduce((sum, { start, used }) => (start === from ? sum + used : sum), 0n);
-  t.deepEqual([JAN, FEB, MAR].map(billed), [99n, 145n, 70n]);
-  t.is(periods.length, MAX_CLOSED_PERIODS);
+  t.deepEqual(
+    [JAN, FEB, MAR].map((from) => customer.billed(from, MAR)),
+    [99n, 145n, 70n],
+  );
+  t.is(customer.rows(MAR).length, MAX_CLOSED_PERIODS);
+});
+
+test('sets that each leave a live hold push out no period, and one hold too many is rejected', (t) => {
+  const customer = new Customer();
+  const bounds = { limits: charge(0n, FEB).limits, ttl: HOUR };
+  const ids = Array.from({ length: MAX_CLOSED_PERIODS }, (_, id) => `${id}`);
+  customer.add(JAN, 99n);
+  for (const id of ids)
+    for (const write of [charge(1n, FEB), hold(id, 2n, bounds), RESET]) customer.run(FEB, write);
+  t.is(customer.billed(JAN, FEB), 99n);
+  t.like(customer.run(FEB, hold('new', 2n, bounds), resize('0', 3n, 1), hold('unmetered', 2n)), [
+    { type: 'too many holds' },
+    { type: 'too many holds', hold: { amount: 2n } },
+    { type: 'counted' },
+  ]);
+  t.like(customer.run(FEB, commit('0'), hold('new', 2n, bounds)), [{ type: 'counted' }, { type: 'counted' }]);
+  for (const id of [...ids.slice(1), 'new']) customer.run(FEB, commit(id));
+  t.deepEqual([customer.billed(JAN, MAR), customer.billed(FEB, MAR)], [99n, 64n + 65n * 2n]);
+  t.true(customer.rows(FEB).length <= MAX_CLOSED_PERIODS + 1);
+});
+
+test('after a fixed TTL ends, a commit still counts in the period of its hold, but not in the value', (t) => {
+  const customer = new Customer();
+  const bounds = { limits: charge(0n, JAN).limits, ttl: DAY };
+  for (const write of [charge(1n, JAN), hold('job', 5n, bounds), expireIn(1_000)])
+    customer.run(FEB - HOUR, write);
+  const { holds } = valueAt(valueIn(customer.state), FEB, V1_1);
+  t.like(holds, { groups: [{ metered: { length: 0 } }] }, 'as on a node of 1.1');
+  const now = FEB + HOUR;
+  t.like(usageOf(customer.state, now), [{ used: 1n, held: 5n, isFinal: false }]);
+  t.like(customer.run(now, commit('job')), [{ type: 'counted', value: { total: 0n, exists: false } }]);
+  t.like(usageOf(customer.state, now), [{ used: 6n, held: 0n, isFinal: true }]);
+});
+
+test('history adds up to what was counted, whatever resets the counter', (t) => {
+  const writes = {
+    add: (_id: string, now: number) => [charge(3n, now)],
+    hold: (id: string, now: number) => [hold(id, 5n, { limits: charge(0n, now).limits, ttl: 12 * HOUR })],
+    resize: (id: string) => [resize(id, 7n, 1)],
+    set: () => [RESET],
+    delete: () => [DELETE],
+    expire: () => [expireIn(1_000)],
+  };
+  const kind = fc.constantFrom(...(Object.keys(writes) as (keyof typeof writes)[]), 'commit', 'commit');
+  const step = fc.tuple(kind, fc.nat(7), fc.constantFrom(0, 0, 0, 2_000, 2_000, HOUR, 9 * HOUR));
+  const property = fc.property(fc.array(step, { minLength: 200, maxLength: 400 }), (steps) => {
+    const customer = new Customer();
+    const committed = new Set<string>();
+    let [now, counted] = [FEB - DAY, 0n];
+    for (const [kind, job, elapsed] of steps) {
+      now += elapsed;
+      // An ID is remembered for a day. These change at noon, so that holds cross the end of the month.
+      const id = `${Math.round(now / DAY)}.${job}`;
+      const [result] = customer.run(now, ...(kind === 'commit' ? [commit(id, 6n)] : writes[kind](id, now)));
+      if (result?.type !== 'counted') continue;
+      if (kind === 'add') counted += 3n;
+      if (kind === 'commit') committed.add(id);
+    }
+    const billed = usageOf(customer.state, now).reduce((sum, { used }) => sum + used, 0n);
+    t.is(billed, counted + 6n * BigInt(committed.size));
+  });
+  fc.assert(property, { numRuns: 20, seed: 1, endOnFailure: true });
 });
 
 test('a year of monthly history adds less than 150 bytes to a state', (t) => {

@@ -268,7 +268,10 @@ export function admissionFailure({ type, value }: Rejected): readonly [ErrorCode
         `this counter has ${value.meters.length} active limits with other windows, and this request may not add any beyond ${MAX_RESTRICTED_METERS}`,
       ];
     case 'too many holds':
-      return ['too-many-holds', "this counter's holds have too many different expiry times"];
+      return [
+        'too-many-holds',
+        "this counter's holds are spread over too many expiry times or closed periods",
+      ];
     case 'no plan':
       return ['no-plan', NO_PLAN];
     case 'blocked':

@@ -26,7 +26,7 @@ export const RESULT_TYPES = [
   'hold ended',
   /** The hold was placed by another request, or committed or resized with another amount, or the amount has the wrong sign. */
   'hold mismatch',
-  /** The counter has MAX_HOLD_GROUPS groups, which happens only after a clock was set back. */
+  /** The counter has MAX_HOLD_GROUPS groups, because a clock was set back, or holds in MAX_CLOSED_PERIODS closed periods. */
   'too many holds',
   /** The counter's policy has no default plan, and none is assigned. */
   'no plan',

@@ -41,7 +41,7 @@ import {
   withoutLines,
   withStatus,
 } from './limits/meters.ts';
-import type { ClusterVersion } from './version.ts';
+import { type ClusterVersion, LATEST_VERSION, V1_2 } from './version.ts';
 
 /** A counter's TTL: the half-open interval [from, ends). */
 export interface Ttl {
@@ -92,20 +92,21 @@ export function hasTimes({ ttl, meters, holds, credits }: Metadata): boolean {
  * The value at `now`, as it is stored and charged: without the windows, full buckets and holds that have ended. An expired
  * counter keeps only holds, closed meters and credits.
  */
-export function valueAt(value: Value, now: number, _version: ClusterVersion): Value {
-  return advancedTo(value, now, true);
+export function valueAt(value: Value, now: number, version: ClusterVersion): Value {
+  return advancedTo(value, now, true, version);
 }
 
 /** The value that a client sees at `now`. It lacks the closed meters, which only guard against a clock that is set back. */
 export function visibleValue(value: Value, now: number): Value {
-  return advancedTo(value, now, false);
+  return advancedTo(value, now, false, LATEST_VERSION);
 }
 
-function advancedTo(value: Value, now: number, keepsClosed: boolean): Value {
+function advancedTo(value: Value, now: number, keepsClosed: boolean, version: ClusterVersion): Value {
   if (!hasTimes(value)) return value;
   const ttl = value.ttl === null ? null : shifted(value.ttl, now);
   const live = holdsAt(value.holds, now);
-  if (ttl !== null && ttl.kind === undefined && now >= ttl.ends) return afterFixedTtl(value, live, now);
+  if (ttl !== null && ttl.kind === undefined && now >= ttl.ends)
+    return afterFixedTtl(value, live, now, version);
   const meters: Meter[] = [];
   let open = 0;
   for (const stored of value.meters) {
@@ -166,13 +167,21 @@ export function withEndsUntil(value: Value, time: number): Value {
   return valueWith(value.total, value.exists, value.ttl, meters, holds, value.credits);
 }
 
-/** The holds no longer reserve anything, so the closed periods drop their tags. */
-function afterFixedTtl({ meters: before, credits }: Value, holds: Holds | null, now: number): Value {
+/** The history outlives the counter, so from cluster version 1.2 on, holds can still be committed to its periods. */
+function afterFixedTtl(
+  { meters: before, credits }: Value,
+  live: Holds | null,
+  now: number,
+  version: ClusterVersion,
+): Value {
   const meters =
     before.length === 0
       ? before
-      : closedEarly(before).flatMap((one) => periodAt({ ...one, tag: 0 }, now) ?? []);
-  return expired(meters, nextGeneration(holds), creditsAt(credits, now));
+      : closedEarly(before).flatMap(
+          (one) => retained(version < V1_2 ? { ...one, tag: 0 } : one, live, now) ?? [],
+        );
+  const holds = nextGeneration(heldOnlyIn(live, meters));
+  return expired(meters, holds, credits && usableCredits(credits, meters, holds, now));
 }
 
 /** The meter as of `now`. A prepaid hold affects a bucket's overflow only until it expires. */

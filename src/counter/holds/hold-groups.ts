@@ -93,10 +93,10 @@ export function heldOnlyIn(holds: Holds | null, meters: readonly { readonly tag:
   return { generation: holds.generation, groups };
 }
 
-/** The holds after the counter's TTL has ended. They stay live, but reserve nothing anymore. */
+/** The holds after the counter's TTL has ended. They stay live, but no longer affect its total. */
 export function nextGeneration(holds: Holds | null): Holds | null {
   if (holds === null) return null;
-  const groups = holds.groups.map((group) => ({ ...group, up: 0n, down: 0n, metered: [] }));
+  const groups = holds.groups.map((group) => ({ ...group, up: 0n, down: 0n }));
   return { generation: holds.generation + 1, groups };
 }
 

@@ -1,11 +1,12 @@
 /** A counter's usage by calendar period (docs/internals/protocol.md, "Closed periods"). Times are Unix times in milliseconds. */
 
-import { FINAL_AFTER_MS, MAX_CLOSED_PERIODS, MAX_STORED_METERS } from '../../limits.ts';
+import { FINAL_AFTER_MS, MAX_CLOSED_PERIODS, MAX_METERS, MAX_STORED_METERS } from '../../limits.ts';
 import { hasLines } from '../accounts/account.ts';
 import { type Split, totalOf } from '../accounts/ledger.ts';
 import { heldIn, heldOnlyIn, holdsAt } from '../holds/hold-groups.ts';
 import type { ClosedTime } from '../register/closed-time.ts';
 import { type Value, valueWith, visibleValue } from '../value.ts';
+import { type ClusterVersion, V1_2 } from '../version.ts';
 import { type Calendar, longestPeriodOf, periodStart } from './calendar.ts';
 import { isClosed, isClosedPeriod, type Meter } from './meters.ts';
 
@@ -74,7 +75,7 @@ export function withMergedPeriods(value: Value): Value {
   const meters = [...value.meters];
   for (let at = meters.length - 1; at >= 0 && value.meters.length - meters.length < excess; at -= 1) {
     const part = meters[at] as Meter;
-    if (!isClosedPeriod(part) || part.ledger !== undefined || heldIn(value.holds, part.tag) > 0n) continue;
+    if (!isClosedPeriod(part) || part.ledger !== undefined || isHeld(value, part)) continue;
     const into = meters.findLastIndex((other, index) => index !== at && isSamePeriod(part, other));
     const other = meters[into];
     if (other === undefined) continue;
@@ -97,21 +98,46 @@ function isSamePeriod(a: Meter, b: Meter): boolean {
   return a.id === b.id && a.from === b.from && a.ends === b.ends && hasSameHistory && a.ledger === b.ledger;
 }
 
-/** Leaves room for the meters that one batch can add. */
+function isHeld({ holds }: Value, { tag }: Meter): boolean {
+  return heldIn(holds, tag) > 0n;
+}
+
+/** The closed periods that are exempt from MAX_CLOSED_PERIODS only for their live holds. Since cluster version 1.2. */
+function heldPeriods(value: Value, version: ClusterVersion): Meter[] {
+  if (value.meters.length < MAX_CLOSED_PERIODS || version < V1_2) return [];
+  return value.meters.filter((one) => isClosedPeriod(one) && !hasLines(one) && isHeld(value, one));
+}
+
+/** Whether a hold must not use `meters`, which could become further `heldPeriods`. It takes many resets within the TTL of a hold. */
+export function holdsTooManyPeriods(
+  value: Value,
+  meters: readonly Meter[],
+  version: ClusterVersion,
+): boolean {
+  const isFull = heldPeriods(value, version).length >= MAX_CLOSED_PERIODS;
+  return isFull && meters.some(({ history }) => history !== undefined);
+}
+
+/** The periods that are open when the last hold is admitted may close too. */
+const MAX_HELD_PERIODS = MAX_CLOSED_PERIODS + MAX_METERS;
+/** Leaves room for the periods without lines, and for the meters that one batch can add. */
 const MAX_BILLED_PERIODS = MAX_STORED_METERS - 4 * MAX_CLOSED_PERIODS;
 
 /**
- * Beyond MAX_CLOSED_PERIODS, drops the oldest periods of the shortest unit, but none with lines. Returns `value` itself if it
- * drops nothing.
+ * Beyond MAX_CLOSED_PERIODS, drops the oldest periods of the shortest unit, but none with lines or live holds. Returns `value` itself
+ * if it drops nothing.
  */
-export function withinMaxPeriods(value: Value): Value {
+export function withinMaxPeriods(value: Value, version: ClusterVersion): Value {
   const closed = value.meters.filter(isClosedPeriod);
   if (closed.length <= MAX_CLOSED_PERIODS) return value;
+  const held = new Set(heldPeriods(value, version));
   const unit = ({ id }: Meter) => longestPeriodOf(id as Calendar);
   closed.sort((a, b) => unit(a) - unit(b) || a.ends - b.ends);
+  const excess = Math.max(0, closed.length - held.size - MAX_CLOSED_PERIODS);
   const dropped = new Set([
-    ...closed.filter((one) => !hasLines(one)).slice(0, closed.length - MAX_CLOSED_PERIODS),
-    // Only clocks that are set back again and again can get this far.
+    ...closed.filter((one) => !hasLines(one) && !held.has(one)).slice(0, excess),
+    // Only an edited backup, or clocks that are set back again and again, can get this far.
+    ...closed.filter((one) => held.has(one)).slice(0, -MAX_HELD_PERIODS),
     ...closed.filter(hasLines).slice(0, -MAX_BILLED_PERIODS),
   ]);
   if (dropped.size === 0) return value;

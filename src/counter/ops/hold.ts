@@ -19,6 +19,7 @@ import {
 } from '../limits/bounds.ts';
 import { charged } from '../limits/meters.ts';
 import { unlessFixedTtl } from '../limits/policy.ts';
+import { holdsTooManyPeriods } from '../limits/usage.ts';
 import { isTransient, type OperationResult, type Rejected, rejected, succeeded } from '../result.ts';
 import { type Value, valueWith } from '../value.ts';
 import { OLDEST_VERSION, V1_1 } from '../version.ts';
@@ -110,6 +111,8 @@ function apply(value: Value, operation: PlaceHold, input: EntryInput): EntryOutc
   // Unlike this, an unknown plan has to abort a part. Its coordinator avoids that wherever a retry could use the key.
   if (admitted.type === 'period ended' && isTransient(admitted, version)) return { result: admitted };
   if (admitted.type !== 'admitted') return decline(admitted, operation, input);
+  if (holdsTooManyPeriods(value, admitted.meters, version))
+    return decline(rejected('too many holds', value), operation, input);
   const own = heldMeters(admitted, operation, amount, tag);
   // A bucket doesn't refill what is only reserved. An internal hold is too brief for that to matter, and its abort must be free.
   const buckets = scope !== 'internal' && amount > 0n ? own.filter(({ type }) => type === 'bucket') : [];

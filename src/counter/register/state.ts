@@ -204,7 +204,7 @@ export function apply(state: CounterState, command: Command, context: KeyContext
 
 function withoutExcessPeriods(state: CounterState, { counter, stored }: KeyContext): CounterState {
   const merged = withMergedPeriods(state);
-  const value = withinMaxPeriods(merged);
+  const value = withinMaxPeriods(merged, stored.version);
   if (value === state) return state;
   if (value !== merged) stored.droppedPeriods?.(counter, merged.meters.length - value.meters.length);
   return stateOf(value, state.origins, state.entries, state.batches, state.assignment, state.era);
