@@ -392,3 +392,18 @@ test('a delete keeps the history that comes from requests too, and an erase remo
   await send('DELETE', '/counter/own?erase');
   t.deepEqual(await used(), []);
 });
+
+test('a policy without history gives no plan to the periods that requests have kept', async (t) => {
+  const { service, clock, send, rows } = await start(t);
+  service.policies = null;
+  await send('POST', '/counter/api:a?limit=10/day&limit=10/month&history=3', '3');
+  clock.now = MIDNIGHT + FINAL_AFTER_MS;
+  const report = () => rows('/usage?prefix=api:&ended=2027-01-01..2027-02-01');
+  const before = await report();
+  t.like(before, [
+    { plan: null, final: true },
+    { plan: null, final: true },
+  ]);
+  service.policies = parsePolicies(POLICIES.replace('history: 3', ''));
+  t.deepEqual(await report(), before);
+});

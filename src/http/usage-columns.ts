@@ -51,7 +51,9 @@ export function withPlan(
   now: number,
 ): UsagePeriod {
   if (period.plan !== undefined || policy === null) return period;
-  const isBilled = period.calendar.startsWith(policy.billingUnit ?? '');
+  const { billingUnit } = policy;
+  // Without a billing unit, a job would bill the same usage once for each unit that is retained.
+  const isBilled = billingUnit === null ? !period.isRetained : period.calendar.startsWith(billingUnit);
   return isBilled ? { ...period, plan: policy.planName(assignment, now) } : period;
 }
 
