@@ -1,8 +1,12 @@
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
+import { Authenticator } from '../../src/auth/authenticator.ts';
+import { parsePolicies } from '../../src/policy/file.ts';
 import { loadPolicies, PolicyReloader } from '../../src/policy/reload.ts';
+import { tokensOf } from '../auth/access.ts';
 import { quorate } from '../cli/quorate.ts';
+import { ask, serve } from '../http/harness.ts';
 import { temporaryDirectory } from '../store/temporary.ts';
 
 const yaml = (max: string) => `policies:\n  a:\n    prefix: a\n    expire: 1h\n    max: ${max}`;
@@ -71,6 +75,70 @@ test('a node says what to do when a reload turns on history, or changes the bill
   t.is(await after('7/week', ''), '');
   reloader.close();
 });
+
+const billed = (rule: string) => `api: { ${rule}, expire: never, history: 2, limit: 5/month }`;
+const BILLED = billed('prefix: "api/"');
+const BROAD = 'all: { prefix: a, expire: never, limit: 5/month }';
+const LEFT = /The policy api is no longer enforced for some or all of its counters/;
+/** Edits of a file with `before`, after which `api/key=1/path=2` gets no lines. */
+const UNBILLING_EDITS = [
+  { edit: 'removes its policy', after: 'other: { prefix: b, expire: 1h }', warning: LEFT },
+  { edit: 'changes its prefix', after: billed('prefix: "apii/"'), warning: LEFT },
+  { edit: 'narrows its rule', after: billed('name: "api/key=*"'), warning: LEFT },
+  { edit: 'puts its policy in shadow mode', after: billed('prefix: "api/", mode: shadow'), warning: LEFT },
+  {
+    edit: 'leaves it to a broader policy',
+    before: `${BILLED}, ${BROAD}`,
+    after: BROAD,
+    warning: /all turns off/,
+  },
+  {
+    edit: 'renames a policy with a name and drops its history',
+    before: billed('name: "api/key=*/path=*"'),
+    after: 'renamed: { name: "api/key=*/path=*", expire: never, limit: 5/month }',
+    warning: /renamed turns off/,
+  },
+];
+
+for (const { edit, before = BILLED, after, warning } of UNBILLING_EDITS)
+  test(`a reload and quorate policies check warn if a counter loses its lines because the file ${edit}`, async (t) => {
+    const file = await fileWith(t, '5');
+    await writeFile(file, `policies: { ${before} }`);
+    const { port, service } = await serve(t);
+    const warnings: unknown[] = [];
+    class Reloader extends PolicyReloader {
+      protected override async settle() {}
+    }
+    const reloader = new Reloader(await loadPolicies(file), service, (_, message, fields) => {
+      if (message === 'history turned off') warnings.push(fields?.advice);
+    });
+    t.teardown(() => reloader.close());
+    await ask(port, 'POST', `/counter/${encodeURIComponent('api/key=1/path=2')}`, { body: '1' });
+    await writeFile(file, `policies: { ${after} }`);
+    t.regex((await quorate('policies', 'check', file, '--node', `127.0.0.1:${port}`)).output, warning);
+    await reloader.reload();
+    t.regex(warnings.join(), warning);
+  });
+
+test.serial(
+  'quorate policies check says what it skips if its token can read only some prefixes',
+  async (t) => {
+    const authenticator = new Authenticator(tokensOf({ billing: { read: ['a'], add: ['a'] } }));
+    const { port, service } = await serve(t, { authenticator });
+    service.policies = parsePolicies(yaml('5'));
+    await ask(port, 'POST', '/counter/a', { body: '1', headers: { Authorization: 'Bearer billing' } });
+    process.env.QUORATE_TOKEN = 'billing';
+    t.teardown(() => delete process.env.QUORATE_TOKEN);
+    const { output } = await quorate(
+      'policies',
+      'check',
+      await fileWith(t, '6'),
+      '--node',
+      `127.0.0.1:${port}`,
+    );
+    t.regex(output, /Warning: The token can't read all counters.*\n\nIt would break none of 1 counter/);
+  },
+);
 
 test('quorate policies check shows the name of a policy as counters spell it', async (t) => {
   const file = await fileWith(t, '5\n  login: { name: "e/ip=*/path=/login", expire: 1h }');

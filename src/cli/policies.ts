@@ -3,9 +3,10 @@ import type { Command } from 'commander';
 import { boundsJson } from '../policy/bounds.ts';
 import { type ParsedAssignment, type Phase, parseAssignment, phaseAt } from '../policy/parsed-assignment.ts';
 import { type DefinedPolicy, type Policies, planBounds, ruleOf } from '../policy/policies.ts';
-import { billingWarning, loadPolicies } from '../policy/reload.ts';
+import { billingWarning, loadPolicies, removalWarning } from '../policy/reload.ts';
 import { customersOf, printable } from './customers.ts';
 import { formatCounters, table } from './output.ts';
+import { ForbiddenError } from './request.ts';
 import type { Targets } from './targets.ts';
 
 export async function checkPolicies(
@@ -45,25 +46,43 @@ interface Impact {
 /** What the file would do to the counters that a cluster has now. */
 async function impactOf(policies: Policies, nodes: Targets): Promise<Impact> {
   const impact: Impact = { checked: 0, broken: [], ignored: [], warnings: [] };
-  // A shadow policy never rejects a write, so it can't break a counter.
+  const warn = (warning: string | null) => {
+    if (warning !== null && !impact.warnings.includes(warning)) impact.warnings.push(warning);
+  };
+  for await (const customer of readableCustomers(policies, nodes, warn)) {
+    const { name, mode, plan, assignment, bill } = customer;
+    // A shadow policy never rejects a write, so it can't break a counter.
+    const policy = policies.match(name);
+    // A node of version 1.1 doesn't report its billing unit.
+    if (bill !== undefined) {
+      const unit = mode === 'shadow' ? null : bill;
+      warn(policy ? billingWarning(unit, policy) : customer.policy && removalWarning(unit, customer.policy));
+    }
+    if (policy === null) continue;
+    impact.checked += 1;
+    const found = worstOf(policy, parseAssignment(assignment ?? {}), Date.now());
+    const isRejectedAlready = plan === null && mode !== null && mode !== 'shadow';
+    if ('ignored' in found) {
+      if (found.ignored.length > 0) impact.ignored.push({ name, overrides: found.ignored });
+    } else if (found.mode === 'plan unknown')
+      impact.broken.push({ name, code: 'plan-unknown', reason: found.reason });
+    else if (!isRejectedAlready) impact.broken.push({ name, code: 'no-plan', reason: found.reason });
+  }
+  return impact;
+}
+
+/** All counters, because the file doesn't say which ones it leaves without a policy. A token may limit that to the file's own. */
+async function* readableCustomers(policies: Policies, nodes: Targets, warn: (warning: string) => void) {
+  try {
+    return yield* customersOf(nodes, '');
+  } catch (error) {
+    if (!(error instanceof ForbiddenError)) throw error;
+  }
+  warn("The token can't read all counters, so those that would lose their policy were not checked.");
   const enforced = policies.all.filter(({ mode }) => mode !== 'shadow');
   for (const prefix of new Set(enforced.map((policy) => policy.prefix)))
-    for await (const { name, mode, plan, assignment, bill } of customersOf(nodes, prefix)) {
-      const policy = policies.match(name);
-      if (policy?.prefix !== prefix) continue;
-      impact.checked += 1;
-      // A node of version 1.1 doesn't report its billing unit.
-      const warning = bill === undefined ? null : billingWarning(mode === 'shadow' ? null : bill, policy);
-      if (warning !== null && !impact.warnings.includes(warning)) impact.warnings.push(warning);
-      const found = worstOf(policy, parseAssignment(assignment ?? {}), Date.now());
-      const isRejectedAlready = plan === null && mode !== null && mode !== 'shadow';
-      if ('ignored' in found) {
-        if (found.ignored.length > 0) impact.ignored.push({ name, overrides: found.ignored });
-      } else if (found.mode === 'plan unknown')
-        impact.broken.push({ name, code: 'plan-unknown', reason: found.reason });
-      else if (!isRejectedAlready) impact.broken.push({ name, code: 'no-plan', reason: found.reason });
-    }
-  return impact;
+    for await (const customer of customersOf(nodes, prefix))
+      if (policies.match(customer.name)?.prefix === prefix) yield customer;
 }
 
 /** What an assignment gets now, unless the plan of its `then` would be unknown. */

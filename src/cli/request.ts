@@ -178,6 +178,8 @@ export class UnavailableError extends Error {
   override readonly name = 'Unavailable';
 }
 
+export class ForbiddenError extends Error {}
+
 /** Whether a later attempt or another node may succeed. */
 export function isTransient(error: unknown): error is NoResponseError | UnavailableError {
   return error instanceof NoResponseError || error instanceof UnavailableError;
@@ -201,6 +203,7 @@ export function expectOk(node: Target, response: NodeResponse): NodeResponse {
   if (response.status === 200) return response;
   if (response.status === 401) throw new Error(`${node} requires a valid token: set QUORATE_TOKEN`);
   const reason = reasonIn(response) || `${node} returned ${response.status}`;
+  if (response.status === 403) throw new ForbiddenError(reason);
   throw TRANSIENT.includes(response.status) ? new UnavailableError(reason) : new Error(reason);
 }
 

@@ -11,6 +11,7 @@ import {
 } from '../limits.ts';
 import { FileReloader, readSmallFile } from '../net/file-reloader.ts';
 import type { Log } from '../observe/log.ts';
+import { filled } from './patterns.ts';
 import { type DefinedPolicy, Policies, type PolicyFile } from './policies.ts';
 
 const WORKER = new URL('./file.worker.ts', import.meta.url);
@@ -68,7 +69,7 @@ export function billingWarning(before: DefinedPolicy['billingUnit'], policy: Def
   const { name, prefix, billingUnit } = policy;
   if (billingUnit === before) return null;
   if (billingUnit === null)
-    return `The policy ${name} turns off history. New usage gets no lines to bill, and its customers' credits no longer pay for anything.`;
+    return `The policy ${name} turns off history. New periods get no lines to bill, and its customers' credits no longer pay for anything.`;
   if (before !== null)
     return `The policy ${name} changes the billing unit from ${before} to ${billingUnit}. That starts a new cycle, and the old lines stay.`;
   const quoted = /^[\w:./=-]+$/.test(prefix) ? prefix : `'${prefix.replaceAll("'", "'\\''")}'`;
@@ -76,6 +77,17 @@ export function billingWarning(before: DefinedPolicy['billingUnit'], policy: Def
     `The policy ${name} turns on history, which a counter gets only with its next write. Once every node has the file, and ` +
     `before the period ends, run \`quorate usage --prefix ${quoted} --retain\` to keep the usage of idle counters.`
   );
+}
+
+/** Like `billingWarning`, if counters of the policy `name` are left without one, or with one in shadow mode. */
+export function removalWarning(before: DefinedPolicy['billingUnit'], name: string): string | null {
+  if (before === null) return null;
+  return `The policy ${name} is no longer enforced for some or all of its counters. Their new usage gets no lines to bill, and their credits no longer pay for anything.`;
+}
+
+/** A name that the policy's rule selects, with a value that no more specific rule is likely to spell out. */
+function typicalName({ prefix, pattern }: DefinedPolicy): string {
+  return pattern === undefined ? `${prefix}\0` : filled(pattern, () => '\0');
 }
 
 interface PolicyHolder {
@@ -132,16 +144,17 @@ export class PolicyReloader extends FileReloader<string> {
     signal.throwIfAborted();
     const [before, after] = [this.#target.policies, policiesOf(this.#file, this.#lastParsed.parsed)];
     this.#use(after);
-    for (const policy of after.all.filter(({ mode }) => mode !== 'shadow')) {
-      const old =
-        before?.all.find(({ name, mode }) => name === policy.name && mode !== 'shadow') ??
-        before?.match(policy.prefix);
-      const advice = billingWarning(old?.billingUnit ?? null, policy);
-      if (advice === null) continue;
-      if (policy.billingUnit === null)
-        this.#log('warn', 'history turned off', { policy: policy.name, advice });
-      else if (old?.billingUnit) this.#log('warn', 'billing unit changed', { policy: policy.name, advice });
-      else this.#log('warn', 'history turned on', { policy: policy.name, advice });
+    const logged = new Set<string>();
+    for (const name of [...(before?.all ?? []), ...after.all].map(typicalName)) {
+      const [old, policy] = [before?.match(name) ?? null, after.match(name)];
+      const unit = old?.billingUnit ?? null;
+      const advice = policy ? billingWarning(unit, policy) : old && removalWarning(unit, old.name);
+      if (advice === null || logged.has(advice)) continue;
+      logged.add(advice);
+      const fields = { policy: (policy ?? old)?.name, advice };
+      if (!policy?.billingUnit) this.#log('warn', 'history turned off', fields);
+      else if (unit !== null) this.#log('warn', 'billing unit changed', fields);
+      else this.#log('warn', 'history turned on', fields);
     }
   }
 
