@@ -62,7 +62,7 @@ export class GrpcServer {
 
   /** With port 0, the operating system picks a port. Rejects if the address can't be bound. */
   async listen(port: number, host?: string): Promise<AddressInfo> {
-    const address = await bind(this.#server, port, host, 'listen for gRPC');
+    const address = await bind(this.#server, port, host, 'grpc');
     this.#server.on('error', this.#options.onError);
     return address;
   }

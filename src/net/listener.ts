@@ -105,20 +105,26 @@ export class Listener {
   }
 }
 
-/** Binds `server`. Port 0 picks a free port. `action` is what failed, for the error message. */
+/** What has failed if a port can't be bound, by the setting that has its address. */
+const ACTIONS = { listen: 'listen', redis: 'listen for the Redis protocol', grpc: 'listen for gRPC' };
+
+/** Binds `server`. Port 0 picks a free port. */
 export async function bind(
   server: Server,
   port: number,
   host?: string,
-  action = 'listen',
+  setting: keyof typeof ACTIONS = 'listen',
 ): Promise<AddressInfo> {
   acceptInBursts(server);
   // Otherwise the workers of node:cluster would share the port, even port 0, although each has its own database.
   server.listen({ port, host, exclusive: true, backlog: LISTEN_BACKLOG });
   await once(server, 'listening').catch((cause: Error) => {
-    throw new Error(`cannot ${action} on ${host ?? 'all addresses'}, port ${port}: ${cause.message}`, {
-      cause,
-    });
+    throw new Error(
+      `cannot ${ACTIONS[setting]} on ${host ?? 'all addresses'}, port ${port}: ${cause.message}`,
+      {
+        cause,
+      },
+    );
   });
   return server.address() as AddressInfo;
 }

@@ -109,7 +109,7 @@ export function createRespServer(options: RespServerOptions): RespServer {
   const server = createServer({ allowHalfOpen: true }, (accepted) => listener.enter(accepted));
   return {
     async listen(wanted, host) {
-      const address = await bind(server, wanted, host, 'listen for the Redis protocol');
+      const address = await bind(server, wanted, host, 'redis');
       server.on('error', onError);
       port = address.port;
       return address;

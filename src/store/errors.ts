@@ -41,6 +41,15 @@ export function needsVersion1_1(directory: string, reason: string): NoStoreError
   );
 }
 
+/** The store is intact, but the node would have failed to start for another reason, which is the `cause`. */
+export class NotMigratedError extends Error {
+  override readonly name = 'NotMigratedError';
+
+  constructor(directory: string, cause: unknown) {
+    super(`${directory} was not migrated, because the node cannot start`, { cause });
+  }
+}
+
 /** A record is not what was written. */
 export class CorruptStoreError extends StoreError {
   override readonly name = 'CorruptStoreError';
