@@ -115,14 +115,22 @@ export class Write {
    */
   failure(reason: string, cause?: QuorateError): Error {
     const lasting = this.code === PLAN_UNKNOWN ? new QuorateError(this.code, this.reason) : undefined;
-    return this.isInDoubt || this.target.mayRepeat
-      ? unknown(this.target, reason, cause ?? lasting)
-      : notCounted(this.code, reason);
+    if (!this.isInDoubt && !this.target.mayRepeat) return notCounted(this.code, reason);
+    const error = unknown(this.target, reason, cause ?? lasting);
+    if (!this.isInDoubt) OWN_OUTCOMES.set(error, notCounted(this.code, reason));
+    return error;
   }
 
   #timeOut(call: Call): void {
     call.settle(this.failure(`${this.reason}; timed out after ${this.#timeoutMs} ms`));
   }
+}
+
+const OWN_OUTCOMES = new WeakMap<Unknown, NotCounted>();
+
+/** The outcome of the call itself, if `error` is unknown only because an earlier call may have used the same key. */
+export function ownOutcomeOf(error: Unknown): NotCounted | undefined {
+  return OWN_OUTCOMES.get(error);
 }
 
 export function unknown({ key }: Target, reason: string, cause?: QuorateError): Unknown {

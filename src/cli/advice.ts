@@ -27,6 +27,9 @@ const REWORDINGS: readonly (readonly [RegExp, string])[] = [
   [/POST the (?:new )?node list to ([^\s;]+)/, 'run `quorate members add ADDRESS… --node $1`'],
 ];
 
+/** From a node whose cluster is not upgraded yet, and from a node of the previous release about a new field of an assignment. */
+export const NOT_UPGRADED = /require every node to run version \d|returned 400: unknown field "/;
+
 /** Messages quote names and other input, which must stay as they are. */
 const QUOTED = /"(?:[^"\\]|\\.)*"/;
 

@@ -13,10 +13,11 @@ import {
   QuorateError,
   Unknown,
 } from '../../client/src/quorate.ts';
+import { ownOutcomeOf } from '../../client/src/write.ts';
 import { escapeName } from '../../dashboard/format.ts';
 import type { ErrorCode } from '../error-codes.ts';
 import { explain } from '../observe/explain.ts';
-import { forCommandLine } from './advice.ts';
+import { forCommandLine, NOT_UPGRADED } from './advice.ts';
 import { CommandFailure, exitOnOutputError } from './exit.ts';
 import { describe, probe } from './failover.ts';
 import { ProgressLine } from './output.ts';
@@ -201,6 +202,9 @@ async function diagnose(nodes: Targets, code: string): Promise<{ report: string;
 }
 
 async function failureOf(error: unknown, nodes: Targets): Promise<CommandFailure> {
+  // Unlike during an outage, an earlier command with the same key or ID can't have been applied either.
+  const own = error instanceof Unknown ? ownOutcomeOf(error) : undefined;
+  if (own !== undefined && NOT_UPGRADED.test(own.message)) return failureOf(own, nodes);
   const message = forCommandLine(explain(error).trim());
   if (error instanceof OutOfBounds || error instanceof HoldEnded)
     return new CommandFailure(message, 'refused');
