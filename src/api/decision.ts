@@ -5,7 +5,7 @@ import { type Governed, NO_ASSIGNMENT, planAt, underPlan } from '../counter/limi
 import type { Add } from '../counter/ops/add.ts';
 import { type Value, valueAt } from '../counter/value.ts';
 import type { ClusterVersion } from '../counter/version.ts';
-import { MAX_LOGGED_GATEWAY_PROBLEMS, MAX_SDK_WAIT_MS } from '../limits.ts';
+import { MAX_KEY_USAGE_FOR_GATEWAYS, MAX_LOGGED_GATEWAY_PROBLEMS, MAX_SDK_WAIT_MS } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
 import { throttled } from '../observe/throttle.ts';
 import type {
@@ -101,8 +101,7 @@ export function check(gateway: Gateway, request: GatewayCheck, done: OnDecision)
   if (isQuery(add)) return void preview(gateway, request, done);
   const failure = failureIfIsolated(gateway, counter, false);
   if (failure !== null) return void done(failure);
-  // Any end user can make the gateway send IDs, which must not crowd out the keys of other clients.
-  const isSpare = key === null || gateway.service.keyUsage < 0.5;
+  const isSpare = key === null || gateway.service.keyUsage < MAX_KEY_USAGE_FOR_GATEWAYS;
   charge(gateway, request, isSpare ? key : { ...key, mustExist: true }, done);
 }
 
