@@ -105,8 +105,9 @@ export const ERRORS = {
       "outcome is unknown. On a first attempt, the client's clock is slow or its UUID was idle for too long: " +
       'create a new UUID from the "time" in the response. On a retry, read the counter before you write again.',
     'hold-ended':
-      'The hold has expired, or was committed, voided or rejected, and "holdStatus" says which. The counter was ' +
-      'not changed. An ID is admitted only once, so a new hold needs a new ID.',
+      'The hold has expired, or was committed, voided or rejected, and "holdStatus" says which. A hold that a delete ' +
+      'has ended counts as expired. The counter was not changed. An ID is admitted only once, so a new hold ' +
+      'needs a new ID.',
     'resize-superseded':
       'The hold has a higher revision, so this request changed nothing, but an earlier attempt may have been applied. ' +
       'The response has the current amount and revision.',

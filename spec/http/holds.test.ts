@@ -170,7 +170,7 @@ testBothPaths(
     await send('POST /counter/c?limit=10/1h', '5');
     for (const [id, holdStatus, reason] of [
       ['a', 'held', /reserves 4: commit at most that, or use \?force/],
-      ['late', 'expired', /has expired: use \?force to count 6 anyway/],
+      ['late', 'expired', /has expired or was ended by a delete: use \?force to count 6 anyway/],
     ] as const) {
       const rejected = await json(`POST /counter/c/holds/${id}/commit`, '6');
       // Waiting would not help: from now on, only a reserved or forced commit counts.
@@ -182,6 +182,14 @@ testBothPaths(
     t.is((await send('POST /counter/c/holds/late/commit?force', '6')).text, '15');
   },
 );
+
+testBothPaths('errors name a delete as a possible cause of an expired hold', async (t, { send }) => {
+  await send(`PUT ${HOLD}?max=10`, '4');
+  await send('DELETE /counter/c');
+  await send('POST /counter/c', '9');
+  for (const request of [`POST ${HOLD}/commit`, `POST ${HOLD}/extend`])
+    t.regex((await send(request)).text, /the hold "a" has expired or was ended by a delete/);
+});
 
 testBothPaths(
   'Idempotency-TTL shortens the time for which a hold is remembered',

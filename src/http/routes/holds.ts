@@ -249,7 +249,8 @@ function holdRejection(
 
 const ENDINGS = {
   held: 'is held',
-  expired: 'has expired',
+  // A hold's entry doesn't record why its counter no longer reserves it.
+  expired: 'has expired or was ended by a delete',
   committed: 'is already committed',
   voided: 'was voided',
   rejected: 'was rejected, or a void or a commit arrived before it',
@@ -313,5 +314,5 @@ function commitFailure(
 function unreserved(id: string, amount: bigint, hold: HoldReport): string {
   return hold.status === 'held'
     ? `the hold ${id} reserves ${hold.amount}: commit at most that, or use ?force`
-    : `the hold ${id} has expired: use ?force to count ${amount} anyway`;
+    : `the hold ${id} ${ENDINGS.expired}: use ?force to count ${amount} anyway`;
 }
