@@ -450,3 +450,41 @@ test('a write that names no plan is on one line, even if a change of the billing
   customer.send(commit('refund'));
   t.deepEqual(customer.lines, ['default 9/0/0', 'default 30/0/0']);
 });
+
+test('turning history on again with another billing unit bills nothing twice', (t) => {
+  const limits = 'expire: never, limit: [100/day, 1000/month]';
+  const customer = new Customer(`${limits}, history: 3`);
+  customer.add(10);
+  customer.at('2030-01-16').policy = policyWith(limits);
+  customer.add(20);
+  const expected = ['null 10/0/0', 'null 20/0/0', 'default 30/0/0'];
+  t.deepEqual(customer.lines, expected, "a report must not give the day today's plan");
+  customer.policy = policyWith(`${limits}, history: 3, bill: day`);
+  customer.add(1);
+  t.deepEqual(customer.lines, expected.with(1, 'default 1/0/0'));
+  t.is(customer.left, 79);
+});
+
+test('turning history on again bills the usage that is on no line yet', (t) => {
+  const limits = 'expire: never, limit: [100/day, 1000/month]';
+  const customer = new Customer(`${limits}, history: 3`);
+  customer.add(10);
+  customer.at('2030-02-01').policy = policyWith(limits);
+  customer.add(20);
+  customer.policy = policyWith(`${limits}, history: 3, bill: day`);
+  customer.add(1);
+  t.deepEqual(customer.lines, ['default 10/0/0', 'default 21/0/0', 'null 21/0/0']);
+});
+
+test('a write under a longer history extends the closed periods, and one under a shorter history leaves them', (t) => {
+  const withHistory = (periods: number) => policyWith(`expire: never, history: ${periods}, ${PLANS}`);
+  const customer = new Customer();
+  customer.policy = withHistory(1);
+  customer.add(10);
+  customer.at('2030-02-10').policy = withHistory(12);
+  customer.add(5);
+  customer.policy = withHistory(1);
+  customer.add(0);
+  t.deepEqual(customer.at('2030-12-31').lines, ['free 10/0/0']);
+  t.deepEqual(customer.at('2031-03-01').lines, []);
+});

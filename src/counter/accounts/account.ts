@@ -5,8 +5,16 @@
 
 import { MAX_LINES } from '../../limits.ts';
 import { held, heldIn, heldOnlyIn } from '../holds/hold-groups.ts';
-import { unitIn } from '../limits/calendar.ts';
-import { charged, closedEarly, isClosed, type Limit, type Meter, withHistory } from '../limits/meters.ts';
+import { type Calendar, unitIn } from '../limits/calendar.ts';
+import {
+  charged,
+  closedEarly,
+  type History,
+  isClosed,
+  type Limit,
+  type Meter,
+  withHistory,
+} from '../limits/meters.ts';
 import { type Value, valueWith } from '../value.ts';
 import { type Credits, creditsLeft, spent } from './credits.ts';
 import { between, EMPTY_LEDGER, type Ledger, type Split, splitOf, withLine, withOverage } from './ledger.ts';
@@ -70,22 +78,47 @@ function lacksLedger(one: Meter): boolean {
 }
 
 /**
- * Gives a ledger to every period that has none, because it is from version 1.1 or from before `history` was turned on.
- * `billing` and `limits` are those of the plan that was in effect until now. Returns `value` itself if there are none.
+ * Whether the usage of a period without a ledger may already be on the lines of another unit. After `history` is turned off, writes
+ * still go to the lines of the open period.
+ */
+export function isBilledElsewhere({ id, from, ends }: Meter, meters: readonly Meter[]): boolean {
+  const unit = unitIn(id as Calendar);
+  return meters.some(
+    (one) => hasLines(one) && unitIn(one.id as Calendar) !== unit && one.from < ends && from < one.ends,
+  );
+}
+
+function hasShorterHistory({ ledger, history }: Meter, billing: Billing): boolean {
+  return ledger !== undefined && (history as History).periods < billing.history;
+}
+
+/**
+ * Gives a ledger to every period that has none, because it is from version 1.1 or from before `history` was turned on, and extends
+ * those with a shorter `history`. `billing` and `limits` are those of the plan that was in effect until now. Returns `value` itself
+ * if nothing changes.
  */
 export function labeled(value: Value, billing: Billing, limits: readonly Limit[]): Value {
-  if (!value.meters.some(lacksLedger)) return value;
+  if (!value.meters.some((one) => lacksLedger(one) || hasShorterHistory(one, billing))) return value;
   const meters = value.meters.map((one) => {
-    if (!lacksLedger(one)) return one;
-    if (one.history !== undefined) return withLedger(one, billing);
-    const limit = limits.find((limit) => limit.type === 'calendar' && limit.calendar === one.id);
-    const kept = limit
-      ? withHistory(one, limit)
-      : { ...one, history: { periods: billing.history, status: 'open' as const } };
-    const { isPlanned: _, ...period } = kept;
-    return withLedger(period, billing);
+    const period = lacksLedger(one) ? withFirstLedger(one, value.meters, billing, limits) : one;
+    if (!hasShorterHistory(period, billing)) return period;
+    return { ...period, history: { ...(period.history as History), periods: billing.history } };
   });
   return valueWith(value.total, value.exists, value.ttl, meters, value.holds, value.credits);
+}
+
+function withFirstLedger(
+  one: Meter,
+  meters: readonly Meter[],
+  billing: Billing,
+  limits: readonly Limit[],
+): Meter {
+  const limit = limits.find((limit) => limit.type === 'calendar' && limit.calendar === one.id);
+  const opened = limit
+    ? withHistory(one, limit)
+    : { ...one, history: { periods: billing.history, status: 'open' as const } };
+  const { isPlanned: _, ...period } = one.history === undefined ? opened : one;
+  return isBilledElsewhere(one, meters) ? { ...period, ledger: EMPTY_LEDGER } : withLedger(period, billing);
 }
 
 /**

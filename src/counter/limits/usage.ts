@@ -1,7 +1,7 @@
 /** A counter's usage by calendar period (docs/internals/protocol.md, "Closed periods"). Times are Unix times in milliseconds. */
 
 import { FINAL_AFTER_MS, MAX_CLOSED_PERIODS, MAX_METERS, MAX_STORED_METERS } from '../../limits.ts';
-import { hasLines } from '../accounts/account.ts';
+import { hasLines, isBilledElsewhere } from '../accounts/account.ts';
 import { type Split, totalOf } from '../accounts/ledger.ts';
 import { heldIn, heldOnlyIn, holdsAt } from '../holds/hold-groups.ts';
 import type { ClosedTime } from '../register/closed-time.ts';
@@ -12,7 +12,7 @@ import { isClosed, isClosedPeriod, type Meter } from './meters.ts';
 
 /** One line of a period, or the total of a period without lines, which counts as included. */
 export interface UsagePeriod extends Split {
-  /** Null if the period isn't of the billing unit. Undefined if it has no ledger, so that the stored value doesn't say. */
+  /** Null if the period isn't of the billing unit. Undefined if the stored value doesn't say, because it has no ledger. */
   readonly plan: string | null | undefined;
   readonly calendar: Calendar;
   readonly start: number;
@@ -44,7 +44,8 @@ export function usageOf(
   for (const meter of meters) {
     const { id, from, ends, used, tag, history, ledger } = meter;
     if (typeof id !== 'string') continue;
-    const total = { plan: ledger && null, included: used + (ledger?.waived ?? 0n), credited: 0n, over: 0n };
+    const plan = ledger !== undefined || isBilledElsewhere(meter, meters) ? null : undefined;
+    const total = { plan, included: used + (ledger?.waived ?? 0n), credited: 0n, over: 0n };
     const lines = ledger?.lines.length ? ledger.lines : [total];
     for (const line of lines)
       periods.push({
