@@ -52,13 +52,32 @@ test('requests wait while connections keep arriving, but not for long', async (t
   await accept();
   t.false(slice.isAvailable());
   nextTurn(() => ran.push('engine'));
-  for (let count = 0; count < 5; count += 1) await accept();
+  for (let count = 0; count < ACCEPT_SLICES.minIterations; count += 1) await accept();
   t.deepEqual(ran, []);
   clock.now += ACCEPT_SLICES.first;
   await accept();
   t.deepEqual(ran, ['request', 'engine']);
   await setImmediate();
   t.true(slice.isAvailable());
+});
+
+test('a backlog drains within a few turns even if an iteration of the event loop takes a whole slice', async (t) => {
+  const clock = stopClock(t);
+  let [accepted, turns] = [0, 0];
+  const server = createServer((socket) => {
+    socket.destroy();
+    accepted += 1;
+    clock.now += ACCEPT_SLICES.first;
+  });
+  t.teardown(() => void server.close());
+  const { port } = await bind(server, 0, '127.0.0.1');
+  for (let count = 0; count < BURST; count += 1) connect(port, '127.0.0.1').on('error', () => {});
+  while (accepted < BURST) {
+    await new Promise<void>(nextTurn);
+    if (accepted > 0) turns += 1;
+  }
+  await new Promise<void>(nextTurn);
+  t.true(turns < BURST / 10, `it took ${turns} turns`);
 });
 
 test('a backlog is dropped only if it is old enough, and the port then accepts again', async (t) => {

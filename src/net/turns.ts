@@ -40,10 +40,10 @@ export function acceptInBursts(server: Server): void {
 function accept(): void {
   postponed = { requests: [], turns: [] };
   const { first, later, lastsMs } = ACCEPT_SLICES;
-  setImmediate(endIteration, performance.now() + (ACCEPTS.backlogAge() < lastsMs ? first : later));
+  setImmediate(endIteration, performance.now() + (ACCEPTS.backlogAge() < lastsMs ? first : later), 1);
 }
 
-function endIteration(deadline: number): void {
+function endIteration(deadline: number, count: number): void {
   for (const [server, backlog] of backlogs) {
     if (!backlog.hasMore) {
       backlogs.delete(server);
@@ -52,7 +52,8 @@ function endIteration(deadline: number): void {
     backlog.hasMore = false;
   }
   const mayHaveMore = backlogs.size > 0;
-  if (mayHaveMore && performance.now() < deadline) return void setImmediate(endIteration, deadline);
+  const isOver = count >= ACCEPT_SLICES.minIterations && performance.now() >= deadline;
+  if (mayHaveMore && !isOver) return void setImmediate(endIteration, deadline, count + 1);
   // This is the order of an ordinary iteration, on which the limits per turn depend.
   const work = [...(postponed?.requests ?? []), ...(postponed?.turns ?? [])];
   postponed = null;
