@@ -308,3 +308,21 @@ testBothPaths(
     t.is(await waitFor('POST /counter/brief?limit=1/2s', '1'), '2');
   },
 );
+
+testBothPaths(
+  'if holds and a shorter limit are in the way, Retry-After is the later of their ends',
+  async (t, { send }) => {
+    const cases = [
+      ['limit=10/1h&rate=1/1s&burst=10', '8'],
+      ['limit=10/1h&rate=1/10s&burst=10', '70'],
+      ['limit=10/1h&limit=8/20s', '20'],
+      ['max=10&expire=1h&limit=8/20s', '20'],
+    ];
+    for (const [at, [bounds, wait]] of cases.entries()) {
+      await send(`POST /counter/c${at}?${bounds}`, '2');
+      await send(`PUT /counter/c${at}/holds/a?${bounds}&ttl=8s`, bounds?.includes('rate') ? '8' : '6');
+      const reply = await send(`POST /counter/c${at}?${bounds}`, '7');
+      t.like(reply, { status: 409, headers: { 'retry-after': wait } }, bounds);
+    }
+  },
+);

@@ -181,15 +181,14 @@ export function retryTimeOf(charge: Charge, result: Rejected, now: number): numb
 }
 
 /**
- * When the last hold expires, if only holds keep `amount` out, and otherwise Infinity. They may count far less than they reserve,
+ * When `amount` fits if all holds expire, or Infinity if there are none or it never does. They may count far less than they reserve,
  * so a client must not wait for the end of a month because of them.
  */
 function releasedAt(amount: bigint, bounds: Bounds, value: Value, now: number): number {
   const ends = withoutUnfinished(value).holds?.groups.at(-1)?.ends;
   if (ends === undefined) return Infinity;
-  return admit({ ...value, holds: null }, amount, bounds, now, LATEST_VERSION).type === 'admitted'
-    ? ends
-    : Infinity;
+  const without = admit({ ...value, holds: null }, amount, bounds, now, LATEST_VERSION);
+  return without.type === 'admitted' ? ends : Math.max(ends, without.retryAt ?? Infinity);
 }
 
 /** `retryAt`, or the `until` of the assignment if that is earlier. Without `retryAt`, what follows must be able to admit the charge. */
