@@ -31,7 +31,7 @@ export class OutOfBounds extends QuorateError implements Allowance {
   readonly counter: string;
   /** The counter's current value. */
   readonly value: bigint;
-  /** Seconds until the exhausted limit has capacity again; null if the rejection was not caused by a window or a rate. */
+  /** Seconds until the exhausted limit has capacity again or the assignment changes; null if neither would admit the amount. */
   readonly retryAfter: number | null;
   /** How much would still fit within `max` and all limits; null if the write had neither. */
   readonly remaining: bigint | null;
@@ -65,7 +65,7 @@ export class NoPlan extends OutOfBounds {
 }
 brand(NoPlan, 'NoPlan');
 
-/** The counter's plan or assignment has `blocked`. Like an exhausted limit, that turns the customer away, but waiting doesn't help. */
+/** The counter's plan or assignment has `blocked`. Like an exhausted limit, that turns the customer away, until any `retryAfter` has passed. */
 export class Blocked extends OutOfBounds {
   override name = 'Blocked';
 }

@@ -262,16 +262,16 @@ function resultOf(target: Target, reply: Reply, wasInDoubt: boolean): Reply | Er
 function rejectionOf(name: string, reply: Reply, detail: string): QuorateError {
   const { code, headers, json, reason } = reply;
   const counter = String(json.name ?? name);
+  const seconds = headers.get('Retry-After');
+  const retryAfter = seconds === null ? null : Number(seconds);
   if (code === 'no-plan' || code === 'blocked') {
     const value = BigInt(String(json.value ?? 0));
     const allowance = { ...allowanceOf(reply, undefined), remaining: 0n };
     const Rejection = code === 'blocked' ? Blocked : NoPlan;
-    return new Rejection(code, detail, counter, value, null, allowance, isReplayed(reply));
+    return new Rejection(code, detail, counter, value, retryAfter, allowance, isReplayed(reply));
   }
   // A rejection without a value is that of a grant, or of a counter that is too large for bounds and keys.
   if (NOT_BOUNDS.includes(code) || !isInteger(json.value)) return notCounted(code, reason);
-  const seconds = headers.get('Retry-After');
-  const retryAfter = seconds === null ? null : Number(seconds);
   return new OutOfBounds(
     code,
     detail,

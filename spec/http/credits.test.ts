@@ -445,3 +445,11 @@ test('the client does not take the rejection of a retry for the outcome of a gra
   const error = await t.throwsAsync(quorate.grantCredits('apples', 'g', 5), { instanceOf: Unknown });
   t.like(error, { key: 'g', cause: { code: 'no-policy' } });
 });
+
+test('the client reports when a temporary block ends', async (t) => {
+  const { quorate } = await start(t);
+  await quorate.setPlan('api:a', { blocked: true, until: new Date(START + DAY) });
+  t.like(await t.throwsAsync(quorate.add('api:a'), { instanceOf: Blocked }), { retryAfter: 86_400 });
+  await quorate.setPlan('api:b', { blocked: true });
+  t.like(await t.throwsAsync(quorate.add('api:b'), { instanceOf: Blocked }), { retryAfter: null });
+});
