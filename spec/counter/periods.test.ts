@@ -167,6 +167,22 @@ test('sets that each leave a live hold push out no period, and one hold too many
   t.true(customer.rows(FEB).length <= MAX_CLOSED_PERIODS + 1);
 });
 
+test('the periods that a hold closes for lack of room count toward those with holds', (t) => {
+  const customer = new Customer();
+  const daily = charge(1n, FEB, 'day/1/UTC');
+  for (let id = 1; id < MAX_CLOSED_PERIODS; id += 1)
+    for (const write of [daily, hold(`${id}`, 1n, { limits: daily.limits }), RESET]) customer.run(FEB, write);
+  const results = [2, 6, 10].flatMap((first) => {
+    const limits = [0, 1, 2, 3].flatMap((at) => charge(0n, FEB, `month/${first + at}/UTC`).limits);
+    return customer.run(FEB, hold(`from ${first}`, 1n, { limits }));
+  });
+  customer.run(FEB, RESET);
+  t.is(customer.billed(FEB, FEB), 63n);
+  t.like(results, [{ type: 'counted' }, { type: 'counted' }, { type: 'too many holds' }]);
+  const refund = hold('refund', -1n, { limits: daily.limits });
+  t.like(customer.run(FEB, refund), [{ type: 'counted' }], 'a negative hold reserves nothing in a period');
+});
+
 test('after a fixed TTL ends, a commit still counts in the period of its hold, but not in the value', (t) => {
   const customer = new Customer();
   const bounds = { limits: charge(0n, JAN).limits, ttl: DAY };

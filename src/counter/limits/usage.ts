@@ -7,6 +7,7 @@ import { heldIn, heldOnlyIn, holdsAt } from '../holds/hold-groups.ts';
 import type { ClosedTime } from '../register/closed-time.ts';
 import { type Value, valueWith, visibleValue } from '../value.ts';
 import { type ClusterVersion, V1_2 } from '../version.ts';
+import type { Admitted } from './bounds.ts';
 import { type Calendar, longestPeriodOf, periodStart } from './calendar.ts';
 import { isClosed, isClosedPeriod, type Meter } from './meters.ts';
 
@@ -99,24 +100,28 @@ function isSamePeriod(a: Meter, b: Meter): boolean {
   return a.id === b.id && a.from === b.from && a.ends === b.ends && hasSameHistory && a.ledger === b.ledger;
 }
 
-function isHeld({ holds }: Value, { tag }: Meter): boolean {
+function isHeld({ holds }: Pick<Value, 'holds'>, { tag }: Meter): boolean {
   return heldIn(holds, tag) > 0n;
 }
 
 /** The closed periods that are exempt from MAX_CLOSED_PERIODS only for their live holds. Since cluster version 1.2. */
-function heldPeriods(value: Value, version: ClusterVersion): Meter[] {
+function heldPeriods(value: Pick<Value, 'meters' | 'holds'>, version: ClusterVersion): Meter[] {
   if (value.meters.length < MAX_CLOSED_PERIODS || version < V1_2) return [];
   return value.meters.filter((one) => isClosedPeriod(one) && !hasLines(one) && isHeld(value, one));
 }
 
-/** Whether a hold must not use `meters`, which could become further `heldPeriods`. It takes many resets within the TTL of a hold. */
+/**
+ * Whether a hold must not use the admitted meters, which could become further `heldPeriods`. It takes many resets within the TTL of
+ * a hold. Admission itself may have closed some of the others.
+ */
 export function holdsTooManyPeriods(
   value: Value,
-  meters: readonly Meter[],
+  amount: bigint,
+  { meters, others }: Admitted,
   version: ClusterVersion,
 ): boolean {
-  const isFull = heldPeriods(value, version).length >= MAX_CLOSED_PERIODS;
-  return isFull && meters.some(({ history }) => history !== undefined);
+  const isFull = heldPeriods({ meters: others, holds: value.holds }, version).length >= MAX_CLOSED_PERIODS;
+  return isFull && amount > 0n && meters.some(({ history }) => history !== undefined);
 }
 
 /** The periods that are open when the last hold is admitted may close too. */

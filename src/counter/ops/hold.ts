@@ -111,7 +111,7 @@ function apply(value: Value, operation: PlaceHold, input: EntryInput): EntryOutc
   // Unlike this, an unknown plan has to abort a part. Its coordinator avoids that wherever a retry could use the key.
   if (admitted.type === 'period ended' && isTransient(admitted, version)) return { result: admitted };
   if (admitted.type !== 'admitted') return decline(admitted, operation, input);
-  if (holdsTooManyPeriods(value, admitted.meters, version))
+  if (holdsTooManyPeriods(value, amount, admitted, version))
     return decline(rejected('too many holds', value), operation, input);
   const own = heldMeters(admitted, operation, amount, tag);
   // A bucket doesn't refill what is only reserved. An internal hold is too brief for that to matter, and its abort must be free.

@@ -138,7 +138,7 @@ function grow(value: Value, hold: Hold, operation: ResizeHold, { now, version, t
     // The rejection may have started the window that `retryAt` refers to.
     return [rejected(admitted.type, { ...admitted.value, holds: value.holds }, retryAt), hold];
   }
-  if (holdsTooManyPeriods(value, admitted.meters, version)) return [rejected('too many holds', value), hold];
+  if (holdsTooManyPeriods(value, amount, admitted, version)) return [rejected('too many holds', value), hold];
   const own = heldMeters(admitted, bounds, amount, tag);
   const buckets = own.filter(({ type }) => type === 'bucket' && amount > 0n);
   const meters = own.map((meter) => (buckets.includes(meter) ? charged(meter, amount - paid) : meter));
