@@ -488,3 +488,29 @@ test('a write under a longer history extends the closed periods, and one under a
   t.deepEqual(customer.at('2030-12-31').lines, ['free 10/0/0']);
   t.deepEqual(customer.at('2031-03-01').lines, []);
 });
+
+test("turning history on again leaves out no more than the old unit's lines have", (t) => {
+  const limits = 'expire: never, limit: [900/week, 9000/month]';
+  const customer = new Customer(`${limits}, history: 12, bill: week`).at('2030-01-29');
+  customer.add(1);
+  customer.at('2030-02-02').policy = policyWith(limits);
+  customer.add(100);
+  customer.at('2030-02-15').add(700);
+  customer.policy = policyWith(`${limits}, history: 12`);
+  customer.add(1);
+  // Nothing records how much of the week's 101 was in February.
+  t.deepEqual(customer.lines, ['null 1/0/0', 'default 101/0/0', 'null 701/0/0', 'default 700/0/0']);
+});
+
+test("a commit beyond its hold bills nothing twice after the hold's policy is removed", (t) => {
+  const limits = 'expire: never, history: 3, limit: [100/day, 1000/month]';
+  const customer = new Customer(limits).at('2030-01-15T23:00Z');
+  customer.add(10);
+  customer.policy = policyWith(`${limits}, bill: day`);
+  customer.send(hold('job', 1n, { ttl: DAY }));
+  customer.at('2030-01-16').policy = policyWith('expire: never, limit: [1000/month, 100/day]');
+  customer.add(20);
+  customer.policy = undefined;
+  customer.send(commit('job', 3n));
+  t.deepEqual(customer.lines, ['default 1/0/0', 'default 2/0/0', 'default 30/0/0']);
+});

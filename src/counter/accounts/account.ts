@@ -17,7 +17,16 @@ import {
 } from '../limits/meters.ts';
 import { type Value, valueWith } from '../value.ts';
 import { type Credits, creditsLeft, spent } from './credits.ts';
-import { between, EMPTY_LEDGER, type Ledger, type Split, splitOf, withLine, withOverage } from './ledger.ts';
+import {
+  between,
+  EMPTY_LEDGER,
+  type Ledger,
+  type Split,
+  splitOf,
+  totalOf,
+  withLine,
+  withOverage,
+} from './ledger.ts';
 import type { Billing } from './terms.ts';
 
 export function isAllowance(limit: Limit, billing: Billing | null | undefined): billing is Billing {
@@ -65,11 +74,25 @@ export function roomInAccount(
   return room + atLeastZero(creditsLeft(credits, now) - atLeastZero(held(holds, 'up') - here));
 }
 
-/** `period` with a ledger. If it is of the billing unit, whatever it has counted so far becomes a line of this plan. */
-export function withLedger(period: Meter, billing: Billing): Meter {
+/**
+ * `period` with a ledger. If it is of the billing unit, whatever it has counted so far becomes a line of this plan, less all that
+ * the lines of `meters` may already have.
+ *
+ * @param from When it started counting.
+ */
+export function withLedger(
+  period: Meter,
+  billing: Billing,
+  meters: readonly Meter[],
+  from = period.from,
+): Meter {
   if (period.ledger !== undefined || period.history === undefined) return period;
   if (!isOfUnit(period, billing)) return { ...period, ledger: EMPTY_LEDGER };
-  const lines = [{ plan: billing.plan, included: period.used, credited: 0n, over: 0n }];
+  const others = billedAlongside({ ...period, from }, meters).flatMap(({ ledger }) => ledger?.lines ?? []);
+  const included = others.reduce((left, line) => left - atLeastZero(totalOf(line)), period.used);
+  // A closed period's row may already be final, without a plan.
+  if (others.length > 0 && (included <= 0n || isClosed(period))) return { ...period, ledger: EMPTY_LEDGER };
+  const lines = [{ plan: billing.plan, included, credited: 0n, over: 0n }];
   return { ...period, ledger: { ...EMPTY_LEDGER, lines } };
 }
 
@@ -78,12 +101,12 @@ function lacksLedger(one: Meter): boolean {
 }
 
 /**
- * Whether the usage of a period without a ledger may already be on the lines of another unit. After `history` is turned off, writes
- * still go to the lines of the open period.
+ * The periods of other units whose lines may already have the usage of a period without a ledger. After `history` is turned off,
+ * writes still go to the lines of the open period.
  */
-export function isBilledElsewhere({ id, from, ends }: Meter, meters: readonly Meter[]): boolean {
+export function billedAlongside({ id, from, ends }: Meter, meters: readonly Meter[]): Meter[] {
   const unit = unitIn(id as Calendar);
-  return meters.some(
+  return meters.filter(
     (one) => hasLines(one) && unitIn(one.id as Calendar) !== unit && one.from < ends && from < one.ends,
   );
 }
@@ -118,7 +141,7 @@ function withFirstLedger(
     ? withHistory(one, limit)
     : { ...one, history: { periods: billing.history, status: 'open' as const } };
   const { isPlanned: _, ...period } = one.history === undefined ? opened : one;
-  return isBilledElsewhere(one, meters) ? { ...period, ledger: EMPTY_LEDGER } : withLedger(period, billing);
+  return withLedger(period, billing, meters, one.from);
 }
 
 /**

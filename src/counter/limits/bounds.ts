@@ -240,7 +240,7 @@ function check(
   for (const limit of limits) {
     const meter = meterFor(value.meters, limit, now);
     if (meter === null) return rejected('period ended', value);
-    meters.push(billing ? withLedger(meter, billing) : meter);
+    meters.push(billing ? withLedger(meter, billing, value.meters) : meter);
     const cost = costIn(meter, amount, exemptions);
     if (!force && cost > 0n && cost > roomUnder(bounds, value, meter, limit, now))
       retryAt = Math.max(retryAt ?? 0, roomAt(meter, limit.max, cost + heldIn(value.holds, meter.tag)));

@@ -1,7 +1,7 @@
 /** A counter's usage by calendar period (docs/internals/protocol.md, "Closed periods"). Times are Unix times in milliseconds. */
 
 import { FINAL_AFTER_MS, MAX_CLOSED_PERIODS, MAX_METERS, MAX_STORED_METERS } from '../../limits.ts';
-import { hasLines, isBilledElsewhere } from '../accounts/account.ts';
+import { billedAlongside, hasLines } from '../accounts/account.ts';
 import { type Split, totalOf } from '../accounts/ledger.ts';
 import { heldIn, heldOnlyIn, holdsAt } from '../holds/hold-groups.ts';
 import type { ClosedTime } from '../register/closed-time.ts';
@@ -45,7 +45,7 @@ export function usageOf(
   for (const meter of meters) {
     const { id, from, ends, used, tag, history, ledger } = meter;
     if (typeof id !== 'string') continue;
-    const plan = ledger !== undefined || isBilledElsewhere(meter, meters) ? null : undefined;
+    const plan = ledger !== undefined || billedAlongside(meter, meters).length > 0 ? null : undefined;
     const total = { plan, included: used + (ledger?.waived ?? 0n), credited: 0n, over: 0n };
     const lines = ledger?.lines.length ? ledger.lines : [total];
     for (const line of lines)

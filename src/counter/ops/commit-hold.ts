@@ -234,7 +234,7 @@ function openPeriod(meters: readonly Meter[], { limits, terms }: Bounds, now: nu
   const open = openMeter(meters, limit);
   const at = open === undefined ? -1 : meters.indexOf(open);
   return {
-    period: withLedger(meter, billing),
+    period: withLedger(meter, billing, meters),
     at,
     plan: billing.plan,
     allowance: limit.max,
