@@ -65,7 +65,7 @@ export class NoPlan extends OutOfBounds {
 }
 brand(NoPlan, 'NoPlan');
 
-/** The counter's plan or assignment has `blocked`. Like an exhausted limit, that turns the customer away, until any `retryAfter` has passed. */
+/** The counter's plan or assignment has `blocked`. Waiting helps only if the block is temporary, in which case `retryAfter` is set. */
 export class Blocked extends OutOfBounds {
   override name = 'Blocked';
 }
