@@ -52,7 +52,7 @@ test('requests wait while connections keep arriving, but not for long', async (t
   await accept();
   t.false(slice.isAvailable());
   nextTurn(() => ran.push('engine'));
-  for (let count = 0; count < ACCEPT_SLICES.minIterations; count += 1) await accept();
+  for (let count = 0; count < 5; count += 1) await accept();
   t.deepEqual(ran, []);
   clock.now += ACCEPT_SLICES.first;
   await accept();
@@ -61,7 +61,7 @@ test('requests wait while connections keep arriving, but not for long', async (t
   t.true(slice.isAvailable());
 });
 
-test('a backlog drains within a few turns even if an iteration of the event loop takes a whole slice', async (t) => {
+test('a lasting backlog drains within a few turns even if an iteration of the event loop takes a whole slice', async (t) => {
   const clock = stopClock(t);
   let [accepted, turns] = [0, 0];
   const server = createServer((socket) => {
@@ -77,7 +77,7 @@ test('a backlog drains within a few turns even if an iteration of the event loop
     if (accepted > 0) turns += 1;
   }
   await new Promise<void>(nextTurn);
-  t.true(turns < BURST / 10, `it took ${turns} turns`);
+  t.true(turns < BURST / 5, `it took ${turns} turns`);
 });
 
 test('a backlog is dropped only if it is old enough, and the port then accepts again', async (t) => {

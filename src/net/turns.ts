@@ -7,7 +7,7 @@
  * The state is global, because the event loop is.
  */
 import type { Server } from 'node:net';
-import { ACCEPT_SLICES, LISTEN_BACKLOG } from '../limits.ts';
+import { ACCEPT_SLICES, LISTEN_BACKLOG, STUCK_BACKLOG } from '../limits.ts';
 
 /** The connections that wait in the kernel for one port. */
 interface Backlog {
@@ -40,10 +40,13 @@ export function acceptInBursts(server: Server): void {
 function accept(): void {
   postponed = { requests: [], turns: [] };
   const { first, later, lastsMs } = ACCEPT_SLICES;
-  setImmediate(endIteration, performance.now() + (ACCEPTS.backlogAge() < lastsMs ? first : later), 1);
+  const age = ACCEPTS.backlogAge();
+  const iterations = age < STUCK_BACKLOG.ms ? 1 : STUCK_BACKLOG.iterations;
+  setImmediate(endIteration, performance.now() + (age < lastsMs ? first : later), iterations);
 }
 
-function endIteration(deadline: number, count: number): void {
+/** @param iterations How many the slice must still have, including this one. */
+function endIteration(deadline: number, iterations: number): void {
   for (const [server, backlog] of backlogs) {
     if (!backlog.hasMore) {
       backlogs.delete(server);
@@ -52,8 +55,8 @@ function endIteration(deadline: number, count: number): void {
     backlog.hasMore = false;
   }
   const mayHaveMore = backlogs.size > 0;
-  const isOver = count >= ACCEPT_SLICES.minIterations && performance.now() >= deadline;
-  if (mayHaveMore && !isOver) return void setImmediate(endIteration, deadline, count + 1);
+  const isOver = iterations <= 1 && performance.now() >= deadline;
+  if (mayHaveMore && !isOver) return void setImmediate(endIteration, deadline, iterations - 1);
   // This is the order of an ordinary iteration, on which the limits per turn depend.
   const work = [...(postponed?.requests ?? []), ...(postponed?.turns ?? [])];
   postponed = null;
