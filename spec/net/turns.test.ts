@@ -61,12 +61,14 @@ test('requests wait while connections keep arriving, but not for long', async (t
   t.true(slice.isAvailable());
 });
 
-test('a lasting backlog drains within a few turns even if an iteration of the event loop takes a whole slice', async (t) => {
+/** The turns of work during a burst in which every iteration of the event loop takes a whole slice. */
+async function turnsOfSlowBurst(t: ExecutionContext, onAccept = () => {}): Promise<number> {
   const clock = stopClock(t);
   let [accepted, turns] = [0, 0];
   const server = createServer((socket) => {
     socket.destroy();
     accepted += 1;
+    onAccept();
     clock.now += ACCEPT_SLICES.first;
   });
   t.teardown(() => void server.close());
@@ -77,7 +79,17 @@ test('a lasting backlog drains within a few turns even if an iteration of the ev
     if (accepted > 0) turns += 1;
   }
   await new Promise<void>(nextTurn);
+  return turns;
+}
+
+test('a lasting backlog drains within a few turns even if many open connections are busy', async (t) => {
+  const turns = await turnsOfSlowBurst(t);
   t.true(turns < BURST / 5, `it took ${turns} turns`);
+});
+
+test('in a reconnect storm, a lasting backlog gets no longer slices', async (t) => {
+  const turns = await turnsOfSlowBurst(t, () => ACCEPTS.drop(Infinity));
+  t.true(turns > BURST / 4, `it took ${turns} turns`);
 });
 
 test('a backlog is dropped only if it is old enough, and the port then accepts again', async (t) => {

@@ -21,6 +21,7 @@ interface Backlog {
 /** The work that waits until no more connections do. Null unless the node is accepting. */
 let postponed: Record<'requests' | 'turns', (() => void)[]> | null = null;
 const backlogs = new Map<Server, Backlog>();
+let droppedAt = -Infinity;
 
 export function acceptInBursts(server: Server): void {
   const taken = () => {
@@ -41,7 +42,8 @@ function accept(): void {
   postponed = { requests: [], turns: [] };
   const { first, later, lastsMs } = ACCEPT_SLICES;
   const age = ACCEPTS.backlogAge();
-  const iterations = age < STUCK_BACKLOG.ms ? 1 : STUCK_BACKLOG.iterations;
+  const isStuck = Math.min(age, performance.now() - droppedAt) >= STUCK_BACKLOG.ms;
+  const iterations = isStuck ? STUCK_BACKLOG.iterations : 1;
   setImmediate(endIteration, performance.now() + (age < lastsMs ? first : later), iterations);
 }
 
@@ -72,6 +74,7 @@ export const ACCEPTS = {
   },
   /** Closes the connections in each backlog of at least this age. Node.js does that cheaply, without creating sockets. */
   drop(age: number): void {
+    droppedAt = performance.now();
     for (const [server, backlog] of backlogs) {
       if (performance.now() - backlog.since < age || backlog.toDrop > 0) continue;
       backlog.toDrop = LISTEN_BACKLOG;
