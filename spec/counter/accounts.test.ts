@@ -514,3 +514,40 @@ test("a commit beyond its hold bills nothing twice after the hold's policy is re
   customer.send(commit('job', 3n));
   t.deepEqual(customer.lines, ['default 1/0/0', 'default 2/0/0', 'default 30/0/0']);
 });
+
+test('turning history on again bills all usage of a new cycle of the same unit', (t) => {
+  const limits = 'expire: never, limit: 1000/month';
+  const customer = new Customer(`${limits}, history: 3`);
+  customer.add(10);
+  customer.policy = policyWith(`${limits}, anchor: 10`);
+  customer.add(20);
+  customer.policy = policyWith(`${limits}, anchor: 10, history: 3`);
+  customer.add(1);
+  t.deepEqual(customer.lines, ['default 10/0/0', 'default 21/0/0']);
+});
+
+test("a final row that overlaps another unit's lines gets no plan later", (t) => {
+  const monthly = policyWith('expire: never, history: 36, limit: 1000/month');
+  const customer = new Customer('expire: never, history: 36, limit: 100/day');
+  customer.add(10);
+  customer.policy = undefined;
+  customer.send({ ...add(50n), limits: monthly.resolve('', customer.now).bounds.limits });
+  const rows = ['default 10/0/0', 'null 50/0/0'];
+  t.deepEqual(customer.at('2030-02-02').lines, rows);
+  customer.policy = monthly;
+  customer.add(1);
+  t.deepEqual(customer.lines, [...rows, 'default 1/0/0']);
+});
+
+test('a hold that outlives a fixed TTL can still use the credits that it was placed with', (t) => {
+  const customer = new Customer();
+  const { policy, now } = customer;
+  customer.add(0);
+  customer.grant('gift', 50, now + HOUR);
+  customer.send(hold('job', 130n, { ttl: DAY }));
+  customer.policy = undefined;
+  customer.send({ type: 'expire', expiry: { type: 'in', time: 1_000, keepsFirst: false }, only: [] });
+  Object.assign(customer, { policy, now: now + 2 * HOUR });
+  t.like(customer.send(commit('job')), { type: 'counted', value: { exists: false } });
+  t.deepEqual(customer.lines, ['free 100/30/0']);
+});

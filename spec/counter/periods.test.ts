@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { boundsAt } from '../../src/counter/limits/bounds.ts';
 import { periodStart } from '../../src/counter/limits/calendar.ts';
 import type { Limit } from '../../src/counter/limits/meters.ts';
-import { usageOf } from '../../src/counter/limits/usage.ts';
+import { usageOf, withinMaxPeriods } from '../../src/counter/limits/usage.ts';
 import { applyOperation, type BatchedOperation, type Operation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { ERASE } from '../../src/counter/ops/erase.ts';
@@ -156,6 +156,11 @@ test('sets that each leave a live hold push out no period, and one hold too many
   for (const id of ids)
     for (const write of [charge(1n, FEB), hold(id, 2n, bounds), RESET]) customer.run(FEB, write);
   t.is(customer.billed(JAN, FEB), 99n);
+  t.is(
+    withinMaxPeriods(valueIn(customer.state), V1_1).meters.length,
+    MAX_CLOSED_PERIODS,
+    'as on a node of 1.1',
+  );
   t.like(customer.run(FEB, hold('new', 2n, bounds), resize('0', 3n, 1), hold('unmetered', 2n)), [
     { type: 'too many holds' },
     { type: 'too many holds', hold: { amount: 2n } },
