@@ -119,12 +119,8 @@ export async function bind(
   // Otherwise the workers of node:cluster would share the port, even port 0, although each has its own database.
   server.listen({ port, host, exclusive: true, backlog: LISTEN_BACKLOG });
   await once(server, 'listening').catch((cause: Error) => {
-    throw new Error(
-      `cannot ${ACTIONS[setting]} on ${host ?? 'all addresses'}, port ${port}: ${cause.message}`,
-      {
-        cause,
-      },
-    );
+    const address = `${host ?? 'all addresses'}, port ${port}`;
+    throw new Error(`cannot ${ACTIONS[setting]} on ${address}: ${cause.message}`, { cause });
   });
   return server.address() as AddressInfo;
 }
