@@ -232,4 +232,23 @@ export const SCRIPTED_ACCOUNTS_MUTANTS: readonly TestedMutant[] = [
       'periods from version 1.1 get the plan that was in effect before the next assignment',
     ],
   },
+  {
+    name: "labeling bills what is already on another unit's lines",
+    breaks: 'Accounts, 9',
+    file: 'counter/accounts/account.ts',
+    from: 'withLedger(period, billing, meters, one.from)',
+    to: 'withLedger(period, billing, [])',
+    test: [
+      'counter/accounts.test.ts',
+      'turning history on again with another billing unit bills nothing twice',
+    ],
+  },
+  {
+    name: 'the end of a fixed TTL takes the holds out of their periods',
+    breaks: 'Closed periods, 3',
+    file: 'counter/value.ts',
+    from: 'version < V1_2 ? { ...one, tag: 0 } : one',
+    to: '{ ...one, tag: 0 }',
+    test: ['counter/periods.test.ts', 'history adds up to what was counted, whatever resets the counter'],
+  },
 ];

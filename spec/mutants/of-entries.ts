@@ -297,8 +297,8 @@ const SEMANTICS: readonly Mutant[] = [
     name: 'a hold keeps its capacity after the TTL has ended',
     breaks: 'Holds, 3',
     file: 'counter/holds/hold-groups.ts',
-    from: 'up: 0n, down: 0n, metered: [] }));',
-    to: 'metered: [] }));',
+    from: 'up: 0n, down: 0n }));',
+    to: '}));',
   },
   {
     name: 'a rejected request does not raise the rate',
