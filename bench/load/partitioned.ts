@@ -72,7 +72,7 @@ export class PartitionedCluster {
         await exited;
       }),
     );
-    await this.#network.remove();
+    this.#network.remove();
     await rm(this.#directory, { recursive: true, force: true });
   }
 

@@ -99,6 +99,6 @@ export class Site {
 
   async remove(): Promise<void> {
     await Promise.all(this.nodes.map((node) => node.stop('SIGKILL')));
-    await this.#network.remove();
+    this.#network.remove();
   }
 }

@@ -3,14 +3,12 @@ import { mkdtemp, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { buildChallenge } from '../../scripts/challenge.ts';
-import { Site } from './site.ts';
 
 const INTERRUPTED = 130;
 
+/** A signal's default action would skip the cleanup that an exit runs. */
 export function cleanUpOnInterrupt(): void {
-  for (const signal of ['SIGINT', 'SIGTERM'] as const) {
-    process.once(signal, () => void Site.removeAll().finally(() => process.exit(INTERRUPTED)));
-  }
+  for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => process.exit(INTERRUPTED));
 }
 
 export async function build(): Promise<string> {

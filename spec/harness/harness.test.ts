@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test from 'ava';
@@ -19,6 +20,22 @@ const run = promisify(execFile);
 /** The most informative short scenarios. They run here at a reduced time scale. */
 const SCENARIOS = ['majority-minority'];
 const SHORTENED = 0.4;
+
+/** Ends while a site is up. A client that ran once the site's route is gone would send its requests by the default route. */
+const ENDING = `
+  import { existsSync, writeSync } from 'node:fs';
+  import { cleanUpOnInterrupt } from '${import.meta.resolve('./command.ts')}';
+  import { Site } from '${import.meta.resolve('./site.ts')}';
+  const [, tarball, ending] = process.argv;
+  cleanUpOnInterrupt();
+  const site = await Site.create(tarball, 1);
+  await site.instances[0].start();
+  writeSync(1, 'started\\n');
+  if (ending === 'crash') throw new Error('as intended');
+  process.kill(process.pid, 'SIGTERM');
+  while (existsSync('/sys/class/net/q' + process.pid)) await new Promise(setImmediate);
+  writeSync(1, 'still running\\n');
+`;
 
 const reason = missing();
 
@@ -70,6 +87,15 @@ if (reason !== null) {
     await t.throwsAsync(runScenario(failing, options()), { message: 'as intended' });
     t.deepEqual(await leftovers(), []);
   });
+
+  for (const [ending, code] of Object.entries({ interrupt: 130, crash: 1 })) {
+    test.serial(`no client outlives its network, and nothing is left behind: ${ending}`, async (t) => {
+      const child = spawn(process.execPath, ['--input-type=module', '-e', ENDING, archive, ending]);
+      const [output, [exitCode]] = await Promise.all([text(child.stdout), once(child, 'exit')]);
+      t.deepEqual([output, exitCode], ['started\n', code]);
+      t.deepEqual(await leftovers(child.pid), []);
+    });
+  }
 
   slowTest('an interrupted harness cleans up after itself', async (t) => {
     const { tarball } = options();

@@ -28,9 +28,9 @@ if (reason !== null) {
     test.serial(`simultaneous writes in both directions, partition: ${cut}`, async (t) => {
       const network = new Network(2);
       const ends: ChildProcess[] = [];
-      t.teardown(async () => {
+      t.teardown(() => {
         for (const end of ends) end.kill('SIGKILL');
-        await network.remove();
+        network.remove();
       });
       await network.create();
       const run = (n: number, code: string) => {
@@ -78,9 +78,9 @@ if (reasonForDelays !== null) {
   test.serial('delays keep the order of packets, and neither they nor loss affect clients', async (t) => {
     const network = new Network(2);
     const ends: ChildProcess[] = [];
-    t.teardown(async () => {
+    t.teardown(() => {
       for (const end of ends) end.kill('SIGKILL');
-      await network.remove();
+      network.remove();
     });
     await network.create();
     const run = (n: number | null, ...host: string[]) => {

@@ -1,13 +1,9 @@
-import { type ChildProcessByStdio, execFile, spawn } from 'node:child_process';
+import { type ChildProcessByStdio, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
-
-/** npm scripts put node_modules/.bin first on PATH, where a package has installed an unrelated program named nft. */
-const env = { PATH: '/usr/sbin:/usr/bin:/sbin:/bin' };
-const run = (program: string, args: readonly string[]) => promisify(execFile)(program, args, { env });
+import { env, run } from './system.ts';
 
 /** What happens to a blocked packet: it is silently dropped, or rejected with a TCP reset. */
 export type Cut = 'drop' | 'reject';
@@ -77,16 +73,32 @@ export class Network {
   readonly #limits: (() => Promise<unknown>)[] = [];
 
   #switch: Switch | null = null;
-  #creating: Promise<void> = Promise.resolve();
-  #removed = false;
 
   constructor(size: number) {
     this.size = size;
   }
 
-  create(): Promise<void> {
-    this.#creating = this.#create();
-    return this.#creating;
+  /** The network lasts until `remove` is called or this process exits. */
+  async create(): Promise<void> {
+    removeNamespaces((pid) => pid === process.pid || !existsSync(`/proc/${pid}`));
+    process.on('exit', this.remove);
+    const { hub, of } = this.#names;
+    await run('ip', ['netns', 'add', hub]);
+    await this.#ip(hub, 'link add bridge type bridge', 'link set bridge up');
+    await this.#ip(
+      null,
+      `link add ${this.#outside} type veth peer name outside netns ${hub}`,
+      `address add ${this.ownAddress}/24 dev ${this.#outside}`,
+      `link set ${this.#outside} up`,
+    );
+    await this.#ip(hub, 'link set outside master bridge', 'link set outside up');
+    for (const n of this.#all) {
+      await run('ip', ['netns', 'add', of(n)]);
+      await this.#ip(hub, `link add node${n} type veth peer name eth0 netns ${of(n)}`);
+      await this.#ip(hub, `link set node${n} master bridge`, `link set node${n} up`);
+      await this.#ip(of(n), `address add ${this.address(n)}/24 dev eth0`, 'link set eth0 up');
+      await feed(this.#nft(n), RULES);
+    }
   }
 
   /** The address of node `n`, counting from 1. */
@@ -187,15 +199,14 @@ export class Network {
     if (this.#switch !== null) await this.#routePeers(n);
   }
 
-  /** Removes the network, even while it is being created. */
-  async remove(): Promise<void> {
-    this.#removed = true;
-    await this.#creating.catch(() => {});
+  /** Blocks, so that no client runs between this and an exit. Without the network, its requests would take the default route. */
+  readonly remove = (): void => {
+    process.off('exit', this.remove);
     this.#switch?.stop();
     // Deleting the namespace would remove the link too, but only after a delay.
-    await run('ip', ['link', 'delete', this.#outside]).catch(() => {});
-    await removeNamespaces(process.pid);
-  }
+    spawnSync('ip', ['link', 'delete', this.#outside], { env });
+    removeNamespaces((pid) => pid === process.pid);
+  };
 
   get #all(): number[] {
     return Array.from({ length: this.size }, (_, index) => index + 1);
@@ -225,28 +236,6 @@ export class Network {
       (peer) => `route replace ${this.address(peer)} via ${this.address(ROUTER)}`,
     );
     await this.#ip(this.#names.of(n), ...routes);
-  }
-
-  async #create(): Promise<void> {
-    await removeLeftovers();
-    const { hub, of } = this.#names;
-    await run('ip', ['netns', 'add', hub]);
-    await this.#ip(hub, 'link add bridge type bridge', 'link set bridge up');
-    await this.#ip(
-      null,
-      `link add ${this.#outside} type veth peer name outside netns ${hub}`,
-      `address add ${this.ownAddress}/24 dev ${this.#outside}`,
-      `link set ${this.#outside} up`,
-    );
-    await this.#ip(hub, 'link set outside master bridge', 'link set outside up');
-    for (const n of this.#all) {
-      if (this.#removed) throw new Error('the network was removed while it was being created');
-      await run('ip', ['netns', 'add', of(n)]);
-      await this.#ip(hub, `link add node${n} type veth peer name eth0 netns ${of(n)}`);
-      await this.#ip(hub, `link set node${n} master bridge`, `link set node${n} up`);
-      await this.#ip(of(n), `address add ${this.address(n)}/24 dev eth0`, 'link set eth0 up');
-      await feed(this.#nft(n), RULES);
-    }
   }
 
   async #apply(nodes: readonly number[]): Promise<void> {
@@ -337,30 +326,9 @@ function feed(args: readonly string[], input: string): Promise<void> {
   });
 }
 
-async function removeLeftovers(): Promise<void> {
-  for (const pid of await makers()) {
-    if (pid === process.pid || !existsSync(`/proc/${pid}`)) await removeNamespaces(pid);
-  }
-}
-
-async function removeNamespaces(pid: number): Promise<void> {
-  const names = await listNamespaces();
-  for (const name of names.filter((one) => one.startsWith(`${PREFIX}-${pid}-`))) {
-    await run('ip', ['netns', 'delete', name]);
-  }
-}
-
-async function makers(): Promise<Set<number>> {
-  const names = await listNamespaces();
-  return new Set(
-    names.flatMap((name) => {
-      const [, pid] = new RegExp(`^${PREFIX}-(\\d+)-`).exec(name) ?? [];
-      return pid === undefined ? [] : [Number(pid)];
-    }),
-  );
-}
-
-async function listNamespaces(): Promise<string[]> {
-  const { stdout } = await run('ip', ['netns', 'list']);
-  return stdout.split('\n').map((line) => line.split(' ')[0] ?? '');
+function removeNamespaces(isCreator: (pid: number) => boolean): void {
+  const list = execFileSync('ip', ['netns', 'list'], { env, encoding: 'utf8' });
+  // This fails if another process has just removed the same leftover.
+  for (const [name, pid] of list.matchAll(new RegExp(`^${PREFIX}-(\\d+)-\\S+`, 'gm')))
+    if (isCreator(Number(pid))) spawnSync('ip', ['netns', 'delete', name], { env });
 }

@@ -1,17 +1,14 @@
-import { execFile } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { chmod, cp, mkdir, mkdtemp, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import type { Operation } from '../history/operation.ts';
 import { writeHistory } from '../trace/client.ts';
 import { examineTraces } from '../trace/examine.ts';
 import { Instance, UID } from './instance.ts';
 import { NameServer } from './name-server.ts';
 import { Network } from './network.ts';
-
-const run = promisify(execFile);
+import { run } from './system.ts';
 
 const PREFIX = 'quorate-harness-';
 /** The unit of `stat.blocks`, in bytes. */
@@ -32,9 +29,6 @@ export class Site {
   readonly instances: readonly Instance[];
   readonly nameServer = new NameServer();
   readonly #directory: string;
-  #removed: Promise<void> | null = null;
-  static readonly #all = new Set<Site>();
-
   readonly #isTraced: boolean;
 
   private constructor(size: number, directory: string, options: Required<SiteOptions>) {
@@ -44,12 +38,7 @@ export class Site {
     this.instances = Array.from({ length: size }, (_, index) =>
       instanceOf(index + 1, this.network, directory, options),
     );
-    Site.#all.add(this);
-  }
-
-  /** Removes all sites, after an interrupt. */
-  static async removeAll(): Promise<void> {
-    await Promise.all([...Site.#all].map((site) => site.remove()));
+    process.on('exit', this.#discard);
   }
 
   static async create(
@@ -139,10 +128,10 @@ export class Site {
     return readFile(instance.logFile, 'utf8').catch(() => '');
   }
 
-  /** Removes the whole site, in any state. */
-  remove(): Promise<void> {
-    this.#removed ??= this.#remove();
-    return this.#removed;
+  /** Removes the whole site, in any state. So does an exit of this process. */
+  async remove(): Promise<void> {
+    await this.#kill();
+    this.#discard();
   }
 
   async #prepare(tarball: string): Promise<void> {
@@ -163,13 +152,18 @@ export class Site {
     await this.nameServer.listen(network.ownAddress, records);
   }
 
-  async #remove(): Promise<void> {
-    await Promise.all(this.instances.map((instance) => instance.stop('SIGKILL')));
-    this.nameServer.close();
-    await this.network.remove();
-    await rm(this.#directory, { recursive: true, force: true });
-    Site.#all.delete(this);
+  #kill(): Promise<unknown> {
+    return Promise.all(this.instances.map((instance) => instance.stop('SIGKILL')));
   }
+
+  readonly #discard = (): void => {
+    process.off('exit', this.#discard);
+    // An exit can't wait for the instances, so one of them may still finish a write while its directory is removed.
+    void this.#kill();
+    this.nameServer.close();
+    this.network.remove();
+    rmSync(this.#directory, { recursive: true, force: true, maxRetries: 5 });
+  };
 }
 
 /** Removes the sites that killed processes have left behind. */

@@ -15,7 +15,7 @@ export interface Job {
 const { name, layout, seconds, tarball, keepsLogs }: Job = JSON.parse(process.argv[2] as string);
 
 cleanUpOnInterrupt();
-process.once('disconnect', () => void Site.removeAll().finally(() => process.exit()));
+process.once('disconnect', () => process.exit());
 
 const site = await Site.create(tarball, NODES.length, {
   isTraced: false,
