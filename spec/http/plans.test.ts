@@ -1,6 +1,7 @@
 /** Changes of assignment: PATCH, `then`, `revision`, and the waits that `until` caps. */
 import test, { type ExecutionContext } from 'ava';
 import { verdictOf } from '../../dashboard/plan.ts';
+import type { PlanEntry } from '../../src/http/routes/plans.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
 import { Metrics } from '../../src/statistics/metrics.ts';
 import { command, serveResp } from '../resp/harness.ts';
@@ -489,4 +490,18 @@ test('after a limit is raised, the explanation does not count spent credits or o
   await add(106);
   await merge({ limit: '200/month' });
   t.is((await verdict()).text, 'Not blocked: the plan has room for 95 more now.');
+});
+
+test('GET /plans lists the customers that have only credits or history', async (t) => {
+  const { port, send, add } = await customer(t, 'api:reset');
+  await add(5);
+  await send('DELETE', '');
+  await ask(port, 'PUT', '/counter/api:credits/credits/a', { body: '{"amount": 5}' });
+  await ask(port, 'POST', '/counter/api:erased', { body: '5' });
+  await ask(port, 'DELETE', '/counter/api:erased?erase');
+  const { counters } = (await send('GET', '/plans')).json;
+  t.deepEqual(
+    counters.map(({ name, plan }: PlanEntry) => `${name} ${plan}`),
+    ['api:credits free', 'api:reset free'],
+  );
 });

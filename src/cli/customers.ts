@@ -4,7 +4,7 @@ import { Failover } from './failover.ts';
 import { requestOk } from './request.ts';
 import type { Targets } from './targets.ts';
 
-/** The counters under `prefix` that exist or have an assignment. It ends only at a page that says it is the last. */
+/** The counters under `prefix` that exist or have an assignment, history or credits. It ends only at a page that says it is the last. */
 export async function* customersOf(nodes: Targets, prefix: string): AsyncGenerator<PlanEntry> {
   const failover = new Failover(nodes);
   for (let after: string | null = ''; after !== null; ) {

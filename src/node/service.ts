@@ -46,10 +46,11 @@ import { backupOf, statesUnder } from '../backup/export.ts';
 import type { ClusterTime } from '../cluster/clocks.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { membersOf } from '../cluster/membership.ts';
-import type { Assignment, Policy } from '../counter/limits/policy.ts';
+import { keepsHistory } from '../counter/limits/guard.ts';
+import { type Assignment, NO_ASSIGNMENT, type Policy } from '../counter/limits/policy.ts';
 import type { BatchedOperation, Operation } from '../counter/operation.ts';
 import { hasTtl, valueIn, visibleState } from '../counter/register/state.ts';
-import { latestValue, visibleValue } from '../counter/value.ts';
+import { latestValue, type Value, visibleValue } from '../counter/value.ts';
 import type { ClusterVersion } from '../counter/version.ts';
 import type { CoreReply } from '../engine/requests.ts';
 import { ISOLATION_GRACE_TICKS, MAX_PENDING_SCAN, STATS_MAX_AGE_MS } from '../limits.ts';
@@ -250,15 +251,17 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
       const { now, isSet } = this.node.clock;
       if (!isSet && !allowsStale && registers.some(({ register }) => hasTtl(register.chosen?.state)))
         return unavailable(NO_TIME);
-      const values = registers.flatMap(({ counter, register: { chosen } }) => {
-        const value =
-          chosen === null ? null : visibleValue(valueIn(visibleState(chosen.state, core.closed)), now);
-        return value?.exists && !isShadowName(counter) ? [[counter, value] as const] : [];
-      });
-      const records = registers.map(({ counter }) => counter);
+      const values: [string, Value][] = [];
       const assignments = new Map<string, Assignment>();
-      for (const { counter, register } of registers)
-        if (register.chosen?.state.assignment) assignments.set(counter, register.chosen.state.assignment);
+      for (const { counter, register } of registers) {
+        if (register.chosen === null || isShadowName(counter)) continue;
+        const { state } = register.chosen;
+        const value = visibleValue(valueIn(visibleState(state, core.closed)), now);
+        if (value.exists) values.push([counter, value]);
+        if (state.assignment || keepsHistory(value))
+          assignments.set(counter, state.assignment ?? NO_ASSIGNMENT);
+      }
+      const records = registers.map(({ counter }) => counter);
       return { type: 'page', values, assignments, records, next: records[limit - 1] ?? null };
     });
   }

@@ -97,7 +97,7 @@ const { bounds: _, ...ACME } = PLAN.json;
 const list = {
   operationId: 'listPlans',
   description:
-    "Returns the counters that exist or have an assignment, by name in byte order, from this node's local state. A page can be short or empty, so continue until `next` is null.",
+    "Returns the counters that exist or have an assignment, history or credits, by name in byte order, from this node's local state. A page can be short or empty, so continue until `next` is null.",
   responses: {
     ...counterDocs.list.responses,
     200: success('A page of counters.', {
