@@ -244,8 +244,8 @@ function nodeFindings(node: NodeView): (Finding | null)[] {
     [
       status.policiesRejected,
       `${name} rejected its policy file`,
-      'The previous policies remain in effect there, but the node cannot restart with this file.',
-      'Fix the file. For the reason, run “quorate policies check FILE”, or find “policies not read” in its log.',
+      'The previous policies remain in effect there, but a restart with this file would fail or leave counters unbilled.',
+      'Fix the file. For the reason, find “policies not read” in its log.',
     ],
     [
       status.tokensRejected,

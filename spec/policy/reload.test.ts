@@ -2,6 +2,7 @@ import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { Authenticator } from '../../src/auth/authenticator.ts';
+import { LISTED_PER_TURN } from '../../src/limits.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
 import { loadPolicies, PolicyReloader } from '../../src/policy/reload.ts';
 import { tokensOf } from '../auth/access.ts';
@@ -10,6 +11,8 @@ import { ask, serve } from '../http/harness.ts';
 import { temporaryDirectory } from '../store/temporary.ts';
 
 const yaml = (max: string) => `policies:\n  a:\n    prefix: a\n    expire: 1h\n    max: ${max}`;
+
+const noCounters = () => ({ type: 'page', values: [], next: null }) as const;
 
 async function fileWith(t: ExecutionContext, max: string): Promise<string> {
   const file = join(await temporaryDirectory(t), 'policies.yaml');
@@ -20,7 +23,7 @@ async function fileWith(t: ExecutionContext, max: string): Promise<string> {
 test('only a valid file that has stopped changing takes effect', async (t) => {
   const file = await fileWith(t, '5');
   const loaded = await loadPolicies(file);
-  const target = { policies: loaded.policies, isPolicyFileRejected: false };
+  const target = { policies: loaded.policies, isPolicyFileRejected: false, list: noCounters };
   const max = () => target.policies.match('a')?.resolve('', 0).bounds.max;
   const events: string[] = [];
   const laterWrites = ['10', '100'];
@@ -59,7 +62,7 @@ test('a node says what to do when a reload turns on history, or changes the bill
   class Reloader extends PolicyReloader {
     protected override async settle() {}
   }
-  const target = { policies: loaded.policies, isPolicyFileRejected: false };
+  const target = { policies: loaded.policies, isPolicyFileRejected: false, list: noCounters };
   const reloader = new Reloader(loaded, target, (level, message, fields) => {
     if (level === 'warn') warnings.push(`${message}: ${fields?.advice}`);
   });
@@ -79,19 +82,74 @@ test('a node says what to do when a reload turns on history, or changes the bill
 const billed = (rule: string) => `api: { ${rule}, expire: never, history: 2, limit: 5/month }`;
 const BILLED = billed('prefix: "api/"');
 const BROAD = 'all: { prefix: a, expire: never, limit: 5/month }';
+const UNBILLED = 'api: { prefix: "api/", expire: never, limit: 5/month }';
 const LEFT = /The policy api is no longer enforced for some or all of its counters/;
-/** Edits of a file with `before`, after which `api/key=1/path=2` gets no lines. */
-const UNBILLING_EDITS = [
-  { edit: 'removes its policy', after: 'other: { prefix: b, expire: 1h }', warning: LEFT },
-  { edit: 'changes its prefix', after: billed('prefix: "apii/"'), warning: LEFT },
-  { edit: 'narrows its rule', after: billed('name: "api/key=*"'), warning: LEFT },
-  { edit: 'puts its policy in shadow mode', after: billed('prefix: "api/", mode: shadow'), warning: LEFT },
+const CUSTOMER = 'api/key=1/path=2';
+const PATH = `/counter/${encodeURIComponent(CUSTOMER)}`;
+
+/** A node that has started with the policies `before`. */
+async function nodeWith(t: ExecutionContext, before: string) {
+  const file = await fileWith(t, '5');
+  await writeFile(file, `policies: { ${before} }`);
+  const { port, service } = await serve(t);
+  const events: string[] = [];
+  class Reloader extends PolicyReloader {
+    protected override async settle() {}
+  }
+  const reloader = new Reloader(await loadPolicies(file), service, (level, message, fields) => {
+    if (level !== 'info') events.push(`${message}: ${fields?.reason ?? fields?.advice}`);
+  });
+  t.teardown(() => reloader.close());
+  const write = (policies: string) => writeFile(file, `policies: { ${policies} }`);
+  return {
+    port,
+    service,
+    write,
+    add: (path = PATH) => ask(port, 'POST', path, { body: '1' }),
+    check: () => quorate('policies', 'check', file, '--node', `127.0.0.1:${port}`),
+    /** Returns the warnings and errors that the node logs. */
+    async edit(after: string) {
+      await write(after);
+      await reloader.reload();
+      await reloader.reload();
+      return events.splice(0).join('\n');
+    },
+  };
+}
+
+/** Edits of a file with `before`, after which CUSTOMER would get no lines although nobody said so. */
+const MISTAKES = [
+  { edit: 'removes its policy', after: 'other: { prefix: b, expire: 1h }', code: 1 },
+  { edit: 'mistypes its prefix', after: billed('prefix: "apii/"'), code: 1 },
+  { edit: 'narrows its rule', after: billed('name: "api/key=*"'), code: 1 },
   {
-    edit: 'leaves it to a broader policy',
-    before: `${BILLED}, ${BROAD}`,
-    after: BROAD,
-    warning: /all turns off/,
+    edit: 'mistypes its name',
+    before: billed('name: "api/key=*/path=*"'),
+    after: billed('name: "api/key=*/pth=*"'),
+    code: 1,
   },
+  { edit: 'leaves it to a broader policy', before: `${BILLED}, ${BROAD}`, after: BROAD, code: 0 },
+];
+
+for (const { edit, before = BILLED, after, code } of MISTAKES)
+  test(`a node rejects a file that ${edit}, and keeps billing a counter`, async (t) => {
+    const node = await nodeWith(t, before);
+    await node.add();
+    t.regex(await node.edit(after), /^policies not read: .*the policy api .* without history.*$/);
+    t.true(node.service.isPolicyFileRejected);
+    await node.add();
+    t.like(JSON.parse((await ask(node.port, 'GET', `${PATH}/usage`)).text).periods, [{ used: '2' }]);
+    const checked = await node.check();
+    t.is(checked.code, code);
+    t.regex(checked.output, code === 0 ? /all turns off history/ : /path=2: no-policy, because/);
+    t.is(await node.edit(before), '');
+    t.false(node.service.isPolicyFileRejected);
+  });
+
+/** Edits that keep the rule, and so turn off billing on purpose. */
+const RETIREMENTS = [
+  { edit: 'drops its history', after: UNBILLED, warning: /api turns off/ },
+  { edit: 'puts its policy in shadow mode', after: billed('prefix: "api/", mode: shadow'), warning: LEFT },
   {
     edit: 'renames a policy with a name and drops its history',
     before: billed('name: "api/key=*/path=*"'),
@@ -100,25 +158,34 @@ const UNBILLING_EDITS = [
   },
 ];
 
-for (const { edit, before = BILLED, after, warning } of UNBILLING_EDITS)
+for (const { edit, before = BILLED, after, warning } of RETIREMENTS)
   test(`a reload and quorate policies check warn if a counter loses its lines because the file ${edit}`, async (t) => {
-    const file = await fileWith(t, '5');
-    await writeFile(file, `policies: { ${before} }`);
-    const { port, service } = await serve(t);
-    const warnings: unknown[] = [];
-    class Reloader extends PolicyReloader {
-      protected override async settle() {}
-    }
-    const reloader = new Reloader(await loadPolicies(file), service, (_, message, fields) => {
-      if (message === 'history turned off') warnings.push(fields?.advice);
-    });
-    t.teardown(() => reloader.close());
-    await ask(port, 'POST', `/counter/${encodeURIComponent('api/key=1/path=2')}`, { body: '1' });
-    await writeFile(file, `policies: { ${after} }`);
-    t.regex((await quorate('policies', 'check', file, '--node', `127.0.0.1:${port}`)).output, warning);
-    await reloader.reload();
-    t.regex(warnings.join(), warning);
+    const node = await nodeWith(t, before);
+    await node.add();
+    await node.write(after);
+    const { code, output } = await node.check();
+    t.is(code, 0);
+    t.regex(output, warning);
+    t.regex(await node.edit(after), new RegExp(`^history turned off: .*${warning.source}`));
+    t.is(await node.edit('other: { prefix: b, expire: 1h }'), '');
   });
+
+test('a node accepts a new rule if all counters stay billed, as when a typo is fixed', async (t) => {
+  const node = await nodeWith(t, billed('prefix: "apii/"'));
+  await node.add();
+  for (const prefix of ['api/', 'api', 'api/key=1']) {
+    await node.edit(billed(`prefix: "${prefix}"`));
+    t.is(node.service.policyOf(CUSTOMER)?.billingUnit, 'month');
+    t.false(node.service.isPolicyFileRejected, prefix);
+  }
+});
+
+test('a node finds a customer that would go unbilled on a later page, even if it has only credits', async (t) => {
+  const node = await nodeWith(t, BILLED);
+  for (let at = 0; at <= LISTED_PER_TURN; at += 1) await node.add(`/counter/api%2Fa${at}`);
+  await ask(node.port, 'PUT', `${PATH}/credits/a`, { body: '{"amount": 5}' });
+  t.regex(await node.edit(billed('prefix: "api/a"')), /^policies not read: /);
+});
 
 test.serial(
   'quorate policies check says what it skips if its token can read only some prefixes',

@@ -36,9 +36,9 @@ export async function checkPolicies(
 }
 
 interface Impact {
-  /** How many counters the file would govern. */
+  /** How many counters the file would govern, or would leave unbilled without a policy. */
   checked: number;
-  readonly broken: { name: string; code: 'plan-unknown' | 'no-plan'; reason: string }[];
+  readonly broken: { name: string; code: 'plan-unknown' | 'no-plan' | 'no-policy'; reason: string }[];
   readonly ignored: { name: string; overrides: readonly string[] }[];
   readonly warnings: string[];
 }
@@ -57,6 +57,12 @@ async function impactOf(policies: Policies, nodes: Targets): Promise<Impact> {
     if (bill !== undefined) {
       const unit = mode === 'shadow' ? null : bill;
       warn(policy ? billingWarning(unit, policy) : customer.policy && removalWarning(unit, customer.policy));
+      // A running node would reject the file, but one that restarts would use it.
+      if (unit !== null && policy === null && policies.matchShadow(name) === null) {
+        impact.checked += 1;
+        const reason = `the policy ${customer.policy} bills it now, and none would match it`;
+        impact.broken.push({ name, code: 'no-policy', reason });
+      }
     }
     if (policy === null) continue;
     impact.checked += 1;

@@ -1,8 +1,9 @@
 /** Loads and reloads the policy file. Only the thread that parses it loads the YAML library. */
 import { once } from 'node:events';
-import { setTimeout as pause } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
 import {
+  LISTED_PER_TURN,
   MAX_POLICIES_FILE_BYTES,
   POLICIES_PARSE_HEAP_MB,
   POLICIES_PARSE_TIMEOUT_MS,
@@ -11,8 +12,9 @@ import {
 } from '../limits.ts';
 import { FileReloader, readSmallFile } from '../net/file-reloader.ts';
 import type { Log } from '../observe/log.ts';
+import { quote } from '../observe/quote.ts';
 import { filled } from './patterns.ts';
-import { type DefinedPolicy, Policies, type PolicyFile } from './policies.ts';
+import { type DefinedPolicy, Policies, type PolicyFile, ruleOf } from './policies.ts';
 
 const WORKER = new URL('./file.worker.ts', import.meta.url);
 const ADVICE = 'The previous policies remain in effect. Fix the file, and the node reloads it.';
@@ -36,8 +38,12 @@ function textOf(file: string): Promise<string> {
 /** A string says what is wrong with the text. */
 type Parsed = PolicyFile | string;
 
+function unusable(file: string, reason: string): Error {
+  return new Error(`cannot use the policies in ${file}: ${reason}`);
+}
+
 function policiesOf(file: string, parsed: Parsed): Policies {
-  if (typeof parsed === 'string') throw new Error(`cannot use the policies in ${file}: ${parsed}`);
+  if (typeof parsed === 'string') throw unusable(file, parsed);
   return new Policies(parsed);
 }
 
@@ -90,19 +96,74 @@ function typicalName({ prefix, pattern }: DefinedPolicy): string {
   return pattern === undefined ? `${prefix}\0` : filled(pattern, () => '\0');
 }
 
+/** The part of a `Listing` that names counters. */
+interface Page {
+  readonly type: 'page';
+  readonly values: readonly (readonly [counter: string, value: unknown])[];
+  readonly assignments?: ReadonlyMap<string, unknown>;
+  readonly next: string | null;
+}
+
 interface PolicyHolder {
   policies: Policies | null;
   isPolicyFileRejected: boolean;
+  list(
+    after: string | null,
+    limit: number,
+    prefix: string,
+    allowsStale: boolean,
+  ): Page | { readonly type: 'unavailable'; readonly reason: string };
 }
 
-/** Keeps `target.policies` in sync with the file. An invalid file is logged once and changes nothing. */
+/**
+ * Why `after` must not replace the node's policies, or null. Usage that goes on no line can't be billed later, so history must
+ * be turned off under the same rule, which no typo in a `prefix` or a `name` does. A rule without counters may go, or a typo
+ * that is already in effect couldn't be fixed.
+ */
+async function billingLoss(node: PolicyHolder, after: Policies, signal: AbortSignal): Promise<string | null> {
+  const before = node.policies;
+  if (before === null) return null;
+  const rules = new Set(after.all.map((policy) => ruleOf(policy).join()));
+  const isUnbilled = (name: string) => !after.match(name)?.billingUnit;
+  for (const old of before.all) {
+    if (old.billingUnit === null || old.mode === 'shadow') continue;
+    if (rules.has(ruleOf(old).join()) || !isUnbilled(typicalName(old))) continue;
+    const [field, text] = ruleOf(old);
+    for await (const names of namesUnder(node, old.prefix, signal))
+      if (names.some((name) => before.match(name) === old && isUnbilled(name)))
+        return (
+          `no policy has the ${field} ${quote(text)} anymore, so counters of the policy ${old.name} would go unbilled. ` +
+          `If that is intended, first load a file that has this ${field} without history`
+        );
+  }
+  return null;
+}
+
+/** The counters that `GET /plans` would list, page by page. */
+async function* namesUnder(
+  node: PolicyHolder,
+  prefix: string,
+  signal: AbortSignal,
+): AsyncGenerator<string[]> {
+  let last: string | null = null;
+  do {
+    await nextTurn(undefined, { signal });
+    const page = node.list(last, LISTED_PER_TURN, prefix, true);
+    if (page.type === 'unavailable')
+      throw new Error(`cannot check whether the new policies leave counters unbilled: ${page.reason}`);
+    yield [...page.values.map(([name]) => name), ...(page.assignments?.keys() ?? [])];
+    last = page.next;
+  } while (last !== null);
+}
+
+/** Keeps `target.policies` in sync with the file. A file that is invalid or has a `billingLoss` is logged once and changes nothing. */
 export class PolicyReloader extends FileReloader<string> {
   readonly #file: string;
   readonly #target: PolicyHolder;
   readonly #log: Log;
   readonly #closing = new AbortController();
   #lastRead: string;
-  /** An invalid file is applied again on every check, but parsed only once. */
+  /** A rejected file is applied again on every check, but parsed and compared with the counters only once. */
   #lastParsed: { readonly text: string; readonly parsed: Parsed } | null = null;
 
   constructor({ file, text, policies }: LoadedPolicies, target: PolicyHolder, log: Log) {
@@ -143,6 +204,11 @@ export class PolicyReloader extends FileReloader<string> {
       this.#lastParsed = { text, parsed: await parseInThread(text, signal) };
     signal.throwIfAborted();
     const [before, after] = [this.#target.policies, policiesOf(this.#file, this.#lastParsed.parsed)];
+    const loss = await billingLoss(this.#target, after, signal);
+    if (loss !== null) {
+      this.#lastParsed = { text, parsed: loss };
+      throw unusable(this.#file, loss);
+    }
     this.#use(after);
     const logged = new Set<string>();
     for (const name of [...(before?.all ?? []), ...after.all].map(typicalName)) {

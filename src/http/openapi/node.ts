@@ -242,7 +242,7 @@ const status = {
           policiesRejected: {
             type: 'boolean',
             description:
-              'Whether the policy file is unreadable or invalid, so that the previous policies remain in effect.',
+              'Whether the policy file is unreadable, is invalid or would leave counters unbilled, so that the previous policies remain in effect.',
           },
           tokensRejected: { type: 'boolean', description: 'The same for the token file.' },
           credentialsRejected: { type: 'boolean', description: 'The same for the TLS files and the secret.' },
