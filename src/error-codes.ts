@@ -53,6 +53,7 @@ export const ERRORS = {
   ...withStatus(409, {
     'out-of-bounds':
       'The result, together with what holds reserve, would have been above max or below min. Nothing was changed. ' +
+      'If only holds are in the way of an increment or a new hold, Retry-After says when they expire. ' +
       'Send a smaller amount, or use "saturate" to add as much as the bound allows. If a commit exceeds what its ' +
       'hold reserves, commit at most that amount, or use "force".',
     'value-mismatch':

@@ -31,7 +31,7 @@ export class OutOfBounds extends QuorateError implements Allowance {
   readonly counter: string;
   /** The counter's current value. */
   readonly value: bigint;
-  /** Seconds until the exhausted limit has capacity again or the assignment changes; null if neither would admit the amount. */
+  /** Seconds until a limit has capacity again, holds expire or the assignment changes; null if waiting won't help. */
   readonly retryAfter: number | null;
   /** How much would still fit within `max` and all limits; null if the write had neither. */
   readonly remaining: bigint | null;

@@ -326,3 +326,24 @@ testBothPaths(
     }
   },
 );
+
+testBothPaths(
+  'if holds fill a bound of a counter without a TTL, Retry-After is their expiry',
+  async (t, { send }) => {
+    for (const [bounds, sign] of [
+      ['max=10', ''],
+      ['min=-10', '-'],
+    ]) {
+      const counter = `/counter/c${sign}`;
+      const rejection = async (request: string, amount: number) => {
+        const { status, headers } = await send(`${request}?${bounds}`, `${sign}${amount}`);
+        return [status, headers['quorate-error'], headers['retry-after']];
+      };
+      await send(`POST ${counter}?${bounds}`, `${sign}2`);
+      await send(`PUT ${counter}/holds/a?${bounds}&ttl=8s`, `${sign}7`);
+      t.deepEqual(await rejection(`POST ${counter}`, 8), [409, 'out-of-bounds', '8'], bounds);
+      t.deepEqual(await rejection(`PUT ${counter}/holds/b`, 8), [409, 'out-of-bounds', '8'], bounds);
+      t.deepEqual(await rejection(`POST ${counter}`, 9), [409, 'out-of-bounds', undefined], bounds);
+    }
+  },
+);

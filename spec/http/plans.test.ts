@@ -19,6 +19,7 @@ const POLICIES = parsePolicies(`policies:
       pro: { limit: [1000/month, unlimited/day] }
       big: { limit: [1000/month, 9/1s, 9/1m, 9/1h] }
   paid: { prefix: "paid:", expire: never, plans: { pro: { limit: [9/day, 99/week] }, steady: { rate: 1/1s } } }
+  jobs: { prefix: "jobs:", expire: never, max: 2 }
   shadow: { prefix: "shadow:", expire: never, mode: shadow, limit: 1/month }
 `);
 
@@ -504,4 +505,13 @@ test('GET /plans lists the customers that have only credits or history', async (
     counters.map(({ name, plan }: PlanEntry) => `${name} ${plan}`),
     ['api:credits free', 'api:reset free'],
   );
+});
+
+test("a gateway advises a retry if holds fill a plan's max", async (t) => {
+  const { send, port } = await customer(t, 'jobs:a');
+  await send('PUT', '/holds/a?ttl=8s', 2);
+  const { status, headers } = await ask(port, 'GET', '/gateway/jobs:a', {
+    headers: { 'Quorate-Limit': 'cost=1' },
+  });
+  t.deepEqual([status, headers['retry-after'], headers['x-should-retry']], [429, '8', undefined]);
 });

@@ -174,10 +174,18 @@ function amountOf(charge: Charge, value: Value, bounds: Bounds = charge): bigint
 
 /** When a rejected charge is worth retrying, or null if waiting won't help. All times are Unix times in milliseconds. */
 export function retryTimeOf(charge: Charge, result: Rejected, now: number): number | null {
-  const { value } = result;
+  const { type, value, retryAt } = result;
   const amount = amountOf(charge, value);
-  const retryAt = fitsNoWindow(amount, charge, value) ? null : result.retryAt;
-  return byUntil(retryAt && Math.min(retryAt, releasedAt(amount, charge, value, now)), charge, result, now);
+  const mayFit = (retryAt !== null || type === 'out of bounds') && !fitsNoWindow(amount, charge, value);
+  const earliest = mayFit ? Math.min(retryAt ?? Infinity, releasedAt(amount, charge, value, now)) : Infinity;
+  return byUntil(earliest === Infinity ? null : earliest, charge, result, now);
+}
+
+/** Whether a reset or a change of plan ends the rejection. A bound that never resets is not a quota, even if holds fill it. */
+function isQuotaExceeded(charge: Charge, result: Rejected, now: number): boolean {
+  const { value, retryAt } = result;
+  const resetsAt = fitsNoWindow(amountOf(charge, value), charge, value) ? null : retryAt;
+  return byUntil(resetsAt, charge, result, now) !== null;
 }
 
 /**
@@ -223,7 +231,7 @@ export function explainRejection(charge: Charge, result: Rejected, now: number) 
   const [code, reason]: readonly [ErrorCode, string] = (isContended
     ? CONTENTION
     : admissionFailure(result)) ?? [
-    retryAt === null ? 'out-of-bounds' : 'quota-exceeded',
+    isQuotaExceeded(charge, result, now) ? 'quota-exceeded' : 'out-of-bounds',
     describeViolation({ ...charge, amount }, value, now),
   ];
   const wait: Headers = retryAt === null ? {} : { 'Retry-After': `${secondsOf(retryAt - now)}` };
