@@ -515,3 +515,21 @@ test("a gateway advises a retry if holds fill a plan's max", async (t) => {
   });
   t.deepEqual([status, headers['retry-after'], headers['x-should-retry']], [429, '8', undefined]);
 });
+
+test('a quota read in shadow mode reads the counter and its shadow concurrently', async (t) => {
+  const events: string[] = [];
+  const { port, service } = await serve(t, {
+    intercept: ({ request, proceed }) => {
+      if (request.type !== 'linearizable read') return proceed();
+      events.push('sent');
+      queueMicrotask(() => {
+        events.push('served');
+        proceed();
+      });
+    },
+  });
+  service.policies = POLICIES;
+  await ask(port, 'POST', '/counter/shadow:a', { body: '1' });
+  t.like(await ask(port, 'GET', '/counter/shadow:a/quota'), { status: 200, text: '0' });
+  t.deepEqual(events, ['sent', 'sent', 'served', 'served']);
+});

@@ -1,7 +1,7 @@
 /** The routes that write and read a single counter. */
 
 import type { Context } from 'koa';
-import type { Read } from '../../api/execute.ts';
+import type { Read, Result } from '../../api/execute.ts';
 import { shadowName } from '../../api/names.ts';
 import { promisedOutcome } from '../../api/outcome.ts';
 import { accountRead } from '../../api/policies.ts';
@@ -222,14 +222,20 @@ function readQuota({ app, client, name, args }: Call, done: Respond): void {
     throw invalid(
       'a quota requires max, limit or rate, like ?limit=1000/month, unless the counter has a policy',
     );
-  const read = (counter: string, then: (result: Read) => void) =>
-    client.limit(app)(accountRead(counter, service), (result) =>
-      result.type === 'read' ? then(result) : done(failureResponse(service.self, result)),
-    );
-  read(name, (result) => {
-    if (policy?.mode !== 'shadow') return done(quotaResponse(name, service, bounds, policy, result));
-    read(shadowName(name), ({ state, time }) =>
-      done(quotaResponse(name, service, bounds, policy, { ...result, time }, state)),
-    );
-  });
+  // A shadow policy's usage is in a counter of its own. Neither read needs the other's result, so they run concurrently.
+  const counters = policy?.mode === 'shadow' ? [name, shadowName(name)] : [name];
+  const results: Result<'linearizable read'>[] = [];
+  let waiting = counters.length;
+  for (const [at, counter] of counters.entries())
+    client.limit(app)(accountRead(counter, service), (result) => {
+      results[at] = result;
+      waiting -= 1;
+      if (waiting > 0) return;
+      const failure = results.find((one) => one.type !== 'read');
+      if (failure !== undefined) return done(failureResponse(service.self, failure));
+      const [own, shadow] = results as [Read, Read?];
+      done(
+        quotaResponse(name, service, bounds, policy, { ...own, time: (shadow ?? own).time }, shadow?.state),
+      );
+    });
 }
