@@ -49,8 +49,10 @@ test("a retry matches although the node's retention and the calendar period have
     ends: [end, end + 86_400_000],
   });
   const request = (end: number) => all('order', part('x', 1n, { limits: [daily(end)] }));
-  t.is(api.run(request(2e12)).type, 'all');
-  t.is(api.run({ ...request(3e12), key: plainKey('order', 120_000) }).type, 'all');
+  api.cluster.setTime(86_400_000 - 1);
+  t.is(api.run(request(86_400_000)).type, 'all');
+  api.cluster.setTime(86_400_000);
+  t.is(api.run({ ...request(2 * 86_400_000), key: plainKey('order', 120_000) }).type, 'all');
   t.deepEqual(api.counters('x'), ['1+0']);
 });
 

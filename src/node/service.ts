@@ -16,6 +16,7 @@ import type {
   Unavailable,
 } from '../api/execute.ts';
 import { isShadowName } from '../api/names.ts';
+import { usesWallClock } from '../api/origin-time.ts';
 import { withPolicies } from '../api/policies.ts';
 import {
   failureOf,
@@ -145,8 +146,8 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     this.#store = options.store;
     this.node = node;
     this.policyMetrics = options.policyMetrics ?? new PolicyMetrics();
-    this.shadow = new Shadow(this, this.#executeIfSpace);
-    this.execute = this.shadow.wrap(withPolicies(this.#executeIfSpace, this, options.log));
+    this.shadow = new Shadow(this, this.#executeIfAble);
+    this.execute = this.shadow.wrap(withPolicies(this.#executeIfAble, this, options.log));
     this.#health = new HealthLog(options.log, () => this.readiness());
     this.#logLeader = leaderLog(options.log);
     this.#reasons = {
@@ -181,8 +182,12 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     return this.node.version;
   }
 
-  readonly #executeIfSpace: Execute = (request, done) => {
-    const { core } = this.node;
+  readonly #executeIfAble: Execute = (request, done) => {
+    const { core, clock } = this.node;
+    if (core !== null && isWrite(request) && usesWallClock(request, clock))
+      return (done as (result: Result) => void)(
+        resultOf({ type: core.hasMajority ? 'no time' : 'operation rejected' }, this.#reasons),
+      );
     const full = core?.fullNode ?? null;
     if (full === null) this.#spareKeys = null;
     if (core === null || full === null || !isWrite(request)) return this.#execute(request, done);

@@ -1,0 +1,60 @@
+/** Until a node has cluster time, `now` is its own wall clock, which must not decide anything for the cluster. */
+import test from 'ava';
+import { TestCluster } from '../engine/test-cluster.ts';
+import { ask, serve } from '../http/harness.ts';
+import { command, serveResp } from '../resp/harness.ts';
+
+const NOW = Date.UTC(2030, 0, 31);
+const DAY = 86_400_000;
+
+/** The node `c` has just started with its wall clock at `wall`, and follows a leader that has cluster time. */
+function starting(wall: number) {
+  const cluster = new TestCluster(['a', 'b', 'c']);
+  cluster.connectAll();
+  cluster.setTime(NOW);
+  cluster.testNode('a').core.increment('other', 1n, () => {});
+  cluster.tick(300);
+  const node = cluster.testNode('c');
+  node.time = wall;
+  Object.assign(node.clock, { isSet: false, isSynchronized: false });
+  const synchronize = () => {
+    node.time = NOW;
+    Object.assign(node.clock, { isSet: true, isSynchronized: true });
+  };
+  return { options: { cluster, node: 'c' }, synchronize };
+}
+
+for (const [name, wall] of [
+  ['a year ahead', NOW + 365 * DAY],
+  ['at 1970', 20_000],
+] as const) {
+  test(`a starting node whose clock is ${name} doesn't choose the period of a calendar limit`, async (t) => {
+    const { options, synchronize } = starting(wall);
+    const { port } = await serve(t, options);
+    const all = JSON.stringify({ counters: [{ name: 'k', amount: 1, limit: '5/month' }] });
+    for (const [method, path, body] of [
+      ['POST', '/counter/k?limit=5/month', '1'],
+      ['POST', '/counter/k?limit=5/month&history=2', '1'],
+      ['PUT', '/counter/k/holds/h?limit=5/month', '1'],
+      ['POST', '/counters?all', all],
+    ] as const)
+      t.is((await ask(port, method, path, { body })).status, 503, path);
+    t.is((await ask(port, 'POST', '/counter/plain?max=5', { body: '1' })).status, 200);
+    synchronize();
+    const { headers } = await ask(port, 'POST', '/counter/k?limit=5/month', { body: '1' });
+    t.regex(String(headers.ratelimit), /^"month";r=4;t=86400;/);
+  });
+}
+
+test('a request that was parsed before the node got cluster time does not open a future period', async (t) => {
+  const { options, synchronize } = starting(NOW + 365 * DAY);
+  synchronize();
+  const { port } = await serve(t, { ...options, now: NOW + 365 * DAY });
+  t.is((await ask(port, 'POST', '/counter/k?limit=5/month', { body: '1' })).status, 503);
+});
+
+test("a TTL of twenty years doesn't delete a key at a starting node whose clock is at 1970", async (t) => {
+  const { client } = await serveResp(t, starting(20_000).options);
+  client.write(command(`PEXPIRE other ${20 * 365 * DAY}`));
+  t.regex(await client.received('\r\n'), /^-NOREPLICAS /);
+});
