@@ -1,5 +1,6 @@
 /** Until a node has cluster time, `now` is its own wall clock, which must not decide anything for the cluster. */
 import test from 'ava';
+import { uuidAt } from '../counter/uuids.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 import { ask, serve } from '../http/harness.ts';
 import { command, serveResp } from '../resp/harness.ts';
@@ -56,5 +57,18 @@ test('a request that was parsed before the node got cluster time does not open a
 test("a TTL of twenty years doesn't delete a key at a starting node whose clock is at 1970", async (t) => {
   const { client } = await serveResp(t, starting(20_000).options);
   client.write(command(`PEXPIRE other ${20 * 365 * DAY}`));
+  t.regex(await client.received('\r\n'), /^-NOREPLICAS /);
+});
+
+test("a node without cluster time doesn't blame a sequence for being ahead of its own clock", async (t) => {
+  const { options } = starting(20_000);
+  const uuid = uuidAt(NOW, 7);
+  const { port } = await serve(t, options);
+  const headers = { 'Idempotency-Key': `${uuid}/1`, Accept: 'application/json' };
+  const answer = await ask(port, 'POST', '/counter/k', { body: '1', headers });
+  t.like(answer, { status: 503, headers: { 'counter-outcome': 'unknown', 'retry-after': '1' } });
+  t.is(JSON.parse(answer.text).time, undefined, 'a client would adopt it');
+  const { client } = await serveResp(t, options);
+  client.write(command(`INCREX k IDMP ${uuid} 1`));
   t.regex(await client.received('\r\n'), /^-NOREPLICAS /);
 });

@@ -1,5 +1,7 @@
 /** Parses command arguments, and rejects invalid ones with the same errors as Redis. */
 
+import { NO_TIME } from '../api/reasons.ts';
+import type { NodeService } from '../api/service.ts';
 import { HIGHEST, LOWEST } from '../counter/limits/bounds.ts';
 import type { Expiry } from '../counter/value.ts';
 import { MAX_TIME_MS, MAX_WINDOW_MS } from '../limits.ts';
@@ -99,12 +101,13 @@ export function expiryOf(
   word: string,
   text: string,
   command: string,
-  clock: { readonly now: number },
+  clock: Pick<NodeService, 'now' | 'clockStatus'>,
   isPositive = true,
 ): Extract<Expiry, { readonly keepsFirst: boolean }> {
   const [type, unit] = UNITS[word] ?? (['in', 1n] as const);
   const time = integerIn(text) * unit;
   const isLong = type === 'in' && time > LONGEST;
+  if (isLong && !clock.clockStatus().isSynchronized) throw new CommandError(`NOREPLICAS ${NO_TIME}`);
   const end = isLong ? time + BigInt(Math.floor(clock.now)) : time;
   if (end > HIGHEST || time < (isPositive ? 1n : LOWEST))
     throw new CommandError(`ERR invalid expire time in '${command}' command`);

@@ -2,6 +2,7 @@
 
 import { type KeyName, parseKey, withKey } from '../api/keys.ts';
 import { nameFromBytes } from '../api/names.ts';
+import { KEY_AHEAD_WITHOUT_TIME } from '../api/reasons.ts';
 import { HIGHEST, LOWEST } from '../counter/limits/bounds.ts';
 import type { BatchedOperation } from '../counter/operation.ts';
 import { type Add, int64Add } from '../counter/ops/add.ts';
@@ -175,10 +176,13 @@ const BAD_SEQUENCE =
  * Reads the arguments of IDMP: an idempotency key, or a UUIDv7 and a sequence number, like the producer ID and number of
  * XADD in Redis 8.6. The two can't be confused, because no option is a number.
  */
-function keyIn(options: OptionReader, { keyRetention, keyTime }: ScriptContext['service']): KeyName {
+function keyIn(options: OptionReader, service: ScriptContext['service']): KeyName {
+  const { keyRetention, keyTime } = service;
   const text = options.value();
   const isSequence = options.isNumberNext;
   const key = parseKey(isSequence ? `${text}/${options.value()}` : text, keyRetention, keyTime);
+  if (key === 'ahead' && !service.clockStatus().isSynchronized)
+    throw new CommandError(`NOREPLICAS ${KEY_AHEAD_WITHOUT_TIME}`);
   if (key === 'ahead')
     throw new CommandError("ERR the timestamp of the IDMP UUIDv7 is ahead of this node's clock");
   if (isSequence && (key === 'bad length' || key.sequence === null)) throw new CommandError(BAD_SEQUENCE);

@@ -65,7 +65,7 @@ export type ByName<T> = Readonly<Record<string, T>>;
 
 /** All that a script thread knows about the node. */
 export interface ScriptContext {
-  readonly service: Pick<NodeService, 'keyRetention' | 'keyTime' | 'now'>;
+  readonly service: Pick<NodeService, 'keyRetention' | 'keyTime' | 'now' | 'clockStatus'>;
 }
 
 /** A command that scripts can call too. They run the same handler, on a thread without a connection or a node. */

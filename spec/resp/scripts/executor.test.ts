@@ -291,7 +291,9 @@ test('compiling is limited too', (t) => {
 function directly({ prepare }: ScriptableCommand, args: readonly string[], before: Value): [string, Value] {
   let value = before;
   try {
-    const command = prepare(args, { version: 2 }, { service: { now: NOW, keyTime: NOW, keyRetention: 0 } });
+    const clockStatus = () => ({ isSynchronized: true, wallOffset: 0 });
+    const service = { now: NOW, keyTime: NOW, keyRetention: 0, clockStatus };
+    const command = prepare(args, { version: 2 }, { service });
     const results = (command.actions as CounterAction[]).map((action) => {
       const result = applyOperation(value, operationOf(action) as Operation, NOW);
       value = visibleValue(result.value, NOW);

@@ -5,6 +5,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http';
 import { type KeyName, parseKey } from '../../api/keys.ts';
+import { KEY_AHEAD_WITHOUT_TIME } from '../../api/reasons.ts';
 import type { KeyError } from '../../counter/entries/keys.ts';
 import { V1_2 } from '../../counter/version.ts';
 import type { ErrorCode } from '../../error-codes.ts';
@@ -14,7 +15,7 @@ import { millisecondsIn, spanOf } from '../../policy/syntax.ts';
 import { HttpProblem, invalid } from '../errors.ts';
 import { type Headers, type HttpResponse, problem } from '../response.ts';
 import type { HeaderFields } from '../route.ts';
-import type { NodeInfo } from './values.ts';
+import { type NodeInfo, RETRY_AFTER } from './values.ts';
 
 /** A structured field string (RFC 9651, section 3.3.3). */
 const QUOTED = /^"((?:[ !#-[\]-~]|\\["\\])*)"$/;
@@ -39,6 +40,9 @@ export function keyOf(headers: IncomingHttpHeaders, node: NodeInfo): KeyName | n
     retentionOf(headers, node, true);
     return found;
   }
+  // The node's clock may be the wrong one, and a client that adopted its time would be rejected by all other nodes.
+  if (!node.clockStatus().isSynchronized)
+    throw new HttpProblem('unavailable', KEY_AHEAD_WITHOUT_TIME, { headers: { 'Retry-After': RETRY_AFTER } });
   const time = new Date(now).toISOString();
   const detail = `the Idempotency-Key's timestamp is ahead of this node's clock (${time}): check the client's clock`;
   throw new HttpProblem('key-ahead', `${detail}; this request changed nothing`, {

@@ -19,7 +19,14 @@ export type Consistency = 'local' | 'linearizable';
 /** The responding node. */
 export type NodeInfo = Pick<
   NodeService,
-  'self' | 'now' | 'keyTime' | 'keyRetention' | 'clusterVersion' | 'policyOf' | 'policyMetrics'
+  | 'self'
+  | 'now'
+  | 'clockStatus'
+  | 'keyTime'
+  | 'keyRetention'
+  | 'clusterVersion'
+  | 'policyOf'
+  | 'policyMetrics'
 >;
 
 /** Distinguishes a counter that doesn't exist from one whose value is 0. */

@@ -12,6 +12,8 @@ import { error, type Version } from '../reply.ts';
 import { SCRIPTABLE_COMMANDS } from '../scriptable-commands.ts';
 import type { ScriptRound } from './round.ts';
 
+const clockStatus = () => ({ isSynchronized: true, wallOffset: 0 });
+
 const READ_ONLY = error('ERR Write commands are not allowed from read-only scripts.');
 
 /**
@@ -58,7 +60,7 @@ export class Draft {
     if (isReadOnly && info.flags.includes('write')) return READ_ONLY;
     try {
       // IDMP is parsed only to be rejected, so the settings for keys don't matter.
-      const service = { keyRetention: 0, keyTime: 0, now: this.#round.time };
+      const service = { keyRetention: 0, keyTime: 0, now: this.#round.time, clockStatus };
       const command = info.prepare(args, { version }, { service });
       const actions = command.actions as readonly CounterAction[];
       for (const action of actions) {
