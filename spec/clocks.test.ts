@@ -19,6 +19,7 @@ interface Machine {
 class Clocks {
   readonly machines: Machine[];
   readonly log: string[] = [];
+  readonly jumps: string[] = [];
   readonly #agenda = new EventQueue();
 
   constructor(errors: readonly number[], { down = [] as number[], delay = 1 } = {}) {
@@ -36,6 +37,7 @@ class Clocks {
     machine.clock = new ClusterClock({
       wall: () => Math.floor(EPOCH + this.#agenda.now + machine.error),
       monotonic: () => this.#agenda.now - machine.missed,
+      earliest: EPOCH - 1_000 * HOUR,
       self: () => `${node}`,
       voters: () => names,
       linked: () => new Set(names.filter((name) => this.at(Number(name)).clock !== null)),
@@ -45,6 +47,7 @@ class Clocks {
       },
       synchronized: () => {},
       failed: (reason) => this.log.push(`${node}: ${reason}`),
+      jumped: (by) => this.jumps.push(`${node}: ${Math.round(by / HOUR)} h`),
       wrong: (offset) => this.log.push(`${node} is off by ${Math.round(offset / 1_000)} s`),
     });
     for (const { clock } of this.machines) clock?.peersChanged();
@@ -298,4 +301,52 @@ test('a node with a correct clock adds no error when it adopts the time over a s
   clocks.start(2);
   clocks.run(1_000);
   t.deepEqual(clocks.errors, [null, -220, -220]);
+});
+
+test('cluster time does not follow a majority of clocks that are reset to 1970', (t) => {
+  for (const errors of [[-EPOCH], [-EPOCH, 30_000 - EPOCH, 0], [-EPOCH, -EPOCH, -EPOCH]]) {
+    const clocks = new Clocks(errors.map(() => 0));
+    clocks.run(1_000);
+    for (const [node, error] of errors.entries()) clocks.at(node).error = error;
+    t.is(clocks.run(5_000), 0);
+    t.deepEqual(new Set(clocks.errors), new Set([0]));
+  }
+});
+
+test('nodes that reboot at 1970 adopt the time of the one that kept running', (t) => {
+  const clocks = new Clocks([0, 0, 0]);
+  clocks.run(1_000);
+  for (const node of [0, 1]) clocks.stop(node);
+  for (const node of [0, 1]) {
+    clocks.at(node).error = -EPOCH;
+    clocks.start(node);
+  }
+  t.is(clocks.run(5_000), 0);
+  t.deepEqual(clocks.errors, [0, 0, 0]);
+});
+
+test('nodes that all boot at 1970 have no cluster time until their clocks are set', (t) => {
+  for (const errors of [[-EPOCH], [-EPOCH, -EPOCH, -EPOCH]]) {
+    const clocks = new Clocks(errors);
+    clocks.run(3_000);
+    t.deepEqual(new Set(clocks.errors), new Set([null]));
+    t.regex(clocks.log[0] ?? '', /^0: too many clocks have not been set/);
+    for (const machine of clocks.machines) machine.error = 0;
+    t.is(clocks.run(3_000), 0);
+    t.deepEqual(new Set(clocks.errors), new Set([0]));
+  }
+});
+
+test('every node reports a jump of cluster time, but not the step of a single clock', (t) => {
+  const clocks = new Clocks([0, 0, 0]);
+  clocks.run(1_000);
+  clocks.at(0).error = HOUR;
+  clocks.run(3_000);
+  t.deepEqual(clocks.jumps, []);
+  clocks.at(1).error = HOUR;
+  clocks.run(3_000);
+  t.deepEqual(clocks.jumps.splice(0).sort(), ['0: 1 h', '1: 1 h', '2: 1 h']);
+  for (const machine of clocks.machines) machine.error = 0;
+  clocks.run(3_000);
+  t.deepEqual(clocks.jumps.sort(), ['0: -1 h', '1: -1 h', '2: -1 h']);
 });

@@ -260,6 +260,8 @@ export class Host {
       synchronized: () => current()?.core.clockSynchronized(),
       failed: () => {},
       wrong: () => {},
+      jumped: () => {},
+      earliest: -Infinity,
     });
   }
 

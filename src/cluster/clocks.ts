@@ -8,7 +8,13 @@
  * The offset moves forward only as far as a majority of the wall clocks is certainly ahead of it, and back only as far as a
  * majority is certainly behind. Every majority contains a correct clock, so a minority can't pull it away from the correct time.
  */
-import { CLOCK_PROBE_INTERVAL_MS, CLOCK_STEP_MS, MAX_CLOCK_SKEW_MS, scaleOf } from '../limits.ts';
+import {
+  CLOCK_JUMP_MS,
+  CLOCK_PROBE_INTERVAL_MS,
+  CLOCK_STEP_MS,
+  MAX_CLOCK_SKEW_MS,
+  scaleOf,
+} from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
 
@@ -35,6 +41,8 @@ export interface ClusterClockOptions {
    * ignores it, so a change takes effect everywhere at once.
    */
   readonly shift?: (() => number) | undefined;
+  /** A wall clock that shows an earlier time has not been set, and has no say in cluster time. */
+  readonly earliest: number;
   readonly self: () => NodeId;
   /** Empty while this node has no configuration. */
   readonly voters: () => readonly NodeId[];
@@ -47,6 +55,8 @@ export interface ClusterClockOptions {
   readonly failed: (reason: string) => void;
   /** Called once each time the local wall clock departs from cluster time, with the new `wallOffset`. */
   readonly wrong: (wallOffset: number) => void;
+  /** Called when cluster time has moved by more than clock skew explains, with the milliseconds that it gained. */
+  readonly jumped: (by: number) => void;
 }
 
 /** Bounds on the difference between some clock and the local monotonic clock, in milliseconds. */
@@ -273,8 +283,14 @@ export class ClusterClock {
 
   /** A majority of the wall clocks is at or above `low`, and a majority is at or below `high`. */
   #boundsOf(round: ProbeRound): Interval {
-    const walls = this.#samplesOf(round).map(({ wall }) => wall);
-    return majorityBounds(walls, round.quorum);
+    return majorityBounds(this.#wallsOf(round), round.quorum);
+  }
+
+  /** The wall clocks that have been set. After a power failure, a majority can agree that it is 1970. */
+  #wallsOf(round: ProbeRound): Interval[] {
+    return this.#samplesOf(round)
+      .map(({ wall }) => wall)
+      .filter(({ high }) => round.startedAt + high >= this.#options.earliest);
   }
 
   #evaluate(round: ProbeRound): void {
@@ -285,7 +301,9 @@ export class ClusterClock {
       // Two rounds must agree, so that clocks that were wrong one after the other don't add up to a majority.
       const low = Math.min(bounds.low, this.#previous.low);
       const high = Math.max(bounds.high, this.#previous.high);
+      const before = this.#offset;
       this.#offset = clamp(this.#offset, { low, high });
+      if (Math.abs(this.#offset - before) > CLOCK_JUMP_MS) this.#options.jumped(this.#offset - before);
     }
     if (this.#offset === null) return;
     if (distance(this.#offset, bounds) > MAX_CLOCK_SKEW_MS) this.#isSynchronized = false;
@@ -305,7 +323,7 @@ export class ClusterClock {
       return [distance(own, time) <= MAX_CLOCK_SKEW_MS ? clamp(own, time) : middle(time)];
     });
     // With the ends swapped, the bounds span only the disagreement that round trips can't explain.
-    const swapped = samples.map(({ wall }) => ({ low: wall.high, high: wall.low }));
+    const swapped = this.#wallsOf(round).map((wall) => ({ low: wall.high, high: wall.low }));
     const { low, high } = majorityBounds(swapped, round.quorum);
     if (high - low <= MAX_CLOCK_SKEW_MS) candidates.push(own);
     const offsets = candidates.map((offset) => clamp(offset, bounds));
@@ -347,11 +365,15 @@ export class ClusterClock {
     if (this.#isSynchronized || round.probed < round.quorum) return;
     this.#failures += 1;
     if (this.#failures !== FAILS_AFTER_ROUNDS) return;
-    this.#options.failed(
-      isAnswered
-        ? `cannot find a majority of nodes whose clocks are within ${MAX_CLOCK_SKEW_MS} ms of each other`
-        : `too few nodes answered a clock probe within ${Math.round(round.timeout)} ms`,
-    );
+    this.#options.failed(this.#failureOf(round));
+  }
+
+  #failureOf(round: ProbeRound): string {
+    if (this.#samplesOf(round).length < round.quorum)
+      return `too few nodes answered a clock probe within ${Math.round(round.timeout)} ms`;
+    if (this.#wallsOf(round).length < round.quorum)
+      return 'too many clocks have not been set: they show a date that is years in the past';
+    return `cannot find a majority of nodes whose clocks are within ${MAX_CLOCK_SKEW_MS} ms of each other`;
   }
 }
 

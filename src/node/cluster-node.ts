@@ -14,7 +14,13 @@ import {
   relocated,
 } from '../cluster/membership.ts';
 import type { ClusterVersion } from '../counter/version.ts';
-import { GROUP_COMMIT_DELAY_MS, GROUP_COMMIT_SIZE, ISOLATION_GRACE_TICKS, ticks } from '../limits.ts';
+import {
+  EARLIEST_WALL_CLOCK_MS,
+  GROUP_COMMIT_DELAY_MS,
+  GROUP_COMMIT_SIZE,
+  ISOLATION_GRACE_TICKS,
+  ticks,
+} from '../limits.ts';
 import { Admission, admissionWarnings, logAbandoned } from '../membership/admission.ts';
 import { Bootstrap } from '../membership/bootstrap.ts';
 import { CloneDetector } from '../membership/clone-detection.ts';
@@ -38,6 +44,8 @@ import { Core } from './core.ts';
 
 const WRONG_CLOCK =
   'Windows and TTLs follow cluster time and are not affected. Correct this clock, for example with NTP. Stepping it is safe.';
+const TIME_JUMPED =
+  'This is harmless if only this machine was suspended. Otherwise a majority of the clocks have stepped, which moves windows, TTLs and billing periods: check NTP on all nodes.';
 const NO_CLUSTER_TIME =
   'Operations on windows and TTLs will fail; plain counters still work. Synchronize the clocks with NTP, or start the nodes that are down.';
 
@@ -298,6 +306,7 @@ export class ClusterNode {
     return new ClusterClock({
       wall: () => Math.floor(Date.now()),
       monotonic: () => performance.now(),
+      earliest: EARLIEST_WALL_CLOCK_MS,
       shift: this.#options.timeShift,
       self: () => this.id,
       voters: () =>
@@ -306,6 +315,10 @@ export class ClusterNode {
       send: (to, message) => this.links.sendClock(to, message),
       synchronized: () => this.#core?.clockSynchronized(),
       failed: (reason) => log('warn', 'no cluster time', { reason, advice: NO_CLUSTER_TIME }),
+      jumped: (by) => {
+        const reason = `it moved ${by > 0 ? 'forward' : 'back'} by ${(Math.abs(by) / 1_000).toFixed(1)} s`;
+        log('warn', 'cluster time jumped', { reason, advice: TIME_JUMPED });
+      },
       wrong: (offset) => {
         const reason = `it is ${(Math.abs(offset) / 1_000).toFixed(1)} s ${offset > 0 ? 'ahead of' : 'behind'} cluster time`;
         log('warn', 'clock is wrong', { reason, advice: WRONG_CLOCK });
