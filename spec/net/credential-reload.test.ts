@@ -31,7 +31,7 @@ const changed = async (changes: Parameters<typeof reissued>[2]) =>
 /** Well-formed files that a peer would reject. */
 const rejected = [
   ['an expired certificate', await changed({ validUntil: -1 }), /CERT_HAS_EXPIRED/],
-  ['a certificate that is not valid yet', await changed({ validFrom: 1 }), /CERT_NOT_YET_VALID/],
+  ['a certificate that is not valid yet', await changed({ validFrom: 1 }), /CERT_NOT_YET_VALID\); .* clock/],
   ['a server-only certificate', await changed({ purposes: [SERVER_AUTH] }), /client .*INVALID_PURPOSE/],
   ['a client-only certificate', await changed({ purposes: [CLIENT_AUTH] }), /server .*INVALID_PURPOSE/],
   [

@@ -80,13 +80,19 @@ export async function handshakeFailure(
     server.emit('connection', far);
     const [accepted] = (await done)[0] as [TLSSocket];
     const role = host === null ? 'a server certificate' : `a server certificate for ${host}`;
-    if (!socket.authorized) return `is not valid as ${role} (${socket.authorizationError})`;
+    if (!socket.authorized) return `is not valid as ${role} ${causeOf(socket)}`;
     if (tls.pem.ca === undefined || accepted.authorized) return null;
-    return `is not valid as a client certificate (${accepted.authorizationError})`;
+    return `is not valid as a client certificate ${causeOf(accepted)}`;
   } catch (error) {
     return `fails the TLS handshake (${error instanceof Error ? error.message : String(error)})`;
   } finally {
     socket.destroy();
     far.destroy();
   }
+}
+
+/** TLS checks dates against the wall clock, not cluster time, so the certificate may not be what is wrong. */
+function causeOf({ authorizationError }: TLSSocket): string {
+  const isDate = ['CERT_NOT_YET_VALID', 'CERT_HAS_EXPIRED'].includes(String(authorizationError));
+  return `(${authorizationError})${isDate ? "; check its dates and this machine's clock" : ''}`;
 }
