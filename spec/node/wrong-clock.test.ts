@@ -1,9 +1,14 @@
 /** Until a node has cluster time, `now` is its own wall clock, which must not decide anything for the cluster. */
 import test from 'ava';
+import { boundsAt } from '../../src/counter/limits/bounds.ts';
+import { int64Add } from '../../src/counter/ops/add.ts';
+import { COMMIT_TIMEOUT_TICKS, MAX_AWAITING_TIME } from '../../src/limits.ts';
+import { boundsFrom } from '../../src/policy/bounds.ts';
 import { uuidAt } from '../counter/uuids.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 import { ask, serve } from '../http/harness.ts';
 import { command, serveResp } from '../resp/harness.ts';
+import { TestService } from './test-service.ts';
 
 const NOW = Date.UTC(2030, 0, 31);
 const DAY = 86_400_000;
@@ -25,13 +30,23 @@ function starting(wall: number) {
   return { options: { cluster, node: 'c' }, synchronize };
 }
 
+function monthly(now: number) {
+  const bounds = boundsAt(boundsFrom({ limit: [{ max: 5n, period: 'month' }] }), now);
+  return { type: 'operations', counter: 'k', operations: [{ ...int64Add(1n), ...bounds }] } as const;
+}
+
+async function ticking<T>(service: TestService, reply: Promise<T>): Promise<T> {
+  const timer = setInterval(() => service.tick());
+  return reply.finally(() => clearInterval(timer));
+}
+
 for (const [name, wall] of [
   ['a year ahead', NOW + 365 * DAY],
   ['at 1970', 20_000],
 ] as const) {
   test(`a starting node whose clock is ${name} doesn't choose the period of a calendar limit`, async (t) => {
     const { options, synchronize } = starting(wall);
-    const { port } = await serve(t, options);
+    const { port, service } = await serve(t, options);
     const all = JSON.stringify({ counters: [{ name: 'k', amount: 1, limit: '5/month' }] });
     for (const [method, path, body] of [
       ['POST', '/counter/k?limit=5/month', '1'],
@@ -39,13 +54,43 @@ for (const [name, wall] of [
       ['PUT', '/counter/k/holds/h?limit=5/month', '1'],
       ['POST', '/counters?all', all],
     ] as const)
-      t.is((await ask(port, method, path, { body })).status, 503, path);
+      t.is((await ticking(service, ask(port, method, path, { body }))).status, 503, path);
     t.is((await ask(port, 'POST', '/counter/plain?max=5', { body: '1' })).status, 200);
     synchronize();
     const { headers } = await ask(port, 'POST', '/counter/k?limit=5/month', { body: '1' });
     t.regex(String(headers.ratelimit), /^"month";r=4;t=86400;/);
   });
 }
+
+for (const [name, wall, expected] of [
+  ['right', NOW, 'applied'],
+  ['a year ahead', NOW + 365 * DAY, 'unavailable'],
+  ['at 1970', 20_000, 'unavailable'],
+] as const) {
+  test(`a calendar limit waits for cluster time at a starting node whose clock is ${name}`, (t) => {
+    const { options, synchronize } = starting(wall);
+    const service = new TestService({ ...options, ticksManually: true });
+    const results: string[] = [];
+    service.execute(monthly(wall), ({ type }) => results.push(type));
+    service.tick();
+    t.deepEqual(results, []);
+    synchronize();
+    service.tick();
+    options.cluster.quiet();
+    t.deepEqual(results, [expected]);
+  });
+}
+
+test('the writes that wait for cluster time are bounded in number and in time', (t) => {
+  const service = new TestService({ ...starting(NOW).options, ticksManually: true });
+  let rejected = 0;
+  for (let i = 0; i <= MAX_AWAITING_TIME; i += 1)
+    service.execute(monthly(NOW), ({ type }) => (rejected += Number(type === 'unavailable')));
+  for (let i = 1; i < COMMIT_TIMEOUT_TICKS; i += 1) service.tick();
+  t.is(rejected, 1);
+  service.tick();
+  t.is(rejected, MAX_AWAITING_TIME + 1);
+});
 
 test('a request that was parsed before the node got cluster time does not open a future period', async (t) => {
   const { options, synchronize } = starting(NOW + 365 * DAY);

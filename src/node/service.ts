@@ -16,7 +16,7 @@ import type {
   Unavailable,
 } from '../api/execute.ts';
 import { isShadowName } from '../api/names.ts';
-import { usesWallClock } from '../api/origin-time.ts';
+import { PeriodCheck } from '../api/period-check.ts';
 import { withPolicies } from '../api/policies.ts';
 import {
   failureOf,
@@ -123,6 +123,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   readonly #maxKeys: number;
   readonly #store: ServiceOptions['store'];
   readonly #reasons: Reasons;
+  readonly #periods: PeriodCheck;
   readonly #watches = new Watches((counter, done) => {
     // A node without a majority receives no updates, so its watchers would wait forever.
     const isolation = this.isolation();
@@ -146,6 +147,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     this.#store = options.store;
     this.node = node;
     this.policyMetrics = options.policyMetrics ?? new PolicyMetrics();
+    this.#periods = new PeriodCheck(node.clock, this.#executeIfSpace);
     this.shadow = new Shadow(this, this.#executeIfAble);
     this.execute = this.shadow.wrap(withPolicies(this.#executeIfAble, this, options.log));
     this.#health = new HealthLog(options.log, () => this.readiness());
@@ -165,6 +167,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   tick(): void {
     this.node.tick();
     this.#isolatedFor = this.#isServing ? 0 : this.#isolatedFor + 1;
+    this.#periods.tick();
     this.#watches.tick();
     this.#health?.tick();
     this.#logLeader(this.leader().node);
@@ -182,12 +185,12 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     return this.node.version;
   }
 
-  readonly #executeIfAble: Execute = (request, done) => {
-    const { core, clock } = this.node;
-    if (core !== null && isWrite(request) && usesWallClock(request, clock))
-      return (done as (result: Result) => void)(
-        resultOf({ type: core.hasMajority ? 'no time' : 'operation rejected' }, this.#reasons),
-      );
+  /** A node that isn't a member yet has a better reason to give than its lack of cluster time. */
+  readonly #executeIfAble: Execute = (request, done) =>
+    this.node.core === null ? this.#execute(request, done) : this.#periods.execute(request, done);
+
+  readonly #executeIfSpace: Execute = (request, done) => {
+    const { core } = this.node;
     const full = core?.fullNode ?? null;
     if (full === null) this.#spareKeys = null;
     if (core === null || full === null || !isWrite(request)) return this.#execute(request, done);
