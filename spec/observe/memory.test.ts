@@ -3,7 +3,13 @@ import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { MAX_IMPORT_BODY, MAX_OPERATIONS_IN_FLIGHT, MIN_MEMORY_BYTES } from '../../src/limits.ts';
 import { unlessGiven } from '../../src/net/node-command.ts';
-import { anonymousMemory, budgetsFor, memoryLimit, warnOfMemory } from '../../src/observe/memory.ts';
+import {
+  anonymousMemory,
+  budgetsFor,
+  connectionsFor,
+  memoryLimit,
+  warnOfMemory,
+} from '../../src/observe/memory.ts';
 import { YoungGeneration } from '../../src/observe/young-generation.ts';
 import { JOURNAL_BYTES } from '../../src/store/journal.ts';
 
@@ -23,12 +29,19 @@ test('the smallest budgets still admit the largest requests', (t) => {
   t.true(smallest.requests / 2 >= MAX_OPERATIONS_IN_FLIGHT);
 });
 
-test('the runbook lists the budgets', (t) => {
+/** The numbers in one column of the runbook's table whose first heading is `heading`. */
+function listedIn(heading: string, column: number): number[] {
   const text = readFileSync(new URL('../../docs/operations.md', import.meta.url), 'utf8');
-  const rows = (text.split('## Memory\n')[1] ?? '').split('\n').filter((line) => line.startsWith('|'));
+  const table = (text.split('## Memory\n')[1] ?? '')
+    .split('\n\n')
+    .find((one) => one.startsWith(`| ${heading}`));
+  const rows = table?.split('\n').slice(2) ?? [];
+  return rows.map((row) => Number(row.split('|')[column + 2]?.replace(/\D/g, '')));
+}
+
+test('the runbook lists the budgets', (t) => {
   for (const [column, limit] of [256, 512, 1_024].entries()) {
     const budgets = budgetsFor(limit * MIB);
-    const listed = rows.slice(2).map((row) => Number(row.split('|')[column + 2]?.replace(/\D/g, '')));
     const [journal, http, script, redis, grpc] = [
       Math.min(JOURNAL_BYTES, budgets.journalBytes),
       budgets.httpBytes,
@@ -37,9 +50,27 @@ test('the runbook lists the budgets', (t) => {
       budgets.grpcBytes,
     ].map((bytes) => Math.floor(bytes / MIB));
     const young = youngAfter(60, 0.25, limit * MIB);
-    t.deepEqual(listed, [journal, young, budgets.requests, budgets.connections, http, redis]);
+    t.deepEqual(listedIn('Limit', column), [journal, young, budgets.requests, http, redis]);
     t.deepEqual([script, grpc], [http, redis]);
   }
+});
+
+const PORTS = [false, true].flatMap((hasTls) => [false, true].map((hasGrpc) => ({ hasGrpc, hasTls })));
+
+test('the runbook lists the connection limits', (t) => {
+  for (const [column, limit] of [256, 512, 1_024, 2_048].entries())
+    t.deepEqual(
+      listedIn('Client connections', column),
+      PORTS.map((ports) => connectionsFor(ports, budgetsFor(limit * MIB))),
+    );
+});
+
+test('idle connections of any kind take at most half of the memory', (t) => {
+  // By how much each idle connection raised a real node's anonymous memory, in the order of PORTS.
+  const measured = [14_500, 25_500, 54_000, 77_000];
+  for (const limit of [MIN_MEMORY_BYTES, 1_024 * MIB, 4_096 * MIB])
+    for (const [at, ports] of PORTS.entries())
+      t.true(connectionsFor(ports, budgetsFor(limit)) * (measured[at] as number) <= limit / 2);
 });
 
 test('a node warns only below the minimum', (t) => {

@@ -32,7 +32,7 @@ import type { Security } from '../net/security.ts';
 import { type Conditions, Shedder } from '../net/shedder.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
-import { MEMORY, warnOfMemory } from '../observe/memory.ts';
+import { connectionsFor, MEMORY, warnOfMemory } from '../observe/memory.ts';
 import { throttled } from '../observe/throttle.ts';
 import { Phases, recordingDelay } from '../observe/timing.ts';
 import { maxDescriptors, warnOfAddressSpace } from '../observe/ulimit.ts';
@@ -323,7 +323,7 @@ function createServers(parts: ServerParts) {
     agent,
     onError,
   });
-  const clients = createConnectionLimits(log, metrics);
+  const clients = createConnectionLimits(settings, log, metrics);
   const redis =
     settings.redis === undefined
       ? null
@@ -371,9 +371,10 @@ function createServers(parts: ServerParts) {
   return new Servers(server, redis, grpc, agent);
 }
 
-function createConnectionLimits(log: Log, metrics: Metrics): ConnectionLimits {
+function createConnectionLimits({ grpc, tlsCert }: Settings, log: Log, metrics: Metrics): ConnectionLimits {
   const descriptors = maxDescriptors();
-  const limit = Math.min(MEMORY.connections, maxClients(descriptors));
+  const fitting = connectionsFor({ hasGrpc: grpc !== undefined, hasTls: tlsCert !== undefined });
+  const limit = Math.min(fitting, maxClients(descriptors));
   const advice =
     'Idle connections are being closed. Find the client that is leaking them, or raise `ulimit -n` and the memory limit.';
   const throttledLog = throttled(log, { by: ['token'] });

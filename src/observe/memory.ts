@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import {
+  CONNECTION_BYTES,
   FAST_SCRIPT_HEAP_BYTES,
   MAX_CLIENTS,
   MAX_GRPC_BUFFERED_BYTES,
@@ -21,6 +22,7 @@ const AMPLE_BYTES = 1_024 * MIB;
 /** Both journal files are also in the page cache, and their rows in memtables. */
 const JOURNAL_SHARE = 3 / 32;
 const YOUNG_SHARE = 1 / 7;
+const CONNECTIONS_SHARE = 1 / 2;
 
 /**
  * The container's limit in bytes, or the machine's memory if that is less. `process.constrainedMemory()` is 0 if the limit is
@@ -42,7 +44,8 @@ export function budgetsFor(limit: number) {
     youngBytes: YOUNG_SHARE * spare,
     /** Waiting requests, and as many counters in flight. */
     requests: scaled(MAX_WAITING),
-    connections: scaled(MAX_CLIENTS),
+    /** What open connections take even if they are idle. */
+    connectionBytes: CONNECTIONS_SHARE * spare,
     httpBytes: scaled(MAX_HTTP_BUFFERED_BYTES),
     redisBytes: scaled(MAX_REDIS_CLIENTS_BYTES),
     grpcBytes: scaled(MAX_GRPC_BUFFERED_BYTES),
@@ -52,6 +55,15 @@ export function budgetsFor(limit: number) {
 
 /** A limit that changes later takes effect with the next start. */
 export const MEMORY = budgetsFor(memoryLimit());
+
+/** The client connections that fit in memory, even if all are of the most expensive kind that the node accepts. */
+export function connectionsFor(
+  { hasGrpc, hasTls }: { readonly hasGrpc: boolean; readonly hasTls: boolean },
+  { connectionBytes } = MEMORY,
+): number {
+  const each = CONNECTION_BYTES[hasGrpc ? 'grpc' : 'http'] + (hasTls ? CONNECTION_BYTES.tls : 0);
+  return Math.min(MAX_CLIENTS, Math.floor(connectionBytes / each));
+}
 
 /** The kernel kills a process without a word, so this is the only hint that the operator gets. */
 export function warnOfMemory(log: Log, limit = MEMORY.limit): void {
