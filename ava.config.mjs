@@ -30,7 +30,7 @@ const EXTENDED = [
   'spec/mutants/*.test.ts',
   'spec/net/sockets.test.ts',
   'spec/observe/{log,timing,ulimit}.test.ts',
-  'spec/policy/{patterns,reload}.test.ts',
+  'spec/policy/{patterns,reload,small-container}.test.ts',
   'spec/resp/{clients,limiters}/*.test.ts',
   'spec/resp/{keyspace,limits,manual,migration,policies}.test.ts',
   'spec/resp/scripts/{cache,failover}.test.ts',

@@ -11,6 +11,7 @@ import {
   MAX_SCRIPT_HEAP_BYTES,
   MAX_WAITING,
   MIN_MEMORY_BYTES,
+  POLICIES_PARSE_HEAP_MB,
 } from '../limits.ts';
 import type { Log } from './log.ts';
 
@@ -36,6 +37,7 @@ export function memoryLimit(constrained = process.constrainedMemory(), total = t
 export function budgetsFor(limit: number) {
   const spare = Math.max(limit, MIN_MEMORY_BYTES) - BASE_BYTES;
   const scaled = (max: number) => Math.floor(max * Math.min(1, spare / (AMPLE_BYTES - BASE_BYTES)));
+  const parserMib = (bytes: number) => Math.min(POLICIES_PARSE_HEAP_MB, Math.floor(bytes / MIB));
   return {
     limit,
     /** Of each file. The store has its own maximum. */
@@ -50,6 +52,8 @@ export function budgetsFor(limit: number) {
     redisBytes: scaled(MAX_REDIS_CLIENTS_BYTES),
     grpcBytes: scaled(MAX_GRPC_BUFFERED_BYTES),
     scriptHeapBytes: Math.max(FAST_SCRIPT_HEAP_BYTES, scaled(MAX_SCRIPT_HEAP_BYTES)),
+    /** The heap that parses the policy file. A node that is starting has no load to leave room for. */
+    parserMib: { start: parserMib(spare), reload: parserMib(spare / 2) },
   } as const;
 }
 

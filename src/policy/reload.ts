@@ -5,13 +5,13 @@ import { Worker } from 'node:worker_threads';
 import {
   LISTED_PER_TURN,
   MAX_POLICIES_FILE_BYTES,
-  POLICIES_PARSE_HEAP_MB,
   POLICIES_PARSE_TIMEOUT_MS,
   POLICIES_RELOAD_INTERVAL_MS,
   POLICIES_SETTLE_MS,
 } from '../limits.ts';
 import { FileReloader, readSmallFile } from '../net/file-reloader.ts';
 import type { Log } from '../observe/log.ts';
+import { MEMORY } from '../observe/memory.ts';
 import { quote } from '../observe/quote.ts';
 import { filled } from './patterns.ts';
 import { type DefinedPolicy, Policies, type PolicyFile, ruleOf } from './policies.ts';
@@ -28,7 +28,7 @@ export interface LoadedPolicies {
 /** Rejects if the file is missing or invalid, with a message that is meant for the operator. */
 export async function loadPolicies(file: string): Promise<LoadedPolicies> {
   const text = await textOf(file);
-  return { file, text, policies: policiesOf(file, await parseInThread(text)) };
+  return { file, text, policies: policiesOf(file, await parseInThread(text, MEMORY.parserMib.start)) };
 }
 
 function textOf(file: string): Promise<string> {
@@ -48,9 +48,13 @@ function policiesOf(file: string, parsed: Parsed): Policies {
 }
 
 /** Rejects only if the text is not at fault, so that another attempt may succeed. */
-async function parseInThread(text: string, ...signals: AbortSignal[]): Promise<Parsed> {
+async function parseInThread(text: string, heapMib: number, ...signals: AbortSignal[]): Promise<Parsed> {
   // By default, V8 reserves hundreds of megabytes for code, which count toward `ulimit -v`.
-  const resourceLimits = { codeRangeSizeMb: 16, maxOldGenerationSizeMb: POLICIES_PARSE_HEAP_MB };
+  const resourceLimits = {
+    codeRangeSizeMb: 16,
+    maxYoungGenerationSizeMb: 3,
+    maxOldGenerationSizeMb: heapMib,
+  };
   // An embedding application's Node.js flags, such as --input-type or --import, could break the worker.
   const worker = new Worker(WORKER, {
     name: 'policy parser',
@@ -63,8 +67,9 @@ async function parseInThread(text: string, ...signals: AbortSignal[]): Promise<P
     const [parsed] = await once(worker, 'message', { signal: AbortSignal.any([timeout, ...signals]) });
     return parsed;
   } catch (error) {
-    if (!timeout.aborted && (error as NodeJS.ErrnoException).code !== 'ERR_WORKER_OUT_OF_MEMORY') throw error;
-    return 'parsing it takes too much time or memory';
+    if (timeout.aborted) return 'parsing it takes too much time';
+    if ((error as NodeJS.ErrnoException).code !== 'ERR_WORKER_OUT_OF_MEMORY') throw error;
+    return `parsing it takes more than ${heapMib} MiB of memory; raise the memory limit, or shorten the file`;
   } finally {
     await worker.on('error', () => {}).terminate();
   }
@@ -201,7 +206,7 @@ export class PolicyReloader extends FileReloader<string> {
   protected async apply(text: string): Promise<void> {
     const { signal } = this.#closing;
     if (this.#lastParsed?.text !== text)
-      this.#lastParsed = { text, parsed: await parseInThread(text, signal) };
+      this.#lastParsed = { text, parsed: await parseInThread(text, MEMORY.parserMib.reload, signal) };
     signal.throwIfAborted();
     const [before, after] = [this.#target.policies, policiesOf(this.#file, this.#lastParsed.parsed)];
     const loss = await billingLoss(this.#target, after, signal);
