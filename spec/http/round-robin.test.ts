@@ -4,8 +4,9 @@ import { type AddressInfo, Socket } from 'node:net';
 import test from 'ava';
 import { createHandler } from '../../src/http/app.ts';
 import { RoundRobin } from '../../src/http/routes/round-robin.ts';
-import { apiOf, TestService } from '../node/test-service.ts';
-import { ask } from './harness.ts';
+import { COUNTERS_PER_BATCH, MAX_IMPORT_BODY } from '../../src/limits.ts';
+import { apiOf, responding, TestService } from '../node/test-service.ts';
+import { ask, serve } from './harness.ts';
 
 test('a request leaves the queue as soon as its connection closes, and the others keep their order', async (t) => {
   const turns = new RoundRobin();
@@ -21,6 +22,36 @@ test('a request leaves the queue as soon as its connection closes, and the other
   await Promise.all(waits);
   t.deepEqual(events, ['left 2', 'ran 0', 'ran 1', 'ran 3']);
   t.is(sockets[0]?.listenerCount('close'), 0);
+});
+
+test('only a few large batches are half parsed at a time, and the others wait as bytes', async (t) => {
+  /** Parsing a counter's bounds reads the clock, so this counts what was parsed before the first batch could start. */
+  const parsedBeforeStart = async (batches: number) => {
+    let [reads, hasStarted] = [0, false];
+    const { port } = await serve(t, {
+      clock: {
+        get now() {
+          if (!hasStarted) reads += 1;
+          return 1_800_000_000_000;
+        },
+      },
+      intercept: (call) => {
+        hasStarted = true;
+        responding(() => ({ type: 'unknown' }))(call);
+      },
+    });
+    const counters = Array.from({ length: COUNTERS_PER_BATCH }, (_, at) => ({
+      name: `${at}`,
+      amount: 1,
+      limit: '9/month',
+    }));
+    const body = JSON.stringify({ counters }).padEnd(MAX_IMPORT_BODY);
+    const responses = Array.from({ length: batches }, () => ask(port, 'POST', '/counters', { body }));
+    for (const { status } of await Promise.all(responses)) t.is(status, 200);
+    return reads;
+  };
+  const [one, many] = [await parsedBeforeStart(1), await parsedBeforeStart(6)];
+  t.true(many < 2.5 * one, `${many} reads, and ${one} for one batch`);
 });
 
 for (const [method, path, body] of [

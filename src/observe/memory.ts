@@ -7,6 +7,7 @@ import {
   MAX_CLIENTS,
   MAX_GRPC_BUFFERED_BYTES,
   MAX_HTTP_BUFFERED_BYTES,
+  MAX_PARSING_BYTES,
   MAX_REDIS_CLIENTS_BYTES,
   MAX_SCRIPT_HEAP_BYTES,
   MAX_WAITING,
@@ -49,6 +50,7 @@ export function budgetsFor(limit: number) {
     /** What open connections take even if they are idle. */
     connectionBytes: CONNECTIONS_SHARE * spare,
     httpBytes: scaled(MAX_HTTP_BUFFERED_BYTES),
+    parsingBytes: scaled(MAX_PARSING_BYTES),
     redisBytes: scaled(MAX_REDIS_CLIENTS_BYTES),
     grpcBytes: scaled(MAX_GRPC_BUFFERED_BYTES),
     scriptHeapBytes: Math.max(FAST_SCRIPT_HEAP_BYTES, scaled(MAX_SCRIPT_HEAP_BYTES)),

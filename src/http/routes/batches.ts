@@ -13,7 +13,9 @@ import {
   MAX_ALL_OR_NOTHING_BODY,
   MAX_BATCH_LINE,
   MAX_IMPORT_BODY,
+  SMALL_BATCH_BYTES,
 } from '../../limits.ts';
+import { MEMORY } from '../../observe/memory.ts';
 import { quote } from '../../observe/quote.ts';
 import { integer } from '../../policy/syntax.ts';
 import { authorize } from '../authorization.ts';
@@ -201,13 +203,17 @@ function batchResponse(lines: readonly Line[]): HttpResponse {
 }
 
 const turnsOf = perApp(() => new RoundRobin());
+/** The bodies of the batches that are partly parsed. */
+const parsingOf = perApp(() => ({ bytes: 0 }));
 
 async function addMany(call: Call, ctx: Context, bytes: Buffer): Promise<HttpResponse> {
   const { app, client } = call;
   const { service } = app;
   const isAll = call.args.has(ALL);
   const turn = () => turnsOf(app).next(ctx.req.socket);
-  if (!isAll && !app.isShedding) await turn();
+  const parsing = parsingOf(app);
+  const hasRoom = () => bytes.length <= SMALL_BATCH_BYTES || parsing.bytes < MEMORY.parsingBytes;
+  if (!isAll && !app.isShedding) await turnsOf(app).next(ctx.req.socket, hasRoom);
   const body = textOf(bytes, isAll ? expecting(BATCH_EXAMPLE) : EXPECTED);
   const hasDocument = isAll || isDocument(body);
   if (hasDocument) defaultTo(ctx, 'json');
@@ -237,9 +243,13 @@ async function addMany(call: Call, ctx: Context, bytes: Buffer): Promise<HttpRes
       () => `line ${at + 1}`,
       () => fromLine(text, args, service),
     );
-  const additions = await (hasDocument
+  const parsed = hasDocument
     ? additionsOf(countersOf(document.counters, COUNTERS_PER_BATCH), item, turn)
-    : additionsOf(linesOf(body), line, turn));
+    : additionsOf(linesOf(body), line, turn);
+  parsing.bytes += bytes.length;
+  const additions = await parsed.finally(() => {
+    parsing.bytes -= bytes.length;
+  });
   for (const { name } of additions) authorize(client, 'add', name);
   return batchResponse(await executeAll(call, withShared(additions, key, args, service), key));
 }

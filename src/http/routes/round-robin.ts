@@ -4,14 +4,15 @@ import { badRequest } from '../errors.ts';
 
 /** Requests for many counters take turns: one handles a page or a batch, then the node serves everything else. */
 export class RoundRobin {
-  readonly #queue = new Set<() => void>();
+  readonly #queue = new Map<() => void, () => boolean>();
   #isScheduled = false;
 
   /**
    * Resolves on the caller's turn. Rejects with an HttpProblem as soon as `socket` closes: the limits on connections and
-   * their buffers no longer cover the request then, so nothing else would bound the queue.
+   * their buffers no longer cover the request then, so nothing else would bound the queue. Until it `isReady`, the caller
+   * keeps its place and lets others pass. It is asked on every turn, so it may wait only for others in this queue.
    */
-  next(socket?: Socket): Promise<void> {
+  next(socket?: Socket, isReady = () => true): Promise<void> {
     return new Promise((resolve, reject) => {
       const leave = () => {
         this.#queue.delete(run);
@@ -24,7 +25,7 @@ export class RoundRobin {
       };
       if (socket?.destroyed) return leave();
       socket?.once('close', leave);
-      this.#queue.add(run);
+      this.#queue.set(run, isReady);
       this.#schedule();
     });
   }
@@ -34,10 +35,12 @@ export class RoundRobin {
     this.#isScheduled = true;
     nextTurn(() => {
       this.#isScheduled = false;
-      const [run] = this.#queue;
-      if (run === undefined) return;
-      this.#queue.delete(run);
-      run();
+      for (const [run, isReady] of this.#queue) {
+        if (!isReady()) continue;
+        this.#queue.delete(run);
+        run();
+        break;
+      }
       this.#schedule();
     });
   }
