@@ -244,7 +244,7 @@ function nodeFindings(node: NodeView): (Finding | null)[] {
     [
       status.policiesRejected,
       `${name} rejected its policy file`,
-      'The previous policies remain in effect there, but a restart with this file would fail or leave counters unbilled.',
+      'The previous policies remain in effect there, but the node cannot restart if the file is invalid.',
       'Fix the file. For the reason, find “policies not read” in its log.',
     ],
     [

@@ -207,7 +207,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} cannot reload its {{ $labels.file }}"
-          description: It keeps using the previous version, but a restart would fail or leave counters unbilled. Its log gives the reason.
+          description: It keeps using the previous version, but cannot restart if the file is invalid. Its log gives the reason.
       - alert: QuoratePlanUnknown
         expr: increase(quorate_plan_unknown_total[10m]) > 0
         labels: { severity: critical }

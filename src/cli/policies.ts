@@ -57,7 +57,6 @@ async function impactOf(policies: Policies, nodes: Targets): Promise<Impact> {
     if (bill !== undefined) {
       const unit = mode === 'shadow' ? null : bill;
       warn(policy ? billingWarning(unit, policy) : customer.policy && removalWarning(unit, customer.policy));
-      // A running node would reject the file, but one that restarts would use it.
       if (unit !== null && policy === null && policies.matchShadow(name) === null) {
         impact.checked += 1;
         const reason = `the policy ${customer.policy} bills it now, and none would match it`;

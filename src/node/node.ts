@@ -36,7 +36,6 @@ import { connectionsFor, MEMORY, warnOfMemory } from '../observe/memory.ts';
 import { throttled } from '../observe/throttle.ts';
 import { Phases, recordingDelay } from '../observe/timing.ts';
 import { maxDescriptors, warnOfAddressSpace } from '../observe/ulimit.ts';
-import { loadPolicies, PolicyReloader } from '../policy/reload.ts';
 import { ScriptCache } from '../resp/scripts/cache.ts';
 import { createRespServer, type RespServer } from '../resp/server.ts';
 import { checkPeerAuthentication, type ListenAddress, type Settings } from '../settings.ts';
@@ -53,6 +52,7 @@ import type { Gauges } from '../transport/mesh.ts';
 import { createPeerClient } from '../transport/peer-client.ts';
 import { ID_PATH } from '../transport/peer-routes.ts';
 import { diskMonitor, spaceReporter } from './health.ts';
+import { readPolicies } from './policy-file.ts';
 import { createService, type Service } from './service.ts';
 
 const BUG_ADVICE = 'The node keeps running. This is a bug: please report it and include this log line.';
@@ -87,17 +87,19 @@ export interface RunningNode {
  * Assembles a node and starts it. Rejects with an error whose message is meant for the operator.
  *
  * @param timeShift For the tests of applications: see `ClusterClockOptions.shift`.
+ * @param isEmbedded Its log may go unread, so it fails to start if it rejects the policy file.
  */
 export async function startNode(
   settings: Settings,
   log: Log,
   timeShift?: () => number,
+  isEmbedded = false,
 ): Promise<RunningNode> {
   checkPeerAuthentication(settings);
   for (const warn of [warnOfAddressSpace, warnOfMemory]) warn(log);
   const phases = new Phases();
   const directory = join(settings.data, settings.id);
-  const policies = settings.policies === undefined ? null : await loadPolicies(settings.policies);
+  const applyPolicies = await readPolicies(settings.policies, directory, log);
   const grpcModule = settings.grpc === undefined ? null : await import('../grpc/server.ts');
   const credentials = await loadCredentials(settings, log);
   const { security } = credentials;
@@ -133,15 +135,14 @@ export async function startNode(
     createLinks: (listener) =>
       new Links({ ...linkOptions, id: store.identity, listener, gauges: gaugesOf(() => service) }),
   });
-  const policyFile = policies && new PolicyReloader(policies, service, log);
+  const abandon = (error: unknown) => abandonStart(service, store, error);
+  const policyFile = await applyPolicies(service, store, !isEmbedded).catch(abandon);
   metrics.files = { policies: policyFile, tokens: tokenFile, credentials: security.isEnabled && credentials };
   credentials.peers = peersOf(service);
   const servers = createServers({ ...parts, settings, service, access, metrics, log, grpcModule });
   await listen(servers, service, bound).catch(async (error: unknown) => {
     await servers.stop(0);
-    await service.node.stop();
-    await store.close();
-    throw error;
+    await abandon(error);
   });
   phases.end('rejoin');
   policyFile?.start();
@@ -168,6 +169,12 @@ export async function startNode(
       log('info', 'stopped', { cut });
     },
   };
+}
+
+async function abandonStart({ node }: Service, store: NodeStore, error: unknown): Promise<never> {
+  await node.stop();
+  await store.close();
+  throw error;
 }
 
 function identityOf({ incarnation, identity }: NodeStore) {

@@ -25,9 +25,10 @@ export interface LoadedPolicies {
   readonly policies: Policies;
 }
 
-/** Rejects if the file is missing or invalid, with a message that is meant for the operator. */
-export async function loadPolicies(file: string): Promise<LoadedPolicies> {
+/** Rejects if the file is missing or invalid, with a message that is meant for the operator. The text of `known` isn't parsed again. */
+export async function loadPolicies(file: string, known?: LoadedPolicies | null): Promise<LoadedPolicies> {
   const text = await textOf(file);
+  if (text === known?.text) return { ...known, file };
   return { file, text, policies: policiesOf(file, await parseInThread(text, MEMORY.parserMib.start)) };
 }
 
@@ -109,7 +110,7 @@ interface Page {
   readonly next: string | null;
 }
 
-interface PolicyHolder {
+export interface PolicyHolder {
   policies: Policies | null;
   isPolicyFileRejected: boolean;
   list(
@@ -121,20 +122,23 @@ interface PolicyHolder {
 }
 
 /**
- * Why `after` must not replace the node's policies, or null. Usage that goes on no line can't be billed later, so history must
+ * Why `after` must not replace `before`, or null. Usage that goes on no line can't be billed later, so history must
  * be turned off under the same rule, which no typo in a `prefix` or a `name` does. A rule without counters may go, or a typo
  * that is already in effect couldn't be fixed.
  */
-async function billingLoss(node: PolicyHolder, after: Policies, signal: AbortSignal): Promise<string | null> {
-  const before = node.policies;
+export async function billingLoss(
+  before: Policies | null,
+  after: Policies | null,
+  pagesUnder: (prefix: string) => AsyncIterable<string[]> | Iterable<string[]>,
+): Promise<string | null> {
   if (before === null) return null;
-  const rules = new Set(after.all.map((policy) => ruleOf(policy).join()));
-  const isUnbilled = (name: string) => !after.match(name)?.billingUnit;
+  const rules = new Set(after?.all.map((policy) => ruleOf(policy).join()));
+  const isUnbilled = (name: string) => !after?.match(name)?.billingUnit;
   for (const old of before.all) {
     if (old.billingUnit === null || old.mode === 'shadow') continue;
     if (rules.has(ruleOf(old).join()) || !isUnbilled(typicalName(old))) continue;
     const [field, text] = ruleOf(old);
-    for await (const names of namesUnder(node, old.prefix, signal))
+    for await (const names of pagesUnder(old.prefix))
       if (names.some((name) => before.match(name) === old && isUnbilled(name)))
         return (
           `no policy has the ${field} ${quote(text)} anymore, so counters of the policy ${old.name} would go unbilled. ` +
@@ -166,18 +170,35 @@ export class PolicyReloader extends FileReloader<string> {
   readonly #file: string;
   readonly #target: PolicyHolder;
   readonly #log: Log;
+  readonly #save: (text: string) => Promise<void>;
   readonly #closing = new AbortController();
   #lastRead: string;
   /** A rejected file is applied again on every check, but parsed and compared with the counters only once. */
   #lastParsed: { readonly text: string; readonly parsed: Parsed } | null = null;
 
-  constructor({ file, text, policies }: LoadedPolicies, target: PolicyHolder, log: Log) {
+  /**
+   * @param save Gets each file that a reload accepts, before it takes effect. It must not reject.
+   * @param fallback The policies to start with instead, and why. The first reload reports that.
+   */
+  constructor(
+    { file, text, policies }: LoadedPolicies,
+    target: PolicyHolder,
+    log: Log,
+    save = async (_text: string) => {},
+    fallback?: { readonly policies: Policies; readonly reason: string },
+  ) {
     super(text);
     this.#file = file;
     this.#target = target;
     this.#log = log;
+    this.#save = save;
     this.#lastRead = text;
-    this.#use(policies);
+    if (fallback === undefined) this.#use(policies);
+    else {
+      target.policies = fallback.policies;
+      this.applied = null;
+      this.#lastParsed = { text, parsed: fallback.reason };
+    }
   }
 
   start(): void {
@@ -209,11 +230,12 @@ export class PolicyReloader extends FileReloader<string> {
       this.#lastParsed = { text, parsed: await parseInThread(text, MEMORY.parserMib.reload, signal) };
     signal.throwIfAborted();
     const [before, after] = [this.#target.policies, policiesOf(this.#file, this.#lastParsed.parsed)];
-    const loss = await billingLoss(this.#target, after, signal);
+    const loss = await billingLoss(before, after, (prefix) => namesUnder(this.#target, prefix, signal));
     if (loss !== null) {
       this.#lastParsed = { text, parsed: loss };
       throw unusable(this.#file, loss);
     }
+    await this.#save(text);
     this.#use(after);
     const logged = new Set<string>();
     for (const name of [...(before?.all ?? []), ...after.all].map(typicalName)) {

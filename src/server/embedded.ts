@@ -128,7 +128,7 @@ async function startMember(
     if (onLog !== undefined && level !== 'debug')
       queueMicrotask(() => onLog({ id, level, message, ...fields }));
   };
-  return startNode(settings, log, shift);
+  return startNode(settings, log, shift, true);
 }
 
 /** Configures the nodes that are new. The others rejoin their cluster by themselves. */

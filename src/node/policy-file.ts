@@ -1,0 +1,63 @@
+/**
+ * The policy file across restarts. A node keeps a copy of the last one that it accepted, so that a start can reject the same
+ * mistakes as a reload. The copy is only a safeguard: a node runs without it.
+ */
+import { readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { statesUnder } from '../backup/export.ts';
+import { isProtected } from '../counter/limits/guard.ts';
+import { explain } from '../observe/explain.ts';
+import type { Log } from '../observe/log.ts';
+import { billingLoss, loadPolicies, type PolicyHolder, PolicyReloader } from '../policy/reload.ts';
+import type { NodeStore } from '../store/store.ts';
+
+const UNSAVED_ADVICE =
+  'The policies are in effect, but the next start will accept any valid file. Check the disk.';
+
+/** Parses both files, which needs the memory that the store takes later. Returns the function that puts one of them in effect. */
+export async function readPolicies(file: string | undefined, directory: string, log: Log) {
+  const copy = join(directory, 'last-policies.yaml');
+  const given = file === undefined ? null : await loadPolicies(file);
+  const last = await loadPolicies(copy, given).catch(() => null);
+  // A closure would keep both files in memory.
+  const save = saveCopy.bind(null, copy, log);
+  /** @param mayFallBack Whether to start with the copy's policies if the file is rejected, instead of failing. */
+  return async (target: PolicyHolder, store: NodeStore, mayFallBack: boolean) => {
+    const names = (prefix: string) => storedNames(store, prefix);
+    const loss = await billingLoss(last?.policies ?? null, given?.policies ?? null, names).catch(explain);
+    if (last === null || loss === null) {
+      await save(given?.text ?? null);
+      return given && new PolicyReloader(given, target, log, save);
+    }
+    const reason = `${loss}, or delete ${copy} and start the node again`;
+    if (given === null) throw new Error(`cannot start without a policy file: ${reason}`);
+    if (!mayFallBack) throw new Error(`cannot use the policies in ${file}: ${reason}`);
+    const reloader = new PolicyReloader(given, target, log, save, { policies: last.policies, reason });
+    await reloader.reload();
+    return reloader;
+  };
+}
+
+/** Reads the store, because a node that can list its counters may already be serving clients. */
+function* storedNames(store: NodeStore, prefix: string): Generator<string[]> {
+  const snapshot = store.snapshot();
+  try {
+    for (const [name, state] of statesUnder(snapshot, prefix))
+      if (state.exists || isProtected(state)) yield [name];
+  } finally {
+    snapshot.close();
+  }
+}
+
+/** Null deletes the copy. So does a failure, because an outdated copy could bring back policies that were retired. */
+async function saveCopy(copy: string, log: Log, text: string | null): Promise<void> {
+  try {
+    if (text === null) return await rm(copy, { force: true });
+    if (text === (await readFile(copy, 'utf8').catch(() => null))) return;
+    await writeFile(`${copy}.new`, text, { flush: true });
+    await rename(`${copy}.new`, copy);
+  } catch (error) {
+    await Promise.allSettled([rm(copy), rm(`${copy}.new`)]);
+    log('warn', 'policies not saved', { reason: explain(error), advice: UNSAVED_ADVICE });
+  }
+}
