@@ -20,7 +20,8 @@ test('the smallest node reloads only a file that fits beside its load, and start
   const file = join(await temporaryDirectory(t), 'policies.yaml');
   await writeFile(file, yaml(MAX_PLANS / MAX_POLICIES));
   const loaded = await loadPolicies(file);
-  const target = { policies: loaded.policies, isPolicyFileRejected: false };
+  const list = () => ({ type: 'page', values: [], next: null }) as const;
+  const target = { policies: loaded.policies, isPolicyFileRejected: false, list };
   const reasons: unknown[] = [];
   class Reloader extends PolicyReloader {
     protected override async settle() {}
