@@ -1,5 +1,6 @@
 /** Until a node has cluster time, `now` is its own wall clock, which must not decide anything for the cluster. */
 import test from 'ava';
+import type { Result } from '../../src/api/execute.ts';
 import { boundsAt } from '../../src/counter/limits/bounds.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
 import { COMMIT_TIMEOUT_TICKS, MAX_AWAITING_TIME } from '../../src/limits.ts';
@@ -116,4 +117,52 @@ test("a node without cluster time doesn't blame a sequence for being ahead of it
   const { client } = await serveResp(t, options);
   client.write(command(`INCREX k IDMP ${uuid} 1`));
   t.regex(await client.received('\r\n'), /^-NOREPLICAS /);
+});
+
+test('later writes to a counter do not overtake one that waits for cluster time', (t) => {
+  const { options, synchronize } = starting(NOW);
+  const service = new TestService({ ...options, ticksManually: true });
+  const add = (counter: string, amount: bigint) =>
+    service.execute({ type: 'operations', counter, operations: [int64Add(amount)] }, () => {});
+  service.execute(monthly(NOW), () => {});
+  add('k', 2n);
+  add('other', 3n);
+  service.tick();
+  synchronize();
+  add('k', 4n);
+  service.tick();
+  const amounts = service.calls.map((call) => /^step (\w+) \D*(\d)/.exec(call)?.slice(1).join(' '));
+  t.deepEqual(amounts, ['other 3', 'k 1', 'k 2', 'k 4']);
+});
+
+test('a write that needs no time goes ahead once the one before it is rejected', (t) => {
+  const { options } = starting(NOW);
+  const service = new TestService({ ...options, ticksManually: true });
+  const results: string[] = [];
+  for (const request of [monthly(NOW), { ...monthly(NOW), operations: [int64Add(1n)] }])
+    service.execute(request, ({ type }) => results.push(type));
+  for (let i = 0; i < COMMIT_TIMEOUT_TICKS; i += 1) service.tick();
+  options.cluster.quiet();
+  t.deepEqual(results, ['unavailable', 'applied']);
+});
+
+test('a starting node without a majority reports that at once, instead of blaming the clocks', (t) => {
+  const { options } = starting(NOW);
+  const service = new TestService({ ...options, ticksManually: true });
+  const results: Result[] = [];
+  service.execute(monthly(NOW), (result) => results.push(result));
+  options.cluster.isolate('c');
+  service.tick();
+  service.execute(monthly(NOW), (result) => results.push(result));
+  const isolated = { type: 'unavailable', isIsolated: true, reason: service.readiness().reason };
+  t.deepEqual(results, [isolated, isolated]);
+});
+
+test("a calendar limit doesn't wait for a clock that has failed to synchronize", (t) => {
+  const { options } = starting(NOW);
+  const service = new TestService({ ...options, ticksManually: true });
+  Object.assign(options.cluster.testNode('c').clock, { hasFailed: true });
+  const results: string[] = [];
+  service.execute(monthly(NOW), ({ type }) => results.push(type));
+  t.deepEqual(results, ['unavailable']);
 });

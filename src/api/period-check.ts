@@ -9,10 +9,12 @@ import type { Limit } from '../counter/limits/meters.ts';
 import { boundsIn } from '../counter/operation.ts';
 import { COMMIT_TIMEOUT_TICKS, MAX_AWAITING_TIME } from '../limits.ts';
 import { isWrite } from './creations.ts';
-import type { Execute, Request, Result } from './execute.ts';
-import { NO_TIME, unavailable } from './reasons.ts';
+import type { Execute, Request, Result, Unavailable } from './execute.ts';
+import { isolated, NO_TIME, unavailable } from './reasons.ts';
+import type { NodeService } from './service.ts';
 
 type Clock = Pick<ClusterTime, 'now' | 'isSet' | 'hasFailed'>;
+type Node = Pick<NodeService, 'isolation'>;
 type CalendarLimit = Extract<Limit, { readonly type: 'calendar' }>;
 
 interface Waiting {
@@ -24,36 +26,65 @@ interface Waiting {
 /** Holds writes with calendar limits until the node has cluster time, and rejects those whose periods turn out to be wrong. */
 export class PeriodCheck {
   readonly #clock: Clock;
+  readonly #node: Node;
   readonly #next: Execute;
+  /** In order of arrival, and so of their deadlines. */
   readonly #waiting: Waiting[] = [];
   #ticks = 0;
 
-  constructor(clock: Clock, next: Execute) {
+  constructor(clock: Clock, node: Node, next: Execute) {
     this.#clock = clock;
+    this.#node = node;
     this.#next = next;
   }
 
   readonly execute: Execute = (request, done) => {
     const respond = done as Waiting['done'];
+    this.#release();
     if (this.#clock.isSet) {
       // A large batch takes several turns to parse, so its periods may predate cluster time too.
       if (hasCalendarLimit(request, this.#isAhead)) respond(unavailable(NO_TIME));
       else this.#next(request, done);
-    } else if (!hasCalendarLimit(request, () => true)) this.#next(request, done);
-    else if (this.#clock.hasFailed || this.#waiting.length >= MAX_AWAITING_TIME)
-      respond(unavailable(NO_TIME));
-    else this.#waiting.push({ request, done: respond, deadline: this.#ticks + COMMIT_TIMEOUT_TICKS });
+    } else if (!hasCalendarLimit(request) && !this.#wouldOvertake(request)) this.#next(request, done);
+    else if (this.#waiting.length >= MAX_AWAITING_TIME) respond(unavailable(NO_TIME));
+    else {
+      this.#waiting.push({ request, done: respond, deadline: this.#ticks + COMMIT_TIMEOUT_TICKS });
+      this.#release();
+    }
   };
 
   /** Call this every TICK_MS. */
   tick(): void {
     this.#ticks += 1;
-    const { isSet } = this.#clock;
-    for (const one of this.#waiting.splice(0)) {
-      if (isSet && !hasCalendarLimit(one.request, this.#isWrong)) this.#next(one.request, one.done);
-      else if (isSet || this.#ticks >= one.deadline) one.done(unavailable(NO_TIME));
-      else this.#waiting.push(one);
+    this.#release();
+  }
+
+  /** Executes or rejects the writes at the front of the queue, up to the first one that must go on waiting. */
+  #release(): void {
+    for (let one = this.#waiting[0]; one !== undefined; one = this.#waiting[0]) {
+      const verdict = this.#verdictOf(one);
+      if (verdict === 'wait') return;
+      this.#waiting.shift();
+      if (verdict === 'execute') this.#next(one.request, one.done);
+      else one.done(verdict);
     }
+  }
+
+  #verdictOf({ request, deadline }: Waiting): Unavailable | 'execute' | 'wait' {
+    if (this.#clock.isSet) return hasCalendarLimit(request, this.#isWrong) ? unavailable(NO_TIME) : 'execute';
+    if (!hasCalendarLimit(request)) return 'execute';
+    // Clients and gateways must learn at once that they need another node.
+    const isolation = this.#node.isolation();
+    if (isolation !== null) return isolated(isolation.reason);
+    return this.#clock.hasFailed || this.#ticks >= deadline ? unavailable(NO_TIME) : 'wait';
+  }
+
+  /** The operations that a client pipelines for one counter must take effect in order. */
+  #wouldOvertake(request: Request): boolean {
+    if (request.type !== 'operations') return false;
+    return this.#waiting.some(
+      (one) => one.request.type === 'operations' && one.request.counter === request.counter,
+    );
   }
 
   readonly #isAhead = (limit: CalendarLimit) => limit.ends[0] > this.#currentEnd(limit);
@@ -64,7 +95,7 @@ export class PeriodCheck {
   }
 }
 
-function hasCalendarLimit(request: Request, holds: (limit: CalendarLimit) => boolean): boolean {
+function hasCalendarLimit(request: Request, holds = (_: CalendarLimit) => true): boolean {
   if (!isWrite(request) || request.type === 'sum') return false;
   const matches = (limit: Limit) => limit.type === 'calendar' && holds(limit);
   return request.type === 'all or nothing'

@@ -147,7 +147,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     this.#store = options.store;
     this.node = node;
     this.policyMetrics = options.policyMetrics ?? new PolicyMetrics();
-    this.#periods = new PeriodCheck(node.clock, this.#executeIfSpace);
+    this.#periods = new PeriodCheck(node.clock, this, this.#executeIfSpace);
     this.shadow = new Shadow(this, this.#executeIfAble);
     this.execute = this.shadow.wrap(withPolicies(this.#executeIfAble, this, options.log));
     this.#health = new HealthLog(options.log, () => this.readiness());
