@@ -347,3 +347,16 @@ testBothPaths(
     }
   },
 );
+
+testBothPaths("a replayed rejection doesn't wait for holds that aren't in its way", async (t, { send }) => {
+  await send('PUT /counter/c/holds/large?max=10&ttl=8s', '7');
+  await send('PUT /counter/c/holds/small?max=10&ttl=8s', '1');
+  const rejection = async () => {
+    const body = JSON.stringify({ counters: [{ name: 'c', amount: 5, max: 10 }] });
+    const { status, headers } = await send('POST /counters?all&hold=cart&ttl=8s', body);
+    return [status, headers['retry-after']];
+  };
+  t.deepEqual(await rejection(), [409, '8']);
+  await send('DELETE /counter/c/holds/large');
+  t.deepEqual(await rejection(), [409, undefined]);
+});

@@ -176,7 +176,10 @@ function amountOf(charge: Charge, value: Value, bounds: Bounds = charge): bigint
 export function retryTimeOf(charge: Charge, result: Rejected, now: number): number | null {
   const { type, value, retryAt } = result;
   const amount = amountOf(charge, value);
-  const mayFit = (retryAt !== null || type === 'out of bounds') && !fitsNoWindow(amount, charge, value);
+  // A replay can have a later value, in which the remaining holds are no longer in the way.
+  const isFull = () =>
+    type === 'out of bounds' && admit(value, amount, charge, now, LATEST_VERSION).type === type;
+  const mayFit = (retryAt !== null || isFull()) && !fitsNoWindow(amount, charge, value);
   const earliest = mayFit ? Math.min(retryAt ?? Infinity, releasedAt(amount, charge, value, now)) : Infinity;
   return byUntil(earliest === Infinity ? null : earliest, charge, result, now);
 }
