@@ -303,10 +303,15 @@ export class ClusterNode {
 
   #createClock(): ClusterClock {
     const { log } = this.#options;
+    // The tests of an application that embeds a node may mock Date. The machine's clock was set when their process started.
+    const isDateMocked =
+      Date.now() < EARLIEST_WALL_CLOCK_MS &&
+      performance.timeOrigin >= EARLIEST_WALL_CLOCK_MS &&
+      this.#options.timeShift !== undefined;
     return new ClusterClock({
       wall: () => Math.floor(Date.now()),
       monotonic: () => performance.now(),
-      earliest: EARLIEST_WALL_CLOCK_MS,
+      earliest: isDateMocked ? 0 : EARLIEST_WALL_CLOCK_MS,
       shift: this.#options.timeShift,
       self: () => this.id,
       voters: () =>
