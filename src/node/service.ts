@@ -148,8 +148,8 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     this.node = node;
     this.policyMetrics = options.policyMetrics ?? new PolicyMetrics();
     this.#periods = new PeriodCheck(node.clock, this, this.#executeIfSpace);
-    this.shadow = new Shadow(this, this.#executeIfAble);
-    this.execute = this.shadow.wrap(withPolicies(this.#executeIfAble, this, options.log));
+    this.shadow = new Shadow(this, this.#periods.execute);
+    this.execute = this.shadow.wrap(withPolicies(this.#periods.execute, this, options.log));
     this.#health = new HealthLog(options.log, () => this.readiness());
     this.#logLeader = leaderLog(options.log);
     this.#reasons = {
@@ -184,10 +184,6 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   get clusterVersion(): ClusterVersion {
     return this.node.version;
   }
-
-  /** A node that isn't a member yet has a better reason to give than its lack of cluster time. */
-  readonly #executeIfAble: Execute = (request, done) =>
-    this.node.core === null ? this.#execute(request, done) : this.#periods.execute(request, done);
 
   readonly #executeIfSpace: Execute = (request, done) => {
     const { core } = this.node;
