@@ -1,9 +1,12 @@
 /** Changes of assignment: PATCH, `then`, `revision`, and the waits that `until` caps. */
 import test, { type ExecutionContext } from 'ava';
 import { verdictOf } from '../../dashboard/plan.ts';
+import { isShadowName } from '../../src/api/names.ts';
+import { unavailable } from '../../src/api/reasons.ts';
 import type { PlanEntry } from '../../src/http/routes/plans.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
 import { Metrics } from '../../src/statistics/metrics.ts';
+import { responding } from '../node/test-service.ts';
 import { command, serveResp } from '../resp/harness.ts';
 import { START } from './both-paths.ts';
 import { ask, serve } from './harness.ts';
@@ -532,4 +535,12 @@ test('a quota read in shadow mode reads the counter and its shadow concurrently'
   await ask(port, 'POST', '/counter/shadow:a', { body: '1' });
   t.like(await ask(port, 'GET', '/counter/shadow:a/quota'), { status: 200, text: '0' });
   t.deepEqual(events, ['sent', 'sent', 'served', 'served']);
+});
+
+test('a quota read in shadow mode fails if only the read of the shadow does', async (t) => {
+  const { port, service } = await serve(t, {
+    intercept: responding(({ counter }) => (isShadowName(counter) ? unavailable('too slow') : null)),
+  });
+  service.policies = POLICIES;
+  t.like(await ask(port, 'GET', '/counter/shadow:a/quota'), { status: 503 });
 });

@@ -24,6 +24,40 @@ test('a request leaves the queue as soon as its connection closes, and the other
   t.is(sockets[0]?.listenerCount('close'), 0);
 });
 
+/** A batch that fills the budget for parsing by itself, and takes many turns. */
+function largest(lastLimit = '9/month'): string {
+  const counters = Array.from({ length: COUNTERS_PER_BATCH }, (_, at) => ({
+    name: `${at}`,
+    amount: 1,
+    limit: at === COUNTERS_PER_BATCH - 1 ? lastLimit : '9/month',
+  }));
+  return JSON.stringify({ counters }).padEnd(MAX_IMPORT_BODY);
+}
+
+test('a large batch with a mistake makes room for the next one', async (t) => {
+  const { port } = await serve(t);
+  for (const _ of [1, 2]) t.is((await ask(port, 'POST', '/counters', { body: largest('many') })).status, 400);
+});
+
+test("a small batch doesn't wait for a large one to be parsed", async (t) => {
+  let onClockRead = () => {};
+  const { port, service } = await serve(t, {
+    clock: {
+      get now() {
+        onClockRead();
+        return 1_800_000_000_000;
+      },
+    },
+    intercept: responding(() => ({ type: 'unknown' })),
+  });
+  const parsing = Promise.withResolvers<void>();
+  onClockRead = parsing.resolve;
+  const large = ask(port, 'POST', '/counters', { body: largest() });
+  await parsing.promise;
+  await Promise.all([large, ask(port, 'POST', '/counters', { body: 'small 1' })]);
+  t.is(service.calls[0], 'increment small 1');
+});
+
 test('only a few large batches are half parsed at a time, and the others wait as bytes', async (t) => {
   /** Parsing a counter's bounds reads the clock, so this counts what was parsed before the first batch could start. */
   const parsedBeforeStart = async (batches: number) => {
@@ -40,12 +74,7 @@ test('only a few large batches are half parsed at a time, and the others wait as
         responding(() => ({ type: 'unknown' }))(call);
       },
     });
-    const counters = Array.from({ length: COUNTERS_PER_BATCH }, (_, at) => ({
-      name: `${at}`,
-      amount: 1,
-      limit: '9/month',
-    }));
-    const body = JSON.stringify({ counters }).padEnd(MAX_IMPORT_BODY);
+    const body = largest();
     const responses = Array.from({ length: batches }, () => ask(port, 'POST', '/counters', { body }));
     for (const { status } of await Promise.all(responses)) t.is(status, 200);
     return reads;

@@ -166,3 +166,21 @@ test("a calendar limit doesn't wait for a clock that has failed to synchronize",
   service.execute(monthly(NOW), ({ type }) => results.push(type));
   t.deepEqual(results, ['unavailable']);
 });
+
+test('a request that was parsed just before its period ended counts in the next one', (t) => {
+  const service = new TestService({ clock: { now: NOW + DAY } });
+  t.like(service.run(monthly(NOW + DAY - 1)), { replies: [{ result: { type: 'counted' } }] });
+});
+
+test('a Redis TTL that the node need not convert to a date is accepted while its clock is unconfirmed', async (t) => {
+  const clockStatus = () => ({ isSynchronized: false, wallOffset: 0 });
+  const { client } = await serveResp(t, { clockStatus });
+  client.write(command('SET k 1 EX 60'));
+  t.is(await client.received('\r\n'), '+OK\r\n');
+});
+
+test("a node with cluster time blames a Redis client's clock for a sequence that is ahead", async (t) => {
+  const { client } = await serveResp(t, { clock: { now: NOW } });
+  client.write(command(`INCREX k IDMP ${uuidAt(NOW + DAY, 7)} 1`));
+  t.regex(await client.received('\r\n'), /^-ERR .* ahead of this node's clock/);
+});

@@ -328,3 +328,8 @@ for (const [name, command] of Object.entries(SCRIPTABLE_COMMANDS)) {
     t.notThrows(() => fc.assert(property, { numRuns: 30 }));
   });
 }
+
+test('a script can set a TTL of twenty years', (t) => {
+  const source = `${INCR} return redis.call('expire', KEYS[1], ${20 * 365 * 86_400})`;
+  t.is(reply(source), reply(`${INCR} return 1`));
+});
