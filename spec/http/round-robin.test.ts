@@ -4,7 +4,7 @@ import { type AddressInfo, Socket } from 'node:net';
 import test from 'ava';
 import { createHandler } from '../../src/http/app.ts';
 import { RoundRobin } from '../../src/http/routes/round-robin.ts';
-import { COUNTERS_PER_BATCH, MAX_IMPORT_BODY } from '../../src/limits.ts';
+import { COUNTERS_PER_BATCH, MAX_IMPORT_BODY, MAX_PARSING_BYTES } from '../../src/limits.ts';
 import { apiOf, responding, TestService } from '../node/test-service.ts';
 import { ask, serve } from './harness.ts';
 
@@ -24,7 +24,10 @@ test('a request leaves the queue as soon as its connection closes, and the other
   t.is(sockets[0]?.listenerCount('close'), 0);
 });
 
-/** A batch that fills the budget for parsing by itself, and takes many turns. */
+/** How many of the largest batches fill the budget for parsing. */
+const FILLING = Math.ceil(MAX_PARSING_BYTES / MAX_IMPORT_BODY);
+
+/** It takes many turns to parse. */
 function largest(lastLimit = '9/month'): string {
   const counters = Array.from({ length: COUNTERS_PER_BATCH }, (_, at) => ({
     name: `${at}`,
@@ -36,25 +39,27 @@ function largest(lastLimit = '9/month'): string {
 
 test('a large batch with a mistake makes room for the next one', async (t) => {
   const { port } = await serve(t);
-  for (const _ of [1, 2]) t.is((await ask(port, 'POST', '/counters', { body: largest('many') })).status, 400);
+  for (let i = 0; i <= FILLING; i += 1)
+    t.is((await ask(port, 'POST', '/counters', { body: largest('many') })).status, 400);
 });
 
-test("a small batch doesn't wait for a large one to be parsed", async (t) => {
-  let onClockRead = () => {};
+test("a small batch doesn't wait for large ones to be parsed", async (t) => {
+  const parsing = Promise.withResolvers<void>();
+  let reads = 0;
   const { port, service } = await serve(t, {
     clock: {
       get now() {
-        onClockRead();
+        // By then, several batches are partly parsed, and none is done.
+        if (++reads === COUNTERS_PER_BATCH / 2) parsing.resolve();
         return 1_800_000_000_000;
       },
     },
     intercept: responding(() => ({ type: 'unknown' })),
   });
-  const parsing = Promise.withResolvers<void>();
-  onClockRead = parsing.resolve;
-  const large = ask(port, 'POST', '/counters', { body: largest() });
+  const body = largest();
+  const large = Array.from({ length: FILLING }, () => ask(port, 'POST', '/counters', { body }));
   await parsing.promise;
-  await Promise.all([large, ask(port, 'POST', '/counters', { body: 'small 1' })]);
+  await Promise.all([...large, ask(port, 'POST', '/counters', { body: 'small 1' })]);
   t.is(service.calls[0], 'increment small 1');
 });
 
