@@ -37,6 +37,14 @@ async function clusterOf(t: ExecutionContext, size: number) {
   return { nodes, write, copyOf: (node: NodeProcess) => join(cluster.home(node), COPY) };
 }
 
+test.serial('a node that is not configured yet has no counters, and accepts any rule', async (t) => {
+  const { file, write } = await policyFile(t);
+  const cluster = await ProcessCluster.spawn(1, ['--policies', file]);
+  t.teardown(() => cluster.dispose());
+  await reloaded(cluster.nodes, () => write(MISTYPED));
+  t.pass();
+});
+
 async function add({ url }: { url: string }, amount: number): Promise<number> {
   const init = { method: 'POST', body: `${amount}`, headers: { connection: 'close' } };
   return (await fetch(`${url}/counter/api:acme`, init)).status;

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { Authenticator } from '../../src/auth/authenticator.ts';
 import { LISTED_PER_TURN } from '../../src/limits.ts';
+import { storedNames } from '../../src/node/policy-file.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
 import { loadPolicies, PolicyReloader } from '../../src/policy/reload.ts';
 import { tokensOf } from '../auth/access.ts';
@@ -12,7 +13,7 @@ import { temporaryDirectory } from '../store/temporary.ts';
 
 const yaml = (max: string) => `policies:\n  a:\n    prefix: a\n    expire: 1h\n    max: ${max}`;
 
-const noCounters = () => ({ type: 'page', values: [], next: null }) as const;
+const EMPTY_DISK = { namesUnder: () => [], save: async () => {} };
 
 async function fileWith(t: ExecutionContext, max: string): Promise<string> {
   const file = join(await temporaryDirectory(t), 'policies.yaml');
@@ -23,7 +24,7 @@ async function fileWith(t: ExecutionContext, max: string): Promise<string> {
 test('only a valid file that has stopped changing takes effect', async (t) => {
   const file = await fileWith(t, '5');
   const loaded = await loadPolicies(file);
-  const target = { policies: loaded.policies, isPolicyFileRejected: false, list: noCounters };
+  const target = { policies: loaded.policies, isPolicyFileRejected: false };
   const max = () => target.policies.match('a')?.resolve('', 0).bounds.max;
   const events: string[] = [];
   const laterWrites = ['10', '100'];
@@ -36,6 +37,7 @@ test('only a valid file that has stopped changing takes effect', async (t) => {
   const reloader = new Reloader(
     loaded,
     target,
+    EMPTY_DISK,
     (_, message, fields) => void events.push(`${message}: ${fields?.reason ?? max()}`),
   );
   const after = async (change: Promise<void>) => {
@@ -62,8 +64,8 @@ test('a node says what to do when a reload turns on history, or changes the bill
   class Reloader extends PolicyReloader {
     protected override async settle() {}
   }
-  const target = { policies: loaded.policies, isPolicyFileRejected: false, list: noCounters };
-  const reloader = new Reloader(loaded, target, (level, message, fields) => {
+  const target = { policies: loaded.policies, isPolicyFileRejected: false };
+  const reloader = new Reloader(loaded, target, EMPTY_DISK, (level, message, fields) => {
     if (level === 'warn') warnings.push(`${message}: ${fields?.advice}`);
   });
   const after = async (limit: string, history = 'history: 2,') => {
@@ -96,7 +98,9 @@ async function nodeWith(t: ExecutionContext, before: string) {
   class Reloader extends PolicyReloader {
     protected override async settle() {}
   }
-  const reloader = new Reloader(await loadPolicies(file), service, (level, message, fields) => {
+  const { store } = service.cluster.testNode(service.node.id);
+  const disk = { ...EMPTY_DISK, namesUnder: (prefix: string) => storedNames(store, prefix) };
+  const reloader = new Reloader(await loadPolicies(file), service, disk, (level, message, fields) => {
     if (level !== 'info') events.push(`${message}: ${fields?.reason ?? fields?.advice}`);
   });
   t.teardown(() => reloader.close());

@@ -20,13 +20,13 @@ test('the smallest node reloads only a file that fits beside its load, and start
   const file = join(await temporaryDirectory(t), 'policies.yaml');
   await writeFile(file, yaml(MAX_PLANS / MAX_POLICIES));
   const loaded = await loadPolicies(file);
-  const list = () => ({ type: 'page', values: [], next: null }) as const;
-  const target = { policies: loaded.policies, isPolicyFileRejected: false, list };
+  const disk = { namesUnder: () => [], save: async () => {} };
+  const target = { policies: loaded.policies, isPolicyFileRejected: false };
   const reasons: unknown[] = [];
   class Reloader extends PolicyReloader {
     protected override async settle() {}
   }
-  const reloader = new Reloader(loaded, target, (level, _, fields) => {
+  const reloader = new Reloader(loaded, target, disk, (level, _, fields) => {
     if (level === 'error') reasons.push(fields?.reason);
   });
   t.teardown(() => reloader.close());

@@ -35,10 +35,14 @@ export function backupOf(snapshot: Snapshot, options: ExportOptions): Backup<Bac
   };
 }
 
-/** The chosen states of the counters whose names start with `prefix`, in byte order. */
-export function* statesUnder(snapshot: Snapshot, prefix: string): Generator<readonly [string, CounterState]> {
+/** The states of the counters whose names start with `prefix`, in byte order. By default, they are the chosen ones. */
+export function* statesUnder(
+  snapshot: Snapshot,
+  prefix: string,
+  voteOf = (register: CounterRegister) => register.chosen,
+): Generator<readonly [string, CounterState]> {
   const stateOf = (register: CounterRegister | null) =>
-    closedState(register?.chosen?.state ?? zero, snapshot, 0);
+    closedState((register && voteOf(register))?.state ?? zero, snapshot, 0);
   // A range excludes its start, and the prefix can be a name itself.
   if (prefix !== '') yield [prefix, stateOf(snapshot.register(prefix))];
   for (const [name, { register }] of snapshot.counters(prefix || null)) {

@@ -8,6 +8,7 @@ import { statesUnder } from '../backup/export.ts';
 import { isProtected } from '../counter/limits/guard.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
+import { openVote } from '../paxos/learner.ts';
 import { billingLoss, loadPolicies, type PolicyHolder, PolicyReloader } from '../policy/reload.ts';
 import type { NodeStore } from '../store/store.ts';
 
@@ -23,27 +24,32 @@ export async function readPolicies(file: string | undefined, directory: string, 
   const save = saveCopy.bind(null, copy, log);
   /** @param mayFallBack Whether to start with the copy's policies if the file is rejected, instead of failing. */
   return async (target: PolicyHolder, store: NodeStore, mayFallBack: boolean) => {
-    const names = (prefix: string) => storedNames(store, prefix);
-    const loss = await billingLoss(last?.policies ?? null, given?.policies ?? null, names).catch(explain);
+    const disk = { namesUnder: storedNames.bind(null, store), save };
+    const loss = await billingLoss(last?.policies ?? null, given?.policies ?? null, disk).catch(explain);
     if (last === null || loss === null) {
       await save(given?.text ?? null);
-      return given && new PolicyReloader(given, target, log, save);
+      return given && new PolicyReloader(given, target, disk, log);
     }
     const reason = `${loss}, or delete ${copy} and start the node again`;
     if (given === null) throw new Error(`cannot start without a policy file: ${reason}`);
     if (!mayFallBack) throw new Error(`cannot use the policies in ${file}: ${reason}`);
-    const reloader = new PolicyReloader(given, target, log, save, { policies: last.policies, reason });
+    const reloader = new PolicyReloader(given, target, disk, log, { policies: last.policies, reason });
     await reloader.reload();
     return reloader;
   };
 }
 
-/** Reads the store, because a node that can list its counters may already be serving clients. */
-function* storedNames(store: NodeStore, prefix: string): Generator<string[]> {
+/** Reads the store, because a node can list its counters only while it is a member and serves clients. */
+export function* storedNames(store: Pick<NodeStore, 'snapshot'>, prefix: string): Generator<string | null> {
   const snapshot = store.snapshot();
+  // The store learns that a vote was chosen only with a later write.
+  const states = statesUnder(
+    snapshot,
+    prefix,
+    (one) => openVote(one, snapshot.shared.commitPoint) ?? one.chosen,
+  );
   try {
-    for (const [name, state] of statesUnder(snapshot, prefix))
-      if (state.exists || isProtected(state)) yield [name];
+    for (const [name, state] of states) yield state.exists || isProtected(state) ? name : null;
   } finally {
     snapshot.close();
   }

@@ -102,23 +102,17 @@ function typicalName({ prefix, pattern }: DefinedPolicy): string {
   return pattern === undefined ? `${prefix}\0` : filled(pattern, () => '\0');
 }
 
-/** The part of a `Listing` that names counters. */
-interface Page {
-  readonly type: 'page';
-  readonly values: readonly (readonly [counter: string, value: unknown])[];
-  readonly assignments?: ReadonlyMap<string, unknown>;
-  readonly next: string | null;
-}
-
 export interface PolicyHolder {
   policies: Policies | null;
   isPolicyFileRejected: boolean;
-  list(
-    after: string | null,
-    limit: number,
-    prefix: string,
-    allowsStale: boolean,
-  ): Page | { readonly type: 'unavailable'; readonly reason: string };
+}
+
+/** The node's data directory. */
+export interface PolicyDisk {
+  /** The counters that exist, or have an assignment, history or credits. It yields null for each other record. */
+  namesUnder(prefix: string): Iterable<string | null>;
+  /** Gets each file that a reload accepts, before it takes effect. It must not reject. */
+  save(text: string): Promise<void>;
 }
 
 /**
@@ -129,40 +123,28 @@ export interface PolicyHolder {
 export async function billingLoss(
   before: Policies | null,
   after: Policies | null,
-  pagesUnder: (prefix: string) => AsyncIterable<string[]> | Iterable<string[]>,
+  disk: PolicyDisk,
+  signal?: AbortSignal,
 ): Promise<string | null> {
   if (before === null) return null;
   const rules = new Set(after?.all.map((policy) => ruleOf(policy).join()));
   const isUnbilled = (name: string) => !after?.match(name)?.billingUnit;
+  let read = 0;
   for (const old of before.all) {
     if (old.billingUnit === null || old.mode === 'shadow') continue;
     if (rules.has(ruleOf(old).join()) || !isUnbilled(typicalName(old))) continue;
     const [field, text] = ruleOf(old);
-    for await (const names of pagesUnder(old.prefix))
-      if (names.some((name) => before.match(name) === old && isUnbilled(name)))
+    for (const name of disk.namesUnder(old.prefix)) {
+      read += 1;
+      if (read % LISTED_PER_TURN === 0) await nextTurn(undefined, { signal });
+      if (name !== null && before.match(name) === old && isUnbilled(name))
         return (
           `no policy has the ${field} ${quote(text)} anymore, so counters of the policy ${old.name} would go unbilled. ` +
           `If that is intended, first load a file that has this ${field} without history`
         );
+    }
   }
   return null;
-}
-
-/** The counters that `GET /plans` would list, page by page. */
-async function* namesUnder(
-  node: PolicyHolder,
-  prefix: string,
-  signal: AbortSignal,
-): AsyncGenerator<string[]> {
-  let last: string | null = null;
-  do {
-    await nextTurn(undefined, { signal });
-    const page = node.list(last, LISTED_PER_TURN, prefix, true);
-    if (page.type === 'unavailable')
-      throw new Error(`cannot check whether the new policies leave counters unbilled: ${page.reason}`);
-    yield [...page.values.map(([name]) => name), ...(page.assignments?.keys() ?? [])];
-    last = page.next;
-  } while (last !== null);
 }
 
 /** Keeps `target.policies` in sync with the file. A file that is invalid or has a `billingLoss` is logged once and changes nothing. */
@@ -170,28 +152,25 @@ export class PolicyReloader extends FileReloader<string> {
   readonly #file: string;
   readonly #target: PolicyHolder;
   readonly #log: Log;
-  readonly #save: (text: string) => Promise<void>;
+  readonly #disk: PolicyDisk;
   readonly #closing = new AbortController();
   #lastRead: string;
   /** A rejected file is applied again on every check, but parsed and compared with the counters only once. */
   #lastParsed: { readonly text: string; readonly parsed: Parsed } | null = null;
 
-  /**
-   * @param save Gets each file that a reload accepts, before it takes effect. It must not reject.
-   * @param fallback The policies to start with instead, and why. The first reload reports that.
-   */
+  /** @param fallback The policies to start with instead, and why. The first reload reports that. */
   constructor(
     { file, text, policies }: LoadedPolicies,
     target: PolicyHolder,
+    disk: PolicyDisk,
     log: Log,
-    save = async (_text: string) => {},
     fallback?: { readonly policies: Policies; readonly reason: string },
   ) {
     super(text);
     this.#file = file;
     this.#target = target;
     this.#log = log;
-    this.#save = save;
+    this.#disk = disk;
     this.#lastRead = text;
     if (fallback === undefined) this.#use(policies);
     else {
@@ -230,12 +209,12 @@ export class PolicyReloader extends FileReloader<string> {
       this.#lastParsed = { text, parsed: await parseInThread(text, MEMORY.parserMib.reload, signal) };
     signal.throwIfAborted();
     const [before, after] = [this.#target.policies, policiesOf(this.#file, this.#lastParsed.parsed)];
-    const loss = await billingLoss(before, after, (prefix) => namesUnder(this.#target, prefix, signal));
+    const loss = await billingLoss(before, after, this.#disk, signal);
     if (loss !== null) {
       this.#lastParsed = { text, parsed: loss };
       throw unusable(this.#file, loss);
     }
-    await this.#save(text);
+    await this.#disk.save(text);
     this.#use(after);
     const logged = new Set<string>();
     for (const name of [...(before?.all ?? []), ...after.all].map(typicalName)) {
