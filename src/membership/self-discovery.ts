@@ -1,13 +1,15 @@
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { isIP } from 'node:net';
-import { nodeEndpoint, normalizeNode } from '../cluster/addresses.ts';
+import { nodeEndpoint, normalizeNode, parseNode } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
 import type { Instance } from '../cluster/instance.ts';
 import { addressesOf, type Membership } from '../cluster/membership.ts';
 import { isLocalHost } from '../net/sockets.ts';
 import type { ListenAddress, Settings } from '../settings.ts';
 import type { LinkSettings } from '../transport/hello.ts';
+
+const ALL_INTERFACES = ['::', '0.0.0.0'];
 
 type Identified =
   | { readonly type: 'self'; readonly self: Address }
@@ -23,6 +25,11 @@ interface IdentityOptions {
 
 /** The IP addresses of a host name, best first. Empty if it doesn't resolve. */
 type Resolve = (host: string) => Promise<readonly string[]>;
+
+interface LocateOptions extends IdentityOptions {
+  readonly resolve: Resolve;
+  readonly sourceFor?: typeof localAddressFor;
+}
 
 /**
  * Determines which of `nodes` is this node. It tries the advertised address, then the addresses of the local
@@ -56,32 +63,56 @@ export function isHere(node: Address, listen: ListenAddress): boolean {
   return isLocalHost(host);
 }
 
-/** Returns the current address of a configured node, which may have moved since its last run. */
-export async function locate(
-  membership: Membership,
-  { advertise, listen, findSelf, resolve }: IdentityOptions & { readonly resolve: Resolve },
-): Promise<Address> {
+/**
+ * Returns the current address of a configured node, which may have moved since its last run. Peers reject a node at an
+ * address that they can't reach, and it would forget the previous one, so it stays where it was when in doubt.
+ */
+export async function locate(membership: Membership, options: LocateOptions): Promise<Address> {
+  const { advertise, listen, findSelf } = options;
   if (advertise !== null) return advertise;
-  // Keep a hostname even if it doesn't resolve to this machine yet, because DNS may lag behind.
-  const own = nodeEndpoint(membership.address);
-  if (isIP(own.host) === 0 && own.port === listen.port) return membership.address;
-  // Behind port forwarding, the address is still valid although it isn't local.
-  const found = await findSelf([membership.address]);
-  if (found.length > 0) return membership.address;
-  const peers = addressesOf(membership).filter((peer) => peer !== membership.address);
-  // All lookups start at once, so that their timeouts don't add up.
-  for (const route of peers.map((peer) => localAddressFor(peer, resolve))) {
-    const host = await route;
-    if (host !== null) return normalizeNode({ host, port: listen.port });
+  const { address } = membership;
+  const { host, port } = nodeEndpoint(address);
+  if (isIP(host) === 0) {
+    // Keep a hostname even if it doesn't resolve to this machine yet, because DNS may be down or lag behind.
+    if (port === listen.port) return address;
+    const [found = address] = await findSelf([address, normalizeNode({ host, port: listen.port })]);
+    return found;
   }
-  return membership.address;
+  // Behind port forwarding, the address is still valid although it isn't local.
+  if ((await findSelf([address])).length > 0) return address;
+  const peers = addressesOf(membership).filter((peer) => peer !== address);
+  // All lookups start at once, so that their timeouts don't add up.
+  for (const guess of peers.map((peer) => addressSeenBy(peer, options))) {
+    const found = await guess;
+    if (found !== null) return found;
+  }
+  return address;
 }
 
-/** The local source address for packets to `peer`, or null if there is no route. Nothing is actually sent. */
-async function localAddressFor(peer: Address, resolve: Resolve): Promise<string | null> {
+/** The address at which `peer` can probably reach this node, or null if there is none. */
+async function addressSeenBy(
+  peer: Address,
+  { listen, resolve, sourceFor = localAddressFor }: LocateOptions,
+): Promise<Address | null> {
   const { host, port } = nodeEndpoint(peer);
-  const [address] = isIP(host) === 0 ? await resolve(host) : [host];
-  if (address === undefined) return null;
+  const records = isIP(host) === 0 ? await resolve(host) : [host];
+  const target = records.find((record) => listen.host !== '0.0.0.0' || isIP(record) === 4);
+  const source = target === undefined ? null : await sourceFor(target, port);
+  if (source === null) return null;
+  // If only this machine can connect to the node, its remote peers must be going through a proxy.
+  const isProxied = isLoopback(listen.host) && !isLoopback(source);
+  const own = isProxied || ALL_INTERFACES.includes(listen.host) ? source : listen.host;
+  // While a machine boots, it may only have a link-local address, which is invalid.
+  const parsed = parseNode(normalizeNode({ host: own, port: listen.port }));
+  return parsed.kind === 'node' ? parsed.node : null;
+}
+
+function isLoopback(host: string): boolean {
+  return host === '::1' || host.startsWith('127.');
+}
+
+/** The local source address for packets to `address`, or null if there is no route. Nothing is actually sent. */
+async function localAddressFor(address: string, port: number): Promise<string | null> {
   const socket = createSocket(isIP(address) === 6 ? 'udp6' : 'udp4');
   try {
     socket.connect(port, address);
@@ -103,6 +134,6 @@ export function linkSettingsOf(
   const { self: id, address: self, initialAddress, cluster } = membership;
   const own = { self, id, initialAddress, nodes: addressesOf(membership), cluster, ...instance };
   if (redis === undefined || redis.port === 0) return own;
-  const { host } = ['::', '0.0.0.0'].includes(redis.host) ? nodeEndpoint(self) : redis;
+  const { host } = ALL_INTERFACES.includes(redis.host) ? nodeEndpoint(self) : redis;
   return { ...own, redis: normalizeNode({ host, port: redis.port }) };
 }
