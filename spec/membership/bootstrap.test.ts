@@ -130,3 +130,13 @@ test.serial('nor is a first hello, once the node has had a majority', async (t) 
   t.is(await c.ask('/counter/a', '1'), '202 recorded');
   t.deepEqual(contacts, []);
 });
+
+test.serial('a first list that has one node under two addresses is rejected', async (t) => {
+  const [a, b, c] = await machines(t, 0);
+  for (const twice of [a, b]) {
+    const response = await a.configure([a, b, `localhost:${twice.port}`]);
+    t.regex(response, new RegExp(`^400 ${twice.address} and localhost:${twice.port} are the same node`));
+  }
+  for (const node of [a, b]) t.regex(await node.ask('/readyz'), /not configured/);
+  t.regex(await a.configure([a, b, c]), /^200 /);
+});

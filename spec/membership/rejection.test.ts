@@ -26,6 +26,7 @@ function serviceOn(
     setRejection: async () => {},
   });
   const links: Partial<Links> = {
+    identify: async () => new Map(),
     alive: () => new Set(),
     helloResults: new Map(),
     sendHellos: async () => [],

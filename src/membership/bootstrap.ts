@@ -24,7 +24,7 @@ import type { Invitation, JoinStatus } from '../transport/peer-routes.ts';
 import { type Admission, hasVotes } from './admission.ts';
 import type { LocalNode } from './members.ts';
 import { isSame, joinStatusOf, Reconfiguration, relay } from './reconfiguration.ts';
-import { identify } from './self-discovery.ts';
+import { identify, sameNode } from './self-discovery.ts';
 
 const HAS_CONFIG: LinkRejection = { status: 200, reason: 'this node is already configured' };
 
@@ -68,7 +68,7 @@ export class Bootstrap {
   /** Bootstraps a cluster with this node list, or changes the existing cluster's membership to match it. */
   async configure(request: ConfigRequest): Promise<ConfigResult> {
     const sorted = { ...request, addresses: [...request.addresses].sort() };
-    let outcome = await this.#enqueue(() => this.#configure(sorted));
+    let outcome = await this.#enqueue(() => this.#configure(sorted, 'operator'));
     const node = this.#node;
     const { rejection } = node.admission;
     // The relay runs outside the queue: the other node is going to invite this one, and the invitation needs the queue.
@@ -152,7 +152,7 @@ export class Bootstrap {
     return result;
   }
 
-  async #configure(request: ConfigRequest): Promise<ConfigResult> {
+  async #configure(request: ConfigRequest, sender: 'operator' | 'peer'): Promise<ConfigResult> {
     const node = this.#node;
     const { addresses } = request;
     if (node.failure !== null) return unavailable(storeFailed(node.failure));
@@ -172,11 +172,15 @@ export class Bootstrap {
     const membership = firstMembership(node.id, address, addresses);
     // If the peers remember a different store at this address, this node was wiped and must not bootstrap again.
     const others = addresses.filter((other) => other !== address);
-    const [startsAtLatest] = await Promise.all([
+    const [startsAtLatest, ids] = await Promise.all([
       supportLatest(node, others),
+      // A peer's list is already in effect, so rejecting it would only keep this node out.
+      node.links.identify(sender === 'operator' ? others : []),
       node.greet(membership, [...new Set([...others, ...rejectedBy])]),
     ]);
     if (node.admission.rejection !== null) return rejected(node);
+    const twice = listedTwice(new Map([[address, this.#store.identity], ...ids]));
+    if (twice !== null) return sameNode(twice);
     const foreign = foreignNode(node, others);
     if (foreign !== null) return { type: 'conflict', reason: foreign };
     if (this.#reserved !== null && performance.now() < this.#reserved.until) {
@@ -227,7 +231,7 @@ export class Bootstrap {
     if (epoch > 1) await node.admission.clearRejection();
     const outcome =
       epoch === 1
-        ? await this.#configure({ addresses: state.cluster, forget: [], epoch: null })
+        ? await this.#configure({ addresses: state.cluster, forget: [], epoch: null }, 'peer')
         : await this.#install(invited(this.#store.identity, address, state));
     if (outcome.type === 'configured') return { status: 200, reason: 'configured' };
     return { status: outcome.type === 'unavailable' ? 503 : 409, reason: outcome.reason };
@@ -246,6 +250,17 @@ export class Bootstrap {
 async function supportLatest({ links }: Host, addresses: readonly Address[]): Promise<boolean> {
   const statuses = await Promise.all(addresses.map((address) => joinStatusOf(links, address, null)));
   return statuses.every((one) => one !== null && one.epoch <= 1 && one.supportedVersion >= LATEST_VERSION);
+}
+
+/** Two addresses that lead to the same node, or null. The second would be a member that never responds. */
+function listedTwice(ids: ReadonlyMap<Address, NodeId>): readonly Address[] | null {
+  const seen = new Map<NodeId, Address>();
+  for (const [address, id] of ids) {
+    const first = seen.get(id);
+    if (first !== undefined) return [first, address];
+    seen.set(id, address);
+  }
+  return null;
 }
 
 /** Whether this store's votes were cast in the cluster that `state` describes. */

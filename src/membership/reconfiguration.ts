@@ -31,6 +31,7 @@ import type { RequestPeer } from '../transport/peer-client.ts';
 import { type JoinStatus, joinStatusSchema, queryPeer } from '../transport/peer-routes.ts';
 import { checkVersion } from './admission.ts';
 import type { LocalNode } from './members.ts';
+import { sameNode } from './self-discovery.ts';
 
 interface ReconfigurationOptions {
   readonly links: Pick<Links, 'identify' | 'helloResults' | 'requestPeer'> & {
@@ -257,10 +258,7 @@ async function probe(
     if (id === null && !isSameList)
       return unavailable(`${unreachableReason(address, handshake)}; nothing was changed`);
     const same = members.find((member) => id !== null && member.id === id);
-    if (same !== undefined) {
-      const reason = `${same.address} and ${address} are the same node; list only one of them`;
-      return { type: 'unidentified', reason };
-    }
+    if (same !== undefined) return sameNode([same.address, address]);
     members.push({ address, id });
     if (id === null || !ids.has(address)) continue;
     if (isRemoved(membership, id))

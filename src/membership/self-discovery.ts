@@ -50,8 +50,13 @@ export async function identify(nodes: readonly Address[], options: IdentityOptio
       'correct the list, or start the node with --advertise';
     return { type: 'unidentified', reason };
   }
-  if (others.length === 0) return { type: 'self', self };
-  return { type: 'unidentified', reason: `${found.join(' and ')} are the same node; list only one of them` };
+  return others.length === 0 ? { type: 'self', self } : sameNode(found);
+}
+
+/** Rejects a node list in which all of `addresses` lead to one node. */
+export function sameNode(addresses: readonly Address[]) {
+  const reason = `${addresses.join(' and ')} are the same node; list only one of them`;
+  return { type: 'unidentified', reason } as const;
 }
 
 /** Whether `node` is an address of this machine, with the port that this node listens on. */
