@@ -33,6 +33,8 @@ for (const [text, node, host, port] of NORMALIZED) {
 
 const INVALID: readonly (readonly [string, RegExp])[] = [
   ['a..b', /not an IP address or a host name/],
+  ['node-1.example.com.', /ends in a dot; remove the dot/],
+  ['Node-1.example.com.:7778', /ends in a dot; remove the dot/],
   ['-a.example.com', /not an IP address or a host name/],
   [`${'a'.repeat(64)}.example.com`, /not an IP address or a host name/],
   ['münchen.example.com', /not an IP address or a host name/],

@@ -48,6 +48,8 @@ function parse(text: string): ParsedNode {
     bracketed === undefined
       ? (canonicalHost(bare ?? text) ?? hostName(bare ?? text))
       : canonicalIPv6(bracketed);
+  if (bare?.endsWith('.') && hostName(bare.slice(0, -1)) !== null)
+    return invalid('has a host name that ends in a dot; remove the dot');
   if (host === null) return invalid(`is not an IP address or a host name with an optional port, ${FORMS}`);
   if (!namesOneHost(host)) return invalid('is not the address of one host');
   if (isLinkLocalIPv6(host)) return invalid('is link-local, so other machines cannot connect to it');
