@@ -5,7 +5,7 @@ import { Authenticator } from '../../src/auth/authenticator.ts';
 import { LISTED_PER_TURN } from '../../src/limits.ts';
 import { storedNames } from '../../src/node/policy-file.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
-import { loadPolicies, PolicyReloader } from '../../src/policy/reload.ts';
+import { billingLoss, loadPolicies, PolicyReloader } from '../../src/policy/reload.ts';
 import { tokensOf } from '../auth/access.ts';
 import { quorate } from '../cli/quorate.ts';
 import { ask, serve } from '../http/harness.ts';
@@ -189,6 +189,22 @@ test('a node finds a customer that would go unbilled on a later page, even if it
   for (let at = 0; at <= LISTED_PER_TURN; at += 1) await node.add(`/counter/api%2Fa${at}`);
   await ask(node.port, 'PUT', `${PATH}/credits/a`, { body: '{"amount": 5}' });
   t.regex(await node.edit(billed('prefix: "api/a"')), /^policies not read: /);
+});
+
+test('the search for unbilled counters reads one page per turn, and ends when the node stops', async (t) => {
+  let read = 0;
+  function* namesUnder() {
+    while (read < 3 * LISTED_PER_TURN) {
+      read += 1;
+      yield null;
+    }
+  }
+  const stopping = new AbortController();
+  const before = parsePolicies(`policies: { ${BILLED} }`);
+  const loss = billingLoss(before, null, { ...EMPTY_DISK, namesUnder }, stopping.signal);
+  stopping.abort();
+  await t.throwsAsync(loss, { name: 'AbortError' });
+  t.is(read, LISTED_PER_TURN);
 });
 
 test.serial(
