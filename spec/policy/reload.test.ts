@@ -121,7 +121,7 @@ async function nodeWith(t: ExecutionContext, before: string) {
   };
 }
 
-/** Edits of a file with `before`, after which CUSTOMER would get no lines although nobody said so. */
+/** Edits that would unintentionally stop billing CUSTOMER. `before` is the original file. */
 const MISTAKES = [
   { edit: 'removes its policy', after: 'other: { prefix: b, expire: 1h }', code: 1 },
   { edit: 'mistypes its prefix', after: billed('prefix: "apii/"'), code: 1 },
