@@ -85,6 +85,7 @@ const billed = (rule: string) => `api: { ${rule}, expire: never, history: 2, lim
 const BILLED = billed('prefix: "api/"');
 const BROAD = 'all: { prefix: a, expire: never, limit: 5/month }';
 const UNBILLED = 'api: { prefix: "api/", expire: never, limit: 5/month }';
+const TRIAL = 'trial: { prefix: "api/", mode: shadow, expire: never, limit: 3/month }';
 const LEFT = /The policy api is no longer enforced for some or all of its counters/;
 const CUSTOMER = 'api/key=1/path=2';
 const PATH = `/counter/${encodeURIComponent(CUSTOMER)}`;
@@ -130,6 +131,18 @@ const MISTAKES = [
     edit: 'mistypes its name',
     before: billed('name: "api/key=*/path=*"'),
     after: billed('name: "api/key=*/pth=*"'),
+    code: 1,
+  },
+  {
+    edit: 'mistypes its prefix beside a shadow policy',
+    before: `${BILLED}, ${TRIAL}`,
+    after: `${billed('prefix: "apii/"')}, ${TRIAL}`,
+    code: 1,
+  },
+  {
+    edit: 'replaces its prefix with a name that matches fewer counters',
+    before: billed('prefix: "api/key="'),
+    after: billed('name: "api/key=*"'),
     code: 1,
   },
   { edit: 'leaves it to a broader policy', before: `${BILLED}, ${BROAD}`, after: BROAD, code: 0 },
@@ -189,6 +202,23 @@ test('a node finds a customer that would go unbilled on a later page, even if it
   for (let at = 0; at <= LISTED_PER_TURN; at += 1) await node.add(`/counter/api%2Fa${at}`);
   await ask(node.port, 'PUT', `${PATH}/credits/a`, { body: '{"amount": 5}' });
   t.regex(await node.edit(billed('prefix: "api/a"')), /^policies not read: /);
+});
+
+test('the search for unbilled counters reads each one at most once, and none if a prefix grows', async (t) => {
+  const searched = async (before: string, after: string) => {
+    const prefixes: string[] = [];
+    const namesUnder = (prefix: string) => {
+      prefixes.push(prefix);
+      return [];
+    };
+    const parse = (policies: string) => parsePolicies(`policies: { ${policies} }`);
+    await billingLoss(parse(before), parse(after), { ...EMPTY_DISK, namesUnder });
+    return prefixes;
+  };
+  const paths = ['a', 'b'].map((path) => path + billed(`name: "api/key=*/path=${path}"`)).join();
+  t.deepEqual(await searched(paths, BROAD), ['api/key=']);
+  t.deepEqual(await searched(`${paths}, ${BILLED}`, BROAD), ['api/']);
+  t.deepEqual(await searched(`${paths}, ${BILLED}`, billed('prefix: api')), []);
 });
 
 test('the search for unbilled counters reads one page per turn, and ends when the node stops', async (t) => {

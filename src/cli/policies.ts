@@ -57,7 +57,7 @@ async function impactOf(policies: Policies, nodes: Targets): Promise<Impact> {
     if (bill !== undefined) {
       const unit = mode === 'shadow' ? null : bill;
       warn(policy ? billingWarning(unit, policy) : customer.policy && removalWarning(unit, customer.policy));
-      if (unit !== null && policy === null && policies.matchShadow(name) === null) {
+      if (unit !== null && policy === null && policies.matchShadow(name)?.name !== customer.policy) {
         impact.checked += 1;
         const reason = `the policy ${customer.policy} bills it now, and none would match it`;
         impact.broken.push({ name, code: 'no-policy', reason });

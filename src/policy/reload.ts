@@ -14,7 +14,7 @@ import type { Log } from '../observe/log.ts';
 import { MEMORY } from '../observe/memory.ts';
 import { quote } from '../observe/quote.ts';
 import { filled } from './patterns.ts';
-import { type DefinedPolicy, Policies, type PolicyFile, ruleOf } from './policies.ts';
+import { type DefinedPolicy, isNamed, Policies, type PolicyFile, ruleOf } from './policies.ts';
 
 const WORKER = new URL('./file.worker.ts', import.meta.url);
 const ADVICE = 'The previous policies remain in effect. Fix the file, and the node reloads it.';
@@ -127,24 +127,42 @@ export async function billingLoss(
   signal?: AbortSignal,
 ): Promise<string | null> {
   if (before === null) return null;
-  const rules = new Set(after?.all.map((policy) => ruleOf(policy).join()));
-  const isUnbilled = (name: string) => !after?.match(name)?.billingUnit;
+  const dropped = new Set(droppedPolicies(before.all, after?.all ?? []));
+  const prefixes = [...new Set([...dropped].map(({ prefix }) => prefix))];
   let read = 0;
-  for (const old of before.all) {
-    if (old.billingUnit === null || old.mode === 'shadow') continue;
-    if (rules.has(ruleOf(old).join()) || !isUnbilled(typicalName(old))) continue;
-    const [field, text] = ruleOf(old);
-    for (const name of disk.namesUnder(old.prefix)) {
+  for (const prefix of prefixes) {
+    if (prefixes.some((other) => other !== prefix && prefix.startsWith(other))) continue;
+    for (const name of disk.namesUnder(prefix)) {
       read += 1;
       if (read % LISTED_PER_TURN === 0) await nextTurn(undefined, { signal });
-      if (name !== null && before.match(name) === old && isUnbilled(name))
-        return (
-          `no policy has the ${field} ${quote(text)} anymore, so counters of the policy ${old.name} would go unbilled. ` +
-          `If that is intended, first load a file that has this ${field} without history`
-        );
+      if (name === null || after?.match(name)?.billingUnit) continue;
+      const old = before.match(name);
+      if (old === null || !dropped.has(old)) continue;
+      const [field, text] = ruleOf(old);
+      return (
+        `the ${field} ${quote(text)} is no longer enforced, so counters of the policy ${old.name} would go unbilled. ` +
+        `If that is intended, first load a file that has this ${field} without history`
+      );
     }
   }
   return null;
+}
+
+/** The billed policies whose rule `after` lacks, unless a billed prefix is sure to take over all of their counters. */
+function droppedPolicies(before: readonly DefinedPolicy[], after: readonly DefinedPolicy[]): DefinedPolicy[] {
+  const enforced = after.filter(({ mode }) => mode !== 'shadow');
+  const rules = new Set(enforced.map((policy) => ruleOf(policy).join()));
+  const rulesByName = new Map(after.map((policy) => [policy.name, ruleOf(policy).join()]));
+  return before.filter((old) => {
+    if (old.billingUnit === null || old.mode === 'shadow') return false;
+    const rule = ruleOf(old).join();
+    // A shadow policy with the same rule but another name is a trial, and no sign that billing should end.
+    if (rules.has(rule) || rulesByName.get(old.name) === rule) return false;
+    const isAbove = ({ prefix }: DefinedPolicy) => old.prefix.startsWith(prefix);
+    const overlapping = enforced.filter((policy) => isAbove(policy) || policy.prefix.startsWith(old.prefix));
+    const isCovered = overlapping.some((policy) => isAbove(policy) && !isNamed(policy));
+    return !isCovered || overlapping.some(({ billingUnit }) => billingUnit === null);
+  });
 }
 
 /** Keeps `target.policies` in sync with the file. A file that is invalid or has a `billingLoss` is logged once and changes nothing. */
