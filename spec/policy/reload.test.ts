@@ -100,7 +100,12 @@ async function nodeWith(t: ExecutionContext, before: string) {
     protected override async settle() {}
   }
   const { store } = service.cluster.testNode(service.node.id);
-  const disk = { ...EMPTY_DISK, namesUnder: (prefix: string) => storedNames(store, prefix) };
+  const searches: string[] = [];
+  const namesUnder = (prefix: string) => {
+    searches.push(prefix);
+    return storedNames(store, prefix);
+  };
+  const disk = { ...EMPTY_DISK, namesUnder };
   const reloader = new Reloader(await loadPolicies(file), service, disk, (level, message, fields) => {
     if (level !== 'info') events.push(`${message}: ${fields?.reason ?? fields?.advice}`);
   });
@@ -109,6 +114,7 @@ async function nodeWith(t: ExecutionContext, before: string) {
   return {
     port,
     service,
+    searches,
     write,
     add: (path = PATH) => ask(port, 'POST', path, { body: '1' }),
     check: () => quorate('policies', 'check', file, '--node', `127.0.0.1:${port}`),
@@ -195,6 +201,25 @@ test('a node accepts a new rule if all counters stay billed, as when a typo is f
     t.is(node.service.policyOf(CUSTOMER)?.billingUnit, 'month');
     t.false(node.service.isPolicyFileRejected, prefix);
   }
+});
+
+test('a node accepts a rejected file once the counters that it would leave unbilled are erased', async (t) => {
+  const node = await nodeWith(t, BILLED);
+  const erase = (name: string) => ask(node.port, 'DELETE', `/counter/api%2F${name}?erase`);
+  for (const name of ['a', 'b', 'bb', 'key=1']) await node.add(`/counter/api%2F${name}`);
+  const narrowed = billed('prefix: "api/key="');
+  t.regex(await node.edit(narrowed), /^policies not read: .*such as "api\/a".*$/);
+  node.searches.length = 0;
+  t.is(await node.edit(narrowed), '');
+  t.deepEqual(node.searches, ['api/a', 'api/a']);
+
+  await erase('a');
+  await erase('b');
+  t.regex(await node.edit(narrowed), /^policies not read: .*such as "api\/bb".*$/);
+  await erase('bb');
+  await node.edit(narrowed);
+  t.false(node.service.isPolicyFileRejected);
+  t.is(node.service.policyOf('api/a'), null);
 });
 
 test('a node finds a customer that would go unbilled on a later page, even if it has only credits', async (t) => {

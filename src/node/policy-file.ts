@@ -25,15 +25,21 @@ export async function readPolicies(file: string | undefined, directory: string, 
   /** @param mayFallBack Whether to start with the copy's policies if the file is rejected, instead of failing. */
   return async (target: PolicyHolder, store: NodeStore, mayFallBack: boolean) => {
     const disk = { namesUnder: storedNames.bind(null, store), save };
-    const loss = await billingLoss(last?.policies ?? null, given?.policies ?? null, disk).catch(explain);
+    const loss = await billingLoss(last?.policies ?? null, given?.policies ?? null, disk).catch((error) => ({
+      counter: '',
+      reason: explain(error),
+    }));
     if (last === null || loss === null) {
       await save(given?.text ?? null);
       return given && new PolicyReloader(given, target, disk, log);
     }
-    const reason = `${loss}, or delete ${copy} and start the node again`;
+    const reason = `${loss.reason}, or delete ${copy} and start the node again`;
     if (given === null) throw new Error(`cannot start without a policy file: ${reason}`);
     if (!mayFallBack) throw new Error(`cannot use the policies in ${file}: ${reason}`);
-    const reloader = new PolicyReloader(given, target, disk, log, { policies: last.policies, reason });
+    const reloader = new PolicyReloader(given, target, disk, log, {
+      policies: last.policies,
+      loss: { ...loss, reason },
+    });
     await reloader.reload();
     return reloader;
   };

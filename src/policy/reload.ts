@@ -14,7 +14,7 @@ import type { Log } from '../observe/log.ts';
 import { MEMORY } from '../observe/memory.ts';
 import { quote } from '../observe/quote.ts';
 import { filled } from './patterns.ts';
-import { type DefinedPolicy, isNamed, Policies, type PolicyFile, ruleOf } from './policies.ts';
+import { type DefinedPolicy, isNamed, Policies, ruleOf } from './policies.ts';
 
 const WORKER = new URL('./file.worker.ts', import.meta.url);
 const ADVICE = 'The previous policies remain in effect. Fix the file, and the node reloads it.';
@@ -29,7 +29,9 @@ export interface LoadedPolicies {
 export async function loadPolicies(file: string, known?: LoadedPolicies | null): Promise<LoadedPolicies> {
   const text = await textOf(file);
   if (text === known?.text) return { ...known, file };
-  return { file, text, policies: policiesOf(file, await parseInThread(text, MEMORY.parserMib.start)) };
+  const parsed = await parseInThread(text, MEMORY.parserMib.start);
+  if (typeof parsed === 'string') throw unusable(file, parsed);
+  return { file, text, policies: parsed };
 }
 
 function textOf(file: string): Promise<string> {
@@ -37,15 +39,10 @@ function textOf(file: string): Promise<string> {
 }
 
 /** A string says what is wrong with the text. */
-type Parsed = PolicyFile | string;
+type Parsed = Policies | string;
 
 function unusable(file: string, reason: string): Error {
   return new Error(`cannot use the policies in ${file}: ${reason}`);
-}
-
-function policiesOf(file: string, parsed: Parsed): Policies {
-  if (typeof parsed === 'string') throw unusable(file, parsed);
-  return new Policies(parsed);
 }
 
 /** Rejects only if the text is not at fault, so that another attempt may succeed. */
@@ -66,7 +63,7 @@ async function parseInThread(text: string, heapMib: number, ...signals: AbortSig
   const timeout = AbortSignal.timeout(POLICIES_PARSE_TIMEOUT_MS);
   try {
     const [parsed] = await once(worker, 'message', { signal: AbortSignal.any([timeout, ...signals]) });
-    return parsed;
+    return typeof parsed === 'string' ? parsed : new Policies(parsed);
   } catch (error) {
     if (timeout.aborted) return 'parsing it takes too much time';
     if ((error as NodeJS.ErrnoException).code !== 'ERR_WORKER_OUT_OF_MEMORY') throw error;
@@ -109,10 +106,16 @@ export interface PolicyHolder {
 
 /** The node's data directory. */
 export interface PolicyDisk {
-  /** The counters that exist, or have an assignment, history or credits. It yields null for each other record. */
+  /** The counters that exist, or have an assignment, history or credits, in byte order. It yields null for each other record. */
   namesUnder(prefix: string): Iterable<string | null>;
   /** Gets each file that a reload accepts, before it takes effect. It must not reject. */
   save(text: string): Promise<void>;
+}
+
+export interface BillingLoss {
+  /** One of the counters that would go unbilled. */
+  readonly counter: string;
+  readonly reason: string;
 }
 
 /**
@@ -125,7 +128,7 @@ export async function billingLoss(
   after: Policies | null,
   disk: PolicyDisk,
   signal?: AbortSignal,
-): Promise<string | null> {
+): Promise<BillingLoss | null> {
   if (before === null) return null;
   const dropped = new Set(droppedPolicies(before.all, after?.all ?? []));
   const prefixes = [...new Set([...dropped].map(({ prefix }) => prefix))];
@@ -139,10 +142,10 @@ export async function billingLoss(
       const old = before.match(name);
       if (old === null || !dropped.has(old)) continue;
       const [field, text] = ruleOf(old);
-      return (
-        `the ${field} ${quote(text)} is no longer enforced, so counters of the policy ${old.name} would go unbilled. ` +
-        `If that is intended, first load a file that has this ${field} without history`
-      );
+      const reason =
+        `the ${field} ${quote(text)} is no longer enforced, so counters of the policy ${old.name} would go unbilled, ` +
+        `such as ${quote(name)}. If that is intended, first load a file that has this ${field} without history`;
+      return { counter: name, reason };
     }
   }
   return null;
@@ -165,6 +168,11 @@ function droppedPolicies(before: readonly DefinedPolicy[], after: readonly Defin
   });
 }
 
+function isStored(counter: string, disk: PolicyDisk): boolean {
+  const [first] = disk.namesUnder(counter);
+  return first === counter;
+}
+
 /** Keeps `target.policies` in sync with the file. A file that is invalid or has a `billingLoss` is logged once and changes nothing. */
 export class PolicyReloader extends FileReloader<string> {
   readonly #file: string;
@@ -173,8 +181,8 @@ export class PolicyReloader extends FileReloader<string> {
   readonly #disk: PolicyDisk;
   readonly #closing = new AbortController();
   #lastRead: string;
-  /** A rejected file is applied again on every check, but parsed and compared with the counters only once. */
-  #lastParsed: { readonly text: string; readonly parsed: Parsed } | null = null;
+  /** A rejected file is applied again on every check. It is parsed once, and searched for a loss again only if that one is gone. */
+  #candidate: { readonly text: string; readonly parsed: Parsed; loss: BillingLoss | null } | null = null;
 
   /** @param fallback The policies to start with instead, and why. The first reload reports that. */
   constructor(
@@ -182,7 +190,7 @@ export class PolicyReloader extends FileReloader<string> {
     target: PolicyHolder,
     disk: PolicyDisk,
     log: Log,
-    fallback?: { readonly policies: Policies; readonly reason: string },
+    fallback?: { readonly policies: Policies; readonly loss: BillingLoss },
   ) {
     super(text);
     this.#file = file;
@@ -194,7 +202,7 @@ export class PolicyReloader extends FileReloader<string> {
     else {
       target.policies = fallback.policies;
       this.applied = null;
-      this.#lastParsed = { text, parsed: fallback.reason };
+      this.#candidate = { text, parsed: policies, loss: fallback.loss };
     }
   }
 
@@ -223,15 +231,17 @@ export class PolicyReloader extends FileReloader<string> {
 
   protected async apply(text: string): Promise<void> {
     const { signal } = this.#closing;
-    if (this.#lastParsed?.text !== text)
-      this.#lastParsed = { text, parsed: await parseInThread(text, MEMORY.parserMib.reload, signal) };
-    signal.throwIfAborted();
-    const [before, after] = [this.#target.policies, policiesOf(this.#file, this.#lastParsed.parsed)];
-    const loss = await billingLoss(before, after, this.#disk, signal);
-    if (loss !== null) {
-      this.#lastParsed = { text, parsed: loss };
-      throw unusable(this.#file, loss);
+    if (this.#candidate?.text !== text) {
+      const parsed = await parseInThread(text, MEMORY.parserMib.reload, signal);
+      this.#candidate = { text, parsed, loss: null };
     }
+    signal.throwIfAborted();
+    const candidate = this.#candidate;
+    const [before, after] = [this.#target.policies, candidate.parsed];
+    if (typeof after === 'string') throw unusable(this.#file, after);
+    if (candidate.loss === null || !isStored(candidate.loss.counter, this.#disk))
+      candidate.loss = await billingLoss(before, after, this.#disk, signal);
+    if (candidate.loss !== null) throw unusable(this.#file, candidate.loss.reason);
     await this.#disk.save(text);
     this.#use(after);
     const logged = new Set<string>();
