@@ -6,12 +6,15 @@ import { readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { statesUnder } from '../backup/export.ts';
 import { isProtected } from '../counter/limits/guard.ts';
+import { POLICIES_START_SEARCH_MS } from '../limits.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
 import { openVote } from '../paxos/learner.ts';
 import { billingLoss, loadPolicies, type PolicyHolder, PolicyReloader } from '../policy/reload.ts';
 import type { NodeStore } from '../store/store.ts';
 
+const CHECKING_ADVICE =
+  'The file drops the rule of a policy with history. The previous policies remain in effect until its counters have been checked.';
 const UNSAVED_ADVICE =
   'The policies are in effect, but the next start will accept any valid file. Check the disk.';
 
@@ -22,24 +25,28 @@ export async function readPolicies(file: string | undefined, directory: string, 
   const last = await loadPolicies(copy, given).catch(() => null);
   // A closure would keep both files in memory.
   const save = saveCopy.bind(null, copy, log);
-  /** @param mayFallBack Whether to start with the copy's policies if the file is rejected, instead of failing. */
-  return async (target: PolicyHolder, store: NodeStore, mayFallBack: boolean) => {
+  /** @param mayFallBack Whether to start with the copy's policies unless the file is accepted at once, instead of waiting or failing. */
+  return async (target: PolicyHolder, store: Pick<NodeStore, 'snapshot'>, mayFallBack: boolean) => {
     const disk = { namesUnder: storedNames.bind(null, store), save };
-    const loss = await billingLoss(last?.policies ?? null, given?.policies ?? null, disk).catch((error) => ({
-      counter: '',
-      reason: explain(error),
-    }));
+    const deadline =
+      mayFallBack && given !== null ? AbortSignal.timeout(POLICIES_START_SEARCH_MS) : undefined;
+    // A string says why the search didn't finish.
+    const loss = await billingLoss(last?.policies ?? null, given?.policies ?? null, disk, deadline).catch(
+      explain,
+    );
     if (last === null || loss === null) {
       await save(given?.text ?? null);
       return given && new PolicyReloader(given, target, disk, log);
     }
-    const reason = `${loss.reason}, or delete ${copy} and start the node again`;
+    const reason = `${typeof loss === 'string' ? loss : loss.reason}, or delete ${copy} and start the node again`;
     if (given === null) throw new Error(`cannot start without a policy file: ${reason}`);
     if (!mayFallBack) throw new Error(`cannot use the policies in ${file}: ${reason}`);
-    const reloader = new PolicyReloader(given, target, disk, log, {
-      policies: last.policies,
-      loss: { ...loss, reason },
-    });
+    const { policies } = last;
+    if (typeof loss === 'string') {
+      log('info', 'checking policies', { file, advice: CHECKING_ADVICE });
+      return new PolicyReloader(given, target, disk, log, { policies, loss: null });
+    }
+    const reloader = new PolicyReloader(given, target, disk, log, { policies, loss: { ...loss, reason } });
     await reloader.reload();
     return reloader;
   };

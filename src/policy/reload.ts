@@ -184,13 +184,13 @@ export class PolicyReloader extends FileReloader<string> {
   /** A rejected file is applied again on every check. It is parsed once, and searched for a loss again only if that one is gone. */
   #candidate: { readonly text: string; readonly parsed: Parsed; loss: BillingLoss | null } | null = null;
 
-  /** @param fallback The policies to start with instead, and why. The first reload reports that. */
+  /** @param fallback The policies to start with instead, and why. The first reload reports that loss, or searches for one. */
   constructor(
     { file, text, policies }: LoadedPolicies,
     target: PolicyHolder,
     disk: PolicyDisk,
     log: Log,
-    fallback?: { readonly policies: Policies; readonly loss: BillingLoss },
+    fallback?: { readonly policies: Policies; readonly loss: BillingLoss | null },
   ) {
     super(text);
     this.#file = file;

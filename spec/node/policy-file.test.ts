@@ -1,0 +1,58 @@
+import { readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { readPolicies } from '../../src/node/policy-file.ts';
+import type { PolicyHolder } from '../../src/policy/reload.ts';
+import { EMPTY, type NodeStore } from '../../src/store/store.ts';
+import { ask, serve } from '../http/harness.ts';
+import { temporaryDirectory } from '../store/temporary.ts';
+
+const billed = (prefix: string) =>
+  `policies: { api: { prefix: "${prefix}", expire: never, history: 2, limit: 5/month } }`;
+
+/** A data directory with the counter `api:eu:acme`. `last` is its copy of the policy file. */
+async function directoryWith(t: ExecutionContext, last: string | null) {
+  const directory = await temporaryDirectory(t);
+  const [file, copy] = [join(directory, 'policies.yaml'), join(directory, 'last-policies.yaml')];
+  if (last !== null) await writeFile(copy, last);
+  const { port, service } = await serve(t);
+  await ask(port, 'POST', '/counter/api:eu:acme', { body: '1' });
+  const { store } = service.cluster.testNode(service.node.id);
+  const target: PolicyHolder = { policies: null, isPolicyFileRejected: false };
+  const events: string[] = [];
+  async function start(text: string, counters: Pick<NodeStore, 'snapshot'> = store) {
+    await writeFile(file, text);
+    const apply = await readPolicies(file, directory, (_, message) => void events.push(message));
+    const reloader = await apply(target, counters, true);
+    if (reloader === null) throw new Error('the node has no policy file');
+    t.teardown(() => reloader.close());
+    return reloader;
+  }
+  return { copy, store, target, events, start };
+}
+
+for (const { prefix, outcome, event, inEffect } of [
+  { prefix: 'api:eu:', outcome: 'accepts', event: 'policies read', inEffect: 'api:eu:' },
+  { prefix: 'api:us:', outcome: 'rejects', event: 'policies not read', inEffect: 'api:' },
+])
+  test(`a node with many counters starts with its previous policies, and ${outcome} the file later`, async (t) => {
+    t.timeout(60_000);
+    const { copy, store, target, events, start } = await directoryWith(t, billed('api:'));
+    let hasStarted = false;
+    const snapshot = () => {
+      const real = store.snapshot();
+      function* counters(after?: string | null) {
+        while (!hasStarted) yield ['api:deleted', EMPTY] as const;
+        yield* real.counters(after);
+      }
+      return { ...real, counters };
+    };
+    const reloader = await start(billed(prefix), { snapshot });
+    hasStarted = true;
+    t.like(target, { policies: { all: [{ prefix: 'api:' }] }, isPolicyFileRejected: false });
+
+    await reloader.reload();
+    t.deepEqual(events.slice(0, 2), ['checking policies', event]);
+    t.is(target.policies?.all[0]?.prefix, inEffect);
+    t.is(await readFile(copy, 'utf8'), billed(inEffect));
+  });
