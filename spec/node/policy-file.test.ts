@@ -1,4 +1,4 @@
-import { readFile, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { readPolicies } from '../../src/node/policy-file.ts';
@@ -56,3 +56,24 @@ for (const { prefix, outcome, event, inEffect } of [
     t.is(target.policies?.all[0]?.prefix, inEffect);
     t.is(await readFile(copy, 'utf8'), billed(inEffect));
   });
+
+test('a node saves its copy of the policy file once the disk works again', async (t) => {
+  const { copy, events, start } = await directoryWith(t, null);
+  await mkdir(`${copy}.new`);
+  const reloader = await start(billed('api:'));
+  await reloader.reload();
+  t.deepEqual(events, ['policies not saved', 'policies read']);
+
+  await rm(`${copy}.new`, { recursive: true });
+  await reloader.reload();
+  t.is(await readFile(copy, 'utf8'), billed('api:'));
+});
+
+test('a node warns if its copy of the policy file is damaged, and replaces it', async (t) => {
+  for (const damaged of ['', '\0\0\0']) {
+    const { copy, events, start } = await directoryWith(t, damaged);
+    await start(billed('api:'));
+    t.deepEqual(events, ['previous policies not read', 'policies read']);
+    t.is(await readFile(copy, 'utf8'), billed('api:'));
+  }
+});

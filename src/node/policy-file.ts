@@ -2,6 +2,7 @@
  * The policy file across restarts. A node keeps a copy of the last one that it accepted, so that a start can reject the same
  * mistakes as a reload. The copy is only a safeguard: a node runs without it.
  */
+import { existsSync } from 'node:fs';
 import { readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { statesUnder } from '../backup/export.ts';
@@ -16,15 +17,20 @@ import type { NodeStore } from '../store/store.ts';
 const CHECKING_ADVICE =
   'The file drops the rule of a policy with history. The previous policies remain in effect until its counters have been checked.';
 const UNSAVED_ADVICE =
-  'The policies are in effect, but the next start will accept any valid file. Check the disk.';
+  'The policies are in effect, and the node keeps trying to save them. Until then, a start may accept any valid file. Check the disk.';
+const UNREAD_ADVICE =
+  'The node cannot tell whether its policy file leaves counters unbilled. Compare its digest with that of the other nodes.';
 
 /** Parses both files, which needs the memory that the store takes later. Returns the function that puts one of them in effect. */
 export async function readPolicies(file: string | undefined, directory: string, log: Log) {
   const copy = join(directory, 'last-policies.yaml');
   const given = file === undefined ? null : await loadPolicies(file);
-  const last = await loadPolicies(copy, given).catch(() => null);
-  // A closure would keep both files in memory.
-  const save = saveCopy.bind(null, copy, log);
+  const last = await loadPolicies(copy, given).catch((error: unknown) => {
+    if (existsSync(copy))
+      log('warn', 'previous policies not read', { reason: explain(error), advice: UNREAD_ADVICE });
+    return null;
+  });
+  const save = saverOf(copy, log);
   /** @param mayFallBack Whether to start with the copy's policies unless the file is accepted at once, instead of waiting or failing. */
   return async (target: PolicyHolder, store: Pick<NodeStore, 'snapshot'>, mayFallBack: boolean) => {
     const disk = { namesUnder: storedNames.bind(null, store), save };
@@ -68,15 +74,26 @@ export function* storedNames(store: Pick<NodeStore, 'snapshot'>, prefix: string)
   }
 }
 
-/** Null deletes the copy. So does a failure, because an outdated copy could bring back policies that were retired. */
-async function saveCopy(copy: string, log: Log, text: string | null): Promise<void> {
-  try {
-    if (text === null) return await rm(copy, { force: true });
-    if (text === (await readFile(copy, 'utf8').catch(() => null))) return;
-    await writeFile(`${copy}.new`, text, { flush: true });
-    await rename(`${copy}.new`, copy);
-  } catch (error) {
-    await Promise.allSettled([rm(copy), rm(`${copy}.new`)]);
-    log('warn', 'policies not saved', { reason: explain(error), advice: UNSAVED_ADVICE });
-  }
+/** See `PolicyDisk.save`. Null deletes the copy. So does a failure, because an outdated copy could bring back policies that were retired. */
+function saverOf(copy: string, log: Log) {
+  let last: { readonly text: string | null; readonly isSaved: boolean } | undefined;
+  return async (text: string | null): Promise<void> => {
+    if (last?.text === text && last.isSaved) return;
+    try {
+      await replace(copy, text);
+      last = { text, isSaved: true };
+    } catch (error) {
+      await Promise.allSettled([rm(copy), rm(`${copy}.new`)]);
+      if (last?.text !== text)
+        log('warn', 'policies not saved', { reason: explain(error), advice: UNSAVED_ADVICE });
+      last = { text, isSaved: false };
+    }
+  };
+}
+
+async function replace(file: string, text: string | null): Promise<void> {
+  if (text === null) return rm(file, { force: true });
+  if (text === (await readFile(file, 'utf8').catch(() => null))) return;
+  await writeFile(`${file}.new`, text, { flush: true });
+  await rename(`${file}.new`, file);
 }

@@ -108,7 +108,7 @@ export interface PolicyHolder {
 export interface PolicyDisk {
   /** The counters that exist, or have an assignment, history or credits, in byte order. It yields null for each other record. */
   namesUnder(prefix: string): Iterable<string | null>;
-  /** Gets each file that a reload accepts, before it takes effect. It must not reject. */
+  /** Gets each file that a reload accepts, before it takes effect, and again on every check in case that failed. It must not reject. */
   save(text: string): Promise<void>;
 }
 
@@ -181,6 +181,8 @@ export class PolicyReloader extends FileReloader<string> {
   readonly #disk: PolicyDisk;
   readonly #closing = new AbortController();
   #lastRead: string;
+  /** Null while the policies of the previous run are in effect. */
+  #accepted: string | null = null;
   /** A rejected file is applied again on every check. It is parsed once, and searched for a loss again only if that one is gone. */
   #candidate: { readonly text: string; readonly parsed: Parsed; loss: BillingLoss | null } | null = null;
 
@@ -198,7 +200,7 @@ export class PolicyReloader extends FileReloader<string> {
     this.#log = log;
     this.#disk = disk;
     this.#lastRead = text;
-    if (fallback === undefined) this.#use(policies);
+    if (fallback === undefined) this.#use(text, policies);
     else {
       target.policies = fallback.policies;
       this.applied = null;
@@ -208,6 +210,11 @@ export class PolicyReloader extends FileReloader<string> {
 
   start(): void {
     this.poll(POLICIES_RELOAD_INTERVAL_MS);
+  }
+
+  override async reload(): Promise<void> {
+    await super.reload();
+    if (this.#accepted !== null && !this.#closing.signal.aborted) await this.#disk.save(this.#accepted);
   }
 
   override close(): void {
@@ -243,7 +250,7 @@ export class PolicyReloader extends FileReloader<string> {
       candidate.loss = await billingLoss(before, after, this.#disk, signal);
     if (candidate.loss !== null) throw unusable(this.#file, candidate.loss.reason);
     await this.#disk.save(text);
-    this.#use(after);
+    this.#use(text, after);
     const logged = new Set<string>();
     for (const name of [...(before?.all ?? []), ...after.all].map(typicalName)) {
       const [old, policy] = [before?.match(name) ?? null, after.match(name)];
@@ -266,8 +273,9 @@ export class PolicyReloader extends FileReloader<string> {
     if (!isRepeated) this.#log('error', 'policies not read', { reason, advice: ADVICE });
   }
 
-  #use(policies: Policies): void {
+  #use(text: string, policies: Policies): void {
     const { all, planCount: plans, digest } = policies;
+    this.#accepted = text;
     this.#target.policies = policies;
     this.#target.isPolicyFileRejected = false;
     this.#log('info', 'policies read', { file: this.#file, policies: all.length, plans, digest });
