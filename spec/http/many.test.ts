@@ -5,10 +5,17 @@ import { connect } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
 import { slotToken } from '../../src/api/slot.ts';
-import { MAX_CONCURRENT_LISTS, WATCH_POLL_INTERVAL_TICKS } from '../../src/limits.ts';
+import {
+  COUNTERS_PER_LIST,
+  LISTED_PER_TURN,
+  MAX_CONCURRENT_LISTS,
+  MAX_NAME_BYTES,
+  WATCH_POLL_INTERVAL_TICKS,
+} from '../../src/limits.ts';
 import { uuidAt } from '../counter/uuids.ts';
 import { runs } from '../extent.ts';
 import { plain, responding } from '../node/test-service.ts';
+import { trackedPages } from '../node/tracked-pages.ts';
 import { ask, serve } from './harness.ts';
 
 test('a batch increments many counters and returns one line per input line', async (t) => {
@@ -231,6 +238,39 @@ test('concurrent sums read one page per turn, and those beyond the limit are rej
   t.is(statuses.filter((status) => status === 200).length, MAX_CONCURRENT_LISTS);
   t.is(new Set(pages).size, pages.length);
 });
+
+test('lists and sums keep no values in memory between their turns', async (t) => {
+  const { list, retained } = trackedPages();
+  const { port } = await serve(t, { list });
+  for (const path of ['/counters', '/counters/sum', '/plans']) await ask(port, 'GET', path);
+  t.deepEqual(retained, [0, 0, 0]);
+});
+
+for (const path of ['/counters', '/plans'])
+  test(`concurrent lists of ${path} do not all fill their pages at the same time`, async (t) => {
+    const lists = 48;
+    /** The counters that each list has found. None finds any until all have started. */
+    const found = new Map<string, number>();
+    let most = 0;
+    const { port } = await serve(t, {
+      list(_after, _limit, prefix = '') {
+        const count = found.size < lists ? 0 : LISTED_PER_TURN;
+        found.set(prefix, (found.get(prefix) ?? 0) + count);
+        const unfinished = found.values().filter((total) => total < COUNTERS_PER_LIST);
+        most = Math.max(
+          most,
+          unfinished.reduce((sum, total) => sum + total, 0),
+        );
+        const records = Array<string>(count).fill(prefix.padEnd(MAX_NAME_BYTES, 'x'));
+        return { type: 'page', values: records.map((name) => [name, plain(1n)]), records, next: prefix };
+      },
+    });
+    const answers = await Promise.all(
+      Array.from({ length: lists }, (_, at) => ask(port, 'GET', `${path}?prefix=${at}`)),
+    );
+    t.true(answers.every(({ text }) => JSON.parse(text).counters.length >= COUNTERS_PER_LIST));
+    t.true(most < (lists * COUNTERS_PER_LIST) / 2, `${most} counters at once`);
+  });
 
 test('a counter matches its own name as a prefix, for any length and final character', async (t) => {
   const { port } = await serve(t);

@@ -7,6 +7,7 @@ import { OPEN } from '../../src/net/security.ts';
 import { tokensOf } from '../auth/access.ts';
 import type { RawClient } from '../net/raw-client.ts';
 import { plain, TestService } from '../node/test-service.ts';
+import { trackedPages } from '../node/tracked-pages.ts';
 import { command, replies, serveResp } from './harness.ts';
 
 /** Returns a function that sends a pipeline and resolves with its replies. */
@@ -193,4 +194,12 @@ test('KEYS fails if too many keys match, but can search any number of them', asy
   const send = await serveRecords(t, new Set(names));
   t.regex(await send('KEYS *'), /^-ERR more than 10000 keys match this pattern; use SCAN instead$/);
   t.regex(await send('KEYS 10*'), /^\*10000 /);
+});
+
+test('KEYS, SCAN and DBSIZE keep no values in memory between their turns', async (t) => {
+  const { list, retained } = trackedPages();
+  const { client } = await serveResp(t, { list });
+  // The unknown cursor is searched for first.
+  await pipelines(client)('KEYS *', 'DBSIZE', 'SCAN 0', 'SCAN 1');
+  t.deepEqual(retained, [0, 0, 0, 0, 0]);
 });

@@ -25,29 +25,44 @@ export interface Keyspace {
 /** Units of work for opening a range in the store. */
 const SEEK_COST = 8;
 
-/** Reads up to `limit` records after the name `after`. Throws a CommandError. */
-function* pagesOf(
+/** What a command keeps of a page while it waits for its next turn. */
+interface Visited<T> {
+  readonly kept: T;
+  readonly read: number;
+  readonly next: string | null;
+}
+
+/**
+ * Reads up to `limit` records after the name `after`. Only `visit` sees their values: with a history, those are far larger
+ * than the names, and a suspended generator would keep them in memory for every connection. Throws a CommandError.
+ */
+function* pagesOf<T>(
   { service, client }: Keyspace,
   after: string | null,
   limit: number,
-): Generator<Listing, void> {
+  visit: (page: Listing) => T,
+): Generator<Visited<T>, void> {
   let left = limit;
+  const readPage = (last: string | null, prefix: string): Visited<T> => {
+    const page = service.list(last, Math.min(left, LISTED_PER_TURN), prefix);
+    if (page.type !== 'page') throw new CommandError(`NOREPLICAS ${page.reason}`);
+    return { kept: visit(page), read: page.records.length, next: page.next };
+  };
   for (const prefix of client?.readablePrefixes() ?? []) {
     if (after !== null && !after.startsWith(prefix) && compareNames(after, prefix) > 0) continue;
     let last = after;
     do {
       // The token can lose permissions between pages.
       if (left === 0 || !client?.may('read', prefix)) break;
-      const page = service.list(last, Math.min(left, LISTED_PER_TURN), prefix);
-      if (page.type !== 'page') throw new CommandError(`NOREPLICAS ${page.reason}`);
-      left -= page.records.length;
+      const page = readPage(last, prefix);
+      left -= page.read;
       last = page.next;
       yield page;
     } while (last !== null);
   }
 }
 
-const costOf = ({ records }: Listing) => SEEK_COST + records.length;
+const costOf = ({ read }: Visited<unknown>) => SEEK_COST + read;
 
 /** https://redis.io/docs/latest/commands/scan/ */
 export function* scan(args: readonly string[], keyspace: Keyspace): Work {
@@ -57,7 +72,7 @@ export function* scan(args: readonly string[], keyspace: Keyspace): Work {
   yield glob.compileCost;
   const cursorOf = cursorFunction(keyspace.service);
   const after = yield* positionOf(args[1] ?? '', keyspace, cursorOf);
-  const { found, read, last } = yield* search(pagesOf(keyspace, after, limit), glob, keyspace);
+  const { found, read, last } = yield* search(after, limit, glob, keyspace);
   yield array([
     bulk(read < limit ? '0' : cursors.issue(cursorOf(last), last)),
     array(wantsStrings ? found : []),
@@ -68,29 +83,34 @@ export function* scan(args: readonly string[], keyspace: Keyspace): Work {
 export function* keys([, pattern = '']: readonly string[], keyspace: Keyspace): Work {
   const glob = new Glob(pattern);
   yield glob.compileCost;
-  const { found } = yield* search(pagesOf(keyspace, null, Infinity), glob, keyspace);
+  const { found } = yield* search(null, Infinity, glob, keyspace);
   yield array(found);
 }
 
 /**
- * Returns the live names in `pages` that match `glob` as bulk strings, the number of records read, and the last one's name.
+ * Returns the live names that match `glob` as bulk strings, the number of records read, and the last one's name.
  * Throws a CommandError if there are too many matches.
  */
 function* search(
-  pages: Iterable<Listing>,
+  after: string | null,
+  limit: number,
   glob: Glob,
   keyspace: Keyspace,
 ): Generator<Progress, { readonly found: string[]; readonly read: number; readonly last: string }, void> {
   const rewound = keyspace.rewind(keyspace.service.now);
   const found: string[] = [];
   let [read, last, bytes] = [0, '', glob.bytes];
-  for (const page of pages) {
-    const existing = new Set(page.values.map(([name]) => name));
-    read += page.records.length;
-    last = page.records.at(-1) ?? last;
-    yield { bytes: page.records.reduce((sum, name) => sum + memoryOf(name), bytes) };
+  const namesOf = ({ records, values }: Listing) => ({
+    records,
+    existing: new Set(values.map(([name]) => name)),
+  });
+  for (const page of pagesOf(keyspace, after, limit, namesOf)) {
+    const { records, existing } = page.kept;
+    read += records.length;
+    last = records.at(-1) ?? last;
+    yield { bytes: records.reduce((sum, name) => sum + memoryOf(name), bytes) };
     yield costOf(page);
-    for (const name of page.records) {
+    for (const name of records) {
       if (!(rewound.get(name) ?? existing.has(name))) continue;
       if (glob.matches(name)) {
         if (found.push(bulk(name)) > MAX_KEYS_LISTED)
@@ -149,10 +169,10 @@ function* positionOf(
   const { cursors, client } = keyspace;
   const cached = cursors.use(cursor);
   if (cached !== undefined && client?.may('read', cached)) return cached;
-  for (const page of pagesOf(keyspace, null, Infinity)) {
-    const name = page.records.find((record) => cursorOf(record) === cursor);
+  const find = ({ records }: Listing) => records.find((record) => cursorOf(record) === cursor);
+  for (const page of pagesOf(keyspace, null, Infinity, find)) {
     yield costOf(page);
-    if (name !== undefined) return name;
+    if (page.kept !== undefined) return page.kept;
   }
   return null;
 }
@@ -182,7 +202,7 @@ export function* keysForInfo(keyspace: Keyspace, maxRecords: number): Generator<
 function* countKeys(keyspace: Keyspace) {
   const rewound = keyspace.rewind(keyspace.service.now);
   const counts = { keys: 0, expires: 0, totalTtl: 0 };
-  for (const page of pagesOf(keyspace, null, Infinity)) {
+  const count = (page: Listing) => {
     const { now } = keyspace.service;
     counts.keys += page.values.filter(([name]) => !rewound.has(name)).length;
     counts.keys += page.records.filter((name) => rewound.get(name) === true).length;
@@ -191,8 +211,8 @@ function* countKeys(keyspace: Keyspace) {
       counts.expires += 1;
       counts.totalTtl += Math.max(0, ttl.ends - now);
     }
-    yield costOf(page);
-  }
+  };
+  for (const page of pagesOf(keyspace, null, Infinity, count)) yield costOf(page);
   return counts;
 }
 

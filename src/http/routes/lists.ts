@@ -1,7 +1,7 @@
 /** Lists and sums counters from this node's local values. */
 
 import type { Unavailable } from '../../api/execute.ts';
-import type { Listing, NodeService } from '../../api/service.ts';
+import type { Listing } from '../../api/service.ts';
 import { NO_ASSIGNMENT } from '../../counter/limits/policy.ts';
 import {
   COUNTERS_PER_LIST,
@@ -9,14 +9,17 @@ import {
   MAX_CONCURRENT_LISTS,
   MAX_NAME_BYTES,
   sharesOf,
+  UNFINISHED_LISTS_SHARE,
 } from '../../limits.ts';
+import { OVERHEAD_BYTES } from '../../net/memory-budget.ts';
 import { Pool } from '../../net/pool.ts';
+import { MEMORY } from '../../observe/memory.ts';
 import { invalid } from '../errors.ts';
 import { counterDocs } from '../openapi/counters.ts';
 import { planDocs } from '../openapi/plans.ts';
 import { type Arguments, flag, type Parameter, pageLimit } from '../query.ts';
 import { defaultTo, type HttpResponse, jsonResponse } from '../response.ts';
-import { type Call, perApp, type Route } from '../route.ts';
+import { type App, type Call, perApp, type Route } from '../route.ts';
 import { type PlanEntry, planEntryOf } from './plans.ts';
 import { RoundRobin } from './round-robin.ts';
 import { availableOf, stockOf, unavailableResponse } from './values.ts';
@@ -111,42 +114,89 @@ function listRequest(args: Arguments) {
   };
 }
 
-/** The counters whose names begin with `prefix`, in byte order. */
-async function* pagesOf(
-  service: NodeService,
-  turns: RoundRobin,
-  { prefix, after, allowsStale }: ListRequest,
-): AsyncGenerator<Listing | Unavailable> {
-  let last = after === '' ? null : after;
-  do {
-    await turns.next();
-    const page = service.list(last, LISTED_PER_TURN, prefix, allowsStale);
-    yield page;
-    last = page.type === 'page' ? page.next : null;
-  } while (last !== null);
+/** What the lists in progress have found so far. */
+class UnfinishedLists {
+  /** Estimated bytes, in the order in which the lists first found something. */
+  readonly #lists = new Map<ListRequest, number>();
+  #bytes = 0;
+
+  /** A sum or a short list never waits. Neither does the oldest list, whose end makes room for the others. */
+  mayContinue(list: ListRequest): boolean {
+    if (this.#bytes < UNFINISHED_LISTS_SHARE * MEMORY.httpBytes || !this.#lists.has(list)) return true;
+    return this.#lists.keys().next().value === list;
+  }
+
+  add(list: ListRequest, bytes: number): void {
+    this.#lists.set(list, (this.#lists.get(list) ?? 0) + bytes);
+    this.#bytes += bytes;
+  }
+
+  delete(list: ListRequest): void {
+    this.#bytes -= this.#lists.get(list) ?? 0;
+    this.#lists.delete(list);
+  }
 }
 
-async function sum(service: NodeService, turns: RoundRobin, request: ListRequest): Promise<HttpResponse> {
+const unfinishedOf = perApp(() => new UnfinishedLists());
+
+/**
+ * Visits the counters whose names begin with `prefix`, in byte order, until `visit` returns false. It must report the
+ * characters of each result that it keeps. Resolves to null, or to the reason why the node can't list its counters.
+ */
+async function visitPages(
+  app: App,
+  turns: RoundRobin,
+  request: ListRequest,
+  visit: (page: Listing, keep: (characters: number) => void) => boolean,
+): Promise<Unavailable | null> {
+  const { prefix, after, allowsStale } = request;
+  const unfinished = unfinishedOf(app);
+  const keep = (characters: number) => unfinished.add(request, OVERHEAD_BYTES + characters);
+  let last = after === '' ? null : after;
+  // Inside the loop, the page would stay in memory until the next turn. Values with a history are large.
+  const visitNext = () => {
+    const page = app.service.list(last, LISTED_PER_TURN, prefix, allowsStale);
+    if (page.type === 'unavailable') return page;
+    last = visit(page, keep) ? page.next : null;
+    return null;
+  };
+  try {
+    do {
+      await turns.next(undefined, () => unfinished.mayContinue(request));
+      const failure = visitNext();
+      if (failure !== null) return failure;
+    } while (last !== null);
+    return null;
+  } finally {
+    unfinished.delete(request);
+  }
+}
+
+async function sum(app: App, turns: RoundRobin, request: ListRequest): Promise<HttpResponse> {
   let total = 0n;
   let count = 0;
-  for await (const page of pagesOf(service, turns, request)) {
-    if (page.type === 'unavailable') return unavailableResponse(page, {});
-    for (const [, value] of page.values)
-      total += request.shown === 'value' ? value.total : availableOf(value);
-    count += page.values.length;
-  }
+  const failure = await visitPages(app, turns, request, ({ values }) => {
+    for (const [, value] of values) total += request.shown === 'value' ? value.total : availableOf(value);
+    count += values.length;
+    return true;
+  });
+  if (failure !== null) return unavailableResponse(failure, {});
   const text = total.toString();
   return { status: 200, headers: LOCAL, text, json: { sum: text, counters: count } };
 }
 
-async function list(service: NodeService, turns: RoundRobin, request: ListRequest): Promise<HttpResponse> {
+async function list(app: App, turns: RoundRobin, request: ListRequest): Promise<HttpResponse> {
   const { prefix, limit, shown } = request;
   const found: ({ name: string } & ReturnType<typeof stockOf>)[] = [];
-  for await (const page of pagesOf(service, turns, request)) {
-    if (page.type === 'unavailable') return unavailableResponse(page, {});
-    for (const [name, value] of page.values) found.push({ name, ...stockOf(value) });
-    if (found.length > limit) break;
-  }
+  const failure = await visitPages(app, turns, request, ({ values }, keep) => {
+    for (const [name, value] of values) {
+      const stock = stockOf(value);
+      found.push({ name, ...stock });
+      keep(name.length + stock.value.length);
+    }
+    return found.length <= limit;
+  });
+  if (failure !== null) return unavailableResponse(failure, {});
   const counters = found.slice(0, limit);
   const next = found.length > limit ? (counters.at(-1)?.name ?? null) : null;
   const flags = `${request.allowsStale ? '&stale' : ''}${shown === 'value' ? '' : '&available'}`;
@@ -160,23 +210,22 @@ async function list(service: NodeService, turns: RoundRobin, request: ListReques
 }
 
 /** A page reads a fixed number of records, so its work is bounded however many of them are deleted. */
-async function listPlans(
-  service: NodeService,
-  turns: RoundRobin,
-  request: ListRequest,
-): Promise<HttpResponse> {
+async function listPlans(app: App, turns: RoundRobin, request: ListRequest): Promise<HttpResponse> {
   const counters: PlanEntry[] = [];
   let [read, next]: [number, string | null] = [0, null];
-  for await (const page of pagesOf(service, turns, request)) {
-    if (page.type === 'unavailable') return unavailableResponse(page, {});
+  const failure = await visitPages(app, turns, request, (page, keep) => {
     const { records, values, assignments } = page;
     const existing = new Set(values.map(([name]) => name));
-    for (const name of records)
-      if (existing.has(name) || assignments?.has(name))
-        counters.push(planEntryOf(service, name, assignments?.get(name) ?? NO_ASSIGNMENT));
+    for (const name of records) {
+      if (!existing.has(name) && !assignments?.has(name)) continue;
+      const assignment = assignments?.get(name) ?? NO_ASSIGNMENT;
+      counters.push(planEntryOf(app.service, name, assignment));
+      keep(name.length + assignment.length);
+    }
     [read, next] = [read + records.length, page.next];
-    if (read >= COUNTERS_PER_LIST) break;
-  }
+    return read < COUNTERS_PER_LIST;
+  });
+  if (failure !== null) return unavailableResponse(failure, {});
   return jsonResponse({ counters, next }, LOCAL);
 }
 
@@ -192,7 +241,7 @@ export function serveList(
   serve = list,
 ): Promise<HttpResponse> {
   const request = { ...listRequest(call.args), ...overrides };
-  return scanning(call, (turns) => (request.isSum ? sum : serve)(call.app.service, turns, request));
+  return scanning(call, (turns) => (request.isSum ? sum : serve)(call.app, turns, request));
 }
 
 /** A scan may cover a whole prefix, so only a few run at a time and they take turns. */
