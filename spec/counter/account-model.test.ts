@@ -19,11 +19,24 @@ const RARE = [
   'resize-hold: out of bounds',
 ];
 
-test('an account agrees with the reference model on what fits, and on who pays', (t) => {
-  const seen = new Set<string>();
-  for (let seed = 1; seed <= SEEDS; seed += 1) t.notThrows(() => compareAccounts(seed, seen), `seed ${seed}`);
-  t.deepEqual(
-    RARE.filter((one) => !seen.has(one)),
-    [],
-  );
-});
+const RARE_WITH_CHANGES = [
+  'a commit to a period that was cut',
+  'a period was dropped',
+  'expire: counted',
+  'saturating above the maximum: counted',
+  'saturating above the maximum: out of bounds',
+];
+
+for (const [title, changesHistory, rare] of [
+  ['on what fits, and on who pays', false, RARE],
+  ['while its history changes, TTLs end and amounts saturate', true, RARE_WITH_CHANGES],
+] as const)
+  test(`an account agrees with the reference model ${title}`, (t) => {
+    const seen = new Set<string>();
+    for (let seed = 1; seed <= SEEDS; seed += 1)
+      t.notThrows(() => compareAccounts(seed, seen, changesHistory), `seed ${seed}`);
+    t.deepEqual(
+      rare.filter((one) => !seen.has(one)),
+      [],
+    );
+  });

@@ -12,7 +12,7 @@ import { REVOKE } from '../../src/counter/ops/revoke.ts';
 import { isDead, valueIn, zero } from '../../src/counter/register/state.ts';
 import { decodeState, encodeState } from '../../src/counter/register/state-format.ts';
 import type { OperationResult } from '../../src/counter/result.ts';
-import type { Expiry } from '../../src/counter/value.ts';
+import { type Expiry, visibleValue } from '../../src/counter/value.ts';
 import { LATEST_VERSION } from '../../src/counter/version.ts';
 import { SeededRandom } from '../history/random.ts';
 import {
@@ -36,20 +36,27 @@ const PLANS = [
   { name: 'pro', allowance: 300, overage: 50 },
 ] as const;
 
-function policyOf(plan: Plan, history: number, expiry: Expiry, isSoft: boolean): Policy {
-  const { name, allowance, overage, isBlocked, unit, anchor, zone } = plan;
+function policyOf(plan: Plan, expiry: Expiry, isSoft: boolean): Policy {
+  const { name, allowance, overage, isBlocked, unit, anchor, zone, history, isBilled } = plan;
   const calendar = `${unit}/${anchor}/${zone === 0 ? 'UTC' : `Etc/GMT${zone > 0 ? '-' : '+'}${Math.abs(zone)}`}`;
-  const limit = { type: 'calendar', max: BigInt(allowance), calendar, ends: [0, 0], history } as const;
+  const limit = {
+    type: 'calendar',
+    max: BigInt(allowance),
+    calendar,
+    ends: [0, 0],
+    ...(history > 0 && { history }),
+  } as const;
   const bounds = { ...UNBOUNDED, limits: [limit], expiry, mode: isSoft ? ('soft' as const) : undefined };
   const terms = {
     isBlocked,
     hasMax: false,
-    billing: { plan: name, unit, history, overage: BigInt(overage) },
+    billing: isBilled ? { plan: name, unit, history, overage: BigInt(overage) } : null,
   };
   const resolve = (_: string, now: number) => ({
     policy: 'api',
     name,
-    bounds: withTerms(boundsAt(bounds, now), terms),
+    // Without terms, these are the bounds of a request that brings its own history.
+    bounds: withTerms(boundsAt(bounds, now), isBilled || history === 0 ? terms : undefined),
   });
   return { name: 'api', mode: 'enforce', expiry, billingUnit: unit, resolve };
 }
@@ -63,19 +70,18 @@ class Run {
   readonly #seen: Set<string>;
   readonly #model: AccountModel;
   readonly #rows = new FakeRows();
-  readonly #history: number;
+  readonly #changesHistory: boolean;
   readonly #expiry: Expiry;
   /** Without forced writes and revocations, few holds have an excuse for exceeding the overage. */
   readonly #isStrict: boolean;
   /** The holds that may have lost what backed them. */
   readonly #excused = new Set<string>();
-  /** By period: the highest overage of its plans, and the last time at which it was seen to have a live hold. */
+  /** By period: the highest overage of its plans. */
   readonly #caps = new Map<string, number>();
-  readonly #heldAt = new Map<string, number>();
   #state = zero;
   #step = 0;
 
-  constructor(seed: number, seen: Set<string>) {
+  constructor(seed: number, seen: Set<string>, changesHistory: boolean) {
     const random = new SeededRandom(seed);
     const unit = random.pick(['day', 'week'] as const);
     this.#model = new AccountModel(500_000 * HOUR, {
@@ -84,35 +90,50 @@ class Run {
       unit,
       anchor: 1,
       zone: 0,
+      history: random.pick([1, 3]),
+      isBilled: true,
     });
-    this.#history = random.pick([1, 3]);
-    this.#expiry = random.pick<Expiry>([{ type: 'never' }, { type: 'idle', time: 1_000 }]);
+    const expiry = random.pick<Expiry>([{ type: 'never' }, { type: 'idle', time: 1_000 }]);
+    this.#expiry = changesHistory ? { type: 'never' } : expiry;
+    this.#changesHistory = changesHistory;
     this.#isStrict = random.chance(0.5);
     this.#random = random;
     this.#seen = seen;
+    if (changesHistory) this.#changeHistory();
   }
 
   step(): void {
     const [random, model] = [this.#random, this.#model];
     this.#step += 1;
+    const kept = model.periods.filter(({ history }) => history > 0);
     // Linger near the end of a period, where the hard cases are.
     const left = (model.period.end - model.now) / HOUR;
     model.now +=
       HOUR * (random.chance(0.05) ? Math.max(0, left - random.below(12)) : random.pick([0, 0, 1, 2]));
     if (random.chance(0.005)) model.now += LENGTHS.week;
+    if (kept.some((one) => !model.periods.includes(one))) this.#seen.add('a period was dropped');
     if (isDead(this.#state, model.now, { isAcknowledged: () => true }, this.#rows.evictionPoint))
       this.#state = zero;
     const { period, plan } = model;
     this.#caps.set(nameOf(period), Math.max(this.#caps.get(nameOf(period)) ?? 0, plan.overage));
-    const dice = random.below(100);
+    if (!plan.isBilled) this.#excuse();
+    const dice = random.below(this.#changesHistory ? 118 : 100);
+    // A run has either credits or fixed TTLs, because a hold that outlives a TTL no longer reserves its credits.
+    const hasTtls = this.#changesHistory && this.#isStrict;
     if (dice < 22) this.#add();
     else if (dice < 44) this.#hold();
     else if (dice < 69) this.#useHold();
-    else if (dice < 82) this.#credit();
+    else if (dice < 82 && plan.isBilled && !hasTtls) this.#credit();
+    else if (dice < 82) this.#lower();
     else if (dice < 94) this.#changePlan();
-    else this.#lower();
+    else if (dice < 100) this.#lower();
+    else if (dice < 108) this.#changeHistory();
+    else if (dice < 110 && hasTtls) this.#expire();
+    else if (plan.isBilled && !plan.isBlocked) this.#saturate();
     must('lines', () => this.#compareLines());
     must('credits', () => equal(Number(creditsLeft(this.#state.credits, model.now)), model.credits));
+    if (this.#expiry.type === 'never')
+      must('total', () => equal(Number(visibleValue(this.#state, model.now).total), model.total));
   }
 
   /** Often exactly what fits, or one more. */
@@ -127,7 +148,25 @@ class Run {
     this.#send(add(BigInt(amount)), this.#model.add(amount, isSoft), { isSoft });
   }
 
+  /** The total is often beyond a bound already. */
+  #saturate(): void {
+    const [random, model] = [this.#random, this.#model];
+    const [amount, min] = [random.below(120) - 50, model.total + random.below(160) - 120];
+    const max = min + random.below(200);
+    const operation = { ...add(BigInt(amount), BigInt(max)), min: BigInt(min), saturates: true };
+    const isAbove = model.total > max;
+    const verdict = model.saturate(amount, min, max);
+    if (isAbove) this.#seen.add(`saturating above the maximum: ${verdict}`);
+    this.#send(operation, verdict);
+  }
+
+  /** A hold that names no plan is committed to the first line instead of the last. */
+  get #canHold(): boolean {
+    return this.#model.plan.isBilled || this.#model.period.lines.size === 0;
+  }
+
   #hold(): void {
+    if (!this.#canHold) return;
     const [id, amount, ttl] = [`${this.#step}`, this.#amount(), HOUR * (1 + this.#random.below(24))];
     this.#send(hold(id, BigInt(amount), { ttl }), this.#model.hold(id, amount, ttl));
   }
@@ -137,14 +176,18 @@ class Run {
     const recent = [...model.holds].filter(([, { ends }]) => model.now < ends + 3 * HOUR);
     if (recent.length === 0) return void this.#hold();
     const [id, held] = random.pick(recent);
-    if (model.now < held.ends && random.chance(0.25)) {
+    if (model.now < held.ends && this.#canHold && random.chance(0.25)) {
       const amount = this.#amount();
       return void this.#send(resize(id, BigInt(amount), this.#step), model.resize(id, amount));
     }
     const amount = random.pick([held.amount, random.below(held.amount), held.amount + this.#amount()]);
     if (this.#commit(id, held, amount, false)) return;
     if (!this.#isStrict && random.chance(0.5)) return void this.#commit(id, held, amount, true);
-    model.void(id);
+    this.#void(id);
+  }
+
+  #void(id: string): void {
+    this.#model.void(id);
     this.#send(voidHold(id), 'counted');
   }
 
@@ -156,6 +199,7 @@ class Run {
     this.#send(commit(id, BigInt(amount), isForced), verdict);
     if (verdict !== 'counted') return false;
     if (model.now < ends && model.now >= period.end) this.#seen.add('a commit to a closed period');
+    if (model.now < ends && period.isCut) this.#seen.add('a commit to a period that was cut');
     if (amount > held) this.#seen.add('a commit beyond its hold');
     must('overage', () => ok(period.over <= most || this.#excused.has(id), `hold ${id} exceeds the overage`));
     return true;
@@ -180,11 +224,32 @@ class Run {
     const [random, model] = [this.#random, this.#model];
     const { plan } = model;
     const dice = random.below(12);
-    if (dice < 6) model.plan = { ...plan, ...random.pick(PLANS), isBlocked: random.chance(0.1) };
-    else if (dice < 10) model.plan = { ...plan, zone: random.below(27) - 12 };
+    if (dice < 6)
+      model.plan = { ...plan, ...random.pick(PLANS), isBlocked: random.chance(0.1) && plan.isBilled };
+    else if (dice < 10 && !this.#changesHistory) model.plan = { ...plan, zone: random.below(27) - 12 };
     else if (dice < 11 && plan.unit === 'week') model.plan = { ...plan, anchor: 1 + random.below(3) };
     else model.plan = { ...plan, unit: random.pick(['day', 'week']), anchor: 1 };
     if (model.plan.allowance < plan.allowance) this.#excuse();
+  }
+
+  /** Raises or lowers it, turns it off, or leaves it to the requests. */
+  #changeHistory(): void {
+    const [random, model] = [this.#random, this.#model];
+    const isBilled = random.chance(0.6);
+    // Without a ledger, a hold can outlast a history of one day.
+    const history = random.pick(isBilled ? [1, 3] : [0, 2]);
+    // The model doesn't know who pays for a hold from before its policy had history.
+    for (const [id, { plan }] of model.holds) if (!plan.isBilled) this.#void(id);
+    model.plan = { ...model.plan, history, isBilled, isBlocked: false };
+  }
+
+  /** Only a node without the policy accepts a fixed TTL. */
+  #expire(): void {
+    const expiry = { type: 'in', time: 1_000, keepsFirst: false } as const;
+    for (const operation of [add(0n), { type: 'expire', expiry, only: [] } as const])
+      this.#send(operation, 'counted', { hasPolicy: false });
+    this.#model.now += HOUR;
+    this.#model.expire();
   }
 
   #lower(): void {
@@ -194,12 +259,13 @@ class Run {
       model.refund(amount);
       this.#send(add(BigInt(-amount)), 'counted');
     } else if (dice < 19) {
-      model.reset();
       const set = { type: 'set', total: 0n, expiry: this.#expiry, only: [] } as const;
-      this.#send(random.pick([DELETE, set]), 'counted', { hasPolicy: random.chance(0.5) });
+      const [operation, hasPolicy] = [random.pick([DELETE, set]), random.chance(0.5)];
+      if (hasPolicy) model.label();
+      model.reset(operation === DELETE);
+      this.#send(operation, 'counted', { hasPolicy });
     } else {
       model.erase();
-      this.#heldAt.clear();
       this.#send(ERASE, 'counted');
     }
   }
@@ -210,7 +276,7 @@ class Run {
 
   #send(requested: BatchedOperation, expected: string, { isSoft = false, hasPolicy = true } = {}): void {
     const { now, plan } = this.#model;
-    const policy = hasPolicy ? policyOf(plan, this.#history, this.#expiry, isSoft) : undefined;
+    const policy = hasPolicy ? policyOf(plan, this.#expiry, isSoft) : undefined;
     const operation = resolved({ ...requested, policy }, '', now, LATEST_VERSION);
     const { state, results } = runOn(this.#rows, this.#state, now, operation);
     const result = results[0] as OperationResult;
@@ -228,35 +294,34 @@ class Run {
     must('encoding', () => deepStrictEqual(this.#state, state));
   }
 
-  /** A period may be missing once it has been final for its retention. */
+  /** A period that was cut shares its name with the next one. */
   #compareLines(): void {
     const model = this.#model;
-    const rows = Map.groupBy(
-      usageOf(this.#state, model.now),
-      ({ calendar, end }) => `${calendar.split('/', 2).join('/')} ${end}`,
-    );
-    for (const period of model.periods) {
-      const [name, held] = [nameOf(period), model.heldIn((one) => one === period)];
-      const actual = rows.get(name) ?? [];
-      rows.delete(name);
-      if (held > 0) this.#heldAt.set(name, model.now);
-      const finalAt = Math.max(period.end, this.#heldAt.get(name) ?? 0);
-      if (actual.length === 0 && model.now > finalAt + this.#history * LENGTHS[period.unit]) {
-        this.#seen.add('a period was dropped');
-        continue;
-      }
-      const lines = actual.map((row) => `${row.plan} ${row.included}/${row.credited}/${row.over}`);
-      const expected = [...period.lines].map(
-        ([plan, line]) => `${plan} ${line.included}/${line.credited}/${line.over}`,
-      );
-      equal(`${name}: ${lines}, ${actual.at(-1)?.held} held`, `${name}: ${expected}, ${held} held`);
-    }
-    equal([...rows.keys()].join(), '');
+    const actual = usageOf(this.#state, model.now).map((row) => {
+      const { calendar, end, plan, included, credited, over, held } = row;
+      return `${calendar.split('/', 2).join('/')} ${end}: ${plan} ${included}/${credited}/${over}, ${held} held`;
+    });
+    const expected = model.periods.flatMap((period) => {
+      // A report bills a row whose plan is undefined under the current plan.
+      const plan = period.hasLedger || model.linesAlongside(period).length > 0 ? null : undefined;
+      const total = { included: period.included + period.waived, credited: 0, over: 0 };
+      const lines = period.lines.size > 0 ? [...period.lines] : [[plan, total] as const];
+      return lines.map(([plan, { included, credited, over }], at) => {
+        const held = at === lines.length - 1 ? model.heldIn((one) => one === period) : 0;
+        return `${nameOf(period)}: ${plan} ${included}/${credited}/${over}, ${held} held`;
+      });
+    });
+    const byPeriod = (rows: string[]) => Map.groupBy(rows, (row) => row.split(':')[0]);
+    deepStrictEqual(byPeriod(actual), byPeriod(expected));
   }
 }
 
-/** Throws a Violation at the first difference. Adds the cases that came up to `seen`. */
-export function compareAccounts(seed: number, seen = new Set<string>()): void {
-  const run = new Run(seed, seen);
+/**
+ * Throws a Violation at the first difference. Adds the cases that came up to `seen`.
+ *
+ * @param changesHistory Adds changes of `history`, fixed TTLs and saturation, in place of changes of zone and idle TTLs.
+ */
+export function compareAccounts(seed: number, seen = new Set<string>(), changesHistory = false): void {
+  const run = new Run(seed, seen, changesHistory);
   for (let step = 0; step < STEPS; step += 1) run.step();
 }

@@ -20,8 +20,8 @@ interface Runner {
 const isPatched = patchOnLoad(code === 'original' ? { ...mutant, to: mutant.from } : mutant);
 const { runSeed, profileOf } = await (mutant.simulation === 'operations'
   ? operations()
-  : mutant.simulation === 'accounts'
-    ? accounts()
+  : mutant.simulation === 'accounts' || mutant.simulation === 'history'
+    ? accounts(mutant.simulation === 'history')
     : simulation(mutant.simulation));
 if (!isPatched()) throw new Error(`the simulation does not load src/${mutant.file}`);
 
@@ -62,6 +62,7 @@ async function operations(): Promise<Runner> {
   return { runSeed };
 }
 
-async function accounts(): Promise<Runner> {
-  return { runSeed: (await import('../counter/account-runs.ts')).compareAccounts };
+async function accounts(changesHistory: boolean): Promise<Runner> {
+  const { compareAccounts } = await import('../counter/account-runs.ts');
+  return { runSeed: (seed) => compareAccounts(seed, new Set(), changesHistory) };
 }

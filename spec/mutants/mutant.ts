@@ -10,8 +10,8 @@ export interface Mutant {
   readonly file: string;
   readonly from: string;
   readonly to: string;
-  /** The simulation that must catch it, `basic` by default. `operations` and `accounts` stand for short runs on one counter. */
-  readonly simulation?: SimulationName | 'operations' | 'accounts';
+  /** The simulation that must catch it, `basic` by default. `operations`, `accounts` and `history` stand for short runs on one counter. */
+  readonly simulation?: SimulationName | 'operations' | 'accounts' | 'history';
 }
 
 /** Gives `mutants` another default simulation. */

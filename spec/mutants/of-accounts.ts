@@ -204,6 +204,94 @@ export const ACCOUNTS_MUTANTS: readonly Mutant[] = inSimulation('accounts', [
   },
 ]);
 
+/** The rules that take a change of `history`, a fixed TTL or saturation. */
+export const HISTORY_MUTANTS: readonly Mutant[] = inSimulation('history', [
+  {
+    name: 'saturating refunds an account',
+    breaks: 'Accounts, 11',
+    file: 'counter/ops/add.ts',
+    from: 'terms?.billing && !isPart',
+    to: 'false',
+  },
+  {
+    name: "labeling bills what is already on another unit's lines",
+    breaks: 'Accounts, 9',
+    file: 'counter/accounts/account.ts',
+    from: 'withLedger(period, billing, meters, one.from)',
+    to: 'withLedger(period, billing, [])',
+  },
+  {
+    name: 'the end of a fixed TTL takes the holds out of their periods',
+    breaks: 'Closed periods, 3',
+    file: 'counter/value.ts',
+    from: 'version < V1_2 ? { ...one, tag: 0 } : one',
+    to: '{ ...one, tag: 0 }',
+  },
+  {
+    name: 'saturating enlarges a charge',
+    breaks: 'Accounts, 11',
+    file: 'counter/ops/add.ts',
+    from: '0n <= amount && amount <= requested',
+    to: '0n <= amount',
+  },
+  {
+    name: 'labeling gives a line to a closed period that overlaps another unit',
+    breaks: 'Accounts, 9',
+    file: 'counter/accounts/account.ts',
+    from: 'included <= 0n || isClosed(period)',
+    to: 'included <= 0n',
+  },
+  {
+    name: "labeling leaves out lines from before a window's first write",
+    breaks: 'Accounts, 9',
+    file: 'counter/accounts/account.ts',
+    from: 'billedAlongside({ ...period, from }, meters)',
+    to: 'billedAlongside(period, meters)',
+  },
+  {
+    name: "a report bills what is already on another unit's lines",
+    breaks: 'Accounts, 9',
+    file: 'counter/limits/usage.ts',
+    from: ' || billedAlongside(meter, meters).length > 0',
+    to: '',
+  },
+  {
+    name: 'a longer history does not extend closed periods',
+    breaks: 'Accounts, 9',
+    file: 'counter/accounts/account.ts',
+    from: '.periods < billing.history',
+    to: '.periods < 0',
+  },
+  {
+    name: 'a shorter history shortens closed periods',
+    breaks: 'Accounts, 9',
+    file: 'counter/accounts/account.ts',
+    from: '.periods < billing.history',
+    to: '.periods !== billing.history',
+  },
+  {
+    name: 'a reset decides what a refund without a plan is worth',
+    breaks: 'Accounts, 4',
+    file: 'counter/accounts/account.ts',
+    from: 'refundable(one).included',
+    to: 'one.used',
+  },
+  {
+    name: 'a refund pays for usage from before its period had lines',
+    breaks: 'Accounts, 4',
+    file: 'counter/accounts/account.ts',
+    from: 'included > used ? included : used',
+    to: 'included',
+  },
+  {
+    name: 'a delete removes the history that comes from requests',
+    breaks: 'Accounts, 6',
+    file: 'counter/ops/delete.ts',
+    from: 'version >= V1_2 || currentPlan',
+    to: 'currentPlan',
+  },
+]);
+
 export const SCRIPTED_ACCOUNTS_MUTANTS: readonly TestedMutant[] = [
   {
     name: 'a counter with credits is purged',
@@ -212,14 +300,6 @@ export const SCRIPTED_ACCOUNTS_MUTANTS: readonly TestedMutant[] = [
     from: 'state.credits?.at(-1)?.expires ?? 0',
     to: '0',
     test: ['counter/accounts.test.ts', 'neither a TTL nor a purge'],
-  },
-  {
-    name: 'saturating refunds an account',
-    breaks: 'Accounts, 11',
-    file: 'counter/ops/add.ts',
-    from: 'terms?.billing && !isPart',
-    to: 'false',
-    test: ['http/policies.test.ts', 'saturate neither refunds nor charges'],
   },
   {
     name: 'a change of assignment does not label old periods',
@@ -231,24 +311,5 @@ export const SCRIPTED_ACCOUNTS_MUTANTS: readonly TestedMutant[] = [
       'counter/accounts.test.ts',
       'periods from version 1.1 get the plan that was in effect before the next assignment',
     ],
-  },
-  {
-    name: "labeling bills what is already on another unit's lines",
-    breaks: 'Accounts, 9',
-    file: 'counter/accounts/account.ts',
-    from: 'withLedger(period, billing, meters, one.from)',
-    to: 'withLedger(period, billing, [])',
-    test: [
-      'counter/accounts.test.ts',
-      'turning history on again with another billing unit bills nothing twice',
-    ],
-  },
-  {
-    name: 'the end of a fixed TTL takes the holds out of their periods',
-    breaks: 'Closed periods, 3',
-    file: 'counter/value.ts',
-    from: 'version < V1_2 ? { ...one, tag: 0 } : one',
-    to: '{ ...one, tag: 0 }',
-    test: ['counter/periods.test.ts', 'history adds up to what was counted, whatever resets the counter'],
   },
 ];

@@ -1,10 +1,11 @@
 /**
- * The reference model of a counter under a policy with history (docs/internals/protocol.md, "Accounts" and "Credits"): what fits,
- * and who pays. model.ts has the rules of all other counters. Clocks never go back here, and zones have fixed offsets.
+ * The reference model of a counter under a policy with history (docs/internals/protocol.md, "Closed periods" to "Credits"): what fits,
+ * who pays, and what is kept. model.ts has the rules of all other counters. Clocks never go back here, and zones have fixed offsets.
  */
 import { expiryOf } from '../../../src/counter/holds/hold-groups.ts';
 
-export const HOUR = 3_600_000;
+const MINUTE = 60_000;
+export const HOUR = 60 * MINUTE;
 export const LENGTHS = { day: 24 * HOUR, week: 7 * 24 * HOUR } as const;
 /** January 5, 1970. */
 const FIRST_MONDAY = 4 * LENGTHS.day;
@@ -19,6 +20,10 @@ export interface Plan {
   readonly anchor: number;
   /** In hours east of UTC. */
   readonly zone: number;
+  /** The number of periods for which a closed one is kept, or 0 if the policy has history turned off. */
+  readonly history: number;
+  /** False if it has no history, or if requests bring the limit and its history instead of a policy. */
+  readonly isBilled: boolean;
 }
 
 export interface Line {
@@ -31,9 +36,16 @@ export interface Period {
   readonly unit: Plan['unit'];
   readonly anchor: number;
   readonly end: number;
+  readonly firstWrite: number;
+  wasHeld: boolean;
+  history: number;
+  hasLedger: boolean;
+  isCut: boolean;
+  /** What resets have taken from `included`. */
+  waived: number;
   /** That of its latest admission. */
   allowance: number;
-  /** That of its latest hold. */
+  /** That of its latest hold under a policy with history. */
   overage: number;
   included: number;
   over: number;
@@ -58,12 +70,15 @@ export interface Hold {
   plan: Plan;
   admittedAt: number;
   ends: number;
+  /** False once the counter has expired. */
+  affectsTotal: boolean;
 }
 
 type Verdict = 'counted' | 'out of bounds' | 'blocked';
 
 export class AccountModel {
   #books = {
+    total: 0,
     periods: [] as Period[],
     pools: [] as Pool[],
     grants: new Map<string, Grant>(),
@@ -77,8 +92,14 @@ export class AccountModel {
     this.plan = plan;
   }
 
+  /** It ignores idle TTLs. */
+  get total(): number {
+    return this.#books.total;
+  }
+
+  /** Those that are open or retained. */
   get periods(): readonly Period[] {
-    return this.#books.periods;
+    return this.#books.periods.filter((one) => this.now < droppedAt(one));
   }
 
   /** Those that are neither committed nor voided. */
@@ -95,11 +116,13 @@ export class AccountModel {
     const { now } = this;
     const { unit, anchor, zone } = this.plan;
     const last = this.periods.findLast((one) => one.unit === unit && one.anchor === anchor);
-    if (last !== undefined && now < last.end) return last;
+    if (last !== undefined && this.#isOpen(last)) return last;
     const [length, first] = [LENGTHS[unit], FIRST_MONDAY + (anchor - 1) * LENGTHS.day - zone * HOUR];
     let end = first + (Math.floor((now - first) / length) + 1) * length;
-    if (last !== undefined && end - last.end < length / 2) end += length;
-    return { unit, anchor, end, allowance: 0, overage: 0, included: 0, over: 0, lines: new Map() };
+    if (last !== undefined && now >= last.end && end - last.end < length / 2) end += length;
+    const status = { firstWrite: now, wasHeld: false, history: 0, hasLedger: false, isCut: false };
+    const amounts = { allowance: 0, overage: Infinity, included: 0, over: 0, waived: 0 };
+    return { unit, anchor, end, ...status, ...amounts, lines: new Map() };
   }
 
   heldIn(isIn: (period: Period) => boolean): number {
@@ -108,6 +131,7 @@ export class AccountModel {
 
   get room(): number {
     const { period, plan } = this;
+    if (!plan.isBilled) return plan.allowance - period.included - this.heldIn((one) => one === period);
     const credits = Math.max(0, this.credits - this.heldIn((one) => one !== period));
     const own = Math.max(0, plan.allowance - period.included) + Math.max(0, plan.overage - period.over);
     return own + credits - this.heldIn((one) => one === period);
@@ -116,19 +140,39 @@ export class AccountModel {
   add(amount: number, isForced: boolean): Verdict {
     const period = this.#admit(amount, isForced);
     if (typeof period === 'string') return period;
-    this.#charge(period, this.plan, amount, this.plan.allowance, this.now);
+    this.#books.total += amount;
+    if (this.plan.isBilled) this.#charge(period, this.plan, amount, this.plan.allowance, this.now);
+    else chargeWithoutPlan(period, amount);
+    return 'counted';
+  }
+
+  /** Applies the largest part of `amount` that leaves the total within the bounds, next to the holds. */
+  saturate(amount: number, min: number, max: number): Verdict {
+    this.label();
+    const live = [...this.holds.values()].filter(({ ends, affectsTotal }) => this.now < ends && affectsTotal);
+    const held = sum(live, (one) => one.amount);
+    const parts = Array.from({ length: Math.abs(amount) + 1 }, (_, at) => amount - at * Math.sign(amount));
+    const part = parts.find(
+      (one) => min <= this.total + one && this.total + one + (one > 0 ? held : 0) <= max,
+    );
+    if (part === undefined) return 'out of bounds';
+    if (part >= 0) return this.add(part, false);
+    this.refund(-part);
     return 'counted';
   }
 
   refund(amount: number): void {
+    this.label();
     const period = this.#opened();
+    this.#books.total -= amount;
+    if (!this.plan.isBilled) return void chargeWithoutPlan(period, -amount);
     // The line and the totals for admission follow the same rule, each by its own amounts.
     const lower = (target: Omit<Line, 'credited'>, { included, over }: Omit<Line, 'credited'>) => {
       const part = Math.min(included, Math.max(0, amount - Math.max(0, over)));
       target.included -= part;
       target.over -= amount - part;
     };
-    lower(lineOf(period, this.plan), invoiceOf(period));
+    lower(lineOf(period, this.plan), refundableIn(period));
     lower(period, period);
   }
 
@@ -138,6 +182,7 @@ export class AccountModel {
 
   /** The hold must be live. Growth admits the whole amount anew. */
   resize(id: string, amount: number): Verdict {
+    this.label();
     const { holds } = this.#books;
     const hold = holds.get(id) as Hold;
     if (amount <= hold.amount) {
@@ -152,11 +197,16 @@ export class AccountModel {
 
   /** If the unreserved part is rejected, nothing changes. */
   commit(id: string, amount: number, isForced: boolean): Verdict {
-    const { period, plan, admittedAt, ends, amount: held } = this.holds.get(id) as Hold;
+    this.label();
+    const { period, plan, admittedAt, ends, affectsTotal, amount: held } = this.holds.get(id) as Hold;
     const reserved = this.now < ends ? Math.min(amount, held) : 0;
     const before = amount > reserved ? structuredClone(this.#books) : this.#books;
     this.void(id);
-    this.#charge(period, plan, reserved, Math.max(plan.allowance, period.allowance), admittedAt);
+    if (affectsTotal) this.#books.total += reserved;
+    const name = plan.isBilled ? plan.name : [...period.lines.keys()].at(-1);
+    const allowance = Math.max(plan.allowance, period.allowance);
+    if (name === undefined) period.included += reserved;
+    else this.#charge(period, { ...plan, name }, reserved, allowance, admittedAt);
     const verdict = amount > reserved ? this.add(amount - reserved, isForced) : 'counted';
     if (verdict !== 'counted') this.#books = before;
     return verdict;
@@ -166,19 +216,57 @@ export class AccountModel {
     this.#books.holds.delete(id);
   }
 
-  reset(): void {
-    for (const period of this.periods.filter(({ end }) => this.now < end))
-      Object.assign(period, { included: 0, over: Math.min(0, period.over) });
+  reset(isDelete: boolean): void {
+    if (isDelete && this.credits === 0 && this.periods.every(({ history }) => history === 0))
+      return void this.erase();
+    this.#books.total = 0;
+    for (const period of this.periods.filter((one) => this.#isOpen(one))) {
+      const { hasLedger, included, over, waived } = period;
+      if (hasLedger)
+        Object.assign(period, { included: 0, over: Math.min(0, over), waived: waived + included });
+      else period.isCut = true;
+    }
+  }
+
+  /** A fixed TTL ends. */
+  expire(): void {
+    this.#books.total = 0;
+    for (const period of this.periods) period.isCut = true;
+    for (const hold of this.holds.values()) hold.affectsTotal = false;
+  }
+
+  /** The lines of other units that may already have the usage of `period`. */
+  linesAlongside(period: Period): Line[] {
+    const from = period.history > 0 ? startOf(period) : period.firstWrite;
+    return this.periods
+      .filter((one) => one.unit !== period.unit && startOf(one) < period.end && from < one.end)
+      .flatMap(({ lines }) => [...lines.values()]);
+  }
+
+  /** What any operation under a policy with history does first, even if it is then rejected. */
+  label(): void {
+    const { plan, periods } = this;
+    if (!plan.isBilled) return;
+    for (const period of periods.filter(({ hasLedger, unit }) => !hasLedger && unit === plan.unit)) {
+      const others = this.linesAlongside(period);
+      const billed = sum(others, ({ included, credited, over }) => Math.max(0, included + credited + over));
+      const left = period.included - billed;
+      if (others.length === 0 || (left > 0 && this.#isOpen(period))) lineOf(period, plan).included = left;
+    }
+    for (const period of periods)
+      Object.assign(period, { hasLedger: true, history: Math.max(period.history, plan.history) });
   }
 
   erase(): void {
     const { periods, pools, holds } = this.#books;
+    this.#books.total = 0;
     periods.length = 0;
     for (const pool of pools) pool.left = 0;
     for (const hold of holds.values()) hold.ends = Math.min(hold.ends, this.now);
   }
 
   grant(id: string, amount: number, expires: number): string {
+    this.label();
     const { grants, pools } = this.#books;
     const first = grants.get(id);
     if (first !== undefined)
@@ -202,22 +290,35 @@ export class AccountModel {
   #reserve(id: string, amount: number, ends: number): Verdict {
     const period = this.#admit(amount, false);
     if (typeof period === 'string') return period;
-    this.#book(period, this.plan, 'included', 0);
-    period.overage = this.plan.overage;
-    this.#books.holds.set(id, { amount, period, plan: this.plan, admittedAt: this.now, ends });
+    const { plan, now } = this;
+    period.wasHeld = true;
+    if (plan.isBilled) {
+      this.#book(period, plan, 'included', 0);
+      period.overage = plan.overage;
+    }
+    this.#books.holds.set(id, { amount, period, plan, admittedAt: now, ends, affectsTotal: true });
     return 'counted';
   }
 
   #admit(amount: number, isForced: boolean): Period | Verdict {
-    if (!isForced && this.plan.isBlocked) return 'blocked';
-    if (!isForced && amount > this.room) return 'out of bounds';
-    return Object.assign(this.#opened(), { allowance: this.plan.allowance });
+    this.label();
+    if (!isForced && amount > 0 && this.plan.isBlocked) return 'blocked';
+    if (!isForced && amount > Math.max(0, this.room)) return 'out of bounds';
+    const period = this.#opened();
+    if (this.plan.isBilled) period.allowance = this.plan.allowance;
+    return period;
   }
 
   #opened(): Period {
     const { period } = this;
     if (!this.periods.includes(period)) this.#books.periods.push(period);
+    period.history = this.plan.history || period.history;
+    period.hasLedger ||= this.plan.isBilled;
     return period;
+  }
+
+  #isOpen({ end, isCut }: Period): boolean {
+    return this.now < end && !isCut;
   }
 
   #usableAt(time: number): Pool[] {
@@ -233,7 +334,7 @@ export class AccountModel {
       return part;
     };
     pay('included', allowance - period.included);
-    const { over } = invoiceOf(period);
+    const { over } = refundableIn(period);
     const reused = pay('over', -period.over);
     // What a refund took from the lines' `included` goes back there.
     const restored = over > 0 ? 0 : Math.max(0, reused + over);
@@ -259,15 +360,37 @@ export class AccountModel {
   }
 }
 
+/** It goes to the last line, if there is one. A refund lowers `included` first, and only a line goes below 0. */
+function chargeWithoutPlan(period: Period, amount: number): void {
+  const line = [...period.lines.values()].at(-1);
+  const included = Math.max(amount, -refundableIn(period).included);
+  period.included = Math.max(0, period.included + amount);
+  if (line === undefined) return;
+  line.included += included;
+  line.over += amount - included;
+}
+
+function droppedAt({ end, unit, history, hasLedger, wasHeld, isCut }: Period): number {
+  if (isCut && history === 0) return 0;
+  const finalAt = hasLedger ? end + MINUTE + (wasHeld ? 27 * HOUR : 0) : end;
+  return finalAt + history * LENGTHS[unit];
+}
+
+/** Only true as long as the zone doesn't change. */
+function startOf({ end, unit }: Period): number {
+  return end - LENGTHS[unit];
+}
+
 function lineOf({ lines }: Period, { name }: Plan): Line {
   const line = lines.get(name) ?? { included: 0, credited: 0, over: 0 };
   lines.set(name, line);
   return line;
 }
 
-function invoiceOf({ lines }: Period): Omit<Line, 'credited'> {
-  const all = [...lines.values()];
-  return { included: sum(all, ({ included }) => included), over: sum(all, ({ over }) => over) };
+/** The sums of the lines, or the totals for admission where those are higher. */
+function refundableIn({ lines, included, over }: Period): Omit<Line, 'credited'> {
+  const total = (field: keyof Line) => sum([...lines.values()], (line) => line[field]);
+  return { included: Math.max(included, total('included')), over: Math.max(over, total('over')) };
 }
 
 function sum<T>(items: readonly T[], amountOf: (item: T) => number): number {
