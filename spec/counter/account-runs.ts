@@ -160,13 +160,7 @@ class Run {
     this.#send(operation, verdict);
   }
 
-  /** A hold that names no plan is committed to the first line instead of the last. */
-  get #canHold(): boolean {
-    return this.#model.plan.isBilled || this.#model.period.lines.size === 0;
-  }
-
   #hold(): void {
-    if (!this.#canHold) return;
     const [id, amount, ttl] = [`${this.#step}`, this.#amount(), HOUR * (1 + this.#random.below(24))];
     this.#send(hold(id, BigInt(amount), { ttl }), this.#model.hold(id, amount, ttl));
   }
@@ -176,7 +170,7 @@ class Run {
     const recent = [...model.holds].filter(([, { ends }]) => model.now < ends + 3 * HOUR);
     if (recent.length === 0) return void this.#hold();
     const [id, held] = random.pick(recent);
-    if (model.now < held.ends && this.#canHold && random.chance(0.25)) {
+    if (model.now < held.ends && random.chance(0.25)) {
       const amount = this.#amount();
       return void this.#send(resize(id, BigInt(amount), this.#step), model.resize(id, amount));
     }

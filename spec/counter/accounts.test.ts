@@ -551,3 +551,14 @@ test('a hold that outlives a fixed TTL can still use the credits that it was pla
   t.like(customer.send(commit('job')), { type: 'counted', value: { exists: false } });
   t.deepEqual(customer.lines, ['free 100/30/0']);
 });
+
+test('after history is turned off, a hold goes to the last line, like an addition', (t) => {
+  const customer = new Customer();
+  customer.add(10);
+  customer.assign({ plan: 'pro' });
+  customer.add(20);
+  customer.policy = policyWith(`expire: never, ${WITHOUT_OVERAGE}`);
+  customer.send(hold('job', 500n));
+  customer.send(commit('job'));
+  t.deepEqual(customer.lines, ['free 10/0/0', 'pro 520/0/0']);
+});

@@ -290,6 +290,13 @@ export const HISTORY_MUTANTS: readonly Mutant[] = inSimulation('history', [
     from: 'version >= V1_2 || currentPlan',
     to: 'currentPlan',
   },
+  {
+    name: 'a hold that names no plan goes to the first line',
+    breaks: 'Accounts, 1',
+    file: 'counter/ops/commit-hold.ts',
+    from: 'hold.admittedAt === undefined ? 0 : -1',
+    to: '0',
+  },
 ]);
 
 export const SCRIPTED_ACCOUNTS_MUTANTS: readonly TestedMutant[] = [

@@ -79,7 +79,7 @@ export interface Hold {
   readonly hasRejectedCommit: boolean;
   /** Its latest resize. Since cluster version 1.1. */
   readonly resize?: Resize;
-  /** When it was placed or last grew, which decides the credits that it can use. Only a hold with `billing` has this. */
+  /** When it was placed or last grew, which decides the credits that it can use. Only a hold in a period with lines has this. */
   readonly admittedAt?: number;
   /** When an unfinished hold was placed. Once it is committed: when the last hold of its request was. */
   readonly placedAt?: number;

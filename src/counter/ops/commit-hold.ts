@@ -204,7 +204,10 @@ function billed(
 /** A period to charge, and its position among the meters, or -1 if it is new. */
 type Target = Booking & { readonly period: Meter; readonly at: number };
 
-/** The billing period in which the hold was placed. A hold from before its period had lines belongs to the first one. */
+/**
+ * The billing period in which the hold was placed. A hold from before its period had lines belongs to the first one. Any other
+ * that names no plan goes to the last one, like an addition.
+ */
 function ownPeriod(meters: readonly Meter[], hold: Hold, now: number): Target | null {
   const billing = hold.bounds.terms?.billing;
   const at = meters.findIndex(
@@ -214,7 +217,7 @@ function ownPeriod(meters: readonly Meter[], hold: Hold, now: number): Target | 
   if (period?.ledger === undefined) return null;
   const { lines, allowance: latest } = period.ledger;
   const own = hold.bounds.limits[hold.meters.indexOf(period.tag)]?.max ?? 0n;
-  const plan = billing?.plan ?? lines[0]?.plan ?? '';
+  const plan = billing?.plan ?? lines.at(hold.admittedAt === undefined ? 0 : -1)?.plan ?? '';
   return {
     period,
     at,

@@ -1,4 +1,5 @@
 import { MAX_HOLD_TTL_MS, MAX_KEY_BYTES } from '../../limits.ts';
+import { hasLines } from '../accounts/account.ts';
 import { decodeRequest, encodeRequest, type Hold, type WholeRequest } from '../entries/entry.ts';
 import { expiryOf, groupFor, moved, unfinishedExpiry } from '../holds/hold-groups.ts';
 import { groupOf, isOwnHold, rejectedHold, reported, reservationOf, withoutId } from '../holds/holds.ts';
@@ -131,7 +132,7 @@ function apply(value: Value, operation: PlaceHold, input: EntryInput): EntryOutc
     hasRejectedCommit: false,
     ...(operation.id !== undefined && { id: operation.id }),
     ...(buckets.length > 0 && { prepaid: buckets.map(({ tag, overflow }) => ({ tag, overflow })) }),
-    ...(operation.terms?.billing && { admittedAt: now }),
+    ...((operation.terms?.billing || meters.some(hasLines)) && { admittedAt: now }),
     ...(request && { placedAt: keyTime, request: { ...request, retention: key.retention } }),
   };
   // Admission may have released some of the group's amounts.

@@ -1,3 +1,4 @@
+import { hasLines } from '../accounts/account.ts';
 import type { Hold, Resize } from '../entries/entry.ts';
 import { adjusted, type Holds } from '../holds/hold-groups.ts';
 import { groupOf, noHold, rejectedHold, reported, reservationOf, settled } from '../holds/holds.ts';
@@ -153,7 +154,7 @@ function grow(value: Value, hold: Hold, operation: ResizeHold, { now, version, t
     generation: others.generation,
     meters: meters.map((meter) => meter.tag),
     ...(prepaid.length > 0 && { prepaid }),
-    ...(bounds.terms?.billing && { admittedAt: now }),
+    ...((bounds.terms?.billing || meters.some(hasLines)) && { admittedAt: now }),
   };
   const holds = adjusted(
     admitted.holds as Holds,
