@@ -118,17 +118,15 @@ class Run {
     this.#caps.set(nameOf(period), Math.max(this.#caps.get(nameOf(period)) ?? 0, plan.overage));
     if (!plan.isBilled) this.#excuse();
     const dice = random.below(this.#changesHistory ? 118 : 100);
-    // A run has either credits or fixed TTLs, because a hold that outlives a TTL no longer reserves its credits.
-    const hasTtls = this.#changesHistory && this.#isStrict;
     if (dice < 22) this.#add();
     else if (dice < 44) this.#hold();
     else if (dice < 69) this.#useHold();
-    else if (dice < 82 && plan.isBilled && !hasTtls) this.#credit();
+    else if (dice < 82 && plan.isBilled) this.#credit();
     else if (dice < 82) this.#lower();
     else if (dice < 94) this.#changePlan();
     else if (dice < 100) this.#lower();
     else if (dice < 108) this.#changeHistory();
-    else if (dice < 110 && hasTtls) this.#expire();
+    else if (dice < 110) this.#expire();
     else if (plan.isBilled && !plan.isBlocked) this.#saturate();
     must('lines', () => this.#compareLines());
     must('credits', () => equal(Number(creditsLeft(this.#state.credits, model.now)), model.credits));

@@ -562,3 +562,18 @@ test('after history is turned off, a hold goes to the last line, like an additio
   customer.send(commit('job'));
   t.deepEqual(customer.lines, ['free 10/0/0', 'pro 520/0/0']);
 });
+
+test('a hold that outlives a fixed TTL still reserves its credits', (t) => {
+  const customer = new Customer();
+  const { policy, now } = customer;
+  customer.assign({ plan: 'prepaid' });
+  customer.add(0);
+  customer.grant('gift', 50);
+  customer.send(hold('job', 50n, { ttl: DAY }));
+  customer.policy = undefined;
+  customer.send({ type: 'expire', expiry: { type: 'in', time: 1_000, keepsFirst: false }, only: [] });
+  Object.assign(customer, { policy, now: now + HOUR });
+  const verdict = customer.add(50);
+  customer.send(commit('job'));
+  t.deepEqual([verdict, customer.lines], ['out of bounds', ['prepaid 0/50/0']]);
+});

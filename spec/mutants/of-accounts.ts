@@ -21,7 +21,7 @@ export const ACCOUNTS_MUTANTS: readonly Mutant[] = inSimulation('accounts', [
     name: 'holds in other periods reserve no credits',
     breaks: 'Accounts, 2',
     file: 'counter/accounts/account.ts',
-    from: " - atLeastZero(held(holds, 'up') - here)",
+    from: ' - atLeastZero(heldElsewhere(value, tag))',
     to: '',
   },
   {
@@ -296,6 +296,20 @@ export const HISTORY_MUTANTS: readonly Mutant[] = inSimulation('history', [
     file: 'counter/ops/commit-hold.ts',
     from: 'hold.admittedAt === undefined ? 0 : -1',
     to: '0',
+  },
+  {
+    name: 'a hold that outlives a fixed TTL reserves no credits',
+    breaks: 'Accounts, 2',
+    file: 'counter/accounts/account.ts',
+    from: 'holds.generation === 0',
+    to: 'true',
+  },
+  {
+    name: 'a hold that outlives a fixed TTL loses its expired credits',
+    breaks: 'Credits, 2',
+    file: 'counter/value.ts',
+    from: 'expired(meters, holds, credits && usableCredits(credits, meters, holds, now))',
+    to: 'expired(meters, holds, creditsAt(credits, now))',
   },
 ]);
 

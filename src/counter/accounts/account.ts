@@ -57,21 +57,31 @@ function atLeastZero(amount: bigint): bigint {
   return amount > 0n ? amount : 0n;
 }
 
+/** What holds reserve outside the period with `tag`. Those that have outlived a fixed TTL remain only in their billing periods. */
+function heldElsewhere({ meters, holds }: Value, tag: number): bigint {
+  const inTotal = held(holds, 'up') - heldIn(holds, tag);
+  if (holds === null || holds.generation === 0) return inTotal;
+  const others = meters.filter((one) => one.ledger?.overage !== undefined && one.tag !== tag);
+  const inPeriods = others.reduce((sum, one) => sum + heldIn(holds, one.tag), 0n);
+  return inTotal + atLeastZero(inPeriods - inTotal);
+}
+
 /**
  * The amount that still fits in the open billing period. A hold reserves only a total, so one in any other period may end up
  * using credits.
  */
 export function roomInAccount(
-  { holds, credits }: Value,
+  value: Value,
   { used, tag, ledger = EMPTY_LEDGER }: Meter,
   allowance: bigint,
   { overage }: Billing,
   now: number,
 ): bigint {
+  const { holds, credits } = value;
   const here = heldIn(holds, tag);
   const room = atLeastZero(allowance - used) + atLeastZero(overage - ledger.over) - here;
   if (credits === undefined) return room;
-  return room + atLeastZero(creditsLeft(credits, now) - atLeastZero(held(holds, 'up') - here));
+  return room + atLeastZero(creditsLeft(credits, now) - atLeastZero(heldElsewhere(value, tag)));
 }
 
 /**
@@ -148,7 +158,8 @@ function withFirstLedger(
  * The credits that a charge to `period` must leave, because holds in other periods would exceed their overage without them.
  * Admission has set aside all that those holds reserve.
  */
-export function creditsSetAside({ meters, holds, credits }: Value, period: Meter): bigint {
+export function creditsSetAside(value: Value, period: Meter): bigint {
+  const { meters, holds, credits } = value;
   if (credits === undefined || holds === null) return 0n;
   let needed = 0n;
   for (const { used, tag, ledger } of meters) {
@@ -156,7 +167,7 @@ export function creditsSetAside({ meters, holds, credits }: Value, period: Meter
     const room = atLeastZero(ledger.allowance - used) + atLeastZero(ledger.overage - ledger.over);
     needed += atLeastZero(heldIn(holds, tag) - room);
   }
-  return between(0n, needed, held(holds, 'up') - heldIn(holds, period.tag));
+  return between(0n, needed, heldElsewhere(value, period.tag));
 }
 
 /** How to charge an amount to a billing period. */
