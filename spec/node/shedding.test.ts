@@ -1,6 +1,7 @@
 /** How each protocol uses the shedder. spec/net/shedder.test.ts tests when it sheds. */
 import { mock } from 'node:test';
 import test from 'ava';
+import { MAX_CONCURRENT_LISTS } from '../../src/limits.ts';
 import type { Holder } from '../../src/net/pool.ts';
 import { hasGivenUp, type SheddableCaller, Shedder } from '../../src/net/shedder.ts';
 import { Metrics } from '../../src/statistics/metrics.ts';
@@ -92,6 +93,27 @@ test('probes, operators, local reads, and commits, voids and extensions of holds
       { index: 1, status: 200, outcome: 'counted' },
     ],
   );
+});
+
+test('the limit on concurrent sums also covers those that arrive during an overload', async (t) => {
+  const shedder = Object.assign(new Switch(), { isOn: false });
+  let isEndless = true;
+  t.teardown(() => {
+    isEndless = false;
+  });
+  const { port } = await serve(t, {
+    shedder,
+    list(_, __, prefix) {
+      return { type: 'page', values: [], records: [], next: isEndless && prefix === 'a' ? 'a' : null };
+    },
+  });
+  const sum = (prefix: string) => ask(port, 'GET', `/counters/sum?prefix=${prefix}`);
+  const sums = Array.from({ length: MAX_CONCURRENT_LISTS + 1 }, () => sum('a'));
+  t.like(await Promise.race(sums), { status: 503 });
+  shedder.isOn = true;
+  t.like(await sum('b'), { status: 503 });
+  isEndless = false;
+  await Promise.all(sums);
 });
 
 /** Gives each caller room for two requests. */

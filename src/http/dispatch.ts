@@ -116,6 +116,7 @@ const SHEDDABLE = new Set(
 const shedding = perApp(
   (app): App => ({
     ...app,
+    original: app,
     isShedding: true,
     execute(request, done) {
       if (request.type === 'local read') return app.execute(request, done);

@@ -115,6 +115,8 @@ export interface App extends Api {
     isOverdue: boolean,
   ) => void;
   readonly shedder: Shedder;
+  /** If this is the view of a request that is shed: the app as all others see it. */
+  readonly original?: App;
 }
 
 export type ClientSocket = Pick<Socket, 'remoteAddress' | 'destroyed' | 'readableEnded'>;
@@ -177,10 +179,11 @@ export function patternOf(path: string, first: string, other = first): string {
   return path.replaceAll('.', '\\.').replace(PLACEHOLDER, () => `(${count++ === 0 ? first : other})`);
 }
 
-/** State that a route keeps between requests. One process can run several nodes. */
+/** State that a route keeps between requests, including those that are shed. One process can run several nodes. */
 export function perApp<T>(create: (app: App) => T): (app: App) => T {
   const states = new WeakMap<App, T>();
-  return (app) => {
+  return (view) => {
+    const app = view.original ?? view;
     if (!states.has(app)) states.set(app, create(app));
     return states.get(app) as T;
   };
