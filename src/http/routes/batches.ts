@@ -204,7 +204,11 @@ function batchResponse(lines: readonly Line[]): HttpResponse {
 
 const turnsOf = perApp(() => new RoundRobin());
 /** The bodies of the batches that are partly parsed. */
-const parsingOf = perApp(() => ({ bytes: 0 }));
+const parsingOf = perApp(() => {
+  // A closure per request would refer to the request, and V8 can keep a Map's deleted entries until a full collection.
+  const parsing = { bytes: 0, hasRoom: () => parsing.bytes < MEMORY.parsingBytes };
+  return parsing;
+});
 
 async function addMany(call: Call, ctx: Context, bytes: Buffer): Promise<HttpResponse> {
   const { app, client } = call;
@@ -212,7 +216,8 @@ async function addMany(call: Call, ctx: Context, bytes: Buffer): Promise<HttpRes
   const isAll = call.args.has(ALL);
   const turn = () => turnsOf(app).next(ctx.req.socket);
   const parsing = parsingOf(app);
-  const hasRoom = () => bytes.length <= SMALL_BATCH_BYTES || parsing.bytes < MEMORY.parsingBytes;
+  const size = bytes.length;
+  const hasRoom = size > SMALL_BATCH_BYTES ? parsing.hasRoom : undefined;
   if (!isAll && !app.isShedding) await turnsOf(app).next(ctx.req.socket, hasRoom);
   const body = textOf(bytes, isAll ? expecting(BATCH_EXAMPLE) : EXPECTED);
   const hasDocument = isAll || isDocument(body);
@@ -243,13 +248,15 @@ async function addMany(call: Call, ctx: Context, bytes: Buffer): Promise<HttpRes
       () => `line ${at + 1}`,
       () => fromLine(text, args, service),
     );
-  const parsed = hasDocument
-    ? additionsOf(countersOf(document.counters, COUNTERS_PER_BATCH), item, turn)
-    : additionsOf(linesOf(body), line, turn);
-  parsing.bytes += bytes.length;
-  const additions = await parsed.finally(() => {
-    parsing.bytes -= bytes.length;
-  });
+  let additions: Addition[];
+  parsing.bytes += size;
+  try {
+    additions = await (hasDocument
+      ? additionsOf(countersOf(document.counters, COUNTERS_PER_BATCH), item, turn)
+      : additionsOf(linesOf(body), line, turn));
+  } finally {
+    parsing.bytes -= size;
+  }
   for (const { name } of additions) authorize(client, 'add', name);
   return batchResponse(await executeAll(call, withShared(additions, key, args, service), key));
 }
