@@ -5,6 +5,7 @@ import { connect } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
 import { slotToken } from '../../src/api/slot.ts';
+import { Authenticator } from '../../src/auth/authenticator.ts';
 import {
   COUNTERS_PER_LIST,
   LISTED_PER_TURN,
@@ -12,6 +13,7 @@ import {
   MAX_NAME_BYTES,
   WATCH_POLL_INTERVAL_TICKS,
 } from '../../src/limits.ts';
+import { tokensOf } from '../auth/access.ts';
 import { uuidAt } from '../counter/uuids.ts';
 import { runs } from '../extent.ts';
 import { plain, responding } from '../node/test-service.ts';
@@ -246,13 +248,18 @@ test('lists and sums keep no values in memory between their turns', async (t) =>
   t.deepEqual(retained, [0, 0, 0]);
 });
 
-for (const path of ['/counters', '/plans'])
+for (const [path, tokens] of [
+  ['/counters', 1],
+  ['/plans', 48],
+] as const)
   test(`concurrent lists of ${path} do not all fill their pages at the same time`, async (t) => {
     const lists = 48;
     /** The counters that each list has found. None finds any until all have started. */
     const found = new Map<string, number>();
     let most = 0;
+    const readers = Array.from({ length: tokens }, (_, at) => [`reader${at}`, { read: ['*'] }]);
     const { port } = await serve(t, {
+      authenticator: new Authenticator(tokensOf(Object.fromEntries(readers))),
       list(_after, _limit, prefix = '') {
         const count = found.size < lists ? 0 : LISTED_PER_TURN;
         found.set(prefix, (found.get(prefix) ?? 0) + count);
@@ -266,11 +273,41 @@ for (const path of ['/counters', '/plans'])
       },
     });
     const answers = await Promise.all(
-      Array.from({ length: lists }, (_, at) => ask(port, 'GET', `${path}?prefix=${at}`)),
+      Array.from({ length: lists }, (_, at) =>
+        ask(port, 'GET', `${path}?prefix=${at}`, {
+          headers: { Authorization: `Bearer reader${at % tokens}` },
+        }),
+      ),
     );
     t.true(answers.every(({ text }) => JSON.parse(text).counters.length >= COUNTERS_PER_LIST));
     t.true(most < (lists * COUNTERS_PER_LIST) / 2, `${most} counters at once`);
   });
+
+test("a list does not wait for another token's search through deleted counters", async (t) => {
+  const [lists, deletedPages] = [48, 2_000];
+  const started = new Set<string>();
+  let searched = 0;
+  const { port } = await serve(t, {
+    authenticator: new Authenticator(tokensOf({ busy: { read: ['*'] }, other: { read: ['*'] } })),
+    list(after, _limit, prefix = '') {
+      started.add(prefix);
+      const isReady = started.size === lists + 2;
+      // The oldest list finds counters at once, and then only deleted ones. That of the other token comes last.
+      const isOldest = prefix === '0';
+      if (isOldest && isReady) searched += 1;
+      const finds = isOldest ? after === null : prefix === 'other' ? searched > 20 : isReady;
+      const records = Array<string>(finds ? LISTED_PER_TURN : 0).fill(prefix.padEnd(MAX_NAME_BYTES, 'x'));
+      const next = isOldest && searched === deletedPages ? null : prefix;
+      return { type: 'page', values: records.map((name) => [name, plain(1n)]), records, next };
+    },
+  });
+  const list = (token: string, prefix: number | string) =>
+    ask(port, 'GET', `/counters?prefix=${prefix}`, { headers: { Authorization: `Bearer ${token}` } });
+  const busy = Array.from({ length: lists + 1 }, (_, at) => list('busy', at));
+  t.like(await list('other', 'other'), { status: 200 });
+  t.true(searched < deletedPages, `it waited for ${searched} pages`);
+  await Promise.all(busy);
+});
 
 test('a counter matches its own name as a prefix, for any length and final character', async (t) => {
   const { port } = await serve(t);

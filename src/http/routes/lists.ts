@@ -2,6 +2,7 @@
 
 import type { Unavailable } from '../../api/execute.ts';
 import type { Listing } from '../../api/service.ts';
+import type { Client } from '../../auth/access.ts';
 import { NO_ASSIGNMENT } from '../../counter/limits/policy.ts';
 import {
   COUNTERS_PER_LIST,
@@ -10,6 +11,7 @@ import {
   MAX_NAME_BYTES,
   sharesOf,
   UNFINISHED_LISTS_SHARE,
+  UNFINISHED_LISTS_TOKENS,
 } from '../../limits.ts';
 import { OVERHEAD_BYTES } from '../../net/memory-budget.ts';
 import { Pool } from '../../net/pool.ts';
@@ -17,7 +19,7 @@ import { MEMORY } from '../../observe/memory.ts';
 import { invalid } from '../errors.ts';
 import { counterDocs } from '../openapi/counters.ts';
 import { planDocs } from '../openapi/plans.ts';
-import { type Arguments, flag, type Parameter, pageLimit } from '../query.ts';
+import { flag, type Parameter, pageLimit } from '../query.ts';
 import { defaultTo, type HttpResponse, jsonResponse } from '../response.ts';
 import { type App, type Call, perApp, type Route } from '../route.ts';
 import { type PlanEntry, planEntryOf } from './plans.ts';
@@ -103,8 +105,9 @@ export const listRoutes: readonly Route[] = [
 
 type ListRequest = ReturnType<typeof listRequest>;
 
-function listRequest(args: Arguments) {
+function listRequest({ args, client }: Call) {
   return {
+    client,
     prefix: args.get(PREFIX) ?? '',
     after: args.get(AFTER) ?? '',
     limit: args.get(LIMIT) ?? COUNTERS_PER_LIST,
@@ -120,10 +123,18 @@ class UnfinishedLists {
   readonly #lists = new Map<ListRequest, number>();
   #bytes = 0;
 
-  /** A sum or a short list never waits. Neither does the oldest list, whose end makes room for the others. */
+  /**
+   * A sum or a list that has found nothing never waits. Neither does the oldest list, whose end makes room for the others. It may
+   * have millions of deleted counters to skip, so the next few tokens continue their oldest lists too.
+   */
   mayContinue(list: ListRequest): boolean {
     if (this.#bytes < UNFINISHED_LISTS_SHARE * MEMORY.httpBytes || !this.#lists.has(list)) return true;
-    return this.#lists.keys().next().value === list;
+    const ahead = new Set<Client>();
+    for (const other of this.#lists.keys()) {
+      if (other.client === list.client) return other === list;
+      if (ahead.add(other.client).size === UNFINISHED_LISTS_TOKENS) break;
+    }
+    return false;
   }
 
   add(list: ListRequest, bytes: number): void {
@@ -240,7 +251,7 @@ export function serveList(
   overrides: Partial<ListRequest> = {},
   serve = list,
 ): Promise<HttpResponse> {
-  const request = { ...listRequest(call.args), ...overrides };
+  const request = { ...listRequest(call), ...overrides };
   return scanning(call, (turns) => (request.isSum ? sum : serve)(call.app, turns, request));
 }
 
