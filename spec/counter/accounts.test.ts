@@ -577,3 +577,25 @@ test('a hold that outlives a fixed TTL still reserves its credits', (t) => {
   customer.send(commit('job'));
   t.deepEqual([verdict, customer.lines], ['out of bounds', ['prepaid 0/50/0']]);
 });
+
+test('a hold that grows into a period with lines goes to the last one, even if it names no plan', (t) => {
+  const withoutHistory = `expire: never, ${WITHOUT_OVERAGE}`;
+  const customer = new Customer(withoutHistory);
+  customer.send(hold('job', 5n));
+  customer.policy = policyWith(`expire: never, history: 3, ${PLANS}`);
+  customer.add(10);
+  customer.assign({ plan: 'pro' });
+  customer.add(20);
+  customer.policy = policyWith(withoutHistory);
+  customer.send(resize('job', 50n, 1));
+  customer.send(commit('job'));
+  t.deepEqual(customer.lines, ['free 10/0/0', 'pro 70/0/0']);
+});
+
+test('a hold in the periods of two billing units reserves its credits once', (t) => {
+  const customer = new Customer('expire: never, history: 3, bill: day, limit: [0/day, 1000/month]');
+  customer.grant('gift', 80);
+  customer.send(hold('job', 10n));
+  customer.policy = policyWith('expire: never, history: 3, bill: month, limit: [1000/day, 0/month]');
+  t.deepEqual([customer.add(71), customer.add(70)], ['out of bounds', 'counted']);
+});

@@ -283,6 +283,30 @@ for (const [path, tokens] of [
     t.true(most < (lists * COUNTERS_PER_LIST) / 2, `${most} counters at once`);
   });
 
+test('finished lists leave room for later ones to run at the same time', async (t) => {
+  const deletedPages = 2_000;
+  let searched = 0;
+  let isSearching = true;
+  const hasStarted = Promise.withResolvers<void>();
+  const { port } = await serve(t, {
+    list(after, _limit, prefix = '') {
+      const isDeleted = prefix === 'sparse' && after !== null;
+      if (isDeleted) hasStarted.resolve();
+      if (isDeleted && ++searched === deletedPages) isSearching = false;
+      const records = Array<string>(isDeleted ? 0 : LISTED_PER_TURN).fill('x'.repeat(MAX_NAME_BYTES));
+      const next = isDeleted && !isSearching ? null : prefix;
+      return { type: 'page', values: records.map((name) => [name, plain(1n)]), records, next };
+    },
+  });
+  for (let at = 0; at < 12; at += 1) await ask(port, 'HEAD', '/counters');
+  const sparse = ask(port, 'HEAD', '/counters?prefix=sparse');
+  await hasStarted.promise;
+  t.like(await ask(port, 'HEAD', '/counters'), { status: 200 });
+  t.true(isSearching);
+  isSearching = false;
+  await sparse;
+});
+
 test("a list does not wait for another token's search through deleted counters", async (t) => {
   const [lists, deletedPages] = [48, 2_000];
   const started = new Set<string>();

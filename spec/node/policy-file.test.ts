@@ -1,6 +1,8 @@
+import { existsSync } from 'node:fs';
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
+import { POLICIES_START_SEARCH_MS } from '../../src/limits.ts';
 import { readPolicies } from '../../src/node/policy-file.ts';
 import type { PolicyHolder } from '../../src/policy/reload.ts';
 import { EMPTY, type NodeStore } from '../../src/store/store.ts';
@@ -28,7 +30,7 @@ async function directoryWith(t: ExecutionContext, last: string | null) {
     t.teardown(() => reloader.close());
     return reloader;
   }
-  return { copy, store, target, events, start };
+  return { copy, file, store, target, events, start };
 }
 
 for (const { prefix, outcome, event, inEffect } of [
@@ -75,5 +77,27 @@ test('a node warns if its copy of the policy file is damaged, and replaces it', 
     await start(billed('api:'));
     t.deepEqual(events, ['previous policies not read', 'policies read']);
     t.is(await readFile(copy, 'utf8'), billed('api:'));
+  }
+});
+
+test('a running node does not bring back a copy that was deleted for its next start', async (t) => {
+  const { copy, start } = await directoryWith(t, null);
+  const reloader = await start(billed('api:'));
+  await rm(copy);
+  await reloader.reload();
+  t.false(existsSync(copy));
+});
+
+test('a start that cannot fall back to the previous policies waits for the whole search', async (t) => {
+  for (const isEmbedded of [true, false]) {
+    const { copy, file, store, target } = await directoryWith(t, billed('api:'));
+    await writeFile(file, billed('api:us:'));
+    const apply = await readPolicies(isEmbedded ? file : undefined, dirname(copy), () => {});
+    function* counters() {
+      const overdue = AbortSignal.timeout(2 * POLICIES_START_SEARCH_MS);
+      while (!overdue.aborted) yield ['api:deleted', EMPTY] as const;
+    }
+    const snapshot = () => ({ ...store.snapshot(), counters });
+    await t.notThrowsAsync(apply(target, { snapshot }, !isEmbedded));
   }
 });

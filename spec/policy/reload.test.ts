@@ -203,6 +203,14 @@ test('a node accepts a new rule if all counters stay billed, as when a typo is f
   }
 });
 
+test('a node accepts the removal of a billed rule if only the counters of a narrower, unbilled one exist', async (t) => {
+  const narrower = 'free: { prefix: "api/key=", expire: never, limit: 5/month }';
+  const node = await nodeWith(t, `${BILLED}, ${narrower}`);
+  await node.add();
+  await node.edit(narrower);
+  t.false(node.service.isPolicyFileRejected);
+});
+
 test('a node accepts a rejected file once the counters that it would leave unbilled are erased', async (t) => {
   const node = await nodeWith(t, BILLED);
   const erase = (name: string) => ask(node.port, 'DELETE', `/counter/api%2F${name}?erase`);
