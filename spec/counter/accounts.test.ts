@@ -599,3 +599,22 @@ test('a hold in the periods of two billing units reserves its credits once', (t)
   customer.policy = policyWith('expire: never, history: 3, bill: month, limit: [1000/day, 0/month]');
   t.deepEqual([customer.add(71), customer.add(70)], ['out of bounds', 'counted']);
 });
+
+for (const [when, early] of [
+  ['before', 0],
+  ['after', 60],
+] as const)
+  test(`history that is turned on ${when} the first write in a new zone's period continues that period`, (t) => {
+    const customer = new Customer(`expire: never, ${WITHOUT_OVERAGE}`);
+    customer.assign({ zone: 'Asia/Tokyo' });
+    customer.add(10);
+    customer.assign({ zone: 'UTC' });
+    // January has ended in Tokyo, but not in UTC.
+    customer.at('2030-01-31T16:00Z');
+    if (early > 0) customer.add(early);
+    customer.policy = policyWith(`expire: never, history: 3, ${PLANS}`);
+    const verdicts = [customer.add(100 - early), customer.add(1), customer.at('2030-02-02').add(1)];
+    t.deepEqual(verdicts, ['counted', 'out of bounds', 'out of bounds']);
+    t.deepEqual(customer.lines, ['free 100/0/0']);
+    t.deepEqual(customer.periods, [`01-31T${early > 0 ? 16 : 15}..03-01T00`]);
+  });

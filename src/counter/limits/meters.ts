@@ -158,17 +158,21 @@ export function meterFor(meters: readonly Meter[], limit: Limit, now: number): M
   // In the origin's zone, or by its time zone data, a closed period may not have ended yet. The rest counts toward the next one.
   const earlier = meters.filter((one) => isOfLimit(one, limit));
   let after = now;
-  for (const one of earlier)
-    after = Math.max(after, isClosedPeriod(one) ? blockedUntil(one, now) : forgottenAt(one));
+  for (const one of earlier) after = Math.max(after, nextEndsAfter(one, now));
   const ends = limit.type === 'calendar' ? limit.ends.find((end) => end > after) : now + limit.length;
   if (ends === undefined) return null;
   const empty = meter({ type: limit.type, id: idOf(limit), count, overflow: 0n, tag: 0 }, now, ends, 0n);
   const opened = withHistory(empty, limit);
   if (opened.history === undefined) return opened;
   // After a change of zone, a period starts where the last one ended.
-  const last = earlier.findLast((one) => one.id !== opened.id && blockedUntil(one, now) >= opened.from);
+  const last = earlier.findLast((one) => one.id !== opened.id && nextEndsAfter(one, now) >= opened.from);
   const period = last === undefined ? opened : meter(opened, last.ends, ends, 0n);
   return isPremature(period, now) ? null : period;
+}
+
+/** Like `blockedUntil`, for a closed meter with or without history. */
+function nextEndsAfter(one: Meter, now: number): number {
+  return isClosedPeriod(one) ? blockedUntil(one, now) : forgottenAt(one);
 }
 
 /** A request without `history` leaves it on, and one without a plan leaves `isPlanned`. */
@@ -178,7 +182,9 @@ export function withHistory(one: Meter, limit: Limit): Meter {
     return isNew ? meter({ ...one, isPlanned: true }, one.from, one.ends, one.used) : one;
   }
   const start = one.ends === limit.ends[1] ? limit.ends[0] : (limit.start ?? one.from);
-  const from = one.history === undefined && start < one.ends ? start : one.from;
+  // After a change of zone, a plan's window may have opened before the new zone's boundary.
+  const isEarly = one.isPlanned && one.from < start - CLOCK_SET_BACK_MS;
+  const from = one.history === undefined && start < one.ends && !isEarly ? start : one.from;
   return meter(
     { ...one, history: { periods: limit.history as number, status: 'open' } },
     from,
