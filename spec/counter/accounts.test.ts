@@ -618,3 +618,16 @@ for (const [when, early] of [
     t.deepEqual(customer.lines, ['free 100/0/0']);
     t.deepEqual(customer.periods, [`01-31T${early > 0 ? 16 : 15}..03-01T00`]);
   });
+
+test('a period that is no longer of the billing unit sets no credits aside for new holds', (t) => {
+  const customer = new Customer('expire: never, history: 3, limit: 0/month, overage: 10');
+  customer.send(hold('first', 10n));
+  customer.send(commit('first'));
+  customer.policy = policyWith(
+    'expire: never, history: 3, bill: day, limit: [0/day, 900/month], overage: 50',
+  );
+  customer.grant('gift', 40);
+  customer.at('2030-01-15T23:00Z').send(hold('job', 40n, { ttl: DAY }));
+  customer.at('2030-01-16T01:00Z').add(30);
+  t.deepEqual(customer.lines, ['default 0/0/0', 'default 0/30/0', 'default 0/0/10']);
+});

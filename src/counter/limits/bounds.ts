@@ -16,6 +16,7 @@ import {
   isAllowance,
   roomInAccount,
   withLedger,
+  withoutOverage,
 } from '../accounts/account.ts';
 import { type Credits, creditsLeft } from '../accounts/credits.ts';
 import { decodeTerms, encodeTerms, type Terms } from '../accounts/terms.ts';
@@ -370,7 +371,7 @@ function chargedTo(
 
 /** The meters of a hold that was admitted under `bounds`, with tags from `tag` on. Its period gets the plan's line and allowance. */
 export function heldMeters(
-  { meters }: Admitted,
+  { meters, holds }: Admitted,
   { limits, terms }: Bounds,
   amount: bigint,
   tag: number,
@@ -378,7 +379,7 @@ export function heldMeters(
   const billing = terms?.billing;
   return meters.map((one, at) => {
     const [meter, limit] = [tagged(one, tag + at), limits[at] as Limit];
-    if (!isAllowance(limit, billing)) return meter;
+    if (!isAllowance(limit, billing)) return billing ? withoutOverage(meter, holds) : meter;
     const booking = {
       plan: billing.plan,
       allowance: limit.max,
