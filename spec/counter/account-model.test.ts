@@ -27,14 +27,23 @@ const RARE_WITH_CHANGES = [
   'saturating above the maximum: out of bounds',
 ];
 
-for (const [title, changesHistory, rare] of [
-  ['on what fits, and on who pays', false, RARE],
-  ['while its history changes, TTLs end and amounts saturate', true, RARE_WITH_CHANGES],
+const RARE_WITH_CAPS = [
+  'a commit after history was turned on',
+  'a commit after history was turned on again',
+  'a commit to a closed cap',
+  'saturating while blocked: blocked',
+  'saturating while blocked: counted',
+];
+
+for (const [title, workload, rare] of [
+  ['on what fits, and on who pays', 'accounts', RARE],
+  ['while its history changes, TTLs end and amounts saturate', 'history', RARE_WITH_CHANGES],
+  ['with two calendar limits, and with holds from before its history', 'caps', RARE_WITH_CAPS],
 ] as const)
   test(`an account agrees with the reference model ${title}`, (t) => {
     const seen = new Set<string>();
     for (let seed = 1; seed <= SEEDS; seed += 1)
-      t.notThrows(() => compareAccounts(seed, seen, changesHistory), `seed ${seed}`);
+      t.notThrows(() => compareAccounts(seed, workload, seen), `seed ${seed}`);
     t.deepEqual(
       rare.filter((one) => !seen.has(one)),
       [],

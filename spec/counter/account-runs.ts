@@ -3,6 +3,7 @@ import { deepStrictEqual, equal, ok } from 'node:assert/strict';
 import { grantKey, withKey } from '../../src/api/keys.ts';
 import { creditsLeft, NO_EXPIRY } from '../../src/counter/accounts/credits.ts';
 import { boundsAt, UNBOUNDED, withTerms } from '../../src/counter/limits/bounds.ts';
+import type { Limit } from '../../src/counter/limits/meters.ts';
 import type { Policy } from '../../src/counter/limits/policy.ts';
 import { usageOf } from '../../src/counter/limits/usage.ts';
 import { applyOperation, type BatchedOperation, resolved } from '../../src/counter/operation.ts';
@@ -17,6 +18,8 @@ import { LATEST_VERSION } from '../../src/counter/version.ts';
 import { SeededRandom } from '../history/random.ts';
 import {
   AccountModel,
+  type Cycle,
+  cycleOfCap,
   HOUR,
   type Hold,
   LENGTHS,
@@ -36,17 +39,23 @@ const PLANS = [
   { name: 'pro', allowance: 300, overage: 50 },
 ] as const;
 
-function policyOf(plan: Plan, expiry: Expiry, isSoft: boolean): Policy {
-  const { name, allowance, overage, isBlocked, unit, anchor, zone, history, isBilled } = plan;
+/**
+ * `history` has changes of `history`, fixed TTLs and saturation, in place of the changes of zone and idle TTLs of `accounts`.
+ * `caps` is either or both of them, without fixed TTLs. It adds a second calendar limit that comes and goes, holds from before
+ * `history` is turned on, and saturation while blocked.
+ */
+export type Workload = 'accounts' | 'history' | 'caps';
+
+function limitOf({ unit, anchor, zone }: Cycle, max: number, history: number): Limit {
   const calendar = `${unit}/${anchor}/${zone === 0 ? 'UTC' : `Etc/GMT${zone > 0 ? '-' : '+'}${Math.abs(zone)}`}`;
-  const limit = {
-    type: 'calendar',
-    max: BigInt(allowance),
-    calendar,
-    ends: [0, 0],
-    ...(history > 0 && { history }),
-  } as const;
-  const bounds = { ...UNBOUNDED, limits: [limit], expiry, mode: isSoft ? ('soft' as const) : undefined };
+  return { type: 'calendar', max: BigInt(max), calendar, ends: [0, 0], ...(history > 0 && { history }) };
+}
+
+function policyOf(plan: Plan, expiry: Expiry, isSoft: boolean): Policy {
+  const { name, allowance, cap, overage, isBlocked, unit, history, isBilled } = plan;
+  const limits = [limitOf(plan, allowance, history)];
+  if (cap !== undefined) limits.splice(unit === 'day' ? 1 : 0, 0, limitOf(cycleOfCap(plan), cap, history));
+  const bounds = { ...UNBOUNDED, limits, expiry, mode: isSoft ? ('soft' as const) : undefined };
   const terms = {
     isBlocked,
     hasMax: false,
@@ -71,6 +80,8 @@ class Run {
   readonly #model: AccountModel;
   readonly #rows = new FakeRows();
   readonly #changesHistory: boolean;
+  readonly #changesZone: boolean;
+  readonly #hasCaps: boolean;
   readonly #expiry: Expiry;
   /** Without forced writes and revocations, few holds have an excuse for exceeding the overage. */
   readonly #isStrict: boolean;
@@ -81,8 +92,11 @@ class Run {
   #state = zero;
   #step = 0;
 
-  constructor(seed: number, seen: Set<string>, changesHistory: boolean) {
+  constructor(seed: number, seen: Set<string>, workload: Workload) {
     const random = new SeededRandom(seed);
+    this.#hasCaps = workload === 'caps';
+    const changesHistory = this.#hasCaps ? random.chance(0.5) : workload === 'history';
+    this.#changesZone = !changesHistory || (this.#hasCaps && random.chance(0.5));
     const unit = random.pick(['day', 'week'] as const);
     this.#model = new AccountModel(500_000 * HOUR, {
       ...random.pick(PLANS),
@@ -126,8 +140,8 @@ class Run {
     else if (dice < 94) this.#changePlan();
     else if (dice < 100) this.#lower();
     else if (dice < 108) this.#changeHistory();
-    else if (dice < 110) this.#expire();
-    else if (plan.isBilled && !plan.isBlocked) this.#saturate();
+    else if (dice < 110 && !this.#hasCaps) this.#expire();
+    else if (plan.isBilled && (this.#hasCaps || !plan.isBlocked)) this.#saturate();
     must('lines', () => this.#compareLines());
     must('credits', () => equal(Number(creditsLeft(this.#state.credits, model.now)), model.credits));
     if (this.#expiry.type === 'never')
@@ -149,12 +163,15 @@ class Run {
   /** The total is often beyond a bound already. */
   #saturate(): void {
     const [random, model] = [this.#random, this.#model];
-    const [amount, min] = [random.below(120) - 50, model.total + random.below(160) - 120];
+    const [amount, gap] = [random.below(120) - 50, random.below(160) - 120];
+    // Below the minimum, a blocked customer could be rejected for either reason.
+    const min = model.total + (model.plan.isBlocked ? Math.min(0, gap) : gap);
     const max = min + random.below(200);
     const operation = { ...add(BigInt(amount), BigInt(max)), min: BigInt(min), saturates: true };
     const isAbove = model.total > max;
     const verdict = model.saturate(amount, min, max);
     if (isAbove) this.#seen.add(`saturating above the maximum: ${verdict}`);
+    if (model.plan.isBlocked) this.#seen.add(`saturating while blocked: ${verdict}`);
     this.#send(operation, verdict);
   }
 
@@ -183,7 +200,8 @@ class Run {
     this.#send(voidHold(id), 'counted');
   }
 
-  #commit(id: string, { period, ends, amount: held }: Hold, amount: number, isForced: boolean): boolean {
+  #commit(id: string, hold: Hold, amount: number, isForced: boolean): boolean {
+    const { period, capped, hadLines, plan, ends, amount: held } = hold;
     const model = this.#model;
     const most = Math.max(period.over, this.#caps.get(nameOf(period)) ?? 0);
     if (isForced || this.#excused.has(id)) this.#excuse();
@@ -193,6 +211,9 @@ class Run {
     if (model.now < ends && model.now >= period.end) this.#seen.add('a commit to a closed period');
     if (model.now < ends && period.isCut) this.#seen.add('a commit to a period that was cut');
     if (amount > held) this.#seen.add('a commit beyond its hold');
+    if (model.now < ends && capped && model.now >= capped.end) this.#seen.add('a commit to a closed cap');
+    if (model.now < ends && !plan.isBilled && model.plan.isBilled)
+      this.#seen.add(`a commit after history was turned on${hadLines ? ' again' : ''}`);
     must('overage', () => ok(period.over <= most || this.#excused.has(id), `hold ${id} exceeds the overage`));
     return true;
   }
@@ -218,9 +239,17 @@ class Run {
     const dice = random.below(12);
     if (dice < 6)
       model.plan = { ...plan, ...random.pick(PLANS), isBlocked: random.chance(0.1) && plan.isBilled };
-    else if (dice < 10 && !this.#changesHistory) model.plan = { ...plan, zone: random.below(27) - 12 };
+    // UTC has no leeway, which could hide a period that starts in the future.
+    else if (dice < 10 && this.#changesZone)
+      model.plan = { ...plan, zone: this.#hasCaps && random.chance(0.4) ? 0 : random.below(27) - 12 };
     else if (dice < 11 && plan.unit === 'week') model.plan = { ...plan, anchor: 1 + random.below(3) };
-    else model.plan = { ...plan, unit: random.pick(['day', 'week']), anchor: 1 };
+    // Labeling needs the starts of the other unit's periods, which the model doesn't know after a change of zone.
+    else if (!this.#changesZone || !this.#changesHistory)
+      model.plan = { ...plan, unit: random.pick(['day', 'week']), anchor: 1 };
+    // A period doesn't know which of its holds it will bill, so the credits that they need across this change are only estimated.
+    if (this.#hasCaps && model.plan.unit !== plan.unit) for (const id of model.holds.keys()) this.#void(id);
+    if (this.#hasCaps && dice < 8)
+      model.plan = { ...model.plan, cap: random.pick([0, 80, 200, 600]) || undefined };
     if (model.plan.allowance < plan.allowance) this.#excuse();
   }
 
@@ -229,9 +258,9 @@ class Run {
     const [random, model] = [this.#random, this.#model];
     const isBilled = random.chance(0.6);
     // Without a ledger, a hold can outlast a history of one day.
-    const history = random.pick(isBilled ? [1, 3] : [0, 2]);
-    // The model doesn't know who pays for a hold from before its policy had history.
-    for (const [id, { plan }] of model.holds) if (!plan.isBilled) this.#void(id);
+    // Requests that bring their own history start a new window in each zone.
+    const history = random.pick(isBilled ? [1, 3] : this.#changesZone ? [0] : [0, 2]);
+    if (!this.#hasCaps) for (const [id, { plan }] of model.holds) if (!plan.isBilled) this.#void(id);
     model.plan = { ...model.plan, history, isBilled, isBlocked: false };
   }
 
@@ -299,7 +328,7 @@ class Run {
       const total = { included: period.included + period.waived, credited: 0, over: 0 };
       const lines = period.lines.size > 0 ? [...period.lines] : [[plan, total] as const];
       return lines.map(([plan, { included, credited, over }], at) => {
-        const held = at === lines.length - 1 ? model.heldIn((one) => one === period) : 0;
+        const held = at === lines.length - 1 ? model.heldIn(period) : 0;
         return `${nameOf(period)}: ${plan} ${included}/${credited}/${over}, ${held} held`;
       });
     });
@@ -308,12 +337,8 @@ class Run {
   }
 }
 
-/**
- * Throws a Violation at the first difference. Adds the cases that came up to `seen`.
- *
- * @param changesHistory Adds changes of `history`, fixed TTLs and saturation, in place of changes of zone and idle TTLs.
- */
-export function compareAccounts(seed: number, seen = new Set<string>(), changesHistory = false): void {
-  const run = new Run(seed, seen, changesHistory);
+/** Throws a Violation at the first difference. Adds the cases that came up to `seen`. */
+export function compareAccounts(seed: number, workload: Workload, seen = new Set<string>()): void {
+  const run = new Run(seed, seen, workload);
   for (let step = 0; step < STEPS; step += 1) run.step();
 }

@@ -2,6 +2,7 @@
  * Usage: node spec/mutants/child.ts NAME PINNED MOST [original]. Simulates a mutant with the seed PINNED and then with
  * the seeds 1 to MOST, and prints what caught it as JSON.
  */
+import type { Workload } from '../counter/account-runs.ts';
 import type { SimulationName } from '../simulation/table.ts';
 import type { Caught } from './catch.ts';
 import { patchOnLoad } from './mutant.ts';
@@ -20,8 +21,8 @@ interface Runner {
 const isPatched = patchOnLoad(code === 'original' ? { ...mutant, to: mutant.from } : mutant);
 const { runSeed, profileOf } = await (mutant.simulation === 'operations'
   ? operations()
-  : mutant.simulation === 'accounts' || mutant.simulation === 'history'
-    ? accounts(mutant.simulation === 'history')
+  : mutant.simulation === 'accounts' || mutant.simulation === 'history' || mutant.simulation === 'caps'
+    ? accounts(mutant.simulation)
     : simulation(mutant.simulation));
 if (!isPatched()) throw new Error(`the simulation does not load src/${mutant.file}`);
 
@@ -62,7 +63,7 @@ async function operations(): Promise<Runner> {
   return { runSeed };
 }
 
-async function accounts(changesHistory: boolean): Promise<Runner> {
+async function accounts(workload: Workload): Promise<Runner> {
   const { compareAccounts } = await import('../counter/account-runs.ts');
-  return { runSeed: (seed) => compareAccounts(seed, new Set(), changesHistory) };
+  return { runSeed: (seed) => compareAccounts(seed, workload) };
 }

@@ -1,4 +1,5 @@
 import { registerHooks } from 'node:module';
+import type { Workload } from '../counter/account-runs.ts';
 import type { SimulationName } from '../simulation/table.ts';
 
 /** A deliberate bug in the protocol code. */
@@ -10,8 +11,8 @@ export interface Mutant {
   readonly file: string;
   readonly from: string;
   readonly to: string;
-  /** The simulation that must catch it, `basic` by default. `operations`, `accounts` and `history` stand for short runs on one counter. */
-  readonly simulation?: SimulationName | 'operations' | 'accounts' | 'history';
+  /** The simulation that must catch it, `basic` by default. `operations` and the workloads of an account stand for short runs on one counter. */
+  readonly simulation?: SimulationName | 'operations' | Workload;
 }
 
 /** Gives `mutants` another default simulation. */

@@ -313,7 +313,46 @@ export const HISTORY_MUTANTS: readonly Mutant[] = inSimulation('history', [
   },
 ]);
 
+export const CAPS_MUTANTS: readonly Mutant[] = inSimulation('caps', [
+  {
+    name: 'a hold is billed in the period of a second limit that has lines',
+    breaks: 'Accounts, 5',
+    file: 'counter/ops/commit-hold.ts',
+    from: ' && (!billing || isOfUnit(one, billing))',
+    to: '',
+  },
+  {
+    name: 'a reset lowers the total of a second limit',
+    breaks: 'Accounts, 6',
+    file: 'counter/accounts/account.ts',
+    from: 'hasLines(one) ? ledger.waived : ledger.waived + used',
+    to: 'ledger.waived',
+  },
+  {
+    name: 'a hold from before its period had lines goes to the last one',
+    breaks: 'Accounts, 5',
+    file: 'counter/ops/commit-hold.ts',
+    from: 'hold.admittedAt === undefined ? 0 : -1',
+    to: '-1',
+  },
+  {
+    name: "turning history on starts a window at the new zone's boundary",
+    breaks: 'Accounts, 7',
+    file: 'counter/limits/meters.ts',
+    from: ' && !isEarly',
+    to: '',
+  },
+]);
+
 export const SCRIPTED_ACCOUNTS_MUTANTS: readonly TestedMutant[] = [
+  {
+    name: 'a second limit sets credits aside too',
+    breaks: 'Accounts, 3',
+    file: 'counter/limits/bounds.ts',
+    from: 'billing ? withoutOverage(meter, holds) : meter',
+    to: 'meter',
+    test: ['counter/accounts.test.ts', 'a period that is no longer of the billing unit'],
+  },
   {
     name: 'a counter with credits is purged',
     breaks: 'Credits, 5',

@@ -1,5 +1,5 @@
 import type { Mutant, TestedMutant } from './mutant.ts';
-import { ACCOUNTS_MUTANTS, HISTORY_MUTANTS, SCRIPTED_ACCOUNTS_MUTANTS } from './of-accounts.ts';
+import { ACCOUNTS_MUTANTS, CAPS_MUTANTS, HISTORY_MUTANTS, SCRIPTED_ACCOUNTS_MUTANTS } from './of-accounts.ts';
 import { COUNTERS_MUTANTS } from './of-counters.ts';
 import { ENTRIES_MUTANTS, SCRIPTED_ENTRIES_MUTANTS } from './of-entries.ts';
 import { MEMBERS_MUTANTS } from './of-members.ts';
@@ -31,6 +31,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...POLICIES_MUTANTS,
   ...ACCOUNTS_MUTANTS,
   ...HISTORY_MUTANTS,
+  ...CAPS_MUTANTS,
   ...PARTIAL_MUTANTS,
   ...PLACEMENT_MUTANTS,
 ];

@@ -16,6 +16,8 @@ export interface Plan {
   readonly overage: number;
   readonly isBlocked: boolean;
   readonly unit: keyof typeof LENGTHS;
+  /** A second limit, for the other unit. */
+  readonly cap?: number | undefined;
   /** The first day of a week, from 1. */
   readonly anchor: number;
   /** In hours east of UTC. */
@@ -25,6 +27,8 @@ export interface Plan {
   /** False if it has no history, or if requests bring the limit and its history instead of a policy. */
   readonly isBilled: boolean;
 }
+
+export type Cycle = Pick<Plan, 'unit' | 'anchor' | 'zone'>;
 
 export interface Line {
   included: number;
@@ -67,6 +71,10 @@ interface Grant {
 export interface Hold {
   amount: number;
   period: Period;
+  /** That of its plan's cap. */
+  capped: Period | undefined;
+  /** Whether one of those had lines when it was admitted. */
+  hadLines: boolean;
   plan: Plan;
   admittedAt: number;
   ends: number;
@@ -113,9 +121,19 @@ export class AccountModel {
 
   /** The open period of the plan's cycle, or the one that an admission would open. */
   get period(): Period {
+    return this.#periodOf(this.plan);
+  }
+
+  /** Likewise for the plan's cap. */
+  get capped(): Period | undefined {
+    return this.plan.cap === undefined ? undefined : this.#periodOf(cycleOfCap(this.plan));
+  }
+
+  #periodOf({ unit, anchor, zone }: Cycle): Period {
     const { now } = this;
-    const { unit, anchor, zone } = this.plan;
-    const last = this.periods.findLast((one) => one.unit === unit && one.anchor === anchor);
+    // One without history still delays the next, unless it was reset.
+    const known = this.#books.periods.filter((one) => one.history > 0 || !one.isCut);
+    const last = known.findLast((one) => one.unit === unit && one.anchor === anchor);
     if (last !== undefined && this.#isOpen(last)) return last;
     const [length, first] = [LENGTHS[unit], FIRST_MONDAY + (anchor - 1) * LENGTHS.day - zone * HOUR];
     let end = first + (Math.floor((now - first) / length) + 1) * length;
@@ -125,16 +143,22 @@ export class AccountModel {
     return { unit, anchor, end, ...status, ...amounts, lines: new Map() };
   }
 
-  heldIn(isIn: (period: Period) => boolean): number {
-    return sum([...this.holds.values()], (one) => (this.now < one.ends && isIn(one.period) ? one.amount : 0));
+  heldIn(period: Period): number {
+    return this.#held((one) => one.period === period || one.capped === period);
+  }
+
+  #held(counts: (hold: Hold) => boolean): number {
+    return sum([...this.holds.values()], (one) => (this.now < one.ends && counts(one) ? one.amount : 0));
   }
 
   get room(): number {
-    const { period, plan } = this;
-    if (!plan.isBilled) return plan.allowance - period.included - this.heldIn((one) => one === period);
-    const credits = Math.max(0, this.credits - this.heldIn((one) => one !== period));
+    const { period, capped, plan } = this;
+    const most = capped ? (plan.cap as number) - capped.included - this.heldIn(capped) : Infinity;
+    const here = this.heldIn(period);
+    if (!plan.isBilled) return Math.min(most, plan.allowance - period.included - here);
+    const credits = Math.max(0, this.credits - (this.#held(() => true) - here));
     const own = Math.max(0, plan.allowance - period.included) + Math.max(0, plan.overage - period.over);
-    return own + credits - this.heldIn((one) => one === period);
+    return Math.min(most, own + credits - here);
   }
 
   add(amount: number, isForced: boolean): Verdict {
@@ -142,20 +166,19 @@ export class AccountModel {
     if (typeof period === 'string') return period;
     this.#books.total += amount;
     if (this.plan.isBilled) this.#charge(period, this.plan, amount, this.plan.allowance, this.now);
-    else chargeWithoutPlan(period, amount);
+    this.#count(amount);
     return 'counted';
   }
 
   /** Applies the largest part of `amount` that leaves the total within the bounds, next to the holds. */
   saturate(amount: number, min: number, max: number): Verdict {
     this.label();
-    const live = [...this.holds.values()].filter(({ ends, affectsTotal }) => this.now < ends && affectsTotal);
-    const held = sum(live, (one) => one.amount);
+    const held = this.#held(({ affectsTotal }) => affectsTotal);
     const parts = Array.from({ length: Math.abs(amount) + 1 }, (_, at) => amount - at * Math.sign(amount));
     const part = parts.find(
       (one) => min <= this.total + one && this.total + one + (one > 0 ? held : 0) <= max,
     );
-    if (part === undefined) return 'out of bounds';
+    if (part === undefined) return amount > 0 && this.plan.isBlocked ? 'blocked' : 'out of bounds';
     if (part >= 0) return this.add(part, false);
     this.refund(-part);
     return 'counted';
@@ -165,7 +188,8 @@ export class AccountModel {
     this.label();
     const period = this.#opened();
     this.#books.total -= amount;
-    if (!this.plan.isBilled) return void chargeWithoutPlan(period, -amount);
+    this.#count(-amount);
+    if (!this.plan.isBilled) return;
     // The line and the totals for admission follow the same rule, each by its own amounts.
     const lower = (target: Omit<Line, 'credited'>, { included, over }: Omit<Line, 'credited'>) => {
       const part = Math.min(included, Math.max(0, amount - Math.max(0, over)));
@@ -198,15 +222,12 @@ export class AccountModel {
   /** If the unreserved part is rejected, nothing changes. */
   commit(id: string, amount: number, isForced: boolean): Verdict {
     this.label();
-    const { period, plan, admittedAt, ends, affectsTotal, amount: held } = this.holds.get(id) as Hold;
-    const reserved = this.now < ends ? Math.min(amount, held) : 0;
+    const hold = this.holds.get(id) as Hold;
+    const reserved = this.now < hold.ends ? Math.min(amount, hold.amount) : 0;
     const before = amount > reserved ? structuredClone(this.#books) : this.#books;
     this.void(id);
-    if (affectsTotal) this.#books.total += reserved;
-    const name = plan.isBilled ? plan.name : [...period.lines.keys()].at(-1);
-    const allowance = Math.max(plan.allowance, period.allowance);
-    if (name === undefined) period.included += reserved;
-    else this.#charge(period, { ...plan, name }, reserved, allowance, admittedAt);
+    if (hold.affectsTotal) this.#books.total += reserved;
+    if (reserved > 0) this.#settle(hold, reserved);
     const verdict = amount > reserved ? this.add(amount - reserved, isForced) : 'counted';
     if (verdict !== 'counted') this.#books = before;
     return verdict;
@@ -220,7 +241,7 @@ export class AccountModel {
     if (isDelete && this.credits === 0 && this.periods.every(({ history }) => history === 0))
       return void this.erase();
     this.#books.total = 0;
-    for (const period of this.periods.filter((one) => this.#isOpen(one))) {
+    for (const period of this.#books.periods.filter((one) => this.#isOpen(one) || one.history === 0)) {
       const { hasLedger, included, over, waived } = period;
       if (hasLedger)
         Object.assign(period, { included: 0, over: Math.min(0, over), waived: waived + included });
@@ -290,14 +311,44 @@ export class AccountModel {
   #reserve(id: string, amount: number, ends: number): Verdict {
     const period = this.#admit(amount, false);
     if (typeof period === 'string') return period;
-    const { plan, now } = this;
-    period.wasHeld = true;
+    const { plan, now, capped } = this;
+    const periods = periodsOf({ period, capped });
+    for (const one of periods) one.wasHeld = true;
     if (plan.isBilled) {
       this.#book(period, plan, 'included', 0);
       period.overage = plan.overage;
     }
-    this.#books.holds.set(id, { amount, period, plan, admittedAt: now, ends, affectsTotal: true });
+    const hold = { amount, period, capped, plan, admittedAt: now, ends, affectsTotal: true };
+    this.#books.holds.set(id, { ...hold, hadLines: periods.some(hasLines) });
     return 'counted';
+  }
+
+  /** Charges the reserved part of a commit to all of the hold's periods, and to one line. */
+  #settle(hold: Hold, amount: number): void {
+    const { plan, hadLines, admittedAt } = hold;
+    let billed = plan.isBilled ? hold.period : periodsOf(hold).find(hasLines);
+    if (billed !== undefined) {
+      const name = plan.isBilled ? plan.name : ([...billed.lines.keys()].at(hadLines ? -1 : 0) as string);
+      const allowance = Math.max(
+        billed === hold.period ? plan.allowance : (plan.cap as number),
+        billed.allowance,
+      );
+      this.#charge(billed, { ...plan, name }, amount, allowance, hadLines ? admittedAt : this.now);
+    } else if (this.plan.isBilled) {
+      billed = this.#open(this.period);
+      this.#charge(billed, this.plan, amount, this.plan.allowance, this.now);
+    }
+    for (const one of periodsOf(hold)) if (one !== billed) one.included += amount;
+  }
+
+  /** Charges the open periods that the plan doesn't bill. Without a plan, the amount still goes to one line, if there is any. */
+  #count(amount: number): void {
+    const { plan, period } = this;
+    const periods = periodsOf(this);
+    const billed = plan.isBilled ? period : periods.find(hasLines);
+    for (const one of periods)
+      if (one !== billed) one.included = Math.max(0, one.included + amount);
+      else if (!plan.isBilled) chargeWithoutPlan(one, amount);
   }
 
   #admit(amount: number, isForced: boolean): Period | Verdict {
@@ -310,7 +361,12 @@ export class AccountModel {
   }
 
   #opened(): Period {
-    const { period } = this;
+    const { period, capped } = this;
+    if (capped) this.#open(capped);
+    return this.#open(period);
+  }
+
+  #open(period: Period): Period {
     if (!this.periods.includes(period)) this.#books.periods.push(period);
     period.history = this.plan.history || period.history;
     period.hasLedger ||= this.plan.isBilled;
@@ -343,7 +399,7 @@ export class AccountModel {
     const pools = this.#usableAt(admittedAt);
     const needed = sum(this.periods, (other) => {
       const room = Math.max(0, other.allowance - other.included) + Math.max(0, other.overage - other.over);
-      return other === period ? 0 : Math.max(0, this.heldIn((one) => one === other) - room);
+      return other === period ? 0 : Math.max(0, this.#held((one) => one.period === other) - room);
     });
     let free = sum(pools, ({ left }) => left) - needed;
     for (const pool of pools) {
@@ -360,12 +416,24 @@ export class AccountModel {
   }
 }
 
-/** It goes to the last line, if there is one. A refund lowers `included` first, and only a line goes below 0. */
+export function cycleOfCap({ unit, zone }: Plan): Cycle {
+  return { unit: unit === 'day' ? 'week' : 'day', anchor: 1, zone };
+}
+
+/** The shorter one first. */
+function periodsOf({ period, capped }: Pick<Hold, 'period' | 'capped'>): Period[] {
+  return capped === undefined ? [period] : capped.unit === 'day' ? [capped, period] : [period, capped];
+}
+
+function hasLines({ lines }: Period): boolean {
+  return lines.size > 0;
+}
+
+/** It goes to the last line. A refund lowers `included` first, and only a line goes below 0. */
 function chargeWithoutPlan(period: Period, amount: number): void {
-  const line = [...period.lines.values()].at(-1);
+  const line = [...period.lines.values()].at(-1) as Line;
   const included = Math.max(amount, -refundableIn(period).included);
   period.included = Math.max(0, period.included + amount);
-  if (line === undefined) return;
   line.included += included;
   line.over += amount - included;
 }
