@@ -269,8 +269,8 @@ class Run {
     const expiry = { type: 'in', time: 1_000, keepsFirst: false } as const;
     for (const operation of [add(0n), { type: 'expire', expiry, only: [] } as const])
       this.#send(operation, 'counted', { hasPolicy: false });
-    this.#model.now += HOUR;
     this.#model.expire();
+    this.#model.now += HOUR;
   }
 
   #lower(): void {

@@ -1,7 +1,7 @@
 /** Lines, credits and resets, through the state machine, its encoding and the backup format. */
 import test from 'ava';
 import { grantKey, withKey } from '../../src/api/keys.ts';
-import { quotasOf, remainingIn } from '../../src/api/quotas.ts';
+import { type Quota, quotasOf, remainingIn } from '../../src/api/quotas.ts';
 import { CounterRecord, recordOf, restoredValue } from '../../src/backup/records.ts';
 import { NO_EXPIRY } from '../../src/counter/accounts/credits.ts';
 import { guarded } from '../../src/counter/limits/guard.ts';
@@ -19,7 +19,7 @@ import { valueAt } from '../../src/counter/value.ts';
 import { LATEST_VERSION, V1_1 } from '../../src/counter/version.ts';
 import { MAX_CREDIT_EXPIRIES, MAX_LINES } from '../../src/limits.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
-import { FakeRows, runOn } from './batches.ts';
+import { FakeRows, keyed, runOn } from './batches.ts';
 import { add, commit, hold, resize } from './operations.ts';
 
 const [HOUR, DAY] = [3_600_000, 86_400_000];
@@ -548,7 +548,7 @@ test('a hold that outlives a fixed TTL can still use the credits that it was pla
   customer.policy = undefined;
   customer.send({ type: 'expire', expiry: { type: 'in', time: 1_000, keepsFirst: false }, only: [] });
   Object.assign(customer, { policy, now: now + 2 * HOUR });
-  t.like(customer.send(commit('job')), { type: 'counted', value: { exists: false } });
+  t.like(customer.send(commit('job')), { type: 'counted', value: { total: 130n } });
   t.deepEqual(customer.lines, ['free 100/30/0']);
 });
 
@@ -565,17 +565,57 @@ test('after history is turned off, a hold goes to the last line, like an additio
 
 test('a hold that outlives a fixed TTL still reserves its credits', (t) => {
   const customer = new Customer();
-  const { policy, now } = customer;
   customer.assign({ plan: 'prepaid' });
   customer.add(0);
   customer.grant('gift', 50);
   customer.send(hold('job', 50n, { ttl: DAY }));
-  customer.policy = undefined;
-  customer.send({ type: 'expire', expiry: { type: 'in', time: 1_000, keepsFirst: false }, only: [] });
-  Object.assign(customer, { policy, now: now + HOUR });
+  expireWithoutPolicy(customer);
   const verdict = customer.add(50);
   customer.send(commit('job'));
   t.deepEqual([verdict, customer.lines], ['out of bounds', ['prepaid 0/50/0']]);
+});
+
+/** Lets the counter expire, by a TTL that only a node without the policy accepts. */
+function expireWithoutPolicy(customer: Customer): void {
+  const { policy, now } = customer;
+  customer.policy = undefined;
+  customer.send({ type: 'expire', expiry: { type: 'in', time: 1_000, keepsFirst: false }, only: [] });
+  Object.assign(customer, { policy, now: now + HOUR });
+}
+
+test('holds from before and after a fixed TTL both reserve credits', (t) => {
+  const customer = new Customer('expire: never, history: 3, limit: 0/month');
+  const { policy } = customer;
+  customer.add(0);
+  customer.grant('gift', 80);
+  customer.send(hold('before', 50n, { ttl: DAY }));
+  expireWithoutPolicy(customer);
+  customer.policy = undefined;
+  customer.send(hold('after', 30n));
+  customer.policy = policy;
+  t.is(customer.add(1), 'out of bounds');
+});
+
+test('after a fixed TTL, a stored response leaves out the credits that a hold reserves', (t) => {
+  const customer = new Customer('expire: never, history: 3, bill: day, limit: [0/day, 1000/month]');
+  customer.add(0);
+  customer.grant('gift', 80);
+  customer.send(hold('job', 50n, { ttl: DAY }));
+  expireWithoutPolicy(customer);
+  const { value } = customer.send(keyed(add(40n), 'key'));
+  const { bounds } = (customer.policy as Policy).resolve('', customer.now);
+  t.is(remainingIn(quotasOf(bounds, value, customer.now)[0] as Quota), 30n);
+});
+
+test('after a fixed TTL, a hold in the periods of two billing units reserves its credits once', (t) => {
+  const customer = new Customer('expire: never, history: 3, bill: day, limit: [0/day, 1000/month]');
+  customer.add(0);
+  customer.grant('gift', 81);
+  customer.send(hold('before', 1n, { ttl: DAY }));
+  expireWithoutPolicy(customer);
+  customer.send(hold('after', 10n));
+  customer.policy = policyWith('expire: never, history: 3, bill: month, limit: [1000/day, 0/month]');
+  t.deepEqual([customer.add(71), customer.add(70)], ['out of bounds', 'counted']);
 });
 
 test('a hold that grows into a period with lines goes to the last one, even if it names no plan', (t) => {

@@ -300,9 +300,9 @@ export const HISTORY_MUTANTS: readonly Mutant[] = inSimulation('history', [
   {
     name: 'a hold that outlives a fixed TTL reserves no credits',
     breaks: 'Accounts, 2',
-    file: 'counter/accounts/account.ts',
-    from: 'holds.generation === 0',
-    to: 'true',
+    file: 'counter/value.ts',
+    from: 'isAccount({ meters, credits }) ? kept',
+    to: 'false ? kept',
   },
   {
     name: 'a hold that outlives a fixed TTL loses its expired credits',

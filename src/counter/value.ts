@@ -88,6 +88,11 @@ export function hasTimes({ ttl, meters, holds, credits }: Metadata): boolean {
   return ttl !== null || meters.length > 0 || holds !== null || credits !== undefined;
 }
 
+/** Whether the stored value shows that its counter has been under a policy with history. */
+export function isAccount({ meters, credits }: Pick<Value, 'meters' | 'credits'>): boolean {
+  return credits !== undefined || meters.some(({ ledger }) => ledger !== undefined);
+}
+
 /**
  * The value at `now`, as it is stored and charged: without the windows, full buckets and holds that have ended. An expired
  * counter keeps only holds, closed meters and credits.
@@ -167,7 +172,10 @@ export function withEndsUntil(value: Value, time: number): Value {
   return valueWith(value.total, value.exists, value.ttl, meters, holds, value.credits);
 }
 
-/** The history outlives the counter, so from cluster version 1.2 on, holds can still be committed to its periods. */
+/**
+ * The history outlives the counter, so from cluster version 1.2 on, holds can still be committed to its periods. Those of an
+ * account stay in its total too, as after a delete, because that is how they reserve credits.
+ */
 function afterFixedTtl(
   { meters: before, credits }: Value,
   live: Holds | null,
@@ -180,7 +188,8 @@ function afterFixedTtl(
       : closedEarly(before).flatMap(
           (one) => retained(version < V1_2 ? { ...one, tag: 0 } : one, live, now) ?? [],
         );
-  const holds = nextGeneration(heldOnlyIn(live, meters));
+  const kept = heldOnlyIn(live, meters);
+  const holds = isAccount({ meters, credits }) ? kept : nextGeneration(kept);
   return expired(meters, holds, credits && usableCredits(credits, meters, holds, now));
 }
 

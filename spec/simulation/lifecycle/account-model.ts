@@ -78,7 +78,7 @@ export interface Hold {
   plan: Plan;
   admittedAt: number;
   ends: number;
-  /** False once the counter has expired. */
+  /** False once the counter has expired, unless it was an account. */
   affectsTotal: boolean;
 }
 
@@ -253,6 +253,7 @@ export class AccountModel {
   expire(): void {
     this.#books.total = 0;
     for (const period of this.periods) period.isCut = true;
+    if (this.credits > 0 || this.periods.some(({ hasLedger }) => hasLedger)) return;
     for (const hold of this.holds.values()) hold.affectsTotal = false;
   }
 

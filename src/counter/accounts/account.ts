@@ -48,22 +48,8 @@ export function lacksLine(meters: readonly Meter[], { plan }: Billing): boolean 
   return meters.some((one) => !isClosed(one) && one.ledger !== undefined && isFull(one.ledger));
 }
 
-/** Whether the stored value shows that its counter has been under a policy with history. */
-export function isAccount({ meters, credits }: Pick<Value, 'meters' | 'credits'>): boolean {
-  return credits !== undefined || meters.some(({ ledger }) => ledger !== undefined);
-}
-
 function atLeastZero(amount: bigint): bigint {
   return amount > 0n ? amount : 0n;
-}
-
-/** What holds reserve outside the period with `tag`. Those that have outlived a fixed TTL remain only in their billing periods. */
-function heldElsewhere({ meters, holds }: Value, tag: number): bigint {
-  const inTotal = held(holds, 'up') - heldIn(holds, tag);
-  if (holds === null || holds.generation === 0) return inTotal;
-  const others = meters.filter((one) => one.ledger?.overage !== undefined && one.tag !== tag);
-  const inPeriods = others.reduce((sum, one) => sum + heldIn(holds, one.tag), 0n);
-  return inTotal + atLeastZero(inPeriods - inTotal);
 }
 
 /**
@@ -71,17 +57,16 @@ function heldElsewhere({ meters, holds }: Value, tag: number): bigint {
  * using credits.
  */
 export function roomInAccount(
-  value: Value,
+  { holds, credits }: Value,
   { used, tag, ledger = EMPTY_LEDGER }: Meter,
   allowance: bigint,
   { overage }: Billing,
   now: number,
 ): bigint {
-  const { holds, credits } = value;
   const here = heldIn(holds, tag);
   const room = atLeastZero(allowance - used) + atLeastZero(overage - ledger.over) - here;
   if (credits === undefined) return room;
-  return room + atLeastZero(creditsLeft(credits, now) - atLeastZero(heldElsewhere(value, tag)));
+  return room + atLeastZero(creditsLeft(credits, now) - atLeastZero(held(holds, 'up') - here));
 }
 
 /**
@@ -158,8 +143,7 @@ function withFirstLedger(
  * The credits that a charge to `period` must leave, because holds in other periods would exceed their overage without them.
  * Admission has set aside all that those holds reserve.
  */
-export function creditsSetAside(value: Value, period: Meter): bigint {
-  const { meters, holds, credits } = value;
+export function creditsSetAside({ meters, holds, credits }: Value, period: Meter): bigint {
   if (credits === undefined || holds === null) return 0n;
   let needed = 0n;
   for (const { used, tag, ledger } of meters) {
@@ -167,7 +151,7 @@ export function creditsSetAside(value: Value, period: Meter): bigint {
     const room = atLeastZero(ledger.allowance - used) + atLeastZero(ledger.overage - ledger.over);
     needed += atLeastZero(heldIn(holds, tag) - room);
   }
-  return between(0n, needed, heldElsewhere(value, period.tag));
+  return between(0n, needed, held(holds, 'up') - heldIn(holds, period.tag));
 }
 
 /** For a period that is no longer of the billing unit. Its new holds are billed elsewhere, so it must not set credits aside for them too. */

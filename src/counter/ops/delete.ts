@@ -1,4 +1,4 @@
-import { afterReset, isAccount } from '../accounts/account.ts';
+import { afterReset } from '../accounts/account.ts';
 import { type Kind, scriptEffect } from '../kind.ts';
 import type { WithPlan } from '../limits/policy.ts';
 import { rejected, succeeded } from '../result.ts';
@@ -6,6 +6,7 @@ import {
   type Condition,
   decodeConditions,
   encodeConditions,
+  isAccount,
   meets,
   NOTHING,
   onlyUnfinished,
