@@ -1,6 +1,7 @@
 import test from 'ava';
 import { MAX_RETAINED_SCRIPT_BYTES } from '../../src/limits.ts';
-import { sandboxWith } from './engine.ts';
+import { LuaMachine } from '../../src/lua/machine.ts';
+import { ENGINE, sandboxWith } from './engine.ts';
 
 /** Lists every key that a script can reach from its globals. */
 const SURVEY = `
@@ -117,6 +118,17 @@ test('a trap in the engine fails only the script that caused it', (t) => {
   const run = sandboxWith(1e8, { host: { trap: ({ c }) => c.lua_gettop(-16) } });
   t.is(run('pcall(host.trap)'), 'engine limit');
   t.is(run('return 1'), '1');
+});
+
+test("a reset restores everything around the module's unused stack, which would cost memory to touch", (t) => {
+  const lua = new LuaMachine(ENGINE);
+  const reset = lua.seal({ heapBytes: 16_777_216, spend: () => {} });
+  const [end, base] = [lua.c.emscripten_stack_get_end(), lua.c.emscripten_stack_get_base()];
+  const memory = Buffer.from(lua.c.memory.buffer, 0, base + 4_096);
+  const expected = Buffer.from(memory).fill(1, end, base);
+  memory.fill(1);
+  reset();
+  t.true(memory.equals(expected));
 });
 
 test('compiled scripts take a bounded amount of memory', (t) => {

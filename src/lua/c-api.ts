@@ -17,6 +17,9 @@ export interface CApi {
     grow(count: number, value: unknown): Pointer;
   };
   __wasm_call_ctors(): void;
+  /** The bounds of the module's own C stack, which grows down from its base. */
+  emscripten_stack_get_base(): Pointer;
+  emscripten_stack_get_end(): Pointer;
   stackSave(): Pointer;
   stackRestore(top: Pointer): void;
   setThrew(threw: number, value: number): void;

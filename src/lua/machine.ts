@@ -61,7 +61,7 @@ export function compileEngine(wasm: Uint8Array): LuaModule {
 
 const PAGE_BYTES = 65_536;
 /**
- * The module's own C stack has 64 kB and no guard, which is less than Lua's 200 nested C calls need. This one is so large
+ * The module's own C stack has 4 MiB and no guard, so an overflow would corrupt its static data. This one is so large
  * that the thread's native stack overflows first, which V8 detects. Pages that are never used cost nothing.
  */
 const STACK_BYTES = 8 * 1_048_576;
@@ -115,13 +115,20 @@ export class LuaMachine {
     const { c } = this;
     const unused = c.malloc(PROBE_BYTES);
     c.free(unused);
-    const statics = Buffer.from(this.#heap.subarray(0, this.#stackTop - STACK_BYTES + PAGE_BYTES));
-    const objects = Buffer.from(this.#heap.subarray(this.#stackTop, unused + PROBE_BYTES + PAGE_BYTES));
+    const copyOf = (start: Pointer, end: Pointer) => ({
+      start,
+      bytes: Buffer.from(this.#heap.subarray(start, end)),
+    });
+    // These leave out both stacks. Each would take its size twice: in the copy, and in the pages that a reset touches.
+    const copies = [
+      copyOf(0, c.emscripten_stack_get_end()),
+      copyOf(c.emscripten_stack_get_base(), this.#stackTop - STACK_BYTES + PAGE_BYTES),
+      copyOf(this.#stackTop, unused + PROBE_BYTES + PAGE_BYTES),
+    ];
     const names = new Map(this.#names);
     this.#limits = limits;
     return () => {
-      this.#heap.set(statics, 0);
-      this.#heap.set(objects, this.#stackTop);
+      for (const { start, bytes } of copies) this.#heap.set(bytes, start);
       this.#names = new Map(names);
       // Any function of the module can call `spend`, which may still throw.
       this.#limits = null;
