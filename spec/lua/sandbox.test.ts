@@ -131,6 +131,14 @@ test("a reset restores everything around the module's unused stack, which would 
   t.true(memory.equals(expected));
 });
 
+test("the engine's own stacks don't count toward a script's memory limit", (t) => {
+  const run = sandboxWith();
+  const keeping = (mebibytes: number) =>
+    `local s, kept = string.rep('x', 65536), {} for i = 1, ${16 * mebibytes} do kept[i] = s .. i end return #kept`;
+  t.is(run(keeping(15)), '240');
+  t.regex(run(keeping(17)), /memory/);
+});
+
 test('compiled scripts take a bounded amount of memory', (t) => {
   const run = sandboxWith();
   const padding = 'x'.repeat(50_000);

@@ -184,7 +184,7 @@ export class LuaMachine {
   }
 
   #grow(bytes: number): number {
-    const limit = STACK_BYTES + (this.#limits?.heapBytes ?? 0);
+    const limit = this.#limits === null ? STACK_BYTES : this.#stackTop + this.#limits.heapBytes;
     if (bytes > limit) throw new LimitExceeded('memory');
     const size = Math.min(limit, Math.max(bytes, 2 * this.#heap.length));
     this.c.memory.grow(Math.ceil((size - this.#heap.length) / PAGE_BYTES));

@@ -3,7 +3,6 @@ import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import {
   CONNECTION_BYTES,
-  FAST_SCRIPT_HEAP_BYTES,
   MAX_CLIENTS,
   MAX_GRPC_BUFFERED_BYTES,
   MAX_HTTP_BUFFERED_BYTES,
@@ -53,7 +52,7 @@ export function budgetsFor(limit: number) {
     parsingBytes: scaled(MAX_PARSING_BYTES),
     redisBytes: scaled(MAX_REDIS_CLIENTS_BYTES),
     grpcBytes: scaled(MAX_GRPC_BUFFERED_BYTES),
-    scriptHeapBytes: Math.max(FAST_SCRIPT_HEAP_BYTES, scaled(MAX_SCRIPT_HEAP_BYTES)),
+    scriptHeapBytes: scaled(MAX_SCRIPT_HEAP_BYTES),
     /** The heap that parses the policy file. A node that is starting has no load to leave room for. */
     parserMib: { start: parserMib(spare), reload: parserMib(spare / 2) },
   } as const;
