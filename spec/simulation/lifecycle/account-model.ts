@@ -133,11 +133,13 @@ export class AccountModel {
     const { now } = this;
     // One without history still delays the next, unless it was reset.
     const known = this.#books.periods.filter((one) => one.history > 0 || !one.isCut);
-    const last = known.findLast((one) => one.unit === unit && one.anchor === anchor);
+    const earlier = known.filter((one) => one.unit === unit && one.anchor === anchor);
+    const last = earlier.at(-1);
     if (last !== undefined && this.#isOpen(last)) return last;
     const [length, first] = [LENGTHS[unit], FIRST_MONDAY + (anchor - 1) * LENGTHS.day - zone * HOUR];
     let end = first + (Math.floor((now - first) / length) + 1) * length;
-    if (last !== undefined && now >= last.end && end - last.end < length / 2) end += length;
+    // A period that was cut doesn't hide the end of the one before it.
+    if (earlier.some((one) => now >= one.end && end - one.end < length / 2)) end += length;
     const status = { firstWrite: now, wasHeld: false, history: 0, hasLedger: false, isCut: false };
     const amounts = { allowance: 0, overage: Infinity, included: 0, over: 0, waived: 0 };
     return { unit, anchor, end, ...status, ...amounts, lines: new Map() };
@@ -252,7 +254,7 @@ export class AccountModel {
   /** A fixed TTL ends. */
   expire(): void {
     this.#books.total = 0;
-    for (const period of this.periods) period.isCut = true;
+    for (const period of this.#books.periods) period.isCut = true;
     if (this.credits > 0 || this.periods.some(({ hasLedger }) => hasLedger)) return;
     for (const hold of this.holds.values()) hold.affectsTotal = false;
   }
