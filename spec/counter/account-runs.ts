@@ -41,7 +41,7 @@ const PLANS = [
 
 /**
  * `history` has changes of `history`, fixed TTLs and saturation, in place of the changes of zone and idle TTLs of `accounts`.
- * `caps` is either or both of them, without fixed TTLs. It adds a second calendar limit that comes and goes, holds from before
+ * `caps` is either or both of them. It adds a second calendar limit that comes and goes, holds from before
  * `history` is turned on, and saturation while blocked.
  */
 export type Workload = 'accounts' | 'history' | 'caps';
@@ -140,7 +140,7 @@ class Run {
     else if (dice < 94) this.#changePlan();
     else if (dice < 100) this.#lower();
     else if (dice < 108) this.#changeHistory();
-    else if (dice < 110 && !this.#hasCaps) this.#expire();
+    else if (dice < 110) this.#expire();
     else if (plan.isBilled && (this.#hasCaps || !plan.isBlocked)) this.#saturate();
     must('lines', () => this.#compareLines());
     must('credits', () => equal(Number(creditsLeft(this.#state.credits, model.now)), model.credits));
