@@ -9,7 +9,7 @@ import { type Expiry, ttlFrom, type Value, visibleValue } from './value.ts';
 export interface NetEffect {
   /** Whether the counter was deleted, which also ends holds unless it has history. */
   readonly deletes: boolean;
-  /** Whether it expired, before or after that. The holds that remain then reserve nothing. */
+  /** Whether it expired, before or after that. The holds that remain then reserve nothing, except in an account. */
   readonly expires: boolean;
   /** What was written after that: a new total if `replaces`, and otherwise an amount to add. Null if nothing was. */
   readonly amount: bigint | null;
