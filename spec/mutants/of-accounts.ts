@@ -21,7 +21,7 @@ export const ACCOUNTS_MUTANTS: readonly Mutant[] = inSimulation('accounts', [
     name: 'holds in other periods reserve no credits',
     breaks: 'Accounts, 2',
     file: 'counter/accounts/account.ts',
-    from: ' - atLeastZero(heldElsewhere(value, tag))',
+    from: " - atLeastZero(held(holds, 'up') - here)",
     to: '',
   },
   {
