@@ -596,6 +596,18 @@ test('holds from before and after a fixed TTL both reserve credits', (t) => {
   t.is(customer.add(1), 'out of bounds');
 });
 
+test('a hold from before the policy reserves its credits after a fixed TTL, although no period has lines', (t) => {
+  const customer = new Customer('expire: never, history: 3, limit: 0/month');
+  const { policy } = customer;
+  customer.policy = undefined;
+  customer.add(0);
+  t.is(customer.grant('gift', 80).type, 'counted');
+  customer.send(hold('job', 50n, { ttl: DAY }));
+  expireWithoutPolicy(customer);
+  customer.policy = policy;
+  t.deepEqual([customer.add(31), customer.add(30)], ['out of bounds', 'counted']);
+});
+
 test('after a fixed TTL, a stored response leaves out the credits that a hold reserves', (t) => {
   const customer = new Customer('expire: never, history: 3, bill: day, limit: [0/day, 1000/month]');
   customer.add(0);
