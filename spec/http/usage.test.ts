@@ -185,8 +185,14 @@ test('CSV quotes names, and keeps a spreadsheet from running them', async (t) =>
   );
   t.is(
     await send('GET', '/usage?format=csv'),
-    `name,plan,unit,zone,start,end,used,held,open,final,included,credited,over,retained\n${lines.join('')}`,
+    `name,plan,unit,zone,start,end,used,held,open,final,included,credited,over,"retained"\n${lines.join('')}`,
   );
+});
+
+// DuckDB 2.0.0 ignores all quotes in a file unless its first rows have some (findings/duckdb-keeps-the-quotes-of-a-late-field.sh).
+test('CSV has a quoted field in its header, even if no name needs quotes', async (t) => {
+  const { send } = await start(t);
+  t.regex(await send('GET', '/usage?format=csv'), /^name,.*,"\w+"/);
 });
 
 test('a refund is a negative number in CSV, unlike a name that looks like one', async (t) => {

@@ -158,11 +158,17 @@ function csvLine(row: Readonly<Record<string, unknown>>): string {
   return `${line}\n`;
 }
 
+/**
+ * DuckDB 2.0 ignores all quotes in a file unless its first rows have some, and would misread a later name such as `a;b`
+ * (findings/duckdb-keeps-the-quotes-of-a-late-field.sh). A report of version 1.1 doesn't have this column, so its readers are unaffected.
+ */
+const QUOTED_COLUMN = 'retained';
+
 const FORMATS = {
   ndjson: { type: 'application/x-ndjson', header: '', line: jsonLine },
   csv: {
     type: 'text/csv; charset=utf-8',
-    header: `name,${COLUMNS.map(({ name }) => name).join(',')}\n`,
+    header: `name,${COLUMNS.map(({ name }) => (name === QUOTED_COLUMN ? `"${name}"` : name)).join(',')}\n`,
     line: csvLine,
   },
 };
