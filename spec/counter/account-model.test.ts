@@ -35,10 +35,17 @@ const RARE_WITH_CAPS = [
   'saturating while blocked: counted',
 ];
 
+const RARE_WITH_SWITCHES = [
+  'a commit after history was turned on',
+  'a commit after the billing unit changed',
+  'a commit to a closed period',
+];
+
 for (const [title, workload, rare] of [
   ['on what fits, and on who pays', 'accounts', RARE],
   ['while its history changes, TTLs end and amounts saturate', 'history', RARE_WITH_CHANGES],
   ['with two calendar limits, and with holds from before its history', 'caps', RARE_WITH_CAPS],
+  ['near its limit, while its terms change under live holds', 'switches', RARE_WITH_SWITCHES],
 ] as const)
   test(`an account agrees with the reference model ${title}`, (t) => {
     const seen = new Set<string>();

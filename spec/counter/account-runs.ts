@@ -22,6 +22,7 @@ import {
   cycleOfCap,
   HOUR,
   type Hold,
+  hasTerms,
   LENGTHS,
   type Period,
   type Plan,
@@ -42,9 +43,10 @@ const PLANS = [
 /**
  * `history` has changes of `history`, fixed TTLs and saturation, in place of the changes of zone and idle TTLs of `accounts`.
  * `caps` is either or both of them. It adds a second calendar limit that comes and goes, holds from before
- * `history` is turned on, and saturation while blocked.
+ * `history` is turned on, and saturation while blocked. `switches` keeps one plan near its limit, and changes only its overage, or
+ * `history` and the billing unit, so that few holds have an excuse for exceeding the overage.
  */
-export type Workload = 'accounts' | 'history' | 'caps';
+export type Workload = 'accounts' | 'history' | 'caps' | 'switches';
 
 function limitOf({ unit, anchor, zone }: Cycle, max: number, history: number): Limit {
   const calendar = `${unit}/${anchor}/${zone === 0 ? 'UTC' : `Etc/GMT${zone > 0 ? '-' : '+'}${Math.abs(zone)}`}`;
@@ -64,8 +66,7 @@ function policyOf(plan: Plan, expiry: Expiry, isSoft: boolean): Policy {
   const resolve = (_: string, now: number) => ({
     policy: 'api',
     name,
-    // Without terms, these are the bounds of a request that brings its own history.
-    bounds: withTerms(boundsAt(bounds, now), isBilled || history === 0 ? terms : undefined),
+    bounds: withTerms(boundsAt(bounds, now), hasTerms(plan) ? terms : undefined),
   });
   return { name: 'api', mode: 'enforce', expiry, billingUnit: unit, resolve };
 }
@@ -82,6 +83,7 @@ class Run {
   readonly #changesHistory: boolean;
   readonly #changesZone: boolean;
   readonly #hasCaps: boolean;
+  readonly #isSwitching: boolean;
   readonly #expiry: Expiry;
   /** Without forced writes and revocations, few holds have an excuse for exceeding the overage. */
   readonly #isStrict: boolean;
@@ -95,7 +97,8 @@ class Run {
   constructor(seed: number, seen: Set<string>, workload: Workload) {
     const random = new SeededRandom(seed);
     this.#hasCaps = workload === 'caps';
-    const changesHistory = this.#hasCaps ? random.chance(0.5) : workload === 'history';
+    this.#isSwitching = workload === 'switches';
+    const changesHistory = this.#hasCaps || this.#isSwitching ? random.chance(0.5) : workload === 'history';
     this.#changesZone = !changesHistory || (this.#hasCaps && random.chance(0.5));
     const unit = random.pick(['day', 'week'] as const);
     this.#model = new AccountModel(500_000 * HOUR, {
@@ -110,7 +113,7 @@ class Run {
     const expiry = random.pick<Expiry>([{ type: 'never' }, { type: 'idle', time: 1_000 }]);
     this.#expiry = changesHistory ? { type: 'never' } : expiry;
     this.#changesHistory = changesHistory;
-    this.#isStrict = random.chance(0.5);
+    this.#isStrict = random.chance(0.5) || this.#isSwitching;
     this.#random = random;
     this.#seen = seen;
     if (changesHistory) this.#changeHistory();
@@ -130,12 +133,14 @@ class Run {
       this.#state = zero;
     const { period, plan } = model;
     this.#caps.set(nameOf(period), Math.max(this.#caps.get(nameOf(period)) ?? 0, plan.overage));
-    if (!plan.isBilled) this.#excuse();
+    if (!hasTerms(plan)) this.#excuse();
     const dice = random.below(this.#changesHistory ? 118 : 100);
-    if (dice < 22) this.#add();
+    if (this.#isSwitching && dice % 2 === 0) this.#switch();
+    else if (dice < 22) this.#add();
     else if (dice < 44) this.#hold();
     else if (dice < 69) this.#useHold();
     else if (dice < 82 && plan.isBilled) this.#credit();
+    else if (this.#isSwitching) this.#hold();
     else if (dice < 82) this.#lower();
     else if (dice < 94) this.#changePlan();
     else if (dice < 100) this.#lower();
@@ -210,6 +215,8 @@ class Run {
     if (verdict !== 'counted') return false;
     if (model.now < ends && model.now >= period.end) this.#seen.add('a commit to a closed period');
     if (model.now < ends && period.isCut) this.#seen.add('a commit to a period that was cut');
+    if (model.now < ends && plan.unit !== model.plan.unit)
+      this.#seen.add('a commit after the billing unit changed');
     if (amount > held) this.#seen.add('a commit beyond its hold');
     if (model.now < ends && capped && model.now >= capped.end) this.#seen.add('a commit to a closed cap');
     if (model.now < ends && !plan.isBilled && model.plan.isBilled)
@@ -246,11 +253,26 @@ class Run {
     // Labeling needs the starts of the other unit's periods, which the model doesn't know after a change of zone.
     else if (!this.#changesZone || !this.#changesHistory)
       model.plan = { ...plan, unit: random.pick(['day', 'week']), anchor: 1 };
-    // A period doesn't know which of its holds it will bill, so the credits that they need across this change are only estimated.
-    if (this.#hasCaps && model.plan.unit !== plan.unit) for (const id of model.holds.keys()) this.#void(id);
     if (this.#hasCaps && dice < 8)
       model.plan = { ...model.plan, cap: random.pick([0, 80, 200, 600]) || undefined };
     if (model.plan.allowance < plan.allowance) this.#excuse();
+  }
+
+  #switch(): void {
+    const [random, model] = [this.#random, this.#model];
+    const { plan } = model;
+    const dice = random.below(10);
+    if (dice < 4 && !this.#changesHistory) model.plan = { ...plan, overage: random.pick([0, 20, 50]) };
+    else if (dice < 2) this.#setHistory(plan.isBilled ? 0 : 1, !plan.isBilled);
+    else if (dice < 4)
+      model.plan = {
+        ...plan,
+        unit: plan.unit === 'day' ? 'week' : 'day',
+        cap: random.pick([0, 600]) || undefined,
+      };
+    else if (dice < 5) model.now = Math.min(model.period.end, model.now + 6 * HOUR);
+    else if (dice < 7) this.#useHold();
+    else if (model.room > 0) this.#send(add(BigInt(model.room)), model.add(model.room, false));
   }
 
   /** Raises or lowers it, turns it off, or leaves it to the requests. */
@@ -261,6 +283,14 @@ class Run {
     // Requests that bring their own history start a new window in each zone.
     const history = random.pick(isBilled ? [1, 3] : this.#changesZone ? [0] : [0, 2]);
     if (!this.#hasCaps) for (const [id, { plan }] of model.holds) if (!plan.isBilled) this.#void(id);
+    this.#setHistory(history, isBilled);
+  }
+
+  #setHistory(history: number, isBilled: boolean): void {
+    const model = this.#model;
+    // A period doesn't record that its limit was higher while history was off.
+    if (isBilled && !model.plan.isBilled)
+      for (const [id, { plan }] of model.holds) if (plan.isBilled) this.#excused.add(id);
     model.plan = { ...model.plan, history, isBilled, isBlocked: false };
   }
 

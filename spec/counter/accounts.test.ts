@@ -652,6 +652,79 @@ test('a hold in the periods of two billing units reserves its credits once', (t)
   t.deepEqual([customer.add(71), customer.add(70)], ['out of bounds', 'counted']);
 });
 
+test("a higher overage in the next period doesn't cost an earlier hold its credits", (t) => {
+  const customer = new Customer('expire: never, history: 3, limit: 0/month').at('2030-01-31T23:00Z');
+  customer.grant('gift', 80);
+  customer.send(hold('january', 60n, { ttl: DAY }));
+  customer.at('2030-02-01T01:00Z').send(hold('february', 20n));
+  customer.policy = policyWith('expire: never, history: 3, limit: 0/month, overage: 50');
+  t.is(customer.add(50), 'counted');
+  for (const id of ['january', 'february']) customer.send(commit(id));
+  t.deepEqual(customer.lines, ['default 0/60/0', 'default 0/20/50']);
+});
+
+test('a hold from before history is included, even if its window has ended and the next one is full', (t) => {
+  const customer = new Customer('expire: never, limit: 100/month').at('2030-01-31T23:00Z');
+  customer.send(hold('job', 60n, { ttl: DAY }));
+  customer.policy = policyWith('expire: never, history: 3, limit: 100/month, overage: 50');
+  customer.at('2030-02-01T01:00Z').add(90);
+  customer.send(commit('job', 65n));
+  t.deepEqual([customer.lines, customer.left], [['default 155/0/0'], 55]);
+});
+
+test('a hold from before history is never over, even if the credits that later writes left it have expired', (t) => {
+  const customer = new Customer('expire: never, limit: 100/month');
+  customer.send(hold('job', 60n, { ttl: DAY }));
+  customer.policy = policyWith('expire: never, history: 3, limit: 100/month');
+  customer.grant('brief', 40, customer.now + HOUR);
+  customer.grant('lasting', 20);
+  t.is(customer.add(100), 'counted');
+  customer.now += 2 * HOUR;
+  customer.send(commit('job'));
+  t.deepEqual(customer.lines, ['default 140/20/0']);
+});
+
+test('a hold stays within its overage after a write in another billing unit has used its credits', (t) => {
+  const customer = new Customer(
+    'expire: never, history: 3, bill: day, limit: [0/day, 100/month], overage: 10',
+  );
+  customer.grant('gift', 40);
+  customer.send(hold('job', 50n));
+  customer.policy = policyWith(
+    'expire: never, history: 3, bill: month, limit: [1000/day, 100/month], overage: 50',
+  );
+  t.is(customer.add(140), 'counted');
+  customer.send(commit('job'));
+  t.deepEqual(customer.lines.toSorted(), ['default 100/40/0', 'default 40/0/10']);
+});
+
+test('a hold stays within its overage after history is turned off and the limit is raised', (t) => {
+  const customer = new Customer('expire: never, history: 3, limit: 100/month');
+  customer.send(hold('job', 60n));
+  customer.policy = policyWith('expire: never, limit: 1000/month');
+  customer.add(500);
+  customer.send(commit('job'));
+  t.deepEqual(customer.lines, ['default 560/0/0']);
+});
+
+test('a hold from after a change of the billing unit stays within its overage, although an earlier one takes its room', (t) => {
+  const customer = new Customer('expire: never, history: 3, bill: day, limit: [0/day, 40/month]');
+  customer.grant('gift', 40);
+  customer.send(hold('before', 40n));
+  customer.policy = policyWith('expire: never, history: 3, bill: month, limit: [1000/day, 40/month]');
+  t.is(customer.send(hold('after', 40n)).type, 'counted');
+  for (const id of ['before', 'after']) customer.send(commit(id));
+  t.deepEqual(customer.lines.toSorted(), ['default 0/40/0', 'default 40/0/0']);
+});
+
+test('a hold that only soft mode admitted is over, even across a change of history', (t) => {
+  const customer = new Customer('expire: never, mode: soft, limit: 100/month');
+  customer.send(hold('job', 130n));
+  customer.policy = policyWith('expire: never, mode: soft, history: 3, limit: 100/month');
+  customer.send(commit('job'));
+  t.deepEqual(customer.lines, ['default 100/0/30']);
+});
+
 for (const [when, early] of [
   ['before', 0],
   ['after', 60],

@@ -21,7 +21,10 @@ interface Runner {
 const isPatched = patchOnLoad(code === 'original' ? { ...mutant, to: mutant.from } : mutant);
 const { runSeed, profileOf } = await (mutant.simulation === 'operations'
   ? operations()
-  : mutant.simulation === 'accounts' || mutant.simulation === 'history' || mutant.simulation === 'caps'
+  : mutant.simulation === 'accounts' ||
+      mutant.simulation === 'history' ||
+      mutant.simulation === 'caps' ||
+      mutant.simulation === 'switches'
     ? accounts(mutant.simulation)
     : simulation(mutant.simulation));
 if (!isPatched()) throw new Error(`the simulation does not load src/${mutant.file}`);

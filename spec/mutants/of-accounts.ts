@@ -344,6 +344,30 @@ export const CAPS_MUTANTS: readonly Mutant[] = inSimulation('caps', [
   },
 ]);
 
+export const SWITCHES_MUTANTS: readonly Mutant[] = inSimulation('switches', [
+  {
+    name: 'a hold from before history may be over',
+    breaks: 'Accounts, 5',
+    file: 'counter/ops/commit-hold.ts',
+    from: 'billing?.overage ?? 0n',
+    to: 'billing?.overage ?? before + over',
+  },
+  {
+    name: 'a hold without a plan ignores the order of its limits',
+    breaks: 'Accounts, 5',
+    file: 'counter/ops/commit-hold.ts',
+    from: 'hold.meters.find((tag)',
+    to: 'hold.meters.findLast((tag)',
+  },
+  {
+    name: 'a commit sets credits aside for itself',
+    breaks: 'Accounts, 3',
+    file: 'counter/ops/commit-hold.ts',
+    from: 'creditsSetAside(after,',
+    to: 'creditsSetAside(value,',
+  },
+]);
+
 export const SCRIPTED_ACCOUNTS_MUTANTS: readonly TestedMutant[] = [
   {
     name: 'a second limit sets credits aside too',
@@ -352,6 +376,46 @@ export const SCRIPTED_ACCOUNTS_MUTANTS: readonly TestedMutant[] = [
     from: 'billing ? withoutOverage(meter, holds) : meter',
     to: 'meter',
     test: ['counter/accounts.test.ts', 'a period that is no longer of the billing unit'],
+  },
+  {
+    name: 'a period sets credits aside for an overage that was raised',
+    breaks: 'Accounts, 3',
+    file: 'counter/accounts/account.ts',
+    from: 'overage > ledger.overage ?',
+    to: 'false ?',
+    test: ['counter/accounts.test.ts', 'a higher overage in the next period'],
+  },
+  {
+    name: 'a hold from a window without history uses the next allowance',
+    breaks: 'Accounts, 5',
+    file: 'counter/ops/commit-hold.ts',
+    from: '!hold.meters.includes(period.tag)) return amount',
+    to: 'false) return amount',
+    test: ['counter/accounts.test.ts', 'a hold from before history is included'],
+  },
+  {
+    name: 'a hold exceeds its overage after history is turned off',
+    breaks: 'Accounts, 5',
+    file: 'counter/ops/commit-hold.ts',
+    from: ' && billing.unit === current.terms?.billing?.unit',
+    to: '',
+    test: ['counter/accounts.test.ts', 'a hold stays within its overage after history is turned off'],
+  },
+  {
+    name: 'a hold exceeds its overage next to one of another billing unit',
+    breaks: 'Accounts, 5',
+    file: 'counter/ops/commit-hold.ts',
+    from: ' && billedAlongside(period, meters).length === 0',
+    to: '',
+    test: ['counter/accounts.test.ts', 'a hold from after a change of the billing unit'],
+  },
+  {
+    name: 'a hold that only soft mode admitted is free',
+    breaks: 'Accounts, 5',
+    file: 'counter/ops/commit-hold.ts',
+    from: " || mode === 'soft'",
+    to: '',
+    test: ['counter/accounts.test.ts', 'a hold that only soft mode admitted'],
   },
   {
     name: 'a counter with credits is purged',

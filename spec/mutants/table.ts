@@ -1,5 +1,11 @@
 import type { Mutant, TestedMutant } from './mutant.ts';
-import { ACCOUNTS_MUTANTS, CAPS_MUTANTS, HISTORY_MUTANTS, SCRIPTED_ACCOUNTS_MUTANTS } from './of-accounts.ts';
+import {
+  ACCOUNTS_MUTANTS,
+  CAPS_MUTANTS,
+  HISTORY_MUTANTS,
+  SCRIPTED_ACCOUNTS_MUTANTS,
+  SWITCHES_MUTANTS,
+} from './of-accounts.ts';
 import { COUNTERS_MUTANTS } from './of-counters.ts';
 import { ENTRIES_MUTANTS, SCRIPTED_ENTRIES_MUTANTS } from './of-entries.ts';
 import { MEMBERS_MUTANTS } from './of-members.ts';
@@ -32,6 +38,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ACCOUNTS_MUTANTS,
   ...HISTORY_MUTANTS,
   ...CAPS_MUTANTS,
+  ...SWITCHES_MUTANTS,
   ...PARTIAL_MUTANTS,
   ...PLACEMENT_MUTANTS,
 ];

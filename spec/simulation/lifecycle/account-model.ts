@@ -39,6 +39,8 @@ export interface Line {
 export interface Period {
   readonly unit: Plan['unit'];
   readonly anchor: number;
+  readonly zone: number;
+  readonly start: number;
   readonly end: number;
   readonly firstWrite: number;
   wasHeld: boolean;
@@ -49,7 +51,7 @@ export interface Period {
   waived: number;
   /** That of its latest admission. */
   allowance: number;
-  /** That of its latest hold under a policy with history. */
+  /** That of its latest hold under a policy with history, or of a later addition if that is higher. */
   overage: number;
   included: number;
   over: number;
@@ -140,9 +142,13 @@ export class AccountModel {
     let end = first + (Math.floor((now - first) / length) + 1) * length;
     // A period that was cut doesn't hide the end of the one before it.
     if (earlier.some((one) => now >= one.end && end - one.end < length / 2)) end += length;
+    // After a change of zone, it starts where the last one ended.
+    const isAdjacent = (one: Period) =>
+      one.zone !== zone && now >= one.end && one.end + Math.min(26 * HOUR, length / 2 - 1) >= end - length;
+    const start = earlier.findLast(isAdjacent)?.end ?? end - length;
     const status = { firstWrite: now, wasHeld: false, history: 0, hasLedger: false, isCut: false };
     const amounts = { allowance: 0, overage: Infinity, included: 0, over: 0, waived: 0 };
-    return { unit, anchor, end, ...status, ...amounts, lines: new Map() };
+    return { unit, anchor, zone, start, end, ...status, ...amounts, lines: new Map() };
   }
 
   heldIn(period: Period): number {
@@ -261,9 +267,9 @@ export class AccountModel {
 
   /** The lines of other units that may already have the usage of `period`. */
   linesAlongside(period: Period): Line[] {
-    const from = period.history > 0 ? startOf(period) : period.firstWrite;
+    const from = period.history > 0 ? period.start : period.firstWrite;
     return this.periods
-      .filter((one) => one.unit !== period.unit && startOf(one) < period.end && from < one.end)
+      .filter((one) => one.unit !== period.unit && one.start < period.end && from < one.end)
       .flatMap(({ lines }) => [...lines.values()]);
   }
 
@@ -320,6 +326,7 @@ export class AccountModel {
     if (plan.isBilled) {
       this.#book(period, plan, 'included', 0);
       period.overage = plan.overage;
+      if (capped && this.heldIn(capped) === 0) capped.overage = Infinity;
     }
     const hold = { amount, period, capped, plan, admittedAt: now, ends, affectsTotal: true };
     this.#books.holds.set(id, { ...hold, hadLines: periods.some(hasLines) });
@@ -329,19 +336,25 @@ export class AccountModel {
   /** Charges the reserved part of a commit to all of the hold's periods, and to one line. */
   #settle(hold: Hold, amount: number): void {
     const { plan, hadLines, admittedAt } = hold;
-    let billed = plan.isBilled ? hold.period : periodsOf(hold).find(hasLines);
-    if (billed !== undefined) {
-      const name = plan.isBilled ? plan.name : ([...billed.lines.keys()].at(hadLines ? -1 : 0) as string);
-      const allowance = Math.max(
-        billed === hold.period ? plan.allowance : (plan.cap as number),
-        billed.allowance,
-      );
-      this.#charge(billed, { ...plan, name }, amount, allowance, hadLines ? admittedAt : this.now);
-    } else if (this.plan.isBilled) {
-      billed = this.#open(this.period);
-      this.#charge(billed, this.plan, amount, this.plan.allowance, this.now);
-    }
+    const own = plan.isBilled ? hold.period : periodsOf(hold).find(hasLines);
+    const billed = own ?? (this.plan.isBilled ? this.#open(this.period) : undefined);
     for (const one of periodsOf(hold)) if (one !== billed) one.included += amount;
+    if (billed === undefined) return;
+    const mostOver = this.#mostOver(plan, billed);
+    if (own !== undefined) {
+      const name = plan.isBilled ? plan.name : ([...own.lines.keys()].at(hadLines ? -1 : 0) as string);
+      const allowance = Math.max(own === hold.period ? plan.allowance : (plan.cap as number), own.allowance);
+      this.#charge(own, { ...plan, name }, amount, allowance, hadLines ? admittedAt : this.now, mostOver);
+    } else if (hasTerms(plan) && !periodsOf(hold).includes(billed))
+      lineOf(billed, this.plan).included += amount;
+    else this.#charge(billed, this.plan, amount, this.plan.allowance, this.now, mostOver);
+  }
+
+  /** How high a hold under `plan` may take `over`. The rest of it is included. */
+  #mostOver(plan: Plan, period: Period): number {
+    if (!plan.isBilled) return hasTerms(plan) ? 0 : Infinity;
+    const isUnchanged = this.plan.isBilled && this.plan.unit === plan.unit;
+    return isUnchanged && this.linesAlongside(period).length === 0 ? Infinity : plan.overage;
   }
 
   /** Charges the open periods that the plan doesn't bill. Without a plan, the amount still goes to one line, if there is any. */
@@ -364,7 +377,8 @@ export class AccountModel {
   }
 
   #opened(): Period {
-    const { period, capped } = this;
+    const { period, capped, plan } = this;
+    if (plan.isBilled) period.overage = Math.max(period.overage, plan.overage);
     if (capped) this.#open(capped);
     return this.#open(period);
   }
@@ -384,7 +398,14 @@ export class AccountModel {
     return this.#books.pools.filter(({ expires }) => time < expires).sort((a, b) => a.expires - b.expires);
   }
 
-  #charge(period: Period, plan: Plan, amount: number, allowance: number, admittedAt: number): void {
+  #charge(
+    period: Period,
+    plan: Plan,
+    amount: number,
+    allowance: number,
+    admittedAt: number,
+    overage = Infinity,
+  ): void {
     let owed = amount;
     const pay = (from: keyof Line, most: number) => {
       const part = Math.max(0, Math.min(owed, most));
@@ -402,15 +423,18 @@ export class AccountModel {
     const pools = this.#usableAt(admittedAt);
     const needed = sum(this.periods, (other) => {
       const room = Math.max(0, other.allowance - other.included) + Math.max(0, other.overage - other.over);
-      return other === period ? 0 : Math.max(0, this.#held((one) => one.period === other) - room);
+      return other === period ? 0 : Math.max(0, this.heldIn(other) - room);
     });
-    let free = sum(pools, ({ left }) => left) - needed;
+    // A period doesn't know which of its holds it will bill, so after a change of the billing unit this is an estimate.
+    let free =
+      sum(pools, ({ left }) => left) - Math.min(needed, this.#held(() => true) - this.heldIn(period));
     for (const pool of pools) {
       const part = pay('credited', Math.min(free, pool.left));
       pool.left -= part;
       free -= part;
     }
-    pay('over', owed);
+    pay('over', overage - period.over);
+    lineOf(period, plan).included += owed;
   }
 
   #book(period: Period, plan: Plan, field: keyof Line, amount: number): void {
@@ -421,6 +445,11 @@ export class AccountModel {
 
 export function cycleOfCap({ unit, zone }: Plan): Cycle {
   return { unit: unit === 'day' ? 'week' : 'day', anchor: 1, zone };
+}
+
+/** Requests that bring their own history have no policy. */
+export function hasTerms({ isBilled, history }: Plan): boolean {
+  return isBilled || history === 0;
 }
 
 /** The shorter one first. */
@@ -445,11 +474,6 @@ function droppedAt({ end, unit, history, hasLedger, wasHeld, isCut }: Period): n
   if (isCut && history === 0) return 0;
   const finalAt = hasLedger ? end + MINUTE + (wasHeld ? 27 * HOUR : 0) : end;
   return finalAt + history * LENGTHS[unit];
-}
-
-/** Only true as long as the zone doesn't change. */
-function startOf({ end, unit }: Period): number {
-  return end - LENGTHS[unit];
 }
 
 function lineOf({ lines }: Period, { name }: Plan): Line {

@@ -154,6 +154,11 @@ export function creditsSetAside({ meters, holds, credits }: Value, period: Meter
   return between(0n, needed, held(holds, 'up') - heldIn(holds, period.tag));
 }
 
+/** The plan's overage if it is above the one in the ledger. An addition under it may leave the period's holds nothing else. */
+export function raisedOverage({ ledger }: Meter, { overage }: Billing): bigint | undefined {
+  return ledger?.overage !== undefined && overage > ledger.overage ? overage : undefined;
+}
+
 /** For a period that is no longer of the billing unit. Its new holds are billed elsewhere, so it must not set credits aside for them too. */
 export function withoutOverage(period: Meter, holds: Holds | null): Meter {
   if (period.ledger?.overage === undefined || heldIn(holds, period.tag) > 0n) return period;
@@ -169,8 +174,8 @@ export interface Booking {
   readonly isAdmission: boolean;
   /** The credits that have not expired at this time can pay. */
   readonly time: number;
-  /** Only for the admission of a hold: its plan's. */
-  readonly overage?: bigint;
+  /** What the period's holds may rely on from now on, if that changes. */
+  readonly overage?: bigint | undefined;
 }
 
 /**
@@ -228,6 +233,14 @@ function refundable({ used, ledger = EMPTY_LEDGER }: Meter): Omit<Split, 'credit
 function withUsage(period: Meter, used: bigint, ledger: Ledger): Meter {
   const { type, id, from, ends, count, overflow, tag, history } = period as Required<Meter>;
   return { type, id, from, ends, used, count, overflow, tag, history, ledger };
+}
+
+/** Adds `included` to the line of `plan`, but not to the totals for admission. */
+export function withIncluded(period: Meter, plan: string, included: bigint): Meter {
+  if (included === 0n) return period;
+  const { used, ledger = EMPTY_LEDGER } = period;
+  const lines = withLine(ledger.lines, plan, { included, credited: 0n, over: 0n });
+  return withUsage(period, used, { ...ledger, lines });
 }
 
 /** Like `charged`, for a write that names no plan, as at a node without the policy file. It goes to the period's last line. */

@@ -25,7 +25,7 @@ export interface Line extends Split {
 export interface Ledger extends Omit<Split, 'included'> {
   /** The limit under which the period last admitted an amount. */
   readonly allowance: bigint;
-  /** That of the plan under which the period last admitted a hold. Omitted if it hasn't, or if its holds are billed in another unit. */
+  /** That of the period's latest hold, or of a later addition if that is higher. Omitted without a hold that is billed in this unit. */
   readonly overage?: bigint;
   /** What resets have taken off the meter's `used`. Only a period without lines needs it for its total. */
   readonly waived: bigint;

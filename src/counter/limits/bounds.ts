@@ -14,6 +14,7 @@ import {
   creditsSetAside,
   hasLines,
   isAllowance,
+  raisedOverage,
   roomInAccount,
   withLedger,
   withoutOverage,
@@ -359,7 +360,8 @@ function chargedTo(
     const meter = own[at] as Meter;
     const limit = limits[at] as Limit;
     if (isAllowance(limit, billing)) {
-      const booking = { plan: billing.plan, allowance: limit.max, isAdmission: true, time };
+      const overage = raisedOverage(meter, billing);
+      const booking = { plan: billing.plan, allowance: limit.max, isAdmission: true, time, overage };
       const after = booked(meter, credits, amount, booking, creditsSetAside(value, meter));
       meters.push(after.period);
       credits = after.credits;

@@ -1,14 +1,18 @@
 import { MAX_TIME_MS } from '../../limits.ts';
 import {
   type Booking,
+  billedAlongside,
   booked,
   chargedWithoutPlan,
   creditsSetAside,
   hasLines,
   isAllowance,
   isOfUnit,
+  withIncluded,
   withLedger,
 } from '../accounts/account.ts';
+import { creditsLeft } from '../accounts/credits.ts';
+import { between, splitOf } from '../accounts/ledger.ts';
 import type { Hold } from '../entries/entry.ts';
 import {
   finished,
@@ -155,8 +159,9 @@ function unreservedBounds(bounds: Bounds, { currentPlan, force }: CommitHold, no
 /** Releases a live hold, and charges `amount` to the total and the meters in which it was placed, if they are still kept. */
 function withReserved(value: Value, hold: Hold, amount: bigint, bounds: Bounds, now: number): Value {
   const { affectsTotal } = reservationOf(value, hold);
-  const { meters: charged, holds } = released(value, hold, amount);
-  const { meters, credits } = billed(value, charged, hold, amount, bounds, now);
+  const after = released(value, hold, amount);
+  const { holds } = after;
+  const { meters, credits } = billed(value, after, hold, amount, bounds, now);
   if (!affectsTotal) return valueWith(value.total, value.exists, value.ttl, meters, holds, credits);
   // A commit renews an idle TTL, but doesn't remove a TTL. It starts a window only if it recreates a deleted counter.
   const { expiry } = bounds;
@@ -168,17 +173,18 @@ function withReserved(value: Value, hold: Hold, amount: bigint, bounds: Bounds, 
 /**
  * Puts the reserved part on a line, and decides who pays for it. That replaces what releasing the hold did to the period.
  *
- * @param charged The meters of `value`, in the same order, after the hold was released.
+ * @param after `value`, with its meters in the same order, after the hold was released.
  */
 function billed(
   value: Value,
-  charged: readonly Meter[],
+  after: Value,
   hold: Hold,
   amount: bigint,
   bounds: Bounds,
   now: number,
 ): Pick<Value, 'meters' | 'credits'> {
   const { meters, credits } = value;
+  const charged = after.meters;
   if (amount === 0n) return { meters: charged, credits };
   const target =
     (amount > 0n && ownPeriod(meters, hold, now)) || openPeriod(meters, boundsAt(bounds, now), now);
@@ -191,14 +197,36 @@ function billed(
       credits,
     };
   }
-  const { period, credits: left } = booked(
-    target.period,
-    credits,
-    amount,
-    target,
-    creditsSetAside(value, target.period),
-  );
+  const setAside = creditsSetAside(after, target.period);
+  const free = amount > 0n ? freePart(value, hold, amount, bounds, target, setAside) : 0n;
+  const { period: paid, credits: left } = booked(target.period, credits, amount - free, target, setAside);
+  const period = withIncluded(paid, target.plan, free);
   return { meters: target.at < 0 ? [...charged, period] : charged.with(target.at, period), credits: left };
+}
+
+/**
+ * What of a reserved `amount` is included without using the allowance. A change of `history` or `bill` can take away what backed a
+ * hold, and the customer must not pay for that.
+ */
+function freePart(
+  { meters, credits }: Value,
+  hold: Hold,
+  amount: bigint,
+  current: Bounds,
+  { period, allowance, time }: Target,
+  setAside: bigint,
+): bigint {
+  const { terms, mode } = hold.bounds;
+  // Nothing has promised that the amount fits.
+  if (terms === undefined || mode === 'soft') return 0n;
+  const { billing } = terms;
+  // Its own window, which had room for it, is in no report.
+  if (billing === null && !hold.meters.includes(period.tag)) return amount;
+  const isUnchanged = billing !== null && billing.unit === current.terms?.billing?.unit;
+  if (isUnchanged && billedAlongside(period, meters).length === 0) return 0n;
+  const before = period.ledger?.over ?? 0n;
+  const { over } = splitOf(amount, period.used, before, allowance, creditsLeft(credits, time) - setAside);
+  return between(0n, before + over - (billing?.overage ?? 0n), over);
 }
 
 /** A period to charge, and its position among the meters, or -1 if it is new. */
@@ -210,9 +238,10 @@ type Target = Booking & { readonly period: Meter; readonly at: number };
  */
 function ownPeriod(meters: readonly Meter[], hold: Hold, now: number): Target | null {
   const billing = hold.bounds.terms?.billing;
-  const at = meters.findIndex(
-    (one) => hold.meters.includes(one.tag) && hasLines(one) && (!billing || isOfUnit(one, billing)),
-  );
+  const canBill = (one: Meter) => hasLines(one) && (!billing || isOfUnit(one, billing));
+  // After a change of the billing unit, several may have lines. An addition also goes by the order of its limits.
+  const tag = hold.meters.find((tag) => meters.some((one) => one.tag === tag && canBill(one)));
+  const at = meters.findIndex((one) => one.tag === tag);
   const period = meters[at];
   if (period?.ledger === undefined) return null;
   const { lines, allowance: latest } = period.ledger;
