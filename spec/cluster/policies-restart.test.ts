@@ -1,11 +1,11 @@
-/** Real nodes that restart with a policy file which drops the rule of a billed policy. */
+/** Real nodes that restart or join with a policy file which drops the rule of a billed policy. */
 import { existsSync } from 'node:fs';
 import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { startNode } from '../../src/server/index.ts';
 import { temporaryDirectory } from '../store/temporary.ts';
-import { eventually, type NodeProcess, ProcessCluster, toleratePauses } from './processes.ts';
+import { configOf, eventually, type NodeProcess, ProcessCluster, toleratePauses } from './processes.ts';
 
 toleratePauses();
 
@@ -34,7 +34,7 @@ async function clusterOf(t: ExecutionContext, size: number) {
   t.teardown(() => cluster.dispose());
   const nodes = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
   for (const node of nodes) t.is(await add(node, 1), 200);
-  return { nodes, write, copyOf: (node: NodeProcess) => join(cluster.home(node), COPY) };
+  return { cluster, nodes, write, copyOf: (node: NodeProcess) => join(cluster.home(node), COPY) };
 }
 
 test.serial('a node that is not configured yet has no counters, and accepts any rule', async (t) => {
@@ -84,6 +84,24 @@ test.serial('a rolling restart with a mistyped prefix keeps limiting and billing
   await reloaded(nodes, () => write(policy('api:', 'history: 2, limit: 500/year')));
   t.false((await statusOf(a)).policiesRejected);
   t.false(await isLimited(a));
+});
+
+test.serial('a wiped node with a mistyped prefix cannot rejoin until the file is fixed', async (t) => {
+  const { cluster, nodes, write } = await clusterOf(t, 3);
+  const [a, , wiped] = nodes;
+  await wiped.stop('SIGKILL');
+  await cluster.lose(wiped);
+  await write(MISTYPED);
+  await wiped.start();
+  const { status, body } = await a.request('POST', '/config', configOf(nodes));
+  t.is(status, 409);
+  t.regex(body, /has other policies.*could go unbilled.*nothing was changed/);
+  t.is(await add(wiped, 100), 503);
+
+  await reloaded([wiped], () => write(BILLED));
+  t.is((await a.request('POST', '/config', configOf(nodes))).status, 200);
+  await wiped.ready();
+  t.is(await add(wiped, 100), 409);
 });
 
 test.serial('only a node that missed the first step of a retirement rejects the second', async (t) => {

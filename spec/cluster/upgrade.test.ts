@@ -123,9 +123,10 @@ async function checkCannotJoin(
   t: ExecutionContext,
   { nodes, directory }: ProcessCluster,
   program: string,
+  policies: string,
 ): Promise<void> {
   const [port = 0] = await freePorts(1);
-  const outdated = new NodeProcess('outdated', port, directory, [], program);
+  const outdated = new NodeProcess('outdated', port, directory, ['--policies', policies], program);
   nodes.push(outdated);
   await outdated.start();
   const { status, body } = await settle(nodes.slice(0, 1), ['POST /config', configOf(nodes), 'join']);
@@ -218,6 +219,6 @@ withRelease('a rolling upgrade keeps serving, and keeps all data (needs the git 
   t.like(await quorate('import', '--overwrite', backup, '--node', first().node), { code: 0 });
   t.is((await read(first(), '/counter/orders/consistent_value')).body, '3');
   t.is(await outcomes(first(), 'old'), 'replay');
-  await checkCannotJoin(t, cluster, program);
+  await checkCannotJoin(t, cluster, program, policies);
   await checkOffline(t, cluster, first());
 });

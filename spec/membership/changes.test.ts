@@ -1,10 +1,20 @@
 /** Membership changes with operator mistakes, or with a node in an unusual state. */
 import test from 'ava';
-import { NO_TOKENS } from '../../src/auth/access.ts';
+import { type Access, NO_TOKENS } from '../../src/auth/access.ts';
+import { MAX_POLICIES } from '../../src/limits.ts';
+import { parsePolicies } from '../../src/policy/file.ts';
+import type { Policies } from '../../src/policy/policies.ts';
 import { eventually } from '../cluster/processes.ts';
 import { cut, heal, type Machine, machines } from './machines.ts';
 
 const VALUE = '/counter/a/consistent_value';
+
+const requiring = (token: string): Access => ({
+  ...NO_TOKENS,
+  anonymous: null,
+  authenticate: (secret) => (secret === token ? NO_TOKENS.anonymous : null),
+});
+const WITH_TOKEN = { access: requiring('right'), headers: { authorization: 'Bearer right' } };
 
 /** Partitions `node` from the others, and has it acknowledge an increment of 7 with 202. */
 async function recordAlone(node: Machine, ...others: Machine[]): Promise<void> {
@@ -92,15 +102,42 @@ test.serial(
 );
 
 test.serial("a removed node and a wiped node forward a change with the operator's token", async (t) => {
-  const clientWith = (secret: string) => (secret === 'right' ? NO_TOKENS.anonymous : null);
-  const access = { ...NO_TOKENS, anybody: null, clientWith };
-  const [a, b, c, d] = await machines(t, 3, { access, headers: { authorization: 'Bearer right' } });
+  const [a, b, c, d] = await machines(t, 3, WITH_TOKEN);
   await c.startOn();
   t.regex(await c.configure([a, b, c]), /^200/);
   t.regex(await c.configure([a, b]), /^200/);
   t.regex(await c.ask('/counter/a'), /^503 this node was removed/);
   t.regex(await c.configure([a, b, d]), /^200/);
   t.is(await d.ask(VALUE), '200 5');
+});
+
+/** As many policies as a file may have, which makes /status larger than other responses of peers. */
+function policiesWith(fields: string): Policies {
+  const rules = Array.from(
+    { length: MAX_POLICIES },
+    (_, at) => `p${at}: { prefix: "p${at}:", expire: never, ${fields} }`,
+  );
+  return parsePolicies(`policies: { ${rules.join(', ')} }`);
+}
+
+test.serial('a new node needs the same policies only if the cluster bills usage', async (t) => {
+  const [a, b, c] = await machines(t, 1, WITH_TOKEN);
+  const give = ({ service }: Machine, fields: string) =>
+    Object.assign(service as object, { policies: policiesWith(fields) });
+  give(a, 'limit: 5/year');
+  t.regex(await a.configure([a, b]), /^200/);
+
+  const billed = 'limit: 5/year, history: 2';
+  give(a, billed);
+  t.regex(await a.configure([a, b, c]), /^409 .* has other policies \(none\)/);
+  c.access = requiring('another');
+  await c.startOn();
+  give(c, billed);
+  t.regex(await a.configure([a, b, c]), /^503 .* returned 401/);
+  c.access = WITH_TOKEN.access;
+  await c.startOn();
+  give(c, billed);
+  t.regex(await a.configure([a, b, c]), /^200/);
 });
 
 for (const when of ['immediately', 'later']) {

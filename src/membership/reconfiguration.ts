@@ -19,6 +19,7 @@ import {
   FORWARDED_CHANGE_TIMEOUT_MS,
   GOSSIP_INTERVAL_MS,
   MAX_CLONE_CHECK_PEERS,
+  MAX_DASHBOARD_RESPONSE_BYTES,
   QUERY_ROUND_TRIPS,
   RECONFIGURATION_POLL_INTERVAL_MS,
   TRANSFER_TIMEOUT_MS,
@@ -90,7 +91,9 @@ export class Reconfiguration {
       if (request.epoch === null && remaining < majority(voters.length))
         return unconfirmed(remaining, voters.length, epoch);
       const drained = forgotten.map(({ name }) => name);
-      const rejection = await this.#decide(core, epoch, found, { voters: found.members, drained });
+      const rejection =
+        (await comparePolicies(this.#options, found.joining, request)) ??
+        (await this.#decide(core, epoch, found, { voters: found.members, drained }));
       if (rejection !== null) return rejection;
     } else if ((await latestEpoch(this.#options, core, found)) > epoch)
       return { type: 'conflict', reason: MISSED_CHANGE, isTransient: true };
@@ -300,6 +303,35 @@ async function latestEpoch(
     queried.map((address) => queryPeer(links.requestPeer, address, query, joinStatusSchema, timeout)),
   );
   return Math.max(members.membership.configuration.epoch, ...statuses.map((one) => one?.epoch ?? 0));
+}
+
+const policyStatus = z.object({ policies: z.string().nullable() });
+
+/**
+ * A new node has no earlier policies and no counters, so it accepts a file that the members reject because usage would go
+ * unbilled. Returns null if all joining nodes have the required policies.
+ */
+async function comparePolicies(
+  { links }: ReconfigurationOptions,
+  joining: readonly Address[],
+  { policies, authorization }: ConfigRequest,
+): Promise<ConfigResult | null> {
+  if (policies === undefined) return null;
+  const request = { authorization, accept: 'application/json', maxBytes: MAX_DASHBOARD_RESPONSE_BYTES };
+  const compare = async (address: Address) => {
+    const response = await links.requestPeer(address, '/status', request);
+    const status = tryParseJson(policyStatus, response?.body);
+    if (status === null) {
+      const cause = response === null ? 'did not respond' : `returned ${response.status}`;
+      return unavailable(`${address} ${cause} when it was asked for its policies; nothing was changed`);
+    }
+    if (status.policies === policies) return null;
+    return conflict(
+      `${address} has other policies (${status.policies ?? 'none'}) than the cluster (${policies}), so its writes could go unbilled: ` +
+        'give it the same policy file, and check with `quorate status` that the members have accepted theirs; nothing was changed',
+    );
+  };
+  return (await Promise.all(joining.map(compare))).find((rejection) => rejection !== null) ?? null;
 }
 
 /**

@@ -333,7 +333,11 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   }
 
   configure(request: ConfigRequest): Promise<ConfigResult> {
-    return this.node.bootstrap.configure(request);
+    const { policies } = this;
+    const isBilling = policies?.all.some(
+      ({ billingUnit, mode }) => billingUnit !== null && mode !== 'shadow',
+    );
+    return this.node.bootstrap.configure({ ...request, policies: isBilling ? policies?.digest : undefined });
   }
 
   configuration(): ConfigReport {

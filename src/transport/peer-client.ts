@@ -25,6 +25,8 @@ export interface PeerRequest {
   readonly hello?: string;
   readonly authorization?: string | undefined;
   readonly accept?: string;
+  /** The largest response to accept. The default is MAX_PEER_RESPONSE_BYTES. */
+  readonly maxBytes?: number;
   /**
    * A deadline for the whole request. Without it, the request first waits for a lookup of the node's name, because the
    * caller may not retry, and then has PEER_REQUEST_TIMEOUT_MS for each round trip.
@@ -33,7 +35,7 @@ export interface PeerRequest {
 }
 
 /**
- * Never rejects. Resolves with null on a network error, a timeout, or a response over MAX_PEER_RESPONSE_BYTES. If the
+ * Never rejects. Resolves with null on a network error, a timeout, or a response over `maxBytes`. If the
  * peer fails authentication, the request is not sent and the status is FORBIDDEN.
  */
 export type RequestPeer = (
@@ -70,7 +72,7 @@ export function createPeerClient(security: Security = OPEN): PeerClient {
         agent,
         json,
         headers: { [HELLO_HEADER]: hello, authorization, accept },
-        maxBytes: MAX_PEER_RESPONSE_BYTES,
+        maxBytes: request.maxBytes ?? MAX_PEER_RESPONSE_BYTES,
         signal,
       });
       return { status, body, hello: headers[HELLO_HEADER] };
