@@ -4,8 +4,9 @@ import test, { type ExecutionContext } from 'ava';
 import { slowTest } from '../extent.ts';
 import { mountDisk, resizeDisk } from '../store/disk.ts';
 import { firstLine, start } from '../store/programs/child.ts';
+import { temporaryDirectory } from '../store/temporary.ts';
 import { LONG_AMOUNT, rotateJournal } from './journal.ts';
-import { eventually, type NodeProcess, ProcessCluster } from './processes.ts';
+import { eventually, freePorts, NodeProcess, ProcessCluster } from './processes.ts';
 
 const AT_ONCE = 32;
 
@@ -133,4 +134,15 @@ slowTest('a hung disk does not prevent a node from exiting on SIGTERM', async (t
     message: 'exiting after a failure',
     reason: 'the disk has not responded for 10000 ms',
   });
+});
+
+test('a node whose disk hangs at startup says so, and starts once the disk responds', async (t) => {
+  const [port = 0] = await freePorts(1);
+  const node = new NodeProcess('1', port, await temporaryDirectory(t), []);
+  t.teardown(async () => void (await node.stop('SIGKILL')));
+  const started = node.start(`export NODE_OPTIONS=--import=${import.meta.resolve('./hung-disk.ts')}`);
+  await eventually('a warning', async () => node.log.includes('"start is slow"') || null);
+  t.regex(lastLine(node).advice ?? '', /disk/);
+  node.signal('SIGCONT');
+  await started;
 });

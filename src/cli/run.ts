@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { flushCompileCache, getCompileCacheDir } from 'node:module';
 import { setFlagsFromString } from 'node:v8';
 import { Worker } from 'node:worker_threads';
-import { v8Flags } from '../limits.ts';
+import { SLOW_START_MS, v8Flags } from '../limits.ts';
 import { nodeCommand, unlessGiven } from '../net/node-command.ts';
 import type { RunningNode } from '../node/node.ts';
 import { availableCores } from '../observe/cores.ts';
@@ -22,6 +22,9 @@ const BUG_ADVICE =
 
 const FULL_DISK_ADVICE =
   'The data is intact, so keep it. Free at least 128 MB, then restart the node. Check the free space of the other nodes too.';
+
+const SLOW_START_ADVICE =
+  'The node keeps waiting. A large data directory or slow DNS can take this long. Otherwise, check whether the disk hangs, for example with dmesg.';
 
 const SYSTEMD_ADVICE =
   'systemd will kill this node because it received no readiness notification. Install systemd-notify, or set Type=exec.';
@@ -51,11 +54,15 @@ export async function runNode(settings: Settings): Promise<Log> {
   const check = `quorate check ${settings.id} --data ${settings.data}`;
   const diskAdvice = `Check that the disk works and has free space, then restart the node. If that fails, run: ${check}`;
   const loadMs = Math.round(performance.now());
+  // It only warns, because a restart would wait for the same disk, and a large store may just need the time.
+  const warn = () => log('warn', 'start is slow', { directory: settings.data, advice: SLOW_START_ADVICE });
+  const slowStart = setTimeout(warn, SLOW_START_MS).unref();
   const node = await startNode(settings, log).catch((cause: unknown) => {
     const isOther = cause instanceof StoreInUseError || cause instanceof FullDiskError;
     if (!(cause instanceof StoreError) || isOther) throw cause;
     throw new Error(`${explain(cause)}. For next steps, run: ${check}`);
   });
+  clearTimeout(slowStart);
   // Notify `quorate cluster`, if it is still running, that this node is listening.
   if (process.connected) process.send?.({ redisPort: node.redisPort }, () => {});
   superviseNode(node, settings, log, diskAdvice);
