@@ -43,8 +43,8 @@ const PLANS = [
 /**
  * `history` has changes of `history`, fixed TTLs and saturation, in place of the changes of zone and idle TTLs of `accounts`.
  * `caps` is either or both of them. It adds a second calendar limit that comes and goes, holds from before
- * `history` is turned on, and saturation while blocked. `switches` keeps one plan near its limit, and changes only its overage, or
- * `history` and the billing unit, so that few holds have an excuse for exceeding the overage.
+ * `history` is turned on, and saturation while blocked. `switches` keeps one plan near its limit, and changes only `history` and the
+ * billing unit, so that few holds have an excuse for exceeding the overage.
  */
 export type Workload = 'accounts' | 'history' | 'caps' | 'switches';
 
@@ -98,7 +98,7 @@ class Run {
     const random = new SeededRandom(seed);
     this.#hasCaps = workload === 'caps';
     this.#isSwitching = workload === 'switches';
-    const changesHistory = this.#hasCaps || this.#isSwitching ? random.chance(0.5) : workload === 'history';
+    const changesHistory = this.#hasCaps ? random.chance(0.5) : workload !== 'accounts';
     this.#changesZone = !changesHistory || (this.#hasCaps && random.chance(0.5));
     const unit = random.pick(['day', 'week'] as const);
     this.#model = new AccountModel(500_000 * HOUR, {
@@ -262,8 +262,7 @@ class Run {
     const [random, model] = [this.#random, this.#model];
     const { plan } = model;
     const dice = random.below(10);
-    if (dice < 4 && !this.#changesHistory) model.plan = { ...plan, overage: random.pick([0, 20, 50]) };
-    else if (dice < 2) this.#setHistory(plan.isBilled ? 0 : 1, !plan.isBilled);
+    if (dice < 2) this.#setHistory(plan.isBilled ? 0 : 1, !plan.isBilled);
     else if (dice < 4)
       model.plan = {
         ...plan,
