@@ -89,6 +89,8 @@ class Run {
   readonly #isStrict: boolean;
   /** The holds that may have lost what backed them. */
   readonly #excused = new Set<string>();
+  /** The holds that have been live while `history` was off, or under another billing unit. */
+  readonly #outdated = new Set<string>();
   /** By period: the highest overage of its plans. */
   readonly #caps = new Map<string, number>();
   #state = zero;
@@ -132,6 +134,7 @@ class Run {
     if (isDead(this.#state, model.now, { isAcknowledged: () => true }, this.#rows.evictionPoint))
       this.#state = zero;
     const { period, plan } = model;
+    this.#excuseChanges();
     this.#caps.set(nameOf(period), Math.max(this.#caps.get(nameOf(period)) ?? 0, plan.overage));
     if (!hasTerms(plan)) this.#excuse();
     const dice = random.below(this.#changesHistory ? 118 : 100);
@@ -262,7 +265,7 @@ class Run {
     const [random, model] = [this.#random, this.#model];
     const { plan } = model;
     const dice = random.below(10);
-    if (dice < 2) this.#setHistory(plan.isBilled ? 0 : 1, !plan.isBilled);
+    if (dice < 2) model.plan = { ...plan, isBilled: !plan.isBilled, history: plan.isBilled ? 0 : 1 };
     else if (dice < 4)
       model.plan = {
         ...plan,
@@ -282,14 +285,6 @@ class Run {
     // Requests that bring their own history start a new window in each zone.
     const history = random.pick(isBilled ? [1, 3] : this.#changesZone ? [0] : [0, 2]);
     if (!this.#hasCaps) for (const [id, { plan }] of model.holds) if (!plan.isBilled) this.#void(id);
-    this.#setHistory(history, isBilled);
-  }
-
-  #setHistory(history: number, isBilled: boolean): void {
-    const model = this.#model;
-    // A period doesn't record that its limit was higher while history was off.
-    if (isBilled && !model.plan.isBilled)
-      for (const [id, { plan }] of model.holds) if (plan.isBilled) this.#excused.add(id);
     model.plan = { ...model.plan, history, isBilled, isBlocked: false };
   }
 
@@ -318,6 +313,17 @@ class Run {
       model.erase();
       this.#send(ERASE, 'counted');
     }
+  }
+
+  /** A commit can't tell that `history` or the billing unit was changed back, or that its hold shared its room with one from before a change. */
+  #excuseChanges(): void {
+    const { holds, plan, now } = this.#model;
+    const billed = [...holds].filter(([, one]) => one.plan.isBilled && now < one.ends);
+    const isCurrent = (one: Hold) => plan.isBilled && one.plan.unit === plan.unit;
+    const isMixed = new Set(billed.map(([, one]) => one.plan.unit)).size > 1;
+    for (const [id, one] of billed)
+      if (!isCurrent(one)) this.#outdated.add(id);
+      else if (isMixed || this.#outdated.has(id)) this.#excused.add(id);
   }
 
   #excuse(): void {

@@ -707,14 +707,28 @@ test('a hold stays within its overage after history is turned off and the limit 
   t.deepEqual(customer.lines, ['default 560/0/0']);
 });
 
-test('a hold from after a change of the billing unit stays within its overage, although an earlier one takes its room', (t) => {
-  const customer = new Customer('expire: never, history: 3, bill: day, limit: [0/day, 40/month]');
-  customer.grant('gift', 40);
-  customer.send(hold('before', 40n));
-  customer.policy = policyWith('expire: never, history: 3, bill: month, limit: [1000/day, 40/month]');
-  t.is(customer.send(hold('after', 40n)).type, 'counted');
-  for (const id of ['before', 'after']) customer.send(commit(id));
-  t.deepEqual(customer.lines.toSorted(), ['default 0/40/0', 'default 40/0/0']);
+test('a hold from after a change of the billing unit is never free', (t) => {
+  const customer = new Customer('expire: never, history: 3, limit: 1000/year');
+  customer.add(1);
+  customer.policy = policyWith('expire: never, history: 3, limit: 0/month');
+  customer.grant('top-up', 100);
+  customer.send(hold('job', 100n));
+  customer.revoke('top-up');
+  customer.send(commit('job'));
+  t.deepEqual(customer.lines.toSorted(), ['default 0/0/100', 'default 1/0/0']);
+});
+
+test("a negative hold after a downgrade doesn't cost an earlier hold its credits", (t) => {
+  const prepaid = 'expire: never, history: 3, limit: 0/month';
+  const customer = new Customer(prepaid).at('2030-01-31T23:00Z');
+  customer.grant('gift', 80);
+  customer.send(hold('january', 60n, { ttl: DAY }));
+  customer.policy = policyWith(`${prepaid}, overage: 50`);
+  customer.at('2030-02-01T01:00Z').send(hold('february', 70n));
+  customer.policy = policyWith(prepaid);
+  t.is(customer.send(hold('refund', -1n)).type, 'counted');
+  for (const id of ['january', 'february']) customer.send(commit(id));
+  t.deepEqual(customer.lines, ['default 0/60/0', 'default 0/20/50']);
 });
 
 test('a hold that only soft mode admitted is over, even across a change of history', (t) => {

@@ -402,12 +402,12 @@ export const SCRIPTED_ACCOUNTS_MUTANTS: readonly TestedMutant[] = [
     test: ['counter/accounts.test.ts', 'a hold stays within its overage after history is turned off'],
   },
   {
-    name: 'a hold exceeds its overage next to one of another billing unit',
-    breaks: 'Accounts, 5',
-    file: 'counter/ops/commit-hold.ts',
-    from: ' && billedAlongside(period, meters).length === 0',
-    to: '',
-    test: ['counter/accounts.test.ts', 'a hold from after a change of the billing unit'],
+    name: "a negative hold lowers its period's overage",
+    breaks: 'Accounts, 3',
+    file: 'counter/limits/bounds.ts',
+    from: 'amount > 0n ? billing.overage : undefined',
+    to: 'billing.overage',
+    test: ['counter/accounts.test.ts', 'a negative hold after a downgrade'],
   },
   {
     name: 'a hold that only soft mode admitted is free',

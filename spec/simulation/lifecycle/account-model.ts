@@ -340,7 +340,7 @@ export class AccountModel {
     const billed = own ?? (this.plan.isBilled ? this.#open(this.period) : undefined);
     for (const one of periodsOf(hold)) if (one !== billed) one.included += amount;
     if (billed === undefined) return;
-    const mostOver = this.#mostOver(plan, billed);
+    const mostOver = this.#mostOver(plan);
     if (own !== undefined) {
       const name = plan.isBilled ? plan.name : ([...own.lines.keys()].at(hadLines ? -1 : 0) as string);
       const allowance = Math.max(own === hold.period ? plan.allowance : (plan.cap as number), own.allowance);
@@ -351,10 +351,9 @@ export class AccountModel {
   }
 
   /** How high a hold under `plan` may take `over`. The rest of it is included. */
-  #mostOver(plan: Plan, period: Period): number {
+  #mostOver(plan: Plan): number {
     if (!plan.isBilled) return hasTerms(plan) ? 0 : Infinity;
-    const isUnchanged = this.plan.isBilled && this.plan.unit === plan.unit;
-    return isUnchanged && this.linesAlongside(period).length === 0 ? Infinity : plan.overage;
+    return this.plan.isBilled && this.plan.unit === plan.unit ? Infinity : plan.overage;
   }
 
   /** Charges the open periods that the plan doesn't bill. Without a plan, the amount still goes to one line, if there is any. */

@@ -387,7 +387,7 @@ export function heldMeters(
       allowance: limit.max,
       isAdmission: amount > 0n,
       time: 0,
-      overage: billing.overage,
+      overage: amount > 0n ? billing.overage : undefined,
     };
     return booked(meter, undefined, 0n, booking).period;
   });

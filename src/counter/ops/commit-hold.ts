@@ -1,7 +1,6 @@
 import { MAX_TIME_MS } from '../../limits.ts';
 import {
   type Booking,
-  billedAlongside,
   booked,
   chargedWithoutPlan,
   creditsSetAside,
@@ -209,7 +208,7 @@ function billed(
  * hold, and the customer must not pay for that.
  */
 function freePart(
-  { meters, credits }: Value,
+  { credits }: Value,
   hold: Hold,
   amount: bigint,
   current: Bounds,
@@ -220,10 +219,9 @@ function freePart(
   // Nothing has promised that the amount fits.
   if (terms === undefined || mode === 'soft') return 0n;
   const { billing } = terms;
-  // Its own window, which had room for it, is in no report.
+  // An addition in its place would be on no line.
   if (billing === null && !hold.meters.includes(period.tag)) return amount;
-  const isUnchanged = billing !== null && billing.unit === current.terms?.billing?.unit;
-  if (isUnchanged && billedAlongside(period, meters).length === 0) return 0n;
+  if (billing !== null && billing.unit === current.terms?.billing?.unit) return 0n;
   const before = period.ledger?.over ?? 0n;
   const { over } = splitOf(amount, period.used, before, allowance, creditsLeft(credits, time) - setAside);
   return between(0n, before + over - (billing?.overage ?? 0n), over);
