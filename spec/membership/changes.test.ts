@@ -120,25 +120,39 @@ function policiesWith(fields: string): Policies {
   return parsePolicies(`policies: { ${rules.join(', ')} }`);
 }
 
+const BILLED = 'limit: 5/year, history: 2';
+
+function give({ service }: Machine, fields: string): void {
+  Object.assign(service as object, { policies: policiesWith(fields) });
+}
+
 test.serial('a new node needs the same policies only if the cluster bills usage', async (t) => {
   const [a, b, c] = await machines(t, 1, WITH_TOKEN);
-  const give = ({ service }: Machine, fields: string) =>
-    Object.assign(service as object, { policies: policiesWith(fields) });
   give(a, 'limit: 5/year');
   t.regex(await a.configure([a, b]), /^200/);
 
-  const billed = 'limit: 5/year, history: 2';
-  give(a, billed);
+  give(a, BILLED);
   t.regex(await a.configure([a, b, c]), /^409 .* has other policies \(none\)/);
   c.access = requiring('another');
   await c.startOn();
-  give(c, billed);
-  t.regex(await a.configure([a, b, c]), /^503 .* returned 401/);
+  give(c, BILLED);
+  t.regex(await a.configure([a, b, c]), /^409 .* rejected this request's token.*same token file/);
   c.access = WITH_TOKEN.access;
   await c.startOn();
-  give(c, billed);
+  give(c, BILLED);
   t.regex(await a.configure([a, b, c]), /^200/);
 });
+
+test.serial(
+  'without a majority, the error points to recovery, whatever policies the new node has',
+  async (t) => {
+    const [a, b, c, d] = await machines(t, 3);
+    give(a, BILLED);
+    cut(a, b, c);
+    await a.says('/readyz', /no majority/);
+    t.regex(await a.configure([a, b, d]), /^503 cannot reach a majority of the current nodes.*backup\.md/);
+  },
+);
 
 for (const when of ['immediately', 'later']) {
   test.serial(

@@ -91,9 +91,7 @@ export class Reconfiguration {
       if (request.epoch === null && remaining < majority(voters.length))
         return unconfirmed(remaining, voters.length, epoch);
       const drained = forgotten.map(({ name }) => name);
-      const rejection =
-        (await comparePolicies(this.#options, found.joining, request)) ??
-        (await this.#decide(core, epoch, found, { voters: found.members, drained }));
+      const rejection = await this.#decide(core, epoch, found, { voters: found.members, drained }, request);
       if (rejection !== null) return rejection;
     } else if ((await latestEpoch(this.#options, core, found)) > epoch)
       return { type: 'conflict', reason: MISSED_CHANGE, isTransient: true };
@@ -146,6 +144,7 @@ export class Reconfiguration {
     epoch: number,
     found: ProbeResult,
     change: NodeChange,
+    request: ConfigRequest,
   ): Promise<ConfigResult | null> {
     // A competing change may be chosen during any await. Proposing after that would undo it.
     const isDecided = () => core.members.membership.configuration.epoch > epoch;
@@ -153,6 +152,7 @@ export class Reconfiguration {
     if (!isDecided()) {
       const rejection =
         this.#checkPreconditions(core, found) ??
+        (await comparePolicies(this.#options, found.joining, request)) ??
         (await reserve(this.#options, found.joining, address, core.version));
       if (rejection !== null && !isDecided()) return rejection;
     }
@@ -320,6 +320,10 @@ async function comparePolicies(
   const request = { authorization, accept: 'application/json', maxBytes: MAX_DASHBOARD_RESPONSE_BYTES };
   const compare = async (address: Address) => {
     const response = await links.requestPeer(address, '/status', request);
+    if (response?.status === 401)
+      return conflict(
+        `${address} rejected this request's token when it was asked for its policies: give it the same token file as the other nodes; nothing was changed`,
+      );
     const status = tryParseJson(policyStatus, response?.body);
     if (status === null) {
       const cause = response === null ? 'did not respond' : `returned ${response.status}`;
