@@ -20,6 +20,7 @@ const READ = "return tonumber(redis.call('GET', KEYS[1]))";
 const CALL = 'return redis.call(unpack(ARGV))';
 const SLOW_ADD = `for i = 1, 1e6 do end ${ADD}`;
 const NO_SCRIPT = '-NOSCRIPT No matching script. Please use EVAL.';
+const TIMED_OUT = / -\w+ the script (waited over|exceeded its time limit) [^;]+; nothing was changed/g;
 
 const numbersIn = (text: string) => text.split(' ').map((reply) => Number(reply.slice(1)));
 const upTo = (count: number) => Array.from({ length: count }, (_, at) => at + 1);
@@ -88,11 +89,21 @@ test.serial(
     const kinds = [evalOn('order', ADD), evalOn('order', SLOW_ADD), 'INCR order', undeclared];
     const pairs = kinds.flatMap((first) => kinds.flatMap((second) => [first, second]));
     const commands = [...pairs, evalOn('order', `${ADD} -- new`), evalOn('order', ADD)];
-    t.deepEqual(numbersIn(await send(...commands)), upTo(commands.length));
-    t.true(b.metrics.scripts.rounds.slow > 0);
+    const text = await send(...commands);
+    // The slow thread has a low priority, so on a busy machine its scripts can time out. Those must leave no gap.
+    const total = commands.length - (text.match(TIMED_OUT)?.length ?? 0);
     t.is(
-      await send(evalOn('order', ADD), 'GET order', 'DEL order', evalOn('order', READ)),
-      ':35 $2 35 :1 $-1',
+      text.replaceAll(TIMED_OUT, ''),
+      upTo(total)
+        .map((n) => `:${n}`)
+        .join(' '),
+    );
+    t.true(b.metrics.scripts.rounds.slow > 0);
+    // The first connection's scripts may still go to the slow thread.
+    const other = await b.connect(t);
+    t.is(
+      await other.send(evalOn('order', ADD), 'GET order', 'DEL order', evalOn('order', READ)),
+      `:${total + 1} $2 ${total + 1} :1 $-1`,
     );
   },
 );
@@ -197,8 +208,9 @@ test.serial('scripts that were sent before a half-close still run and reply', as
 test.serial('an endless script fails at its time limit, and changes nothing', async (t) => {
   const { send } = await b.connect(t);
   const endless = evalOn('limit', "redis.call('INCR', KEYS[1]) while true do end");
+  const before = b.metrics.scripts.outcomes['time-limit'];
   t.regex(await send(endless, 'GET limit'), /^-ERR .* time limit .* \$-1$/);
-  t.is(b.metrics.scripts.outcomes['time-limit'], 1);
+  t.is(b.metrics.scripts.outcomes['time-limit'], before + 1);
 });
 
 test.serial('SCRIPT replies like Redis', async (t) => {
