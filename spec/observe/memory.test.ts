@@ -1,7 +1,13 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import test from 'ava';
-import { MAX_IMPORT_BODY, MAX_OPERATIONS_IN_FLIGHT, MIN_MEMORY_BYTES } from '../../src/limits.ts';
+import {
+  MAX_IMPORT_BODY,
+  MAX_OPERATIONS_IN_FLIGHT,
+  MIN_MEMORY_BYTES,
+  SCRIPT_CACHE_BYTES,
+  SCRIPT_THREAD_BYTES,
+} from '../../src/limits.ts';
 import { unlessGiven } from '../../src/net/node-command.ts';
 import {
   anonymousMemory,
@@ -27,6 +33,10 @@ test('the smallest budgets still admit the largest requests', (t) => {
   t.true(smallest.httpBytes > 2 * MAX_IMPORT_BODY);
   // One token may hold half of them.
   t.true(smallest.requests / 2 >= MAX_OPERATIONS_IN_FLIGHT);
+});
+
+test('from 512 MiB on, Lua takes nothing from Redis clients', (t) => {
+  t.true(budgetsFor(512 * MIB).luaBytes >= 2 * SCRIPT_THREAD_BYTES + 2 * SCRIPT_CACHE_BYTES);
 });
 
 /** The numbers in one column of the runbook's table whose first heading is `heading`. */

@@ -23,6 +23,7 @@ export interface ServedResp {
   readonly server: RespServer;
   readonly port: number;
   readonly service: TestService;
+  readonly scripts: ScriptCache;
   readonly errors: unknown[];
   readonly evictions: Eviction[];
   readonly client: RawClient;
@@ -31,7 +32,11 @@ export interface ServedResp {
 
 export async function serveResp(
   t: ExecutionContext,
-  { shedder, ...options }: TestServiceOptions & Pick<RespServerOptions, 'shedder'> = {},
+  {
+    shedder,
+    luaBytes,
+    ...options
+  }: TestServiceOptions & Pick<RespServerOptions, 'shedder' | 'luaBytes'> = {},
   limits: ConnectionLimitsOptions = UNLIMITED,
   security: Security = OPEN,
   access: Access = NO_TOKENS,
@@ -42,14 +47,16 @@ export async function serveResp(
   const errors: unknown[] = [];
   const evictions: Eviction[] = [];
   const onError = (error: unknown) => errors.push(error);
+  const scripts = new ScriptCache(NO_PEERS, new ScriptMetrics());
   const server = createRespServer({
     ...apiOf(service),
     access,
     clients: new ConnectionLimits(limits),
     security,
     durability,
-    scripts: new ScriptCache(NO_PEERS, new ScriptMetrics()),
+    scripts,
     memoryLimit,
+    luaBytes,
     ...(shedder && { shedder }),
     onEviction: (eviction) => evictions.push(eviction),
     onError,
@@ -57,7 +64,7 @@ export async function serveResp(
   const { port } = await server.listen(0, '127.0.0.1');
   t.teardown(() => server.stop(0));
   const connect = () => connectRaw(t, port);
-  return { server, port, service, errors, evictions, connect, client: await connect() };
+  return { server, port, service, scripts, errors, evictions, connect, client: await connect() };
 }
 
 /** How `calls` shows `times` pipelined INCRBYs. */

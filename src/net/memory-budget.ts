@@ -19,17 +19,47 @@ export interface Consumer {
 const LOW_WATERMARK = 0.9;
 /** The share of the budget that one token's orphaned scripts may hold before its new scripts are rejected. */
 const ORPHANED_SHARE = 1 / 8;
+/** The same for all of its scripts in flight, but only while Lua borrows from the budget. */
+const SCRIPTS_SHARE = 1 / 4;
+/** The share that connections keep however much Lua borrows. A transaction of 1 MiB still fits. */
+const KEPT_SHARE = 1 / 3;
+
+/** The scripts that are in flight, in bytes by token name. */
+class ScriptBytes {
+  readonly #totals = new Map<string, number>();
+
+  of(token: string): number {
+    return this.#totals.get(token) ?? 0;
+  }
+
+  add(token: string, bytes: number): void {
+    const total = this.of(token) + bytes;
+    if (total === 0) this.#totals.delete(token);
+    else this.#totals.set(token, total);
+  }
+}
 
 export class MemoryBudget {
-  readonly #limit: number;
+  /**
+   * Scripts that are still in flight after their connection has closed. Eviction can't bound them, because it can't take a
+   * script back from its thread, and the client can simply reconnect.
+   */
+  readonly orphaned = new ScriptBytes();
+  /** Those of open connections too. Each is held several times: as input, as a source, and by its thread. */
+  readonly scripts = new ScriptBytes();
+  readonly #size: number;
+  readonly #borrowed: () => number;
   readonly #consumers = new Set<Consumer>();
-  /** Bytes by token name. */
-  readonly #orphaned = new Map<string, number>();
   #total = 0;
 
-  /** `limit` is in bytes. */
-  constructor(limit: number) {
-    this.#limit = limit;
+  /** `size` is in bytes. `borrowed` returns how many of them Lua's threads and cache need at the moment. */
+  constructor(size: number, borrowed = () => 0) {
+    this.#size = size;
+    this.#borrowed = borrowed;
+  }
+
+  get #limit(): number {
+    return Math.max(KEPT_SHARE * this.#size, this.#size - this.#borrowed());
   }
 
   add(consumer: Consumer): void {
@@ -48,18 +78,14 @@ export class MemoryBudget {
     if (this.#total > this.#limit) this.#evict();
   }
 
-  /**
-   * Records a change in the size of a token's orphaned scripts, which are still in flight after their connection has closed.
-   * Eviction can't bound them, because it can't take a script back from its thread, and the client can simply reconnect.
-   */
-  addOrphaned(token: string, bytes: number): void {
-    const total = (this.#orphaned.get(token) ?? 0) + bytes;
-    if (total === 0) this.#orphaned.delete(token);
-    else this.#orphaned.set(token, total);
-  }
-
-  admitsScripts(token: string): boolean {
-    return (this.#orphaned.get(token) ?? 0) <= ORPHANED_SHARE * this.#limit;
+  /** Why `token` may not start another script, or null if it may. Unlike an eviction, that leaves no outcome unknown. */
+  scriptRejection(token: string): string | null {
+    const limit = this.#limit;
+    if (this.orphaned.of(token) > ORPHANED_SHARE * limit)
+      return 'too many scripts of closed connections are still queued';
+    if (limit < this.#size && this.scripts.of(token) > SCRIPTS_SHARE * limit)
+      return 'this node has too little memory to queue more scripts';
+    return null;
   }
 
   /**

@@ -9,6 +9,7 @@ import {
   MAX_PARSING_BYTES,
   MAX_REDIS_CLIENTS_BYTES,
   MAX_SCRIPT_HEAP_BYTES,
+  MAX_THREAD_SCRIPT_BYTES,
   MAX_WAITING,
   MIN_MEMORY_BYTES,
   POLICIES_PARSE_HEAP_MB,
@@ -24,6 +25,8 @@ const AMPLE_BYTES = 1_024 * MIB;
 const JOURNAL_SHARE = 3 / 32;
 const YOUNG_SHARE = 1 / 7;
 const CONNECTIONS_SHARE = 1 / 2;
+/** From 512 MiB on, this covers both script threads and a full script cache. */
+const LUA_SHARE = 1 / 8;
 
 /**
  * The container's limit in bytes, or the machine's memory if that is less. `process.constrainedMemory()` is 0 if the limit is
@@ -53,6 +56,10 @@ export function budgetsFor(limit: number) {
     redisBytes: scaled(MAX_REDIS_CLIENTS_BYTES),
     grpcBytes: scaled(MAX_GRPC_BUFFERED_BYTES),
     scriptHeapBytes: scaled(MAX_SCRIPT_HEAP_BYTES),
+    /** The sources that each script thread keeps. */
+    threadScriptBytes: scaled(MAX_THREAD_SCRIPT_BYTES),
+    /** The script threads and the script cache, which don't scale. What they take beyond this comes out of `redisBytes`. */
+    luaBytes: LUA_SHARE * spare,
     /** The heap that parses the policy file. A node that is starting has no load to leave room for. */
     parserMib: { start: parserMib(spare), reload: parserMib(spare / 2) },
   } as const;

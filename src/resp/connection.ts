@@ -45,6 +45,7 @@ const MAX_BATCH_DELAY_MS = 10;
 /** Estimated bytes of one reply to a repeated increment, before the replies are joined. */
 const INTEGER_REPLY_BYTES = 64;
 const SHED = failureOf(OVERLOADED);
+const NO_MEMORY = error('NOREPLICAS this node has too little memory for more commands; nothing was changed');
 
 /**
  * Why the node closed a connection: its unread replies exceeded the `output` limit, or all connections exceeded the
@@ -132,8 +133,9 @@ export class RespConnection implements Consumer {
   #isLookingUp = false;
   /** A command whose lookup has finished. */
   #found: { readonly waiting: WaitingCommand; readonly prepared: Prepared } | null = null;
-  /** The token of the scripts in flight, if any, and the bytes that were reported as orphaned for it. */
+  /** The token of the scripts in flight, if any, and the bytes that were reported for it: in all, and as orphaned. */
   #scriptToken: string | null = null;
+  #scriptBytes = 0;
   #orphanedBytes = 0;
   #replies = '';
   /** False while `#replies` only acknowledges queued commands, which no client needs before the reply to its EXEC. */
@@ -214,6 +216,9 @@ export class RespConnection implements Consumer {
     const address = `${socket.remoteAddress}:${socket.remotePort}`;
     const eviction = { limit, address, token: this.client?.name || undefined, bytes: this.#bytes };
     if (!socket.destroyed) this.#options.onEviction(eviction);
+    // The next reply is for a command that hasn't started, so the client can be told that it is safe to retry.
+    if (socket.writable && !this.isBusy && this.#output.bytes === 0 && this.#reader.unread > 0)
+      this.#output.write(NO_MEMORY);
     this.#options.memory.delete(this);
     this.#caller.isEvicted = true;
     this.#stopReading();
@@ -300,16 +305,26 @@ export class RespConnection implements Consumer {
     const { memory } = this.#options;
     const limit = this.client === null ? MAX_UNAUTHENTICATED_OUTPUT_BYTES : MAX_OUTPUT_BYTES;
     const isFinished = this.#job === null && this.#actionsInFlight === 0 && !this.#isLookingUp;
-    if (this.#socket.destroyed) this.#reportOrphaned(isFinished ? 0 : this.#inFlightBytes);
+    this.#reportScripts(isFinished ? 0 : this.#inFlightBytes);
     if (this.#socket.destroyed && isFinished) memory.delete(this);
     else if (this.#output.bytes > limit) this.evict('output');
     else memory.report(this, this.#bytes);
   }
 
-  #reportOrphaned(bytes: number): void {
+  #reportScripts(bytes: number): void {
     if (this.#scriptToken === null) return;
-    this.#options.memory.addOrphaned(this.#scriptToken, bytes - this.#orphanedBytes);
+    const { scripts, orphaned } = this.#options.memory;
+    scripts.add(this.#scriptToken, bytes - this.#scriptBytes);
+    this.#scriptBytes = bytes;
+    if (!this.#socket.destroyed) return;
+    orphaned.add(this.#scriptToken, bytes - this.#orphanedBytes);
     this.#orphanedBytes = bytes;
+  }
+
+  #setScriptToken(token: string | null): void {
+    if (token === this.#scriptToken) return;
+    this.#reportScripts(0);
+    this.#scriptToken = token;
   }
 
   #parseNext(): void {
@@ -335,9 +350,9 @@ export class RespConnection implements Consumer {
       this.#blocked = args;
       return;
     }
-    if (!this.isBusy) this.#scriptToken = null;
+    if (!this.isBusy) this.#setScriptToken(null);
     if (prepared.lookUp !== undefined || !hasNoScript(actions))
-      this.#scriptToken = (this.#session.client as Client).name;
+      this.#setScriptToken((this.#session.client as Client).name);
     // An increment is submitted together with any identical ones that directly follow it. Under a policy, each
     // is an operation of its own, so each must count toward MAX_PIPELINED.
     const mayRepeat = isIncrement && this.#options.service.policyOf((actions[0] as Action).counter) === null;

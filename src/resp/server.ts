@@ -55,6 +55,8 @@ export interface RespServerOptions extends Api {
   readonly onShed?: (isRead: boolean) => void;
   /** Bytes that all connections may hold together. Defaults to MEMORY.redisBytes. */
   readonly memoryLimit?: number | undefined;
+  /** Bytes that Lua may take before it counts toward `memoryLimit`. Defaults to MEMORY.luaBytes. */
+  readonly luaBytes?: number | undefined;
   /** Called when a connection is closed because it holds too much memory. */
   readonly onEviction: (eviction: Eviction) => void;
   readonly onError: (error: unknown) => void;
@@ -64,13 +66,14 @@ const FULL = error('ERR max number of clients reached');
 const NO_TLS = error('ERR this port requires TLS');
 
 export function createRespServer(options: RespServerOptions): RespServer {
-  const { service, clients, security, memoryLimit = MEMORY.redisBytes, onError } = options;
+  const { service, clients, security, scripts, onError } = options;
+  const { memoryLimit = MEMORY.redisBytes, luaBytes = MEMORY.luaBytes } = options;
   const connections = new Map<Socket, RespConnection>();
   const dismissible = new WeakSet<RespConnection>();
   let port = 0;
   let isHeld = options.waitsForMajority === true;
   const interpreter = createInterpreter(onError);
-  const runner = new ScriptRunner({ ...options, interpreter, metrics: options.scripts.metrics });
+  const runner = new ScriptRunner({ ...options, interpreter, metrics: scripts.metrics });
   const shared = {
     shedder: new Shedder(),
     onShed: () => {},
@@ -80,7 +83,7 @@ export function createRespServer(options: RespServerOptions): RespServer {
     cursors: new Cursors(),
     increments: new Increments(options, onError),
     scheduler: new Scheduler({ perConnection: WORK_PER_CONNECTION, perTurn: WORK_PER_TURN }),
-    memory: new MemoryBudget(memoryLimit),
+    memory: new MemoryBudget(memoryLimit, () => Math.max(0, interpreter.bytes + scripts.bytes - luaBytes)),
     get port() {
       return port;
     },

@@ -9,6 +9,7 @@ import {
   RETRY_ROUND_TRIPS,
   SCRIPT_BYTES_PER_MESSAGE,
   SCRIPT_MESSAGES_PER_SECOND,
+  SCRIPT_OVERHEAD_BYTES,
   SCRIPT_PEER_TIMEOUT_MS,
   SCRIPT_SYNC_BYTES,
 } from '../../limits.ts';
@@ -67,6 +68,11 @@ export class ScriptCache {
   constructor(peers: ScriptPeers, metrics: ScriptMetrics) {
     this.#peers = peers;
     this.metrics = metrics;
+  }
+
+  /** Estimated memory in use. */
+  get bytes(): number {
+    return this.metrics.cachedBytes + SCRIPT_OVERHEAD_BYTES * this.#entries.size;
   }
 
   get(sha: string): Script | undefined {

@@ -33,10 +33,8 @@ function tokenFor(command: string, session: Session): string {
 }
 
 function checkBacklog(token: string, { memory }: CommandContext): void {
-  if (!memory.admitsScripts(token))
-    throw new CommandError(
-      'NOREPLICAS too many scripts of closed connections are still queued; nothing was changed',
-    );
+  const reason = memory.scriptRejection(token);
+  if (reason !== null) throw new CommandError(`NOREPLICAS ${reason}; nothing was changed`);
 }
 
 function keyCountOf(args: readonly string[]): number {

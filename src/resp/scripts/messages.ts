@@ -4,7 +4,7 @@
  */
 import { NO_EFFECT, writesOf } from '../../counter/net-effect.ts';
 import { NOTHING, type Value } from '../../counter/value.ts';
-import { MAX_THREAD_SCRIPT_BYTES } from '../../limits.ts';
+import { MEMORY } from '../../observe/memory.ts';
 import type { Executed } from './executor.ts';
 import type { Job, JobOutcome, RoundOutcome, Script, ScriptRound } from './round.ts';
 
@@ -37,7 +37,7 @@ export class MessageReader {
   }
 }
 
-/** What an empty script counts toward MAX_THREAD_SCRIPT_BYTES. */
+/** What an empty script counts toward MEMORY.threadScriptBytes. */
 const SCRIPT_OVERHEAD_BYTES = 256;
 
 /** Sends each script once, and refers to it by number afterward. When the table is full, the numbers start over. */
@@ -74,7 +74,7 @@ export class RequestWriter {
       to.push(number);
       return;
     }
-    const isFull = this.#bytes > MAX_THREAD_SCRIPT_BYTES;
+    const isFull = this.#bytes > MEMORY.threadScriptBytes;
     if (isFull) this.#numbers.clear();
     this.#bytes = (isFull ? 0 : this.#bytes) + script.source.length + SCRIPT_OVERHEAD_BYTES;
     to.push(script.sha, script.source, this.#numbers.size);

@@ -1,6 +1,6 @@
 /** The main thread's side of the threads that run Lua. It loads no Lua code itself. */
 import { Worker } from 'node:worker_threads';
-import { SCRIPT_THREAD_ADDRESS_BYTES, SCRIPT_THREAD_TIMEOUT_MS } from '../../limits.ts';
+import { SCRIPT_THREAD_ADDRESS_BYTES, SCRIPT_THREAD_BYTES, SCRIPT_THREAD_TIMEOUT_MS } from '../../limits.ts';
 import { freeAddressSpace } from '../../observe/ulimit.ts';
 import {
   MessageReader,
@@ -95,8 +95,13 @@ class ScriptThread {
   }
 }
 
+interface ThreadedInterpreter extends Interpreter {
+  /** Estimated memory of the threads that are running. */
+  readonly bytes: number;
+}
+
 /** `onError` is called when a thread fails. The next script starts a new one. Only tests pass another `worker`. */
-export function createInterpreter(onError: (error: unknown) => void, worker = WORKER): Interpreter {
+export function createInterpreter(onError: (error: unknown) => void, worker = WORKER): ThreadedInterpreter {
   const threads = new Map<ThreadName, ScriptThread>();
   let isClosed = false;
 
@@ -129,6 +134,11 @@ export function createInterpreter(onError: (error: unknown) => void, worker = WO
   }
 
   return {
+    get bytes() {
+      let bytes = 0;
+      for (const { isStopped } of threads.values()) if (!isStopped) bytes += SCRIPT_THREAD_BYTES;
+      return bytes;
+    },
     run: (round, thread, done) =>
       send(round, thread, (from) => done(typeof from === 'string' ? failed(round, from) : readOutcome(from))),
     compile: (script) => compile(script, 'fast'),
