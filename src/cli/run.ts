@@ -12,6 +12,7 @@ import { availableCores } from '../observe/cores.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
 import { MEMORY } from '../observe/memory.ts';
+import { guardMemory } from '../observe/memory-guard.ts';
 import { drainStdio } from '../observe/stdio.ts';
 import { governYoungGeneration } from '../observe/young-generation.ts';
 import type { Settings } from '../settings.ts';
@@ -66,6 +67,7 @@ export async function runNode(settings: Settings): Promise<Log> {
   // Notify `quorate cluster`, if it is still running, that this node is listening.
   if (process.connected) process.send?.({ redisPort: node.redisPort }, () => {});
   superviseNode(node, settings, log, diskAdvice);
+  guardMemory(MEMORY.limit, log);
   // Log this only after installing the signal handlers, because a reader of the log may send a signal right away.
   log('info', 'started', { loadMs, ...node.started });
   const notifyError = await notifySystemd();
