@@ -45,7 +45,6 @@ const MAX_BATCH_DELAY_MS = 10;
 /** Estimated bytes of one reply to a repeated increment, before the replies are joined. */
 const INTEGER_REPLY_BYTES = 64;
 const SHED = failureOf(OVERLOADED);
-const NO_MEMORY = error('NOREPLICAS this node has too little memory for more commands; nothing was changed');
 
 /**
  * Why the node closed a connection: its unread replies exceeded the `output` limit, or all connections exceeded the
@@ -216,9 +215,6 @@ export class RespConnection implements Consumer {
     const address = `${socket.remoteAddress}:${socket.remotePort}`;
     const eviction = { limit, address, token: this.client?.name || undefined, bytes: this.#bytes };
     if (!socket.destroyed) this.#options.onEviction(eviction);
-    // The next reply is for a command that hasn't started, so the client can be told that it is safe to retry.
-    if (socket.writable && !this.isBusy && this.#output.bytes === 0 && this.#reader.unread > 0)
-      this.#output.write(NO_MEMORY);
     this.#options.memory.delete(this);
     this.#caller.isEvicted = true;
     this.#stopReading();

@@ -6,7 +6,7 @@ import { OPEN } from '../../../src/net/security.ts';
 import { ALL, tokensOf } from '../../auth/access.ts';
 import { eventually } from '../../cluster/processes.ts';
 import type { Intercept } from '../../node/test-service.ts';
-import { replies, serveResp } from '../harness.ts';
+import { serveResp } from '../harness.ts';
 import { bytesOf, connectTo, evalOn } from './cluster.ts';
 
 const BUDGET = 600_000;
@@ -95,15 +95,4 @@ test('scripts may use the whole budget if Lua fits in its own share', async (t) 
   await queueScripts(served, 8);
   t.is(await (await served.connect()).send(SEVEN), ':7');
   t.deepEqual(served.evictions, []);
-});
-
-test('an evicted connection is told to retry only if it has no command in flight', async (t) => {
-  const { promise: isInFlight, resolve: intercept } = Promise.withResolvers<unknown>();
-  const { client, connect } = await serveResp(t, { intercept }, UNLIMITED, OPEN, undefined, 5_000);
-  const idle = await connect();
-  client.write(bytesOf('INCR a'));
-  await isInFlight;
-  for (const one of [client, idle]) one.write(bytesOf(evalOn('a', 'a'.repeat(8_000))).slice(0, -1));
-  t.is(await client.closed(), '');
-  t.regex(replies(await idle.closed()), /^-NOREPLICAS .* memory .*; nothing was changed$/);
 });
