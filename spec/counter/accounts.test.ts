@@ -718,6 +718,19 @@ test('a hold from after a change of the billing unit is never free', (t) => {
   t.deepEqual(customer.lines.toSorted(), ['default 0/0/100', 'default 1/0/0']);
 });
 
+test('an earlier billing unit sets no credits aside, even if it is never without holds', (t) => {
+  const customer = new Customer('expire: never, history: 3, limit: 100/year').at('2030-01-31T22:00Z');
+  customer.send(hold('old', 1n));
+  customer.policy = policyWith('expire: never, history: 3, bill: month, limit: [100/month, 1000/year]');
+  customer.add(100);
+  customer.grant('gift', 101);
+  customer.send(hold('january', 100n, { ttl: DAY }));
+  customer.send(commit('old'));
+  customer.at('2030-02-01T01:00Z').send(hold('february', 80n));
+  for (const id of ['january', 'february']) customer.send(commit(id));
+  t.deepEqual(customer.lines.toSorted(), ['default 0/1/0', 'default 100/100/0', 'default 80/0/0']);
+});
+
 test("a negative hold after a downgrade doesn't cost an earlier hold its credits", (t) => {
   const prepaid = 'expire: never, history: 3, limit: 0/month';
   const customer = new Customer(prepaid).at('2030-01-31T23:00Z');

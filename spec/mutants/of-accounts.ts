@@ -373,7 +373,7 @@ export const SCRIPTED_ACCOUNTS_MUTANTS: readonly TestedMutant[] = [
     name: 'a second limit sets credits aside too',
     breaks: 'Accounts, 3',
     file: 'counter/limits/bounds.ts',
-    from: 'billing ? withoutOverage(meter, holds) : meter',
+    from: 'billing ? withoutOverage(meter) : meter',
     to: 'meter',
     test: ['counter/accounts.test.ts', 'a period that is no longer of the billing unit'],
   },

@@ -326,7 +326,7 @@ export class AccountModel {
     if (plan.isBilled) {
       this.#book(period, plan, 'included', 0);
       period.overage = plan.overage;
-      if (capped && this.heldIn(capped) === 0) capped.overage = Infinity;
+      if (capped) capped.overage = Infinity;
     }
     const hold = { amount, period, capped, plan, admittedAt: now, ends, affectsTotal: true };
     this.#books.holds.set(id, { ...hold, hadLines: periods.some(hasLines) });

@@ -4,7 +4,7 @@
  */
 
 import { MAX_LINES } from '../../limits.ts';
-import { type Holds, held, heldIn, heldOnlyIn } from '../holds/hold-groups.ts';
+import { held, heldIn, heldOnlyIn } from '../holds/hold-groups.ts';
 import { type Calendar, unitIn } from '../limits/calendar.ts';
 import {
   charged,
@@ -160,8 +160,8 @@ export function raisedOverage({ ledger }: Meter, { overage }: Billing): bigint |
 }
 
 /** For a period that is no longer of the billing unit. Its new holds are billed elsewhere, so it must not set credits aside for them too. */
-export function withoutOverage(period: Meter, holds: Holds | null): Meter {
-  if (period.ledger?.overage === undefined || heldIn(holds, period.tag) > 0n) return period;
+export function withoutOverage(period: Meter): Meter {
+  if (period.ledger?.overage === undefined) return period;
   const { overage: _, ...ledger } = period.ledger;
   return withUsage(period, period.used, ledger);
 }

@@ -373,7 +373,7 @@ function chargedTo(
 
 /** The meters of a hold that was admitted under `bounds`, with tags from `tag` on. Its period gets the plan's line and allowance. */
 export function heldMeters(
-  { meters, holds }: Admitted,
+  { meters }: Admitted,
   { limits, terms }: Bounds,
   amount: bigint,
   tag: number,
@@ -381,7 +381,7 @@ export function heldMeters(
   const billing = terms?.billing;
   return meters.map((one, at) => {
     const [meter, limit] = [tagged(one, tag + at), limits[at] as Limit];
-    if (!isAllowance(limit, billing)) return billing ? withoutOverage(meter, holds) : meter;
+    if (!isAllowance(limit, billing)) return billing ? withoutOverage(meter) : meter;
     const booking = {
       plan: billing.plan,
       allowance: limit.max,
