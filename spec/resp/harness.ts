@@ -35,8 +35,9 @@ export async function serveResp(
   {
     shedder,
     luaBytes,
+    freeBytes,
     ...options
-  }: TestServiceOptions & Pick<RespServerOptions, 'shedder' | 'luaBytes'> = {},
+  }: TestServiceOptions & Pick<RespServerOptions, 'shedder' | 'luaBytes' | 'freeBytes'> = {},
   limits: ConnectionLimitsOptions = UNLIMITED,
   security: Security = OPEN,
   access: Access = NO_TOKENS,
@@ -57,6 +58,7 @@ export async function serveResp(
     scripts,
     memoryLimit,
     luaBytes,
+    freeBytes,
     ...(shedder && { shedder }),
     onEviction: (eviction) => evictions.push(eviction),
     onError,

@@ -11,6 +11,7 @@ import {
   MAX_SCRIPT_HEAP_BYTES,
   MAX_THREAD_SCRIPT_BYTES,
   MAX_WAITING,
+  MEMORY_GUARD,
   MIN_MEMORY_BYTES,
   POLICIES_PARSE_HEAP_MB,
 } from '../limits.ts';
@@ -58,7 +59,7 @@ export function budgetsFor(limit: number) {
     scriptHeapBytes: scaled(MAX_SCRIPT_HEAP_BYTES),
     /** The sources that each script thread keeps. */
     threadScriptBytes: scaled(MAX_THREAD_SCRIPT_BYTES),
-    /** The script threads and the script cache, which don't scale. What they take beyond this comes out of `redisBytes`. */
+    /** The script threads and the script cache, which don't scale. If memory is short, what they take beyond this comes out of `redisBytes`. */
     luaBytes: LUA_SHARE * spare,
     /** The heap that parses the policy file. A node that is starting has no load to leave room for. */
     parserMib: { start: parserMib(spare), reload: parserMib(spare / 2) },
@@ -94,4 +95,19 @@ export function anonymousMemory(): number | null {
   } catch {
     return null;
   }
+}
+
+/**
+ * Returns a function that tells how many bytes the node can take before it is near its limit, or 0 if that is unknown. It reuses
+ * a recent measurement, so it is cheap enough to call for every command.
+ */
+export function freeMemoryGauge(limit = MEMORY.limit): () => number {
+  let [free, measuredAt] = [0, -Infinity];
+  return () => {
+    const now = performance.now();
+    if (now - measuredAt < MEMORY_GUARD.intervalMs) return free;
+    measuredAt = now;
+    free = Math.max(0, limit - MEMORY_GUARD.headroomBytes - (anonymousMemory() ?? limit));
+    return free;
+  };
 }

@@ -11,7 +11,7 @@ import { Scheduler } from '../net/scheduler.ts';
 import type { Security } from '../net/security.ts';
 import { Shedder } from '../net/shedder.ts';
 import { endWith } from '../net/sockets.ts';
-import { MEMORY } from '../observe/memory.ts';
+import { freeMemoryGauge, MEMORY } from '../observe/memory.ts';
 import type { Settings } from '../settings.ts';
 import { CommandError } from './arguments.ts';
 import { type Eviction, RespConnection } from './connection.ts';
@@ -57,6 +57,8 @@ export interface RespServerOptions extends Api {
   readonly memoryLimit?: number | undefined;
   /** Bytes that Lua may take before it counts toward `memoryLimit`. Defaults to MEMORY.luaBytes. */
   readonly luaBytes?: number | undefined;
+  /** Bytes that the node can still take. Defaults to a measurement. */
+  readonly freeBytes?: (() => number) | undefined;
   /** Called when a connection is closed because it holds too much memory. */
   readonly onEviction: (eviction: Eviction) => void;
   readonly onError: (error: unknown) => void;
@@ -65,9 +67,21 @@ export interface RespServerOptions extends Api {
 const FULL = error('ERR max number of clients reached');
 const NO_TLS = error('ERR this port requires TLS');
 
+/** A smaller budget would close connections that a node with memory to spare can serve, so Lua takes only what the node lacks. */
+function budgetOf(options: RespServerOptions, usedByLua: () => number): MemoryBudget {
+  const {
+    memoryLimit = MEMORY.redisBytes,
+    luaBytes = MEMORY.luaBytes,
+    freeBytes = freeMemoryGauge(),
+  } = options;
+  return new MemoryBudget(memoryLimit, () => {
+    const excess = usedByLua() - luaBytes;
+    return excess <= 0 ? 0 : Math.min(excess, Math.max(0, memoryLimit - freeBytes()));
+  });
+}
+
 export function createRespServer(options: RespServerOptions): RespServer {
   const { service, clients, security, scripts, onError } = options;
-  const { memoryLimit = MEMORY.redisBytes, luaBytes = MEMORY.luaBytes } = options;
   const connections = new Map<Socket, RespConnection>();
   const dismissible = new WeakSet<RespConnection>();
   let port = 0;
@@ -83,7 +97,7 @@ export function createRespServer(options: RespServerOptions): RespServer {
     cursors: new Cursors(),
     increments: new Increments(options, onError),
     scheduler: new Scheduler({ perConnection: WORK_PER_CONNECTION, perTurn: WORK_PER_TURN }),
-    memory: new MemoryBudget(memoryLimit, () => Math.max(0, interpreter.bytes + scripts.bytes - luaBytes)),
+    memory: budgetOf(options, () => interpreter.bytes + scripts.bytes),
     get port() {
       return port;
     },

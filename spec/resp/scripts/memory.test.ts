@@ -1,4 +1,4 @@
-/** On a small node, Lua's threads and cache take their memory from the budget of Redis clients. */
+/** On a small node that is short of memory, Lua's threads and cache take their memory from the budget of Redis clients. */
 import test, { type ExecutionContext } from 'ava';
 import { SCRIPT_THREAD_BYTES } from '../../../src/limits.ts';
 import { UNLIMITED } from '../../../src/net/connection-limits.ts';
@@ -12,10 +12,17 @@ import { bytesOf, connectTo, evalOn } from './cluster.ts';
 const BUDGET = 600_000;
 const PAYLOAD = 'a'.repeat(60_000);
 
-async function serve(t: ExecutionContext, luaBytes: number) {
+async function serve(t: ExecutionContext, luaBytes: number, freeBytes = () => 0) {
   const commits: (() => void)[] = [];
   const intercept: Intercept = ({ proceed }) => commits.push(proceed);
-  const served = await serveResp(t, { luaBytes, intercept }, UNLIMITED, OPEN, tokensOf(ALL), BUDGET);
+  const served = await serveResp(
+    t,
+    { luaBytes, freeBytes, intercept },
+    UNLIMITED,
+    OPEN,
+    tokensOf(ALL),
+    BUDGET,
+  );
   const connect = async (token = 'shop') => {
     const client = await connectTo(t, served.port);
     await client.send(`AUTH ${token}`);
@@ -63,6 +70,15 @@ test('each running thread counts toward the memory limit', async (t) => {
   t.deepEqual(rooms, [29, 24, 9]);
 });
 
+test('Lua takes from the budget only as much as the node lacks', async (t) => {
+  let free = 0;
+  const { connect, room } = await serve(t, 0, () => free);
+  await (await connect()).send(evalOn('shop/a', 'return 1'));
+  const rooms: number[] = [];
+  for (free of [2 * BUDGET, BUDGET, BUDGET - 100_000, 0]) rooms.push(await room());
+  t.deepEqual(rooms, [29, 29, 24, 9]);
+});
+
 /** Leaves a large script of the token `shop` waiting for its commit on each of `count` connections. */
 async function queueScripts({ connect, commits }: Awaited<ReturnType<typeof serve>>, count: number) {
   const sent: Promise<string>[] = [];
@@ -92,6 +108,13 @@ test("while Lua takes from the budget, a token's scripts are rejected before con
 
 test('scripts may use the whole budget if Lua fits in its own share', async (t) => {
   const served = await serve(t, 3 * SCRIPT_THREAD_BYTES);
+  await queueScripts(served, 8);
+  t.is(await (await served.connect()).send(SEVEN), ':7');
+  t.deepEqual(served.evictions, []);
+});
+
+test('scripts may use the whole budget while the node has memory to spare', async (t) => {
+  const served = await serve(t, 0, () => BUDGET);
   await queueScripts(served, 8);
   t.is(await (await served.connect()).send(SEVEN), ':7');
   t.deepEqual(served.evictions, []);
