@@ -684,6 +684,19 @@ test('a hold from before history is never over, even if the credits that later w
   t.deepEqual(customer.lines, ['default 140/20/0']);
 });
 
+test("a hold from before history is never over, and leaves a later period's hold its credits", (t) => {
+  const customer = new Customer('expire: never, limit: 100/month').at('2030-01-31T23:00Z');
+  customer.send(hold('january', 60n, { ttl: DAY }));
+  customer.policy = policyWith('expire: never, history: 3, limit: 100/month');
+  for (const id of ['kept', 'refunded']) customer.grant(id, 40);
+  customer.add(100);
+  customer.at('2030-02-01T01:00Z').add(100);
+  customer.send(hold('february', 20n));
+  customer.revoke('refunded');
+  for (const id of ['january', 'february']) customer.send(commit(id));
+  t.deepEqual(customer.lines, ['default 140/20/0', 'default 100/20/0']);
+});
+
 test('a hold stays within its overage after a write in another billing unit has used its credits', (t) => {
   const customer = new Customer(
     'expire: never, history: 3, bill: day, limit: [0/day, 100/month], overage: 10',

@@ -177,7 +177,7 @@ test.serial('a node that bills no usage creates a cluster without asking for pol
   const [a, b, c, d] = await machines(t, 0);
   const paths: unknown[] = [];
   for (const { server } of [b, d]) server.on('request', ({ url }) => paths.push(url));
-  give(c, 'limit: 5/year');
+  give(c, `${BILLED}, mode: shadow`);
   t.regex(await a.configure([a, b]), /^200/);
   t.regex(await c.configure([c, d]), /^200/);
   t.false(paths.includes('/status'));
