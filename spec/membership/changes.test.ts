@@ -128,7 +128,7 @@ function give({ service }: Machine, fields: string): void {
 
 test.serial('a new node needs the same policies only if the cluster bills usage', async (t) => {
   const [a, b, c] = await machines(t, 1, WITH_TOKEN);
-  give(a, 'limit: 5/year');
+  give(a, `${BILLED}, mode: shadow`);
   t.regex(await a.configure([a, b]), /^200/);
 
   give(a, BILLED);
@@ -153,35 +153,6 @@ test.serial(
     t.regex(await a.configure([a, b, d]), /^503 cannot reach a majority of the current nodes.*backup\.md/);
   },
 );
-
-test.serial('a node that bills usage creates a cluster only with nodes that have its policies', async (t) => {
-  const [a, b, c] = await machines(t, 0, WITH_TOKEN);
-  for (const node of [a, b]) give(node, BILLED);
-  t.regex(await a.configure([a, b, c]), new RegExp(`^409 ${c.address} has other policies \\(none\\)`));
-  for (const { service } of [a, b, c]) t.is(service?.configuration().epoch, 0);
-  give(c, BILLED);
-  t.regex(await a.configure([a, b, c]), /^200/);
-  await c.says('/readyz', /3 of 3/);
-});
-
-test.serial('creating a cluster skips the policies of a node that is down or stops responding', async (t) => {
-  const [a, b, c, d] = await machines(t, 0);
-  give(a, BILLED);
-  await b.stop();
-  c.server.prependListener('request', ({ url, socket }) => url === '/status' && socket.destroy());
-  t.regex(await a.configure([a, b, c, d]), new RegExp(`^409 ${d.address} has other policies`));
-  t.regex(await a.configure([a, b, c]), /^200/);
-});
-
-test.serial('a node that bills no usage creates a cluster without asking for policies', async (t) => {
-  const [a, b, c, d] = await machines(t, 0);
-  const paths: unknown[] = [];
-  for (const { server } of [b, d]) server.on('request', ({ url }) => paths.push(url));
-  give(c, `${BILLED}, mode: shadow`);
-  t.regex(await a.configure([a, b]), /^200/);
-  t.regex(await c.configure([c, d]), /^200/);
-  t.false(paths.includes('/status'));
-});
 
 for (const when of ['immediately', 'later']) {
   test.serial(

@@ -23,7 +23,7 @@ import type { Links } from '../transport/links.ts';
 import type { Invitation, JoinStatus } from '../transport/peer-routes.ts';
 import { type Admission, hasVotes } from './admission.ts';
 import type { LocalNode } from './members.ts';
-import { comparePolicies, isSame, joinStatusOf, Reconfiguration, relay } from './reconfiguration.ts';
+import { isSame, joinStatusOf, Reconfiguration, relay } from './reconfiguration.ts';
 import { identify, sameNode } from './self-discovery.ts';
 
 const HAS_CONFIG: LinkRejection = { status: 200, reason: 'this node is already configured' };
@@ -178,15 +178,11 @@ export class Bootstrap {
       node.links.identify(sender === 'operator' ? others : []),
       node.greet(membership, [...new Set([...others, ...rejectedBy])]),
     ]);
-    const compared = await comparePolicies(node, address, [...ids.keys()], request);
     if (node.admission.rejection !== null) return rejected(node);
     const twice = listedTwice(new Map([[address, this.#store.identity], ...ids]));
     if (twice !== null) return sameNode(twice);
     const foreign = foreignNode(node, others);
     if (foreign !== null) return { type: 'conflict', reason: foreign };
-    // A cluster can be created while some of its nodes are unavailable.
-    const mismatch = compared.find(({ type }) => type === 'conflict');
-    if (mismatch !== undefined) return mismatch;
     if (this.#reserved !== null && performance.now() < this.#reserved.until) {
       const reason = `${this.#reserved.by} is adding this node to its cluster; nothing was changed`;
       return { type: 'conflict', reason, isTransient: true };

@@ -152,7 +152,7 @@ export class Reconfiguration {
     if (!isDecided()) {
       const rejection =
         this.#checkPreconditions(core, found) ??
-        (await comparePolicies(this.#options, address, found.joining, request))[0] ??
+        (await comparePolicies(this.#options, found.joining, request)) ??
         (await reserve(this.#options, found.joining, address, core.version));
       if (rejection !== null && !isDecided()) return rejection;
     }
@@ -309,15 +309,14 @@ const policyStatus = z.object({ policies: z.string().nullable() });
 
 /**
  * A new node has no earlier policies and no counters, so it accepts a file that the members reject because usage would go
- * unbilled. Returns a rejection for each joining node that doesn't report the required policies, which are those of `self`.
+ * unbilled. Returns null if all joining nodes have the required policies.
  */
-export async function comparePolicies(
-  { links }: Pick<ReconfigurationOptions, 'links'>,
-  self: Address,
+async function comparePolicies(
+  { links }: ReconfigurationOptions,
   joining: readonly Address[],
   { policies, authorization }: ConfigRequest,
-): Promise<ConfigResult[]> {
-  if (policies === undefined) return [];
+): Promise<ConfigResult | null> {
+  if (policies === undefined) return null;
   const request = { authorization, accept: 'application/json', maxBytes: MAX_DASHBOARD_RESPONSE_BYTES };
   const compare = async (address: Address) => {
     const response = await links.requestPeer(address, '/status', request);
@@ -332,11 +331,11 @@ export async function comparePolicies(
     }
     if (status.policies === policies) return null;
     return conflict(
-      `${address} has other policies (${status.policies ?? 'none'}) than ${self} (${policies}), so its writes could go unbilled: ` +
-        'give both the same policy file, and check in their logs that they have accepted it; nothing was changed',
+      `${address} has other policies (${status.policies ?? 'none'}) than the cluster (${policies}), so its writes could go unbilled: ` +
+        'give it the same policy file, and check with `quorate status` that the members have accepted theirs; nothing was changed',
     );
   };
-  return (await Promise.all(joining.map(compare))).filter((rejection) => rejection !== null);
+  return (await Promise.all(joining.map(compare))).find((rejection) => rejection !== null) ?? null;
 }
 
 /**
