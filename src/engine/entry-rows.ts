@@ -5,6 +5,7 @@ import type { ClosedTimes } from '../counter/register/closed-time.ts';
 import type { ClusterVersion } from '../counter/version.ts';
 import { compareVotes, higherVote, type NodeId, type VoteId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
+import { NameMap } from '../store/name-map.ts';
 import { type EntryPage, type EntryWrite, entryKey, type Store } from '../store/store.ts';
 import type { SharedRegisters } from './shared.ts';
 
@@ -30,8 +31,8 @@ export class EntryRows implements StoredEntries {
   readonly maxRecentBytes: number | undefined;
   readonly #options: EntryRowsOptions;
   /** The changes for the next flush, and those in the flush that is running, by key. */
-  #next = new Map<string, EntryWrite>();
-  #flushing: ReadonlyMap<string, EntryWrite> | null = null;
+  #next = new NameMap<EntryWrite>();
+  #flushing: NameMap<EntryWrite> | null = null;
   /** The highest durable commit point that each peer has reported. */
   readonly #reported = new Map<NodeId, VoteId>();
   /** `evictionPoint` as last computed, with the voters and the own commit point that it depends on. */
@@ -150,8 +151,8 @@ export class EntryRows implements StoredEntries {
   take(): readonly EntryWrite[] {
     if (this.#next.size === 0) return NO_WRITES;
     this.#flushing = this.#next;
-    this.#next = new Map();
-    return [...this.#flushing.values()];
+    this.#next = new NameMap();
+    return this.#flushing.values();
   }
 
   flushed(): void {

@@ -3,6 +3,7 @@ import type { CounterEffect } from '../counter/register/counter.ts';
 import { LAZY_FLUSH_SIZE, LAZY_FLUSH_TICKS, SLOW_DISK_TICKS } from '../limits.ts';
 import { higherVote, type VoteId } from '../paxos/ballot.ts';
 import { EMPTY_REGISTER } from '../paxos/message.ts';
+import { NameMap } from '../store/name-map.ts';
 import type {
   Chosen,
   CounterRegister,
@@ -27,7 +28,7 @@ interface Flush {
   readonly number: number;
   readonly counters: LoadedCounter[];
   /** The records that it deletes without their counters being in memory. */
-  readonly purged: Map<string, CounterRegister>;
+  readonly purged: NameMap<RegisterWrite>;
   /** The counters of such records that were loaded while it was running. */
   readonly adopted: LoadedCounter[];
   /** The effects to execute, in order, once the flush is durable. */
@@ -45,7 +46,7 @@ function emptyFlush(number: number): Flush {
   return {
     number,
     counters: [],
-    purged: new Map(),
+    purged: new NameMap(),
     adopted: [],
     deferred: [],
     membership: null,
@@ -133,12 +134,12 @@ export class GroupCommit {
 
   /** Lazily deletes the stored `register` of a counter that isn't in memory. */
   purge(name: string, register: CounterRegister): void {
-    this.#changed('later').purged.set(name, register);
+    this.#changed('later').purged.set(name, { counter: name, register: EMPTY_REGISTER, replaces: register });
   }
 
   /** Whether the store still has the counter's record, although it was purged. */
   isPurging(name: string): boolean {
-    return purges(this.#next, name) || (this.#running !== null && purges(this.#running, name));
+    return this.#next.purged.has(name) || this.#running?.purged.has(name) === true;
   }
 
   /** Applies the purge in flight to a counter that was just loaded, and keeps it in memory until that is durable. */
@@ -242,8 +243,7 @@ export class GroupCommit {
       allPending.push({ counter: counter.name, pending: counter.pending });
       recorded.push(loaded);
     }
-    for (const [counter, replaces] of flush.purged)
-      counters.push({ counter, register: EMPTY_REGISTER, replaces });
+    for (const write of flush.purged.values()) counters.push(write);
     const { store, shared, entries } = this.#options;
     const write = {
       counters,
@@ -303,11 +303,6 @@ export class GroupCommit {
   #notifyIdle(): void {
     for (const done of this.#idle.splice(0)) done();
   }
-}
-
-/** Even an empty Map would hash the name, which is slow for a new string. */
-function purges({ purged }: Flush, name: string): boolean {
-  return purged.size > 0 && purged.has(name);
 }
 
 function runAnyway(deferred: readonly Deferred[]): void {

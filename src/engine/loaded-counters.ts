@@ -1,7 +1,7 @@
 import { compareNames } from '../counter/name-order.ts';
 import { Counter, type CounterContext } from '../counter/register/counter.ts';
+import { type Named, NameTable } from '../store/name-table.ts';
 import { type Chosen, type CounterRegister, EMPTY, type NamedRegister, type Store } from '../store/store.ts';
-import { type Named, NameTable } from './name-table.ts';
 
 /** A counter that is in memory, and its bookkeeping. Each group of fields is maintained by the class named above it. */
 export interface LoadedCounter extends Named<LoadedCounter> {

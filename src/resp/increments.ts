@@ -9,8 +9,8 @@ import type { Api } from '../api/service.ts';
 import type { Client } from '../auth/access.ts';
 import { type Add, int64Add } from '../counter/ops/add.ts';
 import { NOTHING } from '../counter/value.ts';
-import { type Named, NameTable } from '../engine/name-table.ts';
 import { OPERATIONS_PER_BATCH } from '../limits.ts';
+import { type Named, NameTable } from '../store/name-table.ts';
 import { type Action, OVERFLOW, resultOf } from './actions.ts';
 import { integer } from './reply.ts';
 

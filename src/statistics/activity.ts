@@ -2,8 +2,8 @@
 import { randomInt } from 'node:crypto';
 import { type Bounds, HIGHEST } from '../counter/limits/bounds.ts';
 import { hashName } from '../counter/name-order.ts';
-import { type Named, NameTable } from '../engine/name-table.ts';
 import { REMEMBERED_BOUNDS, TOP_INTERVAL_MS, TOP_SKETCH_SIZE, TOP_WINDOW_MS } from '../limits.ts';
+import { type Named, NameTable } from '../store/name-table.ts';
 import { mergeRankings, type Ranking, SpaceSaving } from './top.ts';
 
 export interface Top {

@@ -257,7 +257,7 @@ export class Contents {
     const { registers, dueIndex } = this.database;
     const search = new Search(registers, this.#dueRegisters, time, limit);
     dueIndex.search(search, timed);
-    return Array.from(search.found, ([counter, register]) => ({ counter, register }));
+    return search.found.values().map(({ key, record }) => ({ counter: key, register: record }));
   }
 
   entry(key: string): EntryRow | null {
@@ -287,7 +287,7 @@ export class Contents {
     const { entries, dueEntries } = this.database;
     const search = new Search(entries, this.#entries, time, limit);
     dueEntries.search(search, timed);
-    return Array.from(search.found, ([key, record]) => rowOf(key, record));
+    return search.found.values().map(({ key, record }) => rowOf(key, record));
   }
 
   /** Encodes a write. The previous one must have been applied. `node` replaces the node record. */

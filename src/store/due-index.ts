@@ -12,6 +12,7 @@ import { type Decoder, decodeDueTime, dueTimes, NEVER } from './codec.ts';
 import { StoreError } from './errors.ts';
 import { type DueKey, entryKeys } from './lmdb-format.ts';
 import type { Memtable } from './memtable.ts';
+import { NameMap } from './name-map.ts';
 import { type Table, unreadable } from './table.ts';
 import type { Timed, Writer } from './writer.ts';
 import type { Move, Writes } from './writer.worker.ts';
@@ -34,7 +35,7 @@ const ROWS_PER_BLOCK = 256;
 /** One bounded search for records that are due. */
 export class Search<V = unknown> {
   readonly time: number;
-  readonly found = new Map<string, V>();
+  readonly found = new NameMap<{ readonly key: string; readonly record: V }>();
   readonly limit: number;
   readonly #table: Table;
   readonly #decoder: Decoder<V | null>;
@@ -71,7 +72,7 @@ export class Search<V = unknown> {
 
   #note(key: string, record: V | null): boolean {
     this.#examined += 1;
-    if (record !== null) this.found.set(key, record);
+    if (record !== null) this.found.set(key, { key, record });
     return record !== null;
   }
 }

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { type Named, NameTable } from '../../src/engine/name-table.ts';
+import { type Named, NameTable } from '../../src/store/name-table.ts';
 
 interface Entry extends Named<Entry> {}
 
