@@ -19,6 +19,8 @@ const MAX_NATURAL_BYTES = 8;
 const HALF = 2 ** 28;
 /** Below this, twice an integer is still a safe JavaScript number. */
 const SMALL_INTEGERS = 2n ** 52n;
+/** The range of magnitudes that take eight bytes, as the bounds of every Redis increment do. */
+const [MIN_64_BITS, MAX_64_BITS] = [2n ** 56n, 2n ** 64n - 1n];
 const INITIAL_CAPACITY = 65_536;
 /** A writer that has grown beyond this shrinks back to its initial capacity. A busy link's frames stay below it. */
 const MAX_RETAINED_CAPACITY = 524_288;
@@ -56,6 +58,12 @@ function toBigInt(value: number): bigint {
   if ((value | 0) === value) return BigInt(value | 0);
   conversion.setUint32(0, value / 2 ** 32);
   conversion.setUint32(4, value);
+  return conversion.getBigUint64(0);
+}
+
+/** Faster than `readBigUInt64BE`, which builds three more bigints. */
+function uint64At(bytes: Buffer, start: number): bigint {
+  for (let at = 0; at < 8; at += 1) conversion.setUint8(at, bytes[start + at] as number);
   return conversion.getBigUint64(0);
 }
 
@@ -132,8 +140,21 @@ export class ByteWriter {
       this.natural(2 * toNumber(value));
       return;
     }
+    this.#anyInteger(value);
+  }
+
+  #anyInteger(value: bigint): void {
+    const magnitude = value < 0n ? -value : value;
+    if (magnitude >= MIN_64_BITS && magnitude <= MAX_64_BITS) {
+      this.natural(2 * (value < 0n ? 9 : 8) + 1);
+      if (value < 0n) this.natural(0);
+      conversion.setBigUint64(0, magnitude);
+      this.word(conversion.getInt32(0));
+      this.word(conversion.getInt32(4));
+      return;
+    }
     // Conversion takes linear time only in a radix that is a power of two.
-    const digits = (value < 0n ? -value : value).toString(16);
+    const digits = magnitude.toString(16);
     const whole = digits.length % 2 === 0 ? digits : `0${digits}`;
     const bytes = Buffer.from(value < 0n ? `00${whole}` : whole, 'hex');
     this.natural(2 * bytes.length + 1);
@@ -239,6 +260,13 @@ export class ByteWriter {
 
 const NATURAL = 'an integer from 0 to 2^53 - 1, minimally encoded';
 
+/** Nearly all states, entries and verdicts fit. There is one reader for each length that has occurred. */
+const scratch = Buffer.alloc(1_024);
+const scratchReaders = new Array<ByteReader | null>(scratch.length + 1).fill(null);
+
+/** The latest ASCII label of each length. */
+const labels = new Array<string>(SHORT_TEXT).fill('');
+
 /** Reads the output of a ByteWriter, in the same order. Throws a MalformedError for any other bytes. */
 export class ByteReader {
   readonly #bytes: Buffer;
@@ -248,8 +276,13 @@ export class ByteReader {
     this.#bytes = bytes;
   }
 
+  /** The reader is valid until the next call. */
   static ofLatin1(bytes: string): ByteReader {
-    return new ByteReader(Buffer.from(bytes, 'latin1'));
+    const { length } = bytes;
+    if (length > scratch.length) return new ByteReader(Buffer.from(bytes, 'latin1'));
+    scratch.write(bytes, 0, 'latin1');
+    scratchReaders[length] ??= new ByteReader(scratch.subarray(0, length));
+    return scratchReaders[length].seek(0);
   }
 
   get isAtEnd(): boolean {
@@ -305,10 +338,18 @@ export class ByteReader {
 
   integer(what: string): bigint {
     const natural = this.natural(what);
-    if ((natural & 1) === 0) return toBigInt(natural / 2);
-    const start = this.#skipDigits((natural - 1) / 2, what);
-    const magnitude = BigInt(`0x${this.#bytes.toString('hex', start, this.#at)}`);
-    return this.#bytes[start] === 0 ? -magnitude : magnitude;
+    return (natural & 1) === 0 ? toBigInt(natural / 2) : this.#digits((natural - 1) / 2, what);
+  }
+
+  #digits(length: number, what: string): bigint {
+    const bytes = this.#bytes;
+    const start = this.#skipDigits(length, what);
+    const isNegative = bytes[start] === 0;
+    const magnitude =
+      length === (isNegative ? 9 : 8)
+        ? uint64At(bytes, this.#at - 8)
+        : BigInt(`0x${bytes.toString('hex', start, this.#at)}`);
+    return isNegative ? -magnitude : magnitude;
   }
 
   /** Validates the big-endian bytes of an integer, and returns their offset. */
@@ -341,6 +382,24 @@ export class ByteReader {
     return (length <= FEW_BYTES ? shortAscii(this.#bytes, start, length) : null) ?? this.#utf8(start, what);
   }
 
+  /** Like `text`, but faster for text that most counters have in common, such as the name of a plan. */
+  label(what: string, maxBytes: number): string {
+    const bytes = this.#bytes;
+    const start = this.#at + 1;
+    const length = bytes[start - 1] ?? 0;
+    if (length === 0 || length >= labels.length || length > maxBytes) return this.text(what, maxBytes);
+    const known = labels[length] as string;
+    let same = 0;
+    while (same < known.length && known.charCodeAt(same) === bytes[start + same]) same += 1;
+    if (same === length) {
+      this.#at = start + length;
+      return known;
+    }
+    const text = this.text(what, maxBytes);
+    if (text.length === length) labels[length] = text;
+    return text;
+  }
+
   #utf8(start: number, what: string): string {
     const text = this.#bytes.toString('utf8', start, this.#at);
     // Invalid UTF-8 decodes to the replacement character, so only text that contains it needs validation.
@@ -369,34 +428,24 @@ export class ByteReader {
     return length;
   }
 
-  /** Reads up to 28 bits with integer arithmetic, which covers nearly everything except timestamps. */
+  /** Reads the two halves of a natural with 32-bit arithmetic, which is faster than floating point. */
   #restOf(first: number, what: string): number {
-    let value = first & 0x7f;
-    for (let shift = 7; shift < 28; shift += 7) {
-      const byte = this.#nextByte(value, 0, what);
-      value |= (byte & 0x7f) << shift;
-      if (byte < 0x80) return value;
-    }
-    return this.#highBitsOf(value, what);
-  }
-
-  #highBitsOf(low: number, what: string): number {
+    const bytes = this.#bytes;
+    let at = this.#at;
+    let low = first & 0x7f;
     let high = 0;
-    for (let shift = 0; shift < 28; shift += 7) {
-      const byte = this.#nextByte(low, high, what);
-      high |= (byte & 0x7f) << shift;
-      if (byte < 0x80 && high < 2 ** 53 / HALF) return low + high * HALF;
+    let byte: number | undefined = first;
+    for (let shift = 7; byte > 0x7f && shift < 56; shift += 7) {
+      byte = bytes[at++];
+      if (byte === undefined) throw this.#ended(what);
+      if (shift < 28) low |= (byte & 0x7f) << shift;
+      else high |= (byte & 0x7f) << (shift - 28);
     }
-    throw new MalformedError(what, NATURAL, low + high * HALF);
-  }
-
-  /** The next byte of a natural whose earlier bytes add up to these two halves. */
-  #nextByte(low: number, high: number, what: string): number {
-    const byte = this.#bytes[this.#at];
-    if (byte === undefined) throw this.#ended(what);
-    if (byte === 0) throw new MalformedError(what, NATURAL, low + high * HALF);
-    this.#at += 1;
-    return byte;
+    if (byte === 0 || byte > 0x7f || high >= 2 ** 53 / HALF)
+      throw new MalformedError(what, NATURAL, low + high * HALF);
+    this.#at = at;
+    if (high === 0) return low;
+    return low + high * HALF;
   }
 
   /** Returns the offset of the first skipped byte. */

@@ -133,7 +133,7 @@ export function decodeLedger(from: ByteReader, used: bigint, labels: string[]): 
   const lines = new Array<Line>(Math.floor((head % HAS_OVERAGE) / ONE_LINE));
   for (let at = 0; at < lines.length; at += 1) {
     const start = from.choice(2 * (labels.length + 1), 'plan of a line');
-    if (start >> 1 === labels.length) labels.push(from.text('plan of a line', MAX_PLAN_NAME_BYTES));
+    if (start >> 1 === labels.length) labels.push(from.label('plan of a line', MAX_PLAN_NAME_BYTES));
     const plan = labels[start >> 1] as string;
     lines[at] =
       start & 1

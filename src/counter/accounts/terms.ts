@@ -44,7 +44,7 @@ export function decodeTerms(from: ByteReader): Terms {
   const head = from.choice(ONE_UNIT * (1 + CALENDAR_UNITS.length), 'terms of a plan');
   const unit = head < ONE_UNIT ? null : (CALENDAR_UNITS[Math.floor(head / ONE_UNIT) - 1] as CalendarUnit);
   const billing = unit && {
-    plan: from.text('plan', MAX_PLAN_NAME_BYTES),
+    plan: from.label('plan', MAX_PLAN_NAME_BYTES),
     unit,
     history: 1 + from.choice(MAX_HISTORY, 'history'),
     overage: head & IS_UNLIMITED ? UNLIMITED : decodeUsage(from),

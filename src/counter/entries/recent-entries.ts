@@ -140,7 +140,8 @@ export function stamped(entries: RecentEntries, ballot: Ballot, slot: number): R
   const { runs, floor } = entries;
   const last = runs.at(-1);
   if (last?.stamp !== null) return entries;
-  return { runs: runs.with(-1, { stamp: { ballot, slot }, packed: last.packed }), floor };
+  const run = { stamp: { ballot, slot }, packed: last.packed };
+  return { runs: runs.length === 1 ? [run] : runs.with(-1, run), floor };
 }
 
 /** The entry floor that would result from evicting everything. */

@@ -399,7 +399,7 @@ export function decodeLimit(from: ByteReader): Limit {
   const max = from.integer('rate limit');
   if (type === 'calendar') {
     const end = () => from.choice(MAX_TIME_MS, 'end of a period');
-    const [calendar, ends] = [from.text('calendar', MAX_CALENDAR_BYTES), [end(), end()] as const];
+    const [calendar, ends] = [from.label('calendar', MAX_CALENDAR_BYTES), [end(), end()] as const];
     if (form !== LIMIT_WITH_HISTORY) return { type, max, calendar, ends };
     return { type, max, calendar, ends, history: decodePeriods(from), start: end() };
   }
@@ -470,7 +470,7 @@ function decodePeriod(
   if (form >= NEXT_PERIOD && previous?.history === undefined)
     throw new MalformedError('meter type', 'an earlier period', form);
   const before = form >= NEXT_PERIOD ? previous : undefined;
-  const id = before?.id ?? reader.text('calendar', MAX_CALENDAR_BYTES);
+  const id = before?.id ?? reader.label('calendar', MAX_CALENDAR_BYTES);
   const periods = before?.history?.periods ?? decodePeriods(reader);
   const from = before?.ends ?? reader.choice(MAX_TIME_MS, 'start of a period');
   const ends = from + 1 + reader.choice(MAX_TIME_MS - from, 'length of a period');
@@ -498,7 +498,7 @@ export function decodeMeter(reader: ByteReader, previous: Meter | undefined, lab
   const type = isPlanned ? 'calendar' : (TYPES[head >> 1] ?? 'bucket');
   const tag = head & 1 ? reader.natural('meter tag') : 0;
   if (head >> 1 >= PERIOD && !isPlanned) return decodePeriod(reader, head >> 1, tag, previous, labels);
-  const id = type === 'calendar' ? reader.text('calendar', MAX_CALENDAR_BYTES) : decodeLength(reader);
+  const id = type === 'calendar' ? reader.label('calendar', MAX_CALENDAR_BYTES) : decodeLength(reader);
   const from = reader.choice(MAX_TIME_MS, 'start of a window');
   const ends = from + (typeof id === 'string' ? reader.choice(MAX_TIME_MS, 'length of a window') : id);
   const count = type === 'bucket' ? decodeCount(reader) : 0n;

@@ -22,7 +22,7 @@ export const NOTHING_CLOSED: ClosedTime = { era: 0, time: 0 };
 
 /** The current era, and the time before which no proposer applies anything that depends on it. */
 export function currentOf(closed: ClosedTimes): ClosedTime {
-  return closed[closed.length - 1] ?? NOTHING_CLOSED;
+  return closed.at(-1) ?? NOTHING_CLOSED;
 }
 
 /** The closed time for a state that was last written in `era`. */

@@ -115,23 +115,9 @@ function encodeBatch(
   if (hasVerdicts) to.bytes(verdicts);
 }
 
-const SCRATCH_BYTES = 256;
-const scratch = Buffer.alloc(SCRATCH_BYTES);
-const scratchReaders = Array.from(
-  { length: SCRATCH_BYTES + 1 },
-  (_, end) => new ByteReader(scratch.subarray(0, end)),
-);
-
-/** Reuses one buffer for short states. The reader is valid until the next call. */
-function readerOf(encoded: string): ByteReader {
-  if (encoded.length > SCRATCH_BYTES) return ByteReader.ofLatin1(encoded);
-  scratch.write(encoded, 0, 'latin1');
-  return (scratchReaders[encoded.length] as ByteReader).seek(0);
-}
-
 /** Decodes the output of `encodeState` or `skipState`. Throws a MalformedError for bytes that `skipState` rejects. */
 export function decodeState(encoded: string): CounterState {
-  const from = readerOf(encoded);
+  const from = ByteReader.ofLatin1(encoded);
   const state = buildState(from);
   if (!from.isAtEnd) throw new MalformedError('state', `${from.position} bytes`, encoded.length);
   return state;
@@ -166,6 +152,14 @@ export function dueTimeOf(encoded: string): number | null {
 /** Whether an encoded state has recent entries. */
 export function hasRecentEntries(encoded: string): boolean {
   return (encoded.charCodeAt(0) & HAS_RECENT) !== 0;
+}
+
+/** The same for the next state. It doesn't advance the reader. */
+export function nextHasRecentEntries(from: ByteReader): boolean {
+  const start = from.position;
+  const head = from.natural('state head');
+  from.seek(start);
+  return (head & HAS_RECENT) !== 0;
 }
 
 /** The origins and tags of the records read so far. They are reused, so that validation allocates nothing. */
