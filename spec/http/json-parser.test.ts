@@ -32,3 +32,10 @@ test('the parser agrees with JSON.parse on damaged input, except that it keeps t
     { numRuns: 2_000, seed: 1 },
   );
 });
+
+test('neither white space nor escapes hide a repeated field or an exact number', (t) => {
+  for (const string of ['', '\\', '"', '\\"', '\\\\', '}'].map((one) => JSON.stringify(one))) {
+    t.throws(() => parse(`{"a" : ${string},\n"\\u0061"\t:2}`), { message: /may be given only once/ });
+    t.is(parse(`{"a":${string}, "b"\r\n: 9007199254740993 }`).b, '9007199254740993');
+  }
+});

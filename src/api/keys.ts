@@ -16,6 +16,7 @@ import { int64Add } from '../counter/ops/add.ts';
 import type { PlaceHold } from '../counter/ops/hold.ts';
 import { V1_0 } from '../counter/version.ts';
 import { MAX_KEY_BYTES, MAX_SEQUENCE_LEAD_MS, MIN_RETENTION_MS, SEQUENCE_RETENTION_MS } from '../limits.ts';
+import { cached } from './cache.ts';
 
 /** A key that isn't attached to a request yet. */
 export type KeyName = Omit<Key, 'digest'>;
@@ -24,8 +25,14 @@ function idOf(namespace: keyof typeof NAMESPACES, text: string): string {
   return NAMESPACES[namespace] + hash('sha256', text, 'base64url').slice(0, ID_LENGTH - 1);
 }
 
-const SEQUENCE =
-  /^([0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12})\/([1-9][0-9]{0,14})$/i;
+const SEQUENCE = /^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}\/[1-9][0-9]{0,14}$/i;
+const UUID_LENGTH = 36;
+
+/** A client uses the same few UUIDs for all of its writes. */
+const parseUuid = cached((uuid) => ({
+  id: idOf('sequence', uuid.toLowerCase()),
+  createdAt: Number.parseInt(uuid.slice(0, 8) + uuid.slice(9, 13), 16),
+}));
 
 /**
  * Parses an idempotency key: `UUIDv7/NUMBER` is a sequence, and any other text of 1 to MAX_KEY_BYTES bytes is a plain key.
@@ -36,12 +43,11 @@ const SEQUENCE =
  */
 export function parseKey(text: string, retention: number, keyTime: number): KeyName | 'bad length' | 'ahead' {
   if (text.length === 0 || text.length > MAX_KEY_BYTES) return 'bad length';
-  const [, uuid, number] = (text[36] === '/' ? SEQUENCE.exec(text) : null) ?? [];
-  if (uuid === undefined) return plainKey(text, retention);
-  const createdAt = Number.parseInt(uuid.slice(0, 8) + uuid.slice(9, 13), 16);
+  if (text[UUID_LENGTH] !== '/' || !SEQUENCE.test(text)) return plainKey(text, retention);
+  const { id, createdAt } = parseUuid(text.slice(0, UUID_LENGTH));
   if (createdAt > keyTime + MAX_SEQUENCE_LEAD_MS) return 'ahead';
-  const sequence = { createdAt, number: Number(number) };
-  return { id: idOf('sequence', uuid.toLowerCase()), retention: SEQUENCE_RETENTION_MS, sequence };
+  const sequence = { createdAt, number: Number(text.slice(UUID_LENGTH + 1)) };
+  return { id, retention: SEQUENCE_RETENTION_MS, sequence };
 }
 
 /** Like `parseKey`, but never a sequence, and without checking the length. */
@@ -65,6 +71,8 @@ export function grantKey(id: string): KeyName {
 }
 
 const writer = new ByteWriter();
+/** Most requests differ only in their counter and their key, neither of which is hashed. */
+let latest = { bytes: null as string | null, hash: '' };
 
 /** The digest of a request for one counter. See src/counter/entries/digest.ts. */
 export function digestOf(request: AnyOperation): string {
@@ -86,7 +94,10 @@ function hashOf(operations: readonly AnyOperation[], names: readonly string[] = 
   writer.begin();
   for (const operation of operations) encodeOperation(writer, withoutPeriods(operation));
   for (const name of names) writer.text(name);
-  return hash('sha256', writer.written, 'base64url').slice(0, HASH_LENGTH);
+  const bytes = writer.toString();
+  if (bytes !== latest.bytes)
+    latest = { bytes, hash: hash('sha256', writer.written, 'base64url').slice(0, HASH_LENGTH) };
+  return latest.hash;
 }
 
 function withoutPeriods(operation: AnyOperation): AnyOperation {

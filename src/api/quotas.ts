@@ -145,15 +145,20 @@ export function secondsOf(milliseconds: number): number {
  */
 export function rateLimitHeaders(quotas: readonly Quota[], now: number): Headers {
   if (quotas.length === 0) return {};
-  const policy = (one: Quota) => `"${one.policy}";q=${unitsOf(one.max)};w=${secondsOf(one.length)}`;
-  // Draft 12 renamed `r` and `t` to `a` and `w`, but deployed parsers need the old pair, and our 1.0 client needs it first.
-  const state = (one: Quota) => {
-    const units = unitsOf(remainingIn(one));
-    if (one.growsAt === null) return `"${one.policy}";r=${units};a=${units}`;
-    const seconds = secondsOf(one.growsAt - now);
-    return `"${one.policy}";r=${units};t=${seconds};a=${units};w=${seconds}`;
-  };
-  return { 'RateLimit-Policy': quotas.map(policy).join(', '), RateLimit: quotas.map(state).join(', ') };
+  let [policies, states, comma] = ['', '', ''];
+  for (const one of quotas) {
+    const item = `${comma}"${one.policy}"`;
+    const units = `${unitsOf(remainingIn(one))}`;
+    const seconds = one.growsAt === null ? null : secondsOf(one.growsAt - now);
+    policies += `${item};q=${unitsOf(one.max)};w=${secondsOf(one.length)}`;
+    // Draft 12 renamed `r` and `t` to `a` and `w`, but deployed parsers need the old pair, and our 1.0 client needs it first.
+    states +=
+      seconds === null
+        ? `${item};r=${units};a=${units}`
+        : `${item};r=${units};t=${seconds};a=${units};w=${seconds}`;
+    comma = ', ';
+  }
+  return { 'RateLimit-Policy': policies, RateLimit: states };
 }
 
 export interface PlannedBounds extends Bounds {

@@ -2,13 +2,13 @@
 
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import type { Context } from 'koa';
+import { cached } from '../api/cache.ts';
 import { isWrite as isWriteRequest } from '../api/creations.ts';
 import { OVERLOADED } from '../api/reasons.ts';
 import { Client } from '../auth/access.ts';
 import { MAX_INCREMENT_BODY } from '../limits.ts';
 import { quote } from '../observe/quote.ts';
 import { authorize, requireClient } from './authorization.ts';
-import { cached } from './cache.ts';
 import { forReader, invalid, type OnError, outcomeOfError, rejection, responseTo } from './errors.ts';
 import { digitsOf, isJson, parseObject, writeFormat } from './json.ts';
 import { type Arguments, NO_ARGUMENTS, parseQuery } from './query.ts';

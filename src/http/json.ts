@@ -7,8 +7,8 @@ import { invalid } from './errors.ts';
 export type JsonObject = Readonly<Record<string, unknown>>;
 
 const OBJECT_START = /^[\t\n\r ]*\{/;
-const OPENING_BRACE = 0x7b;
-const SPACE = 0x20;
+const [SPACE, QUOTE, COMMA, COLON] = [0x20, 0x22, 0x2c, 0x3a];
+const [OPENING_BRACKET, BACKSLASH, OPENING_BRACE, CLOSING_BRACE] = [0x5b, 0x5c, 0x7b, 0x7d];
 
 /** The body decides, not the Content-Type: clients send plain integers as application/json, and JSON as a form. */
 export function isJson(body: string): boolean {
@@ -58,38 +58,55 @@ export function expecting(example: string): string {
   return `expected a JSON object like ${example}`;
 }
 
-/**
- * Punctuation or a string. A field's name comes with its colon, and with its value if that is a number. The closing quote is
- * optional to keep the scan linear.
- */
-const TOKEN =
-  /("[^"\\]*(?:\\.[^"\\]*)*"?)(?:(\s*:\s*)(-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?)?)?|[{}[,]/g;
+const NUMBER = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
 
 /** Rejects repeated fields, of which JSON.parse would silently keep the last. Returns `text` with the exact numbers in quotes. */
 function scan(what: string, text: string, { maxTokens = Infinity, isExact }: JsonFormat): string {
   const outer: (Set<string> | undefined)[] = [];
   let fields: Set<string> | undefined;
   let [quoted, copied, count] = ['', 0, 0];
-  TOKEN.lastIndex = 0;
-  for (let match = TOKEN.exec(text); match !== null; match = TOKEN.exec(text)) {
-    const [token, string = '', colon, number] = match;
-    count += 1;
-    if (count > maxTokens) throw invalid(`${what} may have at most ${maxTokens} JSON tokens`);
-    if (token === '{') {
+  for (let at = 0; at < text.length; ) {
+    const start = at++;
+    const token = text.charCodeAt(start);
+    if (token === OPENING_BRACE) {
       outer.push(fields);
       fields = undefined;
-    } else if (token === '}') fields = outer.pop();
-    else if (colon !== undefined) {
-      const field: string = string.includes('\\') ? JSON.parse(string) : string.slice(1, -1);
-      fields ??= new Set();
-      if (fields.has(field)) throw invalid(`the field ${quote(field)} may be given only once`);
-      fields.add(field);
-      if (number === undefined || !isExact?.(field)) continue;
-      quoted += `${text.slice(copied, TOKEN.lastIndex - number.length)}"${number}"`;
-      copied = TOKEN.lastIndex;
-    }
+    } else if (token === CLOSING_BRACE) fields = outer.pop();
+    else if (token !== QUOTE && token !== COMMA && token !== OPENING_BRACKET) continue;
+    count += 1;
+    if (count > maxTokens) throw invalid(`${what} may have at most ${maxTokens} JSON tokens`);
+    if (token !== QUOTE) continue;
+    const end = closingQuote(text, start);
+    at = afterSpace(text, end + 1);
+    if (text.charCodeAt(at) !== COLON) continue;
+    const name = text.slice(start + 1, end);
+    const field: string = name.includes('\\') ? JSON.parse(`"${name}"`) : name;
+    fields ??= new Set();
+    if (fields.has(field)) throw invalid(`the field ${quote(field)} may be given only once`);
+    fields.add(field);
+    at = afterSpace(text, at + 1);
+    NUMBER.lastIndex = at;
+    if (text.charCodeAt(at) === QUOTE || !NUMBER.test(text) || !isExact?.(field)) continue;
+    quoted += `${text.slice(copied, at)}"${text.slice(at, NUMBER.lastIndex)}"`;
+    copied = NUMBER.lastIndex;
   }
   return quoted + text.slice(copied);
+}
+
+/** The position of the quote that closes the one at `start`, or the end of `text` if none does. */
+function closingQuote(text: string, start: number): number {
+  for (let at = text.indexOf('"', start + 1); at >= 0; at = text.indexOf('"', at + 1)) {
+    let backslashes = 0;
+    while (text.charCodeAt(at - 1 - backslashes) === BACKSLASH) backslashes += 1;
+    if (backslashes % 2 === 0) return at;
+  }
+  return text.length;
+}
+
+function afterSpace(text: string, start: number): number {
+  let at = start;
+  while (text.charCodeAt(at) <= SPACE) at += 1;
+  return at;
 }
 
 export function objectOf(what: string, json: unknown, example: string): JsonObject {

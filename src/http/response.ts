@@ -3,10 +3,10 @@
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http';
 import accepts from 'accepts';
 import type { Context } from 'koa';
+import { cached } from '../api/cache.ts';
 import type { Outcome } from '../api/outcome.ts';
 import { ERROR_HEADER, ERRORS, type ErrorCode, problemType } from '../error-codes.ts';
 import { LINGER_MS } from '../limits.ts';
-import { cached } from './cache.ts';
 
 export type Headers = Readonly<Record<string, string>>;
 

@@ -1,13 +1,13 @@
 /** Reads a gateway's request: the options in Quorate-Limit, and the counter of the end user. */
 
 import { hash } from 'node:crypto';
+import { cached } from '../../api/cache.ts';
 import { type KeyName, requestKey } from '../../api/keys.ts';
 import { InvalidName, nameFromBytes } from '../../api/names.ts';
 import type { OverloadScope } from '../../api/service.ts';
 import type { Add } from '../../counter/ops/add.ts';
 import { MAX_KEY_BYTES, MAX_OPERATION_DIGITS } from '../../limits.ts';
 import { quote } from '../../observe/quote.ts';
-import { cached } from '../cache.ts';
 import { subscriberOf } from '../client-address.ts';
 import { invalid } from '../errors.ts';
 import { type Arguments, choice, type Parameter, parseQuery } from '../query.ts';

@@ -24,8 +24,7 @@ import { heldOf, type NodeInfo, planUnknownResponse, readResponse, type ValueRes
 /** What is left of a request's bounds, as the headers and JSON fields of its response. */
 interface Headroom {
   readonly headers: Headers;
-  /** `limits` is formatted when it is serialized, which a response in plain text never does. */
-  readonly json: { readonly remaining: string; readonly limits: { toJSON(): readonly object[] } };
+  readonly json: { readonly remaining: string; readonly limits: readonly object[] };
 }
 
 /** Null if `bounds` has neither `max` nor a limit with a size. `now` is the time of `value`, as Unix time in milliseconds. */
@@ -37,7 +36,7 @@ export function headroomOf(bounds: Bounds, value: Value, now: number): Headroom 
     const remaining = remainingIn(one);
     if (remaining < room) room = remaining;
   }
-  const limits = { toJSON: () => quotas.map((one) => quotaJson(one, now)) };
+  const limits = quotas.map((one) => quotaJson(one, now));
   return { headers: rateLimitHeaders(quotas, now), json: { remaining: room > 0n ? `${room}` : '0', limits } };
 }
 

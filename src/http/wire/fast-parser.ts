@@ -1,9 +1,9 @@
 /** Parses the requests for a `FastRoute` directly from a connection's bytes. All other requests are left to node:http. */
 
+import { cached } from '../../api/cache.ts';
 import { ownString } from '../../api/names.ts';
 import { MAX_HEADER_BYTES, MAX_INCREMENT_BODY, MAX_URL_BYTES } from '../../limits.ts';
 import { BROWSER_HEADERS, isFromBrowser, needsGuard } from '../browsers.ts';
-import { cached } from '../cache.ts';
 import { type Form, formOfContent, preferredForm } from '../response.ts';
 import { type FastRoute, type HeaderFields, patternOf, type RawRequest } from '../route.ts';
 import { withoutTrailingSpace } from '../routes/keys.ts';

@@ -1,8 +1,8 @@
-import { ownString } from '../api/names.ts';
+import { ownString } from './names.ts';
 
 const MAX_CACHED = 256;
 
-/** Caches the results of `parse`, because most clients send the same few queries and headers. Errors are not cached. */
+/** Caches the results of `parse`, because most clients send the same few queries, headers and UUIDs. Errors are not cached. */
 export function cached<T>(parse: (text: string) => T): (text: string) => T {
   const results = new Map<string, T>();
   return (text) => {
