@@ -64,9 +64,13 @@ export function allowanceOfShare(reply: Parameters<typeof allowanceOf>[0], later
 
 function allowanceWithin(limits: readonly LimitAllowance[], others: readonly bigint[]): Allowance {
   let remaining: bigint | null = null;
-  for (const amount of [...limits.map((limit) => limit.remaining), ...others])
-    if (remaining === null || amount < remaining) remaining = amount;
+  for (const limit of limits) remaining = lower(remaining, limit.remaining);
+  for (const amount of others) remaining = lower(remaining, amount);
   return { remaining, limits };
+}
+
+function lower(one: bigint | null, other: bigint): bigint {
+  return one === null || other < one ? other : one;
 }
 
 /** The most that a RateLimit header can say, which also stands for an unlimited overage. */
@@ -77,16 +81,25 @@ function withinRange(amount: bigint): bigint {
 }
 
 /** Each item of a list, with the parameters that it may have in any order. */
-const STATE = /"([^"]+)"(?=(?:[^,]*;r=([0-9]+))?)(?=(?:[^,]*;t=([0-9]+))?)[^,]*/g;
-const QUOTA = /;q=([0-9]+)/g;
+const STATE = /"([^"]+)"(?=(?:[^,]*?;r=([0-9]+))?)(?=(?:[^,]*?;t=([0-9]+))?)[^,]*/g;
+const QUOTA = /;q=[0-9]+/g;
+
+/** All counters on a plan have the same RateLimit-Policy. */
+let latest = { policies: '', quotas: [] as bigint[] };
+
+function quotasIn(policies: string): readonly bigint[] {
+  if (policies === latest.policies) return latest.quotas;
+  latest = { policies, quotas: (policies.match(QUOTA) ?? []).map((quota) => BigInt(quota.slice(3))) };
+  return latest.quotas;
+}
 
 /** `matchAll` would copy its pattern on every call. */
 function limitsIn(states: string, policies: string): LimitAllowance[] {
   const limits: LimitAllowance[] = [];
-  QUOTA.lastIndex = 0;
+  const quotas = quotasIn(policies);
   for (let state = STATE.exec(states); state !== null; state = STATE.exec(states)) {
     const [, policy = '', remaining = 0, seconds] = state;
-    const max = BigInt(QUOTA.exec(policies)?.[1] ?? 0);
+    const max = quotas[limits.length] ?? 0n;
     const resetAfter = seconds === undefined ? null : Number(seconds);
     limits.push(serializable({ policy, max, remaining: BigInt(remaining), resetAfter }));
   }

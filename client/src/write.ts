@@ -32,13 +32,24 @@ export interface Share {
 
 interface Call {
   readonly amount: bigint;
-  readonly settle: (outcome: Share | Error) => void;
+  readonly resolve: (share: Share) => void;
+  readonly reject: (error: Error) => void;
+  /** Null once the call has ended. */
+  timer: ReturnType<typeof setTimeout> | null;
+}
+
+/** The number of calls that are waiting, which several writes share. */
+export interface Pending {
+  calls: number;
 }
 
 export class Write {
   readonly target: Target;
   readonly #timeoutMs: number;
-  readonly #calls = new Set<Call>();
+  readonly #pending: Pending;
+  /** In order of arrival, including those that have ended. */
+  #calls: Call[] = [];
+  #waiting = 0;
   /** The calls that the request includes, in the order in which their amounts apply. */
   #sent: readonly Call[] = [];
   /** The sum of the calls that the request includes or, before `seal`, of all that have joined. */
@@ -52,7 +63,8 @@ export class Write {
   /** The error code of the latest attempt. */
   code = 'no-response';
 
-  constructor(target: Target, timeoutMs: number) {
+  constructor(target: Target, timeoutMs: number, pending: Pending = { calls: 0 }) {
+    this.#pending = pending;
     this.target = target;
     this.#timeoutMs = timeoutMs;
   }
@@ -64,21 +76,27 @@ export class Write {
     const left = Math.max(0, this.#timeoutMs - Math.floor(now - (since ?? now)));
     this.deadline = now + left;
     return new Promise((resolve, reject) => {
-      const settle: Call['settle'] = (outcome) => {
-        clearTimeout(timer);
-        this.#calls.delete(call);
-        if (outcome instanceof Error) reject(outcome);
-        else resolve(outcome);
-      };
-      const call = { amount, settle };
-      const timer = setTimeout(() => this.#timeOut(call), left);
-      this.#calls.add(call);
+      const call: Call = { amount, resolve, reject, timer: setTimeout(() => this.#timeOut(call), left) };
+      if (this.#waiting === 0) this.#calls = [call];
+      else this.#calls.push(call);
+      this.#waiting += 1;
+      this.#pending.calls += 1;
     });
+  }
+
+  /** Returns false if the call has already ended. */
+  #end(call: Call): boolean {
+    if (call.timer === null) return false;
+    clearTimeout(call.timer);
+    call.timer = null;
+    this.#waiting -= 1;
+    this.#pending.calls -= 1;
+    return true;
   }
 
   /** Whether any call is still waiting for the outcome. */
   get isAwaited(): boolean {
-    return this.#calls.size > 0;
+    return this.#waiting > 0;
   }
 
   /**
@@ -86,27 +104,28 @@ export class Write {
    * thrown `NotCounted`, so it is dropped. While the write is in doubt, retries must be identical, and calls throw `Unknown`.
    */
   seal(): boolean {
-    if (this.#sent.length > 0 && (this.isInDoubt || this.#sent.length === this.#calls.size)) return false;
-    this.#sent = [...this.#calls];
+    if (this.#sent.length > 0 && (this.isInDoubt || this.#sent.length === this.#waiting)) return false;
+    this.#sent =
+      this.#waiting === this.#calls.length ? this.#calls : this.#calls.filter(({ timer }) => timer !== null);
     this.sum = this.#sent.reduce((sum, { amount }) => sum + amount, 0n);
     return true;
   }
 
   /** Whether the request includes several calls or, before `seal`, would. */
   get isCombined(): boolean {
-    return (this.#sent.length || this.#calls.size) > 1;
+    return (this.#sent.length || this.#waiting) > 1;
   }
 
   succeeded(reply: Reply): void {
     let later = this.sum;
-    for (const { amount, settle } of this.#sent) {
-      later -= amount;
-      settle({ reply, later, sum: this.sum });
+    for (const call of this.#sent) {
+      later -= call.amount;
+      if (this.#end(call)) call.resolve({ reply, later, sum: this.sum });
     }
   }
 
   failed(error: Error): void {
-    for (const { settle } of this.#calls) settle(error);
+    for (const call of this.#calls) if (this.#end(call)) call.reject(error);
   }
 
   /**
@@ -122,7 +141,8 @@ export class Write {
   }
 
   #timeOut(call: Call): void {
-    call.settle(this.failure(`${this.reason}; timed out after ${this.#timeoutMs} ms`));
+    this.#end(call);
+    call.reject(this.failure(`${this.reason}; timed out after ${this.#timeoutMs} ms`));
   }
 }
 

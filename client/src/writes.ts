@@ -67,7 +67,7 @@ export class Writes {
       if (error !== SPLIT) throw error;
       this.#governed.add(target.name);
     }
-    const reply = await this.one(target, `${amount}`, since);
+    const { reply } = await this.#one(this.#writeTo(target), `${amount}`, since);
     if (reply.json.plan === undefined) {
       this.#governed.delete(target.name);
       this.#plain.add(target.name);
@@ -78,16 +78,15 @@ export class Writes {
   /** While one request is in flight, later amounts with the same target are summed. */
   #combine(target: Target, amount: bigint): Promise<Share> {
     const id = `${target.key} ${target.path}`;
-    return this.#call(target, () => {
-      const open = this.#open.get(id);
-      if (open !== undefined && open.sum + amount <= LARGEST_SUM) return open.join(amount);
-      const write = new Write(target, this.#timeoutMs);
-      // The first call for a counter goes alone, and its response shows whether the next ones may be summed.
-      if (this.#sums.has(id) || this.#plain.has(target.name)) this.#open.set(id, write);
-      const share = write.join(amount);
-      void this.#sendSum(id, write);
-      return share;
-    });
+    this.#checkRoom(target);
+    const open = this.#open.get(id);
+    if (open !== undefined && open.sum + amount <= LARGEST_SUM) return open.join(amount);
+    const write = this.#writeTo(target);
+    // The first call for a counter goes alone, and its response shows whether the next ones may be summed.
+    if (this.#sums.has(id) || this.#plain.has(target.name)) this.#open.set(id, write);
+    const share = write.join(amount);
+    void this.#sendSum(id, write);
+    return share;
   }
 
   /**
@@ -95,17 +94,17 @@ export class Writes {
    *
    * @param since When the call began, if this is not its first request. They all share one timeout.
    */
-  one(target: Target, body = '', since?: number): Promise<Reply> {
-    return this.#one(new Write(target, this.#timeoutMs), body, since);
+  async one(target: Target, body = '', since?: number): Promise<Reply> {
+    return (await this.#one(this.#writeTo(target), body, since)).reply;
   }
 
   /** Places a hold. The advice after `Unknown` is to call again with the same ID, so that call inherits the doubt. */
   async place(target: Target & { readonly key: string }, body: string): Promise<Reply> {
     const { name, key } = target;
-    const write = new Write(target, this.#timeoutMs);
+    const write = this.#writeTo(target);
     write.isInDoubt = this.#holdsInDoubt.has(name, key);
     try {
-      const reply = await this.#one(write, body);
+      const { reply } = await this.#one(write, body);
       this.#holdsInDoubt.delete(name, key);
       return reply;
     } catch (error) {
@@ -125,29 +124,24 @@ export class Writes {
     return this.one({ ...target, name: counters[0]?.name ?? '', method: 'POST', headers }, body, since);
   }
 
-  async #one(write: Write, body: string, since?: number): Promise<Reply> {
-    const { reply } = await this.#call(write.target, () => {
-      const share = write.join(0n, since);
-      void this.#enqueue(write, () => this.#send(write, () => body));
-      return share;
-    });
-    return reply;
+  #one(write: Write, body: string, since?: number): Promise<Share> {
+    this.#checkRoom(write.target);
+    const share = write.join(0n, since);
+    void this.#enqueue(write, () => this.#send(write, () => body));
+    return share;
   }
 
-  async #call(target: Target, begin: () => Promise<Share>): Promise<Share> {
-    const lane = this.#laneOf(target);
-    if (lane.calls >= MAX_CALLS) {
-      const [code, reason] = ['too-many-calls', `${MAX_CALLS} writes are already pending`];
-      throw target.mayRepeat
-        ? unknown(target, reason, new QuorateError(code, reason))
-        : notCounted(code, reason);
-    }
-    lane.calls += 1;
-    try {
-      return await begin();
-    } finally {
-      lane.calls -= 1;
-    }
+  #writeTo(target: Target): Write {
+    return new Write(target, this.#timeoutMs, this.#laneOf(target));
+  }
+
+  /** Throws unless another call may wait. */
+  #checkRoom(target: Target): void {
+    if (this.#laneOf(target).calls < MAX_CALLS) return;
+    const [code, reason] = ['too-many-calls', `${MAX_CALLS} writes are already pending`];
+    throw target.mayRepeat
+      ? unknown(target, reason, new QuorateError(code, reason))
+      : notCounted(code, reason);
   }
 
   #laneOf({ isUrgent }: Target): Lane {
