@@ -8,6 +8,7 @@
  */
 import type { Socket } from 'node:net';
 import { MIN_IDLE_MS, RANKS, SPARE_CONNECTIONS, sharesOf } from '../limits.ts';
+import { IdleList } from './idle-list.ts';
 import { type Holder, Pool, type Rank } from './pool.ts';
 
 export interface ConnectionLimitsOptions {
@@ -36,8 +37,8 @@ export class ConnectionLimits {
   readonly #tokens: Pool;
   /** The address that holds more than half of the connections, if any. */
   #greedy: OwnedSockets | null = null;
-  /** Connections with no request in flight and when they became idle, longest idle first. */
-  readonly #idle = new Map<Socket, number>();
+  /** Connections with no request in flight. */
+  readonly #idle = new IdleList<Socket>();
   /** A rejected connection can be claimed again, as when the fast path hands it to node:http, or evicted before it closes. */
   readonly #dropped = new WeakSet<Socket>();
   #isFull = false;
@@ -101,17 +102,17 @@ export class ConnectionLimits {
 
   /** Marks the connection as having a request in flight. */
   busy(socket: Socket): void {
-    this.#idle.delete(socket);
+    this.#idle.busy(socket);
   }
 
   idle(socket: Socket): void {
-    if (this.#connected.has(socket)) this.#idle.set(socket, performance.now());
+    if (this.#connected.has(socket)) this.#idle.idle(socket, performance.now());
   }
 
   /** Forgets a connection that was closed or upgraded to a link. */
   leave(socket: Socket): void {
     this.#release(socket);
-    this.#idle.delete(socket);
+    this.#idle.forget(socket);
     if (this.#connected.size < LOW_WATERMARK * this.#options.limit) this.#isFull = false;
   }
 
@@ -150,14 +151,9 @@ export class ConnectionLimits {
   }
 
   #closeLongestIdle(isEvictable: (socket: Socket) => boolean): boolean {
-    const latest = performance.now() - MIN_IDLE_MS;
-    for (const [socket, since] of this.#idle) {
-      if (since > latest) break;
-      if (!isEvictable(socket)) continue;
-      this.#close(socket);
-      return true;
-    }
-    return false;
+    const socket = this.#idle.find(performance.now() - MIN_IDLE_MS, isEvictable);
+    if (socket !== null) this.#close(socket);
+    return socket !== null;
   }
 
   #report(socket: Socket, token: string | undefined): void {

@@ -60,7 +60,7 @@ export class Shedder {
   /** How many callers may wait. Infinity unless the node is overloaded. */
   #limit = Infinity;
   /** The number of requests in flight for each caller, longest waiting first, and in all. */
-  readonly #callers = new Map<SheddableCaller, number>();
+  #callers = new Map<SheddableCaller, number>();
   #requests = 0;
   /** How many requests may be in flight before pipelines must wait. */
   #pipelineLimit = MAX_PIPELINED;
@@ -193,6 +193,8 @@ export class Shedder {
       token.guaranteed = this.#tokens.size > 1 && token.arrivals <= share ? share : 0;
       token.arrivals = 0;
     }
+    // Once a Map is in V8's old generation, its turnover allocates there, and full collections stall a small node.
+    this.#callers = new Map(this.#callers);
     this.#window = { ...newWindow(now), callers: this.#callers.size, backlog: this.#requests };
   }
 
