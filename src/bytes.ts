@@ -264,7 +264,7 @@ const NATURAL = 'an integer from 0 to 2^53 - 1, minimally encoded';
 const scratch = Buffer.alloc(1_024);
 const scratchReaders = new Array<ByteReader | null>(scratch.length + 1).fill(null);
 
-/** The latest ASCII label of each length. */
+/** The latest label of each length in bytes. Unless it is ASCII, it has too few characters to match. */
 const labels = new Array<string>(SHORT_TEXT).fill('');
 
 /** Reads the output of a ByteWriter, in the same order. Throws a MalformedError for any other bytes. */
@@ -276,7 +276,7 @@ export class ByteReader {
     this.#bytes = bytes;
   }
 
-  /** The reader is valid until the next call. */
+  /** All callers share one buffer, so the reader is valid only until the next call of this method. */
   static ofLatin1(bytes: string): ByteReader {
     const { length } = bytes;
     if (length > scratch.length) return new ByteReader(Buffer.from(bytes, 'latin1'));
@@ -395,9 +395,8 @@ export class ByteReader {
       this.#at = start + length;
       return known;
     }
-    const text = this.text(what, maxBytes);
-    if (text.length === length) labels[length] = text;
-    return text;
+    labels[length] = this.text(what, maxBytes);
+    return labels[length];
   }
 
   #utf8(start: number, what: string): string {

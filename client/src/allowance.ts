@@ -81,10 +81,10 @@ function withinRange(amount: bigint): bigint {
 }
 
 /** Each item of a list, with the parameters that it may have in any order. */
-const STATE = /"([^"]+)"(?=(?:[^,]*?;r=([0-9]+))?)(?=(?:[^,]*?;t=([0-9]+))?)[^,]*/g;
+const STATE = /"([^"]+)"(?=(?:[^,]*;r=([0-9]+))?)(?=(?:[^,]*;t=([0-9]+))?)[^,]*/g;
 const QUOTA = /;q=[0-9]+/g;
 
-/** All counters on a plan have the same RateLimit-Policy. */
+/** Counters on one plan usually have the same RateLimit-Policy. */
 let latest = { policies: '', quotas: [] as bigint[] };
 
 function quotasIn(policies: string): readonly bigint[] {

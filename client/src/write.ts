@@ -38,7 +38,7 @@ interface Call {
   timer: ReturnType<typeof setTimeout> | null;
 }
 
-/** The number of calls that are waiting, which several writes share. */
+/** Counts the waiting calls of several writes. */
 export interface Pending {
   calls: number;
 }
@@ -47,7 +47,7 @@ export class Write {
   readonly target: Target;
   readonly #timeoutMs: number;
   readonly #pending: Pending;
-  /** In order of arrival, including those that have ended. */
+  /** In order of arrival. Some may have ended. None joins after `seal`, so `#sent` can be the same array. */
   #calls: Call[] = [];
   #waiting = 0;
   /** The calls that the request includes, in the order in which their amounts apply. */

@@ -171,6 +171,25 @@ test.serial('a call that times out before the request is sent is left out of the
   t.is((await response).later, 0n);
 });
 
+for (const end of ['succeeded', 'failed'] as const)
+  test.serial(
+    `a call that times out frees its place only once, even after its request has ${end}`,
+    async (t) => {
+      const pending = { calls: 0 };
+      const write = new Write(
+        { name: 'a', method: 'POST', path: '/', headers: {}, key: null, mayRepeat: false },
+        20,
+        pending,
+      );
+      const call = write.join(5n);
+      write.seal();
+      t.is(pending.calls, 1);
+      await t.throwsAsync(later(call));
+      write[end]({} as Reply & Error);
+      t.is(pending.calls, 0);
+    },
+  );
+
 /** Adds 1, 10 and 100 during an outage. The last two share a request, and only the last call outlasts the outage. */
 async function acrossOutage(during: Responder, key?: null) {
   const from = now;

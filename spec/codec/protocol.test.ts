@@ -1,3 +1,4 @@
+import { mock } from 'node:test';
 import test from 'ava';
 import fc from 'fast-check';
 import { ByteReader, type ByteWriter, MalformedError } from '../../src/bytes.ts';
@@ -134,3 +135,15 @@ for (const [what, decode, encoded, message] of [
     t.throws(() => decode(new ByteReader(encoded), byName), { instanceOf: MalformedError, message });
   });
 }
+
+test('a received state stays encoded until it is used, so that a full inbox fits in memory', (t) => {
+  const reads = mock.method(ByteReader, 'ofLatin1').mock;
+  t.teardown(() => reads.restore());
+  for (const vote of fc.sample(arbitrary.vote, { seed: 1 })) {
+    const bytes = written((to) => codec.encodeVote(to, vote, byName));
+    const received = codec.decodeVote(new ByteReader(bytes), byName);
+    reads.resetCalls();
+    t.deepEqual(received.state, vote.state);
+    t.is(reads.callCount(), 1);
+  }
+});

@@ -20,3 +20,11 @@ test('the list finds the matching item that has been idle longest, unless that i
   );
   t.pass();
 });
+
+test('the list keeps nothing of a forgotten item, whether it was idle or busy', (t) => {
+  const list = new IdleList<string>();
+  for (const item of ['a', 'b', 'c']) list.idle(item, 0);
+  list.busy('a');
+  for (const item of ['a', 'b']) list.forget(item);
+  t.is(list.size, 1);
+});

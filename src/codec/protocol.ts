@@ -13,8 +13,7 @@ import {
   type Operation,
 } from '../counter/operation.ts';
 import type { BatchNumber, Command, CounterState, OperationBatch } from '../counter/register/state.ts';
-import { nextHasRecentEntries } from '../counter/register/state-format.ts';
-import { encodedState, readDecodedVote, readVote } from '../counter/register/vote.ts';
+import { encodedState, readVote } from '../counter/register/vote.ts';
 import { type ClusterVersion, LATEST_VERSION, V1_2 } from '../counter/version.ts';
 import {
   KEYS_PER_BATCH,
@@ -119,11 +118,9 @@ export function encodeVote(to: ByteWriter, vote: Vote<CounterState>, nodes: Node
   to.characters(encodedState(vote));
 }
 
-/** Validates the state, but decodes it only when it is first used, unless it has entries, which every node stores. */
+/** Validates the state, but decodes it only when it is first used. */
 export function decodeVote(from: ByteReader, nodes: NodeCodec): Vote<CounterState> {
-  const ballot = decodeBallot(from, nodes);
-  const slot = from.natural('vote slot');
-  return nextHasRecentEntries(from) ? readDecodedVote(from, ballot, slot) : readVote(from, ballot, slot);
+  return readVote(from, decodeBallot(from, nodes), from.natural('vote slot'));
 }
 
 /** Tags an optional field. SAME_AS_VOTE means that it equals the preceding vote, or its ballot, and is not repeated. */

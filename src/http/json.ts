@@ -103,6 +103,7 @@ function closingQuote(text: string, start: number): number {
   return text.length;
 }
 
+/** It also skips control characters, which JSON.parse then rejects. */
 function afterSpace(text: string, start: number): number {
   let at = start;
   while (text.charCodeAt(at) <= SPACE) at += 1;

@@ -19,6 +19,11 @@ export class IdleList<T> {
   /** Comes before the first element and after the last one. */
   readonly #head = new Link(null as T);
 
+  /** The number of items that it keeps, including busy ones. */
+  get size(): number {
+    return this.#links.size;
+  }
+
   /** Lists `item` last. `since` must never decrease. */
   idle(item: T, since: number): void {
     let link = this.#links.get(item);

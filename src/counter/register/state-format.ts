@@ -154,14 +154,6 @@ export function hasRecentEntries(encoded: string): boolean {
   return (encoded.charCodeAt(0) & HAS_RECENT) !== 0;
 }
 
-/** The same for the next state. It doesn't advance the reader. */
-export function nextHasRecentEntries(from: ByteReader): boolean {
-  const start = from.position;
-  const head = from.natural('state head');
-  from.seek(start);
-  return (head & HAS_RECENT) !== 0;
-}
-
 /** The origins and tags of the records read so far. They are reused, so that validation allocates nothing. */
 const seenOrigins: NodeId[] = [];
 const seenTags: number[] = [];
