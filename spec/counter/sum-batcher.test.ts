@@ -188,3 +188,15 @@ test('right after a start, only an increment without a majority is recorded befo
     t.is(isRecorded(driver.tickAt(10)), atDeadline);
   }
 });
+
+test('an increment that waits for new voters is not sent, so it can still be rejected for certain', (t) => {
+  for (const doConnect of [true, false]) {
+    const driver = new SumBatcherDriver();
+    Object.assign(driver.world, { awaitsNewVoters: true, minority: 'reject' });
+    driver.liveness('a');
+    t.deepEqual(driver.increments(5), []);
+    Object.assign(driver.world, { awaitsNewVoters: false });
+    if (doConnect) t.deepEqual(driver.liveness('a', 'b'), ['to a: submit a#1.1 +5, leader none']);
+    else t.deepEqual(driver.liveness('a'), ['reply 1: rejected']);
+  }
+});

@@ -57,6 +57,7 @@ export class Machine {
   service: Service | null = null;
   /** Stops the node's ticks, so that nothing times out. */
   freeze = () => {};
+  thaw = () => {};
   readonly cables = new Cables(NO_CREDENTIALS);
   readonly server = createServer().listen(0, '127.0.0.1');
   #stop: (() => Promise<void>) | null = null;
@@ -126,12 +127,15 @@ export class Machine {
     await service.node.resume();
     server.on('request', serve).on('upgrade', accept);
     // Tick faster than real time, because some tests wait for handshakes that are five seconds apart.
-    const clock = setInterval(() => service.tick(), TICK_MS / 3);
-    this.freeze = () => clearInterval(clock);
+    this.thaw = () => {
+      const clock = setInterval(() => service.tick(), TICK_MS / 3);
+      this.freeze = () => clearInterval(clock);
+    };
+    this.thaw();
     this.#stop = async () => {
       this.#stop = null;
       server.off('request', serve).off('upgrade', accept).closeAllConnections();
-      clearInterval(clock);
+      this.freeze();
       await service.node.stop();
     };
     await service.node.bootstrap.locate();

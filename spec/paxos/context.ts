@@ -44,6 +44,7 @@ export function worldOf(self: NodeId, ...nodes: NodeId[]): World {
     version: LATEST_VERSION,
     commitTimeout: 100,
     connectedBy: 0,
+    awaitsNewVoters: false,
     nextRandom: 0,
     lastSequence: 0,
     ackNumbers: new Map(),

@@ -17,6 +17,7 @@ import {
   COMMIT_TIMEOUT_TICKS,
   DISTANCE_NOISE_MS,
   HEDGE_FACTOR,
+  ISOLATION_GRACE_TICKS,
   LINK_PROBE_INTERVAL_MS,
   MAX_ADAPTIVE_TIMEOUT_TICKS,
   MIN_ADAPTIVE_TIMEOUT_TICKS,
@@ -33,7 +34,7 @@ import {
 } from '../limits.ts';
 import type { NodeId, VoteId } from '../paxos/ballot.ts';
 import type { Observation } from '../paxos/effects.ts';
-import { majority, type Random } from '../paxos/environment.ts';
+import { majority, majorityAlive, type Random } from '../paxos/environment.ts';
 import { compareNumbers } from '../paxos/message.ts';
 import type { ClusterTime } from './clocks.ts';
 import type { View } from './configuration.ts';
@@ -124,6 +125,8 @@ export class NodeEnvironment implements OriginEnvironment {
   #usualQuorum: readonly NodeId[] = [];
   /** The ticks that its distance alone justifies waiting for that quorum. A leader without clients has no other samples. */
   #quorumTimeout = 0;
+  /** The tick at which `awaitsNewVoters` ends. */
+  #newVotersDueAt = 0;
   #sequence: number;
   #acks: Acks;
   readonly #open = new OpenBatches();
@@ -148,6 +151,7 @@ export class NodeEnvironment implements OriginEnvironment {
 
   /** Switches to a new epoch's view, or to one in which more IDs are known. */
   enter(view: View): void {
+    if (view.epoch > this.epoch) this.#expectNewVoters(view);
     this.epoch = view.epoch;
     this.nodes = view.nodes;
     this.leavers = view.leavers;
@@ -162,6 +166,18 @@ export class NodeEnvironment implements OriginEnvironment {
     this.#others = [...view.nodes.slice(index + 1), ...view.nodes.slice(0, Math.max(0, index))];
     this.#chooseQuorum();
     this.#updateAlive();
+  }
+
+  /** The change's coordinator has just heard from each new voter. */
+  #expectNewVoters({ nodes }: View): void {
+    const expected = nodes.filter((node) => this.isLinked(node) || !this.nodes.includes(node));
+    const isServing = majorityAlive(this) && nodes.includes(this.self);
+    const grace = Math.max(ISOLATION_GRACE_TICKS, this.minTimeout);
+    this.#newVotersDueAt = isServing && expected.length >= majority(nodes.length) ? this.now + grace : 0;
+  }
+
+  get awaitsNewVoters(): boolean {
+    return this.now < this.#newVotersDueAt;
   }
 
   #chooseQuorum(): void {
@@ -218,6 +234,7 @@ export class NodeEnvironment implements OriginEnvironment {
   #updateAlive(): void {
     this.alive.clear();
     for (const node of this.nodes) if (this.isLinked(node)) this.alive.add(node);
+    if (majorityAlive(this)) this.#newVotersDueAt = 0;
   }
 
   get time(): number {

@@ -36,6 +36,7 @@ export interface LocalNode {
   /** The reachable voters, including this node if it is one. */
   readonly alive: ReadonlySet<NodeId>;
   readonly hasMajority: boolean;
+  readonly awaitsNewVoters: boolean;
   readonly version: ClusterVersion;
   readonly impairment: string | null;
   readonly freshness: Freshness;

@@ -75,7 +75,7 @@ export function reportOf(
 const CATCHING_UP = 'this node is catching up on changes that it may have missed';
 
 export function readinessOf(
-  { members, alive, freshness, impairment }: LocalNode,
+  { members, alive, freshness, impairment, awaitsNewVoters }: LocalNode,
   warnings: string,
 ): Readiness {
   const { self } = members.membership;
@@ -88,7 +88,7 @@ export function readinessOf(
     };
   }
   const reached = `${alive.size} of ${voters.length} nodes can be reached`;
-  if (alive.size < majority(voters.length))
+  if (alive.size < majority(voters.length) && !awaitsNewVoters)
     return { ready: false, reason: `no majority, ${reached}${warnings}; ${SEE_RECOVERY}` };
   if (impairment !== null) return { ready: false, reason: `${impairment}; ${reached}` };
   if (members.isCaughtUp || before.some(({ name }) => name === self)) {

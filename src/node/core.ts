@@ -262,6 +262,11 @@ export class Core implements LocalNode {
     return isVoter && alive.size >= majority(nodes.length);
   }
 
+  /** See `Minority`. */
+  get awaitsNewVoters(): boolean {
+    return this.#environment.awaitsNewVoters;
+  }
+
   /**
    * Why this node can't serve although it reaches a majority, or null. Timeouts count only at a degraded node. Under
    * overload they occur at all nodes, and load balancers would have nowhere to send clients.
@@ -604,7 +609,9 @@ export class Core implements LocalNode {
   /** Advances the logical clock that drives all timeouts. Call this every TICK_MS. */
   tick(): void {
     if (this.#engine.failure !== null) return;
+    const wasWaiting = this.awaitsNewVoters;
     this.#environment.tick();
+    if (wasWaiting && !this.awaitsNewVoters) this.#livenessChanged();
     if (this.#requests.hasTimedOut || this.#options.clock.hasFailed) this.#timedOutAt = this.#environment.now;
     this.#requests.hasTimedOut = false;
     this.#engine.attempt(() => {

@@ -381,7 +381,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
 
   get #isServing(): boolean {
     const { core } = this.node;
-    return core?.hasMajority === true && core.impairment === null;
+    return core !== null && (core.hasMajority || core.awaitsNewVoters) && core.impairment === null;
   }
 
   isolation(): Isolation | null {

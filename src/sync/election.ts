@@ -324,7 +324,7 @@ export class Election {
   #review(): void {
     const engine = this.#engine;
     const { shared } = engine;
-    if (!this.#canLead) {
+    if (!this.#canLead && !engine.environment.awaitsNewVoters) {
       this.#isCurrent = false;
       this.#awaited = null;
     }

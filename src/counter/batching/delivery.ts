@@ -26,6 +26,11 @@ export interface Minority {
   readonly commitTimeout: number;
   /** Until this tick, increments wait for a majority, because this node is opening its first links. Otherwise 0. */
   readonly connectedBy: number;
+  /**
+   * Whether this node lacks a majority only because the voters that were just added have not connected yet. No other node
+   * has one either, so all writes wait.
+   */
+  readonly awaitsNewVoters: boolean;
 }
 
 export type OriginContext<A> = Context<CounterTypes, A, OriginEnvironment>;

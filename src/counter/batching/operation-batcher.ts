@@ -215,13 +215,13 @@ export class OperationBatcher {
     else this.#queue.unshift({ ...queued, deadline: (this.#queue[0] as QueuedOperation).deadline });
   }
 
-  /** Sends the queued operations, unless a batch is in flight. Without a majority, rejects them. */
+  /** Sends the queued operations, unless a batch is in flight. Without a majority, rejects them, unless one is connecting. */
   turn(): void {
     const queue = this.#queue;
     if (queue === null && this.#keyed === null) return;
     const { environment } = this.#context;
     if (!majorityAlive(environment)) {
-      this.#rejectQueued(Infinity);
+      if (!environment.awaitsNewVoters) this.#rejectQueued(Infinity);
       return;
     }
     if (this.#inFlight !== null || this.#isReading || this.#reservedUntil > 0) return;

@@ -119,13 +119,13 @@ export class SumBatcher {
 
   increment(request: number, amount: bigint): void {
     const { environment, effects } = this.#context;
-    const hasMajority = majorityAlive(environment);
-    if (!hasMajority && environment.minority === 'reject') {
+    const isIsolated = !majorityAlive(environment) && !environment.awaitsNewVoters;
+    if (isIsolated && environment.minority === 'reject') {
       effects.reply(request, { type: 'rejected' });
       return;
     }
     const { now, commitTimeout, connectedBy } = environment;
-    const waitsForLinks = !hasMajority && now < connectedBy;
+    const waitsForLinks = isIsolated && now < connectedBy;
     const deadline = Math.min(now + commitTimeout, waitsForLinks ? connectedBy : Infinity);
     const open = this.#open;
     if (open === null) {
@@ -138,13 +138,15 @@ export class SumBatcher {
   }
 
   /**
-   * Seals and sends the open batch. Without a majority, responds to its increments immediately, except right after a start:
+   * Seals and sends the open batch. Without a majority, responds to its increments immediately, except while links are opening:
    * on a healthy network, a read at another node must not miss an acknowledged increment.
    */
   turn(): void {
     const { environment } = this.#context;
-    this.#seal();
-    if (!majorityAlive(environment) && environment.now >= environment.connectedBy)
+    if (majorityAlive(environment)) return void this.#seal();
+    // Once they are sealed, increments can no longer be rejected.
+    if (environment.minority === 'accept' || this.#open?.isRecorded) this.#seal();
+    if (!environment.awaitsNewVoters && environment.now >= environment.connectedBy)
       this.#timeOut(Number.MAX_VALUE);
   }
 
