@@ -69,7 +69,7 @@ function command(): Command {
     .option('--pairs <count>', 'pairs of fresh clusters on which --against compares a row', integer(1, 100), 6)
     .option('--seconds <count>', 'duration of each measurement (default: depends on the benchmark)', number(0.1, 1_000_000))
     .option('--hours <count>', 'the same in hours, for soak', number(0.001, 10_000))
-    .option('--burn-in <seconds>', 'load on each new cluster before it is measured (default: 15; tail: 30)', number(0, 3_600))
+    .option('--burn-in <seconds>', 'load on each new cluster before it is measured (default: 15; tail: 30; overload: 60)', number(0, 3_600))
     .option('--warm-up <seconds>', 'unmeasured load before each measurement, divided among its rounds', number(0, 3_600), 1)
     .option('--seed <number>', 'seed for choosing counters', integer(0, 1_000_000), 1)
     .option('--nodes <count>', 'cluster size', integer(1, 128), 3)

@@ -16,14 +16,9 @@ export const STEPS: Readonly<Record<string, readonly string[]>> = {
     tail(`--rate 3000 ${AGAINST}`, ...mirrored('policy:30', 'policy-against:30', 'policy-quickack:15')),
     tail('--rate 6000', ...mirrored('policy:20', 'policy-quickack:15'), 'policy@max:12'),
   ],
-  'small nodes': [tail('--cpus 0.5', 'policy@max:12'), tail('--cpus 1', 'policy@max:12')],
+  'small nodes': [tail('--cpus 0.5 --burn-in 60', 'policy@max:12'), tail('--cpus 1', 'policy@max:12')],
   'the JavaScript client': [table(`client-many client-hot ${AGAINST} --pairs 1 --seconds 4`)],
-  overload: [
-    'overload --cpus 0.45 --burn-in 12',
-    'overload --burn-in 12 --brief',
-    `overload --cpus 0.45 --burn-in 12 --brief ${AGAINST}`,
-    'reconnects',
-  ],
+  overload: ['overload --cpus 0.45', 'reconnects'],
   'tail latency': [
     tail('--rate 6000', 'new:20', 'valkey-quickack:15', 'existing:10'),
     tail(

@@ -17,6 +17,7 @@ const [PREFIX, COUNTERS, CLIENTS] = ['overload:', 10_000, 256];
 /** The load before and after the overload as a share of the capacity, and the seconds that it lasts. */
 const NORMAL = { load: 0.5, seconds: 4, recovery: 2 };
 const CAPACITY_SECONDS = 4;
+const COLD_SECONDS = 12;
 /** Microseconds. With the usual 100 ms, throttling alone would take most of a request's timeout. */
 const CPU_PERIOD = 10_000;
 const BURST = { connections: 500, rounds: 3 };
@@ -45,8 +46,15 @@ export const overload: Bench = {
   name: 'overload',
   description: "goodput and responses at twice the capacity, from a gateway's connection pool",
   seconds: 15,
+  // With 0.45 cores, V8 compiles for about 40 s. After 12 s, a cluster has less than half of its capacity.
+  burnIn: 60,
   duration: ({ seconds, burnIn, brief }) =>
-    (brief ? 1 : 2) * (START_SECONDS + burnIn) + 2 * NORMAL.seconds + CAPACITY_SECONDS + seconds,
+    START_SECONDS +
+    burnIn +
+    CAPACITY_SECONDS +
+    2 * NORMAL.seconds +
+    seconds +
+    (brief ? 0 : START_SECONDS + COLD_SECONDS),
   run: scenario(async (withCluster, settings, report) => {
     const capacity = await withCluster(async (running) => {
       const found = await capacityOf(running, settings, report);
@@ -56,7 +64,7 @@ export const overload: Bench = {
     if (settings.brief) return;
     const cold = new Tally();
     await withCluster((running) =>
-      withPool(running, (pool) => pool.offer(settings.burnIn, NORMAL.load * capacity, () => cold)),
+      withPool(running, (pool) => pool.offer(COLD_SECONDS, NORMAL.load * capacity, () => cold)),
     );
     report.atMost(0, 'requests shed at half the capacity, right after a start', cold.shed);
     report.figure('share with a 200 in time, right after a start', cold.ok / cold.offered, '');
