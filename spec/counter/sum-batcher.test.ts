@@ -200,3 +200,10 @@ test('an increment that waits for new voters is not sent, so it can still be rej
     else t.deepEqual(driver.liveness('a'), ['reply 1: rejected']);
   }
 });
+
+test('a recorded batch is sealed without a majority, even if new increments are rejected', (t) => {
+  const pending = { sealed: null, open: recorded('1.4 +7') };
+  const driver = new SumBatcherDriver({ pending, incarnation: 2, minority: 'reject' });
+  driver.liveness('a');
+  t.deepEqual(driver.origin.pending, { sealed: pending.open, open: null });
+});

@@ -192,3 +192,14 @@ test('turns get shorter while the node is short of CPU', (t) => {
   const turns = Array.from({ length: 8 }, () => inputsDuring(() => node.turn(), oneMillisecondEach));
   t.deepEqual([turns[0], turns[6]], [INPUTS_PER_TURN, MIN_INPUTS_PER_TURN]);
 });
+
+test('the limit also applies to writes that wait for new voters, because they stay in memory', (t) => {
+  const cluster = TestCluster.led();
+  cluster.change('a', ['a', 'd', 'e']);
+  const node = cluster.testNode('a');
+  // This starts a flush, which never completes.
+  node.core.members.moved('b', 'elsewhere', 9);
+  node.tick(SLOW_DISK_TICKS + 2);
+  for (const name of names(MAX_IN_FLIGHT_SLOW_DISK + 100)) node.increment(name, 1);
+  t.deepEqual(replyCounts(node), { overloaded: 100 });
+});

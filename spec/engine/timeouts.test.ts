@@ -2,6 +2,7 @@
 import test from 'ava';
 import { NodeEnvironment, UNMEASURED } from '../../src/cluster/environment.ts';
 import { NO_ACKS } from '../../src/counter/batching/acks.ts';
+import { ISOLATION_GRACE_TICKS } from '../../src/limits.ts';
 import { atDistance, linkTimings } from '../../src/transport/timings.ts';
 import { synchronizedClock } from '../clock.ts';
 
@@ -55,4 +56,21 @@ test('a distant link gets longer to open, and a near one does not', (t) => {
   const timings = linkTimings(3);
   t.deepEqual(atDistance(timings, 9), timings);
   t.like(atDistance(timings, 200), { connectTimeout: 95, handshakeTimeout: 110, heartbeatInterval: 15 });
+});
+
+test('a node waits for new voters only if they are all that it lacks, and longer across regions', (t) => {
+  const ticksOf = (linked: string, nodes: string, farthest = 0) => {
+    const { environment } = nodeAt(farthest);
+    for (const node of linked) environment.linkUp(node);
+    environment.enter({ epoch: 2, self: 'a', nodes: [...nodes], leavers: [], before: [...'abc'], gone: [] });
+    const since = environment.now;
+    while (environment.awaitsNewVoters) environment.tick();
+    return environment.now - since;
+  };
+  t.is(ticksOf('b', 'abcd'), ISOLATION_GRACE_TICKS);
+  t.true(ticksOf('b', 'abcd', 1_000) > ISOLATION_GRACE_TICKS);
+  t.is(ticksOf('b', 'abd'), 0, 'it has a majority');
+  t.is(ticksOf('', 'ade'), 0, 'it was already isolated');
+  t.is(ticksOf('b', 'def'), 0, 'it was removed');
+  t.is(ticksOf('b', 'ac'), 0, 'it needs a voter that is down');
 });

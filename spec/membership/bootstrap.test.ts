@@ -1,7 +1,8 @@
 /** A 202 on a healthy network could be missing from the next linearizable read at another node. */
-import test from 'ava';
+import test, { type ExecutionContext } from 'ava';
 import type { Membership } from '../../src/cluster/membership.ts';
 import { ISOLATION_GRACE_TICKS, TICK_MS } from '../../src/limits.ts';
+import { dials } from '../../src/transport/hello.ts';
 import { cut, type Machine, machines } from './machines.ts';
 
 test.serial('the first increments of a new cluster wait for its links', async (t) => {
@@ -139,4 +140,44 @@ test.serial('a first list that has one node under two addresses is rejected', as
   }
   for (const node of [a, b]) t.regex(await node.ask('/readyz'), /not configured/);
   t.regex(await a.configure([a, b, c]), /^200 /);
+});
+
+/** Restarts the node that the others dial, while `count` of them are frozen: they respond to its hello, but don't dial. */
+async function restartBefore(t: ExecutionContext, count: number) {
+  const all = await machines(t, 3, { headers: { 'quorate-limit': 'limit=9/1h&unavailable=allow' } });
+  const peers = all.slice(0, 3).sort((a, b) => (dials(a.address, b.address) ? -1 : 1));
+  const node = peers.pop() as Machine;
+  // The node needs the leader to catch up.
+  await node.service?.moveLeader(peers[0]?.address ?? null);
+  const late = peers.slice(-count);
+  for (const peer of late) peer.freeze();
+  await node.startOn(node.disk);
+  node.freeze();
+  return { node, late };
+}
+
+test.serial(
+  'a restarted node is not ready while stopping its only linked peer would cost the majority',
+  async (t) => {
+    const { node, late } = await restartBefore(t, 1);
+    await node.says('/counters', /^200/);
+    t.regex(await node.ask('/readyz'), /^503 this node is connecting to 127/);
+    for (const peer of late) peer.thaw();
+    await node.says('/readyz', /^200 ready, 3 of 3/);
+    for (const peer of late) await peer.stop();
+    await node.says('/readyz', /^200 ready, 2 of 3/);
+  },
+);
+
+test.serial('a peer that responds but never connects delays readiness only briefly', async (t) => {
+  const { node } = await restartBefore(t, 1);
+  node.thaw();
+  await t.notThrowsAsync(node.says('/readyz', /^200/));
+});
+
+test.serial('a restarted node does not fail open while it opens its links', async (t) => {
+  const { node } = await restartBefore(t, 2);
+  t.regex(await node.ask('/gateway/a'), /^503/);
+  for (let tick = 0; tick < ISOLATION_GRACE_TICKS; tick += 1) node.service?.tick();
+  t.regex(await node.ask('/gateway/a'), /^200 not-counted/);
 });

@@ -1,4 +1,5 @@
 /** A change can leave every old node without a majority until the new ones have connected. That is not an outage. */
+import { once } from 'node:events';
 import test from 'ava';
 import { ISOLATION_GRACE_TICKS } from '../../src/limits.ts';
 import { eventually } from '../cluster/processes.ts';
@@ -75,4 +76,29 @@ test.serial('a node that loses the new majority again does not wait for it', asy
   cut(a, b);
   await a.says('/readyz', /^503 no majority/);
   t.regex(await addWithin(a), /^503 cannot reach a majority/);
+});
+
+test.serial('reports and imports wait for the new nodes to confirm the time', async (t) => {
+  const [a, b] = await machines(t, 1);
+  await a.ask('/counter/t?limit=9/1h', '1');
+  const record = (await a.ask('/export')).split('\n').find((line) => line.includes('"t"'));
+  await begin(a, [a, b]);
+  const responses = [];
+  for (const [path, body] of [['/usage'], ['/import', `{"counters":[${record}]}`]] as const) {
+    responses.push(a.ask(path, body));
+    await once(a.server, 'request');
+  }
+  await a.ask('/livez');
+  a.thaw();
+  for (const response of await Promise.all(responses)) t.regex(response, /^200/);
+});
+
+test.serial('a joining node does not fail open before it has reached a majority', async (t) => {
+  const all = await machines(t, 1, { headers: { 'quorate-limit': 'limit=9/1h&unavailable=allow' } });
+  const [a, b, ...others] = all;
+  await begin(a, all);
+  for (const node of [a, b]) cut(node, ...others);
+  a.thaw();
+  await b.says('/readyz', /2 of 5/);
+  t.regex(await b.ask('/gateway/a'), /^503/);
 });

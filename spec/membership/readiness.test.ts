@@ -23,3 +23,12 @@ test('during a membership change existing nodes stay ready, and a joining node b
   t.deepEqual(readiness('a'), { ready: true, reason: 'ready, 3 of 3 nodes can be reached' });
   t.true(readiness('d').ready);
 });
+
+test('a node stays ready while it stores a configuration in which it has no majority yet', (t) => {
+  const cluster = TestCluster.led();
+  cluster.hungDisks.add('c');
+  cluster.change('a', ['c', 'd', 'e', 'f', 'g', 'h', 'i']);
+  const { core } = cluster.testNode('c');
+  t.is(core.members.membership.configuration.epoch, 2);
+  t.true(readinessOf(core, '').ready);
+});

@@ -188,6 +188,7 @@ function servedNode(cluster: TestCluster, id: NodeId, calls: string[]): ServedNo
     failure: null,
     admission: { rejection: null, claims: { claimant: null } },
     admissionWarnings: '',
+    isConnecting: false,
     reportOverload: () => 'cluster',
     bootstrap: {
       inactiveReason: null,

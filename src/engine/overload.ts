@@ -24,7 +24,8 @@ export class Overload {
     const { counters, environment, groupCommit } = this.#engine;
     const limit = groupCommit.isSlow ? MAX_IN_FLIGHT_SLOW_DISK : this.#maxInFlight;
     if (this.#engine.active < limit && !this.isDiskBehind) return false;
-    return counters.peek(counter)?.counter.isBusy !== true && majorityAlive(environment);
+    if (counters.peek(counter)?.counter.isBusy === true) return false;
+    return majorityAlive(environment) || environment.awaitsNewVoters;
   }
 
   /** Whether so many counters are waiting for a flush that no others may be written. */

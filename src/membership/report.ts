@@ -4,7 +4,6 @@ import type { ConfigReport, Readiness } from '../api/service.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { type Membership, membersOf } from '../cluster/membership.ts';
 import type { NodeId } from '../paxos/ballot.ts';
-import { majority } from '../paxos/environment.ts';
 import type { Links } from '../transport/links.ts';
 import type { LocalNode } from './members.ts';
 
@@ -75,7 +74,7 @@ export function reportOf(
 const CATCHING_UP = 'this node is catching up on changes that it may have missed';
 
 export function readinessOf(
-  { members, alive, freshness, impairment, awaitsNewVoters }: LocalNode,
+  { members, alive, freshness, impairment, hasMajority, awaitsNewVoters }: LocalNode,
   warnings: string,
 ): Readiness {
   const { self } = members.membership;
@@ -88,7 +87,8 @@ export function readinessOf(
     };
   }
   const reached = `${alive.size} of ${voters.length} nodes can be reached`;
-  if (alive.size < majority(voters.length) && !awaitsNewVoters)
+  // `voters` is ahead of `alive` while a new configuration is being stored.
+  if (!hasMajority && !awaitsNewVoters)
     return { ready: false, reason: `no majority, ${reached}${warnings}; ${SEE_RECOVERY}` };
   if (impairment !== null) return { ready: false, reason: `${impairment}; ${reached}` };
   if (members.isCaughtUp || before.some(({ name }) => name === self)) {

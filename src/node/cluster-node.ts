@@ -93,6 +93,8 @@ export class ClusterNode {
   readonly #heardFrom = new Set<Address>();
   /** See `Minority`. Null until this node has heard from a majority, and 0 once it has had links to one. */
   #connectedBy: number | null = null;
+  /** Whether this process has ever reported that it is ready. */
+  #wasReady = false;
   /** Whether everything is durable and the store is about to close, so that its errors no longer matter. */
   #hasSettled = false;
   /** New addresses that peers have announced, and that are being verified. */
@@ -193,7 +195,28 @@ export class ClusterNode {
   /** Null if this node has no core. */
   get readiness(): Readiness | null {
     if (this.#isStopping) return { ready: false, reason: 'this node is stopping' };
-    return this.#core === null ? null : readinessOf(this.#core, this.admissionWarnings);
+    if (this.#core === null) return null;
+    const readiness = readinessOf(this.#core, this.admissionWarnings);
+    if (!readiness.ready || this.#wasReady) return readiness;
+    // A rolling restart stops the next node as soon as this one is ready, and that may be the only one that it has a link to.
+    const awaited = this.#awaitedPeers(this.#core);
+    this.#wasReady = awaited.length === 0;
+    return this.#wasReady
+      ? readiness
+      : { ready: false, reason: `this node is connecting to ${awaited.join(', ')}` };
+  }
+
+  /** The voters that have exchanged hellos with this node, but have no link to it yet. Empty unless it has just started. */
+  #awaitedPeers({ age, minTimeout, members }: Core): Address[] {
+    if (age >= Math.max(ISOLATION_GRACE_TICKS, ticks(minTimeout))) return [];
+    return membersOf(members.membership)
+      .voters.map(({ address }) => address)
+      .filter((address) => this.#heardFrom.has(address) && !this.links.hasDirectLink(address));
+  }
+
+  /** Whether this node knows that a majority is running, and is still opening its first links. */
+  get isConnecting(): boolean {
+    return this.#core !== null && this.#core.age < (this.#connectedBy ?? 0);
   }
 
   get report(): ConfigReport {

@@ -90,7 +90,10 @@ const NO_STATS = {
 /** What the service uses of a `ClusterNode`. None of it involves sockets or timers, so tests can supply it. */
 export interface ServedNode
   extends Pick<ClusterNode, 'id' | 'core' | 'membership' | 'version' | 'addressOf' | 'tick' | 'announceStop'>,
-    Pick<ClusterNode, 'failure' | 'readiness' | 'report' | 'admissionWarnings' | 'reportOverload'> {
+    Pick<
+      ClusterNode,
+      'failure' | 'readiness' | 'report' | 'admissionWarnings' | 'isConnecting' | 'reportOverload'
+    > {
   readonly clock: ClusterTime & ClockStatus;
   readonly bootstrap: Pick<ClusterNode['bootstrap'], 'configure' | 'inactiveReason'>;
   readonly admission: {
@@ -132,6 +135,8 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   });
   /** Consecutive ticks in which this node was not part of a majority, or was too slow to serve. */
   #isolatedFor = 0;
+  /** Null unless a request waits in `awaitClock`. */
+  #clockWait: PromiseWithResolvers<void> | null = null;
   /** Null unless a disk is full. */
   #spareKeys: SpareKeys | null = null;
 
@@ -167,6 +172,10 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   tick(): void {
     this.node.tick();
     this.#isolatedFor = this.#isServing ? 0 : this.#isolatedFor + 1;
+    if (this.#clockWait !== null && !this.#expectsTime) {
+      this.#clockWait.resolve();
+      this.#clockWait = null;
+    }
     this.#periods.tick();
     this.#watches.tick();
     this.#health?.tick();
@@ -379,6 +388,17 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     return { isSynchronized, wallOffset };
   }
 
+  async awaitClock(): Promise<void> {
+    if (!this.#expectsTime) return;
+    this.#clockWait ??= Promise.withResolvers();
+    await this.#clockWait.promise;
+  }
+
+  get #expectsTime(): boolean {
+    const { clock } = this.node;
+    return !clock.isSynchronized && !clock.hasFailed && this.#isServing;
+  }
+
   get #isServing(): boolean {
     const { core } = this.node;
     return core !== null && (core.hasMajority || core.awaitsNewVoters) && core.impairment === null;
@@ -397,11 +417,14 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
 
   get hasLostMajority(): boolean {
     const { core, failure } = this.node;
-    if (core === null || failure !== null || core.hasMajority) return false;
-    const { membership } = core.members;
+    if (core === null || failure !== null || core.hasMajority || this.node.isConnecting) return false;
+    const { membership, isCaughtUp } = core.members;
     // A node that has never met a peer may have lost its data.
     if (Object.keys(membership.peers).length === 0) return false;
-    return membersOf(membership).voters.some(({ name }) => name === membership.self);
+    const { voters, before } = membersOf(membership);
+    const isIn = (nodes: typeof voters) => nodes.some(({ name }) => name === membership.self);
+    // A joining node has never served, so the others may well have a majority.
+    return isIn(voters) && (isCaughtUp || isIn(before));
   }
 
   get minTimeout(): number {

@@ -149,6 +149,7 @@ async function importRecords(
       ? null
       : await new Promise<Result<'horizon'>>((done) => api.execute({ type: 'horizon', horizon }, done));
   if (stored?.type === 'unavailable') return unavailableResponse(stored, {});
+  await api.service.awaitClock();
   const [ofCounters, ofEntries] = await Promise.all([
     Promise.all((counters ?? []).map((record) => restoreCounter(api, record, overwrite))),
     Promise.all((entries ?? []).map((record) => restoreEntry(api, record, overwrite))),

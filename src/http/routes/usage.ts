@@ -195,6 +195,7 @@ async function serveReport(call: Call, ctx: Context): Promise<HttpResponse | nul
   const { app, client, args } = call;
   const [prefix, format] = [args.get(PREFIX) ?? '', FORMATS[args.get(FORMAT) ?? preferredFormat(ctx)]];
   await snapshotTurns(app).next(ctx.req.socket);
+  await app.service.awaitClock();
   // The snapshot is final only up to a time from before it began.
   const { now } = app.service;
   if (!app.service.clockStatus().isSynchronized) return unavailableResponse(unavailable(NO_TIME), {});
