@@ -213,12 +213,7 @@ export class Snapshots {
     if (round.finalizes === null ? isDispensable(environment, from) : !environment.nodes.includes(from))
       return;
     round.answers.set(from, message);
-    if (round.finalizes !== null) {
-      // The nodes that replied in an earlier term are asked again.
-      const latest = highestIn(round);
-      for (const [node, { highest }] of round.answers)
-        if (compareTerms(highest, latest) < 0) round.answers.delete(node);
-    }
+    dropEarlierTerms(round, highestIn(round));
     this.#evaluate(sequence, round);
   }
 
@@ -264,6 +259,8 @@ export class Snapshots {
         this.#evaluate(sequence, round);
         if (!this.#rounds.has(sequence)) continue;
         round.wakeAt = now + adaptiveTimeout;
+        // If only a former leader has yet to reply, no reply will tell of the new term.
+        dropEarlierTerms(round, this.#engine.shared.commitPoint);
         this.#request(sequence, round);
       }
     }
@@ -401,6 +398,12 @@ export class Snapshots {
 
 function highestIn({ answers }: SnapshotRound): VoteId | null {
   return highestVote([...answers.values()].map(({ highest }) => highest));
+}
+
+/** A round that finalizes needs replies in one term, so it asks the nodes that replied in an earlier one again. */
+function dropEarlierTerms({ finalizes, answers }: SnapshotRound, latest: VoteId | null): void {
+  if (finalizes === null) return;
+  for (const [node, { highest }] of answers) if (compareTerms(highest, latest) < 0) answers.delete(node);
 }
 
 function compareTerms(a: VoteId | null, b: VoteId | null): number {
