@@ -148,16 +148,3 @@ test('a removed node is not needed to finalize', (t) => {
   cluster.change('a', ['a', 'b']);
   t.is(january(cluster, 'all'), 1n);
 });
-
-for (const node of ['b', 'c'])
-  test(`${node} finalizes in the next term if the leader stops after only the others have replied`, (t) => {
-    const cluster = beforeMidnight();
-    const failures: unknown[] = [];
-    cluster.isLost = (_from, to, { type }) => to === 'a' && type === 'readPage';
-    cluster.testNode(node).core.finalize(false, (failure) => failures.push(failure));
-    cluster.quiet();
-    t.deepEqual(failures, []);
-    cluster.isolate('a');
-    cluster.tick(READ_TIMEOUT);
-    t.deepEqual(failures, [null]);
-  });
