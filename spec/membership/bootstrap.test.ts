@@ -3,6 +3,7 @@ import test, { type ExecutionContext } from 'ava';
 import type { Membership } from '../../src/cluster/membership.ts';
 import { ISOLATION_GRACE_TICKS, TICK_MS } from '../../src/limits.ts';
 import { dials } from '../../src/transport/hello.ts';
+import { eventually } from '../cluster/processes.ts';
 import { cut, type Machine, machines } from './machines.ts';
 
 test.serial('the first increments of a new cluster wait for its links', async (t) => {
@@ -148,7 +149,8 @@ async function restartBefore(t: ExecutionContext, count: number) {
   const peers = all.slice(0, 3).sort((a, b) => (dials(a.address, b.address) ? -1 : 1));
   const node = peers.pop() as Machine;
   // The node needs the leader to catch up.
-  await node.service?.moveLeader(peers[0]?.address ?? null);
+  const leader = peers[0]?.address ?? null;
+  await eventually('the leader moves', async () => (await node.service?.moveLeader(leader)) === null || null);
   const late = peers.slice(-count);
   for (const peer of late) peer.freeze();
   await node.startOn(node.disk);
