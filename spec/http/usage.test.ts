@@ -115,7 +115,10 @@ test('a report rejects a malformed range, and one that is less than a minute old
   ];
   for (const query of queries) t.is((await ask(port, 'GET', `/usage?${query}`)).status, 400, query);
   clock.now += 1;
+  // This clock is neither synchronized nor failed, so only the timeout ends the wait for it.
   service.cluster.testNode('10.0.0.1').clock.isSynchronized = false;
+  const ticks = setInterval(() => service.tick());
+  t.teardown(() => clearInterval(ticks));
   t.is((await ask(port, 'GET', JANUARY)).status, 503);
   t.deepEqual(service.calls, []);
 });

@@ -54,7 +54,7 @@ import { hasTtl, valueIn, visibleState } from '../counter/register/state.ts';
 import { latestValue, type Value, visibleValue } from '../counter/value.ts';
 import type { ClusterVersion } from '../counter/version.ts';
 import type { CoreReply } from '../engine/requests.ts';
-import { ISOLATION_GRACE_TICKS, MAX_PENDING_SCAN, STATS_MAX_AGE_MS } from '../limits.ts';
+import { ISOLATION_GRACE_TICKS, MAX_PENDING_SCAN, READ_TIMEOUT_TICKS, STATS_MAX_AGE_MS } from '../limits.ts';
 import { stalenessOf } from '../membership/report.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
@@ -136,7 +136,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   /** Consecutive ticks in which this node was not part of a majority, or was too slow to serve. */
   #isolatedFor = 0;
   /** Null unless a request waits in `awaitClock`. */
-  #clockWait: PromiseWithResolvers<void> | null = null;
+  #clockWait: (PromiseWithResolvers<void> & { ticksLeft: number }) | null = null;
   /** Null unless a disk is full. */
   #spareKeys: SpareKeys | null = null;
 
@@ -172,7 +172,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   tick(): void {
     this.node.tick();
     this.#isolatedFor = this.#isServing ? 0 : this.#isolatedFor + 1;
-    if (this.#clockWait !== null && !this.#expectsTime) {
+    if (this.#clockWait !== null && (--this.#clockWait.ticksLeft <= 0 || !this.#expectsTime)) {
       this.#clockWait.resolve();
       this.#clockWait = null;
     }
@@ -390,7 +390,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
 
   async awaitClock(): Promise<void> {
     if (!this.#expectsTime) return;
-    this.#clockWait ??= Promise.withResolvers();
+    this.#clockWait ??= { ...Promise.withResolvers<void>(), ticksLeft: READ_TIMEOUT_TICKS };
     await this.#clockWait.promise;
   }
 
