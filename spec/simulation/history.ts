@@ -240,6 +240,7 @@ export class History {
       throw new Violation('gone', `${nameOf(counter, vote)} still has records from a node that is gone`);
     const proposal = { counter, vote, acceptors: [], isChosen: false };
     this.#proposals.set(key, proposal);
+    this.sawVote(vote);
     return proposal;
   }
 
@@ -259,6 +260,9 @@ export class History {
     this.#entries.choose(counter, proposal.vote);
     this.chose(counter, proposal.vote);
   }
+
+  /** Called once for each vote, even if it is never chosen. */
+  protected sawVote(_vote: Vote<CounterState>): void {}
 
   /** Called once for each vote, when a majority has durably accepted it. */
   protected chose(_counter: string, _vote: Vote<CounterState>): void {}

@@ -50,3 +50,7 @@ test(`seeds 1 to ${SEEDS}: every write uses the current plan, and is on one line
   ])
     t.true((happened.get(kind) ?? 0) >= SEEDS / 20, kind);
 });
+
+test('the replay check allows for an abandoned batch whose record was dropped before its vote was chosen', (t) => {
+  t.notThrows(() => POLICIES.run(POLICIES.draw(17_300_219)));
+});

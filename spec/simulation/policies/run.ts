@@ -57,11 +57,17 @@ class Clock {
 class PolicyHistory extends History {
   /** For each chosen state, a time that no proposer's clock had passed yet. */
   readonly times = new Map<CounterState, number>();
+  /** The states of all votes, including those that were never chosen. */
+  readonly proposals: CounterState[] = [];
   readonly #clock: Clock;
 
   constructor(nodes: number, clock: Clock) {
     super(nodes, (state) => isDead(state, clock.latest));
     this.#clock = clock;
+  }
+
+  protected override sawVote({ state }: Vote<CounterState>): void {
+    this.proposals.push(state);
   }
 
   protected override chose(_counter: string, { state }: Vote<CounterState>): void {
@@ -125,7 +131,11 @@ function run(
   must('no exceptions', () => closeBooks(world, cluster, clients, clock, steps));
   for (const [counter, account] of clients.accounts) {
     const states = history.chosen.get(counter)?.map(({ state }) => state) ?? [];
-    checkReplays(account, states);
+    checkReplays(
+      account,
+      states,
+      history.proposals.filter((state) => !history.times.has(state)),
+    );
     if (account.customer.lowersBy !== 'erase') checkCredits(account, states, history.times);
   }
   const counts = {

@@ -15,8 +15,17 @@ export function batchId(origin: NodeId, { incarnation, sequence }: BatchNumber):
 }
 
 /** An origin replays its batch on a summary. If the batch is the last one of its vote, that must lead to the vote's value. */
-export function checkReplays({ replies, hasOldWrites }: Account, states: readonly CounterState[]): void {
-  const seen = new Set<string>();
+export function checkReplays(
+  { replies, hasOldWrites }: Account,
+  states: readonly CounterState[],
+  unchosen: readonly CounterState[],
+): void {
+  // A proposer that recovers a vote drops the records of abandoned batches, so an earlier batch can then seem to be the last.
+  const seen = new Set(
+    unchosen.flatMap(({ batches }) =>
+      batches.slice(0, -1).map(({ origin, number }) => batchId(origin, number)),
+    ),
+  );
   for (const state of states)
     for (const batch of state.batches) {
       const id = batchId(batch.origin, batch.number);
