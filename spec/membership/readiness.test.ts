@@ -32,3 +32,12 @@ test('a node stays ready while it stores a configuration in which it has no majo
   t.is(core.members.membership.configuration.epoch, 2);
   t.true(readinessOf(core, '').ready);
 });
+
+test('a node that fails stops waiting for new voters, although it no longer ticks', (t) => {
+  const cluster = TestCluster.led();
+  cluster.change('a', ['a', 'd', 'e']);
+  const { core } = cluster.testNode('a');
+  t.true(core.awaitsNewVoters);
+  core.abandon(new Error('the disk failed'));
+  t.false(core.awaitsNewVoters);
+});

@@ -262,9 +262,9 @@ export class Core implements LocalNode {
     return isVoter && alive.size >= majority(nodes.length);
   }
 
-  /** See `Minority`. */
+  /** See `Minority`. A failed node no longer ticks, so its wait would never end. */
   get awaitsNewVoters(): boolean {
-    return this.#environment.awaitsNewVoters;
+    return this.#engine.failure === null && this.#environment.awaitsNewVoters;
   }
 
   /**
