@@ -1,4 +1,5 @@
 /** Until a node has cluster time, `now` is its own wall clock, which must not decide anything for the cluster. */
+import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import type { Result } from '../../src/api/execute.ts';
 import { boundsAt } from '../../src/counter/limits/bounds.ts';
@@ -183,4 +184,15 @@ test("a node with cluster time blames a Redis client's clock for a sequence that
   const { client } = await serveResp(t, { clock: { now: NOW } });
   client.write(command(`INCREX k IDMP ${uuidAt(NOW + DAY, 7)} 1`));
   t.regex(await client.received('\r\n'), /^-ERR .* ahead of this node's clock/);
+});
+
+test('a request waits for cluster time, unless the clock has failed or the node is isolated', async (t) => {
+  const waits = (fault: (cluster: TestCluster) => void) => {
+    const { options } = starting(NOW);
+    fault(options.cluster);
+    return Promise.race([new TestService(options).awaitClock().then(() => false), setImmediate(true)]);
+  };
+  t.true(await waits(() => {}));
+  t.false(await waits((cluster) => Object.assign(cluster.testNode('c').clock, { hasFailed: true })));
+  t.false(await waits((cluster) => cluster.isolate('c')));
 });
