@@ -215,7 +215,7 @@ export class OperationBatcher {
     else this.#queue.unshift({ ...queued, deadline: (this.#queue[0] as QueuedOperation).deadline });
   }
 
-  /** Sends the queued operations, unless a batch is in flight. Without a majority, rejects them, unless one is connecting. */
+  /** Sends the queued operations, unless a batch is in flight. Without a majority, rejects them, unless new voters are connecting. */
   turn(): void {
     const queue = this.#queue;
     if (queue === null && this.#keyed === null) return;
