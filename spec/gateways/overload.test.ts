@@ -113,5 +113,5 @@ test.serial('a gRPC call says not to retry only if several nodes are overloaded'
     const reply = await one.shouldRateLimit();
     return reply.fields['x-envoy-ratelimited'] === undefined ? null : reply;
   });
-  t.like(reply, { code: 'UNAVAILABLE', fields: { 'grpc-retry-pushback-ms': '1000' } });
+  t.like(reply, { code: 'UNAVAILABLE', fields: { 'grpc-retry-pushback-ms': '-1' } });
 });

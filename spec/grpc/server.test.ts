@@ -3,7 +3,9 @@ import { constants } from 'node:http2';
 import { type AddressInfo, connect as connectTcp, createServer } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { deflateSync, gzipSync } from 'node:zlib';
+import { Client, credentials, status } from '@grpc/grpc-js';
 import ava, { type ExecutionContext } from 'ava';
+import { OVERLOADED } from '../../src/api/reasons.ts';
 import { Tokens } from '../../src/auth/tokens.ts';
 import { CALL_BYTES } from '../../src/grpc/call.ts';
 import { SHOULD_RATE_LIMIT } from '../../src/grpc/methods.ts';
@@ -23,7 +25,7 @@ import { ConnectionLimits } from '../../src/net/connection-limits.ts';
 import { ALL, listOf, tokensOf } from '../auth/access.ts';
 import { eventually } from '../cluster/processes.ts';
 import { authority, foreignAuthority, identity, securityOf } from '../net/credentials.ts';
-import { delayedWrites } from '../node/test-service.ts';
+import { delayedWrites, responding } from '../node/test-service.ts';
 import { framed, GrpcClient, hit } from './client.ts';
 import { serveGrpc } from './serve.ts';
 
@@ -314,6 +316,39 @@ test('a call whose deadline has passed before it starts is not counted', async (
   t.like(await reply, { code: 'DEADLINE_EXCEEDED' });
   t.deepEqual(service.calls, []);
 });
+
+test('a deadline with a fraction, as @connectrpc/connect 2.4.1 sends it, is honored', async (t) => {
+  const client = (await serveGrpc(t)).connect();
+  t.like(await client.send(BODY, { 'grpc-timeout': `${10 / 3}n` }), { code: 'DEADLINE_EXCEEDED' });
+  t.like(await client.send(BODY, { 'grpc-timeout': '60000.0m' }), OK);
+});
+
+// See findings/grpc-js-hedges-through-a-pushback.sh and findings/grpc-js-waits-for-a-retry-it-never-sends.sh.
+for (const [name, policy] of Object.entries({
+  hedgingPolicy: { hedgingDelay: '30s', nonFatalStatusCodes: ['UNAVAILABLE'] },
+  retryPolicy: {
+    initialBackoff: '1s',
+    maxBackoff: '1s',
+    backoffMultiplier: 1,
+    retryableStatusCodes: ['UNAVAILABLE'],
+  },
+}))
+  test(`@grpc/grpc-js 1.14.7 with a ${name} does not call an overloaded cluster again`, async (t) => {
+    const { port, service } = await serveGrpc(t, { intercept: responding(() => OVERLOADED) });
+    const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure(), {
+      'grpc.enable_http_proxy': 0,
+      'grpc.service_config': JSON.stringify({
+        methodConfig: [{ name: [{}], [name]: { maxAttempts: 2, ...policy } }],
+      }),
+    });
+    t.teardown(() => client.close());
+    const { path, requestSerialize, responseDeserialize } = SHOULD_RATE_LIMIT;
+    const error = await new Promise((done) =>
+      client.makeUnaryRequest(path, requestSerialize, responseDeserialize, hit(), done),
+    );
+    t.like(error, { code: status.UNAVAILABLE });
+    t.is(service.calls.length, 1);
+  });
 
 test('canceled calls count as in flight, up to half of the limit for each token', async (t) => {
   const writes = delayedWrites();

@@ -12,7 +12,8 @@ export const CALL_BYTES = 12_288;
 const PREFIX_BYTES = 5;
 const ENCODINGS = ['gzip', 'deflate'];
 const EMPTY = Buffer.alloc(0);
-const TIMEOUT = /^(\d{1,8})([HMSmun])$/;
+/** The protocol allows no fraction, but Connect's client sends one. */
+const TIMEOUT = /^(\d{1,8}(?:\.\d+)?)([HMSmun])$/;
 const UNIT_MS = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 };
 
 export interface GrpcFailure {
@@ -21,8 +22,8 @@ export interface GrpcFailure {
   readonly metadata?: Readonly<Record<string, string>>;
 }
 
-/** The first is for clients with a retry policy (gRFC A6). */
-const PUSHBACK = { 'grpc-retry-pushback-ms': '1000', ...ENVOY_NO_RETRY };
+/** A negative pushback stops retries and hedging (gRFC A6). A delay would hold up the request that is being checked. */
+const PUSHBACK = { 'grpc-retry-pushback-ms': '-1', ...ENVOY_NO_RETRY };
 
 /** The failure of a call that is shed. */
 export function overloadFailure(service: NodeService, details: string): GrpcFailure {
