@@ -3,16 +3,24 @@ import test, { type ExecutionContext } from 'ava';
 import { unavailable } from '../../src/api/reasons.ts';
 import type { Isolation } from '../../src/api/service.ts';
 import type { Settings } from '../../src/settings.ts';
+import { TestCluster } from '../engine/test-cluster.ts';
 import type { Intercept, TestServiceOptions } from '../node/test-service.ts';
 import { command, replies, serveResp } from './harness.ts';
 
-/** A cluster whose nodes have made this progress with their state transfer. */
-function clusterOf(...progress: number[]): TestServiceOptions {
-  const nodes = progress.map((carriedOver, index) => {
-    const address = `10.0.0.${index + 1}`;
-    return { address, id: address, carriedOver, redis: `${address}:6379` };
-  });
-  return { configuration: () => ({ actors: [], epoch: 2, nodes, leavers: [] }) };
+function clusterOf(size: number): TestServiceOptions {
+  const addresses = Array.from({ length: size }, (_, index) => `10.0.0.${index + 1}`);
+  const nodes = addresses.map((address) => ({
+    address,
+    id: address,
+    carriedOver: 1,
+    redis: `${address}:6379`,
+  }));
+  return {
+    cluster: TestCluster.led([...'abcde'].slice(0, size)),
+    node: 'a',
+    self: '10.0.0.1',
+    configuration: () => ({ actors: [], epoch: 1, nodes, leavers: [] }),
+  };
 }
 
 async function send(
@@ -30,13 +38,26 @@ const WAITS = ['WAIT 1 0', 'WAITAOF 1 1 0'];
 
 test('WAIT and WAITAOF count a majority, and return at once if more is asked for', async (t) => {
   t.is(await send(t, clusterOf(1), WAITS), ':0 *2 :1 :0');
-  t.is(await send(t, clusterOf(1, 1, 1), [...WAITS, 'WAIT 2 0']), ':1 *2 :1 :1 :1');
-  t.is(await send(t, clusterOf(1, 1, 1, 1, 1), WAITS), ':2 *2 :1 :2');
+  t.is(await send(t, clusterOf(3), [...WAITS, 'WAIT 2 0']), ':1 *2 :1 :1 :1');
+  t.is(await send(t, clusterOf(5), WAITS), ':2 *2 :1 :2');
 });
 
-test('a node does not count before its state transfer has finished', async (t) => {
-  t.is(await send(t, clusterOf(1, 0.5, 0), WAITS), ':0 *2 :1 :0');
-});
+for (const [before, after, during, afterward] of [
+  ['a', 'abc', ':0', ':1'],
+  ['abc', 'abd', ':1', ':1'],
+  ['abc', 'abcde', ':1', ':2'],
+  ['abcde', 'abc', ':1', ':1'],
+] as const)
+  test(`while ${before} becomes ${after}, WAIT counts the smaller majority`, async (t) => {
+    const cluster = TestCluster.led([...before]);
+    const deliver = cluster.delay((_, __, { type }) => type === 'promiseAll');
+    cluster.change('a', [...after]);
+    cluster.connectAll();
+    t.is(await send(t, { cluster, node: 'a' }, ['WAIT 1 0']), during);
+    deliver();
+    cluster.settle();
+    t.is(await send(t, { cluster, node: 'a' }, ['WAIT 1 0']), afterward);
+  });
 
 test('WAIT and WAITAOF count nothing if the majority is lost during an earlier write', async (t) => {
   let isolation: Isolation | null = null;
@@ -45,13 +66,13 @@ test('WAIT and WAITAOF count nothing if the majority is lost during an earlier w
       isolation = { reason: 'no majority', isLasting: false };
       respond({ type: 'unknown' });
     });
-  const options = { ...clusterOf(1, 1, 1), isolation: () => isolation, intercept };
+  const options = { ...clusterOf(3), isolation: () => isolation, intercept };
   t.regex(await send(t, options, ['SET a 1', ...WAITS]), /not at all :0 \*2 :0 :0$/);
 });
 
 test('with --durability process, no write is reported as flushed', async (t) => {
   const lines = [...WAITS, 'WAITAOF 0 1 0', 'CONFIG GET appendfsync'];
-  t.regex(await send(t, clusterOf(1, 1, 1), lines, 'process'), /^:1 -ERR .* not disk \*2 :0 :0 .* no$/);
+  t.regex(await send(t, clusterOf(3), lines, 'process'), /^:1 -ERR .* not disk \*2 :0 :0 .* no$/);
 });
 
 test('WAIT and WAITAOF validate their arguments', async (t) => {
@@ -60,7 +81,7 @@ test('WAIT and WAITAOF validate their arguments', async (t) => {
 });
 
 test('ROLE reports this node as the primary, and the others as its replicas', async (t) => {
-  t.is(await send(t, clusterOf(1, 1), ['ROLE']), '*3 $6 master :0 *1 *3 $8 10.0.0.2 $4 6379 $1 0');
+  t.is(await send(t, clusterOf(2), ['ROLE']), '*3 $6 master :0 *1 *3 $8 10.0.0.2 $4 6379 $1 0');
 });
 
 test('INFO counts only the peers that are reachable', async (t) => {
@@ -80,7 +101,7 @@ test('INFO reports the number of TTLs and their average', async (t) => {
 test('a node that is not ready reports no keys and no working slots', async (t) => {
   const reason = 'no majority';
   const options = {
-    ...clusterOf(1, 1, 1),
+    ...clusterOf(3),
     readiness: () => ({ ready: false, reason }),
     list: () => unavailable(reason),
   };

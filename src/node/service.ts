@@ -58,6 +58,7 @@ import { ISOLATION_GRACE_TICKS, MAX_PENDING_SCAN, READ_TIMEOUT_TICKS, STATS_MAX_
 import { stalenessOf } from '../membership/report.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
+import { majority } from '../paxos/environment.ts';
 import type { Policies } from '../policy/policies.ts';
 import type { Settings } from '../settings.ts';
 import { PolicyMetrics } from '../statistics/policy-metrics.ts';
@@ -425,6 +426,15 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     const isIn = (nodes: typeof voters) => nodes.some(({ name }) => name === membership.self);
     // A joining node has never served, so the others may well have a majority.
     return isIn(voters) && (isCaughtUp || isIn(before));
+  }
+
+  /** Until a majority has finished the state transfer, some writes may be only at a majority of the previous voters. */
+  get copies(): number {
+    const members = this.node.core?.members;
+    if (members === undefined) return 0;
+    const { voters, before } = membersOf(members.membership);
+    const transferred = voters.filter(({ name }) => members.carriedOver(name) === 1);
+    return Math.min(majority(voters.length), Math.max(majority(before.length), transferred.length));
   }
 
   get minTimeout(): number {

@@ -4,19 +4,13 @@
  */
 import type { NodeService } from '../api/service.ts';
 import { HIGHEST } from '../counter/limits/bounds.ts';
-import { majority } from '../paxos/environment.ts';
 import { CommandError, integerIn } from './arguments.ts';
 import { nodesOf } from './cluster-commands.ts';
 import { array, bulk, integer } from './reply.ts';
 
-/**
- * The number of nodes that are certain to have each acknowledged write. During a membership change, a node counts only after its
- * state transfer. A node without a majority vouches for nothing, because the writes before this command may have timed out.
- */
+/** A node without a majority vouches for nothing, because the writes before this command may have timed out. */
 function copiesOf(service: NodeService): number {
-  if (service.isolation() !== null) return 0;
-  const { nodes } = service.configuration();
-  return Math.min(majority(nodes.length), nodes.filter(({ carriedOver }) => carriedOver === 1).length);
+  return service.isolation() === null ? service.copies : 0;
 }
 
 function checkTimeout(text: string | undefined, { now }: NodeService): void {
