@@ -32,6 +32,8 @@ export interface TestNodeOptions {
   readonly minority?: 'accept' | 'reject';
   /** In milliseconds. */
   readonly absentVoterTimeout?: number;
+  /** In ticks. Null for the server's default, which follows the distances. */
+  readonly commitTimeout?: number | null;
   readonly pageSize?: number;
   readonly flushGroup?: number;
   readonly maxEntries?: number;
@@ -75,6 +77,7 @@ export class TestNode {
       nodes = ['a', 'b', 'c'],
       minority = 'accept',
       absentVoterTimeout = ABSENT_VOTER_TIMEOUT_MS,
+      commitTimeout = 100,
       pageSize = 1_000,
       flushGroup = GROUP_COMMIT_SIZE,
       maxEntries = DEFAULT_MAX_ENTRIES,
@@ -104,7 +107,7 @@ export class TestNode {
       schedule: (run) => this.#scheduled.push(run),
       delay: (run) => this.#delayed.push(run),
       minority,
-      commitTimeout: 100,
+      commitTimeout: commitTimeout ?? undefined,
       readTimeout: READ_TIMEOUT,
       failed: (error) => this.failures.push(error),
       absentVoterTimeout,

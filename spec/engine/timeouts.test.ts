@@ -2,9 +2,13 @@
 import test from 'ava';
 import { NodeEnvironment, UNMEASURED } from '../../src/cluster/environment.ts';
 import { NO_ACKS } from '../../src/counter/batching/acks.ts';
-import { ISOLATION_GRACE_TICKS } from '../../src/limits.ts';
+import { int64Add } from '../../src/counter/ops/add.ts';
+import { GET } from '../../src/counter/ops/get.ts';
+import { COMMIT_TIMEOUT_TICKS, NEW_VOTERS_TICKS } from '../../src/limits.ts';
 import { atDistance, linkTimings } from '../../src/transport/timings.ts';
 import { synchronizedClock } from '../clock.ts';
+import { keyed } from '../counter/batches.ts';
+import { TestCluster } from './test-cluster.ts';
 
 /** Node a, whose peer b is next to it, and whose peer c is `farthest` milliseconds away. */
 function nodeAt(farthest: number, timeouts: { commitTimeout?: number; readTimeout?: number } = {}) {
@@ -58,19 +62,62 @@ test('a distant link gets longer to open, and a near one does not', (t) => {
   t.like(atDistance(timings, 200), { connectTimeout: 95, handshakeTimeout: 110, heartbeatInterval: 15 });
 });
 
-test('a node waits for new voters only if they are all that it lacks, and longer across regions', (t) => {
-  const ticksOf = (linked: string, nodes: string, farthest = 0) => {
-    const { environment } = nodeAt(farthest);
+test('a node waits for new voters only if they are all that it lacks', (t) => {
+  const ticksOf = (linked: string, nodes: string) => {
+    const { environment } = nodeAt(0);
     for (const node of linked) environment.linkUp(node);
     environment.enter({ epoch: 2, self: 'a', nodes: [...nodes], leavers: [], before: [...'abc'], gone: [] });
     const since = environment.now;
     while (environment.awaitsNewVoters) environment.tick();
     return environment.now - since;
   };
-  t.is(ticksOf('b', 'abcd'), ISOLATION_GRACE_TICKS);
-  t.true(ticksOf('b', 'abcd', 1_000) > ISOLATION_GRACE_TICKS);
+  t.is(ticksOf('b', 'abcd'), NEW_VOTERS_TICKS);
   t.is(ticksOf('b', 'abd'), 0, 'it has a majority');
   t.is(ticksOf('', 'ade'), 0, 'it was already isolated');
   t.is(ticksOf('b', 'def'), 0, 'it was removed');
   t.is(ticksOf('b', 'ac'), 0, 'it needs a voter that is down');
 });
+
+/** Node a needs a new voter. It has writes of each kind from before the change, both sent and queued, and from after it. */
+function movingAway(commitTimeout: number | null) {
+  const cluster = TestCluster.led(['a', 'b', 'c'], { commitTimeout });
+  const { core } = cluster.testNode('a');
+  const replies: string[] = [];
+  const done = ({ type }: { type: string }) => void replies.push(type);
+  const write = (key: string) => {
+    core.increment('plain', 1n, done);
+    core.apply('bounded', int64Add(1n), done);
+    core.apply('keyed', keyed(int64Add(1n), key), done);
+    core.apply('unchanged', GET, done);
+    cluster.quiet();
+  };
+  const deliver = cluster.delay((_, __, { type }) => type === 'counter');
+  write('sent');
+  write('queued');
+  cluster.change('a', ['a', 'd', 'e']);
+  write('later');
+  return { cluster, replies, deliver, count: 12 };
+}
+
+test('writes outlast the time that distant new voters need to connect, and then to vote', (t) => {
+  const { cluster, replies, deliver, count } = movingAway(null);
+  cluster.tick(3 * COMMIT_TIMEOUT_TICKS);
+  cluster.connectAll();
+  cluster.tick(2 * COMMIT_TIMEOUT_TICKS);
+  t.deepEqual(replies, []);
+  deliver();
+  cluster.settle();
+  t.deepEqual([replies.length, ...new Set(replies.sort())], [count, 'applied', 'counted']);
+  for (const counter of ['plain', 'bounded', 'keyed']) t.is(cluster.values(counter)[0], 3);
+});
+
+for (const [title, commitTimeout] of [
+  ['eventually', null],
+  ['after the given timeout', 50],
+] as const)
+  test(`if new voters connect but never vote, writes time out ${title}`, (t) => {
+    const { cluster, replies, count } = movingAway(commitTimeout);
+    cluster.connectAll();
+    cluster.tick(commitTimeout ?? NEW_VOTERS_TICKS);
+    t.is(replies.length, count);
+  });

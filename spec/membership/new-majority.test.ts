@@ -1,7 +1,7 @@
 /** A change can leave every old node without a majority until the new ones have connected. That is not an outage. */
 import { once } from 'node:events';
 import test from 'ava';
-import { ISOLATION_GRACE_TICKS } from '../../src/limits.ts';
+import { NEW_VOTERS_TICKS } from '../../src/limits.ts';
 import { eventually } from '../cluster/processes.ts';
 import { cut, heal, type Machine, machines } from './machines.ts';
 
@@ -59,7 +59,7 @@ test.serial(
     cut(a, b, c);
     const [plain, bounded] = [add(a), addWithin(a)];
     await eventually('both wait', async () => a.service?.node.core?.counters.inFlight.length === 2 || null);
-    for (let tick = 0; tick < ISOLATION_GRACE_TICKS; tick += 1) a.service?.tick();
+    for (let tick = 0; tick < NEW_VOTERS_TICKS; tick += 1) a.service?.tick();
     t.is(await plain, '202 recorded');
     t.regex(await bounded, /^503 cannot reach a majority/);
     t.regex(await a.ask('/readyz'), /^503 no majority/);

@@ -43,6 +43,9 @@ export function worldOf(self: NodeId, ...nodes: NodeId[]): World {
     closedTime: 0,
     version: LATEST_VERSION,
     commitTimeout: 100,
+    get expiredBy() {
+      return this.now;
+    },
     connectedBy: 0,
     awaitsNewVoters: false,
     nextRandom: 0,

@@ -17,12 +17,12 @@ import {
   COMMIT_TIMEOUT_TICKS,
   DISTANCE_NOISE_MS,
   HEDGE_FACTOR,
-  ISOLATION_GRACE_TICKS,
   LINK_PROBE_INTERVAL_MS,
   MAX_ADAPTIVE_TIMEOUT_TICKS,
   MIN_ADAPTIVE_TIMEOUT_TICKS,
   MIN_HEDGE_TICKS,
   MIN_RESERVATION_TICKS,
+  NEW_VOTERS_TICKS,
   READ_TIMEOUT_TICKS,
   REQUEST_ROUND_TRIPS,
   RESERVATION_ROUND_TRIPS,
@@ -127,6 +127,8 @@ export class NodeEnvironment implements OriginEnvironment {
   #quorumTimeout = 0;
   /** The tick at which `awaitsNewVoters` ends. */
   #newVotersDueAt = 0;
+  /** The first tick in which writes can time out again. New voters need several more round trips once they have connected. */
+  #timeoutsResumeAt = 0;
   #sequence: number;
   #acks: Acks;
   readonly #open = new OpenBatches();
@@ -170,10 +172,19 @@ export class NodeEnvironment implements OriginEnvironment {
 
   /** The change's coordinator has just heard from each new voter. */
   #expectNewVoters({ nodes }: View): void {
+    const needed = majority(nodes.length);
+    const linked = nodes.filter((node) => this.isLinked(node));
     const expected = nodes.filter((node) => this.isLinked(node) || !this.nodes.includes(node));
     const isServing = majorityAlive(this) && nodes.includes(this.self);
-    const grace = Math.max(ISOLATION_GRACE_TICKS, this.minTimeout);
-    this.#newVotersDueAt = isServing && expected.length >= majority(nodes.length) ? this.now + grace : 0;
+    this.#newVotersDueAt = 0;
+    if (!isServing || linked.length >= needed || expected.length < needed) return;
+    this.#newVotersDueAt = this.now + NEW_VOTERS_TICKS;
+    this.minTimeout = NEW_VOTERS_TICKS;
+    if (this.#options.commitTimeout === undefined) this.#timeoutsResumeAt = this.#newVotersDueAt;
+  }
+
+  get expiredBy(): number {
+    return this.now < this.#timeoutsResumeAt ? -1 : this.now;
   }
 
   get awaitsNewVoters(): boolean {

@@ -24,6 +24,8 @@ export interface Minority {
   readonly minority: 'accept' | 'reject';
   /** The number of ticks after which a client gets a response, even if its write is not committed. */
   readonly commitTimeout: number;
+  /** Writes time out if their deadline is at or before this tick. It is `now`, except just after new voters were needed. */
+  readonly expiredBy: number;
   /** Until this tick, increments wait for a majority, because this node is opening its first links. Otherwise 0. */
   readonly connectedBy: number;
   /**

@@ -338,8 +338,9 @@ export class OperationBatcher {
     const { environment, effects } = this.#context;
     this.#isReading = false;
     if (read.type !== 'read') {
-      // The read had the latest of their deadlines, so all of its operations have timed out.
-      this.#rejectQueued(environment.now);
+      // The read had the latest of their deadlines, so all of its operations have timed out, or must go on without it.
+      this.#rejectQueued(environment.expiredBy);
+      for (const request of this.#queue ?? NONE) if (request.stage === 'reading') request.stage = 'read';
       return;
     }
     const { vote } = read;
@@ -366,18 +367,18 @@ export class OperationBatcher {
 
   tick(): void {
     const { environment, effects } = this.#context;
-    this.#rejectQueued(environment.now);
+    this.#rejectQueued(environment.expiredBy);
     if (environment.now >= this.#reservedUntil) this.#reservedUntil = 0;
     const batch = this.#inFlight;
     if (batch === null) return;
     const { number } = batch.command;
     for (const { request, deadline } of batch.requests.slice(batch.timedOut)) {
-      if (deadline > environment.now) break;
+      if (deadline > environment.expiredBy) break;
       effects.reply(request, { type: 'operation unknown', number, position: batch.timedOut });
       batch.timedOut += 1;
     }
     for (const { request, deadline } of batch.keyed.slice(batch.keyedTimedOut)) {
-      if (deadline > environment.now) break;
+      if (deadline > environment.expiredBy) break;
       const position = batch.requests.length + batch.keyedTimedOut;
       effects.reply(request, { type: 'operation unknown', number, position });
       batch.keyedTimedOut += 1;

@@ -152,7 +152,7 @@ export class SumBatcher {
 
   tick(): void {
     const { environment } = this.#context;
-    this.#timeOut(environment.now);
+    this.#timeOut(environment.expiredBy);
     if (this.#inFlight !== null && timesOut(this.#inFlight, environment)) this.#submit(this.#inFlight);
   }
 
