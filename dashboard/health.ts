@@ -256,7 +256,7 @@ function nodeFindings(node: NodeView): (Finding | null)[] {
     [
       status.credentialsRejected,
       `${name} rejected its certificate, key or secret`,
-      'The previous ones remain in effect there, but the node cannot restart with these files.',
+      'The previous ones remain in effect there, but after a restart with these files, the node could not rejoin.',
       'Fix the files. The reason is in its log.',
     ],
     [

@@ -15,7 +15,7 @@ import { SEND_ALONE } from './exchange.ts';
 import { isInteger } from './json.ts';
 import { type Key, Keys } from './keys.ts';
 import { MAX_CALLS, MAX_DIGITS, MAX_GOVERNED, MAX_HOLDS_IN_DOUBT, MAX_PER_COUNTER } from './limits.ts';
-import { NOT_SENT } from './node.ts';
+import { NOT_SENT, type Node } from './node.ts';
 import type { Nodes } from './nodes.ts';
 import { Queues } from './queue.ts';
 import { RecentSet } from './recent-set.ts';
@@ -173,6 +173,8 @@ export class Writes {
     const isSingleShot = target.key === null;
     let sequence = null as Key | null;
     let result: Reply | Error | null = null;
+    /** The first node that rejected the token, and its reply. */
+    let denial = null as { readonly node: Node; readonly reply: Reply } | null;
     // A call that times out while its attempt is queued throws NotCounted, so nothing is decided until the attempt leaves.
     const prepare = () => {
       if (!write.isAwaited) return null;
@@ -185,7 +187,7 @@ export class Writes {
     // Writes without a key stay spread out, so that the failure of one node leaves fewer of them in doubt.
     const options = { isSingleShot, prefersLeader: isBatchable && !isSingleShot };
     for await (const attempt of this.#nodes.attempts(name, deadline, options)) {
-      if (!write.isAwaited) break;
+      if (!write.isAwaited || attempt.node === denial?.node) break;
       const wasInDoubt = write.isInDoubt;
       let reply = SEND_ALONE;
       while (reply === SEND_ALONE) {
@@ -196,7 +198,8 @@ export class Writes {
       if (reply.json.plan !== undefined) this.#governed.add(name);
       result = resultOf(target, reply, wasInDoubt);
       if (result !== null) break;
-      if (supersedes(reply, write.code)) [write.reason, write.code] = [reply.reason, reply.code];
+      if (denial === null && supersedes(reply, write.code))
+        [write.reason, write.code] = [reply.reason, reply.code];
       if (sequence !== null && SEQUENCE_REJECTED.includes(reply.code)) {
         // This attempt was not applied, even though the node can't tell whether an earlier one was.
         write.isInDoubt = wasInDoubt;
@@ -206,9 +209,12 @@ export class Writes {
         continue;
       }
       write.isInDoubt = wasInDoubt || mayBeApplied(reply);
-      if (isFinal(reply.status)) result = permanentFailure(write, reply);
+      // Nodes reload their tokens one by one, and the work that a commit pays for is already done. So try the others once.
+      if (isUrgent && TOKEN_REJECTED.includes(reply.code)) denial ??= { node: attempt.node, reply };
+      else if (isFinal(reply.status)) result = permanentFailure(write, reply);
       if (result !== null || (isSingleShot && write.isInDoubt)) break;
     }
+    if (denial !== null) result ??= permanentFailure(write, denial.reply);
     if (sequence !== null) this.#keys.release(name, sequence);
     // Some of the amounts may fit, even though their sum doesn't.
     if (result instanceof OutOfBounds && write.isCombined) write.failed(SPLIT);
@@ -222,6 +228,7 @@ export class Writes {
   }
 }
 
+const TOKEN_REJECTED = ['token-needed', 'not-allowed'];
 const SEQUENCE_REJECTED = ['key-ahead', 'key-too-old', 'key-superseded'];
 
 function requestOf({ method, path, headers, key }: Target, body: string, sequence: Key | null): Request {

@@ -47,11 +47,13 @@ export class FakeCluster {
   static async start(
     t: ExecutionContext,
     size = 3,
-    authenticator = new Authenticator(NO_TOKENS),
+    authenticators: Authenticator | readonly Authenticator[] = new Authenticator(NO_TOKENS),
     horizon = 0,
   ): Promise<FakeCluster> {
     const cluster = new FakeCluster(size);
     for (const [index, node] of [...cluster.#cores.nodes.keys()].entries()) {
+      const authenticator =
+        authenticators instanceof Authenticator ? authenticators : (authenticators[index] as Authenticator);
       const intercept = (call: Call) => void cluster.#intercept(index, call);
       const { port, service } = await serve(t, { authenticator, cluster: cluster.#cores, node, intercept });
       if (horizon > 0) service.run({ type: 'horizon', horizon });

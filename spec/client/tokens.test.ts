@@ -1,9 +1,10 @@
-import test from 'ava';
+import test, { type ExecutionContext } from 'ava';
 import { Node } from '../../client/src/node.ts';
 import { NotCounted, Quorate, QuorateError, Unknown } from '../../client/src/quorate.ts';
 import { Authenticator } from '../../src/auth/authenticator.ts';
-import { tokensOf } from '../auth/access.ts';
+import { listOf, tokensOf } from '../auth/access.ts';
 import { FakeCluster } from './fake-cluster.ts';
+import { failed, problem, scripted } from './scripted.ts';
 
 const RIGHTS = { shop: { read: ['shop/'], add: ['shop/'] } };
 
@@ -35,6 +36,61 @@ test('the outcome of a write is unknown if the token is revoked before the retry
     message: /returned 401/,
   });
   t.is(cluster.received.length, 1);
+});
+
+/** Runs work under a hold, during which the nodes with these indexes reload their token files. */
+async function workDuringReload(
+  t: ExecutionContext,
+  reloaded: readonly number[],
+  rights: Parameters<typeof listOf>[0],
+) {
+  const files = [0, 1, 2].map(() => tokensOf(RIGHTS));
+  const cluster = await FakeCluster.start(
+    t,
+    3,
+    files.map((tokens) => new Authenticator(tokens)),
+  );
+  const quorate = new Quorate({
+    nodes: cluster.urls,
+    token: 'shop',
+    timeout: 60_000,
+    attemptTimeout: 60_000,
+  });
+  await quorate.withHold('shop/a', 5, {}, () => {
+    for (const index of reloaded) files[index]?.replace(listOf(rights));
+  });
+  return cluster.value('shop/a');
+}
+
+for (const [code, rights] of Object.entries({
+  'token-needed': {},
+  'not-allowed': { shop: { read: ['shop/'] } },
+}))
+  test(`finished work is committed unless every node responds with ${code}`, async (t) => {
+    for (const reloaded of [
+      [0, 1],
+      [0, 2],
+      [1, 2],
+    ])
+      t.is(await workDuringReload(t, reloaded, rights), 5n);
+    const error = await t.throwsAsync(workDuringReload(t, [0, 1, 2], rights), { code: 'commit-failed' });
+    t.is(((error.cause as Unknown).cause as QuorateError).code, code);
+  });
+
+test('a dead node neither hides a rejected token nor prolongs the retries', async (t) => {
+  for (const dead of 'abc') {
+    const { quorate, sent } = scripted((request) =>
+      (request.url.startsWith(`http://${dead}`)
+        ? failed('ECONNREFUSED')
+        : problem(401, 'token-needed', 'unknown'))(request),
+    );
+    const error = await t.throwsAsync(quorate.commit({ name: 'a', id: 'b' }), { instanceOf: Unknown });
+    t.deepEqual([(error.cause as QuorateError).code, sent.length], ['token-needed', 3]);
+    await t.throwsAsync(quorate.setPlan('a', { plan: 'pro' }), {
+      instanceOf: NotCounted,
+      code: 'token-needed',
+    });
+  }
 });
 
 test('a write is known not to be applied if no connection was made or the certificate was rejected', async (t) => {
