@@ -42,6 +42,10 @@ export interface Destination {
   /** Sent with each request. */
   readonly headers: Request['headers'];
   readonly transport: Transport;
+  /** Called with the headers of each 200. */
+  served(headers: ReplyHeaders): void;
+  /** Called when an attempt's timeout has passed. Returns how much longer it may take because the nodes are far apart. */
+  allowanceMs(): number;
   /** Called for each reply. */
   observe(attempt: Item['attempt'], status: number, headers: ReplyHeaders): void;
   /** Called when an attempt times out. `isSilent` means that no other attempt in its request has a reply either. */
@@ -123,6 +127,7 @@ export class Exchange implements Receiver {
 
   head(status: number, headers: ReplyHeaders): boolean {
     [this.#status, this.#headers] = [status, headers];
+    if (status === 200) this.#node.served(headers);
     const isBatch = this.#items.length > 1 && status === 200;
     this.#hasLines = isBatch && headers.get('Content-Type')?.startsWith('application/x-ndjson') === true;
     if (this.#hasLines) this.#node.acceptedBatch(headers.get('Quorate-Leader') !== null);
@@ -196,9 +201,17 @@ export class Exchange implements Receiver {
   #startTimers(elapsedMs: number): void {
     this.#items.forEach((item, index) => {
       if (item === null) return;
-      const expire = () => this.#timeOut(index, item);
+      const expire = () => this.#allowForDistance(index, item);
       this.#cancels[index] = whenTimedOut(item.timeoutMs - elapsedMs, item.deadline, expire);
     });
+  }
+
+  /** The distance may have become known only since the attempt began. Half of the call's time is kept for another node. */
+  #allowForDistance(index: number, item: Item): void {
+    const { deadline, timeoutMs } = item;
+    const extraMs = Math.min(this.#node.allowanceMs(), (deadline - this.#start) / 2 - timeoutMs);
+    if (extraMs <= 0) this.#timeOut(index, item);
+    else this.#cancels[index] = whenTimedOut(extraMs, deadline, () => this.#timeOut(index, item));
   }
 
   #timeOut(index: number, item: Item): void {

@@ -60,7 +60,7 @@ export class Gateway {
     let isShed = false;
     // A check must not probe a node that has failed: if that node stays frozen for longer than the request's ID is
     // remembered, it could count the check again.
-    for await (const attempt of this.#nodes.attempts(name, deadline, { isSingleShot: true })) {
+    for await (const attempt of this.#nodes.attempts(name, deadline, { isWrite: true, isSingleShot: true })) {
       const reply = await this.#nodes.request(attempt, request);
       if (reply === NOT_SENT) continue;
       // Another server at the node's address may respond with 200 to anything.

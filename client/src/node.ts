@@ -1,5 +1,6 @@
 /** One node: its health, and the attempts that are waiting to be sent to it, alone or in batches. */
 import { Backlog } from './backlog.ts';
+import { farthestOf, type Surveyed } from './distances.ts';
 import { type Destination, Exchange, type Item, type Sender } from './exchange.ts';
 import {
   BATCH_RETRY_MS,
@@ -46,10 +47,12 @@ interface Queued {
 /** The reply to an attempt that left the queue without being sent. */
 export const NOT_SENT = noReply('the request was queued behind others', false);
 
-export class Node implements Destination {
+export class Node implements Destination, Surveyed {
   readonly url: string;
   readonly headers: Request['headers'];
   readonly transport: Transport;
+  readonly allowanceMs: () => number;
+  farthestMs: number | null = null;
   /** After a failure, the node is tried last until this time. 0 if the node is healthy. */
   cooldownUntil = 0;
   /** After returning stale data, the node is tried after the healthy ones until this time. */
@@ -77,11 +80,18 @@ export class Node implements Destination {
     headers: Request['headers'],
     given: typeof fetch | undefined,
     budget = new RetryBudget(),
+    allowanceMs = () => 0,
   ) {
+    this.allowanceMs = allowanceMs;
     this.url = url;
     this.headers = headers;
     this.transport = transportTo(url, given);
     this.#budget = budget;
+  }
+
+  /** The attempts that are queued or in flight. */
+  get load(): number {
+    return this.#attempts + this.#batchable.length + this.#alone.length;
   }
 
   /** Never rejects. A network failure is returned as a Reply with status 0. */
@@ -95,22 +105,22 @@ export class Node implements Destination {
     });
   }
 
-  /** Calls `done` at most once, and returns a function that aborts the request. It bypasses the queues. */
-  askIfReady(done: (isReady: boolean) => void): () => void {
-    let status = 0;
-    let finish = (isReady: boolean) => {
+  /** Bypasses the queues, and doesn't affect the node's health. */
+  askIfReady(done: (headers: ReplyHeaders | null) => void): () => void {
+    let ready: ReplyHeaders | null = null;
+    let finish: typeof done = (headers) => {
       finish = () => {};
-      done(isReady);
+      done(headers);
     };
-    const head = (received: number) => {
-      status = received;
+    const head = (status: number, headers: ReplyHeaders) => {
+      if (status === 200) ready = headers;
       return false;
     };
-    const receiver = { head, text() {}, end: () => finish(status === 200), fail: () => finish(false) };
+    const receiver = { head, text() {}, end: () => finish(ready), fail: () => finish(null) };
     try {
       return this.transport.send({ method: 'GET', path: '/readyz', headers: this.headers }, receiver);
     } catch {
-      finish(false);
+      finish(null);
       return () => {};
     }
   }
@@ -126,6 +136,10 @@ export class Node implements Destination {
       this.cooldownUntil = performance.now() + COOLDOWN_MS;
       throw error;
     }
+  }
+
+  served(headers: ReplyHeaders): void {
+    this.farthestMs = farthestOf(headers);
   }
 
   observe(attempt: Item['attempt'], status: number, headers: ReplyHeaders): void {

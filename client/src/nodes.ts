@@ -1,8 +1,11 @@
 /** Node selection and failover. */
+import { Distances } from './distances.ts';
 import { QuorateError } from './errors.ts';
 import { whenTimedOut } from './exchange.ts';
 import {
+  ATTEMPT_TIMEOUT_MS,
   BACKOFF_MS,
+  BUSY_ATTEMPTS,
   COOLDOWN_MS,
   MAX_ATTEMPT_FACTOR,
   MAX_BACKOFF_MS,
@@ -15,39 +18,44 @@ import { RetryBudget } from './retry-budget.ts';
 
 export interface AttemptOptions {
   readonly signal?: AbortSignal | undefined;
+  /** The request passes through the leader, wherever it is sent. */
+  readonly isWrite?: boolean;
   /** The request can't be retried once it is sent, so it must not be the one that probes a node that has failed. */
   readonly isSingleShot?: boolean;
-  /** Starts at the leader if it is known, which makes batches larger and saves the nodes a hop. */
+  /** Starts at the leader if it is known and near, which makes batches larger and saves the nodes a hop. */
   readonly prefersLeader?: boolean;
 }
 
 export class Nodes {
   readonly #nodes: readonly Node[];
-  /** Each rotation of `#nodes`. */
-  readonly #orders: readonly (readonly Node[])[];
+  readonly #distances: Distances<Node>;
   readonly #attemptTimeoutMs: number;
   readonly #budget = new RetryBudget();
 
-  /** Without `fetcher`, each node uses the runtime's cheapest way to send a request. */
-  constructor(urls: readonly string[], attemptTimeoutMs: number, fetcher?: typeof fetch, token?: string) {
+  /**
+   * Without `attemptTimeoutMs`, that timeout follows the distances. Without `fetcher`, each node uses the runtime's cheapest way
+   * to send a request.
+   */
+  constructor(urls: readonly string[], attemptTimeoutMs?: number, fetcher?: typeof fetch, token?: string) {
     const headers = token === undefined ? {} : { Authorization: `Bearer ${token}` };
+    const allowanceMs = () => (attemptTimeoutMs === undefined ? this.#distances.onTimeout() : 0);
     // Sort the URLs so that all clients agree on the order, however they were configured.
     this.#nodes = [...new Set(urls.map(baseOf))]
       .sort()
-      .map((url) => new Node(url, headers, fetcher, this.#budget));
-    this.#orders = this.#nodes.map((_, first, all) => [...all.slice(first), ...all.slice(0, first)]);
-    this.#attemptTimeoutMs = attemptTimeoutMs;
+      .map((url) => new Node(url, headers, fetcher, this.#budget, allowanceMs));
+    this.#distances = new Distances(this.#nodes);
+    this.#attemptTimeoutMs = attemptTimeoutMs ?? ATTEMPT_TIMEOUT_MS;
   }
 
   /**
-   * Yields the nodes to try for a counter, round after round, until `deadline`. All clients start with the same node,
-   * which lets it batch their writes. Hashing the name spreads counters across the nodes.
+   * Yields the nodes to try for a counter, round after round, until `deadline`. All clients in a region start with the same
+   * node, which lets it batch their writes. Hashing the name spreads counters across the near nodes.
    */
   async *attempts(name: string, deadline: number, options: AttemptOptions = {}): AsyncGenerator<Attempt> {
-    const { signal, isSingleShot = false, prefersLeader = false } = options;
+    const { signal, isSingleShot = false } = options;
     const start = performance.now();
-    const leader = prefersLeader ? this.#nodes.findIndex(({ leaderUntil }) => leaderUntil > start) : -1;
-    const order = this.#orders[leader >= 0 ? leader : hash(name) % this.#orders.length] as readonly Node[];
+    this.#distances.onCall();
+    const order = this.#orderFor(name, options, start);
     /** The node that has shed this call. While it is overloaded, each attempt is charged to the retry budget. */
     let busy = null as Node | null;
     for (let round = 0; ; round += 1) {
@@ -74,6 +82,18 @@ export class Nodes {
       if (!(await backOff(round, MAX_BACKOFF_MS, deadline, signal))) return;
       if (busy !== null && !(await this.#waitForBudget(busy, deadline, signal))) return;
     }
+  }
+
+  #orderFor(name: string, { isWrite, prefersLeader }: AttemptOptions, now: number): readonly Node[] {
+    const { orders, viaLeader } = this.#distances;
+    if (
+      isWrite &&
+      viaLeader !== null &&
+      this.#nodes.reduce((sum, { load }) => sum + load, 0) >= BUSY_ATTEMPTS
+    )
+      return viaLeader;
+    const leader = prefersLeader ? orders.findIndex((order) => (order[0] as Node).leaderUntil > now) : -1;
+    return orders[leader >= 0 ? leader : hash(name) % orders.length] as readonly Node[];
   }
 
   /** Waits until a node has room or the Retry-After of `busy` has passed, and takes a retry from the budget. False if time is up. */
@@ -107,7 +127,7 @@ export class Nodes {
       };
       const cancels = [whenTimedOut(this.#attemptTimeoutMs, Infinity, () => finish(false))];
       for (const node of this.#nodes)
-        cancels.push(node.askIfReady((isReady) => (isReady || --left === 0) && finish(isReady)));
+        cancels.push(node.askIfReady((ready) => (ready !== null || --left === 0) && finish(ready !== null)));
     });
   }
 

@@ -40,7 +40,7 @@ import {
 } from './holds.ts';
 import { serializable } from './json.ts';
 import { randomId } from './keys.ts';
-import { ATTEMPT_TIMEOUT_MS, MAX_TIMEOUT_MS, MIN_ATTEMPT_MS, MIN_TIMEOUT_MS, TIMEOUT_MS } from './limits.ts';
+import { MAX_TIMEOUT_MS, MIN_ATTEMPT_MS, MIN_TIMEOUT_MS, TIMEOUT_MS } from './limits.ts';
 import { Middleware } from './middleware.ts';
 import { Nodes } from './nodes.ts';
 import { type Notices, noticesOf, noticesOfShare } from './notices.ts';
@@ -146,7 +146,7 @@ export interface QuorateOptions {
   readonly token?: string | undefined;
   /** The time limit for a call in milliseconds, including retries. Defaults to 5,000. */
   readonly timeout?: number | undefined;
-  /** How long to wait for one node before trying the next, in milliseconds. Defaults to 500. */
+  /** How long to wait for one node before trying the next, in milliseconds. Defaults to 500, or more across regions. */
   readonly attemptTimeout?: number | undefined;
   /** Sends all requests. By default, the client uses node:http on Node.js, and the global `fetch` elsewhere. */
   readonly fetch?: typeof fetch | undefined;
@@ -163,7 +163,7 @@ export class Quorate {
 
   constructor(options: QuorateOptions) {
     checkOptions(options, ['nodes', 'token', 'timeout', 'attemptTimeout', 'fetch']);
-    const { nodes, token, timeout = TIMEOUT_MS, attemptTimeout = ATTEMPT_TIMEOUT_MS, fetch: given } = options;
+    const { nodes, token, timeout = TIMEOUT_MS, attemptTimeout, fetch: given } = options;
     if (!Array.isArray(nodes) || nodes.length === 0)
       throw new QuorateError(
         'invalid-argument',
@@ -176,7 +176,8 @@ export class Quorate {
         'token must be the output of `quorate tokens add`, without whitespace',
       );
     this.#timeoutMs = timeOf('timeout', timeout, MIN_TIMEOUT_MS, MAX_TIMEOUT_MS);
-    const attemptMs = timeOf('attemptTimeout', attemptTimeout, 1, MAX_TIMEOUT_MS);
+    const attemptMs =
+      attemptTimeout === undefined ? undefined : timeOf('attemptTimeout', attemptTimeout, 1, MAX_TIMEOUT_MS);
     this.#nodes = new Nodes(nodes, attemptMs, given, token);
     this.#writes = new Writes(this.#nodes, this.#timeoutMs);
     this.#reads = new Reads(this.#nodes, this.#timeoutMs);

@@ -185,7 +185,7 @@ export class Writes {
     };
     const sender = { isBatchable, isUrgent, prepare, onSlow: isSingleShot ? onSlow : undefined };
     // Writes without a key stay spread out, so that the failure of one node leaves fewer of them in doubt.
-    const options = { isSingleShot, prefersLeader: isBatchable && !isSingleShot };
+    const options = { isWrite: true, isSingleShot, prefersLeader: isBatchable && !isSingleShot };
     for await (const attempt of this.#nodes.attempts(name, deadline, options)) {
       if (!write.isAwaited || attempt.node === denial?.node) break;
       const wasInDoubt = write.isInDoubt;

@@ -1,4 +1,5 @@
 /** A client whose responses come from a script instead of the network. */
+import { ATTEMPT_TIMEOUT_MS } from '../../client/src/limits.ts';
 import { Quorate, type QuorateOptions } from '../../client/src/quorate.ts';
 
 export interface Sent {
@@ -35,6 +36,8 @@ export function scripted(respond: Responder, options: Partial<QuorateOptions> = 
   };
   const quorate = new Quorate({
     nodes: ['http://a', 'http://b', 'http://c'],
+    // With the default, a timeout would also send requests that measure the distances.
+    attemptTimeout: ATTEMPT_TIMEOUT_MS,
     ...options,
     fetch: (url, { method, headers, body, signal } = {}) =>
       new Promise((resolve, reject) => {

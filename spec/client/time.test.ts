@@ -1,9 +1,14 @@
 /** Timeouts and retries, tested with a fake clock that advances only when nothing else can run. */
 import { mock } from 'node:test';
 import test from 'ava';
-import { MAX_BATCH_DELAY_MS, MAX_CALLS } from '../../client/src/limits.ts';
+import {
+  BUSY_ATTEMPTS,
+  MAX_BATCH_DELAY_MS,
+  MAX_CALLS,
+  MAX_SURVEY_INTERVAL_MS,
+} from '../../client/src/limits.ts';
 import { sleep } from '../../client/src/nodes.ts';
-import { HoldEnded, NotCounted, Quorate, Unknown } from '../../client/src/quorate.ts';
+import { HoldEnded, NotCounted, Quorate, type QuorateOptions, Unknown } from '../../client/src/quorate.ts';
 import type { Reply } from '../../client/src/reply.ts';
 import { Write } from '../../client/src/write.ts';
 import {
@@ -535,3 +540,103 @@ test.serial('a call that was not shed itself fails over even if the retry budget
   await new Promise(setImmediate);
   await Promise.all([burst((name) => quorate.get(name)), t.notThrowsAsync(added)]);
 });
+
+/** A cluster with these round trips from the client. A test can change `world`. A node at Infinity is frozen. */
+function regions(roundTrips: Record<string, number>, options: Partial<QuorateOptions> = {}) {
+  const world = { roundTrips, farthest: 200, leader: 'c', commitMs: 0 };
+  const isSurvey = ({ url }: Sent) => url.endsWith('/readyz');
+  const respond: Responder = async (one) => {
+    const ms = (roundTrips[hostOf(one)] ?? 0) + (isSurvey(one) ? 0 : world.commitMs);
+    await (ms === Infinity ? silent(one) : sleep(ms));
+    const response = await counted(one);
+    if (world.farthest > 0) response.headers.set('Quorate-Distance-Ms', `${world.farthest}`);
+    if (isSurvey(one) && hostOf(one) === world.leader) response.headers.set('Quorate-Leader', 'true');
+    return response;
+  };
+  const { quorate, sent } = scripted(respond, { attemptTimeout: undefined, ...options });
+  /** The nodes that `calls` try, in order. */
+  const tried = async (calls: () => Promise<unknown>) => {
+    const from = sent.length;
+    await later(calls());
+    return sent.slice(from).flatMap((one) => (isSurvey(one) ? [] : hostOf(one)));
+  };
+  const series = async () => {
+    for (const name of 'abcdefgh') await quorate.add(name);
+  };
+  /** The nodes that get lone calls, once a survey has had time to finish. */
+  const preferred = async () => {
+    now += MAX_SURVEY_INTERVAL_MS;
+    await later(series().then(() => sleep(1_100)));
+    return [...new Set(await tried(series))].sort().join('');
+  };
+  return { quorate, world, tried, preferred, surveys: () => sent.filter(isSurvey).length };
+}
+
+test.serial(
+  'across regions, calls spread over the near nodes, and fail over to the next nearest',
+  async (t) => {
+    t.is(await regions({ a: 1, b: 35, c: 3 }).preferred(), 'ac');
+    const { quorate, world, tried, preferred, surveys } = regions({ a: 1, b: 200, c: 100 });
+    t.is(await preferred(), 'a');
+    t.is(surveys(), 6);
+    world.roundTrips.a = Infinity;
+    t.deepEqual(await tried(() => quorate.add('a')), ['a', 'c']);
+  },
+);
+
+test.serial('a near node that comes up later is found', async (t) => {
+  const { world, preferred } = regions({ a: Infinity, b: 20, c: 100 });
+  t.is(await preferred(), 'b');
+  world.roundTrips.a = 1;
+  t.is(await preferred(), 'a');
+});
+
+test.serial('within a data center, nothing is measured, and a frozen node costs half a second', async (t) => {
+  const { quorate, world, preferred, surveys } = regions({ a: 1, b: 35, c: 3 });
+  world.farthest = 0;
+  t.is(await preferred(), 'abc');
+  world.roundTrips.a = Infinity;
+  const from = now;
+  await later(Promise.all([...'abcdefgh'].map((name) => quorate.add(name))));
+  t.true(now - from > 500 && now - from < 600, `${now - from}`);
+  t.is(surveys(), 0);
+});
+
+test.serial('the client follows a cluster that moves into one data center', async (t) => {
+  const { world, preferred } = regions({ a: 1, b: 35, c: 50 });
+  t.is(await preferred(), 'a');
+  world.farthest = 0;
+  t.is(await preferred(), 'abc');
+});
+
+test.serial('a busy client sends its writes to a distant leader, but not its reads', async (t) => {
+  const { quorate, world, tried, preferred } = regions({ a: 1, b: 200, c: 100 });
+  for (const leader of 'cba') {
+    world.leader = leader;
+    await preferred();
+    const burst = Promise.all(Array.from({ length: BUSY_ATTEMPTS }, (_, at) => quorate.value(`${at}`)));
+    await new Promise(setImmediate);
+    const calls = () => Promise.all([quorate.value('a'), quorate.add('a'), burst]);
+    t.deepEqual((await tried(calls)).sort(), ['a', leader]);
+  }
+});
+
+test.serial('attempts get more time across regions, even if none has been in time yet', async (t) => {
+  const { quorate, world, tried } = regions({ a: 1, b: 200, c: 100 });
+  world.commitMs = 1_200;
+  t.is((await tried(() => quorate.add('a'))).length, 2);
+  t.deepEqual(await tried(() => quorate.add('a')), ['a']);
+});
+
+for (const [title, options, ms] of [
+  ['at most half of the timeout', { timeout: 2_000 }, 1_000],
+  ['exactly the given attemptTimeout', { attemptTimeout: 300 }, 300],
+] as const)
+  test.serial(`across regions, a frozen node costs ${title}`, async (t) => {
+    const { quorate, world, preferred } = regions({ a: 1, b: 20, c: 100 }, options);
+    await preferred();
+    world.roundTrips.a = Infinity;
+    const from = now;
+    await later(quorate.add('a'));
+    t.true(now - from > ms && now - from < ms + 60, `${now - from}`);
+  });

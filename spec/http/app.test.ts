@@ -83,6 +83,36 @@ test('/livez returns 200 even if the node is not ready', async (t) => {
   t.is(reply.text, 'ok');
 });
 
+test('across regions, each kind of 200 tells the distance, and no error does', async (t) => {
+  const batch = JSON.stringify({ requests: [{ method: 'POST', path: '/counter/a', body: '1' }] });
+  for (const [minTimeout, distance] of [
+    [0, null],
+    [3_200, '200'],
+  ] as const) {
+    const { port } = await serve(t, { minTimeout });
+    const headersOf = async (path: string, body?: string) => {
+      const response = await fetch(`http://127.0.0.1:${port}${path}`, body ? { method: 'POST', body } : {});
+      await response.text();
+      return response.headers;
+    };
+    for (const [path, body] of [
+      ['/counter/a', '1'],
+      ['/counter/a/value'],
+      ['/counters/batch', batch],
+      ['/readyz'],
+    ] as const)
+      t.is((await headersOf(path, body)).get('Quorate-Distance-Ms'), distance, path);
+    t.is((await headersOf('/counter/a?max=0', '1')).get('Quorate-Distance-Ms'), null);
+  }
+});
+
+test('/readyz tells whether the node is the leader', async (t) => {
+  for (const isLeader of [true, false]) {
+    const { port } = await serve(t, { isLeader });
+    t.is('quorate-leader' in (await ask(port, 'GET', '/readyz')).headers, isLeader);
+  }
+});
+
 test('/readyz returns 200 or 503 with a reason', async (t) => {
   const ready = await serve(t);
   const yes = await ask(ready.port, 'GET', '/readyz');

@@ -20,6 +20,7 @@ import { parseQuery } from './query.ts';
 import { type Respond, respond } from './response.ts';
 import { type App, type ClientSocket, type FastRoute, isWrite, type RawRequest } from './route.ts';
 import { matchOf, routesAt, unrouted } from './router.ts';
+import { withDistance } from './routing-headers.ts';
 import { isRead, targetOf } from './target.ts';
 
 export interface AppOptions extends Api {
@@ -80,7 +81,11 @@ export function createHandler(options: AppOptions): Handler {
   const browsers = { service, origins, hosts, requiresToken: authenticator.requiresToken };
   return {
     serve: createKoa(app, browsers, options).callback(),
-    serveFast: (request, done, socket) => dispatchFast(app, request, done, onError, socket),
+    serveFast: (request, done, socket) => {
+      const send: Respond =
+        service.minTimeout === 0 ? done : (response) => done(withDistance(service, response));
+      dispatchFast(app, request, send, onError, socket);
+    },
     shedder,
     tokenIn: (authorization) => authenticator.tokenIn(authorization),
     allowsHost: (host) => allowsHost(browsers, host),
@@ -115,7 +120,7 @@ function createKoa(app: App, browsers: BrowserOptions, options: AppOptions): Koa
       if (match === null) return await next();
       const response = await dispatch(app, match, ctx, bodyTimeoutMs);
       if (response === null) ctx.respond = false;
-      else respond(ctx, isWrite(match.route) ? response : forReader(response));
+      else respond(ctx, withDistance(app.service, isWrite(match.route) ? response : forReader(response)));
     } catch (error) {
       // A body that arrived with the headers isn't parsed yet, and responding before that would close the connection.
       await Promise.resolve();

@@ -1,7 +1,7 @@
 /** The OpenAPI description of `POST /counters/batch`. */
 import { MAX_BATCHED_REQUESTS, MAX_BATCHED_REQUESTS_BODY, MAX_KEY_BYTES } from '../../limits.ts';
 import { DURATION_SCHEMA } from '../../policy/syntax.ts';
-import { fieldsOf, TEXT } from './parts.ts';
+import { fieldsOf, headersOf, TEXT } from './parts.ts';
 
 const request = fieldsOf(
   {
@@ -48,11 +48,7 @@ export const BATCH_DOCS = {
         'One line per request, as soon as it is complete, with its `index`, its `status`, the `outcome` of a write, its ' +
         '`headers` and its JSON `body`. The outcome of a write whose line never arrives is unknown.',
       headers: {
-        'Quorate-Leader': {
-          description: 'Present if the node is the leader, where writes cost the least.',
-          required: false,
-          schema: { const: 'true' },
-        },
+        ...headersOf(['Quorate-Leader?', 'Quorate-Distance-Ms?']),
         'X-Accel-Buffering': {
           description: 'Tells nginx to pass on each line at once.',
           required: true,

@@ -106,6 +106,13 @@ const HEADERS = {
   'Quorate-Cause': header("The node is up, but its policy file lacks the customer's plan.", {
     const: 'plan-unknown',
   }),
+  'Quorate-Distance-Ms': header('On a 200 across regions, the round trip to the farthest node.', {
+    type: 'integer',
+    minimum: 1,
+  }),
+  'Quorate-Leader': header('Present if the node is the leader, where writes cost the least.', {
+    const: 'true',
+  }),
   'Quorate-Overloaded': header(
     'The node is up but overloaded, so wait for `Retry-After`, and limit retries.',
     {
@@ -177,7 +184,7 @@ export function success(
 ): Json {
   return {
     description,
-    headers: headersOf(headers),
+    headers: headersOf([...headers, 'Quorate-Distance-Ms?']),
     content: {
       'application/json': { schema, example: json },
       ...(text === undefined ? {} : { 'text/plain': textContent(text) }),
