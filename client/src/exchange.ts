@@ -44,8 +44,8 @@ export interface Destination {
   readonly transport: Transport;
   /** Called with the headers of each 200. */
   served(headers: ReplyHeaders): void;
-  /** Called when an attempt's timeout has passed. Returns how much longer it may take because the nodes are far apart. */
-  allowanceMs(): number;
+  /** Called when an attempt's timeout has passed. Resolves with how many milliseconds longer it may take because the nodes are far apart. */
+  extraTime(): Promise<number>;
   /** Called for each reply. */
   observe(attempt: Item['attempt'], status: number, headers: ReplyHeaders): void;
   /** Called when an attempt times out. `isSilent` means that no other attempt in its request has a reply either. */
@@ -53,7 +53,7 @@ export interface Destination {
   /** Called when `exchange.load` has fallen. */
   relieved(exchange: Exchange): void;
   /** Called when the response to a batch begins. */
-  acceptedBatch(isLeader: boolean): void;
+  acceptedBatch(): void;
   /** Called when a batch was turned away as a whole. */
   rejectedBatch(): void;
 }
@@ -130,7 +130,7 @@ export class Exchange implements Receiver {
     if (status === 200) this.#node.served(headers);
     const isBatch = this.#items.length > 1 && status === 200;
     this.#hasLines = isBatch && headers.get('Content-Type')?.startsWith('application/x-ndjson') === true;
-    if (this.#hasLines) this.#node.acceptedBatch(headers.get('Quorate-Leader') !== null);
+    if (this.#hasLines) this.#node.acceptedBatch();
     return this.#hasLines;
   }
 
@@ -206,12 +206,23 @@ export class Exchange implements Receiver {
     });
   }
 
-  /** The distance may have become known only since the attempt began. Half of the call's time is kept for another node. */
-  #allowForDistance(index: number, item: Item): void {
-    const { deadline, timeoutMs } = item;
-    const extraMs = Math.min(this.#node.allowanceMs(), (deadline - this.#start) / 2 - timeoutMs);
-    if (extraMs <= 0) this.#timeOut(index, item);
-    else this.#cancels[index] = whenTimedOut(extraMs, deadline, () => this.#timeOut(index, item));
+  /** Repeats after each `timeoutMs`, because the node may fail meanwhile. Half of the call's time is kept for another node. */
+  async #allowForDistance(index: number, item: Item, since = performance.now()): Promise<void> {
+    const { timeoutMs, deadline } = item;
+    const latest = (this.#start + deadline) / 2;
+    const at = (time: number, act: () => void) => {
+      const left = time - performance.now();
+      this.#cancels[index]?.();
+      if (left <= 0) act();
+      else this.#cancels[index] = whenTimedOut(left, deadline, act);
+    };
+    const expire = () => this.#timeOut(index, item);
+    at(latest, expire);
+    const extraMs = since < latest ? await this.#node.extraTime() : 0;
+    if (!this.#items[index] || this.#isSlow[index]) return;
+    const [end, next] = [Math.min(since + extraMs, latest), performance.now() + timeoutMs];
+    if (next < end) at(next, () => this.#allowForDistance(index, item, since));
+    else at(end, expire);
   }
 
   #timeOut(index: number, item: Item): void {

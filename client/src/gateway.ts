@@ -60,7 +60,10 @@ export class Gateway {
     let isShed = false;
     // A check must not probe a node that has failed: if that node stays frozen for longer than the request's ID is
     // remembered, it could count the check again.
-    for await (const attempt of this.#nodes.attempts(name, deadline, { isWrite: true, isSingleShot: true })) {
+    for await (const attempt of this.#nodes.attempts(name, deadline, {
+      isKeyedWrite: true,
+      isSingleShot: true,
+    })) {
       const reply = await this.#nodes.request(attempt, request);
       if (reply === NOT_SENT) continue;
       // Another server at the node's address may respond with 200 to anything.
@@ -71,7 +74,8 @@ export class Gateway {
       if (reply.status >= 500) failed.add(attempt.node);
       isShed ||= attempt.isShed === true;
       // Ask early, so that the answer doesn't add to the timeout.
-      if (reply.status === 0 && !this.#nodes.hasHealthy) void this.#isDown();
+      const isLate = deadline - performance.now() < this.#timeoutMs / 2;
+      if (reply.status === 0 && (isLate || !this.#nodes.hasHealthy)) void this.#isDown();
     }
     if (failure === null) return { type: 'busy', error: new QuorateError('too-many-calls', NOT_SENT.reason) };
     if (lacksPlan(failure)) return misconfigured(name, failure);

@@ -1,6 +1,5 @@
 /** One node: its health, and the attempts that are waiting to be sent to it, alone or in batches. */
 import { Backlog } from './backlog.ts';
-import { farthestOf, type Surveyed } from './distances.ts';
 import { type Destination, Exchange, type Item, type Sender } from './exchange.ts';
 import {
   BATCH_RETRY_MS,
@@ -47,12 +46,10 @@ interface Queued {
 /** The reply to an attempt that left the queue without being sent. */
 export const NOT_SENT = noReply('the request was queued behind others', false);
 
-export class Node implements Destination, Surveyed {
+export class Node implements Destination {
   readonly url: string;
   readonly headers: Request['headers'];
   readonly transport: Transport;
-  readonly allowanceMs: () => number;
-  farthestMs: number | null = null;
   /** After a failure, the node is tried last until this time. 0 if the node is healthy. */
   cooldownUntil = 0;
   /** After returning stale data, the node is tried after the healthy ones until this time. */
@@ -61,6 +58,11 @@ export class Node implements Destination, Surveyed {
   overloadedUntil = 0;
   /** After serving a batch as the leader, the node is tried first for writes until this time. */
   leaderUntil = 0;
+  /** Its round trip to its farthest peer, by its latest 200. Null before that, and after it has failed a survey. */
+  farthestMs: number | null = null;
+  /** By its latest 200, which is reliable only across regions. */
+  isLeader = false;
+  readonly extraTime: Destination['extraTime'];
   readonly #budget: RetryBudget;
   readonly #batchable = new Backlog<Queued>(MAX_BATCH);
   readonly #alone = new Backlog<Queued>(1);
@@ -80,9 +82,9 @@ export class Node implements Destination, Surveyed {
     headers: Request['headers'],
     given: typeof fetch | undefined,
     budget = new RetryBudget(),
-    allowanceMs = () => 0,
+    onTimeout = async (_: Node) => 0,
   ) {
-    this.allowanceMs = allowanceMs;
+    this.extraTime = () => onTimeout(this);
     this.url = url;
     this.headers = headers;
     this.transport = transportTo(url, given);
@@ -105,22 +107,23 @@ export class Node implements Destination, Surveyed {
     });
   }
 
-  /** Bypasses the queues, and doesn't affect the node's health. */
-  askIfReady(done: (headers: ReplyHeaders | null) => void): () => void {
-    let ready: ReplyHeaders | null = null;
-    let finish: typeof done = (headers) => {
+  /** Calls `done` at most once, and returns a function that aborts the request. It bypasses the queues. */
+  askIfReady(done: (isReady: boolean) => void): () => void {
+    let status = 0;
+    let finish = (isReady: boolean) => {
       finish = () => {};
-      done(headers);
+      done(isReady);
     };
-    const head = (status: number, headers: ReplyHeaders) => {
-      if (status === 200) ready = headers;
+    const head = (received: number, headers: ReplyHeaders) => {
+      if (received === 200) this.served(headers);
+      status = received;
       return false;
     };
-    const receiver = { head, text() {}, end: () => finish(ready), fail: () => finish(null) };
+    const receiver = { head, text() {}, end: () => finish(status === 200), fail: () => finish(false) };
     try {
       return this.transport.send({ method: 'GET', path: '/readyz', headers: this.headers }, receiver);
     } catch {
-      finish(null);
+      finish(false);
       return () => {};
     }
   }
@@ -139,7 +142,8 @@ export class Node implements Destination, Surveyed {
   }
 
   served(headers: ReplyHeaders): void {
-    this.farthestMs = farthestOf(headers);
+    this.farthestMs = Number(headers.get('Quorate-Distance-Ms')) || 0;
+    this.isLeader = headers.get('Quorate-Leader') !== null;
   }
 
   observe(attempt: Item['attempt'], status: number, headers: ReplyHeaders): void {
@@ -170,8 +174,8 @@ export class Node implements Destination, Surveyed {
     if (this.#batchable.length + this.#alone.length > 0) this.#schedule();
   }
 
-  acceptedBatch(isLeader: boolean): void {
-    this.leaderUntil = isLeader ? performance.now() + LEADER_MS : 0;
+  acceptedBatch(): void {
+    this.leaderUntil = this.isLeader ? performance.now() + LEADER_MS : 0;
   }
 
   rejectedBatch(): void {

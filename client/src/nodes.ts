@@ -18,8 +18,8 @@ import { RetryBudget } from './retry-budget.ts';
 
 export interface AttemptOptions {
   readonly signal?: AbortSignal | undefined;
-  /** The request passes through the leader, wherever it is sent. */
-  readonly isWrite?: boolean;
+  /** It passes through the leader wherever it is sent, and can be retried. */
+  readonly isKeyedWrite?: boolean;
   /** The request can't be retried once it is sent, so it must not be the one that probes a node that has failed. */
   readonly isSingleShot?: boolean;
   /** Starts at the leader if it is known and near, which makes batches larger and saves the nodes a hop. */
@@ -28,7 +28,7 @@ export interface AttemptOptions {
 
 export class Nodes {
   readonly #nodes: readonly Node[];
-  readonly #distances: Distances<Node>;
+  readonly #distances: Distances;
   readonly #attemptTimeoutMs: number;
   readonly #budget = new RetryBudget();
 
@@ -38,11 +38,12 @@ export class Nodes {
    */
   constructor(urls: readonly string[], attemptTimeoutMs?: number, fetcher?: typeof fetch, token?: string) {
     const headers = token === undefined ? {} : { Authorization: `Bearer ${token}` };
-    const allowanceMs = () => (attemptTimeoutMs === undefined ? this.#distances.onTimeout() : 0);
+    const onTimeout =
+      attemptTimeoutMs === undefined ? (node: Node) => this.#distances.onTimeout(node) : undefined;
     // Sort the URLs so that all clients agree on the order, however they were configured.
     this.#nodes = [...new Set(urls.map(baseOf))]
       .sort()
-      .map((url) => new Node(url, headers, fetcher, this.#budget, allowanceMs));
+      .map((url) => new Node(url, headers, fetcher, this.#budget, onTimeout));
     this.#distances = new Distances(this.#nodes);
     this.#attemptTimeoutMs = attemptTimeoutMs ?? ATTEMPT_TIMEOUT_MS;
   }
@@ -54,7 +55,7 @@ export class Nodes {
   async *attempts(name: string, deadline: number, options: AttemptOptions = {}): AsyncGenerator<Attempt> {
     const { signal, isSingleShot = false } = options;
     const start = performance.now();
-    this.#distances.onCall();
+    this.#distances.onCall(start);
     const order = this.#orderFor(name, options, start);
     /** The node that has shed this call. While it is overloaded, each attempt is charged to the retry budget. */
     let busy = null as Node | null;
@@ -84,14 +85,11 @@ export class Nodes {
     }
   }
 
-  #orderFor(name: string, { isWrite, prefersLeader }: AttemptOptions, now: number): readonly Node[] {
-    const { orders, viaLeader } = this.#distances;
-    if (
-      isWrite &&
-      viaLeader !== null &&
-      this.#nodes.reduce((sum, { load }) => sum + load, 0) >= BUSY_ATTEMPTS
-    )
-      return viaLeader;
+  #orderFor(name: string, { isKeyedWrite, prefersLeader }: AttemptOptions, now: number): readonly Node[] {
+    const { orders, far } = this.#distances;
+    const distant = isKeyedWrite ? far.find(({ isLeader }) => isLeader) : undefined;
+    if (distant !== undefined && this.#nodes.reduce((sum, { load }) => sum + load, 0) >= BUSY_ATTEMPTS)
+      return [...new Set([distant, ...(orders[0] as readonly Node[])])];
     const leader = prefersLeader ? orders.findIndex((order) => (order[0] as Node).leaderUntil > now) : -1;
     return orders[leader >= 0 ? leader : hash(name) % orders.length] as readonly Node[];
   }
@@ -127,7 +125,7 @@ export class Nodes {
       };
       const cancels = [whenTimedOut(this.#attemptTimeoutMs, Infinity, () => finish(false))];
       for (const node of this.#nodes)
-        cancels.push(node.askIfReady((ready) => (ready !== null || --left === 0) && finish(ready !== null)));
+        cancels.push(node.askIfReady((isReady) => (isReady || --left === 0) && finish(isReady)));
     });
   }
 

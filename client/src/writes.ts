@@ -173,8 +173,8 @@ export class Writes {
     const isSingleShot = target.key === null;
     let sequence = null as Key | null;
     let result: Reply | Error | null = null;
-    /** The first node that rejected the token, and its reply. */
-    let denial = null as { readonly node: Node; readonly reply: Reply } | null;
+    /** The nodes that have rejected the token, and the first reply. */
+    let denial = null as { readonly nodes: Set<Node>; readonly reply: Reply } | null;
     // A call that times out while its attempt is queued throws NotCounted, so nothing is decided until the attempt leaves.
     const prepare = () => {
       if (!write.isAwaited) return null;
@@ -185,9 +185,14 @@ export class Writes {
     };
     const sender = { isBatchable, isUrgent, prepare, onSlow: isSingleShot ? onSlow : undefined };
     // Writes without a key stay spread out, so that the failure of one node leaves fewer of them in doubt.
-    const options = { isWrite: true, isSingleShot, prefersLeader: isBatchable && !isSingleShot };
+    const options = {
+      isKeyedWrite: !isSingleShot,
+      isSingleShot,
+      prefersLeader: isBatchable && !isSingleShot,
+    };
     for await (const attempt of this.#nodes.attempts(name, deadline, options)) {
-      if (!write.isAwaited || attempt.node === denial?.node) break;
+      if (!write.isAwaited) break;
+      if (denial?.nodes.has(attempt.node)) continue;
       const wasInDoubt = write.isInDoubt;
       let reply = SEND_ALONE;
       while (reply === SEND_ALONE) {
@@ -209,9 +214,11 @@ export class Writes {
         continue;
       }
       write.isInDoubt = wasInDoubt || mayBeApplied(reply);
-      // Nodes reload their tokens one by one, and the work that a commit pays for is already done. So try the others once.
-      if (isUrgent && TOKEN_REJECTED.includes(reply.code)) denial ??= { node: attempt.node, reply };
-      else if (isFinal(reply.status)) result = permanentFailure(write, reply);
+      // Nodes reload their tokens one by one, and the work that a commit pays for is already done. So try the others.
+      if (isUrgent && TOKEN_REJECTED.includes(reply.code)) {
+        denial ??= { nodes: new Set(), reply };
+        if (denial.nodes.add(attempt.node).size === this.#nodes.size) break;
+      } else if (isFinal(reply.status)) result = permanentFailure(write, reply);
       if (result !== null || (isSingleShot && write.isInDoubt)) break;
     }
     if (denial !== null) result ??= permanentFailure(write, denial.reply);

@@ -27,6 +27,8 @@ interface Batched {
 export function scripted(respond: Responder, options: Partial<QuorateOptions> = {}) {
   const sent: Sent[] = [];
   const sizes: number[] = [];
+  /** The HTTP requests that have neither a response nor been aborted. */
+  const open = new Set<unknown>();
   const serve = async (url: string, method: string | undefined, key: string, body: unknown) => {
     const [, id = '', number] = /^"([0-9a-f-]{36})\/([0-9]+)"$/.exec(key) ?? [];
     const timestamp = Number.parseInt(id.replace('-', '').slice(0, 12), 16);
@@ -41,7 +43,11 @@ export function scripted(respond: Responder, options: Partial<QuorateOptions> = 
     ...options,
     fetch: (url, { method, headers, body, signal } = {}) =>
       new Promise((resolve, reject) => {
-        signal?.addEventListener('abort', () => reject(signal.reason));
+        open.add(signal);
+        signal?.addEventListener('abort', () => {
+          open.delete(signal);
+          reject(signal.reason);
+        });
         const { origin, pathname } = new URL(String(url));
         const batch: Batched[] | null =
           pathname === '/counters/batch' ? JSON.parse(String(body)).requests : null;
@@ -54,10 +60,10 @@ export function scripted(respond: Responder, options: Partial<QuorateOptions> = 
                   serve(origin + one.path, one.method, one.key ? `"${one.key}"` : '', one.body),
                 ),
               );
-        response.then(resolve, reject);
+        response.then(resolve, reject).then(() => open.delete(signal));
       }),
   });
-  return { quorate, sent, sizes };
+  return { quorate, sent, sizes, open };
 }
 
 /** Streams the responses as a node does, so not even the head is sent before the first of them. */

@@ -541,19 +541,20 @@ test.serial('a call that was not shed itself fails over even if the retry budget
   await Promise.all([burst((name) => quorate.get(name)), t.notThrowsAsync(added)]);
 });
 
-/** A cluster with these round trips from the client. A test can change `world`. A node at Infinity is frozen. */
+/** A cluster with these round trips from the client. A test can change `world`. A node at Infinity is frozen, and one at NaN is dead. */
 function regions(roundTrips: Record<string, number>, options: Partial<QuorateOptions> = {}) {
   const world = { roundTrips, farthest: 200, leader: 'c', commitMs: 0 };
   const isSurvey = ({ url }: Sent) => url.endsWith('/readyz');
   const respond: Responder = async (one) => {
-    const ms = (roundTrips[hostOf(one)] ?? 0) + (isSurvey(one) ? 0 : world.commitMs);
+    const ms = (world.roundTrips[hostOf(one)] ?? 0) + (isSurvey(one) ? 0 : world.commitMs);
+    if (Number.isNaN(ms)) return failed('ECONNREFUSED')(one);
     await (ms === Infinity ? silent(one) : sleep(ms));
     const response = await counted(one);
     if (world.farthest > 0) response.headers.set('Quorate-Distance-Ms', `${world.farthest}`);
-    if (isSurvey(one) && hostOf(one) === world.leader) response.headers.set('Quorate-Leader', 'true');
+    if (hostOf(one) === world.leader) response.headers.set('Quorate-Leader', 'true');
     return response;
   };
-  const { quorate, sent } = scripted(respond, { attemptTimeout: undefined, ...options });
+  const { quorate, sent, open } = scripted(respond, { attemptTimeout: undefined, ...options });
   /** The nodes that `calls` try, in order. */
   const tried = async (calls: () => Promise<unknown>) => {
     const from = sent.length;
@@ -565,20 +566,20 @@ function regions(roundTrips: Record<string, number>, options: Partial<QuorateOpt
   };
   /** The nodes that get lone calls, once a survey has had time to finish. */
   const preferred = async () => {
+    await later(series());
     now += MAX_SURVEY_INTERVAL_MS;
-    await later(series().then(() => sleep(1_100)));
+    await later(quorate.add('a').then(() => sleep(1_100)));
     return [...new Set(await tried(series))].sort().join('');
   };
-  return { quorate, world, tried, preferred, surveys: () => sent.filter(isSurvey).length };
+  return { quorate, world, open, tried, preferred, surveys: () => sent.filter(isSurvey).length };
 }
 
 test.serial(
   'across regions, calls spread over the near nodes, and fail over to the next nearest',
   async (t) => {
     t.is(await regions({ a: 1, b: 35, c: 3 }).preferred(), 'ac');
-    const { quorate, world, tried, preferred, surveys } = regions({ a: 1, b: 200, c: 100 });
+    const { quorate, world, tried, preferred } = regions({ a: 1, b: 200, c: 100 });
     t.is(await preferred(), 'a');
-    t.is(surveys(), 6);
     world.roundTrips.a = Infinity;
     t.deepEqual(await tried(() => quorate.add('a')), ['a', 'c']);
   },
@@ -605,8 +606,8 @@ test.serial('within a data center, nothing is measured, and a frozen node costs 
 test.serial('the client follows a cluster that moves into one data center', async (t) => {
   const { world, preferred } = regions({ a: 1, b: 35, c: 50 });
   t.is(await preferred(), 'a');
-  world.farthest = 0;
-  t.is(await preferred(), 'abc');
+  Object.assign(world, { farthest: 0, roundTrips: { a: 1, b: 35, c: Number.NaN } });
+  t.regex(await preferred(), /^ab/);
 });
 
 test.serial('a busy client sends its writes to a distant leader, but not its reads', async (t) => {
@@ -628,15 +629,133 @@ test.serial('attempts get more time across regions, even if none has been in tim
   t.deepEqual(await tried(() => quorate.add('a')), ['a']);
 });
 
-for (const [title, options, ms] of [
-  ['at most half of the timeout', { timeout: 2_000 }, 1_000],
-  ['exactly the given attemptTimeout', { attemptTimeout: 300 }, 300],
+for (const [title, fault, options, ms] of [
+  ['a frozen node costs a ping more', { roundTrips: { a: Infinity } }, {}, 600],
+  ['so does a slow one', { roundTrips: { a: 1_200 } }, {}, 600],
+  ['a responsive node gets ten round trips more', { commitMs: Infinity }, { timeout: 9_000 }, 2_500],
+  ['half of the timeout is kept for other nodes', { commitMs: Infinity }, { timeout: 2_000 }, 1_000],
+  ['a given attemptTimeout is fixed', { commitMs: Infinity }, { attemptTimeout: 300 }, 300],
 ] as const)
-  test.serial(`across regions, a frozen node costs ${title}`, async (t) => {
-    const { quorate, world, preferred } = regions({ a: 1, b: 20, c: 100 }, options);
+  test.serial(`across regions, ${title}`, async (t) => {
+    const { quorate, world, preferred, surveys } = regions({ a: 1, b: 20, c: 100 }, options);
     await preferred();
-    world.roundTrips.a = Infinity;
-    const from = now;
-    await later(quorate.add('a'));
-    t.true(now - from > ms && now - from < ms + 60, `${now - from}`);
+    now += MAX_SURVEY_INTERVAL_MS;
+    await later(quorate.add('a').then(() => sleep(300)));
+    Object.assign(world, fault);
+    const [from, before] = [now, surveys()];
+    const calls = Promise.all([quorate.add('a'), quorate.add('b')]);
+    await later(sleep(1));
+    world.commitMs = 0;
+    await later(calls);
+    t.true(now - from > ms && now - from < ms + 70, `${now - from}`);
+    t.true(surveys() - before <= ms / 500, 'the calls share their pings');
   });
+
+test.serial('a short-lived client measures nothing, and a long-lived one less and less', async (t) => {
+  const { quorate, surveys } = regions({ a: 1, b: 1, c: 1 });
+  for (const name of 'abc') await later(quorate.add(name));
+  t.is(surveys(), 0);
+  for (let second = 0; second < 100; second += 1) {
+    now += 1_000;
+    await later(quorate.add('a').then(() => sleep(5)));
+  }
+  // After 1, 3, 7, 15, 31, 61 and 91 seconds.
+  t.is(surveys(), 7 * 3 * 2);
+});
+
+test.serial('a dead node does not seem near, and a node that has moved away does not stay so', async (t) => {
+  const { world, preferred } = regions({ a: Number.NaN, b: 20, c: 22 });
+  t.is(await preferred(), 'bc');
+  world.roundTrips.b = 60;
+  t.is(await preferred(), 'bc');
+  t.is(await preferred(), 'c');
+});
+
+test.serial(
+  'checks go to a distant leader until its first reply as a follower, and writes without a key never',
+  async (t) => {
+    const { quorate, world, tried, preferred } = regions({ a: 1, b: 200, c: 100 });
+    await preferred();
+    const whileBusy = async (call: () => Promise<unknown>) => {
+      const burst = Promise.all(Array.from({ length: BUSY_ATTEMPTS }, (_, at) => quorate.value(`${at}`)));
+      await new Promise(setImmediate);
+      return (await tried(() => Promise.all([call(), burst]))).join();
+    };
+    t.is(await whileBusy(() => quorate.add('a', 1, { key: null })), 'a');
+    world.leader = 'b';
+    for (const node of 'ca') t.is(await whileBusy(checkOf(quorate)), node);
+  },
+);
+
+function checkOf({ middleware }: Quorate) {
+  const handler = middleware.fetch({ name: () => 'a', fail: 'open', onError() {} })(() => new Response());
+  return () => handler(new Request('http://app'));
+}
+
+test.serial('across regions, a check fails open soon after its timeout', async (t) => {
+  const { quorate, world, preferred } = regions({ a: 1, b: 200, c: 100 }, { timeout: 2_000 });
+  await preferred();
+  world.roundTrips = { a: Infinity, b: Infinity, c: Infinity };
+  const from = now;
+  t.is((await later(checkOf(quorate)())).status, 200);
+  t.true(now - from < 2_100, `${now - from}`);
+});
+
+test.serial('an attempt stops waiting for a node that fails during its extra time', async (t) => {
+  const { quorate, world, preferred } = regions({ a: 1, b: 20, c: 100 });
+  await preferred();
+  world.commitMs = Infinity;
+  const [from, call] = [now, quorate.add('a')];
+  await later(sleep(700));
+  Object.assign(world, { commitMs: 0, roundTrips: { a: Number.NaN } });
+  await later(call);
+  t.true(now - from < 1_100, `${now - from}`);
+});
+
+test.serial(
+  'a survey during an outage leaves no request open, and the distances apply again right after it',
+  async (t) => {
+    const { quorate, world, preferred, tried, open } = regions({ a: 1, b: 20, c: 30 }, { timeout: 100 });
+    await preferred();
+    now += MAX_SURVEY_INTERVAL_MS;
+    world.roundTrips = { a: Infinity, b: Infinity, c: Infinity };
+    await later(quorate.add('a').catch(() => sleep(2_100)));
+    t.is(open.size, 0);
+    world.roundTrips = { a: 1, b: 1, c: 1 };
+    await later(quorate.add('a'));
+    for (const name of 'abcd') t.deepEqual(await tried(() => quorate.add(name)), ['a']);
+  },
+);
+
+const denied = problem(401, 'token-needed', 'unknown');
+
+test.serial(
+  'after one node has rejected the token, a commit outlasts the failures of the others',
+  async (t) => {
+    const responses = [denied, overloaded, rejected, rejected, rejected];
+    const { quorate, sent } = scripted((one) => (responses.shift() ?? held)(one));
+    await later(quorate.commit({ name: 'a', id: 'b' }));
+    t.is(sent.map(hostOf).lastIndexOf(hostOf(sent[0] as Sent)), 0);
+  },
+);
+
+test.serial(
+  'a rejected token is reported at once if all nodes agree, and a dead node does not hide it',
+  async (t) => {
+    for (const dead of ['a', 'b', 'c', null]) {
+      const { quorate } = scripted((one) => (hostOf(one) === dead ? failed('ECONNREFUSED') : denied)(one), {
+        timeout: 300,
+      });
+      const from = now;
+      const error = await t.throwsAsync(later(quorate.commit({ name: 'a', id: 'b' })), {
+        instanceOf: Unknown,
+      });
+      t.like(error.cause, { code: 'token-needed' });
+      t.is(now - from < 10, dead === null);
+      await t.throwsAsync(later(quorate.setPlan('a', { plan: 'pro' })), {
+        instanceOf: NotCounted,
+        code: 'token-needed',
+      });
+    }
+  },
+);

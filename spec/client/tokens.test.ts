@@ -4,7 +4,6 @@ import { NotCounted, Quorate, QuorateError, Unknown } from '../../client/src/quo
 import { Authenticator } from '../../src/auth/authenticator.ts';
 import { listOf, tokensOf } from '../auth/access.ts';
 import { FakeCluster } from './fake-cluster.ts';
-import { failed, problem, scripted } from './scripted.ts';
 
 const RIGHTS = { shop: { read: ['shop/'], add: ['shop/'] } };
 
@@ -76,22 +75,6 @@ for (const [code, rights] of Object.entries({
     const error = await t.throwsAsync(workDuringReload(t, [0, 1, 2], rights), { code: 'commit-failed' });
     t.is(((error.cause as Unknown).cause as QuorateError).code, code);
   });
-
-test('a dead node neither hides a rejected token nor prolongs the retries', async (t) => {
-  for (const dead of 'abc') {
-    const { quorate, sent } = scripted((request) =>
-      (request.url.startsWith(`http://${dead}`)
-        ? failed('ECONNREFUSED')
-        : problem(401, 'token-needed', 'unknown'))(request),
-    );
-    const error = await t.throwsAsync(quorate.commit({ name: 'a', id: 'b' }), { instanceOf: Unknown });
-    t.deepEqual([(error.cause as QuorateError).code, sent.length], ['token-needed', 3]);
-    await t.throwsAsync(quorate.setPlan('a', { plan: 'pro' }), {
-      instanceOf: NotCounted,
-      code: 'token-needed',
-    });
-  }
-});
 
 test('a write is known not to be applied if no connection was made or the certificate was rejected', async (t) => {
   const unreachable = { code: 'ENETUNREACH', syscall: 'connect' };

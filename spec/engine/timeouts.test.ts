@@ -88,7 +88,7 @@ function movingAway(commitTimeout: number | null) {
     core.increment('plain', 1n, done);
     core.apply('bounded', int64Add(1n), done);
     core.apply('keyed', keyed(int64Add(1n), key), done);
-    core.apply('unchanged', GET, done);
+    core.apply(`unchanged, ${key}`, GET, done);
     cluster.quiet();
   };
   const deliver = cluster.delay((_, __, { type }) => type === 'counter');
@@ -101,10 +101,15 @@ function movingAway(commitTimeout: number | null) {
 
 test('writes outlast the time that distant new voters need to connect, and then to vote', (t) => {
   const { cluster, replies, deliver, count } = movingAway(null);
+  t.like(cluster.testNode('a').core, { minTimeout: 6_400, farthest: 0 });
   cluster.tick(3 * COMMIT_TIMEOUT_TICKS);
   cluster.connectAll();
   cluster.tick(2 * COMMIT_TIMEOUT_TICKS);
   t.deepEqual(replies, []);
+  const sent = cluster.sent.filter(
+    ({ message }) => message.type === 'counter' && message.counter === 'unchanged, sent',
+  );
+  t.true(sent.length < 2 * COMMIT_TIMEOUT_TICKS, 'a read that has timed out is not repeated in every tick');
   deliver();
   cluster.settle();
   t.deepEqual([replies.length, ...new Set(replies.sort())], [count, 'applied', 'counted']);

@@ -85,11 +85,11 @@ test('/livez returns 200 even if the node is not ready', async (t) => {
 
 test('across regions, each kind of 200 tells the distance, and no error does', async (t) => {
   const batch = JSON.stringify({ requests: [{ method: 'POST', path: '/counter/a', body: '1' }] });
-  for (const [minTimeout, distance] of [
+  for (const [farthest, distance] of [
     [0, null],
-    [3_200, '200'],
+    [200, '200'],
   ] as const) {
-    const { port } = await serve(t, { minTimeout });
+    const { port } = await serve(t, { farthest });
     const headersOf = async (path: string, body?: string) => {
       const response = await fetch(`http://127.0.0.1:${port}${path}`, body ? { method: 'POST', body } : {});
       await response.text();
@@ -106,9 +106,9 @@ test('across regions, each kind of 200 tells the distance, and no error does', a
   }
 });
 
-test('/readyz tells whether the node is the leader', async (t) => {
+test('across regions, a 200 tells whether the node is the leader', async (t) => {
   for (const isLeader of [true, false]) {
-    const { port } = await serve(t, { isLeader });
+    const { port } = await serve(t, { isLeader, farthest: 10 });
     t.is('quorate-leader' in (await ask(port, 'GET', '/readyz')).headers, isLeader);
   }
 });

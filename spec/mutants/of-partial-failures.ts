@@ -137,7 +137,7 @@ export const SCRIPTED_PARTIAL_MUTANTS: readonly TestedMutant[] = [
     name: 'the retry timeout ignores the farthest node',
     breaks: 'Timeouts, 3',
     file: 'cluster/environment.ts',
-    from: 'RETRY_ROUND_TRIPS * this.#farthest',
+    from: 'RETRY_ROUND_TRIPS * this.farthest',
     to: '0',
     test: ['simulation/far-nodes.test.ts', 'a read waits for the farthest node'],
   },

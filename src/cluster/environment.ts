@@ -236,7 +236,7 @@ export class NodeEnvironment implements OriginEnvironment {
   tick(): void {
     this.now += 1;
     // It falls no faster than time passes, so that deadlines stay in the order of arrival.
-    this.minTimeout = Math.max(this.minTimeout - 1, REQUEST_ROUND_TRIPS * this.#farthest);
+    this.minTimeout = Math.max(this.minTimeout - 1, REQUEST_ROUND_TRIPS * this.farthest);
     if (this.now % ticks(LINK_PROBE_INTERVAL_MS) === 0) this.#chooseQuorum();
     for (const node of this.#usualQuorum)
       if (this.network.isSlow(node)) this.#lateUntil.set(node, this.now + 1);
@@ -269,7 +269,7 @@ export class NodeEnvironment implements OriginEnvironment {
   }
 
   /** In ticks, which makes it 0 within a data center. */
-  get #farthest(): number {
+  get farthest(): number {
     return Math.floor(this.network.farthest / TICK_MS);
   }
 
@@ -287,7 +287,7 @@ export class NodeEnvironment implements OriginEnvironment {
     return Math.max(
       this.#adaptiveTimeout.ticks,
       this.#quorumTimeout,
-      RETRY_ROUND_TRIPS * this.#farthest,
+      RETRY_ROUND_TRIPS * this.farthest,
       Math.min(MAX_ADAPTIVE_TIMEOUT_TICKS, backlog),
     );
   }
@@ -298,7 +298,7 @@ export class NodeEnvironment implements OriginEnvironment {
 
   reservation(origin: NodeId): number {
     // The distance of a relayed peer includes queuing.
-    const distance = Math.min(this.#farthest, Math.floor(this.network.distance(origin) / TICK_MS));
+    const distance = Math.min(this.farthest, Math.floor(this.network.distance(origin) / TICK_MS));
     return Math.max(MIN_RESERVATION_TICKS, this.hedge) + RESERVATION_ROUND_TRIPS * distance;
   }
 

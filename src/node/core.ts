@@ -285,6 +285,11 @@ export class Core implements LocalNode {
     return hasTimeouts ? 'this node is slower than its peers, and its requests are timing out' : null;
   }
 
+  /** See `NodeService.farthest`. */
+  get farthest(): number {
+    return TICK_MS * this.#environment.farthest;
+  }
+
   /** See `NodeService.minTimeout`. */
   get minTimeout(): number {
     return TICK_MS * this.#environment.minTimeout;

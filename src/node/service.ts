@@ -437,6 +437,10 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     return Math.min(majority(voters.length), Math.max(majority(before.length), transferred.length));
   }
 
+  get farthest(): number {
+    return this.node.core?.farthest ?? 0;
+  }
+
   get minTimeout(): number {
     return this.node.core?.minTimeout ?? 0;
   }

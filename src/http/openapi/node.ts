@@ -377,7 +377,6 @@ const ready = {
       text: 'ready, 3 of 3 nodes can be reached\n',
       json: { ready: true, reason: 'ready, 3 of 3 nodes can be reached' },
       schema: object({ ready: { const: true }, reason: TEXT }),
-      headers: ['Quorate-Leader?'],
     }),
     503: errorResponse(
       'not-ready',

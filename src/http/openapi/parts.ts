@@ -110,9 +110,12 @@ const HEADERS = {
     type: 'integer',
     minimum: 1,
   }),
-  'Quorate-Leader': header('Present if the node is the leader, where writes cost the least.', {
-    const: 'true',
-  }),
+  'Quorate-Leader': header(
+    'Marks the leader, where writes cost the least: on a batch, and on a 200 across regions.',
+    {
+      const: 'true',
+    },
+  ),
   'Quorate-Overloaded': header(
     'The node is up but overloaded, so wait for `Retry-After`, and limit retries.',
     {
@@ -184,7 +187,7 @@ export function success(
 ): Json {
   return {
     description,
-    headers: headersOf([...headers, 'Quorate-Distance-Ms?']),
+    headers: headersOf([...headers, 'Quorate-Distance-Ms?', 'Quorate-Leader?']),
     content: {
       'application/json': { schema, example: json },
       ...(text === undefined ? {} : { 'text/plain': textContent(text) }),

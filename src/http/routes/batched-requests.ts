@@ -14,7 +14,7 @@ import { expecting, objectOf, parseObject, writeFormat } from '../json.ts';
 import { BATCH_DOCS } from '../openapi/batched-requests.ts';
 import type { HttpResponse } from '../response.ts';
 import type { BatchedRequest, Call, ClientSocket, Route } from '../route.ts';
-import { distanceHeaders, leaderHeaders } from '../routing-headers.ts';
+import { routingHeaders } from '../routing-headers.ts';
 import { textOf } from '../wire/body.ts';
 import { hasKey } from './keys.ts';
 
@@ -43,9 +43,7 @@ function serveAll(call: Call, { req, res }: Context, bytes: Buffer): null {
   if (unknown !== undefined) throw invalid(`unknown field ${quote(unknown)}; expected requests`);
   if (!Array.isArray(requests) || requests.length === 0 || requests.length > MAX_BATCHED_REQUESTS)
     throw invalid(`requests must be a list of 1 to ${MAX_BATCHED_REQUESTS} requests, like ${EXAMPLE}`);
-  const { service } = call.app;
-  for (const header of Object.entries({ ...leaderHeaders(service), ...distanceHeaders(service) }))
-    res.setHeader(...header);
+  for (const header of Object.entries(routingHeaders(call.app.service))) res.setHeader(...header);
   startAll(call, requests, new Lines(res, requests.length), req.socket);
   return null;
 }

@@ -10,7 +10,6 @@ import {
   MAX_CONCURRENT_DASHBOARD_QUERIES,
   MAX_DASHBOARD_RESPONSE_BYTES,
   QUERY_ROUND_TRIPS,
-  REQUEST_ROUND_TRIPS,
   sharesOf,
 } from '../../limits.ts';
 import { httpRequest } from '../../net/http-client.ts';
@@ -149,7 +148,7 @@ function peerQueries({ service, agent }: App) {
     if (refusal !== null)
       throw new HttpProblem('unavailable', refusal.reason, { headers: { 'Retry-After': '1' } });
     const { authorization } = raw.fields.headers;
-    const travel = Math.ceil((QUERY_ROUND_TRIPS * service.minTimeout) / REQUEST_ROUND_TRIPS);
+    const travel = QUERY_ROUND_TRIPS * service.farthest;
     const timeout = DASHBOARD_PEER_TIMEOUT_MS + travel;
     return Promise.all(
       urls.map((url) => (url === null ? null : fetchJson(agent, url, authorization, timeout))),

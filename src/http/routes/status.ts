@@ -1,7 +1,7 @@
 /** Status, metrics and health check routes. */
 
 import { performance } from 'node:perf_hooks';
-import type { NodeService } from '../../api/service.ts';
+import type { NodeService, Readiness } from '../../api/service.ts';
 import type { Policy } from '../../counter/limits/policy.ts';
 import { VERSION_NAMES } from '../../counter/version.ts';
 import { BUILD } from '../../observe/build.ts';
@@ -10,7 +10,6 @@ import type { Metrics, ProtocolMetrics } from '../../statistics/metrics.ts';
 import { nodeDocs } from '../openapi/node.ts';
 import { fileResponse, type HttpResponse, problem } from '../response.ts';
 import type { Route } from '../route.ts';
-import { leaderHeaders } from '../routing-headers.ts';
 import { metricsOf, TZDATA, tlsMetrics } from './metrics.ts';
 
 export const statusRoutes: readonly Route[] = [
@@ -28,7 +27,7 @@ export const statusRoutes: readonly Route[] = [
     summary: 'Readiness probe',
     permission: 'public',
     docs: nodeDocs.ready,
-    handle: ({ app }) => readinessResponse(app.service),
+    handle: ({ app }) => readinessResponse(app.service.readiness()),
   },
   {
     method: 'GET',
@@ -140,9 +139,8 @@ function formatJson(json: object): string {
   return JSON.stringify(json, null, 2).replace(/\[[\s\d.,]+\]/g, (list) => list.replace(/\s+/g, ' '));
 }
 
-function readinessResponse(service: NodeService): HttpResponse {
-  const { ready, reason, code, rejectedBy } = service.readiness();
+function readinessResponse({ ready, reason, code, rejectedBy }: Readiness): HttpResponse {
   return ready
-    ? { status: 200, headers: leaderHeaders(service), text: `${reason}\n`, json: { ready, reason } }
+    ? { status: 200, headers: {}, text: `${reason}\n`, json: { ready, reason } }
     : problem(code ?? 'not-ready', reason, {}, { rejectedBy });
 }
