@@ -759,3 +759,9 @@ test.serial(
     }
   },
 );
+
+test.serial('a rejected token does not rule out a later attempt that got no response', async (t) => {
+  const responses = [problem(403, 'not-allowed', 'not-counted'), failed('ECONNRESET')];
+  const { quorate } = scripted((one) => (responses.shift() ?? denied)(one));
+  await t.throwsAsync(later(quorate.setPlan('a', { plan: 'pro' })), { instanceOf: Unknown });
+});

@@ -194,3 +194,11 @@ test('a read waits for the farthest node, unless it needs only a majority', (t) 
   site.runFor(3_000);
   t.deepEqual(unresponsive(timed(site, nodes[0], { ...READ, isEager: true }).result), [nodes[2].node]);
 });
+
+test('each node reports the round trip to its farthest peer in milliseconds', (t) => {
+  const { nodes } = cluster(202, 102, 152);
+  t.deepEqual(
+    nodes.map(({ core }) => core.farthest),
+    [200, 200, 150],
+  );
+});
