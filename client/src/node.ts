@@ -58,9 +58,9 @@ export class Node implements Destination {
   overloadedUntil = 0;
   /** After serving a batch as the leader, the node is tried first for writes until this time. */
   leaderUntil = 0;
-  /** Its round trip to its farthest peer, by its latest 200. Null before that, and after it has failed a survey. */
+  /** Its round trip to its farthest peer, as of its latest 200. Null before that, and after it has failed a survey. */
   farthestMs: number | null = null;
-  /** By its latest 200, which is reliable only across regions. */
+  /** As of its latest 200. Within a data center, only the response to a batch reports it. */
   isLeader = false;
   readonly extraTime: Destination['extraTime'];
   readonly #budget: RetryBudget;

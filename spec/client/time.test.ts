@@ -622,7 +622,7 @@ test.serial('a busy client sends its writes to a distant leader, but not its rea
   }
 });
 
-test.serial('attempts get more time across regions, even if none has been in time yet', async (t) => {
+test.serial('attempts get more time across regions, even before the first response', async (t) => {
   const { quorate, world, tried } = regions({ a: 1, b: 200, c: 100 });
   world.commitMs = 1_200;
   t.is((await tried(() => quorate.add('a'))).length, 2);
@@ -630,9 +630,9 @@ test.serial('attempts get more time across regions, even if none has been in tim
 });
 
 for (const [title, fault, options, ms] of [
-  ['a frozen node costs a ping more', { roundTrips: { a: Infinity } }, {}, 600],
-  ['so does a slow one', { roundTrips: { a: 1_200 } }, {}, 600],
-  ['a responsive node gets ten round trips more', { commitMs: Infinity }, { timeout: 9_000 }, 2_500],
+  ['a call fails over from a frozen node after one ping', { roundTrips: { a: Infinity } }, {}, 600],
+  ['a call fails over from a slow node after one ping', { roundTrips: { a: 1_200 } }, {}, 600],
+  ['a responsive node gets ten more round trips', { commitMs: Infinity }, { timeout: 9_000 }, 2_500],
   ['half of the timeout is kept for other nodes', { commitMs: Infinity }, { timeout: 2_000 }, 1_000],
   ['a given attemptTimeout is fixed', { commitMs: Infinity }, { attemptTimeout: 300 }, 300],
 ] as const)
@@ -651,7 +651,7 @@ for (const [title, fault, options, ms] of [
     t.true(surveys() - before <= ms / 500, 'the calls share their pings');
   });
 
-test.serial('a short-lived client measures nothing, and a long-lived one less and less', async (t) => {
+test.serial('surveys start after a second, and back off exponentially', async (t) => {
   const { quorate, surveys } = regions({ a: 1, b: 1, c: 1 });
   for (const name of 'abc') await later(quorate.add(name));
   t.is(surveys(), 0);
@@ -663,7 +663,7 @@ test.serial('a short-lived client measures nothing, and a long-lived one less an
   t.is(surveys(), 7 * 3 * 2);
 });
 
-test.serial('a dead node does not seem near, and a node that has moved away does not stay so', async (t) => {
+test.serial('neither a dead node nor one whose latency has risen is preferred', async (t) => {
   const { world, preferred } = regions({ a: Number.NaN, b: 20, c: 22 });
   t.is(await preferred(), 'bc');
   world.roundTrips.b = 60;

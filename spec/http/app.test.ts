@@ -83,7 +83,7 @@ test('/livez returns 200 even if the node is not ready', async (t) => {
   t.is(reply.text, 'ok');
 });
 
-test('across regions, each kind of 200 tells the distance, and no error does', async (t) => {
+test('across regions, successful responses include the distance, and errors do not', async (t) => {
   const batch = JSON.stringify({ requests: [{ method: 'POST', path: '/counter/a', body: '1' }] });
   for (const [farthest, distance] of [
     [0, null],
@@ -106,7 +106,7 @@ test('across regions, each kind of 200 tells the distance, and no error does', a
   }
 });
 
-test('across regions, a 200 tells whether the node is the leader', async (t) => {
+test('across regions, only the leader sends Quorate-Leader', async (t) => {
   for (const isLeader of [true, false]) {
     const { port } = await serve(t, { isLeader, farthest: 10 });
     t.is('quorate-leader' in (await ask(port, 'GET', '/readyz')).headers, isLeader);
