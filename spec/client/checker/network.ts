@@ -36,11 +36,14 @@ export class Network {
   /** How many batches the client has sent. */
   batches = 0;
   readonly #random: SeededRandom;
+  readonly #distanceMs: number;
   #faultRate: number;
   readonly #healed = Promise.withResolvers<void>();
   readonly #inFlight: Promise<unknown>[] = [];
 
-  constructor(random: SeededRandom, faultRate: number) {
+  /** `distanceMs` is how far apart the nodes claim to be. */
+  constructor(random: SeededRandom, faultRate: number, distanceMs = 0) {
+    this.#distanceMs = distanceMs;
     this.#random = random;
     this.#faultRate = faultRate;
   }
@@ -54,7 +57,9 @@ export class Network {
     const deliver = (after?: Promise<void>, body = request.body ?? null) => {
       const response = Promise.resolve(after).then(async () => {
         const received = await fetch(url, { ...request, body });
-        return new Response(await received.text(), received);
+        const copy = new Response(await received.text(), received);
+        if (this.#distanceMs > 0) copy.headers.set('Quorate-Distance-Ms', `${this.#distanceMs}`);
+        return copy;
       });
       this.#inFlight.push(response.catch(() => {}));
       return response;

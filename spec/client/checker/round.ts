@@ -3,6 +3,7 @@
  * octal digits of a counter's final value and holds show what every call did.
  */
 import { setTimeout as pause } from 'node:timers/promises';
+import { ATTEMPT_TIMEOUT_MS } from '../../../client/src/limits.ts';
 import { Quorate } from '../../../client/src/quorate.ts';
 import type { ProcessCluster } from '../../cluster/processes.ts';
 import { SeededRandom } from '../../history/random.ts';
@@ -12,6 +13,8 @@ import { Network } from './network.ts';
 /** The most octal digits whose total stays below MAX. */
 const CALLS_PER_GROUP = 32;
 const TIMEOUTS = { timeout: 600, attemptTimeout: 150 };
+/** Only the default attempt timeout grows with the distance, and only to half of the call's. */
+const DISTANT_TIMEOUTS = { timeout: 3 * ATTEMPT_TIMEOUT_MS };
 /** Calls start at random times within this period. */
 const CALLING_MS = 1_800;
 
@@ -24,6 +27,7 @@ const GROUPS: readonly {
   readonly hasOutage?: true;
   /** Starts the calls in this many bursts, so that they share batches. */
   readonly bursts?: number;
+  readonly distanceMs?: number;
 }[] = [
   { kinds: ['merged add', 'merged add without a key'], faultRate: 0, hasOutage: true },
   { kinds: ['merged add'], faultRate: 0.3, hasOutage: true },
@@ -33,6 +37,7 @@ const GROUPS: readonly {
   { kinds: ['bounded add', 'keyed add'], faultRate: 0.3, hasOutage: true, bursts: 6 },
   { kinds: ['bounded add without a key'], faultRate: 0.6, bursts: 16 },
   { kinds: KINDS, faultRate: 0.3, hasOutage: true, bursts: 3 },
+  { kinds: KINDS, faultRate: 0.4, bursts: 16, distanceMs: 200 },
 ];
 
 const NODE_FAULTS = ['none', 'pause one', 'pause two', 'kill one', 'kill two'] as const;
@@ -55,9 +60,10 @@ export async function runRound(cluster: ProcessCluster, seed: number, Client = Q
   const nodes = cluster.nodes.map(({ url }) => url);
   const reliable = new Quorate({ nodes, timeout: 60_000 });
   const recovered = disturbNodes(cluster, nodeFaultOf(seed), fork());
-  const groups = GROUPS.map(async ({ kinds, faultRate, hasOutage, bursts }, group) => {
-    const network = new Network(fork(), faultRate);
-    const quorate = new Client({ nodes, ...TIMEOUTS, fetch: network.fetch });
+  const groups = GROUPS.map(async ({ kinds, faultRate, hasOutage, bursts, distanceMs }, group) => {
+    const network = new Network(fork(), faultRate, distanceMs);
+    const timeouts = distanceMs === undefined ? TIMEOUTS : DISTANT_TIMEOUTS;
+    const quorate = new Client({ nodes, ...timeouts, fetch: network.fetch });
     const shared = [`${seed}-${group}-a`, `${seed}-${group}-b`] as const;
     const starts = Array.from({ length: bursts ?? CALLS_PER_GROUP }, () => pause(random.below(CALLING_MS)));
     const calls = Array.from({ length: CALLS_PER_GROUP }, async (_, digit) => {

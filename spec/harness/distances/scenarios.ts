@@ -1,6 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import { metricsAt } from '../../../bench/load/metrics.ts';
+import { Quorate } from '../../../client/src/quorate.ts';
 import type { Instance } from '../instance.ts';
 import { waits } from '../measures.ts';
 import { Traffic } from '../partial/traffic.ts';
@@ -59,6 +60,11 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     columns: ['Load', 'Requests', 'Failed', 'Median, ms', 'Slowest'],
     seconds: 5,
     run: contention,
+  },
+  client: {
+    columns: ['Load in each region', 'Calls', 'Failed', 'Median in regions 1 / 2 / 3, ms', 'Slowest'],
+    seconds: 10,
+    run: client,
   },
 };
 
@@ -187,5 +193,89 @@ async function contention(scene: Scene): Promise<Row[]> {
     });
   }
   for (const connection of redis) connection.disconnect();
+  return rows;
+}
+
+/** Our client with its default options, next to `home`. Its requests are delayed, but its handshakes are not. */
+function clientNear(home: Instance, { site, layout }: Scene): Quorate {
+  const delayed: typeof fetch = async (url, request) => {
+    const { id } = site.instances.find((node) => String(url).startsWith(node.url)) as Instance;
+    const travel = () => id === home.id || pause(roundTrip(layout, home.id, id) / 2);
+    await travel();
+    return fetch(url, request).finally(travel);
+  };
+  return new Quorate({ nodes: site.instances.map(({ url }) => url), fetch: delayed });
+}
+
+/** Each call adds 1 to the counter that it is given. */
+const CLIENT_LOADS: readonly {
+  readonly name: string;
+  readonly callers: number;
+  readonly isShared?: true;
+  call(quorate: Quorate, counter: string): Promise<unknown>;
+}[] = [
+  { name: 'one caller', callers: 1, call: (quorate, counter) => quorate.add(counter) },
+  {
+    name: '30 bounded adds to one counter',
+    callers: 30,
+    isShared: true,
+    call: (quorate, counter) => quorate.add(counter, 1, { max: 1e9 }),
+  },
+  {
+    name: '5 addAll calls on one pair',
+    callers: 5,
+    isShared: true,
+    call: (quorate, counter) =>
+      quorate.addAll([counter, `${counter}-team`].map((name) => ({ name, amount: 1 }))),
+  },
+];
+
+/** Runs each load on a healthy cluster, and again with the leader killed halfway. */
+async function client(scene: Scene): Promise<Row[]> {
+  const { site, seconds } = scene;
+  const clients = site.instances.map((home) => clientNear(home, scene));
+  const rows: Row[] = [];
+  await settle(scene);
+  for (const isKilled of [false, true]) {
+    for (const { name, callers, isShared, call } of CLIENT_LOADS) {
+      const { leader } = await rolesIn(site);
+      const until = performance.now() + seconds * 1_000;
+      const problems = new Set<string>();
+      const totals = new Map<string, bigint>();
+      const keepCalling = async (quorate: Quorate, counter: string) => {
+        const times = [];
+        for (let start = performance.now(); start < until; start = performance.now()) {
+          await call(quorate, counter).then(
+            () => totals.set(counter, (totals.get(counter) ?? 0n) + 1n),
+            (error) => problems.add(`${error.name} (${error.code})`),
+          );
+          times.push({ start, end: performance.now() });
+          await pause(LIGHT_PAUSE_MS);
+        }
+        return times;
+      };
+      const running = clients.map(async (quorate, region) => {
+        const counter = `load-${rows.length}-${isShared ? 'all' : region}`;
+        return (
+          await Promise.all(Array.from({ length: callers }, () => keepCalling(quorate, counter)))
+        ).flat();
+      });
+      if (isKilled) await pause(seconds * 500).then(() => leader.stop('SIGKILL'));
+      const regions = await Promise.all(running);
+      if (isKilled) await leader.start().then(() => settle({ ...scene, started: performance.now() }));
+      for (const [counter, total] of problems.size === 0 ? totals : []) {
+        const value = await clients[0]?.consistentValue(counter);
+        if (value !== total) problems.add(`${counter} is ${value} instead of ${total}`);
+      }
+      const cells = [
+        isKilled ? `${name}, leader killed` : name,
+        regions.flat().length,
+        [...problems].join(', ') || 0,
+        regions.map((times) => Math.round(waits(times).p50)).join(' / '),
+        Math.round(waits(regions.flat()).max),
+      ];
+      rows.push({ cells, isPassed: problems.size === 0 });
+    }
+  }
   return rows;
 }
