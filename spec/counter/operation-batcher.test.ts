@@ -5,7 +5,7 @@ import { type AppliedBatch, type OperationBatch, stateOf, zero } from '../../src
 import { counterVote } from '../../src/counter/register/vote.ts';
 import { NOTHING } from '../../src/counter/value.ts';
 import { LATEST_VERSION } from '../../src/counter/version.ts';
-import { KEYED_COMMAND_TIMEOUT_MS, KEYS_PER_BATCH, TICK_MS } from '../../src/limits.ts';
+import { KEYED_COMMAND_TIMEOUT_MS, KEYS_PER_BATCH, OPERATIONS_PER_BATCH, TICK_MS } from '../../src/limits.ts';
 import { EMPTY_REGISTER } from '../../src/paxos/message.ts';
 import { encodeVerdicts } from '../codec/arbitraries.ts';
 import { ballot } from '../paxos/notes.ts';
@@ -254,4 +254,51 @@ test('operations that wait for a retry are rejected as soon as the majority is l
   t.deepEqual(origin.turn(), ['reply 2: operation rejected']);
   origin.tickAt(origin.world.reservation(origin.world.self));
   t.false(origin.counter.isPinned);
+});
+
+/** A node 250 ms from its commits, which get 60 verdicts each. `offer` is called `perTick` times per tick. Returns each request's reply. */
+function flood(perTick: number, offer: (origin: Origin, request: number) => unknown): Map<number, string> {
+  const origin = new Origin();
+  origin.world.commitTimeout = 320;
+  const effects: string[] = [];
+  for (let now = 1, request = 0; now <= 1_500; now += 1) {
+    for (let count = 0; now <= 1_000 && count < perTick; count += 1) offer(origin, ++request);
+    effects.push(...origin.tickAt(now));
+    if (now % 25 === 0) effects.push(...origin.decide(Math.min(60, origin.sent.length)));
+  }
+  const matches = [...effects.join('\n').matchAll(/reply (\d+): (.*)/g)];
+  return new Map(matches.map(([, request, reply]) => [Number(request), reply as string]));
+}
+
+test('a counter that gets twice its capacity sheds the excess, instead of committing it too late', (t) => {
+  const replies = [...flood(5, (origin, request) => origin.send(request)).values()];
+  t.is(replies.length, 5_000);
+  t.deepEqual(new Set(replies), new Set(['key error', 'shed']));
+  t.true(replies.filter((reply) => reply !== 'shed').length >= 39 * 60);
+});
+
+test('a counter sheds nothing below its capacity, or from a burst that it can commit in time', (t) => {
+  const burst = Array.from({ length: 500 }, (_, at) => at + 1);
+  for (const replies of [
+    flood(2, (origin, request) => origin.send(request)),
+    flood(1, (origin, request) => request === 1 && origin.send(...burst)),
+  ])
+    t.deepEqual(new Set(replies.values()), new Set(['key error']));
+});
+
+test('an overloaded counter sheds adds without a key too, but neither transactions nor other operations', (t) => {
+  const isSpared = (request: number) => [1, 2, 3].includes(request % 40);
+  const replies = flood((2 * OPERATIONS_PER_BATCH) / 25, ({ counter }, request) =>
+    counter.enqueue(request, request % 40 === 3 ? DELETE : add(1n), request % 40 !== 1),
+  );
+  t.deepEqual(new Set(replies.values()), new Set(['applied', 'shed']));
+  t.false([...replies].some(([request, reply]) => isSpared(request) && reply === 'shed'));
+});
+
+test('one slow commit, as during a failover, does not make a counter shed its backlog', (t) => {
+  const origin = new Origin();
+  origin.send(...Array.from({ length: 4 * KEYS_PER_BATCH }, (_, at) => at + 1)).turn();
+  origin.tickAt(70);
+  const effects = [1, 2, 3, 4].flatMap(() => origin.decide(KEYS_PER_BATCH));
+  t.is(effects.filter((effect) => effect.endsWith('key error')).length, 4 * KEYS_PER_BATCH);
 });

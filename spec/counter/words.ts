@@ -21,6 +21,8 @@ export const counting: Words<CounterTypes> = {
 
 export function answerWords(reply: CounterReply): string {
   switch (reply.type) {
+    case 'operation rejected':
+      return reply.isShed ? 'shed' : reply.type;
     case 'counted':
       return `counted ${reply.value} in ${idWords(reply.slot)}`;
     case 'read':

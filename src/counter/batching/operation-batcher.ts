@@ -89,8 +89,8 @@ export type OperationReply =
       Pick<AppliedOperation, 'isProtected'>)
   /** The operation timed out after it was sent. It is applied at most once. */
   | ({ readonly type: 'operation unknown' } & Position)
-  /** No majority was reachable. The operation was never sent, and will not be applied. */
-  | { readonly type: 'operation rejected' };
+  /** The operation was never sent, and will not be applied. No majority was reachable or, with `isShed`, the queue was too long. */
+  | { readonly type: 'operation rejected'; readonly isShed?: true };
 
 interface BatcherReplica extends LocalReplica {
   readonly register: Register<CounterTypes>;
@@ -115,6 +115,8 @@ interface KeyedRequest {
   readonly time: number;
   /** The batch that it was last sent in, which may have applied it. */
   sent: Position | null;
+  /** How many batches have left it without a verdict. */
+  deferrals: number;
 }
 
 const NONE: readonly never[] = [];
@@ -161,6 +163,8 @@ export class OperationBatcher {
   #reservedUntil = 0;
   #inFlight: OperationsInFlight | null = null;
   #isReading = false;
+  /** How many ticks the previous batch took. */
+  #lastTicks = 0;
 
   constructor(context: OriginContext<OperationReply>, replica: BatcherReplica) {
     this.#context = context;
@@ -202,7 +206,7 @@ export class OperationBatcher {
       const deadline =
         environment.now + Math.min(environment.commitTimeout, KEYED_COMMAND_TIMEOUT_MS / TICK_MS);
       this.#keyed ??= [];
-      this.#keyed.push({ request, operation, deadline, time, sent: null });
+      this.#keyed.push({ request, operation, deadline, time, sent: null, deferrals: 0 });
       return;
     }
     const deadline = environment.now + environment.commitTimeout;
@@ -421,6 +425,45 @@ export class OperationBatcher {
         this.#reservedUntil = environment.now + environment.reservation(environment.self);
     }
     if (batch.keyed.length > 0) this.#settleKeyed(batch, outcome, vote);
+    this.#shedBacklog(batch);
+  }
+
+  /**
+   * A counter commits one batch per round trip, so it can be overloaded on an idle node. It would then send every operation
+   * just before its deadline, and apply it after reporting a timeout. So this rejects those that have less than twice the
+   * time left that the batch's own needed, as long as others can take their place.
+   */
+  #shedBacklog({ sealedAt, keyed }: OperationsInFlight): void {
+    const ticks = this.#context.environment.now - sealedAt;
+    // One slow batch, as in a failover, says nothing about the next.
+    const needed = 2 * (1 + Math.min(ticks, this.#lastTicks));
+    this.#lastTicks = ticks;
+    this.#queue &&= this.#withoutLate(this.#queue, OPERATIONS_PER_BATCH, needed, isAlone);
+    this.#keyed &&= this.#withoutLate(
+      this.#keyed,
+      KEYS_PER_BATCH,
+      needed * (1 + (keyed[0]?.deferrals ?? 0)),
+      isUnsent,
+    );
+  }
+
+  /** Rejects the adds and new holds that time out within `ticks`, except among the last `spared` of `queue`. */
+  #withoutLate<Q extends QueuedOperation | KeyedRequest>(
+    queue: Q[],
+    spared: number,
+    ticks: number,
+    mayShed: (queued: Q, previous: Q | undefined) => boolean,
+  ): Q[] {
+    const { environment, effects } = this.#context;
+    const due = environment.expiredBy + ticks;
+    if (queue.length <= spared || (queue[0] as Q).deadline > due) return queue;
+    return queue.filter((queued, at) => {
+      const { request, operation, deadline } = queued;
+      const isLate = deadline <= due && at < queue.length - spared;
+      const isShed = isLate && SHEDDABLE.includes(operation.type) && mayShed(queued, queue[at - 1]);
+      if (isShed) effects.reply(request, { type: 'operation rejected', isShed });
+      return !isShed;
+    });
   }
 
   /** The retry uses the current assignment, which is in the vote that skipped the batch. */
@@ -449,6 +492,7 @@ export class OperationBatcher {
         );
       if (verdict === undefined) {
         keyed.sent = { number, position };
+        keyed.deferrals += 1;
         unanswered.push(keyed);
       } else if (typeof verdict === 'string')
         respond({ type: 'key error', error: verdict, number, position });
@@ -502,6 +546,18 @@ export class OperationBatcher {
     const kept = this.#queue?.filter(isKept) ?? [];
     this.#queue = kept.length === 0 ? null : kept;
   }
+}
+
+/** The others finish work that was already admitted, such as a commit, or come from operators. */
+const SHEDDABLE: readonly AnyOperation['type'][] = ['add', 'hold'];
+
+/** Whether it is not part of a transaction. */
+function isAlone({ isLast }: QueuedOperation, previous: QueuedOperation | undefined): boolean {
+  return isLast && previous?.isLast !== false;
+}
+
+function isUnsent({ sent }: KeyedRequest): boolean {
+  return sent === null;
 }
 
 function hasPolicy({ operation }: QueuedOperation | KeyedRequest): boolean {
