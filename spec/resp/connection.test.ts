@@ -11,7 +11,7 @@ test('pipelined commands get their replies in order, and identical increments ar
   const lines = ['INCRBY a 2', 'INCRBY a 2', 'INCRBY a 2', 'INCR b', 'GET a', 'PING', 'INCR a'];
   client.write(lines.map(command).join(''));
   t.is(replies(await client.received(':7\r\n')), ':2 :4 :6 :1 $1 6 +PONG :7');
-  t.deepEqual(service.calls, [incrCall('a', 2n, 3), incrCall('b'), 'consistentValue a', incrCall('a')]);
+  t.deepEqual(service.calls, [incrCall('a', 2n, 3), incrCall('b'), 'step a [{"type":"get"}]', incrCall('a')]);
 });
 
 for (const value of [2n ** 53n + 3n, -(2n ** 53n) - 3n]) {
@@ -57,7 +57,7 @@ test('errors distinguish a write that was rejected from one whose outcome is unk
       return request.type === 'operations' ? { type: 'unknown' } : null;
     }),
   });
-  client.write(['INCR a', 'INCR a', 'INCR b', 'MGET b a', 'MGET a'].map(command).join(''));
+  client.write(['INCR a', 'INCR a', 'INCR b', 'MGET c a', 'MGET a'].map(command).join(''));
   const rejected = `-NOREPLICAS ${reason}`;
   t.is(
     replies(await client.received((text) => text.split('\r\n').length === 6)),
@@ -176,7 +176,7 @@ test("a pipeline that alternates INCRBY and EXPIRE, like Envoy's rate limiter, t
   const { client, rounds } = await serveInRounds(t);
   client.write((command('INCRBY a 2') + command('EXPIRE a 60')).repeat(3) + command('TTL a'));
   t.is(replies(await client.received(':60\r\n')), ':2 :1 :4 :1 :6 :1 :60');
-  t.deepEqual(rounds, [6]);
+  t.deepEqual(rounds, [7]);
 });
 
 test('an argument longer than its declared length is rejected, not truncated', async (t) => {

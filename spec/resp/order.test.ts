@@ -11,6 +11,8 @@ const pipeline = (lines: readonly string[]) => lines.map(command).join('');
 /** Each kind of command on one key. `id` makes idempotency keys unique. */
 const KINDS: Readonly<Record<string, (key: string, id: number) => string[]>> = {
   'a read': (key) => [`GET ${key}`],
+  'a read-only transaction': (key) => ['MULTI', `GET ${key}`, `PTTL ${key}`, 'EXEC'],
+  'a repeated decrement': (key) => [`DECR ${key}`, `DECR ${key}`],
   'an increment': (key) => [`INCR ${key}`],
   'a write with IDMP': (key, id) => [`INCREX ${key} IDMP key-${id}`],
   'a script': (key) => [script(key)],
@@ -48,11 +50,11 @@ async function serveWithSlowKey(t: ExecutionContext) {
 for (const [kind, linesFor] of Object.entries(KINDS)) {
   test(`${kind} overtakes running and waiting commands on another key`, async (t) => {
     const { client, started, reached, release } = await serveWithSlowKey(t);
-    client.write(pipeline(['INCR slow', 'GET slow', 'INCR slow', ...linesFor('fast', 1), 'PING']));
+    client.write(pipeline(['GET slow', 'INCR slow', 'GET slow', ...linesFor('fast', 1), 'PING']));
     await reached;
-    t.false(started.includes('read slow'));
+    t.false(started.includes('write slow'));
     release();
-    t.regex(replies(await client.received('+PONG')), /^:1 \$1 1 :2 [^A-Z]*(\+OK|\+PONG)/);
+    t.regex(replies(await client.received('+PONG')), /^\$-1 :1 \$1 1 [^A-Z]*(\+OK|\+PONG)/);
   });
 }
 
@@ -66,9 +68,63 @@ test('a command does not overtake one that shares a key with it and waits for an
   t.is(replies(await client.received('')), '$-1 +OK :6 :1 +OK');
 });
 
+// Across regions, a round for each command limited a connection to a few commands per second.
+for (const [what, lines, expected] of [
+  ['increments and reads', ['INCR a', 'GET a'], (n) => `:${n} $1 ${n}`],
+  ['increments and MGET', ['INCR a', 'MGET a b a'], (n) => `:${n} *3 $1 ${n} $-1 $1 ${n}`],
+  ['scripts and reads', [script('a'), 'GET a'], (n) => `:${n} $1 ${n}`],
+  ['scripts and decrements', [script('a'), 'DECR a', 'DECR a'], (n) => `:${2 - n} :${1 - n} :${0 - n}`],
+  [
+    'scripts and read-only transactions',
+    [script('a'), 'MULTI', 'GET a', 'EXEC'],
+    (n) => `:${n} +OK +QUEUED *1 $1 ${n}`,
+  ],
+] satisfies [string, string[], (n: number) => string][]) {
+  test(`alternating ${what} on one key share their rounds`, async (t) => {
+    const released = Promise.withResolvers<void>();
+    const due: (() => void)[] = [];
+    let rounds = 0;
+    const runRound = () => {
+      rounds += 1;
+      for (const run of due.splice(0)) run();
+    };
+    const { client } = await serveScheduled(t, (key, _, run) => {
+      if (key === 'last') released.resolve();
+      if (key !== 'a') run();
+      else if (due.push(run) === 1) void released.promise.then(() => setImmediate(runRound));
+    });
+    const numbers = [1, 2, 3, 4, 5, 6, 7, 8, 9];
+    client.write(pipeline([...numbers.flatMap(() => lines), 'INCR last', 'PING']));
+    t.is(replies(await client.received('+PONG')), `${numbers.map(expected).join(' ')} :1 +PONG`);
+    t.true(rounds <= 2, `${rounds} rounds`);
+  });
+}
+
+test('a read that times out together with a write does not claim to be one, and a local read succeeds', async (t) => {
+  const { client } = await serveResp(t, {
+    intercept: ({ request, proceed, respond }) =>
+      request.type === 'operations' ? void setImmediate(respond, { type: 'unknown' }) : proceed(),
+  });
+  client.write(pipeline(['INCR a', 'GET a', 'READONLY', 'INCR a', 'GET a', 'PING']));
+  const lines = (await client.received('+PONG')).trim().split('\r\n');
+  t.deepEqual(
+    lines.map((line) => line.split(' ')[0]),
+    ['-ERR', '-NOREPLICAS', '+OK', '-ERR', '$-1', '+PONG'],
+  );
+});
+
+test('a read of a bucket does not join scripts, which may have run against a stale one', async (t) => {
+  const { client, started, reached, release } = await serveWithSlowKey(t);
+  client.write(pipeline([script('slow'), 'CL.THROTTLE slow 9 1 60 0', 'INCR fast', 'PING']));
+  await reached;
+  release();
+  await client.received('+PONG');
+  t.is(started.at(-1), 'read slow');
+});
+
 test('a waiting read is not affected by a later READONLY', async (t) => {
   const { client, started, reached, release } = await serveWithSlowKey(t);
-  client.write(pipeline(['INCR slow', 'GET slow', 'READONLY', 'INCR fast']));
+  client.write(pipeline(['INCREX slow IDMP a', 'GET slow', 'READONLY', 'INCR fast']));
   await reached;
   release();
   await client.received('+OK');
@@ -78,10 +134,12 @@ test('a waiting read is not affected by a later READONLY', async (t) => {
 test('waiting commands count toward the pipeline limit', async (t) => {
   const { client, started, reached, release } = await serveWithSlowKey(t);
   const reads = new Array<string>(MAX_PIPELINED - 3).fill('GET slow');
-  client.write(pipeline(['INCR slow', ...reads, 'INCR fast', 'GET slow', 'GET slow', 'INCR late', 'PING']));
+  client.write(
+    pipeline(['INCREX slow IDMP a', ...reads, 'INCR fast', 'GET slow', 'GET slow', 'INCR late', 'PING']),
+  );
   await reached;
   for (let turn = 0; turn < 10; turn += 1) await new Promise(setImmediate);
-  t.deepEqual(started, ['write slow', 'write fast']);
+  t.deepEqual(started, ['keyed write slow', 'write fast']);
   release();
   t.regex(replies(await client.received('+PONG')), / :1 \+PONG$/);
 });

@@ -334,14 +334,19 @@ for (const [name, { arity }] of COMMANDS) {
 }
 
 /** Serves the node `self` of four, of which one is unreachable. Returns a function that sends a command from an IP address. */
-async function memberOfFour(t: ExecutionContext, self: string, slow?: string) {
+async function memberOfFour(t: ExecutionContext, self: string, slow?: string, farthest = 0) {
   const reachable = ['10.0.0.1', '10.0.0.2', '10.0.0.3'].map((address) => ({
     ...{ address, id: address, carriedOver: 1, redis: `${address}:6379` },
     ...(address === slow && { slow: true as const }),
   }));
   const nodes = [...reachable, { address: '10.0.0.4', id: 'd', carriedOver: 1 }];
   const configuration = () => ({ actors: [], epoch: 1, nodes, leavers: [] });
-  const { port } = await serveResp(t, { self, configuration });
+  const { port } = await serveResp(t, {
+    self,
+    configuration,
+    farthest,
+    leader: () => ({ node: '10.0.0.2', pinned: false }),
+  });
   return async (line: string, localAddress = '127.0.0.1') =>
     replies(await readText(connect({ port, host: '127.0.0.1', localAddress }).end(command(line))));
 }
@@ -357,6 +362,16 @@ test('every node gives a client the same topology, whose primary depends on the 
     }
   }
   t.is(primaries.size, 3);
+});
+
+test('across regions, the primary is the leader, unless it is slow', async (t) => {
+  for (const slow of [undefined, '10.0.0.2']) {
+    const send = await memberOfFour(t, '10.0.0.1', slow, 70);
+    for (let at = 1; at <= 9; at += 1) {
+      const [primary] = /10\.0\.0\.\d/.exec(await send('CLUSTER SLOTS', `127.0.0.${at}`)) ?? [];
+      t.is(primary === '10.0.0.2', slow === undefined);
+    }
+  }
 });
 
 test('CLUSTER lists the reachable nodes, marks this one, and does not make a slow one the primary', async (t) => {
@@ -394,10 +409,10 @@ test('a command that hits a bug gets an error, and its connection is closed', as
 test('a command that hits a bug after waiting for an earlier one gets an error too', async (t) => {
   const { client } = await serveResp(t, {
     intercept({ request, proceed }) {
-      if (request.type === 'linearizable read') throw new TypeError('a bug');
+      if (request.type === 'operations') throw new TypeError('a bug');
       proceed();
     },
   });
-  client.write(command('SET a 1') + command('GET a'));
-  t.is(await client.closed(), '+OK\r\n-ERR internal error\r\n');
+  client.write(command('GET a') + command('SET a 1'));
+  t.is(await client.closed(), '$-1\r\n-ERR internal error\r\n');
 });

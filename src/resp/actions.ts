@@ -32,6 +32,8 @@ export type CounterAction = {
   readonly reply: (result: OperationResult, now: number, resolved?: Resolved) => string;
   /** Names the command if a policy rules it out, although it would admit the same operation over HTTP. */
   readonly conflictsWithPolicy?: string | undefined;
+  /** Whether it runs in order with the counter's scripts, although its own command has none. */
+  readonly joinsScripts?: boolean;
 } & (
   | { readonly type: 'read' }
   /** INCR and its variants, bounded to a signed 64-bit integer. */
@@ -147,7 +149,7 @@ export function runActions(
   done: (results: readonly ActionResult[]) => void,
 ): void {
   if (isOneRequest(actions)) {
-    if (hasNoScript(actions)) submit(target, actions, readsLocally, done);
+    if (hasNoScript(actions) && !actions[0]?.joinsScripts) submit(target, actions, readsLocally, done);
     else submitScripts(target, actions, done);
     return;
   }
@@ -202,7 +204,7 @@ function submit(
   }
 }
 
-/** Runs all actions on one counter atomically. At least one is a script. */
+/** Runs all actions on one counter atomically, in order with its scripts. */
 function submitScripts(
   target: ActionTarget,
   group: readonly Action[],

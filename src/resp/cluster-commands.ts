@@ -20,6 +20,7 @@ interface Node {
   /** The port that other nodes connect to. */
   readonly busPort: number;
   readonly isSelf: boolean;
+  readonly isLeader: boolean;
   /** Whether it is slow, or stopping. A stopping node closes its Redis port up to three seconds before its links. */
   readonly isUnfit: boolean;
 }
@@ -35,6 +36,7 @@ export function nodesOf(service: NodeService): readonly Node[] {
             ...nodeEndpoint(redis),
             busPort: nodeEndpoint(address).port,
             isSelf: address === service.self,
+            isLeader: address === service.leader().node,
             isUnfit: slow === true || service.isUnfit(id),
           },
         ],
@@ -44,6 +46,7 @@ export function nodesOf(service: NodeService): readonly Node[] {
 /**
  * The topology to report, starting with the primary. A client must get the same one from every node, because valkey-glide
  * waits for a majority of equal replies. Rendezvous hashing of the client's IP address does that, and still spreads the clients.
+ * Across regions, the leader comes first: every write passes through it, so any other node could be a detour.
  *
  * Throws a CommandError on a node without a majority: a client replaces its node list with the reply, so it would forget
  * the nodes that still work. After an error, it tries the next node.
@@ -53,7 +56,8 @@ function topologyOf(service: NodeService, { socket }: Session): readonly Node[] 
   if (isolation !== null) throw new CommandError(`CLUSTERDOWN ${isolation.reason}`);
   // A node that listens on `::` sees IPv4 addresses in their mapped form.
   const client = socket.remoteAddress?.replace(/^::ffff:/, '');
-  const rank = ({ id, isUnfit }: Node) => `${Number(isUnfit)}${hash('sha1', `${id} ${client}`)}`;
+  const rank = ({ id, isUnfit, isLeader }: Node) =>
+    `${Number(isUnfit)}${Number(service.farthest > 0 && !isLeader)}${hash('sha1', `${id} ${client}`)}`;
   return nodesOf(service).toSorted((a, b) => (rank(a) < rank(b) ? -1 : 1));
 }
 

@@ -29,6 +29,7 @@ import {
 } from './actions.ts';
 import { prepare } from './commands.ts';
 import type { CommandContext } from './definition.ts';
+import { inGrantedLanes, mayJoin } from './guests.ts';
 import type { Caller, Increments } from './increments.ts';
 import { CommandOrder, NO_ACTIONS, type Ordered } from './order.ts';
 import { Output } from './output.ts';
@@ -120,7 +121,9 @@ export class RespConnection implements Consumer {
   /** The memory that the job's work last reported. */
   #workBytes = 0;
   readonly #waiting: WaitingCommand[] = [];
-  readonly #order = new CommandOrder(this.#waiting);
+  readonly #order = new CommandOrder(this.#waiting, (command, counter, lane) =>
+    mayJoin(this.#options.service, command, counter, lane),
+  );
   /** How many entries of `#waiting` have been moved to `#replies`. */
   #collected = 0;
   #actionsInFlight = 0;
@@ -350,8 +353,11 @@ export class RespConnection implements Consumer {
     if (prepared.lookUp !== undefined || !hasNoScript(actions))
       this.#setScriptToken((this.#session.client as Client).name);
     // An increment is submitted together with any identical ones that directly follow it. Under a policy, each
-    // is an operation of its own, so each must count toward MAX_PIPELINED.
-    const mayRepeat = isIncrement && this.#options.service.policyOf((actions[0] as Action).counter) === null;
+    // is an operation of its own, so each must count toward MAX_PIPELINED. So is one that joins scripts.
+    const mayRepeat =
+      isIncrement &&
+      this.#scriptToken === null &&
+      this.#options.service.policyOf((actions[0] as Action).counter) === null;
     const waiting = this.#expect(mayRepeat ? 1 + this.#reader.skipRepeats() : 1);
     this.#options.totals.commands += waiting.count;
     // EXEC takes over the memory of its transaction.
@@ -397,11 +403,12 @@ export class RespConnection implements Consumer {
   }
 
   #start(waiting: WaitingCommand): void {
-    const prepared = waiting.prepared as Prepared;
+    const requested = waiting.prepared as Prepared;
+    const prepared = inGrantedLanes(requested, waiting);
     const { actions, work } = prepared;
     const first = actions[0];
     waiting.prepared = null;
-    if (this.#sheds(waiting, prepared)) return;
+    if (this.#sheds(waiting, requested)) return;
     if (first?.type === 'increment') {
       const isMerged = this.#options.increments.add(waiting.client, first, waiting);
       this.#timeSlice.spend((waiting.count >> 4) + (isMerged ? 0 : WORK_PER_INCREMENT));

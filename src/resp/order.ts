@@ -1,13 +1,15 @@
 /**
  * Decides when the commands of one connection may start, so that those on each counter take effect in order.
  *
- * A node preserves the order of requests only within a `Lane`. So each counter works like a fair lock that the commands of
+ * A node preserves the order of requests only within a lane. So each counter works like a fair lock that the commands of
  * one lane can share, and a command starts once it has the locks of all its counters. Commands join all their queues at
  * once, which rules out deadlock.
+ *
+ * Each change of lane costs a round trip to a majority. So a command that can also run in the current lane joins it as a guest.
  */
 import type { Action } from './actions.ts';
 
-type CommandLane = 'read' | 'write' | 'keyed write' | 'script';
+export type CommandLane = 'read' | 'write' | 'keyed write' | 'script';
 
 export interface Ordered {
   /** Empty before the command is added, and after it has finished. */
@@ -20,7 +22,9 @@ export interface Ordered {
 interface Claim<C> {
   readonly command: C;
   readonly lock: Lock<C>;
-  readonly lane: CommandLane;
+  lane: CommandLane;
+  /** Whether `lane` is not the command's own. */
+  isGuest: boolean;
   /** The idempotency key. A retry needs its stored result, which the key's next number would replace. */
   readonly key: string | undefined;
   isGranted: boolean;
@@ -32,6 +36,9 @@ interface Lock<C> {
   readonly holders: Claim<C>[];
   readonly queue: Claim<C>[];
 }
+
+/** Whether the actions of `command` on `counter` can run in `lane`, which is not their own. */
+type MayJoin<C> = (command: C, counter: string, lane: CommandLane) => boolean;
 
 export const NO_ACTIONS: readonly Action[] = [];
 
@@ -57,13 +64,15 @@ export class CommandOrder<C extends Ordered> {
   /** The number of commands that were added and have not finished. */
   size = 0;
   readonly #commands: readonly C[];
+  readonly #mayJoin: MayJoin<C>;
   readonly #locks = new Map<string, Lock<C>>();
   readonly #ready: C[] = [];
   /** Set while all commands are in this lane. None has to wait then, so a uniform pipeline doesn't pay for locks. */
   #onlyLane: CommandLane | null = null;
 
   /** `commands` is the connection's own list, oldest first. It must contain every unfinished command. */
-  constructor(commands: readonly C[]) {
+  constructor(commands: readonly C[], mayJoin: MayJoin<C>) {
+    this.#mayJoin = mayJoin;
     this.#commands = commands;
   }
 
@@ -127,7 +136,14 @@ export class CommandOrder<C extends Ordered> {
     command.missing = actions.length;
     command.claims = actions.map((action) => {
       const lock = this.#lockOf(action.counter);
-      const claim = { command, lock, lane: laneOf(action), key: keyOf(action), isGranted: false };
+      const claim = {
+        command,
+        lock,
+        lane: laneOf(action),
+        key: keyOf(action),
+        isGuest: false,
+        isGranted: false,
+      };
       if (lock.queue.push(claim) === 1) this.#grant(lock);
       return claim;
     });
@@ -143,10 +159,16 @@ export class CommandOrder<C extends Ordered> {
   }
 
   /** A granted claim stays at the head of its queue until its command starts, so that nothing overtakes it. */
-  #grant({ holders, queue }: Lock<C>): void {
+  #grant({ counter, holders, queue }: Lock<C>): void {
     const claim = queue[0];
     if (claim === undefined || claim.isGranted) return;
-    if (holders.length > 0 && holders[0]?.lane !== claim.lane) return;
+    const { lane } = holders[0] ?? claim;
+    if (lane !== claim.lane) {
+      // Guests alone don't keep a lane open, or a stream of reads would never return to its own.
+      if (holders.every(({ isGuest }) => isGuest) || !this.#mayJoin(claim.command, counter, lane)) return;
+      claim.lane = lane;
+      claim.isGuest = true;
+    }
     if (claim.key !== undefined && holders.some(({ key }) => key === claim.key)) return;
     claim.isGranted = true;
     claim.command.missing -= 1;

@@ -44,7 +44,7 @@ export type ScriptOutcome =
   | Unavailable
   | Unknown;
 
-/** The steps of one command or transaction on one counter. At least one is a script. */
+/** The steps of one command or transaction on one counter. */
 export interface Submission {
   readonly caller: ScriptCaller;
   readonly client: Client;

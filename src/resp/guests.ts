@@ -1,0 +1,47 @@
+/** Runs a command in another lane than its own (order.ts), in the way that it would run in a transaction. */
+import { unavailable } from '../api/reasons.ts';
+import type { NodeService } from '../api/service.ts';
+import { isSupported } from '../counter/net-effect.ts';
+import { MAX_GUEST_ACTIONS } from '../limits.ts';
+import { type Action, asOperation, failureOf, type Prepared, replyTo, rightOf } from './actions.ts';
+import type { CommandLane, Ordered } from './order.ts';
+
+const READ_TIMED_OUT = failureOf(unavailable('a concurrent write did not commit in time; retry'));
+
+/** Reads can run with writes or scripts, and increments with scripts. A local read can't, because it must not need a majority. */
+export function mayJoin(
+  service: NodeService,
+  { actions, readsLocally }: { readonly actions: readonly Action[]; readonly readsLocally: boolean },
+  counter: string,
+  lane: CommandLane,
+): boolean {
+  if ((lane !== 'write' && lane !== 'script') || actions.length > MAX_GUEST_ACTIONS) return false;
+  return actions.every((action) => {
+    if (action.counter !== counter) return true;
+    if (action.type === 'script') return false;
+    // Such a command has limits of its own, and scripts don't validate their meters.
+    if (lane === 'script' && action.conflictsWithPolicy !== undefined) return false;
+    if (action.type === 'read') return !readsLocally;
+    // A policy has to see each increment, and scripts commit only their net effect.
+    if (action.type === 'increment') return (service.policyOf(counter) ?? service.shadowOf(counter)) === null;
+    return rightOf(action) === 'read' && isSupported(action.operation);
+  });
+}
+
+/** `prepared` as it runs in the lanes that `claims` were granted. */
+export function inGrantedLanes<C extends Ordered>(prepared: Prepared, { claims }: C): Prepared {
+  if (!claims?.some(({ isGuest }) => isGuest)) return prepared;
+  const actions = prepared.actions.map((action) => {
+    const claim = claims.find(({ lock }) => lock.counter === action.counter);
+    return claim?.isGuest ? { ...asOperation(action), joinsScripts: claim.lane === 'script' } : action;
+  });
+  const isRead = prepared.actions[0]?.type === 'read';
+  return {
+    actions,
+    join: (results) =>
+      replyTo(
+        prepared,
+        results.map((result) => (isRead && result.outcome === 'unknown' ? READ_TIMED_OUT : result)),
+      ),
+  };
+}
