@@ -176,3 +176,23 @@ test('token allowances apply to Redis commands', async (t) => {
     ['INCR a', ':2'],
   ]);
 });
+
+// A token with an allowance of new counters first has to look up whether the counter exists.
+test("commands do not overtake the delayed ones of the connection's previous token", async (t) => {
+  const { client } = await serveResp(
+    t,
+    {
+      intercept({ request, proceed }) {
+        const isFirst = request.type === 'operations' && request.operations[0]?.type === 'set';
+        if (isFirst) setImmediate(() => setImmediate(proceed));
+        else proceed();
+      },
+    },
+    UNLIMITED,
+    OPEN,
+    tokensOf(ALL),
+  );
+  const lines = ['AUTH shop', 'SET shop/a 5', 'AUTH ops', 'INCR shop/a', 'GET shop/a', 'PING'];
+  client.write(lines.map(command).join(''));
+  t.is(replies(await client.received('+PONG')), '+OK +OK +OK :6 $1 6 +PONG');
+});

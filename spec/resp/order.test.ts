@@ -12,7 +12,6 @@ const pipeline = (lines: readonly string[]) => lines.map(command).join('');
 const KINDS: Readonly<Record<string, (key: string, id: number) => string[]>> = {
   'a read': (key) => [`GET ${key}`],
   'a read-only transaction': (key) => ['MULTI', `GET ${key}`, `PTTL ${key}`, 'EXEC'],
-  'a repeated decrement': (key) => [`DECR ${key}`, `DECR ${key}`],
   'an increment': (key) => [`INCR ${key}`],
   'a write with IDMP': (key, id) => [`INCREX ${key} IDMP key-${id}`],
   'a script': (key) => [script(key)],
@@ -73,7 +72,6 @@ for (const [what, lines, expected] of [
   ['increments and reads', ['INCR a', 'GET a'], (n) => `:${n} $1 ${n}`],
   ['increments and MGET', ['INCR a', 'MGET a b a'], (n) => `:${n} *3 $1 ${n} $-1 $1 ${n}`],
   ['scripts and reads', [script('a'), 'GET a'], (n) => `:${n} $1 ${n}`],
-  ['scripts and decrements', [script('a'), 'DECR a', 'DECR a'], (n) => `:${2 - n} :${1 - n} :${0 - n}`],
   [
     'scripts and read-only transactions',
     [script('a'), 'MULTI', 'GET a', 'EXEC'],

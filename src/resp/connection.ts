@@ -121,9 +121,9 @@ export class RespConnection implements Consumer {
   /** The memory that the job's work last reported. */
   #workBytes = 0;
   readonly #waiting: WaitingCommand[] = [];
-  readonly #order = new CommandOrder(this.#waiting, (command, counter, lane) =>
-    mayJoin(this.#options.service, command, counter, lane),
-  );
+  readonly #order = new CommandOrder(this.#waiting, mayJoin);
+  /** The token of the commands in flight. */
+  #client: Client | null = null;
   /** How many entries of `#waiting` have been moved to `#replies`. */
   #collected = 0;
   #actionsInFlight = 0;
@@ -343,21 +343,22 @@ export class RespConnection implements Consumer {
     const isIncrement = actions[0]?.type === 'increment';
     this.#isBatch &&= isIncrement;
     this.#timeSlice.spend(actions.length >> 2);
-    if (this.isBusy && prepared.work !== undefined) {
+    // A node preserves the order only among the requests of one token.
+    const client = actions.length > 0 || prepared.lookUp !== undefined ? this.#session.client : this.#client;
+    const mayOvertake = client !== this.#client && this.#order.size > 0;
+    if (mayOvertake || (this.isBusy && prepared.work !== undefined)) {
       // A waiting EXEC is prepared again later, and needs its transaction.
       this.#session.transaction = transaction;
       this.#blocked = args;
       return;
     }
+    this.#client = client;
     if (!this.isBusy) this.#setScriptToken(null);
     if (prepared.lookUp !== undefined || !hasNoScript(actions))
       this.#setScriptToken((this.#session.client as Client).name);
     // An increment is submitted together with any identical ones that directly follow it. Under a policy, each
-    // is an operation of its own, so each must count toward MAX_PIPELINED. So is one that joins scripts.
-    const mayRepeat =
-      isIncrement &&
-      this.#scriptToken === null &&
-      this.#options.service.policyOf((actions[0] as Action).counter) === null;
+    // is an operation of its own, so each must count toward MAX_PIPELINED.
+    const mayRepeat = isIncrement && this.#options.service.policyOf((actions[0] as Action).counter) === null;
     const waiting = this.#expect(mayRepeat ? 1 + this.#reader.skipRepeats() : 1);
     this.#options.totals.commands += waiting.count;
     // EXEC takes over the memory of its transaction.

@@ -1,16 +1,17 @@
 /** Runs a command in another lane than its own (order.ts), in the way that it would run in a transaction. */
 import { unavailable } from '../api/reasons.ts';
-import type { NodeService } from '../api/service.ts';
-import { isSupported } from '../counter/net-effect.ts';
+import { GET } from '../counter/ops/get.ts';
 import { MAX_GUEST_ACTIONS } from '../limits.ts';
-import { type Action, asOperation, failureOf, type Prepared, replyTo, rightOf } from './actions.ts';
+import { type Action, asOperation, failureOf, type Prepared, replyTo } from './actions.ts';
 import type { CommandLane, Ordered } from './order.ts';
 
 const READ_TIMED_OUT = failureOf(unavailable('a concurrent write did not commit in time; retry'));
 
-/** Reads can run with writes or scripts, and increments with scripts. A local read can't, because it must not need a majority. */
+/**
+ * Only reads can join. Scripts commit their net effect, which would hide a write from policies and permissions.
+ * A local read can't either, because it must not need a majority.
+ */
 export function mayJoin(
-  service: NodeService,
   { actions, readsLocally }: { readonly actions: readonly Action[]; readonly readsLocally: boolean },
   counter: string,
   lane: CommandLane,
@@ -22,9 +23,7 @@ export function mayJoin(
     // Such a command has limits of its own, and scripts don't validate their meters.
     if (lane === 'script' && action.conflictsWithPolicy !== undefined) return false;
     if (action.type === 'read') return !readsLocally;
-    // A policy has to see each increment, and scripts commit only their net effect.
-    if (action.type === 'increment') return (service.policyOf(counter) ?? service.shadowOf(counter)) === null;
-    return rightOf(action) === 'read' && isSupported(action.operation);
+    return action.type === 'operation' && action.operation === GET;
   });
 }
 

@@ -6,6 +6,7 @@ import { isolated } from '../../../src/api/reasons.ts';
 import { Client } from '../../../src/auth/access.ts';
 import { applyOperation } from '../../../src/counter/operation.ts';
 import { int64Add } from '../../../src/counter/ops/add.ts';
+import { GET } from '../../../src/counter/ops/get.ts';
 import type { IfUnchanged } from '../../../src/counter/ops/if-unchanged.ts';
 import {
   MAX_RESERVING_ROUND_MS,
@@ -303,6 +304,16 @@ test('a token that is revoked while its script waits has no permissions left', a
   client.permissions = null;
   await running();
   t.like(rounds[0]?.round, { mayRead: false, mayWrite: false });
+});
+
+test('a read does not time out along with the scripts that it has joined', async (t) => {
+  const { submit, runner, caller, client, counter, state, rounds, ended } = setUp();
+  submit('a');
+  runner.submit({ caller, client, counter, steps: [GET], done: () => ended.push('read') });
+  state.now += SCRIPT_QUEUE_TIMEOUT_MS;
+  await turn();
+  t.deepEqual(ended, ['a unavailable']);
+  t.deepEqual(rounds[0]?.round.jobs[0]?.steps, [GET]);
 });
 
 test('a round has a limited size', async (t) => {

@@ -460,7 +460,8 @@ export class OperationBatcher {
     return queue.filter((queued, at) => {
       const { request, operation, deadline } = queued;
       const isLate = deadline <= due && at < queue.length - spared;
-      const isShed = isLate && SHEDDABLE.includes(operation.type) && mayShed(queued, queue[at - 1]);
+      // The others finish work that was already admitted, such as a commit, or come from operators.
+      const isShed = isLate && boundsIn(operation) !== null && mayShed(queued, queue[at - 1]);
       if (isShed) effects.reply(request, { type: 'operation rejected', isShed });
       return !isShed;
     });
@@ -547,9 +548,6 @@ export class OperationBatcher {
     this.#queue = kept.length === 0 ? null : kept;
   }
 }
-
-/** The others finish work that was already admitted, such as a commit, or come from operators. */
-const SHEDDABLE: readonly AnyOperation['type'][] = ['add', 'hold'];
 
 /** Whether it is not part of a transaction. */
 function isAlone({ isLast }: QueuedOperation, previous: QueuedOperation | undefined): boolean {

@@ -8,6 +8,7 @@ import type { Result, Unavailable, Unknown } from '../../api/execute.ts';
 import { OVERLOADED, unavailable } from '../../api/reasons.ts';
 import type { Api } from '../../api/service.ts';
 import type { Client } from '../../auth/access.ts';
+import { isWriteOperation } from '../../counter/operation.ts';
 import { type IfUnchanged, observed } from '../../counter/ops/if-unchanged.ts';
 import type { OperationResult } from '../../counter/result.ts';
 import { NOTHING, type Value } from '../../counter/value.ts';
@@ -232,7 +233,8 @@ export class ScriptRunner {
     const left: Task[] = [];
     for (const task of tasks) {
       if (this.#isClosed || task.caller.isEvicted) this.#end(lane, task, DROPPED);
-      else if (task.deadline <= now) this.#end(lane, task, TIMED_OUT);
+      // A read waits only for scripts, which do time out.
+      else if (task.deadline <= now && !isPlainRead(task)) this.#end(lane, task, TIMED_OUT);
       else left.push(task);
     }
     return left;
@@ -305,8 +307,12 @@ export class ScriptRunner {
     this.#execute(lane.counter as string, client, operation, tasks.length, (result) => {
       const reply = result.type === 'applied' ? result.replies[0] : undefined;
       if (reply?.type !== 'applied') {
-        for (const task of tasks) this.#end(lane, task, result as Unavailable | Unknown);
-        this.#startLater(lane);
+        // What has rejected the writes, such as a full disk, must not fail the reads that have joined them.
+        const reads = result.type === 'unavailable' && writes.length > 0 ? tasks.filter(isPlainRead) : [];
+        for (const task of tasks)
+          if (!reads.includes(task)) this.#end(lane, task, result as Unavailable | Unknown);
+        if (reads.length > 0) this.#run(lane, reads, null);
+        else this.#startLater(lane);
       } else if (reply.result.type === 'counted') this.#finish(lane, tasks, basis.time);
       else {
         const source = reserves && reply.number !== null ? 'reserved' : 'read';
@@ -376,6 +382,10 @@ export class ScriptRunner {
     }
     done(outcome);
   }
+}
+
+function isPlainRead({ steps }: Task): boolean {
+  return steps.every((step) => step.type !== 'script' && !isWriteOperation(step));
 }
 
 /** How many tasks each caller may have in a round, so that a long pipeline doesn't make other connections wait behind it. */
