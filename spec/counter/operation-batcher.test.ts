@@ -302,3 +302,10 @@ test('one slow commit, as during a failover, does not make a counter shed its ba
   const effects = [1, 2, 3, 4].flatMap(() => origin.decide(KEYS_PER_BATCH));
   t.is(effects.filter((effect) => effect.endsWith('key error')).length, 4 * KEYS_PER_BATCH);
 });
+
+test('an operation that was sent is never shed, because it may have been applied', (t) => {
+  const origin = new Origin();
+  origin.send(...Array.from({ length: 2 * KEYS_PER_BATCH + 1 }, (_, at) => at + 1)).turn();
+  origin.tickAt(origin.world.commitTimeout - 1);
+  t.deepEqual(origin.decide(0), [`reply ${KEYS_PER_BATCH + 1}: shed`]);
+});

@@ -158,6 +158,22 @@ export const SCRIPTED_PARTIAL_MUTANTS: readonly TestedMutant[] = [
     test: ['simulation/far-nodes.test.ts', 'a distant link survives'],
   },
   {
+    name: "a counter's backlog is not shed",
+    breaks: 'Timeouts, 7',
+    file: 'counter/batching/operation-batcher.ts',
+    from: 'this.#shedBacklog(batch);',
+    to: '',
+    test: ['simulation/far-nodes.test.ts', 'a flood of keyed writes'],
+  },
+  {
+    name: 'an operation is shed after it was sent',
+    breaks: 'Timeouts, 7',
+    file: 'counter/batching/operation-batcher.ts',
+    from: 'return sent === null;',
+    to: 'return true;',
+    test: ['counter/operation-batcher.test.ts', 'an operation that was sent is never shed'],
+  },
+  {
     name: 'a read that needs only a majority waits with the others',
     breaks: 'Linearizable reads, 6',
     file: 'paxos/reader.ts',

@@ -6,9 +6,9 @@ import { type Client, NO_TOKENS } from '../../src/auth/access.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
 import { valueIn, zero } from '../../src/counter/register/state.ts';
 import { latestValue } from '../../src/counter/value.ts';
-import type { Interpreter } from '../../src/resp/scripts/round.ts';
+import type { Interpreter, ScriptCall } from '../../src/resp/scripts/round.ts';
 import { ScriptCaller, ScriptRunner } from '../../src/resp/scripts/runner.ts';
-import { ScriptMetrics } from '../../src/statistics/metrics.ts';
+import { metered, ProtocolMetrics, ScriptMetrics } from '../../src/statistics/metrics.ts';
 import { all, keyed, keyOf, part } from '../api/cluster.ts';
 import { type Machine, Site } from './partial/site.ts';
 
@@ -80,7 +80,7 @@ function scripts(site: Site, node: Machine): Call {
   const run: Interpreter['run'] = ({ jobs }, _, done) =>
     schedule(() =>
       done({
-        jobs: jobs.map(() => ({ type: 'done', results: [], usedKey: true })),
+        jobs: jobs.map(() => ({ type: 'done', results: [':1'], usedKey: true })),
         writes: [int64Add(BigInt(jobs.length))],
       }),
     );
@@ -97,7 +97,8 @@ function scripts(site: Site, node: Machine): Call {
     { now: () => site.agenda.now, schedule },
   );
   const [caller, client] = [new ScriptCaller(1, () => {}), NO_TOKENS.anonymous as Client];
-  return (done) => runner.submit({ caller, client, counter: 'hot', steps: [], done });
+  return (done) =>
+    runner.submit({ caller, client, counter: 'hot', steps: [{ type: 'script' } as ScriptCall], done });
 }
 
 function timed(site: Site, node: Machine, request: Request): { result: Result; ms: number } {
@@ -138,6 +139,22 @@ for (const layout of [
     );
   });
 }
+
+test('a flood of keyed writes to one counter is shed, and exactly the rest is counted', (t) => {
+  const { site, nodes } = cluster(200, 100, 150);
+  const metrics = new ProtocolMetrics();
+  const { changes } = metrics;
+  for (let ms = 0; ms < 4_000; ms += 1) {
+    for (const { node, execute } of nodes)
+      metered(execute, metrics)(keyed('flooded', int64Add(1n), keyOf(`${node} ${ms}`)), () => {});
+    site.runFor(1);
+  }
+  site.runFor(5_000);
+  t.like(changes, { unknown: 0, 'not-counted': metrics.shed });
+  t.true(changes.counted > 3_000 && metrics.shed > 0, JSON.stringify(changes));
+  const { result } = timed(site, nodes[0], { ...READ, counter: 'flooded' });
+  t.like(result, { state: { total: BigInt(changes.counted) } });
+});
 
 test('recovery gives a distant coordinator the time for both of its rounds', (t) => {
   const { site, nodes } = cluster(200, 200, 200);

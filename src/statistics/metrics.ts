@@ -2,7 +2,7 @@
 
 import type { AppliedReply, Decided, Execute, Request, Result } from '../api/execute.ts';
 import { type Outcome, outcomeOf, outcomeOfReply } from '../api/outcome.ts';
-import { lacksKey } from '../api/reasons.ts';
+import { COUNTER_OVERLOADED, lacksKey } from '../api/reasons.ts';
 import {
   type BatchedOperation,
   boundsIn,
@@ -156,6 +156,7 @@ export function metered(execute: Execute, metrics: ProtocolMetrics, onThreshold?
     const record: typeof done = (result) => {
       const seconds = (performance.now() - start) / 1_000;
       metrics.waiting -= count;
+      if (result === COUNTER_OVERLOADED) metrics.shed += count;
       const readCount = readsIn(request);
       const writeCount = count - readCount;
       if (readCount > 0) {
