@@ -1,7 +1,7 @@
 import { mock } from 'node:test';
 import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
-import { MAX_PIPELINED } from '../../src/limits.ts';
+import { MAX_PIPELINED, OPERATIONS_PER_BATCH } from '../../src/limits.ts';
 import { runs } from '../extent.ts';
 import { command, replies, serveResp } from './harness.ts';
 
@@ -98,7 +98,7 @@ for (const [what, lines, expected] of [
   });
 }
 
-test('a read that times out together with a write does not claim to be one, and a local read succeeds', async (t) => {
+test('when a write times out, a read that joined it gets a retryable error, and a local read succeeds', async (t) => {
   const { client } = await serveResp(t, {
     intercept: ({ request, proceed, respond }) =>
       request.type === 'operations' ? void setImmediate(respond, { type: 'unknown' }) : proceed(),
@@ -118,6 +118,32 @@ test('a read of a bucket does not join scripts, which may have run against a sta
   release();
   await client.received('+PONG');
   t.is(started.at(-1), 'read slow');
+});
+
+test('a read that is too large for a batch does not join the writes', async (t) => {
+  const { client, started, reached, release } = await serveWithSlowKey(t);
+  client.write(
+    pipeline(['SET slow 1', `EXISTS${' slow'.repeat(OPERATIONS_PER_BATCH + 1)}`, 'INCR fast', 'PING']),
+  );
+  await reached;
+  t.deepEqual(started, ['write slow', 'write fast']);
+  release();
+  t.is(replies(await client.received('+PONG')), `+OK :${OPERATIONS_PER_BATCH + 1} :1 +PONG`);
+});
+
+test('reads return to their own lane once no write is in flight', async (t) => {
+  const [joined, reached] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const lanes: string[] = [];
+  const { client } = await serveScheduled(t, (key, lane, run) => {
+    if (key === 'fast') reached.resolve();
+    else if (lanes.push(lane) === 2) joined.resolve();
+    void (lanes.length === 1 ? joined : reached).promise.then(run);
+  });
+  client.write(pipeline(['SET a 1', 'GET a']));
+  await client.received('+OK');
+  client.write(pipeline(['GET a', 'INCR fast', 'PING']));
+  await client.received('+PONG');
+  t.deepEqual(lanes, ['write', 'write', 'read']);
 });
 
 test('a waiting read is not affected by a later READONLY', async (t) => {
