@@ -307,7 +307,7 @@ export class ScriptRunner {
     this.#execute(lane.counter as string, client, operation, tasks.length, (result) => {
       const reply = result.type === 'applied' ? result.replies[0] : undefined;
       if (reply?.type !== 'applied') {
-        // What has rejected the writes, such as a full disk, must not fail the reads that have joined them.
+        // If the writes are rejected, as on a full disk, the reads that joined them must still succeed.
         const reads = result.type === 'unavailable' && writes.length > 0 ? tasks.filter(isPlainRead) : [];
         for (const task of tasks)
           if (!reads.includes(task)) this.#end(lane, task, result as Unavailable | Unknown);
