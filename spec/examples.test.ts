@@ -49,10 +49,11 @@ function start(t: ExecutionContext, command: string, args: readonly string[], cw
 }
 
 /** Starts a script in a directory that stands in for a clone. It stops at a failed command or an undefined variable. */
-async function startShell(t: ExecutionContext, script: string, directory?: string, nodeFlags = '') {
+async function startShell(t: ExecutionContext, script: string, directory?: string) {
   const clone = directory ?? (await temporaryDirectory(t));
   await mkdir(join(clone, 'bin'));
-  const launcher = `#!/bin/sh\nexec '${process.execPath}' ${nodeFlags} '${LAUNCHER}' "$@"\n`;
+  const patient = `--import '${import.meta.resolve('./cluster/patient.ts')}'`;
+  const launcher = `#!/bin/sh\nexec '${process.execPath}' ${patient} '${LAUNCHER}' "$@"\n`;
   await writeFile(join(clone, 'bin/quorate'), launcher, { mode: 0o755 });
   return start(t, 'sh', ['-euc', script], clone);
 }
@@ -140,8 +141,7 @@ stackTest(
     const { script, session } = sessionOf(withPorts(read('docs/billing.md'), ports));
     // The output goes to a file, because a process that a failed script leaves behind would keep a pipe open.
     const setup = `exec > output; export TMPDIR="$PWD" QUORATE_NODE=127.0.0.1:${ports[0]}`;
-    const patient = `--import '${import.meta.resolve('./cluster/patient.ts')}'`;
-    const exitCode = await (await startShell(t, `${setup}\n${script}\nwait`, clone, patient)).exitCode;
+    const exitCode = await (await startShell(t, `${setup}\n${script}\nwait`, clone)).exitCode;
     const expected = session.split('\n');
     const printed = readFileSync(join(clone, 'output'), 'utf8')
       .split(/\r?\n/)

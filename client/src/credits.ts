@@ -40,9 +40,16 @@ export function grantTarget(name: string, id: string, method: Target['method'], 
   return { name, method, path, headers: {}, key: id, mayRepeat: true, isUrgent: true };
 }
 
+const DUPLICATES = new WeakSet<Grant>();
+
+/** Whether another call had certainly made this change. `replayed` is also true after the call's own retry. */
+export function isDuplicate(grant: Grant): boolean {
+  return DUPLICATES.has(grant);
+}
+
 export function grantOf(reply: Reply): Grant {
   const { name, id, amount, expires, revoked, left } = reply.json;
-  return serializable({
+  const grant = serializable({
     name: String(name),
     id: String(id),
     amount: integerIn(amount, reply),
@@ -51,6 +58,8 @@ export function grantOf(reply: Reply): Grant {
     left: integerIn(left, reply),
     replayed: isReplayed(reply),
   });
+  if (grant.replayed && !reply.mayReplayOwnAttempt) DUPLICATES.add(grant);
+  return grant;
 }
 
 export function creditsOf(reply: Reply): Credits {

@@ -25,6 +25,8 @@ export class Reply {
   readonly headers: ReplyHeaders;
   /** The fields of the JSON object in the body. Empty if the body is not a JSON object. */
   readonly json: Readonly<Record<string, unknown>>;
+  /** Whether an earlier attempt of the same call may have been applied, so that a replay says nothing about other calls. */
+  mayReplayOwnAttempt = false;
   readonly #url: string;
   /** The body, or with status 0, what went wrong. */
   readonly #text: string;

@@ -201,6 +201,7 @@ export class Writes {
       }
       if (reply === NOT_SENT) continue;
       if (reply.json.plan !== undefined) this.#governed.add(name);
+      reply.mayReplayOwnAttempt = wasInDoubt;
       result = resultOf(target, reply, wasInDoubt);
       if (result !== null) break;
       if (denial === null && supersedes(reply, write.code))

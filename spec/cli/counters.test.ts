@@ -16,7 +16,8 @@ const [{ node, url }] = cluster.nodes as [(typeof cluster.nodes)[0]];
 /** Returns the command's trimmed output and its exit code. */
 async function run(...args: readonly string[]): Promise<readonly [string, number]> {
   const { output, errors, code } = await quorate(...args, '--node', node);
-  return [output.trimEnd() || errors.trimEnd(), code];
+  // A busy machine can make any command retry.
+  return [output.replace(',"replayed":true', '').trimEnd() || errors.trimEnd(), code];
 }
 
 test.serial('add, get, ls and reset work on counters', async (t) => {

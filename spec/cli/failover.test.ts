@@ -19,7 +19,10 @@ let a: NodeProcess, b: NodeProcess, c: NodeProcess, empty: NodeProcess;
 let dead: string;
 
 test.before(async () => {
-  cluster = await ProcessCluster.start(3);
+  cluster = await ProcessCluster.start(3, [
+    '--policies',
+    join(import.meta.dirname, '../../examples/policies.yaml'),
+  ]);
   await cluster.add(1);
   [a, b, c, empty] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess, NodeProcess];
   dead = `127.0.0.1:${await freePorts(1)}`;
@@ -59,6 +62,16 @@ async function proxy(
   t.teardown(() => server.close().closeAllConnections());
   await once(server, 'listening');
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}/db/`;
+}
+
+/** Proxies for two nodes, which between them lose the response to the first write that matches `pattern`. */
+function losingFirst(t: ExecutionContext, pattern: RegExp): Promise<string[]> {
+  let attempts = 0;
+  const lose = (response: ServerResponse, body: string) =>
+    ++attempts === 1
+      ? response.destroy()
+      : response.writeHead(200, { 'Counter-Outcome': 'counted' }).end(body);
+  return Promise.all([a, b].map((node) => proxy(t, node, pattern, lose)));
 }
 
 const breakOff = (response: ServerResponse, body: string) =>
@@ -108,19 +121,24 @@ test.serial('an unconfigured node never stands in for a dead one', async (t) => 
 });
 
 test.serial('a write whose response is lost counts once', async (t) => {
-  let attempts = 0;
-  const lose = (response: ServerResponse, body: string) =>
-    ++attempts === 1
-      ? response.destroy()
-      : response.writeHead(200, { 'Counter-Outcome': 'counted' }).end(body);
-  await succeeds(
-    t,
-    [await proxy(t, a, /^POST/, lose), await proxy(t, b, /^POST/, lose)],
-    'add once 3',
-    /^3\n$/,
-  );
-  t.true(attempts > 1);
+  const nodes = await losingFirst(t, /^POST/);
+  await succeeds(t, nodes, 'add once 3 --json', /"value":"3".*"replayed":true/);
   t.is((await c.request('GET', '/counter/once/consistent_value')).body, '3');
+});
+
+test.serial('a grant or a revocation is not reported as an earlier one after its own retry', async (t) => {
+  for (const [line, report] of [
+    ['credits grant api:acme pi_1 50', 'granted 50 (credits left: 50)\n'],
+    ['credits revoke api:acme pi_1', 'revoked 50 of 50 (credits left: 0)\n'],
+  ] as const) {
+    const { output, errors } = await succeeds(t, await losingFirst(t, /credits/), line);
+    t.is(output, report);
+    t.regex(errors, /was retried/);
+    // A refused connection leaves no doubt, but an attempt that a busy machine delays does.
+    const repeat = async () => (await run([dead, b.node], line)).output === `already ${report}` || null;
+    await eventually('a second command says that it changed nothing', repeat);
+  }
+  await succeeds(t, [a.node], 'reset api:acme --erase');
 });
 
 test.serial('a membership change whose response is lost has an unknown outcome', async (t) => {

@@ -1,6 +1,6 @@
 /** `quorate credits grant`, `revoke` and `show`. */
-import type { Grant } from '../../client/src/quorate.ts';
-import { type RequestOptions, withClient } from './counters.ts';
+import { type Grant, isDuplicate } from '../../client/src/credits.ts';
+import { type Print, type RequestOptions, withClient } from './counters.ts';
 import { table } from './output.ts';
 
 export function grant(
@@ -13,10 +13,7 @@ export function grant(
     const result = await quorate.grantCredits(name, id, amount, { expires: options.expires });
     const { expires, revoked } = result;
     const until = expires === null ? '' : ` until ${expires.toISOString()}`;
-    print(
-      describe(`granted ${amount}${until}${revoked === null ? '' : ', and since revoked'}`, result),
-      result,
-    );
+    report(print, `granted ${amount}${until}${revoked === null ? '' : ', and since revoked'}`, result);
   });
 }
 
@@ -25,12 +22,18 @@ export function revoke(name: string, id: string, options: RequestOptions): Promi
     const result = await quorate.revokeCredits(name, id);
     const { amount, revoked } = result;
     const what = amount === 0n ? 'revoked an ID that was never granted' : `revoked ${revoked} of ${amount}`;
-    print(describe(what, result), result);
+    report(print, what, result);
   });
 }
 
-function describe(what: string, { replayed, left }: Grant): string {
-  return `${replayed ? 'already ' : ''}${what} (credits left: ${left})`;
+/** An operator who is wrongly told "already granted" would grant again with another ID. */
+function report(print: Print, what: string, grant: Grant): void {
+  const isOld = isDuplicate(grant);
+  print(`${isOld ? 'already ' : ''}${what} (credits left: ${grant.left})`, grant);
+  if (grant.replayed && !isOld)
+    console.error(
+      'quorate: the request was retried; the ID counts once, whether this command or an earlier one used it first',
+    );
 }
 
 export function show(name: string, options: RequestOptions): Promise<void> {
