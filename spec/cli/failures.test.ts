@@ -81,6 +81,34 @@ test.serial('it keeps waiting while the nodes copy keys, which shows no progress
   await t.notThrowsAsync(addMembers(['a'], { node: [node], json: true }));
 });
 
+test.serial('creating a cluster waits for nodes that take seconds to connect', async (t) => {
+  let now = 0;
+  let isPosted = false;
+  const node = await fakeNode(t, ({ method }, response) => {
+    isPosted ||= method === 'POST';
+    if (isPosted) now += 1_000;
+    const report = isPosted ? transferOf(2, now < 6_000 ? [2] : []) : { ...transferOf(0, []), epoch: 0 };
+    response.end(JSON.stringify(report));
+  });
+  mock.method(performance, 'now', () => now);
+  const log = mock.method(console, 'log', () => {});
+  t.teardown(() => mock.restoreAll());
+  await addMembers([node], { node: [node], json: true });
+  t.deepEqual(JSON.parse(log.mock.calls[0]?.arguments[0]), transferOf(2, []));
+});
+
+test.serial('a command gives a node on another continent time to connect and respond', async (t) => {
+  let writes = 0;
+  const distant = () =>
+    fakeNode(t, ({ method }, response) => {
+      if (method === 'POST') writes += 1;
+      setTimeout(() => response.writeHead(400).end(), 700);
+    });
+  const node = [await distant(), await distant()];
+  await t.throwsAsync(add('a', 1n, { node, timeout: 60_000 }), { message: /returned 400/ });
+  t.is(writes, 1);
+});
+
 test.serial('attempts that are slow to fail are retried for minutes, not for half an hour', async (t) => {
   let attempts = 0;
   speedUpTime(t);

@@ -1,7 +1,6 @@
 /** `quorate add`, `set`, `get`, `reset`, `quota`, `ls` and `watch`. */
 
 import { BOUNDS } from '../../client/src/arguments.ts';
-import { ATTEMPT_TIMEOUT_MS } from '../../client/src/limits.ts';
 import {
   type Bounds,
   HoldEnded,
@@ -178,8 +177,11 @@ export const HINTS: Readonly<Record<string, string>> = {
   'not-configured': 'To create a cluster, run: quorate members add ADDRESS…',
 } satisfies Partial<Record<ErrorCode, string>>;
 
-/** How long a failed command waits for /readyz to explain the failure. */
-const PROBE_MS = 500;
+/**
+ * How long a command waits for one node. Unlike a long-lived client, it doesn't know the distances, and must first connect:
+ * with TLS between continents, a write takes a second.
+ */
+const NODE_TIMEOUT_MS = 1_500;
 
 /** The error codes for which the state of the nodes may be the cause. */
 const OUTAGES = ['unavailable', 'not-configured', 'no-response', 'bad-response', 'outcome-unknown'];
@@ -187,7 +189,7 @@ const OUTAGES = ['unavailable', 'not-configured', 'no-response', 'bad-response',
 /** The client reports only its last attempt, and a read without a majority times out before the node explains why. */
 async function diagnose(nodes: Targets, code: string): Promise<{ report: string; hint: string | undefined }> {
   if (!OUTAGES.includes(code)) return { report: '', hint: HINTS[code] };
-  const probes = await Promise.all(nodes.map((node) => probe(node, AbortSignal.timeout(PROBE_MS))));
+  const probes = await Promise.all(nodes.map((node) => probe(node, AbortSignal.timeout(NODE_TIMEOUT_MS))));
   const reports = probes.map(({ node, state, reason }) => {
     if (state === 'ready') return '';
     if (nodes.length > 1) return `\n  ${describe([node, reason])}`;
@@ -233,7 +235,7 @@ export async function withClient(
   };
   const nodes = node.map((one) => urlOf(one));
   // A hung node must not use up a short --timeout.
-  const attemptTimeout = Math.min(ATTEMPT_TIMEOUT_MS, Math.ceil(timeout / nodes.length));
+  const attemptTimeout = Math.min(NODE_TIMEOUT_MS, Math.ceil(timeout / nodes.length));
   try {
     await use(new Quorate({ fetch: fetchNode, nodes, timeout, attemptTimeout, token }), (text, content) => {
       clearProgress();

@@ -46,8 +46,8 @@ interface Change {
 }
 
 const POLL_MS = 200;
-/** How long to wait for the nodes of a new cluster to connect to each other. */
-const CONNECT_WAIT_MS = 3_000;
+/** How long to wait for the nodes of a new cluster to connect to each other. Between continents, it takes several seconds. */
+const CONNECT_WAIT_MS = 10_000;
 /** Length of an abbreviated node ID. */
 const SHORT_ID = 8;
 
