@@ -1,5 +1,8 @@
+import type { Waiting } from './queue.ts';
+
 /** What waits to be sent to a node. Urgent entries go first, but while others wait too, the two kinds take turns, so neither starves. */
-export class Backlog<T> {
+export class Backlog<T> implements Waiting {
+  lastQueuedAt = 0;
   readonly #urgent: T[] = [];
   readonly #ordinary: T[] = [];
   /** How many entries a kind may send in its turn. */
@@ -16,6 +19,7 @@ export class Backlog<T> {
   }
 
   push(entry: T, isUrgent = false): void {
+    this.lastQueuedAt = performance.now();
     if (this.#isUncontended) this.#sent = 0;
     (isUrgent ? this.#urgent : this.#ordinary).push(entry);
   }

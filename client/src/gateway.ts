@@ -4,10 +4,10 @@
  */
 import { QuorateError } from './errors.ts';
 import { randomId } from './keys.ts';
-import { COOLDOWN_MS, MAX_CALLS, MAX_PER_COUNTER } from './limits.ts';
+import { Lane } from './lane.ts';
+import { COOLDOWN_MS, MAX_CALLS } from './limits.ts';
 import { NOT_SENT } from './node.ts';
 import type { Nodes } from './nodes.ts';
-import { Queues } from './queue.ts';
 import { isFinal, PLAN_UNKNOWN, type Reply, type Request } from './reply.ts';
 
 export type Verdict =
@@ -22,8 +22,7 @@ export class Gateway {
   readonly #nodes: Nodes;
   readonly #timeoutMs: number;
   readonly #headers: Request['headers'];
-  readonly #counters = new Queues(MAX_PER_COUNTER);
-  #calls = 0;
+  readonly #lane: Lane;
   /** Until this time, or until a check is decided, the cluster is known to be down. */
   #downUntil = 0;
   #probe: Promise<boolean> | null = null;
@@ -31,25 +30,26 @@ export class Gateway {
   constructor(nodes: Nodes, timeoutMs: number, token: string | undefined) {
     this.#nodes = nodes;
     this.#timeoutMs = timeoutMs;
+    this.#lane = new Lane(timeoutMs);
     this.#headers = token === undefined ? {} : { 'Quorate-Token': token };
   }
 
   /** Charges `cost` once if it fits. `name` and `cost` must be valid. Never rejects. */
   async check(name: string, cost: bigint): Promise<Verdict> {
-    if (this.#calls >= MAX_CALLS) {
+    if (this.#lane.calls >= MAX_CALLS) {
       const error = new QuorateError('too-many-calls', `${MAX_CALLS} checks are already pending`);
       return { type: performance.now() < this.#downUntil ? 'outage' : 'busy', error };
     }
     const headers = { 'Quorate-Limit': `cost=${cost}&request=${randomId()}`, ...this.#headers };
     const request = { method: 'GET', path: `/gateway/${encodeURIComponent(name)}`, headers } as const;
     const deadline = performance.now() + this.#timeoutMs;
-    this.#calls += 1;
+    this.#lane.calls += 1;
     try {
-      const verdict = await this.#counters.run(name, () => this.#retry(name, request, deadline));
+      const verdict = await this.#lane.counters.run(name, () => this.#retry(name, request, deadline));
       if ('reply' in verdict) this.#downUntil = 0;
       return verdict.type === 'busy' && (await this.#isDown()) ? { ...verdict, type: 'outage' } : verdict;
     } finally {
-      this.#calls -= 1;
+      this.#lane.calls -= 1;
     }
   }
 
@@ -63,6 +63,7 @@ export class Gateway {
     for await (const attempt of this.#nodes.attempts(name, deadline, {
       isKeyedWrite: true,
       isSingleShot: true,
+      lane: this.#lane,
     })) {
       const reply = await this.#nodes.request(attempt, request);
       if (reply === NOT_SENT) continue;

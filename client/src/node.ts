@@ -1,6 +1,7 @@
 /** One node: its health, and the attempts that are waiting to be sent to it, alone or in batches. */
 import { Backlog } from './backlog.ts';
 import { type Destination, Exchange, type Item, type Sender } from './exchange.ts';
+import type { Lane } from './lane.ts';
 import {
   BATCH_RETRY_MS,
   BATCHES_IN_FLIGHT,
@@ -33,6 +34,12 @@ export interface Attempt {
   readonly timeoutMs: number;
   /** When the whole call times out, on the `performance.now()` clock. */
   readonly deadline: number;
+  /** Decides whether it has waited too long to be sent. */
+  readonly lane?: Lane | undefined;
+  isLate?: boolean;
+  /** When it was sent, and the lane's latest latency at that time. */
+  sentAt?: number | undefined;
+  earlierMs?: number;
   /** Set once the node has rejected it as overloaded. */
   isShed?: boolean;
 }
@@ -234,14 +241,17 @@ export class Node implements Destination {
     let length = 0;
     while (queue.length > 0 && items.length < max && length < MAX_BATCH_LENGTH) {
       const { attempt, sender, resolve } = queue.shift() as Queued;
-      const { deadline } = attempt;
+      const { deadline, lane } = attempt;
+      attempt.isLate = lane?.isLate(deadline - now, queue) ?? false;
       // An attempt with no time left for a response would only make the outcome unknown.
-      const request = deadline - now < MIN_ATTEMPT_MS ? null : sender.prepare();
+      const request = attempt.isLate || deadline - now < MIN_ATTEMPT_MS ? null : sender.prepare();
       if (request === null) {
         resolve(NOT_SENT);
         continue;
       }
       queue.countSent();
+      attempt.sentAt = now;
+      attempt.earlierMs = lane?.latestMs ?? 0;
       const timeoutMs = Math.min(attempt.timeoutMs, deadline - now);
       const item = { attempt, request, timeoutMs, deadline, sender, resolve };
       const own = request.path.length + (request.body?.length ?? 0) + (request.key?.length ?? 0);

@@ -2,6 +2,7 @@
 import { Distances } from './distances.ts';
 import { QuorateError } from './errors.ts';
 import { whenTimedOut } from './exchange.ts';
+import type { Lane } from './lane.ts';
 import {
   ATTEMPT_TIMEOUT_MS,
   BACKOFF_MS,
@@ -24,6 +25,8 @@ export interface AttemptOptions {
   readonly isSingleShot?: boolean;
   /** Starts at the leader if it is known and near, which makes batches larger and saves the nodes a hop. */
   readonly prefersLeader?: boolean;
+  /** Lets a backlog end the call early, until an attempt has been sent and not shed. */
+  readonly lane?: Lane | undefined;
 }
 
 export class Nodes {
@@ -54,6 +57,7 @@ export class Nodes {
    */
   async *attempts(name: string, deadline: number, options: AttemptOptions = {}): AsyncGenerator<Attempt> {
     const { signal, isSingleShot = false } = options;
+    let { lane } = options;
     const start = performance.now();
     this.#distances.onCall(start);
     const order = this.#orderFor(name, options, start);
@@ -65,17 +69,31 @@ export class Nodes {
       for (const node of ranked(order, now)) {
         const left = deadline - performance.now();
         // An attempt with no time left for a response would only make the outcome unknown.
-        if (left < MIN_ATTEMPT_MS || signal?.aborted) return;
+        if (left < MIN_ATTEMPT_MS || lane?.isLate(left) || signal?.aborted) return;
         // After the cooldown, only one request probes the node. The others keep avoiding it.
         if (node.cooldownUntil > 0) node.cooldownUntil = now + COOLDOWN_MS;
         // Double the timeout each round, so that retries don't add to the load of a slow cluster.
         const timeoutMs = Math.min(left, this.#attemptTimeoutMs * Math.min(2 ** round, MAX_ATTEMPT_FACTOR));
-        const attempt: Attempt = { node, timeoutMs, deadline, isShed: false };
+        const attempt: Attempt = {
+          node,
+          timeoutMs,
+          deadline,
+          lane,
+          isLate: false,
+          sentAt: undefined,
+          earlierMs: 0,
+          isShed: false,
+        };
         try {
           yield attempt;
         } finally {
           if (busy !== null && !attempt.isShed) this.#budget.refund();
+          if (attempt.sentAt !== undefined && !attempt.isShed) {
+            lane?.record(performance.now() - attempt.sentAt, attempt.earlierMs ?? 0);
+            lane = undefined;
+          }
         }
+        if (attempt.isLate) return;
         if (attempt.isShed) busy = node;
         else if (busy !== null && busy.overloadedUntil <= performance.now()) busy = null;
         if (busy !== null) break;

@@ -1,5 +1,14 @@
+/** What has not started yet. */
+export interface Waiting {
+  readonly length: number;
+  /** On the `performance.now()` clock. */
+  readonly lastQueuedAt: number;
+}
+
 /** FIFO queues by name, each of which runs at most `concurrency` tasks at a time. */
-export class Queues {
+export class Queues implements Waiting {
+  length = 0;
+  lastQueuedAt = 0;
   readonly #concurrency: number;
   readonly #queues = new Map<string, { running: number; readonly waiting: (() => void)[] }>();
 
@@ -16,8 +25,13 @@ export class Queues {
     const queue = this.#queues.get(name) ?? { running: 0, waiting: [] };
     if (queue.running === 0) this.#queues.set(name, queue);
     if (queue.running < this.#concurrency) queue.running += 1;
-    // A finishing task hands its slot directly to the next one.
-    else await new Promise<void>((resolve) => queue.waiting.push(resolve));
+    else {
+      this.length += 1;
+      this.lastQueuedAt = performance.now();
+      // A finishing task hands its slot directly to the next one.
+      await new Promise<void>((resolve) => queue.waiting.push(resolve));
+      this.length -= 1;
+    }
     try {
       return await task();
     } finally {

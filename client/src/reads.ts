@@ -2,10 +2,10 @@
 import { QuorateError } from './errors.ts';
 import { SEND_ALONE, type Sender } from './exchange.ts';
 import { isInteger, serializable } from './json.ts';
-import { MAX_CALLS, MAX_PER_COUNTER, PAGE_SIZE } from './limits.ts';
+import { Lane } from './lane.ts';
+import { MAX_CALLS, PAGE_SIZE } from './limits.ts';
 import { NOT_SENT } from './node.ts';
 import type { Nodes } from './nodes.ts';
-import { Queues } from './queue.ts';
 import {
   integerIn,
   isFinal,
@@ -82,12 +82,12 @@ export interface Quota {
 export class Reads {
   readonly #nodes: Nodes;
   readonly #timeoutMs: number;
-  readonly #counters = new Queues(MAX_PER_COUNTER);
-  #calls = 0;
+  readonly #lane: Lane;
 
   constructor(nodes: Nodes, timeoutMs: number) {
     this.#nodes = nodes;
     this.#timeoutMs = timeoutMs;
+    this.#lane = new Lane(timeoutMs);
   }
 
   /** Null if the counter doesn't exist. */
@@ -185,21 +185,21 @@ export class Reads {
   }
 
   async #call(name: string, path: string, isBatchable: boolean, since: number): Promise<Reply> {
-    if (this.#calls >= MAX_CALLS)
+    if (this.#lane.calls >= MAX_CALLS)
       throw new QuorateError('too-many-calls', `${MAX_CALLS} reads are already pending`);
     const sender: Sender = { isBatchable, prepare: () => ({ method: 'GET', path, headers: {} }) };
-    this.#calls += 1;
+    this.#lane.calls += 1;
     try {
-      return await this.#counters.run(name, () => this.#retry(name, sender, since + this.#timeoutMs));
+      return await this.#lane.counters.run(name, () => this.#retry(name, sender, since + this.#timeoutMs));
     } finally {
-      this.#calls -= 1;
+      this.#lane.calls -= 1;
     }
   }
 
   async #retry(name: string, sender: Sender, deadline: number): Promise<Reply> {
     let { reason, code } = NOT_SENT;
     let stale: Reply | null = null;
-    for await (const attempt of this.#nodes.attempts(name, deadline)) {
+    for await (const attempt of this.#nodes.attempts(name, deadline, { lane: this.#lane })) {
       let reply = SEND_ALONE;
       while (reply === SEND_ALONE) reply = await attempt.node.send(attempt, sender);
       if (reply === NOT_SENT) continue;
@@ -210,7 +210,7 @@ export class Reads {
       if (supersedes(reply, code)) ({ code, reason } = reply);
     }
     if (stale !== null) return stale;
-    if (code === PLAN_UNKNOWN) throw new QuorateError(code, reason);
+    if (code === PLAN_UNKNOWN || reason === NOT_SENT.reason) throw new QuorateError(code, reason);
     throw new QuorateError(code, `no node responded within ${this.#timeoutMs} ms: ${reason}`);
   }
 }

@@ -14,7 +14,8 @@ import {
 import { SEND_ALONE } from './exchange.ts';
 import { isInteger } from './json.ts';
 import { type Key, Keys } from './keys.ts';
-import { MAX_CALLS, MAX_DIGITS, MAX_GOVERNED, MAX_HOLDS_IN_DOUBT, MAX_PER_COUNTER } from './limits.ts';
+import { Lane } from './lane.ts';
+import { MAX_CALLS, MAX_DIGITS, MAX_GOVERNED, MAX_HOLDS_IN_DOUBT } from './limits.ts';
 import { NOT_SENT, type Node } from './node.ts';
 import type { Nodes } from './nodes.ts';
 import { Queues } from './queue.ts';
@@ -26,12 +27,6 @@ const LARGEST_SUM = 10n ** BigInt(MAX_DIGITS) - 1n;
 /** Signals that a merged sum was not applied, so each call must retry with its own amount. */
 const SPLIT = new Error('the sum was split');
 
-/** Writes that share their limits. One that is shed keeps its place while it backs off. */
-class Lane {
-  calls = 0;
-  readonly counters = new Queues(MAX_PER_COUNTER);
-}
-
 export class Writes {
   readonly #nodes: Nodes;
   readonly #timeoutMs: number;
@@ -40,8 +35,8 @@ export class Writes {
   readonly #open = new Map<string, Write>();
   /** Each target has one sum in flight at a time. */
   readonly #sums = new Queues(1);
-  readonly #ordinary = new Lane();
-  readonly #urgent = new Lane();
+  readonly #ordinary: Lane;
+  readonly #urgent: Lane;
   /** The holds for which an earlier call has left an attempt that may still place them. */
   readonly #holdsInDoubt = new RecentSet<[name: string, id: string]>(MAX_HOLDS_IN_DOUBT);
   /** The counters that responses have shown to be under a policy, which must decide on each amount separately. */
@@ -52,6 +47,8 @@ export class Writes {
   constructor(nodes: Nodes, timeoutMs: number) {
     this.#nodes = nodes;
     this.#timeoutMs = timeoutMs;
+    this.#ordinary = new Lane(timeoutMs);
+    this.#urgent = new Lane(timeoutMs);
   }
 
   /** Adds an amount without bounds of its own. Unless the counter is under a policy, it may share a request with others. */
@@ -189,6 +186,8 @@ export class Writes {
       isKeyedWrite: !isSingleShot,
       isSingleShot,
       prefersLeader: isBatchable && !isSingleShot,
+      // A commit that arrives after its timeout still bills the work.
+      lane: isUrgent ? undefined : this.#ordinary,
     };
     for await (const attempt of this.#nodes.attempts(name, deadline, options)) {
       if (!write.isAwaited) break;

@@ -1,10 +1,13 @@
 /** Timeouts and retries, tested with a fake clock that advances only when nothing else can run. */
+import assert from 'node:assert';
 import { mock } from 'node:test';
 import test from 'ava';
 import {
   BUSY_ATTEMPTS,
+  MAX_ATTEMPTS_IN_FLIGHT,
   MAX_BATCH_DELAY_MS,
   MAX_CALLS,
+  MAX_PER_COUNTER,
   MAX_SURVEY_INTERVAL_MS,
 } from '../../client/src/limits.ts';
 import { sleep } from '../../client/src/nodes.ts';
@@ -764,4 +767,90 @@ test.serial('a rejected token does not rule out a later attempt that got no resp
   const responses = [problem(403, 'not-allowed', 'not-counted'), failed('ECONNRESET')];
   const { quorate } = scripted((one) => (responses.shift() ?? denied)(one));
   await t.throwsAsync(later(quorate.setPlan('a', { plan: 'pro' })), { instanceOf: Unknown });
+});
+
+const LATENCY_MS = 400;
+
+/** A client of healthy nodes that take `world.latency` milliseconds for each request. */
+function distant(options: Partial<QuorateOptions> = {}) {
+  const world = { latency: LATENCY_MS };
+  const respond: Responder = async ({ url }) => {
+    await sleep(world.latency);
+    const hold = { id: 'job', status: 'committed', amount: '1', held: '0' };
+    const json = { name: url.split('/')[4], value: '7', slot: 'a', ...hold };
+    return Response.json(json, { headers: { 'Counter-Outcome': 'counted' } });
+  };
+  return {
+    world,
+    ...scripted(respond, { nodes: ['http://a'], timeout: 2_000, attemptTimeout: 2_000, ...options }),
+  };
+}
+
+/** Starts `perLatency` calls in each of ten round trips, whether or not earlier ones have ended. */
+async function flood(perLatency: number, call: (index: number) => Promise<unknown>) {
+  const calls: Promise<unknown>[] = [];
+  for (let step = 0; step < 80; step += 1) {
+    for (let at = 0; at < perLatency / 8; at += 1)
+      calls.push(
+        call(calls.length).then(
+          () => null,
+          (error) => error,
+        ),
+      );
+    await later(sleep(LATENCY_MS / 8));
+  }
+  const errors = (await later(Promise.all(calls))).filter((error) => error !== null);
+  return { succeeded: calls.length - errors.length, errors };
+}
+
+const FLOODS: Record<string, [inFlight: number, (quorate: Quorate, index: number) => Promise<unknown>]> = {
+  'writes to one counter': [MAX_PER_COUNTER, (quorate) => quorate.add('a', 1, { max: 9 })],
+  'writes to many counters': [MAX_ATTEMPTS_IN_FLIGHT, (quorate, index) => quorate.add(`${index}`)],
+  'writes without a key': [
+    MAX_ATTEMPTS_IN_FLIGHT,
+    (quorate, index) => quorate.add(`${index}`, 1, { key: null }),
+  ],
+  reads: [MAX_PER_COUNTER, (quorate) => quorate.value('a')],
+  checks: [MAX_PER_COUNTER, async (quorate) => assert.ok((await checkOf(quorate)()).ok)],
+};
+
+for (const [what, [inFlight, call]] of Object.entries(FLOODS))
+  test.serial(`of too many ${what}, those that are sent have enough time left to succeed`, async (t) => {
+    const { quorate, sent } = distant();
+    const { succeeded, errors } = await flood(3 * inFlight, (index) => call(quorate, index));
+    const wasted = sent.filter(({ url }) => !url.endsWith('/readyz')).length - succeeded;
+    t.true(succeeded >= 10 * inFlight, `${succeeded} succeeded`);
+    t.true(wasted <= inFlight, `${wasted} were sent in vain`);
+    t.true(errors.filter((error) => error instanceof Unknown).length <= wasted);
+  });
+
+test.serial('commits are sent however late they are', async (t) => {
+  const { quorate } = distant();
+  const { errors } = await flood(3 * MAX_PER_COUNTER, (index) => {
+    const from = now;
+    return quorate.commit({ name: 'a', id: `${index}` }).catch(() => assert.ok(now - from > 1_900));
+  });
+  t.is(errors.length, 0);
+});
+
+const addRounds = (quorate: Quorate, rounds: number) =>
+  Promise.all(Array.from({ length: rounds * MAX_PER_COUNTER }, () => quorate.add('a', 1, { max: 9 })));
+
+test.serial('a burst that only just fits is not shed', async (t) => {
+  await t.notThrowsAsync(later(addRounds(distant({ timeout: 2_200 }).quorate, 5)));
+});
+
+test.serial('one slow round, as in a failover, does not shed the calls that waited for it', async (t) => {
+  const { quorate, world } = distant();
+  world.latency = 1_500;
+  setTimeout(() => Object.assign(world, { latency: 10 }), 1_000);
+  await t.notThrowsAsync(later(addRounds(quorate, 5)));
+});
+
+test.serial('calls that have not waited are sent, however slow the earlier ones were', async (t) => {
+  const { quorate, world } = distant();
+  world.latency = 1_500;
+  for (const _ of [1, 2]) await later(quorate.add('a'));
+  world.latency = 10;
+  await t.notThrowsAsync(later(addRounds(quorate, 5)));
 });
