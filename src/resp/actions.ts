@@ -10,6 +10,7 @@ import { isolated, SEE_RECOVERY } from '../api/reasons.ts';
 import type { Api } from '../api/service.ts';
 import type { KeyError } from '../counter/entries/keys.ts';
 import type { Resolved } from '../counter/limits/policy.ts';
+import { isSupported } from '../counter/net-effect.ts';
 import { type BatchedOperation, type Operation, rightFor } from '../counter/operation.ts';
 import { int64Add } from '../counter/ops/add.ts';
 import { GET } from '../counter/ops/get.ts';
@@ -125,6 +126,12 @@ export function asOperation(action: Action): Action {
   if (action.type === 'operation' || action.type === 'script') return action;
   const { counter, reply, conflictsWithPolicy } = action;
   return { type: 'operation', counter, operation: operationOf(action), reply, conflictsWithPolicy };
+}
+
+/** Even a CL.THROTTLE that takes nothing can't run with scripts, because they don't validate the meter that it reads. */
+export function isScriptable(action: CounterAction): boolean {
+  if (action.conflictsWithPolicy === 'CL.THROTTLE') return false;
+  return action.type !== 'operation' || isSupported(action.operation);
 }
 
 /** The permission that a client needs for `action`. */

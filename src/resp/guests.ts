@@ -2,7 +2,7 @@
 import { unavailable } from '../api/reasons.ts';
 import { GET } from '../counter/ops/get.ts';
 import { MAX_GUEST_ACTIONS } from '../limits.ts';
-import { type Action, asOperation, failureOf, type Prepared, replyTo } from './actions.ts';
+import { type Action, asOperation, failureOf, isScriptable, type Prepared, replyTo } from './actions.ts';
 import type { CommandLane, Ordered } from './order.ts';
 
 const READ_TIMED_OUT = failureOf(unavailable('a concurrent write did not commit in time; retry'));
@@ -20,8 +20,7 @@ export function mayJoin(
   return actions.every((action) => {
     if (action.counter !== counter) return true;
     if (action.type === 'script') return false;
-    // Such a command has limits of its own, and scripts don't validate their meters.
-    if (lane === 'script' && action.conflictsWithPolicy !== undefined) return false;
+    if (lane === 'script' && !isScriptable(action)) return false;
     if (action.type === 'read') return !readsLocally;
     return action.type === 'operation' && action.operation === GET;
   });

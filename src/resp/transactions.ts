@@ -4,7 +4,6 @@ import type { Unavailable } from '../api/execute.ts';
 import { policyConflict, policyRejection } from '../api/policies.ts';
 import type { NodeService } from '../api/service.ts';
 import type { Client } from '../auth/access.ts';
-import { isSupported } from '../counter/net-effect.ts';
 import { visibleValue } from '../counter/value.ts';
 import {
   MAX_TRANSACTION,
@@ -19,6 +18,7 @@ import {
   asOperation,
   type CounterAction,
   immediate,
+  isScriptable,
   messageOf,
   operationOf,
   type Prepared,
@@ -228,7 +228,7 @@ function checkBesideScripts(actions: readonly Action[], service: NodeService): v
       throw new CommandError(
         'EXECABORT a script cannot share a key that has a policy with a write in a transaction',
       );
-    if (!isSupported(action.operation))
+    if (!isScriptable(action))
       throw new CommandError(
         'EXECABORT a script cannot share its key in a transaction with a command that scripts cannot call, such as CL.THROTTLE',
       );

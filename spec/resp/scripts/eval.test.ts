@@ -140,10 +140,11 @@ test.serial('a script that fails in a transaction changes nothing, and the other
     /\*5 :1 -ERR .*no script: .* -NOSCRIPT .* -ERR Error compiling .* \$1 1$/,
   );
   t.regex(await send('MULTI', evalOn('f', ADD), 'DISCARD', 'GET f'), /\+OK \$1 1$/);
-  t.regex(
-    await send('MULTI', evalOn('f', ADD), 'CL.THROTTLE f 1 1 1', 'EXEC', 'GET f'),
-    /-EXECABORT .* \$1 1$/,
-  );
+  for (const quantity of [1, 0])
+    t.regex(
+      await send('MULTI', evalOn('f', ADD), `CL.THROTTLE f 1 1 1 ${quantity}`, 'EXEC', 'GET f'),
+      /-EXECABORT .* \$1 1$/,
+    );
 });
 
 test.serial('overload while a script is queued aborts its transaction instead of splitting it', async (t) => {

@@ -163,6 +163,7 @@ test('a script that fails changes nothing, even if it catches an unsupported cal
     "redis.pcall('set', 'k', 1.5)": /stores only counters; nothing was changed/,
     "redis.pcall('get', '')": /at least one character/,
     "redis.pcall('cl.throttle', 'k', 1, 1, 1)": /CL.THROTTLE is not supported in scripts/,
+    "redis.pcall('cl.throttle', 'k', 1, 1, 1, 0)": /CL.THROTTLE is not supported in scripts/,
     "redis.pcall('increx', 'k', 'idmp', 'a')": /IDMP is not supported in scripts/,
     "redis.pcall('echo', ('x'):rep(1e5))": /at most 4096 arguments and 65536 bytes/,
     'pcall(cmsgpack.pack, 1)': /cmsgpack.pack is not supported/,

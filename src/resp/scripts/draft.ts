@@ -1,11 +1,11 @@
 /** A round's private copy of its counter, and the commands that scripts can call on it. */
 import { InvalidName } from '../../api/names.ts';
-import { isSupported, type NetEffect, NO_EFFECT, withOperation } from '../../counter/net-effect.ts';
+import { type NetEffect, NO_EFFECT, withOperation } from '../../counter/net-effect.ts';
 import { applyOperation, type Operation } from '../../counter/operation.ts';
 import type { OperationResult } from '../../counter/result.ts';
 import { type Value, visibleValue } from '../../counter/value.ts';
 import { quote } from '../../observe/quote.ts';
-import { type CounterAction, operationOf, replyTo, rightOf } from '../actions.ts';
+import { type CounterAction, isScriptable, operationOf, replyTo, rightOf } from '../actions.ts';
 import { CommandError, NotACounter } from '../arguments.ts';
 import { fitsArity } from '../definition.ts';
 import { error, type Version } from '../reply.ts';
@@ -84,10 +84,9 @@ export class Draft {
 
   #check(action: CounterAction, command: string): string | Halt | null {
     const { counter, mayRead, mayWrite, hasPolicy } = this.#round;
-    if (action.type === 'operation') {
-      if (action.operation.key !== undefined) return { reason: 'IDMP is not supported in scripts' };
-      if (!isSupported(action.operation)) return { reason: `${command} is not supported in scripts` };
-    }
+    if (action.type === 'operation' && action.operation.key !== undefined)
+      return { reason: 'IDMP is not supported in scripts' };
+    if (!isScriptable(action)) return { reason: `${command} is not supported in scripts` };
     if (counter === null) return { needsKey: action.counter };
     if (action.counter !== counter) {
       const keys = `this one uses ${quote(counter)} and tried to access ${quote(action.counter)}`;
