@@ -33,9 +33,11 @@ async function startRelay(t: ExecutionContext, port: number) {
       .on('error', () => {})
       .on('close', () => node.destroy())
       .pipe(node);
-    node.on('data', (chunk) =>
-      relay.isForgetful && isCheck ? socket.end(UNAVAILABLE) : socket.write(chunk),
-    );
+    node.on('data', (chunk) => {
+      if (isCheck && relay.isForgetful) socket.end(UNAVAILABLE);
+      else if (isCheck && relay.delayMs > 0) setTimeout(() => socket.write(chunk), relay.delayMs);
+      else socket.write(chunk);
+    });
     node.on('error', () => {}).on('close', () => socket.end());
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
@@ -47,6 +49,7 @@ async function startRelay(t: ExecutionContext, port: number) {
   const relay = {
     address: `127.0.0.1:${(server.address() as AddressInfo).port}`,
     isForgetful: false,
+    delayMs: 0,
     sockets,
     stop,
   };
@@ -142,6 +145,13 @@ for (const gateway of GATEWAYS) {
     for (const relay of relays.slice(0, 2)) relay.isForgetful = true;
     for (const _ of relays) t.is((await send({ headers: HOSTILE })).status, 200);
     t.is(await counted(), relays.length);
+  });
+
+  checkVariant('across continents', 'waits for a busy counter instead of asking again', async (t, setup) => {
+    const { send, relays, counted } = await start(t, gateway, setup);
+    for (const relay of relays) relay.delayMs = 2_200;
+    t.is((await send()).status, 200);
+    t.is(await counted(), 1);
   });
 
   checkVariant('with a cost', 'charges 5 for a POST', async (t, setup) => {
