@@ -1,8 +1,5 @@
-import type { Waiting } from './queue.ts';
-
 /** What waits to be sent to a node. Urgent entries go first, but while others wait too, the two kinds take turns, so neither starves. */
-export class Backlog<T> implements Waiting {
-  lastQueuedAt = 0;
+export class Backlog<T> {
   readonly #urgent: T[] = [];
   readonly #ordinary: T[] = [];
   /** How many entries a kind may send in its turn. */
@@ -18,8 +15,12 @@ export class Backlog<T> implements Waiting {
     return this.#urgent.length + this.#ordinary.length;
   }
 
+  /** The newest entry that is not urgent. */
+  get last(): T | undefined {
+    return this.#ordinary.at(-1);
+  }
+
   push(entry: T, isUrgent = false): void {
-    this.lastQueuedAt = performance.now();
     if (this.#isUncontended) this.#sent = 0;
     (isUrgent ? this.#urgent : this.#ordinary).push(entry);
   }

@@ -5,9 +5,9 @@
 import { QuorateError } from './errors.ts';
 import { randomId } from './keys.ts';
 import { Lane } from './lane.ts';
-import { COOLDOWN_MS, MAX_CALLS } from './limits.ts';
+import { COOLDOWN_MS, MAX_CALLS, MIN_ATTEMPT_MS } from './limits.ts';
 import { NOT_SENT } from './node.ts';
-import type { Nodes } from './nodes.ts';
+import { type Nodes, sleep } from './nodes.ts';
 import { isFinal, PLAN_UNKNOWN, type Reply, type Request } from './reply.ts';
 
 export type Verdict =
@@ -47,7 +47,12 @@ export class Gateway {
     try {
       const verdict = await this.#lane.counters.run(name, () => this.#retry(name, request, deadline));
       if ('reply' in verdict) this.#downUntil = 0;
-      return verdict.type === 'busy' && (await this.#isDown()) ? { ...verdict, type: 'outage' } : verdict;
+      if (verdict.type !== 'busy') return verdict;
+      // A backlog may be the first sign of an outage, which the nodes take a while to notice.
+      const now = performance.now();
+      const spareMs = deadline - now - 2 * MIN_ATTEMPT_MS;
+      if (spareMs > 0 && now >= this.#downUntil) await sleep(spareMs);
+      return (await this.#isDown()) ? { ...verdict, type: 'outage' } : verdict;
     } finally {
       this.#lane.calls -= 1;
     }

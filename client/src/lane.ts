@@ -1,5 +1,5 @@
-import { BACKLOG_MARGIN, MAX_PER_COUNTER } from './limits.ts';
-import { Queues, type Waiting } from './queue.ts';
+import { BACKLOG_MARGIN, BACKLOG_MARGIN_MS, MAX_PER_COUNTER } from './limits.ts';
+import { Queues } from './queue.ts';
 
 /**
  * Calls that share their limits. If they arrive faster than they can be sent, each would leave the queue just before its
@@ -13,6 +13,7 @@ export class Lane {
   /** How long the latest attempt took, whether or not it succeeded. */
   latestMs = 0;
   #expectedMs = 0;
+  #marginUntil = 0;
   readonly #timeoutMs: number;
 
   constructor(timeoutMs: number) {
@@ -25,13 +26,26 @@ export class Lane {
     this.#expectedMs = Math.min(durationMs, earlierMs);
   }
 
-  /** Whether to give up on a call that leaves `queue` with `leftMs` until its deadline. */
-  isLate(leftMs: number, queue: Waiting = this.counters): boolean {
+  /** Called when an attempt was still in flight at its call's deadline. */
+  timedOut(now: number): void {
+    this.#marginUntil = now + BACKLOG_MARGIN_MS;
+  }
+
+  /**
+   * Whether to give up on a call that is leaving a queue, which only helps if another can take its place. `lastDeadline` is that
+   * of the last call in the queue, or null if it is empty.
+   */
+  isLate(deadline: number, now: number, lastDeadline = this.#lastDeadline): boolean {
+    const left = deadline - now;
     // A call that has hardly waited is always sent, which corrects an outdated estimate.
-    const neededMs = Math.min(BACKLOG_MARGIN * this.#expectedMs, 0.75 * this.#timeoutMs);
-    if (leftMs >= neededMs || queue.length < MAX_PER_COUNTER) return false;
-    // In a single burst, the calls behind this one have no better chance.
-    const hasReplacement = queue.lastQueuedAt + this.#timeoutMs - performance.now() >= neededMs;
-    return hasReplacement || leftMs < this.#expectedMs;
+    const needed = Math.min(BACKLOG_MARGIN * this.#expectedMs, 0.75 * this.#timeoutMs);
+    if (left >= needed || lastDeadline === null) return false;
+    if (left < this.#expectedMs) return true;
+    // A long queue is fine as long as its calls succeed. And in a single burst, the calls behind have no better chance.
+    return now < this.#marginUntil && lastDeadline - now >= needed;
+  }
+
+  get #lastDeadline(): number | null {
+    return this.counters.length === 0 ? null : this.counters.lastQueuedAt + this.#timeoutMs;
   }
 }

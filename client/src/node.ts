@@ -242,7 +242,7 @@ export class Node implements Destination {
     while (queue.length > 0 && items.length < max && length < MAX_BATCH_LENGTH) {
       const { attempt, sender, resolve } = queue.shift() as Queued;
       const { deadline, lane } = attempt;
-      attempt.isLate = lane?.isLate(deadline - now, queue) ?? false;
+      attempt.isLate = lane?.isLate(deadline, now, queue.last?.attempt.deadline ?? null) ?? false;
       // An attempt with no time left for a response would only make the outcome unknown.
       const request = attempt.isLate || deadline - now < MIN_ATTEMPT_MS ? null : sender.prepare();
       if (request === null) {

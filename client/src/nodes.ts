@@ -69,7 +69,7 @@ export class Nodes {
       for (const node of ranked(order, now)) {
         const left = deadline - performance.now();
         // An attempt with no time left for a response would only make the outcome unknown.
-        if (left < MIN_ATTEMPT_MS || lane?.isLate(left) || signal?.aborted) return;
+        if (left < MIN_ATTEMPT_MS || lane?.isLate(deadline, deadline - left) || signal?.aborted) return;
         // After the cooldown, only one request probes the node. The others keep avoiding it.
         if (node.cooldownUntil > 0) node.cooldownUntil = now + COOLDOWN_MS;
         // Double the timeout each round, so that retries don't add to the load of a slow cluster.
@@ -89,7 +89,9 @@ export class Nodes {
         } finally {
           if (busy !== null && !attempt.isShed) this.#budget.refund();
           if (attempt.sentAt !== undefined && !attempt.isShed) {
-            lane?.record(performance.now() - attempt.sentAt, attempt.earlierMs ?? 0);
+            const end = performance.now();
+            if (end >= deadline) options.lane?.timedOut(end);
+            lane?.record(end - attempt.sentAt, attempt.earlierMs ?? 0);
             lane = undefined;
           }
         }

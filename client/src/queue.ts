@@ -1,13 +1,8 @@
-/** What has not started yet. */
-export interface Waiting {
-  readonly length: number;
-  /** On the `performance.now()` clock. */
-  readonly lastQueuedAt: number;
-}
-
 /** FIFO queues by name, each of which runs at most `concurrency` tasks at a time. */
-export class Queues implements Waiting {
+export class Queues {
+  /** The tasks of all names that have not started. */
   length = 0;
+  /** When a task last had to wait, on the `performance.now()` clock. */
   lastQueuedAt = 0;
   readonly #concurrency: number;
   readonly #queues = new Map<string, { running: number; readonly waiting: (() => void)[] }>();

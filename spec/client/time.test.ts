@@ -3,6 +3,7 @@ import assert from 'node:assert';
 import { mock } from 'node:test';
 import test from 'ava';
 import {
+  BACKLOG_MARGIN_MS,
   BUSY_ATTEMPTS,
   MAX_ATTEMPTS_IN_FLIGHT,
   MAX_BATCH_DELAY_MS,
@@ -833,11 +834,60 @@ test.serial('commits are sent however late they are', async (t) => {
   t.is(errors.length, 0);
 });
 
+async function timeOut(quorate: Quorate): Promise<void> {
+  await assert.rejects(later(quorate.add('a')), Unknown);
+  // The attempt outlives its call by a moment.
+  await later(sleep(100));
+}
+
 const addRounds = (quorate: Quorate, rounds: number) =>
   Promise.all(Array.from({ length: rounds * MAX_PER_COUNTER }, () => quorate.add('a', 1, { max: 9 })));
 
-test.serial('a burst that only just fits is not shed', async (t) => {
-  await t.notThrowsAsync(later(addRounds(distant({ timeout: 2_200 }).quorate, 5)));
+test.serial('a burst that only just fits is not shed, even after a timeout', async (t) => {
+  const { quorate, world } = distant({ timeout: 2_200, attemptTimeout: 2_200 });
+  world.latency = 3_000;
+  await timeOut(quorate);
+  world.latency = LATENCY_MS;
+  await t.notThrowsAsync(later(addRounds(quorate, 5)));
+});
+
+test.serial(
+  'a pool of workers whose calls only just fit is not shed, once earlier timeouts are forgotten',
+  async (t) => {
+    const { quorate, world } = distant();
+    world.latency = 3_000;
+    await timeOut(quorate);
+    pass(BACKLOG_MARGIN_MS);
+    world.latency = LATENCY_MS;
+    const work = async () => {
+      for (const _ of [1, 2, 3]) await quorate.add('a', 1, { max: 9 });
+    };
+    await t.notThrowsAsync(later(Promise.all(Array.from({ length: 4 * MAX_PER_COUNTER }, work))));
+  },
+);
+
+test.serial('once calls have timed out, a backlog leaves a margin for latency that varies', async (t) => {
+  const { quorate, world } = distant();
+  const { errors } = await flood(3 * MAX_PER_COUNTER, (index) => {
+    world.latency = 100 + ((index * 37) % 600);
+    return quorate.add('a', 1, { max: 9 });
+  });
+  const { length } = errors.filter((error) => error instanceof Unknown);
+  // One round may time out at each end of the flood.
+  t.true(length <= 2 * MAX_PER_COUNTER, `${length} are unknown`);
+});
+
+test.serial('a check that is shed fails open if an outage shows within its timeout', async (t) => {
+  const noticedAt = now + 1_800;
+  const respond: Responder = async (one) => {
+    if (one.url.endsWith('/readyz')) return now < noticedAt ? new Response() : rejected(one);
+    await sleep(750);
+    return Response.json({ name: 'a' });
+  };
+  const { quorate, sent } = scripted(respond, { timeout: 2_000, attemptTimeout: 2_000 });
+  const responses = await later(Promise.all(Array.from({ length: 4 * MAX_PER_COUNTER }, checkOf(quorate))));
+  t.true(sent.length < 3 * MAX_PER_COUNTER);
+  t.true(responses.every(({ ok }) => ok));
 });
 
 test.serial('one slow round, as in a failover, does not shed the calls that waited for it', async (t) => {
@@ -849,8 +899,22 @@ test.serial('one slow round, as in a failover, does not shed the calls that wait
 
 test.serial('calls that have not waited are sent, however slow the earlier ones were', async (t) => {
   const { quorate, world } = distant();
-  world.latency = 1_500;
-  for (const _ of [1, 2]) await later(quorate.add('a'));
+  world.latency = 3_000;
+  for (const _ of [1, 2]) await timeOut(quorate);
   world.latency = 10;
   await t.notThrowsAsync(later(addRounds(quorate, 5)));
+});
+
+test.serial('a late call is not shed if no other is waiting', async (t) => {
+  const { quorate, world } = distant();
+  world.latency = 800;
+  setTimeout(() => Object.assign(world, { latency: 10 }), 1_200);
+  await t.notThrowsAsync(later(Promise.all([addRounds(quorate, 2), quorate.add('a', 1, { max: 9 })])));
+});
+
+test.serial('the retry of a write in doubt is not shed', async (t) => {
+  const recoversAt = now + 1_500;
+  const respond: Responder = (one) => (now < recoversAt ? silent : counted)(one);
+  const { quorate } = scripted(respond, { timeout: 2_000, attemptTimeout: 750 });
+  await t.notThrowsAsync(later(addRounds(quorate, 2)));
 });

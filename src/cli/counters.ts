@@ -182,14 +182,20 @@ export const HINTS: Readonly<Record<string, string>> = {
  * with TLS between continents, a write takes a second.
  */
 const NODE_TIMEOUT_MS = 1_500;
+/** How long a failed command waits for /readyz to explain the failure, however short --timeout is. */
+const MIN_PROBE_MS = 500;
 
 /** The error codes for which the state of the nodes may be the cause. */
 const OUTAGES = ['unavailable', 'not-configured', 'no-response', 'bad-response', 'outcome-unknown'];
 
 /** The client reports only its last attempt, and a read without a majority times out before the node explains why. */
-async function diagnose(nodes: Targets, code: string): Promise<{ report: string; hint: string | undefined }> {
+async function diagnose(
+  { node: nodes, timeout }: RequestOptions,
+  code: string,
+): Promise<{ report: string; hint: string | undefined }> {
   if (!OUTAGES.includes(code)) return { report: '', hint: HINTS[code] };
-  const probes = await Promise.all(nodes.map((node) => probe(node, AbortSignal.timeout(NODE_TIMEOUT_MS))));
+  const probeMs = Math.min(NODE_TIMEOUT_MS, Math.max(MIN_PROBE_MS, timeout));
+  const probes = await Promise.all(nodes.map((node) => probe(node, AbortSignal.timeout(probeMs))));
   const reports = probes.map(({ node, state, reason }) => {
     if (state === 'ready') return '';
     if (nodes.length > 1) return `\n  ${describe([node, reason])}`;
@@ -203,16 +209,16 @@ async function diagnose(nodes: Targets, code: string): Promise<{ report: string;
   return { report: reports.join(''), hint: isNew ? HINTS['not-configured'] : undefined };
 }
 
-async function failureOf(error: unknown, nodes: Targets): Promise<CommandFailure> {
+async function failureOf(error: unknown, options: RequestOptions): Promise<CommandFailure> {
   // Unlike during an outage, an earlier command with the same key or ID can't have been applied either.
   const own = error instanceof Unknown ? ownOutcomeOf(error) : undefined;
-  if (own !== undefined && NOT_UPGRADED.test(own.message)) return failureOf(own, nodes);
+  if (own !== undefined && NOT_UPGRADED.test(own.message)) return failureOf(own, options);
   const message = forCommandLine(explain(error).trim());
   if (error instanceof OutOfBounds || error instanceof HoldEnded)
     return new CommandFailure(message, 'refused');
   const source = error instanceof Unknown ? (error.cause ?? error) : error;
   const code = source instanceof QuorateError ? source.code : '';
-  const { report, hint } = await diagnose(nodes, code);
+  const { report, hint } = await diagnose(options, code);
   const text = `${message}${report}${hint === undefined ? '' : `\n${hint}`}`;
   return new CommandFailure(
     text,
@@ -243,7 +249,7 @@ export async function withClient(
       process.stdout.write(`${json ? JSON.stringify(content, jsonReplacer) : text}\n`);
     });
   } catch (error) {
-    throw await failureOf(error, node);
+    throw await failureOf(error, { node, timeout });
   } finally {
     clearProgress();
   }
