@@ -64,13 +64,12 @@ async function proxy(
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}/db/`;
 }
 
-/** Proxies for two nodes, which between them lose the response to the first write that matches `pattern`. */
+/** Proxies for two nodes, which lose the response to each write that matches `pattern`, unless it is a replay. */
 function losingFirst(t: ExecutionContext, pattern: RegExp): Promise<string[]> {
-  let attempts = 0;
   const lose = (response: ServerResponse, body: string) =>
-    ++attempts === 1
-      ? response.destroy()
-      : response.writeHead(200, { 'Counter-Outcome': 'counted' }).end(body);
+    body.includes('"replayed":true')
+      ? response.writeHead(200, { 'Counter-Outcome': 'counted' }).end(body)
+      : response.destroy();
   return Promise.all([a, b].map((node) => proxy(t, node, pattern, lose)));
 }
 
@@ -186,9 +185,13 @@ test.serial('a web page or a report that a proxy cut short never replaces a repo
 });
 
 test.serial('backups, restores and membership changes reject nodes of different clusters', async (t) => {
-  const other = await ProcessCluster.start(1);
-  t.teardown(() => other.dispose());
-  const nodes = [...other.nodes.map(({ url }) => url), dead, b.node];
+  // Only ready nodes are compared, and a lone node stays ready on a busy machine.
+  const nodes = [dead];
+  for (const _ of [1, 2]) {
+    const other = await ProcessCluster.start(1);
+    t.teardown(() => other.dispose());
+    nodes.push(...other.nodes.map(({ url }) => url));
+  }
   const backup = await backupOf([{ name: 'plums', value: '7' }]);
   const file = await fileWith(t, backup);
   for (const line of [`export --output ${file}`, `import ${file}`, `members add ${empty.node}`]) {
