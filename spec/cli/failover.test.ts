@@ -26,7 +26,11 @@ test.before(async () => {
   await cluster.add(1);
   [a, b, c, empty] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess, NodeProcess];
   dead = `127.0.0.1:${await freePorts(1)}`;
-  await a.request('POST', '/counter/apples?limit=100/month&history=1', '5');
+  const write = { method: 'POST', body: '5', headers: { 'Idempotency-Key': 'apples' } };
+  await eventually(
+    'the first write is counted',
+    async () => (await fetch(`${a.url}/counter/apples?limit=100/month&history=1`, write)).ok || null,
+  );
 });
 test.after.always(() => cluster.dispose());
 
