@@ -1,5 +1,5 @@
 /** One HTTP request, which carries either one attempt or a batch of them. Each attempt has its own timeout and reply. */
-import { ATTEMPT_SLICES, GRACE_MS, MAX_EVENT_LENGTH } from './limits.ts';
+import { ATTEMPT_SLICES, GRACE_MS, MAX_EVENT_LENGTH, RETRY_ROUND_TRIPS } from './limits.ts';
 import {
   isFinal,
   MAY_BE_FORWARDED,
@@ -42,6 +42,8 @@ export interface Destination {
   /** Sent with each request. */
   readonly headers: Request['headers'];
   readonly transport: Transport;
+  /** Its round trip to its farthest peer, if known. */
+  readonly farthestMs: number | null;
   /** Called with the headers of each 200. */
   served(headers: ReplyHeaders): void;
   /** Called when an attempt's timeout has passed. Resolves with how many milliseconds longer it may take because the nodes are far apart. */
@@ -206,10 +208,14 @@ export class Exchange implements Receiver {
     });
   }
 
-  /** Repeats after each `timeoutMs`, because the node may fail meanwhile. Half of the call's time is kept for another node. */
+  /**
+   * Repeats after each `timeoutMs`, because the node may fail meanwhile. Half of the call's time is kept for another node, unless
+   * that is too little for a retry. Abandoning the attempt would then only lose the response to a write that still counts.
+   */
   async #allowForDistance(index: number, item: Item, since = performance.now()): Promise<void> {
     const { timeoutMs, deadline } = item;
-    const latest = (this.#start + deadline) / 2;
+    const halfMs = (deadline - this.#start) / 2;
+    const latest = halfMs < RETRY_ROUND_TRIPS * (this.#node.farthestMs ?? 0) ? deadline : deadline - halfMs;
     const at = (time: number, act: () => void) => {
       const left = time - performance.now();
       this.#cancels[index]?.();

@@ -635,6 +635,7 @@ test.serial('attempts get more time across regions, even before the first respon
 
 for (const [title, fault, options, ms] of [
   ['a call fails over from a frozen node after one ping', { roundTrips: { a: Infinity } }, {}, 600],
+  ['a short call also leaves a frozen node', { roundTrips: { a: Infinity } }, { timeout: 1_000 }, 600],
   ['a call fails over from a slow node after one ping', { roundTrips: { a: 1_200 } }, {}, 600],
   ['a responsive node gets ten more round trips', { commitMs: Infinity }, { timeout: 9_000 }, 2_500],
   ['half of the timeout is kept for other nodes', { commitMs: Infinity }, { timeout: 2_000 }, 1_000],
@@ -654,6 +655,13 @@ for (const [title, fault, options, ms] of [
     t.true(now - from > ms && now - from < ms + 70, `${now - from}`);
     t.true(surveys() - before <= ms / 500, 'the calls share their pings');
   });
+
+test.serial('across regions, an attempt is not abandoned for a retry that has too little time', async (t) => {
+  const { quorate, world, preferred, tried } = regions({ a: 1, b: 200, c: 100 }, { timeout: 1_000 });
+  await preferred();
+  world.commitMs = 900;
+  for (const call of [() => quorate.add('a'), checkOf(quorate)]) t.deepEqual(await tried(call), ['a']);
+});
 
 test.serial('surveys start after a second, and back off exponentially', async (t) => {
   const { quorate, surveys } = regions({ a: 1, b: 1, c: 1 });
