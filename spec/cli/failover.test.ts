@@ -188,14 +188,17 @@ test.serial('a web page or a report that a proxy cut short never replaces a repo
   await succeeds(t, [page, b.node], 'export', /apples/);
 });
 
+/** A node of another cluster, whose other nodes are dead. */
+async function foreignNode(t: ExecutionContext, size = 1): Promise<NodeProcess> {
+  const other = await ProcessCluster.start(size);
+  t.teardown(() => other.dispose());
+  const [node, ...peers] = other.nodes as [NodeProcess, ...NodeProcess[]];
+  for (const peer of peers) peer.signal('SIGKILL');
+  return node;
+}
+
 test.serial('backups, restores and membership changes reject nodes of different clusters', async (t) => {
-  // Only ready nodes are compared, and a lone node stays ready on a busy machine.
-  const nodes = [dead];
-  for (const _ of [1, 2]) {
-    const other = await ProcessCluster.start(1);
-    t.teardown(() => other.dispose());
-    nodes.push(...other.nodes.map(({ url }) => url));
-  }
+  const nodes = [dead, a.node, (await foreignNode(t)).url];
   const backup = await backupOf([{ name: 'plums', value: '7' }]);
   const file = await fileWith(t, backup);
   for (const line of [`export --output ${file}`, `import ${file}`, `members add ${empty.node}`]) {
@@ -203,6 +206,50 @@ test.serial('backups, restores and membership changes reject nodes of different 
     t.is(code, 1, line);
     t.regex(errors, /different clusters/);
   }
+  t.is(await readFile(file, 'utf8'), backup);
+});
+
+test.serial('a cluster without a majority is not passed over for another one', async (t) => {
+  const lone = await foreignNode(t, 2);
+  await eventually(
+    'it is not ready',
+    async () => (await lone.request('GET', '/readyz')).status === 503 || null,
+  );
+  t.regex((await run([lone.url, a.node], 'export')).errors, /different clusters/);
+});
+
+test.serial(
+  'a node that missed the replacement of all members is not taken for another cluster',
+  async (t) => {
+    const lone = await foreignNode(t, 2);
+    await eventually(
+      'it is not ready',
+      async () => (await lone.request('GET', '/readyz')).status === 503 || null,
+    );
+    const later = await proxy(t, a, /^GET \/config/, (response, body) =>
+      response.end(JSON.stringify({ ...JSON.parse(body), epoch: 9 })),
+    );
+    await succeeds(t, [lone.url, later], 'export', /apples/);
+    t.regex((await run([later, (await foreignNode(t)).url], 'export')).errors, /different clusters/);
+  },
+);
+
+test.serial('a command does not fail over to another cluster that was down when it began', async (t) => {
+  const foreign = await foreignNode(t);
+  const backup = await backupOf([{ name: 'figs', value: '7' }]);
+  const file = await fileWith(t, backup);
+  for (const line of [`import ${file}`, `export --output ${file}`]) {
+    let isUp = false;
+    const failing = await proxy(t, a, /"counters"|^GET \/export/, (response, body) => {
+      isUp = true;
+      breakOff(response, body);
+    });
+    const late = await proxy(t, foreign, /^/, (response, body) =>
+      isUp ? response.end(body) : response.destroy(),
+    );
+    t.regex((await run([failing, late], line)).errors, /different clusters/, line);
+  }
+  t.is((await foreign.request('GET', '/counter/figs/consistent_value')).body, '0');
   t.is(await readFile(file, 'utf8'), backup);
 });
 

@@ -12,7 +12,7 @@ import type { Address } from '../cluster/configuration.ts';
 import type { StreamedResponse } from '../net/http-client.ts';
 import { syncDirectory } from '../store/directory.ts';
 import { failOver } from './failover.ts';
-import { expectOneCluster, hasAllCounters, waitForTransfer } from './members.ts';
+import { hasAllCounters, OneCluster, waitForTransfer } from './members.ts';
 import { formatCounters, formatRecords, ProgressLine } from './output.ts';
 import { streamFrom, UnavailableError, withRetries } from './request.ts';
 import type { Target, Targets } from './targets.ts';
@@ -131,11 +131,12 @@ export async function download<T>(
   { what, open }: Download,
   write: (body: File, node: Target, headers: IncomingHttpHeaders) => Promise<T>,
 ): Promise<T> {
-  await expectOneCluster(nodes);
+  const cluster = new OneCluster(nodes);
   const isFile = output !== undefined && (await stat(output).catch(() => null))?.isFile() !== false;
   let firstNode: Target | undefined;
   let wasInterrupted = false;
   const attempt = async (node: Target, signal?: AbortSignal) => {
+    await cluster.expect(node);
     firstNode ??= node;
     const response = await open(node, isFile ? signal : undefined);
     const interrupted = (error: unknown) => {

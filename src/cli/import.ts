@@ -21,7 +21,7 @@ import { explain } from '../observe/explain.ts';
 import { quote } from '../observe/quote.ts';
 import { CommandFailure } from './exit.ts';
 import { Failover } from './failover.ts';
-import { expectOneCluster } from './members.ts';
+import { OneCluster } from './members.ts';
 import { formatCounters, formatEntries, formatRecords, ProgressLine } from './output.ts';
 import { expectOk, isInDoubt, NoResponseError, requestNode, withRetries } from './request.ts';
 import { RestoredCounters } from './restored-counters.ts';
@@ -204,6 +204,7 @@ class Restorer {
   readonly abandoned = new Set<Target>();
   readonly #options: ImportOptions;
   readonly #failover: Failover;
+  readonly #cluster: OneCluster;
   readonly #counters = { created: 0, overwritten: 0, skipped: 0, expired: 0 };
   readonly #entries = { ...this.#counters };
   /** The number of skipped counters whose state differs from the backup, and a description of the first few. */
@@ -226,6 +227,7 @@ class Restorer {
     this.#options = options;
     this.#restored = restored;
     this.#failover = new Failover(options.node);
+    this.#cluster = new OneCluster(options.node);
   }
 
   get mayHaveWritten(): boolean {
@@ -234,7 +236,6 @@ class Restorer {
   }
 
   async begin({ horizon, clusterVersion }: Summary): Promise<void> {
-    await expectOneCluster(this.#options.node);
     this.#writesBefore = await this.#raiseHorizon(horizon, { clusterVersion: VERSION_NAMES[clusterVersion] });
   }
 
@@ -264,7 +265,10 @@ class Restorer {
     this.#clientWrites = Math.max(0, (await this.#raiseHorizon(this.#horizon)) - this.#writesBefore);
   }
 
-  readonly #retry: Failover['run'] = (attempt) => withRetries(() => this.#failover.run(attempt));
+  readonly #retry: Failover['run'] = (attempt) =>
+    withRetries(() =>
+      this.#failover.run((node, signal) => this.#cluster.expect(node).then(() => attempt(node, signal))),
+    );
 
   #doubt(node: Target): void {
     this.#hasLostResults = true;

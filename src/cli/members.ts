@@ -83,7 +83,7 @@ export async function replaceMember(previous: Address, next: Address, options: M
     if (isDown && after.epoch === before.epoch)
       throw new Error(`${next} is not responding, so it was not replaced. Start a node there first.`);
   };
-  return failOver(options.node, async (node) => {
+  return failOverInCluster(options.node, async (node) => {
     const member = await rejecterOf(node);
     await changeAt(member === null ? node : peerOf(node, member), options, plan, verify);
   });
@@ -165,25 +165,58 @@ async function reportOf(node: Target, signal?: AbortSignal): Promise<MembersResp
   return MembersResponse.parse(JSON.parse(body));
 }
 
-/** How long a hung node can delay `expectOneCluster` or `expectUnclaimed`. */
+/** How long a hung node can delay `OneCluster` or `expectUnclaimed`. */
 const COMPARE_MS = 2_000;
 
-/** Rejects if two ready nodes have no member in common. One that isn't ready may just have an old configuration. */
-export async function expectOneCluster(listed: Targets): Promise<void> {
-  if (listed.length === 1) return;
-  const viewOf = async (node: Target) => {
-    const signal = AbortSignal.timeout(COMPARE_MS);
-    if ((await probe(node, signal)).state !== 'ready') return [];
-    const { nodes, leavers } = await reportOf(node, signal);
-    return [{ node, ids: [...nodes, ...leavers].map(({ id }) => id) }];
-  };
-  const [first, ...others] = (await Promise.all(listed.map((node) => viewOf(node).catch(() => [])))).flat();
-  if (first === undefined) return;
-  const foreign = others.find(({ ids }) => !ids.some((id) => first.ids.includes(id)));
-  if (foreign !== undefined)
-    throw new Error(
-      `${first.node} and ${foreign.node} belong to different clusters; list the nodes of only one`,
-    );
+interface ClusterView {
+  readonly node: Target;
+  readonly isReady: boolean;
+  readonly epoch: number;
+  readonly ids: readonly string[];
+}
+
+/** Null unless the node has a configuration. */
+async function viewOf(node: Target): Promise<ClusterView | null> {
+  const signal = AbortSignal.timeout(COMPARE_MS);
+  const { state } = await probe(node, signal);
+  if (state !== 'ready' && state !== 'not ready') return null;
+  const { epoch, nodes, leavers } = await reportOf(node, signal);
+  const ids = [...nodes, ...leavers].map(({ id }) => id);
+  return epoch === 0 ? null : { node, isReady: state === 'ready', epoch, ids };
+}
+
+/** Nodes of one cluster have a member in common, unless one has missed the replacement of all, in which case it isn't ready. */
+function areForeign(one: ClusterView, other: ClusterView): boolean {
+  const latest = Math.max(one.epoch, other.epoch);
+  const areCurrent = [one, other].every(({ isReady, epoch }) => isReady || epoch === latest);
+  return areCurrent && !one.ids.some((id) => other.ids.includes(id));
+}
+
+/** Keeps a command from using the nodes of different clusters. */
+export class OneCluster {
+  readonly #listed: Targets;
+  readonly #views = new Map<Target, ClusterView>();
+  #current: Target | undefined;
+
+  constructor(listed: Targets) {
+    this.#listed = listed;
+  }
+
+  /** Call before each attempt. It compares all nodes at first, and `node` again after a failover, because it may have been down. */
+  async expect(node: Target): Promise<void> {
+    if (this.#listed.length === 1 || node === this.#current) return;
+    const asked = this.#current === undefined ? this.#listed : [node];
+    for (const view of await Promise.all(asked.map((one) => viewOf(one).catch(() => null)))) {
+      if (view === null) continue;
+      const foreign = this.#views.values().find((known) => areForeign(known, view));
+      if (foreign !== undefined)
+        throw new Error(
+          `${foreign.node} and ${view.node} belong to different clusters; list the nodes of only one`,
+        );
+      this.#views.set(view.node, view);
+    }
+    this.#current = node;
+  }
 }
 
 /** Like `reportOf`, but reports that there is no cluster, which lets `members add` create one, only if all `listed` nodes agree. */
@@ -229,7 +262,12 @@ export async function waitForTransfer(node: Target): Promise<boolean> {
 }
 
 function change(options: MembersFlags, plan: (report: MembersResponse) => Change): Promise<void> {
-  return failOver(options.node, (node) => changeAt(node, options, plan));
+  return failOverInCluster(options.node, (node) => changeAt(node, options, plan));
+}
+
+function failOverInCluster(listed: Targets, attempt: (node: Target) => Promise<void>): Promise<void> {
+  const cluster = new OneCluster(listed);
+  return failOver(listed, (node) => cluster.expect(node).then(() => attempt(node)));
 }
 
 /** Requests a membership change and waits for the state transfer to finish. `verify` throws if the result is unacceptable. */
@@ -239,7 +277,6 @@ async function changeAt(
   plan: (report: MembersResponse) => Change,
   verify?: (before: MembersResponse, after: MembersResponse) => void,
 ): Promise<void> {
-  await expectOneCluster(options.node);
   const before = await clusterAt(node, options.node);
   const { epoch } = before;
   const wanted = { ...plan(before), ...(epoch === 0 ? {} : { epoch }) };
