@@ -1,6 +1,7 @@
 /** What each recipe of docs/gateways.md and its variants do with a request. A gateway that is not installed is skipped. */
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import { setTimeout as pause } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { Authenticator } from '../../src/auth/authenticator.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
@@ -35,7 +36,7 @@ async function startRelay(t: ExecutionContext, port: number) {
       .pipe(node);
     node.on('data', (chunk) => {
       if (isCheck && relay.isForgetful) socket.end(UNAVAILABLE);
-      else if (isCheck && relay.delayMs > 0) setTimeout(() => socket.write(chunk), relay.delayMs);
+      else if (isCheck && relay.delay) void relay.delay().then(() => socket.write(chunk));
       else socket.write(chunk);
     });
     node.on('error', () => {}).on('close', () => socket.end());
@@ -49,7 +50,8 @@ async function startRelay(t: ExecutionContext, port: number) {
   const relay = {
     address: `127.0.0.1:${(server.address() as AddressInfo).port}`,
     isForgetful: false,
-    delayMs: 0,
+    /** The response to a check waits for this. */
+    delay: null as (() => Promise<void>) | null,
     sockets,
     stop,
   };
@@ -149,10 +151,31 @@ for (const gateway of GATEWAYS) {
 
   checkVariant('across continents', 'waits for a busy counter instead of asking again', async (t, setup) => {
     const { send, relays, counted } = await start(t, gateway, setup);
-    for (const relay of relays) relay.delayMs = 2_200;
+    for (const relay of relays) relay.delay = () => pause(name === 'Caddy' ? 5_200 : 2_200);
     t.is((await send()).status, 200);
     t.is(await counted(), 1);
   });
+
+  // Caddy 2.6.2 keeps 32 by default (`keepalive_idle_conns_per_host` in its manual for `reverse_proxy`).
+  if (name === 'Caddy')
+    checkVariant('across continents', 'keeps its connections between batches of checks', async (t, setup) => {
+      const { send, relays } = await start(t, gateway, setup);
+      const size = 150;
+      const batch = async () => {
+        const { promise, resolve } = Promise.withResolvers<void>();
+        let arrived = 0;
+        for (const relay of relays)
+          relay.delay = () => {
+            if (++arrived === size) resolve();
+            return promise;
+          };
+        await Promise.all(Array.from({ length: size }, () => send()));
+        return relays.reduce((sum, { sockets }) => sum + sockets.size, 0);
+      };
+      const before = await batch();
+      const opened = (await batch()) - before;
+      t.true(opened < size / 2, `${opened} more connections were opened`);
+    });
 
   checkVariant('with a cost', 'charges 5 for a POST', async (t, setup) => {
     const { send, counted } = await start(t, gateway, setup);
