@@ -21,8 +21,9 @@ import { Attempt, type Send } from './attempt.ts';
 import type { AllOrNothing, AllOrNothingResult, Execute, Part, PartResult, Unavailable } from './execute.ts';
 import { digestOfParts } from './keys.ts';
 import { retryTimeOf } from './quotas.ts';
-import { lacksKey, unavailable } from './reasons.ts';
+import { COUNTER_OVERLOADED, lacksKey, unavailable } from './reasons.ts';
 import type { NodeService } from './service.ts';
+import { Turnstile } from './turnstile.ts';
 
 /** What the coordinator's node knows without asking its peers. */
 export type LocalView = Pick<NodeService, 'clusterVersion' | 'peek'>;
@@ -37,14 +38,21 @@ const NOT_READ = unavailable('a counter could not be read in time; this request 
 type OnResult = (result: AllOrNothingResult) => void;
 
 /** Calls `done` exactly once, normally after two rounds of one operation per counter. */
-export function allOrNothing(execute: Execute, request: AllOrNothing, done: OnResult, view = NO_VIEW): void {
-  new Coordinator(execute, request, view, done).start();
+export function allOrNothing(
+  execute: Execute,
+  request: AllOrNothing,
+  done: OnResult,
+  view = NO_VIEW,
+  turnstile = new Turnstile(),
+): void {
+  new Coordinator(execute, request, view, turnstile, done).start();
 }
 
 class Coordinator {
   readonly #execute: Execute;
   readonly #request: AllOrNothing;
   readonly #view: LocalView;
+  readonly #turnstile: Turnstile;
   readonly #done: OnResult;
   readonly #names: readonly string[];
   readonly #digest: string;
@@ -54,10 +62,17 @@ class Coordinator {
   #hasStarted = false;
   #unavailable: Unavailable | null = null;
 
-  constructor(execute: Execute, request: AllOrNothing, view: LocalView, done: OnResult) {
+  constructor(
+    execute: Execute,
+    request: AllOrNothing,
+    view: LocalView,
+    turnstile: Turnstile,
+    done: OnResult,
+  ) {
     this.#execute = execute;
     this.#request = request;
     this.#view = view;
+    this.#turnstile = turnstile;
     this.#done = done;
     this.#names = request.parts.map(({ name }) => name);
     this.#digest = digestOfRequest(request);
@@ -120,17 +135,28 @@ class Coordinator {
       // A retry gets its first outcome. A new key stays unused, so that a node that knows the plan can still admit it.
       const retry = { ...this.#request, key: { ...this.#request.key, mustExist: true } };
       const done: OnResult = (result) => this.#done(lacksKey(result) ? rejection : result);
-      new Coordinator(this.#execute, retry, this.#view, done).#attempt();
+      new Coordinator(this.#execute, retry, this.#view, this.#turnstile, done).#attempt();
     }
   }
 
+  /** Only writes take turns, so that a customer who is over the limit doesn't crowd out the others of a shared counter. */
   #attempt(): void {
+    this.#turnstile.enter(this.#names, (leave) => {
+      if (leave === null) return this.#done(COUNTER_OVERLOADED);
+      this.#run((result) => {
+        leave();
+        this.#done(result);
+      });
+    });
+  }
+
+  #run(done: OnResult): void {
     const attempt = new Attempt(this.#send, this.#names, this.#request.key, this.#digest);
     this.#prepare(attempt, () => {
-      if (attempt.fallbackDigest === null) this.#finish(attempt);
+      if (attempt.fallbackDigest === null) this.#finish(attempt, done);
       else {
         attempt.restart(attempt.fallbackDigest);
-        this.#prepare(attempt, () => this.#finish(attempt));
+        this.#prepare(attempt, () => this.#finish(attempt, done));
       }
     });
   }
@@ -146,19 +172,19 @@ class Coordinator {
     });
   }
 
-  #finish(attempt: Attempt<PartResult>): void {
+  #finish(attempt: Attempt<PartResult>, done: OnResult): void {
     const { fate } = attempt;
     const decisions = this.#inOrder(attempt.decisions);
-    if (!this.#hasStarted) this.#done(this.#unavailable ?? { type: 'too many keys' });
-    else if (fate === 'unknown') this.#done(this.#unfinished(attempt.decisions));
+    if (!this.#hasStarted) done(this.#unavailable ?? { type: 'too many keys' });
+    else if (fate === 'unknown') done(this.#unfinished(attempt.decisions));
     else if (fate === 'commit' && this.#request.holdTtl !== null) {
       const ended = decisions.find(isRejection);
-      this.#done(ended === undefined ? { type: 'all', results: decisions } : { type: 'ended', cause: ended });
+      done(ended === undefined ? { type: 'all', results: decisions } : { type: 'ended', cause: ended });
     } else {
       attempt.finish((replies) => {
         const results = this.#inOrder(replies);
-        if (results.length < this.#names.length) this.#done(this.#unfinished(replies, decisions));
-        else this.#done(fate === 'commit' ? committed(decisions, results) : aborted(decisions, results));
+        if (results.length < this.#names.length) done(this.#unfinished(replies, decisions));
+        else done(fate === 'commit' ? committed(decisions, results) : aborted(decisions, results));
       });
     }
   }

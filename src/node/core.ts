@@ -267,6 +267,11 @@ export class Core implements LocalNode {
     return this.#engine.failure === null && this.#environment.awaitsNewVoters;
   }
 
+  /** In ticks. */
+  get commitTimeout(): number {
+    return this.#environment.commitTimeout;
+  }
+
   /**
    * Why this node can't serve although it reaches a majority, or null. Timeouts count only at a degraded node. Under
    * overload they occur at all nodes, and load balancers would have nowhere to send clients.

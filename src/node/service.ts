@@ -43,6 +43,7 @@ import type {
   Watcher,
 } from '../api/service.ts';
 import { Shadow } from '../api/shadow.ts';
+import { Turnstile } from '../api/turnstile.ts';
 import { backupOf, statesUnder } from '../backup/export.ts';
 import type { ClusterTime } from '../cluster/clocks.ts';
 import type { Address } from '../cluster/configuration.ts';
@@ -54,7 +55,13 @@ import { hasTtl, valueIn, visibleState } from '../counter/register/state.ts';
 import { latestValue, type Value, visibleValue } from '../counter/value.ts';
 import type { ClusterVersion } from '../counter/version.ts';
 import type { CoreReply } from '../engine/requests.ts';
-import { ISOLATION_GRACE_TICKS, MAX_PENDING_SCAN, READ_TIMEOUT_TICKS, STATS_MAX_AGE_MS } from '../limits.ts';
+import {
+  COMMIT_TIMEOUT_TICKS,
+  ISOLATION_GRACE_TICKS,
+  MAX_PENDING_SCAN,
+  READ_TIMEOUT_TICKS,
+  STATS_MAX_AGE_MS,
+} from '../limits.ts';
 import { stalenessOf } from '../membership/report.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
@@ -128,6 +135,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   readonly #store: ServiceOptions['store'];
   readonly #reasons: Reasons;
   readonly #periods: PeriodCheck;
+  readonly #turnstile = new Turnstile();
   readonly #watches = new Watches((counter, done) => {
     // A node without a majority receives no updates, so its watchers would wait forever.
     const isolation = this.isolation();
@@ -178,6 +186,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
       this.#clockWait = null;
     }
     this.#periods.tick();
+    this.#turnstile.tick(this.node.core?.commitTimeout ?? COMMIT_TIMEOUT_TICKS);
     this.#watches.tick();
     this.#health?.tick();
     this.#logLeader(this.leader().node);
@@ -210,7 +219,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     const respond = done as (result: Result) => void;
     if (request.type !== 'all or nothing') this.perform(request, respond);
     else if (this.node.core === null) respond(isolated(this.#unavailableReason));
-    else allOrNothing(this.#execute, request, respond, this);
+    else allOrNothing(this.#execute, request, respond, this, this.#turnstile);
   };
 
   /** Every request ends up here, and so does each step of an all-or-nothing request. Tests override it to inject faults. */

@@ -1,0 +1,84 @@
+/** More all-or-nothing requests for one counter than it can commit. */
+import test from 'ava';
+import type { Result } from '../../src/api/execute.ts';
+import { COUNTER_OVERLOADED } from '../../src/api/reasons.ts';
+import { Turnstile } from '../../src/api/turnstile.ts';
+import { COMMIT_TIMEOUT_TICKS, MAX_COORDINATED_PER_COUNTER as LIMIT } from '../../src/limits.ts';
+import type { Call } from '../node/test-service.ts';
+import { ApiCluster, all, part } from './cluster.ts';
+
+/** A node whose operations on `org` wait until `finish`. */
+function busyNode() {
+  const api = new ApiCluster();
+  const [delayed, results]: [Call[], Result[]] = [[], []];
+  const service = api.serviceAt('a', {
+    intercept: (call) => (call.counter === 'org' ? void delayed.push(call) : call.proceed()),
+  });
+  let users = 0;
+  return {
+    api,
+    service,
+    results,
+    send(count: number) {
+      for (const end = users + count; users < end; users += 1)
+        service.execute(all(`${users}`, part(`a${users}`, 1n), part('org', 1n)), (result) =>
+          results.push(result),
+        );
+    },
+    tick(count: number) {
+      for (let tick = 0; tick < count; tick += 1) service.tick();
+    },
+    finish() {
+      for (let tick = 0; tick < 1_000 && results.length < users; tick += 1) {
+        for (const call of delayed.splice(0)) call.proceed();
+        api.cluster.tick(1);
+      }
+    },
+  };
+}
+
+test('requests are shed before they place a hold, once newer ones can take their place', (t) => {
+  const { api, results, send, tick, finish } = busyNode();
+  send(LIMIT + 10);
+  tick(COMMIT_TIMEOUT_TICKS - 2);
+  send(LIMIT);
+  tick(1);
+  t.is(results.length, 0);
+  tick(1);
+  // The first request found both its counters equally busy.
+  t.deepEqual(results, Array(9).fill(COUNTER_OVERLOADED));
+  finish();
+  t.deepEqual(api.counters('org', `a${LIMIT + 5}`), [`${2 * LIMIT + 1}+0`, '0+0']);
+});
+
+test('a burst waits for up to two commit timeouts', (t) => {
+  const { results, send, tick } = busyNode();
+  send(1 + 4 * LIMIT);
+  tick(2 * COMMIT_TIMEOUT_TICKS - 1);
+  t.is(results.length, 0);
+  tick(1);
+  t.is(results.length, 3 * LIMIT);
+});
+
+test('requests for other counters do not wait, and nor do those that a read can reject', (t) => {
+  const { service, send } = busyNode();
+  send(2 * LIMIT);
+  t.is(service.run(all('other', part('a100', 1n), part('team', 1n))).type, 'all');
+  const excessive = all('excessive', part('team', 1n, { max: 1n }), part('org', 1n));
+  t.is(service.run({ ...excessive, isKeyGenerated: true }).type, 'none');
+});
+
+test('a long queue of requests that fail at once drains in order', (t) => {
+  const turnstile = new Turnstile();
+  let leaveOne = null as (() => void) | null;
+  for (let at = 0; at < LIMIT; at += 1) turnstile.enter(['org'], (leave) => (leaveOne = leave));
+  let next = 0;
+  for (let at = 0; at < 20_000; at += 1)
+    turnstile.enter(['org'], (leave) => {
+      if (at === next) next += 1;
+      leave?.();
+    });
+  t.is(next, 0);
+  leaveOne?.();
+  t.is(next, 20_000);
+});

@@ -1,0 +1,87 @@
+/**
+ * Limits the all-or-nothing requests that a node coordinates for one counter (docs/how-it-works.md, "Overload"). Once a request has
+ * placed a hold, it can't be shed, and leaving it unfinished costs its counters more than finishing it. So the excess waits here.
+ */
+import { COMMIT_TIMEOUT_TICKS, MAX_COORDINATED_PER_COUNTER } from '../limits.ts';
+
+/** Starts a request, which must call `leave` when it ends. With null, the request is shed, and must not start. */
+type OnTurn = (leave: (() => void) | null) => void;
+
+interface Queue {
+  readonly counter: string;
+  /** The requests that name this counter, whichever queue they are in. */
+  named: number;
+  running: number;
+  /** Oldest first. */
+  readonly waiting: Ticket[];
+  isAdvancing: boolean;
+}
+
+interface Ticket {
+  /** Those of all its counters. */
+  readonly queues: readonly Queue[];
+  readonly since: number;
+  readonly onTurn: OnTurn;
+}
+
+export class Turnstile {
+  readonly #queues = new Map<string, Queue>();
+  #now = 0;
+
+  /** A request waits only for its busiest counter, so that it can't starve between two, or block one while it waits for another. */
+  enter(counters: readonly string[], onTurn: OnTurn): void {
+    const queues = counters.toSorted().map((counter) => this.#join(counter));
+    const queue = queues.reduce((busiest, one) => (one.named > busiest.named ? one : busiest));
+    queue.waiting.push({ queues, since: this.#now, onTurn });
+    this.#advance(queue);
+  }
+
+  /** Call this every TICK_MS. `commitTimeout` is in ticks. */
+  tick(commitTimeout: number): void {
+    this.#now += 1;
+    const late = this.#now - Math.max(COMMIT_TIMEOUT_TICKS, commitTimeout / 3);
+    for (const { waiting } of this.#queues.values()) {
+      if (waiting.length === 0) continue;
+      // Shedding only helps if newer requests can take all places. A burst gets the time of both its rounds instead.
+      const isOverloaded = (waiting.at(-MAX_COORDINATED_PER_COUNTER)?.since ?? late) > late;
+      const cutoff = isOverloaded ? late : Math.min(late, this.#now - 2 * commitTimeout);
+      while ((waiting[0]?.since ?? Infinity) <= cutoff) {
+        const ticket = waiting.shift() as Ticket;
+        this.#forget(ticket);
+        ticket.onTurn(null);
+      }
+    }
+  }
+
+  #advance(queue: Queue): void {
+    // Requests that fail at once would otherwise recurse through the whole queue.
+    if (queue.isAdvancing) return;
+    queue.isAdvancing = true;
+    while (queue.running < MAX_COORDINATED_PER_COUNTER && queue.waiting.length > 0) {
+      const ticket = queue.waiting.shift() as Ticket;
+      queue.running += 1;
+      ticket.onTurn(() => {
+        queue.running -= 1;
+        this.#forget(ticket);
+        this.#advance(queue);
+      });
+    }
+    queue.isAdvancing = false;
+  }
+
+  #join(counter: string): Queue {
+    const queue = this.#queues.get(counter) ?? {
+      counter,
+      named: 0,
+      running: 0,
+      waiting: [],
+      isAdvancing: false,
+    };
+    if (++queue.named === 1) this.#queues.set(counter, queue);
+    return queue;
+  }
+
+  #forget({ queues }: Ticket): void {
+    for (const queue of queues) if (--queue.named === 0) this.#queues.delete(queue.counter);
+  }
+}
