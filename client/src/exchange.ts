@@ -19,6 +19,8 @@ export interface Sender {
   isBatchable: boolean;
   /** Whether it goes ahead of the attempts that are not. */
   readonly isUrgent?: boolean;
+  /** How many reads and writes the node performs for it, one after the other. Defaults to 1. */
+  readonly steps?: number;
   /** Called right before the request is sent, which may be never. Returns null if the call has ended while it was queued. */
   prepare(): Request | null;
   /** For a request that can't fail over. It is called after the attempt's timeout, and the request keeps waiting until the deadline. */
@@ -214,8 +216,10 @@ export class Exchange implements Receiver {
    */
   async #allowForDistance(index: number, item: Item, since = performance.now()): Promise<void> {
     const { timeoutMs, deadline } = item;
+    const { steps = 1 } = item.sender;
     const halfMs = (deadline - this.#start) / 2;
-    const latest = halfMs < RETRY_ROUND_TRIPS * (this.#node.farthestMs ?? 0) ? deadline : deadline - halfMs;
+    const retryMs = steps * RETRY_ROUND_TRIPS * (this.#node.farthestMs ?? 0);
+    const latest = halfMs < retryMs ? deadline : deadline - halfMs;
     const at = (time: number, act: () => void) => {
       const left = time - performance.now();
       this.#cancels[index]?.();
@@ -226,7 +230,8 @@ export class Exchange implements Receiver {
     at(latest, expire);
     const extraMs = since < latest ? await this.#node.extraTime() : 0;
     if (!this.#items[index] || this.#isSlow[index]) return;
-    const [end, next] = [Math.min(since + extraMs, latest), performance.now() + timeoutMs];
+    const allowedMs = extraMs === 0 ? 0 : steps * (timeoutMs + extraMs) - timeoutMs;
+    const [end, next] = [Math.min(since + allowedMs, latest), performance.now() + timeoutMs];
     if (next < end) at(next, () => this.#allowForDistance(index, item, since));
     else at(end, expire);
   }

@@ -23,7 +23,7 @@ export class Gateway {
   readonly #timeoutMs: number;
   readonly #headers: Request['headers'];
   readonly #lane: Lane;
-  /** Until this time, or until a check is decided, the cluster is known to be down. */
+  /** The cluster is known to be down until this time. A check that is decided moves it to the present. */
   #downUntil = 0;
   #probe: Promise<boolean> | null = null;
 
@@ -42,17 +42,20 @@ export class Gateway {
     }
     const headers = { 'Quorate-Limit': `cost=${cost}&request=${randomId()}`, ...this.#headers };
     const request = { method: 'GET', path: `/gateway/${encodeURIComponent(name)}`, headers } as const;
-    const deadline = performance.now() + this.#timeoutMs;
+    const start = performance.now();
+    const deadline = start + this.#timeoutMs;
     this.#lane.calls += 1;
     try {
       const verdict = await this.#lane.counters.run(name, () => this.#retry(name, request, deadline));
-      if ('reply' in verdict) this.#downUntil = 0;
-      if (verdict.type !== 'busy') return verdict;
-      // A backlog may be the first sign of an outage, which the nodes take a while to notice.
       const now = performance.now();
+      if ('reply' in verdict) this.#downUntil = Math.min(this.#downUntil, now);
+      if (verdict.type !== 'busy') return verdict;
+      // The outage may have ended too late for this check.
+      const hasMetOutage = () => start < this.#downUntil;
+      // A backlog may be the first sign of an outage, which the nodes take a while to notice.
       const spareMs = deadline - now - 2 * MIN_ATTEMPT_MS;
-      if (spareMs > 0 && now >= this.#downUntil) await sleep(spareMs);
-      return (await this.#isDown()) ? { ...verdict, type: 'outage' } : verdict;
+      if (spareMs > 0 && !hasMetOutage()) await sleep(spareMs);
+      return hasMetOutage() || (await this.#isDown()) ? { ...verdict, type: 'outage' } : verdict;
     } finally {
       this.#lane.calls -= 1;
     }

@@ -102,6 +102,7 @@ export class Holds {
       ...targetOf(hold, 'PUT', query),
       mayRepeat: options.id !== undefined,
       forgetsRejection: true,
+      isNewHold: true,
     };
     const body = `${integerOf('the amount', amount)}`;
     const since = performance.now();
@@ -150,6 +151,7 @@ export class Holds {
       headers: retentionHeaders(retention),
       key: id,
       mayRepeat: options.id !== undefined,
+      isNewHold: true,
     };
     const since = performance.now();
     const reply = await this.#writes.all(counters, target, body).catch(async (error: unknown) => {

@@ -1,4 +1,4 @@
-import { BACKLOG_MARGIN, BACKLOG_MARGIN_MS, MAX_PER_COUNTER } from './limits.ts';
+import { BACKLOG_MARGIN, BACKLOG_MARGIN_MS, MAX_HOLDS_IN_FLIGHT, MAX_PER_COUNTER } from './limits.ts';
 import { Queues } from './queue.ts';
 
 /**
@@ -10,6 +10,8 @@ export class Lane {
   calls = 0;
   /** A call that a node has shed keeps its place while it backs off. */
   readonly counters = new Queues(MAX_PER_COUNTER);
+  /** For new holds or urgent writes, once they have their counters' places. It has a single name. */
+  readonly overall = new Queues(MAX_HOLDS_IN_FLIGHT);
   /** How long the latest attempt took, whether or not it succeeded. */
   latestMs = 0;
   #expectedMs = 0;
@@ -46,6 +48,8 @@ export class Lane {
   }
 
   get #lastDeadline(): number | null {
-    return this.counters.length === 0 ? null : this.counters.lastQueuedAt + this.#timeoutMs;
+    const { counters, overall } = this;
+    if (counters.length + overall.length === 0) return null;
+    return Math.max(counters.lastQueuedAt, overall.lastQueuedAt) + this.#timeoutMs;
   }
 }

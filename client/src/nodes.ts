@@ -68,8 +68,10 @@ export class Nodes {
       if (isSingleShot) this.#probe(now);
       for (const node of ranked(order, now)) {
         const left = deadline - performance.now();
+        // An overloaded node has newer calls to serve, even if this client has none.
+        const isLate = lane?.isLate(deadline, deadline - left, busy === null ? undefined : Infinity);
         // An attempt with no time left for a response would only make the outcome unknown.
-        if (left < MIN_ATTEMPT_MS || lane?.isLate(deadline, deadline - left) || signal?.aborted) return;
+        if (left < MIN_ATTEMPT_MS || isLate || signal?.aborted) return;
         // After the cooldown, only one request probes the node. The others keep avoiding it.
         if (node.cooldownUntil > 0) node.cooldownUntil = now + COOLDOWN_MS;
         // Double the timeout each round, so that retries don't add to the load of a slow cluster.

@@ -19,6 +19,10 @@ export interface Target extends Omit<Request, 'body' | 'key'> {
   readonly isBatchable?: boolean;
   /** Nodes never shed it, so it must not wait for the writes that they do. */
   readonly isUrgent?: boolean;
+  /** The counters of an all-or-nothing request, sorted and distinct. */
+  readonly names?: readonly string[];
+  /** It places a hold, so commits and extensions will follow. */
+  readonly isNewHold?: boolean;
 }
 
 /** A call's part in a successful request. */
@@ -105,6 +109,7 @@ export class Write {
    */
   seal(): boolean {
     if (this.#sent.length > 0 && (this.isInDoubt || this.#sent.length === this.#waiting)) return false;
+    if (this.#sent.length === 0) this.reason = 'the node had not responded';
     this.#sent =
       this.#waiting === this.#calls.length ? this.#calls : this.#calls.filter(({ timer }) => timer !== null);
     this.sum = this.#sent.reduce((sum, { amount }) => sum + amount, 0n);

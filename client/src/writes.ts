@@ -15,7 +15,7 @@ import { SEND_ALONE } from './exchange.ts';
 import { isInteger } from './json.ts';
 import { type Key, Keys } from './keys.ts';
 import { Lane } from './lane.ts';
-import { MAX_CALLS, MAX_DIGITS, MAX_GOVERNED, MAX_HOLDS_IN_DOUBT } from './limits.ts';
+import { ALL_OR_NOTHING_STEPS, MAX_CALLS, MAX_DIGITS, MAX_GOVERNED, MAX_HOLDS_IN_DOUBT } from './limits.ts';
 import { NOT_SENT, type Node } from './node.ts';
 import type { Nodes } from './nodes.ts';
 import { Queues } from './queue.ts';
@@ -118,7 +118,12 @@ export class Writes {
     since?: number,
   ) {
     const headers = { ...target.headers, 'Content-Type': 'application/json' };
-    return this.one({ ...target, name: counters[0]?.name ?? '', method: 'POST', headers }, body, since);
+    const names = [...new Set(counters.map(({ name }) => name))].sort();
+    return this.one(
+      { ...target, name: counters[0]?.name ?? '', names, method: 'POST', headers },
+      body,
+      since,
+    );
   }
 
   #one(write: Write, body: string, since?: number): Promise<Share> {
@@ -146,8 +151,27 @@ export class Writes {
   }
 
   /** A write without a key may stay at a slow node until its deadline, so it must not take one of its counter's slots. */
-  #enqueue({ target }: Write, task: () => Promise<void>): Promise<void> {
-    return target.key === null ? task() : this.#laneOf(target).counters.run(target.name, task);
+  #enqueue(write: Write, task: () => Promise<void>): Promise<void> {
+    const { key, name, names = [name], isUrgent, isNewHold } = write.target;
+    if (key === null) return task();
+    const last = isUrgent || isNewHold ? () => this.#inSlot(write, 'overall', '', task) : task;
+    // All writes take their slots in the same order, so they can't deadlock.
+    return names.reduceRight((next, one) => () => this.#inSlot(write, 'counters', one, next), last)();
+  }
+
+  /** A new hold also waits for the commits that are queued. Otherwise, work could start faster than it can be billed. */
+  #inSlot(
+    write: Write,
+    queues: 'counters' | 'overall',
+    name: string,
+    task: () => Promise<void>,
+  ): Promise<void> {
+    const own = this.#laneOf(write.target)[queues];
+    if (!write.target.isNewHold) return own.run(name, task);
+    return own.run(name, async () => {
+      if (write.isAwaited) await this.#urgent[queues].run(name, async () => {});
+      if (write.isAwaited) await task();
+    });
   }
 
   #sendSum(id: string, write: Write): Promise<void> {
@@ -180,7 +204,8 @@ export class Writes {
       write.isInDoubt = true;
       return requestOf(target, body(), sequence);
     };
-    const sender = { isBatchable, isUrgent, prepare, onSlow: isSingleShot ? onSlow : undefined };
+    const steps = target.names === undefined ? 1 : ALL_OR_NOTHING_STEPS;
+    const sender = { isBatchable, isUrgent, steps, prepare, onSlow: isSingleShot ? onSlow : undefined };
     // Writes without a key stay spread out, so that the failure of one node leaves fewer of them in doubt.
     const options = {
       isKeyedWrite: !isSingleShot,

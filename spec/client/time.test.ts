@@ -553,7 +553,7 @@ function regions(roundTrips: Record<string, number>, options: Partial<QuorateOpt
     const ms = (world.roundTrips[hostOf(one)] ?? 0) + (isSurvey(one) ? 0 : world.commitMs);
     if (Number.isNaN(ms)) return failed('ECONNREFUSED')(one);
     await (ms === Infinity ? silent(one) : sleep(ms));
-    const response = await counted(one);
+    const response = Response.json({ value: '7', slot: 'a', counters: [] }, await counted(one));
     if (world.farthest > 0) response.headers.set('Quorate-Distance-Ms', `${world.farthest}`);
     if (hostOf(one) === world.leader) response.headers.set('Quorate-Leader', 'true');
     return response;
@@ -638,7 +638,7 @@ for (const [title, fault, options, ms] of [
   ['a short call also leaves a frozen node', { roundTrips: { a: Infinity } }, { timeout: 1_000 }, 600],
   ['a call fails over from a slow node after one ping', { roundTrips: { a: 1_200 } }, {}, 600],
   ['a responsive node gets ten more round trips', { commitMs: Infinity }, { timeout: 9_000 }, 2_500],
-  ['half of the timeout is kept for other nodes', { commitMs: Infinity }, { timeout: 2_000 }, 1_000],
+  ['half of the timeout is kept for other nodes', { commitMs: Infinity }, { timeout: 2_400 }, 1_200],
   ['a given attemptTimeout is fixed', { commitMs: Infinity }, { attemptTimeout: 300 }, 300],
 ] as const)
   test.serial(`across regions, ${title}`, async (t) => {
@@ -662,6 +662,21 @@ test.serial('across regions, an attempt is not abandoned for a retry that has to
   world.commitMs = 900;
   for (const call of [() => quorate.add('a'), checkOf(quorate)]) t.deepEqual(await tried(call), ['a']);
 });
+
+for (const [farthest, commitMs] of [
+  [20, 1_800],
+  [200, 4_000],
+])
+  test.serial(
+    `at ${farthest} ms between nodes, an all-or-nothing request gets time for all its steps`,
+    async (t) => {
+      const { quorate, world, preferred, tried } = regions({ a: 1, b: 20, c: 20 });
+      Object.assign(world, { farthest });
+      await preferred();
+      Object.assign(world, { commitMs });
+      t.deepEqual(await tried(() => quorate.addAll(charges('a', 'b'))), ['a']);
+    },
+  );
 
 test.serial('surveys start after a second, and back off exponentially', async (t) => {
   const { quorate, surveys } = regions({ a: 1, b: 1, c: 1 });
@@ -783,11 +798,13 @@ const LATENCY_MS = 400;
 /** A client of healthy nodes that take `world.latency` milliseconds for each request. */
 function distant(options: Partial<QuorateOptions> = {}) {
   const world = { latency: LATENCY_MS };
-  const respond: Responder = async ({ url }) => {
+  const respond: Responder = async ({ url, body }) => {
     await sleep(world.latency);
     const hold = { id: 'job', status: 'committed', amount: '1', held: '0' };
     const json = { name: url.split('/')[4], value: '7', slot: 'a', ...hold };
-    return Response.json(json, { headers: { 'Counter-Outcome': 'counted' } });
+    const parts: object[] = url.includes('/counters?') ? JSON.parse(body).counters : [];
+    const counters = parts.map((part) => ({ ...json, ...part }));
+    return Response.json({ ...json, counters }, { headers: { 'Counter-Outcome': 'counted' } });
   };
   return {
     world,
@@ -795,10 +812,10 @@ function distant(options: Partial<QuorateOptions> = {}) {
   };
 }
 
-/** Starts `perLatency` calls in each of ten round trips, whether or not earlier ones have ended. */
-async function flood(perLatency: number, call: (index: number) => Promise<unknown>) {
+/** Starts `perLatency` calls in each of `rounds` round trips, whether or not earlier ones have ended. */
+async function flood(perLatency: number, call: (index: number) => Promise<unknown>, rounds = 10) {
   const calls: Promise<unknown>[] = [];
-  for (let step = 0; step < 80; step += 1) {
+  for (let step = 0; step < 8 * rounds; step += 1) {
     for (let at = 0; at < perLatency / 8; at += 1)
       calls.push(
         call(calls.length).then(
@@ -926,3 +943,79 @@ test.serial('the retry of a write in doubt is not shed', async (t) => {
   const { quorate } = scripted(respond, { timeout: 2_000, attemptTimeout: 750 });
   await t.notThrowsAsync(later(addRounds(quorate, 2)));
 });
+
+test.serial('a call that a node has shed is not retried with too little time to finish', async (t) => {
+  let isOverloaded = false;
+  const respond: Responder = (one) => sleep(800).then(() => (isOverloaded ? overloaded : counted)(one));
+  const { quorate, sent } = scripted(respond, { timeout: 2_000, attemptTimeout: 2_000 });
+  for (const _ of [1, 2]) await later(quorate.add('a'));
+  isOverloaded = true;
+  await t.throwsAsync(later(quorate.add('a')), { instanceOf: NotCounted });
+  t.is(sent.length, 2 + 2);
+});
+
+test.serial('a write that times out in flight does not blame a queue', async (t) => {
+  const { quorate } = scripted(silent, { timeout: 200 });
+  await t.throwsAsync(later(quorate.add('a')), { message: /had not responded/ });
+});
+
+const charges = (...names: string[]) => names.map((name) => ({ name, amount: 1 }));
+
+const JOBS: Record<
+  string,
+  [perLatency: number, (quorate: Quorate, id: string, work: () => void) => Promise<unknown>]
+> = {
+  'one counter': [2 * MAX_PER_COUNTER, (quorate, id, work) => quorate.withHold('a', 1, { id }, work)],
+  'many counters': [2 * MAX_ATTEMPTS_IN_FLIGHT, (quorate, id, work) => quorate.withHold(id, 1, { id }, work)],
+  'a shared counter': [
+    2 * MAX_PER_COUNTER,
+    (quorate, id, work) => quorate.withHolds(charges(id, 'org'), {}, work),
+  ],
+};
+
+for (const [what, [perLatency, job]] of Object.entries(JOBS))
+  test.serial(`of too many jobs under holds on ${what}, all that run are committed`, async (t) => {
+    const { quorate } = distant();
+    let ran = 0;
+    const { succeeded } = await flood(perLatency, (index) => job(quorate, `${index}`, () => ran++), 20);
+    t.is(succeeded, ran);
+    t.true(ran >= 3 * perLatency, `${ran} ran`);
+  });
+
+test.serial('requests that name the same counters in opposite orders do not block each other', async (t) => {
+  const { quorate } = distant();
+  const calls = ['ab', 'ba'].flatMap((names) =>
+    Array.from({ length: MAX_PER_COUNTER }, () => quorate.holdAll(charges(...names))),
+  );
+  await t.notThrowsAsync(later(Promise.all(calls)));
+});
+
+test.serial("a backlog of one counter's commits does not delay a hold on another", async (t) => {
+  const { quorate } = distant();
+  const commits = Array.from({ length: 3_000 }, () => quorate.commit({ name: 'a', id: 'h' }).catch(() => {}));
+  const from = now;
+  await later(quorate.hold('b', 1));
+  t.true(now - from < 2 * LATENCY_MS, `${now - from} ms`);
+  await later(Promise.all(commits));
+});
+
+test.serial(
+  'a check that began in an outage fails open even if the cluster is back by its deadline',
+  async (t) => {
+    let [isUp, isSlow] = [false, false];
+    const respond: Responder = (one) => {
+      if (!isUp) return silent(one);
+      if (one.url.endsWith('/readyz')) return new Response();
+      return isSlow ? silent(one) : Response.json({ name: 'a' });
+    };
+    const check = checkOf(scripted(respond, { timeout: 1_000 }).quorate);
+    t.true((await later(check())).ok);
+    const during = check();
+    await later(sleep(900));
+    isUp = true;
+    t.true((await later(check())).ok);
+    isSlow = true;
+    t.true((await later(during)).ok);
+    t.is((await later(check())).status, 503, 'a later timeout at ready nodes is no outage');
+  },
+);
