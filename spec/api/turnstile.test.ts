@@ -1,11 +1,13 @@
 /** More all-or-nothing requests for one counter than it can commit. */
 import test from 'ava';
-import type { Result } from '../../src/api/execute.ts';
+import type { Part, Result } from '../../src/api/execute.ts';
 import { COUNTER_OVERLOADED } from '../../src/api/reasons.ts';
 import { Turnstile } from '../../src/api/turnstile.ts';
-import { COMMIT_TIMEOUT_TICKS, MAX_COORDINATED_PER_COUNTER as LIMIT } from '../../src/limits.ts';
+import { COMMIT_TIMEOUT_TICKS, MAX_COORDINATED } from '../../src/limits.ts';
 import type { Call } from '../node/test-service.ts';
 import { ApiCluster, all, part } from './cluster.ts';
+
+const LIMIT = MAX_COORDINATED.plain;
 
 /** A node whose operations on `org` wait until `finish`. */
 function busyNode() {
@@ -18,10 +20,11 @@ function busyNode() {
   return {
     api,
     service,
+    delayed,
     results,
-    send(count: number) {
+    send(count: number, bounds: Partial<Part> = {}) {
       for (const end = users + count; users < end; users += 1)
-        service.execute(all(`${users}`, part(`a${users}`, 1n), part('org', 1n)), (result) =>
+        service.execute(all(`${users}`, part(`a${users}`, 1n), part('org', 1n, bounds)), (result) =>
           results.push(result),
         );
     },
@@ -63,7 +66,7 @@ test('a burst waits for up to two commit timeouts', (t) => {
 test('requests for other counters do not wait, and nor do those that a read can reject', (t) => {
   const { service, send } = busyNode();
   send(2 * LIMIT);
-  t.is(service.run(all('other', part('a100', 1n), part('team', 1n))).type, 'all');
+  t.is(service.run(all('other', part('a200', 1n), part('team', 1n))).type, 'all');
   const excessive = all('excessive', part('team', 1n, { max: 1n }), part('org', 1n));
   t.is(service.run({ ...excessive, isKeyGenerated: true }).type, 'none');
 });
@@ -71,14 +74,20 @@ test('requests for other counters do not wait, and nor do those that a read can 
 test('a long queue of requests that fail at once drains in order', (t) => {
   const turnstile = new Turnstile();
   let leaveOne = null as (() => void) | null;
-  for (let at = 0; at < LIMIT; at += 1) turnstile.enter(['org'], (leave) => (leaveOne = leave));
+  for (let at = 0; at < LIMIT; at += 1) turnstile.enter(['org'], LIMIT, (leave) => (leaveOne = leave));
   let next = 0;
   for (let at = 0; at < 20_000; at += 1)
-    turnstile.enter(['org'], (leave) => {
+    turnstile.enter(['org'], LIMIT, (leave) => {
       if (at === next) next += 1;
       leave?.();
     });
   t.is(next, 0);
   leaveOne?.();
   t.is(next, 20_000);
+});
+
+test('fewer requests run at once if they have a limit', (t) => {
+  const { delayed, send } = busyNode();
+  send(LIMIT, { limits: [{ type: 'window', max: 999n, length: 60_000 }] });
+  t.is(delayed.length, 1 + MAX_COORDINATED.limited);
 });

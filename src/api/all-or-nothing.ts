@@ -17,6 +17,7 @@ import type { PlaceHold } from '../counter/ops/hold.ts';
 import type { Rejection } from '../counter/result.ts';
 import { isSameValue } from '../counter/value.ts';
 import { LATEST_VERSION } from '../counter/version.ts';
+import { MAX_COORDINATED } from '../limits.ts';
 import { Attempt, type Send } from './attempt.ts';
 import type { AllOrNothing, AllOrNothingResult, Execute, Part, PartResult, Unavailable } from './execute.ts';
 import { digestOfParts } from './keys.ts';
@@ -141,7 +142,10 @@ class Coordinator {
 
   /** Only writes take turns, so that a customer who is over the limit doesn't crowd out the others of a shared counter. */
   #attempt(): void {
-    this.#turnstile.enter(this.#names, (leave) => {
+    const isLimited = this.#request.parts.some(
+      ({ limits, policy }) => limits.length > 0 || policy !== undefined,
+    );
+    this.#turnstile.enter(this.#names, MAX_COORDINATED[isLimited ? 'limited' : 'plain'], (leave) => {
       if (leave === null) return this.#done(COUNTER_OVERLOADED);
       this.#run((result) => {
         leave();

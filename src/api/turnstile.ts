@@ -2,7 +2,7 @@
  * Limits the all-or-nothing requests that a node coordinates for one counter (docs/how-it-works.md, "Overload"). Once a request has
  * placed a hold, it can't be shed, and leaving it unfinished costs its counters more than finishing it. So the excess waits here.
  */
-import { COMMIT_TIMEOUT_TICKS, MAX_COORDINATED_PER_COUNTER } from '../limits.ts';
+import { COMMIT_TIMEOUT_TICKS } from '../limits.ts';
 
 /** Starts a request, which must call `leave` when it ends. With null, the request is shed, and must not start. */
 type OnTurn = (leave: (() => void) | null) => void;
@@ -20,6 +20,7 @@ interface Queue {
 interface Ticket {
   /** Those of all its counters. */
   readonly queues: readonly Queue[];
+  readonly concurrency: number;
   readonly since: number;
   readonly onTurn: OnTurn;
 }
@@ -28,11 +29,14 @@ export class Turnstile {
   readonly #queues = new Map<string, Queue>();
   #now = 0;
 
-  /** A request waits only for its busiest counter, so that it can't starve between two, or block one while it waits for another. */
-  enter(counters: readonly string[], onTurn: OnTurn): void {
+  /**
+   * A request starts once fewer than `concurrency` are running. It waits only for its busiest counter, so that it can't starve
+   * between two, or block one while it waits for another.
+   */
+  enter(counters: readonly string[], concurrency: number, onTurn: OnTurn): void {
     const queues = counters.toSorted().map((counter) => this.#join(counter));
     const queue = queues.reduce((busiest, one) => (one.named > busiest.named ? one : busiest));
-    queue.waiting.push({ queues, since: this.#now, onTurn });
+    queue.waiting.push({ queues, concurrency, since: this.#now, onTurn });
     this.#advance(queue);
   }
 
@@ -41,9 +45,9 @@ export class Turnstile {
     this.#now += 1;
     const late = this.#now - Math.max(COMMIT_TIMEOUT_TICKS, commitTimeout / 3);
     for (const { waiting } of this.#queues.values()) {
-      if (waiting.length === 0) continue;
+      if (waiting[0] === undefined) continue;
       // Shedding only helps if newer requests can take all places. A burst gets the time of both its rounds instead.
-      const isOverloaded = (waiting.at(-MAX_COORDINATED_PER_COUNTER)?.since ?? late) > late;
+      const isOverloaded = (waiting.at(-waiting[0].concurrency)?.since ?? late) > late;
       const cutoff = isOverloaded ? late : Math.min(late, this.#now - 2 * commitTimeout);
       while ((waiting[0]?.since ?? Infinity) <= cutoff) {
         const ticket = waiting.shift() as Ticket;
@@ -57,7 +61,7 @@ export class Turnstile {
     // Requests that fail at once would otherwise recurse through the whole queue.
     if (queue.isAdvancing) return;
     queue.isAdvancing = true;
-    while (queue.running < MAX_COORDINATED_PER_COUNTER && queue.waiting.length > 0) {
+    while (queue.running < (queue.waiting[0]?.concurrency ?? 0)) {
       const ticket = queue.waiting.shift() as Ticket;
       queue.running += 1;
       ticket.onTurn(() => {
