@@ -87,8 +87,11 @@ export class Holds {
   /** The pending resizes, by the path of their hold. */
   readonly #resizes = new Queues(1);
   #pendingResizes = 0;
+  readonly #isPatient: boolean;
 
-  constructor(writes: Writes, reads: Reads) {
+  /** With `isPatient`, commits, voids and extensions don't time out in a queue that is moving. */
+  constructor(writes: Writes, reads: Reads, { isPatient = false } = {}) {
+    this.#isPatient = isPatient;
     this.#writes = writes;
     this.#reads = reads;
   }
@@ -178,7 +181,10 @@ export class Holds {
 
   async extend(hold: HoldRef, ttl: Duration | undefined): Promise<Hold> {
     const target = targetOf(hold, 'POST', `/extend${queryOf({ ttl: durationOf(ttl) })}`);
-    return holdOf(hold, await this.#writes.one({ ...target, forgetsRejection: true }));
+    return holdOf(
+      hold,
+      await this.#writes.one({ ...target, forgetsRejection: true, isPatient: this.#isPatient }),
+    );
   }
 
   async resize(hold: HoldRef, amount: Integer, options: ResizeOptions): Promise<Hold> {
@@ -223,7 +229,8 @@ export class Holds {
   }
 
   async #send(hold: HoldRef, method: Target['method'], suffix: string, body?: string): Promise<Hold> {
-    return holdOf(hold, await this.#writes.one(targetOf(hold, method, suffix), body));
+    const target = { ...targetOf(hold, method, suffix), isPatient: this.#isPatient };
+    return holdOf(hold, await this.#writes.one(target, body));
   }
 }
 

@@ -8,6 +8,8 @@ import { Queues } from './queue.ts';
 export class Lane {
   /** The calls that are pending. */
   calls = 0;
+  /** When a write last succeeded, on the `performance.now()` clock. */
+  succeededAt = 0;
   /** A call that a node has shed keeps its place while it backs off. */
   readonly counters = new Queues(MAX_PER_COUNTER);
   /** For new holds or urgent writes, once they have their counters' places. It has a single name. */

@@ -23,6 +23,8 @@ export interface Target extends Omit<Request, 'body' | 'key'> {
   readonly names?: readonly string[];
   /** It places a hold, so commits and extensions will follow. */
   readonly isNewHold?: boolean;
+  /** While it is queued, its timeout restarts whenever another write of its lane succeeds. */
+  readonly isPatient?: boolean;
 }
 
 /** A call's part in a successful request. */
@@ -42,9 +44,10 @@ interface Call {
   timer: ReturnType<typeof setTimeout> | null;
 }
 
-/** Counts the waiting calls of several writes. */
+/** What the writes of a lane share. */
 export interface Pending {
   calls: number;
+  succeededAt: number;
 }
 
 export class Write {
@@ -54,6 +57,7 @@ export class Write {
   /** In order of arrival. Some may have ended. None joins after `seal`, so `#sent` can be the same array. */
   #calls: Call[] = [];
   #waiting = 0;
+  #isQueued = true;
   /** The calls that the request includes, in the order in which their amounts apply. */
   #sent: readonly Call[] = [];
   /** The sum of the calls that the request includes or, before `seal`, of all that have joined. */
@@ -67,7 +71,7 @@ export class Write {
   /** The error code of the latest attempt. */
   code = 'no-response';
 
-  constructor(target: Target, timeoutMs: number, pending: Pending = { calls: 0 }) {
+  constructor(target: Target, timeoutMs: number, pending: Pending = { calls: 0, succeededAt: 0 }) {
     this.#pending = pending;
     this.target = target;
     this.#timeoutMs = timeoutMs;
@@ -86,6 +90,17 @@ export class Write {
       this.#waiting += 1;
       this.#pending.calls += 1;
     });
+  }
+
+  /** Called when it is the write's turn, which makes its deadline final. */
+  start(): void {
+    this.#renewDeadline();
+    this.#isQueued = false;
+  }
+
+  #renewDeadline(): void {
+    if (this.target.isPatient && this.#isQueued)
+      this.deadline = Math.max(this.deadline, this.#pending.succeededAt + this.#timeoutMs);
   }
 
   /** Returns false if the call has already ended. */
@@ -122,6 +137,7 @@ export class Write {
   }
 
   succeeded(reply: Reply): void {
+    this.#pending.succeededAt = performance.now();
     let later = this.sum;
     for (const call of this.#sent) {
       later -= call.amount;
@@ -146,6 +162,12 @@ export class Write {
   }
 
   #timeOut(call: Call): void {
+    this.#renewDeadline();
+    const left = this.deadline - performance.now();
+    if (this.target.isPatient && left > 0) {
+      call.timer = setTimeout(() => this.#timeOut(call), left);
+      return;
+    }
     this.#end(call);
     call.reject(this.failure(`${this.reason}; timed out after ${this.#timeoutMs} ms`));
   }

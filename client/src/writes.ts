@@ -189,6 +189,7 @@ export class Writes {
   }
 
   async #send(write: Write, body: () => string, onSlow = () => {}): Promise<void> {
+    write.start();
     const { target, deadline } = write;
     const { name, isBatchable = false, isUrgent = false } = target;
     const isSingleShot = target.key === null;

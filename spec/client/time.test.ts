@@ -184,7 +184,7 @@ for (const end of ['succeeded', 'failed'] as const)
   test.serial(
     `a call that times out frees its place only once, even after its request has ${end}`,
     async (t) => {
-      const pending = { calls: 0 };
+      const pending = { calls: 0, succeededAt: 0 };
       const write = new Write(
         { name: 'a', method: 'POST', path: '/', headers: {}, key: null, mayRepeat: false },
         20,
@@ -1019,3 +1019,34 @@ test.serial(
     t.is((await later(check())).status, 503, 'a later timeout at ready nodes is no outage');
   },
 );
+
+/** Starts more jobs than can be committed within a timeout. They all end when the function that it returns is called. */
+async function runningJobs(quorate: Quorate) {
+  const { promise, resolve } = Promise.withResolvers<void>();
+  const jobs: Promise<unknown>[] = [];
+  for (let round = 0; round < 12; round += 1) {
+    for (let at = 0; at < MAX_PER_COUNTER; at += 1)
+      jobs.push(
+        quorate.withHolds(charges(`${jobs.length}`, 'org'), {}, () => promise).catch(({ name }) => name),
+      );
+    await later(sleep(LATENCY_MS + 10));
+  }
+  return async () => {
+    resolve();
+    return new Set(await later(Promise.all(jobs)));
+  };
+}
+
+test.serial('jobs that end together are all committed, however long their queue takes', async (t) => {
+  const end = await runningJobs(distant().quorate);
+  t.deepEqual(await end(), new Set([undefined]));
+});
+
+test.serial('in an outage, the queued commits of jobs fail within one timeout', async (t) => {
+  const { quorate, world } = distant();
+  const end = await runningJobs(quorate);
+  setTimeout(() => Object.assign(world, { latency: 60_000 }), 3_000);
+  const from = now;
+  t.deepEqual(await end(), new Set(['CommitFailed']));
+  t.true(now - from < 3_000 + LATENCY_MS + 2_100, `${now - from} ms`);
+});
