@@ -974,10 +974,18 @@ const JOBS: Record<
 };
 
 for (const [what, [perLatency, job]] of Object.entries(JOBS))
-  test.serial(`of too many jobs under holds on ${what}, all that run are committed`, async (t) => {
+  test.serial(`of too many jobs under holds on ${what}, all that run are soon committed`, async (t) => {
     const { quorate } = distant();
-    let ran = 0;
-    const { succeeded } = await flood(perLatency, (index) => job(quorate, `${index}`, () => ran++), 20);
+    let [ran, longestMs] = [0, 0];
+    const call = async (index: number) => {
+      let ranAt = 0;
+      await job(quorate, `${index}`, () => {
+        [ran, ranAt] = [ran + 1, now];
+      });
+      longestMs = Math.max(longestMs, now - ranAt);
+    };
+    const { succeeded } = await flood(perLatency, call, 20);
+    t.true(longestMs < 2_000, `a commit took ${longestMs} ms`);
     t.is(succeeded, ran);
     t.true(ran >= 3 * perLatency, `${ran} ran`);
   });
