@@ -12,6 +12,8 @@ export class Lane {
   succeededAt = 0;
   /** A call that a node has shed keeps its place while it backs off. */
   readonly counters = new Queues(MAX_PER_COUNTER);
+  /** For all-or-nothing requests, at each of their counters. They get a place in `counters` first, so one user can't fill these. */
+  readonly shared = new Queues(MAX_PER_COUNTER);
   /** For new holds or urgent writes, once they have their counters' places. It has a single name. */
   readonly overall = new Queues(MAX_HOLDS_IN_FLIGHT);
   /** How long the latest attempt took, whether or not it succeeded. */
@@ -50,8 +52,8 @@ export class Lane {
   }
 
   get #lastDeadline(): number | null {
-    const { counters, overall } = this;
-    if (counters.length + overall.length === 0) return null;
-    return Math.max(counters.lastQueuedAt, overall.lastQueuedAt) + this.#timeoutMs;
+    const { counters, shared, overall } = this;
+    if (counters.length + shared.length + overall.length === 0) return null;
+    return Math.max(counters.lastQueuedAt, shared.lastQueuedAt, overall.lastQueuedAt) + this.#timeoutMs;
   }
 }

@@ -152,26 +152,13 @@ export class Writes {
 
   /** A write without a key may stay at a slow node until its deadline, so it must not take one of its counter's slots. */
   #enqueue(write: Write, task: () => Promise<void>): Promise<void> {
-    const { key, name, names = [name], isUrgent, isNewHold } = write.target;
+    const { key, name, names, isUrgent, isNewHold } = write.target;
     if (key === null) return task();
-    const last = isUrgent || isNewHold ? () => this.#inSlot(write, 'overall', '', task) : task;
+    const [lane, urgent] = [this.#laneOf(write.target), this.#urgent];
+    let next = isUrgent || isNewHold ? inSlot(write, lane.overall, urgent.overall, '', task) : task;
     // All writes take their slots in the same order, so they can't deadlock.
-    return names.reduceRight((next, one) => () => this.#inSlot(write, 'counters', one, next), last)();
-  }
-
-  /** A new hold also waits for the commits that are queued. Otherwise, work could start faster than it can be billed. */
-  #inSlot(
-    write: Write,
-    queues: 'counters' | 'overall',
-    name: string,
-    task: () => Promise<void>,
-  ): Promise<void> {
-    const own = this.#laneOf(write.target)[queues];
-    if (!write.target.isNewHold) return own.run(name, task);
-    return own.run(name, async () => {
-      if (write.isAwaited) await this.#urgent[queues].run(name, async () => {});
-      if (write.isAwaited) await task();
-    });
+    for (const one of names ?? []) next = inSlot(write, lane.shared, urgent.counters, one, next);
+    return inSlot(write, lane.counters, urgent.counters, name, next)();
   }
 
   #sendSum(id: string, write: Write): Promise<void> {
@@ -259,6 +246,16 @@ export class Writes {
     if (previous !== null) this.#keys.release(name, previous);
     return this.#keys.acquire(name);
   }
+}
+
+/** Makes `task` wait for a slot. A new hold then also waits for the queued `commits`, or work could start faster than it is billed. */
+function inSlot(write: Write, slots: Queues, commits: Queues, name: string, task: () => Promise<void>) {
+  if (!write.target.isNewHold) return () => slots.run(name, task);
+  return () =>
+    slots.run(name, async () => {
+      if (write.isAwaited) await commits.run(name, async () => {});
+      if (write.isAwaited) await task();
+    });
 }
 
 const TOKEN_REJECTED = ['token-needed', 'not-allowed'];

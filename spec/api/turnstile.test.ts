@@ -57,7 +57,9 @@ test('requests are shed before they place a hold, once newer ones can take their
 test('a burst waits for up to two commit timeouts', (t) => {
   const { results, send, tick } = busyNode();
   send(1 + 4 * LIMIT);
-  tick(2 * COMMIT_TIMEOUT_TICKS - 1);
+  tick(20);
+  send(2 * LIMIT);
+  tick(2 * COMMIT_TIMEOUT_TICKS - 21);
   t.is(results.length, 0);
   tick(1);
   t.is(results.length, 3 * LIMIT);
@@ -74,13 +76,24 @@ test('requests for other counters do not wait, and nor do those that a read can 
 test('a long queue of requests that fail at once drains in order', (t) => {
   const turnstile = new Turnstile();
   let leaveOne = null as (() => void) | null;
-  for (let at = 0; at < LIMIT; at += 1) turnstile.enter(['org'], LIMIT, (leave) => (leaveOne = leave));
+  for (let at = 0; at < LIMIT; at += 1)
+    turnstile.enter(
+      ['org'],
+      LIMIT,
+      (leave) => (leaveOne = leave),
+      () => t.fail(),
+    );
   let next = 0;
   for (let at = 0; at < 20_000; at += 1)
-    turnstile.enter(['org'], LIMIT, (leave) => {
-      if (at === next) next += 1;
-      leave?.();
-    });
+    turnstile.enter(
+      ['org'],
+      LIMIT,
+      (leave) => {
+        if (at === next) next += 1;
+        leave();
+      },
+      () => t.fail(),
+    );
   t.is(next, 0);
   leaveOne?.();
   t.is(next, 20_000);
@@ -90,4 +103,22 @@ test('fewer requests run at once if they have a limit', (t) => {
   const { delayed, send } = busyNode();
   send(LIMIT, { limits: [{ type: 'window', max: 999n, length: 60_000 }] });
   t.is(delayed.length, 1 + MAX_COORDINATED.limited);
+});
+
+test('a node that loses its majority tells the waiting requests so, instead of reporting overload', (t) => {
+  const { api, results, send, tick } = busyNode();
+  send(LIMIT + 2);
+  api.cluster.isolate('a');
+  tick(1);
+  t.like(results, [{ type: 'unavailable', isIsolated: true, isOverloaded: undefined }]);
+});
+
+test('a node that is shutting down does not keep a burst waiting', (t) => {
+  const { service, results, send, tick } = busyNode();
+  send(LIMIT + 2);
+  void service.announceStop();
+  tick(COMMIT_TIMEOUT_TICKS - 1);
+  t.is(results.length, 0);
+  tick(1);
+  t.like(results, [{ type: 'unavailable', isOverloaded: undefined }]);
 });

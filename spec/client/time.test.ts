@@ -1058,3 +1058,20 @@ test.serial('in an outage, the queued commits of jobs fail within one timeout', 
   t.deepEqual(await end(), new Set(['CommitFailed']));
   t.true(now - from < 3_000 + LATENCY_MS + 2_100, `${now - from} ms`);
 });
+
+for (const [what, call] of [
+  ['addAll', (quorate) => quorate.addAll(charges('user', 'org'))],
+  [
+    'add',
+    (quorate, index) =>
+      index % 4 ? quorate.add('user', 1, { max: 9 }) : quorate.addAll(charges('user', 'org')),
+  ],
+] as const satisfies [string, (quorate: Quorate, index: number) => Promise<unknown>][])
+  test.serial(`one user's backlog of ${what} does not starve the others of a shared counter`, async (t) => {
+    const { quorate } = distant();
+    const backlog = Array.from({ length: 2_000 }, (_, index) => call(quorate, index).catch(() => {}));
+    const from = now;
+    await later(quorate.addAll(charges('other', 'org')));
+    t.true(now - from < 3 * LATENCY_MS, `${now - from} ms`);
+    await later(Promise.all(backlog));
+  });

@@ -22,7 +22,7 @@ import { Attempt, type Send } from './attempt.ts';
 import type { AllOrNothing, AllOrNothingResult, Execute, Part, PartResult, Unavailable } from './execute.ts';
 import { digestOfParts } from './keys.ts';
 import { retryTimeOf } from './quotas.ts';
-import { COUNTER_OVERLOADED, lacksKey, unavailable } from './reasons.ts';
+import { lacksKey, unavailable } from './reasons.ts';
 import type { NodeService } from './service.ts';
 import { Turnstile } from './turnstile.ts';
 
@@ -140,18 +140,17 @@ class Coordinator {
     }
   }
 
-  /** Only writes take turns, so that a customer who is over the limit doesn't crowd out the others of a shared counter. */
+  /** Only this takes a turn, so that the requests that a read rejects don't crowd out others. */
   #attempt(): void {
     const isLimited = this.#request.parts.some(
       ({ limits, policy }) => limits.length > 0 || policy !== undefined,
     );
-    this.#turnstile.enter(this.#names, MAX_COORDINATED[isLimited ? 'limited' : 'plain'], (leave) => {
-      if (leave === null) return this.#done(COUNTER_OVERLOADED);
+    const start = (leave: () => void) =>
       this.#run((result) => {
         leave();
         this.#done(result);
       });
-    });
+    this.#turnstile.enter(this.#names, MAX_COORDINATED[isLimited ? 'limited' : 'plain'], start, this.#done);
   }
 
   #run(done: OnResult): void {

@@ -3,9 +3,8 @@
  * placed a hold, it can't be shed, and leaving it unfinished costs its counters more than finishing it. So the excess waits here.
  */
 import { COMMIT_TIMEOUT_TICKS } from '../limits.ts';
-
-/** Starts a request, which must call `leave` when it ends. With null, the request is shed, and must not start. */
-type OnTurn = (leave: (() => void) | null) => void;
+import type { Unavailable } from './execute.ts';
+import { COUNTER_OVERLOADED } from './reasons.ts';
 
 interface Queue {
   readonly counter: string;
@@ -22,38 +21,60 @@ interface Ticket {
   readonly queues: readonly Queue[];
   readonly concurrency: number;
   readonly since: number;
-  readonly onTurn: OnTurn;
+  /** The request must call `leave` when it ends. */
+  readonly start: (leave: () => void) => void;
+  /** Called instead of `start`. */
+  readonly fail: (failure: Unavailable) => void;
 }
 
 export class Turnstile {
   readonly #queues = new Map<string, Queue>();
   #now = 0;
 
+  get isEmpty(): boolean {
+    return this.#queues.size === 0;
+  }
+
   /**
    * A request starts once fewer than `concurrency` are running. It waits only for its busiest counter, so that it can't starve
    * between two, or block one while it waits for another.
    */
-  enter(counters: readonly string[], concurrency: number, onTurn: OnTurn): void {
+  enter(
+    counters: readonly string[],
+    concurrency: number,
+    start: Ticket['start'],
+    fail: Ticket['fail'],
+  ): void {
     const queues = counters.toSorted().map((counter) => this.#join(counter));
     const queue = queues.reduce((busiest, one) => (one.named > busiest.named ? one : busiest));
-    queue.waiting.push({ queues, concurrency, since: this.#now, onTurn });
+    queue.waiting.push({ queues, concurrency, since: this.#now, start, fail });
     this.#advance(queue);
   }
 
-  /** Call this every TICK_MS. `commitTimeout` is in ticks. */
+  /** Call this every TICK_MS, unless it is empty. `commitTimeout` is in ticks. */
   tick(commitTimeout: number): void {
     this.#now += 1;
-    const late = this.#now - Math.max(COMMIT_TIMEOUT_TICKS, commitTimeout / 3);
+    const target = Math.max(COMMIT_TIMEOUT_TICKS, commitTimeout / 3);
     for (const { waiting } of this.#queues.values()) {
       if (waiting[0] === undefined) continue;
-      // Shedding only helps if newer requests can take all places. A burst gets the time of both its rounds instead.
-      const isOverloaded = (waiting.at(-waiting[0].concurrency)?.since ?? late) > late;
-      const cutoff = isOverloaded ? late : Math.min(late, this.#now - 2 * commitTimeout);
-      while ((waiting[0]?.since ?? Infinity) <= cutoff) {
-        const ticket = waiting.shift() as Ticket;
-        this.#forget(ticket);
-        ticket.onTurn(null);
-      }
+      const { concurrency } = waiting[0];
+      const ageOf = (fromEnd: number) => this.#now - (waiting.at(-fromEnd)?.since ?? -Infinity);
+      // Shedding only helps if newer requests can take all places, and keep coming. A burst gets the time of both its rounds.
+      const isOverloaded = ageOf(concurrency) < target && ageOf(concurrency / 2) < target / 2;
+      this.#expire(waiting, isOverloaded ? target : Math.max(target, 2 * commitTimeout), COUNTER_OVERLOADED);
+    }
+  }
+
+  /** Fails the requests that have waited for at least `ticks`. */
+  reject(ticks: number, failure: Unavailable): void {
+    for (const { waiting } of this.#queues.values()) this.#expire(waiting, ticks, failure);
+  }
+
+  #expire(waiting: Ticket[], ticks: number, failure: Unavailable): void {
+    while ((waiting[0]?.since ?? Infinity) <= this.#now - ticks) {
+      const ticket = waiting.shift() as Ticket;
+      this.#forget(ticket);
+      ticket.fail(failure);
     }
   }
 
@@ -64,7 +85,7 @@ export class Turnstile {
     while (queue.running < (queue.waiting[0]?.concurrency ?? 0)) {
       const ticket = queue.waiting.shift() as Ticket;
       queue.running += 1;
-      ticket.onTurn(() => {
+      ticket.start(() => {
         queue.running -= 1;
         this.#forget(ticket);
         this.#advance(queue);

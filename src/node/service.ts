@@ -80,6 +80,8 @@ import { Watches } from './watches.ts';
 const UNCONFIGURED =
   'this node is not configured yet: add it to a cluster with `quorate members add` or POST /config {"actors": ["10.0.0.1", …]}';
 
+const STOPPING = unavailable('this node is shutting down; try another');
+
 /** The statistics of a node that has no core. */
 const NO_STATS = {
   isLeader: false,
@@ -186,10 +188,20 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
       this.#clockWait = null;
     }
     this.#periods.tick();
-    this.#turnstile.tick(this.node.core?.commitTimeout ?? COMMIT_TIMEOUT_TICKS);
+    this.#tickTurnstile();
     this.#watches.tick();
     this.#health?.tick();
     this.#logLeader(this.leader().node);
+  }
+
+  #tickTurnstile(): void {
+    const turnstile = this.#turnstile;
+    if (turnstile.isEmpty) return;
+    const isolation = this.isolation();
+    if (isolation !== null) turnstile.reject(0, isolated(isolation.reason));
+    turnstile.tick(this.node.core?.commitTimeout ?? COMMIT_TIMEOUT_TICKS);
+    // A request that started any later might not finish before the node exits.
+    if (this.#health === null) turnstile.reject(COMMIT_TIMEOUT_TICKS, STOPPING);
   }
 
   get now(): number {
