@@ -16,6 +16,11 @@ export class Queues {
     return this.#queues.has(name);
   }
 
+  /** Whether a task with this name would have to wait. */
+  isFull(name: string): boolean {
+    return this.#queues.get(name)?.running === this.#concurrency;
+  }
+
   async run<T>(name: string, task: () => Promise<T>): Promise<T> {
     const queue = this.#queues.get(name) ?? { running: 0, waiting: [] };
     if (queue.running === 0) this.#queues.set(name, queue);

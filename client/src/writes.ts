@@ -253,7 +253,8 @@ function inSlot(write: Write, slots: Queues, commits: Queues, name: string, task
   if (!write.target.isNewHold) return () => slots.run(name, task);
   return () =>
     slots.run(name, async () => {
-      if (write.isAwaited) await commits.run(name, async () => {});
+      // A needless await would make it miss the batch of this tick.
+      if (write.isAwaited && commits.isFull(name)) await commits.run(name, async () => {});
       if (write.isAwaited) await task();
     });
 }
