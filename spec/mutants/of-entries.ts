@@ -416,8 +416,8 @@ const SEMANTICS: readonly Mutant[] = [
     name: 'a coordinator aborts because a reply is missing',
     breaks: 'Several counters, 3',
     file: 'api/all-or-nothing.ts',
-    from: 'this.#done(this.#unfinished(attempt.decisions));',
-    to: 'attempt.finish(() => this.#done(this.#unfinished(attempt.decisions)));',
+    from: 'done(this.#unfinished(attempt.decisions));',
+    to: 'attempt.finish(() => done(this.#unfinished(attempt.decisions)));',
   },
   {
     name: 'a coordinator reports success without all commits',
