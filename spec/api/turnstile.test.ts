@@ -105,7 +105,7 @@ test('fewer requests run at once if they have a limit', (t) => {
   t.is(delayed.length, 1 + MAX_COORDINATED.limited);
 });
 
-test('a node that loses its majority tells the waiting requests so, instead of reporting overload', (t) => {
+test('a node without a majority rejects queued requests as unavailable, not as overloaded', (t) => {
   const { api, results, send, tick } = busyNode();
   send(LIMIT + 2);
   api.cluster.isolate('a');
@@ -121,4 +121,13 @@ test('a node that is shutting down does not keep a burst waiting', (t) => {
   t.is(results.length, 0);
   tick(1);
   t.like(results, [{ type: 'unavailable', isOverloaded: undefined }]);
+});
+
+test('a request is not shed while the newer ones are too few to fill all slots', (t) => {
+  const { results, send, tick } = busyNode();
+  send(LIMIT + 10);
+  tick(COMMIT_TIMEOUT_TICKS - 2);
+  send(LIMIT - 1);
+  tick(2);
+  t.deepEqual(results, []);
 });

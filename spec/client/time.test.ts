@@ -992,7 +992,8 @@ for (const [what, [perLatency, job]] of Object.entries(JOBS))
 
 test.serial('requests that name the same counters in opposite orders do not block each other', async (t) => {
   const { quorate } = distant();
-  const calls = ['ab', 'ba'].flatMap((names) =>
+  // The first group stops the others halfway, between a and b.
+  const calls = ['xy', 'axb', 'bya'].flatMap((names) =>
     Array.from({ length: MAX_PER_COUNTER }, () => quorate.holdAll(charges(...names))),
   );
   await t.notThrowsAsync(later(Promise.all(calls)));
