@@ -26,7 +26,7 @@ import { Queues } from './queue.ts';
 import type { Reads } from './reads.ts';
 import { RecentSet } from './recent-set.ts';
 import { integerIn, isReplayed, type Reply } from './reply.ts';
-import { notCounted, type Target, unknown } from './write.ts';
+import { notCounted, type Schedule, type Target, unknown } from './write.ts';
 import type { Writes } from './writes.ts';
 
 export interface HoldOptions<S extends string = string> {
@@ -87,11 +87,8 @@ export class Holds {
   /** The pending resizes, by the path of their hold. */
   readonly #resizes = new Queues(1);
   #pendingResizes = 0;
-  readonly #isPatient: boolean;
 
-  /** With `isPatient`, commits, voids and extensions don't time out in a queue that is moving. */
-  constructor(writes: Writes, reads: Reads, { isPatient = false } = {}) {
-    this.#isPatient = isPatient;
+  constructor(writes: Writes, reads: Reads) {
     this.#writes = writes;
     this.#reads = reads;
   }
@@ -169,22 +166,24 @@ export class Holds {
     return results.map((json) => holdOf({ name: String(json.name), id, retention }, reply, json));
   }
 
-  async commit(hold: HoldRef, amount: Integer | undefined, options: CommitOptions): Promise<Hold> {
+  async commit(
+    hold: HoldRef,
+    amount: Integer | undefined,
+    options: CommitOptions,
+    schedule?: Schedule,
+  ): Promise<Hold> {
     checkOptions(options, ['force']);
     const body = amount === undefined ? '' : `${integerOf('the amount', amount)}`;
-    return this.#send(hold, 'POST', `/commit${queryOf({}, { force: options.force })}`, body);
+    return this.#send(hold, 'POST', `/commit${queryOf({}, { force: options.force })}`, schedule, body);
   }
 
-  void(hold: HoldRef): Promise<Hold> {
-    return this.#send(hold, 'DELETE', '');
+  void(hold: HoldRef, schedule?: Schedule): Promise<Hold> {
+    return this.#send(hold, 'DELETE', '', schedule);
   }
 
-  async extend(hold: HoldRef, ttl: Duration | undefined): Promise<Hold> {
+  async extend(hold: HoldRef, ttl: Duration | undefined, schedule?: Schedule): Promise<Hold> {
     const target = targetOf(hold, 'POST', `/extend${queryOf({ ttl: durationOf(ttl) })}`);
-    return holdOf(
-      hold,
-      await this.#writes.one({ ...target, forgetsRejection: true, isPatient: this.#isPatient }),
-    );
+    return holdOf(hold, await this.#writes.one({ ...target, forgetsRejection: true, schedule }));
   }
 
   async resize(hold: HoldRef, amount: Integer, options: ResizeOptions): Promise<Hold> {
@@ -228,8 +227,14 @@ export class Holds {
     }
   }
 
-  async #send(hold: HoldRef, method: Target['method'], suffix: string, body?: string): Promise<Hold> {
-    const target = { ...targetOf(hold, method, suffix), isPatient: this.#isPatient };
+  async #send(
+    hold: HoldRef,
+    method: Target['method'],
+    suffix: string,
+    schedule?: Schedule,
+    body?: string,
+  ): Promise<Hold> {
+    const target = { ...targetOf(hold, method, suffix), schedule };
     return holdOf(hold, await this.#writes.one(target, body));
   }
 }

@@ -160,8 +160,6 @@ export class Quorate {
   readonly #writes: Writes;
   readonly #reads: Reads;
   readonly #holds: Holds;
-  /** For `withHold`, whose jobs can end faster than their counter takes commits. */
-  readonly #patientHolds: Holds;
 
   constructor(options: QuorateOptions) {
     checkOptions(options, ['nodes', 'token', 'timeout', 'attemptTimeout', 'fetch']);
@@ -184,7 +182,6 @@ export class Quorate {
     this.#writes = new Writes(this.#nodes, this.#timeoutMs);
     this.#reads = new Reads(this.#nodes, this.#timeoutMs);
     this.#holds = new Holds(this.#writes, this.#reads);
-    this.#patientHolds = new Holds(this.#writes, this.#reads, { isPatient: true });
     this.middleware = new Middleware(new Gateway(this.#nodes, this.#timeoutMs, token));
   }
 
@@ -423,12 +420,7 @@ export class Quorate {
   ): Promise<T> {
     checkOptions(options, [...BOUNDS, ...WITH_HOLD_OPTIONS]);
     const { force: _force, ...placement } = options;
-    return withHolds(
-      this.#patientHolds,
-      async () => [await this.hold(name, amount, placement)],
-      options,
-      work,
-    );
+    return withHolds(this.#holds, async () => [await this.hold(name, amount, placement)], options, work);
   }
 
   /**
@@ -443,7 +435,7 @@ export class Quorate {
     checkOptions(options, [...WITH_HOLD_OPTIONS, 'reportTo']);
     const { force: _force, reportTo, ...placement } = options;
     checkReportTo(counters, reportTo);
-    return withHolds(this.#patientHolds, () => this.holdAll(counters, placement), options, work);
+    return withHolds(this.#holds, () => this.holdAll(counters, placement), options, work);
   }
 
   /**

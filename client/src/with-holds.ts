@@ -2,12 +2,12 @@
 import { bodyOf, type Charge, type Integer, invalid, isBuiltIn, isExactInteger, show } from './arguments.ts';
 import { brand } from './brand.ts';
 import type { Duration } from './durations.ts';
-import { HoldEnded, NotCounted, QuorateError, Unknown } from './errors.ts';
+import { NotCounted, QuorateError, Unknown } from './errors.ts';
 import type { CommitOptions, Hold, HoldOptions, HoldRef, Holds } from './holds.ts';
 import { serializable } from './json.ts';
-import { EXTENSIONS_PER_TTL, HOLD_TTL_MS, MAX_DIGITS } from './limits.ts';
+import { Lease } from './lease.ts';
+import { HOLD_TTL_MS, MAX_DIGITS } from './limits.ts';
 import { throttledLog } from './log.ts';
-import { sleep } from './nodes.ts';
 
 export type WithHoldOptions<S extends string = string> = HoldOptions<S> & CommitOptions;
 
@@ -81,6 +81,12 @@ export function checkReportTo(counters: readonly Charge[], reportTo: readonly st
     throw invalid('the counters in reportTo must have amounts with the same sign');
 }
 
+/** What a job that has ended owes on one of its holds. */
+interface Settlement {
+  readonly lease: Lease;
+  readonly amount: bigint;
+}
+
 export async function withHolds<T>(
   holds: Holds,
   place: () => Promise<Hold[]>,
@@ -90,12 +96,15 @@ export async function withHolds<T>(
   if (typeof work !== 'function') throw invalid(`the last argument must be a function; got ${show(work)}`);
   const placedAt = performance.now();
   const placed = await place();
-  if (id !== undefined) await renew(holds, placed, id, ttl);
+  const holdId = placed[0]?.id ?? '';
+  const leases = placed.map((hold) => new Lease(holds, hold, millisecondsOf(ttl), placedAt));
+  // With the caller's ID, the holds may be older ones that are about to expire.
+  if (id !== undefined || leases[0]?.needsExtension) await renew(leases, holdId);
   const reports = new Map<string, bigint>();
-  let pending: CommitFailed['pending'] | undefined;
+  let settled: readonly Settlement[] | undefined;
   const report: Holding['report'] = (amount, name) => {
     const names = name === undefined ? (reportTo ?? placed.map((hold) => hold.name)) : [name];
-    if (pending !== undefined) return logIfLost(amount, names, pending);
+    if (settled !== undefined) return logIfLost(amount, names, refsOf(settled));
     const mistake = names.map((one) => mistakeIn(amount, one, placed)).find((one) => one !== null);
     if (mistake === undefined) {
       for (const one of names) reports.set(one, BigInt(amount));
@@ -106,23 +115,22 @@ export async function withHolds<T>(
     // It is not `NotCounted`, because the holds are committed.
     throw new QuorateError('invalid-argument', mistake);
   };
-  const keepalive = new Keepalive(holds, placed, ttl, placedAt);
+  const lost = new AbortController();
+  for (const lease of leases) lease.watch(lost);
   let ending: { readonly result?: T; readonly thrown?: unknown };
   try {
-    ending = { result: await work({ id: placed[0]?.id ?? '', signal: keepalive.signal, report }) };
+    ending = { result: await work({ id: holdId, signal: lost.signal, report }) };
   } catch (thrown) {
     ending = { thrown };
   }
-  keepalive.stop();
-  pending = placed.map(({ name, id, retention, amount }) => ({
-    name,
-    id,
-    retention,
-    amount: reports.get(name) ?? ('thrown' in ending ? 0n : amount),
+  for (const lease of leases) lease.watch(null);
+  settled = leases.map((lease) => ({
+    lease,
+    amount: reports.get(lease.hold.name) ?? ('thrown' in ending ? 0n : lease.hold.amount),
   }));
-  const unused = pending.filter(({ amount }) => amount === 0n);
-  const used = pending.filter(({ amount }) => amount !== 0n);
-  const [failure] = await Promise.all([commitAll(holds, used, ttl, force), voidAll(holds, unused)]);
+  const unused = settled.filter(({ amount }) => amount === 0n);
+  const used = settled.filter(({ amount }) => amount !== 0n);
+  const [failure] = await Promise.all([commitAll(holds, used, force), voidAll(holds, unused)]);
   if (failure !== null) throw new CommitFailed(failure.cause, ending.result, failure.pending, ending.thrown);
   if ('thrown' in ending) throw ending.thrown;
   return ending.result as T;
@@ -152,90 +160,56 @@ function mistakeIn(amount: Integer, name: string, placed: readonly Hold[]): stri
   return null;
 }
 
-/** With the caller's ID, the holds may be older ones that are about to expire. */
-async function renew(holds: Holds, all: readonly HoldRef[], id: string, ttl: Duration): Promise<void> {
+async function renew(leases: readonly Lease[], id: string): Promise<void> {
   try {
-    await Promise.all(all.map((hold) => holds.extend(hold, ttl)));
+    await Promise.all(leases.map((lease) => lease.extend()));
   } catch (error) {
+    for (const lease of leases) lease.stop();
     if (!(error instanceof NotCounted)) throw error;
     throw new Unknown(`the hold was placed, but could not be extended: ${error.message}`, id, error);
   }
 }
 
 /** Ignores errors, because a hold that isn't voided expires. */
-async function voidAll(holds: Holds, all: readonly HoldRef[]): Promise<void> {
-  await Promise.allSettled(all.map((hold) => holds.void(hold)));
+async function voidAll(holds: Holds, all: readonly Settlement[]): Promise<void> {
+  for (const { lease } of all) lease.stop();
+  await Promise.allSettled(all.map(({ lease }) => holds.void(lease.hold, lease.schedule)));
 }
 
-async function confirmLive(holds: Holds, hold: HoldRef, ttl: Duration): Promise<void> {
+async function confirmLive({ lease }: Settlement): Promise<void> {
   try {
-    await holds.extend(hold, ttl);
+    await lease.extend();
   } catch (error) {
     // Only a live hold gets this error, and committing it is the remedy.
     if (!(error instanceof NotCounted && error.code === 'hold-too-long')) throw error;
   }
 }
 
-async function commitAll(holds: Holds, all: CommitFailed['pending'], ttl: Duration, force: boolean) {
+async function commitAll(holds: Holds, all: readonly Settlement[], force: boolean) {
   try {
     // A hold that has expired may no longer fit. Find that out before any of the others is committed.
-    if (all.length > 1 && !force) await Promise.all(all.map((hold) => confirmLive(holds, hold, ttl)));
+    if (all.length > 1 && !force) await Promise.all(all.map(confirmLive));
   } catch (cause) {
-    return { cause, pending: all };
+    return { cause, pending: refsOf(all) };
+  } finally {
+    // A hold on a quiet counter may have had a long wait for one on a busy counter.
+    for (const { lease } of all) lease.stop();
   }
-  const results = await Promise.allSettled(all.map((hold) => holds.commit(hold, hold.amount, { force })));
+  const results = await Promise.allSettled(
+    all.map(({ lease, amount }) => holds.commit(lease.hold, amount, { force }, lease.schedule)),
+  );
   const failed = results.find((result) => result.status === 'rejected');
   if (failed === undefined) return null;
-  return { cause: failed.reason, pending: all.filter((_, at) => results[at]?.status === 'rejected') };
+  return { cause: failed.reason, pending: refsOf(all.filter((_, at) => results[at]?.status === 'rejected')) };
 }
 
-/** Extends holds until it is stopped. */
-class Keepalive {
-  readonly #lost = new AbortController();
-  readonly #stopped = new AbortController();
-  #expiry: ReturnType<typeof setTimeout> | undefined;
-
-  constructor(holds: Holds, all: readonly HoldRef[], ttl: Duration, placedAt: number) {
-    void this.#run(holds, all, millisecondsOf(ttl), placedAt);
-  }
-
-  /** Aborts once a hold may no longer be live. */
-  get signal(): AbortSignal {
-    return this.#lost.signal;
-  }
-
-  stop(): void {
-    this.#stopped.abort();
-    clearTimeout(this.#expiry);
-  }
-
-  async #run(holds: Holds, all: readonly HoldRef[], ttlMs: number, placedAt: number): Promise<void> {
-    const { signal: stopped } = this.#stopped;
-    // The TTL counts from when the request was sent, so the signal aborts before the cluster can expire the hold.
-    let sentAt = placedAt;
-    this.#expireAt(sentAt + ttlMs);
-    for (;;) {
-      await sleep(Math.max(0, sentAt + ttlMs / EXTENSIONS_PER_TTL - performance.now()), stopped);
-      if (stopped.aborted) return;
-      sentAt = performance.now();
-      const results = await Promise.allSettled(all.map((hold) => holds.extend(hold, ttlMs)));
-      if (stopped.aborted) return;
-      const errors = results.flatMap((result) => (result.status === 'rejected' ? [result.reason] : []));
-      if (errors.length === 0) this.#expireAt(sentAt + ttlMs);
-      const ended = errors.filter((error) => error instanceof HoldEnded);
-      if (ended.length > 0) this.#lost.abort(ended[0]);
-      if (ended.length === all.length) return;
-    }
-  }
-
-  #expireAt(time: number): void {
-    clearTimeout(this.#expiry);
-    const abort = () =>
-      this.#lost.abort(
-        new QuorateError('no-response', 'the hold could not be extended, and may have expired'),
-      );
-    this.#expiry = setTimeout(abort, Math.max(0, time - performance.now()));
-  }
+function refsOf(all: readonly Settlement[]): CommitFailed['pending'] {
+  return all.map(({ lease: { hold }, amount }) => ({
+    name: hold.name,
+    id: hold.id,
+    retention: hold.retention,
+    amount,
+  }));
 }
 
 const UNITS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };

@@ -23,8 +23,20 @@ export interface Target extends Omit<Request, 'body' | 'key'> {
   readonly names?: readonly string[];
   /** It places a hold, so commits and extensions will follow. */
   readonly isNewHold?: boolean;
-  /** While it is queued, its timeout restarts whenever another write of its lane succeeds. */
-  readonly isPatient?: boolean;
+  readonly schedule?: Schedule | undefined;
+}
+
+/**
+ * Marks a write to the hold of a job, which must not fail because the client is busy. While it is queued, its timeout restarts
+ * whenever another write of its lane succeeds. It doesn't count as a pending call, because the running jobs bound such writes.
+ */
+export interface Schedule {
+  /** When it should be sent at the latest, on the `performance.now()` clock. */
+  readonly dueAt: number;
+  /** Asked when it leaves the queue. */
+  readonly isCanceled?: () => boolean;
+  /** Called just before each attempt leaves. */
+  readonly onSend?: () => void;
 }
 
 /** A call's part in a successful request. */
@@ -49,6 +61,8 @@ export interface Pending {
   calls: number;
   succeededAt: number;
 }
+
+const CANCELED = new Error('the write was canceled');
 
 export class Write {
   readonly target: Target;
@@ -88,7 +102,7 @@ export class Write {
       if (this.#waiting === 0) this.#calls = [call];
       else this.#calls.push(call);
       this.#waiting += 1;
-      this.#pending.calls += 1;
+      if (!this.target.schedule) this.#pending.calls += 1;
     });
   }
 
@@ -96,10 +110,11 @@ export class Write {
   start(): void {
     this.#renewDeadline();
     this.#isQueued = false;
+    if (this.target.schedule?.isCanceled?.()) this.failed(CANCELED);
   }
 
   #renewDeadline(): void {
-    if (this.target.isPatient && this.#isQueued)
+    if (this.target.schedule && this.#isQueued)
       this.deadline = Math.max(this.deadline, this.#pending.succeededAt + this.#timeoutMs);
   }
 
@@ -109,7 +124,7 @@ export class Write {
     clearTimeout(call.timer);
     call.timer = null;
     this.#waiting -= 1;
-    this.#pending.calls -= 1;
+    if (!this.target.schedule) this.#pending.calls -= 1;
     return true;
   }
 
@@ -164,7 +179,7 @@ export class Write {
   #timeOut(call: Call): void {
     this.#renewDeadline();
     const left = this.deadline - performance.now();
-    if (this.target.isPatient && left > 0) {
+    if (this.target.schedule && left > 0) {
       call.timer = setTimeout(() => this.#timeOut(call), left);
       return;
     }

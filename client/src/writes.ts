@@ -15,7 +15,14 @@ import { SEND_ALONE } from './exchange.ts';
 import { isInteger } from './json.ts';
 import { type Key, Keys } from './keys.ts';
 import { Lane } from './lane.ts';
-import { ALL_OR_NOTHING_STEPS, MAX_CALLS, MAX_DIGITS, MAX_GOVERNED, MAX_HOLDS_IN_DOUBT } from './limits.ts';
+import {
+  ALL_OR_NOTHING_STEPS,
+  MAX_CALLS,
+  MAX_DEFERRAL_MS,
+  MAX_DIGITS,
+  MAX_GOVERNED,
+  MAX_HOLDS_IN_DOUBT,
+} from './limits.ts';
 import { NOT_SENT, type Node } from './node.ts';
 import type { Nodes } from './nodes.ts';
 import { Queues } from './queue.ts';
@@ -37,6 +44,8 @@ export class Writes {
   readonly #sums = new Queues(1);
   readonly #ordinary: Lane;
   readonly #urgent: Lane;
+  /** They wait for urgent writes, which must not delay the ordinary ones. */
+  readonly #newHolds: Lane;
   /** The holds for which an earlier call has left an attempt that may still place them. */
   readonly #holdsInDoubt = new RecentSet<[name: string, id: string]>(MAX_HOLDS_IN_DOUBT);
   /** The counters that responses have shown to be under a policy, which must decide on each amount separately. */
@@ -49,6 +58,7 @@ export class Writes {
     this.#timeoutMs = timeoutMs;
     this.#ordinary = new Lane(timeoutMs);
     this.#urgent = new Lane(timeoutMs);
+    this.#newHolds = new Lane(timeoutMs);
   }
 
   /** Adds an amount without bounds of its own. Unless the counter is under a policy, it may share a request with others. */
@@ -139,14 +149,15 @@ export class Writes {
 
   /** Throws unless another call may wait. */
   #checkRoom(target: Target): void {
-    if (this.#laneOf(target).calls < MAX_CALLS) return;
+    if (target.schedule || this.#laneOf(target).calls < MAX_CALLS) return;
     const [code, reason] = ['too-many-calls', `${MAX_CALLS} writes are already pending`];
     throw target.mayRepeat
       ? unknown(target, reason, new QuorateError(code, reason))
       : notCounted(code, reason);
   }
 
-  #laneOf({ isUrgent }: Target): Lane {
+  #laneOf({ isUrgent, isNewHold }: Target): Lane {
+    if (isNewHold) return this.#newHolds;
     return isUrgent ? this.#urgent : this.#ordinary;
   }
 
@@ -190,6 +201,7 @@ export class Writes {
       // A different sum is a different request, so it needs its own key.
       if (write.seal() && target.key === undefined) sequence = this.#nextKey(name, sequence);
       write.isInDoubt = true;
+      target.schedule?.onSend?.();
       return requestOf(target, body(), sequence);
     };
     const steps = target.names === undefined ? 1 : ALL_OR_NOTHING_STEPS;
@@ -200,7 +212,7 @@ export class Writes {
       isSingleShot,
       prefersLeader: isBatchable && !isSingleShot,
       // A commit that arrives after its timeout still bills the work.
-      lane: isUrgent ? undefined : this.#ordinary,
+      lane: isUrgent ? undefined : this.#laneOf(target),
     };
     for await (const attempt of this.#nodes.attempts(name, deadline, options)) {
       if (!write.isAwaited) break;
@@ -248,13 +260,18 @@ export class Writes {
   }
 }
 
-/** Makes `task` wait for a slot. A new hold then also waits for the queued `commits`, or work could start faster than it is billed. */
-function inSlot(write: Write, slots: Queues, commits: Queues, name: string, task: () => Promise<void>) {
-  if (!write.target.isNewHold) return () => slots.run(name, task);
+/**
+ * Makes `task` wait for a slot. Urgent writes get theirs earliest deadline first. A new hold then also waits behind
+ * them, or more jobs could start than can be extended and billed.
+ */
+function inSlot(write: Write, slots: Queues, urgent: Queues, name: string, task: () => Promise<void>) {
+  const { isUrgent, isNewHold, schedule } = write.target;
+  if (!isNewHold) return () => slots.run(name, task, isUrgent ? (schedule?.dueAt ?? write.deadline) : 0);
   return () =>
     slots.run(name, async () => {
       // A needless await would make it miss the batch of this tick.
-      if (write.isAwaited && commits.isFull(name)) await commits.run(name, async () => {});
+      if (write.isAwaited && urgent.isFull(name))
+        await urgent.run(name, async () => {}, performance.now() + MAX_DEFERRAL_MS);
       if (write.isAwaited) await task();
     });
 }

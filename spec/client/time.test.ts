@@ -796,9 +796,11 @@ test.serial('a rejected token does not rule out a later attempt that got no resp
 const LATENCY_MS = 400;
 
 /** A client of healthy nodes that take `world.latency` milliseconds for each request. */
-function distant(options: Partial<QuorateOptions> = {}) {
+function distant(options: Partial<QuorateOptions> = {}, onRequest = (_: Sent) => {}) {
   const world = { latency: LATENCY_MS };
-  const respond: Responder = async ({ url, body }) => {
+  const respond: Responder = async (one) => {
+    const { url, body } = one;
+    onRequest(one);
     await sleep(world.latency);
     const hold = { id: 'job', status: 'committed', amount: '1', held: '0' };
     const json = { name: url.split('/')[4], value: '7', slot: 'a', ...hold };
@@ -1076,3 +1078,92 @@ for (const [what, call] of [
     t.true(now - from < 3 * LATENCY_MS, `${now - from} ms`);
     await later(Promise.all(backlog));
   });
+
+/** Like `distant`, but holds expire. `lapses` has the requests that came too late. */
+function expiring(options: Partial<QuorateOptions> = {}) {
+  const expiries = new Map<string, number>();
+  const lapses: string[] = [];
+  const onRequest = ({ url, body }: Sent) => {
+    const { pathname, searchParams } = new URL(url);
+    const [, root, name, , id = searchParams.get('hold')] = pathname.split('/');
+    const counters: { name?: string }[] = root === 'counters' ? JSON.parse(body).counters : [{ name }];
+    for (const key of id === null ? [] : counters.map((one) => `${one.name} ${id}`)) {
+      if (now > (expiries.get(key) ?? now)) lapses.push(url);
+      const ttl = Number.parseInt(searchParams.get('ttl') ?? '60000', 10);
+      expiries.set(key, Math.max(expiries.get(key) ?? 0, now + ttl));
+    }
+  };
+  return { lapses, ...distant(options, onRequest) };
+}
+
+for (const [what, perLatency, names] of [
+  ['one counter', 2 * MAX_PER_COUNTER, () => ['org']],
+  ['one counter, at a rate that it can place', MAX_PER_COUNTER - 16, () => ['org']],
+  ['a shared counter', MAX_PER_COUNTER - 16, (index) => [`${index}`, 'org']],
+] as const satisfies [string, number, (index: number) => string[]][])
+  test.serial(`of too many long jobs on ${what}, those that run keep their holds`, async (t) => {
+    const { quorate, lapses } = expiring({ timeout: 8_000 });
+    const end = sleep(30 * LATENCY_MS);
+    let [ran, aborted] = [0, 0];
+    const job = (index: number) =>
+      quorate.withHolds(charges(...names(index)), { ttl: 4_000 }, async ({ signal }) => {
+        ran += 1;
+        await end;
+        if (signal.aborted) aborted += 1;
+      });
+    const { succeeded } = await flood(perLatency, job, 25);
+    t.deepEqual([lapses.length, aborted, succeeded], [0, 0, ran]);
+    t.true(ran >= 3 * MAX_PER_COUNTER, `${ran} ran`);
+  });
+
+test.serial('a backlog of commits makes way for a short TTL, and for a call with a timeout', async (t) => {
+  const { quorate, lapses } = expiring();
+  const end = await runningJobs(quorate);
+  const short = quorate.withHold('org', 1, { ttl: 2_400 }, ({ signal }) => sleep(5_000).then(() => signal));
+  const commit = sleep(100).then(() => quorate.commit({ name: 'org', id: 'other' }).catch((error) => error));
+  await end();
+  t.false((await later(short)).aborted);
+  t.like(await commit, { status: 'committed' });
+  t.deepEqual(lapses, []);
+});
+
+test.serial('new holds that wait for commits do not delay other writes to their counter', async (t) => {
+  const { quorate } = distant();
+  const end = await runningJobs(quorate);
+  const writes = sleep(100).then(async () => {
+    for (let at = 0; at < MAX_PER_COUNTER; at += 1) quorate.holdAll(charges('org')).catch(() => {});
+    const from = now;
+    await Promise.allSettled([quorate.add('org'), quorate.addAll(charges('user', 'org'))]);
+    return now - from;
+  });
+  await end();
+  t.true((await writes) < 2 * LATENCY_MS);
+});
+
+test.serial('the commits of jobs do not count toward the limit on pending calls', async (t) => {
+  const { quorate, world } = distant();
+  world.latency = 1;
+  const end = sleep(100);
+  const jobs = Array.from({ length: MAX_CALLS / 16 + 1 }, (_, job) => {
+    const names = Array.from({ length: 16 }, (_, at) => `${job}-${at}`);
+    return quorate.withHolds(charges(...names), { force: true }, () => end);
+  });
+  const commit = sleep(101).then(() => quorate.commit({ name: 'a', id: 'other' }));
+  setTimeout(() => Object.assign(world, { latency: 10 }), 99);
+  await t.notThrowsAsync(later(Promise.all([...jobs, commit])));
+});
+
+test.serial('a short TTL grows while the cluster is slow, and shrinks again', async (t) => {
+  const { quorate, world, sent, lapses } = expiring();
+  world.latency = 1;
+  const job = quorate.withHold('a', 1, { ttl: 1_200 }, async ({ signal }) => {
+    for (const latency of [300, 700, 1_500, 1, 1, 1]) {
+      world.latency = latency;
+      await sleep(3_000);
+    }
+    return signal;
+  });
+  t.false((await later(job)).aborted);
+  t.deepEqual(lapses, []);
+  t.regex(`${sent.findLast(({ url }) => url.includes('/extend'))?.url}`, /ttl=1200ms/);
+});
