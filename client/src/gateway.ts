@@ -25,7 +25,6 @@ export class Gateway {
   readonly #lane: Lane;
   /** The cluster is known to be down until this time. A check that is decided moves it to the present. */
   #downUntil = 0;
-  #probe: Promise<boolean> | null = null;
 
   constructor(nodes: Nodes, timeoutMs: number, token: string | undefined) {
     this.#nodes = nodes;
@@ -96,12 +95,9 @@ export class Gateway {
   /** A timeout doesn't show an outage, because a flood also makes checks wait, in a queue or for the event loop. */
   async #isDown(): Promise<boolean> {
     if (performance.now() < this.#downUntil) return true;
-    this.#probe ??= this.#nodes.isAnyReady().then((isReady) => {
-      this.#probe = null;
-      if (!isReady) this.#downUntil = performance.now() + this.#timeoutMs + COOLDOWN_MS;
-      return !isReady;
-    });
-    return this.#probe;
+    if (await this.#nodes.isAnyReady()) return false;
+    this.#downUntil = performance.now() + this.#timeoutMs + COOLDOWN_MS;
+    return true;
   }
 }
 

@@ -93,7 +93,12 @@ export class Holds {
     this.#reads = reads;
   }
 
-  async place(name: string, amount: Integer, options: Bounds & HoldOptions): Promise<Hold & Allowance> {
+  async place(
+    name: string,
+    amount: Integer,
+    options: Bounds & HoldOptions,
+    onSend?: () => void,
+  ): Promise<Hold & Allowance> {
     checkOptions(options, [...BOUNDS, ...HOLD_OPTIONS]);
     const { id = randomId(), ttl, retention } = options;
     const query = queryOf({ ...parametersOf(options), ttl: durationOf(ttl) });
@@ -103,6 +108,7 @@ export class Holds {
       mayRepeat: options.id !== undefined,
       forgetsRejection: true,
       isNewHold: true,
+      onSend,
     };
     const body = `${integerOf('the amount', amount)}`;
     const since = performance.now();
@@ -140,7 +146,7 @@ export class Holds {
     }
   }
 
-  async placeAll(counters: readonly Charge[], options: HoldOptions): Promise<Hold[]> {
+  async placeAll(counters: readonly Charge[], options: HoldOptions, onSend?: () => void): Promise<Hold[]> {
     checkOptions(options, HOLD_OPTIONS);
     const { id = randomId(), ttl, retention } = options;
     const body = bodyOf(counters);
@@ -152,6 +158,7 @@ export class Holds {
       key: id,
       mayRepeat: options.id !== undefined,
       isNewHold: true,
+      onSend,
     };
     const since = performance.now();
     const reply = await this.#writes.all(counters, target, body).catch(async (error: unknown) => {
@@ -181,9 +188,14 @@ export class Holds {
     return this.#send(hold, 'DELETE', '', schedule);
   }
 
-  async extend(hold: HoldRef, ttl: Duration | undefined, schedule?: Schedule): Promise<Hold> {
+  async extend(
+    hold: HoldRef,
+    ttl: Duration | undefined,
+    schedule?: Schedule,
+    onSend?: () => void,
+  ): Promise<Hold> {
     const target = targetOf(hold, 'POST', `/extend${queryOf({ ttl: durationOf(ttl) })}`);
-    return holdOf(hold, await this.#writes.one({ ...target, forgetsRejection: true, schedule }));
+    return holdOf(hold, await this.#writes.one({ ...target, forgetsRejection: true, schedule, onSend }));
   }
 
   async resize(hold: HoldRef, amount: Integer, options: ResizeOptions): Promise<Hold> {

@@ -1,33 +1,47 @@
 import { HoldEnded, QuorateError } from './errors.ts';
 import type { Hold, Holds } from './holds.ts';
-import { EXTENSIONS_PER_TTL, HOLD_TTL_MS, LATENCIES_PER_TTL, MAX_DEFERRAL_MS } from './limits.ts';
+import { EXTENSIONS_PER_TTL, HOLD_TTL_MS, LATENCIES_PER_TTL } from './limits.ts';
 import type { Schedule } from './write.ts';
+
+interface Timing {
+  /** When the first attempt left. A TTL that counts from then ends before it does in the cluster. */
+  readonly sentAt: number;
+  /** Includes the time in the client's queues. */
+  readonly latencyMs: number;
+}
+
+export async function timed<T>(write: (onSend: () => void) => Promise<T>): Promise<Timing & { result: T }> {
+  const start = performance.now();
+  let sentAt: number | undefined;
+  const result = await write(() => {
+    sentAt ??= performance.now();
+  });
+  return { result, sentAt: sentAt ?? start, latencyMs: performance.now() - start };
+}
 
 /** Extends the hold of a job until it is stopped. Times are on the `performance.now()` clock. */
 export class Lease {
   readonly hold: Hold;
   readonly #holds: Holds;
   readonly #minTtlMs: number;
-  /** The TTL counts from when a request was first sent, so it ends here before it ends in the cluster. */
   #renewedAt: number;
   #ttlMs: number;
-  /** How long the last successful write took, including its time in a queue. */
+  /** That of the last successful write. */
   #latencyMs: number;
-  /** An extension that has not been sent yet. */
-  #queued: Promise<void> | null = null;
-  #isStopped = false;
+  /** Changes with each extension, and when the lease stops. */
+  #generation = 0;
   #lost: AbortController | null = null;
   #next: ReturnType<typeof setTimeout> | undefined;
   #expiry: ReturnType<typeof setTimeout> | undefined;
 
-  constructor(holds: Holds, hold: Hold, ttlMs: number, placedAt: number) {
+  constructor(holds: Holds, hold: Hold, ttlMs: number, { sentAt, latencyMs }: Timing) {
     this.hold = hold;
     this.#holds = holds;
     this.#minTtlMs = ttlMs;
-    this.#renewedAt = placedAt;
+    this.#renewedAt = sentAt;
     this.#ttlMs = ttlMs;
-    this.#latencyMs = performance.now() - placedAt;
-    this.#extendAt(placedAt + this.#intervalMs);
+    this.#latencyMs = latencyMs;
+    this.#extendAt(sentAt + this.#intervalMs);
   }
 
   get #expiresAt(): number {
@@ -44,7 +58,7 @@ export class Lease {
 
   /** For the next write to this hold. */
   get schedule(): Schedule {
-    return { dueAt: Math.min(this.#expiresAt - this.#intervalMs, performance.now() + MAX_DEFERRAL_MS) };
+    return { dueAt: this.#expiresAt - this.#intervalMs };
   }
 
   /** Sets what to abort once the hold may no longer be live. */
@@ -56,56 +70,43 @@ export class Lease {
     this.#expiry = at(this.#expiresAt, () => lost.abort(new QuorateError('no-response', reason)));
   }
 
+  /** Cancels the next extension, even if it is queued. */
   stop(): void {
-    this.#isStopped = true;
+    this.#generation += 1;
     clearTimeout(this.#next);
   }
 
-  /** If this succeeds, the hold was live at some time after the call. */
-  extend(): Promise<void> {
-    clearTimeout(this.#next);
-    if (this.#queued !== null) return this.#queued;
-    const dequeue = () => {
-      if (this.#queued === extension) this.#queued = null;
-    };
-    const extension = this.#send(dequeue).finally(dequeue);
-    this.#queued = extension;
-    return extension;
-  }
-
-  async #send(dequeue: () => void): Promise<void> {
-    // If the cluster is slow, a longer TTL both survives the delay and lowers the load.
+  /** Replaces the next extension with one that starts now. */
+  async extend(): Promise<void> {
+    this.stop();
+    const generation = this.#generation;
+    const isCanceled = () => this.#generation !== generation;
+    // If requests are slow, a longer TTL both survives the delay and lowers the load.
     const safeMs = Math.min(Math.ceil(LATENCIES_PER_TTL * this.#latencyMs), HOLD_TTL_MS);
     const ttlMs = Math.max(this.#minTtlMs, safeMs);
     const start = performance.now();
-    let sentAt: number | undefined;
-    const onSend = () => {
-      sentAt ??= performance.now();
-      dequeue();
-    };
     try {
-      await this.#holds.extend(this.hold, ttlMs, {
-        ...this.schedule,
-        isCanceled: () => this.#isStopped,
-        onSend,
-      });
+      const { sentAt, latencyMs } = await timed((onSend) =>
+        this.#holds.extend(this.hold, ttlMs, { ...this.schedule, isCanceled }, onSend),
+      );
+      this.#latencyMs = latencyMs;
+      // An extension never shortens a hold.
+      this.#ttlMs = Math.max(ttlMs, this.#expiresAt - sentAt);
+      this.#renewedAt = sentAt;
+      this.watch(this.#lost);
     } catch (error) {
-      if (error instanceof HoldEnded && this.#lost !== null) this.#lost.abort(error);
-      else this.#extendAt(start + this.#intervalMs);
+      if (error instanceof HoldEnded && this.#lost !== null) {
+        this.stop();
+        this.#lost.abort(error);
+      }
       throw error;
+    } finally {
+      if (!isCanceled()) this.#extendAt(Math.max(start, this.#renewedAt) + this.#intervalMs);
     }
-    sentAt ??= start;
-    this.#latencyMs = performance.now() - start;
-    // An extension never shortens a hold.
-    this.#ttlMs = Math.max(ttlMs, this.#expiresAt - sentAt);
-    this.#renewedAt = sentAt;
-    this.watch(this.#lost);
-    this.#extendAt(sentAt + this.#intervalMs);
   }
 
   #extendAt(time: number): void {
-    clearTimeout(this.#next);
-    if (!this.#isStopped) this.#next = at(time, () => this.extend().catch(() => {}));
+    this.#next = at(time, () => this.extend().catch(() => {}));
   }
 }
 

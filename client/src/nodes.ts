@@ -34,6 +34,7 @@ export class Nodes {
   readonly #distances: Distances;
   readonly #attemptTimeoutMs: number;
   readonly #budget = new RetryBudget();
+  #readiness: Promise<boolean> | null = null;
 
   /**
    * Without `attemptTimeoutMs`, that timeout follows the distances. Without `fetcher`, each node uses the runtime's cheapest way
@@ -139,6 +140,13 @@ export class Nodes {
 
   /** Asks all nodes at once, ahead of their queues, and waits for at most one attempt's timeout. Never rejects. */
   isAnyReady(): Promise<boolean> {
+    this.#readiness ??= this.#askIfReady().finally(() => {
+      this.#readiness = null;
+    });
+    return this.#readiness;
+  }
+
+  #askIfReady(): Promise<boolean> {
     return new Promise((resolve) => {
       let left = this.#nodes.length;
       const finish = (isReady: boolean) => {

@@ -1,7 +1,8 @@
 interface Queue {
   running: number;
-  /** In the order in which they start. */
+  /** Oldest first. */
   readonly waiting: { readonly dueAt: number; readonly start: () => void }[];
+  isOldestNext: boolean;
 }
 
 /** Queues by name, each of which runs at most `concurrency` tasks at a time. */
@@ -27,34 +28,33 @@ export class Queues {
     return this.#queues.get(name)?.running === this.#concurrency;
   }
 
-  /** Tasks start in the order of `dueAt`, and then of their arrival. */
+  /** Tasks start in order. With `dueAt`, every other slot goes to the one that is due first, so that none starves. */
   async run<T>(name: string, task: () => Promise<T>, dueAt = 0): Promise<T> {
-    const queue = this.#queues.get(name) ?? { running: 0, waiting: [] };
+    const queue = this.#queues.get(name) ?? { running: 0, waiting: [], isOldestNext: false };
     if (queue.running === 0) this.#queues.set(name, queue);
     if (queue.running < this.#concurrency) queue.running += 1;
     else {
       this.length += 1;
       this.lastQueuedAt = performance.now();
       // A finishing task hands its slot directly to the next one.
-      await new Promise<void>((start) => queue.waiting.splice(indexFor(dueAt, queue), 0, { dueAt, start }));
+      await new Promise<void>((start) => queue.waiting.push({ dueAt, start }));
       this.length -= 1;
     }
     try {
       return await task();
     } finally {
-      const next = queue.waiting.shift();
+      const next = takeNext(queue);
       if (next !== undefined) next.start();
       else if (--queue.running === 0) this.#queues.delete(name);
     }
   }
 }
 
-function indexFor(dueAt: number, { waiting }: Queue): number {
-  let [low, high] = [0, waiting.length];
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    if ((waiting[middle]?.dueAt ?? 0) > dueAt) high = middle;
-    else low = middle + 1;
-  }
-  return low;
+function takeNext(queue: Queue): Queue['waiting'][number] | undefined {
+  const { waiting, isOldestNext } = queue;
+  queue.isOldestNext = !isOldestNext;
+  if (isOldestNext || !waiting[0]?.dueAt) return waiting.shift();
+  const next = waiting.reduce((first, one) => (one.dueAt < first.dueAt ? one : first));
+  waiting.splice(waiting.indexOf(next), 1);
+  return next;
 }

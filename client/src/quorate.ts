@@ -420,7 +420,13 @@ export class Quorate {
   ): Promise<T> {
     checkOptions(options, [...BOUNDS, ...WITH_HOLD_OPTIONS]);
     const { force: _force, ...placement } = options;
-    return withHolds(this.#holds, async () => [await this.hold(name, amount, placement)], options, work);
+    return withHolds(
+      this.#holds,
+      this.#nodes,
+      async (onSend) => [await this.#holds.place(name, amount, placement, onSend)],
+      options,
+      work,
+    );
   }
 
   /**
@@ -435,7 +441,13 @@ export class Quorate {
     checkOptions(options, [...WITH_HOLD_OPTIONS, 'reportTo']);
     const { force: _force, reportTo, ...placement } = options;
     checkReportTo(counters, reportTo);
-    return withHolds(this.#holds, () => this.holdAll(counters, placement), options, work);
+    return withHolds(
+      this.#holds,
+      this.#nodes,
+      (onSend) => this.#holds.placeAll(counters, placement, onSend),
+      options,
+      work,
+    );
   }
 
   /**

@@ -5,9 +5,10 @@ import type { Duration } from './durations.ts';
 import { NotCounted, QuorateError, Unknown } from './errors.ts';
 import type { CommitOptions, Hold, HoldOptions, HoldRef, Holds } from './holds.ts';
 import { serializable } from './json.ts';
-import { Lease } from './lease.ts';
-import { HOLD_TTL_MS, MAX_DIGITS } from './limits.ts';
+import { Lease, timed } from './lease.ts';
+import { COMMIT_RETRY_MS, HOLD_TTL_MS, MAX_DIGITS } from './limits.ts';
 import { throttledLog } from './log.ts';
+import { type Nodes, sleep } from './nodes.ts';
 
 export type WithHoldOptions<S extends string = string> = HoldOptions<S> & CommitOptions;
 
@@ -89,15 +90,15 @@ interface Settlement {
 
 export async function withHolds<T>(
   holds: Holds,
-  place: () => Promise<Hold[]>,
+  nodes: Nodes,
+  place: (onSend: () => void) => Promise<Hold[]>,
   { id, ttl = HOLD_TTL_MS, force = false, reportTo }: WithHoldsOptions,
   work: Work<T>,
 ): Promise<T> {
   if (typeof work !== 'function') throw invalid(`the last argument must be a function; got ${show(work)}`);
-  const placedAt = performance.now();
-  const placed = await place();
+  const { result: placed, ...timing } = await timed(place);
   const holdId = placed[0]?.id ?? '';
-  const leases = placed.map((hold) => new Lease(holds, hold, millisecondsOf(ttl), placedAt));
+  const leases = placed.map((hold) => new Lease(holds, hold, millisecondsOf(ttl), timing));
   // With the caller's ID, the holds may be older ones that are about to expire.
   if (id !== undefined || leases[0]?.needsExtension) await renew(leases, holdId);
   const reports = new Map<string, bigint>();
@@ -130,7 +131,7 @@ export async function withHolds<T>(
   }));
   const unused = settled.filter(({ amount }) => amount === 0n);
   const used = settled.filter(({ amount }) => amount !== 0n);
-  const [failure] = await Promise.all([commitAll(holds, used, force), voidAll(holds, unused)]);
+  const [failure] = await Promise.all([commitAll(holds, nodes, used, force), voidAll(holds, unused)]);
   if (failure !== null) throw new CommitFailed(failure.cause, ending.result, failure.pending, ending.thrown);
   if ('thrown' in ending) throw ending.thrown;
   return ending.result as T;
@@ -185,10 +186,28 @@ async function confirmLive({ lease }: Settlement): Promise<void> {
   }
 }
 
-async function commitAll(holds: Holds, all: readonly Settlement[], force: boolean) {
+/**
+ * Repeats a write that times out while the cluster is ready. Many clients' jobs can end at once, and the random pauses spread
+ * their commits out until the counter keeps up.
+ */
+async function retryWhileReady<T>(nodes: Nodes, write: () => Promise<T>): Promise<T> {
+  const start = performance.now();
+  for (;;) {
+    try {
+      return await write();
+    } catch (error) {
+      const elapsed = performance.now() - start;
+      const hasTimedOut = error instanceof Unknown && error.cause === undefined;
+      if (!hasTimedOut || elapsed >= COMMIT_RETRY_MS || !(await nodes.isAnyReady())) throw error;
+      await sleep(Math.random() * Math.min(elapsed, COMMIT_RETRY_MS - elapsed));
+    }
+  }
+}
+
+async function commitAll(holds: Holds, nodes: Nodes, all: readonly Settlement[], force: boolean) {
   try {
     // A hold that has expired may no longer fit. Find that out before any of the others is committed.
-    if (all.length > 1 && !force) await Promise.all(all.map(confirmLive));
+    if (all.length > 1 && !force) await retryWhileReady(nodes, () => Promise.all(all.map(confirmLive)));
   } catch (cause) {
     return { cause, pending: refsOf(all) };
   } finally {
@@ -196,7 +215,9 @@ async function commitAll(holds: Holds, all: readonly Settlement[], force: boolea
     for (const { lease } of all) lease.stop();
   }
   const results = await Promise.allSettled(
-    all.map(({ lease, amount }) => holds.commit(lease.hold, amount, { force }, lease.schedule)),
+    all.map(({ lease, amount }) =>
+      retryWhileReady(nodes, () => holds.commit(lease.hold, amount, { force }, lease.schedule)),
+    ),
   );
   const failed = results.find((result) => result.status === 'rejected');
   if (failed === undefined) return null;

@@ -24,6 +24,8 @@ export interface Target extends Omit<Request, 'body' | 'key'> {
   /** It places a hold, so commits and extensions will follow. */
   readonly isNewHold?: boolean;
   readonly schedule?: Schedule | undefined;
+  /** Called just before each attempt leaves. */
+  readonly onSend?: (() => void) | undefined;
 }
 
 /**
@@ -35,8 +37,6 @@ export interface Schedule {
   readonly dueAt: number;
   /** Asked when it leaves the queue. */
   readonly isCanceled?: () => boolean;
-  /** Called just before each attempt leaves. */
-  readonly onSend?: () => void;
 }
 
 /** A call's part in a successful request. */

@@ -15,14 +15,7 @@ import { SEND_ALONE } from './exchange.ts';
 import { isInteger } from './json.ts';
 import { type Key, Keys } from './keys.ts';
 import { Lane } from './lane.ts';
-import {
-  ALL_OR_NOTHING_STEPS,
-  MAX_CALLS,
-  MAX_DEFERRAL_MS,
-  MAX_DIGITS,
-  MAX_GOVERNED,
-  MAX_HOLDS_IN_DOUBT,
-} from './limits.ts';
+import { ALL_OR_NOTHING_STEPS, MAX_CALLS, MAX_DIGITS, MAX_GOVERNED, MAX_HOLDS_IN_DOUBT } from './limits.ts';
 import { NOT_SENT, type Node } from './node.ts';
 import type { Nodes } from './nodes.ts';
 import { Queues } from './queue.ts';
@@ -201,7 +194,7 @@ export class Writes {
       // A different sum is a different request, so it needs its own key.
       if (write.seal() && target.key === undefined) sequence = this.#nextKey(name, sequence);
       write.isInDoubt = true;
-      target.schedule?.onSend?.();
+      target.onSend?.();
       return requestOf(target, body(), sequence);
     };
     const steps = target.names === undefined ? 1 : ALL_OR_NOTHING_STEPS;
@@ -260,18 +253,14 @@ export class Writes {
   }
 }
 
-/**
- * Makes `task` wait for a slot. Urgent writes get theirs earliest deadline first. A new hold then also waits behind
- * them, or more jobs could start than can be extended and billed.
- */
+/** Makes `task` wait for a slot. A new hold then also waits for the queued `urgent` writes, or work could start faster than it is billed. */
 function inSlot(write: Write, slots: Queues, urgent: Queues, name: string, task: () => Promise<void>) {
   const { isUrgent, isNewHold, schedule } = write.target;
-  if (!isNewHold) return () => slots.run(name, task, isUrgent ? (schedule?.dueAt ?? write.deadline) : 0);
+  if (!isNewHold) return () => slots.run(name, task, isUrgent ? (schedule?.dueAt ?? performance.now()) : 0);
   return () =>
     slots.run(name, async () => {
       // A needless await would make it miss the batch of this tick.
-      if (write.isAwaited && urgent.isFull(name))
-        await urgent.run(name, async () => {}, performance.now() + MAX_DEFERRAL_MS);
+      if (write.isAwaited && urgent.isFull(name)) await urgent.run(name, async () => {}, Infinity);
       if (write.isAwaited) await task();
     });
 }

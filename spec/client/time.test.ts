@@ -1,10 +1,12 @@
 /** Timeouts and retries, tested with a fake clock that advances only when nothing else can run. */
 import assert from 'node:assert';
+import { once } from 'node:events';
 import { mock } from 'node:test';
 import test from 'ava';
 import {
   BACKLOG_MARGIN_MS,
   BUSY_ATTEMPTS,
+  COMMIT_RETRY_MS,
   MAX_ATTEMPTS_IN_FLIGHT,
   MAX_BATCH_DELAY_MS,
   MAX_CALLS,
@@ -797,9 +799,10 @@ const LATENCY_MS = 400;
 
 /** A client of healthy nodes that take `world.latency` milliseconds for each request. */
 function distant(options: Partial<QuorateOptions> = {}, onRequest = (_: Sent) => {}) {
-  const world = { latency: LATENCY_MS };
+  const world = { latency: LATENCY_MS, isDown: false };
   const respond: Responder = async (one) => {
     const { url, body } = one;
+    if (world.isDown) return rejected(one);
     onRequest(one);
     await sleep(world.latency);
     const hold = { id: 'job', status: 'committed', amount: '1', held: '0' };
@@ -1053,13 +1056,13 @@ test.serial('jobs that end together are all committed, however long their queue 
   t.deepEqual(await end(), new Set([undefined]));
 });
 
-test.serial('in an outage, the queued commits of jobs fail within one timeout', async (t) => {
+test.serial('in an outage, the queued commits of jobs fail within one timeout and one probe', async (t) => {
   const { quorate, world } = distant();
   const end = await runningJobs(quorate);
   setTimeout(() => Object.assign(world, { latency: 60_000 }), 3_000);
   const from = now;
   t.deepEqual(await end(), new Set(['CommitFailed']));
-  t.true(now - from < 3_000 + LATENCY_MS + 2_100, `${now - from} ms`);
+  t.true(now - from < 3_000 + LATENCY_MS + 2_000 + 2_100, `${now - from} ms`);
 });
 
 for (const [what, call] of [
@@ -1151,6 +1154,12 @@ test.serial('the commits of jobs do not count toward the limit on pending calls'
   const commit = sleep(101).then(() => quorate.commit({ name: 'a', id: 'other' }));
   setTimeout(() => Object.assign(world, { latency: 10 }), 99);
   await t.notThrowsAsync(later(Promise.all([...jobs, commit])));
+  const last = quorate.withHold('b', 1, {}, async () => {
+    const commitOne = () => quorate.commit({ name: 'a', id: 'other' });
+    for (let at = 0; at < MAX_CALLS; at += 1) jobs.push(commitOne().then(() => {}));
+    await t.throwsAsync(commitOne(), { message: /already pending/ });
+  });
+  await t.notThrowsAsync(later(last.then(() => Promise.all(jobs))));
 });
 
 test.serial('a short TTL grows while the cluster is slow, and shrinks again', async (t) => {
@@ -1166,4 +1175,120 @@ test.serial('a short TTL grows while the cluster is slow, and shrinks again', as
   t.false((await later(job)).aborted);
   t.deepEqual(lapses, []);
   t.regex(`${sent.findLast(({ url }) => url.includes('/extend'))?.url}`, /ttl=1200ms/);
+});
+
+for (const [backlogMs, outcome] of [
+  [10_000, 'committed'],
+  [Infinity, 'CommitFailed'],
+] as const)
+  test.serial(
+    `a job whose counter has a backlog for ${backlogMs} ms at ready nodes ends as ${outcome}`,
+    async (t) => {
+      const since = new Map<string, number>();
+      const { quorate, world } = distant({}, ({ url }) => {
+        const [step] = /extend|commit/.exec(url) ?? [];
+        if (step !== undefined && !since.has(step)) since.set(step, now);
+        world.latency = step !== undefined && now < (since.get(step) ?? 0) + backlogMs ? 3_000 : 1;
+      });
+      const from = now;
+      const job = quorate.withHolds(charges('user', 'org'), {}, () => 'committed');
+      t.is(await later(job.catch(({ name }) => name)), outcome);
+      t.true(now - from < COMMIT_RETRY_MS + 2_500, `${now - from} ms`);
+    },
+  );
+
+test.serial('a TTL grows to whole milliseconds, and not beyond the default', async (t) => {
+  for (const [latency, ttl] of [
+    [400.25, 2_402],
+    [15_000, 60_000],
+  ] as const) {
+    const onRequest = ({ method }: Sent) => method === 'PUT' && pass(latency - 1);
+    const { quorate, world, sent } = distant({ timeout: 20_000, attemptTimeout: 20_000 }, onRequest);
+    world.latency = 1;
+    await later(
+      quorate.withHold('a', 1, { ttl: 1_000 }, () => t.regex(`${sent.at(-1)?.url}`, RegExp(`ttl=${ttl}ms`))),
+    );
+  }
+  pass(0.75);
+});
+
+test.serial(
+  'a TTL counts from the first attempt of an extension, and a failed one is repeated',
+  async (t) => {
+    const { quorate, world } = distant({ timeout: 300 });
+    world.latency = 100;
+    const from = now;
+    // The first extension fails, and the second needs a retry.
+    for (const [time, isDown] of [
+      [900, true],
+      [2_010, false],
+      [2_900, true],
+    ] as const)
+      setTimeout(() => Object.assign(world, { isDown }), time);
+    const job = quorate.withHold('a', 1, { ttl: 3_000 }, async ({ signal, report }) => {
+      report(0);
+      await once(signal, 'abort');
+      return now - from;
+    });
+    t.is(await later(job), 2_000 + 3_000);
+  },
+);
+
+test.serial('however a job ends, its holds are no longer extended, and its signal stays quiet', async (t) => {
+  for (const [failsAt, amount] of [
+    [Infinity, 0],
+    [Infinity, 1],
+    [50, 1],
+    [300, 1],
+  ] as const) {
+    const { quorate, world, sent } = distant({ timeout: 300 });
+    world.latency = 100;
+    if (failsAt < Infinity) setTimeout(() => Object.assign(world, { isDown: true }), failsAt);
+    const job = quorate.withHolds(charges('a', 'b'), { id: 'job', ttl: 1_200 }, ({ signal, report }) => {
+      signal.addEventListener('abort', () => t.fail());
+      report(amount);
+      // An extension is then in flight.
+      return sleep(350);
+    });
+    await later(job.catch(() => sleep(300)));
+    const { length } = sent;
+    await later(sleep(2_000));
+    t.is(sent.length, length);
+  }
+});
+
+test.serial(
+  'jobs that end in an outage get a whole timeout, even if their extensions are queued',
+  async (t) => {
+    const { quorate, world } = distant({ timeout: 3_000 });
+    world.latency = 1;
+    setTimeout(() => Object.assign(world, { isDown: true }), 2_900);
+    setTimeout(() => Object.assign(world, { isDown: false }), 6_500);
+    const job = (at: number) =>
+      quorate.withHolds(charges(`${at}`, 'org'), { ttl: 9_000 }, () => sleep(5_500));
+    await t.notThrowsAsync(
+      later(Promise.all(Array.from({ length: 2 * MAX_PER_COUNTER }, (_, at) => job(at)))),
+    );
+  },
+);
+
+test.serial('a steady backlog of extensions starves neither new jobs nor commits', async (t) => {
+  const { quorate } = distant({ timeout: 5_000 });
+  const end = sleep(16_000);
+  const jobs = Array.from({ length: 8 * MAX_PER_COUNTER }, () =>
+    quorate.withHold('a', 1, { ttl: 6_000 }, () => end).catch(() => {}),
+  );
+  await later(sleep(10_000));
+  const from = now;
+  await later(Promise.all([quorate.withHold('a', 1, {}, () => {}), quorate.commit({ name: 'a', id: 'h' })]));
+  t.true(now - from < 5_000, `${now - from} ms`);
+  await later(Promise.all(jobs));
+});
+
+test.serial("the time that a new hold waits in the client doesn't count against its TTL", async (t) => {
+  const { quorate, sent } = distant({ timeout: 5_000 });
+  const job = () =>
+    quorate.withHold('a', 1, { ttl: 1_500 }, ({ signal }) => sleep(1).then(() => signal.throwIfAborted()));
+  await later(Promise.all(Array.from({ length: 5 * MAX_PER_COUNTER }, job)));
+  t.false(sent.some(({ url }) => url.includes('/extend')));
 });
