@@ -102,6 +102,10 @@ class Client(unittest.IsolatedAsyncioTestCase):
 
         return self.through(rule, AsyncQuorate), arrived, released
 
+    async def use(self, client, name=None):
+        async with client.holding(name or self.name, 1) as hold:
+            return hold
+
     def state(self, name=None):
         """The counter's value, and what is held."""
         path = f"/counter/{quote(name or self.name, safe='')}/quota?max=1000"
@@ -195,7 +199,7 @@ class Client(unittest.IsolatedAsyncioTestCase):
             with client.holding(self.name, 10) as hold:
                 hold.report(7)
                 is_down.set()
-                client._patience = 0
+                client._patience = 0.1
             eventually(lambda: len(self.proxy.ports) > 2)
             client.close(timeout=0)
         self.assertIn(f"gave up on commit({self.name!r}, {hold.id!r}, 7, force=True)", logs.output[-1])
@@ -270,6 +274,61 @@ class Client(unittest.IsolatedAsyncioTestCase):
         errors = await asyncio.gather(*(client.value(self.name) for _ in range(9)), return_exceptions=True)
         self.assertIsInstance(errors[-1], Outage)
         self.assertIn("queued", str(errors[-1]))
+
+    @mock.patch("quorate.CONCURRENCY", 1)
+    async def test_a_queued_hold_is_not_sent_once_it_is_canceled_or_its_client_is_closed(self):
+        client, arrived, released = self.pausing("PUT")
+        first = asyncio.create_task(self.use(client))
+        await asyncio.to_thread(arrived.wait)
+        canceled, closed = (asyncio.create_task(self.use(client)) for _ in range(2))
+        await asyncio.sleep(0)
+        canceled.cancel()
+        await client.close(0)
+        released.set()
+        await asyncio.wait([first, canceled, closed])
+        await client.close(PATIENCE)
+        self.assertEqual((len(self.proxy.ports), self.state()), (2, (0, 0)))
+        self.assertIs(type(closed.exception()), Unknown)
+
+    @mock.patch("quorate.CONCURRENCY", 0)
+    def test_a_hold_that_gets_no_turn_reports_an_outage_only_if_there_is_one(self):
+        client = Quorate([DEAD], timeout=0, attempt_timeout=0.01)
+        for kind in Unknown, Outage:
+            with self.assertRaisesRegex(Unknown, "queued") as caught, client.holding(self.name, 1):
+                self.fail()
+            self.assertEqual((type(caught.exception), caught.exception.in_doubt), (kind, False))
+            self.assertRaises(Outage, client.value, self.name)
+
+    @mock.patch("quorate.CONCURRENCY", 1)
+    async def test_a_forked_process_does_not_queue_behind_the_holds_of_its_parent(self):
+        client, arrived, released = self.pausing("parent")
+        parent = asyncio.create_task(self.use(client, f"{self.name} parent"))
+        await asyncio.to_thread(arrived.wait)
+        with mock.patch("os.getpid", return_value=0):
+            await self.use(client)
+        released.set()
+        await parent
+
+    @mock.patch("quorate.CONCURRENCY", 1)
+    async def test_a_commit_that_is_being_retried_does_not_delay_other_holds(self):
+        client, arrived, released = self.pausing("/commit")
+        pause, responses = self.proxy.rule, [(200, {}, b"0"), None, UNAUTHORIZED]
+        self.proxy.rule = lambda *request: responses.pop(0) if responses else pause(*request)
+        stuck = asyncio.create_task(self.use(client, f"{self.name} stuck"))
+        await asyncio.to_thread(arrived.wait)
+        # These commits pass only if both are in flight, which takes their whole lane.
+        both = threading.Barrier(2, timeout=PATIENCE)
+
+        def rule(request, forward):
+            if "/commit" in request:
+                both.wait()
+            return forward()
+
+        self.proxy.rule = rule
+        await asyncio.gather(self.use(client), self.use(client))
+        self.assertEqual((self.state(), stuck.done()), ((2, 0), False))
+        released.set()
+        await asyncio.gather(stuck, return_exceptions=True)
 
     def test_a_delayed_attempt_cannot_place_a_hold_that_was_rejected(self):
         delayed = []

@@ -23,7 +23,7 @@ import uuid
 from collections import deque
 from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from datetime import datetime
 from email.message import Message
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -37,7 +37,7 @@ T = TypeVar("T")
 Json = dict[str, Any]
 
 LOCAL_NODES = "http://127.0.0.1:7777,http://127.0.0.1:7778,http://127.0.0.1:7779"
-CONCURRENCY = 64  # the threads of an AsyncQuorate, and the idle connections to each node
+CONCURRENCY = 64  # the threads of an AsyncQuorate, the holds being placed at once, and a node's idle connections
 IDLE_SECONDS = 30  # a node closes an idle connection after 65
 SETTLE_SECONDS = 3600  # how long a `Hold` keeps retrying its commit or void
 MAX_VOIDS = 1000  # with more holds than this, a void isn't retried in the background
@@ -66,7 +66,9 @@ class OverLimit(Rejected):
 class Unknown(Exception):
     """No node gave a definite response in time. A write may have been applied, so repeat it with the same key or ID."""
 
-    in_doubt = True  # False if none of this call's attempts can be applied.
+    def __init__(self, message: str, in_doubt: bool = True) -> None:
+        super().__init__(message)
+        self.in_doubt = in_doubt  # False if none of this call's attempts can be applied.
 
 
 class Outage(Unknown):
@@ -98,8 +100,9 @@ class Quorate:
         self._nodes = [_Node(node, attempt_timeout, tls) for node in nodes]
         self._current, self._is_down = 0, False
         self._token = token
-        self._timeout = timeout
+        self._timeout, self._attempt_timeout = timeout, attempt_timeout
         self._patience = max(timeout, attempt_timeout)
+        self._lanes: dict[tuple[str, int], tuple[threading.Lock, threading.Semaphore]] = {}
 
     def enforce(self, /, name: str, cost: int = 1, *, fail_open: bool, **bounds: Any) -> dict[str, str]:
         """Charges one request to a plan, and returns the RateLimit headers for its response. Raises `OverLimit`.
@@ -225,6 +228,24 @@ class Quorate:
         for node in self._nodes:
             node.disconnect()
 
+    @contextmanager
+    def _turn(self, lane: str) -> Iterator[None]:
+        """Limits the concurrent requests of holds. Each kind has its own lane, so that none can starve another."""
+        # Work must start no faster than it can be extended and billed.
+        width = CONCURRENCY * (2 if lane in ("extend", "settle") else 1)
+        # A forked process needs new lanes, because it doesn't inherit the threads that would release the old ones.
+        line, turns = self._lanes.setdefault((lane, os.getpid()), (threading.Lock(), threading.Semaphore(width)))
+        since = time.monotonic()
+        with line:  # A semaphore alone lets newcomers jump the queue.
+            # Wait out the last attempts of the calls ahead, which tell an outage from a backlog.
+            has_turn = turns.acquire(timeout=since + self._patience + self._attempt_timeout - time.monotonic())
+        _call.queued = time.monotonic() - since  # Without a turn, this is so long that `_request` sends nothing.
+        try:
+            yield
+        finally:
+            if has_turn:
+                turns.release()
+
     def _json(self, method: str, path: str, query: Json | None = None, body: str = "", key: Json | None = None) -> Json:
         return self._request(method, path, _object, query, body, {**ACCEPT_JSON, **(key or {})})
 
@@ -242,7 +263,8 @@ class Quorate:
         headers = {**(headers or {}), **({"Authorization": f"Bearer {self._token}"} if self._token else {})}
         queued = getattr(_call, "queued", 0)
         if queued > self._patience:
-            raise (Outage if self._is_down else Unknown)(f"{method} {path} timed out while queued behind other calls")
+            kind = Outage if self._is_down else Unknown
+            raise kind(f"{method} {path} timed out while queued behind other calls", in_doubt=False)
         deadline = time.monotonic() + self._timeout - queued
         index, backoff, overloads, in_doubt, is_outage = self._current, 0.02, 0, False, True
         while True:
@@ -279,9 +301,7 @@ class Quorate:
             if time.monotonic() + pause >= deadline:
                 self._is_down = is_outage
                 kind = Outage if is_outage else Unknown
-                unknown = kind(f"{method} {path} timed out; last attempt, at {node.url.netloc}: {failure}")
-                unknown.in_doubt = in_doubt
-                raise unknown
+                raise kind(f"{method} {path} timed out; last attempt, at {node.url.netloc}: {failure}", in_doubt)
             time.sleep(pause)
             backoff = min(2 * backoff, 1)
 
@@ -291,7 +311,8 @@ class Hold:
 
     When the block ends, however it does, the last `report` is counted, even beyond the plan, because the work is done.
     Without a report, the whole amount is counted, or nothing if the block raised or was canceled. To charge several
-    counters, enter one hold for each in the same statement, and report to each.
+    counters, enter one hold for each in the same statement, and report to each. In a burst, holds queue up, and the
+    wait counts toward the client's timeout.
 
     Each hold has a thread, which extends it while the block runs, and which no cancellation can interrupt. If the
     cluster is unavailable at the end, the block exits after the client's timeout, and the thread keeps retrying the
@@ -379,33 +400,38 @@ class Hold:
         )
 
     def _run(self, ttl: str, bounds: Json) -> None:
-        quorate, rejection, sent_at = self._quorate, None, time.monotonic()
+        quorate, rejection = self._quorate, None
         try:
-            self.headers = quorate.hold(self.name, self.id, self.amount, ttl, **bounds)
+            with quorate._turn("place"):
+                if self._ended.is_set():
+                    raise Unknown("the hold was canceled before it was sent", in_doubt=False)
+                sent_at = time.monotonic()
+                self.headers = quorate.hold(self.name, self.id, self.amount, ttl, **bounds)
         except Exception as error:
             self._placed.set_exception(error)
             # The hold may still be placed, and would then block the customer's balance until it expires.
             if isinstance(error, Unknown) and error.in_doubt:
-                self._settle(0)
+                self._settle(0, "retry")
         else:
             self._placed.set_result(None)
             while not self._ended.wait(sent_at + self._interval - time.monotonic()):
                 sent_at = time.monotonic()
                 # If the hold expires, others can take its room, but the forced commit still counts.
-                with suppress(Rejected, Unknown):
+                with suppress(Rejected, Unknown), quorate._turn("extend"):
                     quorate._request("POST", _path(self.name, "holds", self.id, "extend"), _value, {"ttl": ttl})
-            rejection = self._settle(self._used or 0)
+            rejection = self._settle(self._used or 0, "settle")
         finally:
             self._settled.set_result(rejection)
 
-    def _settle(self, used: int) -> Rejected | None:
+    def _settle(self, used: int, lane: str) -> Rejected | None:
         quorate, deadline, in_doubt = self._quorate, time.monotonic() + SETTLE_SECONDS, False
         while True:
             try:
-                if used:
-                    self.value = quorate.commit(self.name, self.id, used, force=True)
-                else:
-                    self.value = quorate.void(self.name, self.id)
+                with quorate._turn(lane):
+                    if used:
+                        self.value = quorate.commit(self.name, self.id, used, force=True)
+                    else:
+                        self.value = quorate.void(self.name, self.id)
                 return None
             except (Rejected, Unknown) as error:
                 in_doubt |= isinstance(error, Unknown)
@@ -417,6 +443,7 @@ class Hold:
                 if time.monotonic() >= deadline or (not used and len(_holds) > MAX_VOIDS):
                     log.error("gave up on %s: %s", self._settlement(), error)
                     return None
+            lane = "retry"
             time.sleep(random.uniform(0.5, 1.5))
 
 
@@ -519,7 +546,7 @@ class _Node:
                 self._idle.pop()[0].close()
 
 
-_call = threading.local()  # `queued` is how many seconds the current call of an AsyncQuorate waited for its thread.
+_call = threading.local()  # `queued` is how many seconds the current call waited for its thread or its turn.
 _holds: set[Hold] = set()  # Those that aren't settled yet.
 
 
