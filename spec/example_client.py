@@ -23,6 +23,7 @@ from quorate import AsyncQuorate, Outage, OverLimit, Quorate, Rejected, Unknown
 _, *LIVE = os.environ["QUORATE_NODES"].split(",")
 DEAD = "http://127.0.0.1:1"
 PATIENCE = 60
+OK = 200, {}, b"0"
 UNAVAILABLE = 503, {"Quorate-Error": "unavailable"}, b""
 UNAUTHORIZED = 401, {"Quorate-Error": "token-needed", "Counter-Outcome": "unknown"}, b""
 
@@ -178,15 +179,48 @@ class Client(unittest.IsolatedAsyncioTestCase):
         extensions = []
 
         def rule(request, forward):
-            if "/extend?ttl=1s" not in request:
+            if "/extend" not in request:
                 return forward()
             extensions.append(request)
-            return forward() if len(extensions) == 1 else UNAVAILABLE
+            return OK if len(extensions) == 1 else UNAVAILABLE
 
         with self.through(rule, timeout=0).holding(self.name, 10, ttl="1s", max=10):
             eventually(lambda: len(extensions) > 2 and self.state() == (0, 0))
             quorate.add(self.name, 10, "takes the room", max=10)
         self.assertEqual(self.state(), (20, 0))
+
+    def test_extensions_and_commits_do_not_wait_for_a_silent_node(self):
+        requests, released = [], threading.Event()
+        self.addCleanup(released.set)
+
+        def rule(request, _):
+            requests.append(urlsplit(request.split()[1]).path.split("/")[-1])
+            if request.startswith("POST") and requests.count(requests[-1]) == 1:
+                released.wait()
+            return OK
+
+        client = self.through(rule, attempt_timeout=2 * PATIENCE)
+        with client.holding(self.name, 1, ttl="300ms") as hold:
+            eventually(lambda: requests.count("extend") > 1)
+        self.assertEqual(hold.value, 0)
+
+    def test_a_slow_request_raises_the_ttl_to_at_most_a_minute(self):
+        requests, now = [], time.monotonic
+        client = self.through(lambda request, forward: requests.append(request) or forward())
+        # The placement seems to take 20 seconds.
+        with mock.patch("time.monotonic", lambda: now() + 20 * bool(requests)), client.holding(self.name, 1, ttl="50s"):
+            eventually(lambda: len(requests) > 1)
+        self.assertRegex(requests[1], r"/extend\?ttl=60000ms$")
+
+    def test_a_block_that_loses_its_hold_logs_a_warning_and_commits_its_last_report(self):
+        ended = 409, {"Quorate-Error": "hold-ended"}, b""
+        client = self.through(lambda request, _: ended if "/extend" in request else OK)
+        with mock.patch.object(client, "commit") as commit, self.assertLogs("quorate") as logs:
+            with client.holding(self.name, 10, ttl="30ms") as hold:
+                eventually(lambda: logs.output)
+                hold.report(7)
+        self.assertEqual(["lost its hold" in line for line in logs.output], [True])
+        commit.assert_called_once_with(self.name, hold.id, 7, force=True)
 
     def test_a_commit_outlasts_an_outage_and_counts_once(self):
         is_down = threading.Event()
@@ -312,7 +346,7 @@ class Client(unittest.IsolatedAsyncioTestCase):
     @mock.patch("quorate.CONCURRENCY", 1)
     async def test_a_commit_that_is_being_retried_does_not_delay_other_holds(self):
         client, arrived, released = self.pausing("/commit")
-        pause, responses = self.proxy.rule, [(200, {}, b"0"), None, UNAUTHORIZED]
+        pause, responses = self.proxy.rule, [OK, None, UNAUTHORIZED]
         self.proxy.rule = lambda *request: responses.pop(0) if responses else pause(*request)
         stuck = asyncio.create_task(self.use(client, f"{self.name} stuck"))
         await asyncio.to_thread(arrived.wait)

@@ -97,7 +97,7 @@ class Quorate:
         # Otherwise http.client would fail on every node, and quote the token in its error.
         if token and not re.fullmatch("[!-~]+", token):
             raise ValueError("the token must be the output of `quorate tokens add`, without whitespace")
-        self._nodes = [_Node(node, attempt_timeout, tls) for node in nodes]
+        self._nodes = [_Node(node, tls) for node in nodes]
         self._current, self._is_down = 0, False
         self._token = token
         self._timeout, self._attempt_timeout = timeout, attempt_timeout
@@ -267,10 +267,11 @@ class Quorate:
             raise kind(f"{method} {path} timed out while queued behind other calls", in_doubt=False)
         deadline = time.monotonic() + self._timeout - queued
         index, backoff, overloads, in_doubt, is_outage = self._current, 0.02, 0, False, True
+        silence = getattr(_call, "silence", self._attempt_timeout)
         while True:
             node, pause, is_sent = self._nodes[index], random.uniform(0, backoff), False
             try:
-                connection = node.connect()
+                connection = node.connect(min(silence, self._attempt_timeout))
                 is_sent = True
                 status, fields, text = node.send(connection, method, target, body, headers)
                 if status < 500:
@@ -281,6 +282,7 @@ class Quorate:
                 # The node may have applied the request before the connection broke.
                 failure = repr(error)
                 in_doubt |= is_sent
+                silence *= 2  # The whole cluster may just be slow.
                 node.disconnect()
             else:
                 # Only a node's errors have a code. A proxy can send a 409 or a 499 for a request that it has forwarded.
@@ -317,7 +319,8 @@ class Hold:
     Each hold has a thread, which extends it while the block runs, and which no cancellation can interrupt. If the
     cluster is unavailable at the end, the block exits after the client's timeout, and the thread keeps retrying the
     commit for an hour. If it gives up, or the process exits first, it logs an error with the arguments for
-    `Quorate.commit`. If the process is killed, the hold expires after its TTL, and counts nothing.
+    `Quorate.commit`. If the process is killed, the hold expires after its TTL, and counts nothing. While requests
+    are slow, extensions raise a short TTL to as much as a minute.
     """
 
     def __init__(self, quorate: Quorate, name: str, amount: int, ttl: str, bounds: Json) -> None:
@@ -325,7 +328,7 @@ class Hold:
         self.headers: dict[str, str] = {}  # The RateLimit headers, as of the placement.
         self.value: int | None = None  # The counter's value, once the commit or the void is confirmed.
         self._quorate = quorate
-        self._interval = _seconds(ttl) / 3
+        self._ttl = _seconds(ttl)
         self._used: int | None = None
         self._ended = threading.Event()
         self._placed: Future[None] = _running()
@@ -414,14 +417,34 @@ class Hold:
                 self._settle(0, "retry")
         else:
             self._placed.set_result(None)
-            while not self._ended.wait(sent_at + self._interval - time.monotonic()):
-                sent_at = time.monotonic()
-                # If the hold expires, others can take its room, but the forced commit still counts.
-                with suppress(Rejected, Unknown), quorate._turn("extend"):
-                    quorate._request("POST", _path(self.name, "holds", self.id, "extend"), _value, {"ttl": ttl})
+            self._extend_until_ended(sent_at)
             rejection = self._settle(self._used or 0, "settle")
         finally:
             self._settled.set_result(rejection)
+
+    def _extend_until_ended(self, sent_at: float) -> None:
+        quorate, ttl, path = self._quorate, self._ttl, _path(self.name, "holds", self.id, "extend")
+        while True:
+            latency, queued = time.monotonic() - sent_at, _call.queued
+            # The next extension, or the commit, must get past a frozen node in time, but not give up on a slow one.
+            _call.silence = max(ttl / 6, min(3 * latency, ttl / 3))
+            if self._ended.wait(sent_at + ttl / 3 - time.monotonic()):
+                return
+            with quorate._turn("extend"), suppress(Unknown):
+                if self._ended.is_set():
+                    return
+                # If requests are slow, a longer TTL both survives the delay and lowers the load.
+                wanted = max(self._ttl, min(6 * (latency + max(queued, _call.queued)), 60))
+                sent_at, ttl = time.monotonic(), self._ttl
+                try:
+                    quorate._request("POST", path, _value, {"ttl": f"{wanted * 1000:.0f}ms"})
+                    ttl = wanted
+                except Rejected as error:
+                    if error.code == "hold-ended":
+                        log.warning("a running block lost its hold on %r: %s", self.name, error)
+                        break
+        # Others can take the room of an expired hold, but the forced commit still counts.
+        self._ended.wait()
 
     def _settle(self, used: int, lane: str) -> Rejected | None:
         quorate, deadline, in_doubt = self._quorate, time.monotonic() + SETTLE_SECONDS, False
@@ -443,7 +466,7 @@ class Hold:
                 if time.monotonic() >= deadline or (not used and len(_holds) > MAX_VOIDS):
                     log.error("gave up on %s: %s", self._settlement(), error)
                     return None
-            lane = "retry"
+            lane, _call.silence = "retry", quorate._attempt_timeout
             time.sleep(random.uniform(0.5, 1.5))
 
 
@@ -503,27 +526,28 @@ class AsyncQuorate:
 class _Node:
     """A node's idle connections. Each step is one operation on a deque, so it needs no lock."""
 
-    def __init__(self, url: str, timeout: float, tls: ssl.SSLContext | None) -> None:
+    def __init__(self, url: str, tls: ssl.SSLContext | None) -> None:
         self.url = urlsplit(url.strip())
         if self.url.scheme not in ("http", "https") or not self.url.hostname or self.url.username or self.url.port == 0:
             raise ValueError(f"a node must be a URL such as http://10.0.0.1:7777; got {url!r}")
         if self.url.scheme == "https" and tls is None:
             tls = ssl.create_default_context(cafile=os.environ.get("QUORATE_TLS_CA") or None)
-        self._timeout, self._tls = timeout, tls
+        self._tls = tls
         self._idle: deque[tuple[http.client.HTTPConnection, float, int]] = deque(maxlen=CONCURRENCY)
 
-    def connect(self) -> http.client.HTTPConnection:
+    def connect(self, timeout: float) -> http.client.HTTPConnection:
         with suppress(IndexError):
             while True:
                 connection, since, pid = self._idle.pop()
                 # After a fork, two processes on one socket would read each other's responses.
-                if pid == os.getpid() and time.monotonic() - since < IDLE_SECONDS:
+                if pid == os.getpid() and time.monotonic() - since < IDLE_SECONDS and connection.sock:
+                    connection.sock.settimeout(timeout)
                     return connection
                 connection.close()
         if self.url.scheme == "https":
-            connection = http.client.HTTPSConnection(self.url.netloc, timeout=self._timeout, context=self._tls)
+            connection = http.client.HTTPSConnection(self.url.netloc, timeout=timeout, context=self._tls)
         else:
-            connection = http.client.HTTPConnection(self.url.netloc, timeout=self._timeout)
+            connection = http.client.HTTPConnection(self.url.netloc, timeout=timeout)
         connection.connect()
         return connection
 
@@ -546,7 +570,8 @@ class _Node:
                 self._idle.pop()[0].close()
 
 
-_call = threading.local()  # `queued` is how many seconds the current call waited for its thread or its turn.
+# In seconds: `queued` is how long this call waited for a thread or a turn, and `silence` limits its first attempt.
+_call = threading.local()
 _holds: set[Hold] = set()  # Those that aren't settled yet.
 
 
