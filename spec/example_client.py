@@ -380,6 +380,17 @@ class Client(unittest.IsolatedAsyncioTestCase):
         client.close(PATIENCE)
         self.assertEqual(self.state(), (0, 0))
 
+    def test_a_rejected_hold_stays_in_doubt_if_its_void_is_not_applied(self):
+        client = self.scripted(lambda _: None)
+
+        def void(*_):
+            raise Outage("every attempt got a 503", in_doubt=False)
+
+        client.void = void
+        with self.assertRaises(Unknown) as raised:
+            client.hold(self.name, "a", 2, max=1)
+        self.assertTrue(raised.exception.in_doubt)
+
     def test_a_hold_that_was_never_applied_needs_no_void(self):
         client = self.through(lambda *_: UNAVAILABLE, timeout=0)
         with self.assertRaises(Outage), client.holding(self.name, 10):

@@ -194,7 +194,7 @@ class Quorate:
             if error.in_doubt and error.status == 409 and error.code != "hold-ended":
                 try:
                     self.void(name, hold_id)
-                except Rejected as failure:
+                except (Rejected, Unknown) as failure:
                     raise Unknown(f"the hold may be placed, and could not be voided: {failure}") from error
             raise
 
