@@ -422,7 +422,7 @@ export class Quorate {
     const { force: _force, ...placement } = options;
     return withHolds(
       this.#holds,
-      this.#nodes,
+      this.#writes,
       async (onSend) => [await this.#holds.place(name, amount, placement, onSend)],
       options,
       work,
@@ -443,7 +443,7 @@ export class Quorate {
     checkReportTo(counters, reportTo);
     return withHolds(
       this.#holds,
-      this.#nodes,
+      this.#writes,
       (onSend) => this.#holds.placeAll(counters, placement, onSend),
       options,
       work,

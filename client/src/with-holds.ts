@@ -8,7 +8,8 @@ import { serializable } from './json.ts';
 import { Lease, timed } from './lease.ts';
 import { COMMIT_RETRY_MS, HOLD_TTL_MS, MAX_DIGITS } from './limits.ts';
 import { throttledLog } from './log.ts';
-import { type Nodes, sleep } from './nodes.ts';
+import { sleep } from './nodes.ts';
+import type { Writes } from './writes.ts';
 
 export type WithHoldOptions<S extends string = string> = HoldOptions<S> & CommitOptions;
 
@@ -90,7 +91,7 @@ interface Settlement {
 
 export async function withHolds<T>(
   holds: Holds,
-  nodes: Nodes,
+  writes: Writes,
   place: (onSend: () => void) => Promise<Hold[]>,
   { id, ttl = HOLD_TTL_MS, force = false, reportTo }: WithHoldsOptions,
   work: Work<T>,
@@ -131,7 +132,7 @@ export async function withHolds<T>(
   }));
   const unused = settled.filter(({ amount }) => amount === 0n);
   const used = settled.filter(({ amount }) => amount !== 0n);
-  const [failure] = await Promise.all([commitAll(holds, nodes, used, force), voidAll(holds, unused)]);
+  const [failure] = await Promise.all([commitAll(holds, writes, used, force), voidAll(holds, unused)]);
   if (failure !== null) throw new CommitFailed(failure.cause, ending.result, failure.pending, ending.thrown);
   if ('thrown' in ending) throw ending.thrown;
   return ending.result as T;
@@ -187,10 +188,10 @@ async function confirmLive({ lease }: Settlement): Promise<void> {
 }
 
 /**
- * Repeats a write that times out while the cluster is ready. Many clients' jobs can end at once, and the random pauses spread
+ * Repeats a write that times out while the cluster is up. Many clients' jobs can end at once, and the random pauses spread
  * their commits out until the counter keeps up.
  */
-async function retryWhileReady<T>(nodes: Nodes, write: () => Promise<T>): Promise<T> {
+async function retryWhileUp<T>(writes: Writes, write: () => Promise<T>): Promise<T> {
   const start = performance.now();
   for (;;) {
     try {
@@ -198,16 +199,16 @@ async function retryWhileReady<T>(nodes: Nodes, write: () => Promise<T>): Promis
     } catch (error) {
       const elapsed = performance.now() - start;
       const hasTimedOut = error instanceof Unknown && error.cause === undefined;
-      if (!hasTimedOut || elapsed >= COMMIT_RETRY_MS || !(await nodes.isAnyReady())) throw error;
+      if (!hasTimedOut || elapsed >= COMMIT_RETRY_MS || !(await writes.isClusterUp())) throw error;
       await sleep(Math.random() * Math.min(elapsed, COMMIT_RETRY_MS - elapsed));
     }
   }
 }
 
-async function commitAll(holds: Holds, nodes: Nodes, all: readonly Settlement[], force: boolean) {
+async function commitAll(holds: Holds, writes: Writes, all: readonly Settlement[], force: boolean) {
   try {
     // A hold that has expired may no longer fit. Find that out before any of the others is committed.
-    if (all.length > 1 && !force) await retryWhileReady(nodes, () => Promise.all(all.map(confirmLive)));
+    if (all.length > 1 && !force) await retryWhileUp(writes, () => Promise.all(all.map(confirmLive)));
   } catch (cause) {
     return { cause, pending: refsOf(all) };
   } finally {
@@ -216,7 +217,7 @@ async function commitAll(holds: Holds, nodes: Nodes, all: readonly Settlement[],
   }
   const results = await Promise.allSettled(
     all.map(({ lease, amount }) =>
-      retryWhileReady(nodes, () => holds.commit(lease.hold, amount, { force }, lease.schedule)),
+      retryWhileUp(writes, () => holds.commit(lease.hold, amount, { force }, lease.schedule)),
     ),
   );
   const failed = results.find((result) => result.status === 'rejected');

@@ -129,6 +129,13 @@ export class Writes {
     );
   }
 
+  /** Tells a backlog from an outage, after a write has timed out. A busy node can be too slow for a probe. */
+  async isClusterUp(): Promise<boolean> {
+    const since = performance.now() - this.#timeoutMs / 2;
+    const lanes = [this.#ordinary, this.#urgent, this.#newHolds];
+    return (await this.#nodes.isAnyReady()) || lanes.some(({ succeededAt }) => succeededAt > since);
+  }
+
   #one(write: Write, body: string, since?: number): Promise<Share> {
     this.#checkRoom(write.target);
     const share = write.join(0n, since);

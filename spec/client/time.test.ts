@@ -1292,3 +1292,12 @@ test.serial("the time that a new hold waits in the client doesn't count against 
   await later(Promise.all(Array.from({ length: 5 * MAX_PER_COUNTER }, job)));
   t.false(sent.some(({ url }) => url.includes('/extend')));
 });
+
+test.serial("a job's commit is retried while other writes succeed, even if probes time out", async (t) => {
+  const until = now + 3_000;
+  const { quorate, world } = distant({}, ({ url }) => {
+    world.latency = /commit|readyz/.test(url) && now < until ? 3_000 : 1;
+  });
+  const other = sleep(1_500).then(() => quorate.add('b'));
+  await t.notThrowsAsync(later(Promise.all([quorate.withHold('a', 1, {}, () => {}), other])));
+});
