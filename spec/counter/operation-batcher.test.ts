@@ -5,7 +5,13 @@ import { type AppliedBatch, type OperationBatch, stateOf, zero } from '../../src
 import { counterVote } from '../../src/counter/register/vote.ts';
 import { NOTHING } from '../../src/counter/value.ts';
 import { LATEST_VERSION } from '../../src/counter/version.ts';
-import { KEYED_COMMAND_TIMEOUT_MS, KEYS_PER_BATCH, OPERATIONS_PER_BATCH, TICK_MS } from '../../src/limits.ts';
+import {
+  KEYED_COMMAND_TIMEOUT_MS,
+  KEYS_PER_BATCH,
+  OPERATIONS_PER_BATCH,
+  SHORT_QUEUE,
+  TICK_MS,
+} from '../../src/limits.ts';
 import { EMPTY_REGISTER } from '../../src/paxos/message.ts';
 import { encodeVerdicts } from '../codec/arbitraries.ts';
 import { ballot } from '../paxos/notes.ts';
@@ -19,6 +25,7 @@ import { lines } from './words.ts';
 class Origin extends CounterHarness {
   /** The last batch that was submitted. */
   batch: OperationBatch | null = null;
+  tickMs = TICK_MS;
 
   /** Queues a request for each number. Its key and its amount are that number too. */
   send(...requests: number[]): this {
@@ -44,6 +51,7 @@ class Origin extends CounterHarness {
   }
 
   tickAt(now: number): string[] {
+    this.world.time += (now - this.world.now) * this.tickMs;
     this.world.now = now;
     this.counter.tick();
     return this.turn();
@@ -275,6 +283,38 @@ test('a counter that gets twice its capacity sheds the excess, instead of commit
   t.is(replies.length, 5_000);
   t.deepEqual(new Set(replies), new Set(['key error', 'shed']));
   t.true(replies.filter((reply) => reply !== 'shed').length >= 39 * 60);
+});
+
+/** Offers `perTick` requests in each of `ticks`, to a counter that commits 100 in every 25. Returns the replies' ages in ms. */
+function load(origin: Origin, perTick: number, ticks: number) {
+  const ages = { committed: [] as number[], shed: [] as number[] };
+  origin.world.commitTimeout = 320;
+  for (let tick = 0; tick < ticks; tick += 1) {
+    const now = origin.world.now + 1;
+    const effects = origin.send(...Array.from({ length: perTick }, (_, at) => 100 * now + at)).tickAt(now);
+    if (now % 25 === 0) effects.push(...origin.decide(Math.min(100, origin.sent.length)));
+    for (const [, request, reply] of effects.join('\n').matchAll(/reply (\d+): (.*)/g))
+      ages[reply === 'shed' ? 'shed' : 'committed'].push(
+        (now - Math.floor(Number(request) / 100)) * origin.tickMs,
+      );
+  }
+  return ages;
+}
+
+for (const tickMs of [TICK_MS, 2 * TICK_MS])
+  test(`with ticks of ${tickMs} ms, an overloaded counter responds before clients try another node`, (t) => {
+    const origin = Object.assign(new Origin(), { tickMs });
+    load(origin, 8, 6_500 / tickMs);
+    const { committed, shed } = load(origin, 8, 500);
+    t.is(committed.length, 2_000);
+    t.true(Math.max(...committed, ...shed) < 2_000);
+  });
+
+test('a while after an overload, a counter tolerates a long queue again', (t) => {
+  const origin = new Origin();
+  load(origin, 8, 650);
+  load(origin, 1, SHORT_QUEUE.duration * 320);
+  t.deepEqual([load(origin, 80, 8).shed, load(origin, 1, 300).shed], [[], []]);
 });
 
 test('a counter sheds nothing below its capacity, or from a burst that it can commit in time', (t) => {

@@ -169,8 +169,8 @@ export const SCRIPTED_PARTIAL_MUTANTS: readonly TestedMutant[] = [
     name: 'an operation is shed after it was sent',
     breaks: 'Timeouts, 7',
     file: 'counter/batching/operation-batcher.ts',
-    from: 'return sent === null;',
-    to: 'return true;',
+    from: 'one.sent === null && ',
+    to: '',
     test: ['counter/operation-batcher.test.ts', 'an operation that was sent is never shed'],
   },
   {

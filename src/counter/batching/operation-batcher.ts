@@ -1,4 +1,10 @@
-import { KEYED_COMMAND_TIMEOUT_MS, KEYS_PER_BATCH, OPERATIONS_PER_BATCH, TICK_MS } from '../../limits.ts';
+import {
+  KEYED_COMMAND_TIMEOUT_MS,
+  KEYS_PER_BATCH,
+  OPERATIONS_PER_BATCH,
+  SHORT_QUEUE,
+  TICK_MS,
+} from '../../limits.ts';
 import type { Vote, VoteId } from '../../paxos/ballot.ts';
 import { earlier, majorityAlive } from '../../paxos/environment.ts';
 import type { Register } from '../../paxos/message.ts';
@@ -113,6 +119,8 @@ interface KeyedRequest {
   readonly deadline: number;
   /** When it arrived or its attempt started, as Unix time in milliseconds. */
   readonly time: number;
+  /** When it was queued, as Unix time in milliseconds. Ticks fall behind on a busy node, but clients' timeouts don't. */
+  readonly queuedAt: number;
   /** The batch that it was last sent in, which may have applied it. */
   sent: Position | null;
   /** How many batches have left it without a verdict. */
@@ -165,6 +173,8 @@ export class OperationBatcher {
   #isReading = false;
   /** How many ticks the previous batch took. */
   #lastTicks = 0;
+  /** The tick until which `#keyed` is kept short. */
+  #overloadedUntil = 0;
 
   constructor(context: OriginContext<OperationReply>, replica: BatcherReplica) {
     this.#context = context;
@@ -203,10 +213,17 @@ export class OperationBatcher {
         this.#context.effects.reply(request, { type: 'operation rejected' });
         return;
       }
-      const deadline =
-        environment.now + Math.min(environment.commitTimeout, KEYED_COMMAND_TIMEOUT_MS / TICK_MS);
+      const deadline = environment.now + keyedTimeoutOf(environment.commitTimeout);
       this.#keyed ??= [];
-      this.#keyed.push({ request, operation, deadline, time, sent: null, deferrals: 0 });
+      this.#keyed.push({
+        request,
+        operation,
+        deadline,
+        time,
+        queuedAt: environment.time,
+        sent: null,
+        deferrals: 0,
+      });
       return;
     }
     const deadline = environment.now + environment.commitTimeout;
@@ -434,35 +451,49 @@ export class OperationBatcher {
    * time left that the batch's own needed, as long as others can take their place.
    */
   #shedBacklog({ sealedAt, keyed }: OperationsInFlight): void {
-    const ticks = this.#context.environment.now - sealedAt;
+    const { now, expiredBy } = this.#context.environment;
+    const ticks = now - sealedAt;
     // One slow batch, as in a failover, says nothing about the next.
     const needed = 2 * (1 + Math.min(ticks, this.#lastTicks));
     this.#lastTicks = ticks;
-    this.#queue &&= this.#withoutLate(this.#queue, OPERATIONS_PER_BATCH, needed, isAlone);
-    this.#keyed &&= this.#withoutLate(
-      this.#keyed,
-      KEYS_PER_BATCH,
-      needed * (1 + (keyed[0]?.deferrals ?? 0)),
-      isUnsent,
-    );
+    if (this.#queue !== null && (this.#queue[0] as QueuedOperation).deadline <= expiredBy + needed)
+      this.#queue = this.#without(
+        this.#queue,
+        OPERATIONS_PER_BATCH,
+        (queued, previous) => queued.deadline <= expiredBy + needed && isAlone(queued, previous),
+      );
+    if (this.#keyed !== null && this.#keyed.length > KEYS_PER_BATCH)
+      this.#shedKeyed(this.#keyed, needed * (1 + (keyed[0]?.deferrals ?? 0)));
   }
 
-  /** Rejects the adds and new holds that time out within `ticks`, except among the last `spared` of `queue`. */
-  #withoutLate<Q extends QueuedOperation | KeyedRequest>(
+  /**
+   * Clients retry these at other nodes before they time out here, so a full queue would commit only attempts that nobody waits for.
+   * Once it has filled up, it is therefore kept short for a while (Maurer, "Fail at Scale", section "Controlled Delay").
+   */
+  #shedKeyed(queue: KeyedRequest[], needed: number): void {
+    const { now, expiredBy, time, commitTimeout } = this.#context.environment;
+    // Timeouts are suspended.
+    if (expiredBy < now) return;
+    const waitOf = ({ queuedAt }: KeyedRequest) => (time - queuedAt) / TICK_MS;
+    const timeout = keyedTimeoutOf(commitTimeout);
+    if (waitOf(queue[0] as KeyedRequest) >= timeout - needed)
+      this.#overloadedUntil = now + SHORT_QUEUE.duration * timeout;
+    if (now >= this.#overloadedUntil) return;
+    const limit = Math.min(timeout - needed, SHORT_QUEUE.wait * timeout);
+    this.#keyed = this.#without(queue, KEYS_PER_BATCH, (one) => one.sent === null && waitOf(one) >= limit);
+  }
+
+  /** Rejects the adds and new holds that `mayShed` selects, except among the last `spared` of `queue`. */
+  #without<Q extends QueuedOperation | KeyedRequest>(
     queue: Q[],
     spared: number,
-    ticks: number,
     mayShed: (queued: Q, previous: Q | undefined) => boolean,
   ): Q[] {
-    const { environment, effects } = this.#context;
-    const due = environment.expiredBy + ticks;
-    if (queue.length <= spared || (queue[0] as Q).deadline > due) return queue;
     return queue.filter((queued, at) => {
-      const { request, operation, deadline } = queued;
-      const isLate = deadline <= due && at < queue.length - spared;
       // The others finish work that was already admitted, such as a commit, or come from operators.
-      const isShed = isLate && boundsIn(operation) !== null && mayShed(queued, queue[at - 1]);
-      if (isShed) effects.reply(request, { type: 'operation rejected', isShed });
+      const isShed =
+        at < queue.length - spared && mayShed(queued, queue[at - 1]) && boundsIn(queued.operation) !== null;
+      if (isShed) this.#context.effects.reply(queued.request, { type: 'operation rejected', isShed });
       return !isShed;
     });
   }
@@ -554,8 +585,8 @@ function isAlone({ isLast }: QueuedOperation, previous: QueuedOperation | undefi
   return isLast && previous?.isLast !== false;
 }
 
-function isUnsent({ sent }: KeyedRequest): boolean {
-  return sent === null;
+function keyedTimeoutOf(commitTimeout: number): number {
+  return Math.min(commitTimeout, KEYED_COMMAND_TIMEOUT_MS / TICK_MS);
 }
 
 function hasPolicy({ operation }: QueuedOperation | KeyedRequest): boolean {
