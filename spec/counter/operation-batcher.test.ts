@@ -310,11 +310,30 @@ for (const tickMs of [TICK_MS, 2 * TICK_MS])
     t.true(Math.max(...committed, ...shed) < 2_000);
   });
 
-test('a while after an overload, a counter tolerates a long queue again', (t) => {
+test('soon after an overload, a counter tolerates a long queue again', (t) => {
   const origin = new Origin();
   load(origin, 8, 650);
-  load(origin, 1, SHORT_QUEUE.duration * 320);
+  load(origin, 1, 2 * 320);
   t.deepEqual([load(origin, 80, 8).shed, load(origin, 1, 300).shed], [[], []]);
+});
+
+test('a stall, as during a failover, does not make a counter keep its queue short', (t) => {
+  const origin = new Origin();
+  load(origin, 2, 100);
+  load(origin, 20, 20);
+  origin.tickAt(origin.world.now + 275);
+  load(origin, 1, 55);
+  t.deepEqual([load(origin, 80, 8).shed, load(origin, 1, 300).shed], [[], []]);
+});
+
+test('bursts that fit the timeout do not keep a queue short forever', (t) => {
+  const origin = new Origin();
+  load(origin, 8, 650);
+  const bursts = Array.from(
+    { length: 2 * SHORT_QUEUE.longest },
+    () => load(origin, 80, 8).shed.length + load(origin, 1, 292).shed.length,
+  );
+  t.deepEqual([bursts[1] === 0, bursts.at(-1)], [false, 0]);
 });
 
 test('a counter sheds nothing below its capacity, or from a burst that it can commit in time', (t) => {

@@ -173,8 +173,9 @@ export class OperationBatcher {
   #isReading = false;
   /** How many ticks the previous batch took. */
   #lastTicks = 0;
-  /** The tick until which `#keyed` is kept short. */
-  #overloadedUntil = 0;
+  /** The tick at which `#keyed` was last full, and the one until which it is kept short. */
+  #fullAt = 0;
+  #shortUntil = 0;
 
   constructor(context: OriginContext<OperationReply>, replica: BatcherReplica) {
     this.#context = context;
@@ -476,11 +477,19 @@ export class OperationBatcher {
     if (expiredBy < now) return;
     const waitOf = ({ queuedAt }: KeyedRequest) => (time - queuedAt) / TICK_MS;
     const timeout = keyedTimeoutOf(commitTimeout);
-    if (waitOf(queue[0] as KeyedRequest) >= timeout - needed)
-      this.#overloadedUntil = now + SHORT_QUEUE.duration * timeout;
-    if (now >= this.#overloadedUntil) return;
-    const limit = Math.min(timeout - needed, SHORT_QUEUE.wait * timeout);
-    this.#keyed = this.#without(queue, KEYS_PER_BATCH, (one) => one.sent === null && waitOf(one) >= limit);
+    const [longest, limit] = [waitOf(queue[0] as KeyedRequest), SHORT_QUEUE.wait * timeout];
+    // After a stall, requests are old too, but their queue drains quickly.
+    const isFull = longest >= timeout - needed && (queue.length / KEYS_PER_BATCH) * needed >= timeout;
+    if (isFull) this.#fullAt = now;
+    if (isFull || (now < this.#shortUntil && longest >= limit))
+      this.#shortUntil = Math.min(
+        now + SHORT_QUEUE.calm * timeout,
+        this.#fullAt + SHORT_QUEUE.longest * timeout,
+      );
+    const isLate = (one: KeyedRequest) =>
+      one.deadline <= now + needed || (now < this.#shortUntil && waitOf(one) >= limit);
+    if (isLate(queue[0] as KeyedRequest))
+      this.#keyed = this.#without(queue, KEYS_PER_BATCH, (one) => one.sent === null && isLate(one));
   }
 
   /** Rejects the adds and new holds that `mayShed` selects, except among the last `spared` of `queue`. */
