@@ -18,7 +18,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from unittest import mock
 from urllib.parse import quote, urlsplit
 
-from quorate import AsyncQuorate, Outage, OverLimit, Quorate, Rejected, Unknown
+from quorate import CONCURRENCY, AsyncQuorate, Outage, OverLimit, Quorate, Rejected, Unknown
 
 _, *LIVE = os.environ["QUORATE_NODES"].split(",")
 DEAD = "http://127.0.0.1:1"
@@ -390,6 +390,27 @@ class Client(unittest.IsolatedAsyncioTestCase):
         with self.assertRaises(Unknown) as raised:
             client.hold(self.name, "a", 2, max=1)
         self.assertTrue(raised.exception.in_doubt)
+
+    def test_holds_that_are_waiting_to_retry_make_way_for_others(self):
+        failing, recovered = set(), threading.Event()
+
+        def rule(request, forward):
+            if "-failing/" not in request or recovered.is_set():
+                return forward()
+            failing.add(request)
+            return UNAVAILABLE
+
+        client = self.through(rule, timeout=2 * PATIENCE)
+
+        def job(name):
+            with client.holding(name, 1):
+                recovered.set()
+
+        with ThreadPoolExecutor(CONCURRENCY + 1) as pool:
+            jobs = [pool.submit(job, f"{self.name}-failing") for _ in range(CONCURRENCY)]
+            eventually(lambda: len(failing) == CONCURRENCY)
+            for one in [pool.submit(job, self.name), *jobs]:
+                one.result()
 
     def test_a_hold_that_was_never_applied_needs_no_void(self):
         client = self.through(lambda *_: UNAVAILABLE, timeout=0)

@@ -240,10 +240,11 @@ class Quorate:
             # Wait out the last attempts of the calls ahead, which tell an outage from a backlog.
             has_turn = turns.acquire(timeout=since + self._patience + self._attempt_timeout - time.monotonic())
         _call.queued = time.monotonic() - since  # Without a turn, this is so long that `_request` sends nothing.
+        _call.turn = turns if has_turn else None
         try:
             yield
         finally:
-            if has_turn:
+            if _call.turn:
                 turns.release()
 
     def _json(self, method: str, path: str, query: Json | None = None, body: str = "", key: Json | None = None) -> Json:
@@ -300,11 +301,10 @@ class Quorate:
             # Later calls avoid the node too, unless another thread has already moved on.
             if self._current == failed:
                 self._current = index
-            if time.monotonic() + pause >= deadline:
+            if time.monotonic() + pause >= deadline or not _back_off(pause, deadline):
                 self._is_down = is_outage
                 kind = Outage if is_outage else Unknown
                 raise kind(f"{method} {path} timed out; last attempt, at {node.url.netloc}: {failure}", in_doubt)
-            time.sleep(pause)
             backoff = min(2 * backoff, 1)
 
 
@@ -573,6 +573,18 @@ class _Node:
 # In seconds: `queued` is how long this call waited for a thread or a turn, and `silence` limits its first attempt.
 _call = threading.local()
 _holds: set[Hold] = set()  # Those that aren't settled yet.
+
+
+def _back_off(seconds: float, deadline: float) -> bool:
+    """Gives up a hold's turn meanwhile, so that one failing counter can't block the others. False if time is up."""
+    turn = getattr(_call, "turn", None)
+    if turn:
+        turn.release()
+    time.sleep(seconds)
+    if turn and not turn.acquire(timeout=deadline - time.monotonic()):
+        _call.turn = None
+        return False
+    return True
 
 
 def _finish(holds: Sequence[Hold], timeout: float) -> None:
