@@ -178,7 +178,7 @@ async function voidAll(holds: Holds, all: readonly Settlement[]): Promise<void> 
   await Promise.allSettled(all.map(({ lease }) => holds.void(lease.hold, lease.schedule)));
 }
 
-async function confirmLive({ lease }: Settlement): Promise<void> {
+async function confirmLive(lease: Lease): Promise<void> {
   try {
     await lease.extend();
   } catch (error) {
@@ -191,8 +191,12 @@ async function confirmLive({ lease }: Settlement): Promise<void> {
  * Repeats a write that times out while the cluster is up. Many clients' jobs can end at once, and the random pauses spread
  * their commits out until the counter keeps up.
  */
-async function retryWhileUp<T>(writes: Writes, write: () => Promise<T>): Promise<T> {
-  const start = performance.now();
+async function retryWhileUp<T>(
+  writes: Writes,
+  start: number,
+  leases: readonly Lease[],
+  write: () => Promise<T>,
+): Promise<T> {
   for (;;) {
     try {
       return await write();
@@ -200,24 +204,29 @@ async function retryWhileUp<T>(writes: Writes, write: () => Promise<T>): Promise
       const elapsed = performance.now() - start;
       const hasTimedOut = error instanceof Unknown && error.cause === undefined;
       if (!hasTimedOut || elapsed >= COMMIT_RETRY_MS || !(await writes.isClusterUp())) throw error;
-      await sleep(Math.random() * Math.min(elapsed, COMMIT_RETRY_MS - elapsed));
+      // The commit of an expired hold may no longer fit.
+      const spare = leases.map(({ expiresAt }) => (expiresAt - performance.now()) / 2).filter((ms) => ms > 0);
+      await sleep(Math.random() * Math.min(elapsed, COMMIT_RETRY_MS - elapsed, ...spare));
     }
   }
 }
 
 async function commitAll(holds: Holds, writes: Writes, all: readonly Settlement[], force: boolean) {
+  const start = performance.now();
+  const leases = all.map(({ lease }) => lease);
   try {
     // A hold that has expired may no longer fit. Find that out before any of the others is committed.
-    if (all.length > 1 && !force) await retryWhileUp(writes, () => Promise.all(all.map(confirmLive)));
+    if (all.length > 1 && !force)
+      await retryWhileUp(writes, start, leases, () => Promise.all(leases.map(confirmLive)));
   } catch (cause) {
     return { cause, pending: refsOf(all) };
   } finally {
     // A hold on a quiet counter may have had a long wait for one on a busy counter.
-    for (const { lease } of all) lease.stop();
+    for (const lease of leases) lease.stop();
   }
   const results = await Promise.allSettled(
     all.map(({ lease, amount }) =>
-      retryWhileUp(writes, () => holds.commit(lease.hold, amount, { force }, lease.schedule)),
+      retryWhileUp(writes, start, [lease], () => holds.commit(lease.hold, amount, { force }, lease.schedule)),
     ),
   );
   const failed = results.find((result) => result.status === 'rejected');

@@ -1178,8 +1178,8 @@ test.serial('a short TTL grows while the cluster is slow, and shrinks again', as
 });
 
 for (const [backlogMs, outcome] of [
-  [10_000, 'committed'],
-  [Infinity, 'CommitFailed'],
+  [5_000, 'committed'],
+  [35_000, 'CommitFailed'],
 ] as const)
   test.serial(
     `a job whose counter has a backlog for ${backlogMs} ms at ready nodes ends as ${outcome}`,
@@ -1300,4 +1300,15 @@ test.serial("a job's commit is retried while other writes succeed, even if probe
   });
   const other = sleep(1_500).then(() => quorate.add('b'));
   await t.notThrowsAsync(later(Promise.all([quorate.withHold('a', 1, {}, () => {}), other])));
+});
+
+test.serial("the pause before a commit's retry does not outlast its hold", async (t) => {
+  const random = mock.method(Math, 'random', () => 0.99);
+  t.teardown(() => random.mock.restore());
+  const from = now;
+  const { quorate, world } = distant({ timeout: 500 }, ({ url }) => {
+    world.latency = url.includes('commit') && now < from + 7_500 ? 1_000 : 1;
+  });
+  await later(quorate.withHold('a', 1, { ttl: 10_000 }, () => {}));
+  t.true(now - from < 10_000, `${now - from} ms`);
 });
