@@ -10,6 +10,8 @@ export class Lane {
   calls = 0;
   /** When a write last succeeded, on the `performance.now()` clock. */
   succeededAt = 0;
+  /** When a job's write was last sent after it was due, on the same clock. */
+  overdueAt = -Infinity;
   /** A call that a node has shed keeps its place while it backs off. */
   readonly counters = new Queues(MAX_PER_COUNTER);
   /** For all-or-nothing requests, at each of their counters. They get a place in `counters` first, so one user can't fill these. */

@@ -166,10 +166,29 @@ export class Writes {
     const { key, name, names, isUrgent, isNewHold } = write.target;
     if (key === null) return task();
     const [lane, urgent] = [this.#laneOf(write.target), this.#urgent];
-    let next = isUrgent || isNewHold ? inSlot(write, lane.overall, urgent.overall, '', task) : task;
+    let next = isUrgent || isNewHold ? this.#inSlot(write, lane.overall, urgent.overall, '', task) : task;
     // All writes take their slots in the same order, so they can't deadlock.
-    for (const one of names ?? []) next = inSlot(write, lane.shared, urgent.counters, one, next);
-    return inSlot(write, lane.counters, urgent.counters, name, next)();
+    for (const one of names ?? []) next = this.#inSlot(write, lane.shared, urgent.counters, one, next);
+    return this.#inSlot(write, lane.counters, urgent.counters, name, next)();
+  }
+
+  /**
+   * Makes `task` wait for a slot. A new hold then also waits for the queued `urgent` writes, and again if any were overdue.
+   * Otherwise, more jobs could start than can be extended and billed.
+   */
+  #inSlot(write: Write, slots: Queues, urgent: Queues, name: string, task: () => Promise<void>) {
+    const { isUrgent, isNewHold, schedule } = write.target;
+    if (!isNewHold) return () => slots.run(name, task, isUrgent ? (schedule?.dueAt ?? performance.now()) : 0);
+    return () =>
+      slots.run(name, async () => {
+        // A needless await would make it miss the batch of this tick.
+        while (write.isAwaited && urgent.isFull(name)) {
+          const since = performance.now();
+          await urgent.run(name, async () => {}, Infinity);
+          if (this.#urgent.overdueAt <= since) break;
+        }
+        if (write.isAwaited) await task();
+      });
   }
 
   #sendSum(id: string, write: Write): Promise<void> {
@@ -202,6 +221,8 @@ export class Writes {
       if (write.seal() && target.key === undefined) sequence = this.#nextKey(name, sequence);
       write.isInDoubt = true;
       target.onSend?.();
+      if (target.schedule && performance.now() > target.schedule.dueAt)
+        this.#urgent.overdueAt = performance.now();
       return requestOf(target, body(), sequence);
     };
     const steps = target.names === undefined ? 1 : ALL_OR_NOTHING_STEPS;
@@ -258,18 +279,6 @@ export class Writes {
     if (previous !== null) this.#keys.release(name, previous);
     return this.#keys.acquire(name);
   }
-}
-
-/** Makes `task` wait for a slot. A new hold then also waits for the queued `urgent` writes, or work could start faster than it is billed. */
-function inSlot(write: Write, slots: Queues, urgent: Queues, name: string, task: () => Promise<void>) {
-  const { isUrgent, isNewHold, schedule } = write.target;
-  if (!isNewHold) return () => slots.run(name, task, isUrgent ? (schedule?.dueAt ?? performance.now()) : 0);
-  return () =>
-    slots.run(name, async () => {
-      // A needless await would make it miss the batch of this tick.
-      if (write.isAwaited && urgent.isFull(name)) await urgent.run(name, async () => {}, Infinity);
-      if (write.isAwaited) await task();
-    });
 }
 
 const TOKEN_REJECTED = ['token-needed', 'not-allowed'];

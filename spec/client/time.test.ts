@@ -1312,3 +1312,19 @@ test.serial("the pause before a commit's retry does not outlast its hold", async
   await later(quorate.withHold('a', 1, { ttl: 10_000 }, () => {}));
   t.true(now - from < 10_000, `${now - from} ms`);
 });
+
+test.serial('a new hold also waits for later commits, but only while some are overdue', async (t) => {
+  for (const [ttl, isLast] of [
+    [1_000, true],
+    [60_000, false],
+  ] as const) {
+    const { quorate, world, sent } = distant({ timeout: 5_000 });
+    world.latency = 1;
+    const jobs = [sleep(100), sleep(200)].flatMap((end) =>
+      Array.from({ length: 3 * MAX_PER_COUNTER }, () => quorate.withHold('a', 1, { ttl }, () => end)),
+    );
+    setTimeout(() => Object.assign(world, { latency: LATENCY_MS }), 90);
+    await later(Promise.all([...jobs, sleep(150).then(() => quorate.hold('a', 1))]));
+    t.is(sent.at(-1)?.method === 'PUT', isLast);
+  }
+});
