@@ -188,7 +188,7 @@ async function confirmLive(lease: Lease): Promise<void> {
 }
 
 /**
- * Repeats a write that times out while the cluster is up. Many clients' jobs can end at once, and the random pauses spread
+ * Retries a write that times out while the cluster is up. Many clients' jobs can end at once, and the random pauses spread
  * their commits out until the counter keeps up.
  */
 async function retryWhileUp<T>(

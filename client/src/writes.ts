@@ -129,7 +129,7 @@ export class Writes {
     );
   }
 
-  /** Tells a backlog from an outage, after a write has timed out. A busy node can be too slow for a probe. */
+  /** Distinguishes a backlog from an outage after a timeout. Recent writes count too, because a probe can time out at a busy node. */
   async isClusterUp(): Promise<boolean> {
     const since = performance.now() - this.#timeoutMs / 2;
     const lanes = [this.#ordinary, this.#urgent, this.#newHolds];

@@ -1213,7 +1213,7 @@ test.serial('a TTL grows to whole milliseconds, and not beyond the default', asy
 });
 
 test.serial(
-  'a TTL counts from the first attempt of an extension, and a failed one is repeated',
+  'a TTL counts from the first attempt of an extension, and a failed one is retried',
   async (t) => {
     const { quorate, world } = distant({ timeout: 300 });
     world.latency = 100;
@@ -1234,7 +1234,7 @@ test.serial(
   },
 );
 
-test.serial('however a job ends, its holds are no longer extended, and its signal stays quiet', async (t) => {
+test.serial('however a job ends, its holds are no longer extended, and its signal is not aborted', async (t) => {
   for (const [failsAt, amount] of [
     [Infinity, 0],
     [Infinity, 1],

@@ -468,7 +468,7 @@ export class OperationBatcher {
   }
 
   /**
-   * Clients retry these at other nodes before they time out here, so a full queue would commit only attempts that nobody waits for.
+   * Clients retry these at other nodes before they time out here, so a full queue would commit only abandoned attempts.
    * Once it has filled up, it is therefore kept short for a while (Maurer, "Fail at Scale", section "Controlled Delay").
    */
   #shedKeyed(queue: KeyedRequest[], needed: number): void {
