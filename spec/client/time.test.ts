@@ -1212,50 +1212,50 @@ test.serial('a TTL grows to whole milliseconds, and not beyond the default', asy
   pass(0.75);
 });
 
+test.serial('a TTL counts from the first attempt of an extension, and a failed one is retried', async (t) => {
+  const { quorate, world } = distant({ timeout: 300 });
+  world.latency = 100;
+  const from = now;
+  // The first extension fails, and the second needs a retry.
+  for (const [time, isDown] of [
+    [900, true],
+    [2_010, false],
+    [2_900, true],
+  ] as const)
+    setTimeout(() => Object.assign(world, { isDown }), time);
+  const job = quorate.withHold('a', 1, { ttl: 3_000 }, async ({ signal, report }) => {
+    report(0);
+    await once(signal, 'abort');
+    return now - from;
+  });
+  t.is(await later(job), 2_000 + 3_000);
+});
+
 test.serial(
-  'a TTL counts from the first attempt of an extension, and a failed one is retried',
+  'however a job ends, its holds are no longer extended, and its signal is not aborted',
   async (t) => {
-    const { quorate, world } = distant({ timeout: 300 });
-    world.latency = 100;
-    const from = now;
-    // The first extension fails, and the second needs a retry.
-    for (const [time, isDown] of [
-      [900, true],
-      [2_010, false],
-      [2_900, true],
-    ] as const)
-      setTimeout(() => Object.assign(world, { isDown }), time);
-    const job = quorate.withHold('a', 1, { ttl: 3_000 }, async ({ signal, report }) => {
-      report(0);
-      await once(signal, 'abort');
-      return now - from;
-    });
-    t.is(await later(job), 2_000 + 3_000);
+    for (const [failsAt, amount] of [
+      [Infinity, 0],
+      [Infinity, 1],
+      [50, 1],
+      [300, 1],
+    ] as const) {
+      const { quorate, world, sent } = distant({ timeout: 300 });
+      world.latency = 100;
+      if (failsAt < Infinity) setTimeout(() => Object.assign(world, { isDown: true }), failsAt);
+      const job = quorate.withHolds(charges('a', 'b'), { id: 'job', ttl: 1_200 }, ({ signal, report }) => {
+        signal.addEventListener('abort', () => t.fail());
+        report(amount);
+        // An extension is then in flight.
+        return sleep(350);
+      });
+      await later(job.catch(() => sleep(300)));
+      const { length } = sent;
+      await later(sleep(2_000));
+      t.is(sent.length, length);
+    }
   },
 );
-
-test.serial('however a job ends, its holds are no longer extended, and its signal is not aborted', async (t) => {
-  for (const [failsAt, amount] of [
-    [Infinity, 0],
-    [Infinity, 1],
-    [50, 1],
-    [300, 1],
-  ] as const) {
-    const { quorate, world, sent } = distant({ timeout: 300 });
-    world.latency = 100;
-    if (failsAt < Infinity) setTimeout(() => Object.assign(world, { isDown: true }), failsAt);
-    const job = quorate.withHolds(charges('a', 'b'), { id: 'job', ttl: 1_200 }, ({ signal, report }) => {
-      signal.addEventListener('abort', () => t.fail());
-      report(amount);
-      // An extension is then in flight.
-      return sleep(350);
-    });
-    await later(job.catch(() => sleep(300)));
-    const { length } = sent;
-    await later(sleep(2_000));
-    t.is(sent.length, length);
-  }
-});
 
 test.serial(
   'jobs that end in an outage get a whole timeout, even if their extensions are queued',
