@@ -368,3 +368,33 @@ test('an operation that was sent is never shed, because it may have been applied
   origin.tickAt(origin.world.commitTimeout - 1);
   t.deepEqual(origin.decide(0), [`reply ${KEYS_PER_BATCH + 1}: shed`]);
 });
+
+/** A queue of five batches. The first `commits` of them commit, ten ticks apart. */
+function backlog(hasKeys: boolean, commits: number): Origin {
+  const origin = new Origin();
+  for (let request = 1; request <= 5 * (hasKeys ? KEYS_PER_BATCH : OPERATIONS_PER_BATCH); request += 1)
+    origin.counter.enqueue(request, hasKeys ? keyed(add(1n), `${request}`) : add(1n), true);
+  origin.turn();
+  for (let batch = 1; batch <= commits; batch += 1) {
+    origin.tickAt(10 * batch);
+    origin.decide(origin.sent.length);
+  }
+  return origin;
+}
+
+for (const hasKeys of [true, false]) {
+  const operation = `an operation ${hasKeys ? 'with' : 'without'} a key`;
+  const firstReply = (effects: string[]) => effects[0]?.replace(/^reply \d+: /, '');
+
+  test(`${operation} that times out behind batches that commit is reported as an overload`, (t) => {
+    const origin = backlog(hasKeys, 2);
+    t.is(firstReply(origin.tickAt(origin.world.commitTimeout)), 'shed');
+  });
+
+  test(`${operation} is not reported as an overload if nothing commits, or the majority is lost`, (t) => {
+    const [stuck, isolated] = [backlog(hasKeys, 0), backlog(hasKeys, 2)];
+    isolated.world.alive = new Set(['a']);
+    for (const effects of [stuck.tickAt(stuck.world.commitTimeout), isolated.turn()])
+      t.is(firstReply(effects), 'operation rejected');
+  });
+}

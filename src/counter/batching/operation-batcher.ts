@@ -171,7 +171,8 @@ export class OperationBatcher {
   #reservedUntil = 0;
   #inFlight: OperationsInFlight | null = null;
   #isReading = false;
-  /** How many ticks the previous batch took. */
+  /** The tick at which the previous batch was sealed, and how many it took to commit. */
+  #lastSealedAt = 0;
   #lastTicks = 0;
   /** The tick at which `#keyed` was last full, and the one until which it is kept short. */
   #fullAt = 0;
@@ -457,6 +458,7 @@ export class OperationBatcher {
     // One slow batch, as in a failover, says nothing about the next.
     const needed = 2 * (1 + Math.min(ticks, this.#lastTicks));
     this.#lastTicks = ticks;
+    this.#lastSealedAt = sealedAt;
     if (this.#queue !== null && (this.#queue[0] as QueuedOperation).deadline <= expiredBy + needed)
       this.#queue = this.#without(
         this.#queue,
@@ -568,19 +570,27 @@ export class OperationBatcher {
 
   /** Responds to the queued operations whose deadline is at or before `now`. */
   #rejectQueued(now: number): void {
-    const { effects } = this.#context;
+    const { effects, environment } = this.#context;
     for (const { request, deadline } of this.#queue ?? NONE)
-      if (deadline <= now) effects.reply(request, { type: 'operation rejected' });
+      if (deadline <= now) effects.reply(request, this.#rejection(deadline - environment.commitTimeout));
     this.#keepQueued(({ deadline }) => deadline > now);
     if (this.#keyed === null) return;
     for (const { request, deadline, sent } of this.#keyed)
       if (deadline <= now)
         effects.reply(
           request,
-          sent === null ? { type: 'operation rejected' } : { type: 'operation unknown', ...sent },
+          sent === null
+            ? this.#rejection(deadline - keyedTimeoutOf(environment.commitTimeout))
+            : { type: 'operation unknown', ...sent },
         );
     const kept = this.#keyed.filter(({ deadline }) => deadline > now);
     this.#keyed = kept.length === 0 ? null : kept;
+  }
+
+  /** If a batch has committed that had no room for the operation, which arrived at tick `since`, the majority is not to blame. */
+  #rejection(since: number): OperationReply {
+    const isShed = Math.max(0, since) < this.#lastSealedAt && majorityAlive(this.#context.environment);
+    return isShed ? { type: 'operation rejected', isShed } : { type: 'operation rejected' };
   }
 
   #keepQueued(isKept: (request: QueuedOperation) => boolean): void {
