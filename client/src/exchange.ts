@@ -1,4 +1,5 @@
 /** One HTTP request, which carries either one attempt or a batch of them. Each attempt has its own timeout and reply. */
+import type { AdaptiveTimeout } from './adaptive-timeout.ts';
 import { ATTEMPT_SLICES, GRACE_MS, MAX_EVENT_LENGTH, RETRY_ROUND_TRIPS } from './limits.ts';
 import {
   isFinal,
@@ -46,6 +47,8 @@ export interface Destination {
   readonly transport: Transport;
   /** Its round trip to its farthest peer, if known. */
   readonly farthestMs: number | null;
+  /** For requests with several steps. Null if the application has fixed the timeout of attempts. */
+  readonly adaptiveTimeout: AdaptiveTimeout | null;
   /** Called with the headers of each 200. */
   served(headers: ReplyHeaders): void;
   /** Called when an attempt's timeout has passed. Resolves with how many milliseconds longer it may take because the nodes are far apart. */
@@ -182,7 +185,14 @@ export class Exchange implements Receiver {
     if (!item) return;
     this.#hasReplied = true;
     this.#node.observe(item.attempt, reply.status, reply.headers);
+    // A failure may be the node's own timeout, which is a reason to leave it.
+    if (item.attempt.isShed || (reply.status > 0 && reply.status < 500))
+      this.#adaptiveTimeoutOf(item)?.record(performance.now() - this.#start);
     this.#settle(index, reply);
+  }
+
+  #adaptiveTimeoutOf({ sender: { steps = 1 } }: Item): AdaptiveTimeout | null {
+    return steps > 1 ? this.#node.adaptiveTimeout : null;
   }
 
   #settle(index: number, reply: Reply): void {
@@ -240,6 +250,11 @@ export class Exchange implements Receiver {
     const { sender, deadline } = item;
     const { onSlow } = sender;
     const now = performance.now();
+    const left = Math.min(deadline, this.#start + (this.#adaptiveTimeoutOf(item)?.ms ?? 0)) - now;
+    if (left > 0) {
+      this.#cancels[index] = whenTimedOut(left, deadline, () => this.#timeOut(index, item));
+      return;
+    }
     const isSilent = !this.#hasReplied;
     if (isSilent && this.#items.length > 1) sender.isBatchable = false;
     this.#node.timedOut(isSilent);

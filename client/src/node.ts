@@ -1,4 +1,5 @@
 /** One node: its health, and the attempts that are waiting to be sent to it, alone or in batches. */
+import { AdaptiveTimeout } from './adaptive-timeout.ts';
 import { Backlog } from './backlog.ts';
 import { type Destination, Exchange, type Item, type Sender } from './exchange.ts';
 import type { Lane } from './lane.ts';
@@ -70,6 +71,7 @@ export class Node implements Destination {
   /** As of its latest 200. Within a data center, only the response to a batch reports it. */
   isLeader = false;
   readonly extraTime: Destination['extraTime'];
+  readonly adaptiveTimeout: AdaptiveTimeout | null;
   readonly #budget: RetryBudget;
   readonly #batchable = new Backlog<Queued>(MAX_BATCH);
   readonly #alone = new Backlog<Queued>(1);
@@ -89,9 +91,10 @@ export class Node implements Destination {
     headers: Request['headers'],
     given: typeof fetch | undefined,
     budget = new RetryBudget(),
-    onTimeout = async (_: Node) => 0,
+    onTimeout?: (node: Node) => Promise<number>,
   ) {
-    this.extraTime = () => onTimeout(this);
+    this.extraTime = () => onTimeout?.(this) ?? Promise.resolve(0);
+    this.adaptiveTimeout = onTimeout === undefined ? null : new AdaptiveTimeout();
     this.url = url;
     this.headers = headers;
     this.transport = transportTo(url, given);

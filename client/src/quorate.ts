@@ -146,7 +146,7 @@ export interface QuorateOptions {
   readonly token?: string | undefined;
   /** The time limit for a call in milliseconds, including retries. Defaults to 5,000. */
   readonly timeout?: number | undefined;
-  /** How long to wait for one node before trying the next, in milliseconds. Defaults to 500, or more across regions. */
+  /** How long to wait for one node before trying the next, in milliseconds. Defaults to 500, or more at a distant or busy node. */
   readonly attemptTimeout?: number | undefined;
   /** Sends all requests. By default, the client uses node:http on Node.js, and the global `fetch` elsewhere. */
   readonly fetch?: typeof fetch | undefined;

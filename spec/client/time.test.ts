@@ -680,6 +680,48 @@ for (const [farthest, commitMs] of [
     },
   );
 
+/** Nodes in one data center. A counter finishes an all-or-nothing request every 40 ms, even if the client has abandoned it. */
+function busyCounter(options: Partial<QuorateOptions> = { attemptTimeout: undefined }) {
+  let idleAt = 0;
+  const world = { frozen: '' };
+  const { quorate, sent } = scripted(async (one) => {
+    if (hostOf(one) === world.frozen) return silent(one);
+    idleAt = Math.max(now, idleAt) + 40;
+    await sleep(idleAt - now);
+    const counters = [{ name: 'org', value: '7', slot: 'a' }];
+    return Response.json({ counters }, { headers: { 'Counter-Outcome': 'counted' } });
+  }, options);
+  const burst = (length: number) =>
+    later(Promise.allSettled(Array.from({ length }, () => quorate.addAll(charges('org')))));
+  return { world, sent, burst };
+}
+
+test.serial('all-or-nothing requests are not retried while their node works through its queue', async (t) => {
+  const { sent, burst } = busyCounter();
+  t.deepEqual(new Set((await burst(100)).map(({ status }) => status)), new Set(['fulfilled']));
+  t.is(sent.length, 100);
+});
+
+test.serial('a given attemptTimeout does not grow with the queue', async (t) => {
+  const { sent, burst } = busyCounter({ attemptTimeout: 500 });
+  await burst(20);
+  t.true(sent.length > 20);
+});
+
+for (const [when, pauseMs, ms] of [
+  ['just after a queue', 0, 1_600],
+  ['long after a queue', 1_600, 500],
+] as const)
+  test.serial(`${when}, an all-or-nothing request leaves a frozen node after ${ms} ms`, async (t) => {
+    const { world, sent, burst } = busyCounter();
+    await burst(20);
+    world.frozen = hostOf(sent[0] as Sent);
+    now += pauseMs;
+    const from = now;
+    t.like(await burst(1), [{ status: 'fulfilled' }]);
+    t.true(now - from > ms && now - from < ms + 100, `${now - from}`);
+  });
+
 test.serial('surveys start after a second, and back off exponentially', async (t) => {
   const { quorate, surveys } = regions({ a: 1, b: 1, c: 1 });
   for (const name of 'abc') await later(quorate.add(name));
