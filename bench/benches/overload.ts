@@ -17,6 +17,7 @@ const [PREFIX, COUNTERS, CLIENTS] = ['overload:', 10_000, 256];
 /** The load before and after the overload as a share of the capacity, and the seconds that it lasts. */
 const NORMAL = { load: 0.5, seconds: 4, recovery: 2 };
 const CAPACITY_SECONDS = 4;
+const PRIMING = { seconds: 1, rate: 300 };
 const COLD_SECONDS = 12;
 /** Microseconds. With the usual 100 ms, throttling alone would take most of a request's timeout. */
 const CPU_PERIOD = 10_000;
@@ -50,6 +51,7 @@ export const overload: Bench = {
   burnIn: 60,
   duration: ({ seconds, burnIn, brief }) =>
     START_SECONDS +
+    PRIMING.seconds +
     burnIn +
     CAPACITY_SECONDS +
     2 * NORMAL.seconds +
@@ -57,6 +59,7 @@ export const overload: Bench = {
     (brief ? 0 : START_SECONDS + COLD_SECONDS),
   run: scenario(async (withCluster, settings, report) => {
     const capacity = await withCluster(async (running) => {
+      await prime(running);
       const found = await capacityOf(running, settings, report);
       await exceed(running, found, settings, report);
       return found;
@@ -70,6 +73,15 @@ export const overload: Bench = {
     report.figure('share with a 200 in time, right after a start', cold.ok / cold.offered, '');
   }),
 };
+
+/**
+ * A node's first closed connection and first GET make V8 discard much of the optimized request path. In production, health checks
+ * cause that at startup. Here, it would happen between the warm-up and the measurement.
+ */
+async function prime(running: RunningQuorate): Promise<void> {
+  await withPool(running, (pool) => pool.offer(PRIMING.seconds, PRIMING.rate, () => new Tally()));
+  await running.sum(PREFIX);
+}
 
 async function capacityOf(running: RunningQuorate, { burnIn }: Settings, report: Report): Promise<number> {
   const clients = Array.from({ length: CLIENTS }, (_, at) => running.http(running.node(at)));
