@@ -187,7 +187,7 @@ export class Exchange implements Receiver {
     this.#node.observe(item.attempt, reply.status, reply.headers);
     // A failure may be the node's own timeout, which is a reason to leave it.
     if (item.attempt.isShed || (reply.status > 0 && reply.status < 500))
-      this.#adaptiveTimeoutOf(item)?.record(performance.now() - this.#start);
+      this.#adaptiveTimeoutOf(item)?.record(this.#start, item.deadline);
     this.#settle(index, reply);
   }
 
@@ -250,7 +250,7 @@ export class Exchange implements Receiver {
     const { sender, deadline } = item;
     const { onSlow } = sender;
     const now = performance.now();
-    const left = Math.min(deadline, this.#start + (this.#adaptiveTimeoutOf(item)?.ms ?? 0)) - now;
+    const left = (this.#adaptiveTimeoutOf(item)?.endOf(this.#start, deadline) ?? now) - now;
     if (left > 0) {
       this.#cancels[index] = whenTimedOut(left, deadline, () => this.#timeOut(index, item));
       return;

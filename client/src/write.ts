@@ -17,7 +17,7 @@ export interface Target extends Omit<Request, 'body' | 'key'> {
   readonly forgetsRejection?: boolean;
   /** Whether its route can be in a batch. */
   readonly isBatchable?: boolean;
-  /** Nodes never shed it, so it must not wait for the writes that they do. */
+  /** Nodes don't shed it early, so it must not wait for the writes that they do. */
   readonly isUrgent?: boolean;
   /** The counters of an all-or-nothing request, sorted and distinct. */
   readonly names?: readonly string[];

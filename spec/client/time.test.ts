@@ -683,11 +683,12 @@ for (const [farthest, commitMs] of [
 /** Nodes in one data center. A counter finishes an all-or-nothing request every 40 ms, even if the client has abandoned it. */
 function busyCounter(options: Partial<QuorateOptions> = { attemptTimeout: undefined }) {
   let idleAt = 0;
-  const world = { frozen: '' };
+  const world = { frozen: '', pauseMs: 0 };
   const { quorate, sent } = scripted(async (one) => {
     if (hostOf(one) === world.frozen) return silent(one);
     idleAt = Math.max(now, idleAt) + 40;
     await sleep(idleAt - now);
+    now += world.pauseMs;
     const counters = [{ name: 'org', value: '7', slot: 'a' }];
     return Response.json({ counters }, { headers: { 'Counter-Outcome': 'counted' } });
   }, options);
@@ -708,13 +709,24 @@ test.serial('a given attemptTimeout does not grow with the queue', async (t) => 
   t.true(sent.length > 20);
 });
 
-for (const [when, pauseMs, ms] of [
-  ['just after a queue', 0, 1_600],
-  ['long after a queue', 1_600, 500],
+test.serial('a pause of the application does not count as the latency of a queue', async (t) => {
+  const { world, sent, burst } = busyCounter();
+  world.pauseMs = 60_000;
+  await burst(1);
+  Object.assign(world, { pauseMs: 0, frozen: hostOf(sent[0] as Sent) });
+  const from = now;
+  await burst(1);
+  t.true(now - from > 500 && now - from < 600, `${now - from}`);
+});
+
+for (const [when, length, pauseMs, ms] of [
+  ['just after a queue', 20, 0, 1_600],
+  ['just after a long queue', 100, 0, 2_500],
+  ['long after a queue', 20, 1_600, 500],
 ] as const)
   test.serial(`${when}, an all-or-nothing request leaves a frozen node after ${ms} ms`, async (t) => {
     const { world, sent, burst } = busyCounter();
-    await burst(20);
+    await burst(length);
     world.frozen = hostOf(sent[0] as Sent);
     now += pauseMs;
     const from = now;

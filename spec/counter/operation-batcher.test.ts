@@ -398,3 +398,13 @@ for (const hasKeys of [true, false]) {
       t.is(firstReply(effects), 'operation rejected');
   });
 }
+
+test('a stuck counter is not reported as overloaded because the commit timeout has grown', (t) => {
+  const origin = new Origin();
+  origin.send(1).tickAt(50);
+  origin.send(2).decide(1);
+  origin.send(3);
+  const deadline = 50 + origin.world.commitTimeout;
+  origin.world.commitTimeout += 20;
+  t.true(origin.tickAt(deadline).includes('reply 3: operation rejected'));
+});

@@ -106,6 +106,8 @@ interface BatcherReplica extends LocalReplica {
 interface QueuedOperation {
   readonly request: number;
   readonly operation: Operation & Governed;
+  /** The ticks at which it was queued, and at which it times out. */
+  readonly since: number;
   readonly deadline: number;
   /** False if the next request belongs to the same transaction, which a batch must not split. */
   readonly isLast: boolean;
@@ -116,6 +118,7 @@ interface QueuedOperation {
 interface KeyedRequest {
   readonly request: number;
   readonly operation: KeyedOperation & Governed;
+  readonly since: number;
   readonly deadline: number;
   /** When it arrived or its attempt started, as Unix time in milliseconds. */
   readonly time: number;
@@ -220,6 +223,7 @@ export class OperationBatcher {
       this.#keyed.push({
         request,
         operation,
+        since: environment.now,
         deadline,
         time,
         queuedAt: environment.time,
@@ -229,7 +233,14 @@ export class OperationBatcher {
       return;
     }
     const deadline = environment.now + environment.commitTimeout;
-    const queued: QueuedOperation = { request, operation, deadline, isLast, stage: 'new' };
+    const queued: QueuedOperation = {
+      request,
+      operation,
+      since: environment.now,
+      deadline,
+      isLast,
+      stage: 'new',
+    };
     const goesFirst = reserves(operation);
     if (goesFirst) this.#reservedUntil = 0;
     if (this.#queue === null) this.#queue = [queued];
@@ -570,18 +581,16 @@ export class OperationBatcher {
 
   /** Responds to the queued operations whose deadline is at or before `now`. */
   #rejectQueued(now: number): void {
-    const { effects, environment } = this.#context;
-    for (const { request, deadline } of this.#queue ?? NONE)
-      if (deadline <= now) effects.reply(request, this.#rejection(deadline - environment.commitTimeout));
+    const { effects } = this.#context;
+    for (const { request, since, deadline } of this.#queue ?? NONE)
+      if (deadline <= now) effects.reply(request, this.#rejection(since));
     this.#keepQueued(({ deadline }) => deadline > now);
     if (this.#keyed === null) return;
-    for (const { request, deadline, sent } of this.#keyed)
+    for (const { request, since, deadline, sent } of this.#keyed)
       if (deadline <= now)
         effects.reply(
           request,
-          sent === null
-            ? this.#rejection(deadline - keyedTimeoutOf(environment.commitTimeout))
-            : { type: 'operation unknown', ...sent },
+          sent === null ? this.#rejection(since) : { type: 'operation unknown', ...sent },
         );
     const kept = this.#keyed.filter(({ deadline }) => deadline > now);
     this.#keyed = kept.length === 0 ? null : kept;
@@ -589,7 +598,7 @@ export class OperationBatcher {
 
   /** If a batch has committed that had no room for the operation, which arrived at tick `since`, the majority is not to blame. */
   #rejection(since: number): OperationReply {
-    const isShed = Math.max(0, since) < this.#lastSealedAt && majorityAlive(this.#context.environment);
+    const isShed = since < this.#lastSealedAt && majorityAlive(this.#context.environment);
     return isShed ? { type: 'operation rejected', isShed } : { type: 'operation rejected' };
   }
 
