@@ -734,6 +734,29 @@ for (const [when, length, pauseMs, ms] of [
     t.true(now - from > ms && now - from < ms + 100, `${now - from}`);
   });
 
+for (const [title, respond, isAll, ms] of [
+  ['an overloaded response extends', overloaded, true, 800],
+  ['a failure does not extend', rejected, true, 500],
+  ['a response to a single add does not extend', counted, false, 500],
+] as const)
+  test.serial(`${title} the timeout of other attempts`, async (t) => {
+    const from = now;
+    let retriedAt: number | undefined;
+    const { quorate, sent } = scripted(
+      (one) => {
+        if (one === sent[0]) return sleep(400).then(() => respond(one));
+        if (one !== sent[1] && one.key === sent[1]?.key) retriedAt ??= now;
+        return silent(one);
+      },
+      { attemptTimeout: undefined },
+    );
+    const call = (key: string) =>
+      isAll ? quorate.addAll(charges('org'), { key }) : quorate.add('org', 1, { key });
+    await later(Promise.allSettled([call('first'), sleep(1).then<unknown>(() => call('second'))]));
+    const waited = (retriedAt ?? Infinity) - from;
+    t.true(waited > ms && waited < ms + 100, `${waited}`);
+  });
+
 test.serial('surveys start after a second, and back off exponentially', async (t) => {
   const { quorate, surveys } = regions({ a: 1, b: 1, c: 1 });
   for (const name of 'abc') await later(quorate.add(name));
