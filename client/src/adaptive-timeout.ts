@@ -1,30 +1,79 @@
-import { LATENCY_MARGIN } from './limits.ts';
+import { type Item, whenTimedOut } from './exchange.ts';
+import { LATENCY_MARGIN, RETRY_ROUND_TRIPS } from './limits.ts';
+
+/** The node's distance from its peers. */
+interface Distance {
+  /** Its round trip to the farthest, or 0 if that is unknown. */
+  farthestMs(): number;
+  /** Resolves with how many milliseconds that may add to a write, or with 0 if the node doesn't respond to a ping. */
+  extraMs(): Promise<number>;
+}
 
 /**
- * A timeout that follows a node's slowest recent response. All-or-nothing requests queue at a busy counter, and the node finishes
- * even those that were abandoned. So retrying them at another node would multiply the counter's load, until none succeeds in time.
+ * Lets an attempt at one node outlast its timeout for as long as distance or a queue explains the wait. A retry would face the same
+ * wait and add to it, because a node finishes even the requests that were abandoned. Times are on the `performance.now()` clock.
  */
 export class AdaptiveTimeout {
-  #ms = 0;
-  /** A sample expires, so that failover is quick again once the queue has drained. */
-  #until = 0;
+  readonly #distance: Distance;
+  /** From the slowest recent response. It expires, so that failover is quick again once the queue has drained. */
+  #queue = { ms: 0, until: 0 };
   #respondedAt = 0;
 
-  /** Until when an attempt that was sent at `start` may wait. All times are on the `performance.now()` clock. */
-  endOf(start: number, deadline: number): number {
-    if (performance.now() >= this.#until) return start;
-    // Half of the time is kept for another node, unless this one keeps responding.
-    const halfMs = (deadline - start) / 2;
-    return Math.min(start + this.#ms, Math.max(start + halfMs, this.#respondedAt + halfMs / 2), deadline);
+  constructor(distance: Distance) {
+    this.#distance = distance;
   }
 
-  /** Call this when such an attempt gets its response. */
-  record(start: number, deadline: number): void {
+  /** Call this when an attempt that was sent at `start` gets its response. Only those with several steps queue at a counter. */
+  record({ sender: { steps = 1 }, deadline }: Item, start: number): void {
+    if (steps === 1) return;
     const now = performance.now();
     // The attempt would have timed out if this process had not been paused.
     if (now >= deadline) return;
     this.#respondedAt = now;
     const ms = LATENCY_MARGIN * (now - start);
-    if (now + ms > this.#until) [this.#ms, this.#until] = [ms, now + ms];
+    if (now + ms > this.#queue.until) this.#queue = { ms, until: now + ms };
+  }
+
+  /** Call this when the attempt's own timeout has passed. Calls `expire` in the end, and returns a function that cancels that. */
+  extend(item: Item, start: number, expire: () => void): () => void {
+    const { sender, timeoutMs, deadline } = item;
+    const since = performance.now();
+    // Until the first ping has its result, the node gets the benefit of the doubt.
+    let [explainedUntil, isOver, cancel] = [Infinity, false, () => {}];
+    const wait = (maxMs: number) => {
+      if (isOver) return;
+      cancel();
+      const left = this.#endOf(item, start, explainedUntil) - performance.now();
+      isOver = left <= 0;
+      if (isOver) expire();
+      else cancel = whenTimedOut(Math.min(left, maxMs), deadline, check);
+    };
+    const check = async () => {
+      wait(Infinity);
+      if (isOver) return;
+      const extraMs = await this.#distance.extraMs();
+      explainedUntil = extraMs === 0 ? 0 : since - timeoutMs + (sender.steps ?? 1) * (timeoutMs + extraMs);
+      // The node may fail meanwhile.
+      wait(timeoutMs);
+    };
+    // The caller must have the returned function before `expire` runs.
+    void Promise.resolve().then(check);
+    return () => {
+      isOver = true;
+      cancel();
+    };
+  }
+
+  /**
+   * Half of the call's time is kept for another node, unless this one keeps responding or that is too little for a retry. Abandoning
+   * the attempt would then only lose the response to a write that still counts.
+   */
+  #endOf({ sender: { steps = 1 }, deadline }: Item, start: number, explainedUntil: number): number {
+    const isQueued = steps > 1 && performance.now() < this.#queue.until;
+    const end = Math.min(Math.max(explainedUntil, isQueued ? start + this.#queue.ms : 0), deadline);
+    const halfMs = (deadline - start) / 2;
+    // A node that has failed its ping is left in any case.
+    if (explainedUntil > 0 && halfMs < steps * RETRY_ROUND_TRIPS * this.#distance.farthestMs()) return end;
+    return Math.min(end, Math.max(start + halfMs, isQueued ? this.#respondedAt + halfMs / 2 : 0));
   }
 }

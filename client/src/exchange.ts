@@ -1,6 +1,6 @@
 /** One HTTP request, which carries either one attempt or a batch of them. Each attempt has its own timeout and reply. */
 import type { AdaptiveTimeout } from './adaptive-timeout.ts';
-import { ATTEMPT_SLICES, GRACE_MS, MAX_EVENT_LENGTH, RETRY_ROUND_TRIPS } from './limits.ts';
+import { ATTEMPT_SLICES, GRACE_MS, MAX_EVENT_LENGTH } from './limits.ts';
 import {
   isFinal,
   MAY_BE_FORWARDED,
@@ -45,14 +45,10 @@ export interface Destination {
   /** Sent with each request. */
   readonly headers: Request['headers'];
   readonly transport: Transport;
-  /** Its round trip to its farthest peer, if known. */
-  readonly farthestMs: number | null;
-  /** For requests with several steps. Null if the application has fixed the timeout of attempts. */
+  /** Null if the application has fixed the timeout of attempts. */
   readonly adaptiveTimeout: AdaptiveTimeout | null;
   /** Called with the headers of each 200. */
   served(headers: ReplyHeaders): void;
-  /** Called when an attempt's timeout has passed. Resolves with how many milliseconds longer it may take because the nodes are far apart. */
-  extraTime(): Promise<number>;
   /** Called for each reply. */
   observe(attempt: Item['attempt'], status: number, headers: ReplyHeaders): void;
   /** Called when an attempt times out. `isSilent` means that no other attempt in its request has a reply either. */
@@ -187,12 +183,8 @@ export class Exchange implements Receiver {
     this.#node.observe(item.attempt, reply.status, reply.headers);
     // A failure may be the node's own timeout, which is a reason to leave it.
     if (item.attempt.isShed || (reply.status > 0 && reply.status < 500))
-      this.#adaptiveTimeoutOf(item)?.record(this.#start, item.deadline);
+      this.#node.adaptiveTimeout?.record(item, this.#start);
     this.#settle(index, reply);
-  }
-
-  #adaptiveTimeoutOf({ sender: { steps = 1 } }: Item): AdaptiveTimeout | null {
-    return steps > 1 ? this.#node.adaptiveTimeout : null;
   }
 
   #settle(index: number, reply: Reply): void {
@@ -215,46 +207,21 @@ export class Exchange implements Receiver {
   #startTimers(elapsedMs: number): void {
     this.#items.forEach((item, index) => {
       if (item === null) return;
-      const expire = () => this.#allowForDistance(index, item);
+      const expire = () => this.#extend(index, item);
       this.#cancels[index] = whenTimedOut(item.timeoutMs - elapsedMs, item.deadline, expire);
     });
   }
 
-  /**
-   * Repeats after each `timeoutMs`, because the node may fail meanwhile. Half of the call's time is kept for another node, unless
-   * that is too little for a retry. Abandoning the attempt would then only lose the response to a write that still counts.
-   */
-  async #allowForDistance(index: number, item: Item, since = performance.now()): Promise<void> {
-    const { timeoutMs, deadline } = item;
-    const { steps = 1 } = item.sender;
-    const halfMs = (deadline - this.#start) / 2;
-    const retryMs = steps * RETRY_ROUND_TRIPS * (this.#node.farthestMs ?? 0);
-    const latest = halfMs < retryMs ? deadline : deadline - halfMs;
-    const at = (time: number, act: () => void) => {
-      const left = time - performance.now();
-      this.#cancels[index]?.();
-      if (left <= 0) act();
-      else this.#cancels[index] = whenTimedOut(left, deadline, act);
-    };
-    const expire = () => this.#timeOut(index, item);
-    at(latest, expire);
-    const extraMs = since < latest ? await this.#node.extraTime() : 0;
-    if (!this.#items[index] || this.#isSlow[index]) return;
-    const allowedMs = extraMs === 0 ? 0 : steps * (timeoutMs + extraMs) - timeoutMs;
-    const [end, next] = [Math.min(since + allowedMs, latest), performance.now() + timeoutMs];
-    if (next < end) at(next, () => this.#allowForDistance(index, item, since));
-    else at(end, expire);
+  #extend(index: number, item: Item): void {
+    const { adaptiveTimeout } = this.#node;
+    if (adaptiveTimeout === null) this.#timeOut(index, item);
+    else this.#cancels[index] = adaptiveTimeout.extend(item, this.#start, () => this.#timeOut(index, item));
   }
 
   #timeOut(index: number, item: Item): void {
     const { sender, deadline } = item;
     const { onSlow } = sender;
     const now = performance.now();
-    const left = (this.#adaptiveTimeoutOf(item)?.endOf(this.#start, deadline) ?? now) - now;
-    if (left > 0) {
-      this.#cancels[index] = whenTimedOut(left, deadline, () => this.#timeOut(index, item));
-      return;
-    }
     const isSilent = !this.#hasReplied;
     if (isSilent && this.#items.length > 1) sender.isBatchable = false;
     this.#node.timedOut(isSilent);

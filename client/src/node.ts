@@ -70,7 +70,6 @@ export class Node implements Destination {
   farthestMs: number | null = null;
   /** As of its latest 200. Within a data center, only the response to a batch reports it. */
   isLeader = false;
-  readonly extraTime: Destination['extraTime'];
   readonly adaptiveTimeout: AdaptiveTimeout | null;
   readonly #budget: RetryBudget;
   readonly #batchable = new Backlog<Queued>(MAX_BATCH);
@@ -93,8 +92,9 @@ export class Node implements Destination {
     budget = new RetryBudget(),
     onTimeout?: (node: Node) => Promise<number>,
   ) {
-    this.extraTime = () => onTimeout?.(this) ?? Promise.resolve(0);
-    this.adaptiveTimeout = onTimeout === undefined ? null : new AdaptiveTimeout();
+    this.adaptiveTimeout = onTimeout
+      ? new AdaptiveTimeout({ farthestMs: () => this.farthestMs ?? 0, extraMs: () => onTimeout(this) })
+      : null;
     this.url = url;
     this.headers = headers;
     this.transport = transportTo(url, given);
