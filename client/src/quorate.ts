@@ -44,6 +44,7 @@ import { MAX_TIMEOUT_MS, MIN_ATTEMPT_MS, MIN_TIMEOUT_MS, TIMEOUT_MS } from './li
 import { Middleware } from './middleware.ts';
 import { Nodes } from './nodes.ts';
 import { type Notices, noticesOf, noticesOfShare } from './notices.ts';
+import { Orphans } from './orphans.ts';
 import {
   type Assignment,
   type AssignmentPatch,
@@ -65,6 +66,7 @@ import { integerIn, isMissing, isReplayed, type Reply, ttlOf } from './reply.ts'
 import { NEEDS_KEYS } from './runtime.ts';
 import { type Usage, type UsageReportOptions, type UsageRow, usageOf, usageReport } from './usage.ts';
 import { STOCK, type State, VALUE, watch } from './watch.ts';
+import type { JobContext } from './with-holds.ts';
 import {
   checkReportTo,
   type WithHoldOptions,
@@ -160,6 +162,7 @@ export class Quorate {
   readonly #writes: Writes;
   readonly #reads: Reads;
   readonly #holds: Holds;
+  readonly #jobs: JobContext;
 
   constructor(options: QuorateOptions) {
     checkOptions(options, ['nodes', 'token', 'timeout', 'attemptTimeout', 'fetch']);
@@ -182,6 +185,11 @@ export class Quorate {
     this.#writes = new Writes(this.#nodes, this.#timeoutMs);
     this.#reads = new Reads(this.#nodes, this.#timeoutMs);
     this.#holds = new Holds(this.#writes, this.#reads);
+    this.#jobs = {
+      holds: this.#holds,
+      writes: this.#writes,
+      orphans: new Orphans(this.#holds, this.#writes),
+    };
     this.middleware = new Middleware(new Gateway(this.#nodes, this.#timeoutMs, token));
   }
 
@@ -420,13 +428,8 @@ export class Quorate {
   ): Promise<T> {
     checkOptions(options, [...BOUNDS, ...WITH_HOLD_OPTIONS]);
     const { force: _force, ...placement } = options;
-    return withHolds(
-      this.#holds,
-      this.#writes,
-      async (onSend) => [await this.#holds.place(name, amount, placement, onSend)],
-      options,
-      work,
-    );
+    const place = async (onSend: () => void) => [await this.#holds.place(name, amount, placement, onSend)];
+    return withHolds(this.#jobs, { names: [name], place }, options, work);
   }
 
   /**
@@ -441,13 +444,8 @@ export class Quorate {
     checkOptions(options, [...WITH_HOLD_OPTIONS, 'reportTo']);
     const { force: _force, reportTo, ...placement } = options;
     checkReportTo(counters, reportTo);
-    return withHolds(
-      this.#holds,
-      this.#writes,
-      (onSend) => this.#holds.placeAll(counters, placement, onSend),
-      options,
-      work,
-    );
+    const place = (onSend: () => void) => this.#holds.placeAll(counters, placement, onSend);
+    return withHolds(this.#jobs, { names: counters.map(({ name }) => name), place }, options, work);
   }
 
   /**

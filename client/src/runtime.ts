@@ -3,7 +3,7 @@
 const { Bun, Deno, EdgeRuntime, navigator, process } = globalThis as {
   readonly process?: { getBuiltinModule?(name: string): unknown };
   readonly Bun?: { readonly version: string };
-  readonly Deno?: unknown;
+  readonly Deno?: { unrefTimer?(id: number): void };
   /** Set by Next.js and Vercel, where the functions of `process` exist, but throw. */
   readonly EdgeRuntime?: unknown;
   readonly navigator?: { readonly userAgent?: string };
@@ -16,6 +16,15 @@ const IS_NODE =
 /** A module of Node.js, without an import that bundlers would try to resolve. Null elsewhere, and before Node.js 20.16. */
 export function builtInModule<T>(name: string): T | null {
   return IS_NODE ? ((process?.getBuiltinModule?.(name) as T | undefined) ?? null) : null;
+}
+
+/** Doesn't keep the process from exiting. */
+export function sleepInBackground(milliseconds: number): Promise<void> {
+  return new Promise((resolve) => {
+    const timer = setTimeout(resolve, milliseconds) as number | { unref?(): void };
+    if (typeof timer === 'number') Deno?.unrefTimer?.(timer);
+    else timer.unref?.();
+  });
 }
 
 /** A browser resends a request if a reused connection breaks, and a page can't turn that off. Only a key makes it harmless. */

@@ -9,6 +9,7 @@ import { Lease, timed } from './lease.ts';
 import { COMMIT_RETRY_MS, HOLD_TTL_MS, MAX_DIGITS } from './limits.ts';
 import { throttledLog } from './log.ts';
 import { sleep } from './nodes.ts';
+import { isTransient, type Orphans } from './orphans.ts';
 import type { Writes } from './writes.ts';
 
 export type WithHoldOptions<S extends string = string> = HoldOptions<S> & CommitOptions;
@@ -89,19 +90,30 @@ interface Settlement {
   readonly amount: bigint;
 }
 
+/** What the jobs of one client share. */
+export interface JobContext {
+  readonly holds: Holds;
+  readonly writes: Writes;
+  readonly orphans: Orphans;
+}
+
+interface Placement {
+  readonly names: readonly string[];
+  place(onSend: () => void): Promise<Hold[]>;
+}
+
 export async function withHolds<T>(
-  holds: Holds,
-  writes: Writes,
-  place: (onSend: () => void) => Promise<Hold[]>,
-  { id, ttl = HOLD_TTL_MS, force = false, reportTo }: WithHoldsOptions,
+  context: JobContext,
+  placement: Placement,
+  options: WithHoldsOptions,
   work: Work<T>,
 ): Promise<T> {
   if (typeof work !== 'function') throw invalid(`the last argument must be a function; got ${show(work)}`);
-  const { result: placed, ...timing } = await timed(place);
+  const { holds, writes, orphans } = context;
+  const { id, force = false, reportTo } = options;
+  const leases = await acquire(context, placement, options);
+  const placed = leases.map(({ hold }) => hold);
   const holdId = placed[0]?.id ?? '';
-  const leases = placed.map((hold) => new Lease(holds, hold, millisecondsOf(ttl), timing));
-  // With the caller's ID, the holds may be older ones that are about to expire.
-  if (id !== undefined || leases[0]?.needsExtension) await renew(leases, holdId);
   const reports = new Map<string, bigint>();
   let settled: readonly Settlement[] | undefined;
   const report: Holding['report'] = (amount, name) => {
@@ -132,10 +144,33 @@ export async function withHolds<T>(
   }));
   const unused = settled.filter(({ amount }) => amount === 0n);
   const used = settled.filter(({ amount }) => amount !== 0n);
-  const [failure] = await Promise.all([commitAll(holds, writes, used, force), voidAll(holds, unused)]);
+  const [failure] = await Promise.all([
+    commitAll(holds, writes, used, force),
+    voidAll(holds, unused, id === undefined ? orphans : null),
+  ]);
   if (failure !== null) throw new CommitFailed(failure.cause, ending.result, failure.pending, ending.thrown);
   if ('thrown' in ending) throw ending.thrown;
   return ending.result as T;
+}
+
+async function acquire(
+  { holds, orphans }: JobContext,
+  { names, place }: Placement,
+  { id, ttl = HOLD_TTL_MS, retention }: WithHoldsOptions,
+): Promise<Lease[]> {
+  // Otherwise, a retry could be rejected because of the holds of its own first call.
+  if (id !== undefined && orphans.has(id)) await orphans.void(id);
+  try {
+    const { result: placed, ...timing } = await timed(place);
+    const leases = placed.map((hold) => new Lease(holds, hold, millisecondsOf(ttl), timing));
+    // With the caller's ID, the holds may be older ones that are about to expire.
+    if (id !== undefined || leases[0]?.needsExtension) await renew(leases, placed[0]?.id ?? '');
+    return leases;
+  } catch (error) {
+    if (id !== undefined || !(error instanceof Unknown)) throw error;
+    const retryId = orphans.add(names.map((name) => ({ name, id: error.key as string, retention })));
+    throw new Unknown(error.message, retryId, error.cause as QuorateError | undefined);
+  }
 }
 
 const log = throttledLog();
@@ -172,10 +207,14 @@ async function renew(leases: readonly Lease[], id: string): Promise<void> {
   }
 }
 
-/** Ignores errors, because a hold that isn't voided expires. */
-async function voidAll(holds: Holds, all: readonly Settlement[]): Promise<void> {
+/** Never rejects, because a hold that isn't voided expires. */
+async function voidAll(holds: Holds, all: readonly Settlement[], orphans: Orphans | null): Promise<void> {
   for (const { lease } of all) lease.stop();
-  await Promise.allSettled(all.map(({ lease }) => holds.void(lease.hold, lease.schedule)));
+  const errors = await Promise.all(
+    all.map(({ lease }) => holds.void(lease.hold, lease.schedule).catch((error: unknown) => error)),
+  );
+  const left = all.filter((_, at) => isTransient(errors[at]));
+  if (left.length > 0) orphans?.add(refsOf(left));
 }
 
 async function confirmLive(lease: Lease): Promise<void> {

@@ -50,6 +50,21 @@ test.serial('once a batch has found the leader, concurrent writes go there', asy
   t.pass();
 });
 
+test.serial('a job that could not start during an outage does not keep its capacity', async (t) => {
+  const [quorate, other] = [new Quorate({ nodes, timeout: 1_000 }), new Quorate({ nodes, timeout: 60_000 })];
+  const slot = { max: 1, ttl: '1h' } as const;
+  const frozen = cluster.nodes.slice(1);
+  for (const node of frozen) node.signal('SIGSTOP');
+  await t.throwsAsync(
+    quorate.withHold('slots', 1, slot, () => t.fail()),
+    { instanceOf: Unknown },
+  );
+  for (const node of frozen) node.signal('SIGCONT');
+  await Promise.all(cluster.nodes.map((node) => node.ready()));
+  await eventually('another job runs', () => other.withHold('slots', 1, slot, () => true).catch(() => null));
+  t.is(await other.reset('slots'), 1n);
+});
+
 test.serial('counters match the acknowledged writes when a node is killed under load', async (t) => {
   let asked = '';
   const spy: typeof fetch = (url, options) => {

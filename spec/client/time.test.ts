@@ -10,8 +10,10 @@ import {
   MAX_ATTEMPTS_IN_FLIGHT,
   MAX_BATCH_DELAY_MS,
   MAX_CALLS,
+  MAX_ORPHANS_IN_FLIGHT,
   MAX_PER_COUNTER,
   MAX_SURVEY_INTERVAL_MS,
+  ORPHAN_RETRY_MS,
 } from '../../client/src/limits.ts';
 import { sleep } from '../../client/src/nodes.ts';
 import { HoldEnded, NotCounted, Quorate, type QuorateOptions, Unknown } from '../../client/src/quorate.ts';
@@ -1404,4 +1406,135 @@ test.serial('a new hold also waits for later commits, but only while some are ov
     await later(Promise.all([...jobs, sleep(150).then(() => quorate.hold('a', 1))]));
     t.is(sent.at(-1)?.method === 'PUT', isLast);
   }
+});
+
+/** A node that places every hold. During `world.fault`, it voids none, and its responses are replaced. */
+function forgetful() {
+  const world = { fault: null as Responder | null, onPlace: () => {} };
+  const live = new Set<string>();
+  const client = scripted(
+    (one) => {
+      const { fault } = world;
+      const { pathname, searchParams } = new URL(one.url);
+      const id = searchParams.get('hold');
+      const parts: { name: string }[] = id === null ? [] : JSON.parse(one.body).counters;
+      for (const { name } of parts) live.add(`/counter/${name}/holds/${id}`);
+      if (one.method === 'PUT') {
+        live.add(pathname);
+        world.onPlace();
+      }
+      if (fault !== null) return fault(one);
+      if (one.method === 'DELETE' || pathname.endsWith('/commit'))
+        live.delete(pathname.replace('/commit', ''));
+      const json = { value: '0', status: 'held', amount: '1', held: '1' };
+      const counters = parts.map((part) => ({ ...json, ...part }));
+      return Response.json({ ...json, counters }, { headers: { 'Counter-Outcome': 'counted' } });
+    },
+    { nodes: ['http://a'], timeout: 500 },
+  );
+  const fail = () => {
+    world.fault = failed('ECONNRESET');
+  };
+  const recover = () => {
+    world.fault = null;
+    return later(sleep(2_000));
+  };
+  const voids = () => client.sent.filter(({ method }) => method === 'DELETE');
+  return { ...client, world, live, fail, recover, voids };
+}
+
+const ORPHANS: Record<string, (client: ReturnType<typeof forgetful>, id?: string) => Promise<unknown>> = {
+  'a hold got no response': ({ quorate, fail }, id) => {
+    fail();
+    return quorate.withHold('a', 1, { id }, () => assert.fail());
+  },
+  'several holds got no response': ({ quorate, fail }, id) => {
+    fail();
+    return quorate.withHolds(charges('a', 'b'), { id }, () => assert.fail());
+  },
+  'a slow hold could not be extended': ({ quorate, world, fail }, id) => {
+    world.onPlace = () => {
+      now += 400;
+      fail();
+    };
+    return quorate.withHold('a', 1, { id, ttl: '1s' }, () => assert.fail());
+  },
+  'the final voids failed': ({ quorate, fail }, id) =>
+    quorate.withHolds(charges('a', 'b'), { id }, ({ report }) => {
+      report(0);
+      fail();
+    }),
+};
+
+for (const [what, job] of Object.entries(ORPHANS))
+  test.serial(
+    `if ${what}, a job's holds are voided after the outage, unless the caller chose their ID`,
+    async (t) => {
+      for (const id of [undefined, 'job']) {
+        const client = forgetful();
+        await later(Promise.allSettled([job(client, id), sleep(3_000)]));
+        const { size } = client.live;
+        t.true(size > 0);
+        await client.recover();
+        t.is(client.live.size, id === undefined ? 0 : size);
+      }
+    },
+  );
+
+async function orphan({ quorate, fail }: ReturnType<typeof forgetful>): Promise<string> {
+  fail();
+  const error: unknown = await later(quorate.withHold('a', 1, {}, () => {}).catch((thrown) => thrown));
+  assert(error instanceof Unknown && error.key !== null);
+  await later(sleep(600));
+  return error.key;
+}
+
+test.serial(
+  "a job's retry with the error's key neither needs twice the capacity nor loses its hold",
+  async (t) => {
+    const client = forgetful();
+    const { quorate, world, live, voids } = client;
+    const id = await orphan(client);
+    const retry = () => later(quorate.withHold('a', 1, { id }, () => [...live]));
+    t.like(await t.throwsAsync(retry()), { name: 'Unknown', key: id });
+    world.fault = null;
+    t.deepEqual(await retry(), [`/counter/a/holds/${id}`]);
+    await client.recover();
+    t.false(voids().some(({ url }) => url.includes(id)));
+  },
+);
+
+test.serial('voids in the background wait for the end of an outage, and give up in the end', async (t) => {
+  const client = forgetful();
+  await orphan(client);
+  const { length } = client.voids();
+  await later(sleep(3_000));
+  now += ORPHAN_RETRY_MS;
+  await later(sleep(2_000));
+  const requests = client.sent.length;
+  await client.recover();
+  t.deepEqual([client.voids().length, client.sent.length], [length, requests]);
+});
+
+test.serial('a void in the background is not retried once all nodes have rejected the token', async (t) => {
+  const client = forgetful();
+  await orphan(client);
+  const { length } = client.voids();
+  client.world.fault = (one) =>
+    (one.method === 'GET' ? counted : problem(401, 'token-needed', 'unknown'))(one);
+  await later(sleep(5_000));
+  t.is(client.voids().length, length + 1);
+});
+
+test.serial("one counter's failing voids do not block those of others", async (t) => {
+  const { quorate, world, live, fail, recover, voids } = forgetful();
+  fail();
+  const names = [...Array(2 * MAX_PER_COUNTER).fill('stuck'), 'other'];
+  for (const some of [names.slice(0, MAX_PER_COUNTER), names.slice(MAX_PER_COUNTER)])
+    await later(Promise.allSettled(some.map((name) => quorate.withHold(name, 1, {}, () => {}))));
+  world.fault = (one) => (one.url.includes('/stuck/') ? rejected : counted)(one);
+  await later(sleep((names.length / MAX_ORPHANS_IN_FLIGHT + 1) * 2_000));
+  t.true(voids().some(({ url }) => url.includes('/other/')));
+  await recover();
+  t.false([...live].some((path) => path.includes('/stuck/')));
 });

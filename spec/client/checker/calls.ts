@@ -1,5 +1,6 @@
 /** The calls that the checker makes, and what each outcome promises about the counters. */
 import type { CommitFailed, Hold, Quorate, Unknown, Work } from '../../../client/src/quorate.ts';
+import { eventually } from '../../cluster/processes.ts';
 import type { SeededRandom } from '../../history/random.ts';
 
 /** What a call has left on a counter in the end, in multiples of its unit. */
@@ -130,14 +131,28 @@ async function withHolds({ quorate, random, shared, unit }: Context): Promise<Cl
       ? quorate.withHold(shared[0], 2n * unit, { ...HOLD, max: MAX }, work)
       : quorate.withHolds(chargesOf(shared, 2n * unit), HOLD, work),
   );
-  if (!hasRun) return claimOf(last, counters, NOTHING, HELD);
   const { outcome, error } = last;
-  // A failed void is not reported, because the hold expires.
-  const allowed: Effect[] = reports ? [COUNTED] : throws ? [NOTHING, HELD] : ['counted 2, held 0'];
+  if (outcome === 'Unknown' || (outcome === 'AbortError' && !reports))
+    return voidedSoon({ outcome, counters, allowed: [NOTHING] }, unit);
+  if (!hasRun) return claimOf(last, counters, NOTHING, HELD);
+  const allowed: Effect[] = reports ? [COUNTED] : throws ? [NOTHING] : ['counted 2, held 0'];
   const claim = { outcome, counters, allowed: DEFINITE.includes(outcome) ? [] : allowed };
   if (outcome !== 'CommitFailed') return claim;
   const settle = async (client: Quorate) => {
     for (const pending of (error as CommitFailed).pending) await client.commit(pending, pending.amount);
+    return claim;
+  };
+  return { ...claim, settle };
+}
+
+/** Waits for the voids that the client retries in the background. */
+function voidedSoon(claim: Claim, unit: bigint): Claim {
+  const settle = async (client: Quorate) => {
+    for (const name of claim.counters)
+      await eventually(`the hold of a job on ${name} is voided`, async () => {
+        const { held } = await client.quota(name, { max: MAX });
+        return (held / unit) % 8n === 0n || null;
+      });
     return claim;
   };
   return { ...claim, settle };
