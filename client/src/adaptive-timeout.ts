@@ -51,7 +51,7 @@ export class AdaptiveTimeout {
     const check = async () => {
       wait(Infinity);
       if (isOver) return;
-      const extraMs = await this.#distance.extraMs();
+      const extraMs = explainedUntil === 0 ? 0 : await this.#distance.extraMs();
       explainedUntil = extraMs === 0 ? 0 : since - timeoutMs + (sender.steps ?? 1) * (timeoutMs + extraMs);
       // The node may fail meanwhile.
       wait(timeoutMs);
@@ -69,11 +69,11 @@ export class AdaptiveTimeout {
    * the attempt would then only lose the response to a write that still counts.
    */
   #endOf({ sender: { steps = 1 }, deadline }: Item, start: number, explainedUntil: number): number {
-    const isQueued = steps > 1 && performance.now() < this.#queue.until;
-    const end = Math.min(Math.max(explainedUntil, isQueued ? start + this.#queue.ms : 0), deadline);
+    const queuedUntil = steps > 1 && performance.now() < this.#queue.until ? start + this.#queue.ms : 0;
+    const end = Math.min(Math.max(explainedUntil, queuedUntil), deadline);
     const halfMs = (deadline - start) / 2;
     // A node that has failed its ping is left in any case.
     if (explainedUntil > 0 && halfMs < steps * RETRY_ROUND_TRIPS * this.#distance.farthestMs()) return end;
-    return Math.min(end, Math.max(start + halfMs, isQueued ? this.#respondedAt + halfMs / 2 : 0));
+    return Math.min(end, Math.max(start + halfMs, Math.min(queuedUntil, this.#respondedAt + halfMs / 2)));
   }
 }

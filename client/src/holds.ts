@@ -19,7 +19,7 @@ import {
 import type { Duration } from './durations.ts';
 import { HoldEnded, type HoldStatus, NotCounted, OutOfBounds, QuorateError, Unknown } from './errors.ts';
 import { serializable } from './json.ts';
-import { randomId } from './keys.ts';
+import { predecessorOf, randomId } from './keys.ts';
 import { MAX_CALLS, MAX_HOLDS_IN_DOUBT } from './limits.ts';
 import { type Notices, noticesOf } from './notices.ts';
 import { Queues } from './queue.ts';
@@ -117,8 +117,9 @@ export class Holds {
       const ended = `the hold ${show(id)} was rejected in an earlier call`;
       throw new HoldEnded(ended, await this.#withdraw(hold, ended, since));
     }
+    if (predecessorOf(id) !== null) await this.#makeRoom([hold], since);
     try {
-      const reply = await this.#writes.place(target, body);
+      const reply = await this.#writes.place(target, body, since);
       return Object.assign(holdOf(hold, reply), allowanceOf(reply, options.max));
     } catch (error) {
       const rejection = error instanceof Unknown ? error.cause : null;
@@ -161,12 +162,12 @@ export class Holds {
       onSend,
     };
     const since = performance.now();
-    const reply = await this.#writes.all(counters, target, body).catch(async (error: unknown) => {
+    const holds = counters.map(({ name }) => ({ name, id, retention }));
+    if (predecessorOf(id) !== null) await this.#makeRoom(holds, since);
+    const reply = await this.#writes.all(counters, target, body, since).catch(async (error: unknown) => {
       // One hold has ended since an earlier attempt placed it. The caller doesn't have the ID to release the others.
       if (error instanceof HoldEnded && !target.mayRepeat)
-        await Promise.all(
-          counters.map(({ name }) => this.#withdraw({ name, id, retention }, error.message, since)),
-        );
+        await Promise.all(holds.map((hold) => this.#withdraw(hold, error.message, since)));
       throw error;
     });
     const results = reply.json.counters as readonly Reply['json'][];
@@ -184,8 +185,23 @@ export class Holds {
     return this.#send(hold, 'POST', `/commit${queryOf({}, { force: options.force })}`, schedule, body);
   }
 
-  void(hold: HoldRef, schedule?: Schedule): Promise<Hold> {
-    return this.#send(hold, 'DELETE', '', schedule);
+  async void(hold: HoldRef, schedule?: Schedule): Promise<Hold> {
+    const [voided] = await Promise.all([
+      this.#send(hold, 'DELETE', '', schedule),
+      this.#voidPredecessor(hold),
+    ]);
+    return voided;
+  }
+
+  /** Otherwise, a job's retry could be rejected because of its own first call. If this fails, it may still fit. */
+  async #makeRoom(holds: readonly HoldRef[], since: number): Promise<void> {
+    await Promise.allSettled(holds.map((hold) => this.#voidPredecessor(hold, since)));
+  }
+
+  async #voidPredecessor({ name, id, retention }: HoldRef, since?: number): Promise<void> {
+    const earlier = predecessorOf(id);
+    if (earlier !== null)
+      await this.#writes.one(targetOf({ name, id: earlier, retention }, 'DELETE', ''), '', since);
   }
 
   async extend(

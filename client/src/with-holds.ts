@@ -5,6 +5,7 @@ import type { Duration } from './durations.ts';
 import { NotCounted, QuorateError, Unknown } from './errors.ts';
 import type { CommitOptions, Hold, HoldOptions, HoldRef, Holds } from './holds.ts';
 import { serializable } from './json.ts';
+import { successorOf } from './keys.ts';
 import { Lease, timed } from './lease.ts';
 import { COMMIT_RETRY_MS, HOLD_TTL_MS, MAX_DIGITS } from './limits.ts';
 import { throttledLog } from './log.ts';
@@ -158,8 +159,6 @@ async function acquire(
   { names, place }: Placement,
   { id, ttl = HOLD_TTL_MS, retention }: WithHoldsOptions,
 ): Promise<Lease[]> {
-  // Otherwise, a retry could be rejected because of the holds of its own first call.
-  if (id !== undefined && orphans.has(id)) await orphans.void(id);
   try {
     const { result: placed, ...timing } = await timed(place);
     const leases = placed.map((hold) => new Lease(holds, hold, millisecondsOf(ttl), timing));
@@ -168,8 +167,9 @@ async function acquire(
     return leases;
   } catch (error) {
     if (id !== undefined || !(error instanceof Unknown)) throw error;
-    const retryId = orphans.add(names.map((name) => ({ name, id: error.key as string, retention })));
-    throw new Unknown(error.message, retryId, error.cause as QuorateError | undefined);
+    const orphanId = error.key as string;
+    for (const name of names) orphans.add({ name, id: orphanId, retention });
+    throw new Unknown(error.message, successorOf(orphanId), error.cause as QuorateError | undefined);
   }
 }
 
@@ -210,11 +210,10 @@ async function renew(leases: readonly Lease[], id: string): Promise<void> {
 /** Never rejects, because a hold that isn't voided expires. */
 async function voidAll(holds: Holds, all: readonly Settlement[], orphans: Orphans | null): Promise<void> {
   for (const { lease } of all) lease.stop();
-  const errors = await Promise.all(
-    all.map(({ lease }) => holds.void(lease.hold, lease.schedule).catch((error: unknown) => error)),
+  const voids = all.map(({ lease: { hold, schedule } }) =>
+    holds.void(hold, schedule).catch((error: unknown) => isTransient(error) && orphans?.add(hold)),
   );
-  const left = all.filter((_, at) => isTransient(errors[at]));
-  if (left.length > 0) orphans?.add(refsOf(left));
+  await Promise.all(voids);
 }
 
 async function confirmLive(lease: Lease): Promise<void> {

@@ -99,12 +99,12 @@ export class Writes {
   }
 
   /** Places a hold. The advice after `Unknown` is to call again with the same ID, so that call inherits the doubt. */
-  async place(target: Target & { readonly key: string }, body: string): Promise<Reply> {
+  async place(target: Target & { readonly key: string }, body: string, since: number): Promise<Reply> {
     const { name, key } = target;
     const write = this.#writeTo(target);
     write.isInDoubt = this.#holdsInDoubt.has(name, key);
     try {
-      const { reply } = await this.#one(write, body);
+      const { reply } = await this.#one(write, body, since);
       this.#holdsInDoubt.delete(name, key);
       return reply;
     } catch (error) {

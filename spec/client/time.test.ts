@@ -3,6 +3,8 @@ import assert from 'node:assert';
 import { once } from 'node:events';
 import { mock } from 'node:test';
 import test from 'ava';
+import { AdaptiveTimeout } from '../../client/src/adaptive-timeout.ts';
+import type { Item } from '../../client/src/exchange.ts';
 import {
   BACKLOG_MARGIN_MS,
   BUSY_ATTEMPTS,
@@ -1409,13 +1411,12 @@ test.serial('a new hold also waits for later commits, but only while some are ov
 });
 
 /** A node that places every hold. During `world.fault`, it voids none, and its responses are replaced. */
-function forgetful() {
+function forgetful(live = new Set<string>()) {
   const world = { fault: null as Responder | null, onPlace: () => {} };
-  const live = new Set<string>();
   const client = scripted(
     (one) => {
       const { fault } = world;
-      const { pathname, searchParams } = new URL(one.url);
+      const { pathname, searchParams } = new URL(decodeURIComponent(one.url));
       const id = searchParams.get('hold');
       const parts: { name: string }[] = id === null ? [] : JSON.parse(one.body).counters;
       for (const { name } of parts) live.add(`/counter/${name}/holds/${id}`);
@@ -1500,7 +1501,7 @@ test.serial(
     world.fault = null;
     t.deepEqual(await retry(), [`/counter/a/holds/${id}`]);
     await client.recover();
-    t.false(voids().some(({ url }) => url.includes(id)));
+    t.false(voids().some(({ url }) => url.includes(encodeURIComponent(id))));
   },
 );
 
@@ -1538,3 +1539,53 @@ test.serial("one counter's failing voids do not block those of others", async (t
   await recover();
   t.false([...live].some((path) => path.includes('/stuck/')));
 });
+
+for (const [what, call] of Object.entries<(quorate: Quorate, id: string) => Promise<unknown>>({
+  withHold: (quorate, id) => quorate.withHold('a', 1, { id }, () => {}),
+  withHolds: (quorate, id) => quorate.withHolds(charges('a'), { id }, () => {}),
+  void: (quorate, id) => quorate.void({ name: 'a', id }),
+}))
+  test.serial(
+    `in another process, ${what} with the error's key releases the hold of the first call`,
+    async (t) => {
+      const first = forgetful();
+      const id = await orphan(first);
+      const from = now;
+      await t.throwsAsync(later(call(first.quorate, id)), { instanceOf: Unknown });
+      t.true(now - from < 550, 'both requests share the timeout');
+      await later(call(forgetful(first.live).quorate, id));
+      t.is(first.live.size, 0);
+    },
+  );
+
+test.serial('voids in the background are retried even if a proxy blocks the probes', async (t) => {
+  const client = forgetful();
+  await orphan(client);
+  const { length } = client.voids();
+  await later(sleep(15_000));
+  t.true(client.voids().length > length);
+});
+
+for (const [title, farthest, pings, ms] of [
+  ['quick responses to others do not use up the half that is kept for a retry', 80, [], 2_500],
+  ['one failed ping ends the allowance for distance', 200, [0], 1_200],
+] as const)
+  test.serial(`across regions, ${title}`, async (t) => {
+    const results: number[] = [...pings];
+    const timeout = new AdaptiveTimeout({
+      farthestMs: () => farthest,
+      extraMs: async () => results.shift() ?? 10 * farthest,
+    });
+    const start = now;
+    const item = { sender: { steps: 3 }, timeoutMs: 500, deadline: start + 5_000 } as Item;
+    let waited = 0;
+    now += item.timeoutMs;
+    timeout.extend(item, start, () => {
+      waited = now - start;
+    });
+    while (waited === 0) {
+      timeout.record(item, now - 600);
+      await later(sleep(100));
+    }
+    t.true(waited >= ms && waited < ms + 50, `${waited}`);
+  });
