@@ -159,16 +159,19 @@ async function acquire(
   { names, place }: Placement,
   { id, ttl = HOLD_TTL_MS, retention }: WithHoldsOptions,
 ): Promise<Lease[]> {
+  let placedId: string | undefined;
   try {
     const { result: placed, ...timing } = await timed(place);
+    placedId = placed[0]?.id ?? '';
     const leases = placed.map((hold) => new Lease(holds, hold, millisecondsOf(ttl), timing));
     // With the caller's ID, the holds may be older ones that are about to expire.
-    if (id !== undefined || leases[0]?.needsExtension) await renew(leases, placed[0]?.id ?? '');
+    if (id !== undefined || leases[0]?.needsExtension) await renew(leases, placedId);
     return leases;
   } catch (error) {
-    if (id !== undefined || !(error instanceof Unknown)) throw error;
-    const orphanId = error.key as string;
+    const orphanId = error instanceof Unknown ? error.key : placedId;
+    if (id !== undefined || !orphanId) throw error;
     for (const name of names) orphans.add({ name, id: orphanId, retention });
+    if (!(error instanceof Unknown)) throw error;
     throw new Unknown(error.message, successorOf(orphanId), error.cause as QuorateError | undefined);
   }
 }

@@ -56,6 +56,18 @@ for (const [runtime, flags] of Object.entries({ bun: [], deno: ['run', '--no-loc
     },
   );
 
+for (const [runtime, flags] of Object.entries(RUNTIMES))
+  (isInstalled(runtime) ? test : test.skip)(
+    `${runtime}: a hold that cannot be voided does not keep the process alive`,
+    (t) => {
+      const args = [...flags, join(import.meta.dirname, 'abandoned-job.ts')];
+      t.like(spawnSync(runtime, args, { env: ENV, encoding: 'utf8', timeout: 30_000 }), {
+        status: 0,
+        stdout: 'Unknown\n',
+      });
+    },
+  );
+
 /** Proxies to all nodes. Setting `fault` drops the next response, so the node has applied that request. */
 async function proxies(t: ExecutionContext) {
   const network = { nodes: [] as string[], fault: null as string | null };

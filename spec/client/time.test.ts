@@ -1420,10 +1420,8 @@ function forgetful(live = new Set<string>()) {
       const id = searchParams.get('hold');
       const parts: { name: string }[] = id === null ? [] : JSON.parse(one.body).counters;
       for (const { name } of parts) live.add(`/counter/${name}/holds/${id}`);
-      if (one.method === 'PUT') {
-        live.add(pathname);
-        world.onPlace();
-      }
+      if (one.method === 'PUT') live.add(pathname);
+      if (one.method === 'PUT' || id !== null) world.onPlace();
       if (fault !== null) return fault(one);
       if (one.method === 'DELETE' || pathname.endsWith('/commit'))
         live.delete(pathname.replace('/commit', ''));
@@ -1589,3 +1587,17 @@ for (const [title, farthest, pings, ms] of [
     }
     t.true(waited >= ms && waited < ms + 50, `${waited}`);
   });
+
+test.serial('if one hold expires before its job can start, the others are voided', async (t) => {
+  const { quorate, world, live, recover } = forgetful();
+  world.onPlace = () => {
+    now += 400;
+    const expired = problem(409, 'hold-ended', 'refused', { holdStatus: 'expired' });
+    world.fault = (one) => (one.url.includes('/a/') && one.method === 'POST' ? expired : rejected)(one);
+  };
+  await t.throwsAsync(later(quorate.withHolds(charges('a', 'b'), { ttl: '1s' }, () => t.fail())), {
+    instanceOf: HoldEnded,
+  });
+  await recover();
+  t.is(live.size, 0);
+});
