@@ -19,7 +19,7 @@ import {
 import type { Duration } from './durations.ts';
 import { HoldEnded, type HoldStatus, NotCounted, OutOfBounds, QuorateError, Unknown } from './errors.ts';
 import { serializable } from './json.ts';
-import { predecessorOf, randomId } from './keys.ts';
+import { randomId } from './keys.ts';
 import { MAX_CALLS, MAX_HOLDS_IN_DOUBT } from './limits.ts';
 import { type Notices, noticesOf } from './notices.ts';
 import { Queues } from './queue.ts';
@@ -98,6 +98,7 @@ export class Holds {
     amount: Integer,
     options: Bounds & HoldOptions,
     onSend?: () => void,
+    since = performance.now(),
   ): Promise<Hold & Allowance> {
     checkOptions(options, [...BOUNDS, ...HOLD_OPTIONS]);
     const { id = randomId(), ttl, retention } = options;
@@ -111,13 +112,11 @@ export class Holds {
       onSend,
     };
     const body = `${integerOf('the amount', amount)}`;
-    const since = performance.now();
     // If this call placed the hold, the delayed void would take it away.
     if (this.#withdrawing.has(name, id)) {
       const ended = `the hold ${show(id)} was rejected in an earlier call`;
       throw new HoldEnded(ended, await this.#withdraw(hold, ended, since));
     }
-    if (predecessorOf(id) !== null) await this.#makeRoom([hold], since);
     try {
       const reply = await this.#writes.place(target, body, since);
       return Object.assign(holdOf(hold, reply), allowanceOf(reply, options.max));
@@ -147,7 +146,12 @@ export class Holds {
     }
   }
 
-  async placeAll(counters: readonly Charge[], options: HoldOptions, onSend?: () => void): Promise<Hold[]> {
+  async placeAll(
+    counters: readonly Charge[],
+    options: HoldOptions,
+    onSend?: () => void,
+    since = performance.now(),
+  ): Promise<Hold[]> {
     checkOptions(options, HOLD_OPTIONS);
     const { id = randomId(), ttl, retention } = options;
     const body = bodyOf(counters);
@@ -161,13 +165,12 @@ export class Holds {
       isNewHold: true,
       onSend,
     };
-    const since = performance.now();
-    const holds = counters.map(({ name }) => ({ name, id, retention }));
-    if (predecessorOf(id) !== null) await this.#makeRoom(holds, since);
     const reply = await this.#writes.all(counters, target, body, since).catch(async (error: unknown) => {
       // One hold has ended since an earlier attempt placed it. The caller doesn't have the ID to release the others.
       if (error instanceof HoldEnded && !target.mayRepeat)
-        await Promise.all(holds.map((hold) => this.#withdraw(hold, error.message, since)));
+        await Promise.all(
+          counters.map(({ name }) => this.#withdraw({ name, id, retention }, error.message, since)),
+        );
       throw error;
     });
     const results = reply.json.counters as readonly Reply['json'][];
@@ -185,23 +188,8 @@ export class Holds {
     return this.#send(hold, 'POST', `/commit${queryOf({}, { force: options.force })}`, schedule, body);
   }
 
-  async void(hold: HoldRef, schedule?: Schedule): Promise<Hold> {
-    const [voided] = await Promise.all([
-      this.#send(hold, 'DELETE', '', schedule),
-      this.#voidPredecessor(hold),
-    ]);
-    return voided;
-  }
-
-  /** Otherwise, a job's retry could be rejected because of its own first call. If this fails, it may still fit. */
-  async #makeRoom(holds: readonly HoldRef[], since: number): Promise<void> {
-    await Promise.allSettled(holds.map((hold) => this.#voidPredecessor(hold, since)));
-  }
-
-  async #voidPredecessor({ name, id, retention }: HoldRef, since?: number): Promise<void> {
-    const earlier = predecessorOf(id);
-    if (earlier !== null)
-      await this.#writes.one(targetOf({ name, id: earlier, retention }, 'DELETE', ''), '', since);
+  void(hold: HoldRef, schedule?: Schedule): Promise<Hold> {
+    return this.#send(hold, 'DELETE', '', schedule);
   }
 
   async extend(

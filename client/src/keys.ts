@@ -71,15 +71,3 @@ function uuid(timestamp: number): string {
   const variant = (((bytes[2] ?? 0) % 4) + 8).toString(16);
   return `${time.slice(0, 8)}-${time.slice(8)}-7${hex(0, 2).slice(1)}-${variant}${hex(3, 5).slice(1)}-${hex(5, 11)}`;
 }
-
-const SUCCESSOR = 'quorate-retry-of:';
-
-/** The ID for the retry of a job whose hold is being voided. It names that hold, so that any process can finish the void. */
-export function successorOf(id: string): string {
-  return SUCCESSOR + id;
-}
-
-/** Null unless `id` is from `successorOf`. */
-export function predecessorOf(id: string): string | null {
-  return (id.startsWith(SUCCESSOR) && id.slice(SUCCESSOR.length)) || null;
-}

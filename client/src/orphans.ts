@@ -1,4 +1,4 @@
-import { type QuorateError, Unknown } from './errors.ts';
+import { Unknown } from './errors.ts';
 import type { HoldRef, Holds } from './holds.ts';
 import {
   MAX_HOLDS_IN_DOUBT,
@@ -6,9 +6,19 @@ import {
   ORPHAN_PAUSE_MS,
   ORPHAN_PROBES,
   ORPHAN_RETRY_MS,
+  REJECTED_ORPHAN_RETRY_MS,
 } from './limits.ts';
+import { sleep } from './nodes.ts';
 import { sleepInBackground } from './runtime.ts';
-import { TOKEN_REJECTED, type Writes } from './writes.ts';
+import type { Writes } from './writes.ts';
+
+interface Orphan {
+  readonly hold: HoldRef;
+  /** When to give up, on the `performance.now()` clock. */
+  until: number;
+  /** The void in flight. It resolves with false if it has to be retried. */
+  voiding: Promise<boolean> | null;
+}
 
 /**
  * Voids the holds that jobs have left behind in an outage or an overload, which would otherwise block their capacity until they
@@ -17,53 +27,67 @@ import { TOKEN_REJECTED, type Writes } from './writes.ts';
 export class Orphans {
   readonly #holds: Holds;
   readonly #writes: Writes;
-  /** When to give up on each, on the `performance.now()` clock. Those that were tried last come last. */
-  readonly #pending = new Map<HoldRef, number>();
+  readonly #timeoutMs: number;
+  /** Those that were tried last come last. */
+  readonly #pending = new Set<Orphan>();
   #isRunning = false;
 
-  constructor(holds: Holds, writes: Writes) {
+  constructor(holds: Holds, writes: Writes, timeoutMs: number) {
     this.#holds = holds;
     this.#writes = writes;
+    this.#timeoutMs = timeoutMs;
+  }
+
+  get size(): number {
+    return this.#pending.size;
   }
 
   add(hold: HoldRef): void {
-    if (this.#pending.size < MAX_HOLDS_IN_DOUBT) this.#pending.set(hold, performance.now() + ORPHAN_RETRY_MS);
+    if (this.size < MAX_HOLDS_IN_DOUBT)
+      this.#pending.add({ hold, until: performance.now() + ORPHAN_RETRY_MS, voiding: null });
     if (!this.#isRunning) void this.#run();
   }
 
+  /** Keeps a job's retry from being rejected because of its own first call. It leaves half of the timeout for the new holds. */
+  async makeRoom(names: readonly string[]): Promise<void> {
+    const ended = new AbortController();
+    await Promise.race([this.#voidNext(names), sleep(this.#timeoutMs / 2, ended.signal)]);
+    ended.abort();
+  }
+
   async #run(): Promise<void> {
-    const pending = this.#pending;
     this.#isRunning = true;
     // Yield once, so that all holds of a job are tried before the process can exit.
     await null;
-    for (let pauses = 0; pending.size > 0; pauses += 1) {
+    for (let pauses = 0; this.size > 0; pauses += 1) {
       // A proxy may not forward the probe, so sometimes try regardless.
       let isUp = pauses % ORPHAN_PROBES === 0 || (await this.#writes.isClusterUp());
-      while (isUp && pending.size > 0) isUp = await this.#voidNext();
+      while (isUp && this.size > 0) isUp = await this.#voidNext();
       if (!isUp) await sleepInBackground(ORPHAN_PAUSE_MS * (0.5 + Math.random()));
       const now = performance.now();
-      for (const [hold, until] of pending) if (until <= now) pending.delete(hold);
+      for (const orphan of this.#pending) if (orphan.until <= now) this.#pending.delete(orphan);
     }
     this.#isRunning = false;
   }
 
   /** Returns false if a void has to be retried. */
-  async #voidNext(): Promise<boolean> {
-    const pending = this.#pending;
-    const voids = [...pending].slice(0, MAX_ORPHANS_IN_FLIGHT).map(async ([hold, until]) => {
-      const mustRetry = await this.#holds.void(hold).then(() => false, isTransient);
-      pending.delete(hold);
-      if (mustRetry) pending.set(hold, until);
-      return mustRetry;
-    });
-    return !(await Promise.all(voids)).includes(true);
+  async #voidNext(names?: readonly string[]): Promise<boolean> {
+    const voids: Promise<boolean>[] = [];
+    for (const orphan of this.#pending) {
+      if (names !== undefined && !names.includes(orphan.hold.name)) continue;
+      orphan.voiding ??= this.#void(orphan);
+      if (voids.push(orphan.voiding) === MAX_ORPHANS_IN_FLIGHT) break;
+    }
+    return !(await Promise.all(voids)).includes(false);
   }
-}
 
-/** Whether a void that has failed with this error may yet succeed. */
-export function isTransient(error: unknown): boolean {
-  return (
-    error instanceof Unknown &&
-    !TOKEN_REJECTED.includes((error.cause as QuorateError | undefined)?.code ?? '')
-  );
+  async #void(orphan: Orphan): Promise<boolean> {
+    const result = await this.#holds.void(orphan.hold).catch((error: unknown) => error);
+    orphan.voiding = null;
+    if (!this.#pending.delete(orphan) || !(result instanceof Unknown)) return true;
+    if (result.cause !== undefined)
+      orphan.until = Math.min(orphan.until, performance.now() + REJECTED_ORPHAN_RETRY_MS);
+    this.#pending.add(orphan);
+    return false;
+  }
 }

@@ -188,7 +188,7 @@ export class Quorate {
     this.#jobs = {
       holds: this.#holds,
       writes: this.#writes,
-      orphans: new Orphans(this.#holds, this.#writes),
+      orphans: new Orphans(this.#holds, this.#writes, timeout),
     };
     this.middleware = new Middleware(new Gateway(this.#nodes, this.#timeoutMs, token));
   }
@@ -428,7 +428,9 @@ export class Quorate {
   ): Promise<T> {
     checkOptions(options, [...BOUNDS, ...WITH_HOLD_OPTIONS]);
     const { force: _force, ...placement } = options;
-    const place = async (onSend: () => void) => [await this.#holds.place(name, amount, placement, onSend)];
+    const place = async (onSend: () => void, since: number) => [
+      await this.#holds.place(name, amount, placement, onSend, since),
+    ];
     return withHolds(this.#jobs, { names: [name], place }, options, work);
   }
 
@@ -444,7 +446,8 @@ export class Quorate {
     checkOptions(options, [...WITH_HOLD_OPTIONS, 'reportTo']);
     const { force: _force, reportTo, ...placement } = options;
     checkReportTo(counters, reportTo);
-    const place = (onSend: () => void) => this.#holds.placeAll(counters, placement, onSend);
+    const place = (onSend: () => void, since: number) =>
+      this.#holds.placeAll(counters, placement, onSend, since);
     return withHolds(this.#jobs, { names: counters.map(({ name }) => name), place }, options, work);
   }
 

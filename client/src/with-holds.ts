@@ -5,12 +5,12 @@ import type { Duration } from './durations.ts';
 import { NotCounted, QuorateError, Unknown } from './errors.ts';
 import type { CommitOptions, Hold, HoldOptions, HoldRef, Holds } from './holds.ts';
 import { serializable } from './json.ts';
-import { successorOf } from './keys.ts';
+import { randomId } from './keys.ts';
 import { Lease, timed } from './lease.ts';
 import { COMMIT_RETRY_MS, HOLD_TTL_MS, MAX_DIGITS } from './limits.ts';
 import { throttledLog } from './log.ts';
 import { sleep } from './nodes.ts';
-import { isTransient, type Orphans } from './orphans.ts';
+import type { Orphans } from './orphans.ts';
 import type { Writes } from './writes.ts';
 
 export type WithHoldOptions<S extends string = string> = HoldOptions<S> & CommitOptions;
@@ -100,7 +100,7 @@ export interface JobContext {
 
 interface Placement {
   readonly names: readonly string[];
-  place(onSend: () => void): Promise<Hold[]>;
+  place(onSend: () => void, since: number): Promise<Hold[]>;
 }
 
 export async function withHolds<T>(
@@ -159,9 +159,11 @@ async function acquire(
   { names, place }: Placement,
   { id, ttl = HOLD_TTL_MS, retention }: WithHoldsOptions,
 ): Promise<Lease[]> {
+  const since = performance.now();
+  if (orphans.size > 0) await orphans.makeRoom(names);
   let placedId: string | undefined;
   try {
-    const { result: placed, ...timing } = await timed(place);
+    const { result: placed, ...timing } = await timed((onSend) => place(onSend, since));
     placedId = placed[0]?.id ?? '';
     const leases = placed.map((hold) => new Lease(holds, hold, millisecondsOf(ttl), timing));
     // With the caller's ID, the holds may be older ones that are about to expire.
@@ -172,7 +174,8 @@ async function acquire(
     if (id !== undefined || !orphanId) throw error;
     for (const name of names) orphans.add({ name, id: orphanId, retention });
     if (!(error instanceof Unknown)) throw error;
-    throw new Unknown(error.message, successorOf(orphanId), error.cause as QuorateError | undefined);
+    // A retry with the orphan's ID would lose its hold to the void.
+    throw new Unknown(error.message, randomId(), error.cause as QuorateError | undefined);
   }
 }
 
@@ -214,7 +217,7 @@ async function renew(leases: readonly Lease[], id: string): Promise<void> {
 async function voidAll(holds: Holds, all: readonly Settlement[], orphans: Orphans | null): Promise<void> {
   for (const { lease } of all) lease.stop();
   const voids = all.map(({ lease: { hold, schedule } }) =>
-    holds.void(hold, schedule).catch((error: unknown) => isTransient(error) && orphans?.add(hold)),
+    holds.void(hold, schedule).catch((error: unknown) => error instanceof Unknown && orphans?.add(hold)),
   );
   await Promise.all(voids);
 }

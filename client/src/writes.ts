@@ -281,7 +281,7 @@ export class Writes {
   }
 }
 
-export const TOKEN_REJECTED = ['token-needed', 'not-allowed'];
+const TOKEN_REJECTED = ['token-needed', 'not-allowed'];
 const SEQUENCE_REJECTED = ['key-ahead', 'key-too-old', 'key-superseded'];
 
 function requestOf({ method, path, headers, key }: Target, body: string, sequence: Key | null): Request {

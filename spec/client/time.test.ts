@@ -16,6 +16,7 @@ import {
   MAX_PER_COUNTER,
   MAX_SURVEY_INTERVAL_MS,
   ORPHAN_RETRY_MS,
+  REJECTED_ORPHAN_RETRY_MS,
 } from '../../client/src/limits.ts';
 import { sleep } from '../../client/src/nodes.ts';
 import { HoldEnded, NotCounted, Quorate, type QuorateOptions, Unknown } from '../../client/src/quorate.ts';
@@ -1411,12 +1412,13 @@ test.serial('a new hold also waits for later commits, but only while some are ov
 });
 
 /** A node that places every hold. During `world.fault`, it voids none, and its responses are replaced. */
-function forgetful(live = new Set<string>()) {
+function forgetful() {
+  const live = new Set<string>();
   const world = { fault: null as Responder | null, onPlace: () => {} };
   const client = scripted(
     (one) => {
       const { fault } = world;
-      const { pathname, searchParams } = new URL(decodeURIComponent(one.url));
+      const { pathname, searchParams } = new URL(one.url);
       const id = searchParams.get('hold');
       const parts: { name: string }[] = id === null ? [] : JSON.parse(one.body).counters;
       for (const { name } of parts) live.add(`/counter/${name}/holds/${id}`);
@@ -1499,7 +1501,7 @@ test.serial(
     world.fault = null;
     t.deepEqual(await retry(), [`/counter/a/holds/${id}`]);
     await client.recover();
-    t.false(voids().some(({ url }) => url.includes(encodeURIComponent(id))));
+    t.false(voids().some(({ url }) => url.includes(id)));
   },
 );
 
@@ -1515,14 +1517,18 @@ test.serial('voids in the background wait for the end of an outage, and give up 
   t.deepEqual([client.voids().length, client.sent.length], [length, requests]);
 });
 
-test.serial('a void in the background is not retried once all nodes have rejected the token', async (t) => {
+test.serial('voids in the background end soon after the token is rejected', async (t) => {
   const client = forgetful();
   await orphan(client);
   const { length } = client.voids();
   client.world.fault = (one) =>
     (one.method === 'GET' ? counted : problem(401, 'token-needed', 'unknown'))(one);
-  await later(sleep(5_000));
-  t.is(client.voids().length, length + 1);
+  await later(sleep(2_000));
+  now += REJECTED_ORPHAN_RETRY_MS;
+  const tried = client.voids().length;
+  await later(sleep(3_000));
+  t.true(tried > length);
+  t.is(client.voids().length, tried);
 });
 
 test.serial("one counter's failing voids do not block those of others", async (t) => {
@@ -1538,23 +1544,33 @@ test.serial("one counter's failing voids do not block those of others", async (t
   t.false([...live].some((path) => path.includes('/stuck/')));
 });
 
-for (const [what, call] of Object.entries<(quorate: Quorate, id: string) => Promise<unknown>>({
-  withHold: (quorate, id) => quorate.withHold('a', 1, { id }, () => {}),
-  withHolds: (quorate, id) => quorate.withHolds(charges('a'), { id }, () => {}),
-  void: (quorate, id) => quorate.void({ name: 'a', id }),
+for (const [what, job] of Object.entries<
+  (quorate: Quorate, name: string, work: () => number) => Promise<number>
+>({
+  withHold: (quorate, name, work) => quorate.withHold(name, 1, {}, work),
+  withHolds: (quorate, name, work) => quorate.withHolds(charges('z', name), {}, work),
 }))
-  test.serial(
-    `in another process, ${what} with the error's key releases the hold of the first call`,
-    async (t) => {
-      const first = forgetful();
-      const id = await orphan(first);
-      const from = now;
-      await t.throwsAsync(later(call(first.quorate, id)), { instanceOf: Unknown });
-      t.true(now - from < 550, 'both requests share the timeout');
-      await later(call(forgetful(first.live).quorate, id));
-      t.is(first.live.size, 0);
-    },
-  );
+  test.serial(`${what} waits for the voids at its own counters, for up to half of its timeout`, async (t) => {
+    const client = forgetful();
+    const { quorate, world, live } = client;
+    const held = () => [...live].filter((path) => path.includes('/a/')).length;
+    await orphan(client);
+    const from = now;
+    const delays: number[] = [];
+    world.onPlace = () => void delays.push(now - from);
+    await later(
+      Promise.allSettled([
+        job(quorate, 'b', held),
+        job(quorate, 'a', held),
+        sleep(240).then(() => t.is(held(), 1)),
+      ]),
+    );
+    t.deepEqual([delays[0], held()], [0, 2]);
+    t.true(now - from <= 500);
+    await later(sleep(600));
+    world.fault = null;
+    t.is(await later(job(quorate, 'a', held)), 1);
+  });
 
 test.serial('voids in the background are retried even if a proxy blocks the probes', async (t) => {
   const client = forgetful();
