@@ -2,6 +2,7 @@ import { Unknown } from './errors.ts';
 import type { HoldRef, Holds } from './holds.ts';
 import {
   MAX_HOLDS_IN_DOUBT,
+  MAX_HOLDS_IN_FLIGHT,
   MAX_ORPHANS_IN_FLIGHT,
   ORPHAN_PAUSE_MS,
   ORPHAN_PROBES,
@@ -30,6 +31,7 @@ export class Orphans {
   readonly #timeoutMs: number;
   /** Those that were tried last come last. */
   readonly #pending = new Set<Orphan>();
+  #waitingJobs = 0;
   #isRunning = false;
 
   constructor(holds: Holds, writes: Writes, timeoutMs: number) {
@@ -50,9 +52,12 @@ export class Orphans {
 
   /** Keeps a job's retry from being rejected because of its own first call. It leaves half of the timeout for the new holds. */
   async makeRoom(names: readonly string[]): Promise<void> {
+    if (this.#waitingJobs >= MAX_HOLDS_IN_FLIGHT) return;
+    this.#waitingJobs += 1;
     const ended = new AbortController();
     await Promise.race([this.#voidNext(names), sleep(this.#timeoutMs / 2, ended.signal)]);
     ended.abort();
+    this.#waitingJobs -= 1;
   }
 
   async #run(): Promise<void> {

@@ -12,6 +12,7 @@ import {
   MAX_ATTEMPTS_IN_FLIGHT,
   MAX_BATCH_DELAY_MS,
   MAX_CALLS,
+  MAX_HOLDS_IN_FLIGHT,
   MAX_ORPHANS_IN_FLIGHT,
   MAX_PER_COUNTER,
   MAX_SURVEY_INTERVAL_MS,
@@ -1616,4 +1617,22 @@ test.serial('if one hold expires before its job can start, the others are voided
   });
   await recover();
   t.is(live.size, 0);
+});
+
+test.serial('a limited number of jobs wait for a void that hangs, and share it', async (t) => {
+  const client = forgetful();
+  const { quorate, world, voids } = client;
+  await orphan(client);
+  now += REJECTED_ORPHAN_RETRY_MS;
+  await later(sleep(2_000));
+  world.fault = (one) => (one.method === 'DELETE' ? silent : problem(409, 'out-of-bounds', 'refused'))(one);
+  const [from, before, delays] = [now, voids().length, new Set<number>()];
+  world.onPlace = () => void delays.add(now - from);
+  await later(
+    Promise.allSettled(
+      Array.from({ length: MAX_HOLDS_IN_FLIGHT + 1 }, () => quorate.withHold('a', 1, {}, () => {})),
+    ),
+  );
+  t.deepEqual([...delays].slice(0, 2), [0, 250]);
+  t.is(voids().length, before + 1);
 });
