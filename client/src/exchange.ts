@@ -1,5 +1,4 @@
 /** One HTTP request, which carries either one attempt or a batch of them. Each attempt has its own timeout and reply. */
-import type { AdaptiveTimeout } from './adaptive-timeout.ts';
 import { ATTEMPT_SLICES, GRACE_MS, MAX_EVENT_LENGTH } from './limits.ts';
 import {
   isFinal,
@@ -46,7 +45,10 @@ export interface Destination {
   readonly headers: Request['headers'];
   readonly transport: Transport;
   /** Null if the application has fixed the timeout of attempts. */
-  readonly adaptiveTimeout: AdaptiveTimeout | null;
+  readonly adaptiveTimeout: {
+    record(item: Item, start: number): void;
+    extend(item: Item, start: number, expire: () => void): () => void;
+  } | null;
   /** Called with the headers of each 200. */
   served(headers: ReplyHeaders): void;
   /** Called for each reply. */
