@@ -79,6 +79,12 @@ export interface Hold extends HoldRef, Notices {
   readonly replayed: boolean;
 }
 
+/** A request for new holds that is ready to be sent. It no longer depends on the caller's objects, which may be reused. */
+export interface Placement<T> {
+  readonly names: readonly string[];
+  send(onSend?: () => void): Promise<T>;
+}
+
 export class Holds {
   readonly #writes: Writes;
   readonly #reads: Reads;
@@ -93,15 +99,9 @@ export class Holds {
     this.#reads = reads;
   }
 
-  async place(
-    name: string,
-    amount: Integer,
-    options: Bounds & HoldOptions,
-    onSend?: () => void,
-    since = performance.now(),
-  ): Promise<Hold & Allowance> {
+  placement(name: string, amount: Integer, options: Bounds & HoldOptions): Placement<Hold & Allowance> {
     checkOptions(options, [...BOUNDS, ...HOLD_OPTIONS]);
-    const { id = randomId(), ttl, retention } = options;
+    const { id = randomId(), ttl, retention, max } = options;
     const query = queryOf({ ...parametersOf(options), ttl: durationOf(ttl) });
     const hold = { name, id, retention };
     const target = {
@@ -109,17 +109,25 @@ export class Holds {
       mayRepeat: options.id !== undefined,
       forgetsRejection: true,
       isNewHold: true,
-      onSend,
     };
     const body = `${integerOf('the amount', amount)}`;
+    const send = async (onSend?: () => void) => {
+      const reply = await this.#place(hold, { ...target, onSend }, body);
+      return Object.assign(holdOf(hold, reply), allowanceOf(reply, max));
+    };
+    return { names: [name], send };
+  }
+
+  async #place(hold: HoldRef, target: Target & { readonly key: string }, body: string): Promise<Reply> {
+    const { name, id } = hold;
+    const since = performance.now();
     // If this call placed the hold, the delayed void would take it away.
     if (this.#withdrawing.has(name, id)) {
       const ended = `the hold ${show(id)} was rejected in an earlier call`;
       throw new HoldEnded(ended, await this.#withdraw(hold, ended, since));
     }
     try {
-      const reply = await this.#writes.place(target, body, since);
-      return Object.assign(holdOf(hold, reply), allowanceOf(reply, options.max));
+      return await this.#writes.place(target, body, since);
     } catch (error) {
       const rejection = error instanceof Unknown ? error.cause : null;
       if (!(rejection instanceof OutOfBounds || rejection instanceof NotCounted)) throw error;
@@ -146,16 +154,12 @@ export class Holds {
     }
   }
 
-  async placeAll(
-    counters: readonly Charge[],
-    options: HoldOptions,
-    onSend?: () => void,
-    since = performance.now(),
-  ): Promise<Hold[]> {
+  placementOfAll(counters: readonly Charge[], options: HoldOptions): Placement<Hold[]> {
     checkOptions(options, HOLD_OPTIONS);
     const { id = randomId(), ttl, retention } = options;
     const body = bodyOf(counters);
-    for (const { name } of counters) holdPathOf(name, id);
+    const names = counters.map(({ name }) => name);
+    for (const name of names) holdPathOf(name, id);
     const path = `/counters${queryOf({ hold: id, ttl: durationOf(ttl) }, { all: true })}`;
     const target = {
       path,
@@ -163,18 +167,23 @@ export class Holds {
       key: id,
       mayRepeat: options.id !== undefined,
       isNewHold: true,
-      onSend,
     };
-    const reply = await this.#writes.all(counters, target, body, since).catch(async (error: unknown) => {
-      // One hold has ended since an earlier attempt placed it. The caller doesn't have the ID to release the others.
-      if (error instanceof HoldEnded && !target.mayRepeat)
-        await Promise.all(
-          counters.map(({ name }) => this.#withdraw({ name, id, retention }, error.message, since)),
-        );
-      throw error;
-    });
-    const results = reply.json.counters as readonly Reply['json'][];
-    return results.map((json) => holdOf({ name: String(json.name), id, retention }, reply, json));
+    const send = async (onSend?: () => void) => {
+      const since = performance.now();
+      const reply = await this.#writes
+        .all(names, { ...target, onSend }, body, since)
+        .catch(async (error: unknown) => {
+          // One hold has ended since an earlier attempt placed it. The caller doesn't have the ID to release the others.
+          if (error instanceof HoldEnded && !target.mayRepeat)
+            await Promise.all(
+              names.map((name) => this.#withdraw({ name, id, retention }, error.message, since)),
+            );
+          throw error;
+        });
+      const results = reply.json.counters as readonly Reply['json'][];
+      return results.map((json) => holdOf({ name: String(json.name), id, retention }, reply, json));
+    };
+    return { names, send };
   }
 
   async commit(
@@ -193,19 +202,21 @@ export class Holds {
   }
 
   async extend(
-    hold: HoldRef,
+    ref: HoldRef,
     ttl: Duration | undefined,
     schedule?: Schedule,
     onSend?: () => void,
   ): Promise<Hold> {
+    const hold = copyOf(ref);
     const target = targetOf(hold, 'POST', `/extend${queryOf({ ttl: durationOf(ttl) })}`);
     return holdOf(hold, await this.#writes.one({ ...target, forgetsRejection: true, schedule, onSend }));
   }
 
-  async resize(hold: HoldRef, amount: Integer, options: ResizeOptions): Promise<Hold> {
+  async resize(ref: HoldRef, amount: Integer, options: ResizeOptions): Promise<Hold> {
     checkOptions(options, ['revision']);
     const body = `${integerOf('the amount', amount)}`;
     const chosen = options.revision === undefined ? null : integerOf('revision', options.revision);
+    const hold = copyOf(ref);
     const target = targetOf(hold, 'POST', '/resize');
     if (this.#pendingResizes >= MAX_CALLS) {
       const reason = `${MAX_CALLS} resizes are already pending`;
@@ -233,8 +244,9 @@ export class Holds {
     throw notCounted('hold-not-found', `${show(hold.name)} has no hold with the ID ${show(hold.id)}`);
   }
 
-  async get(hold: HoldRef, since?: number): Promise<Hold | null> {
-    const path = pathOf(hold);
+  async get(ref: HoldRef, since?: number): Promise<Hold | null> {
+    const hold = copyOf(ref);
+    const path = holdPathOf(hold.name, hold.id);
     try {
       return holdOf(hold, await this.#reads.batched(hold.name, path, since));
     } catch (error) {
@@ -244,12 +256,13 @@ export class Holds {
   }
 
   async #send(
-    hold: HoldRef,
+    ref: HoldRef,
     method: Target['method'],
     suffix: string,
     schedule?: Schedule,
     body?: string,
   ): Promise<Hold> {
+    const hold = copyOf(ref);
     const target = { ...targetOf(hold, method, suffix), schedule };
     return holdOf(hold, await this.#writes.one(target, body));
   }
@@ -260,8 +273,8 @@ function targetOf(
   method: Target['method'],
   suffix: string,
 ): Target & { readonly key: string } {
-  const path = `${pathOf(hold)}${suffix}`;
   const { name, id, retention } = hold;
+  const path = `${holdPathOf(name, id)}${suffix}`;
   return {
     name,
     method,
@@ -274,10 +287,11 @@ function targetOf(
   };
 }
 
-function pathOf(hold: HoldRef): string {
+/** The caller may reuse its object before the call ends. */
+function copyOf(hold: HoldRef): HoldRef {
   if (typeof hold !== 'object' || hold === null)
     throw invalid(`a hold must be an object with a name and an id; got ${show(hold)}`);
-  return holdPathOf(hold.name, hold.id);
+  return { name: hold.name, id: hold.id, retention: hold.retention };
 }
 
 function holdOf({ name, id, retention }: HoldRef, reply: Reply, json = reply.json): Hold {

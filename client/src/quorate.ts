@@ -245,13 +245,15 @@ export class Quorate {
     checkOptions(options, KEY_OPTIONS);
     if (options.key === null) throw invalid('addAll always uses a key, so key cannot be null');
     const body = bodyOf(counters);
-    const mayRepeat = options.key !== undefined;
+    const names = counters.map(({ name }) => name);
+    const { key: chosen, retention } = options;
+    const mayRepeat = chosen !== undefined;
     const since = performance.now();
     for (;;) {
-      const { key = randomId(), retention } = options;
+      const key = chosen ?? randomId();
       const target = { path: '/counters?all', headers: keyHeaders({ key, retention }), key, mayRepeat };
       try {
-        const reply = await this.#writes.all(counters, target, body, since);
+        const reply = await this.#writes.all(names, target, body, since);
         return (reply.json.counters as readonly Reply['json'][]).map((json) =>
           serializable({
             name: String(json.name),
@@ -340,20 +342,20 @@ export class Quorate {
    * Throws `OutOfBounds` if the amount doesn't fit, and `HoldEnded` if the ID belongs to a hold that is no longer live.
    * If an attempt went unanswered before the rejection, the client first voids the ID, and throws `Unknown` if it can't.
    */
-  hold<S extends string = string>(
+  async hold<S extends string = string>(
     name: string,
     amount: Integer,
     options: Bounds<S> & HoldOptions<S> = {},
   ): Promise<Hold & Allowance> {
-    return this.#holds.place(name, amount, options);
+    return this.#holds.placement(name, amount, options).send();
   }
 
   /** Like `hold` for up to 16 counters, all or nothing. Each of the holds is then committed or voided on its own. */
-  holdAll<S extends string = string>(
+  async holdAll<S extends string = string>(
     counters: readonly Charge<S>[],
     options: HoldOptions<S> = {},
   ): Promise<Hold[]> {
-    return this.#holds.placeAll(counters, options);
+    return this.#holds.placementOfAll(counters, options).send();
   }
 
   /**
@@ -428,10 +430,7 @@ export class Quorate {
   ): Promise<T> {
     checkOptions(options, [...BOUNDS, ...WITH_HOLD_OPTIONS]);
     const { force: _force, ...placement } = options;
-    const place = async (onSend: () => void, since: number) => [
-      await this.#holds.place(name, amount, placement, onSend, since),
-    ];
-    return withHolds(this.#jobs, { names: [name], place }, options, work);
+    return withHolds(this.#jobs, this.#holds.placement(name, amount, placement), options, work);
   }
 
   /**
@@ -446,9 +445,7 @@ export class Quorate {
     checkOptions(options, [...WITH_HOLD_OPTIONS, 'reportTo']);
     const { force: _force, reportTo, ...placement } = options;
     checkReportTo(counters, reportTo);
-    const place = (onSend: () => void, since: number) =>
-      this.#holds.placeAll(counters, placement, onSend, since);
-    return withHolds(this.#jobs, { names: counters.map(({ name }) => name), place }, options, work);
+    return withHolds(this.#jobs, this.#holds.placementOfAll(counters, placement), options, work);
   }
 
   /**
@@ -465,20 +462,22 @@ export class Quorate {
     options: KeyOptions<S> & { readonly replace?: boolean | undefined } = {},
   ): Promise<Plan> {
     checkOptions(options, [...KEY_OPTIONS, 'replace']);
-    const send = async (method: 'PUT' | 'PATCH', type: string, body: AssignmentPatch) => {
-      const target = targetOf(name, method, '/plan', options);
+    const { key, retention } = options;
+    const patch = assignmentBody(fields);
+    const send = async (method: 'PUT' | 'PATCH', type: string, body: string) => {
+      const target = targetOf(name, method, '/plan', { key, retention });
       const headers = { ...target.headers, 'Content-Type': type };
-      return planOf(await this.#writes.one({ ...target, headers }, assignmentBody(body)));
+      return planOf(await this.#writes.one({ ...target, headers }, body));
     };
-    if (options.replace) return send('PUT', 'application/json', fields);
+    if (options.replace) return send('PUT', 'application/json', patch);
     try {
-      return await send('PATCH', 'application/merge-patch+json', fields);
+      return await send('PATCH', 'application/merge-patch+json', patch);
     } catch (error) {
       // The caller's key rules out that both an earlier PATCH and this PUT are applied.
-      const cause = error instanceof Unknown && typeof options.key === 'string' ? error.cause : error;
+      const cause = error instanceof Unknown && typeof key === 'string' ? error.cause : error;
       if (!(cause instanceof QuorateError) || cause.code !== 'method-not-allowed') throw error;
-      const merged = mergedFor1_1((await this.getPlan(name)).assignment, fields);
-      if (merged !== null) return send('PUT', 'application/json', merged);
+      const merged = mergedFor1_1((await this.getPlan(name)).assignment, JSON.parse(patch));
+      if (merged !== null) return send('PUT', 'application/json', assignmentBody(merged));
       if (cause !== error) throw error;
       const advice = 'upgrade it, or replace the whole assignment';
       throw new NotCounted(cause.code, `the node has version 1.1, which cannot merge with until; ${advice}`);

@@ -3,7 +3,7 @@ import { bodyOf, type Charge, type Integer, invalid, isBuiltIn, isExactInteger, 
 import { brand } from './brand.ts';
 import type { Duration } from './durations.ts';
 import { NotCounted, QuorateError, Unknown } from './errors.ts';
-import type { CommitOptions, Hold, HoldOptions, HoldRef, Holds } from './holds.ts';
+import type { CommitOptions, Hold, HoldOptions, HoldRef, Holds, Placement } from './holds.ts';
 import { serializable } from './json.ts';
 import { randomId } from './keys.ts';
 import { Lease, timed } from './lease.ts';
@@ -98,20 +98,16 @@ export interface JobContext {
   readonly orphans: Orphans;
 }
 
-interface Placement {
-  readonly names: readonly string[];
-  place(onSend: () => void, since: number): Promise<Hold[]>;
-}
-
 export async function withHolds<T>(
   context: JobContext,
-  placement: Placement,
+  placement: Placement<Hold | Hold[]>,
   options: WithHoldsOptions,
   work: Work<T>,
 ): Promise<T> {
   if (typeof work !== 'function') throw invalid(`the last argument must be a function; got ${show(work)}`);
   const { holds, writes, orphans } = context;
-  const { id, force = false, reportTo } = options;
+  const { id, force = false } = options;
+  const reportTo = options.reportTo?.slice();
   const leases = await acquire(context, placement, options);
   const placed = leases.map(({ hold }) => hold);
   const holdId = placed[0]?.id ?? '';
@@ -156,14 +152,14 @@ export async function withHolds<T>(
 
 async function acquire(
   { holds, orphans }: JobContext,
-  { names, place }: Placement,
+  { names, send }: Placement<Hold | Hold[]>,
   { id, ttl = HOLD_TTL_MS, retention }: WithHoldsOptions,
 ): Promise<Lease[]> {
-  const since = performance.now();
-  if (orphans.size > 0) await orphans.makeRoom(names);
+  if (names.some((name) => orphans.has(name))) await orphans.makeRoom(names);
   let placedId: string | undefined;
   try {
-    const { result: placed, ...timing } = await timed((onSend) => place(onSend, since));
+    const { result, ...timing } = await timed(send);
+    const placed = [result].flat();
     placedId = placed[0]?.id ?? '';
     const leases = placed.map((hold) => new Lease(holds, hold, millisecondsOf(ttl), timing));
     // With the caller's ID, the holds may be older ones that are about to expire.
@@ -172,7 +168,7 @@ async function acquire(
   } catch (error) {
     const orphanId = error instanceof Unknown ? error.key : placedId;
     if (id !== undefined || !orphanId) throw error;
-    for (const name of names) orphans.add({ name, id: orphanId, retention });
+    for (const name of names) orphans.add({ name, id: orphanId, retention }, placedId ? 'placed' : 'inDoubt');
     if (!(error instanceof Unknown)) throw error;
     // A retry with the orphan's ID would lose its hold to the void.
     throw new Unknown(error.message, randomId(), error.cause as QuorateError | undefined);
@@ -217,7 +213,9 @@ async function renew(leases: readonly Lease[], id: string): Promise<void> {
 async function voidAll(holds: Holds, all: readonly Settlement[], orphans: Orphans | null): Promise<void> {
   for (const { lease } of all) lease.stop();
   const voids = all.map(({ lease: { hold, schedule } }) =>
-    holds.void(hold, schedule).catch((error: unknown) => error instanceof Unknown && orphans?.add(hold)),
+    holds
+      .void(hold, schedule)
+      .catch((error: unknown) => error instanceof Unknown && orphans?.add(hold, 'placed')),
   );
   await Promise.all(voids);
 }

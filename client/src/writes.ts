@@ -114,19 +114,10 @@ export class Writes {
   }
 
   /** Sends an all-or-nothing request. */
-  all(
-    counters: readonly { readonly name: string }[],
-    target: Omit<Target, 'name' | 'method'>,
-    body: string,
-    since?: number,
-  ) {
+  all(counters: readonly string[], target: Omit<Target, 'name' | 'method'>, body: string, since?: number) {
     const headers = { ...target.headers, 'Content-Type': 'application/json' };
-    const names = [...new Set(counters.map(({ name }) => name))].sort();
-    return this.one(
-      { ...target, name: counters[0]?.name ?? '', names, method: 'POST', headers },
-      body,
-      since,
-    );
+    const names = [...new Set(counters)].sort();
+    return this.one({ ...target, name: counters[0] ?? '', names, method: 'POST', headers }, body, since);
   }
 
   /** Distinguishes a backlog from an outage after a timeout. Recent writes count too, because a probe can time out at a busy node. */

@@ -12,6 +12,7 @@ import {
   MAX_ATTEMPTS_IN_FLIGHT,
   MAX_BATCH_DELAY_MS,
   MAX_CALLS,
+  MAX_HOLDS_IN_DOUBT,
   MAX_HOLDS_IN_FLIGHT,
   MAX_ORPHANS_IN_FLIGHT,
   MAX_PER_COUNTER,
@@ -20,7 +21,15 @@ import {
   REJECTED_ORPHAN_RETRY_MS,
 } from '../../client/src/limits.ts';
 import { sleep } from '../../client/src/nodes.ts';
-import { HoldEnded, NotCounted, Quorate, type QuorateOptions, Unknown } from '../../client/src/quorate.ts';
+import { Orphans } from '../../client/src/orphans.ts';
+import {
+  HoldEnded,
+  type HoldRef,
+  NotCounted,
+  Quorate,
+  type QuorateOptions,
+  Unknown,
+} from '../../client/src/quorate.ts';
 import type { Reply } from '../../client/src/reply.ts';
 import { Write } from '../../client/src/write.ts';
 import {
@@ -1415,10 +1424,11 @@ test.serial('a new hold also waits for later commits, but only while some are ov
 /** A node that places every hold. During `world.fault`, it voids none, and its responses are replaced. */
 function forgetful() {
   const live = new Set<string>();
-  const world = { fault: null as Responder | null, onPlace: () => {} };
+  const world = { fault: null as Responder | null, latencyMs: 0, onPlace: () => {} };
   const client = scripted(
-    (one) => {
-      const { fault } = world;
+    async (one) => {
+      const { fault, latencyMs } = world;
+      if (latencyMs > 0) await sleep(latencyMs);
       const { pathname, searchParams } = new URL(one.url);
       const id = searchParams.get('hold');
       const parts: { name: string }[] = id === null ? [] : JSON.parse(one.body).counters;
@@ -1567,7 +1577,7 @@ for (const [what, job] of Object.entries<
       ]),
     );
     t.deepEqual([delays[0], held()], [0, 2]);
-    t.true(now - from <= 500);
+    t.true(now - from <= 750);
     await later(sleep(600));
     world.fault = null;
     t.is(await later(job(quorate, 'a', held)), 1);
@@ -1636,3 +1646,80 @@ test.serial('a limited number of jobs wait for a void that hangs, and share it',
   t.deepEqual([...delays].slice(0, 2), [0, 250]);
   t.is(voids().length, before + 1);
 });
+
+test.serial(
+  'waiting for a void does not make the next hold time out, and leave another orphan',
+  async (t) => {
+    const client = forgetful();
+    await orphan(client);
+    client.world.fault = null;
+    client.world.latencyMs = 300;
+    t.is(await later(client.quorate.withHold('a', 1, {}, () => 'done')), 'done');
+  },
+);
+
+test.serial('holds that may never have been placed neither displace nor delay one that was', async (t) => {
+  const voided: string[] = [];
+  const holds = { void: async ({ id }: HoldRef) => void voided.push(id) };
+  const orphans = new Orphans(holds as never, undefined as never, 500);
+  for (let id = 0; id <= MAX_HOLDS_IN_DOUBT; id += 1) orphans.add({ name: 'a', id: `${id}` }, 'inDoubt');
+  orphans.add({ name: 'a', id: 'live' }, 'placed');
+  await later(sleep(1));
+  t.deepEqual([voided[0], voided.length, orphans.has('a')], ['live', MAX_HOLDS_IN_DOUBT + 1, false]);
+});
+
+test.serial(
+  'a call has read all of its arguments when it returns, so the caller can reuse them',
+  async (t) => {
+    const client = forgetful();
+    const { quorate, world } = client;
+    const late: string[] = [];
+    let hasReturned = false;
+    const lent = <T>(value: T): T => {
+      if (typeof value !== 'object' || value === null) return value;
+      const get = (target: object, field: string | symbol) => {
+        if (hasReturned) late.push(String(field));
+        return lent(Reflect.get(target, field));
+      };
+      return new Proxy<T & object>(value, { get });
+    };
+    const bounds = lent({ max: 5, limits: [{ max: 5, window: 1_000 }] });
+    const [hold, both, key] = [
+      lent({ name: 'a', id: 'h' }),
+      lent(charges('a', 'b')),
+      lent({ retention: 120_000 }),
+    ];
+    const faults = [
+      null,
+      problem(409, 'request-aborted', 'refused'),
+      problem(409, 'hold-ended', 'refused'),
+      (one: Sent) =>
+        one.method === 'GET'
+          ? Response.json({ policy: 'p', assignment: null })
+          : problem(405, 'method-not-allowed', 'not-counted')(one),
+    ];
+    for (const call of [
+      () => quorate.withHold('a', 1, bounds, () => {}),
+      () => quorate.withHolds(both, lent({ reportTo: ['a'] }), ({ report }) => report(1)),
+      () => quorate.add('a', 1, bounds),
+      () => quorate.addAll(both, key),
+      () => quorate.hold('a', 1, bounds),
+      () => quorate.holdAll(both, key),
+      () => quorate.setPlan('a', lent({ warn: ['80%'] }), key),
+      () => quorate.commit(hold),
+      () => quorate.void(hold),
+      () => quorate.extend(hold),
+      () => quorate.getHold(hold),
+      () => quorate.resize(hold, 1),
+    ])
+      for (const fault of faults) {
+        await orphan(client);
+        [world.fault, world.latencyMs, hasReturned] = [fault, 50, false];
+        const result = call();
+        hasReturned = true;
+        await later(Promise.allSettled([result]));
+        t.deepEqual(late.splice(0), [], String(call));
+      }
+    await client.recover();
+  },
+);
