@@ -88,6 +88,17 @@ test('the last bounds of a counter are remembered until enough other counters ha
   t.is(activity.boundsOf('idle'), null);
 });
 
+test('remembered bounds keep their limits and expiry, under any name', (t) => {
+  const activity = new Activity();
+  const name = 'é'.repeat(256);
+  const limit = { type: 'calendar', max: 10n ** 29n, calendar: 'month', ends: [1, 2] } as const;
+  for (const limits of [[], [limit, { type: 'window', max: 5n, length: 1_000 }], [limit]] as const) {
+    const bounds = { min: null, max: -3n, limits, expiry: { type: 'lifetime', time: 60_000 } } as const;
+    activity.record(name, 1, 0, bounds);
+    t.deepEqual(activity.boundsOf(name), bounds);
+  }
+});
+
 test('every kind of write counts for its counter, over both protocols, and reads do not', (t) => {
   const [api, metrics] = [new ApiCluster(), new Metrics()];
   const http = metered(api.executeAt('a'), metrics.http);

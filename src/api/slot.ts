@@ -31,6 +31,7 @@ export function slotToken(vote: Slot): string {
 
 /** Decimal digits after a letter for their count, so that 10 sorts above 9. */
 function sortable(number: number): string {
-  const digits = `${number}`;
+  // `toFixed` keeps the string out of the old generation (findings/v8-keeps-the-strings-of-numbers.sh).
+  const digits = number.toFixed();
   return LENGTHS.charAt(digits.length) + digits;
 }

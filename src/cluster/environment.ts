@@ -454,7 +454,8 @@ class OpenBatches {
   }
 
   lowest(): number | undefined {
-    if (this.#sequences.length > 2 * this.#size + 1_024) {
+    // With more slack, each array would live long enough to be promoted.
+    if (this.#sequences.length > 2 * this.#size + 64) {
       this.#sequences = this.#sequences.filter((sequence) => sequence > 0);
       this.#first = 0;
     }

@@ -5,6 +5,7 @@ import type { CounterState } from '../counter/register/state.ts';
 import { hasEntries } from '../counter/register/vote.ts';
 import { KEYS_PER_PREFETCH, MAX_PARKED_KEYS, PREFETCH_TIMEOUT_TICKS } from '../limits.ts';
 import type { NodeId, Vote } from '../paxos/ballot.ts';
+import { NameMap } from '../store/name-map.ts';
 import { entryKey, type Store, type StoreKeys } from '../store/store.ts';
 import type { Engine } from './engine.ts';
 
@@ -30,7 +31,7 @@ export class Prefetcher {
   /** Advances and catch-up pages name thousands of counters, and no client waits for them. */
   readonly #bulk: PrefetchQueue;
   /** The number of parked inputs, by counter. */
-  readonly #parked = new Map<string, number>();
+  readonly #parked = new NameMap<number>();
 
   constructor(engine: Engine) {
     this.#engine = engine;

@@ -1,9 +1,10 @@
 /** What a node remembers about recent writes by counter name. It is in memory, bounded, and only for operators to look at. */
 import { randomInt } from 'node:crypto';
-import { type Bounds, HIGHEST } from '../counter/limits/bounds.ts';
+import { ByteWriter } from '../bytes.ts';
+import { type Bounds, decodeBounds, encodeBounds, HIGHEST } from '../counter/limits/bounds.ts';
 import { hashName } from '../counter/name-order.ts';
 import { REMEMBERED_BOUNDS, TOP_INTERVAL_MS, TOP_SKETCH_SIZE, TOP_WINDOW_MS } from '../limits.ts';
-import { type Named, NameTable } from '../store/name-table.ts';
+import { EncodedKey, Memtable } from '../store/memtable.ts';
 import { mergeRankings, type Ranking, SpaceSaving } from './top.ts';
 
 export interface Top {
@@ -15,11 +16,10 @@ export interface Top {
 
 export type UpperBounds = Omit<Bounds, 'min'>;
 
-interface Remembered extends Named<Remembered> {
-  max: Bounds['max'];
-  limits: Bounds['limits'];
-  expiry: Bounds['expiry'];
-}
+const writer = new ByteWriter();
+
+/** With room for the longest names and bounds. */
+const newGeneration = () => Memtable.withRoom(REMEMBERED_BOUNDS * 2_048);
 
 const newInterval = () => ({
   hottest: new SpaceSaving(TOP_SKETCH_SIZE),
@@ -31,9 +31,12 @@ export class Activity {
   #current = newInterval();
   /** The intervals of the window, oldest first, including the current one. */
   #intervals = [this.#current];
-  /** Two generations approximate an LRU cache without the cost of keeping a list in order. */
-  #bounds = new NameTable<Remembered>(this.#seed);
-  #olderBounds = new NameTable<Remembered>(this.#seed);
+  /**
+   * Two generations approximate an LRU cache. They are outside the heap, where each entry would live just long enough to be promoted,
+   * and a busy node would keep stalling for full garbage collections.
+   */
+  #bounds = newGeneration();
+  #olderBounds = newGeneration();
 
   /** Records `writes` to a counter, `rejected` of which were rejected. `bounds` is null for a write that takes none. */
   record(name: string, writes: number, rejected: number, bounds: Bounds | null): void {
@@ -42,7 +45,7 @@ export class Activity {
     if (rejected > 0) this.#current.rejected.add(name, hash, rejected);
     // The range of Redis's INCR is not a quota.
     if (bounds !== null && (bounds.limits.length > 0 || (bounds.max !== null && bounds.max !== HIGHEST)))
-      this.#remember(name, hash, bounds);
+      this.#remember(name, bounds);
   }
 
   /** Forgets the oldest interval. Call this every TOP_INTERVAL_MS. */
@@ -62,21 +65,15 @@ export class Activity {
 
   /** The bounds of the counter's last write that had any. They come with each request, so the counter doesn't store them. */
   boundsOf(name: string): UpperBounds | null {
-    return this.#bounds.get(name) ?? this.#olderBounds.get(name);
+    const key = EncodedKey.ofText(name);
+    const generation = [this.#bounds, this.#olderBounds].find((one) => one.find(key) !== 0);
+    return generation === undefined ? null : decodeBounds(generation.read(generation.find(key)));
   }
 
-  #remember(name: string, hash: number, { max, limits, expiry }: Bounds): void {
-    const known = this.#bounds.get(name, hash);
-    if (known !== null) {
-      known.max = max;
-      known.limits = limits;
-      known.expiry = expiry;
-      return;
-    }
-    if (this.#bounds.size === REMEMBERED_BOUNDS) {
-      [this.#bounds, this.#olderBounds] = [this.#olderBounds, this.#bounds];
-      this.#bounds.clear();
-    }
-    this.#bounds.add({ name, hash, next: null, max, limits, expiry });
+  #remember(name: string, { max, limits, expiry }: Bounds): void {
+    if (this.#bounds.size === REMEMBERED_BOUNDS)
+      [this.#bounds, this.#olderBounds] = [this.#olderBounds.recycle(), this.#bounds];
+    encodeBounds(writer.begin(), { min: null, max, limits, expiry });
+    this.#bounds.set(EncodedKey.ofText(name), writer.written, 0, writer.length, 0);
   }
 }

@@ -16,8 +16,9 @@ export interface Ranking {
 }
 
 interface RankedName extends Named<RankedName> {
+  name: string;
   count: number;
-  readonly error: number;
+  error: number;
 }
 
 /**
@@ -28,6 +29,8 @@ interface RankedName extends Named<RankedName> {
 export class SpaceSaving {
   readonly #size: number;
   readonly #entries: NameTable<RankedName>;
+  /** Evicted entries are reused, because they live long enough to be promoted. */
+  readonly #spare: RankedName[] = [];
   /** The highest count that an evicted name can have had. */
   #floor = 0;
 
@@ -40,17 +43,24 @@ export class SpaceSaving {
 
   /** A name must always come with the same `hash`. */
   add(name: string, hash: number, weight: number): void {
-    const entry = this.#entries.get(name, hash);
-    if (entry !== null) entry.count += weight;
-    else {
-      if (this.#entries.size === 2 * this.#size) this.#evict();
-      this.#entries.add({ name, hash, next: null, count: weight, error: this.#floor });
-    }
+    const entry = this.#entries.get(name, hash) ?? this.#insert(name, hash);
+    entry.count += weight;
   }
 
-  /** In no particular order. */
+  /** In no particular order, and valid until the next `add`. */
   ranking(isVisible: (name: string) => boolean): Ranking {
     return { counters: this.#entries.values().filter(({ name }) => isVisible(name)), unlisted: this.#floor };
+  }
+
+  #insert(name: string, hash: number): RankedName {
+    if (this.#entries.size === 2 * this.#size) this.#evict();
+    const entry = this.#spare.pop() ?? { name, hash, next: null, count: 0, error: 0 };
+    entry.name = name;
+    entry.hash = hash;
+    entry.count = 0;
+    entry.error = this.#floor;
+    this.#entries.add(entry);
+    return entry;
   }
 
   #evict(): void {
@@ -61,7 +71,13 @@ export class SpaceSaving {
     });
     this.#floor = bounds.sort()[this.#size] as number;
     this.#entries.clear();
-    for (const entry of entries) if (entry.count + entry.error > this.#floor) this.#entries.add(entry);
+    for (const entry of entries) {
+      if (entry.count + entry.error > this.#floor) this.#entries.add(entry);
+      else {
+        entry.name = '';
+        this.#spare.push(entry);
+      }
+    }
   }
 }
 

@@ -143,6 +143,10 @@ function roomFor(rows: number) {
   };
 }
 
+function emptyImage(bytes: number): MemtableImage {
+  return { words: sharedWords(bytes / 4), ...roomFor(ROWS.initial), size: 0 };
+}
+
 /** Rows are numbered in the order in which their keys appeared. The key of a swept row gets a new one if it returns. */
 export class Memtable {
   #bytes: Buffer;
@@ -169,10 +173,7 @@ export class Memtable {
   #pinnedEnd = 0;
 
   /** A memtable that is made from an image with rows is read-only. */
-  constructor(
-    image: MemtableImage = { words: sharedWords(BYTES.initial / 4), ...roomFor(ROWS.initial), size: 0 },
-    slots: Int32Array = new Int32Array(4 * ROWS.initial),
-  ) {
+  constructor(image = emptyImage(BYTES.initial), slots: Int32Array = new Int32Array(4 * ROWS.initial)) {
     this.#words = image.words;
     this.#bytes = Buffer.from(image.words.buffer);
     this.#reader = new ByteReader(this.#bytes);
@@ -181,6 +182,11 @@ export class Memtable {
     this.#states = image.states;
     this.#runs = image.runs;
     this.#size = image.size;
+  }
+
+  /** An empty memtable that doesn't have to grow until its records take `bytes`. */
+  static withRoom(bytes: number): Memtable {
+    return new Memtable(emptyImage(bytes));
   }
 
   get size(): number {

@@ -10,13 +10,13 @@ interface Entry<V> extends Named<Entry<V>> {
 }
 
 /**
- * A short-lived map from names to values, in insertion order. A Map interns its string keys, which puts each new name in the
+ * A map from short-lived names to values, in insertion order. A Map interns its string keys, which puts each new name in the
  * old generation until the next full collection (findings/v8-map-moves-its-keys-to-the-old-generation.sh).
  */
-export class NameMap<V extends object> {
+export class NameMap<V extends object | number> {
   /** Most maps stay empty. */
   #table: NameTable<Entry<V>> | null = null;
-  readonly #entries: Entry<V>[] = [];
+  #entries: Entry<V>[] = [];
 
   get size(): number {
     return this.#table?.size ?? 0;
@@ -49,6 +49,8 @@ export class NameMap<V extends object> {
     if (!entry) return false;
     entry.value = undefined;
     this.#table?.delete(entry);
+    if (this.#entries.length > 2 * this.size + 16)
+      this.#entries = this.#entries.filter(({ value }) => value !== undefined);
     return true;
   }
 

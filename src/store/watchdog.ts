@@ -10,7 +10,8 @@ interface Wait {
 export class Watchdog {
   readonly #timeoutMs: number;
   readonly #timeoutError: () => Error;
-  readonly #waits = new Set<Wait>();
+  /** A Set would allocate a new table in the old generation each time it became empty. */
+  #waits: Wait[] = [];
   #timer: NodeJS.Timeout | null = null;
 
   /** `timeoutMs` excludes time during which the process was suspended. */
@@ -24,8 +25,8 @@ export class Watchdog {
     this.#timer ??= setInterval(() => this.#check(), this.#timeoutMs / CHECKS_PER_TIMEOUT).unref();
     return new Promise((resolve, reject) => {
       const wait = { checks: 0, expire: () => reject(this.#timeoutError()) };
-      this.#waits.add(wait);
-      void work.then(resolve, reject).then(() => this.#waits.delete(wait));
+      this.#waits.push(wait);
+      void work.then(resolve, reject).then(() => this.#remove(wait));
     });
   }
 
@@ -34,11 +35,15 @@ export class Watchdog {
     this.#timer = null;
   }
 
+  #remove(wait: Wait): void {
+    this.#waits = this.#waits.filter((one) => one !== wait);
+  }
+
   #check(): void {
     for (const wait of this.#waits) {
       wait.checks += 1;
       if (wait.checks <= CHECKS_PER_TIMEOUT) continue;
-      this.#waits.delete(wait);
+      this.#remove(wait);
       wait.expire();
     }
   }

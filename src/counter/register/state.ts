@@ -347,7 +347,8 @@ function applyKeys(
  * counter would be shorter, but it would start over when the record is purged.
  */
 function firstTagOf({ origin, number }: OperationBatch): number {
-  const name = `${number.sequence}/${origin}/${number.incarnation}`;
+  // `toFixed` keeps the string out of the old generation (findings/v8-keeps-the-strings-of-numbers.sh).
+  const name = `${number.sequence.toFixed()}/${origin}/${number.incarnation}`;
   return 1 + hashName(name, 1) * 2 ** 22 + (hashName(name, 2) >>> 8);
 }
 

@@ -15,6 +15,7 @@ import { NOTHING, type Value } from '../../counter/value.ts';
 import { MAX_RESERVING_ROUND_MS, SCRIPT_QUEUE_TIMEOUT_MS, SCRIPTS_PER_ROUND } from '../../limits.ts';
 import { MEMORY } from '../../observe/memory.ts';
 import type { ScriptMetrics } from '../../statistics/metrics.ts';
+import { NameMap } from '../../store/name-map.ts';
 import type { Failures, Interpreter, Job, JobOutcome, RoundOutcome, ThreadName } from './round.ts';
 
 /** A connection that sends scripts. */
@@ -109,7 +110,8 @@ const NO_RESULTS: Results = [];
 export class ScriptRunner {
   readonly #options: RunnerOptions;
   readonly #timing: Timing;
-  readonly #lanes = { fast: new Map<string | null, TaskQueue>(), slow: new Map<string | null, TaskQueue>() };
+  /** Scripts without a counter go by the empty name, which no counter has. */
+  readonly #lanes = { fast: new NameMap<TaskQueue>(), slow: new NameMap<TaskQueue>() };
   /** The lanes that start at the end of this turn of the event loop, with all the tasks that have arrived by then. */
   #starting: TaskQueue[] = [];
   #waiting = 0;
@@ -152,13 +154,13 @@ export class ScriptRunner {
   #enqueue(task: Task, thread: ThreadName): void {
     const { counter } = task;
     if (thread === 'slow') task.caller.slowTasks += 1;
-    const lane = this.#lanes[thread].get(counter);
+    const lane = this.#lanes[thread].get(counter ?? '');
     if (lane !== undefined) {
       lane.queue.push(task);
       return;
     }
     const created = { counter, thread, queue: [task] };
-    this.#lanes[thread].set(counter, created);
+    this.#lanes[thread].set(counter ?? '', created);
     this.#startLater(created);
   }
 
@@ -176,14 +178,14 @@ export class ScriptRunner {
   #next(lane: TaskQueue, basis: Basis | null): void {
     if (lane.thread === 'slow' && basis === null) this.#returnFollowers(lane);
     const tasks = this.#take(lane);
-    if (tasks.length === 0) this.#lanes[lane.thread].delete(lane.counter);
+    if (tasks.length === 0) this.#lanes[lane.thread].delete(lane.counter ?? '');
     else this.#run(lane, tasks, basis);
   }
 
   /** Empties a slow lane that has no slow task left. Otherwise a busy connection would keep following itself there. */
   #returnFollowers(lane: TaskQueue): void {
     if (lane.queue.some(({ isSlow }) => isSlow)) return;
-    const fast = this.#lanes.fast.get(lane.counter);
+    const fast = this.#lanes.fast.get(lane.counter ?? '');
     const later = fast?.queue.splice(0) ?? [];
     for (const task of lane.queue.splice(0)) {
       task.caller.slowTasks -= 1;
@@ -224,7 +226,7 @@ export class ScriptRunner {
 
   /** Whether an earlier task of the same caller and counter may still be on the slow thread. */
   #mayOvertake({ caller, counter }: Task): boolean {
-    return caller.slowTasks > 0 && this.#lanes.slow.has(counter);
+    return caller.slowTasks > 0 && this.#lanes.slow.has(counter ?? '');
   }
 
   /** Fails the tasks that must not run anymore, and returns the others. */
