@@ -118,7 +118,7 @@ export class Orphans {
   }
 
   async #void(queue: OrphanQueue, orphan: Orphan): Promise<boolean> {
-    // The commits of running jobs go first.
+    // The commits of running jobs are due sooner.
     const result = await this.#holds.void(orphan.hold, { dueAt: Infinity }).catch((error: unknown) => error);
     orphan.voiding = null;
     if (!queue.delete(orphan) || !(result instanceof Unknown)) return true;

@@ -420,7 +420,8 @@ export class Quorate {
    * has reported, or else all of it. If `work` throws, it commits the last report, or voids the hold if there was none,
    * and rethrows.
    *
-   * Throws like `hold` if `work` was not run, and `CommitFailed` if it was run but the commit failed.
+   * Throws like `hold` if `work` was not run, and `CommitFailed` if it was run but the commit failed. After `Unknown`,
+   * retry with the same options, and not with the error's `key`.
    */
   async withHold<T, S extends string = string>(
     name: string,

@@ -35,7 +35,7 @@ const SEMI_SPACE_FLAGS = ['--min-semi-space-size', '--max-semi-space-size'];
 
 /** Resolves once the node is listening. The process then runs until it receives a signal or the node fails. */
 export async function runNode(settings: Settings): Promise<Log> {
-  for (const flag of unlessGiven(v8Flags(availableCores()))) setFlagsFromString(flag);
+  for (const flag of unlessGiven(v8Flags(availableCores(), process.versions.node))) setFlagsFromString(flag);
   if (unlessGiven(SEMI_SPACE_FLAGS).length === SEMI_SPACE_FLAGS.length)
     governYoungGeneration(MEMORY.youngBytes);
   // Importing these lazily makes `--help` and `quorate cluster` start much faster.

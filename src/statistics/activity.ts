@@ -18,8 +18,10 @@ export type UpperBounds = Omit<Bounds, 'min'>;
 
 const writer = new ByteWriter();
 
-/** With room for the longest names and bounds. */
-const newGeneration = () => Memtable.withRoom(REMEMBERED_BOUNDS * 2_048);
+/** More than the longest name and bounds take. */
+const RECORD_BYTES = 2_048;
+const GENERATION_BYTES = REMEMBERED_BOUNDS * RECORD_BYTES;
+const newGeneration = () => Memtable.withRoom(GENERATION_BYTES + RECORD_BYTES);
 
 const newInterval = () => ({
   hottest: new SpaceSaving(TOP_SKETCH_SIZE),
@@ -71,7 +73,8 @@ export class Activity {
   }
 
   #remember(name: string, { max, limits, expiry }: Bounds): void {
-    if (this.#bounds.size === REMEMBERED_BOUNDS)
+    // Bounds that keep changing their size leave gaps.
+    if (this.#bounds.size === REMEMBERED_BOUNDS || this.#bounds.usedBytes > GENERATION_BYTES)
       [this.#bounds, this.#olderBounds] = [this.#olderBounds.recycle(), this.#bounds];
     encodeBounds(writer.begin(), { min: null, max, limits, expiry });
     this.#bounds.set(EncodedKey.ofText(name), writer.written, 0, writer.length, 0);
