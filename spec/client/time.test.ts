@@ -1723,3 +1723,22 @@ test.serial(
     await client.recover();
   },
 );
+
+test.serial("a job's live hold is voided ahead of older holds in doubt", async (t) => {
+  const { quorate, live, fail, recover, voids } = forgetful();
+  const id = await later(
+    quorate.withHold('a', 1, {}, async ({ id, report }) => {
+      fail();
+      report(0);
+      await Promise.allSettled(
+        Array.from({ length: MAX_PER_COUNTER }, () => quorate.withHold('a', 1, {}, () => {})),
+      );
+      return id;
+    }),
+  );
+  await later(sleep(600));
+  const { length } = voids();
+  await recover();
+  t.true(voids()[length]?.url.endsWith(id));
+  t.is(live.size, 0);
+});

@@ -160,3 +160,12 @@ test('the history keeps only the last ten minutes', (t) => {
   const { samples } = metrics.history;
   t.deepEqual([samples[0]?.time, samples.at(-1)?.time], [HISTORY_INTERVAL_MS, HISTORY_MS]);
 });
+
+test('bounds that keep growing displace older ones, instead of taking more memory', (t) => {
+  const activity = new Activity();
+  activity.record('idle', 1, 0, place(1n, 1n));
+  for (let bytes = 64n; bytes <= 1_024n; bytes += 64n)
+    for (let other = 2; other < REMEMBERED_BOUNDS; other += 1)
+      activity.record(`${other}`, 1, 0, place(1n, 256n ** bytes));
+  t.is(activity.boundsOf('idle'), null);
+});
