@@ -15,6 +15,10 @@ export class Backlog<T> {
     return this.#urgent.length + this.#ordinary.length;
   }
 
+  get hasUrgent(): boolean {
+    return this.#urgent.length > 0;
+  }
+
   /** The newest entry that is not urgent. */
   get last(): T | undefined {
     return this.#ordinary.at(-1);
@@ -26,11 +30,17 @@ export class Backlog<T> {
   }
 
   /** Removes the next entry. Call `countSent` unless it is dropped, which must not use up a turn. */
-  shift(): T | undefined {
+  shift(isOnlyUrgent = false): T | undefined {
+    if (isOnlyUrgent) return this.#urgent.shift();
     const isUrgentTurn = this.#sent % (2 * this.#turn) < this.#turn;
     return isUrgentTurn
       ? (this.#urgent.shift() ?? this.#ordinary.shift())
       : (this.#ordinary.shift() ?? this.#urgent.shift());
+  }
+
+  /** Removes up to `count` of the newest entries that are not urgent. */
+  takeLast(count: number): T[] {
+    return count > 0 ? this.#ordinary.splice(-count) : [];
   }
 
   countSent(): void {

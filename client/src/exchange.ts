@@ -29,7 +29,12 @@ export interface Sender {
 
 /** An attempt that is being sent. */
 export interface Item {
-  readonly attempt: { isShed?: boolean };
+  readonly attempt: {
+    readonly counter: string;
+    readonly timeoutMs: number;
+    isShed?: boolean;
+    isLimited?: boolean;
+  };
   readonly request: Request;
   readonly timeoutMs: number;
   /** When the whole call times out, on the `performance.now()` clock. */
@@ -54,9 +59,9 @@ export interface Destination {
   /** Called for each reply. */
   observe(attempt: Item['attempt'], status: number, headers: ReplyHeaders): void;
   /** Called when an attempt times out. `isSilent` means that no other attempt in its request has a reply either. */
-  timedOut(isSilent: boolean): void;
-  /** Called when `exchange.load` has fallen. */
-  relieved(exchange: Exchange): void;
+  timedOut(item: Item, isSilent: boolean): void;
+  /** Called when `item` no longer counts toward `exchange.load`. */
+  relieved(exchange: Exchange, item: Item): void;
   /** Called when the response to a batch begins. */
   acceptedBatch(): void;
   /** Called when a batch was turned away as a whole. */
@@ -198,12 +203,12 @@ export class Exchange implements Receiver {
     if (this.#waiting === 0) clearTimeout(this.#timer);
     if (this.#waiting === 0 && this.#hasAbandoned) this.#abort();
     item.resolve(reply);
-    if (!this.#isSlow[index]) this.#relieve();
+    if (!this.#isSlow[index]) this.#relieve(item);
   }
 
-  #relieve(): void {
+  #relieve(item: Item): void {
     this.load -= 1;
-    this.#node.relieved(this);
+    this.#node.relieved(this, item);
   }
 
   #startTimers(elapsedMs: number): void {
@@ -226,11 +231,11 @@ export class Exchange implements Receiver {
     const now = performance.now();
     const isSilent = !this.#hasReplied;
     if (isSilent && this.#items.length > 1) sender.isBatchable = false;
-    this.#node.timedOut(isSilent);
+    this.#node.timedOut(item, isSilent);
     if (onSlow !== undefined && !this.#isSlow[index]) {
       this.#isSlow[index] = true;
       this.#cancels[index] = whenTimedOut(deadline - now, deadline, () => this.#timeOut(index, item));
-      this.#relieve();
+      this.#relieve(item);
       onSlow();
       return;
     }

@@ -1,6 +1,7 @@
 /** One node: its health, and the attempts that are waiting to be sent to it, alone or in batches. */
 import { AdaptiveTimeout } from './adaptive-timeout.ts';
 import { Backlog } from './backlog.ts';
+import { ConcurrencyLimit } from './concurrency-limit.ts';
 import { type Destination, Exchange, type Item, type Sender } from './exchange.ts';
 import type { Lane } from './lane.ts';
 import {
@@ -30,7 +31,9 @@ import { RetryBudget } from './retry-budget.ts';
 import { type Streamed, type Transport, transportTo } from './transport.ts';
 
 export interface Attempt {
-  readonly node: Node;
+  /** It may change while the attempt is queued. */
+  node: Node;
+  readonly counter: string;
   /** Counts from when the request is sent. */
   readonly timeoutMs: number;
   /** When the whole call times out, on the `performance.now()` clock. */
@@ -43,6 +46,8 @@ export interface Attempt {
   earlierMs?: number;
   /** Set once the node has rejected it as overloaded. */
   isShed?: boolean;
+  /** Set while it counts toward the node's concurrency limit. */
+  isLimited?: boolean;
 }
 
 interface Queued {
@@ -76,6 +81,9 @@ export class Node implements Destination {
   isLeader = false;
   readonly adaptiveTimeout: AdaptiveTimeout | null;
   readonly #budget: RetryBudget;
+  readonly #healthyNodes: () => readonly Node[];
+  /** For `#batchable`, except urgent attempts, which nodes don't shed. */
+  readonly #concurrency = new ConcurrencyLimit();
   readonly #batchable = new Backlog<Queued>(MAX_BATCH);
   readonly #alone = new Backlog<Queued>(1);
   /** No batches are sent until this time. The node may have been upgraded by then. */
@@ -95,6 +103,7 @@ export class Node implements Destination {
     given: typeof fetch | undefined,
     budget = new RetryBudget(),
     onTimeout?: (node: Node) => Promise<number>,
+    healthyNodes: () => readonly Node[] = () => [],
   ) {
     this.adaptiveTimeout = onTimeout
       ? new AdaptiveTimeout({ farthestMs: () => this.farthestMs ?? 0, extraMs: () => onTimeout(this) })
@@ -103,6 +112,7 @@ export class Node implements Destination {
     this.headers = headers;
     this.transport = transportTo(url, given);
     this.#budget = budget;
+    this.#healthyNodes = healthyNodes;
   }
 
   /** The attempts that are queued or in flight. */
@@ -168,8 +178,11 @@ export class Node implements Destination {
   observe(attempt: Item['attempt'], status: number, headers: ReplyHeaders): void {
     const isServed = status > 0 && status < 500;
     const retryAfterMs = isServed ? null : overloadOf(headers);
-    if (isServed) this.#budget.served();
-    else if (retryAfterMs !== null) {
+    if (isServed) {
+      this.#budget.served();
+      this.#concurrency.served();
+    } else if (retryAfterMs !== null) {
+      if (attempt.isLimited) this.#concurrency.failed(attempt.counter);
       attempt.isShed = true;
       this.overloadedUntil = performance.now() + retryAfterMs;
     }
@@ -185,14 +198,18 @@ export class Node implements Destination {
     this.isRejecting = isRejecting;
   }
 
-  timedOut(isSilent: boolean): void {
+  timedOut({ attempt, timeoutMs }: Item, isSilent: boolean): void {
+    // An attempt that has lost most of its time in the queue says little about the node.
+    if (attempt.isLimited && timeoutMs >= attempt.timeoutMs / 2) this.#concurrency.failed(attempt.counter);
     this.#coolDown();
     if (!isSilent) return;
     // They would only time out too, so they move on to the next node.
     for (const { resolve } of [...this.#batchable.clear(), ...this.#alone.clear()]) resolve(NOT_SENT);
   }
 
-  relieved(exchange: Exchange): void {
+  relieved(exchange: Exchange, { attempt }: Item): void {
+    if (attempt.isLimited) this.#concurrency.inFlight -= 1;
+    attempt.isLimited = false;
     this.#attempts -= 1;
     if (exchange.load === 0 && !this.#batches.delete(exchange)) this.#singles.delete(exchange);
     this.#ahead.delete(exchange);
@@ -223,10 +240,12 @@ export class Node implements Destination {
     while (this.#alone.length > 0 && this.#hasRoom(this.#singles))
       this.#start(this.#take(this.#alone, 1), this.#singles);
     while (batchable.length > 0 && this.#hasRoom(this.#batches)) {
-      if (this.#shouldGather()) break;
+      if (this.#shouldGather() || !(batchable.hasUrgent || this.#concurrency.fitsBatch(batchable.length)))
+        break;
       const exchange = this.#start(this.#take(batchable, MAX_BATCH), this.#batches);
       if (exchange?.load) this.#ahead.add(exchange);
     }
+    if (batchable.length > 0 && !this.#concurrency.fitsBatch(batchable.length)) this.#spill();
     if (batchable.length > 0 && this.#ahead.size > 0)
       this.#timer ??= setTimeout(this.#stopWaiting, MAX_BATCH_DELAY_MS);
     else {
@@ -234,6 +253,18 @@ export class Node implements Destination {
       this.#timer = undefined;
     }
   };
+
+  /** Moves attempts to nodes that have room, because this one may be the only one that is overloaded. */
+  #spill(): void {
+    for (const node of this.#healthyNodes()) {
+      if (node === this) continue;
+      for (const one of this.#batchable.takeLast(node.#concurrency.room - node.#batchable.length)) {
+        one.attempt.node = node;
+        node.#batchable.push(one);
+        node.#schedule();
+      }
+    }
+  }
 
   readonly #stopWaiting = (): void => {
     this.#timer = undefined;
@@ -257,8 +288,11 @@ export class Node implements Destination {
     const now = performance.now();
     const items: Item[] = [];
     let length = 0;
-    while (queue.length > 0 && items.length < max && length < MAX_BATCH_LENGTH) {
-      const { attempt, sender, resolve } = queue.shift() as Queued;
+    const hasLimit = queue === this.#batchable;
+    while (items.length < max && length < MAX_BATCH_LENGTH) {
+      const next = queue.shift(hasLimit && this.#concurrency.room <= 0);
+      if (next === undefined) break;
+      const { attempt, sender, resolve } = next;
       const { deadline, lane } = attempt;
       attempt.isLate = lane?.isLate(deadline, now, queue.last?.attempt.deadline ?? null) ?? false;
       // An attempt with no time left for a response would only make the outcome unknown.
@@ -268,6 +302,8 @@ export class Node implements Destination {
         continue;
       }
       queue.countSent();
+      attempt.isLimited = hasLimit && !sender.isUrgent;
+      if (attempt.isLimited) this.#concurrency.inFlight += 1;
       attempt.sentAt = now;
       attempt.earlierMs = lane?.latestMs ?? 0;
       const timeoutMs = Math.min(attempt.timeoutMs, deadline - now);

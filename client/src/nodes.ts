@@ -48,7 +48,7 @@ export class Nodes {
     // Sort the URLs so that all clients agree on the order, however they were configured.
     this.#nodes = [...new Set(urls.map(baseOf))]
       .sort()
-      .map((url) => new Node(url, headers, fetcher, this.#budget, onTimeout));
+      .map((url) => new Node(url, headers, fetcher, this.#budget, onTimeout, () => this.#healthy));
     this.#distances = new Distances(this.#nodes);
     this.#attemptTimeoutMs = attemptTimeoutMs ?? ATTEMPT_TIMEOUT_MS;
   }
@@ -81,6 +81,7 @@ export class Nodes {
         const timeoutMs = Math.min(left, this.#attemptTimeoutMs * Math.min(2 ** round, MAX_ATTEMPT_FACTOR));
         const attempt: Attempt = {
           node,
+          counter: name,
           timeoutMs,
           deadline,
           lane,
@@ -88,6 +89,7 @@ export class Nodes {
           sentAt: undefined,
           earlierMs: 0,
           isShed: false,
+          isLimited: false,
         };
         try {
           yield attempt;
@@ -101,7 +103,7 @@ export class Nodes {
           }
         }
         if (attempt.isLate) return;
-        if (attempt.isShed) busy = node;
+        if (attempt.isShed) busy = attempt.node;
         else if (busy !== null && busy.overloadedUntil <= performance.now()) busy = null;
         if (busy !== null) break;
       }
@@ -135,7 +137,7 @@ export class Nodes {
     for (const node of this.#nodes) {
       if (node.cooldownUntil === 0 || node.cooldownUntil > now) continue;
       node.cooldownUntil = now + COOLDOWN_MS;
-      const attempt = { node, timeoutMs: this.#attemptTimeoutMs, deadline: node.cooldownUntil };
+      const attempt = { node, counter: '', timeoutMs: this.#attemptTimeoutMs, deadline: node.cooldownUntil };
       void this.request(attempt, { method: 'GET', path: '/readyz', headers: {} });
     }
   }
@@ -163,6 +165,14 @@ export class Nodes {
 
   get size(): number {
     return this.#nodes.length;
+  }
+
+  /** Nearest first. */
+  get #healthy(): readonly Node[] {
+    const now = performance.now();
+    return (this.#distances.orders[0] as readonly Node[]).filter(
+      (node) => node.cooldownUntil === 0 && penaltyOf(node, now) === 0,
+    );
   }
 
   /** Whether some node has neither failed nor reported stale data. */

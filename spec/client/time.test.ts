@@ -18,6 +18,7 @@ import {
   MAX_ORPHANS_IN_FLIGHT,
   MAX_PER_COUNTER,
   MAX_SURVEY_INTERVAL_MS,
+  MIN_CONCURRENCY,
   ORPHAN_RETRY_MS,
   PLAN_ATTEMPTS,
   REJECTED_ORPHAN_RETRY_MS,
@@ -489,6 +490,89 @@ for (const [kind, call] of [
   });
 
 const slowly: Responder = (one) => sleep(100).then(() => counted(one));
+
+/** Adds to `perSecond` different counters for `seconds`, and counts how the calls end. */
+async function offer(quorate: Quorate, perSecond: number, seconds: number) {
+  const counts = { ok: 0, NotCounted: 0, Unknown: 0 };
+  const calls: Promise<unknown>[] = [];
+  for (let step = 0; step < 20 * seconds; step += 1) {
+    for (let at = 0; at < perSecond / 20; at += 1)
+      calls.push(
+        quorate.add(`counter-${calls.length}`).then(
+          () => counts.ok++,
+          ({ name }) => counts[name as 'Unknown']++,
+        ),
+      );
+    await later(sleep(50));
+  }
+  await later(Promise.all(calls));
+  return counts;
+}
+
+/** Serves `perSecond` attempts in order, even abandoned ones. One that would wait for `shedAfterMs` is shed, at a third of the cost. */
+function withCapacity(perSecond: number, shedAfterMs: number): Responder {
+  let freeAt = 0;
+  return (one) => {
+    const isShed = freeAt - now > shedAfterMs;
+    freeAt = Math.max(freeAt, now) + 1_000 / perSecond / (isShed ? 3 : 1);
+    return sleep(isShed ? shedAfterMs : freeAt - now).then(() => (isShed ? overloaded : counted)(one));
+  };
+}
+
+for (const [what, shedAfterMs, goodput] of [
+  ['sheds', 250, 0.9],
+  ['only gets slow', Infinity, 0.4],
+] as const)
+  test.serial(
+    `at three times the capacity of a cluster that ${what}, the excess stays in the client`,
+    async (t) => {
+      const { quorate } = scripted(withCapacity(200, shedAfterMs), { timeout: 2_000 });
+      await offer(quorate, 600, 4);
+      const counts = await offer(quorate, 600, 8);
+      t.true(counts.ok >= goodput * 200 * 8 && counts.Unknown <= 0.1 * 600 * 8, JSON.stringify(counts));
+      t.like(await offer(quorate, 100, 1), { ok: 100 });
+    },
+  );
+
+const addToMany = (quorate: Quorate, length: number) =>
+  Promise.all(Array.from({ length }, (_, at) => quorate.add(`counter-${at}`)));
+
+test.serial('the backlog of the only overloaded node moves to the others', async (t) => {
+  const { quorate } = scripted((one) =>
+    sleep(100).then(() => (hostOf(one) === 'a' ? overloaded : counted)(one)),
+  );
+  await t.notThrowsAsync(later(addToMany(quorate, 3_000)));
+});
+
+test.serial('a few overloaded counters do not lower the concurrency of the others', async (t) => {
+  const { quorate } = scripted((one) => (one.url.includes('hot') ? overloaded : slowly)(one), {
+    nodes: ['http://a'],
+    timeout: 400,
+  });
+  for (const round of [1, 2, 3]) {
+    pass(1_000);
+    await later(
+      Promise.allSettled(
+        Array.from({ length: 60 }, (_, at) => quorate.add(`hot-${round}-${at % 3}`, 1, { max: 9 })),
+      ),
+    );
+  }
+  await t.notThrowsAsync(later(addToMany(quorate, 500)));
+});
+
+test.serial('after an overload, the concurrency grows back, and commits do not wait for that', async (t) => {
+  let respond = overloaded;
+  const { quorate, sent } = scripted((one) => respond(one), { nodes: ['http://a'] });
+  await burst((name) => quorate.add(name));
+  [respond, sent.length] = [slowly, 0];
+  const adds = addToMany(quorate, 2_000);
+  const commits = Array.from({ length: 300 }, (_, at) =>
+    quorate.commit({ name: `${at}`, id: 'h' }).catch(() => {}),
+  );
+  await later(sleep(50));
+  t.is(sent.length, MIN_CONCURRENCY + commits.length);
+  await later(Promise.all([adds, ...commits]));
+});
 
 test.serial('a commit overtakes the adds to other counters that are queued for a slow node', async (t) => {
   const invalid = problem(400, 'bad-request', 'not-counted');
