@@ -34,8 +34,13 @@ export function parse(args: readonly string[]): Plan {
     const { name, nodes = options.nodes, burnIn = 15, rate = 500, limit = 1_000_000 } = bench;
     if (nodes !== options.nodes)
       program.error(`error: ${name} requires --nodes ${nodes}, not ${options.nodes}`);
-    if (!['tail', 'overload', 'reconnects'].includes(name) && (options.cpus ?? options.memory) !== undefined)
-      program.error(`error: only tail, overload and reconnects support --cpus and --memory, not ${name}`);
+    if (
+      !['tail', 'overload', 'flood', 'reconnects'].includes(name) &&
+      (options.cpus ?? options.memory) !== undefined
+    )
+      program.error(
+        `error: only tail, overload, flood and reconnects support --cpus and --memory, not ${name}`,
+      );
     const seconds = hours === undefined ? bench.seconds : hours * 3_600;
     return { bench, settings: { seconds, burnIn, rate, limit, ...options } };
   });
@@ -69,7 +74,7 @@ function command(): Command {
     .option('--pairs <count>', 'pairs of fresh clusters on which --against compares a row', integer(1, 100), 6)
     .option('--seconds <count>', 'duration of each measurement (default: depends on the benchmark)', number(0.1, 1_000_000))
     .option('--hours <count>', 'the same in hours, for soak', number(0.001, 10_000))
-    .option('--burn-in <seconds>', 'load on each new cluster before it is measured (default: 15; tail: 30; overload: 60)', number(0, 3_600))
+    .option('--burn-in <seconds>', 'load on each new cluster before it is measured (default: 15; tail: 30; overload: 60; flood: 90)', number(0, 3_600))
     .option('--warm-up <seconds>', 'unmeasured load before each measurement, divided among its rounds', number(0, 3_600), 1)
     .option('--seed <number>', 'seed for choosing counters', integer(0, 1_000_000), 1)
     .option('--nodes <count>', 'cluster size', integer(1, 128), 3)
@@ -77,7 +82,7 @@ function command(): Command {
     .option('--rate <count>', 'operations per second for soak and usage (default: 500), upgrade (200), tail (3000) and recipes (20)', integer(1, 100_000))
     .option('--brief', 'run only the main part of a scenario', false)
     .option('--rows <list>', 'rows of tail, each as NAME[@RATE][:SECONDS]. The rate max is full speed', rows, ALL_ROWS)
-    .option('--cpus <cores>', 'CPU limit of each node in tail, overload and reconnects', number(0.01, 1_024))
+    .option('--cpus <cores>', 'CPU limit of each node in tail, overload, flood and reconnects', number(0.01, 1_024))
     .option('--memory <MiB>', 'memory limit of each node in those', integer(16, 1_048_576))
     .option('--every-second', 'print the latency of each second of tail', false)
     .option('--keyed', 'send a new idempotency key with each increment of churn and failover, and each counter of upgrade', false)

@@ -5,7 +5,7 @@ import { capacity } from './capacity.ts';
 import { churn } from './churn.ts';
 import { failover } from './failover.ts';
 import { join } from './join.ts';
-import { overload, reconnects } from './overload.ts';
+import { flood, overload, reconnects } from './overload.ts';
 import { recipes } from './recipes.ts';
 import { soak } from './soak.ts';
 import { tail } from './tail.ts';
@@ -17,6 +17,7 @@ export const SCENARIOS = [
   tail,
   failover,
   overload,
+  flood,
   reconnects,
   recipes,
   capacity,

@@ -1,14 +1,16 @@
 /** A cluster beyond its capacity: what becomes of requests, and of new connections. */
 import { setTimeout as pause } from 'node:timers/promises';
+import type { Quorate } from '../../client/src/quorate.ts';
 import { LoadClient } from '../../src/cli/load-client.ts';
 import { closedLoop, meanwhile } from '../load/closed-loop.ts';
-import { otherCode, THIS_CODE } from '../load/code.ts';
+import { type Code, otherCode, THIS_CODE } from '../load/code.ts';
 import { GatewayPool, Tally, TIMEOUT_MS } from '../load/gateway-pool.ts';
 import { Durations } from '../load/histogram.ts';
 import { perSecond } from '../load/measured.ts';
+import { preciseMetronome } from '../load/metronome.ts';
 import { cpuOf } from '../load/process-stats.ts';
-import { type RunningQuorate, succeed } from '../load/quorate.ts';
-import { LIMIT } from '../load/requests.ts';
+import { caughtUp, type RunningQuorate, succeed } from '../load/quorate.ts';
+import { LIMIT, MAX } from '../load/requests.ts';
 import type { Report } from '../report/report.ts';
 import { withCgroups } from '../tail/cgroups.ts';
 import { type Bench, type Settings, START_SECONDS, Violated, withQuorate } from './bench.ts';
@@ -21,25 +23,28 @@ const PRIMING = { seconds: 1, rate: 300 };
 const COLD_SECONDS = 12;
 /** Microseconds. With the usual 100 ms, throttling alone would take most of a request's timeout. */
 const CPU_PERIOD = 10_000;
+/** How many instances of the JavaScript client there are, and their load. Their queues take a timeout of 5 s to drain. */
+const FLEET = { size: 8, load: 3, recovery: 5, capacitySeconds: 15 };
 const BURST = { connections: 500, rounds: 3 };
 
-const nextPath = () => `/counter/${PREFIX}${Math.floor(Math.random() * COUNTERS)}?limit=${LIMIT}`;
+const nextName = () => `${PREFIX}${Math.floor(Math.random() * COUNTERS)}`;
+const nextPath = () => `/counter/${nextName()}?limit=${LIMIT}`;
 const nextRequest = () => `POST ${nextPath()} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 1\r\n\r\n1`;
 
 type WithCluster = <T>(use: (running: RunningQuorate) => Promise<T>) => Promise<T>;
 
 /** Measures this code, or with `--against`, that one instead. */
 function scenario(
-  measure: (withCluster: WithCluster, settings: Settings, report: Report) => Promise<void>,
+  measure: (withCluster: WithCluster, settings: Settings, report: Report, code: Code) => Promise<void>,
 ): Bench['run'] {
   return (settings, report) => {
     const { nodes, against } = settings;
-    const { program } = against === undefined ? THIS_CODE : otherCode(against);
+    const code = against === undefined ? THIS_CODE : otherCode(against);
     const withCluster: WithCluster = (use) =>
       withCgroups(nodes, { ...settings, period: CPU_PERIOD }, (cgroups) =>
-        withQuorate({ nodes, program, before: cgroups.map(({ enter }) => enter) }, use),
+        withQuorate({ nodes, program: code.program, before: cgroups.map(({ enter }) => enter) }, use),
       );
-    return measure(withCluster, settings, report);
+    return measure(withCluster, settings, report, code);
   };
 }
 
@@ -127,9 +132,71 @@ async function exceed(running: RunningQuorate, capacity: number, settings: Setti
   report.atLeast(0.99, `share with a 200 in time, ${NORMAL.recovery} s afterward`, after.ok / after.offered);
   const total = (of: (tally: Tally) => number) => of(before) + of(during) + of(recovery) + of(after);
   const [least, most] = [total(({ ok }) => ok), total(({ ok, late, other }) => ok + late + other)];
-  const counted = (await sum()) - initial;
+  checkSum((await sum()) - initial, least, most);
+}
+
+function checkSum(counted: number, least: number, most: number): void {
   if (!(counted >= least && counted <= most))
     throw new Violated(`${counted} requests were counted, but the responses allow ${least} to ${most}`);
+}
+
+export const flood: Bench = {
+  name: 'flood',
+  description: 'goodput and outcomes at three times the capacity, through the JavaScript client',
+  seconds: 30,
+  burnIn: 90,
+  duration: ({ seconds, burnIn }) =>
+    START_SECONDS + burnIn + FLEET.capacitySeconds + seconds + FLEET.recovery + NORMAL.seconds,
+  run: scenario((withCluster, { seconds, burnIn }, report, code) =>
+    withCluster(async (running) => {
+      const library: { readonly Quorate: typeof Quorate } = await import(code.client);
+      const nodes = running.cluster.nodes.map(({ url }) => url);
+      const fleet = Array.from({ length: FLEET.size }, () => new library.Quorate({ nodes }));
+      const total = { ok: 0, unknown: 0 };
+      const add = async (index: number, tally = { ok: 0, unknown: 0 }) => {
+        const outcome = await outcomeOf(
+          (fleet[index % FLEET.size] as Quorate).add(nextName(), 1, { max: MAX }),
+        );
+        if (outcome !== null) for (const one of [tally, total]) one[outcome] += 1;
+      };
+      let pending = 0;
+      const offer = async (rate: number, duration: number) => {
+        const tally = { ok: 0, unknown: 0, calls: 0 };
+        await preciseMetronome.beat(rate, duration, () => {
+          pending += 1;
+          void add(tally.calls++, tally).then(() => pending--);
+        });
+        return tally;
+      };
+      const workers = Array.from({ length: CLIENTS }, (_, index) => () => add(index));
+      const cpu = () => cpuOf(running.pids);
+      const measured = await closedLoop(workers, { seconds: FLEET.capacitySeconds, warmUp: burnIn, cpu });
+      report.measurement(`capacity, ${CLIENTS} callers`, measured);
+      const capacity = perSecond(measured);
+      const [start, okBefore] = [performance.now(), total.ok];
+      const during = await offer(FLEET.load * capacity, seconds);
+      const goodput = (1_000 * (total.ok - okBefore)) / (performance.now() - start);
+      await offer(NORMAL.load * capacity, FLEET.recovery);
+      const after = await offer(NORMAL.load * capacity, NORMAL.seconds);
+      while (pending > 0) await pause(10);
+      report.atLeast(0.6, `goodput at ${FLEET.load} times the capacity vs. the capacity`, goodput / capacity);
+      report.figure('share that ended as Unknown', during.unknown / during.calls, '');
+      report.atLeast(0.99, `share that succeeded, ${FLEET.recovery} s afterward`, after.ok / after.calls);
+      await pause(1_000 * FLEET.recovery);
+      await caughtUp(running.node(0));
+      checkSum(Number(await running.sum(PREFIX)), total.ok, total.ok + total.unknown);
+    }),
+  ),
+};
+
+/** Null if the write was not counted. Each version of the client has its own error classes. */
+async function outcomeOf(call: Promise<unknown>): Promise<'ok' | 'unknown' | null> {
+  try {
+    await call;
+    return 'ok';
+  } catch (error) {
+    return (error as Error).name === 'Unknown' ? 'unknown' : null;
+  }
 }
 
 export const reconnects: Bench = {
