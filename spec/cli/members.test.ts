@@ -125,6 +125,16 @@ test.serial('replace does not shrink the cluster if the new node is already a me
   t.regex(errors, /is already a member/);
   t.is(code, 1);
   t.is(JSON.parse((await members('--json')).output).actors.length, 3);
+  // The other member's disk may be on its way to that address.
+  await last.stop('SIGKILL');
+  await eventually(
+    'the node is down',
+    async () => (await members('--json')).output.includes('unreachableSince') || null,
+  );
+  t.regex(
+    (await members('replace', first.node, last.node)).errors,
+    /is already a member.*Start the node there/,
+  );
 });
 
 /** Kills both nodes, and starts the disk of `old` at the address of `dead`. */
@@ -159,6 +169,7 @@ for (const [from, to] of [
         'the running one leads',
         async () => (await quorate('move-leader', moved.node, '--node', first.node)).code === 0 || null,
       );
+      t.regex((await quorate('status', '--node', first.node)).output, /Don't\s+wipe.*members\s+add/s);
       const { body: metrics } = await first.request('GET', '/metrics');
       t.deepEqual(metrics.match(/^quorate_link_up.*/gm), [`quorate_link_up{peer="${dead.node}"} 0`]);
       t.is(JSON.parse((await quorate('top', '--json', '--node', first.node)).output).nodes.length, 2);
@@ -188,6 +199,8 @@ test.serial('while neither member at a shared address responds, a change must re
   await reaches(1);
   await moved.stop('SIGKILL');
   await reaches(0);
-  t.regex((await members('add', dead.node)).errors, /and none of them responds/);
+  t.regex((await members('add', dead.node)).errors, /and none of them responds.*members remove/);
+  const next = await another(t, cluster, '6');
+  t.regex((await members('replace', dead.node, next.node)).errors, /Two members have the address/);
   t.like(await members('remove', dead.node), { code: 0 });
 });

@@ -76,11 +76,13 @@ export function removeMembers(addresses: readonly Address[], options: MembersFla
 export async function replaceMember(previous: Address, next: Address, options: MembersFlags): Promise<void> {
   const plan = (report: MembersResponse) => {
     expectMember(report, previous);
-    expectDistinct(report, [previous]);
-    if (previous !== next && report.actors.includes(previous) && report.actors.includes(next))
-      throw new Error(
-        `${next} is already a member, so nothing was changed. To shrink the cluster, run: quorate members remove ${previous}`,
-      );
+    expectDistinct(report);
+    if (previous !== next && report.actors.includes(previous) && report.actors.includes(next)) {
+      const advice = isDead(report, next)
+        ? 'Start the node there, and then run: quorate status'
+        : `To shrink the cluster, run: quorate members remove ${previous}`;
+      throw new Error(`${next} is already a member, so nothing was changed. ${advice}`);
+    }
     return { actors: [...report.actors.filter((actor) => actor !== previous && actor !== next), next] };
   };
   // Posting the current list succeeds while a member is down, but changes nothing.
@@ -162,17 +164,20 @@ export async function moveLeader(address: Address | null, nodes: Targets): Promi
 }
 
 /** Throws if two members share an address, unless both are unreachable and being removed. Otherwise a change could drop a healthy one. */
-function expectDistinct({ actors, nodes }: MembersResponse, removed: readonly Address[] = []): void {
-  const isDead = (address: Address) =>
-    nodes.every((one) => one.address !== address || one.unreachableSince !== undefined);
+function expectDistinct(report: MembersResponse, removed: readonly Address[] = []): void {
+  const { actors } = report;
   const shared = actors.find(
-    (actor, index) => actors.indexOf(actor) !== index && !(removed.includes(actor) && isDead(actor)),
+    (actor, index) => actors.indexOf(actor) !== index && !(removed.includes(actor) && isDead(report, actor)),
   );
   if (shared !== undefined)
     throw new Error(
       `Two members have the address ${shared}, so nothing was changed. To replace the one that is no longer ` +
         `running there, run: quorate members add NEW_ADDRESS\nTo only remove it, run: quorate members add ${shared}`,
     );
+}
+
+function isDead({ nodes }: MembersResponse, address: Address): boolean {
+  return nodes.every((one) => one.address !== address || one.unreachableSince !== undefined);
 }
 
 function expectMember({ actors, leavers }: MembersResponse, address: Address): void {

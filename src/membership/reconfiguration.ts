@@ -263,7 +263,8 @@ async function probe(
       voters.filter((one) => one.address === address).length > 1
     )
       return unavailable(
-        `several members have the address ${address}, and none of them responds; nothing was changed`,
+        `several members have the address ${address}, and none of them responds; nothing was changed. ` +
+          `Start the node there, or to remove them all, run: quorate members remove ${address}`,
       );
     const id = address === own ? self : (ids.get(address) ?? voter?.id ?? null);
     const handshake = links.helloResults.get(address);
