@@ -120,6 +120,7 @@ export class Model {
       if (latest !== undefined && reachableSince !== undefined && now - latest.at < RATE_MS)
         statuses.set(address, latest.status);
     }
+    const hasLinks = own.nodes.some(({ reachableSince }) => reachableSince !== undefined);
     const nodes = own.nodes.map((node, index): NodeView => {
       const { address, carriedOver, reachableSince, unreachableSince } = node;
       const status = reachableSince === undefined ? null : (statuses.get(address) ?? null);
@@ -127,7 +128,7 @@ export class Model {
       return {
         number: index + 1,
         address,
-        isOwn: address === own.node && reachableSince !== undefined,
+        isOwn: address === own.node && (reachableSince !== undefined || !hasLinks),
         state,
         isLinked: reachableSince !== undefined,
         rejection: state === 'down' ? rejectionOf([own, ...statuses.values()], address) : null,

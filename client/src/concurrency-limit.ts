@@ -1,20 +1,58 @@
-import { CONCURRENCY_BATCH_SHARE, CONCURRENCY_PER_REPLY, MIN_CONCURRENCY, OVERLOAD } from './limits.ts';
-
 /**
- * How many batched attempts one node gets at a time, like TCP's congestion window (RFC 5681, section 3.1). A node can't shed a flood
- * for free, and finishes even the attempts that have timed out. So the excess waits in the client, where it is never in doubt.
- *
- * In an overload, the limit falls to the attempts that are still in flight. Halving it would take many clients too long.
+ * Congestion control. A node can't shed a flood for free, and finishes even the attempts that have timed out. So in an overload,
+ * the excess waits in the client, where it is never in doubt. Times are on the `performance.now()` clock.
  */
+import { CONCURRENCY_BATCH_SHARE, CONCURRENCY_PER_REPLY, CONGESTION, MIN_CONCURRENCY } from './limits.ts';
+
+/** Detects that the cluster is overloaded. A node must say so, because a slow disk or link causes timeouts at any load. */
+export class Congestion {
+  #until = 0;
+  /** A moving average. */
+  #failedShare = 0;
+  /** The counters whose attempts were shed since `#shedSince`. */
+  readonly #shed = new Set<string>();
+  #shedSince = -Infinity;
+
+  get isActive(): boolean {
+    return performance.now() < this.#until;
+  }
+
+  served(): void {
+    this.#failedShare -= this.#failedShare / CONGESTION.attempts;
+  }
+
+  /** Call this when an attempt is shed or times out. Returns whether that is due to congestion. */
+  failed(counter: string, isShed: boolean): boolean {
+    const now = performance.now();
+    this.#failedShare += (1 - this.#failedShare) / CONGESTION.attempts;
+    if (this.#failedShare < (this.isActive ? CONGESTION.lastingShare : CONGESTION.initialShare)) return false;
+    if (now - this.#shedSince >= CONGESTION.ms) this.#forget(now);
+    if (isShed && this.#shed.add(counter).size >= CONGESTION.counters) {
+      this.#until = now + CONGESTION.ms;
+      this.#forget(now);
+    }
+    return this.isActive;
+  }
+
+  #forget(now: number): void {
+    this.#shed.clear();
+    this.#shedSince = now;
+  }
+}
+
+/** How many attempts one node gets at a time during congestion, like TCP's congestion window (RFC 5681, section 3.1). */
 export class ConcurrencyLimit {
   inFlight = 0;
   #limit = Infinity;
-  /** The counters whose attempts have failed since `#failingSince`, which is on the `performance.now()` clock. */
-  readonly #failing = new Set<string>();
-  #failingSince = -Infinity;
+  readonly #congestion: Congestion;
+
+  constructor(congestion: Congestion) {
+    this.#congestion = congestion;
+  }
 
   /** How many more attempts may be sent. */
   get room(): number {
+    if (this.#limit < Infinity && !this.#congestion.isActive) this.#limit = Infinity;
     return Math.floor(this.#limit) - this.inFlight;
   }
 
@@ -24,17 +62,13 @@ export class ConcurrencyLimit {
   }
 
   served(): void {
+    this.#congestion.served();
     this.#limit += CONCURRENCY_PER_REPLY;
   }
 
-  /** Call this when an attempt that counts as in flight is shed or times out. */
-  failed(counter: string): void {
-    const now = performance.now();
-    if (now - this.#failingSince >= OVERLOAD.withinMs) {
-      this.#failing.clear();
-      this.#failingSince = now;
-    }
-    if (this.#failing.size < OVERLOAD.counters && this.#failing.add(counter).size < OVERLOAD.counters) return;
-    this.#limit = Math.max(MIN_CONCURRENCY, Math.min(this.#limit, this.inFlight - 1));
+  /** The limit falls to the other attempts in flight. With many clients, halving it would take too many round trips. */
+  failed(counter: string, isShed: boolean): void {
+    if (this.#congestion.failed(counter, isShed))
+      this.#limit = Math.max(MIN_CONCURRENCY, Math.min(this.#limit, this.inFlight - 1));
   }
 }

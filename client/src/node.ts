@@ -1,7 +1,7 @@
 /** One node: its health, and the attempts that are waiting to be sent to it, alone or in batches. */
 import { AdaptiveTimeout } from './adaptive-timeout.ts';
 import { Backlog } from './backlog.ts';
-import { ConcurrencyLimit } from './concurrency-limit.ts';
+import { ConcurrencyLimit, Congestion } from './concurrency-limit.ts';
 import { type Destination, Exchange, type Item, type Sender } from './exchange.ts';
 import type { Lane } from './lane.ts';
 import {
@@ -50,6 +50,15 @@ export interface Attempt {
   isLimited?: boolean;
 }
 
+/** What the nodes of one client share. */
+interface Shared {
+  readonly budget?: RetryBudget;
+  readonly congestion?: Congestion;
+  readonly healthyNodes?: () => readonly Node[];
+  /** Resolves with how much longer an attempt may take. */
+  readonly onTimeout?: ((node: Node) => Promise<number>) | undefined;
+}
+
 interface Queued {
   readonly attempt: Attempt;
   readonly sender: Sender;
@@ -83,7 +92,7 @@ export class Node implements Destination {
   readonly #budget: RetryBudget;
   readonly #healthyNodes: () => readonly Node[];
   /** For `#batchable`, except urgent attempts, which nodes don't shed. */
-  readonly #concurrency = new ConcurrencyLimit();
+  readonly #concurrency: ConcurrencyLimit;
   readonly #batchable = new Backlog<Queued>(MAX_BATCH);
   readonly #alone = new Backlog<Queued>(1);
   /** No batches are sent until this time. The node may have been upgraded by then. */
@@ -101,9 +110,12 @@ export class Node implements Destination {
     url: string,
     headers: Request['headers'],
     given: typeof fetch | undefined,
-    budget = new RetryBudget(),
-    onTimeout?: (node: Node) => Promise<number>,
-    healthyNodes: () => readonly Node[] = () => [],
+    {
+      budget = new RetryBudget(),
+      congestion = new Congestion(),
+      healthyNodes = () => [],
+      onTimeout,
+    }: Shared = {},
   ) {
     this.adaptiveTimeout = onTimeout
       ? new AdaptiveTimeout({ farthestMs: () => this.farthestMs ?? 0, extraMs: () => onTimeout(this) })
@@ -112,6 +124,7 @@ export class Node implements Destination {
     this.headers = headers;
     this.transport = transportTo(url, given);
     this.#budget = budget;
+    this.#concurrency = new ConcurrencyLimit(congestion);
     this.#healthyNodes = healthyNodes;
   }
 
@@ -180,9 +193,9 @@ export class Node implements Destination {
     const retryAfterMs = isServed ? null : overloadOf(headers);
     if (isServed) {
       this.#budget.served();
-      this.#concurrency.served();
+      if (attempt.isLimited) this.#concurrency.served();
     } else if (retryAfterMs !== null) {
-      if (attempt.isLimited) this.#concurrency.failed(attempt.counter);
+      if (attempt.isLimited) this.#concurrency.failed(attempt.counter, true);
       attempt.isShed = true;
       this.overloadedUntil = performance.now() + retryAfterMs;
     }
@@ -198,9 +211,8 @@ export class Node implements Destination {
     this.isRejecting = isRejecting;
   }
 
-  timedOut({ attempt, timeoutMs }: Item, isSilent: boolean): void {
-    // An attempt that has lost most of its time in the queue says little about the node.
-    if (attempt.isLimited && timeoutMs >= attempt.timeoutMs / 2) this.#concurrency.failed(attempt.counter);
+  timedOut({ attempt }: Item, isSilent: boolean): void {
+    if (attempt.isLimited) this.#concurrency.failed(attempt.counter, false);
     this.#coolDown();
     if (!isSilent) return;
     // They would only time out too, so they move on to the next node.

@@ -1,4 +1,5 @@
 /** Node selection and failover. */
+import { Congestion } from './concurrency-limit.ts';
 import { Distances } from './distances.ts';
 import { QuorateError } from './errors.ts';
 import { whenTimedOut } from './exchange.ts';
@@ -45,10 +46,14 @@ export class Nodes {
     const headers = token === undefined ? {} : { Authorization: `Bearer ${token}` };
     const onTimeout =
       attemptTimeoutMs === undefined ? (node: Node) => this.#distances.onTimeout(node) : undefined;
+    const shared = {
+      budget: this.#budget,
+      congestion: new Congestion(),
+      healthyNodes: () => this.#healthy,
+      onTimeout,
+    };
     // Sort the URLs so that all clients agree on the order, however they were configured.
-    this.#nodes = [...new Set(urls.map(baseOf))]
-      .sort()
-      .map((url) => new Node(url, headers, fetcher, this.#budget, onTimeout, () => this.#healthy));
+    this.#nodes = [...new Set(urls.map(baseOf))].sort().map((url) => new Node(url, headers, fetcher, shared));
     this.#distances = new Distances(this.#nodes);
     this.#attemptTimeoutMs = attemptTimeoutMs ?? ATTEMPT_TIMEOUT_MS;
   }

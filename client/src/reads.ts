@@ -4,7 +4,7 @@ import { SEND_ALONE, type Sender } from './exchange.ts';
 import { isInteger, serializable } from './json.ts';
 import { Lane } from './lane.ts';
 import { MAX_CALLS, PAGE_SIZE } from './limits.ts';
-import { NOT_SENT } from './node.ts';
+import { type Attempt, NOT_SENT } from './node.ts';
 import type { Nodes } from './nodes.ts';
 import {
   integerIn,
@@ -203,7 +203,7 @@ export class Reads {
     let stale: Reply | null = null;
     for await (const attempt of this.#nodes.attempts(name, deadline, { lane: this.#lane })) {
       let reply = SEND_ALONE;
-      while (reply === SEND_ALONE) reply = await attempt.node.send(attempt, sender);
+      while (reply === SEND_ALONE) reply = await sendInTime(attempt, sender);
       if (reply === NOT_SENT) continue;
       if (reply.status === 200 && !isStale(reply.headers)) return reply;
       if (reply.status === 200) stale = reply;
@@ -215,6 +215,18 @@ export class Reads {
     if (code === PLAN_UNKNOWN || reason === NOT_SENT.reason) throw new QuorateError(code, reason);
     throw new QuorateError(code, `no node responded within ${this.#timeoutMs} ms: ${reason}`);
   }
+}
+
+/** An attempt has no timer until it is sent, and may be queued behind newer calls. */
+function sendInTime(attempt: Attempt, sender: Sender): Promise<Reply> {
+  return new Promise((resolve) => {
+    const leftMs = Math.ceil(attempt.deadline - performance.now());
+    const timer = setTimeout(() => attempt.sentAt === undefined && resolve(NOT_SENT), Math.max(0, leftMs));
+    void attempt.node.send(attempt, sender).then((reply) => {
+      clearTimeout(timer);
+      resolve(reply);
+    });
+  });
 }
 
 function stockIn({ value, held, available }: Reply['json'], reply: Reply): Stock {

@@ -9,6 +9,7 @@ import {
   BACKLOG_MARGIN_MS,
   BUSY_ATTEMPTS,
   COMMIT_RETRY_MS,
+  CONGESTION,
   COOLDOWN_MS,
   MAX_ATTEMPTS_IN_FLIGHT,
   MAX_BATCH_DELAY_MS,
@@ -519,29 +520,68 @@ function withCapacity(perSecond: number, shedAfterMs: number): Responder {
   };
 }
 
-for (const [what, shedAfterMs, goodput] of [
-  ['sheds', 250, 0.9],
-  ['only gets slow', Infinity, 0.4],
-] as const)
-  test.serial(
-    `at three times the capacity of a cluster that ${what}, the excess stays in the client`,
-    async (t) => {
-      const { quorate } = scripted(withCapacity(200, shedAfterMs), { timeout: 2_000 });
-      await offer(quorate, 600, 4);
-      const counts = await offer(quorate, 600, 8);
-      t.true(counts.ok >= goodput * 200 * 8 && counts.Unknown <= 0.1 * 600 * 8, JSON.stringify(counts));
-      t.like(await offer(quorate, 100, 1), { ok: 100 });
-    },
+test.serial('at three times the capacity, the excess stays in the client', async (t) => {
+  const { quorate } = scripted(withCapacity(200, 250), { timeout: 2_000 });
+  await offer(quorate, 600, 4);
+  const counts = await offer(quorate, 600, 8);
+  t.true(counts.ok >= 0.9 * 200 * 8 && counts.Unknown <= 0.05 * 600 * 8, JSON.stringify(counts));
+  t.like(await offer(quorate, 100, 1), { ok: 100 });
+});
+
+test.serial('a slow disk does not lower the concurrency', async (t) => {
+  const { quorate } = scripted((one) => sleep(600).then(() => counted(one)), { timeout: 1_000 });
+  for (const _ of [1, 2])
+    t.deepEqual(endings(await burst((name) => quorate.add(name, 1, { key: null }))), ['ok']);
+});
+
+test.serial('a small share of shed calls does not lower the concurrency', async (t) => {
+  const respond: Responder = (one) => (/[05]0$/.test(one.url) ? overloaded : slowly)(one);
+  const { quorate } = scripted(respond, { nodes: ['http://a'], timeout: 200 });
+  t.like(await offer(quorate, 1_000, 2), { NotCounted: 39, Unknown: 0 });
+});
+
+/** A client whose only node has just shed a burst, and now responds as given. */
+async function congested(after: Responder, options: Partial<QuorateOptions> = {}) {
+  let respond = overloaded;
+  const client = scripted((one) => respond(one), { nodes: ['http://a'], ...options });
+  await burst((name) => client.quorate.add(name));
+  [respond, client.sent.length] = [after, 0];
+  return client;
+}
+
+test.serial('the concurrency limit of an idle client expires', async (t) => {
+  const { quorate } = await congested(slowly, { timeout: 200 });
+  pass(CONGESTION.ms);
+  await t.notThrowsAsync(later(addToMany(quorate, 500)));
+});
+
+test.serial('a read that waits for the concurrency limit keeps to its timeout', async (t) => {
+  const respond: Responder = (one) => sleep(400).then(() => (one.method === 'GET' ? rejected : counted)(one));
+  const { quorate } = await congested(respond, { timeout: 1_000 });
+  const from = now;
+  // Its retry queues behind them.
+  const adds = sleep(300).then(() =>
+    Promise.allSettled(Array.from({ length: 100 }, (_, at) => quorate.add(`${at}`))),
   );
+  await t.throwsAsync(later(quorate.get('seats')));
+  t.true(now - from <= 1_010, `${now - from} ms`);
+  await later(adds);
+});
 
 const addToMany = (quorate: Quorate, length: number) =>
   Promise.all(Array.from({ length }, (_, at) => quorate.add(`counter-${at}`)));
 
 test.serial('the backlog of the only overloaded node moves to the others', async (t) => {
-  const { quorate } = scripted((one) =>
-    sleep(100).then(() => (hostOf(one) === 'a' ? overloaded : counted)(one)),
+  const respond: Responder = (one) =>
+    hostOf(one) === 'a' ? sleep(50).then(() => overloaded(one)) : slowly(one);
+  const { quorate, sent } = scripted(respond, { timeout: 1_000 });
+  const results = await later(
+    Promise.allSettled(Array.from({ length: 4_000 }, (_, at) => quorate.add(`${at}`))),
   );
-  await t.notThrowsAsync(later(addToMany(quorate, 3_000)));
+  const failures = results.filter(({ status }) => status === 'rejected');
+  // Those that the node has shed depend on the retry budget.
+  const shed = sent.filter((one) => hostOf(one) === 'a');
+  t.true(failures.length <= shed.length && shed.length < 1_000, `${failures.length} of ${shed.length}`);
 });
 
 test.serial('a few overloaded counters do not lower the concurrency of the others', async (t) => {
@@ -550,10 +590,10 @@ test.serial('a few overloaded counters do not lower the concurrency of the other
     timeout: 400,
   });
   for (const round of [1, 2, 3]) {
-    pass(1_000);
+    pass(CONGESTION.ms);
     await later(
       Promise.allSettled(
-        Array.from({ length: 60 }, (_, at) => quorate.add(`hot-${round}-${at % 3}`, 1, { max: 9 })),
+        Array.from({ length: 200 }, (_, at) => quorate.add(`hot-${round}-${at % 3}`, 1, { max: 9 })),
       ),
     );
   }
@@ -561,10 +601,7 @@ test.serial('a few overloaded counters do not lower the concurrency of the other
 });
 
 test.serial('after an overload, the concurrency grows back, and commits do not wait for that', async (t) => {
-  let respond = overloaded;
-  const { quorate, sent } = scripted((one) => respond(one), { nodes: ['http://a'] });
-  await burst((name) => quorate.add(name));
-  [respond, sent.length] = [slowly, 0];
+  const { quorate, sent } = await congested(slowly);
   const adds = addToMany(quorate, 2_000);
   const commits = Array.from({ length: 300 }, (_, at) =>
     quorate.commit({ name: `${at}`, id: 'h' }).catch(() => {}),

@@ -48,6 +48,10 @@ function viewOf(
   };
 }
 
+test('a node that has no links, not even to itself, finds its own row', (t) => {
+  t.like(new Model().update({ own: status(1, [1, 2, 3]), others: {} }, 0).nodes[0], { isOwn: true });
+});
+
 test('the summary reports unreachable nodes and broken links', (t) => {
   const [up, down, cutOff] = ['up', 'down', 'cut off'];
   t.like(viewOf([], [], []), { headline: 'All 3 nodes are connected', states: [up, up, up] });
