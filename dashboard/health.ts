@@ -101,17 +101,25 @@ function unreachable(view: View): Finding | null {
   const { nodes } = view;
   const down = nodes.filter(({ state, rejection }) => state === 'down' && rejection === null);
   if (down.length === 0) return null;
-  const successor = nodes.find(
-    ({ address, isLinked }) => isLinked && down.some((one) => one.address === address),
-  );
+  const isReused = ({ address }: NodeView) =>
+    nodes.some((one) => one.isLinked && one.state !== 'down' && one.address === address);
+  const advice = down
+    .filter(isReused)
+    .map(
+      ({ address, number }) =>
+        `Don't wipe ${address}: another member runs there now. To replace node ${number}, run \`quorate members add NEW_ADDRESS\`.`,
+    );
+  const others = down.filter((one) => !isReused(one));
+  if (others.length > 0)
+    advice.push(
+      `Restart or reconnect ${listOf(others)}. If a node's data is gone, see “A lost disk” in docs/operations.md.`,
+    );
   return warning(
     down.length === 1
       ? `Node ${down[0]?.number} is unreachable`
       : `${down.length} of ${nodes.length} nodes are unreachable`,
     availability(view),
-    successor
-      ? `Don't wipe ${successor.address}: node ${successor.number} runs there now. To replace the member that had that address, run \`quorate members add NEW_ADDRESS\`.`
-      : `Restart or reconnect ${listOf(down)}. If a node's data is gone, see “A lost disk” in docs/operations.md.`,
+    advice.join(' '),
   );
 }
 

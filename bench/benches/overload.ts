@@ -24,7 +24,7 @@ const COLD_SECONDS = 12;
 /** Microseconds. With the usual 100 ms, throttling alone would take most of a request's timeout. */
 const CPU_PERIOD = 10_000;
 /** How many instances of the JavaScript client there are, and their load. Their queues take a timeout of 5 s to drain. */
-const FLEET = { size: 8, load: 3, recovery: 5, capacitySeconds: 15 };
+const FLEET = { size: 8, load: 3, recovery: 5, capacitySeconds: 15, tries: 20 };
 const BURST = { connections: 500, rounds: 3 };
 
 const nextName = () => `${PREFIX}${Math.floor(Math.random() * COUNTERS)}`;
@@ -158,6 +158,7 @@ export const flood: Bench = {
           (fleet[index % FLEET.size] as Quorate).add(nextName(), 1, { max: MAX }),
         );
         if (outcome !== null) for (const one of [tally, total]) one[outcome] += 1;
+        return outcome === 'ok';
       };
       let pending = 0;
       const offer = async (rate: number, duration: number) => {
@@ -168,18 +169,27 @@ export const flood: Bench = {
         });
         return tally;
       };
-      const workers = Array.from({ length: CLIENTS }, (_, index) => () => add(index));
+      const workers = Array.from({ length: CLIENTS }, (_, index) => async () => {
+        // Calls time out while the nodes warm up, and must not count as capacity.
+        for (let tries = 0; tries < FLEET.tries; tries += 1) if (await add(index)) return;
+        throw new Error(`${FLEET.tries} calls in a row failed`);
+      });
       const cpu = () => cpuOf(running.pids);
       const measured = await closedLoop(workers, { seconds: FLEET.capacitySeconds, warmUp: burnIn, cpu });
       report.measurement(`capacity, ${CLIENTS} callers`, measured);
       const capacity = perSecond(measured);
       const [start, okBefore] = [performance.now(), total.ok];
       const during = await offer(FLEET.load * capacity, seconds);
-      const goodput = (1_000 * (total.ok - okBefore)) / (performance.now() - start);
+      const [served, elapsed] = [total.ok - okBefore, (performance.now() - start) / 1_000];
       await offer(NORMAL.load * capacity, FLEET.recovery);
       const after = await offer(NORMAL.load * capacity, NORMAL.seconds);
       while (pending > 0) await pause(10);
-      report.atLeast(0.6, `goodput at ${FLEET.load} times the capacity vs. the capacity`, goodput / capacity);
+      report.figure(
+        'load that the generator reached vs. the capacity',
+        during.calls / elapsed / capacity,
+        '',
+      );
+      report.atLeast(0.6, 'goodput vs. the capacity', served / elapsed / capacity);
       report.figure('share that ended as Unknown', during.unknown / during.calls, '');
       report.atLeast(0.99, `share that succeeded, ${FLEET.recovery} s afterward`, after.ok / after.calls);
       await pause(1_000 * FLEET.recovery);
@@ -195,7 +205,9 @@ async function outcomeOf(call: Promise<unknown>): Promise<'ok' | 'unknown' | nul
     await call;
     return 'ok';
   } catch (error) {
-    return (error as Error).name === 'Unknown' ? 'unknown' : null;
+    const { name } = error as Error;
+    if (name !== 'Unknown' && name !== 'NotCounted') throw error;
+    return name === 'Unknown' ? 'unknown' : null;
   }
 }
 

@@ -97,6 +97,8 @@ export class Node implements Destination {
   readonly #alone = new Backlog<Queued>(1);
   /** No batches are sent until this time. The node may have been upgraded by then. */
   #aloneUntil = 0;
+  /** It takes no backlog of other nodes until this time. Its quick rejections would always leave room for more. */
+  #partialFailureUntil = 0;
   /** What is in flight. Attempts that have timed out don't count, or they could block a node that is back. */
   readonly #batches = new Set<Exchange>();
   readonly #singles = new Set<Exchange>();
@@ -200,8 +202,9 @@ export class Node implements Destination {
       this.overloadedUntil = performance.now() + retryAfterMs;
     }
     // A node that sheds some requests, or lacks a plan or room for them, still serves the others.
-    const isHealthy = isServed || retryAfterMs !== null || PARTIAL_FAILURES.includes(codeOf(headers));
-    if (isHealthy) this.cooldownUntil = 0;
+    const isPartial = !isServed && PARTIAL_FAILURES.includes(codeOf(headers));
+    if (isPartial) this.#partialFailureUntil = performance.now() + COOLDOWN_MS;
+    if (isServed || retryAfterMs !== null || isPartial) this.cooldownUntil = 0;
     else this.#coolDown(status === 503 && headers.get('Quorate-Error') !== null);
     if (isStale(headers)) this.staleUntil = performance.now() + COOLDOWN_MS;
   }
@@ -269,7 +272,7 @@ export class Node implements Destination {
   /** Moves attempts to nodes that have room, because this one may be the only one that is overloaded. */
   #spill(): void {
     for (const node of this.#healthyNodes()) {
-      if (node === this) continue;
+      if (node === this || node.#partialFailureUntil > performance.now()) continue;
       for (const one of this.#batchable.takeLast(node.#concurrency.room - node.#batchable.length)) {
         one.attempt.node = node;
         node.#batchable.push(one);

@@ -74,7 +74,9 @@ export class Nodes {
       const now = round === 0 ? start : performance.now();
       // A call that has no time for a second attempt can't afford to be the probe either.
       if (isSingleShot || deadline - start < this.#attemptTimeoutMs + 2 * MIN_ATTEMPT_MS) this.#probe(now);
-      for (const node of ranked(order, now)) {
+      let nodes = ranked(order, now);
+      for (let at = 0; at < nodes.length; at += 1) {
+        const node = nodes[at] as Node;
         const left = deadline - performance.now();
         // An overloaded node has newer calls to serve, even if this client has none.
         const isLate = lane?.isLate(deadline, deadline - left, busy === null ? undefined : Infinity);
@@ -108,6 +110,8 @@ export class Nodes {
           }
         }
         if (attempt.isLate) return;
+        // If the attempt has moved, the two nodes swap their turns.
+        if (attempt.node !== node) nodes = nodes.map((one) => (one === attempt.node ? node : one));
         if (attempt.isShed) busy = attempt.node;
         else if (busy !== null && busy.overloadedUntil <= performance.now()) busy = null;
         if (busy !== null) break;

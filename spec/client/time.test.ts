@@ -2,7 +2,7 @@
 import assert from 'node:assert';
 import { once } from 'node:events';
 import { mock } from 'node:test';
-import test from 'ava';
+import test, { type ExecutionContext } from 'ava';
 import { AdaptiveTimeout } from '../../client/src/adaptive-timeout.ts';
 import type { Item } from '../../client/src/exchange.ts';
 import {
@@ -70,6 +70,12 @@ async function later<T>(promise: Promise<T>): Promise<T> {
 function pass(milliseconds: number): void {
   now += milliseconds;
   mock.timers.tick(milliseconds);
+}
+
+/** Makes each random pause almost as long as it can be. */
+function withoutJitter(t: ExecutionContext): void {
+  const random = mock.method(Math, 'random', () => 0.99);
+  t.teardown(() => random.mock.restore());
 }
 
 const hostOf = ({ url }: { readonly url: string }) => new URL(url).host;
@@ -521,6 +527,7 @@ function withCapacity(perSecond: number, shedAfterMs: number): Responder {
 }
 
 test.serial('at three times the capacity, the excess stays in the client', async (t) => {
+  withoutJitter(t);
   const { quorate } = scripted(withCapacity(200, 250), { timeout: 2_000 });
   await offer(quorate, 600, 4);
   const counts = await offer(quorate, 600, 8);
@@ -535,12 +542,13 @@ test.serial('a slow disk does not lower the concurrency', async (t) => {
 });
 
 test.serial('a small share of shed calls does not lower the concurrency', async (t) => {
+  withoutJitter(t);
   const respond: Responder = (one) => (/[05]0$/.test(one.url) ? overloaded : slowly)(one);
   const { quorate } = scripted(respond, { nodes: ['http://a'], timeout: 200 });
   t.like(await offer(quorate, 1_000, 2), { NotCounted: 39, Unknown: 0 });
 });
 
-/** A client whose only node has just shed a burst, and now responds as given. */
+/** A client whose nodes have just shed a burst, and now respond as given. */
 async function congested(after: Responder, options: Partial<QuorateOptions> = {}) {
   let respond = overloaded;
   const client = scripted((one) => respond(one), { nodes: ['http://a'], ...options });
@@ -572,6 +580,7 @@ const addToMany = (quorate: Quorate, length: number) =>
   Promise.all(Array.from({ length }, (_, at) => quorate.add(`counter-${at}`)));
 
 test.serial('the backlog of the only overloaded node moves to the others', async (t) => {
+  withoutJitter(t);
   const respond: Responder = (one) =>
     hostOf(one) === 'a' ? sleep(50).then(() => overloaded(one)) : slowly(one);
   const { quorate, sent } = scripted(respond, { timeout: 1_000 });
@@ -582,6 +591,30 @@ test.serial('the backlog of the only overloaded node moves to the others', async
   // Those that the node has shed depend on the retry budget.
   const shed = sent.filter((one) => hostOf(one) === 'a');
   t.true(failures.length <= shed.length && shed.length < 1_000, `${failures.length} of ${shed.length}`);
+});
+
+test.serial('a backlog that has moved to a frozen node does not fail over to that node', async (t) => {
+  withoutJitter(t);
+  const responders: Record<string, Responder> = {
+    a: (one) => sleep(50).then(() => overloaded(one)),
+    b: silent,
+  };
+  const { quorate, sent } = scripted((one) => (responders[hostOf(one)] ?? slowly)(one), { timeout: 1_000 });
+  await later(
+    Promise.allSettled(Array.from({ length: 4_000 }, (_, at) => quorate.add(`${at}`, 1, { key: null }))),
+  );
+  t.is(sent.filter((one) => hostOf(one) === 'b').length, MAX_ATTEMPTS_IN_FLIGHT);
+});
+
+test.serial('a node with a full disk does not attract the backlog of the others', async (t) => {
+  withoutJitter(t);
+  const full: Responder = (one) => sleep(5).then(() => problem(503, 'disk-full', 'not-counted')(one));
+  const nodes = ['http://a', 'http://b', 'http://c'];
+  const { quorate, sent } = await congested((one) => (hostOf(one) === 'b' ? full : slowly)(one), { nodes });
+  pass(1_000);
+  t.deepEqual(endings(await burst((name) => quorate.add(name))), ['ok']);
+  const urls = sent.filter((one) => hostOf(one) === 'b').map(({ url }) => url);
+  t.is(urls.length, new Set(urls).size);
 });
 
 test.serial('a few overloaded counters do not lower the concurrency of the others', async (t) => {
@@ -1518,8 +1551,7 @@ test.serial("a job's commit is retried while other writes succeed, even if probe
 });
 
 test.serial("the pause before a commit's retry does not outlast its hold", async (t) => {
-  const random = mock.method(Math, 'random', () => 0.99);
-  t.teardown(() => random.mock.restore());
+  withoutJitter(t);
   const from = now;
   const { quorate, world } = distant({ timeout: 500 }, ({ url }) => {
     world.latency = url.includes('commit') && now < from + 7_500 ? 1_000 : 1;
