@@ -1,5 +1,5 @@
 /** What waits to be sent to a node. Urgent entries go first, but while others wait too, the two kinds take turns, so neither starves. */
-export class Backlog<T> {
+export class Backlog<T extends { readonly since: number }> {
   readonly #urgent: T[] = [];
   readonly #ordinary: T[] = [];
   /** How many entries a kind may send in its turn. */
@@ -24,9 +24,18 @@ export class Backlog<T> {
     return this.#ordinary.at(-1);
   }
 
+  /** Within each kind, entries are ordered by `since`. */
   push(entry: T, isUrgent = false): void {
     if (this.#isUncontended) this.#sent = 0;
-    (isUrgent ? this.#urgent : this.#ordinary).push(entry);
+    const entries = isUrgent ? this.#urgent : this.#ordinary;
+    if ((entries.at(-1) ?? entry).since <= entry.since) return void entries.push(entry);
+    let [low, high] = [0, entries.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if ((entries[middle] as T).since <= entry.since) low = middle + 1;
+      else high = middle;
+    }
+    entries.splice(low, 0, entry);
   }
 
   /** Removes the next entry. Call `countSent` unless it is dropped, which must not use up a turn. */

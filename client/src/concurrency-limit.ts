@@ -9,9 +9,6 @@ export class Congestion {
   #until = 0;
   /** A moving average. */
   #failedShare = 0;
-  /** The counters whose attempts were shed since `#shedSince`. */
-  readonly #shed = new Set<string>();
-  #shedSince = -Infinity;
 
   get isActive(): boolean {
     return performance.now() < this.#until;
@@ -22,21 +19,11 @@ export class Congestion {
   }
 
   /** Call this when an attempt is shed or times out. Returns whether that is due to congestion. */
-  failed(counter: string, isShed: boolean): boolean {
-    const now = performance.now();
+  failed(isShed: boolean): boolean {
     this.#failedShare += (1 - this.#failedShare) / CONGESTION.attempts;
     if (this.#failedShare < (this.isActive ? CONGESTION.lastingShare : CONGESTION.initialShare)) return false;
-    if (now - this.#shedSince >= CONGESTION.ms) this.#forget(now);
-    if (isShed && this.#shed.add(counter).size >= CONGESTION.counters) {
-      this.#until = now + CONGESTION.ms;
-      this.#forget(now);
-    }
+    if (isShed) this.#until = performance.now() + CONGESTION.ms;
     return this.isActive;
-  }
-
-  #forget(now: number): void {
-    this.#shed.clear();
-    this.#shedSince = now;
   }
 }
 
@@ -67,8 +54,8 @@ export class ConcurrencyLimit {
   }
 
   /** The limit falls to the other attempts in flight. With many clients, halving it would take too many round trips. */
-  failed(counter: string, isShed: boolean): void {
-    if (this.#congestion.failed(counter, isShed))
+  failed(isShed: boolean): void {
+    if (this.#congestion.failed(isShed))
       this.#limit = Math.max(MIN_CONCURRENCY, Math.min(this.#limit, this.inFlight - 1));
   }
 }

@@ -29,7 +29,7 @@ export interface Sender {
 
 /** An attempt that is being sent. */
 export interface Item {
-  readonly attempt: { readonly counter: string; isShed?: boolean; isLimited?: boolean };
+  readonly attempt: { isShed?: boolean; isLimited?: boolean };
   readonly request: Request;
   readonly timeoutMs: number;
   /** When the whole call times out, on the `performance.now()` clock. */

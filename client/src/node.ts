@@ -19,6 +19,7 @@ import {
 } from './limits.ts';
 import {
   codeOf,
+  isHotCounter,
   isStale,
   noReply,
   overloadOf,
@@ -33,7 +34,6 @@ import { type Streamed, type Transport, transportTo } from './transport.ts';
 export interface Attempt {
   /** It may change while the attempt is queued. */
   node: Node;
-  readonly counter: string;
   /** Counts from when the request is sent. */
   readonly timeoutMs: number;
   /** When the whole call times out, on the `performance.now()` clock. */
@@ -62,6 +62,7 @@ interface Shared {
 interface Queued {
   readonly attempt: Attempt;
   readonly sender: Sender;
+  readonly since: number;
   readonly resolve: (reply: Reply) => void;
 }
 
@@ -135,11 +136,17 @@ export class Node implements Destination {
     return this.#attempts + this.#batchable.length + this.#alone.length;
   }
 
-  /** Never rejects. A network failure is returned as a Reply with status 0. */
-  send(attempt: Attempt, sender: Sender): Promise<Reply> {
+  /**
+   * Never rejects. A network failure is returned as a Reply with status 0.
+   *
+   * @param since The attempt goes ahead of those that were queued after this time.
+   */
+  send(attempt: Attempt, sender: Sender, since = performance.now()): Promise<Reply> {
+    // A batch that was turned away doesn't count as sent.
+    attempt.sentAt = undefined;
     return new Promise((resolve) => {
       (sender.isBatchable ? this.#batchable : this.#alone).push(
-        { attempt, sender, resolve },
+        { attempt, sender, since, resolve },
         sender.isUrgent,
       );
       this.#schedule();
@@ -197,7 +204,7 @@ export class Node implements Destination {
       this.#budget.served();
       if (attempt.isLimited) this.#concurrency.served();
     } else if (retryAfterMs !== null) {
-      if (attempt.isLimited) this.#concurrency.failed(attempt.counter, true);
+      if (attempt.isLimited && !isHotCounter(headers)) this.#concurrency.failed(true);
       attempt.isShed = true;
       this.overloadedUntil = performance.now() + retryAfterMs;
     }
@@ -215,7 +222,7 @@ export class Node implements Destination {
   }
 
   timedOut({ attempt }: Item, isSilent: boolean): void {
-    if (attempt.isLimited) this.#concurrency.failed(attempt.counter, false);
+    if (attempt.isLimited) this.#concurrency.failed(false);
     this.#coolDown();
     if (!isSilent) return;
     // They would only time out too, so they move on to the next node.

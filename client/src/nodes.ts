@@ -88,7 +88,6 @@ export class Nodes {
         const timeoutMs = Math.min(left, this.#attemptTimeoutMs * Math.min(2 ** round, MAX_ATTEMPT_FACTOR));
         const attempt: Attempt = {
           node,
-          counter: name,
           timeoutMs,
           deadline,
           lane,

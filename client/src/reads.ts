@@ -219,8 +219,6 @@ export class Reads {
 
 /** An attempt has no timer until it is sent, and may be queued behind newer calls. */
 function sendInTime(attempt: Attempt, sender: Sender): Promise<Reply> {
-  // A batch that was turned away doesn't count as sent.
-  attempt.sentAt = undefined;
   return new Promise((resolve) => {
     const leftMs = Math.ceil(attempt.deadline - performance.now());
     const timer = setTimeout(() => attempt.sentAt === undefined && resolve(NOT_SENT), Math.max(0, leftMs));

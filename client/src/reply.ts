@@ -117,6 +117,11 @@ export function overloadOf(headers: ReplyHeaders): number | null {
     : 1_000 * (Number(headers.get('Retry-After')) || 1);
 }
 
+/** Whether only the request's counter is overloaded, which can happen on an idle node. */
+export function isHotCounter(headers: ReplyHeaders): boolean {
+  return headers.get('Counter-Overloaded') !== null;
+}
+
 /** Whether every other node would respond the same way, so that a retry is pointless. */
 export function isFinal(status: number): boolean {
   return status >= 300 && status < 500 && status !== 408;

@@ -78,6 +78,8 @@ export class Write {
   sum = 0n;
   /** When the last call times out, on the `performance.now()` clock. */
   deadline = 0;
+  /** If set, its attempts take their place in a backlog as of this time, on the same clock. */
+  queuedAt: number | undefined = undefined;
   /** Whether an attempt without a definite response may have been applied, or may still be. */
   isInDoubt = false;
   /** Why the write has not completed yet. */

@@ -191,6 +191,8 @@ export class Writes {
   }
 
   #sendSum(id: string, write: Write): Promise<void> {
+    // The previous sum may be in a node's backlog, and these calls have no time to wait for that twice.
+    if (this.#sums.has(id)) write.queuedAt = performance.now();
     // A request without a key stays at a slow node, so the next sum doesn't wait for it.
     const send = (startNext: () => void) =>
       this.#enqueue(write, async () => {
@@ -240,10 +242,12 @@ export class Writes {
       if (!write.isAwaited) break;
       if (denial?.nodes.has(attempt.node)) continue;
       const wasInDoubt = write.isInDoubt;
+      // Only a retry can end the doubt, and it would time out at the end of a backlog.
+      if (wasInDoubt) write.queuedAt ??= deadline - this.#timeoutMs;
       let reply = SEND_ALONE;
       while (reply === SEND_ALONE) {
         write.isInDoubt = wasInDoubt;
-        reply = await attempt.node.send(attempt, sender);
+        reply = await attempt.node.send(attempt, sender, write.queuedAt);
       }
       if (reply === NOT_SENT) continue;
       if (reply.json.plan !== undefined) this.#governed.add(name);

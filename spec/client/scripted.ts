@@ -73,7 +73,7 @@ async function linesOf(responses: readonly Promise<Response>[]): Promise<Respons
     async start(controller) {
       const send = async (pending: Promise<Response>, index: number) => {
         const response = await pending;
-        const names = ['Quorate-Error', 'Quorate-Overloaded', 'Retry-After'];
+        const names = ['Quorate-Error', 'Counter-Overloaded', 'Quorate-Overloaded', 'Retry-After'];
         const headers = Object.fromEntries(names.map((name) => [name, response.headers.get(name)]));
         const line = {
           index,

@@ -617,20 +617,46 @@ test.serial('a node with a full disk does not attract the backlog of the others'
   t.is(urls.length, new Set(urls).size);
 });
 
-test.serial('a few overloaded counters do not lower the concurrency of the others', async (t) => {
-  const { quorate } = scripted((one) => (one.url.includes('hot') ? overloaded : slowly)(one), {
+test.serial('overloaded counters do not lower the concurrency of the others', async (t) => {
+  const hot: Responder = async (one) => {
+    const response = await overloaded(one);
+    response.headers.set('Counter-Overloaded', 'true');
+    return response;
+  };
+  const { quorate } = scripted((one) => (one.url.includes('hot') ? hot : slowly)(one), {
     nodes: ['http://a'],
     timeout: 400,
   });
-  for (const round of [1, 2, 3]) {
-    pass(CONGESTION.ms);
-    await later(
-      Promise.allSettled(
-        Array.from({ length: 200 }, (_, at) => quorate.add(`hot-${round}-${at % 3}`, 1, { max: 9 })),
-      ),
-    );
-  }
+  await burst((name) => quorate.add(`hot-${name}`));
   await t.notThrowsAsync(later(addToMany(quorate, 500)));
+});
+
+/** A client whose calls wait for three quarters of their timeout, because each that ends is replaced. */
+async function withStandingQueue(t: ExecutionContext, respond: Responder): Promise<Quorate> {
+  const { quorate } = scripted(respond, { nodes: ['http://a'], timeout: 800 });
+  let isOver = false;
+  const callers = Array.from({ length: 6 * MAX_ATTEMPTS_IN_FLIGHT }, async (_, at) => {
+    while (!isOver) await quorate.add(`counter-${at}`).catch(() => {});
+  });
+  t.teardown(async () => {
+    isOver = true;
+    await later(Promise.all(callers));
+  });
+  return quorate;
+}
+
+test.serial('adds that have waited for the previous sum do not wait for a backlog again', async (t) => {
+  const quorate = await withStandingQueue(t, slowly);
+  const adds = Array.from({ length: 10 }, (_, at) => sleep(50 + 50 * at).then(() => quorate.add('hot')));
+  await t.notThrowsAsync(later(Promise.all(adds)));
+});
+
+test.serial('the retry of a write that is in doubt does not wait for a backlog again', async (t) => {
+  const responders = [problem(520, 'outcome-unknown', 'unknown')];
+  const quorate = await withStandingQueue(t, (one) =>
+    ((one.url.includes('seats') && responders.shift()) || slowly)(one),
+  );
+  await t.notThrowsAsync(later(sleep(150).then(() => quorate.add('seats'))));
 });
 
 test.serial('after an overload, the concurrency grows back, and commits do not wait for that', async (t) => {

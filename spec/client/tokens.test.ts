@@ -91,7 +91,6 @@ test('a write is known not to be applied if no connection was made or the certif
     const node = new Node('https://a', {}, () => Promise.reject(new TypeError('fetch failed', { cause })));
     const attempt = {
       node,
-      counter: 'c',
       timeoutMs: 1_000,
       deadline: Infinity,
     };

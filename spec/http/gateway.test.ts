@@ -2,7 +2,7 @@
 import type { OutgoingHttpHeaders } from 'node:http';
 import test, { type ExecutionContext } from 'ava';
 import { planUnknown, policyConflict } from '../../src/api/policies.ts';
-import { NO_TIME, OVERLOADED, unavailable } from '../../src/api/reasons.ts';
+import { COUNTER_OVERLOADED, NO_TIME, OVERLOADED, unavailable } from '../../src/api/reasons.ts';
 import { Authenticator } from '../../src/auth/authenticator.ts';
 import { MAX_NAME_BYTES, MAX_OPERATION_DIGITS, MAX_URL_BYTES, MIN_RETENTION_MS } from '../../src/limits.ts';
 import type { Log } from '../../src/observe/log.ts';
@@ -403,17 +403,18 @@ test('Quorate-Overload replaces the 503 of an overloaded node, and no other', as
 });
 
 test('a 503 says whether the node is overloaded', async (t) => {
-  for (const [failure, header] of [
+  for (const [failure, header, ofCounter] of [
     [OVERLOADED, 'true'],
+    [COUNTER_OVERLOADED, 'true', 'true'],
     [unavailable(NO_TIME), undefined],
   ] as const) {
     const { port } = await serve(t, { intercept: responding(() => failure) });
-    const headers = { 'retry-after': '1', 'quorate-overloaded': header };
+    const headers = { 'retry-after': '1', 'quorate-overloaded': header, 'counter-overloaded': ofCounter };
     t.like(await ask(port, 'POST', '/counter/a', { body: '1' }), { status: 503, headers });
     t.like(await ask(port, 'GET', '/counter/a/consistent_value'), { status: 503, headers });
     const body = JSON.stringify({ requests: [{ method: 'POST', path: '/counter/a', body: '1' }] });
     const batch = await ask(port, 'POST', '/counters/batch', { body });
-    t.is(JSON.parse(batch.text).headers['Quorate-Overloaded'], header);
+    t.like(JSON.parse(batch.text).headers, { 'Quorate-Overloaded': header, 'Counter-Overloaded': ofCounter });
   }
 });
 

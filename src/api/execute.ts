@@ -256,6 +256,8 @@ export interface Unavailable {
   readonly isIsolated?: true;
   /** Set if the node or the token has too many requests, so the client should not retry at once. */
   readonly isOverloaded?: true;
+  /** Set if that is true only of the request's counter. */
+  readonly isHotCounter?: true;
   /** Set if the request would have created a row while a node is low on disk space. */
   readonly isDiskFull?: true;
   /** Set if the token has used up its allowance of new counters or keys. */

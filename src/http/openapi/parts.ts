@@ -116,6 +116,10 @@ const HEADERS = {
       const: 'true',
     },
   ),
+  'Counter-Overloaded': header(
+    'Only this counter is overloaded, so requests for others need not slow down.',
+    { const: 'true' },
+  ),
   'Quorate-Overloaded': header(
     'The node is up but overloaded, so wait for `Retry-After`, and limit retries.',
     {
@@ -215,7 +219,7 @@ export function errorResponse(
     headers: headersOf([
       ERROR_HEADER,
       ...headers,
-      ...(code === 'unavailable' ? ['Quorate-Overloaded?' as const] : []),
+      ...(code === 'unavailable' ? (['Quorate-Overloaded?', 'Counter-Overloaded?'] as const) : []),
     ]),
     content: {
       'application/problem+json': { schema: schema('Problem'), example: { ...json, ...fields } },

@@ -162,7 +162,7 @@ function valueResponse(
 }
 
 export function unavailableResponse(
-  { reason, isIsolated, isOverloaded, isDiskFull, policyError }: Unavailable,
+  { reason, isIsolated, isOverloaded, isHotCounter, isDiskFull, policyError }: Unavailable,
   headers: Headers,
 ): HttpResponse {
   if (policyError === 'forbidden') return rejection('not-allowed', reason).response;
@@ -170,6 +170,7 @@ export function unavailableResponse(
   const response = problem(policyError ?? (isDiskFull ? 'disk-full' : 'unavailable'), reason, {
     'Retry-After': RETRY_AFTER,
     ...(isOverloaded && { 'Quorate-Overloaded': 'true' }),
+    ...(isHotCounter && { 'Counter-Overloaded': 'true' }),
     ...headers,
   });
   return isIsolated ? { ...response, closes: true } : response;
