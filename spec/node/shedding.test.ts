@@ -1,12 +1,15 @@
 /** How each protocol uses the shedder. spec/net/shedder.test.ts tests when it sheds. */
+
+import { constants } from 'node:http2';
 import { mock } from 'node:test';
 import test from 'ava';
+import { SHOULD_RATE_LIMIT } from '../../src/grpc/methods.ts';
 import { MAX_CONCURRENT_LISTS } from '../../src/limits.ts';
 import type { Holder } from '../../src/net/pool.ts';
 import { hasGivenUp, type SheddableCaller, Shedder } from '../../src/net/shedder.ts';
 import { Metrics } from '../../src/statistics/metrics.ts';
 import { eventually } from '../cluster/processes.ts';
-import { hit } from '../grpc/client.ts';
+import { framed, hit } from '../grpc/client.ts';
 import { serveGrpc } from '../grpc/serve.ts';
 import { ask, connectRaw, post, serve } from '../http/harness.ts';
 import { command, replies, serveResp } from '../resp/harness.ts';
@@ -231,8 +234,25 @@ test('gRPC: a shed call is UNAVAILABLE, and health checks still pass', async (t)
 
 test('gRPC: a call that outlasts its deadline counts as abandoned, even if no cancellation has arrived', async (t) => {
   const shedder = Object.assign(new Switch(), { isOn: false });
-  const { connect } = await serveGrpc(t, { intercept: delayedWrites().intercept }, { shedder });
+  const { intercept, release } = delayedWrites();
+  const { connect } = await serveGrpc(t, { intercept }, { shedder });
   t.like(await connect().shouldRateLimit(hit(), { 'grpc-timeout': '20m' }), { code: 'DEADLINE_EXCEEDED' });
+  release();
   await eventually('the call is released', async () => shedder.released === 1 || null);
   t.is(shedder.abandoned, 1);
+});
+
+test('gRPC: a canceled call is part of the backlog until its write ends', async (t) => {
+  const shedder = Object.assign(new Switch(), { isOn: false });
+  const { intercept, arrived, release } = delayedWrites();
+  const client = (await serveGrpc(t, { intercept }, { shedder })).connect();
+  const [unsent, sent] = [client.open(), client.open()];
+  sent.stream.end(framed(SHOULD_RATE_LIMIT.requestSerialize(hit())));
+  await arrived(1);
+  for (const { stream } of [sent, unsent]) stream.close(constants.NGHTTP2_CANCEL);
+  await eventually('the call without a message is released', async () => shedder.released > 0 || null);
+  await client.check();
+  t.like(shedder, { admitted: 2, released: 1 });
+  release();
+  await eventually('the other call is released', async () => shedder.released === 2 || null);
 });

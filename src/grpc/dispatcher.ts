@@ -91,7 +91,8 @@ export class Dispatcher {
   }
 
   /** Runs a call whose request was `message`, and sends the response. Returns how many descriptors it has. */
-  run({ stream, headers, client, remainingMs }: GrpcCall, message: Buffer): number {
+  run(request: GrpcCall, message: Buffer): number {
+    const { stream, headers, client, remainingMs } = request;
     // Other metadata is left out, because the library prints values that it finds invalid, and one is a secret.
     const used: GrpcCall['headers'] = {
       ':path': headers[':path'],
@@ -103,7 +104,9 @@ export class Dispatcher {
     // The library has rejected the content type.
     if (call === undefined) return 0;
     const method = this.#methods.get(headers[':path']) as Method;
+    request.started();
     return method.serve(message, client, (failure, response) => {
+      request.finished();
       if (failure === null) call.sendMessage(response, unused);
       call.sendStatus(
         failure ? { ...failure, metadata: Metadata.fromHttp2Headers(failure.metadata ?? {}) } : OK,

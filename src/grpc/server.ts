@@ -162,7 +162,7 @@ export class GrpcServer {
       onShed?.();
       return overloadFailure(service, OVERLOADED.reason);
     }
-    call.stream.once('close', () => shedder?.release(client, call));
+    call.whenEnded(() => shedder?.release(client, call));
     return null;
   }
 }
