@@ -138,8 +138,14 @@ test.serial('replace does not shrink the cluster if the new node is already a me
 });
 
 /** Kills both nodes, and starts the disk of `old` at the address of `dead`. */
-async function moveDisk(t: ExecutionContext, cluster: ProcessCluster, old: NodeProcess, dead: NodeProcess) {
-  for (const node of cluster.nodes) await node.request('POST', '/counter/a', '1');
+async function moveDisk(
+  t: ExecutionContext,
+  cluster: ProcessCluster,
+  old: NodeProcess,
+  dead: NodeProcess,
+  running = cluster.nodes,
+) {
+  for (const node of running) await node.request('POST', '/counter/a', '1');
   await Promise.all([old.stop('SIGKILL'), dead.stop('SIGKILL')]);
   const moved = cluster.another(old.id, Number(new URL(dead.url).port));
   t.teardown(() => moved.stop('SIGKILL').then(() => {}));
@@ -186,6 +192,24 @@ for (const [from, to] of [
       t.is((await moved.request('GET', '/counter/a/consistent_value')).body, '3');
     },
   );
+
+test.serial(
+  'a member that never started can be replaced after another has moved to its address',
+  async (t) => {
+    const cluster = await ProcessCluster.spawn(3);
+    t.teardown(() => cluster.dispose());
+    const [first, old, absent] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
+    await absent.stop('SIGKILL');
+    await Promise.all([first, old].map((node) => node.request('POST', '/config', cluster.config)));
+    await Promise.all([first.ready(), old.ready()]);
+    await (await moveDisk(t, cluster, old, absent, [first, old])).ready();
+    await first.ready();
+    const next = await another(t, cluster, '4');
+    const added = await quorate('members', 'add', next.node, '--node', first.node);
+    t.is([...added.output.matchAll(/ yes +100%$/gm)].length, 3, added.output + added.errors);
+    t.is((await next.request('GET', '/counter/a/consistent_value')).body, '2');
+  },
+);
 
 test.serial('while neither member at a shared address responds, a change must remove both', async (t) => {
   const { cluster, first, last: dead, members } = await clusterOf(t, 5);

@@ -287,7 +287,11 @@ async function probe(
   }
   const awaited = others.filter((address) => ids.has(address));
   const responded = addresses.length - others.length + awaited.length;
-  const isUnchanged = members.length === voters.length && voters.every((voter) => isListedIn(members, voter));
+  // One node can match two voters: itself, and one without an ID whose address it has taken.
+  const isUnchanged =
+    members.length === voters.length &&
+    voters.every((voter) => isListedIn(members, voter)) &&
+    members.every((member) => voters.some((voter) => isListedIn([member], voter)));
   return { members, responded, awaited, joining, isUnchanged, hasMoved: !isSameList };
 }
 
