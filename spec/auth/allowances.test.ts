@@ -1,12 +1,12 @@
 import test from 'ava';
 import type { Execute, Result } from '../../src/api/execute.ts';
-import { plainKey, withKey } from '../../src/api/keys.ts';
+import { holdKey, plainKey, withKey } from '../../src/api/keys.ts';
 import { lacksKey } from '../../src/api/reasons.ts';
 import type { Client } from '../../src/auth/access.ts';
-import type { BatchedOperation } from '../../src/counter/operation.ts';
+import type { BatchedOperation, EntryOperation } from '../../src/counter/operation.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
-import { MAX_RETENTION_MS, MAX_WAITING, MAX_WATCHERS } from '../../src/limits.ts';
+import { MAX_RETENTION_MS, MAX_WAITING, MAX_WATCHERS, URGENT_HEADROOM } from '../../src/limits.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 import { apiOf, responding, TestService } from '../node/test-service.ts';
 import { listOf, tokensOf } from './access.ts';
@@ -64,6 +64,27 @@ test('a token has a limit on concurrent requests, which does not affect other to
   t.is(waiting.length, MAX_WAITING / 2 + 1);
   waiting[0]?.();
   increment('greedy');
+  t.deepEqual(results, [{ type: 'recorded' }]);
+});
+
+test('a token at its limit on concurrent requests can still end and extend holds, within a bound', (t) => {
+  const waiting: Done[] = [];
+  const service = new TestService({ intercept: ({ respond }) => void waiting.push(respond) });
+  const client = limited(tokensOf({ greedy: ALL }).authenticate('greedy', null), service);
+  const results: Result[] = [];
+  const send = (operation: EntryOperation) =>
+    client.apply('a', [withKey(operation, holdKey('h', 60_000))], (result) => results.push(result));
+  for (let count = 0; count < MAX_WAITING / 2; count += 1) client.increment('a', 1n, () => {});
+  send({ type: 'get-hold' });
+  t.true(isRejected(results.pop()));
+  const extension = { type: 'extend-hold', ttl: 1_000 } as const;
+  for (let count = 1; count < (URGENT_HEADROOM * MAX_WAITING) / 2; count += 1) send(extension);
+  send({ type: 'void-hold', isAbort: false });
+  t.is(results.length, 0);
+  send(extension);
+  t.true(isRejected(results.pop()));
+  waiting.pop()?.({ type: 'recorded' });
+  send(extension);
   t.deepEqual(results, [{ type: 'recorded' }]);
 });
 

@@ -1,4 +1,5 @@
 import test from 'ava';
+import { holdKey, withKey } from '../../src/api/keys.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
 import { Engine } from '../../src/engine/engine.ts';
 import {
@@ -11,6 +12,7 @@ import {
   MAX_WAITING,
   MIN_INPUTS_PER_TURN,
   SLOW_DISK_TICKS,
+  URGENT_HEADROOM,
 } from '../../src/limits.ts';
 import { about, accepted, ask, prepare, promise } from './messages.ts';
 import { TestCluster } from './test-cluster.ts';
@@ -120,6 +122,38 @@ test('a slow disk sheds load early, costs no CPU while it lasts, and every 202 c
   node.increment('after', 1);
   cluster.quiet();
   t.deepEqual(replyCounts(node), { counted: 1 });
+});
+
+const VOID = withKey({ type: 'void-hold', isAbort: false }, holdKey('h', 60_000));
+
+/** Returns how many of `count` holds on different counters are admitted to be voided. */
+function admittedVoids(node: TestNode, count: number): number {
+  const rejected: string[] = [];
+  for (const name of names(count, 'held')) node.core.apply(name, VOID, ({ type }) => rejected.push(type));
+  return count - rejected.length;
+}
+
+test('holds can still be ended at the limit on waiting requests, within a bound', (t) => {
+  const node = new TestNode().connect();
+  for (let i = 0; i < MAX_WAITING; i += 1) node.increment('hits', 1);
+  t.is(admittedVoids(node, MAX_WAITING), URGENT_HEADROOM * MAX_WAITING);
+});
+
+test('holds can still be ended at the limit on counters in flight, also through a peer, within a bound', (t) => {
+  const node = new TestNode().connect();
+  node.increment('first', 1);
+  work(node);
+  node.tick(SLOW_DISK_TICKS);
+  for (const name of names(MAX_IN_FLIGHT_SLOW_DISK)) node.increment(name, 1);
+  const batch = { origin: 'b', number: { incarnation: 1, sequence: 1 }, time: 0 };
+  for (const [name, keyed] of Object.entries({ ordinary: [], urgent: [VOID] })) {
+    const command = { type: 'ops' as const, ...batch, operations: [int64Add(1n)], keyed };
+    const before = node.core.counters.size;
+    node.core.receive('b', [about(name, { type: 'submit', leader: null, command })]);
+    work(node);
+    t.is(node.core.counters.size - before, keyed.length, name);
+  }
+  t.is(admittedVoids(node, MAX_IN_FLIGHT_SLOW_DISK), URGENT_HEADROOM * MAX_IN_FLIGHT_SLOW_DISK - 1);
 });
 
 test('a node whose flush hangs stops accepting new counters from its peers, and resumes afterward', (t) => {

@@ -5,7 +5,15 @@ import type { Execute, Request, Result, Unavailable } from '../api/execute.ts';
 import { overloaded, unavailable } from '../api/reasons.ts';
 import type { Api, NodeService, Watcher } from '../api/service.ts';
 import { compareNames } from '../counter/name-order.ts';
-import { MAX_CONCURRENT_LISTS, MAX_WATCHERS, RANKS, sharesOf, UNRESERVED_KEYS } from '../limits.ts';
+import { isUrgent } from '../counter/operation.ts';
+import {
+  MAX_CONCURRENT_LISTS,
+  MAX_WATCHERS,
+  RANKS,
+  sharesOf,
+  UNRESERVED_KEYS,
+  URGENT_HEADROOM,
+} from '../limits.ts';
 import { type Holder, Pool, type Rank } from '../net/pool.ts';
 import { MEMORY } from '../observe/memory.ts';
 import { quote } from '../observe/quote.ts';
@@ -25,6 +33,8 @@ export interface Permissions extends Allowance {
 /** What the tokens of one node share, across protocols. A node without tokens enforces only the totals. */
 export class Pools {
   readonly requests = new Pool('concurrent requests', sharesOf(MEMORY.requests));
+  /** For urgent operations that don't fit in `requests`. */
+  readonly urgent = new Pool('urgent requests', sharesOf(URGENT_HEADROOM * MEMORY.requests));
   readonly watches = new Pool('event streams', sharesOf(MAX_WATCHERS));
   readonly holdLists = new Pool('concurrent lists of holds', sharesOf(MAX_CONCURRENT_LISTS));
 }
@@ -96,9 +106,13 @@ export class Client implements Holder {
     return (request, done) => {
       if (request.type === 'local read') return execute(request, done);
       const count = operationsIn(request);
-      const pool = request.type === 'holds' ? this.#pools.holdLists : this.#pools.requests;
+      let pool = request.type === 'holds' ? this.#pools.holdLists : this.#pools.requests;
       const rejection = this.take(pool, count);
-      if (rejection !== null) return done(rejection);
+      if (rejection !== null) {
+        pool = this.#pools.urgent;
+        const hasHeadroom = request.type === 'operations' && request.operations.every(isUrgent);
+        if (!hasHeadroom || pool.acquire(this, count) !== null) return done(rejection);
+      }
       this.executeAcquired(api, request, (result) => {
         pool.release(this, count);
         done(result);

@@ -100,6 +100,11 @@ export function ignoresMaxKeys(operation: AnyOperation): boolean {
   return entryKindOf(operation)?.ignoresMaxKeys ?? false;
 }
 
+/** Whether it ends or extends a hold. The work under that was already admitted, so it gets URGENT_HEADROOM in an overload. */
+export function isUrgent(operation: AnyOperation): boolean {
+  return operation.type === 'extend-hold' || entryKindOf(operation)?.endsHold === true;
+}
+
 /** See `EntryKind.downgraded`. */
 export function downgraded<O extends AnyOperation>(operation: O, version: ClusterVersion): O {
   if (version === LATEST_VERSION || !isEntryOperation(operation)) return operation;

@@ -1,5 +1,12 @@
 import type { CounterMessage } from '../cluster/messages.ts';
-import { MAX_IN_FLIGHT, MAX_IN_FLIGHT_SLOW_DISK, MAX_INBOX, MAX_UNFLUSHED } from '../limits.ts';
+import { isUrgent } from '../counter/operation.ts';
+import {
+  MAX_IN_FLIGHT,
+  MAX_IN_FLIGHT_SLOW_DISK,
+  MAX_INBOX,
+  MAX_UNFLUSHED,
+  URGENT_HEADROOM,
+} from '../limits.ts';
 import { majorityAlive } from '../paxos/environment.ts';
 import type { Engine } from './engine.ts';
 
@@ -18,12 +25,13 @@ export class Overload {
 
   /**
    * Whether to reject a write to `counter`, from a client or forwarded by a peer. Without a majority, nothing is
-   * shed: pending increments aren't retried then, so their counters don't stay in memory.
+   * shed: pending increments aren't retried then, so their counters don't stay in memory. The write may exceed the limit by the
+   * share `headroom`.
    */
-  rejects(counter: string): boolean {
+  rejects(counter: string, headroom: number): boolean {
     const { counters, environment, groupCommit } = this.#engine;
     const limit = groupCommit.isSlow ? MAX_IN_FLIGHT_SLOW_DISK : this.#maxInFlight;
-    if (this.#engine.active < limit && !this.isDiskBehind) return false;
+    if (this.#engine.active < limit * (1 + headroom) && !this.isDiskBehind) return false;
     if (counters.peek(counter)?.counter.isBusy === true) return false;
     return majorityAlive(environment) || environment.awaitsNewVoters;
   }
@@ -42,8 +50,15 @@ export class Overload {
    * Whether to drop a peer's message, which the protocol tolerates. Votes depend only on the local disk. If they were also
    * dropped because of work in flight, overloaded nodes could wait for each other forever.
    */
-  drops(counter: string, { type }: CounterMessage): boolean {
-    if (type === 'submit') return this.rejects(counter);
+  drops(counter: string, message: CounterMessage): boolean {
+    const { type } = message;
+    if (type === 'submit') {
+      const { command } = message;
+      return this.rejects(
+        counter,
+        command.type === 'ops' && command.keyed.some(isUrgent) ? URGENT_HEADROOM : 0,
+      );
+    }
     if (!this.isDiskBehind) return false;
     const writes = type === 'prepare' || type === 'accept' || type === 'chosen' || type === 'learn';
     return writes && this.#engine.counters.peek(counter) === undefined;

@@ -39,9 +39,9 @@ export class Requests {
     this.#max = max;
   }
 
-  /** Whether `count` more requests stay within the limit. */
-  admits(count: number): boolean {
-    return this.#count + count <= this.#max;
+  /** Whether `count` more requests stay within the limit, which they may exceed by the share `headroom`. */
+  admits(count: number, headroom = 0): boolean {
+    return this.#count + count <= this.#max * (1 + headroom);
   }
 
   /** Returns the request ID to pass to `resolve`. */

@@ -5,7 +5,13 @@ import type { Instance } from '../cluster/instance.ts';
 import type { Membership, PeerMemory } from '../cluster/membership.ts';
 import type { PeerMessage, Transport } from '../cluster/messages.ts';
 import { type Acks, NO_ACKS } from '../counter/batching/acks.ts';
-import { type BatchedOperation, type Operation, rightFor, setsExpiry } from '../counter/operation.ts';
+import {
+  type BatchedOperation,
+  isUrgent,
+  type Operation,
+  rightFor,
+  setsExpiry,
+} from '../counter/operation.ts';
 import { GET } from '../counter/ops/get.ts';
 import type { ClosedTimes } from '../counter/register/closed-time.ts';
 import {
@@ -25,7 +31,13 @@ import { Prefetcher } from '../engine/prefetcher.ts';
 import { type CoreReply, type Done, Requests } from '../engine/requests.ts';
 import { Resubmission } from '../engine/resubmission.ts';
 import { Values } from '../engine/values.ts';
-import { IN_USE_TICKS, OPERATIONS_PER_BATCH, TICK_MS, UNREADY_AFTER_TIMEOUT_TICKS } from '../limits.ts';
+import {
+  IN_USE_TICKS,
+  OPERATIONS_PER_BATCH,
+  TICK_MS,
+  UNREADY_AFTER_TIMEOUT_TICKS,
+  URGENT_HEADROOM,
+} from '../limits.ts';
 import { type LocalNode, Members } from '../membership/members.ts';
 import { Peers } from '../membership/peers.ts';
 import { Upgrade } from '../membership/upgrade.ts';
@@ -420,7 +432,8 @@ export class Core implements LocalNode {
 
   apply(counter: string, operation: BatchedOperation, done: Done): void {
     const lacksTime = this.#options.clock.hasFailed && this.#needsTime(counter, [operation]);
-    const rejection = lacksTime ? NO_TIME : this.#writeRejection(counter);
+    const headroom = isUrgent(operation) ? URGENT_HEADROOM : 0;
+    const rejection = lacksTime ? NO_TIME : this.#writeRejection(counter, 1, headroom);
     if (rejection === null && isClientWrite(operation)) this.#clientWrites += 1;
     this.#enqueue(counter, operation, rejection, done);
   }
@@ -715,18 +728,24 @@ export class Core implements LocalNode {
   }
 
   /** Why this node can't accept requests now, or null if it can. */
-  #rejection(requests = 1): Extract<CoreReply, { type: 'failed' | 'overloaded' | 'removed' }> | null {
+  #rejection(
+    requests = 1,
+    headroom = 0,
+  ): Extract<CoreReply, { type: 'failed' | 'overloaded' | 'removed' }> | null {
     if (this.#engine.failure !== null) return { type: 'failed', error: this.#engine.failure };
-    if (!this.#requests.admits(requests)) return { type: 'overloaded' };
+    if (!this.#requests.admits(requests, headroom)) return { type: 'overloaded' };
     if (this.#environment.isVoter) return null;
     const { voters } = this.#members.membership.configuration;
     return { type: 'removed', voters: voters.map(({ address }) => address) };
   }
 
   /** Unlike a read, a write can outlive its request, so it is also subject to load shedding. */
-  #writeRejection(counter: string, requests = 1): CoreReply | null {
+  #writeRejection(counter: string, requests = 1, headroom = 0): CoreReply | null {
     this.#usedAt = this.#environment.now;
-    return this.#rejection(requests) ?? (this.#overload.rejects(counter) ? { type: 'overloaded' } : null);
+    return (
+      this.#rejection(requests, headroom) ??
+      (this.#overload.rejects(counter, headroom) ? { type: 'overloaded' } : null)
+    );
   }
 
   #entered(isNewEpoch: boolean): void {
