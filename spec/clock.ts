@@ -13,4 +13,4 @@ export function synchronizedClock(now: () => number = () => 0) {
 }
 
 /** With a clock that stands still, links send no probes and are never relayed. */
-export const STOPPED_GAUGES = { monotonic: () => 0, cpuTime: () => 0, flushTime: () => 0 };
+export const STOPPED_GAUGES = { monotonic: () => 0, cpuTime: () => 0, flushTime: () => 0, inboxAge: () => 0 };

@@ -36,6 +36,7 @@ export function worldOf(self: NodeId, ...nodes: NodeId[]): World {
     quorum: nodes,
     adaptiveTimeout: 20,
     hedge: 20,
+    queuing: 0,
     reservation: () => 20,
     minority: 'accept',
     horizon: 0,

@@ -89,7 +89,10 @@ export class Host {
   /** The last thing that the node did, other than sending a heartbeat or a status. */
   readonly activity: { at: number; moment: Moment | null } = { at: 0, moment: null };
   readonly #flushGroup: number;
-  readonly #inputsPerTurn: number;
+  /** It takes effect at the next start. */
+  inputsPerTurn: number;
+  /** The milliseconds until a scheduled turn runs. Unlike with `slowness`, frames and ticks keep arriving. */
+  turnDelay = 0;
   #failpoint: { readonly moment: Moment; readonly onTrigger: () => void } | null = null;
   readonly #world: World;
   readonly #options: HostOptions;
@@ -111,7 +114,7 @@ export class Host {
     // Runs have few counters, so the group commit size is tiny or unlimited.
     this.#flushGroup = world.rng(`flushes of ${node}`).pick([2, Infinity]);
     // Runs have short inboxes, so only a tiny limit spreads one over several turns.
-    this.#inputsPerTurn = world.rng(`turns of ${node}`).chance(0.2) ? 1 : INPUTS_PER_TURN;
+    this.inputsPerTurn = world.rng(`turns of ${node}`).chance(0.2) ? 1 : INPUTS_PER_TURN;
     this.disk = this.#newDisk('first');
     this.#clock(this.#rngs.disk.next() * TICK_MS);
   }
@@ -180,11 +183,11 @@ export class Host {
             isSetBackFrom: ({ time }: { time: number }) => (this.#world.clusterTime?.() ?? this.time) < time,
           },
         ),
-      schedule: (run) => this.#world.agenda.after(0, () => this.run(current(), run)),
+      schedule: (run) => this.#world.agenda.after(this.turnDelay, () => this.run(current(), run)),
       delay: (run) => this.#world.agenda.after(GROUP_COMMIT_DELAY_MS, () => this.run(current(), run)),
       supportedVersion: this.supportedVersion,
       flushGroup: this.#flushGroup,
-      inputsPerTurn: this.#inputsPerTurn,
+      inputsPerTurn: this.inputsPerTurn,
       readTimeout: READ_TIMEOUT,
       failed: () => this.#failed(current()),
       entered: ({ configuration }) => {

@@ -58,6 +58,9 @@ export interface NetworkHealth {
   /** The lag of the nearest majority, and its sustained value. Both are 0 without a majority. */
   readonly majorityLag: number;
   readonly majorityDelay: number;
+  /** The ticks of the lag that the peer's own work explains, and the same for the least busy majority. */
+  queuing(node: NodeId): number;
+  readonly majorityQueuing: number;
 }
 
 export const UNMEASURED: NetworkHealth = {
@@ -70,6 +73,8 @@ export const UNMEASURED: NetworkHealth = {
   echoAge: () => 0,
   majorityLag: 0,
   majorityDelay: 0,
+  queuing: () => 0,
+  majorityQueuing: 0,
 };
 
 export interface NodeEnvironmentOptions extends Pick<Minority, 'minority'> {
@@ -114,6 +119,7 @@ export class NodeEnvironment implements OriginEnvironment {
   inFlight = 0;
   /** The ticks that distance alone can make a request take. Nothing that waits for one should give up sooner. */
   minTimeout = 0;
+  queuing = 0;
   readonly #adaptiveTimeout = new AdaptiveTimeout();
   readonly #options: NodeEnvironmentOptions;
   readonly #lateUntil = new Map<NodeId, number>();
@@ -231,6 +237,13 @@ export class NodeEnvironment implements OriginEnvironment {
   /** Whether a reply that was due from `node` at the tick `dueAt` is lost, rather than queued on a link that still delivers. */
   isOverdue(node: NodeId, dueAt: number): boolean {
     return this.now >= dueAt + this.network.echoAge(node);
+  }
+
+  /** A forwarded write passes the leader's inbox twice. A slow leader isn't worth waiting for. */
+  measureQueuing(inboxAgeMs: number, leader: NodeId | undefined): void {
+    const { network } = this;
+    const atLeader = leader === undefined || network.isSlow(leader) ? 0 : network.queuing(leader);
+    this.queuing = Math.floor(inboxAgeMs / TICK_MS) + 2 * atLeader + network.majorityQueuing;
   }
 
   tick(): void {

@@ -8,6 +8,7 @@ import type { CounterState, CounterTypes } from '../counter/register/state.ts';
 import {
   DEFAULT_MAX_ENTRIES,
   INPUTS_PER_TURN,
+  MAX_INBOX_AGE_MS,
   MAX_TIMEOUT_DELAY_TICKS,
   MIN_INPUTS_PER_TURN,
   MIN_TIMEOUT_CHECKS,
@@ -98,6 +99,7 @@ interface EngineOptions extends Pick<GroupCommitOptions, 'store' | 'delay' | 'fl
 interface ReceivedFrame {
   readonly from: NodeId;
   readonly messages: readonly PeerMessage[];
+  readonly arrivedAt: number;
   next: number;
 }
 
@@ -190,6 +192,13 @@ export class Engine {
     return this.#backlog;
   }
 
+  /** The milliseconds for which the oldest message has been waiting for the CPU. Ticks won't do, because a busy node misses most. */
+  get inboxAge(): number {
+    const [oldest] = this.#inbox;
+    if (oldest === undefined || this.#options.protocols.isPaused()) return 0;
+    return Math.max(0, Math.min(MAX_INBOX_AGE_MS, Math.floor(this.environment.time - oldest.arrivedAt)));
+  }
+
   /** The number of counters that have work in flight, or may have by the end of this turn. */
   get active(): number {
     return this.counters.inFlight.length + this.#admitted;
@@ -203,7 +212,7 @@ export class Engine {
   /** Adds a frame to the inbox. */
   receive(from: NodeId, messages: readonly PeerMessage[]): void {
     if (this.#failure !== null || messages.length === 0) return;
-    this.#inbox.push({ from, messages, next: 0 });
+    this.#inbox.push({ from, messages, arrivedAt: this.environment.time, next: 0 });
     this.#backlog += messages.length;
     this.schedule();
   }
@@ -283,6 +292,7 @@ export class Engine {
   tick(): void {
     const { inFlight } = this.counters;
     const { now } = this.environment;
+    this.environment.measureQueuing(this.inboxAge, this.shared.leader?.node);
     this.groupCommit.tick(now);
     // Proposers can't evict entries until a majority has a commit point above them on disk.
     const { commitPoint, durable } = this.shared;

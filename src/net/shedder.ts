@@ -8,10 +8,13 @@
  */
 import type { Socket } from 'node:net';
 import {
+  MAX_BATCH_INCREMENTS,
+  MAX_BATCH_WAIT_MS,
   MAX_PIPELINED,
   MAX_SHED_CREDIT,
   MAX_SHED_PER_ADMITTED,
   PIPELINE_TARGET_MS,
+  REQUEST_TIMEOUT_MS,
   SATURATED_WINDOWS,
   SHED_CALLERS,
   SHED_END_MS,
@@ -108,6 +111,19 @@ export class Shedder {
     this.#window.isFull = true;
     if ((this.#callers.get(caller) ?? 0) < limit / this.#callers.size) return true;
     return holder !== null && this.#loadOf(holder).requests < limit / this.#tokens.size;
+  }
+
+  /** How many increments of `POST /counters` may be in flight. It takes more to fill a longer path. */
+  get maxBatchIncrements(): number {
+    return MAX_BATCH_INCREMENTS * (1 + this.#conditions.travelMs / PIPELINE_TARGET_MS);
+  }
+
+  /** Whether to shed an admitted request that hasn't started after `waitedMs`. */
+  shedsWaiting(caller: SheddableCaller, waitedMs: number): boolean {
+    const isShed =
+      waitedMs >= (this.isShedding || hasGivenUp(caller) ? MAX_BATCH_WAIT_MS : REQUEST_TIMEOUT_MS);
+    this.#window.hasShed ||= isShed;
+    return isShed;
   }
 
   /** False if the request must be rejected. Otherwise, call `release` when it has ended. */

@@ -327,6 +327,11 @@ export class Core implements LocalNode {
     return TICK_MS * this.#engine.groupCommit.flushTicks;
   }
 
+  /** See `Engine.inboxAge`. */
+  get inboxAge(): number {
+    return this.#engine.inboxAge;
+  }
+
   get freshness(): Freshness {
     return this.#election.freshness;
   }

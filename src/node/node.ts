@@ -216,6 +216,7 @@ function gaugesOf(service: () => Service): Gauges {
       return (user + system) / 1_000;
     },
     flushTime: () => service().node.core?.flushTime ?? 0,
+    inboxAge: () => service().node.core?.inboxAge ?? 0,
   };
 }
 

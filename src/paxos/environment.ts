@@ -83,6 +83,11 @@ export interface Environment extends Acknowledged {
    * Ticks after which an accept is also sent to the nodes outside `quorum`. Nearly all replies arrive sooner.
    */
   readonly hedge: number;
+  /**
+   * Ticks that a message and its reply may now spend in the inboxes of busy nodes. Each retry is put off by the current value,
+   * because it would only lengthen the queue that it waits in.
+   */
+  readonly queuing: number;
   /** Ticks for which a vote stays reserved for the retry of a conflicting command from `origin`. */
   reservation(origin: NodeId): number;
   readonly random: Random;

@@ -87,7 +87,14 @@ export class Proposer<T extends TypeConfig> {
   /** The tick at which `tick` next has work, or null. Retries are suspended while there is no majority. */
   get alarm(): number | null {
     if (this.#phase === 'idle') return this.#reservation?.until ?? null;
-    return this.isBusy && majorityAlive(this.#context.environment) ? this.#wakeAt : null;
+    return this.isBusy && majorityAlive(this.#context.environment) ? this.#retryAt : null;
+  }
+
+  /** A hedge isn't put off, because it is how a write gets around a busy node. */
+  get #retryAt(): number {
+    const { nodes, queuing } = this.#context.environment;
+    const isHedge = this.#phase === 'accepting' && this.#asked.length < nodes.length;
+    return this.isEngaged && !isHedge ? this.#wakeAt + queuing : this.#wakeAt;
   }
 
   /** Queues `command`. Only the latest command of each lane is kept. */
@@ -177,7 +184,7 @@ export class Proposer<T extends TypeConfig> {
       if (now < this.#reservation.until) return;
       this.#reservation = null;
       this.#resume();
-    } else if (now >= this.#wakeAt) this.#retry(true);
+    } else if (now >= this.#retryAt) this.#retry(true);
   }
 
   /** A link or the leader has changed. */

@@ -106,7 +106,8 @@ export class Term implements OwnTerm {
 
   /** Whether the leader should give up on this term and start the next one. */
   get isStuck(): boolean {
-    const timeout = Math.max(STUCK_TERM_TICKS, this.#engine.environment.minTimeout);
+    const { minTimeout, queuing } = this.#engine.environment;
+    const timeout = Math.max(STUCK_TERM_TICKS, minTimeout) + queuing;
     return this.isDurable && (this.lag >= timeout || this.#lastSlot - this.#committed >= MAX_OPEN_SLOTS);
   }
 

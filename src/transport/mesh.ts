@@ -64,6 +64,8 @@ export interface Gauges {
   readonly cpuTime: () => number;
   /** How long flushes currently take. */
   readonly flushTime: () => number;
+  /** How long the oldest unhandled message from a peer has been waiting. */
+  readonly inboxAge: () => number;
 }
 
 export interface MeshOptions {
@@ -139,6 +141,7 @@ const SLOW_ADVICE =
 export class Mesh implements NetworkHealth {
   majorityLag = 0;
   majorityDelay = 0;
+  majorityQueuing = 0;
   farthest = 0;
   remoteness = { lowest: 0, highest: 0 };
   readonly #options: MeshOptions;
@@ -291,6 +294,10 @@ export class Mesh implements NetworkHealth {
     return Math.floor(Math.max(this.#lagOf(route?.direct), this.#lagOf(route?.relayed)) / TICK_MS);
   }
 
+  queuing(node: NodeId): number {
+    return Math.floor((this.#reachable.get(node)?.active?.prober.queuing ?? 0) / TICK_MS);
+  }
+
   /** Only the active path counts, because a request that is queued on an abandoned one is worth sending again. */
   echoAge(node: NodeId): number {
     const echo = this.#reachable.get(node)?.active?.prober.confirmedAt ?? this.#now;
@@ -347,8 +354,10 @@ export class Mesh implements NetworkHealth {
       via === undefined ? topology.delay(self, address) : topology.delayVia(self, via, address);
     const probers = [...this.#routes.values()].flatMap(({ direct }) => direct?.prober ?? []);
     this.#padding.review(this.#now, this.#interval, probers);
+    const inboxAge = this.#options.gauges.inboxAge();
     for (const route of this.#routes.values()) {
-      for (const path of [route.direct, route.relayed]) path?.prober.send(this.#now, this.#work, this.#state);
+      for (const path of [route.direct, route.relayed])
+        path?.prober.send(this.#now, this.#work, inboxAge, this.#state);
       this.#steer(settings, route);
       if (route.active === null) continue;
       route.slowness.review(delayOf(route), topology, elapsed);
@@ -363,6 +372,7 @@ export class Mesh implements NetworkHealth {
       return milliseconds === Infinity ? 0 : Math.floor(milliseconds / TICK_MS);
     };
     this.majorityLag = ticksOfMajority(({ active }) => this.#lagOf(active));
+    this.majorityQueuing = ticksOfMajority(({ active }) => active?.prober.queuing ?? 0);
     this.majorityDelay = ticksOfMajority((route) => route.lastDistance + delayOf(route));
     const distances = [...this.#routes.values()].map(({ lastDistance }) => lastDistance);
     this.farthest = Math.min(MAX_DISTANCE_MS, Math.max(0, ...distances));

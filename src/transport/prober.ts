@@ -45,13 +45,20 @@ export class Prober {
     this.#send = send;
   }
 
-  send(now: number, work: number, state: LinkState): void {
+  /**
+   * Probes bypass the inbox, so its age is added to the round trip that the peer measures. It is also reported as work, so that it
+   * doesn't make this node look slow.
+   */
+  send(now: number, work: number, inboxAge: number, state: LinkState): void {
     this.unpadded = this.padsNext ? 0 : this.unpadded + 1;
     const isSent = this.#send({
       type: 'linkProbe',
       sentAt: now,
-      echo: this.#offset === null ? null : Math.min(now + this.#offset, Number.MAX_SAFE_INTEGER),
-      work,
+      echo:
+        this.#offset === null
+          ? null
+          : Math.max(0, Math.min(now + this.#offset - inboxAge, Number.MAX_SAFE_INTEGER)),
+      work: work + Math.ceil(inboxAge / WORK_ALLOWANCE),
       state: state === this.#sentState ? null : state,
       payload: this.padsNext ? PADDING : NO_PAYLOAD,
     });
@@ -69,13 +76,18 @@ export class Prober {
     this.#roundTrip = now - this.confirmedAt;
   }
 
-  /** The most CPU time that the peer has lately spent between two ticks. */
+  /** See `Probe.work`. */
   get peerWork(): number {
     return this.#peerWork;
   }
 
   get roundTrip(): number {
     return this.#roundTrip;
+  }
+
+  /** The part of the round trip that the peer's work explains. */
+  get queuing(): number {
+    return Math.min(this.#roundTrip, WORK_ALLOWANCE * this.#peerWork);
   }
 
   /** The latest round trip, or more if the next echo is overdue. That can take an `interval` at each end. */

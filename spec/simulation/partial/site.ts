@@ -175,6 +175,7 @@ export class Machine {
         monotonic: () => agenda.now,
         cpuTime: () => this.cpuTime,
         flushTime: () => this.core.flushTime,
+        inboxAge: () => this.core.inboxAge,
       },
       timings: () => timings,
       listener: {

@@ -81,9 +81,14 @@ export function submit(
 
 const SEALED = { type: 'submit' } as const;
 
+/** The tick at which the batch must be submitted again. Null while there is no majority. */
+export function retryAt(delivery: Delivery, environment: Environment): number | null {
+  return majorityAlive(environment) ? delivery.resendAt + environment.queuing : null;
+}
+
 /** Returns whether the batch must be submitted again now. */
 export function timesOut(delivery: Delivery, environment: Environment): boolean {
-  if (environment.now < delivery.resendAt || !majorityAlive(environment)) return false;
+  if (environment.now < (retryAt(delivery, environment) ?? Infinity)) return false;
   delivery.tries += 1;
   delivery.awaited = null;
   return true;

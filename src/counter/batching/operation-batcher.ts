@@ -56,6 +56,7 @@ import {
   type LocalReplica,
   type OriginContext,
   type OriginEnvironment,
+  retryAt,
   submit,
   timesOut,
 } from './delivery.ts';
@@ -196,7 +197,7 @@ export class OperationBatcher {
     if (this.#reservedUntil > 0) return earlier(queued, this.#reservedUntil);
     if (batch === null)
       return this.#keyed === null || this.#isReading ? queued : earlier(queued, this.#resumeAt);
-    const resend = majorityAlive(this.#context.environment) ? batch.resendAt : null;
+    const resend = retryAt(batch, this.#context.environment);
     const sent = earlier(
       batch.requests[batch.timedOut]?.deadline ?? null,
       batch.keyed[batch.keyedTimedOut]?.deadline ?? null,

@@ -7,6 +7,7 @@ import {
   type Delivery,
   type LocalReplica,
   type OriginContext,
+  retryAt,
   submit,
   timesOut,
 } from './delivery.ts';
@@ -113,7 +114,7 @@ export class SumBatcher {
 
   get alarm(): number | null {
     const batch = this.#inFlight;
-    const resend = batch !== null && majorityAlive(this.#context.environment) ? batch.resendAt : null;
+    const resend = batch && retryAt(batch, this.#context.environment);
     return earlier(resend, earlier(firstDeadline(batch), firstDeadline(this.#open)));
   }
 

@@ -13,9 +13,7 @@ import {
   MAX_ALL_OR_NOTHING_BODY,
   MAX_BATCH_LINE,
   MAX_IMPORT_BODY,
-  SMALL_BATCH_BYTES,
 } from '../../limits.ts';
-import { MEMORY } from '../../observe/memory.ts';
 import { quote } from '../../observe/quote.ts';
 import { integer } from '../../policy/syntax.ts';
 import { authorize } from '../authorization.ts';
@@ -29,11 +27,11 @@ import { decodeName } from '../target.ts';
 import { textOf } from '../wire/body.ts';
 import { serveAllOrNothing } from './all-or-nothing.ts';
 import { BATCH_EXAMPLE, batchItemOf, countersOf, ITEM_EXAMPLE } from './batch-items.ts';
+import { BatchQueue } from './batch-queue.ts';
 import { hasKey, keyOf, replayed } from './keys.ts';
 import { addOperationOf, addResponse, operationRequest, sumResponse, writeResponse } from './operations.ts';
 import { ADD_PARAMETERS, ALL, BATCH_PARAMETERS, HOLD_ID, HOLD_TTL, parseAmount } from './parameters.ts';
 import { OVER_LIMIT } from './quotas.ts';
-import { RoundRobin } from './round-robin.ts';
 import { failureResponse, type NodeInfo } from './values.ts';
 
 export const batchRoutes: readonly Route[] = [
@@ -202,23 +200,16 @@ function batchResponse(lines: readonly Line[]): HttpResponse {
   return lines.every((line) => line.isReplay) ? replayed(response) : response;
 }
 
-const turnsOf = perApp(() => new RoundRobin());
-/** The bodies of the batches that are partly parsed. */
-const parsingOf = perApp(() => {
-  // A closure per request would refer to the request, and V8 can keep a Map's deleted entries until a full collection.
-  const parsing = { bytes: 0, hasRoom: () => parsing.bytes < MEMORY.parsingBytes };
-  return parsing;
-});
+const queueOf = perApp(({ shedder }) => new BatchQueue(shedder));
 
 async function addMany(call: Call, ctx: Context, bytes: Buffer): Promise<HttpResponse> {
   const { app, client } = call;
   const { service } = app;
   const isAll = call.args.has(ALL);
-  const turn = () => turnsOf(app).next(ctx.req.socket);
-  const parsing = parsingOf(app);
+  const queue = queueOf(app);
+  const turn = () => queue.turn(ctx.req.socket);
   const size = bytes.length;
-  const hasRoom = size > SMALL_BATCH_BYTES ? parsing.hasRoom : undefined;
-  if (!isAll && !app.isShedding) await turnsOf(app).next(ctx.req.socket, hasRoom);
+  const isAdmitted = !app.isShedding && (isAll || (await queue.admit(client, ctx.req.socket, size)));
   const body = textOf(bytes, isAll ? expecting(BATCH_EXAMPLE) : EXPECTED);
   const hasDocument = isAll || isDocument(body);
   if (hasDocument) defaultTo(ctx, 'json');
@@ -228,7 +219,7 @@ async function addMany(call: Call, ctx: Context, bytes: Buffer): Promise<HttpRes
   // The hold's ID may have come from the body, where the route's `isKeyed` can't see it.
   ctx.state.isKeyed = args.has(HOLD_ID);
   if (args.has(ALL)) return serveAllOrNothing(call, args, document.counters);
-  if (app.isShedding) {
+  if (!isAdmitted) {
     app.metrics.http.countShed(false);
     return withOutcome(
       failureResponse(service.self, OVERLOADED),
@@ -248,15 +239,13 @@ async function addMany(call: Call, ctx: Context, bytes: Buffer): Promise<HttpRes
       () => `line ${at + 1}`,
       () => fromLine(text, args, service),
     );
-  let additions: Addition[];
-  parsing.bytes += size;
-  try {
-    additions = await (hasDocument
-      ? additionsOf(countersOf(document.counters, COUNTERS_PER_BATCH), item, turn)
-      : additionsOf(linesOf(body), line, turn));
-  } finally {
-    parsing.bytes -= size;
-  }
-  for (const { name } of additions) authorize(client, 'add', name);
-  return batchResponse(await executeAll(call, withShared(additions, key, args, service), key));
+  const addAll = <T>(items: readonly T[], parse: (item: T, at: number) => Addition) =>
+    queue.run(client, size, items.length, async () => {
+      const additions = await queue.parse(size, () => additionsOf(items, parse, turn));
+      for (const { name } of additions) authorize(client, 'add', name);
+      return batchResponse(await executeAll(call, withShared(additions, key, args, service), key));
+    });
+  return hasDocument
+    ? addAll(countersOf(document.counters, COUNTERS_PER_BATCH), item)
+    : addAll(linesOf(body), line);
 }

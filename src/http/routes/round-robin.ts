@@ -10,7 +10,7 @@ export class RoundRobin {
   /**
    * Resolves on the caller's turn. Rejects with an HttpProblem as soon as `socket` closes: the limits on connections and
    * their buffers no longer cover the request then, so nothing else would bound the queue. Until it `isReady`, the caller
-   * keeps its place and lets others pass. It is asked on every turn, so it may wait only for others in this queue.
+   * keeps its place and lets others pass. It is asked again after each turn of another caller, and after `wake`.
    */
   next(socket?: Socket, isReady = () => true): Promise<void> {
     return new Promise((resolve, reject) => {
@@ -26,11 +26,11 @@ export class RoundRobin {
       if (socket?.destroyed) return leave();
       socket?.once('close', leave);
       this.#queue.set(run, isReady);
-      this.#schedule();
+      this.wake();
     });
   }
 
-  #schedule(): void {
+  wake(): void {
     if (this.#isScheduled || this.#queue.size === 0) return;
     this.#isScheduled = true;
     nextTurn(() => {
@@ -39,9 +39,8 @@ export class RoundRobin {
         if (!isReady()) continue;
         this.#queue.delete(run);
         run();
-        break;
+        return this.wake();
       }
-      this.#schedule();
     });
   }
 }
