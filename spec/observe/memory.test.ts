@@ -130,3 +130,18 @@ test('V8 keeps the young generation at the governed size (Node.js 26.10, finding
   const size = Number(execFileSync(process.execPath, ['--input-type=module', '--eval', script]));
   t.true(size <= 16 * MIB, `${size} bytes`);
 });
+
+test('full collections do not let the young generation grow', (t) => {
+  const script = `
+    import v8 from 'node:v8';
+    import { syncBuiltinESMExports } from 'node:module';
+    import { governYoungGeneration } from ${JSON.stringify(import.meta.resolve('../../src/observe/young-generation.ts'))};
+    v8.setFlagsFromString = (flag) => console.log(flag);
+    v8.getHeapSpaceStatistics = () => [{ space_name: 'new_space', space_size: 1 }];
+    syncBuiltinESMExports();
+    gc();
+    governYoungGeneration(Infinity);
+    for (const end = performance.now() + 600; performance.now() < end; await new Promise(setImmediate)) gc();`;
+  const flags = execFileSync(process.execPath, ['--expose-gc', '--input-type=module', '--eval', script]);
+  t.is(`${flags}`, '--semi-space-growth-factor=1\n');
+});

@@ -3,7 +3,7 @@
  * brings about sooner or later. But a small fixed size is no better: with a backlog, requests outlive it, and collecting them
  * from the old generation takes the CPU that the node needs to catch up.
  */
-import { PerformanceObserver } from 'node:perf_hooks';
+import { constants, type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 import { YOUNG_GENERATION_STEPS } from '../limits.ts';
 
@@ -37,6 +37,11 @@ function mayDouble(size: number, max: number): boolean {
   return 1.9 * size <= max;
 }
 
+/** A full collection takes as long under any load, so a single one would double the young generation of a quiet node. */
+function isScavenge(entry: PerformanceEntry & { readonly detail?: unknown }): boolean {
+  return (entry.detail as { kind: number }).kind === constants.NODE_PERFORMANCE_GC_MINOR;
+}
+
 /** Limits the young generation of this process to `max` bytes, and to what its load needs. */
 export function governYoungGeneration(max: number): void {
   const policy = new YoungGeneration(max, performance.now());
@@ -46,7 +51,10 @@ export function governYoungGeneration(max: number): void {
   let isGrowing = false;
   allowGrowth(isGrowing);
   new PerformanceObserver((list) => {
-    const pause = list.getEntries().reduce((sum, { duration }) => sum + duration, 0);
+    const pause = list
+      .getEntries()
+      .filter(isScavenge)
+      .reduce((sum, { duration }) => sum + duration, 0);
     const size = getHeapSpaceStatistics().find((space) => space.space_name === 'new_space')?.space_size ?? 0;
     if (policy.collected(performance.now(), pause, size) === isGrowing) return;
     isGrowing = !isGrowing;
