@@ -20,9 +20,9 @@ const SAMPLES = 120;
 /** The pause between the client's increments, and between bursts of fuzzed connections. */
 const PAUSE_MS = 20;
 
-const { seconds, rate, seed } = new Command('fuzz')
+const { connections, rate, seed } = new Command('fuzz')
   .description('Start local clusters, send them malformed input, and check that they keep working.')
-  .option('--seconds <count>', 'duration of the run', integer(1, 86_400), 600)
+  .option('--connections <count>', 'connections to each of the two nodes', integer(1, 100_000_000), 120_000)
   .option(
     '--rate <count>',
     'maximum connections per second to each of the two nodes',
@@ -31,7 +31,7 @@ const { seconds, rate, seed } = new Command('fuzz')
   )
   .option('--seed <number>', 'seed for the generated input', integer(0, 1_000_000), randomInt(1_000_000))
   .parse()
-  .opts<{ seconds: number; rate: number; seed: number }>();
+  .opts<{ connections: number; rate: number; seed: number }>();
 
 /** What became of the complete requests. */
 class Responses {
@@ -60,7 +60,7 @@ for (const signal of ['SIGINT', 'SIGTERM']) {
   process.on(signal, () => void stopAll().finally(() => process.exit(130)));
 }
 
-console.log(`seed ${seed}, ${seconds} s, ${rate} connections per second to each of two nodes`);
+console.log(`seed ${seed}, ${connections} connections to each of two nodes, up to ${rate} per second`);
 const holds = await withTokens((tokens) =>
   Certificates.with((certificates) =>
     PolicyFile.with(POLICIES, ({ flags }) =>
@@ -90,14 +90,16 @@ async function visit(site: Site, link: Buffer, tls: readonly Buffer[]): Promise<
   const inFlight = new Set<Promise<void>>();
   const since = performance.now();
   const now = () => (performance.now() - since) / 1_000;
-  const repeat = async (intervalMs: number, step: () => unknown) => {
-    for (; now() < seconds; await pause(intervalMs)) await step();
-  };
   let calls = 0;
+  const repeat = async (step: () => unknown) => {
+    for (; calls < connections; await pause(PAUSE_MS)) await step();
+  };
   const call = () => {
     // Send less on a busy machine. Catching up in one burst would stall the taps, and with them the links.
-    const due = Math.min(now() * rate, calls + (2 * rate * PAUSE_MS) / 1_000);
+    const due = Math.min(connections, now() * rate, calls + (2 * rate * PAUSE_MS) / 1_000);
     for (; calls < due; calls += 1) {
+      // Both a leak and the warm-up follow the connections. By the clock, a busy machine would still be warming up at the end.
+      if (calls % Math.ceil(connections / SAMPLES) === 0) site.sample(calls);
       const next = callOf(random, target, calls);
       sent.set(next.kind, (sent.get(next.kind) ?? 0) + 1);
       const sending = send(next).then((status) => responses.record(next, status));
@@ -105,11 +107,7 @@ async function visit(site: Site, link: Buffer, tls: readonly Buffer[]): Promise<
       void sending.then(() => inFlight.delete(sending));
     }
   };
-  await Promise.all([
-    repeat((seconds * 1_000) / SAMPLES, () => site.sample(now())),
-    repeat(PAUSE_MS, () => site.count()),
-    repeat(PAUSE_MS, call),
-  ]);
+  await Promise.all([repeat(() => site.count()), repeat(call)]);
   await Promise.all(inFlight);
   const findings = [...(await site.findings()), responses.finding()];
   const kinds = [...sent].map(([kind, count]) => `${kind} ${count}`).sort();

@@ -14,7 +14,7 @@ import { Tap } from './tap.ts';
 const REDIS_HOST = '127.0.0.2';
 const COUNTER = 'bench-client';
 /** In a shorter run, memory still grows because of JIT compilation. */
-const MIN_TREND_SECONDS = 300;
+const MIN_TREND_CONNECTIONS = 100_000;
 /** Allows for peer connections that come and go. */
 const SPARE_DESCRIPTORS = 4;
 /** The fraction of increments that may get a 202, since six nodes and the fuzzer share the machine. */
@@ -97,8 +97,8 @@ export class Site {
     else if (status !== 200 || Number(body) !== this.#acknowledged) this.#failures.push(`${status} ${body}`);
   }
 
-  sample(seconds: number): void {
-    this.#memory.push([seconds, rssOf(this.#node.pid) / 1e6]);
+  sample(connections: number): void {
+    this.#memory.push([connections, rssOf(this.#node.pid) / 1e6]);
     this.#descriptors.push(this.#open());
   }
 
@@ -151,8 +151,8 @@ export class Site {
   }
 
   #growth(): Finding {
-    const [seconds = 0, last = 0] = this.#memory.at(-1) ?? [];
-    const trend = seconds < MIN_TREND_SECONDS ? null : trendOf(this.#memory);
+    const [connections = 0, last = 0] = this.#memory.at(-1) ?? [];
+    const trend = connections < MIN_TREND_CONNECTIONS ? null : trendOf(this.#memory);
     const thirds = [1, 2].map((third) => this.#memory[Math.floor((third * this.#memory.length) / 3)]?.[1]);
     const course = [this.#memory[0]?.[1], ...thirds, last].map((mb) => mb?.toFixed(0)).join(', ');
     const verdict = trend === null ? 'too short to show a trend' : trend.grows ? 'grows' : 'flat';
