@@ -15,6 +15,7 @@ import { delayedWrites } from '../node/test-service.ts';
 import { ask, serve } from './harness.ts';
 
 const FULL = 'a 1\n'.repeat(COUNTERS_PER_BATCH);
+const clientOf = (name: string) => new Client(name, { read: [], add: [], admin: false });
 
 class Watched extends Shedder {
   admitted = 0;
@@ -62,9 +63,7 @@ test('a batch whose client has given up waits only briefly', (t) => {
 
 test("a token's batch passes those of a token that has filled the limit", async (t) => {
   const queue = new BatchQueue(new Shedder());
-  const [busy, quiet] = ['busy', 'quiet'].map(
-    (name) => new Client(name, { read: [], add: [], admin: false }),
-  ) as [Client, Client];
+  const [busy, quiet] = [clientOf('busy'), clientOf('quiet')];
   const { promise, resolve } = Promise.withResolvers<void>();
   void queue.run(busy, FULL.length, MAX_BATCH_INCREMENTS, () => promise);
   const admitted = [busy, quiet].map((client) =>
@@ -73,4 +72,34 @@ test("a token's batch passes those of a token that has filled the limit", async 
   t.is(await Promise.race(admitted), 'quiet');
   resolve();
   await Promise.all(admitted);
+});
+
+test('a batch is shed even if those in flight never end', async (t) => {
+  const shedder = new Watched();
+  const [queue, client] = [new BatchQueue(shedder), clientOf('only')];
+  void queue.run(client, FULL.length, MAX_BATCH_INCREMENTS, () => new Promise(() => {}));
+  let isAdmitted = true;
+  void queue.admit(client, new Socket(), FULL.length).then((result) => {
+    isAdmitted = result;
+  });
+  await new Promise(setImmediate);
+  shedder.waitedMs = REQUEST_TIMEOUT_MS;
+  t.true(await eventually('it is shed', async () => !isAdmitted || null));
+});
+
+test('a request that is shed while it waits changes nothing, even if its body says `all`', async (t) => {
+  const { port, service } = await serve(t, {
+    shedder: Object.assign(new Watched(), { waitedMs: REQUEST_TIMEOUT_MS }),
+  });
+  for (const [fields, outcome] of [
+    [{}, 'not-counted'],
+    [{ hold: 'h' }, 'unknown'],
+  ] as const) {
+    const body = JSON.stringify({ all: true, ...fields, counters: [{ name: 'a', amount: 1 }] });
+    t.like(await ask(port, 'POST', '/counters', { body }), {
+      status: 503,
+      headers: { 'counter-outcome': outcome },
+    });
+  }
+  t.deepEqual(service.calls, []);
 });

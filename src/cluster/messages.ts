@@ -186,9 +186,9 @@ export interface Probe {
   readonly type: 'linkProbe';
   /** By the sender's monotonic clock. */
   readonly sentAt: number;
-  /** The `sentAt` of one of the receiver's probes, plus the time since it arrived, minus the age of the sender's inbox. Null if all have been answered. */
+  /** The `sentAt` of one of the receiver's probes, plus the time since it arrived. Null if all have been answered. */
   readonly echo: number | null;
-  /** The CPU time of the sender's longest turn of the event loop since its previous probe, plus what explains that age. */
+  /** The CPU time of the sender's longest turn of the event loop since its previous probe. */
   readonly work: number;
   /** Null if it hasn't changed. */
   readonly state: LinkState | null;

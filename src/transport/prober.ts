@@ -45,20 +45,13 @@ export class Prober {
     this.#send = send;
   }
 
-  /**
-   * Probes bypass the inbox, so its age is added to the round trip that the peer measures. It is also reported as work, so that it
-   * doesn't make this node look slow.
-   */
-  send(now: number, work: number, inboxAge: number, state: LinkState): void {
+  send(now: number, work: number, state: LinkState): void {
     this.unpadded = this.padsNext ? 0 : this.unpadded + 1;
     const isSent = this.#send({
       type: 'linkProbe',
       sentAt: now,
-      echo:
-        this.#offset === null
-          ? null
-          : Math.max(0, Math.min(now + this.#offset - inboxAge, Number.MAX_SAFE_INTEGER)),
-      work: work + Math.ceil(inboxAge / WORK_ALLOWANCE),
+      echo: this.#offset === null ? null : Math.min(now + this.#offset, Number.MAX_SAFE_INTEGER),
+      work,
       state: state === this.#sentState ? null : state,
       payload: this.padsNext ? PADDING : NO_PAYLOAD,
     });
@@ -76,18 +69,13 @@ export class Prober {
     this.#roundTrip = now - this.confirmedAt;
   }
 
-  /** See `Probe.work`. */
+  /** The most CPU time that the peer has lately spent between two ticks. */
   get peerWork(): number {
     return this.#peerWork;
   }
 
   get roundTrip(): number {
     return this.#roundTrip;
-  }
-
-  /** The part of the round trip that the peer's work explains. */
-  get queuing(): number {
-    return Math.min(this.#roundTrip, WORK_ALLOWANCE * this.#peerWork);
   }
 
   /** The latest round trip, or more if the next echo is overdue. That can take an `interval` at each end. */

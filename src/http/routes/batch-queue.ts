@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { SMALL_BATCH_BYTES } from '../../limits.ts';
+import { MAX_BATCH_WAIT_MS, SMALL_BATCH_BYTES } from '../../limits.ts';
 import type { Holder } from '../../net/pool.ts';
 import type { Shedder } from '../../net/shedder.ts';
 import { MEMORY } from '../../observe/memory.ts';
@@ -16,6 +16,7 @@ export class BatchQueue {
   #parsingBytes = 0;
   /** Small and large batches don't wait for each other. */
   readonly #inFlight = { small: new Increments(), large: new Increments() };
+  #timer: NodeJS.Timeout | undefined;
 
   constructor(shedder: Shedder) {
     this.#shedder = shedder;
@@ -26,12 +27,19 @@ export class BatchQueue {
     const [shedder, kind, since] = [this.#shedder, kindOf(size), performance.now()];
     let isShed = false;
     await this.#turns.next(socket, () => {
+      // Batches that are stalled wouldn't wake the queue in time.
+      this.#timer ??= setTimeout(this.#review, MAX_BATCH_WAIT_MS).unref();
       isShed = shedder.shedsWaiting(socket, performance.now() - since);
       const canParse = kind === 'small' || this.#parsingBytes < MEMORY.parsingBytes;
       return isShed || (canParse && this.#inFlight[kind].hasRoom(holder, shedder.maxBatchIncrements));
     });
     return !isShed;
   }
+
+  readonly #review = (): void => {
+    this.#timer = undefined;
+    this.#turns.wake();
+  };
 
   /** See `RoundRobin.next`. */
   turn(socket: Socket): Promise<void> {

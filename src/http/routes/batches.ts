@@ -209,7 +209,7 @@ async function addMany(call: Call, ctx: Context, bytes: Buffer): Promise<HttpRes
   const queue = queueOf(app);
   const turn = () => queue.turn(ctx.req.socket);
   const size = bytes.length;
-  const isAdmitted = !app.isShedding && (isAll || (await queue.admit(client, ctx.req.socket, size)));
+  const isOverdue = !isAll && !app.isShedding && !(await queue.admit(client, ctx.req.socket, size));
   const body = textOf(bytes, isAll ? expecting(BATCH_EXAMPLE) : EXPECTED);
   const hasDocument = isAll || isDocument(body);
   if (hasDocument) defaultTo(ctx, 'json');
@@ -218,12 +218,12 @@ async function addMany(call: Call, ctx: Context, bytes: Buffer): Promise<HttpRes
   const args = call.args.withFields(document, BATCH_PARAMETERS, ['counters']);
   // The hold's ID may have come from the body, where the route's `isKeyed` can't see it.
   ctx.state.isKeyed = args.has(HOLD_ID);
-  if (args.has(ALL)) return serveAllOrNothing(call, args, document.counters);
-  if (!isAdmitted) {
+  if (args.has(ALL) && !isOverdue) return serveAllOrNothing(call, args, document.counters);
+  if (app.isShedding || isOverdue) {
     app.metrics.http.countShed(false);
     return withOutcome(
       failureResponse(service.self, OVERLOADED),
-      promisedOutcome(OVERLOADED, hasKey(ctx.req.headers)),
+      promisedOutcome(OVERLOADED, hasKey(ctx.req.headers) || args.has(HOLD_ID)),
     );
   }
   const misplaced = [HOLD_ID, HOLD_TTL].find((parameter) => args.has(parameter));
