@@ -4,14 +4,16 @@ import { int64Add } from '../../src/counter/ops/add.ts';
 import { Engine } from '../../src/engine/engine.ts';
 import {
   INPUTS_PER_TURN,
+  LONG_QUEUING_TICKS,
   MAX_IN_FLIGHT,
-  MAX_IN_FLIGHT_SLOW_DISK,
+  MAX_IN_FLIGHT_WHILE_SLOW,
   MAX_INBOX,
   MAX_TIMEOUT_DELAY_TICKS,
   MAX_UNFLUSHED,
   MAX_WAITING,
   MIN_INPUTS_PER_TURN,
   SLOW_DISK_TICKS,
+  TICK_MS,
   URGENT_HEADROOM,
 } from '../../src/limits.ts';
 import { about, accepted, ask, prepare, promise } from './messages.ts';
@@ -105,7 +107,7 @@ test('a slow disk sheds load early, costs no CPU while it lasts, and every 202 c
   node.increment('first', 1);
   work(node);
   node.tick(SLOW_DISK_TICKS);
-  const all = names(MAX_IN_FLIGHT_SLOW_DISK + 99);
+  const all = names(MAX_IN_FLIGHT_WHILE_SLOW + 99);
   for (const name of all) node.increment(name, 1);
   t.deepEqual(replyCounts(node), { overloaded: 100 });
   work(node);
@@ -113,7 +115,7 @@ test('a slow disk sheds load early, costs no CPU while it lasts, and every 202 c
   t.true(inputs < 20 * all.length, `${inputs} inputs: counters must not poll the disk on every tick`);
   cluster.quiet();
   cluster.tick(20);
-  t.deepEqual(replyCounts(node), { recorded: MAX_IN_FLIGHT_SLOW_DISK });
+  t.deepEqual(replyCounts(node), { recorded: MAX_IN_FLIGHT_WHILE_SLOW });
   const totals = all.map((name) => cluster.testNode('b').core.counters.chosen(name)?.state.total ?? 0n);
   t.deepEqual(
     totals,
@@ -122,6 +124,18 @@ test('a slow disk sheds load early, costs no CPU while it lasts, and every 202 c
   node.increment('after', 1);
   cluster.quiet();
   t.deepEqual(replyCounts(node), { counted: 1 });
+});
+
+test('a node sheds load early while messages wait in its inbox for seconds', (t) => {
+  const node = new TestNode().connect();
+  node.core.receive('b', [ask('first', 1)]);
+  node.time += LONG_QUEUING_TICKS * TICK_MS;
+  node.tick(1);
+  for (const name of names(MAX_IN_FLIGHT_WHILE_SLOW + 100)) node.increment(name, 1);
+  t.deepEqual(replyCounts(node), { overloaded: 100 });
+  node.tick(1);
+  node.increment('after', 1);
+  t.deepEqual(replyCounts(node), {});
 });
 
 const VOID = withKey({ type: 'void-hold', isAbort: false }, holdKey('h', 60_000));
@@ -144,7 +158,7 @@ test('holds can still be ended at the limit on counters in flight, also through 
   node.increment('first', 1);
   work(node);
   node.tick(SLOW_DISK_TICKS);
-  for (const name of names(MAX_IN_FLIGHT_SLOW_DISK)) node.increment(name, 1);
+  for (const name of names(MAX_IN_FLIGHT_WHILE_SLOW)) node.increment(name, 1);
   const batch = { origin: 'b', number: { incarnation: 1, sequence: 1 }, time: 0 };
   for (const [name, keyed] of Object.entries({ ordinary: [], urgent: [VOID] })) {
     const command = { type: 'ops' as const, ...batch, operations: [int64Add(1n)], keyed };
@@ -153,7 +167,7 @@ test('holds can still be ended at the limit on counters in flight, also through 
     work(node);
     t.is(node.core.counters.size - before, keyed.length, name);
   }
-  t.is(admittedVoids(node, MAX_IN_FLIGHT_SLOW_DISK), URGENT_HEADROOM * MAX_IN_FLIGHT_SLOW_DISK - 1);
+  t.is(admittedVoids(node, MAX_IN_FLIGHT_WHILE_SLOW), URGENT_HEADROOM * MAX_IN_FLIGHT_WHILE_SLOW - 1);
 });
 
 test('a node whose flush hangs stops accepting new counters from its peers, and resumes afterward', (t) => {
@@ -234,6 +248,6 @@ test('the limit also applies to writes that wait for new voters, because they st
   // This starts a flush, which never completes.
   node.core.members.moved('b', 'elsewhere', 9);
   node.tick(SLOW_DISK_TICKS + 2);
-  for (const name of names(MAX_IN_FLIGHT_SLOW_DISK + 100)) node.increment(name, 1);
+  for (const name of names(MAX_IN_FLIGHT_WHILE_SLOW + 100)) node.increment(name, 1);
   t.deepEqual(replyCounts(node), { overloaded: 100 });
 });

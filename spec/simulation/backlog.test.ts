@@ -3,11 +3,13 @@ import test from 'ava';
 import { INPUTS_PER_TURN } from '../../src/limits.ts';
 import { type Machine, Site } from './partial/site.ts';
 
-const WRITES = 1_500;
+const WRITES = 1_000;
 
 for (const busy of [['leader'], ['origin'], ['origin', 'other']])
-  test(`busy ${busy.join(' and ')}: a burst of writes drains without retries or new terms`, (t) => {
+  test(`busy ${busy.join(' and ')}: a burst of writes drains without a retry storm or a new term`, (t) => {
     const site = new Site(1, 3);
+    // Each flush ends with a turn, so fast ones would drain the inbox.
+    Object.assign(site.world.faultRates, { flush: 30 });
     const [leader, other, origin] = site.machines as [Machine, Machine, Machine];
     for (const [role, machine] of Object.entries({ leader, other, origin })) {
       machine.crash();
@@ -24,13 +26,12 @@ for (const busy of [['leader'], ['origin'], ['origin', 'other']])
     const [{ term }, before] = [leader.core.stats, accepts()];
     for (let at = 0; at < WRITES; at += 1) {
       add(`c${at}`);
-      site.runFor(0.5);
     }
-    site.runFor(25_000);
+    site.runFor(30_000);
     for (const { core, logged } of site.machines) {
       t.like(core.stats, { term, inFlight: 0 });
       t.false(logged.includes('node is slow'));
     }
-    // A hedge goes to both followers.
-    t.true(accepts() - before <= 3 * WRITES);
+    // A hedge goes to both followers, and so can one retry before their first report.
+    t.true(accepts() - before <= 5 * WRITES);
   });

@@ -58,7 +58,7 @@ export interface NetworkHealth {
   /** The lag of the nearest majority, and its sustained value. Both are 0 without a majority. */
   readonly majorityLag: number;
   readonly majorityDelay: number;
-  /** The ticks of the lag that the peer's own work explains, and the same for the least busy majority. */
+  /** The age of the peer's inbox in ticks, and the same for the least busy majority. */
   queuing(node: NodeId): number;
   readonly majorityQueuing: number;
 }
@@ -234,16 +234,16 @@ export class NodeEnvironment implements OriginEnvironment {
     return this.#others.find((node) => this.alive.has(node) && !this.network.isDegraded(node)) ?? null;
   }
 
-  /** Whether a reply that was due from `node` at the tick `dueAt` is lost, rather than queued on a link that still delivers. */
+  /** Whether a reply that was due from `node` at the tick `dueAt` is lost, rather than queued in an inbox or on a link that still delivers. */
   isOverdue(node: NodeId, dueAt: number): boolean {
-    return this.now >= dueAt + this.network.echoAge(node);
+    return this.now >= dueAt + this.network.echoAge(node) + this.queuing;
   }
 
-  /** A forwarded write passes the leader's inbox twice. A slow leader isn't worth waiting for. */
+  /** Peers count twice: their reports are late, and a forwarded write passes the leader's inbox twice. A slow leader isn't worth waiting for. */
   measureQueuing(inboxAgeMs: number, leader: NodeId | undefined): void {
     const { network } = this;
     const atLeader = leader === undefined || network.isSlow(leader) ? 0 : network.queuing(leader);
-    this.queuing = Math.floor(inboxAgeMs / TICK_MS) + 2 * atLeader + network.majorityQueuing;
+    this.queuing = Math.floor(inboxAgeMs / TICK_MS) + 2 * (atLeader + network.majorityQueuing);
   }
 
   tick(): void {

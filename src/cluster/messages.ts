@@ -192,7 +192,7 @@ export interface Probe {
   readonly work: number;
   /** Null if it hasn't changed. */
   readonly state: LinkState | null;
-  /** Padding. */
+  /** Padding. If there is any, it starts with the age of the sender's inbox, as a uint16. Up to 1.2.0, it is all zeros, and ignored. */
   readonly payload: Buffer;
 }
 

@@ -1,8 +1,9 @@
 import type { CounterMessage } from '../cluster/messages.ts';
 import { isUrgent } from '../counter/operation.ts';
 import {
+  LONG_QUEUING_TICKS,
   MAX_IN_FLIGHT,
-  MAX_IN_FLIGHT_SLOW_DISK,
+  MAX_IN_FLIGHT_WHILE_SLOW,
   MAX_INBOX,
   MAX_UNFLUSHED,
   URGENT_HEADROOM,
@@ -30,7 +31,8 @@ export class Overload {
    */
   rejects(counter: string, headroom: number): boolean {
     const { counters, environment, groupCommit } = this.#engine;
-    const limit = groupCommit.isSlow ? MAX_IN_FLIGHT_SLOW_DISK : this.#maxInFlight;
+    const isSlow = groupCommit.isSlow || environment.queuing >= LONG_QUEUING_TICKS;
+    const limit = isSlow ? MAX_IN_FLIGHT_WHILE_SLOW : this.#maxInFlight;
     if (this.#engine.active < limit * (1 + headroom) && !this.isDiskBehind) return false;
     if (counters.peek(counter)?.counter.isBusy === true) return false;
     return majorityAlive(environment) || environment.awaitsNewVoters;

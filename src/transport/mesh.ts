@@ -295,7 +295,7 @@ export class Mesh implements NetworkHealth {
   }
 
   queuing(node: NodeId): number {
-    return Math.floor((this.#reachable.get(node)?.active?.prober.queuing ?? 0) / TICK_MS);
+    return Math.floor((this.#reachable.get(node)?.active?.prober.peerInboxAge ?? 0) / TICK_MS);
   }
 
   /** Only the active path counts, because a request that is queued on an abandoned one is worth sending again. */
@@ -372,7 +372,7 @@ export class Mesh implements NetworkHealth {
       return milliseconds === Infinity ? 0 : Math.floor(milliseconds / TICK_MS);
     };
     this.majorityLag = ticksOfMajority(({ active }) => this.#lagOf(active));
-    this.majorityQueuing = ticksOfMajority(({ active }) => active?.prober.queuing ?? 0);
+    this.majorityQueuing = ticksOfMajority(({ active }) => active?.prober.peerInboxAge ?? 0);
     this.majorityDelay = ticksOfMajority((route) => route.lastDistance + delayOf(route));
     const distances = [...this.#routes.values()].map(({ lastDistance }) => lastDistance);
     this.farthest = Math.min(MAX_DISTANCE_MS, Math.max(0, ...distances));

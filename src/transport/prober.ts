@@ -18,7 +18,14 @@ import {
   WORK_ALLOWANCE,
 } from '../limits.ts';
 
-const PADDING = Buffer.alloc(FULL_PACKET_BYTES);
+const INBOX_AGE_BYTES = 2;
+
+function payloadOf(inboxAge: number, isPadded: boolean): Buffer {
+  if (inboxAge === 0 && !isPadded) return NO_PAYLOAD;
+  const payload = Buffer.alloc(isPadded ? FULL_PACKET_BYTES : INBOX_AGE_BYTES);
+  payload.writeUInt16BE(inboxAge);
+  return payload;
+}
 
 /**
  * Each probe answers one of the peer's, as in RTCP (RFC 3550, section 6.4.1), so probes take no more frames than heartbeats.
@@ -34,6 +41,8 @@ export class Prober {
   /** The latest echo. What the peer sent in response to anything before this time has arrived. */
   confirmedAt: number;
   #peerWork = 0;
+  /** Probes bypass the inbox, so the round trip doesn't include this. */
+  peerInboxAge = 0;
   /** The probes since the last padded one, or since the handshake, which is padded too. */
   unpadded = 0;
   padsNext = false;
@@ -45,7 +54,7 @@ export class Prober {
     this.#send = send;
   }
 
-  send(now: number, work: number, state: LinkState): void {
+  send(now: number, work: number, inboxAge: number, state: LinkState): void {
     this.unpadded = this.padsNext ? 0 : this.unpadded + 1;
     const isSent = this.#send({
       type: 'linkProbe',
@@ -53,16 +62,17 @@ export class Prober {
       echo: this.#offset === null ? null : Math.min(now + this.#offset, Number.MAX_SAFE_INTEGER),
       work,
       state: state === this.#sentState ? null : state,
-      payload: this.padsNext ? PADDING : NO_PAYLOAD,
+      payload: payloadOf(inboxAge, this.padsNext),
     });
     this.padsNext = false;
     this.#offset = null;
     if (isSent) this.#sentState = state;
   }
 
-  receive(now: number, { sentAt, echo, work }: Probe): void {
+  receive(now: number, { sentAt, echo, work, payload }: Probe): void {
     this.#offset = Math.min(this.#offset ?? Infinity, sentAt - now);
     this.#peerWork = work;
+    this.peerInboxAge = payload.length < INBOX_AGE_BYTES ? 0 : payload.readUInt16BE();
     if (echo === null) return;
     this.isProven = true;
     this.confirmedAt = Math.min(now, echo);
