@@ -50,8 +50,12 @@ import {
 
 let now = 0;
 mock.timers.enable({ apis: ['setTimeout'] });
-mock.method(performance, 'now', () => now);
-test.after.always(() => mock.reset());
+// `mock.method` would keep a stack trace for each call, which adds up to gigabytes.
+performance.now = () => now;
+test.after.always(() => {
+  mock.reset();
+  Reflect.deleteProperty(performance, 'now');
+});
 
 /** Advances the clock until the promise settles. */
 async function later<T>(promise: Promise<T>): Promise<T> {
