@@ -95,6 +95,8 @@ export interface EntryKind<O extends { readonly type: string }> extends AnyKind<
   readonly ignoresMaxKeys: boolean;
   /** Whether a success releases a hold. Neither an allowance nor a full disk may prevent that. */
   readonly endsHold: boolean;
+  /** Whether it keeps up or ends work that was already admitted, and so gets URGENT_HEADROOM in an overload. */
+  readonly isUrgent: boolean;
   /** Its label in the metrics of holds, or null if they don't count it. */
   readonly holdMetric: 'place' | 'commit' | 'void' | 'extend' | 'resize' | null;
   /** The operation without the fields that were added after `version`. It is sent in that form, and hashed in the form of 1.0. */

@@ -100,9 +100,8 @@ export function ignoresMaxKeys(operation: AnyOperation): boolean {
   return entryKindOf(operation)?.ignoresMaxKeys ?? false;
 }
 
-/** Whether it ends or extends a hold. The work under that was already admitted, so it gets URGENT_HEADROOM in an overload. */
 export function isUrgent(operation: AnyOperation): boolean {
-  return operation.type === 'extend-hold' || entryKindOf(operation)?.endsHold === true;
+  return entryKindOf(operation)?.isUrgent ?? false;
 }
 
 /** See `EntryKind.downgraded`. */

@@ -60,6 +60,7 @@ export const commitHold: EntryKind<CommitHold> = {
   mayCreateEntry: true,
   ignoresMaxKeys: false,
   endsHold: true,
+  isUrgent: true,
   holdMetric: 'commit',
   downgraded: (operation) => operation,
   apply,

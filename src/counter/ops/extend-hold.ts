@@ -24,6 +24,7 @@ export const extendHold: EntryKind<ExtendHold> = {
   mayCreateEntry: false,
   ignoresMaxKeys: false,
   endsHold: false,
+  isUrgent: true,
   holdMetric: 'extend',
   downgraded: (operation) => operation,
   apply(value, { ttl }, { now, key, content: hold, tag }) {

@@ -21,6 +21,7 @@ export const fenceHold: EntryKind<typeof FENCE> = {
   mayCreateEntry: true,
   ignoresMaxKeys: true,
   endsHold: false,
+  isUrgent: false,
   holdMetric: null,
   downgraded: (operation) => operation,
   apply(value, _, { key, content }) {

@@ -18,6 +18,7 @@ export const getHold: EntryKind<typeof GET_HOLD> = {
   mayCreateEntry: false,
   ignoresMaxKeys: false,
   endsHold: false,
+  isUrgent: false,
   holdMetric: null,
   downgraded: (operation) => operation,
   apply: (value, _, { content }) =>

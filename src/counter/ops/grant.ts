@@ -32,6 +32,7 @@ export const grant: EntryKind<GrantCredits> = {
   // Its origin applies a higher limit.
   ignoresMaxKeys: true,
   endsHold: false,
+  isUrgent: false,
   holdMetric: null,
   downgraded: (operation) => operation,
   apply,

@@ -63,6 +63,7 @@ export const hold: EntryKind<PlaceHold> = {
   mayCreateEntry: true,
   ignoresMaxKeys: false,
   endsHold: false,
+  isUrgent: false,
   holdMetric: 'place',
   downgraded: (operation, version) => (version < V1_1 ? withoutId(operation) : operation),
   apply,

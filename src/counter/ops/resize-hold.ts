@@ -48,6 +48,7 @@ export const resizeHold: EntryKind<ResizeHold> = {
   mayCreateEntry: true,
   ignoresMaxKeys: false,
   endsHold: false,
+  isUrgent: false,
   holdMetric: 'resize',
   downgraded: (operation) => operation,
   apply,

@@ -28,6 +28,7 @@ export const restoreEntry: EntryKind<RestoreEntry> = {
   mayCreateEntry: true,
   ignoresMaxKeys: false,
   endsHold: false,
+  isUrgent: false,
   holdMetric: null,
   downgraded: (operation) => operation,
   apply: (value, { content, expiresAt, overwrite }, input) => ({

@@ -27,6 +27,7 @@ export const revoke: EntryKind<typeof REVOKE> = {
   // Its origin applies a higher limit.
   ignoresMaxKeys: true,
   endsHold: false,
+  isUrgent: false,
   holdMetric: null,
   downgraded: (operation) => operation,
   apply(value, _, { now, content }) {

@@ -27,6 +27,7 @@ export const voidHold: EntryKind<VoidHold> = {
   mayCreateEntry: true,
   ignoresMaxKeys: false,
   endsHold: true,
+  isUrgent: true,
   holdMetric: 'void',
   downgraded: (operation) => operation,
   apply(value, { isAbort }, { key, content }) {
