@@ -15,8 +15,9 @@ import type { Receiver, Transport } from './transport.ts';
 
 /** What a call wants to send. */
 export interface Sender {
-  /** Cleared after a batch has timed out as a whole, because a proxy may be holding it back for one slow request. */
-  isBatchable: boolean;
+  readonly isBatchable: boolean;
+  /** How many of its batches have timed out without any reply. */
+  silentBatches?: number;
   /** Whether it goes ahead of the attempts that are not. */
   readonly isUrgent?: boolean;
   /** How many reads and writes the node performs for it, one after the other. Defaults to 1. */
@@ -29,7 +30,7 @@ export interface Sender {
 
 /** An attempt that is being sent. */
 export interface Item {
-  readonly attempt: { isShed?: boolean; isLimited?: boolean };
+  readonly attempt: { readonly timeoutMs: number; isShed?: boolean; isLimited?: boolean };
   readonly request: Request;
   readonly timeoutMs: number;
   /** When the whole call times out, on the `performance.now()` clock. */
@@ -225,7 +226,7 @@ export class Exchange implements Receiver {
     const { onSlow } = sender;
     const now = performance.now();
     const isSilent = !this.#hasReplied;
-    if (isSilent && this.#items.length > 1) sender.isBatchable = false;
+    if (isSilent && this.#items.length > 1) sender.silentBatches = (sender.silentBatches ?? 0) + 1;
     this.#node.timedOut(item, isSilent);
     if (onSlow !== undefined && !this.#isSlow[index]) {
       this.#isSlow[index] = true;

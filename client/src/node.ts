@@ -55,6 +55,8 @@ interface Shared {
   readonly budget?: RetryBudget;
   readonly congestion?: Congestion;
   readonly healthyNodes?: () => readonly Node[];
+  /** Whether the client has more than one URL. */
+  readonly canFailOver?: boolean;
   /** Resolves with how much longer an attempt may take. */
   readonly onTimeout?: ((node: Node) => Promise<number>) | undefined;
 }
@@ -96,6 +98,12 @@ export class Node implements Destination {
   readonly #concurrency: ConcurrencyLimit;
   readonly #batchable = new Backlog<Queued>(MAX_BATCH);
   readonly #alone = new Backlog<Queued>(1);
+  /**
+   * After this many, a call goes alone, because a proxy may be holding its batches back for one slow request. But first it tries
+   * another node, or each failover would open a connection per call.
+   */
+  readonly #maxSilentBatches: number;
+  #servedAt = -Infinity;
   /** No batches are sent until this time. The node may have been upgraded by then. */
   #aloneUntil = 0;
   /** It takes no backlog of other nodes until this time. Its quick rejections would always leave room for more. */
@@ -117,6 +125,7 @@ export class Node implements Destination {
       budget = new RetryBudget(),
       congestion = new Congestion(),
       healthyNodes = () => [],
+      canFailOver = false,
       onTimeout,
     }: Shared = {},
   ) {
@@ -129,6 +138,7 @@ export class Node implements Destination {
     this.#budget = budget;
     this.#concurrency = new ConcurrencyLimit(congestion);
     this.#healthyNodes = healthyNodes;
+    this.#maxSilentBatches = canFailOver ? 2 : 1;
   }
 
   /** The attempts that are queued or in flight. */
@@ -144,8 +154,9 @@ export class Node implements Destination {
   send(attempt: Attempt, sender: Sender, since = performance.now()): Promise<Reply> {
     // A batch that was turned away doesn't count as sent.
     attempt.sentAt = undefined;
+    const isBatchable = sender.isBatchable && (sender.silentBatches ?? 0) < this.#maxSilentBatches;
     return new Promise((resolve) => {
-      (sender.isBatchable ? this.#batchable : this.#alone).push(
+      (isBatchable ? this.#batchable : this.#alone).push(
         { attempt, sender, since, resolve },
         sender.isUrgent,
       );
@@ -201,6 +212,7 @@ export class Node implements Destination {
     const isServed = status > 0 && status < 500;
     const retryAfterMs = isServed ? null : overloadOf(headers);
     if (isServed) {
+      this.#servedAt = performance.now();
       this.#budget.served();
       if (attempt.isLimited) this.#concurrency.served();
     } else if (retryAfterMs !== null) {
@@ -224,8 +236,8 @@ export class Node implements Destination {
   timedOut({ attempt }: Item, isSilent: boolean): void {
     if (attempt.isLimited) this.#concurrency.failed(false);
     this.#coolDown();
-    if (!isSilent) return;
-    // They would only time out too, so they move on to the next node.
+    if (!isSilent || performance.now() - this.#servedAt < attempt.timeoutMs / 2) return;
+    // It has stopped serving, so the backlog would only time out too, and moves on to the next node.
     for (const { resolve } of [...this.#batchable.clear(), ...this.#alone.clear()]) resolve(NOT_SENT);
   }
 

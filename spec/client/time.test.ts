@@ -635,6 +635,43 @@ test.serial('overloaded counters do not lower the concurrency of the others', as
   await t.notThrowsAsync(later(addToMany(quorate, 500)));
 });
 
+test.serial('a batch that a node leaves unanswered moves to the next nodes in batches', async (t) => {
+  const { quorate, sizes } = scripted((one) => (hostOf(one) === 'a' ? silent : slowly)(one));
+  await later(addToMany(quorate, 300));
+  t.true(sizes.length <= 10, `each request takes a connection: ${sizes}`);
+});
+
+for (const [nodes, batches] of [
+  [['http://a'], 1],
+  [['http://a', 'http://b', 'http://c'], 2],
+] as const)
+  test.serial(`with ${nodes.length} URLs, calls go alone after ${batches} unanswered batches`, async (t) => {
+    const { quorate, sizes } = scripted((one) => (sizes.at(-1) === 1 ? counted : silent)(one), { nodes });
+    await later(Promise.all([1, 2].map(() => quorate.add('seats', 1, { max: 9 }))));
+    t.deepEqual(sizes, [...Array(batches).fill(2), 1, 1]);
+  });
+
+test.serial('one timeout does not disturb the backlog of a node that answers other requests', async (t) => {
+  const { quorate, sent } = scripted((one) => (one.url.includes('stuck') ? silent : slowly)(one), {
+    nodes: ['http://a'],
+    timeout: 2_000,
+  });
+  const stuck = t.throwsAsync(quorate.add('stuck', 1, { key: null }));
+  await later(sleep(1));
+  const names = Array.from({ length: 8 * MAX_ATTEMPTS_IN_FLIGHT }, (_, at) => `${at}`);
+  await later(Promise.all([stuck, ...names.map((name) => quorate.add(name))]));
+  t.true(sent.slice(1).every(({ url }, at) => url.endsWith(`/${at}`)));
+});
+
+test.serial('a stuck counter leaves connections for the other requests that travel alone', async (t) => {
+  const { quorate, sent } = scripted(silent, { nodes: ['http://a'], timeout: 200 });
+  const addAll = (name: string) => quorate.addAll([{ name, amount: 1 }]);
+  const stuck = Array.from({ length: 2 * MAX_PER_COUNTER }, () => addAll('stuck'));
+  await later(sleep(1));
+  await later(Promise.allSettled([...stuck, addAll('other')]));
+  t.true(sent.some(({ body }) => body.includes('other')));
+});
+
 /** A client whose calls wait for three quarters of their timeout, because each that ends is replaced. */
 async function withStandingQueue(t: ExecutionContext, respond: Responder): Promise<Quorate> {
   const { quorate } = scripted(respond, { nodes: ['http://a'], timeout: 800 });
