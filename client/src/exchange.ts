@@ -1,6 +1,7 @@
 /** One HTTP request, which carries either one attempt or a batch of them. Each attempt has its own timeout and reply. */
-import { ATTEMPT_SLICES, GRACE_MS, MAX_EVENT_LENGTH } from './limits.ts';
+import { ATTEMPT_SLICES, GRACE_MS, MAX_EVENT_LENGTH, SMALL_BATCH } from './limits.ts';
 import {
+  codeOf,
   isFinal,
   MAY_BE_FORWARDED,
   NO_HEADERS,
@@ -15,9 +16,10 @@ import type { Receiver, Transport } from './transport.ts';
 
 /** What a call wants to send. */
 export interface Sender {
-  readonly isBatchable: boolean;
-  /** How many of its batches have timed out without any reply. */
-  silentBatches?: number;
+  /** Cleared after a batch has timed out as a whole, because a proxy may be holding it back for one slow request. */
+  isBatchable: boolean;
+  /** The first such timeout of a large batch only sets this. Otherwise, a node that hangs would cost a connection per call. */
+  wasInSilentBatch?: boolean;
   /** Whether it goes ahead of the attempts that are not. */
   readonly isUrgent?: boolean;
   /** How many reads and writes the node performs for it, one after the other. Defaults to 1. */
@@ -30,7 +32,7 @@ export interface Sender {
 
 /** An attempt that is being sent. */
 export interface Item {
-  readonly attempt: { readonly timeoutMs: number; isShed?: boolean; isLimited?: boolean };
+  readonly attempt: { readonly sentAt?: number | undefined; isShed?: boolean; isLimited?: boolean };
   readonly request: Request;
   readonly timeoutMs: number;
   /** When the whole call times out, on the `performance.now()` clock. */
@@ -160,13 +162,13 @@ export class Exchange implements Receiver {
 
   end(): void {
     if (this.#waiting === 0) return;
-    const status = this.#status;
+    const [status, isBatch] = [this.#status, this.#items.length > 1];
+    const headers = isBatch && isFinal(status) ? withoutOutcome(this.#headers) : this.#headers;
     if (this.#hasLines) this.fail(new Error('the response was cut off'));
-    else if (this.#items.length > 1 && isTurnedAway(status)) {
+    else if (isBatch && isTurnedAway(status, headers)) {
       this.#node.rejectedBatch();
       for (const index of this.#items.keys()) this.#settle(index, SEND_ALONE);
-    } else
-      this.#replyToAll(new Reply(this.#node.url, status, this.#headers, parseObject(this.#text), this.#text));
+    } else this.#replyToAll(new Reply(this.#node.url, status, headers, parseObject(this.#text), this.#text));
   }
 
   fail(error: unknown): void {
@@ -226,7 +228,10 @@ export class Exchange implements Receiver {
     const { onSlow } = sender;
     const now = performance.now();
     const isSilent = !this.#hasReplied;
-    if (isSilent && this.#items.length > 1) sender.silentBatches = (sender.silentBatches ?? 0) + 1;
+    if (isSilent && this.#items.length > 1) {
+      if (sender.wasInSilentBatch || this.#items.length <= SMALL_BATCH) sender.isBatchable = false;
+      sender.wasInSilentBatch = true;
+    }
     this.#node.timedOut(item, isSilent);
     if (onSlow !== undefined && !this.#isSlow[index]) {
       this.#isSlow[index] = true;
@@ -243,10 +248,16 @@ export class Exchange implements Receiver {
 
 /**
  * Whether nothing in a batch was tried, and its requests may fare better alone. A node of version 1.1 lacks the route, and a proxy
- * may not allow its path or its size. After a 429, more requests would only make it worse.
+ * may not allow its path or its size. After a 429 or with an invalid token, more requests would only make it worse.
  */
-function isTurnedAway(status: number): boolean {
-  return isFinal(status) && status !== 429 && !MAY_BE_FORWARDED.includes(status);
+function isTurnedAway(status: number, headers: ReplyHeaders): boolean {
+  if (status === 429 || codeOf(headers) === 'token-needed') return false;
+  return isFinal(status) && !MAY_BE_FORWARDED.includes(status);
+}
+
+/** A node that rejects a whole batch hasn't seen the keys in it, so its "not counted" doesn't cover earlier calls with those keys. */
+function withoutOutcome(headers: ReplyHeaders): ReplyHeaders {
+  return { get: (name) => (name === 'Counter-Outcome' ? null : headers.get(name)) };
 }
 
 /**

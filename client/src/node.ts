@@ -55,8 +55,6 @@ interface Shared {
   readonly budget?: RetryBudget;
   readonly congestion?: Congestion;
   readonly healthyNodes?: () => readonly Node[];
-  /** Whether the client has more than one URL. */
-  readonly canFailOver?: boolean;
   /** Resolves with how much longer an attempt may take. */
   readonly onTimeout?: ((node: Node) => Promise<number>) | undefined;
 }
@@ -98,12 +96,8 @@ export class Node implements Destination {
   readonly #concurrency: ConcurrencyLimit;
   readonly #batchable = new Backlog<Queued>(MAX_BATCH);
   readonly #alone = new Backlog<Queued>(1);
-  /**
-   * After this many, a call goes alone, because a proxy may be holding its batches back for one slow request. But first it tries
-   * another node, or each failover would open a connection per call.
-   */
-  readonly #maxSilentBatches: number;
-  #servedAt = -Infinity;
+  /** When the newest attempt that it has served was sent. */
+  #servedSentAt = 0;
   /** No batches are sent until this time. The node may have been upgraded by then. */
   #aloneUntil = 0;
   /** It takes no backlog of other nodes until this time. Its quick rejections would always leave room for more. */
@@ -125,7 +119,6 @@ export class Node implements Destination {
       budget = new RetryBudget(),
       congestion = new Congestion(),
       healthyNodes = () => [],
-      canFailOver = false,
       onTimeout,
     }: Shared = {},
   ) {
@@ -138,7 +131,6 @@ export class Node implements Destination {
     this.#budget = budget;
     this.#concurrency = new ConcurrencyLimit(congestion);
     this.#healthyNodes = healthyNodes;
-    this.#maxSilentBatches = canFailOver ? 2 : 1;
   }
 
   /** The attempts that are queued or in flight. */
@@ -154,9 +146,8 @@ export class Node implements Destination {
   send(attempt: Attempt, sender: Sender, since = performance.now()): Promise<Reply> {
     // A batch that was turned away doesn't count as sent.
     attempt.sentAt = undefined;
-    const isBatchable = sender.isBatchable && (sender.silentBatches ?? 0) < this.#maxSilentBatches;
     return new Promise((resolve) => {
-      (isBatchable ? this.#batchable : this.#alone).push(
+      (sender.isBatchable ? this.#batchable : this.#alone).push(
         { attempt, sender, since, resolve },
         sender.isUrgent,
       );
@@ -212,7 +203,7 @@ export class Node implements Destination {
     const isServed = status > 0 && status < 500;
     const retryAfterMs = isServed ? null : overloadOf(headers);
     if (isServed) {
-      this.#servedAt = performance.now();
+      this.#servedSentAt = Math.max(this.#servedSentAt, attempt.sentAt ?? 0);
       this.#budget.served();
       if (attempt.isLimited) this.#concurrency.served();
     } else if (retryAfterMs !== null) {
@@ -236,8 +227,9 @@ export class Node implements Destination {
   timedOut({ attempt }: Item, isSilent: boolean): void {
     if (attempt.isLimited) this.#concurrency.failed(false);
     this.#coolDown();
-    if (!isSilent || performance.now() - this.#servedAt < attempt.timeoutMs / 2) return;
-    // It has stopped serving, so the backlog would only time out too, and moves on to the next node.
+    const isOvertaken = this.#servedSentAt > (attempt.sentAt ?? 0);
+    if (!isSilent || isOvertaken) return;
+    // The node seems to hang, so its backlog moves on to the next one.
     for (const { resolve } of [...this.#batchable.clear(), ...this.#alone.clear()]) resolve(NOT_SENT);
   }
 

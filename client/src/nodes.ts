@@ -46,16 +46,14 @@ export class Nodes {
     const headers = token === undefined ? {} : { Authorization: `Bearer ${token}` };
     const onTimeout =
       attemptTimeoutMs === undefined ? (node: Node) => this.#distances.onTimeout(node) : undefined;
-    // Sort the URLs so that all clients agree on the order, however they were configured.
-    const bases = [...new Set(urls.map(baseOf))].sort();
     const shared = {
-      canFailOver: bases.length > 1,
       budget: this.#budget,
       congestion: new Congestion(),
       healthyNodes: () => this.#healthy,
       onTimeout,
     };
-    this.#nodes = bases.map((url) => new Node(url, headers, fetcher, shared));
+    // Sort the URLs so that all clients agree on the order, however they were configured.
+    this.#nodes = [...new Set(urls.map(baseOf))].sort().map((url) => new Node(url, headers, fetcher, shared));
     this.#distances = new Distances(this.#nodes);
     this.#attemptTimeoutMs = attemptTimeoutMs ?? ATTEMPT_TIMEOUT_MS;
   }

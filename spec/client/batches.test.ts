@@ -51,6 +51,24 @@ test('concurrent calls share one request, in which each has its own result', asy
   t.deepEqual(paths, ['/counters/batch', '/counter/shop']);
 });
 
+test('with an invalid token, the calls of a batch fail as they would alone, without being resent', async (t) => {
+  const { urls } = await FakeCluster.start(t, 1, new Authenticator(tokensOf({ shop: {} })));
+  const { quorate, paths } = spying(urls, { token: 'revoked' });
+  const calls = [
+    () => quorate.add('a', 1, { max: 9 }),
+    () => quorate.add('a', 1, { max: 9, key: null }),
+    () => quorate.add('a', 1, { key: 'k' }),
+    () => quorate.hold('a', 1),
+    () => quorate.hold('a', 1, { id: 'h' }),
+    () => quorate.value('a'),
+  ];
+  const errorOf = (call: () => Promise<unknown>) => call().catch(({ name, code }) => `${name} ${code}`);
+  const batched = await Promise.all(calls.map(errorOf));
+  t.deepEqual(paths, ['/counters/batch']);
+  t.deepEqual(batched, await Array.fromAsync(calls, errorOf));
+  t.is(batched[2], 'Unknown outcome-unknown');
+});
+
 test('a counter that makes no progress does not hold up the other calls', async (t) => {
   const cluster = await FakeCluster.start(t, 1);
   const { promise, resolve } = Promise.withResolvers<void>();

@@ -23,6 +23,7 @@ import {
   ORPHAN_RETRY_MS,
   PLAN_ATTEMPTS,
   REJECTED_ORPHAN_RETRY_MS,
+  SMALL_BATCH,
 } from '../../client/src/limits.ts';
 import { sleep } from '../../client/src/nodes.ts';
 import { Orphans } from '../../client/src/orphans.ts';
@@ -641,14 +642,14 @@ test.serial('a batch that a node leaves unanswered moves to the next nodes in ba
   t.true(sizes.length <= 10, `each request takes a connection: ${sizes}`);
 });
 
-for (const [nodes, batches] of [
-  [['http://a'], 1],
-  [['http://a', 'http://b', 'http://c'], 2],
+for (const [length, batches] of [
+  [SMALL_BATCH, [SMALL_BATCH]],
+  [SMALL_BATCH + 1, [SMALL_BATCH + 1, SMALL_BATCH + 1]],
 ] as const)
-  test.serial(`with ${nodes.length} URLs, calls go alone after ${batches} unanswered batches`, async (t) => {
-    const { quorate, sizes } = scripted((one) => (sizes.at(-1) === 1 ? counted : silent)(one), { nodes });
-    await later(Promise.all([1, 2].map(() => quorate.add('seats', 1, { max: 9 }))));
-    t.deepEqual(sizes, [...Array(batches).fill(2), 1, 1]);
+  test.serial(`${length} calls go alone if their batches stay unanswered`, async (t) => {
+    const { quorate, sizes } = scripted((one) => (sizes.at(-1) === 1 ? counted : silent)(one));
+    await later(Promise.all(Array.from({ length }, () => quorate.add('seats', 1, { max: 99 }))));
+    t.deepEqual(sizes, [...batches, ...Array(length).fill(1)]);
   });
 
 test.serial('one timeout does not disturb the backlog of a node that answers other requests', async (t) => {
