@@ -18,7 +18,7 @@ import type { Receiver, Transport } from './transport.ts';
 export interface Sender {
   /** Cleared after a batch has timed out as a whole, because a proxy may be holding it back for one slow request. */
   isBatchable: boolean;
-  /** The first such timeout of a large batch only sets this. Otherwise, a node that hangs would cost a connection per call. */
+  /** A large batch gets a second chance. Otherwise, a node that hangs would cost a connection per call. */
   wasInSilentBatch?: boolean;
   /** Whether it goes ahead of the attempts that are not. */
   readonly isUrgent?: boolean;
@@ -229,7 +229,10 @@ export class Exchange implements Receiver {
     const now = performance.now();
     const isSilent = !this.#hasReplied;
     if (isSilent && this.#items.length > 1) {
-      if (sender.wasInSilentBatch || this.#items.length <= SMALL_BATCH) sender.isBatchable = false;
+      // The next attempt may take twice as long, and there must be time left to go alone after it.
+      const hasTime = deadline - now >= 3 * item.timeoutMs;
+      if (sender.wasInSilentBatch || this.#items.length <= SMALL_BATCH || !hasTime)
+        sender.isBatchable = false;
       sender.wasInSilentBatch = true;
     }
     this.#node.timedOut(item, isSilent);

@@ -97,7 +97,7 @@ export class Node implements Destination {
   readonly #batchable = new Backlog<Queued>(MAX_BATCH);
   readonly #alone = new Backlog<Queued>(1);
   /** When the newest attempt that it has served was sent. */
-  #servedSentAt = 0;
+  #servedSentAt = -Infinity;
   /** No batches are sent until this time. The node may have been upgraded by then. */
   #aloneUntil = 0;
   /** It takes no backlog of other nodes until this time. Its quick rejections would always leave room for more. */
@@ -224,11 +224,11 @@ export class Node implements Destination {
     this.isRejecting = isRejecting;
   }
 
-  timedOut({ attempt }: Item, isSilent: boolean): void {
+  timedOut({ attempt, timeoutMs }: Item, isSilent: boolean): void {
     if (attempt.isLimited) this.#concurrency.failed(false);
     this.#coolDown();
-    const isOvertaken = this.#servedSentAt > (attempt.sentAt ?? 0);
-    if (!isSilent || isOvertaken) return;
+    const isServing = this.#servedSentAt > performance.now() - timeoutMs / 2;
+    if (!isSilent || isServing) return;
     // The node seems to hang, so its backlog moves on to the next one.
     for (const { resolve } of [...this.#batchable.clear(), ...this.#alone.clear()]) resolve(NOT_SENT);
   }

@@ -642,14 +642,15 @@ test.serial('a batch that a node leaves unanswered moves to the next nodes in ba
   t.true(sizes.length <= 10, `each request takes a connection: ${sizes}`);
 });
 
-for (const [length, batches] of [
-  [SMALL_BATCH, [SMALL_BATCH]],
-  [SMALL_BATCH + 1, [SMALL_BATCH + 1, SMALL_BATCH + 1]],
+for (const [length, timeout, batches] of [
+  [SMALL_BATCH, 5_000, 1],
+  [SMALL_BATCH + 1, 5_000, 2],
+  [SMALL_BATCH + 1, 1_000, 1],
 ] as const)
-  test.serial(`${length} calls go alone if their batches stay unanswered`, async (t) => {
-    const { quorate, sizes } = scripted((one) => (sizes.at(-1) === 1 ? counted : silent)(one));
+  test.serial(`${length} calls with ${timeout} ms go alone if their batches stay unanswered`, async (t) => {
+    const { quorate, sizes } = scripted((one) => (sizes.at(-1) === 1 ? counted : silent)(one), { timeout });
     await later(Promise.all(Array.from({ length }, () => quorate.add('seats', 1, { max: 99 }))));
-    t.deepEqual(sizes, [...batches, ...Array(length).fill(1)]);
+    t.deepEqual(sizes, [...Array(batches).fill(length), ...Array(length).fill(1)]);
   });
 
 test.serial('one timeout does not disturb the backlog of a node that answers other requests', async (t) => {
@@ -663,6 +664,22 @@ test.serial('one timeout does not disturb the backlog of a node that answers oth
   await later(Promise.all([stuck, ...names.map((name) => quorate.add(name))]));
   t.true(sent.slice(1).every(({ url }, at) => url.endsWith(`/${at}`)));
 });
+
+test.serial(
+  'a node that hangs soon after it has answered another request gets no more of its backlog',
+  async (t) => {
+    const { quorate, sent } = scripted((one) => (one.url.includes('quick') ? counted : silent)(one), {
+      nodes: ['http://a'],
+      timeout: 580,
+    });
+    const add = (name: string) => quorate.add(name, 1, { key: null }).catch(() => {});
+    const addAll = (length: number) => Array.from({ length }, (_, at) => add(`${length}-${at}`));
+    const first = addAll(MAX_ATTEMPTS_IN_FLIGHT / 2);
+    await later(sleep(1).then(() => add('quick')));
+    await later(Promise.all([...first, ...addAll(2_000)]));
+    t.is(sent.length, 1 + MAX_ATTEMPTS_IN_FLIGHT);
+  },
+);
 
 test.serial('a stuck counter leaves connections for the other requests that travel alone', async (t) => {
   const { quorate, sent } = scripted(silent, { nodes: ['http://a'], timeout: 200 });
