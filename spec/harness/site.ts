@@ -142,6 +142,8 @@ export class Site {
     await run('tar', ['xzf', tarball, '-C', folder, '--no-same-owner']);
     await run('chown', ['-R', `${UID}:${UID}`, folder, traces]);
     await chmod(this.#directory, 0o755);
+    // Otherwise the kernel writes those 135 MB back during the scenario, which stalls the flushes of all instances at once.
+    await run('sync', ['--file-system', folder]);
     await this.network.create();
   }
 
