@@ -186,10 +186,12 @@ export class Node implements Destination {
     try {
       const headers = { ...request.headers, ...this.headers };
       const response = await this.transport.open({ ...request, headers }, signal);
-      this.observe(attempt, response.status, response.headers);
+      // Streams have limits of their own, so a node that rejects one may well serve other calls.
+      const mayBeFull = codeOf(response.headers) === 'unavailable' && overloadOf(response.headers) === null;
+      if (!mayBeFull) this.observe(attempt, response.status, response.headers);
       return response;
     } catch (error) {
-      if (!caller?.aborted) this.#coolDown();
+      if (!caller?.aborted) this.coolDown();
       throw error;
     }
   }
@@ -215,18 +217,18 @@ export class Node implements Destination {
     const isPartial = !isServed && PARTIAL_FAILURES.includes(codeOf(headers));
     if (isPartial) this.#partialFailureUntil = performance.now() + COOLDOWN_MS;
     if (isServed || retryAfterMs !== null || isPartial) this.cooldownUntil = 0;
-    else this.#coolDown(status === 503 && headers.get('Quorate-Error') !== null);
+    else this.coolDown(status === 503 && headers.get('Quorate-Error') !== null);
     if (isStale(headers)) this.staleUntil = performance.now() + COOLDOWN_MS;
   }
 
-  #coolDown(isRejecting = false): void {
+  coolDown(isRejecting = false): void {
     this.cooldownUntil = performance.now() + COOLDOWN_MS;
     this.isRejecting = isRejecting;
   }
 
   timedOut({ attempt, timeoutMs }: Item, isSilent: boolean): void {
     if (attempt.isLimited) this.#concurrency.failed(false);
-    this.#coolDown();
+    this.coolDown();
     const isServing = this.#servedSentAt > performance.now() - timeoutMs / 2;
     if (!isSilent || isServing) return;
     // The node seems to hang, so its backlog moves on to the next one.

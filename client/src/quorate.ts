@@ -65,7 +65,7 @@ import {
 import { integerIn, isMissing, isReplayed, type Reply, ttlOf } from './reply.ts';
 import { NEEDS_KEYS } from './runtime.ts';
 import { type Usage, type UsageReportOptions, type UsageRow, usageOf, usageReport } from './usage.ts';
-import { STOCK, type State, VALUE, watch } from './watch.ts';
+import { STOCK, type State, VALUE, Watches } from './watch.ts';
 import type { JobContext } from './with-holds.ts';
 import {
   checkReportTo,
@@ -161,6 +161,7 @@ export class Quorate {
   readonly #timeoutMs: number;
   readonly #writes: Writes;
   readonly #reads: Reads;
+  readonly #watches: Watches;
   readonly #holds: Holds;
   readonly #jobs: JobContext;
 
@@ -184,6 +185,7 @@ export class Quorate {
     this.#nodes = new Nodes(nodes, attemptMs, given, token);
     this.#writes = new Writes(this.#nodes, this.#timeoutMs);
     this.#reads = new Reads(this.#nodes, this.#timeoutMs);
+    this.#watches = new Watches(this.#nodes, this.#timeoutMs);
     this.#holds = new Holds(this.#writes, this.#reads);
     this.#jobs = {
       holds: this.#holds,
@@ -550,9 +552,9 @@ export class Quorate {
     yield* this.#reads.listAvailable(options);
   }
 
-  /** Yields the current value and then every change, until `signal` aborts. Rapid changes may be coalesced. */
+  /** Yields the current value and then every change, until `signal` aborts. Rapid changes are coalesced, so a slow loop gets the latest value. */
   watch(name: string, options: { readonly signal?: AbortSignal | undefined } = {}): AsyncGenerator<State> {
-    return watch(VALUE, this.#nodes, name, pathOf(name), this.#timeoutMs, signalOf(options));
+    return this.#watches.watch(VALUE, name, pathOf(name), signalOf(options));
   }
 
   /** Like `watch`, but also yields when a hold is placed, is resized, ends or expires. */
@@ -560,7 +562,7 @@ export class Quorate {
     name: string,
     options: { readonly signal?: AbortSignal | undefined } = {},
   ): AsyncGenerator<State & Stock> {
-    return watch(STOCK, this.#nodes, name, pathOf(name), this.#timeoutMs, signalOf(options));
+    return this.#watches.watch(STOCK, name, pathOf(name), signalOf(options));
   }
 }
 brand(Quorate, 'Quorate');

@@ -1,9 +1,11 @@
 /** Streams the changes of one counter, failing over between nodes. */
 import { QuorateError } from './errors.ts';
+import { whenTimedOut } from './exchange.ts';
 import { serializable } from './json.ts';
-import { BACKOFF_MS, MAX_EVENT_LENGTH, WATCH_IDLE_TIMEOUT_MS } from './limits.ts';
-import type { Attempt } from './node.ts';
+import { BACKOFF_MS, MAX_CONNECTING_WATCHES, MAX_EVENT_LENGTH, WATCH_IDLE_TIMEOUT_MS } from './limits.ts';
+import { type Attempt, NOT_SENT } from './node.ts';
 import { type Nodes, sleep } from './nodes.ts';
+import { Queues } from './queue.ts';
 import type { Stock } from './reads.ts';
 import { codeOf, isFinal, type Reply } from './reply.ts';
 import { textOf } from './transport.ts';
@@ -47,45 +49,112 @@ export const STOCK: View<State & Stock> = {
     (state.available > last.available || state.held - state.available < last.held - last.available),
 };
 
-/**
- * Yields the current state of the counter at `path`, then each change. A state that seems older than the last one comes
- * from a lagging node, or from a cluster that was restored from a backup, where slots start over. A linearizable read
- * resolves both cases.
- */
-export async function* watch<T extends State>(
-  view: View<T>,
-  nodes: Nodes,
-  name: string,
-  path: string,
-  timeoutMs: number,
-  signal?: AbortSignal,
-): AsyncGenerator<T, void, void> {
-  for (let last: T | null = null; !signal?.aborted; await sleep(BACKOFF_MS, signal)) {
-    let hasReceived = false;
-    let reason = '';
-    for await (const attempt of nodes.attempts(name, performance.now() + timeoutMs, { signal })) {
-      try {
-        for await (const json of states(attempt, `${path}/${view.route}`, signal)) {
-          const event = view.of(json);
-          const state: T =
-            last === null || follows(view, event, last) ? event : view.of(await latest(nodes, attempt, path));
-          hasReceived = true;
-          const hasChanged = last === null || !view.isSame(state, last);
-          last = state;
-          if (hasChanged && !signal?.aborted) yield serializable(state);
-          // The node sends only values that differ from its previous event, so it wouldn't report a return to that value.
-          if (!view.isSame(state, event)) break;
-        }
-      } catch (error) {
-        if (error instanceof QuorateError) throw error;
-        reason = `${attempt.node.url} failed: ${(error as Error).message}`;
+export class Watches {
+  readonly #nodes: Nodes;
+  readonly #timeoutMs: number;
+  readonly #connecting = new Queues(MAX_CONNECTING_WATCHES);
+  /** When a watch last connected, on the `performance.now()` clock. That restarts the timeout of those that are queued. */
+  #connectedAt = 0;
+  /** Why a watch last failed. It stands in for one that times out in the queue. */
+  #reason = NOT_SENT.reason;
+
+  constructor(nodes: Nodes, timeoutMs: number) {
+    this.#nodes = nodes;
+    this.#timeoutMs = timeoutMs;
+  }
+
+  /** Yields the current state of the counter at `path`, then each change. */
+  async *watch<T extends State>(
+    view: View<T>,
+    name: string,
+    path: string,
+    signal?: AbortSignal,
+  ): AsyncGenerator<T, void, void> {
+    for (let last: T | null = null; !signal?.aborted; await sleep(BACKOFF_MS, signal)) {
+      const open = (attempt: Attempt): AsyncIterable<T> => this.#states(view, attempt, path, last, signal);
+      for await (const state of this.#fromOneNode(name, open, signal)) {
+        const hasChanged = last === null || !view.isSame(state, last);
+        last = state;
+        if (hasChanged && !signal?.aborted) yield serializable(state);
       }
-      if (hasReceived) break;
     }
-    if (!hasReceived && !signal?.aborted)
-      throw new QuorateError('no-response', `no node responded within ${timeoutMs} ms: ${reason}`);
+  }
+
+  /** Tries the nodes until one has a state, and ends with that node's stream. */
+  async *#fromOneNode<T>(
+    name: string,
+    open: (attempt: Attempt) => AsyncIterable<T>,
+    signal?: AbortSignal,
+  ): AsyncGenerator<T> {
+    const since = performance.now();
+    const release = await this.#takeSlot(signal);
+    const deadline = Math.max(since, this.#connectedAt) + this.#timeoutMs;
+    let [hasReceived, wasRejected] = [false, false];
+    let reason = this.#reason;
+    try {
+      for await (const attempt of this.#nodes.attempts(name, deadline, { signal })) {
+        try {
+          for await (const state of open(attempt)) {
+            if (!hasReceived) this.#connectedAt = performance.now();
+            hasReceived = true;
+            release();
+            yield state;
+          }
+        } catch (error) {
+          if (error instanceof QuorateError) throw error;
+          // A dead node must not hide that the others are at their limit.
+          if (error instanceof Rejection || !wasRejected)
+            reason = `${attempt.node.url} failed: ${(error as Error).message}`;
+          wasRejected ||= error instanceof Rejection;
+        }
+        if (hasReceived) return;
+      }
+      if (signal?.aborted) return;
+      this.#reason = reason;
+      throw new QuorateError('no-response', `no node responded within ${this.#timeoutMs} ms: ${reason}`);
+    } finally {
+      release();
+    }
+  }
+
+  /** Resolves with a function that releases the slot, and does so early if `signal` aborts. */
+  #takeSlot(signal?: AbortSignal): Promise<() => void> {
+    return new Promise((resolve) => {
+      const leave = () => resolve(() => {});
+      signal?.addEventListener('abort', leave);
+      void this.#connecting.run('', async () => {
+        signal?.removeEventListener('abort', leave);
+        if (!signal?.aborted) await new Promise<void>(resolve);
+      });
+    });
+  }
+
+  /**
+   * A state that seems older than the `last` one comes from a lagging node, or from a cluster that was restored from a backup,
+   * where slots start over. A linearizable read resolves both cases.
+   */
+  async *#states<T extends State>(
+    view: View<T>,
+    attempt: Attempt,
+    path: string,
+    last: T | null,
+    signal?: AbortSignal,
+  ): AsyncGenerator<T> {
+    for await (const json of events(attempt, `${path}/${view.route}`, signal)) {
+      const event = view.of(json);
+      last =
+        last === null || follows(view, event, last)
+          ? event
+          : view.of(await latest(this.#nodes, attempt, path));
+      yield last;
+      // The node sends only values that differ from its previous event, so it wouldn't report a return to that value.
+      if (!view.isSame(last, event)) return;
+    }
   }
 }
+
+/** A node has responded with an error that another node may not have. */
+class Rejection extends Error {}
 
 function follows<T extends State>(view: View<T>, state: T, last: T): boolean {
   if (state.slot !== last.slot) return state.slot > last.slot;
@@ -105,38 +174,82 @@ async function latest(nodes: Nodes, attempt: Attempt, path: string): Promise<Rep
   return json;
 }
 
-/** Yields the states that one node sends, until the connection closes or stays idle for too long. */
-async function* states(attempt: Attempt, path: string, signal?: AbortSignal): AsyncGenerator<Reply['json']> {
-  const { node, timeoutMs } = attempt;
+/** Yields the states that one node sends, until the connection closes, or either side stays idle for too long. */
+async function* events(attempt: Attempt, path: string, signal?: AbortSignal): AsyncGenerator<Reply['json']> {
   const controller = new AbortController();
   const end = () => controller.abort();
+  const leaveNode = () => {
+    attempt.node.coolDown();
+    end();
+  };
   signal?.addEventListener('abort', end);
-  let timer = setTimeout(end, timeoutMs);
+  let cancel = whenTimedOut(attempt.timeoutMs, attempt.deadline, leaveNode);
+  const whenIdle = (expire: () => void) => {
+    cancel();
+    const timer = setTimeout(expire, WATCH_IDLE_TIMEOUT_MS);
+    cancel = () => clearTimeout(timer);
+  };
   try {
-    const headers = { Accept: 'text/event-stream' };
-    const response = await node.open(attempt, { method: 'GET', path, headers }, controller.signal, signal);
-    const { status } = response;
-    const isStream = response.headers.get('Content-Type')?.startsWith('text/event-stream');
-    if (isFinal(status) || (status === 200 && !isStream))
-      throw new QuorateError(
-        codeOf(response.headers),
-        `${node.url} returned ${status} instead of an event stream: ${await textOf(response)}`,
-      );
-    if (status !== 200) throw new Error(`it returned ${status}: ${(await textOf(response)).trim()}`);
-    let text = '';
-    for await (const piece of response.pieces) {
-      clearTimeout(timer);
-      timer = setTimeout(end, WATCH_IDLE_TIMEOUT_MS);
-      const events = `${text}${piece}`.replaceAll('\r\n', '\n').split('\n\n');
-      text = events.pop() ?? '';
-      if (text.length > MAX_EVENT_LENGTH) throw new Error(`an event exceeded ${MAX_EVENT_LENGTH} characters`);
-      yield* events.flatMap(stateOf);
+    for await (const state of newest(await connect(attempt, path, controller.signal, signal))) {
+      // The application may have dropped the iterator without closing it.
+      whenIdle(end);
+      if (state !== undefined) yield state;
+      if (controller.signal.aborted) return;
+      whenIdle(leaveNode);
     }
   } finally {
-    clearTimeout(timer);
+    cancel();
     signal?.removeEventListener('abort', end);
-    controller.abort();
+    end();
   }
+}
+
+async function connect(attempt: Attempt, path: string, signal: AbortSignal, caller?: AbortSignal) {
+  const { node } = attempt;
+  const headers = { Accept: 'text/event-stream' };
+  const response = await node.open(attempt, { method: 'GET', path, headers }, signal, caller);
+  const { status } = response;
+  const isStream = response.headers.get('Content-Type')?.startsWith('text/event-stream');
+  if (isFinal(status) || (status === 200 && !isStream))
+    throw new QuorateError(
+      codeOf(response.headers),
+      `${node.url} returned ${status} instead of an event stream: ${await textOf(response)}`,
+    );
+  if (status !== 200) throw new Rejection(`it returned ${status}: ${(await textOf(response)).trim()}`);
+  return response.pieces;
+}
+
+/**
+ * Reads ahead and keeps only the newest state. The node skips states for a slow reader too, but only once the sockets' buffers
+ * hold thousands of them. Yields undefined for anything else that arrives.
+ */
+async function* newest(pieces: AsyncIterable<string>): AsyncGenerator<Reply['json'] | undefined> {
+  const unread: Reply['json'][] = [];
+  let [isOver, wake] = [false, () => {}];
+  const read = async () => {
+    let text = '';
+    for await (const piece of pieces) {
+      const complete = `${text}${piece}`.replaceAll('\r\n', '\n').split('\n\n');
+      text = complete.pop() ?? '';
+      if (text.length > MAX_EVENT_LENGTH) throw new Error(`an event exceeded ${MAX_EVENT_LENGTH} characters`);
+      for (const state of complete.flatMap(stateOf)) unread[0] = state;
+      wake();
+    }
+  };
+  const finish = () => {
+    isOver = true;
+    wake();
+  };
+  const reading = read();
+  reading.then(finish, finish);
+  while (!isOver || unread.length > 0) {
+    if (unread.length === 0)
+      await new Promise<void>((resolve) => {
+        wake = resolve;
+      });
+    yield unread.pop();
+  }
+  await reading;
 }
 
 /** Returns no state for a comment, which is only a heartbeat. */

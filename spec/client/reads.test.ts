@@ -128,9 +128,11 @@ test('a watch follows a counter that was restored into a new cluster, where slot
     streaming('ends', 'id: 40\ndata: 45\n\n'),
     // This node cannot confirm its state, so the client moves on.
     streaming('stays', 'id: 0\ndata: 0\n\n'),
-    streaming('ends', 'id: 1\ndata: 42\n\n', 'id: 2\ndata: 43\n\n'),
+    streaming('ends', 'id: 1\ndata: 42\n\n'),
+    streaming('ends', 'id: 2\ndata: 43\n\n'),
     // Another restore, which happens to have the same slot.
-    streaming('stays', 'id: 2\ndata: 7\n\n', 'id: 41\ndata: 8\n\n'),
+    streaming('ends', 'id: 2\ndata: 7\n\n'),
+    streaming('stays', 'id: 41\ndata: 8\n\n'),
   ];
   const next = scripted(streams, [null, { slot: '1', value: '42' }, { slot: '2', value: '7' }]);
   const values: bigint[] = [];
@@ -143,9 +145,11 @@ test('a watch follows a counter that was restored into a new cluster, where slot
 
 test('a watch yields each state, resumes after a disconnect, and never goes back to an older state', async (t) => {
   const connections = [
-    streaming('ends', 'id: 3\nda', 'ta: 30\n\n', ':\n\n', 'id: 5\r\ndata: 50\r\n\r\nid: 6\ndata: 6'),
+    streaming('ends', 'id: 3\nda', 'ta: 30\n\n', ':\n\n'),
+    streaming('ends', 'id: 5\r\ndata: 50\r\n\r\nid: 6\ndata: 6'),
     streaming('stays', 'id: 4\ndata: 40\n\n'),
-    streaming('stays', 'id: 7\ndata: 50\n\n', 'id: 9\ndata: 0\n\n'),
+    streaming('ends', 'id: 7\ndata: 50\n\n'),
+    streaming('stays', 'id: 9\ndata: 0\n\n'),
   ];
   const next = scripted(connections, [{ slot: '5', value: '50' }]);
   const quorate = await clientOf(t, next, next);
@@ -209,8 +213,8 @@ test('a watch fails if the response is not an event stream', async (t) => {
 
 test('a watch reports an expired window once, even though the expiry does not advance the slot', async (t) => {
   const streams = [
-    streaming('stays', 'id: 1\ndata: 5\n\n', 'id: 1\ndata: 0\n\n', 'id: 1\ndata: 5\n\n'),
-    streaming('stays', 'id: 1\ndata: 0\n\n', 'id: 2\ndata: 1\n\n'),
+    ...[5, 0, 5, 0].map((value) => streaming('ends', `id: 1\ndata: ${value}\n\n`)),
+    streaming('stays', 'id: 2\ndata: 1\n\n'),
   ];
   const quorate = await clientOf(t, scripted(streams, [{ slot: '1', value: '0' }]));
   const values: bigint[] = [];

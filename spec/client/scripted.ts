@@ -12,6 +12,8 @@ export interface Sent {
   readonly number: number;
   /** The timestamp embedded in the key, in Unix milliseconds. */
   readonly timestamp: number;
+  /** Absent in a batch. */
+  readonly signal?: AbortSignal | null | undefined;
 }
 
 export type Responder = (sent: Sent) => Response | Promise<Response>;
@@ -29,10 +31,16 @@ export function scripted(respond: Responder, options: Partial<QuorateOptions> = 
   const sizes: number[] = [];
   /** The HTTP requests that have neither a response nor been aborted. */
   const open = new Set<unknown>();
-  const serve = async (url: string, method: string | undefined, key: string, body: unknown) => {
+  const serve = async (
+    url: string,
+    method: string | undefined,
+    key: string,
+    body: unknown,
+    signal?: Sent['signal'],
+  ) => {
     const [, id = '', number] = /^"([0-9a-f-]{36})\/([0-9]+)"$/.exec(key) ?? [];
     const timestamp = Number.parseInt(id.replace('-', '').slice(0, 12), 16);
-    const one = { url, method, key, body: String(body), id, number: Number(number), timestamp };
+    const one = { url, method, key, body: String(body), id, number: Number(number), timestamp, signal };
     sent.push(one);
     return Promise.resolve(one).then(respond);
   };
@@ -54,7 +62,7 @@ export function scripted(respond: Responder, options: Partial<QuorateOptions> = 
         sizes.push(batch?.length ?? 1);
         const response =
           batch === null
-            ? serve(String(url), method, new Headers(headers).get('Idempotency-Key') ?? '', body)
+            ? serve(String(url), method, new Headers(headers).get('Idempotency-Key') ?? '', body, signal)
             : linesOf(
                 batch.map((one) =>
                   serve(origin + one.path, one.method, one.key ? `"${one.key}"` : '', one.body),
