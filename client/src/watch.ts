@@ -53,8 +53,8 @@ export class Watches {
   readonly #nodes: Nodes;
   readonly #timeoutMs: number;
   readonly #connecting = new Queues(MAX_CONNECTING_WATCHES);
-  /** When a watch last connected, on the `performance.now()` clock. That restarts the timeout of those that are queued. */
-  #connectedAt = 0;
+  /** When a watch last connected or found a node down, on the `performance.now()` clock. That restarts the timeout of queued ones. */
+  #progressedAt = 0;
   /** Why a watch last failed. It stands in for one that times out in the queue. */
   #reason = NOT_SENT.reason;
 
@@ -88,26 +88,30 @@ export class Watches {
   ): AsyncGenerator<T> {
     const since = performance.now();
     const release = await this.#takeSlot(signal);
-    const deadline = Math.max(since, this.#connectedAt) + this.#timeoutMs;
+    const deadline = Math.max(since, this.#progressedAt) + this.#timeoutMs;
     let [hasReceived, wasRejected] = [false, false];
     let reason = this.#reason;
     try {
       for await (const attempt of this.#nodes.attempts(name, deadline, { signal })) {
+        const { node } = attempt;
+        const wasHealthy = node.cooldownUntil === 0;
         try {
           for await (const state of open(attempt)) {
-            if (!hasReceived) this.#connectedAt = performance.now();
+            if (!hasReceived) this.#progressedAt = performance.now();
             hasReceived = true;
             release();
             yield state;
           }
+          if (!hasReceived) throw new Error('it closed the stream without an event');
         } catch (error) {
           if (error instanceof QuorateError) throw error;
           // A dead node must not hide that the others are at their limit.
           if (error instanceof Rejection || !wasRejected)
-            reason = `${attempt.node.url} failed: ${(error as Error).message}`;
+            reason = `${node.url} failed: ${(error as Error).message}`;
           wasRejected ||= error instanceof Rejection;
         }
         if (hasReceived) return;
+        if (wasHealthy && node.cooldownUntil > 0) this.#progressedAt = performance.now();
       }
       if (signal?.aborted) return;
       this.#reason = reason;

@@ -190,11 +190,11 @@ test('watch --available repeats a number only in JSON, where other fields have c
   );
   const watch = async (...flags: string[]) => {
     let requests = 0;
-    // The 403 ends the command when it reconnects.
+    // Events that arrive together are coalesced, so each gets a connection. The 403 ends the command.
     const node = await fakeNode(t, (_, response) =>
       response
-        .writeHead(++requests === 1 ? 200 : 403, { 'Content-Type': 'text/event-stream' })
-        .end(events.join('')),
+        .writeHead(requests < events.length ? 200 : 403, { 'Content-Type': 'text/event-stream' })
+        .end(events[requests++]),
     );
     return (await quorate('watch', 'a', '--available', '--timeout', '1m', '--node', node, ...flags)).output;
   };

@@ -2088,6 +2088,19 @@ test.serial('watches connect a few at a time, and wait for as long as others suc
   t.deepEqual([peak, sent.length], [MAX_CONNECTING_WATCHES, values.length]);
 });
 
+test.serial(
+  'watches that are stuck at a hung node do not use up the time of those behind them',
+  async (t) => {
+    const { respond } = watchedCounter();
+    const { quorate } = scripted((one) => (hostOf(one) === 'a' ? silent : respond)(one), { timeout: 500 });
+    const values = Array.from({ length: 6 * MAX_CONNECTING_WATCHES }, (_, at) =>
+      watchOf(t, quorate, `c${at}`)(),
+    );
+    const results = await later(Promise.allSettled(values));
+    t.is(results.filter(({ status }) => status === 'rejected').length, MAX_CONNECTING_WATCHES);
+  },
+);
+
 test.serial('a busy event loop does not make a watch give up on its node', async (t) => {
   const { respond } = watchedCounter();
   const { promise, resolve } = Promise.withResolvers<void>();
