@@ -121,8 +121,8 @@ export class HttpServer {
     };
     this.#connections = new HttpConnections({
       serveFast: handler.serveFast,
-      // The token of a request is unknown until it is parsed.
-      hasRoom: (socket) => handler.shedder.hasRoom(null, socket),
+      // The token of a request is unknown until it is parsed, so this goes by the previous one's.
+      hasRoom: (socket) => handler.shedder.hasRoom(clients.tokenOf(socket), socket),
       allowsHost: (socket, host) => socket instanceof TLSSocket || handler.allowsHost(host),
       claim: (socket, authorization) => this.#claim(socket, authorization),
       connectHttp: (socket) => interceptInput(socket, connectHttp),

@@ -77,7 +77,7 @@ export class ConnectionLimits {
     if (previous === undefined || previous.owner === token) return true;
     const refusal = this.#tokens.refusal(token);
     const isEvictable = (other: Socket) => {
-      const owner = this.#tokenOf(other);
+      const owner = this.tokenOf(other);
       if (other === socket || owner === null) return false;
       return refusal?.rank === null ? owner === token : owner.rank >= token.rank;
     };
@@ -92,10 +92,10 @@ export class ConnectionLimits {
 
   /** A connection without a token is among the least privileged. */
   rankOf(socket: Socket): Rank {
-    return this.#tokenOf(socket)?.rank ?? RANKS.nested;
+    return this.tokenOf(socket)?.rank ?? RANKS.nested;
   }
 
-  #tokenOf(socket: Socket): Holder | null {
+  tokenOf(socket: Socket): Holder | null {
     const owner = this.#connected.get(socket)?.owner;
     return typeof owner === 'object' ? owner : null;
   }
@@ -163,7 +163,7 @@ export class ConnectionLimits {
   }
 
   #close(socket: Socket): void {
-    this.#report(socket, this.#tokenOf(socket)?.name);
+    this.#report(socket, this.tokenOf(socket)?.name);
     this.leave(socket);
     socket.destroy();
   }

@@ -13,7 +13,9 @@ import {
   MAX_PIPELINED,
   MAX_SHED_CREDIT,
   MAX_SHED_PER_ADMITTED,
+  MAX_WAITING,
   PIPELINE_TARGET_MS,
+  REQUEST_BUDGET_SHARES,
   REQUEST_TIMEOUT_MS,
   SATURATED_WINDOWS,
   SHED_CALLERS,
@@ -25,7 +27,9 @@ import {
   SHED_WARM_UP,
   SHED_WINDOW_MS,
 } from '../limits.ts';
+import { MEMORY } from '../observe/memory.ts';
 import type { Holder } from './pool.ts';
+import { RequestBudget } from './request-budget.ts';
 import { ACCEPTS } from './turns.ts';
 
 /** A connection, or a call of gRPC. A pipeline counts once, because it stops when its replies do. */
@@ -58,6 +62,7 @@ interface TokenLoad {
 const MAX_WINDOWS = Math.max(...SHED_RULES.map(({ windows }) => windows));
 
 export class Shedder {
+  readonly budget: RequestBudget;
   /** The connections whose next request waits to be parsed. */
   queued: () => number = () => 0;
   /** How many callers may wait. Infinity unless the node is overloaded. */
@@ -84,7 +89,10 @@ export class Shedder {
   #warmAt = Infinity;
   readonly #accepts: typeof ACCEPTS;
 
-  constructor(accepts = ACCEPTS) {
+  constructor(accepts = ACCEPTS, maxRequests = MEMORY.requests) {
+    this.budget = new RequestBudget(maxRequests, (holder) =>
+      holder === null ? this.#requests : (this.#tokens.get(holder)?.requests ?? 0),
+    );
     this.#accepts = accepts;
   }
 
@@ -106,7 +114,9 @@ export class Shedder {
    * It may if its token or the caller itself has less than an equal share of the limit.
    */
   hasRoom(holder: Holder | null, caller: SheddableCaller): boolean {
-    const limit = this.#pipelineLimit;
+    const { guaranteed, window, pipelines } = REQUEST_BUDGET_SHARES;
+    const share = this.budget.fits(holder, 1, pipelines) ? window : guaranteed;
+    const limit = Math.min(this.#pipelineLimit, share * this.budget.limitOf(holder));
     if (this.#requests < limit) return true;
     this.#window.isFull = true;
     if ((this.#callers.get(caller) ?? 0) < limit / this.#callers.size) return true;
@@ -166,6 +176,7 @@ export class Shedder {
 
   /** Call this more often than every SHED_WINDOW_MS. `measure` is called once per window. */
   tick(now: number, measure: () => Conditions): void {
+    this.budget.tick(now);
     const window = this.#window;
     // A stall says nothing about the capacity, so however long it is, it counts as one window.
     const isOver = now - window.start >= SHED_WINDOW_MS && (window.served > 0 || this.#requests === 0);
@@ -237,7 +248,7 @@ export class Shedder {
     const limit = this.#pipelineLimit;
     const measured = (served * (PIPELINE_TARGET_MS + travelMs)) / elapsed;
     const next = isFull && !isCpuBound ? 2 * limit : (limit + measured) / 2;
-    this.#pipelineLimit = Math.max(MAX_PIPELINED, next);
+    this.#pipelineLimit = Math.max(MAX_PIPELINED, Math.min(MAX_WAITING, next));
     this.#fullWindows = Math.max(0, Math.min(2 * SATURATED_WINDOWS, this.#fullWindows + (isFull ? 1 : -1)));
   }
 

@@ -12,6 +12,7 @@ import {
   WORK_PER_INCREMENT,
 } from '../limits.ts';
 import { type Consumer, OVERHEAD_BYTES, STRING_BYTES } from '../net/memory-budget.ts';
+import type { Permit } from '../net/request-budget.ts';
 import { type Scheduler, TimeSlice } from '../net/scheduler.ts';
 import type { Shedder } from '../net/shedder.ts';
 import { receive } from '../net/sockets.ts';
@@ -86,9 +87,11 @@ interface WaitingCommand extends Caller, Ordered {
   readonly isQueued: boolean;
   /** Whether the shedder counts it as in flight. */
   isAdmitted: boolean;
+  /** Only for a command with several actions. */
+  permit: Permit | null;
 }
 
-/** Yields the same as `Work`, or null to wait until no action is in flight. */
+/** Yields the same as `Work`, or null to wait until no action is in flight or the permit is decided. */
 type Steps = Generator<Progress | null, void, void>;
 
 /** A command that is submitting its actions or doing its work. */
@@ -417,8 +420,15 @@ export class RespConnection implements Consumer {
     }
     // This connection's earlier increments must reach their counters first.
     if (actions.some(({ type }) => type === 'operation')) this.#options.increments.flush();
-    if (work === undefined && isOneRequest(actions) && this.#hasRoomFor(actions.length))
-      this.#executeAtOnce(prepared, waiting);
+    if (actions.length > 1 && !(waiting.readsLocally && areReads(actions)))
+      waiting.permit = this.#options.shedder.budget.acquire(waiting.client, {
+        count: Math.min(actions.length, MAX_OPERATIONS_IN_FLIGHT),
+        isCounted: waiting.isAdmitted,
+        isOverdue: this.#isOverdue,
+        decided: this.#wakeJob,
+      });
+    const hasRoom = waiting.permit?.state !== 'waiting' && this.#hasRoomFor(actions.length);
+    if (work === undefined && isOneRequest(actions) && hasRoom) this.#executeAtOnce(prepared, waiting);
     else this.#job = { waiting, steps: this.#execute(prepared, waiting) };
   }
 
@@ -426,7 +436,7 @@ export class RespConnection implements Consumer {
   #sheds(waiting: WaitingCommand, prepared: Prepared): boolean {
     const { actions, work } = prepared;
     const { shedder, onShed } = this.#options;
-    const isRead = actions.every(({ type }) => type === 'read');
+    const isRead = areReads(actions);
     if (work !== undefined || (isRead && waiting.readsLocally)) return false;
     waiting.isAdmitted = shedder.admit(waiting.client, this.#socket);
     if (waiting.isAdmitted) return false;
@@ -436,6 +446,10 @@ export class RespConnection implements Consumer {
     this.#finish(waiting);
     return true;
   }
+
+  /** A client may close its connection without waiting for the reply, and still wants the command to run. */
+  readonly #isOverdue = (waitedMs: number) =>
+    this.#options.shedder.shedsWaiting({ isAbandoned: false }, waitedMs);
 
   #hasRoomFor(actions: number): boolean {
     return this.#actionsInFlight === 0 || this.#actionsInFlight + actions <= MAX_OPERATIONS_IN_FLIGHT;
@@ -456,13 +470,24 @@ export class RespConnection implements Consumer {
     const { actions, work } = prepared;
     const all = new Array<ActionResult>(actions.length);
     let missing = actions.length;
-    for (const indexes of slicesOf(actions)) {
+    const settle = (count: number) => {
+      missing -= count;
+      if (missing > 0) return;
+      if (work === undefined) this.#complete(waiting, replyTo(prepared, all));
+      else this.#release(waiting);
+    };
+    while (waiting.permit?.state === 'waiting') yield null;
+    if (waiting.permit?.state === 'shed') {
+      this.#options.onShed(areReads(actions));
+      all.fill(SHED);
+      settle(missing);
+    }
+    for (const indexes of missing > 0 ? slicesOf(actions) : []) {
       if (!this.#hasRoomFor(indexes.length)) yield null;
       const slice = indexes.map((index) => actions[index] as Action);
       this.#submit(waiting, slice, (results) => {
         for (const [at, result] of results.entries()) all[indexes[at] as number] = result;
-        missing -= indexes.length;
-        if (missing === 0 && work === undefined) this.#complete(waiting, replyTo(prepared, all));
+        settle(indexes.length);
       });
       if (actions.length > 1) yield indexes.length;
     }
@@ -518,11 +543,14 @@ export class RespConnection implements Consumer {
   #onActionsDone(count: number): void {
     this.#actionsInFlight -= count;
     if (this.#socket.destroyed) this.#checkMemory();
-    if (this.#isJobWaiting && this.#actionsInFlight === 0) {
-      this.#isJobWaiting = false;
-      queueMicrotask(() => this.#serve());
-    }
+    if (this.#actionsInFlight === 0) this.#wakeJob();
   }
+
+  readonly #wakeJob = (): void => {
+    if (!this.#isJobWaiting) return;
+    this.#isJobWaiting = false;
+    queueMicrotask(() => this.#serve());
+  };
 
   #expect(count = 1): WaitingCommand {
     const { client, readsLocally, transaction } = this.#session;
@@ -540,6 +568,7 @@ export class RespConnection implements Consumer {
       readsLocally,
       isQueued: transaction !== null,
       isAdmitted: false,
+      permit: null,
     };
     const { consumed } = this.#reader;
     this.#charge(waiting, OVERHEAD_BYTES + consumed - this.#position);
@@ -554,8 +583,10 @@ export class RespConnection implements Consumer {
   }
 
   #release(waiting: WaitingCommand): void {
-    if (waiting.isAdmitted) this.#options.shedder.release(waiting.client, this.#socket);
+    const { shedder } = this.#options;
+    if (waiting.isAdmitted) shedder.release(waiting.client, this.#socket);
     waiting.isAdmitted = false;
+    if (waiting.permit !== null) shedder.budget.release(waiting.permit);
   }
 
   readonly #finish = (caller: Caller): void => {
@@ -605,4 +636,8 @@ export class RespConnection implements Consumer {
     if (!this.isBusy) this.#options.idle(socket);
     this.#serve();
   };
+}
+
+function areReads(actions: readonly Action[]): boolean {
+  return actions.every(({ type }) => type === 'read');
 }

@@ -56,6 +56,20 @@ export class BatchQueue {
     }
   }
 
+  /** Calls `run` once `count` more operations fit in the token's limit. Resolves to null if the batch is shed instead. */
+  async whenFits<T>(holder: Holder, socket: Socket, count: number, run: () => Promise<T>): Promise<T | null> {
+    const { budget } = this.#shedder;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const isOverdue = (waitedMs: number) => this.#shedder.shedsWaiting(socket, waitedMs);
+    const permit = budget.acquire(holder, { count, isCounted: true, isOverdue, decided: resolve });
+    try {
+      if (permit.state === 'waiting') await promise;
+      return permit.state === 'shed' ? null : await run();
+    } finally {
+      budget.release(permit);
+    }
+  }
+
   async parse<T>(size: number, parse: () => Promise<T>): Promise<T> {
     this.#parsingBytes += size;
     try {

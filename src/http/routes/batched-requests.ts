@@ -78,7 +78,7 @@ function startAll(
   const endWait = () => {
     startWhatFits();
     timer = undefined;
-    while (next < requests.length) start(shedder.isSaturated);
+    while (next < requests.length) start(shedder.isSaturated || !shedder.budget.fits(client, 1));
   };
   startWhatFits();
 }

@@ -219,13 +219,14 @@ async function addMany(call: Call, ctx: Context, bytes: Buffer): Promise<HttpRes
   // The hold's ID may have come from the body, where the route's `isKeyed` can't see it.
   ctx.state.isKeyed = args.has(HOLD_ID);
   if (args.has(ALL) && !isOverdue) return serveAllOrNothing(call, args, document.counters);
-  if (app.isShedding || isOverdue) {
+  const shed = () => {
     app.metrics.http.countShed(false);
     return withOutcome(
       failureResponse(service.self, OVERLOADED),
       promisedOutcome(OVERLOADED, hasKey(ctx.req.headers) || args.has(HOLD_ID)),
     );
-  }
+  };
+  if (app.isShedding || isOverdue) return shed();
   const misplaced = [HOLD_ID, HOLD_TTL].find((parameter) => args.has(parameter));
   if (misplaced !== undefined) throw invalid(`${misplaced.name} requires all, like ?all&hold=cart-7&ttl=60s`);
   const key = keyOf(ctx.req.headers, service);
@@ -243,7 +244,11 @@ async function addMany(call: Call, ctx: Context, bytes: Buffer): Promise<HttpRes
     queue.run(client, size, items.length, async () => {
       const additions = await queue.parse(size, () => additionsOf(items, parse, turn));
       for (const { name } of additions) authorize(client, 'add', name);
-      return batchResponse(await executeAll(call, withShared(additions, key, args, service), key));
+      const writes = withShared(additions, key, args, service);
+      const lines = await queue.whenFits(client, ctx.req.socket, writes.length, () =>
+        executeAll(call, writes, key),
+      );
+      return lines === null ? shed() : batchResponse(lines);
     });
   return hasDocument
     ? addAll(countersOf(document.counters, COUNTERS_PER_BATCH), item)

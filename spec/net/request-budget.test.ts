@@ -1,0 +1,157 @@
+import test, { type ExecutionContext } from 'ava';
+import { MAX_PIPELINED, RANKS, REQUEST_TIMEOUT_MS } from '../../src/limits.ts';
+import type { Holder } from '../../src/net/pool.ts';
+import { Shedder } from '../../src/net/shedder.ts';
+import { eventually } from '../cluster/processes.ts';
+import { ask, serve } from '../http/harness.ts';
+import { delayedWrites } from '../node/test-service.ts';
+import { command, replies, serveResp } from '../resp/harness.ts';
+
+const [A, B, C] = ['a', 'b', 'c'].map((name) => ({ name, rank: RANKS.global })) as [Holder, Holder, Holder];
+const idle = () => ({ isCpuBound: false, travelMs: 0 });
+
+/** Each token may have 1,000 operations in flight. */
+function budgeted() {
+  const shedder = new Shedder(undefined, 2_000);
+  const acquire = (holder: Holder, count: number) =>
+    shedder.budget.acquire(holder, { count, isCounted: false, isOverdue: () => false, decided() {} });
+  return { shedder, acquire };
+}
+
+/** Completes the requests of one of A's pipelines, and starts as many as there is room for. */
+function refill(shedder: Shedder, one: { readonly isAbandoned: boolean; inFlight: number }): void {
+  for (; one.inFlight > 0; one.inFlight -= 1) shedder.release(A, one);
+  for (; one.inFlight < MAX_PIPELINED && shedder.hasRoom(A, one); one.inFlight += 1) shedder.admit(A, one);
+}
+
+test("a token's permits are granted in order, even if one needs its whole limit", (t) => {
+  const { shedder, acquire } = budgeted();
+  const all = [500, 1_000, 100].map((count) => acquire(A, count));
+  const states = all.map((permit) => {
+    const before = all.map(({ state }) => state).join(' ');
+    shedder.budget.release(permit);
+    return before;
+  });
+  t.deepEqual(states, ['granted waiting waiting', 'released granted waiting', 'released released granted']);
+});
+
+test('a permit that is released while it waits makes way for the next', (t) => {
+  const { shedder, acquire } = budgeted();
+  const [, large, next] = [acquire(A, 500), acquire(A, 500), acquire(A, 100)];
+  shedder.budget.release(large);
+  t.is(next.state, 'granted');
+});
+
+test('a token keeps a small share while others fill the node', (t) => {
+  const { acquire } = budgeted();
+  for (const busy of [A, B]) acquire(busy, 800);
+  t.deepEqual(
+    [50, 50, 50].map((count) => acquire(C, count).state),
+    ['granted', 'granted', 'waiting'],
+  );
+});
+
+test('a small request passes large ones that wait', (t) => {
+  const { acquire } = budgeted();
+  t.deepEqual(
+    [900, 900, 2].map((count) => acquire(A, count).state),
+    ['granted', 'waiting', 'granted'],
+  );
+});
+
+test("tokens take turns if their requests don't all fit in the node", (t) => {
+  const { shedder, acquire } = budgeted();
+  const permits = [A, B, C, A, B, C].map((holder) => acquire(holder, 900));
+  for (const [at, permit] of permits.entries()) {
+    t.deepEqual(
+      permits.flatMap(({ state }, index) => (state === 'granted' ? index : [])),
+      at < 5 ? [at, at + 1] : [at],
+    );
+    shedder.budget.release(permit);
+  }
+});
+
+test('pipelines make room for a large request, but keep a small share', (t) => {
+  const { shedder, acquire } = budgeted();
+  const pipeline = { isAbandoned: false, inFlight: 0 };
+  refill(shedder, pipeline);
+  const permit = acquire(A, 900);
+  t.is(permit.state, 'waiting');
+  refill(shedder, pipeline);
+  shedder.tick(10, idle);
+  t.deepEqual([permit.state, pipeline.inFlight], ['granted', 100]);
+});
+
+test("pipelines that wait for a disk stay below their token's limit, and share it", (t) => {
+  const { shedder } = budgeted();
+  const pipelines = Array.from({ length: 20 }, () => ({ isAbandoned: false, inFlight: 0 }));
+  for (let now = 0; now < 3_000; now += 100) {
+    for (const one of pipelines) refill(shedder, one);
+    t.true(pipelines.reduce((sum, { inFlight }) => sum + inFlight, 0) <= 1_000);
+    shedder.tick(now, idle);
+  }
+  t.true(pipelines.every(({ inFlight }) => inFlight >= 20));
+});
+
+/** A node with room for one request of three operations. */
+function small() {
+  const shedder = new Shedder(undefined, 4);
+  const { budget } = shedder;
+  const acquire = budget.acquire.bind(budget);
+  let permits = 0;
+  budget.acquire = (...args) => {
+    permits += 1;
+    return acquire(...args);
+  };
+  const requested = (count: number) => eventually('it has arrived', async () => permits >= count || null);
+  return { shedder, requested, ...delayedWrites() };
+}
+
+const overRedis =
+  (...lines: string[]) =>
+  async (t: ExecutionContext, options: ReturnType<typeof small>) => {
+    const { service, connect } = await serveResp(t, options);
+    const send = async () => {
+      const client = await connect();
+      client.write([...lines, 'ECHO end'].map(command).join(''));
+      return replies(await client.received('end\r\n'));
+    };
+    return { service, send };
+  };
+
+async function overHttp(t: ExecutionContext, options: ReturnType<typeof small>) {
+  const { service, port } = await serve(t, options);
+  const send = async () => {
+    const { status, headers } = await ask(port, 'POST', '/counters', { body: 'a 1\nb 1\nc 1' });
+    return `${status} ${headers['counter-outcome']}`;
+  };
+  return { service, send };
+}
+
+const INCRS = ['INCR a', 'INCR b', 'INCR c'];
+for (const [what, start, writes, success] of [
+  ['POST /counters', overHttp, 3, /^200 counted$/],
+  ['MSET', overRedis('MSET a 1 b 2 c 3'), 3, /^\+OK/],
+  ['a transaction', overRedis('MULTI', ...INCRS, 'EXEC'), 3, /\*3( :\d){3}/],
+  ['a transaction on one key', overRedis('MULTI', 'INCR a', 'DECR a', 'INCR a', 'EXEC'), 1, /\*3( :\d){3}/],
+  ['a transaction that runs alone', overRedis('MULTI', ...INCRS, 'PING', 'EXEC'), 3, /\*4( :\d){3}/],
+] as const)
+  test(`${what} waits until all of its operations fit, or is shed as a whole`, async (t) => {
+    const node = small();
+    const { service, send } = await start(t, node);
+    const first = send();
+    await node.arrived(writes);
+    const overdue = send();
+    await node.requested(2);
+    node.shedder.tick(REQUEST_TIMEOUT_MS, idle);
+    t.regex(await overdue, /^(503 not-counted|[^*]*-NOREPLICAS this node is overloaded)/);
+    const last = send();
+    await node.requested(3);
+    node.shedder.tick(2 * REQUEST_TIMEOUT_MS - 1, idle);
+    t.is(service.calls.length, writes);
+    service.calls.forEach(node.release);
+    await node.arrived(2 * writes);
+    service.calls.forEach(node.release);
+    for (const reply of [await first, await last]) t.regex(reply, success);
+    t.true(node.shedder.budget.fits(null, 0, 0), 'nothing is leaked');
+  });
