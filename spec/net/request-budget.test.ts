@@ -1,5 +1,12 @@
 import test, { type ExecutionContext } from 'ava';
-import { MAX_PIPELINED, RANKS, REQUEST_TIMEOUT_MS } from '../../src/limits.ts';
+import {
+  MAX_BATCH_INCREMENTS,
+  MAX_BATCH_WAIT_MS,
+  MAX_PIPELINED,
+  MAX_WAITING,
+  RANKS,
+  REQUEST_TIMEOUT_MS,
+} from '../../src/limits.ts';
 import type { Holder } from '../../src/net/pool.ts';
 import { Shedder } from '../../src/net/shedder.ts';
 import { eventually } from '../cluster/processes.ts';
@@ -10,9 +17,9 @@ import { command, replies, serveResp } from '../resp/harness.ts';
 const [A, B, C] = ['a', 'b', 'c'].map((name) => ({ name, rank: RANKS.global })) as [Holder, Holder, Holder];
 const idle = () => ({ isCpuBound: false, travelMs: 0 });
 
-/** Each token may have 1,000 operations in flight. */
-function budgeted() {
-  const shedder = new Shedder(undefined, 2_000);
+/** By default, each token may have 1,000 operations in flight. */
+function budgeted(maxRequests = 2_000) {
+  const shedder = new Shedder(undefined, maxRequests);
   const acquire = (holder: Holder, count: number) =>
     shedder.budget.acquire(holder, { count, isCounted: false, isOverdue: () => false, decided() {} });
   return { shedder, acquire };
@@ -51,6 +58,25 @@ test('a token keeps a small share while others fill the node', (t) => {
   );
 });
 
+test("a token's large requests are paced even on a node with plenty of memory", (t) => {
+  const { acquire } = budgeted(MAX_WAITING);
+  acquire(A, MAX_BATCH_INCREMENTS);
+  t.deepEqual(
+    [A, B].map((holder) => acquire(holder, 500).state),
+    ['waiting', 'granted'],
+  );
+});
+
+test('large requests run one at a time while the cluster is short of CPU', (t) => {
+  const { shedder, acquire } = budgeted(MAX_WAITING);
+  for (let now = 0; now < 1_000; now += 100) shedder.tick(now, () => ({ isCpuBound: true, travelMs: 0 }));
+  const permits = [1_000, 1_000, 1_000].map((count) => acquire(A, count));
+  const running = () => permits.filter(({ state }) => state === 'granted').length;
+  t.is(running(), 1);
+  for (let now = 1_000; now < 3_000; now += 100) shedder.tick(now, idle);
+  t.is(running(), 3);
+});
+
 test('a small request passes large ones that wait', (t) => {
   const { acquire } = budgeted();
   t.deepEqual(
@@ -62,6 +88,7 @@ test('a small request passes large ones that wait', (t) => {
 test("tokens take turns if their requests don't all fit in the node", (t) => {
   const { shedder, acquire } = budgeted();
   const permits = [A, B, C, A, B, C].map((holder) => acquire(holder, 900));
+  shedder.tick(MAX_BATCH_WAIT_MS, idle);
   for (const [at, permit] of permits.entries()) {
     t.deepEqual(
       permits.flatMap(({ state }, index) => (state === 'granted' ? index : [])),
@@ -69,6 +96,16 @@ test("tokens take turns if their requests don't all fit in the node", (t) => {
     );
     shedder.budget.release(permit);
   }
+});
+
+test('requests that never drain delay a large one only briefly', (t) => {
+  const { shedder, acquire } = budgeted();
+  for (let count = 0; count < 500; count += 1) shedder.admit(A, { isAbandoned: false });
+  const permit = acquire(A, 900);
+  shedder.tick(MAX_BATCH_WAIT_MS - 1, idle);
+  t.is(permit.state, 'waiting');
+  shedder.tick(MAX_BATCH_WAIT_MS, idle);
+  t.is(permit.state, 'granted');
 });
 
 test('pipelines make room for a large request, but keep a small share', (t) => {

@@ -2,7 +2,13 @@
  * Keeps bulk work below the limit on concurrent requests, by making it wait. The limit itself rejects one operation at a time, so
  * it would leave a transaction or a batch partly applied.
  */
-import { type PoolLimits, REQUEST_BUDGET_SHARES, SMALL_PERMIT, sharesOf } from '../limits.ts';
+import {
+  MAX_BATCH_WAIT_MS,
+  type PoolLimits,
+  REQUEST_BUDGET_SHARES,
+  SMALL_PERMIT,
+  sharesOf,
+} from '../limits.ts';
 import type { Holder } from './pool.ts';
 
 interface PermitOptions {
@@ -21,6 +27,8 @@ export interface Permit {
   readonly options: PermitOptions;
   readonly queue: PermitQueue;
   readonly since: number;
+  /** When it began to claim its room. */
+  dueAt: number | null;
 }
 
 interface Usage {
@@ -48,15 +56,21 @@ interface TokenBudget {
 
 export class RequestBudget {
   readonly #limits: PoolLimits;
+  readonly #bulkWindow: () => number;
   readonly #requestsOf: (holder: Holder | null) => number;
   readonly #total: Usage = { extra: 0, claimed: 0 };
   readonly #tokens = new WeakMap<Holder, TokenBudget>();
   /** The queues that have waiting permits. The one that was served last comes last. */
   readonly #blocked = new Set<PermitQueue>();
+  #granted = 0;
   #now = 0;
 
-  /** `requestsOf` counts the requests that a token has in flight, or those of all tokens. */
-  constructor(maxRequests: number, requestsOf: (holder: Holder | null) => number) {
+  /**
+   * @param bulkWindow How many operations a token's large requests may have in flight. More would only delay everyone's writes.
+   * @param requestsOf Counts the requests that a token has in flight, or those of all tokens.
+   */
+  constructor(maxRequests: number, bulkWindow: () => number, requestsOf: (holder: Holder | null) => number) {
+    this.#bulkWindow = bulkWindow;
     this.#limits = sharesOf(maxRequests);
     this.#requestsOf = requestsOf;
   }
@@ -76,7 +90,7 @@ export class RequestBudget {
 
   acquire(holder: Holder, options: PermitOptions): Permit {
     const queue = this.#budgetOf(holder)[options.count <= SMALL_PERMIT ? 'small' : 'large'];
-    const permit: Permit = { state: 'waiting', options, queue, since: this.#now };
+    const permit: Permit = { state: 'waiting', options, queue, since: this.#now, dueAt: null };
     if (options.isCounted) this.#charge(queue, -1);
     if (queue.waiting.size === 0 && this.#tryToGrant(permit)) return permit;
     queue.waiting.add(permit);
@@ -91,6 +105,7 @@ export class RequestBudget {
     if (options.isCounted) this.#charge(queue, 1);
     if (state === 'granted') {
       queue.granted -= options.count;
+      this.#granted -= options.count;
       this.#charge(queue, -options.count);
     } else queue.waiting.delete(permit);
     if (this.#blocked.size === 0) return;
@@ -121,16 +136,30 @@ export class RequestBudget {
     const { queue } = permit;
     const { count } = permit.options;
     const { holder, granted } = queue;
+    if (count > SMALL_PERMIT && granted >= this.#bulkWindow()) return false;
     const { guaranteed, permits } = REQUEST_BUDGET_SHARES;
     const isDue = granted === 0 || granted + count <= guaranteed * this.limitOf(holder);
-    if (!this.fits(holder, count, isDue ? 1 : permits)) {
+    if (isDue) permit.dueAt ??= this.#now;
+    if (!this.fits(holder, count, isDue ? 1 : permits) && !this.#isStarved(permit)) {
       if (isDue) this.#claim(queue, count);
       return false;
     }
     permit.state = 'granted';
     queue.granted += count;
+    this.#granted += count;
     this.#charge(queue, count);
     return true;
+  }
+
+  /**
+   * Whether only requests without a permit are in the way, although pipelines have had time to drain. Those may never end, and may
+   * not even count toward the limit: increments of one counter are merged, and other batches are queued behind this one.
+   */
+  #isStarved({ dueAt, queue: { holder }, options: { count } }: Permit): boolean {
+    if (dueAt === null || this.#now - dueAt < MAX_BATCH_WAIT_MS) return false;
+    const { small, large } = this.#budgetOf(holder);
+    const fitsNode = this.#granted + count <= this.#limits.together[holder.rank];
+    return fitsNode && small.granted + large.granted + count <= this.limitOf(holder);
   }
 
   #charge({ usage }: PermitQueue, count: number): void {

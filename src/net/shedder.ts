@@ -8,6 +8,7 @@
  */
 import type { Socket } from 'node:net';
 import {
+  BULK_SHARE,
   MAX_BATCH_INCREMENTS,
   MAX_BATCH_WAIT_MS,
   MAX_PIPELINED,
@@ -74,6 +75,8 @@ export class Shedder {
   #pipelineLimit = MAX_PIPELINED;
   /** Rises with each window in which they had to, and falls with each other one. */
   #fullWindows = 0;
+  /** The share of `maxBatchIncrements` that a token's large requests may run at a time. */
+  #bulkShare = 1;
   readonly #tokens = new Map<Holder, TokenLoad>();
   /** How many requests may be shed before another must be admitted. */
   #credit = MAX_SHED_CREDIT;
@@ -90,8 +93,10 @@ export class Shedder {
   readonly #accepts: typeof ACCEPTS;
 
   constructor(accepts = ACCEPTS, maxRequests = MEMORY.requests) {
-    this.budget = new RequestBudget(maxRequests, (holder) =>
-      holder === null ? this.#requests : (this.#tokens.get(holder)?.requests ?? 0),
+    this.budget = new RequestBudget(
+      maxRequests,
+      () => this.#bulkShare * this.maxBatchIncrements,
+      (holder) => (holder === null ? this.#requests : (this.#tokens.get(holder)?.requests ?? 0)),
     );
     this.#accepts = accepts;
   }
@@ -123,7 +128,7 @@ export class Shedder {
     return holder !== null && this.#loadOf(holder).requests < limit / this.#tokens.size;
   }
 
-  /** How many increments of `POST /counters` may be in flight. It takes more to fill a longer path. */
+  /** How many increments of `POST /counters` or of large Redis commands may be in flight. It takes more to fill a longer path. */
   get maxBatchIncrements(): number {
     return MAX_BATCH_INCREMENTS * (1 + this.#conditions.travelMs / PIPELINE_TARGET_MS);
   }
@@ -213,6 +218,7 @@ export class Shedder {
     if (!this.isShedding) this.#isImpatient = false;
     else if (window.abandoned + window.expired >= SHED_RECONNECTS.abandoned) this.#isImpatient = true;
     this.#adjustPipelineLimit(window, now - window.start, conditions);
+    this.#adjustBulkShare(conditions);
     const share = window.served / this.#tokens.size;
     for (const [holder, token] of this.#tokens) {
       if (token.arrivals + token.requests === 0) this.#tokens.delete(holder);
@@ -237,6 +243,12 @@ export class Shedder {
   /** Unless the limit was reached, the throughput says only what clients have asked for. */
   #adjustLimit(isReached: boolean, measured: number): void {
     this.#limit = isReached ? (this.#limit + measured) / 2 : this.#limit * SHED_LIMIT_GROWTH;
+  }
+
+  /** Additive increase and multiplicative decrease. Once the CPU is the limit, more operations only lengthen the leader's queue. */
+  #adjustBulkShare({ isCpuBound }: Conditions): void {
+    const next = isCpuBound ? this.#bulkShare / 2 : this.#bulkShare + BULK_SHARE.step;
+    this.#bulkShare = Math.max(BULK_SHARE.min, Math.min(1, next));
   }
 
   /** With CPU to spare, requests wait for a disk or a link, which serves more of them in the same time. */
