@@ -2050,7 +2050,7 @@ test.serial('a slow consumer of a watch gets the latest value, even after a long
     await later(sleep(1));
     pass(WATCH_IDLE_TIMEOUT_MS / 2);
   }
-  t.is(streams.size, 0, 'a watch that nobody reads closes its connection');
+  t.is(streams.size, 0, 'an abandoned watch closes its connection');
   increment();
   t.is(await later(next()), 7n);
   t.is(new Set(sent.map(hostOf)).size, 1, 'the node is not to blame');

@@ -192,3 +192,14 @@ for (const [what, start, writes, success] of [
     for (const reply of [await first, await last]) t.regex(reply, success);
     t.true(node.shedder.budget.fits(null, 0, 0), 'nothing is leaked');
   });
+
+test('an overdue batched request does not take the room of a transaction in flight', async (t) => {
+  const { shedder, acquire } = budgeted();
+  for (const holder of [A, B]) acquire(holder, 1_000);
+  shedder.hasRoom = () => false;
+  const { service, port } = await serve(t, { shedder });
+  const body = JSON.stringify({ requests: [{ method: 'POST', path: '/counter/a', body: '1' }] });
+  const { text } = await ask(port, 'POST', '/counters/batch', { body });
+  t.like(JSON.parse(text), { status: 503, outcome: 'not-counted' });
+  t.deepEqual(service.calls, []);
+});
