@@ -18,7 +18,12 @@ interface Waiting {
 class Model {
   /** The connections in the kernel. */
   readonly kernel = { age: 0, drops: 0 };
-  readonly shedder = new Shedder({ backlogAge: () => this.kernel.age, drop: () => void this.kernel.drops++ });
+  #collectedAt = -Infinity;
+  readonly shedder = new Shedder(
+    { backlogAge: () => this.kernel.age, drop: () => void this.kernel.drops++ },
+    undefined,
+    () => this.#collectedAt,
+  );
   conditions: Conditions = { isCpuBound: true, travelMs: 0 };
   capacity = CAPACITY;
   /** The least time that a request takes. */
@@ -34,6 +39,11 @@ class Model {
     const model = new Model();
     model.offer(1_000 + SHED_WARM_UP.ms, 2);
     return model;
+  }
+
+  /** Notes that a full garbage collection starts. */
+  collect(): void {
+    this.#collectedAt = this.#now;
   }
 
   send(count: number, token = A, caller?: SheddableCaller): void {
@@ -87,6 +97,7 @@ for (const capacity of [1, 5])
   test(`at twice a capacity of ${capacity},000/s, requests are answered in time, and service returns to normal`, (t) => {
     const model = Model.warm();
     model.capacity = capacity;
+    model.offer(2_000, capacity);
     const { ok, shed, late } = model.offer(10_000, 2 * capacity);
     t.true(ok >= 0.6 * capacity * 10_000, `${ok} succeeded`);
     t.true(late <= 0.05 * (ok + shed + late), `${late} were late`);
@@ -111,6 +122,42 @@ for (const ms of [150, 400, 2_000])
     model.capacity = CAPACITY;
     t.is(during.shed + model.offer(5 * ms, 4).shed, 0);
   });
+
+for (const [who, age] of [
+  ['this node', SHED_RECONNECTS.dropMs],
+  ['the leader', 0],
+] as const)
+  test(`nothing is shed at half the capacity while a full collection slows down ${who}, even if clients give up`, (t) => {
+    const model = Model.warm();
+    if (who === 'this node') model.collect();
+    [model.capacity, model.kernel.age] = [0.2, age];
+    const during = model.offer(800, 2);
+    [model.capacity, model.kernel.age] = [CAPACITY, 0];
+    t.true(during.late > 0);
+    t.deepEqual([during.shed, model.offer(2_000, 2).shed], [0, 0]);
+  });
+
+test('connections that wait to be accepted may hide more load, unless a collection explains them', (t) => {
+  const model = Model.warm();
+  model.collect();
+  model.offer(1_000, 2);
+  [model.capacity, model.kernel.age] = [0.2, SHED_RECONNECTS.dropMs];
+  t.true(model.offer(TIMEOUT_MS + 100, 2).shed > 0);
+});
+
+test('a collection does not delay shedding if the load has grown too', (t) => {
+  const model = Model.warm();
+  model.collect();
+  t.true(model.offer(700, 2 * CAPACITY).shed > 0);
+});
+
+test('a node that has lost capacity for good sheds, although its load has not grown', (t) => {
+  const model = Model.warm();
+  model.capacity = 1;
+  t.true(model.offer(2_000, 2).shed > 0);
+  model.offer(2_000, 2);
+  t.is(model.offer(2_000, 2).late, 0);
+});
 
 test('a node that is still compiling its code sheds nothing, even if it was idle for long', (t) => {
   const model = new Model();

@@ -21,6 +21,7 @@ import {
   SATURATED_WINDOWS,
   SHED_CALLERS,
   SHED_END_MS,
+  SHED_GRACE,
   SHED_LIMIT_GROWTH,
   SHED_RECONNECTS,
   SHED_RULES,
@@ -28,6 +29,7 @@ import {
   SHED_WARM_UP,
   SHED_WINDOW_MS,
 } from '../limits.ts';
+import { fullCollectionAt } from '../observe/collections.ts';
 import { MEMORY } from '../observe/memory.ts';
 import type { Holder } from './pool.ts';
 import { RequestBudget } from './request-budget.ts';
@@ -61,6 +63,7 @@ interface TokenLoad {
 }
 
 const MAX_WINDOWS = Math.max(...SHED_RULES.map(({ windows }) => windows));
+const MIN_WAIT_MS = Math.min(...SHED_RULES.map(({ waitMs }) => waitMs));
 
 export class Shedder {
   readonly budget: RequestBudget;
@@ -85,18 +88,22 @@ export class Shedder {
   #window = newWindow(0);
   /** The peak backlog of each of the latest consecutive windows in which requests waited too long. */
   #standing: number[] = [];
+  /** The arrivals per millisecond that the node has been keeping up with, when it last did so, and the arrivals since. */
+  #keptUp = { rate: 0, at: 0, arrivals: 0 };
   /** Those of the previous window. */
   #conditions: Conditions = { isCpuBound: false, travelMs: 0 };
   #shedAt = 0;
   #served = 0;
   #warmAt = Infinity;
   readonly #accepts: typeof ACCEPTS;
+  readonly #collectedAt: typeof fullCollectionAt;
 
-  constructor(accepts = ACCEPTS, maxRequests = MEMORY.requests) {
+  constructor(accepts = ACCEPTS, maxRequests = MEMORY.requests, collectedAt = fullCollectionAt) {
     this.budget = new RequestBudget(maxRequests, this, (holder) =>
       holder === null ? this.#requests : (this.#tokens.get(holder)?.requests ?? 0),
     );
     this.#accepts = accepts;
+    this.#collectedAt = collectedAt;
   }
 
   get isShedding(): boolean {
@@ -184,8 +191,10 @@ export class Shedder {
     // A stall says nothing about the capacity, so however long it is, it counts as one window.
     const isOver = now - window.start >= SHED_WINDOW_MS && (window.served > 0 || this.#requests === 0);
     if (isOver) this.#conditions = measure();
+    if (this.#mayHideLoad()) this.#keptUp.arrivals = Infinity;
     // A storm can't wait for the end of the window, because it feeds on every delay, and can itself stall the node.
-    if (this.#conditions.isCpuBound && this.#limitReconnects(window) && this.#isWarm(now)) {
+    const isStorm = this.#conditions.isCpuBound && this.#limitReconnects(window);
+    if (isStorm && this.#isWarm(now) && !this.#isCatchingUp(now)) {
       window.hasShed = true;
       if (!this.isShedding) this.#start(now, SHED_CALLERS.always);
     }
@@ -194,6 +203,31 @@ export class Shedder {
 
   #isWarm(now: number): boolean {
     return now >= this.#warmAt || this.#served >= SHED_WARM_UP.requests;
+  }
+
+  /**
+   * Whether the node has just fallen behind a load that it could serve before. A full garbage collection, here or at the leader,
+   * slows a small node down for long enough to look like an overload in every other way.
+   */
+  #isCatchingUp(now: number): boolean {
+    const { rate, at, arrivals } = this.#keptUp;
+    const isUsual = arrivals + this.#window.arrivals <= SHED_GRACE.growth * rate * (now - at);
+    return isUsual && now - at < SHED_GRACE.ms && !this.isShedding;
+  }
+
+  /** Any load may be behind connections that have long been waiting to be accepted, unless a full collection explains them. */
+  #mayHideLoad(): boolean {
+    const isExplained = this.#collectedAt() >= this.#keptUp.at - 2 * SHED_WINDOW_MS;
+    return !isExplained && this.#accepts.backlogAge() >= SHED_RECONNECTS.dropMs;
+  }
+
+  #trackLoad(now: number, { start, arrivals }: Window, wait: number): void {
+    const { rate } = this.#keptUp;
+    const average = rate + SHED_GRACE.weight * (arrivals / (now - start) - rate);
+    const isWaiting = wait >= MIN_WAIT_MS + this.#conditions.travelMs;
+    if (isWaiting || this.isShedding || this.#accepts.backlogAge() >= SHED_RECONNECTS.acceptMs)
+      this.#keptUp.arrivals += arrivals;
+    else this.#keptUp = { rate: average, at: now, arrivals: 0 };
   }
 
   #start(now: number, limit: number): void {
@@ -211,8 +245,9 @@ export class Shedder {
     const wait = (window.backlog * (now - window.start)) / window.served;
     if (window.served === 0 || !this.#isWarm(now)) this.#standing = [];
     else if (this.isShedding) this.#adjustLimit(window.hasShed, limitFor(window, wait, conditions));
-    else if (this.#isOverloaded(window, wait, conditions))
+    else if (this.#isOverloaded(window, wait, conditions) && !this.#isCatchingUp(now))
       this.#start(now, limitFor(window, wait, conditions));
+    this.#trackLoad(now, window, wait);
     if (!this.isShedding) this.#isImpatient = false;
     else if (window.abandoned + window.expired >= SHED_RECONNECTS.abandoned) this.#isImpatient = true;
     this.#adjustPipelineLimit(window, now - window.start, conditions);

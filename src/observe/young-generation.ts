@@ -3,9 +3,10 @@
  * brings about sooner or later. But a small fixed size is no better: with a backlog, requests outlive it, and collecting them
  * from the old generation takes the CPU that the node needs to catch up.
  */
-import { constants, type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks';
+import { PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 import { YOUNG_GENERATION_STEPS } from '../limits.ts';
+import { isScavenge } from './collections.ts';
 
 /** Decides how large the young generation may get. Times are in milliseconds, and sizes are bytes of both semi-spaces. */
 export class YoungGeneration {
@@ -37,11 +38,6 @@ function mayDouble(size: number, max: number): boolean {
   return 1.9 * size <= max;
 }
 
-/** A full collection takes as long under any load, so a single one would double the young generation of a quiet node. */
-function isScavenge(entry: PerformanceEntry & { readonly detail?: unknown }): boolean {
-  return (entry.detail as { kind: number }).kind === constants.NODE_PERFORMANCE_GC_MINOR;
-}
-
 /** Limits the young generation of this process to `max` bytes, and to what its load needs. */
 export function governYoungGeneration(max: number): void {
   const policy = new YoungGeneration(max, performance.now());
@@ -51,6 +47,7 @@ export function governYoungGeneration(max: number): void {
   let isGrowing = false;
   allowGrowth(isGrowing);
   new PerformanceObserver((list) => {
+    // A full collection takes as long under any load, so a single one would double the young generation of a quiet node.
     const pause = list
       .getEntries()
       .filter(isScavenge)
