@@ -6,7 +6,7 @@ import { closedLoop, meanwhile } from '../load/closed-loop.ts';
 import { type Code, otherCode, THIS_CODE } from '../load/code.ts';
 import { GatewayPool, Tally, TIMEOUT_MS } from '../load/gateway-pool.ts';
 import { Durations } from '../load/histogram.ts';
-import { perSecond } from '../load/measured.ts';
+import { type Measured, perSecond } from '../load/measured.ts';
 import { preciseMetronome } from '../load/metronome.ts';
 import { cpuOf } from '../load/process-stats.ts';
 import { caughtUp, type RunningQuorate, succeed } from '../load/quorate.ts';
@@ -19,12 +19,21 @@ const [PREFIX, COUNTERS, CLIENTS] = ['overload:', 10_000, 256];
 /** The load before and after the overload as a share of the capacity, and the seconds that it lasts. */
 const NORMAL = { load: 0.5, seconds: 4, recovery: 2 };
 const CAPACITY_SECONDS = 4;
+/** A shared machine can change its speed twofold between a measurement of the capacity and the overload that follows. */
+const ROUNDS = 5;
+/** Until every node has learned the latest writes. */
+const SETTLE_SECONDS = 1;
 const PRIMING = { seconds: 1, rate: 300 };
 const COLD_SECONDS = 12;
 /** Microseconds. With the usual 100 ms, throttling alone would take most of a request's timeout. */
 const CPU_PERIOD = 10_000;
 /** How many instances of the JavaScript client there are, and their load. Their queues take a timeout of 5 s to drain. */
 const FLEET = { size: 8, load: 3, recovery: 5, capacitySeconds: 15, tries: 20 };
+const UNANSWERED = [
+  ['late', 'timed out'],
+  ['unsent', 'found no connection'],
+  ['skipped', 'the generator was too busy to send'],
+] as const;
 const BURST = { connections: 500, rounds: 3 };
 
 const nextName = () => `${PREFIX}${Math.floor(Math.random() * COUNTERS)}`;
@@ -58,19 +67,24 @@ export const overload: Bench = {
     START_SECONDS +
     PRIMING.seconds +
     burnIn +
-    CAPACITY_SECONDS +
-    2 * NORMAL.seconds +
-    seconds +
+    ROUNDS * (CAPACITY_SECONDS + 2 * (NORMAL.seconds + SETTLE_SECONDS) + seconds) +
     (brief ? 0 : START_SECONDS + COLD_SECONDS),
   run: scenario(async (withCluster, settings, report) => {
-    const capacity = await withCluster(async (running) => {
+    const rounds: Round[] = [];
+    await withCluster(async (running) => {
       await prime(running);
-      const found = await capacityOf(running, settings, report);
-      await exceed(running, found, settings, report);
-      return found;
+      for (let round = 1; round <= ROUNDS; round += 1) {
+        const measured = await capacityOf(running, round === 1 ? settings.burnIn : settings.warmUp);
+        report.measurement(`round ${round}: capacity, ${CLIENTS} clients`, measured);
+        const result = await exceed(running, perSecond(measured), settings.seconds);
+        report.figure(`round ${round}: goodput vs. the capacity`, goodputOf([result], settings.seconds), '');
+        report.figure(`round ${round}: share answered in time`, shareOf([result.during], answered), '');
+        rounds.push(result);
+      }
     });
+    reportRounds(rounds, settings.seconds, report);
     if (settings.brief) return;
-    const cold = new Tally();
+    const [cold, capacity] = [new Tally(), sumOf(rounds, ({ capacity }) => capacity) / ROUNDS];
     await withCluster((running) =>
       withPool(running, (pool) => pool.offer(COLD_SECONDS, NORMAL.load * capacity, () => cold)),
     );
@@ -88,14 +102,13 @@ async function prime(running: RunningQuorate): Promise<void> {
   await running.sum(PREFIX);
 }
 
-async function capacityOf(running: RunningQuorate, { burnIn }: Settings, report: Report): Promise<number> {
+async function capacityOf(running: RunningQuorate, warmUp: number): Promise<Measured> {
   const clients = Array.from({ length: CLIENTS }, (_, at) => running.http(running.node(at)));
   const workers = clients.map((client) => () => succeed(client.post(nextPath(), '1')));
   const cpu = () => cpuOf(running.pids);
-  const measured = await closedLoop(workers, { seconds: CAPACITY_SECONDS, warmUp: burnIn, cpu });
+  const measured = await closedLoop(workers, { seconds: CAPACITY_SECONDS, warmUp, cpu });
   for (const client of clients) client.close();
-  report.measurement(`capacity, ${CLIENTS} clients`, measured);
-  return perSecond(measured);
+  return measured;
 }
 
 async function withPool(running: RunningQuorate, use: (pool: GatewayPool) => Promise<void>): Promise<void> {
@@ -109,30 +122,63 @@ async function withPool(running: RunningQuorate, use: (pool: GatewayPool) => Pro
   }
 }
 
-async function exceed(running: RunningQuorate, capacity: number, settings: Settings, report: Report) {
+/** The requests per second that the cluster could serve, and what became of those before, during and after the overload. */
+interface Round {
+  readonly capacity: number;
+  readonly before: Tally;
+  readonly during: Tally;
+  readonly after: Tally;
+}
+
+async function exceed(running: RunningQuorate, capacity: number, seconds: number): Promise<Round> {
   const [before, during, recovery, after] = [new Tally(), new Tally(), new Tally(), new Tally()];
   const sum = async () => {
-    await pause(1_000);
+    await pause(1_000 * SETTLE_SECONDS);
     return Number(await running.sum(PREFIX));
   };
   const initial = await sum();
   const normal = NORMAL.load * capacity;
   await withPool(running, async (pool) => {
     await pool.offer(NORMAL.seconds, normal, () => before);
-    await pool.offer(settings.seconds, 2 * capacity, () => during);
+    await pool.offer(seconds, 2 * capacity, () => during);
     await pool.offer(NORMAL.seconds, normal, (second) => (second < NORMAL.recovery ? recovery : after));
   });
-  const { ok, shed, late, unsent, skipped, offered } = during;
-  report.atMost(0, 'requests shed at half the capacity', before.shed);
-  report.atLeast(0.6, 'goodput at twice the capacity vs. the capacity', ok / settings.seconds / capacity);
-  report.atLeast(0.95, `share with a 200 or a 503 within ${TIMEOUT_MS} ms`, (ok + shed) / offered);
-  report.figure('share that timed out', late / offered, '');
-  report.figure('share that found no connection', unsent / offered, '');
-  report.figure('share that the generator was too busy to send', skipped / offered, '');
-  report.atLeast(0.99, `share with a 200 in time, ${NORMAL.recovery} s afterward`, after.ok / after.offered);
-  const total = (of: (tally: Tally) => number) => of(before) + of(during) + of(recovery) + of(after);
-  const [least, most] = [total(({ ok }) => ok), total(({ ok, late, other }) => ok + late + other)];
+  const all = [before, during, recovery, after];
+  const [least, most] = [sumOf(all, ({ ok }) => ok), sumOf(all, ({ ok, late, other }) => ok + late + other)];
   checkSum((await sum()) - initial, least, most);
+  return { capacity, before, during, after };
+}
+
+const sumOf = <T>(items: readonly T[], of: (item: T) => number) =>
+  items.reduce((sum, item) => sum + of(item), 0);
+const answered = ({ ok, shed }: Tally) => ok + shed;
+
+function shareOf(tallies: readonly Tally[], of: (tally: Tally) => number): number {
+  return sumOf(tallies, of) / sumOf(tallies, ({ offered }) => offered);
+}
+
+function goodputOf(rounds: readonly Round[], seconds: number): number {
+  return sumOf(rounds, ({ during }) => during.ok) / sumOf(rounds, ({ capacity }) => capacity * seconds);
+}
+
+function reportRounds(rounds: readonly Round[], seconds: number, report: Report): void {
+  const shareIn = (phase: 'during' | 'after', of: (tally: Tally) => number) =>
+    shareOf(
+      rounds.map((round) => round[phase]),
+      of,
+    );
+  const shed = sumOf(rounds, ({ before }) => before.shed);
+  report.atMost(0, 'requests shed at half the capacity', shed);
+  report.atLeast(0.6, 'goodput at twice the capacity vs. the capacity', goodputOf(rounds, seconds));
+  report.atLeast(0.95, `share with a 200 or a 503 within ${TIMEOUT_MS} ms`, shareIn('during', answered));
+  for (const [outcome, what] of UNANSWERED)
+    report.figure(
+      `share that ${what}`,
+      shareIn('during', (tally) => tally[outcome]),
+      '',
+    );
+  const recovered = shareIn('after', ({ ok }) => ok);
+  report.atLeast(0.99, `share with a 200 in time, ${NORMAL.recovery} s afterward`, recovered);
 }
 
 function checkSum(counted: number, least: number, most: number): void {
