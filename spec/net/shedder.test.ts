@@ -1,5 +1,13 @@
 import test from 'ava';
-import { MAX_PIPELINED, RANKS, SHED_CALLERS, SHED_RECONNECTS, SHED_WARM_UP } from '../../src/limits.ts';
+import {
+  MAX_PIPELINED,
+  RANKS,
+  SHED_CALLERS,
+  SHED_GRACE,
+  SHED_RECONNECTS,
+  SHED_WARM_UP,
+  SHED_WINDOW_MS,
+} from '../../src/limits.ts';
 import type { Holder } from '../../src/net/pool.ts';
 import { type Conditions, type SheddableCaller, Shedder } from '../../src/net/shedder.ts';
 
@@ -149,6 +157,44 @@ test('a collection does not delay shedding if the load has grown too', (t) => {
   const model = Model.warm();
   model.collect();
   t.true(model.offer(700, 2 * CAPACITY).shed > 0);
+});
+
+test('a load that has grown by half gets no time to catch up', (t) => {
+  const model = Model.warm();
+  model.capacity = 2;
+  t.true(model.offer(1_000, 3).shed > 0);
+});
+
+const BEFORE_SLOWDOWN: Record<string, (model: Model) => void> = {
+  'its load had just dipped': (model) => model.offer(SHED_WINDOW_MS + 10, 1),
+  'connections wait briefly to be accepted': (model) => {
+    model.kernel.age = SHED_RECONNECTS.acceptMs;
+  },
+  'the collection began while it was still keeping up': (model) => {
+    model.collect();
+    model.offer(SHED_WINDOW_MS + 10, 2);
+    model.kernel.age = SHED_RECONNECTS.dropMs;
+  },
+  'its leader is far away': (model) => {
+    [model.conditions, model.latency] = [{ isCpuBound: true, travelMs: 150 }, 150];
+    model.offer(2 * SHED_GRACE.ms, 2);
+  },
+};
+
+for (const [name, prepare] of Object.entries(BEFORE_SLOWDOWN))
+  test(`a node gets time to catch up even if ${name}`, (t) => {
+    const model = Model.warm();
+    prepare(model);
+    model.capacity = 0.2;
+    t.is(model.offer(800, 2).shed, 0);
+  });
+
+test('a node that has long been behind with its connections gets no time to catch up', (t) => {
+  const model = Model.warm();
+  model.kernel.age = SHED_RECONNECTS.acceptMs;
+  model.offer(SHED_GRACE.ms, 2);
+  model.capacity = 0.2;
+  t.true(model.offer(TIMEOUT_MS + 100, 2).shed > 0);
 });
 
 test('a node that has lost capacity for good sheds, although its load has not grown', (t) => {
