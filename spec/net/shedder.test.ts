@@ -322,6 +322,19 @@ test('a busy token does not take the share of another', (t) => {
   t.true(model.of(B).ok >= 2 * 2_000, 'the busy token gets the rest');
 });
 
+test('a token is light only while it sends far less than the others', (t) => {
+  const model = Model.warm();
+  const light = () => [A, B, null].map((token) => model.shedder.isLight(token));
+  t.deepEqual(light(), [false, true, false]);
+  const both = (ofB: number) => () => [model.send(9), model.send(ofB, B)];
+  model.run(300, both(1));
+  t.deepEqual(light(), [false, true, false]);
+  model.send(2_000, B);
+  t.deepEqual(light(), [false, false, false]);
+  model.run(300, both(6));
+  t.deepEqual(light(), [false, false, false]);
+});
+
 test('clients that retry at once leave the node time for requests', (t) => {
   const model = Model.warm();
   // Those of an earlier overload have given up, but these wait.

@@ -112,9 +112,13 @@ test('a backlog is dropped only if it is old enough, and the port then accepts a
 });
 
 test('urgent connections take every other place in the queue', async (t) => {
-  const scheduler = new Scheduler({ perConnection: 1, perTurn: 1, maxResumed: 4 });
+  const scheduler = new Scheduler({ perConnection: 1, perTurn: 4 });
   const ran: string[] = [];
-  for (const name of ['a', 'b', 'c', 'd', 'X', 'Y', 'Z']) scheduler.enqueue(() => ran.push(name), name < 'a');
+  const resume = (name: string) => () => {
+    ran.push(name);
+    scheduler.spend(1);
+  };
+  for (const name of ['a', 'b', 'c', 'd', 'X', 'Y', 'Z']) scheduler.enqueue(resume(name), name < 'a');
   await new Promise<void>(nextTurn);
   t.deepEqual(ran.toSorted(), ['X', 'Y', 'a', 'b']);
   await new Promise<void>(nextTurn);

@@ -123,6 +123,7 @@ export class HttpServer {
       serveFast: handler.serveFast,
       // The token of a request is unknown until it is parsed, so this goes by the previous one's.
       hasRoom: (socket) => handler.shedder.hasRoom(clients.tokenOf(socket), socket),
+      isLight: (socket) => handler.shedder.isLight(clients.tokenOf(socket)),
       allowsHost: (socket, host) => socket instanceof TLSSocket || handler.allowsHost(host),
       claim: (socket, authorization) => this.#claim(socket, authorization),
       connectHttp: (socket) => interceptInput(socket, connectHttp),

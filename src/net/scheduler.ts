@@ -13,8 +13,7 @@ export interface SchedulerLimits {
   readonly perConnection: number;
   /** Units that all connections together may spend per turn. */
   readonly perTurn: number;
-  /** How many queued connections resume per turn, and the milliseconds after which no more do. Unlimited by default. */
-  readonly maxResumed?: number;
+  /** The milliseconds after which no more queued connections resume in a turn, once they have had as much as new requests. */
   readonly maxMs?: number;
 }
 
@@ -62,8 +61,10 @@ export class Scheduler {
   readonly #run = (): void => {
     this.#isScheduled = false;
     this.round += 1;
+    // With less than this, a flood of new requests would starve the queue.
+    const spentByNew = this.spent;
     this.spent = 0;
-    const { perTurn, maxResumed = Infinity, maxMs = Infinity } = this.limits;
+    const { perTurn, maxMs = Infinity } = this.limits;
     const deadline = performance.now() + maxMs;
     // A connection that uses up its time slice again joins the end of the queue, and must not run twice.
     const queues = [this.#urgent, this.#queue].map((queue) => ({
@@ -72,7 +73,7 @@ export class Scheduler {
       left: queue.size,
     }));
     // Which queue starts alternates too, because the first connection may use up the whole turn.
-    for (let at = this.round, resumed = 0; resumed < maxResumed; at += 1) {
+    for (let at = this.round; ; at += 1) {
       const next = queues[at % 2]?.left ? queues[at % 2] : queues[(at + 1) % 2];
       if (!next?.left) break;
       next.left -= 1;
@@ -80,8 +81,7 @@ export class Scheduler {
       if (resume === undefined) continue;
       next.queue.delete(resume);
       resume();
-      resumed += 1;
-      if (this.spent >= perTurn || performance.now() > deadline) break;
+      if (this.spent >= perTurn || (this.spent >= spentByNew && performance.now() > deadline)) break;
     }
     // New requests get a shared time slice of their own, so that they don't wait behind a long queue of busy connections.
     this.spent = 0;

@@ -133,6 +133,15 @@ export class Shedder {
     return holder !== null && this.#loadOf(holder).requests < limit / this.#tokens.size;
   }
 
+  /** Whether a token has been sending less than half of an equal share of the requests. False if the token is unknown. */
+  isLight(holder: Holder | null): boolean {
+    if (holder === null) return false;
+    const token = this.#tokens.get(holder);
+    if (token === undefined) return true;
+    const fraction = Math.max(token.fraction, token.arrivals && token.arrivals / this.#window.arrivals);
+    return fraction < 0.5 / this.#tokens.size;
+  }
+
   /** How many increments of `POST /counters` or of large Redis commands may be in flight. It takes more to fill a longer path. */
   get maxBatchIncrements(): number {
     return MAX_BATCH_INCREMENTS * (1 + this.#conditions.travelMs / PIPELINE_TARGET_MS);

@@ -15,7 +15,7 @@ import { ownString } from '../../api/names.ts';
 import {
   ALL_HTTP_BYTES_PER_TURN,
   HTTP_BYTES_PER_TURN,
-  HTTP_CONNECTIONS_PER_TURN,
+  HTTP_EXCHANGES_PER_TURN,
   HTTP_TURN_MS,
   KEEP_ALIVE_GRACE_MS,
   KEEP_ALIVE_MS,
@@ -50,6 +50,8 @@ export interface HttpConnectionsOptions {
   readonly serveFast: (request: FastRequest, done: Respond, socket: Socket) => void;
   /** Whether a connection that has requests in flight may start another. */
   readonly hasRoom?: (socket: Socket) => boolean;
+  /** Whether the connection's token has so little load that it goes ahead of others that wait for a turn. */
+  readonly isLight?: (socket: Socket) => boolean;
   /**
    * Called on the first request and whenever the token changes. Returning false leaves the request to
    * node:http.
@@ -75,7 +77,7 @@ const TIMEOUT_CHECK_INTERVAL_MS = 1_000;
 /** The minimum that a time slice is charged for any request or piece of input. */
 const MIN_COST = 128;
 /** The shared time slice that a request to node:http costs on top of its bytes. */
-const EXCHANGE_COST = ALL_HTTP_BYTES_PER_TURN / HTTP_CONNECTIONS_PER_TURN;
+const EXCHANGE_COST = ALL_HTTP_BYTES_PER_TURN / HTTP_EXCHANGES_PER_TURN;
 /**
  * The number of reads that one request may span. Beyond that it goes to node:http, whose parser is
  * incremental.
@@ -98,7 +100,6 @@ export class HttpConnections {
   readonly scheduler = new Scheduler({
     perConnection: HTTP_BYTES_PER_TURN,
     perTurn: ALL_HTTP_BYTES_PER_TURN,
-    maxResumed: HTTP_CONNECTIONS_PER_TURN,
     maxMs: HTTP_TURN_MS,
   });
   readonly #connections = new Map<Socket, HttpConnection>();
@@ -304,6 +305,7 @@ class HttpConnection {
 
   /** Whether the next request goes ahead of others that wait for a turn. Peers' requests have no route in the table. */
   #isUrgent(): boolean {
+    if (this.#all.options.isLight?.(this.#socket) === true) return true;
     const line = REQUEST_LINE.exec(this.#input.slice(0, MAX_URGENT_LINE));
     if (line === null) return false;
     const [, method = '', url = ''] = line;
