@@ -47,12 +47,21 @@ for (const share of [0.9, 1])
     const { send, unserved } = slowNode(t);
     const first = send(3 * PER_TURN);
     t.is(unserved(first), 2 * PER_TURN);
-    for (let turns = 0; turns < 3; turns += 1) {
+    for (let turns = 0; turns < 5; turns += 1) {
       await turn();
       send(Math.floor(share * PER_TURN));
     }
     t.is(unserved(first), 0);
   });
+
+test('the queue and new requests together serve no more per turn than either could alone', async (t) => {
+  const { send, unserved } = slowNode(t);
+  const sockets = send(3 * PER_TURN);
+  const before = unserved(sockets);
+  await turn();
+  sockets.push(...send(PER_TURN));
+  t.is(before + PER_TURN - unserved(sockets), PER_TURN + 1);
+});
 
 test('without new requests, the queue keeps to its time limit', async (t) => {
   const { send, unserved } = slowNode(t);

@@ -13,7 +13,7 @@ export interface SchedulerLimits {
   readonly perConnection: number;
   /** Units that all connections together may spend per turn. */
   readonly perTurn: number;
-  /** The milliseconds after which no more queued connections resume in a turn, once they have had as much as new requests. */
+  /** The milliseconds after which no more queued connections resume in a turn, unless new requests have had more. */
   readonly maxMs?: number;
 }
 
@@ -27,6 +27,8 @@ export class Scheduler {
   /** These take every other place in the queue, so that they neither wait for a long one nor starve it. */
   readonly #urgent = new Set<() => void>();
   #isScheduled = false;
+  /** Units that the queue spent after `maxMs`. They come out of the slice of new requests, so that turns don't get longer. */
+  #overtime = 0;
 
   constructor(limits: SchedulerLimits) {
     this.limits = limits;
@@ -61,10 +63,11 @@ export class Scheduler {
   readonly #run = (): void => {
     this.#isScheduled = false;
     this.round += 1;
-    // With less than this, a flood of new requests would starve the queue.
-    const spentByNew = this.spent;
-    this.spent = 0;
     const { perTurn, maxMs = Infinity } = this.limits;
+    // With less than this, a flood of new requests would starve the queue.
+    const guaranteed = Math.min(this.spent - this.#overtime, perTurn / 2);
+    this.spent = 0;
+    this.#overtime = 0;
     const deadline = performance.now() + maxMs;
     // A connection that uses up its time slice again joins the end of the queue, and must not run twice.
     const queues = [this.#urgent, this.#queue].map((queue) => ({
@@ -73,18 +76,21 @@ export class Scheduler {
       left: queue.size,
     }));
     // Which queue starts alternates too, because the first connection may use up the whole turn.
-    for (let at = this.round; ; at += 1) {
+    for (let at = this.round, isLate = false; ; at += 1) {
       const next = queues[at % 2]?.left ? queues[at % 2] : queues[(at + 1) % 2];
       if (!next?.left) break;
       next.left -= 1;
       const resume = next.order.next().value;
       if (resume === undefined) continue;
       next.queue.delete(resume);
+      const before = this.spent;
       resume();
-      if (this.spent >= perTurn || (this.spent >= spentByNew && performance.now() > deadline)) break;
+      if (isLate) this.#overtime += this.spent - before;
+      isLate = performance.now() > deadline;
+      if (this.spent >= perTurn || (isLate && this.spent >= guaranteed)) break;
     }
     // New requests get a shared time slice of their own, so that they don't wait behind a long queue of busy connections.
-    this.spent = 0;
+    this.spent = this.#overtime;
     if (this.#queue.size + this.#urgent.size > 0) this.#schedule();
   };
 }
