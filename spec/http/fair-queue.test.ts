@@ -54,13 +54,13 @@ for (const share of [0.9, 1])
     t.is(unserved(first), 0);
   });
 
-test('the queue and new requests together serve no more per turn than either could alone', async (t) => {
+test('the queue and new requests split a turn, which gets no longer', async (t) => {
   const { send, unserved } = slowNode(t);
-  const sockets = send(3 * PER_TURN);
-  const before = unserved(sockets);
+  const first = send(3 * PER_TURN);
   await turn();
-  sockets.push(...send(PER_TURN));
-  t.is(before + PER_TURN - unserved(sockets), PER_TURN + 1);
+  t.is(unserved(first), 1.5 * PER_TURN);
+  // The queue's first request was within its time limit.
+  t.is(unserved(send(PER_TURN)), 0.5 * PER_TURN - 1);
 });
 
 test('without new requests, the queue keeps to its time limit', async (t) => {
