@@ -18,7 +18,7 @@ export const STEPS: Readonly<Record<string, readonly string[]>> = {
   ],
   'small nodes': [tail('--cpus 0.5 --burn-in 60', 'policy@max:12'), tail('--cpus 1', 'policy@max:12')],
   'the JavaScript client': [table(`client-many client-hot ${AGAINST} --pairs 1 --seconds 4`)],
-  overload: ['overload --cpus 0.45', 'reconnects'],
+  overload: ['reconnects'],
   'tail latency': [
     tail('--rate 6000', 'new:20', 'valkey-quickack:15', 'existing:10'),
     tail(
