@@ -6,15 +6,23 @@ import { importCounters } from '../../src/cli/import.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
 import { backupOf, recordsIn } from '../cli/backups.ts';
 import { serve } from '../http/harness.ts';
-import { FEATURES, FEBRUARY, POLICIES, send } from './scenario.ts';
+import { FEATURES, POLICIES, reportAt, send } from './scenario.ts';
 
 const RELEASES = join(import.meta.dirname, 'releases');
 const fileOf = (release: string) => join(RELEASES, release, 'backup.ndjson');
-const versionOf = (backup: string): number => JSON.parse(backup.slice(0, backup.indexOf('\n'))).version;
+const headerOf = (backup: string) => JSON.parse(backup.slice(0, backup.indexOf('\n')));
+const versionOf = (backup: string): number => headerOf(backup).version;
 
 /** Omits the token buckets, which refill until they are exported. */
 async function contentsOf(backup: string) {
   return (await recordsIn(backup)).filter((record) => !('expiry' in record && record.expiry === 'bucket'));
+}
+
+function withFieldsOf(model: unknown, value: unknown): unknown {
+  if (!(model instanceof Object && value instanceof Object)) return value;
+  const at = (key: string | number) => withFieldsOf(Reflect.get(model, key), Reflect.get(value, key));
+  if (Array.isArray(value)) return value.map((_, index) => at(index));
+  return Object.fromEntries(Object.keys(model).map((key) => [key, at(key)]));
 }
 
 // The import runs in this process, and prints its progress.
@@ -23,13 +31,26 @@ console.log = console.error = () => {};
 for (const release of readdirSync(RELEASES)) {
   test(`a backup from ${release} restores every feature of that release`, async (t) => {
     const backup = readFileSync(fileOf(release), 'utf8');
-    const { port, service } = await serve(t, { clock: { now: Date.parse(FEBRUARY) + 300_000 } });
+    const { port, service } = await serve(t, { clock: { now: Date.parse(headerOf(backup).createdAt) } });
     service.policies = parsePolicies(POLICIES);
     const url = `http://127.0.0.1:${port}`;
     await importCounters(fileOf(release), { node: [`127.0.0.1:${port}`], json: true });
 
     const exported = await (await fetch(`${url}/export`)).text();
     t.deepEqual(await contentsOf(exported), await contentsOf(backup));
+    for (const line of readFileSync(join(RELEASES, release, 'reports.ndjson'), 'utf8')
+      .trim()
+      .split('\n')) {
+      const [path, expected] = JSON.parse(line, (_, row) =>
+        // Version 1.1 named a plan even for the units that aren't billed.
+        release === '1.1.0' && row?.unit === 'day' && /^(org|preview):/.test(row.name)
+          ? { ...row, plan: null }
+          : row,
+      );
+      const report = await reportAt(url, path);
+      // Later releases may add fields, but no rows.
+      t.deepEqual(withFieldsOf(expected, report), expected, path);
+    }
     for (const { name, checks } of FEATURES.filter(({ since }) => since <= versionOf(backup)))
       for (const [expected, ...request] of checks)
         t.regex(await send(url, request), expected, `${name}: ${request.join(' ')}`);

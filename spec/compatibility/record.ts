@@ -1,7 +1,7 @@
 /**
  * Usage: npm run fixtures -- VERSION [COMMIT] [--backup-only]
  *
- * Records the interfaces of COMMIT, or of the working tree, in releases/VERSION, along with a backup that its program takes.
+ * Records the interfaces of COMMIT, or of the working tree, in releases/VERSION, along with a backup that its program takes, and its reports.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -12,7 +12,7 @@ import { checkOut } from '../check-out.ts';
 import { configOf, eventually, freePorts, NodeProcess } from '../cluster/processes.ts';
 import { commandLineOf, documentedMetrics, type Names } from './names.ts';
 import { compact } from './openapi.ts';
-import { FEATURES, FEBRUARY, JANUARY, POLICIES, type Request, send } from './scenario.ts';
+import { FEATURES, FEBRUARY, JANUARY, POLICIES, type Request, reportAt, send } from './scenario.ts';
 import { declarationsOf, formatDeclarations } from './types.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
@@ -24,7 +24,32 @@ async function sendAll(node: NodeProcess, requests: readonly Request[]): Promise
   }
 }
 
-async function takeBackup(root: string, directory: string): Promise<string> {
+/** One line for each report on the counters of `backup`: its path, and its response. */
+async function reportsOn(backup: string, { url }: NodeProcess): Promise<string> {
+  const names = new Set<string>(
+    backup
+      .trim()
+      .split('\n')
+      .flatMap((line) => JSON.parse(line).name ?? []),
+  );
+  const paths = [...names].flatMap((name) =>
+    ['consistent_value', ...(name.includes(':') ? ['plan', 'quota', 'usage', 'credits', 'holds'] : [])].map(
+      (report) => `/counter/${encodeURIComponent(name)}/${report}`,
+    ),
+  );
+  let lines = '';
+  for (const path of ['/usage', '/usage?ended=2030-01-01..2030-02-02', ...paths]) {
+    const report = await reportAt(url, path);
+    if (report !== null) lines += `${JSON.stringify([path, report])}\n`;
+  }
+  return lines;
+}
+
+/** Makes `new Date()` follow the settable clock too, which dates the backup. */
+const DATES =
+  'data:text/javascript,Date=new Proxy(Date,{construct:(D,given)=>new D(...(given.length&&given||[D.now()]))})';
+
+async function takeBackup(root: string, directory: string): Promise<Record<string, string>> {
   const [clock, policies] = [join(directory, 'clock'), join(directory, 'policies.yaml')];
   await writeFile(clock, JANUARY);
   await writeFile(policies, POLICIES);
@@ -32,7 +57,7 @@ async function takeBackup(root: string, directory: string): Promise<string> {
   const node = new NodeProcess('1', port, directory, [], join(root, 'src/quorate.mjs'));
   // Version 1.0 has no policies, and would reject the option.
   node.before = `export CLOCK_FILE='${clock}' QUORATE_POLICIES='${policies}'`;
-  NodeProcess.nodeFlags = ['--import', join(ROOT, 'examples/saas/clock.mjs')];
+  NodeProcess.nodeFlags = ['--import', join(ROOT, 'examples/saas/clock.mjs'), '--import', DATES];
   const exported = () =>
     execFileSync(process.execPath, [node.program, 'export', '--node', node.node], { encoding: 'utf8' });
   try {
@@ -57,7 +82,8 @@ async function takeBackup(root: string, directory: string): Promise<string> {
       node,
       features.flatMap(({ requests }) => requests),
     );
-    return exported();
+    const backup = exported();
+    return { 'backup.ndjson': backup, 'reports.ndjson': await reportsOn(backup, node) };
   } finally {
     await node.stop('SIGKILL');
   }
@@ -73,13 +99,13 @@ const { values, positionals } = parseArgs({
   allowPositionals: true,
 });
 const [version = '', commit] = positionals;
-if (!/^\d+\.\d+\.\d+$/.test(version))
+if (!/^\d+\.\d+\.\d+(-\w+)?$/.test(version))
   throw new Error('usage: npm run fixtures -- VERSION [COMMIT] [--backup-only]');
 
 const directory = await mkdtemp(join(tmpdir(), 'quorate-fixtures-'));
 try {
   const root = commit === undefined ? ROOT : checkOut(commit, directory);
-  const files: Record<string, string> = { 'backup.ndjson': await takeBackup(root, directory) };
+  const files = await takeBackup(root, directory);
   if (!values['backup-only']) {
     files['openapi.ndjson'] = compact((await import(join(root, 'src/http/openapi/document.ts'))).DOCUMENT);
     files['types.txt'] = formatDeclarations(declarationsOf(root));

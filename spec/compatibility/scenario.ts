@@ -25,11 +25,24 @@ export const POLICIES = `policies:
     default: free
     plans: { free: { limit: 10/month }, pro: { limit: 100/month } }
   daily: { prefix: "daily:", expire: never, limit: 5/day }
+  orgs:
+    prefix: "org:"
+    expire: never
+    history: 31
+    default: prepaid
+    plans:
+      prepaid: { limit: 0/month }
+      trial: { limit: 500/month }
+      team: { limit: [5000/day, 10000/month], warn: 80% }
+      metered: { limit: unlimited/month }
+  seats: { prefix: "seats:", expire: never, max: 3 }
+  preview: { prefix: "preview:", expire: never, mode: shadow, limit: 5/day }
 `;
 
 /** A UUIDv7 from `FEBRUARY`. */
 const UUID = `${Date.parse(FEBRUARY).toString(16).padStart(12, '0').replace(/.{8}/, '$&-')}-7000-8000-000000000000`;
 const BOTH = '{"counters":[{"name":"user","amount":2,"limit":"100/1d"},{"name":"org","amount":3}]}';
+const JOB = '{"counters":[{"name":"org:prepaid","amount":800},{"name":"member","amount":800}]}';
 
 export const FEATURES: readonly Feature[] = [
   {
@@ -181,7 +194,100 @@ export const FEATURES: readonly Feature[] = [
       [/^409 .*blocks it/, 'POST /counter/api:fraud', '1'],
     ],
   },
+  {
+    name: 'contracts and shadow policies',
+    since: 3,
+    earlier: [
+      [
+        'PUT /counter/org:contract/plan',
+        '{"plan":"team","limit":"60000/month","anchor":20,"zone":"Asia/Tokyo"}',
+      ],
+      ['POST /counter/org:contract', '4000'],
+      ['PUT /counter/org:idle/plan', '{"plan":"metered"}'],
+      ['POST /counter/org:idle', '250000'],
+    ],
+    requests: [
+      ['POST /counter/org:contract', '1500', 'call'],
+      ['PUT /counter/seats:contract/plan', '{"max":25}', 'webhook'],
+      ['POST /counter/seats:contract', '24'],
+      ['PUT /counter/preview:acme/holds/job?ttl=1h', '4'],
+    ],
+    checks: [
+      [/^200 5500$/, 'POST /counter/org:contract', '1500', 'call'],
+      [/^200 /, 'PUT /counter/seats:contract/plan', '{"max":25}', 'webhook'],
+      [/^409 /, 'POST /counter/seats:contract', '2'],
+      [/^200 9$/, 'POST /counter/preview:acme/holds/job/commit', '9'],
+    ],
+  },
+  {
+    name: 'spent, expired and revoked grants',
+    since: 4,
+    earlier: [
+      ['PUT /counter/org:prepaid/credits/expired', '{"amount":300,"expires":"period-end"}'],
+      ['POST /counter/org:prepaid', '100'],
+    ],
+    requests: [
+      ['PUT /counter/org:prepaid/credits/spent', '{"amount":50,"expires":"2030-02-20T00:00:00Z"}'],
+      ['PUT /counter/org:prepaid/credits/promotion', '{"amount":1000,"expires":"2030-06-01T00:00:00Z"}'],
+      ['PUT /counter/org:prepaid/credits/annual', '{"amount":700,"expires":"2031-02-01T00:00:00Z"}'],
+      ['PUT /counter/org:prepaid/credits/first', '{"amount":2000}'],
+      ['PUT /counter/org:prepaid/credits/second', '{"amount":3000}'],
+      ['POST /counter/org:prepaid', '450'],
+      ['DELETE /counter/org:prepaid/credits/promotion'],
+      ['POST /counters?all&hold=job&ttl=1h', JOB],
+    ],
+    checks: [
+      [/^200 .*"left":"5700"/, 'PUT /counter/org:prepaid/credits/spent', '{"amount":50}'],
+      [/^200 .*"left":"5700"/, 'PUT /counter/org:prepaid/credits/expired', '{"amount":300}'],
+      [/^200 .*"revoked":"600"/, 'DELETE /counter/org:prepaid/credits/promotion'],
+      [/^200 /, 'POST /counters?all&hold=job&ttl=1h', JOB],
+      [/^200 4900$/, 'GET /counter/org:prepaid/quota'],
+      [/^200 1300$/, 'POST /counter/org:prepaid/holds/job/commit', '750'],
+      [/^200 .*"left":"2950"/, 'DELETE /counter/org:prepaid/credits/first'],
+    ],
+  },
+  {
+    name: 'pending changes, resets and refunds',
+    since: 4,
+    earlier: [
+      ['PUT /counter/org:team/plan', '{"plan":"team","limit":"1000/month","overage":500}'],
+      ['POST /counter/org:team', '1200'],
+      ['POST /counter/org:team?min=0', '-50'],
+    ],
+    requests: [
+      ['POST /counter/org:team', '1100'],
+      ['PUT /counter/org:team', '0'],
+      ['POST /counter/org:team', '300'],
+      ['POST /counter/org:team?min=0', '-20'],
+      ['PATCH /counter/org:team/plan', '{"limit":"2000/month","until":"2030-02-03T00:00:00Z"}'],
+      [
+        'PUT /counter/org:trial/plan',
+        '{"plan":"trial","until":"2030-02-16T00:00:00Z","then":{"plan":"team"}}',
+      ],
+      ['POST /counter/org:trial', '40'],
+      ['PUT /counter/org:unpaid/plan', '{"plan":"team","revision":7}'],
+      ['POST /counter/org:unpaid', '4500', 'warned'],
+      ['PATCH /counter/org:unpaid/plan', '{"until":"2030-02-09T00:00:00Z","then":{"blocked":true}}'],
+    ],
+    checks: [
+      [/^409 /, 'POST /counter/org:trial', '461'],
+      [/^200 4500$/, 'POST /counter/org:unpaid', '4500', 'warned'],
+      [/^200 2280$/, 'POST /counter/org:team', '2000'],
+    ],
+  },
 ];
+
+/** These depend on the node that responds, or on the very millisecond. */
+const VOLATILE = /^(node|slot|\w+Ms)$/;
+
+/** The JSON lines that `path` responds with, or null if the release or the counter has no such report. */
+export async function reportAt(url: string, path: string): Promise<object[] | null> {
+  const response = await fetch(`${url}${path}`, { headers: { Accept: 'application/json' } });
+  const text = await response.text();
+  if (!response.ok) return null;
+  const lines = response.headers.get('content-type')?.includes('ndjson') ? text.trim().split('\n') : [text];
+  return lines.map((line) => JSON.parse(line, (field, value) => (VOLATILE.test(field) ? undefined : value)));
+}
 
 /** Returns the status and the body, as in `200 5`. */
 export async function send(url: string, [line, body, key]: Request): Promise<string> {
