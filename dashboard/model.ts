@@ -256,8 +256,7 @@ function policiesOf(nodes: readonly (readonly Sample[])[]): PolicyView[] {
   const none = () => ({ admitted: 0, rejected: 0, 'over-limit': 0, unjudged: 0, conflicts: 0 });
   for (const samples of nodes) {
     const [first, last] = [samples[0]?.status, samples.at(-1)?.status];
-    // A node of version 1.0 reports no decisions.
-    if (first?.decisions === undefined || last === undefined) continue;
+    if (first === undefined || last === undefined) continue;
     const earlier = new Map(first.decisions.map((one) => [one.policy, one]));
     for (const latest of last.decisions) {
       const { policy: name, mode } = latest;
@@ -265,8 +264,7 @@ function policiesOf(nodes: readonly (readonly Sample[])[]): PolicyView[] {
       views.set(name, view);
       if (!view.modes.includes(mode)) view.modes.push(mode);
       for (const kind of DECISIONS) {
-        // A node of version 1.1 reports only the first three.
-        view.totals[kind] += latest[kind] ?? 0;
+        view.totals[kind] += latest[kind];
         const added = latest[kind] - (earlier.get(name) ?? latest)[kind];
         if (added > 0) view.rates[kind] += added / (last.uptime - first.uptime);
       }
@@ -298,7 +296,6 @@ export function quantile(q: number, counts: readonly number[], bounds: readonly 
   return bounds.at(-1) ?? null;
 }
 
-/** Older nodes report neither a pin nor a priority. */
 export function roleOf({ isLeader, isPinned, priority }: Status): string {
   const role = isLeader ? 'leader' : 'follower';
   return isPinned ? `${role} (pinned)` : priority > 0 ? `${role} (priority ${priority})` : role;

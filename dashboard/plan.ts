@@ -8,8 +8,8 @@ interface Plan {
   readonly plan: string | null;
   readonly assignment: object | null;
   readonly bounds: object | null;
-  /** The billing unit. Version 1.1 omits it. */
-  readonly bill?: string | null | undefined;
+  /** The billing unit. */
+  readonly bill: string | null | undefined;
 }
 
 /** One of the plan's limits. `max` and `remaining` are integers, or `unlimited`. */

@@ -42,7 +42,7 @@ spec:
               type: RuntimeDefault
           containers:
             - name: backup
-              image: quorate:1.2.0
+              image: quorate:2.0.0
               env:
                 # The Service covers any further pods. It comes last, because it routes to a hung pod until its probe fails.
                 - name: QUORATE_NODE

@@ -119,7 +119,7 @@ spec:
       terminationGracePeriodSeconds: 15
       containers:
         - name: quorate
-          image: quorate:1.2.0
+          image: quorate:2.0.0
           env:
             - name: POD_NAME
               valueFrom:
@@ -217,7 +217,7 @@ spec:
       type: RuntimeDefault
   containers:
     - name: bootstrap
-      image: quorate:1.2.0
+      image: quorate:2.0.0
       env:
         # Needed only if the nodes require tokens.
         - name: QUORATE_TOKEN

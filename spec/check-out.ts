@@ -5,7 +5,7 @@ import { join } from 'node:path';
 
 const root = join(import.meta.dirname, '..');
 
-/** Version 1.1.0. The upgrade tests check what differs between two cluster versions, so this moves only when we add one. */
+/** Version 1.1.0. The published benchmarks compare with it. */
 export const PREVIOUS_RELEASE = '795c081e';
 
 export function hasCommit(commit: string): boolean {

@@ -120,8 +120,8 @@ export const ERRORS = {
       'over too many closed periods, because the counter was reset again and again. Nothing was changed. Retry when some of the holds have ended.',
     'period-ended':
       'A calendar limit could not be applied, because its current and next periods had both ended by then. ' +
-      "Nothing was changed. Check the nodes' clocks, and retry with a new Idempotency-Key if there was one. From " +
-      'cluster version 1.2 on, a request with a key or a hold ID gets a 503 instead, and can keep it.',
+      "Nothing was changed. Check the nodes' clocks. " +
+      'A request with a key or a hold ID gets a 503 instead, and can keep it.',
     'config-conflict':
       'The node list conflicts with the current configuration, or with the state of a listed node. From ' +
       'PUT /leader: that node cannot lead now. Nothing was changed.',

@@ -25,11 +25,11 @@ export interface Settings extends Limits {
   readonly limit: number;
   /** Operations per second in an open loop. */
   readonly rate: number;
-  /** The commit or checkout to compare with, or that `upgrade` starts from. */
+  /** The commit or checkout to compare with. */
   readonly against?: string;
   /** The number of times that a row is compared with `against`, each on fresh clusters. */
   readonly pairs: number;
-  /** Whether `churn` and `failover` send idempotency keys, and `upgrade` stores one on every counter. */
+  /** Whether `churn` and `failover` send idempotency keys. */
   readonly keyed: boolean;
   /** Whether `churn` keeps one node down until the load ends. */
   readonly outage: boolean;

@@ -9,7 +9,6 @@ import { flood, overload, reconnects } from './overload.ts';
 import { recipes } from './recipes.ts';
 import { soak } from './soak.ts';
 import { tail } from './tail.ts';
-import { upgrade } from './upgrade.ts';
 import { usage } from './usage.ts';
 
 /** The benchmarks that follow a cluster through a sequence of events, and so aren't rows of the table. */
@@ -24,7 +23,6 @@ export const SCENARIOS = [
   join,
   usage,
   churn,
-  upgrade,
   soak,
 ];
 

@@ -50,8 +50,6 @@ export function allowanceOfShare(reply: Parameters<typeof allowanceOf>[0], later
   const after = allowanceOf(reply, undefined);
   if (later === 0n || after.remaining === null) return after;
   const { overLimit, limits: usages } = reply.json;
-  // In the shadow mode of version 1.1, a sum that is over the limit is not part of the usage.
-  if (overLimit === true && after.remaining > 0n) return after;
   const limits = after.limits.map((limit, at) => {
     const { used = 0, held = 0 } = (Array.isArray(usages) && usages[at]) || {};
     // Soft mode charges beyond a limit, but `remaining` stops at 0.

@@ -250,8 +250,8 @@ export class Exchange implements Receiver {
 }
 
 /**
- * Whether nothing in a batch was tried, and its requests may fare better alone. A node of version 1.1 lacks the route, and a proxy
- * may not allow its path or its size. After a 429 or with an invalid token, more requests would only make it worse.
+ * Whether nothing in a batch was tried, and its requests may fare better alone. A proxy may not allow its path or its size.
+ * After a 429 or with an invalid token, more requests would only make it worse.
  */
 function isTurnedAway(status: number, headers: ReplyHeaders): boolean {
   if (status === 429 || codeOf(headers) === 'token-needed') return false;

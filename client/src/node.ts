@@ -98,7 +98,7 @@ export class Node implements Destination {
   readonly #alone = new Backlog<Queued>(1);
   /** When the newest attempt that it has served was sent. */
   #servedSentAt = -Infinity;
-  /** No batches are sent until this time. The node may have been upgraded by then. */
+  /** No batches are sent until this time. Its proxy may allow them by then. */
   #aloneUntil = 0;
   /** It takes no backlog of other nodes until this time. Its quick rejections would always leave room for more. */
   #partialFailureUntil = 0;

@@ -34,7 +34,7 @@ export function noticesOfShare(json: Reply['json'], amount: bigint, later: bigin
     used: BigInt(used),
     held: BigInt(held),
   }));
-  const exceedsWith = (extra: bigint) => limits.some(({ max, used, held }) => used + held + extra > max);
+  const isExceeded = limits.some(({ max, used, held }) => used + held - later > max);
   const isCrossed = ({ policy, percent }: Threshold) =>
     limits.some((limit) => {
       const [after, share] = [limit.used - later, limit.max * BigInt(percent)];
@@ -42,8 +42,7 @@ export function noticesOfShare(json: Reply['json'], amount: bigint, later: bigin
     });
   return {
     plan: notices.plan,
-    // In the shadow mode of version 1.1, a sum that is over the limit is not part of the usage.
-    overLimit: notices.overLimit && amount > 0n && exceedsWith(exceedsWith(0n) ? -later : sum - later),
+    overLimit: notices.overLimit && amount > 0n && isExceeded,
     thresholds: notices.thresholds.filter(isCrossed),
   };
 }

@@ -66,12 +66,11 @@ export interface Plan {
   readonly plan: string | null;
   readonly assignment: Assignment | null;
   readonly bounds: PlanBounds;
-  /** The policy's billing unit; null if it has no history, or the node has version 1.1. */
+  /** The policy's billing unit; null if it has no history. */
   readonly bill: CalendarUnit | null;
 }
 
-const LASTING = ['plan', 'zone', 'anchor'];
-const PLAN_FIELDS = [...LASTING, 'limit', 'max', 'rate', 'burst', 'warn', 'overage', 'blocked'];
+const PLAN_FIELDS = ['plan', 'zone', 'anchor', 'limit', 'max', 'rate', 'burst', 'warn', 'overage', 'blocked'];
 
 /** The node validates the values. A replacement removes a field by leaving it out. */
 export function assignmentBody(assignment: AssignmentPatch, isReplacement = false): string {
@@ -86,25 +85,8 @@ export function assignmentBody(assignment: AssignmentPatch, isReplacement = fals
   );
 }
 
-/** The result of `patch` in a form that version 1.1 has, which lacks PATCH. Null if that takes `then`, or may. */
-export function mergedFor1_1(stored: Assignment | null, patch: AssignmentPatch): AssignmentPatch | null {
-  const given = Object.entries(patch).filter(([, value]) => value !== undefined);
-  const merged = Object.entries({ ...stored, ...Object.fromEntries(given) }).filter(
-    ([, value]) => value !== null,
-  );
-  const result: AssignmentPatch = Object.fromEntries(merged);
-  if (stored?.until !== undefined) return null;
-  if (result.until === undefined) return result;
-  // Without `then`, exactly the lasting fields outlive `until`.
-  const lasting = (fields: object) =>
-    LASTING.map((name) => `${(fields as Record<string, unknown>)[name]}`).join();
-  const hasOnlyLasting = Object.keys(stored ?? {}).every((name) => LASTING.includes(name));
-  const keepsLasting = lasting(result) === lasting(stored ?? {});
-  return keepsLasting && hasOnlyLasting ? result : null;
-}
-
 export function planOf({ json, reason }: Reply): Plan {
-  const { name, policy, mode, plan, assignment, bounds, bill = null } = json;
+  const { name, policy, mode, plan, assignment, bounds, bill } = json;
   if (typeof policy !== 'string') throw new QuorateError('bad-response', `expected a plan, but ${reason}`);
   return { name, policy, mode, plan, assignment, bounds, bill } as Plan;
 }

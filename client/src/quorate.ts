@@ -27,7 +27,7 @@ import {
 import { brand } from './brand.ts';
 import { type Credits, creditsOf, type Grant, type GrantOptions, grantOf, grantTarget } from './credits.ts';
 import type { Duration } from './durations.ts';
-import { NotCounted, QuorateError, Unknown } from './errors.ts';
+import { QuorateError } from './errors.ts';
 import { Gateway } from './gateway.ts';
 import {
   type CommitOptions,
@@ -45,14 +45,7 @@ import { Middleware } from './middleware.ts';
 import { Nodes } from './nodes.ts';
 import { type Notices, noticesOf, noticesOfShare } from './notices.ts';
 import { Orphans } from './orphans.ts';
-import {
-  type Assignment,
-  type AssignmentPatch,
-  assignmentBody,
-  mergedFor1_1,
-  type Plan,
-  planOf,
-} from './plans.ts';
+import { type Assignment, type AssignmentPatch, assignmentBody, type Plan, planOf } from './plans.ts';
 import {
   type Counter,
   type Entry,
@@ -463,25 +456,11 @@ export class Quorate {
   ): Promise<Plan> {
     checkOptions(options, [...KEY_OPTIONS, 'replace']);
     const { key, retention } = options;
-    const patch = assignmentBody(fields, options.replace);
-    const send = async (method: 'PUT' | 'PATCH', type: string, body: string) => {
-      const target = targetOf(name, method, '/plan', { key, retention });
-      const headers = { ...target.headers, 'Content-Type': type };
-      return planOf(await this.#writes.one({ ...target, headers }, body));
-    };
-    if (options.replace) return send('PUT', 'application/json', patch);
-    try {
-      return await send('PATCH', 'application/merge-patch+json', patch);
-    } catch (error) {
-      // The caller's key rules out that both an earlier PATCH and this PUT are applied.
-      const cause = error instanceof Unknown && typeof key === 'string' ? error.cause : error;
-      if (!(cause instanceof QuorateError) || cause.code !== 'method-not-allowed') throw error;
-      const merged = mergedFor1_1((await this.getPlan(name)).assignment, JSON.parse(patch));
-      if (merged !== null) return send('PUT', 'application/json', assignmentBody(merged));
-      if (cause !== error) throw error;
-      const advice = 'upgrade it, or replace the whole assignment';
-      throw new NotCounted(cause.code, `the node has version 1.1, which cannot merge with until; ${advice}`);
-    }
+    const body = assignmentBody(fields, options.replace);
+    const target = targetOf(name, options.replace ? 'PUT' : 'PATCH', '/plan', { key, retention });
+    const type = options.replace ? 'application/json' : 'application/merge-patch+json';
+    const headers = { ...target.headers, 'Content-Type': type };
+    return planOf(await this.#writes.one({ ...target, headers }, body));
   }
 
   /** Removes a counter's assignment, so that its policy's default applies. The usage and the revision stay. Throws like `setPlan`. */

@@ -33,7 +33,7 @@ export interface Stock {
 export interface LiveHold {
   /** The name of the counter. */
   readonly name: string;
-  /** Null if the hold was placed before cluster version 1.1. */
+  /** Null if the hold was imported from a backup without its ID. */
   readonly id: string | null;
   readonly amount: bigint;
   /** By the cluster's clock. */
@@ -230,8 +230,6 @@ function sendInTime(attempt: Attempt, sender: Sender): Promise<Reply> {
 }
 
 function stockIn({ value, held, available }: Reply['json'], reply: Reply): Stock {
-  if (available === undefined)
-    throw new QuorateError('not-found', 'available stock needs nodes of version 1.1 or later');
   return {
     value: integerIn(value, reply),
     held: integerIn(held, reply),

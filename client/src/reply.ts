@@ -110,7 +110,7 @@ export function isStale(headers: ReplyHeaders): boolean {
   return headers.get('Counter-Stale') !== null;
 }
 
-/** Milliseconds to wait if the node is overloaded, and otherwise null. Version 1.1 doesn't say. */
+/** Milliseconds to wait if the node is overloaded, and otherwise null. */
 export function overloadOf(headers: ReplyHeaders): number | null {
   return headers.get('Quorate-Overloaded') === null
     ? null

@@ -31,7 +31,7 @@ export interface Period {
   readonly credited: bigint;
   /** The overage. A refund can make it negative. */
   readonly over: bigint;
-  /** Whether the period is kept after it ends. A node of version 1.1 doesn't say, so it is then true. */
+  /** Whether the period is kept after it ends. */
   readonly retained: boolean;
 }
 
@@ -61,13 +61,12 @@ export function usageOf({ json: { name, plan, periods }, reason }: Reply): Usage
   return {
     name,
     plan,
-    periods: periods.map((period) => parsed<Period>({ plan, ...period }, reason)),
+    periods: periods.map((period) => parsed<Period>(period, reason)),
   } as Usage;
 }
 
-/** The defaults are for a node of version 1.1. */
 function parsed<T extends Period>(json: Reply['json'], reason: string): T {
-  const { used, included = used, credited = 0, over = 0, retained = true } = json;
+  const { used, included, credited, over } = json;
   return serializable({
     ...json,
     start: new Date(String(json.start)),
@@ -77,7 +76,6 @@ function parsed<T extends Period>(json: Reply['json'], reason: string): T {
     included: integerIn(included, { reason }),
     credited: integerIn(credited, { reason }),
     over: integerIn(over, { reason }),
-    retained,
   } as T);
 }
 
@@ -94,10 +92,10 @@ export async function* usageReport(
     let hasRows = false;
     const stream = new Stream();
     try {
-      const { response, hasTrailer, detail } = await stream.open(nodes, attempt, path);
+      const { response, detail } = await stream.open(nodes, attempt, path);
       const { status, headers } = response;
       if (detail === null) {
-        for await (const row of rowsOf(stream.lines(response), hasTrailer)) {
+        for await (const row of rowsOf(stream.lines(response))) {
           hasRows = true;
           yield row;
         }
@@ -133,33 +131,17 @@ async function* attemptsAtEach(nodes: Nodes, name: string, timeoutMs: number): A
 }
 
 /** Throws unless the last line is a trailer that counts the others. A proxy can end a broken response as if it were whole. */
-async function* rowsOf(lines: AsyncIterable<string>, hasTrailer: boolean): AsyncGenerator<UsageRow> {
-  let [rows, isComplete] = [0, !hasTrailer];
+async function* rowsOf(lines: AsyncIterable<string>): AsyncGenerator<UsageRow> {
+  let [rows, isComplete] = [0, false];
   for await (const line of lines) {
     const json = parseObject(line);
-    isComplete = !hasTrailer || json.rows === rows;
+    isComplete = json.rows === rows;
     if ('rows' in json) continue;
     rows += 1;
     yield parsed<UsageRow>(json, 'a row has none');
   }
   if (!isComplete) throw new Error('its trailer is missing or does not match');
 }
-
-/** Whether this error message is that of a 1.1 node that was asked for a trailer. */
-export function lacksTrailers(detail: string): boolean {
-  return detail.includes('unknown query parameter "trailer"');
-}
-
-/**
- * Whether no proxy has handled a node's response, so that HTTP's own framing proves it complete. A proxy must drop the
- * Keep-Alive header, and one that sends its own names itself in Server.
- */
-export function isDirect(header: (name: string) => unknown): boolean {
-  return header('keep-alive') === 'timeout=65' && !header('server') && !header('via');
-}
-
-export const UNPROVABLE =
-  'a node of version 1.1 cannot prove through a proxy that a report is complete; upgrade it, or connect to it directly';
 
 function pathOf(options: UsageReportOptions): string {
   checkOptions(options, ['prefix', 'unit', 'at', 'ended']);
@@ -171,7 +153,7 @@ function pathOf(options: UsageReportOptions): string {
           .flat()
           .map((one) => instantOf(what, one))
           .join('..');
-  return `/usage${queryOf({ prefix, unit, at: instants('at', at), ended: instants('ended', ended), format: 'ndjson' })}`;
+  return `/usage${queryOf({ prefix, unit, at: instants('at', at), ended: instants('ended', ended), format: 'ndjson' })}&trailer`;
 }
 
 /** One response, with a time limit on each wait for the node. The time that the caller spends on a row doesn't count. */
@@ -183,13 +165,6 @@ class Stream {
     // A report can take long to start, so only a cheap request can tell in time that the node is hung.
     const { status, reason } = await nodes.request(attempt, { method: 'GET', path: '/livez', headers: {} });
     if (status === 0) throw new Error(reason);
-    const first = await this.#get(attempt, `${path}&trailer`);
-    if (!lacksTrailers(first.detail ?? '')) return { ...first, hasTrailer: true };
-    if (!isDirect((name) => first.response.headers.get(name))) throw new Error(UNPROVABLE);
-    return { ...(await this.#get(attempt, path)), hasTrailer: false };
-  }
-
-  async #get(attempt: Attempt, path: string) {
     const request = { method: 'GET', path, headers: { Accept: 'application/json' } } as const;
     const response = await this.within(attempt.node.open(attempt, request, this.#controller.signal));
     if (response.status === 200 && response.headers.get('Content-Type')?.includes('ndjson'))

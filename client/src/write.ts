@@ -173,9 +173,7 @@ export class Write {
   failure(reason: string, cause?: QuorateError): Error {
     const lasting = this.code === PLAN_UNKNOWN ? new QuorateError(this.code, this.reason) : undefined;
     if (!this.isInDoubt && !this.target.mayRepeat) return notCounted(this.code, reason);
-    const error = unknown(this.target, reason, cause ?? lasting);
-    if (!this.isInDoubt) OWN_OUTCOMES.set(error, notCounted(this.code, reason));
-    return error;
+    return unknown(this.target, reason, cause ?? lasting);
   }
 
   #timeOut(call: Call): void {
@@ -188,13 +186,6 @@ export class Write {
     this.#end(call);
     call.reject(this.failure(`${this.reason}; timed out after ${this.#timeoutMs} ms`));
   }
-}
-
-const OWN_OUTCOMES = new WeakMap<Unknown, NotCounted>();
-
-/** The outcome of the call itself, if `error` is unknown only because an earlier call may have used the same key. */
-export function ownOutcomeOf(error: Unknown): NotCounted | undefined {
-  return OWN_OUTCOMES.get(error);
 }
 
 export function unknown({ key }: Target, reason: string, cause?: QuorateError): Unknown {

@@ -23,7 +23,6 @@ INVOICES = """(
     name TEXT, plan TEXT, start TEXT, end TEXT, used TEXT, amount TEXT,
     unit TEXT, included TEXT, credited TEXT, over TEXT, PRIMARY KEY (name, plan, start, end)
 )"""
-COLUMNS_OF_1_1 = "name, plan, start, end, used, amount"
 EPOCH = "1970-01-01T00:00:00.000Z"
 
 
@@ -44,37 +43,15 @@ def price(text):
 
 
 def create_tables(database):
-    """Also migrates the table of version 1.1, whose primary key allows only one plan per period."""
-    # Keeps the rename from failing on views of the table.
-    database.execute("PRAGMA legacy_alter_table = ON")
     with database:
         database.execute("BEGIN IMMEDIATE")
         database.execute("CREATE TABLE IF NOT EXISTS positions (prefix TEXT PRIMARY KEY, billed_through TEXT)")
         database.execute(f"CREATE TABLE IF NOT EXISTS invoices {INVOICES}")
-        if ", ".join(column[1] for column in database.execute("PRAGMA table_info(invoices)")) != COLUMNS_OF_1_1:
-            return
-        indexes_and_triggers = database.execute(
-            "SELECT sql FROM sqlite_master WHERE tbl_name = 'invoices' AND type != 'table' AND sql IS NOT NULL"
-        ).fetchall()
-        database.execute(f"CREATE TABLE migrated {INVOICES}")
-        database.execute(
-            f"INSERT INTO migrated (rowid, {COLUMNS_OF_1_1}, unit, included, credited, over)"
-            " SELECT rowid, *, 'month', used, '0', '0' FROM invoices"
-        )
-        database.execute("DROP TABLE invoices")
-        database.execute("ALTER TABLE migrated RENAME TO invoices")
-        for (statement,) in indexes_and_triggers:
-            database.execute(statement)
 
 
 def billable_rows(database, prefix, report):
     """Only the policy's billing unit has plans. The rows of other units repeat the same usage, for charts."""
-    # A node of version 1.1 gives every unit a plan, and has only the column `used`.
-    rows = [
-        {"included": row["used"], "credited": 0, "over": 0, **row}
-        for row in report
-        if row["unit"] == "month" or (row["plan"] and "included" in row)
-    ]
+    rows = [row for row in report if row["unit"] == "month" or row["plan"]]
     other_units = "SELECT 1 FROM invoices WHERE unit != 'month' AND instr(name, ?) = 1"
     if any(row["unit"] != "month" for row in rows) or database.execute(other_units, [prefix]).fetchone():
         return [row for row in rows if row["plan"]]
@@ -87,7 +64,7 @@ def final_usage(rows):
     usage, unfinished = defaultdict(Counter), set()
     for row in rows:
         start, end = timestamp(row["start"]), timestamp(row["end"])
-        # Under version 1.1 or without a policy, setting a counter splits its period into several rows.
+        # Without a policy, setting a counter splits its period into several rows.
         usage[row["name"], row["plan"], start, end, row["unit"]].update({part: row[part] for part in PARTS})
         if not row["final"]:
             unfinished.add(end)

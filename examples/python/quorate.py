@@ -209,18 +209,7 @@ class Quorate:
 
     def usage_report(self, /, **query: Any) -> Iterator[Json]:
         """Iterates over the rows of GET /usage. It reads the whole report first, so that a truncated one is retried."""
-        query = {**query, "format": "ndjson"}
-        for _ in self._nodes:
-            try:
-                return self._request("GET", "/usage", _verified_rows, {**query, "trailer": ""})
-            except Rejected as error:
-                if 'unknown query parameter "trailer"' not in str(error):
-                    raise
-            rows = self._request("GET", "/usage", _direct_rows, query)
-            if rows is not None:
-                return rows
-            self._current = (self._current + 1) % len(self._nodes)
-        raise Unknown("a node of version 1.1 cannot prove through a proxy that a report is complete")
+        return self._request("GET", "/usage", _verified_rows, {**query, "format": "ndjson", "trailer": ""})
 
     def close(self, timeout: float = 30) -> None:
         """Ends the open holds with what they have reported, and waits up to `timeout` seconds for pending commits."""
@@ -662,12 +651,6 @@ def _verified_rows(text: str, _: Message) -> Iterator[Json]:
     if json.loads(trailer or "{}").get("rows") != len(lines):
         raise ValueError("the report is truncated")
     return (_with_integers(json.loads(line)) for line in lines)
-
-
-def _direct_rows(text: str, fields: Message) -> Iterator[Json] | None:
-    """Version 1.1 has no trailer, and HTTP detects a cut only without a proxy, which would change these headers."""
-    is_direct = [fields[name] for name in ("Keep-Alive", "Server", "Via")] == ["timeout=65", None, None]
-    return (_with_integers(json.loads(line)) for line in text.split("\n") if line) if is_direct else None
 
 
 def _digits(amount: int) -> str:

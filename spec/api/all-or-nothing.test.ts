@@ -6,18 +6,7 @@ import type { Limit } from '../../src/counter/limits/meters.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { MAX_RETENTION_MS } from '../../src/limits.ts';
-import {
-  ApiCluster,
-  all,
-  asVersion1_0,
-  COMMIT,
-  faulty,
-  keyed,
-  keyOf,
-  onHold,
-  part,
-  VOID,
-} from './cluster.ts';
+import { ApiCluster, all, COMMIT, faulty, keyed, keyOf, onHold, part, VOID } from './cluster.ts';
 
 const three = all('order', part('x', 1n), part('y', 2n), part('z', 3n, { max: 3n }));
 const tooMuch = all('order', part('x', 1n), part('y', 2n), part('z', 4n, { max: 3n }));
@@ -94,7 +83,7 @@ for (const step of ['hold', 'commit-hold']) {
     test(`a retry finishes a request after a fault in one ${step}: ${fault}`, (t) => {
       const api = new ApiCluster();
       const result = api.run(three, faulty(api, { [`${step} y`]: fault }));
-      t.deepEqual(result, { type: 'unfinished', name: 'y', isStuck: false });
+      t.deepEqual(result, { type: 'unfinished', name: 'y' });
       t.deepEqual(api.counters('x', 'z'), step === 'hold' ? ['0+1', '0+3'] : ['1+0', '3+0']);
       // The holds outlast the longest hold that a client would place for a single request.
       api.cluster.setTime(api.cluster.testNode('a').time + MAX_RETENTION_MS - 1);
@@ -127,13 +116,6 @@ test('concurrent coordinators of one request count it once', (t) => {
   api.cluster.settle();
   t.deepEqual(types, ['all', 'all', 'all']);
   t.deepEqual(api.counters('x', 'y', 'z'), ALL);
-});
-
-test('a request from 1.0 is stuck if a counter was deleted and refilled before its commit', (t) => {
-  const api = new ApiCluster();
-  api.run(three, asVersion1_0(faulty(api, { 'commit-hold z': 'request lost' })));
-  api.run({ type: 'operations', counter: 'z', operations: [DELETE, int64Add(1n)] });
-  t.deepEqual(api.run(three), { type: 'unfinished', name: 'z', isStuck: true });
 });
 
 test('a node without a majority reports that its attempt changed nothing', (t) => {

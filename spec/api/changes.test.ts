@@ -1,4 +1,4 @@
-/** Changes of assignment from several nodes, and at cluster version 1.1. spec/http/plans.test.ts has the rules of a merge. */
+/** Changes of assignment from several nodes. spec/http/plans.test.ts has the rules of a merge. */
 import test from 'ava';
 import type { Result } from '../../src/api/execute.ts';
 import { digestOf } from '../../src/api/keys.ts';
@@ -6,10 +6,8 @@ import { withPolicies } from '../../src/api/policies.ts';
 import type { Policy } from '../../src/counter/limits/policy.ts';
 import type { Operation } from '../../src/counter/operation.ts';
 import { ERASE } from '../../src/counter/ops/erase.ts';
-import { type ClusterVersion, LATEST_VERSION, V1_1 } from '../../src/counter/version.ts';
 import { clearing, patching, replacing } from '../../src/policy/change.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
-import { TestCluster } from '../engine/test-cluster.ts';
 import type { TestService } from '../node/test-service.ts';
 import { ApiCluster, keyed, keyOf } from './cluster.ts';
 
@@ -18,15 +16,14 @@ const POLICIES = parsePolicies(`policies:
   shadow: { prefix: "shadow:", expire: never, mode: shadow, plans: { pro: { limit: 9/month } }, default: pro }
 `);
 const API = POLICIES.match('api:') as Policy;
-const until = '2027-01-20T00:00:00Z';
 
 function textOf(result: Result): string {
   const reply = result.type === 'applied' ? result.replies[0] : undefined;
   return reply?.type === 'applied' ? reply.result.type : result.type;
 }
 
-function setUp(supportedVersion: ClusterVersion = LATEST_VERSION, counter = 'api:a') {
-  const api = new ApiCluster(TestCluster.led(undefined, { supportedVersion }));
+function setUp(counter = 'api:a') {
+  const api = new ApiCluster();
   api.cluster.setTime(Date.UTC(2027, 0, 15));
   const nodes = ['a', 'b', 'c'].map((node) => Object.assign(api.serviceAt(node), { policies: POLICIES }));
   const [a, , c] = nodes as [TestService, TestService, TestService];
@@ -58,7 +55,7 @@ function setUp(supportedVersion: ClusterVersion = LATEST_VERSION, counter = 'api
 
 for (const counter of ['api:a', 'shadow:a'])
   test(`concurrent patches of ${counter} all take effect, with and without keys`, (t) => {
-    const { nodes, race, stored } = setUp(LATEST_VERSION, counter);
+    const { nodes, race, stored } = setUp(counter);
     const policy = POLICIES.match(counter) ?? (POLICIES.matchShadow(counter) as Policy);
     const fields = {
       plan: 'pro',
@@ -101,23 +98,7 @@ test('a node with an outdated assignment neither admits nor rejects a change by 
   t.deepEqual(stored(), { plan: 'pro', rate: '1/1s', burst: '2', revision: 4 });
 });
 
-test('at cluster version 1.1, a patch works if that version can read its result', (t) => {
-  const { send, stored } = setUp(V1_1);
-  send(replacing(API, { anchor: 20 }));
-  t.is(send(patching(API, { plan: 'pro' })), 'counted');
-  t.is(send(patching(API, { max: 5, until: 'period-end' })), 'counted');
-  t.is(send(patching(API, { burst: 2 }), 'invalid'), 'not met');
-  const before = { plan: 'pro', max: '5', anchor: 20, until };
-  for (const patch of [{ plan: 'free', until }, { limit: '1/day' }, { blocked: true }, { revision: 1 }])
-    t.is(send(patching(API, patch), 'unused'), 'unavailable');
-  t.deepEqual(stored(), before);
-  t.is(send(patching(API, { max: 6 }), 'unused'), 'counted');
-  t.deepEqual(stored(), { plan: 'pro', max: '6', anchor: 20 });
-});
-
-test('the key of a PUT or a DELETE from version 1.1 matches its retry', (t) => {
-  t.is(digestOf(replacing(API, { plan: 'pro' })), digestOf({ type: 'assign', assignment: '{"plan":"pro"}' }));
-  t.is(digestOf(clearing(API, undefined)), digestOf({ type: 'assign', assignment: '' }));
+test('a patch is not a retry of a replacement', (t) => {
   t.not(digestOf(patching(API, { plan: 'pro' })), digestOf(replacing(API, { plan: 'pro' })));
 });
 

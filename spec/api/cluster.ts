@@ -1,11 +1,9 @@
 /** `execute` on an in-process cluster, for tests that need real entries and holds. */
 import type { LocalView } from '../../src/api/all-or-nothing.ts';
-import { allOrNothing } from '../../src/api/all-or-nothing.ts';
 import type { Execute, Part, Request, Result } from '../../src/api/execute.ts';
 import { holdKey, type KeyName, plainKey, withKey } from '../../src/api/keys.ts';
-import { legacyDigest } from '../../src/counter/entries/digest.ts';
 import { held } from '../../src/counter/holds/hold-groups.ts';
-import type { AnyOperation, BatchedOperation } from '../../src/counter/operation.ts';
+import type { AnyOperation } from '../../src/counter/operation.ts';
 import type { PlaceHold } from '../../src/counter/ops/hold.ts';
 import { latestValue, NOTHING, visibleValue } from '../../src/counter/value.ts';
 import { MAX_RETENTION_MS } from '../../src/limits.ts';
@@ -50,9 +48,6 @@ export class ApiCluster {
 
 export function viewOf(core: Core, clock: { readonly time: number }): LocalView {
   return {
-    get clusterVersion() {
-      return core.version;
-    },
     peek: (counter) => latestValue(core.peek(counter) ?? NOTHING, clock.time),
   };
 }
@@ -98,23 +93,3 @@ export function place(amount: bigint, max: bigint | null = null): PlaceHold {
 export const COMMIT = { type: 'commit-hold', amount: null, force: false } as const;
 export const VOID = { type: 'void-hold', isAbort: false } as const;
 export const EXTEND = { type: 'extend-hold', ttl: 600_000 } as const;
-
-/** Sends operations in the form of 1.0, so that they leave the entries that a cluster from that time still has. */
-export function asVersion1_0(execute: Execute): Execute {
-  const older = (operation: BatchedOperation): BatchedOperation => {
-    if (operation.key === undefined) return operation;
-    const key = { ...operation.key, digest: legacyDigest(operation.key.digest) };
-    if (operation.type !== 'hold') return { ...operation, key };
-    const { id: _id, request: _request, ...hold } = operation;
-    return { ...hold, key };
-  };
-  const send: Execute = (request, done) => {
-    if (request.type === 'all or nothing')
-      return allOrNothing(send, request, done as (result: Result) => void);
-    execute(
-      request.type === 'operations' ? { ...request, operations: request.operations.map(older) } : request,
-      done,
-    );
-  };
-  return send;
-}

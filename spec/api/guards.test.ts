@@ -11,10 +11,8 @@ import { plainAdd } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { observed, type Write } from '../../src/counter/ops/if-unchanged.ts';
 import { valueIn, zero } from '../../src/counter/register/state.ts';
-import { type ClusterVersion, LATEST_VERSION, V1_1 } from '../../src/counter/version.ts';
 import { assignmentOf } from '../../src/policy/assignment.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
-import { TestCluster } from '../engine/test-cluster.ts';
 import type { Intercept } from '../node/test-service.ts';
 import { ApiCluster, all, COMMIT, keyed, keyOf, onHold, part, place } from './cluster.ts';
 
@@ -44,8 +42,8 @@ function textOf(result: Result): string {
 }
 
 /** Node a has the policies, and c has none. */
-function setUp(supportedVersion: ClusterVersion = LATEST_VERSION, intercept?: Intercept) {
-  const api = new ApiCluster(TestCluster.led(undefined, { supportedVersion }));
+function setUp(intercept?: Intercept) {
+  const api = new ApiCluster();
   api.cluster.setTime(Date.UTC(2027, 0, 15));
   const [a, c] = [api.serviceAt('a'), api.serviceAt('c', intercept && { intercept })];
   a.policies = POLICIES;
@@ -82,15 +80,14 @@ const LOWERING: Readonly<Record<string, (name: string, site: Site) => Request>> 
   'part with a window': (name) => all('k', part('other', 1n), part(name, 1n, WINDOW)),
 };
 
-for (const [what, name, version] of [
-  ['an assignment', 'paid:a', LATEST_VERSION],
-  ['an assignment at cluster version 1.1', 'paid:a', V1_1],
-  ['history', 'billed:a', LATEST_VERSION],
+for (const [what, name] of [
+  ['an assignment', 'paid:a'],
+  ['history', 'billed:a'],
 ] as const) {
   test(`a node without the policy protects a counter with ${what}, even if it has missed that`, (t) => {
     for (const [kind, requestFor] of Object.entries(LOWERING)) {
       for (const isStale of [true, false]) {
-        const site = setUp(version);
+        const site = setUp();
         const { api, atC, behindC, stateOf } = site;
         if (name === 'paid:a') behindC(assign(name, 'free'));
         behindC(write(name, plainAdd(5n)), onHold(name, 'refund', place(-1n)));
@@ -218,7 +215,7 @@ test('an all-or-nothing request keeps its key at a node that has missed a change
 });
 
 test('an all-or-nothing request gets the earlier plan if an unknown one is assigned while it runs', (t) => {
-  const { api, a, c, atC } = setUp(LATEST_VERSION, ({ request, counter, proceed }) => {
+  const { api, a, c, atC } = setUp(({ request, counter, proceed }) => {
     const isHold = request.type === 'operations' && request.operations[0]?.type === 'hold';
     if (isHold && counter === 'paid:a') a.execute(assign(counter, 'pro'), () => proceed());
     else proceed();
@@ -231,31 +228,20 @@ test('an all-or-nothing request gets the earlier plan if an unknown one is assig
   t.deepEqual(api.counters('other', 'paid:a'), ['1+0', '1+0']);
 });
 
-test('period-ended uses up no key, sequence or hold ID, except at cluster version 1.1', (t) => {
-  for (const version of [LATEST_VERSION, V1_1] as const) {
-    const { a, atC } = setUp(version);
-    const hourly = { type: 'calendar', max: 9n, calendar: 'hour/1/UTC', ends: [1, 2] } as const;
-    const time = a.now.toString(16).padStart(12, '0');
-    const sequence = parseKey(`${time.slice(0, 8)}-${time.slice(8)}-7000-8000-000000000000/1`, 0, a.now);
-    if (typeof sequence === 'string') throw new Error(sequence);
-    const requests = (bounds: typeof UNBOUNDED) => [
-      keyed('key', { ...plainAdd(1n), ...bounds }, keyOf('k')),
-      keyed('sequence', { ...plainAdd(1n), ...bounds }, sequence),
-      onHold('hold', 'h', { ...bounds, type: 'resize-hold', amount: 2n, revision: 1 }),
-      all('k', part('one', 1n, bounds), part('two', 1n, bounds)),
-    ];
-    atC(onHold('hold', 'h', place(1n)));
-    const stale = { ...UNBOUNDED, limits: [hourly], expiry: { type: 'never' } } as const;
-    const outcomes = [stale, boundsAt(stale, a.now)].map((bounds) => requests(bounds).map((one) => atC(one)));
-    const ended = ['period ended', 'period ended', 'period ended'];
-    t.deepEqual(
-      outcomes,
-      version === V1_1
-        ? [
-            [...ended, 'period ended'],
-            [...ended, 'out of bounds'],
-          ]
-        : [new Array(4).fill('unavailable'), ['counted', 'counted', 'counted', 'all']],
-    );
-  }
+test('period-ended uses up no key, sequence or hold ID', (t) => {
+  const { a, atC } = setUp();
+  const hourly = { type: 'calendar', max: 9n, calendar: 'hour/1/UTC', ends: [1, 2] } as const;
+  const time = a.now.toString(16).padStart(12, '0');
+  const sequence = parseKey(`${time.slice(0, 8)}-${time.slice(8)}-7000-8000-000000000000/1`, 0, a.now);
+  if (typeof sequence === 'string') throw new Error(sequence);
+  const requests = (bounds: typeof UNBOUNDED) => [
+    keyed('key', { ...plainAdd(1n), ...bounds }, keyOf('k')),
+    keyed('sequence', { ...plainAdd(1n), ...bounds }, sequence),
+    onHold('hold', 'h', { ...bounds, type: 'resize-hold', amount: 2n, revision: 1 }),
+    all('k', part('one', 1n, bounds), part('two', 1n, bounds)),
+  ];
+  atC(onHold('hold', 'h', place(1n)));
+  const stale = { ...UNBOUNDED, limits: [hourly], expiry: { type: 'never' } } as const;
+  const outcomes = [stale, boundsAt(stale, a.now)].map((bounds) => requests(bounds).map((one) => atC(one)));
+  t.deepEqual(outcomes, [new Array(4).fill('unavailable'), ['counted', 'counted', 'counted', 'all']]);
 });

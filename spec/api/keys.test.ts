@@ -1,7 +1,15 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { digestOf, digestOfParts, holdKey, type KeyName, parseKey, plainKey } from '../../src/api/keys.ts';
-import { isSameRequest, legacyDigest } from '../../src/counter/entries/digest.ts';
+import {
+  digestOf,
+  digestOfParts,
+  grantKey,
+  holdKey,
+  type KeyName,
+  parseKey,
+  plainKey,
+} from '../../src/api/keys.ts';
+import { isSameRequest } from '../../src/counter/entries/digest.ts';
 import { ID_LENGTH } from '../../src/counter/entries/entry.ts';
 import type { Bounds } from '../../src/counter/limits/bounds.ts';
 import type { Limit } from '../../src/counter/limits/meters.ts';
@@ -72,14 +80,11 @@ const BOUNDS: Bounds = {
 };
 const HOLD = { type: 'hold', amount: 1n, ttl: 1_000, scope: 'single', ...BOUNDS } as const;
 
-test('the legacy hashes are the digests that release 1.0.0 computed', (t) => {
-  const digests = [
-    digestOf({ ...add(1n), ...BOUNDS }),
-    digestOf(HOLD),
-    digestOfParts([{ ...HOLD, scope: 'part' }], ['a']),
-    digestOfParts([{ ...HOLD, scope: 'internal', ttl: 0 }], ['a']),
-  ];
-  t.deepEqual(digests.map(legacyDigest), ['qVqTsdePQHz', 'EaVGfQTYP30', 'TPDkDuZ8Nk5', 'g3E4I8UUW73']);
+test('IDs hash as they always have, or imported keys, holds and grants would count again', (t) => {
+  t.deepEqual(
+    [plainKey('order', 0), holdKey('job', 0), grantKey('spent')].map(({ id }) => id),
+    ['kPut-luWc5A-csaCJ2roHn9', 'hXoyZAiB6-utxIEMMWFpEXy', 'gJwXYP6e8MunWT7qazj4L5i'],
+  );
 });
 
 test('a digest does not cover the periods that its origin computed', (t) => {
@@ -93,10 +98,9 @@ test('requests with different operations, amounts or names never match', (t) => 
   const twice = { ...HOLD, amount: 2n };
   const digests = [
     ...[add(1n), add(-1n), HOLD, twice].map(digestOf),
-    digestOfParts([HOLD], ['ab']),
-    digestOfParts([HOLD, twice], ['ab', 'c']),
-    digestOfParts([twice, HOLD], ['ab', 'c']),
-    digestOfParts([HOLD, twice], ['a', 'bc']),
+    ...[{ ab: 1n }, { ab: 1n, c: 2n }, { ab: 2n, c: 1n }, { a: 1n, bc: 2n }].map((parts) =>
+      digestOfParts(Object.entries(parts).map(([name, amount]) => ({ name, amount }))),
+    ),
   ];
   for (const digest of digests) t.is(digests.filter((other) => isSameRequest(digest, other)).length, 1);
 });

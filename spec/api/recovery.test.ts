@@ -16,7 +16,7 @@ import type { Snapshot } from '../../src/store/store.ts';
 import { TestCluster, typeOf } from '../engine/test-cluster.ts';
 import { readSnapshot } from '../simulation/snapshot.ts';
 import { snapshotOf } from '../store/memory-store.ts';
-import { ApiCluster, all, asVersion1_0, faulty, keyed, part } from './cluster.ts';
+import { ApiCluster, all, faulty, keyed, part } from './cluster.ts';
 
 const [MINUTE, DAY] = [60_000, 86_400_000];
 const order = {
@@ -273,20 +273,7 @@ test('8: requests for different counters do not share a hold', (t) => {
   t.deepEqual(afterTenSeconds(api), NONE);
 });
 
-for (const [limits, max, expected] of [
-  ['the same', 2n, ALL],
-  ['other', 3n, NONE],
-] as const) {
-  test(`9: recovery agrees with a request from 1.0 after a retry with ${limits} limits`, (t) => {
-    const api = new ApiCluster();
-    api.run(order, asVersion1_0(faulty(api, { 'hold y': 'request lost' })));
-    abandon(api, ['hold x'], { ...order, parts: order.parts.with(0, part('x', 1n, { max })) });
-    abandon(api, ['commit-hold y']);
-    t.deepEqual(afterTenSeconds(api), [...expected]);
-  });
-}
-
-test('10: a snapshot includes a hold that was chosen in a per-register ballot', (t) => {
+test('9: a snapshot includes a hold that was chosen in a per-register ballot', (t) => {
   const api = new ApiCluster();
   const { cluster } = api;
   const { core, disk } = cluster.testNode('c');
@@ -311,7 +298,7 @@ test('10: a snapshot includes a hold that was chosen in a per-register ballot', 
   t.deepEqual(backup, BACKUP_OF_ALL);
 });
 
-test('12: an import waits for the requests that are unfinished', (t) => {
+test('11: an import waits for the requests that are unfinished', (t) => {
   const api = abandon(new ApiCluster(), ['commit-hold y']);
   const { core } = api.cluster.testNode('c');
   const replies: unknown[] = [];

@@ -5,7 +5,6 @@ import { Redis } from 'ioredis';
 import { shadowName } from '../../src/api/names.ts';
 import { Authenticator } from '../../src/auth/authenticator.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
-import { V1_1 } from '../../src/counter/version.ts';
 import { MAX_WAITING } from '../../src/limits.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
 import { PolicyMetrics } from '../../src/statistics/policy-metrics.ts';
@@ -240,12 +239,6 @@ test('an erase resets the shadow counter, although it leaves no plan to judge by
     await send(`DELETE ${path}?erase`, '', OPS);
   }
   t.like(decisions('planless', 'pro'), { admitted: 2, 'over-limit': 0 });
-});
-
-test('before cluster version 1.2, it judges nothing', async (t) => {
-  const { send, decisions } = await start(t, DAILY, { clusterVersion: V1_1 });
-  t.is((await send(`POST ${pathOf('a=1')}`, '9')).status, 200);
-  t.like(decisions('a', ''), { unjudged: 1 });
 });
 
 test("shadow counters are limited apart from a token's own, and clients can't write them", async (t) => {

@@ -6,7 +6,6 @@ import { NO_ENTRIES, stamped, withEntry } from '../../src/counter/entries/recent
 import { rejectedHold } from '../../src/counter/holds/holds.ts';
 import { type CounterState, withEntries } from '../../src/counter/register/state.ts';
 import { counterVote } from '../../src/counter/register/vote.ts';
-import { V1_1 } from '../../src/counter/version.ts';
 import type { VoteId } from '../../src/paxos/ballot.ts';
 import { entryKey } from '../../src/store/store.ts';
 import { MemoryDisk, snapshotOf } from '../store/memory-store.ts';
@@ -56,7 +55,6 @@ test('a pending increment of an expired counter keeps its closed calendar period
     { type: 'calendar', id: calendar, from: 1, ends: 50, used: 1n, count: 0n, overflow: 0n, tag: 0 },
   ] as const;
   const disk = diskWith({ ...state(1n), ttl: { from: 1, ends: 50, kind: 'idle' }, meters });
-  disk.shared = { ...disk.shared, acks: { ...disk.shared.acks, version: V1_1 } };
   disk.allPending.set('k', pending(1));
   const [record] = exportOf(disk, null, { now: 60, isSynchronized: false }).counters;
   t.deepEqual(record?.limits, [{ calendar, used: '0', startedAt: 50, resetsAt: 50 }]);

@@ -24,7 +24,6 @@ import {
   type Value,
   visibleValue,
 } from '../../src/counter/value.ts';
-import { LATEST_VERSION } from '../../src/counter/version.ts';
 import {
   MAX_ASSIGNMENT_BYTES,
   MAX_BACKUP_LINE_BYTES,
@@ -110,7 +109,6 @@ const anyCounter = fc.array(anyStep, { minLength: 1, maxLength: 12 }).map((steps
       key: KEY,
       content,
       keyTime: 0,
-      version: LATEST_VERSION,
       tag: 1 + 4 * at,
     });
     value = result.value;
@@ -198,7 +196,6 @@ test('an edited record is either rejected, or yields only states and entries tha
                 key: KEY,
                 content,
                 keyTime: 0,
-                version: LATEST_VERSION,
                 tag: 1_000,
               }).result.value,
             );
@@ -218,7 +215,7 @@ test("releasing a hold that exceeds its group's totals creates no capacity", (t)
   const { result } = applyEntryOperation(
     value,
     { type: 'void-hold', isAbort: false },
-    { now: 0, key: KEY, content, keyTime: 0, version: LATEST_VERSION, tag: 2 },
+    { now: 0, key: KEY, content, keyTime: 0, tag: 2 },
   );
   t.like(result.value.holds?.groups, [{ count: 1, up: 0n }]);
   t.is(heldIn(result.value.holds, 9), 0n);

@@ -7,7 +7,6 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import test, { type ExecutionContext } from 'ava';
 import { parsePolicies } from '../../src/policy/file.ts';
-import { checkOut, hasCommit } from '../check-out.ts';
 import { ask, serve } from '../http/harness.ts';
 import { blocksOf } from '../markdown.ts';
 import { temporaryDirectory } from '../store/temporary.ts';
@@ -15,7 +14,6 @@ import { hasPython, invoicesIn, runJob } from './job.ts';
 
 const jobTest = hasPython ? test.serial : test.serial.skip;
 const day = (number: number) => new Date(Date.UTC(2030, 0, number)).toISOString();
-/** As a node of version 1.1 reports it. */
 const row = (name: string, end: number, used = '1', final = true) => ({
   name,
   plan: 'pro' as string | null,
@@ -23,6 +21,9 @@ const row = (name: string, end: number, used = '1', final = true) => ({
   start: day(1),
   end: day(end),
   used,
+  included: used,
+  credited: '0',
+  over: '0',
   final,
 });
 const line = (
@@ -57,8 +58,8 @@ async function serveReport(t: ExecutionContext, rows: readonly ReturnType<typeof
   t.teardown(() => server.close());
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const database = join(await temporaryDirectory(t), 'invoices.db');
-  const run = (plans = ['pro'], until = 40, examples?: string) =>
-    runJob({ database, url, plans, until: Date.parse(day(until)), examples });
+  const run = (plans = ['pro'], until = 40) =>
+    runJob({ database, url, plans, until: Date.parse(day(until)) });
   const billed = () => invoicesIn(database).map(({ name, used }) => `${name} ${used}`);
   const amounts = () => invoicesIn(database).map(({ plan, amount }) => `${plan} ${amount}`);
   return { report, database, run, billed, amounts };
@@ -160,50 +161,3 @@ jobTest('the SQL in docs/backup.md adds the periods that a run before an import 
   database.exec(sqlIn('docs/backup.md').replace('missed.db', again.database));
   t.deepEqual(job.billed(), ['api:a 1', 'api:a 2', 'api:a 3']);
 });
-
-const V1_1_0 = '795c081e';
-const upgradeTest = hasCommit(V1_1_0) ? jobTest : test.serial.skip;
-
-/** Version 1.1.0 of the job has billed January, and February has two plans. */
-async function afterUpgrade(t: ExecutionContext) {
-  const old = join(checkOut(V1_1_0, await temporaryDirectory(t)), 'examples');
-  const rows = [row('api:a', 32, '4'), row('api:a', 32, '5')];
-  const job = await serveReport(t, rows);
-  const run = (until: number, examples?: string) => job.run(['free=0', 'pro=1'], until, examples);
-  t.like(await run(40, old), { code: 0 });
-  rows.push(line('free', 60, [100]), line('pro', 60, [10, 5, 1]));
-  const database = new DatabaseSync(job.database);
-  t.teardown(() => database.close());
-  return { old, run, database, amounts: job.amounts };
-}
-
-upgradeTest('the job migrates a database from version 1.1.0, and bills nothing again', async (t) => {
-  const { old, run, database, amounts } = await afterUpgrade(t);
-  database.exec(`
-    UPDATE invoices SET rowid = 7;
-    CREATE VIEW due AS SELECT amount FROM invoices;
-    CREATE TABLE outbox (id);
-    CREATE TRIGGER send AFTER INSERT ON invoices BEGIN INSERT INTO outbox VALUES (new.rowid); END`);
-  t.like(await run(40), { code: 0, output: '' });
-  t.like(await run(70, old), { code: 1, output: '' });
-  for (const { code } of await Promise.all([run(70), run(70)])) t.is(code, 0);
-  t.deepEqual(amounts(), ['pro 9.00', 'free 0.00', 'pro 11.00']);
-  const column = (query: string) => database.prepare(query).all().flatMap(Object.values);
-  t.deepEqual(column('SELECT count(*) FROM due'), [3]);
-  t.deepEqual(column('SELECT id FROM outbox'), [8, 9]);
-});
-
-upgradeTest(
-  'the job of version 1.1.0 stops at two plans in a month, until the SQL in the changelog has run',
-  async (t) => {
-    const { old, run, database, amounts } = await afterUpgrade(t);
-    const { code, errors } = await run(70, old);
-    t.is(code, 1);
-    t.regex(errors, /^nothing was billed: UNIQUE constraint failed/);
-    database.exec(sqlIn('CHANGELOG.md'));
-    t.like(await run(70, old), { code: 0 });
-    t.like(await run(80), { code: 0, output: '' });
-    // It also charges for the 5 that credits paid for.
-    t.deepEqual(amounts(), ['pro 9.00', 'free 0.00', 'pro 16.00']);
-  },
-);

@@ -18,15 +18,13 @@ export interface Job {
   /** A Unix time in milliseconds. */
   readonly until: number;
   readonly killAfterMs?: number | undefined;
-  /** The directory of another version's examples. */
-  readonly examples?: string | undefined;
 }
 
 /** Makes one attempt. `code` is null if the job was killed. */
-export async function runJob({ database, url, plans, until, killAfterMs, examples = EXAMPLES }: Job) {
+export async function runJob({ database, url, plans, until, killAfterMs }: Job) {
   const prices = plans.map((plan) => (plan.includes('=') ? plan : `${plan}=0.005`));
   const options = ['--timeout', '0', '--until', new Date(until).toISOString(), '--price', ...prices];
-  const child = spawn('python3', ['-B', join(examples, 'python/bill.py'), database, 'api:', ...options], {
+  const child = spawn('python3', ['-B', join(EXAMPLES, 'python/bill.py'), database, 'api:', ...options], {
     env: { PATH: process.env.PATH, QUORATE_NODES: url },
     timeout: killAfterMs,
     killSignal: 'SIGKILL',

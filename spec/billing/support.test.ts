@@ -36,9 +36,6 @@ test.before(async (t) => {
   t.timeout(900_000);
   cluster = await CalendarCluster.create(policies(''), '2030-01-15T00:00:00Z');
   await cluster.start();
-  await eventually('the cluster version rises', async () =>
-    JSON.parse((await first().request('GET', '/status')).body).clusterVersion === '1.2' ? true : null,
-  );
 });
 
 test.after.always(() => cluster.dispose());

@@ -7,7 +7,6 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { Quorate } from '../../client/src/quorate.ts';
 import { usage } from '../../src/cli/usage.ts';
-import { KEEP_ALIVE_MS } from '../../src/limits.ts';
 import { ask, serve } from '../http/harness.ts';
 import { temporaryDirectory } from '../store/temporary.ts';
 import { hasPython, invoicesIn, runJob } from './job.ts';
@@ -20,26 +19,21 @@ const NAMES = ['api:a', 'api:b\n{"rows":1}\n', 'api:ü'];
 interface Front {
   /** Changes the body of a report or a list. */
   readonly damage?: (lines: string[]) => string[];
-  /** Rejects `trailer`, as version 1.1 does. */
-  readonly isOld?: boolean;
-  readonly headers?: Record<string, string>;
 }
 
 /** Serves three customers' usage, and frames every response anew, as a proxy does. */
-async function start(t: ExecutionContext, { damage = (lines) => lines, isOld, headers }: Front) {
+async function start(t: ExecutionContext, { damage = (lines) => lines }: Front) {
   const clock = { now: FEBRUARY - 1 };
   const { port } = await serve(t, { clock });
   for (const name of NAMES)
     await ask(port, 'POST', `/counter/${encodeURIComponent(name)}?limit=9/month&history=1`, { body: '5' });
   clock.now += 3_600_000;
-  const front = createServer({ keepAliveTimeout: KEEP_ALIVE_MS }, async (request, response) => {
+  const front = createServer(async (request, response) => {
     const [url = '', accept = '*/*'] = [request.url, request.headers.accept];
-    const reply = await ask(port, 'GET', isOld ? url.replace('trailer', 'trailer_') : url, {
-      headers: { accept },
-    });
-    const text = reply.text.replace('trailer_', 'trailer');
+    const reply = await ask(port, 'GET', url, { headers: { accept } });
+    const { text } = reply;
     const isDamaged = reply.status === 200 && /^\/(usage|counters)/.test(url);
-    response.writeHead(reply.status, { 'Content-Type': reply.headers['content-type'], ...headers });
+    response.writeHead(reply.status, { 'Content-Type': reply.headers['content-type'] });
     response.end(isDamaged ? damage(text.split(/(?<=\n)/)).join('') : text);
   });
   await once(front.listen(0, '127.0.0.1'), 'listening');
@@ -73,9 +67,8 @@ async function customersSeen(t: ExecutionContext, url: string, isWhole: boolean)
   return Promise.all(runs.map((run) => (isWhole ? run : run.catch(() => null))));
 }
 
-const NGINX = { Server: 'nginx' };
 const CASES: Record<string, readonly [Front, number | null]> = {
-  'a whole report is accepted': [{ headers: NGINX }, 3],
+  'a whole report is accepted': [{}, 3],
   'an empty body is rejected': [{ damage: () => [] }, null],
   'a report that ends after a row is rejected': [{ damage: (lines) => lines.slice(0, 2) }, null],
   'a report that ends inside its trailer is rejected': [
@@ -83,8 +76,6 @@ const CASES: Record<string, readonly [Front, number | null]> = {
     null,
   ],
   'a report that lacks a row is rejected': [{ damage: (lines) => lines.toSpliced(1, 1) }, null],
-  'a report from version 1.1 is accepted directly': [{ isOld: true }, 3],
-  'a report from version 1.1 is rejected behind a proxy': [{ isOld: true, headers: NGINX }, null],
 };
 
 for (const [title, [front, expected]] of Object.entries(CASES))

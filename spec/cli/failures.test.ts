@@ -164,7 +164,7 @@ test('a repeated --node warns that only the last one is used', async (t) => {
   t.regex(errors, /^quorate: ignoring --node other.invalid.*commas.\n$/);
 });
 
-test('a route that a node of 1.0 lacks is not blamed on a slash in the name', async (t) => {
+test('a route that an older node lacks is not blamed on a slash in the name', async (t) => {
   const old = await fakeNode(t, ({ url }, response) =>
     response
       .writeHead(404, { 'Quorate-Error': 'not-found' })

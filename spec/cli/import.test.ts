@@ -88,7 +88,6 @@ test.serial(
   async (t) => {
     const [first, , , second] = await machines(t, 3);
     await second.configure([second]);
-    await eventually('version 1.2', async () => /"clusterVersion": "1.2"/.exec(await first.ask('/status')));
     const [calendar, ends] = ['month/1/America/Vancouver', Date.now() - HOUR];
     const limits = [{ calendar, used: '9', startedAt: ends - HOUR, resetsAt: ends }];
     const expired = ['a', 'b'].map(

@@ -95,7 +95,7 @@ test.serial(
     ]);
 
     t.is((await node.request('GET', '/counter/a')).status, 401);
-    t.is((await node.request('POST', '/peer/configuration', '{}')).status, 403);
+    t.is((await node.request('POST', '/peer/invitation', '{}')).status, 403);
     const client = await connectRaw(t, redis);
     client.write('GET a\r\n');
     await client.received('-NOAUTH');

@@ -58,7 +58,7 @@ export function acceptsValidLiterals(quorate: Quorate): void {
   void quorate.setPlan('a', { limit: ['unlimited/day', '5/60s'], rate: '5/1s' });
 }
 
-/** Version 1.0 accepted any `string`. */
+/** A `string` that isn't a literal is checked at run time. */
 export function acceptsStrings<O extends AddOptions, D extends Duration>(
   quorate: Quorate,
   text: string,

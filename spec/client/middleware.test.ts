@@ -52,12 +52,6 @@ const urls = cluster.nodes.map(({ url }) => url);
 const clientOf = (options: Partial<QuorateOptions> = {}) =>
   new Quorate({ nodes: urls, token: 'app', timeout: 60_000, ...options });
 const admin = clientOf({ token: 'admin' });
-test.before(async () => {
-  for (const node of cluster.nodes)
-    await eventually('the cluster version is 1.2', async () =>
-      /"clusterVersion": ?"1.2"/.exec((await node.request('GET', '/status', undefined, 'admin')).body),
-    );
-});
 
 type Options = MiddlewareOptions<[customer: string | null | undefined]>;
 type Send = (customer?: string) => Promise<Response>;

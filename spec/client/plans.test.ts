@@ -35,10 +35,6 @@ const clientOf = (nodes = cluster.nodes) =>
 const quorate = clientOf();
 test.before(async () => {
   await Promise.all(cluster.nodes.map((node) => clientOf([node]).add('api:first')));
-  for (const { url } of cluster.nodes)
-    await eventually('the cluster version is 1.2', async () =>
-      /"clusterVersion": ?"1.2"/.exec(await (await fetch(`${url}/status`)).text()),
-    );
   await dead.stop('SIGKILL');
 });
 

@@ -422,7 +422,7 @@ test.serial(
 );
 
 test.serial(
-  'calls go alone to a node without batches, even without a key, until it has been upgraded',
+  'calls go alone to a node without batches, even without a key, until it is tried again',
   async (t) => {
     const paths: string[] = [];
     const fetch = async (url: unknown) => {

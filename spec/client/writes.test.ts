@@ -3,10 +3,10 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import test from 'ava';
 import { Nodes } from '../../client/src/nodes.ts';
-import { type AssignmentPatch, NotCounted, OutOfBounds, Quorate } from '../../client/src/quorate.ts';
+import { NotCounted, OutOfBounds, Quorate } from '../../client/src/quorate.ts';
 import { freePorts } from '../cluster/processes.ts';
 import { FakeCluster, type Received } from './fake-cluster.ts';
-import { counted, problem, type Sent, scripted } from './scripted.ts';
+import { counted, type Sent, scripted } from './scripted.ts';
 
 /** For tests that count requests: long timeouts keep a busy machine from causing retries. */
 const patient = (nodes: string[]) => new Quorate({ nodes, timeout: 60_000, attemptTimeout: 5_000 });
@@ -240,27 +240,6 @@ test('redirects are not followed, because the resulting GET would look like a su
   await once(server, 'listening');
   const { port } = server.address() as AddressInfo;
   await t.throwsAsync(patient([`http://127.0.0.1:${port}`]).add('seats'), { instanceOf: NotCounted });
-});
-
-test('setPlan merges for a node of version 1.1 where it can, and never replaces instead', async (t) => {
-  const until = '2030-01-01T00:00:00Z';
-  const putFor = async (assignment: object, patch: AssignmentPatch) => {
-    const { quorate, sent } = scripted((request) =>
-      request.method === 'PATCH'
-        ? problem(405, 'method-not-allowed', 'not-counted')(request)
-        : Response.json({ policy: 'api', assignment }, { headers: { 'Counter-Outcome': 'counted' } }),
-    );
-    const error = await quorate.setPlan('a', patch).then(
-      () => null,
-      ({ code }) => code,
-    );
-    return sent.find(({ method }) => method === 'PUT')?.body ?? error;
-  };
-  t.is(await putFor({ anchor: 3, max: '1' }, { plan: 'pro', max: null }), '{"anchor":3,"plan":"pro"}');
-  t.is(await putFor({ anchor: 3 }, { max: 2, until }), `{"anchor":3,"max":2,"until":"${until}"}`);
-  t.is(await putFor({ max: '1' }, { max: 2, until }), 'method-not-allowed');
-  t.is(await putFor({}, { plan: 'pro', max: 2, until }), 'method-not-allowed');
-  t.is(await putFor({ max: '1', until }, { max: 2 }), 'method-not-allowed');
 });
 
 test('a saturating add is never summed, and reports what a plan let it apply', async (t) => {

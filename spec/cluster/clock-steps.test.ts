@@ -20,10 +20,7 @@ async function start(t: ExecutionContext, clock: string): Promise<NodeProcess[]>
   };
   await Promise.all(cluster.nodes.map(restart));
   t.is((await cluster.nodes[0]?.request('POST', '/config', cluster.config))?.status, 200);
-  for (const node of cluster.nodes)
-    await eventually('the cluster version rises', async () =>
-      /"clusterVersion": "1\.[^0]"/.exec((await node.request('GET', '/status')).body),
-    );
+  for (const node of cluster.nodes) await node.ready();
   return cluster.nodes;
 }
 

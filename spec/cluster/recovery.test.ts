@@ -22,10 +22,6 @@ test('backups under load are atomic, and so are the requests that were in flight
   const cluster = await ProcessCluster.start(3);
   t.teardown(() => cluster.dispose());
   const [coordinator, ...others] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
-  await eventually(
-    'the cluster version is 1.2',
-    async () => (await coordinator.request('GET', '/export')).body.includes('"version":4') || null,
-  );
   const clients = USERS.map((user) => charge(coordinator, user));
   for (let total = 0; total < 200; ) {
     const { status, body } = await others[0].request('GET', '/export');

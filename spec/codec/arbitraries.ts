@@ -5,7 +5,7 @@ import { type CreditGroup, NO_EXPIRY } from '../../src/counter/accounts/credits.
 import type { Ledger } from '../../src/counter/accounts/ledger.ts';
 import type { Terms } from '../../src/counter/accounts/terms.ts';
 import type { Acks } from '../../src/counter/batching/acks.ts';
-import { digestFrom, HASH_LENGTH } from '../../src/counter/entries/digest.ts';
+import { DIGEST_LENGTH } from '../../src/counter/entries/digest.ts';
 import { type Content, encodeContent, ID_LENGTH, type Key } from '../../src/counter/entries/entry.ts';
 import { KEY_ERRORS, type KeyVerdict, VerdictWriter } from '../../src/counter/entries/keys.ts';
 import {
@@ -46,7 +46,7 @@ import {
   withHold,
 } from '../../src/counter/result.ts';
 import { COMPARISONS, CONDITIONS, NOTHING, type Ttl, type Value } from '../../src/counter/value.ts';
-import { V1_0, V1_1, V1_2 } from '../../src/counter/version.ts';
+import { LATEST_VERSION } from '../../src/counter/version.ts';
 import { MAX_HOLD_TTL_MS, MAX_RETENTION_MS, UNLIMITED } from '../../src/limits.ts';
 import { type Ballot, compareVotes, type Vote, type VoteId } from '../../src/paxos/ballot.ts';
 import { originsOf } from '../counter/origins.ts';
@@ -259,7 +259,6 @@ const appliedBatch: fc.Arbitrary<AppliedBatch> = fc.record({
   number: batchNumber,
   before: value,
   time: natural,
-  version: fc.constantFrom(V1_0, V1_1, V1_2),
   verdicts: fc.oneof(fc.constant(''), verdicts.map(encodeVerdicts)),
 });
 const expiry = fc.option(
@@ -326,11 +325,7 @@ const hashOf = (size: number) =>
     .uint8Array({ minLength: 4, maxLength: 4 })
     .map((bytes) => Buffer.from(bytes).toString('base64url').padEnd(size, '_'));
 export const entryId = hashOf(ID_LENGTH);
-const hash = hashOf(HASH_LENGTH);
-const digest = fc.oneof(
-  hash,
-  fc.tuple(hash, hash).map((pair) => digestFrom(...pair)),
-);
+const digest = hashOf(DIGEST_LENGTH);
 const revision = fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER });
 const resize = fc.record({
   revision,
@@ -452,7 +447,7 @@ export const entryOperations: Generators<EntryOperation> = {
         type: fc.constant('hold'),
         amount,
         ttl,
-        scope: fc.constantFrom('single', 'part', 'internal'),
+        scope: fc.constantFrom('single', 'part'),
         ...bounds,
       }),
       fc.record({
@@ -572,14 +567,12 @@ export const state: fc.Arbitrary<CounterState> = fc
 export const vote: fc.Arbitrary<Vote<CounterState>> = fc
   .tuple(ballot, natural, state)
   .map((parts) => counterVote(...parts));
-export const acks: fc.Arbitrary<Acks> = fc
-  .record({
-    origins: fc.uniqueArray(fc.record({ origin: uuidOrText, number: batchNumber }), {
-      selector: ({ origin }) => origin,
-    }),
-    version: fc.constantFrom(V1_0, V1_1, V1_2),
-    horizon: natural,
-    floor: fc.option(voteId, { nil: null }),
-    closed: fc.array(fc.record({ era: natural, time: natural }), { maxLength: 3 }),
-  })
-  .map((one) => (one.version < V1_2 ? { ...one, closed: [] } : one));
+export const acks: fc.Arbitrary<Acks> = fc.record({
+  origins: fc.uniqueArray(fc.record({ origin: uuidOrText, number: batchNumber }), {
+    selector: ({ origin }) => origin,
+  }),
+  version: fc.constant(LATEST_VERSION),
+  horizon: natural,
+  floor: fc.option(voteId, { nil: null }),
+  closed: fc.array(fc.record({ era: natural, time: natural }), { maxLength: 3 }),
+});

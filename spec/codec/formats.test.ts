@@ -99,14 +99,13 @@ const entry = format(
   (bytes) => decodeContent(bytes.toString('latin1')),
 );
 
-// Release 1.1.0 produced these.
 result(
   'a value with history and holds',
   succeeded(NOTHING, value),
   '04e8023302096461792f312f5554430080b89929b4010c096461792f312f5554430200ffb79929b4010f07ffb79929b40100000880f0b252010a0001020a',
 );
 operation(
-  'an addition under a plan of 1.1',
+  'an addition with history',
   add,
   '00010a010001e8070603c801096461792f312f55544380b8992980f0b252020001010000',
 );
@@ -114,7 +113,6 @@ operation('a commit', commit, '08010a01');
 operation('a delete', { type: 'delete' }, '0300');
 entry('a hold', hold, '010a000001e8070603c801096461792f312f55544380b8992980f0b252020001010080b8992900080107');
 
-// Since cluster version 1.2.
 result(
   'a value with lines and credits',
   rejected('blocked', account),

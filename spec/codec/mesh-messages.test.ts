@@ -3,11 +3,8 @@ import fc from 'fast-check';
 import { MalformedError } from '../../src/bytes.ts';
 import { NO_PAYLOAD, type Probe } from '../../src/cluster/messages.ts';
 import { HEADER_BYTES } from '../../src/codec/frame.ts';
-import { probeCodecFor } from '../../src/codec/mesh-messages.ts';
+import { ProbeCodec } from '../../src/codec/mesh-messages.ts';
 import { decodeMeshFrame, meshFrame } from '../../src/codec/messages.ts';
-import { V1_1, V1_2 } from '../../src/counter/version.ts';
-
-const VERSIONS = [V1_1, V1_2] as const;
 
 function probe(sentAt: number, echo: number | null, state: Probe['state'], work = 0): Probe {
   return { type: 'linkProbe', sentAt, echo, work, state, payload: NO_PAYLOAD };
@@ -22,8 +19,8 @@ test('every sequence of probes arrives unchanged', (t) => {
     links: fc.option(fc.array(link)),
   });
   fc.assert(
-    fc.property(fc.constantFrom(...VERSIONS), fc.array(step), (version, steps) => {
-      const [sender, receiver] = [probeCodecFor(version), probeCodecFor(version)];
+    fc.property(fc.array(step), (steps) => {
+      const [sender, receiver] = [new ProbeCodec(), new ProbeCodec()];
       let sentAt = 0;
       for (const { after, echo, work, links } of steps) {
         sentAt += after;
@@ -42,7 +39,7 @@ test('every sequence of probes arrives unchanged', (t) => {
 });
 
 test("a probe's size depends on what has changed, not on the cluster's size or uptime", (t) => {
-  const codec = probeCodecFor(V1_2);
+  const codec = new ProbeCodec();
   const state = new Map(Array.from({ length: 20 }, (_, index) => [`node-${index}.example.com:7777`, 0]));
   const [now, theirs] = [1e10, 5e9];
   meshFrame(probe(now, theirs, state), codec);
@@ -51,20 +48,12 @@ test("a probe's size depends on what has changed, not on the cluster's size or u
   t.is(meshFrame(probe(now + 540, theirs + 541, changed), codec).length, 12);
 });
 
-test('a peer of version 1.1 gets probes in its own format', (t) => {
-  const codec = probeCodecFor(V1_1);
-  for (const _ of [1, 2]) {
-    const frame = meshFrame(probe(300, 5, new Map([['a:1', 8]]), 2), codec);
-    t.is(frame.toString('hex'), '0000000d33ac02010502010103613a3108');
-  }
-});
-
 test('a malformed probe, segment or query throws nothing but a MalformedError', (t) => {
   const bytes = fc.array(fc.constantFrom(0, 1, 2, 3, 127, 255), { maxLength: 16 });
   const frames = fc.array(fc.tuple(fc.constantFrom(51, 52, 53), bytes));
   fc.assert(
-    fc.property(fc.constantFrom(...VERSIONS), frames, (version, payloads) => {
-      const codec = probeCodecFor(version);
+    fc.property(frames, (payloads) => {
+      const codec = new ProbeCodec();
       for (const payload of payloads)
         try {
           t.truthy(decodeMeshFrame(Buffer.from(payload.flat()), codec));

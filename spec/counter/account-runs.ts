@@ -14,7 +14,6 @@ import { isDead, valueIn, zero } from '../../src/counter/register/state.ts';
 import { decodeState, encodeState } from '../../src/counter/register/state-format.ts';
 import type { OperationResult } from '../../src/counter/result.ts';
 import { type Expiry, visibleValue } from '../../src/counter/value.ts';
-import { LATEST_VERSION } from '../../src/counter/version.ts';
 import { SeededRandom } from '../history/random.ts';
 import {
   AccountModel,
@@ -333,7 +332,7 @@ class Run {
   #send(requested: BatchedOperation, expected: string, { isSoft = false, hasPolicy = true } = {}): void {
     const { now, plan } = this.#model;
     const policy = hasPolicy ? policyOf(plan, this.#expiry, isSoft) : undefined;
-    const operation = resolved({ ...requested, policy }, '', now, LATEST_VERSION);
+    const operation = resolved({ ...requested, policy }, '', now);
     const { state, results } = runOn(this.#rows, this.#state, now, operation);
     const result = results[0] as OperationResult;
     must('verdict', () =>

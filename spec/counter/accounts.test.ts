@@ -16,7 +16,6 @@ import { deadAt, valueIn, zero } from '../../src/counter/register/state.ts';
 import { decodeState, encodeState } from '../../src/counter/register/state-format.ts';
 import type { OperationResult } from '../../src/counter/result.ts';
 import { valueAt } from '../../src/counter/value.ts';
-import { LATEST_VERSION, V1_1 } from '../../src/counter/version.ts';
 import { MAX_CREDIT_EXPIRIES, MAX_LINES } from '../../src/limits.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
 import { FakeRows, keyed, runOn } from './batches.ts';
@@ -50,7 +49,7 @@ class Customer {
   send(operation: BatchedOperation): OperationResult {
     const { state, now, policy, rows } = this;
     const marked = policy ? { ...operation, policy } : { ...operation, guard: 'audit' as const };
-    const sealed = guarded(resolved(marked, state.assignment, now, rows.version), state, true, rows.version);
+    const sealed = guarded(resolved(marked, state.assignment, now), state, true);
     const next = runOn(rows, state, now, sealed);
     this.state = decodeState(encodeState(next.state));
     return next.results[0] as OperationResult;
@@ -86,7 +85,7 @@ class Customer {
 
   get left(): number {
     const { bounds } = (this.policy as Policy).resolve(this.state.assignment, this.now);
-    const quotas = quotasOf(bounds, valueAt(this.state, this.now, LATEST_VERSION), this.now);
+    const quotas = quotasOf(bounds, valueAt(this.state, this.now), this.now);
     return Math.min(...quotas.map((one) => Number(remainingIn(one))));
   }
 }
@@ -375,32 +374,24 @@ test('plans beyond MAX_LINES share the last line, which is reported', (t) => {
   t.deepEqual(reported, ['p16']);
 });
 
+function withoutLedgers(state: Customer['state']): Customer['state'] {
+  return { ...state, meters: state.meters.map(({ ledger: _, ...meter }) => meter) };
+}
+
 for (const change of ['assignment', 'delete', 'commit'])
-  test(`periods from version 1.1 get the plan that was in effect before the next ${change}`, (t) => {
+  test(`imported periods without lines get the plan that was in effect before the next ${change}`, (t) => {
     const customer = new Customer();
-    customer.rows.version = V1_1;
     customer.assign({ plan: 'basic' });
     customer.add(700);
     customer.at('2030-01-31T23:59:30Z').send(hold('h', 5n));
+    customer.state = withoutLedgers(customer.state);
     t.deepEqual(customer.lines, ['undefined 700/0/0']);
-    customer.rows.version = LATEST_VERSION;
     customer.at('2030-02-01T00:00:10Z');
     if (change === 'assignment') customer.assign({ plan: 'free' });
     if (change === 'delete') customer.send(DELETE);
     customer.send(commit('h'));
     t.deepEqual(customer.lines, ['basic 705/0/0']);
   });
-
-test('a delete without the policy keeps the periods from version 1.1 of an assigned counter', (t) => {
-  const customer = new Customer();
-  customer.rows.version = V1_1;
-  customer.assign({ plan: 'basic' });
-  customer.add(700);
-  customer.rows.version = LATEST_VERSION;
-  customer.policy = undefined;
-  customer.send(DELETE);
-  t.deepEqual(customer.lines, ['undefined 700/0/0']);
-});
 
 test('once history is turned on, adding 0 keeps the open period', (t) => {
   const customer = new Customer(`expire: 1s, ${WITHOUT_OVERAGE}`);
@@ -423,15 +414,12 @@ test('a backup has lines and credits', (t) => {
 });
 
 test('a line costs at most 16 bytes per period, and its label is stored once', (t) => {
-  const sizes = [V1_1, LATEST_VERSION].map((version) => {
-    const customer = new Customer(
-      'expire: never, history: 36, default: enterprise, plans: { enterprise: { limit: 1000000000/month } }',
-    );
-    customer.rows.version = version;
-    for (let month = 0; month < 30; month += 1, customer.now += 31 * DAY) customer.add(999_999_999);
-    return encodeState({ ...customer.state, batches: [] }).length;
-  });
-  const [before, after] = sizes as [number, number];
+  const customer = new Customer(
+    'expire: never, history: 36, default: enterprise, plans: { enterprise: { limit: 1000000000/month } }',
+  );
+  for (let month = 0; month < 30; month += 1, customer.now += 31 * DAY) customer.add(999_999_999);
+  const state = { ...customer.state, batches: [] };
+  const [before, after] = [encodeState(withoutLedgers(state)).length, encodeState(state).length];
   t.log(`${before} and ${after} bytes`);
   t.true(after - before <= 16 * 30 + 'enterprise'.length);
 });

@@ -6,7 +6,7 @@ import { type Acks, ackOf, mergeAcks, NO_ACKS } from '../../src/counter/batching
 import { GET } from '../../src/counter/ops/get.ts';
 import { closedFor, currentOf } from '../../src/counter/register/closed-time.ts';
 import { apply, compacted, lastAppliedBatch, zero } from '../../src/counter/register/state.ts';
-import { V1_0, V1_1 } from '../../src/counter/version.ts';
+import { OLDEST_VERSION } from '../../src/counter/version.ts';
 import { compareNumbers } from '../../src/paxos/message.ts';
 import { worldOf } from '../paxos/context.ts';
 import { id } from '../paxos/notes.ts';
@@ -25,7 +25,7 @@ const someAcks: fc.Arbitrary<Acks> = fc.record({
     }),
     { selector: ({ origin }) => origin },
   ),
-  version: fc.constantFrom(V1_0, V1_1),
+  version: fc.constantFrom(OLDEST_VERSION, OLDEST_VERSION + 1),
   horizon: fc.nat(3),
   closed: fc.array(fc.record({ era: fc.nat(3), time: fc.nat(5) })),
   floor: fc.option(
@@ -38,7 +38,7 @@ test('merging keeps the highest ack number of every origin, and the highest hori
   holds(
     fc.property(fc.array(someAcks), (all) => {
       const merged = all.reduce(mergeAcks, NO_ACKS);
-      t.true(merged.version === Math.max(V1_0, ...all.map(({ version }) => version)));
+      t.true(merged.version === Math.max(OLDEST_VERSION, ...all.map(({ version }) => version)));
       t.is(merged.horizon, Math.max(0, ...all.map(({ horizon }) => horizon)));
       t.is(merged.floor?.slot ?? -1, Math.max(-1, ...all.map(({ floor }) => floor?.slot ?? -1)));
       const closed = all.flatMap((acks) => acks.closed);

@@ -24,7 +24,6 @@ import {
   type SumBatch,
 } from '../../src/counter/register/state.ts';
 import type { OperationResult } from '../../src/counter/result.ts';
-import { LATEST_VERSION } from '../../src/counter/version.ts';
 import { MAX_RETENTION_MS } from '../../src/limits.ts';
 import type { Ballot, VoteId } from '../../src/paxos/ballot.ts';
 
@@ -52,7 +51,6 @@ export class FakeRows implements StoredEntries {
   floor: VoteId | null = null;
   horizon = 0;
   closed: ClosedTimes = [];
-  version = LATEST_VERSION;
   evictionPoint: VoteId | null = null;
   isFull = false;
   readonly rows = new Map<string, EntryRow>();
@@ -84,7 +82,7 @@ export function resultsIn(state: CounterState, batch: OperationBatch): Replayed[
   const { time } = outcome;
   let value = outcome.before;
   const replayed = batch.operations.map((operation): Replayed => {
-    const result = applyOperation(value, operation, time, outcome.version);
+    const result = applyOperation(value, operation, time);
     value = result.value;
     return { ...result, time };
   });

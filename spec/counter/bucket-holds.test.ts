@@ -2,6 +2,7 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { quotaOf, remainingIn } from '../../src/api/quotas.ts';
+import { ANY_REQUEST } from '../../src/counter/entries/digest.ts';
 import { type Bounds, UNBOUNDED } from '../../src/counter/limits/bounds.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { zero } from '../../src/counter/register/state.ts';
@@ -82,17 +83,14 @@ test('a bucket from a new plan refunds only what the hold took from it', (t) => 
 });
 
 test('a hold that grows out of its bucket does not pay twice when it returns', (t) => {
-  const shadow = { limits, mode: 'shadow' } as const;
-  for (const plan of [shadow, { limits: [] }]) {
-    const { send, tokensAt } = setUp();
-    send(0, hold('h', 60n, shadow));
-    t.true(send(0, resizeUnder(plan, 200n, 1)));
-    send(0, resize('h', 20n, 2));
-    t.true(send(0, resizeUnder(shadow, 30n, 3)));
-    t.is(tokensAt(0), 70n);
-    send(0, voidHold('h'));
-    t.is(tokensAt(0), 100n);
-  }
+  const { send, tokensAt } = setUp();
+  send(0, hold('h', 60n, { limits }));
+  t.true(send(0, resizeUnder({ limits: [] }, 200n, 1)));
+  send(0, resize('h', 20n, 2));
+  t.true(send(0, resizeUnder({ limits }, 30n, 3)));
+  t.is(tokensAt(0), 70n);
+  send(0, voidHold('h'));
+  t.is(tokensAt(0), 100n);
 });
 
 test('concurrent holds get full refunds while the refill pays off other debt', (t) => {
@@ -116,9 +114,9 @@ test('an expired hold returns nothing, and its late commit takes only the excess
   );
 });
 
-test('a hold that is not prepaid, like those from 1.0, takes its tokens when it is committed', (t) => {
+test('a hold that is not prepaid takes its tokens when it is committed', (t) => {
   const { send, tokensAt } = setUp();
-  send(0, hold('old', 30n, { limits, scope: 'internal' }));
+  send(0, hold('old', 30n, { limits, scope: 'internal', request: { others: [], digest: ANY_REQUEST } }));
   send(0, hold('new', 50n, { limits }));
   t.is(tokensAt(100), 30n);
   send(100, commit('old', 20n));

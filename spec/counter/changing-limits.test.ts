@@ -7,7 +7,6 @@ import { applyOperation } from '../../src/counter/operation.ts';
 import { apply, deadAt, isDead, zero } from '../../src/counter/register/state.ts';
 import { decodeState, encodeState } from '../../src/counter/register/state-format.ts';
 import { type Expiry, NOTHING, visibleValue } from '../../src/counter/value.ts';
-import { V1_0 } from '../../src/counter/version.ts';
 import { rejectionResponse } from '../../src/http/routes/quotas.ts';
 import { PURGE_DELAY_MS } from '../../src/limits.ts';
 import { at, FakeRows, run, runOn, sumBatch } from './batches.ts';
@@ -135,11 +134,10 @@ test('each period has one quota, however the origins disagree about its boundari
   const runs = fc.record({
     unit: fc.constantFrom('day', 'week', 'month'),
     expiry: fc.constantFrom(null, IDLE),
-    isFrom1_0: fc.boolean(),
     hasSums: fc.boolean(),
     shifts: fc.infiniteStream(fc.constantFrom(-HOUR, 0, HOUR / 2, HOUR, 3 * HOUR)),
   });
-  const property = fc.property(runs, ({ unit, expiry, isFrom1_0, hasSums, shifts }) => {
+  const property = fc.property(runs, ({ unit, expiry, hasSums, shifts }) => {
     const around = (period: number) =>
       [-2, -0.5, 0, 0.2, 0.7, 2, 4].map((hours) => START + period * LENGTHS[unit] + hours * HOUR);
     const stored = new FakeRows();
@@ -148,10 +146,7 @@ test('each period has one quota, however the origins disagree about its boundari
       if (isDead(state, now, ALL_ACKED, null)) state = zero;
       if (hasSums) state = apply(state, sumBatch('b', step, 1n), at(now, stored));
       const next = runOn(stored, state, now, { ...spend(1n, zoned(unit, now, shifts.next().value)), expiry });
-      const batches = next.state.batches.map((one) =>
-        isFrom1_0 && step === 0 ? { ...one, version: V1_0 } : one,
-      );
-      state = decodeState(encodeState({ ...next.state, batches }));
+      state = decodeState(encodeState(next.state));
       if (next.results[0]?.type === 'counted') admitted += 1;
     }
     return admitted === 4;

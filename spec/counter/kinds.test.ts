@@ -16,7 +16,6 @@ import {
   rightFor,
 } from '../../src/counter/operation.ts';
 import { hasTimes, isSameValue, NOTHING, type Value } from '../../src/counter/value.ts';
-import { LATEST_VERSION } from '../../src/counter/version.ts';
 import { content, entryOperations, key, operations } from '../codec/arbitraries.ts';
 
 const NOW = 10_000;
@@ -44,7 +43,7 @@ for (const [type, generator] of Object.entries<fc.Arbitrary<EntryOperation>>(ent
   test(`${type} does what its kind declares, and scripts reject it`, (t) => {
     const entries = fc.record({ key, content: fc.option(content, { freq: 2 }) });
     const property = fc.property(values, generator, entries, (before, operation, entry) => {
-      const input = { ...entry, now: NOW, keyTime: NOW, version: LATEST_VERSION, tag: 1 };
+      const input = { ...entry, now: NOW, keyTime: NOW, tag: 1 };
       const { result, write } = applyEntryOperation(before, operation, input);
       checkCommon(operation, write !== undefined || !isSameValue(before, result.value));
       const createsEntry = entry.content === null && write !== undefined;

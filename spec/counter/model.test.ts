@@ -11,7 +11,6 @@ import { GET_HOLD } from '../../src/counter/ops/get-hold.ts';
 import { apply, isDead, zero } from '../../src/counter/register/state.ts';
 import { decodeState, encodeState } from '../../src/counter/register/state-format.ts';
 import { type Expiry, type Value, visibleValue } from '../../src/counter/value.ts';
-import { V1_1, V1_2 } from '../../src/counter/version.ts';
 import { MAX_METERS } from '../../src/limits.ts';
 import { isFull } from '../extent.ts';
 import { SeededRandom } from '../history/random.ts';
@@ -174,10 +173,7 @@ function compare(seed: number, seen: Set<string>): void {
   const jumps = random.chance(0.4) ? [-5, -900, -6 * SECOND, 6 * SECOND, -70 * MINUTE, 70 * MINUTE] : [0];
   let now = 499_000 * HOUR - 45 * MINUTE - random.below(MINUTE);
   let state = zero;
-  const upgradeAt = random.pick([0, 0, random.below(STEPS), STEPS - 10]);
   for (let step = 1; step <= STEPS; step += 1) {
-    stored.version = step < upgradeAt ? V1_1 : V1_2;
-    checker.model.version = stored.version;
     now += random.pick(
       random.chance(0.96) ? [0, 0, 70, 300, 2_100] : [20 * SECOND, 70 * SECOND, 61 * MINUTE],
     );

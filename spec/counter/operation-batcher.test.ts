@@ -4,7 +4,6 @@ import { GET } from '../../src/counter/ops/get.ts';
 import { type AppliedBatch, type OperationBatch, stateOf, zero } from '../../src/counter/register/state.ts';
 import { counterVote } from '../../src/counter/register/vote.ts';
 import { NOTHING } from '../../src/counter/value.ts';
-import { LATEST_VERSION } from '../../src/counter/version.ts';
 import {
   KEYED_COMMAND_TIMEOUT_MS,
   KEYS_PER_BATCH,
@@ -66,7 +65,6 @@ class Origin extends CounterHarness {
       number,
       before: zero,
       time: 0,
-      version: LATEST_VERSION,
       verdicts,
     };
     const state = stateOf(zero, zero.origins, zero.entries, [applied]);

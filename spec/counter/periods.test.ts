@@ -4,14 +4,13 @@ import fc from 'fast-check';
 import { boundsAt } from '../../src/counter/limits/bounds.ts';
 import { periodStart } from '../../src/counter/limits/calendar.ts';
 import type { Limit } from '../../src/counter/limits/meters.ts';
-import { usageOf, withinMaxPeriods } from '../../src/counter/limits/usage.ts';
+import { usageOf } from '../../src/counter/limits/usage.ts';
 import { applyOperation, type BatchedOperation, type Operation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { ERASE } from '../../src/counter/ops/erase.ts';
 import { deadAt, valueIn, zero } from '../../src/counter/register/state.ts';
 import { decodeState, encodeState } from '../../src/counter/register/state-format.ts';
 import { summaryOf, valueAt } from '../../src/counter/value.ts';
-import { V1_1 } from '../../src/counter/version.ts';
 import { FINAL_AFTER_MS, MAX_CLOSED_PERIODS, PURGE_DELAY_MS } from '../../src/limits.ts';
 import { FakeRows, keyed, runOn } from './batches.ts';
 import { add, commit, extend, hold, rate, resize } from './operations.ts';
@@ -109,7 +108,6 @@ test('a set and a fixed TTL close the period early, and only an erase removes it
     [JAN, FEB, 100n],
     [JAN, FEB, 3n],
   ]);
-  t.deepEqual(applyOperation(valueIn(customer.state), DELETE, MAR, V1_1).value.meters, []);
   customer.run(MAR, DELETE);
   t.is(customer.rows(MAR).length, 2);
   customer.run(MAR, ERASE);
@@ -156,11 +154,6 @@ test('sets that each leave a live hold push out no period, and one hold too many
   for (const id of ids)
     for (const write of [charge(1n, FEB), hold(id, 2n, bounds), RESET]) customer.run(FEB, write);
   t.is(customer.billed(JAN, FEB), 99n);
-  t.is(
-    withinMaxPeriods(valueIn(customer.state), V1_1).meters.length,
-    MAX_CLOSED_PERIODS,
-    'as on a node of 1.1',
-  );
   t.like(customer.run(FEB, hold('new', 2n, bounds), resize('0', 3n, 1), hold('unmetered', 2n)), [
     { type: 'too many holds' },
     { type: 'too many holds', hold: { amount: 2n } },
@@ -193,8 +186,6 @@ test('after a fixed TTL ends, a commit still counts in the period of its hold, b
   const bounds = { limits: charge(0n, JAN).limits, ttl: DAY };
   for (const write of [charge(1n, JAN), hold('job', 5n, bounds), expireIn(1_000)])
     customer.run(FEB - HOUR, write);
-  const { holds } = valueAt(valueIn(customer.state), FEB, V1_1);
-  t.like(holds, { groups: [{ metered: { length: 0 } }] }, 'as on a node of 1.1');
   const now = FEB + HOUR;
   t.like(usageOf(customer.state, now), [{ used: 1n, held: 5n, isFinal: false }]);
   t.like(customer.run(now, commit('job')), [{ type: 'counted', value: { total: 0n, exists: false } }]);
@@ -243,17 +234,12 @@ test('a year of monthly history adds less than 150 bytes to a state', (t) => {
   t.true(added < 150, `${added}`);
 });
 
-test('over a limit, soft mode charges and shadow mode only adds', (t) => {
-  for (const [mode, used] of [
-    ['soft', 120n],
-    ['shadow', 60n],
-  ] as const) {
-    const customer = new Customer();
-    const write = { ...charge(60n, JAN), mode };
-    const results = customer.run(JAN, write, keyed(write, 'key'));
-    t.like(results, [{ notices: undefined }, { value: { total: 120n }, notices: { isOverLimit: true } }]);
-    t.deepEqual(customer.rows(JAN), [[JAN, FEB, used]]);
-  }
+test('over a limit, soft mode charges the amount', (t) => {
+  const customer = new Customer();
+  const write = { ...charge(60n, JAN), mode: 'soft' as const };
+  const results = customer.run(JAN, write, keyed(write, 'key'));
+  t.like(results, [{ notices: undefined }, { value: { total: 120n }, notices: { isOverLimit: true } }]);
+  t.deepEqual(customer.rows(JAN), [[JAN, FEB, 120n]]);
 });
 
 test('only the write or the commit that reaches a threshold reports it', (t) => {
@@ -276,7 +262,7 @@ test("an origin gets the proposer's results from a summary of the closed periods
       const operation: Operation =
         history === 0 ? RESET : { ...charge(amount, now, name, history), expiry: { type: 'idle', time: 1 } };
       const full = applyOperation(value, operation, now);
-      const replayed = applyOperation(summaryOf(valueAt(value, now, V1_1), now), operation, now);
+      const replayed = applyOperation(summaryOf(valueAt(value, now), now), operation, now);
       t.deepEqual(
         { ...replayed, value: summaryOf(replayed.value, now, true) },
         { ...full, value: summaryOf(full.value, now, true) },

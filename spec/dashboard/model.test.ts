@@ -70,17 +70,16 @@ test('the summary reports unreachable nodes and broken links', (t) => {
   );
 });
 
-test("a policy's rates add up across the nodes, including one of version 1.0 and one that has restarted", (t) => {
+test("a policy's rates add up across the nodes, including one that has restarted", (t) => {
   const at = (number: NodeNumber, uptime: number, admitted: number, mode: 'shadow' | 'enforce') => ({
     ...status(number, [], new Metrics(), uptime),
     decisions: [
       { policy: 'api', mode, admitted, rejected: 1, 'over-limit': 2 * admitted, unjudged: 3, conflicts: 4 },
     ],
   });
-  const old = JSON.parse(JSON.stringify({ ...status(3, []), decisions: undefined }));
   const model = new Model();
   const update = (now: number, own: ClusterStatus['own'], second: ClusterStatus['own']) =>
-    model.update({ own, others: { [ADDRESSES[1]]: second, [ADDRESSES[2]]: old } }, now).policies;
+    model.update({ own, others: { [ADDRESSES[1]]: second, [ADDRESSES[2]]: null } }, now).policies;
   update(0, at(1, 10, 100, 'shadow'), at(2, 50, 0, 'enforce'));
   t.deepEqual(update(1_000, at(1, 11, 110, 'shadow'), at(2, 51, 5, 'enforce')), [
     {

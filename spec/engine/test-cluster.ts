@@ -1,7 +1,6 @@
 /** Several cores whose messages arrive and whose writes complete immediately, for tests that take many turns. */
 import { invited } from '../../src/cluster/membership.ts';
 import type { PeerMessage } from '../../src/cluster/messages.ts';
-import { LATEST_VERSION } from '../../src/counter/version.ts';
 import { ADVANCE_INTERVAL_TICKS, LAZY_FLUSH_TICKS, PROGRESS_HEARTBEAT_TICKS } from '../../src/limits.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import { MemoryDisk } from '../store/memory-store.ts';
@@ -132,9 +131,9 @@ export class TestCluster {
     this.#restart(nodes, {});
   }
 
-  /** Like `crash`, but the nodes come back with the latest release. */
-  upgrade(...nodes: NodeId[]): void {
-    this.#restart(nodes, { supportedVersion: LATEST_VERSION });
+  /** Like `crash`, but the nodes come back with a release that supports up to this version. */
+  install(supportedVersion: number, ...nodes: NodeId[]): void {
+    this.#restart(nodes, { supportedVersion });
   }
 
   #restart(nodes: readonly NodeId[], options: Options): void {

@@ -38,7 +38,6 @@ export interface TestNodeOptions {
   readonly flushGroup?: number;
   readonly maxEntries?: number;
   readonly supportedVersion?: ClusterVersion;
-  readonly startsAtLatest?: boolean;
   /** Creates a trace recorder for each run of a node. */
   readonly tracing?: (node: NodeId, store: Store) => TraceRecorder;
 }
@@ -115,7 +114,6 @@ export class TestNode {
       flushGroup,
       maxEntries,
       supportedVersion: this.supportedVersion,
-      startsAtLatest: options.startsAtLatest ?? false,
     });
   }
 

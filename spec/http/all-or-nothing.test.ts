@@ -117,7 +117,6 @@ test('a rejection has the value even if only a counter that was aborted reports 
   const counters = ['free', 'full'].map((name) => ({ name, amount: 2, max: name === 'full' ? 1 : 5 }));
   t.like((await post(counters, KEY)).json, { name: 'full' });
   dropsHold = true;
-  // The 1.0 client takes a rejection as final only if it has a value.
   const { json } = await post(counters, KEY);
   t.like(json, { status: 409, code: 'request-aborted', name: 'free', value: '0', held: '0' });
 });

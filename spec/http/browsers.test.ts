@@ -20,10 +20,10 @@ async function resultOf(port: number, line: string, headers: OutgoingHttpHeaders
 test('cross-origin writes are rejected on every route', async (t) => {
   const { port, service } = await serve(t, {
     origins: [SHOP],
-    peerRoutes: (router) => router.post('/peer/configuration', () => t.fail()),
+    peerRoutes: (router) => router.post('/peer/invitation', () => t.fail()),
   });
   const writes = ['POST /counter/a', 'PUT /counter/a', 'DELETE /counter/a', 'POST /counters'];
-  for (const line of [...writes, 'POST /config', 'POST /import', 'POST /peer/configuration', 'PATCH /x']) {
+  for (const line of [...writes, 'POST /config', 'POST /import', 'POST /peer/invitation', 'PATCH /x']) {
     for (const headers of [
       { Origin: EVIL },
       { Origin: 'null' },
@@ -42,7 +42,7 @@ test('an allowed origin may write to counters under any host name, but may not u
   const { port } = await serve(t, { origins: [SHOP] });
   const headers = { Origin: SHOP, 'Sec-Fetch-Site': 'cross-site', Host: 'counters.example' };
   t.is(await resultOf(port, 'POST /counter/a', headers), 200);
-  for (const line of ['POST /config', 'POST /import', 'POST /peer/configuration'])
+  for (const line of ['POST /config', 'POST /import', 'POST /peer/invitation'])
     t.is(await resultOf(port, line, headers), '/problems/cross-origin');
 });
 

@@ -4,7 +4,6 @@ import { Blocked, Mismatch, NotCounted, Quorate, Unknown } from '../../client/sr
 import { verdictOf } from '../../dashboard/plan.ts';
 import { Authenticator } from '../../src/auth/authenticator.ts';
 import { isEntry } from '../../src/backup/records.ts';
-import { V1_1 } from '../../src/counter/version.ts';
 import { MAX_CREDIT_EXPIRIES } from '../../src/limits.ts';
 import type { Log } from '../../src/observe/log.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
@@ -248,15 +247,6 @@ test('grants are stored for a tenth beyond --max-keys', async (t) => {
   t.is(await put('credits/paid'), '200 counted');
 });
 
-test('before cluster version 1.2, grants, revocations and erases get a 503', async (t) => {
-  const { service, summary } = await start(t, { clusterVersion: V1_1 });
-  t.is(await summary('PUT /counter/api:a/credits/g', '5'), '503 unavailable unknown');
-  t.is(await summary('DELETE /counter/api:a/credits/g'), '503 unavailable unknown');
-  for (const name of ['api:a', 'apples'])
-    t.is(await summary(`DELETE /counter/${name}?erase`), '503 unavailable not-counted');
-  t.deepEqual(service.calls, []);
-});
-
 test('every HTTP write of a blocked customer says so, and counts as rejected', async (t) => {
   const metrics = new Metrics();
   const { send, summary } = await start(t, { metrics });
@@ -358,8 +348,8 @@ test("the dashboard's verdict takes credits, overage and blocks into account", a
   t.regex(await verdict('prepaid'), /^undefined 0 Blocked: .* No credits are available/);
 });
 
-test("a backup restores lines, credits, grants' IDs and the plans of holds, but not before cluster version 1.2", async (t) => {
-  const [old, fresh, early] = [await start(t), await start(t), await start(t, { clusterVersion: V1_1 })];
+test("a backup restores lines, credits, grants' IDs and the plans of holds", async (t) => {
+  const [old, fresh] = [await start(t), await start(t)];
   await old.send('PUT /counter/api:a/credits/spent', { amount: 20, expires: 'period-end' });
   await old.send('PUT /counter/api:a/credits/lasting', '7');
   await old.send('DELETE /counter/api:a/credits/refunded');
@@ -371,12 +361,6 @@ test("a backup restores lines, credits, grants' IDs and the plans of holds, but 
   old.service.cluster.settle();
   const records = await recordsIn((await old.send('GET /export')).text);
   const [counters, entries] = [records.filter((one) => !isEntry(one)), records.filter(isEntry)];
-  for (const record of records)
-    t.is(
-      await early.summary('POST /import', { [isEntry(record) ? 'entries' : 'counters']: [record] }),
-      '503 unavailable',
-    );
-  t.deepEqual(early.service.calls, []);
   await fresh.send('POST /import', { counters, entries });
   t.deepEqual(await recordsIn((await fresh.send('GET /export')).text), records);
   t.like((await fresh.send('PUT /counter/api:a/credits/spent', '20')).json, { replayed: true, left: '24' });

@@ -2,7 +2,6 @@
 import test, { type ExecutionContext } from 'ava';
 import { verdictOf } from '../../dashboard/plan.ts';
 import { Authenticator } from '../../src/auth/authenticator.ts';
-import { type ClusterVersion, LATEST_VERSION, V1_1 } from '../../src/counter/version.ts';
 import type { Customer, CustomerReport, Preview, SearchResults } from '../../src/http/routes/customers.ts';
 import { DASHBOARD_PAGE, REMEMBERED_REJECTIONS } from '../../src/limits.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
@@ -22,11 +21,10 @@ const TOKENS = {
 };
 const DASHBOARD = { 'Quorate-Dashboard': '1', 'Sec-Fetch-Site': 'same-origin' };
 
-async function start(t: ExecutionContext, clusterVersion: ClusterVersion = LATEST_VERSION) {
+async function start(t: ExecutionContext) {
   const [clock, metrics] = [{ now: Date.UTC(2030, 0, 15) }, new Metrics()];
   const { port, service } = await serve(t, {
     clock,
-    clusterVersion,
     metrics,
     authenticator: new Authenticator(tokensOf(TOKENS)),
   });
@@ -157,18 +155,6 @@ test('a preview changes nothing, and shows what its request then does', async (t
   for (const query of ['', 'credits=0', 'credits=x', 'patch=1', ...patch('{"plan": "none"}').slice(0, 1)])
     t.is((await send(`GET /dashboard/customers/api:a/preview?${query}`)).status, 400, query);
   t.is((await send('POST /dashboard/customers/plain/reset')).status, 404);
-});
-
-test('before cluster version 1.2, no grant is promised, and no reset splits a period', async (t) => {
-  const { send, customer } = await start(t, V1_1);
-  await send('POST /counter/api:a', 90);
-  const before = await customer('api:a');
-  for (const request of ['GET api:a/preview?credits=5', 'GET api:a/preview?reset', 'POST api:a/reset']) {
-    const { status, text } = await send(request.replace(' ', ' /dashboard/customers/'));
-    t.regex(`${status} ${text}`, /^400 .*every node runs version 1\.2/s, request);
-  }
-  t.deepEqual(await customer('api:a'), before);
-  t.is((await send('POST /dashboard/customers/partner:a/reset')).status, 200, 'it has no history');
 });
 
 test("a browser's login may do only what needs assign, and only from the dashboard", async (t) => {

@@ -1,7 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import type { OutgoingHttpHeaders } from 'node:http';
 import test from 'ava';
-import { V1_1 } from '../../src/counter/version.ts';
 import { FakeCluster } from '../client/fake-cluster.ts';
 import { uuidAt } from '../counter/uuids.ts';
 import { responding } from '../node/test-service.ts';
@@ -101,14 +100,6 @@ testBothPaths(
   },
   { keyRetention: 120_000 },
 );
-
-test('a rejected Idempotency-TTL has an unknown outcome while a node of version 1.1 may have accepted it', async (t) => {
-  const { port } = await serve(t, { clusterVersion: V1_1 });
-  const headers = { ...keyed('a'), 'Idempotency-TTL': '3d' };
-  const reply = await ask(port, 'POST', '/counter/c', { headers, body: '1' });
-  t.like(reply, { status: 400, headers: { 'counter-outcome': 'unknown' } });
-  t.regex(reply.text, /at most 24h/);
-});
 
 testBothPaths('a batch applies its key and Idempotency-TTL to each counter', async (t, { send, clock }) => {
   const batch = async (body: string) =>

@@ -115,7 +115,6 @@ test('counters can be listed by prefix with pagination, and summed', async (t) =
   t.is(second.text, 'shop%2F%C3%A4 2\n');
   t.is(second.headers.link, undefined);
   t.is((await ask(port, 'GET', '/counters?prefix=shop%2F&sum')).text, '6');
-  t.is((await ask(port, 'GET', '/counters?prefix=shop%2F&sum=true&stale=1')).text, '6', 'as in version 1.0');
   t.is((await ask(port, 'GET', '/counters?sum')).text, '14');
   t.is((await ask(port, 'GET', '/counters/sum?prefix=shop%2F')).text, '{"sum":"6","counters":3}');
 });

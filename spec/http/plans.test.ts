@@ -122,11 +122,17 @@ test('a trial may end in no plan, unless the customer buys one', async (t) => {
   t.like(await plan(), { plan: 'pro', bounds: { limit: ['9/day', '99/week'] } });
 });
 
-test('a patch without until also applies after an until from version 1.1', async (t) => {
+test('a patch without until also applies after an until without then', async (t) => {
   const { send, merge } = await customer(t);
   const until = at(DAY);
   await send('PUT', '/plan', { plan: 'pro', max: 5, until });
-  t.deepEqual(await merge({ anchor: 2 }), { plan: 'pro', max: '5', anchor: 2, until });
+  t.deepEqual(await merge({ anchor: 2 }), {
+    plan: 'pro',
+    max: '5',
+    anchor: 2,
+    until,
+    then: { plan: 'pro', anchor: 2 },
+  });
   t.like(await merge({ blocked: true }), {
     blocked: true,
     then: { plan: 'pro', anchor: 2, blocked: true, max: undefined },

@@ -114,8 +114,8 @@ export const ACCOUNTS_MUTANTS: readonly Mutant[] = inSimulation('accounts', [
     name: 'a delete without the policy erases lines',
     breaks: 'Accounts, 6',
     file: 'counter/ops/delete.ts',
-    from: '!(keepsHistory && hasHistory) && !isAccount(value)',
-    to: '!(currentPlan && hasHistory)',
+    from: '!keepsHistory(value)',
+    to: '!(arguments[1].currentPlan && keepsHistory(value))',
     simulation: 'policies',
   },
   {
@@ -224,8 +224,8 @@ export const HISTORY_MUTANTS: readonly Mutant[] = inSimulation('history', [
     name: 'the end of a fixed TTL takes the holds out of their periods',
     breaks: 'Closed periods, 3',
     file: 'counter/value.ts',
-    from: 'version < V1_2 ? { ...one, tag: 0 } : one',
-    to: '{ ...one, tag: 0 }',
+    from: 'retained(one,',
+    to: 'retained({ ...one, tag: 0 },',
   },
   {
     name: 'saturating enlarges a charge',
@@ -287,8 +287,8 @@ export const HISTORY_MUTANTS: readonly Mutant[] = inSimulation('history', [
     name: 'a delete removes the history that comes from requests',
     breaks: 'Accounts, 6',
     file: 'counter/ops/delete.ts',
-    from: 'version >= V1_2 || currentPlan',
-    to: 'currentPlan',
+    from: '!keepsHistory(value)',
+    to: '!value.credits && !value.meters.some(({ ledger }) => ledger)',
   },
   {
     name: 'a hold that names no plan goes to the first line',
@@ -433,7 +433,7 @@ export const SCRIPTED_ACCOUNTS_MUTANTS: readonly TestedMutant[] = [
     to: 'takesPlan: false',
     test: [
       'counter/accounts.test.ts',
-      'periods from version 1.1 get the plan that was in effect before the next assignment',
+      'imported periods without lines get the plan that was in effect before the next assignment',
     ],
   },
 ];

@@ -77,8 +77,8 @@ export const ADMISSION_MUTANTS: readonly AdmissionMutant[] = [
   {
     name: 'admission: a new node accepts a configuration that includes a node from another cluster',
     file: 'membership/bootstrap.ts',
-    from: 'if (foreign !== null) return',
-    to: 'if (false) return',
+    from: ' ?? foreignNode(node, others)',
+    to: '',
     test: ['cluster/admission.test.ts', 'posting the enlarged configuration to the joining node'],
   },
 ];

@@ -97,8 +97,8 @@ export const COUNTERS_MUTANTS: readonly Mutant[] = [
     name: 'results are computed from the value after the batch',
     breaks: 'Operations',
     file: 'counter/register/state.ts',
-    from: '{ origin, number, before, time, version, verdicts };',
-    to: '{ origin, number, before: value, time, version, verdicts };',
+    from: '{ origin, number, before, time, verdicts };',
+    to: '{ origin, number, before: value, time, verdicts };',
   },
   {
     name: 'a rejection is returned before it is chosen',

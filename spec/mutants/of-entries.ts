@@ -196,13 +196,6 @@ const SEMANTICS: readonly Mutant[] = [
     to: "return { result, write: result.type === 'counted' ? write : undefined, keepUntil",
   },
   {
-    name: 'the digest covers the periods of calendar limits',
-    breaks: 'Idempotency keys, 1',
-    file: 'api/keys.ts',
-    from: 'withoutPeriods(operation));',
-    to: 'operation);',
-  },
-  {
     name: 'a forgotten sequence starts over',
     breaks: 'Idempotency keys, 2',
     file: 'counter/entries/keys.ts',
@@ -381,7 +374,7 @@ const SEMANTICS: readonly Mutant[] = [
     name: 'an abort voids the hold of another request',
     breaks: 'Several counters, 2',
     file: 'counter/ops/void-hold.ts',
-    from: "!isSameRequest(hold.digest ?? '', key.digest)",
+    from: '!isSameRequest(hold.digest, key.digest)',
     to: 'false',
   },
   {
@@ -434,14 +427,6 @@ export const ENTRIES_MUTANTS: readonly Mutant[] = inSimulation('entries', [...ME
 /** These need a history that a random search rarely finds. A scripted test catches each. */
 export const SCRIPTED_ENTRIES_MUTANTS: readonly TestedMutant[] = [
   {
-    name: 'a part matches an entry from 1.0 while another matches by identity',
-    breaks: 'Several counters, 2',
-    file: 'counter/holds/holds.ts',
-    from: 'isPart && isPair(digest)',
-    to: 'false',
-    test: ['api/legacy-digests.test.ts', '?all&hold: a request from 1.0 never adopts'],
-  },
-  {
     name: 'a closed period starts again',
     breaks: 'Limits, 2',
     file: 'counter/limits/meters.ts',
@@ -450,10 +435,10 @@ export const SCRIPTED_ENTRIES_MUTANTS: readonly TestedMutant[] = [
     test: ['counter/changing-limits.test.ts', 'each period has one quota'],
   },
   {
-    name: 'a closed period from version 1.0 is purged too early',
+    name: 'a closed period is purged too early',
     breaks: 'Limits, 2',
     file: 'counter/register/state.ts',
-    from: ' && closedUntil(state) <= time',
+    from: ', closedUntil(state)',
     to: '',
     test: ['counter/changing-limits.test.ts', 'each period has one quota'],
   },

@@ -75,13 +75,6 @@ export const POLICIES_MUTANTS: readonly Mutant[] = inSimulation('policies', [
     to: '!== NO_ASSIGNMENT &&',
   },
   {
-    name: 'shadow mode charges an amount over the limit',
-    breaks: 'Assignments, 7',
-    file: 'counter/limits/bounds.ts',
-    from: 'meters: NO_METERS, others, holds, isOverLimit: true',
-    to: 'meters, others: others.filter(isClosedPeriod), holds, isOverLimit: true',
-  },
-  {
     name: 'a period is dropped when it ends',
     breaks: 'Closed periods, 1',
     file: 'counter/limits/meters.ts',
@@ -160,7 +153,7 @@ export const SCRIPTED_POLICIES_MUTANTS: readonly TestedMutant[] = [
     name: 'a key stores period-ended',
     breaks: 'Idempotency keys, 6',
     file: 'counter/entries/keys.ts',
-    from: 'isTransient(result, version)',
+    from: 'isTransient(result)',
     to: "result.type === 'plan unknown'",
     test: ['api/guards.test.ts', 'period-ended uses up no key'],
   },

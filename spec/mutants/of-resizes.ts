@@ -10,7 +10,7 @@ export const RESIZES_MUTANTS: readonly Mutant[] = [
   {
     name: 'a rejected resize is not stored',
     breaks: 'Holds, 7',
-    from: 'isTransient(result, input.version)',
+    from: 'isTransient(result)',
     to: "result.type !== 'counted'",
   },
   {

@@ -55,8 +55,8 @@ export const TIME_MUTANTS: readonly Mutant[] = inSimulation('time', [
     name: 'a counter is purged by the clock alone',
     breaks: 'Closed time, 6',
     file: 'sync/purge.ts',
-    from: 'return this.#closing.finalizedTime;',
-    to: 'return this.#closable;',
+    from: '[this.#closing.finalizedTime,',
+    to: '[this.#closable,',
     simulation: 'lifecycle',
   },
   {
@@ -70,8 +70,8 @@ export const TIME_MUTANTS: readonly Mutant[] = inSimulation('time', [
     name: 'the closed time is not raised before finalizing',
     breaks: 'Closed time, 2',
     file: 'sync/closing.ts',
-    from: 'environment.version >= V1_2',
-    to: 'false',
+    from: 'environment.raiseClosedTime({ era, time });',
+    to: '',
     simulation: 'policies',
   },
   {

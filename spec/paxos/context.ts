@@ -1,6 +1,5 @@
 /** Stand-ins for what the engine provides to the roles of a register. Tests change their fields directly. */
 import type { OriginEnvironment } from '../../src/counter/batching/delivery.ts';
-import { LATEST_VERSION } from '../../src/counter/version.ts';
 import { type Ballot, higherBallot, isTermBallot, type NodeId, type VoteId } from '../../src/paxos/ballot.ts';
 import { Effects } from '../../src/paxos/effects.ts';
 import type { Context, Machine, OwnTerm, Shared, SharedPromise } from '../../src/paxos/environment.ts';
@@ -42,7 +41,6 @@ export function worldOf(self: NodeId, ...nodes: NodeId[]): World {
     horizon: 0,
     closed: [],
     closedTime: 0,
-    version: LATEST_VERSION,
     commitTimeout: 100,
     get expiredBy() {
       return this.now;

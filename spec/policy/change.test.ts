@@ -4,7 +4,6 @@ import fc from 'fast-check';
 import { NO_ASSIGNMENT, type Policy } from '../../src/counter/limits/policy.ts';
 import type { Assign, ChangeVerdict } from '../../src/counter/ops/assign.ts';
 import { NOTHING } from '../../src/counter/value.ts';
-import { LATEST_VERSION, OLDEST_VERSION } from '../../src/counter/version.ts';
 import { patching, replacing } from '../../src/policy/change.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
 import {
@@ -74,14 +73,13 @@ interface Step {
 
 /** Calls `check` for each change that is accepted. */
 function forAllChanges(check: (step: Step) => void): void {
-  const versions = fc.constantFrom(LATEST_VERSION, LATEST_VERSION, OLDEST_VERSION);
-  const property = fc.property(fc.constantFrom('api', 'paid'), versions, steps, (name, version, all) => {
+  const property = fc.property(fc.constantFrom('api', 'paid'), steps, (name, all) => {
     const policy = policies.match(name) as Policy;
     let [assignment, now] = [NO_ASSIGNMENT, START];
     for (const { json, isPatch, waits } of all) {
       now += waits;
       const change = isPatch ? patching : replacing;
-      const context = { assignment, now, version, value: NOTHING };
+      const context = { assignment, now, value: NOTHING };
       const verdict: ChangeVerdict | undefined = parsed(() => change(policy, json))?.change?.decide(context);
       if (verdict?.type !== 'changed') continue;
       const [before, after] = [decodeAssignment(assignment), decodeAssignment(verdict.assignment)];

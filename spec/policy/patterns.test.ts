@@ -242,10 +242,9 @@ test('a shadow policy needs the plans of exactly those policies that it can run 
   }
 });
 
-test('the digest distinguishes a name from a prefix, and is unchanged since 1.1.0 for a file without names', (t) => {
+test('the digest distinguishes a name from a prefix', (t) => {
   const digestOf = (rule: object) =>
     fileOf({ a: { ...rule, expire: 'never', limit: '5/month', history: 2 } }).digest;
-  t.is(digestOf({ prefix: 'edge/user=' }), '57375d944207c462');
   t.is(digestOf({ name: 'edge/user=/a' }), digestOf({ name: 'edge/user=%2Fa' }));
   const rules = [
     { prefix: 'edge/user=' },

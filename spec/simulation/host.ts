@@ -2,7 +2,6 @@ import { type ClockMessage, ClusterClock } from '../../src/cluster/clocks.ts';
 import type { Address, Configuration } from '../../src/cluster/configuration.ts';
 import { type ClusterState, firstMembership, invited } from '../../src/cluster/membership.ts';
 import type { Transport } from '../../src/cluster/messages.ts';
-import { type ClusterVersion, LATEST_VERSION } from '../../src/counter/version.ts';
 import { GROUP_COMMIT_DELAY_MS, INPUTS_PER_TURN, TICK_MS, ticks } from '../../src/limits.ts';
 import { Core, type CoreOptions } from '../../src/node/core.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
@@ -75,8 +74,6 @@ export class Host {
   epoch = 1;
   isPaused = false;
   isWiped = false;
-  /** The highest cluster version of the release that is installed. It takes effect at the next start. */
-  supportedVersion: ClusterVersion;
   /** The maximum milliseconds that each action takes. */
   slowness = 0;
   /** The speed of the node's clock relative to true time. */
@@ -107,7 +104,6 @@ export class Host {
   constructor(node: NodeId, world: World, options: HostOptions) {
     this.node = node;
     this.address = world.knowsOnlyAddresses ? addressOf(node) : node;
-    this.supportedVersion = world.firstVersion ?? LATEST_VERSION;
     this.#world = world;
     this.#options = options;
     this.#rngs = { disk: world.rng(`disk of ${node}`), core: world.rng(`loop of ${node}`) };
@@ -185,7 +181,6 @@ export class Host {
         ),
       schedule: (run) => this.#world.agenda.after(this.turnDelay, () => this.run(current(), run)),
       delay: (run) => this.#world.agenda.after(GROUP_COMMIT_DELAY_MS, () => this.run(current(), run)),
-      supportedVersion: this.supportedVersion,
       flushGroup: this.#flushGroup,
       inputsPerTurn: this.inputsPerTurn,
       readTimeout: READ_TIMEOUT,

@@ -138,9 +138,9 @@ export class Network {
     for (const one of this.#both(way)) {
       one.isUp = true;
       // Capture the admitted instance now: by the time a slow node handles this, it may have changed.
-      const [instance, supported] = [instanceOf(one.to), one.to.supportedVersion];
+      const instance = instanceOf(one.to);
       one.from.run(one.from.proc, ({ core, clock }) => {
-        core.linkUp(one.to.node, instance, one.to.address, supported);
+        core.linkUp(one.to.node, instance, one.to.address);
         clock?.peersChanged();
       });
     }

@@ -41,7 +41,7 @@ test('no link is bypassed when all of them slow down at once', (t) => {
   }
 });
 
-test('an idle node in a cluster of 21 receives at most three times as much as with version 1.0', (t) => {
+test('an idle node in a cluster of 21 receives little traffic', (t) => {
   const site = new Site(1, 21);
   site.machines[0]?.execute({ type: 'sum', counter: 'first', amount: 1n }, () => {});
   // Probes are padded for eight more seconds.

@@ -40,7 +40,6 @@ test(`seeds 1 to ${SEEDS}: every write uses the current plan, and is on one line
     'coordinator: none',
     'credited',
     'over',
-    'upgrade',
     'skipped',
     'billed',
     'purged',

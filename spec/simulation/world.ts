@@ -1,4 +1,3 @@
-import type { ClusterVersion } from '../../src/counter/version.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { Store } from '../../src/store/store.ts';
 import type { TraceRecorder } from '../../src/trace/recorder.ts';
@@ -42,8 +41,6 @@ export interface World {
   readonly hasWallClocks?: boolean;
   /** Without wall clocks, the time that all nodes share, give or take their `wallError`. */
   readonly clusterTime?: () => number;
-  /** The version that all nodes support at first, if it isn't the latest. */
-  readonly firstVersion?: ClusterVersion;
   readonly agenda: EventQueue;
   readonly history: History;
   readonly journal: Journal | null;

@@ -101,9 +101,6 @@ test('missing, half-written or old-format data is not reported as damage', async
   );
   for (const name of ['quorate.sqlite', 'quorate.mdb']) await rm(join(home, name));
   t.regex(await failure('1'), /no node data found/);
-  await writeFile(join(home, 'quorate.json'), '{}');
-  await writeFile(join(home, 'quorate.mdb'), '');
-  t.regex(await failure('1'), /store format 7, .* `quorate export`/);
 });
 
 test("check counts the entries, and reports one whose content a node couldn't decode", async (t) => {

@@ -6,7 +6,7 @@ import test, { type ExecutionContext } from 'ava';
 import { open } from 'lmdb';
 import { NO_ACKS } from '../../src/counter/batching/acks.ts';
 import { encodedState } from '../../src/counter/register/vote.ts';
-import { V1_0 } from '../../src/counter/version.ts';
+import { LATEST_VERSION } from '../../src/counter/version.ts';
 import { verifyDataFile } from '../../src/store/data-file.ts';
 import { CorruptStoreError, StoreError } from '../../src/store/errors.ts';
 import { openLmdbStore } from '../../src/store/lmdb-store.ts';
@@ -280,10 +280,8 @@ for (const [what, { edit: statements, message }] of Object.entries(manifests)) {
 }
 
 for (const [format, remedy] of [
-  [9, /store format 9, .* `quorate export` with the version that wrote it, then `quorate import`/],
-  [13, /is from Quorate 1\.0, so it must be upgraded through Quorate 1\.1/],
-  [14, /must be upgraded through Quorate 1\.1/],
-  [99, /store format 99, .* Start this node with the newer version/],
+  [16, /is from Quorate 1\.x, and was left unchanged\. To keep its data, run `quorate export`/],
+  [99, /store format 99, .* Start this node with the newer release/],
 ] as const) {
   test(`store format ${format} is rejected with a remedy, and not reported as damage`, async (t) => {
     const { directory } = await copy(t);
@@ -292,18 +290,13 @@ for (const [format, remedy] of [
   });
 }
 
-test('a store whose cluster version never rose from 1.0 is rejected with a remedy', async (t) => {
+test("the store's format rises with the cluster version, which keeps this release out", async (t) => {
   const { directory } = await copy(t);
   const store = await openLmdbStore({ directory, durability: 'disk' });
-  const shared = { ...INITIAL_SHARED_STATE, acks: { ...NO_ACKS, version: V1_0 } } as const;
+  const shared = { ...INITIAL_SHARED_STATE, acks: { ...NO_ACKS, version: LATEST_VERSION + 1 } };
   await persist(store, { ...writeOf(), shared });
   await store.close();
-  edit(directory, 'PRAGMA user_version = 15');
-  await assertRejectedAndUnchanged(
-    t,
-    directory,
-    /is still 1\.0, so it must be upgraded through Quorate 1\.1/,
-  );
+  await assertRejectedAndUnchanged(t, directory, /Start this node with the newer release/);
 });
 
 async function assertRejectedAndUnchanged(t: ExecutionContext, directory: string, message: RegExp) {

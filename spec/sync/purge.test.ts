@@ -2,7 +2,6 @@ import test from 'ava';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
-import { V1_1 } from '../../src/counter/version.ts';
 import {
   ABSENT_VOTER_TIMEOUT_MS,
   LAZY_FLUSH_TICKS,
@@ -68,17 +67,6 @@ test('a counter is purged two seconds after it expires, and only on the nodes th
   cluster.testNode('c').clock.isSynchronized = false;
   purgeAt(cluster, 3_000);
   t.is(holders(cluster, 'x'), 'c');
-});
-
-test('before cluster version 1.2, a counter is purged a minute after it expires, and no time is closed', (t) => {
-  const cluster = TestCluster.led(['a', 'b', 'c'], { supportedVersion: V1_1 });
-  apply(cluster, 'a', 'x', expiring(1_000));
-  purgeAt(cluster, 1_000 + PURGE_DELAY_MS - 1);
-  t.is(holders(cluster, 'x'), 'abc');
-  purgeAt(cluster, 1_000 + PURGE_DELAY_MS);
-  t.is(holders(cluster, 'x'), '');
-  cluster.testNode('a').core.closeTime(1_000);
-  t.deepEqual(cluster.testNode('a').core.closed, []);
 });
 
 function purgeAt(cluster: TestCluster, time: number): void {

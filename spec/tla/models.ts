@@ -94,8 +94,6 @@ export const models = {
   'recovery/clocks': large(1_577, 19_405, 17),
   'recovery/three-parts': large(5_153, 51_175, 21),
   'recovery/overlap': large(817, 10_291, 11),
-  'recovery/upgrade': large(8_787, 125_718, 23),
-  'recovery/upgrade-race': large(55_354, 874_112, 27),
   'time/steps': small(3_692, 45_426, 14),
   'time/crashes': large(160_664, 2_471_037, 20),
   'time/ballots': large(261_770, 3_873_024, 20),

@@ -3,7 +3,6 @@ import { EMPTY_LEDGER } from '../../src/counter/accounts/ledger.ts';
 import { UNBOUNDED } from '../../src/counter/limits/bounds.ts';
 import type { Meter } from '../../src/counter/limits/meters.ts';
 import { type CounterState, type OperationBatch, zero } from '../../src/counter/register/state.ts';
-import { LATEST_VERSION } from '../../src/counter/version.ts';
 import { operationsText } from '../../src/trace/events.ts';
 import { check, describe } from './check.ts';
 import { type Case, type Corruption, change, type Forged, idIn } from './forgery.ts';
@@ -101,7 +100,7 @@ const period: Meter = {
 const relabeled = { ...period, ledger: { ...EMPTY_LEDGER, lines: [{ ...line, plan: 'free' }] } };
 const before: CounterState = { ...zero, assignment: 'pro', meters: [period] };
 const id = { origin: 'a', number: { incarnation: 1, sequence: 1 }, time: HOUR };
-const batches = [{ ...id, before: zero, version: LATEST_VERSION, verdicts: '', isSkipped: true } as const];
+const batches = [{ ...id, before: zero, verdicts: '', isSkipped: true } as const];
 
 const transitions: readonly (readonly [string, assumed: string, Partial<CounterState>, RegExp])[] = [
   ['applies a stale batch', 'free', {}, /are skipped/],

@@ -18,7 +18,7 @@ interface Peer extends RawServer {
   readonly invitations: unknown[];
 }
 
-const INVITATION = '/peer/configuration';
+const INVITATION = '/peer/invitation';
 
 /** An unconfigured peer: it rejects links, and passes each invitation's response to `respond`. */
 async function peerAt(host: string, respond: (response: ServerResponse) => void): Promise<Peer> {

@@ -12,7 +12,6 @@ import {
 } from '../../src/counter/batching/acks.ts';
 import { zero } from '../../src/counter/register/state.ts';
 import { counterVote } from '../../src/counter/register/vote.ts';
-import { LATEST_VERSION } from '../../src/counter/version.ts';
 import { FRAME_TARGET_BYTES, MAX_FRAME_BYTES } from '../../src/limits.ts';
 import { Channel } from '../../src/transport/channel.ts';
 import { Link, type LinkOptions } from '../../src/transport/link.ts';
@@ -27,7 +26,6 @@ function linkOn(socket: Duplex, options: Pick<LinkOptions, 'log' | 'receive'>): 
   return new Link({
     peer: 'b',
     channel,
-    version: LATEST_VERSION,
     timings: () => linkTimings(3),
     receiveClock: () => {},
     closed,

@@ -1,9 +1,7 @@
 import test, { type ExecutionContext } from 'ava';
-import { V1_1 } from '../../src/counter/version.ts';
 import type { Link } from '../../src/transport/link.ts';
 import { type CloneReport, cloneReportSchema } from '../../src/transport/peer-routes.ts';
 import { instanceAt, link, startNode, type TestNode, until } from './nodes.ts';
-import { serve, welcome } from './raw.ts';
 
 const REPORT: CloneReport = { known: null, other: 'running' };
 /** No test waits for this. */
@@ -54,19 +52,4 @@ test.serial('a query is repeated over HTTP if the link brings no reply in time',
     result = await ask(a, b.node, timeoutMs);
   t.deepEqual(result, REPORT);
   t.true(requests.length > 0);
-});
-
-test('a peer of version 1.1 is queried over HTTP', async (t) => {
-  const a = await startNode('127.0.0.1');
-  const old = await serve('127.0.0.2', {
-    onUpgrade: (request, socket) =>
-      welcome(request, socket, [a.node, old.node], { other: { supportedVersion: V1_1 } }),
-    onRequest: (_, response) => void response.end(JSON.stringify(REPORT)),
-  });
-  t.teardown(() => a.kill().then(old.close));
-  a.configure([a.node, old.node]);
-  a.links.tick();
-  await until(() => a.links.alive().size === 1);
-  (a.links.mesh.linkTo(old.node) as Link).sendMesh = () => t.fail('version 1.1 would close the link');
-  t.deepEqual(await ask(a, old.node), REPORT);
 });

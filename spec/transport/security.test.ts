@@ -212,7 +212,7 @@ test.serial('trusting an intermediate CA does not trust its root or its siblings
 });
 
 test.serial(
-  'a 0.3.0 node with the same secret authenticates, so that it can learn of a version mismatch',
+  'an older node with the same secret authenticates, so that it can learn of a version mismatch',
   async (t) => {
     const { node, kill } = await startNode('127.0.0.1', 'called', securityOf({ secret }));
     t.teardown(kill);

@@ -4,19 +4,11 @@
  */
 
 import { ADDITION, admit, boundsAt, type Exemptions, NO_EXEMPTIONS } from '../counter/limits/bounds.ts';
-import {
-  type Governed,
-  NO_ASSIGNMENT,
-  type Plan,
-  type Policy,
-  planAt,
-  underPlan,
-} from '../counter/limits/policy.ts';
+import { type Governed, NO_ASSIGNMENT, type Plan, type Policy, underPlan } from '../counter/limits/policy.ts';
 import { type Add, int64Add } from '../counter/ops/add.ts';
 import type { PlaceHold } from '../counter/ops/hold.ts';
 import type { Rejection } from '../counter/result.ts';
 import { isSameValue } from '../counter/value.ts';
-import { LATEST_VERSION } from '../counter/version.ts';
 import { MAX_COORDINATED } from '../limits.ts';
 import { Attempt, type Send } from './attempt.ts';
 import type { AllOrNothing, AllOrNothingResult, Execute, Part, PartResult, Unavailable } from './execute.ts';
@@ -27,9 +19,9 @@ import type { NodeService } from './service.ts';
 import { Turnstile } from './turnstile.ts';
 
 /** What the coordinator's node knows without asking its peers. */
-export type LocalView = Pick<NodeService, 'clusterVersion' | 'peek'>;
+export type LocalView = Pick<NodeService, 'peek'>;
 
-const NO_VIEW: LocalView = { clusterVersion: LATEST_VERSION, peek: () => null };
+const NO_VIEW: LocalView = { peek: () => null };
 
 /** Always rejected, so it only reads. Unlike a get, it doesn't wait for the nodes beyond a majority. */
 export const PROBE: Add = { ...int64Add(0n), only: ['new', 'existing'] };
@@ -76,7 +68,7 @@ class Coordinator {
     this.#turnstile = turnstile;
     this.#done = done;
     this.#names = request.parts.map(({ name }) => name);
-    this.#digest = digestOfRequest(request);
+    this.#digest = digestOfParts(request.parts);
   }
 
   start(): void {
@@ -105,14 +97,7 @@ class Coordinator {
             const [{ value }, { slot, time }] = [read.result, read];
             const resolved = read.resolved && underPlan(part, read.resolved.plan);
             if (resolved) this.#plans.set(counter, resolved.plan);
-            const result = admit(
-              value,
-              part.amount,
-              resolved ?? part,
-              time,
-              this.#view.clusterVersion,
-              this.#exemptions,
-            );
+            const result = admit(value, part.amount, resolved ?? part, time, this.#exemptions);
             if (result.type !== 'admitted' && isSameValue(value, result.value))
               rejections.set(counter, { part, resolved, result, slot, time, isReplay: false });
           } else failure ??= reply.type === 'unavailable' ? reply : NOT_READ;
@@ -155,13 +140,7 @@ class Coordinator {
 
   #run(done: OnResult): void {
     const attempt = new Attempt(this.#send, this.#names, this.#request.key, this.#digest);
-    this.#prepare(attempt, () => {
-      if (attempt.fallbackDigest === null) this.#finish(attempt, done);
-      else {
-        attempt.restart(attempt.fallbackDigest);
-        this.#prepare(attempt, () => this.#finish(attempt, done));
-      }
-    });
+    this.#prepare(attempt, () => this.#finish(attempt, done));
   }
 
   /** The parts that look full go first. Otherwise a request that is bound to fail would take capacity from others. */
@@ -229,11 +208,8 @@ class Coordinator {
     const [part, local] = [this.#partOf(name), this.#view.peek(name)];
     if (local === null) return 'admitted';
     const { value, time, assignment = NO_ASSIGNMENT } = local;
-    const version = this.#view.clusterVersion;
-    const bounds = part.policy
-      ? underPlan(part, planAt(part.policy.resolve(assignment, time), version))
-      : part;
-    return admit(value, part.amount, bounds, time, version, this.#exemptions).type;
+    const bounds = part.policy ? underPlan(part, part.policy.resolve(assignment, time)) : part;
+    return admit(value, part.amount, bounds, time, this.#exemptions).type;
   }
 
   get #exemptions(): Exemptions {
@@ -256,7 +232,6 @@ class Coordinator {
     return {
       type: 'unfinished',
       name: this.#names.find((name) => !replies.has(name)) as string,
-      isStuck: false,
       ...(cause && { cause }),
     };
   }
@@ -281,15 +256,6 @@ function holdOf(part: Part, ttl: number, isInternal: boolean): PlaceHold & Gover
   return (warn ?? policy ?? guard) === undefined ? hold : { ...hold, warn, policy, guard, isEnforced };
 }
 
-/** Covers only what the client sent. The TTL of an internal hold is left out, because it depends on the node. */
-function digestOfRequest({ parts, holdTtl }: AllOrNothing): string {
-  const sorted = parts.toSorted((a, b) => (a.name < b.name ? -1 : 1));
-  return digestOfParts(
-    sorted.map((part) => holdOf(part, holdTtl ?? 0, holdTtl === null)),
-    sorted.map(({ name }) => name),
-  );
-}
-
 function isRejection({ result }: PartResult): boolean {
   return result.type !== 'counted';
 }
@@ -300,10 +266,10 @@ function isDeclined({ result }: PartResult): boolean {
 }
 
 function committed(decisions: readonly PartResult[], results: readonly PartResult[]): AllOrNothingResult {
-  const stuck = results.find(isRejection);
-  return stuck === undefined
+  const failed = results.find(isRejection);
+  return failed === undefined
     ? { type: 'all', results: results.map((commit, at) => withPlacement(commit, decisions[at])) }
-    : { type: 'unfinished', name: stuck.part.name, isStuck: true };
+    : { type: 'unfinished', name: failed.part.name };
 }
 
 /** A part is resolved and admitted in the first round, and crosses thresholds in the second. */

@@ -1,9 +1,3 @@
-/**
- * One attempt to finish an all-or-nothing request, by its coordinator or by recovery (docs/internals/protocol.md, "Several
- * counters"). An attempt decides nothing: each counter stores its own decision under the request's key, and the attempt
- * acts on what it finds. So it may stop at any point, and any number of attempts can run concurrently.
- */
-import { isPair, legacyDigest } from '../counter/entries/digest.ts';
 import type { EntryOperation, KeyedOperation } from '../counter/operation.ts';
 import type { OperationResult } from '../counter/result.ts';
 import type { KeyName } from './keys.ts';
@@ -31,7 +25,7 @@ const COMMIT = { type: 'commit-hold', amount: null, force: false } as const;
 export class Attempt<D extends PartReply> {
   /** The replies of the first round, by counter. */
   readonly decisions = new Map<string, D>();
-  #digest: string;
+  readonly #digest: string;
   readonly #send: Send<D>;
   readonly #counters: readonly string[];
   readonly #key: KeyName;
@@ -65,20 +59,6 @@ export class Attempt<D extends PartReply> {
     return this.decisions.values().some(({ result }) => result.type === 'hold mismatch');
   }
 
-  /**
-   * The digest to start over with, or null. All attempts must compare digests the same way, or one could commit a hold that
-   * another aborts. They use the identity if every entry has it, and else the legacy hash.
-   */
-  get fallbackDigest(): string | null {
-    return this.#hasOtherDigest && isPair(this.#digest) ? legacyDigest(this.#digest) : null;
-  }
-
-  /** Starts over with another digest, but keeps the deadline, because the mismatch that called for this can expire. */
-  restart(digest: string): void {
-    this.#digest = digest;
-    this.decisions.clear();
-  }
-
   /** Runs the second round on all counters, and passes the replies that arrived. The fate must not be `unknown`. */
   finish(done: (replies: ReadonlyMap<string, D>) => void): void {
     const placedAt = Math.max(...this.#placements(false), ...this.#placements(true));
@@ -98,7 +78,7 @@ export class Attempt<D extends PartReply> {
     return Math.max(...this.#placements(false)) > Math.min(...this.#placements(true));
   }
 
-  /** The `placedAt` of the committed parts, or of the others. Holds from version 1.0 have none. */
+  /** The `placedAt` of the committed parts, or of the others. Holds that their clients commit have none. */
   #placements(ofCommitted: boolean): number[] {
     return [...this.decisions.values()].flatMap(({ result: { hold } }) =>
       (hold?.status === 'committed') === ofCommitted ? (hold?.placedAt ?? []) : [],

@@ -3,7 +3,6 @@
 import type { Key } from '../counter/entries/entry.ts';
 import { NO_ASSIGNMENT } from '../counter/limits/policy.ts';
 import { type BatchedOperation, createsNothing, entryKindOf, resolved } from '../counter/operation.ts';
-import { LATEST_VERSION } from '../counter/version.ts';
 import type { Request, WriteRequest } from './execute.ts';
 
 export function isWrite(request: Request): request is WriteRequest {
@@ -19,7 +18,7 @@ export function mayStoreRecord(request: WriteRequest, now: number): boolean {
   if (request.type !== 'operations') return true;
   return request.operations.some((operation) =>
     operation.key === undefined
-      ? !createsNothing(resolved(operation, NO_ASSIGNMENT, now, LATEST_VERSION), now)
+      ? !createsNothing(resolved(operation, NO_ASSIGNMENT, now), now)
       : mayStoreEntry(operation),
   );
 }

@@ -1,10 +1,9 @@
 /** The check of a gateway's end user against a limit. `/gateway` and Envoy's rate limit service only translate its decision. */
 import { randomUUID } from 'node:crypto';
 import { addWithin, admit, type Bounds, boundsAt, boundsOnly } from '../counter/limits/bounds.ts';
-import { type Governed, NO_ASSIGNMENT, planAt, underPlan } from '../counter/limits/policy.ts';
+import { type Governed, NO_ASSIGNMENT, underPlan } from '../counter/limits/policy.ts';
 import type { Add } from '../counter/ops/add.ts';
 import { type Value, valueAt } from '../counter/value.ts';
-import type { ClusterVersion } from '../counter/version.ts';
 import { MAX_KEY_USAGE_FOR_GATEWAYS, MAX_LOGGED_GATEWAY_PROBLEMS, MAX_SDK_WAIT_MS } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
 import { throttled } from '../observe/throttle.ts';
@@ -208,7 +207,7 @@ function charged<Reply extends Decided>(
 ): Decision<Reply> {
   const failure = inadmissible(gateway, counter, source.result);
   if (failure !== null) return failure;
-  const verdict = verdictOf(add, source, gateway.service.clusterVersion);
+  const verdict = verdictOf(add, source);
   return { type: 'judged', verdict, source, bounds: source.resolved ?? add, value: source.result.value };
 }
 
@@ -225,36 +224,32 @@ function keyFailureOf(result: Result<'operations'>): string | null {
 function queried(gateway: Gateway, { counter, add }: GatewayCheck, source: Read): Decision<never> {
   const { service } = gateway;
   const { state, time } = source;
-  const [policy, version] = [service.policyOf(counter), service.clusterVersion];
+  const policy = service.policyOf(counter);
   const one = isQuery(add) ? { ...add, amount: 1n } : add;
   const resolved =
-    policy === null
-      ? undefined
-      : underPlan({ ...one, policy }, planAt(policy.resolve(state.assignment, time), version));
+    policy === null ? undefined : underPlan({ ...one, policy }, policy.resolve(state.assignment, time));
   const bounds: Charge = boundsAt(resolved ?? one, time);
   if (bounds.mode === 'plan unknown') {
     service.policyMetrics.unknownPlans += 1;
     logUnknownPlan(gateway.logs.byPolicy, counter, resolved?.plan);
     return failed(gateway, counter, planUnknown(counter));
   }
-  const value = valueAt(state, time, version);
+  const value = valueAt(state, time);
   const result = addWithin(
     value,
     one.amount,
     bounds.mode === 'soft' ? { ...bounds, mode: undefined } : bounds,
     time,
-    version,
   );
   const failure = inadmissible(gateway, counter, result);
   if (failure !== null) return failure;
-  const verdict = verdictOf(bounds, { result, time, resolved }, version);
+  const verdict = verdictOf(bounds, { result, time, resolved });
   return { type: 'judged', verdict, source, bounds, value };
 }
 
 function verdictOf(
   charge: Charge,
   { result, time, resolved }: Pick<Decided, 'result' | 'time' | 'resolved'>,
-  version: ClusterVersion,
 ): Verdict {
   if (result.type === 'no plan') return { type: 'no plan' };
   if (result.type !== 'counted')
@@ -262,7 +257,7 @@ function verdictOf(
   if (resolved === undefined || !result.notices?.isOverLimit) return { type: 'admitted' };
   // A soft limit has charged this request, so the wait is that of the next one.
   const enforced = { ...charge, ...resolved, mode: undefined };
-  const next = admit(result.value, charge.amount, enforced, time, version);
+  const next = admit(result.value, charge.amount, enforced, time);
   if (next.type === 'admitted') return { type: 'over limit', headers: {}, quotas: [], retryAt: null };
   return { type: 'over limit', ...explainRejection(enforced, next, time) };
 }

@@ -9,7 +9,6 @@ import type { Governed, Resolved } from '../counter/limits/policy.ts';
 import type { BatchedOperation } from '../counter/operation.ts';
 import type { CounterState } from '../counter/register/state.ts';
 import type { Notices, OperationResult } from '../counter/result.ts';
-import type { ClusterVersion } from '../counter/version.ts';
 import type { HoldPage, HoldRange } from '../engine/hold-lists.ts';
 import type { KeyName } from './keys.ts';
 import type { Slot } from './slot.ts';
@@ -175,14 +174,12 @@ export type AllOrNothingResult =
   /** Only with `holdTtl`: all holds were placed earlier, and this one has ended since. The others are left as they are. */
   | { readonly type: 'ended'; readonly cause: PartResult }
   /**
-   * Some amounts may be counted and others held, until recovery or a retry finishes the request. If `isStuck`, a 1.0
-   * hold on `name` is gone and its amount no longer fits. Otherwise `name` is a counter that didn't reply. With `cause`,
-   * a counter has rejected its part, and only the abort is unfinished.
+   * Some amounts may be counted and others held, until recovery or a retry finishes the request. `name` is a counter that
+   * didn't confirm. With `cause`, a counter has rejected its part, and only the abort is unfinished.
    */
   | {
       readonly type: 'unfinished';
       readonly name: string;
-      readonly isStuck: boolean;
       readonly cause?: PartResult;
     }
   /** This attempt changed nothing, because the cluster stores as many keys as it may. */
@@ -204,8 +201,6 @@ export interface Read {
 
 /** backup/records.ts has the format of the records. */
 export interface Backup<T extends object = object> {
-  /** No record needs a higher one. */
-  readonly clusterVersion: ClusterVersion;
   /** Entries that expire at or before this Unix time in milliseconds are forgotten. */
   readonly horizon: number;
   /** An upper estimate of the number of records. */

@@ -2,19 +2,10 @@
 
 import { hash } from 'node:crypto';
 import { ByteWriter } from '../bytes.ts';
-import { digestFrom, HASH_LENGTH } from '../counter/entries/digest.ts';
+import { DIGEST_LENGTH } from '../counter/entries/digest.ts';
 import { ID_LENGTH, type Key, NAMESPACES } from '../counter/entries/entry.ts';
-import {
-  type AnyOperation,
-  boundsIn,
-  downgraded,
-  encodeOperation,
-  identityOf,
-  type KeyedOperation,
-} from '../counter/operation.ts';
+import { type AnyOperation, encodeOperation, identityOf, type KeyedOperation } from '../counter/operation.ts';
 import { int64Add } from '../counter/ops/add.ts';
-import type { PlaceHold } from '../counter/ops/hold.ts';
-import { V1_0 } from '../counter/version.ts';
 import { MAX_KEY_BYTES, MAX_SEQUENCE_LEAD_MS, MIN_RETENTION_MS, SEQUENCE_RETENTION_MS } from '../limits.ts';
 import { cached } from './cache.ts';
 
@@ -76,38 +67,26 @@ let latest = { bytes: null as string | null, hash: '' };
 
 /** The digest of a request for one counter. See src/counter/entries/digest.ts. */
 export function digestOf(request: AnyOperation): string {
-  // A retry must match its first attempt, whichever version stored that.
-  const operation = downgraded(request, V1_0);
-  const legacy = hashOf([operation]);
-  const bare = identityOf(operation);
-  return bare === operation ? legacy : digestFrom(hashOf([bare]), legacy);
+  return hashOf([identityOf(request)]);
 }
 
-/** The digest of a request that places one of `holds` on each of `names`. It is always a pair. */
-export function digestOfParts(holds: readonly PlaceHold[], names: readonly string[]): string {
-  const amounts = holds.map(({ amount }) => int64Add(amount));
-  return digestFrom(hashOf(amounts, names), hashOf(holds, names));
+/** The digest of an all-or-nothing request. It covers the names and amounts, in any order. */
+export function digestOfParts(parts: readonly { readonly name: string; readonly amount: bigint }[]): string {
+  const sorted = parts.toSorted((a, b) => (a.name < b.name ? -1 : 1));
+  return hashOf(
+    sorted.map(({ amount }) => int64Add(amount)),
+    sorted.map(({ name }) => name),
+  );
 }
 
-/** The periods of calendar limits are left out, or a retry after midnight would look like a different request. */
 function hashOf(operations: readonly AnyOperation[], names: readonly string[] = []): string {
   writer.begin();
-  for (const operation of operations) encodeOperation(writer, withoutPeriods(operation));
+  for (const operation of operations) encodeOperation(writer, operation);
   for (const name of names) writer.text(name);
   const bytes = writer.toString();
   if (bytes !== latest.bytes)
-    latest = { bytes, hash: hash('sha256', writer.written, 'base64url').slice(0, HASH_LENGTH) };
+    latest = { bytes, hash: hash('sha256', writer.written, 'base64url').slice(0, DIGEST_LENGTH) };
   return latest.hash;
-}
-
-function withoutPeriods(operation: AnyOperation): AnyOperation {
-  const bounded = boundsIn(operation);
-  if (bounded === null || bounded.limits.every(({ type }) => type !== 'calendar')) return operation;
-  const limits = bounded.limits.map((one) =>
-    one.type === 'calendar' ? { ...one, ends: [0, 0] as const, start: 0 } : one,
-  );
-  const timeless = { ...bounded, limits };
-  return timeless;
 }
 
 export function withKey(

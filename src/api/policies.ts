@@ -1,5 +1,5 @@
 import { isProtected } from '../counter/limits/guard.ts';
-import { NO_ASSIGNMENT, type Plan, type Policy } from '../counter/limits/policy.ts';
+import type { Plan, Policy } from '../counter/limits/policy.ts';
 import {
   type AnyOperation,
   type BatchedOperation,
@@ -8,19 +8,15 @@ import {
   isEntryOperation,
   isErase,
   kindOf,
-  mayAssign,
   policyRuleOf,
   rightFor,
-  sinceOf,
 } from '../counter/operation.ts';
 import { plainAdd } from '../counter/ops/add.ts';
 import { isTooLarge } from '../counter/value.ts';
-import { type ClusterVersion, LATEST_VERSION } from '../counter/version.ts';
 import { MAX_OPERATION_DIGITS } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
 import { quote } from '../observe/quote.ts';
 import { throttled } from '../observe/throttle.ts';
-import { hasNewMembers } from '../policy/parsed-assignment.ts';
 import { auditWrites } from './audit.ts';
 import { isWrite } from './creations.ts';
 import type {
@@ -35,21 +31,20 @@ import type {
   WriteRequest,
 } from './execute.ts';
 import { deniedCounter, withGuards } from './guards.ts';
-import { notUpgraded, unavailable } from './reasons.ts';
+import { unavailable } from './reasons.ts';
 import type { NodeService, PolicyEvents } from './service.ts';
 
 type PolicySource = Pick<NodeService, 'policyOf'>;
 type GovernedWrite = Exclude<WriteRequest, { readonly type: 'sum' }>;
 
 const JUST_LOADED = unavailable("the counter's policy was loaded while this request was waiting; retry");
-const NEW_FIELDS = 'overage, blocked, then and revision';
 const LOWERING = 'lower or reset the usage of';
 const PLAN_ADVICE = "Add the plan to this node's policy file, or assign another one with `quorate plan set`.";
 
 /** Wraps `execute` in the policies of `node`. A write without one passes through as it is. */
 export function withPolicies(
   execute: Execute,
-  node: Pick<NodeService, 'policyOf' | 'clusterVersion' | 'isolation' | 'policyMetrics' | 'peek'>,
+  node: Pick<NodeService, 'policyOf' | 'policyMetrics' | 'peek'>,
   log: Log = () => {},
 ): Execute {
   const throttledLog = throttled(log, { by: ['policy'] });
@@ -59,8 +54,6 @@ export function withPolicies(
     const rewritten = governed(request, node);
     const write =
       (request.type === 'sum' ? null : withGuards(rewritten ?? request, isGoverned, principal)) ?? rewritten;
-    const features = needsUpgrade(write ?? request, node.clusterVersion);
-    if (features !== null) return done(notUpgraded(features, node.isolation()));
     if (write === null) return execute(request, done);
     const rejection = rewritten && rejectionOf(request, node, principal);
     if (rejection !== null) return done(rejection);
@@ -113,15 +106,6 @@ function underPolicy(operation: BatchedOperation, policy: Policy): BatchedOperat
     ? operation
     : kindOf(operation).withPolicyExpiry(operation, policy.expiry);
   return dependsOnPlan(operation) ? { ...expiring, policy } : expiring;
-}
-
-/** Names what `request` uses that the nodes of a cluster at `version` may lack, or returns null. */
-function needsUpgrade(request: WriteRequest, version: ClusterVersion): string | null {
-  if (version === LATEST_VERSION || request.type !== 'operations') return null;
-  if (request.operations.some((one) => sinceOf(one) > version)) return 'credits and erase';
-  const assigned = (one: AnyOperation) =>
-    mayAssign(one) ? kindOf(one).assigns?.after(one, NO_ASSIGNMENT) : undefined;
-  return request.operations.some((one) => hasNewMembers(assigned(one))) ? NEW_FIELDS : null;
 }
 
 function rejectionOf(request: WriteRequest, node: PolicySource, principal?: Principal): Unavailable | null {
@@ -186,8 +170,6 @@ function unknownPlanIn(
     result.type === 'none' ? [result.cause] : result.replies;
   const first = replies.find(hasUnknownPlan);
   if (first === undefined) return null;
-  if (first.resolved?.plan.needsUpgrade)
-    return replies.every(hasUnknownPlan) ? notUpgraded(NEW_FIELDS, null) : null;
   const counter = request.type === 'operations' ? request.counter : (first as PartResult).part.name;
   metrics.unknownPlans += replies.filter(hasUnknownPlan).length;
   logUnknownPlan(log, counter, first.resolved?.plan);

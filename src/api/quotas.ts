@@ -17,7 +17,6 @@ import type { Plan } from '../counter/limits/policy.ts';
 import { saturated } from '../counter/ops/add.ts';
 import type { Rejected } from '../counter/result.ts';
 import { expiresAt, type Value, withoutUnfinished } from '../counter/value.ts';
-import { LATEST_VERSION } from '../counter/version.ts';
 import type { ErrorCode } from '../error-codes.ts';
 import { MAX_OPERATION_DIGITS, MAX_RESTRICTED_METERS, MAX_WINDOW_MS, UNLIMITED } from '../limits.ts';
 import { spanOf } from '../policy/syntax.ts';
@@ -152,7 +151,7 @@ export function rateLimitHeaders(quotas: readonly Quota[], now: number): Headers
     const units = `${unitsOf(remainingIn(one))}`;
     const seconds = one.growsAt === null ? null : secondsOf(one.growsAt - now);
     policies.push(item, `;q=${unitsOf(one.max)};w=${secondsOf(one.length)}`);
-    // Draft 12 renamed `r` and `t` to `a` and `w`, but deployed parsers need the old pair, and our 1.0 client needs it first.
+    // Draft 12 renamed `r` and `t` to `a` and `w`, but deployed parsers need the old pair.
     states.push(
       item,
       seconds === null ? `;r=${units};a=${units}` : `;r=${units};t=${seconds};a=${units};w=${seconds}`,
@@ -183,8 +182,7 @@ export function retryTimeOf(charge: Charge, result: Rejected, now: number): numb
   const { type, value, retryAt } = result;
   const amount = amountOf(charge, value);
   // A replay can have a later value, in which the remaining holds are no longer in the way.
-  const isFull = () =>
-    type === 'out of bounds' && admit(value, amount, charge, now, LATEST_VERSION).type === type;
+  const isFull = () => type === 'out of bounds' && admit(value, amount, charge, now).type === type;
   const mayFit = (retryAt !== null || isFull()) && !fitsNoWindow(amount, charge, value);
   const earliest = mayFit ? Math.min(retryAt ?? Infinity, releasedAt(amount, charge, value, now)) : Infinity;
   return byUntil(earliest === Infinity ? null : earliest, charge, result, now);
@@ -204,7 +202,7 @@ function isQuotaExceeded(charge: Charge, result: Rejected, now: number): boolean
 function releasedAt(amount: bigint, bounds: Bounds, value: Value, now: number): number {
   const ends = withoutUnfinished(value).holds?.groups.at(-1)?.ends;
   if (ends === undefined) return Infinity;
-  const without = admit({ ...value, holds: null }, amount, bounds, now, LATEST_VERSION);
+  const without = admit({ ...value, holds: null }, amount, bounds, now);
   return without.type === 'admitted' ? ends : Math.max(ends, without.retryAt ?? Infinity);
 }
 
@@ -222,7 +220,7 @@ export function byUntil(
   if (type !== 'out of bounds' && type !== 'blocked' && type !== 'no plan') return null;
   const later = { ...bounds, min, max: max === plan.bounds.max ? bounds.max : max };
   const amount = amountOf(charge, value, later);
-  const next = admit(value, amount, later, now, LATEST_VERSION);
+  const next = admit(value, amount, later, now);
   const helps = next.type === 'admitted' || (next.retryAt !== null && !fitsNoWindow(amount, later, value));
   return helps ? from : null;
 }

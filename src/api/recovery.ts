@@ -16,15 +16,14 @@ export function recover(send: Send<PartReply>, row: EntryRow, done: (isFinished:
   const counters = [row.counter, ...hold.request.others];
   const key = { id: row.id, retention: hold.request.retention, sequence: null };
   const attempt = new Attempt(send, counters, key, hold.request.digest);
-  const fence = () => attempt.prepare(counters, () => FENCE, decide);
-  const decide = (): void => {
-    if (attempt.fallbackDigest !== null) {
-      attempt.restart(attempt.fallbackDigest);
-      fence();
-    } else if (attempt.fate === 'unknown') done(false);
-    else attempt.finish(({ size }) => done(size === counters.length));
-  };
-  fence();
+  attempt.prepare(
+    counters,
+    () => FENCE,
+    () => {
+      if (attempt.fate === 'unknown') done(false);
+      else attempt.finish(({ size }) => done(size === counters.length));
+    },
+  );
 }
 
 /** A key belongs to a counter, so any number of requests can use the same one. */

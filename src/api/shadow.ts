@@ -22,7 +22,6 @@ import { type Add, plainAdd } from '../counter/ops/add.ts';
 import { DELETE } from '../counter/ops/delete.ts';
 import type { Notices, OperationResult } from '../counter/result.ts';
 import { isTooLarge } from '../counter/value.ts';
-import { V1_2 } from '../counter/version.ts';
 import { PROBE } from './all-or-nothing.ts';
 import { countersOf, isWrite } from './creations.ts';
 import type { AppliedReply, Execute, Principal, Result, Unavailable, WriteRequest } from './execute.ts';
@@ -55,10 +54,7 @@ interface ShadowStep {
  */
 type Findings = Map<number, Omit<Notices, 'thresholds'>>;
 
-type ShadowHost = Pick<
-  NodeService,
-  'policyOf' | 'shadowOf' | 'clusterVersion' | 'isolation' | 'policyMetrics'
->;
+type ShadowHost = Pick<NodeService, 'policyOf' | 'shadowOf' | 'isolation' | 'policyMetrics'>;
 
 export class Shadow {
   readonly #node: ShadowHost;
@@ -149,8 +145,7 @@ export class Shadow {
       }
       done(findings);
     };
-    // A node of version 1.1 would list and export shadow counters.
-    if (node.clusterVersion < V1_2 || node.isolation() !== null) return void finish(null, () => 'unjudged');
+    if (node.isolation() !== null) return void finish(null, () => 'unjudged');
     this.#execute({ type: 'local read', counter }, (read) => {
       if (read.type !== 'read') return finish(null, () => 'unjudged');
       const { name, bounds } = policy.resolve(read.state.assignment, read.time);
@@ -167,7 +162,7 @@ export class Shadow {
       const operations = steps.map((step) => operationOf(step, limits));
       this.#execute({ type: 'operations', counter: shadowName(counter), operations }, (result) => {
         const replies = result.type === 'applied' ? result.replies : [];
-        finish(name, (step, at) => verdictOf(step, limits, replies[at], node));
+        finish(name, (step, at) => verdictOf(step, limits, replies[at]));
       });
     });
   }
@@ -252,11 +247,10 @@ function verdictOf(
   { kind, amount }: ShadowStep,
   bounds: Bounds,
   reply: AppliedReply | undefined,
-  node: ShadowHost,
 ): ShadowVerdict {
   if (reply?.type !== 'applied' || kind === 'script' || isTooLarge(amount)) return 'unjudged';
   const { result, time } = reply;
-  const { type } = kind === 'hold' ? admit(result.value, amount, bounds, time, node.clusterVersion) : result;
+  const { type } = kind === 'hold' ? admit(result.value, amount, bounds, time) : result;
   if (type === 'out of bounds') return 'over-limit';
   return type === 'counted' || type === 'admitted' ? 'admitted' : 'unjudged';
 }

@@ -6,7 +6,6 @@ import { type EntryRow, rowsAbove } from '../counter/entries/recent-entries.ts';
 import { compareNames } from '../counter/name-order.ts';
 import { type CounterState, closedValue, counts, zero } from '../counter/register/state.ts';
 import { ttlFrom, type Value, valueAt } from '../counter/value.ts';
-import type { ClusterVersion } from '../counter/version.ts';
 import { MAX_CLOCK_SKEW_MS } from '../limits.ts';
 import { compareVotes, type NodeId } from '../paxos/ballot.ts';
 import { openVote } from '../paxos/learner.ts';
@@ -28,7 +27,6 @@ export interface ExportOptions {
 
 export function backupOf(snapshot: Snapshot, options: ExportOptions): Backup<BackupRecord> {
   return {
-    clusterVersion: snapshot.shared.acks.version,
     horizon: snapshot.shared.acks.horizon,
     size: snapshot.size,
     records: recordsOf(snapshot, options),
@@ -82,9 +80,9 @@ function* recordsOf(snapshot: Snapshot, options: ExportOptions): Backup<BackupRe
     unstored.push(...rows);
     if (compareVotes(state.entries.floor, commitPoint) > 0) incomplete += 1;
     let value = requests.valueOf(name, state);
-    if (isSynchronized) value = currentValue(value, now, acks.version);
+    if (isSynchronized) value = currentValue(value, now);
     for (const { number, amount } of self === null ? [] : batchesOf(pending))
-      if (!counts(state, self as NodeId, number)) value = incremented(value, amount, now, acks.version);
+      if (!counts(state, self as NodeId, number)) value = incremented(value, amount, now);
     const record = recordOf(name, value, state.assignment);
     yield hasState(record) && !isShadowName(name) ? record : null;
   }
@@ -103,9 +101,9 @@ function closedState(state: CounterState, { shared }: Snapshot, now: number): Co
 }
 
 /** A proposer's clock may be slightly ahead of this one, which must not move the windows that it has just started. */
-function currentValue(value: Value, now: number, version: ClusterVersion): Value {
+function currentValue(value: Value, now: number): Value {
   const latest = Math.max(now, value.ttl?.from ?? 0, ...value.meters.map(({ from }) => from));
-  return valueAt(value, Math.min(latest, now + MAX_CLOCK_SKEW_MS), version);
+  return valueAt(value, Math.min(latest, now + MAX_CLOCK_SKEW_MS));
 }
 
 function batchesOf(pending: StoredCounter['pending']) {
@@ -113,9 +111,9 @@ function batchesOf(pending: StoredCounter['pending']) {
 }
 
 /** An increment of an expired counter starts a new one. Only the local clock can decide that here. */
-function incremented(value: Value, amount: bigint, now: number, version: ClusterVersion): Value {
+function incremented(value: Value, amount: bigint, now: number): Value {
   const { total, ttl, meters, holds, credits } =
-    now >= (value.ttl?.ends ?? Infinity) ? valueAt(value, now, version) : value;
+    now >= (value.ttl?.ends ?? Infinity) ? valueAt(value, now) : value;
   return { total: total + amount, exists: true, ttl: ttlFrom(ttl, null, now), meters, holds, credits };
 }
 

@@ -6,9 +6,9 @@ import { createHash } from 'node:crypto';
 import * as z from 'zod';
 import type { Backup } from '../api/execute.ts';
 import { compareNames } from '../counter/name-order.ts';
-import { type ClusterVersion, LATEST_VERSION, V1_0, V1_1, V1_2 } from '../counter/version.ts';
 import { BYTES_PER_PAGE, EXPORTED_PER_TURN, MAX_BACKUP_LINE_BYTES } from '../limits.ts';
 import { quote } from '../observe/quote.ts';
+import { converted } from './convert.ts';
 import {
   type BackupRecord,
   CounterRecord,
@@ -20,17 +20,11 @@ import {
 } from './records.ts';
 
 const FORMAT = 'quorate-backup';
-/**
- * The format that each cluster version writes, so that the previous release can import a backup until the upgrade is
- * complete. Add one when records gain a field or a new kind of line appears. Each extends the previous one.
- */
-const VERSIONS: Readonly<Record<ClusterVersion, number>> = { [V1_0]: 2, [V1_1]: 3, [V1_2]: 4 };
-const VERSION = VERSIONS[LATEST_VERSION];
+/** Raise it when records change, and convert the earlier ones in convert.ts. */
+const VERSION = 5;
 
 const Versioned = z.looseObject({ format: z.literal(FORMAT), version: z.int() });
 const Header = z.object({ horizon: Time.default(0), size: z.int().default(0) });
-/** The first line of an export by Quorate 0.3 or earlier. */
-const Unversioned = z.union([z.object({ name: z.string() }), z.object({ consistency: z.string() })]);
 const Trailer = z.strictObject({
   counters: z.int(),
   entries: z.int().default(0),
@@ -50,7 +44,7 @@ export interface Provenance {
  */
 export async function* writeBackup(
   provenance: Provenance,
-  { clusterVersion, horizon, size, records }: Backup,
+  { horizon, size, records }: Backup,
   nextTurn: () => Promise<void>,
 ): AsyncGenerator<string> {
   const createdAt = new Date().toISOString();
@@ -58,7 +52,7 @@ export async function* writeBackup(
   const totals = { counters: 0, entries: 0 };
   let piece = jsonLine({
     format: FORMAT,
-    version: VERSIONS[clusterVersion],
+    version: VERSION,
     createdAt,
     ...provenance,
     horizon,
@@ -112,6 +106,7 @@ export class BackupParser {
   readonly summary = { horizon: 0, size: 0, counters: 0, entries: 0, incomplete: 0 };
   readonly #hash = createHash('sha256');
   #lines = 0;
+  #version = VERSION;
   /** The last counter's name, or the last entry's name and ID. */
   #lastKey = '';
   #isComplete = false;
@@ -154,7 +149,7 @@ export class BackupParser {
     const json = parseLine(bytes);
     let record: BackupRecord | null = null;
     if (this.#lines === 1) {
-      checkVersion(json);
+      this.#version = versionIn(json);
       Object.assign(this.summary, this.#parse(Header, json));
     } else if (typeof json !== 'object' || json === null) throw this.#corrupt('expected a JSON object');
     else if ('format' in json) throw this.#corrupt('another backup starts before the trailer of this one');
@@ -178,7 +173,7 @@ export class BackupParser {
   }
 
   #counter(json: object): CounterRecord {
-    const record = this.#parse(CounterRecord, json);
+    const record = this.#parse(CounterRecord, converted(json, this.#version));
     if (this.summary.entries > 0) throw this.#corrupt('expected all counters before the first entry');
     this.#checkOrder(record.name, quote(record.name));
     this.summary.counters += 1;
@@ -186,7 +181,7 @@ export class BackupParser {
   }
 
   #entry(json: object): EntryRecord {
-    const record = this.#parse(EntryRecord, json);
+    const record = this.#parse(EntryRecord, converted(json, this.#version));
     if (this.summary.entries === 0) this.#lastKey = '';
     this.#checkOrder(record.name + record.id, `the entry ${record.id}`);
     this.summary.entries += 1;
@@ -224,21 +219,15 @@ export class BackupParser {
   }
 }
 
-function checkVersion(json: unknown): void {
+function versionIn(json: unknown): number {
   const { version } = Versioned.safeParse(json).data ?? {};
-  if (version !== undefined && version >= 1 && version <= VERSION) return;
+  if (version !== undefined && version >= 1 && version <= VERSION) return version;
   if (version !== undefined) {
     const message = `the backup has format version ${version}, and this version of Quorate reads only 1 to ${VERSION}`;
     throw new InvalidBackup('unsupported-version', message);
   }
-  if (Unversioned.safeParse(json).success) {
-    const message =
-      'the file has no header: it is an export from Quorate 0.3 or earlier, or its beginning is missing. ' +
-      'To convert an old export, see docs/backup.md#edit-or-convert-a-backup';
-    throw new InvalidBackup('unsupported-version', message);
-  }
   throw new InvalidBackup(
     'not-a-backup',
-    'the file is not a Quorate backup. If it is compressed, decompress it first',
+    'the file is not a Quorate backup, or its beginning is missing. If it is compressed, decompress it first',
   );
 }

@@ -8,7 +8,7 @@ import { holdKey } from '../api/keys.ts';
 import { NO_EXPIRY } from '../counter/accounts/credits.ts';
 import type { Ledger } from '../counter/accounts/ledger.ts';
 import type { Terms } from '../counter/accounts/terms.ts';
-import { DIGEST_PATTERN } from '../counter/entries/digest.ts';
+import { DIGEST_LENGTH } from '../counter/entries/digest.ts';
 import {
   type Content,
   decodeContent,
@@ -22,12 +22,10 @@ import type { EntryRow } from '../counter/entries/recent-entries.ts';
 import type { HoldGroup, Holds } from '../counter/holds/hold-groups.ts';
 import { MODES, withTerms } from '../counter/limits/bounds.ts';
 import { CALENDAR_UNITS } from '../counter/limits/calendar.ts';
-import { isGuardMode } from '../counter/limits/guard.ts';
 import { type Limit, type Meter, PERIOD_STATUSES, restoredMeter } from '../counter/limits/meters.ts';
 import { NO_ASSIGNMENT } from '../counter/limits/policy.ts';
 import { RESULT_TYPES } from '../counter/result.ts';
 import { type Value, valueWith } from '../counter/value.ts';
-import { type ClusterVersion, OLDEST_VERSION, V1_2 } from '../counter/version.ts';
 import {
   MAX_ASSIGNMENT_BYTES,
   MAX_CALENDAR_BYTES,
@@ -50,7 +48,6 @@ import {
   MAX_WINDOW_MS,
 } from '../limits.ts';
 import { quote } from '../observe/quote.ts';
-import { hasNewMembers } from '../policy/parsed-assignment.ts';
 
 const Name = z
   .string()
@@ -105,7 +102,7 @@ const HoldId = z
 const PlanName = z
   .string()
   .regex(new RegExp(`^[\\w.-]{1,${MAX_PLAN_NAME_BYTES}}$`), 'expected the name of a plan');
-const Digest = z.string().regex(DIGEST_PATTERN, 'expected a digest');
+const Digest = z.string().regex(new RegExp(`^[\\w-]{${DIGEST_LENGTH}}$`), 'expected a digest');
 
 /** Checks the length before the elements, so that hostile input cannot make a schema collect a million issues. */
 export function arrayOfAtMost<T extends z.ZodType>(length: number, element: T) {
@@ -441,21 +438,6 @@ export type BackupRecord = CounterRecord | EntryRecord;
 
 export function isEntry(record: object): record is EntryRecord {
   return 'id' in record;
-}
-
-/** The lowest cluster version that can store the record. */
-export function versionFor(record: BackupRecord): ClusterVersion {
-  const { limits = [], credits } = (isEntry(record) ? record.response?.after : record) ?? {};
-  const isNew = credits !== undefined || limits.some((one) => hasLedger(one) || 'planned' in one);
-  return isNew || (isEntry(record) ? isNewEntry(record) : hasNewMembers(record.assignment))
-    ? V1_2
-    : OLDEST_VERSION;
-}
-
-function isNewEntry({ response, hold, grant }: EntryRecord): boolean {
-  const result = response?.result ?? hold?.resize?.result ?? 'counted';
-  if (RESULT_TYPES.indexOf(result) >= RESULT_TYPES.indexOf('blocked')) return true;
-  return (grant ?? hold?.terms ?? hold?.admittedAt) !== undefined || isGuardMode(hold?.mode);
 }
 
 /** Describes the first validation issue on one line. */

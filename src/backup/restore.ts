@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { AppliedReply, Result } from '../api/execute.ts';
 import { NO_TIME } from '../api/reasons.ts';
 import type { Api } from '../api/service.ts';
-import { HASH_LENGTH } from '../counter/entries/digest.ts';
+import { ANY_REQUEST } from '../counter/entries/digest.ts';
 import { isClosed } from '../counter/limits/meters.ts';
 import { type Assignment, NO_ASSIGNMENT } from '../counter/limits/policy.ts';
 import type { BatchedOperation } from '../counter/operation.ts';
@@ -30,8 +30,8 @@ export async function restoreCounter(api: Api, record: CounterRecord, overwrite:
   const stored = restoredValue(record);
   if (hasTimes(stored) && !api.service.clockStatus().isSynchronized) return { name, ...LACKS_TIME };
   // This also restarts the windows of a cluster whose clock was ahead, so that they lock nobody out for too long.
-  const { now, clusterVersion } = api.service;
-  const value = valueAt(stored, now, clusterVersion);
+  const { now } = api.service;
+  const value = valueAt(stored, now);
   const isExpired = !hasData(value) && assignment === undefined;
   // Without its closed meters, a node with other time zone data would grant their periods' quotas again.
   if (isExpired && !value.meters.some(isClosed)) return { name, outcome: 'expired' };
@@ -54,7 +54,7 @@ export async function restoreCounter(api: Api, record: CounterRecord, overwrite:
   }
   const existing = recordOf(name, summaryOf(result.value, time, true), previous);
   // Not `value`: this node's clock may be ahead of the proposer's, and `valueAt` can't go back.
-  const expected = recordOf(name, summaryOf(valueAt(stored, time, clusterVersion), time, true), previous);
+  const expected = recordOf(name, summaryOf(valueAt(stored, time), time, true), previous);
   if (!isDeepStrictEqual(existing, expected)) return { name, outcome: 'skipped', existing };
   if (previous === (assignment ?? NO_ASSIGNMENT)) return { name, outcome: 'skipped' };
   return { name, outcome: 'skipped', existing, onlyAssignmentDiffers: true };
@@ -65,7 +65,7 @@ export async function restoreEntry(api: Api, record: EntryRecord, overwrite: boo
   const { name, id, expiresAt } = record;
   if (!api.service.clockStatus().isSynchronized) return { name, id, ...LACKS_TIME };
   if (expiresAt <= api.service.now) return { name, id, outcome: 'expired' };
-  const key = { id, digest: '-'.repeat(HASH_LENGTH), retention: 0, sequence: null };
+  const key = { id, digest: ANY_REQUEST, retention: 0, sequence: null };
   const content = restoredContent(record);
   const reply = await apply(api, name, { type: 'restore-entry', content, expiresAt, overwrite, key });
   if ('outcome' in reply) return { name, id, ...reply };

@@ -1,13 +1,13 @@
-/** A node words its errors for HTTP clients. Every message that a command repeats goes through here, whatever the node's version. */
+/** A node words its errors for HTTP clients. Every message that a command repeats goes through here. */
 
 const UPGRADE = 'either the node needs an upgrade for this command, or its URL in --node is wrong';
 
 /** In order. A pattern must not start with a quote. */
 const REWORDINGS: readonly (readonly [RegExp, string])[] = [
-  // Commands spell their paths, methods and parameters correctly. `quorate usage` retries without `trailer`.
+  // Commands spell their paths, methods and parameters correctly.
   [/(no such path: "[^"]*").*/s, `$1; ${UPGRADE}`],
   [/[A-Z]+ is not allowed on this path, only [A-Z, ]+/, UPGRADE],
-  [/unknown query parameter "(?!trailer)(\w+)"; expected [^;\n]*/, 'the node needs an upgrade for --$1'],
+  [/unknown query parameter "(\w+)"; expected [^;\n]*/, 'the node needs an upgrade for --$1'],
   // These two have a hint instead.
   [/, like \?min=0, or "min": 0 in JSON|: send "Authorization: Bearer TOKEN"/, ''],
   [/like \??(\w+)=([\w/]+)&(\w+)=/, 'like --$1 $2 --$3 '],
@@ -26,9 +26,6 @@ const REWORDINGS: readonly (readonly [RegExp, string])[] = [
   [/GET \/leader/, '`quorate status`'],
   [/POST the (?:new )?node list to ([^\s;]+)/, 'run `quorate members add ADDRESS… --node $1`'],
 ];
-
-/** From a node whose cluster is not upgraded yet, and from a node of the previous release about a new field of an assignment. */
-export const NOT_UPGRADED = /require every node to run version \d|returned 400: unknown field "/;
 
 /** Messages quote names and other input, which must stay as they are. */
 const QUOTED = /"(?:[^"\\]|\\.)*"/;

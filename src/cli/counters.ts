@@ -12,11 +12,10 @@ import {
   QuorateError,
   Unknown,
 } from '../../client/src/quorate.ts';
-import { ownOutcomeOf } from '../../client/src/write.ts';
 import { escapeName } from '../../dashboard/format.ts';
 import type { ErrorCode } from '../error-codes.ts';
 import { explain } from '../observe/explain.ts';
-import { forCommandLine, NOT_UPGRADED } from './advice.ts';
+import { forCommandLine } from './advice.ts';
 import { CommandFailure, exitOnOutputError } from './exit.ts';
 import { describe, probe } from './failover.ts';
 import { ProgressLine } from './output.ts';
@@ -210,9 +209,6 @@ async function diagnose(
 }
 
 async function failureOf(error: unknown, options: RequestOptions): Promise<CommandFailure> {
-  // Unlike during an outage, an earlier command with the same key or ID can't have been applied either.
-  const own = error instanceof Unknown ? ownOutcomeOf(error) : undefined;
-  if (own !== undefined && NOT_UPGRADED.test(own.message)) return failureOf(own, options);
   const message = forCommandLine(explain(error).trim());
   if (error instanceof OutOfBounds || error instanceof HoldEnded)
     return new CommandFailure(message, 'refused');

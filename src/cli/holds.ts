@@ -67,7 +67,7 @@ export function list(name: string, options: RequestOptions & { readonly limit?: 
     let isEmpty = true;
     for await (const hold of quorate.listHolds(name, { limit: options.limit })) {
       isEmpty = false;
-      const id = hold.id === null ? '(placed by 1.0)' : escapeName(hold.id);
+      const id = hold.id === null ? '(imported without its ID)' : escapeName(hold.id);
       print(`${`${hold.amount}`.padStart(VALUE_WIDTH)}  ${hold.expiresAt.toISOString()}  ${id}`, hold);
     }
     if (isEmpty && process.stderr.isTTY) console.error('No live holds found.');

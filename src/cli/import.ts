@@ -12,10 +12,8 @@ import {
   isEntry,
   jsonLine,
   RestoreResult,
-  versionFor,
 } from '../backup/records.ts';
 import { tryParseJson } from '../codec/configuration.ts';
-import { type ClusterVersion, OLDEST_VERSION, VERSION_NAMES } from '../counter/version.ts';
 import { COUNTERS_PER_IMPORT } from '../limits.ts';
 import { explain } from '../observe/explain.ts';
 import { quote } from '../observe/quote.ts';
@@ -141,15 +139,12 @@ async function* chunksOf(file: FileHandle): AsyncGenerator<Buffer> {
   }
 }
 
-/** `clusterVersion` is the lowest one that can store all records. */
-type Summary = BackupParser['summary'] & { readonly clusterVersion: ClusterVersion };
+type Summary = BackupParser['summary'];
 
 async function verify(chunks: AsyncIterable<Buffer>): Promise<Summary> {
   const parser = new BackupParser();
-  let clusterVersion: ClusterVersion = OLDEST_VERSION;
-  for await (const record of parser.records(chunks))
-    if (versionFor(record) > clusterVersion) clusterVersion = versionFor(record);
-  return { ...parser.summary, clusterVersion };
+  for await (const _ of parser.records(chunks));
+  return parser.summary;
 }
 
 /** A request has either counters or entries, because the outcome of a counter determines how its holds are restored. */
@@ -235,8 +230,8 @@ class Restorer {
     return this.#hasLostResults || hasWritten;
   }
 
-  async begin({ horizon, clusterVersion }: Summary): Promise<void> {
-    this.#writesBefore = await this.#raiseHorizon(horizon, { clusterVersion: VERSION_NAMES[clusterVersion] });
+  async begin({ horizon }: Summary): Promise<void> {
+    this.#writesBefore = await this.#raiseHorizon(horizon);
   }
 
   /** Takes the file's next counters, or its next entries. */
@@ -276,9 +271,9 @@ class Restorer {
   }
 
   /** Returns the number of writes that clients have sent to the cluster. */
-  #raiseHorizon(horizon: number, requirement = {}): Promise<number> {
+  #raiseHorizon(horizon: number): Promise<number> {
     const { overwrite = false } = this.#options;
-    const json = { horizon, overwrite, ...requirement };
+    const json = { horizon, overwrite };
     return this.#retry(async (node, signal) => {
       const response = await requestNode(node, '/import', { json, accept: 'application/json', signal });
       const stored = tryParseJson(HorizonStored, expectOk(node, response).body);

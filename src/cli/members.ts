@@ -145,8 +145,6 @@ export async function moveLeader(address: Address | null, nodes: Targets): Promi
     });
     if (response.code === 'outcome-unknown') throw new CommandFailure(reasonIn(response), 'unknown');
     mayTakeEffect ||= isInDoubt(response);
-    if (response.status === 404)
-      throw new Error(`${node} runs a version before 1.2, which cannot move the leadership`);
     expectOk(node, response);
     console.log(
       address === null

@@ -108,7 +108,7 @@ export function show(name: string, options: RequestOptions): Promise<void> {
   });
 }
 
-/** Null if there is none, or no node tells in time. Those of version 1.1 can't. */
+/** Null if there is none, or no node responds in time. */
 async function latestRejection(name: string, nodes: Targets): Promise<PastRejection | null> {
   const done = new AbortController();
   const signal = AbortSignal.any([done.signal, AbortSignal.timeout(REJECTION_TIMEOUT_MS)]);

@@ -53,15 +53,12 @@ async function impactOf(policies: Policies, nodes: Targets): Promise<Impact> {
     const { name, mode, plan, assignment, bill } = customer;
     // A shadow policy never rejects a write, so it can't break a counter.
     const policy = policies.match(name);
-    // A node of version 1.1 doesn't report its billing unit.
-    if (bill !== undefined) {
-      const unit = mode === 'shadow' ? null : bill;
-      warn(policy ? billingWarning(unit, policy) : customer.policy && removalWarning(unit, customer.policy));
-      if (unit !== null && policy === null && policies.matchShadow(name)?.name !== customer.policy) {
-        impact.checked += 1;
-        const reason = `the policy ${customer.policy} bills it now, and none would match it`;
-        impact.broken.push({ name, code: 'no-policy', reason });
-      }
+    const unit = mode === 'shadow' ? null : bill;
+    warn(policy ? billingWarning(unit, policy) : customer.policy && removalWarning(unit, customer.policy));
+    if (unit !== null && policy === null && policies.matchShadow(name)?.name !== customer.policy) {
+      impact.checked += 1;
+      const reason = `the policy ${customer.policy} bills it now, and none would match it`;
+      impact.broken.push({ name, code: 'no-policy', reason });
     }
     if (policy === null) continue;
     impact.checked += 1;

@@ -73,8 +73,7 @@ function formatStatus(view: View, node: Target, live: number | null): string {
   if (view.cluster.own.rejectedBy !== undefined) return `${headline}. ${forCommandLine(detail)}\n${advice}`;
   if (view.nodes.length === 0)
     return `${headline}. To create a cluster, run: quorate members add ADDRESS… --node ${node}`;
-  // A node of release 1.0 doesn't report the cluster version.
-  const { records, keys, clusterVersion = '1.0', policies } = view.cluster.own;
+  const { records, keys, clusterVersion, policies } = view.cluster.own;
   const rows = view.nodes.map(({ address, state, since, rejection, status, rates }: NodeView) => [
     address,
     rejection !== null ? 'rejected' : state === 'up' || since === null ? state : `${state} for ${ago(since)}`,

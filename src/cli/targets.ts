@@ -13,7 +13,7 @@ export function isUrl(target: Target): boolean {
 
 export const DEFAULT_TARGETS: Targets = ['127.0.0.1'];
 
-/** The last `--node` wins, as in 1.0. A script may override one cluster with another, so merging them would be unsafe. */
+/** The last `--node` wins. A script may override one cluster with another, so merging them would be unsafe. */
 export function parseNodeOption(text: string, previous: Targets): Targets {
   if (previous !== DEFAULT_TARGETS)
     console.error(

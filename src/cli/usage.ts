@@ -3,7 +3,6 @@
 import { createHash } from 'node:crypto';
 import { pathOf } from '../../client/src/arguments.ts';
 import { parseObject } from '../../client/src/reply.ts';
-import { isDirect, lacksTrailers, UNPROVABLE } from '../../client/src/usage.ts';
 import { MAX_BACKUP_LINE_BYTES } from '../limits.ts';
 import { download, writeOutput } from './export.ts';
 import { failOver } from './failover.ts';
@@ -68,28 +67,16 @@ async function report(options: UsageOptions): Promise<void> {
   const { output, json } = options;
   const query = new URLSearchParams({ format: json ? 'ndjson' : 'csv' });
   for (const name of PARAMETERS) if (options[name] !== undefined) query.set(name, options[name]);
-  let [hasTrailer, lacksHistory] = [true, false];
+  let lacksHistory = false;
   const inspect = (lines: Buffer) => {
     lacksHistory ||= NOT_RETAINED.test(lines.toString('latin1'));
   };
-  const open = async (node: Target, signal?: AbortSignal) => {
-    hasTrailer = true;
-    try {
-      return await streamFrom(node, `/usage?${query}&trailer`, signal);
-    } catch (error) {
-      if (!lacksTrailers((error as Error).message)) throw error;
-    }
-    hasTrailer = false;
-    const response = await streamFrom(node, `/usage?${query}`, signal);
-    if (isDirect((name) => response.headers[name])) return response;
-    response.body.destroy();
-    throw new UnavailableError(`${node} failed: ${UNPROVABLE}`);
-  };
+  const open = (node: Target, signal?: AbortSignal) => streamFrom(node, `/usage?${query}&trailer`, signal);
   await download(options, { what: 'report', open }, (body, node, headers) => {
     // Don't print a proxy's sign-in page.
     if (!/csv|ndjson/.test(headers['content-type'] ?? ''))
       throw new UnavailableError(`${node} did not return a report; is it a Quorate node?`);
-    return writeOutput(hasTrailer ? verified(body, inspect) : body, output);
+    return writeOutput(verified(body, inspect), output);
   });
   if (lacksHistory) suggestRetaining(options.prefix);
 }

@@ -40,7 +40,7 @@ export interface Heartbeat {
   readonly isDiskFull?: true;
   /** The position of the sender's store. Peers remember it to detect an old copy of that store. */
   readonly position: number;
-  /** The sender's --priority, unless it is 0. This and the following fields need cluster version 1.2. */
+  /** The sender's --priority, unless it is 0. */
   readonly priority?: number;
   /** The upper bound of its `NetworkHealth.remoteness`, unless it is 0. */
   readonly remoteness?: number;
@@ -192,11 +192,11 @@ export interface Probe {
   readonly work: number;
   /** Null if it hasn't changed. */
   readonly state: LinkState | null;
-  /** Padding. If there is any, it starts with the age of the sender's inbox, as a uint16. Up to 1.2.0, it is all zeros, and ignored. */
+  /** Padding. If there is any, it starts with the age of the sender's inbox, as a uint16. */
   readonly payload: Buffer;
 }
 
-/** The body of a POST /peer/query, or of its response. Since version 1.2. */
+/** The body of a POST /peer/query, or of its response. */
 export interface LinkQuery {
   readonly type: 'query';
   readonly isReply: boolean;

@@ -3,7 +3,6 @@ import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
 import type { Address } from '../cluster/configuration.ts';
 import type { LinkQuery, Probe, Segment } from '../cluster/messages.ts';
 import type { LinkState } from '../cluster/topology.ts';
-import { type ClusterVersion, V1_2 } from '../counter/version.ts';
 import { MAX_NODES } from '../limits.ts';
 import type { Codec } from './protocol.ts';
 
@@ -13,13 +12,6 @@ const MAX_ADDRESS_BYTES = 261;
 const MAX_LINKS = 4 * MAX_NODES;
 /** Thousands of years of uptime, and low enough that differences of times stay exact. */
 const MAX_PROBE_TIME = 2 ** 48;
-
-export type ProbeCodec = Codec<Omit<Probe, 'payload'>>;
-
-/** For one new link whose ends both support `version`. It must see exactly the probes on that link, in order. */
-export function probeCodecFor(version: ClusterVersion): ProbeCodec {
-  return version >= V1_2 ? new DeltaProbeCodec() : fullProbeCodec;
-}
 
 /** What the probes in one direction have said so far. */
 class ProbeBaseline {
@@ -42,9 +34,9 @@ class ProbeBaseline {
 /**
  * Encodes how a probe differs from the previous one, which usually takes five bytes. A change to the link state names its peer
  * by its position in the previous state, or by the position after the last and an address. In the place of an optional
- * number, 0 is null and n + 1 is n.
+ * number, 0 is null and n + 1 is n. Each link has its own, which must see exactly the probes on that link, in order.
  */
-class DeltaProbeCodec implements ProbeCodec {
+export class ProbeCodec implements Codec<Omit<Probe, 'payload'>> {
   readonly #sent = new ProbeBaseline();
   readonly #received = new ProbeBaseline();
 
@@ -113,33 +105,6 @@ function zigzag(value: number): number {
 function unzigzag(value: number): number {
   return value % 2 === 0 ? value / 2 : -(value + 1) / 2;
 }
-
-/** The format of version 1.1. */
-const fullProbeCodec: ProbeCodec = {
-  encode(to, { sentAt, echo, work, state }) {
-    to.natural(sentAt);
-    to.optional(echo, (time) => to.natural(time));
-    to.natural(work);
-    to.optional(state, (links) =>
-      to.list([...links], ([peer, delay]) => {
-        to.text(peer);
-        to.natural(delay);
-      }),
-    );
-  },
-  decode: (from) => ({
-    type: 'linkProbe',
-    sentAt: from.natural('probe time'),
-    echo: from.optional('echo', () => from.natural('echo')),
-    work: from.natural('work'),
-    state: from.optional('link state', () => {
-      const length = from.length('link state');
-      if (length > MAX_LINKS) throw new MalformedError('link state', `at most ${MAX_LINKS} links`, length);
-      const link = () => [from.text('peer', MAX_ADDRESS_BYTES), from.natural('link delay')] as const;
-      return new Map(Array.from({ length }, link));
-    }),
-  }),
-};
 
 export const segmentCodec: Codec<Omit<Segment, 'payload'>> = {
   encode(to, { isForwarded, peer, tunnel, sequence }) {

@@ -206,7 +206,7 @@ function decodeClockMessage(code: number, from: ByteReader): ClockMessage {
   };
 }
 
-/** Says that the sender has just shed a gateway's check. Since version 1.2. */
+/** Says that the sender has just shed a gateway's check. */
 export function overloadFrame(): Buffer {
   const to = writer.begin(HEADER_BYTES);
   to.natural(CODES.overloadNotice);
@@ -225,7 +225,7 @@ export function meshFrame(message: MeshMessage, probeCodec: ProbeCodec): Buffer 
   to.natural(CODES[message.type]);
   if (message.type === 'segment') segmentCodec.encode(to, message, byName);
   else if (message.type === 'query') queryCodec.encode(to, message, byName);
-  else probeCodec.encode(to, message, byName);
+  else probeCodec.encode(to, message);
   return fillHeader(Buffer.concat([to.written, message.payload]));
 }
 

@@ -1,8 +1,8 @@
 /** Encodes ballots, votes, batches and ack numbers, for both records and messages. Decoders throw a MalformedError. */
 
 import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
-import { type Acks, NO_ACKS } from '../counter/batching/acks.ts';
-import { decodeDigest } from '../counter/entries/digest.ts';
+import type { Acks } from '../counter/batching/acks.ts';
+import { DIGEST_LENGTH } from '../counter/entries/digest.ts';
 import { ID_LENGTH, type Key } from '../counter/entries/entry.ts';
 import { type EntryRow, skipEntryId } from '../counter/entries/recent-entries.ts';
 import {
@@ -14,7 +14,7 @@ import {
 } from '../counter/operation.ts';
 import type { BatchNumber, Command, CounterState, OperationBatch } from '../counter/register/state.ts';
 import { encodedState, readVote } from '../counter/register/vote.ts';
-import { type ClusterVersion, LATEST_VERSION, V1_2 } from '../counter/version.ts';
+import { LATEST_VERSION } from '../counter/version.ts';
 import {
   KEYS_PER_BATCH,
   MAX_ASSIGNMENT_BYTES,
@@ -149,20 +149,18 @@ function decodeOrSame<T>(from: ByteReader, what: string, same: T | null, decode:
   return same;
 }
 
-/** The version shares a byte with the floor's presence, so that version 1.0 keeps its original encoding. */
 export function encodeAcks(
   to: ByteWriter,
   { origins, horizon, floor, closed, version }: Acks,
   nodes: NodeCodec,
 ): void {
   to.natural(horizon);
-  to.natural(2 * version + (floor === null ? 0 : 1));
-  if (floor !== null) encodeVoteId(to, floor, nodes);
-  if (version >= V1_2)
-    to.list(closed, ({ era, time }) => {
-      to.natural(era);
-      to.natural(time);
-    });
+  to.natural(version);
+  to.optional(floor, (id) => encodeVoteId(to, id, nodes));
+  to.list(closed, ({ era, time }) => {
+    to.natural(era);
+    to.natural(time);
+  });
   to.list(origins, ({ origin, number }) => {
     nodes.encode(to, origin);
     encodeNumber(to, number);
@@ -171,13 +169,12 @@ export function encodeAcks(
 
 export function decodeAcks(from: ByteReader, nodes: NodeCodec): Acks {
   const horizon = from.natural('horizon');
-  const head = from.choice(2 * (LATEST_VERSION + 1), 'cluster version');
-  const floor = head & 1 ? decodeVoteId(from, nodes) : null;
-  const version = (head >> 1) as ClusterVersion;
-  const closed =
-    version >= V1_2
-      ? from.list('closed times', () => ({ era: from.natural('era'), time: from.natural('closed time') }))
-      : NO_ACKS.closed;
+  const version = from.choice(LATEST_VERSION + 1, 'cluster version');
+  const floor = from.optional('entry floor', () => decodeVoteId(from, nodes));
+  const closed = from.list('closed times', () => ({
+    era: from.natural('era'),
+    time: from.natural('closed time'),
+  }));
   const seen = new Set<NodeId>();
   const origins = from.list('ack numbers', () => {
     const origin = nodes.decode(from, 'ack origin');
@@ -258,7 +255,7 @@ function encodeKey(to: ByteWriter, { id, digest, retention, sequence, mustExist,
 
 function decodeKey(from: ByteReader): Key {
   const id = decodeEntryId(from);
-  const digest = decodeDigest(from);
+  const digest = from.characters(DIGEST_LENGTH, 'digest');
   const retention = from.choice(MAX_RETENTION_MS + 1, 'retention');
   const flags = from.choice(2 * MUST_BE_RETRY, 'flags of a key');
   const sequence =

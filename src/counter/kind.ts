@@ -8,7 +8,6 @@ import type { Bounds } from './limits/bounds.ts';
 import type { Assignment, PolicyRule } from './limits/policy.ts';
 import type { OperationResult } from './result.ts';
 import type { Expiry, Value } from './value.ts';
-import type { ClusterVersion } from './version.ts';
 
 /** What all kinds of operations have. `O` is the operation's plain data type, tagged by `type`. */
 export interface AnyKind<O extends { readonly type: string }> {
@@ -16,8 +15,6 @@ export interface AnyKind<O extends { readonly type: string }> {
   readonly code: number;
   /** The permission that a client needs. A `read` operation must never change the value. */
   readonly right: 'read' | 'add' | 'assign' | 'admin';
-  /** The lowest cluster version at which every member knows the kind. */
-  readonly since: ClusterVersion;
   /** Whether the operation can change the value or an entry. If not, metrics count it as a read. */
   isWrite(operation: O): boolean;
   /** The operation itself if it has bounds, which the dashboard shows, and otherwise null. */
@@ -42,9 +39,9 @@ export interface Kind<O extends { readonly type: string }> extends AnyKind<O> {
   /**
    * Must be deterministic, because the proposer runs it to compute the next state, and the origin runs it again to compute
    * the client's result. `value` has already been expired as of `now`. The two may run different releases, so a change of
-   * behavior must depend on `version`.
+   * behavior needs a new field or kind, which origins use only from the next cluster version on.
    */
-  apply(value: Value, operation: O, now: number, version: ClusterVersion): OperationResult;
+  apply(value: Value, operation: O, now: number): OperationResult;
   /** Whether the operation can set a TTL or start a rate limit window. If so, it needs a synchronized clock. */
   setsExpiry(operation: O): boolean;
   /**
@@ -99,8 +96,6 @@ export interface EntryKind<O extends { readonly type: string }> extends AnyKind<
   readonly isUrgent: boolean;
   /** Its label in the metrics of holds, or null if they don't count it. */
   readonly holdMetric: 'place' | 'commit' | 'void' | 'extend' | 'resize' | null;
-  /** The operation without the fields that were added after `version`. It is sent in that form, and hashed in the form of 1.0. */
-  downgraded(operation: O, version: ClusterVersion): O;
   /** `value` has already been expired as of `input.now`. */
   apply(value: Value, operation: O, input: EntryInput): EntryOutcome;
 }
@@ -109,7 +104,6 @@ export interface EntryInput {
   readonly now: number;
   /** `now`, or the horizon if that is later. No entry that has expired outlasted it. */
   readonly keyTime: number;
-  readonly version: ClusterVersion;
   readonly key: Key;
   /** What the key's entry contains, or null if there is none or it has expired. */
   readonly content: Content | null;

@@ -12,7 +12,6 @@ import {
   type Governed,
   NO_ASSIGNMENT,
   type PolicyRule,
-  planAt,
   type Resolved,
   underPlan,
   type WithPlan,
@@ -38,7 +37,6 @@ import { type SetValue, set } from './ops/set.ts';
 import { voidHold } from './ops/void-hold.ts';
 import type { OperationResult } from './result.ts';
 import { isSameValue, NOTHING, type Value, valueAt } from './value.ts';
-import { type ClusterVersion, LATEST_VERSION, V1_2 } from './version.ts';
 
 const KINDS = {
   add,
@@ -104,41 +102,24 @@ export function isUrgent(operation: AnyOperation): boolean {
   return entryKindOf(operation)?.isUrgent ?? false;
 }
 
-/** See `EntryKind.downgraded`. */
-export function downgraded<O extends AnyOperation>(operation: O, version: ClusterVersion): O {
-  if (version === LATEST_VERSION || !isEntryOperation(operation)) return operation;
-  const kind: EntryKind<EntryOperation> = entryKindsByType[operation.type];
-  return kind.downgraded(operation, version) as O;
-}
-
 export function applyEntryOperation(
   value: Value,
   operation: EntryOperation,
   input: EntryInput,
 ): EntryOutcome {
   const kind: EntryKind<EntryOperation> = entryKindsByType[operation.type];
-  return kind.apply(valueFor(operation, valueAt(value, input.now, input.version)), operation, input);
+  return kind.apply(valueFor(operation, valueAt(value, input.now)), operation, input);
 }
 
-/** Applies `operation` to `value` as of the Unix time `now`, in milliseconds, by the rules of `version`. */
-export function applyOperation(
-  value: Value,
-  operation: Operation,
-  now: number,
-  version: ClusterVersion = LATEST_VERSION,
-): OperationResult {
-  return kindOf(operation).apply(valueFor(operation, valueAt(value, now, version)), operation, now, version);
+/** Applies `operation` to `value` as of the Unix time `now`, in milliseconds. */
+export function applyOperation(value: Value, operation: Operation, now: number): OperationResult {
+  return kindOf(operation).apply(valueFor(operation, valueAt(value, now)), operation, now);
 }
 
 /** The current value as `operation` finds it. Any operation that knows the plan labels the periods that have none. */
 function valueFor(operation: AnyOperation, current: Value): Value {
   const bounds = (operation as WithPlan).currentPlan ?? (operation as Bounds);
   return bounds.terms?.billing ? labeled(current, bounds.terms.billing, bounds.limits) : current;
-}
-
-/** The lowest cluster version that can apply `operation`. */
-export function sinceOf({ type }: AnyOperation): ClusterVersion {
-  return ALL_KINDS[type].since;
 }
 
 /** Whether a policy decides anything about `operation` that depends on the counter's assignment. */
@@ -169,14 +150,13 @@ export function resolved<O extends AnyOperation & Governed>(
   operation: O,
   assignment: Assignment,
   now: number,
-  version: ClusterVersion,
 ): O {
   const { policy } = operation;
   if (policy === undefined) return operation;
   const kind = ALL_KINDS[operation.type];
   const charge = kind.bounds(operation);
-  if (charge === null && (!kind.takesPlan || version < V1_2)) return operation;
-  const plan = planAt(policy.resolve(assignment, now), version);
+  if (charge === null && !kind.takesPlan) return operation;
+  const plan = policy.resolve(assignment, now);
   return charge === null
     ? { ...operation, currentPlan: plan.bounds, policy: undefined }
     : (underPlan(charge, plan) as AnyOperation as O);
@@ -249,16 +229,11 @@ export function mayBeRejected(operation: Operation): boolean {
  * Whether `operation` is rejected, or saturates, and leaves `value` as it is at `now`. Other rejections start a TTL or
  * raise a bucket's rate.
  */
-export function isPureRejection(
-  value: Value,
-  operation: Operation,
-  now: number,
-  version: ClusterVersion = LATEST_VERSION,
-): boolean {
+export function isPureRejection(value: Value, operation: Operation, now: number): boolean {
   const whenBlocked = kindOf(operation).whenBlocked(operation);
   if (whenBlocked === null) return false;
-  const before = valueAt(value, now, version);
-  const result = kindOf(operation).apply(valueFor(operation, before), operation, now, version);
+  const before = valueAt(value, now);
+  const result = kindOf(operation).apply(valueFor(operation, before), operation, now);
   const isRejected = result.type !== 'counted' || whenBlocked === 'saturates';
   return isRejected && isSameValue(before, result.value);
 }
@@ -267,7 +242,7 @@ export function isPureRejection(
 export function createsNothing(operation: Operation, now: number): boolean {
   const result = applyOperation(NOTHING, operation, now);
   if (assignmentAfter(NO_ASSIGNMENT, operation, result) !== NO_ASSIGNMENT) return false;
-  const { exists, holds, meters, credits } = valueAt(result.value, now, LATEST_VERSION);
+  const { exists, holds, meters, credits } = valueAt(result.value, now);
   return !exists && holds === null && meters.length === 0 && credits === undefined;
 }
 

@@ -5,7 +5,6 @@ import { MAX_CALENDAR_BYTES } from '../limits.ts';
 import { decodeGrant, encodeGrant, type GrantReport } from './accounts/credits.ts';
 import type { Meter } from './limits/meters.ts';
 import { decodeValue, encodeMetadata, hasTimes, NOTHING, type Value } from './value.ts';
-import { type ClusterVersion, V1_2 } from './version.ts';
 
 export const RESULT_TYPES = [
   /** The operation succeeded. */
@@ -38,7 +37,7 @@ export const RESULT_TYPES = [
   'hold too long',
   /** The hold has a higher revision, so it is no longer known whether this resize was applied. */
   'resize superseded',
-  /** The plan or the assignment blocks the customer. This and all later types need cluster version 1.2. */
+  /** The plan or the assignment blocks the customer. */
   'blocked',
   /** The ID belongs to a grant of another amount. */
   'grant mismatch',
@@ -53,8 +52,8 @@ export const RESULT_TYPES = [
 export type Rejection = Exclude<(typeof RESULT_TYPES)[number], 'counted'>;
 
 /** Whether another node, or a later attempt, may well get another result. A key doesn't store such a result. */
-export function isTransient({ type }: OperationResult, version: ClusterVersion): boolean {
-  return type === 'plan unknown' || (type === 'period ended' && version >= V1_2);
+export function isTransient({ type }: OperationResult): boolean {
+  return type === 'plan unknown' || type === 'period ended';
 }
 
 export const HOLD_STATUSES = ['held', 'expired', 'committed', 'voided', 'rejected'] as const;

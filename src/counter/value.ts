@@ -41,7 +41,6 @@ import {
   withoutLines,
   withStatus,
 } from './limits/meters.ts';
-import { type ClusterVersion, LATEST_VERSION, V1_2 } from './version.ts';
 
 /** A counter's TTL: the half-open interval [from, ends). */
 export interface Ttl {
@@ -66,7 +65,7 @@ export interface Value {
   /** At most MAX_METERS, plus the closed periods and those with a ledger. */
   readonly meters: readonly Meter[];
   readonly holds: Holds | null;
-  /** Only an erase removes them before they expire. Since cluster version 1.2. */
+  /** Only an erase removes them before they expire. */
   readonly credits?: Credits;
 }
 
@@ -88,8 +87,12 @@ export function hasTimes({ ttl, meters, holds, credits }: Metadata): boolean {
   return ttl !== null || meters.length > 0 || holds !== null || credits !== undefined;
 }
 
+export function keepsHistory({ meters, credits }: Pick<Value, 'meters' | 'credits'>): boolean {
+  return credits !== undefined || meters.some(({ history }) => history !== undefined);
+}
+
 /** Whether the stored value shows that its counter has been under a policy with history. */
-export function isAccount({ meters, credits }: Pick<Value, 'meters' | 'credits'>): boolean {
+function isAccount({ meters, credits }: Pick<Value, 'meters' | 'credits'>): boolean {
   return credits !== undefined || meters.some(({ ledger }) => ledger !== undefined);
 }
 
@@ -97,21 +100,20 @@ export function isAccount({ meters, credits }: Pick<Value, 'meters' | 'credits'>
  * The value at `now`, as it is stored and charged: without the windows, full buckets and holds that have ended. An expired
  * counter keeps only holds, closed meters and credits.
  */
-export function valueAt(value: Value, now: number, version: ClusterVersion): Value {
-  return advancedTo(value, now, true, version);
+export function valueAt(value: Value, now: number): Value {
+  return advancedTo(value, now, true);
 }
 
 /** The value that a client sees at `now`. It lacks the closed meters, which only guard against a clock that is set back. */
 export function visibleValue(value: Value, now: number): Value {
-  return advancedTo(value, now, false, LATEST_VERSION);
+  return advancedTo(value, now, false);
 }
 
-function advancedTo(value: Value, now: number, keepsClosed: boolean, version: ClusterVersion): Value {
+function advancedTo(value: Value, now: number, keepsClosed: boolean): Value {
   if (!hasTimes(value)) return value;
   const ttl = value.ttl === null ? null : shifted(value.ttl, now);
   const live = holdsAt(value.holds, now);
-  if (ttl !== null && ttl.kind === undefined && now >= ttl.ends)
-    return afterFixedTtl(value, live, now, version);
+  if (ttl !== null && ttl.kind === undefined && now >= ttl.ends) return afterFixedTtl(value, live, now);
   const meters: Meter[] = [];
   let open = 0;
   for (const stored of value.meters) {
@@ -173,21 +175,12 @@ export function withEndsUntil(value: Value, time: number): Value {
 }
 
 /**
- * The history outlives the counter, so from cluster version 1.2 on, holds can still be committed to its periods. Those of an
+ * The history outlives the counter, so holds can still be committed to its periods. Those of an
  * account stay in its total too, as after a delete, because that is how they reserve credits.
  */
-function afterFixedTtl(
-  { meters: before, credits }: Value,
-  live: Holds | null,
-  now: number,
-  version: ClusterVersion,
-): Value {
+function afterFixedTtl({ meters: before, credits }: Value, live: Holds | null, now: number): Value {
   const meters =
-    before.length === 0
-      ? before
-      : closedEarly(before).flatMap(
-          (one) => retained(version < V1_2 ? { ...one, tag: 0 } : one, live, now) ?? [],
-        );
+    before.length === 0 ? before : closedEarly(before).flatMap((one) => retained(one, live, now) ?? []);
   const kept = heldOnlyIn(live, meters);
   const holds = isAccount({ meters, credits }) ? kept : nextGeneration(kept);
   return expired(meters, holds, credits && usableCredits(credits, meters, holds, now));
@@ -319,14 +312,10 @@ export function summaryOf(value: Value, now: number, isFinal = false): Value {
   let holds = summarized(value.holds);
   if (meters.some(isClosedPeriod)) {
     const last = meters.filter(isClosedPeriod).reduce((a, b) => (droppedAt(b) > droppedAt(a) ? b : a));
-    // On nodes of 1.2.0, a delete without a plan keeps the holds only if some period has a ledger.
-    const witness = isFinal || last.ledger ? last : meters.find(({ ledger }) => ledger !== undefined);
     // The holds of a closed period may need credits.
     const isHeld = ({ tag }: Meter) => value.credits !== undefined && heldIn(holds, tag) > 0n;
     const decidesNext = (one: Meter) => !isFinal && (blockedUntil(one, now) > now || isHeld(one));
-    meters = meters.filter(
-      (one) => !isClosedPeriod(one) || one === last || one === witness || decidesNext(one),
-    );
+    meters = meters.filter((one) => !isClosedPeriod(one) || one === last || decidesNext(one));
     holds = heldOnlyIn(holds, meters);
   }
   if (meters.some(({ ledger }) => ledger?.lines.length)) meters = meters.map(withoutLines);
@@ -451,7 +440,7 @@ const TTL_KINDS = [null, 'fixed', 'idle', 'bucket'] as const;
 /** Encoded metadata starts with one byte: two flags, the index of its kind of TTL, and the number of meters. */
 const [EXISTS, HAS_HOLDS, ONE_TTL_KIND, ONE_METER] = [1, 2, 4, 16];
 
-/** Added to that, since cluster version 1.2. */
+/** Added to that. */
 const HAS_CREDITS = 2 * ONE_METER * MAX_STORED_METERS;
 
 export function encodeMetadata(to: ByteWriter, { exists, ttl, meters, holds, credits }: Metadata): void {

@@ -1,18 +1,20 @@
 /**
- * The cluster version selects the formats and rules that nodes use (docs/internals/protocol.md, "Cluster version"). As in etcd, it
- * rises once every member supports a higher one, and never decreases.
+ * The cluster version selects what nodes send and store (docs/internals/protocol.md, "Cluster version"). As in etcd, it rises once
+ * every member supports a higher one, and never decreases. It is also the number of the peer protocol and of the store format.
  */
+export type ClusterVersion = number;
 
-/** The release that introduced each version. */
-export const VERSION_NAMES = ['1.0', '1.1', '1.2'] as const;
-
-export const [V1_0, V1_1, V1_2] = [0, 1, 2] as const;
-export type ClusterVersion = typeof V1_0 | typeof V1_1 | typeof V1_2;
-
-/**
- * The lowest version that this node runs at. Records and digests from 1.0 remain on disk and in backups, so its encodings are
- * still read.
- */
-export const OLDEST_VERSION: ClusterVersion = V1_1;
+/** The lowest version that this node runs at, and the one at which a new cluster starts. */
+export const OLDEST_VERSION: ClusterVersion = 17;
+/** The release that introduced each version, from the oldest on. */
+const RELEASES = ['2.0'];
 /** The highest version that this node supports. */
-export const LATEST_VERSION: ClusterVersion = V1_2;
+export const LATEST_VERSION: ClusterVersion = OLDEST_VERSION + RELEASES.length - 1;
+
+export function releaseOf(version: ClusterVersion): string {
+  return version < OLDEST_VERSION ? '1.x' : (RELEASES[version - OLDEST_VERSION] ?? 'a later release');
+}
+
+/** What to do about a node or a data directory below OLDEST_VERSION. */
+export const MIGRATION_ADVICE =
+  'run `quorate export` with 1.x, then `quorate import` into a new cluster with empty data directories';

@@ -2,7 +2,6 @@ import type { NodeEnvironment } from '../cluster/environment.ts';
 import type { StoredEntries } from '../counter/entries/keys.ts';
 import type { EntryRow } from '../counter/entries/recent-entries.ts';
 import type { ClosedTimes } from '../counter/register/closed-time.ts';
-import type { ClusterVersion } from '../counter/version.ts';
 import { compareVotes, higherVote, type NodeId, type VoteId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
 import { NameMap } from '../store/name-map.ts';
@@ -67,10 +66,6 @@ export class EntryRows implements StoredEntries {
 
   get closed(): ClosedTimes {
     return this.#options.environment.closed;
-  }
-
-  get version(): ClusterVersion {
-    return this.#options.environment.version;
   }
 
   get isFull(): boolean {

@@ -15,7 +15,6 @@ import type { Client } from '../auth/access.ts';
 import { UNBOUNDED } from '../counter/limits/bounds.ts';
 import type { Policy } from '../counter/limits/policy.ts';
 import { type Add, plainAdd } from '../counter/ops/add.ts';
-import { type ClusterVersion, V1_2 } from '../counter/version.ts';
 import { MAX_ALL_OR_NOTHING, MAX_DESCRIPTORS_PER_CALL } from '../limits.ts';
 import { quote } from '../observe/quote.ts';
 import { namePart } from '../policy/patterns.ts';
@@ -149,7 +148,7 @@ function hitsOf(
       return invalid(`the limit of ${quote(counter)} needs a unit from SECOND to YEAR; got ${limit?.unit}`);
     const amount = descriptor.hitsAddend?.value ?? BigInt(hitsAddend || 1);
     const charge = { ...plainAdd(amount), limits: bounds.limits, expiry: bounds.expiry };
-    const add = isNegativeHits ? refundOf(charge, policy, service.clusterVersion) : charge;
+    const add = isNegativeHits ? refundOf(charge, policy) : charge;
     const details = whyForbidden(counter, add, context);
     if (details !== null) return { code: status.PERMISSION_DENIED, details };
     hits.push({ counter, policy, add });
@@ -162,8 +161,8 @@ function invalid(details: string): GrpcFailure {
 }
 
 /** A billed refund doesn't stop at 0, or a reset of the value would keep it off the invoice. */
-function refundOf(charge: Add, policy: Policy | null, version: ClusterVersion): Add {
-  const isSigned = policy !== null && policy.billingUnit !== null && version >= V1_2;
+function refundOf(charge: Add, policy: Policy | null): Add {
+  const isSigned = policy !== null && policy.billingUnit !== null;
   return { ...charge, amount: -charge.amount, min: isSigned ? null : 0n, saturates: true };
 }
 

@@ -41,7 +41,7 @@ export const COLUMNS = [
 ];
 
 /**
- * Gives the current plan to a period that has no ledger, because it is from version 1.1 or from before `history` was turned
+ * Gives the current plan to a period that has no ledger, because it is imported or from before `history` was turned
  * on. Those are the rows that the counter's next write labels in the same way.
  */
 export function withPlan(

@@ -13,7 +13,7 @@ import {
   REMOVED,
 } from '../cluster/membership.ts';
 import { counts, zero } from '../counter/register/state.ts';
-import { type ClusterVersion, VERSION_NAMES } from '../counter/version.ts';
+import { type ClusterVersion, MIGRATION_ADVICE, OLDEST_VERSION, releaseOf } from '../counter/version.ts';
 import { CLAIM_LOG_INTERVAL_TICKS, CLAIM_TTL_TICKS, COUNTERS_PER_PAGE } from '../limits.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
@@ -207,7 +207,8 @@ export class Admission {
 /** Why a node can't be a member, phrased to follow its address. Null if it supports the cluster version. */
 export function checkVersion(supported: number, version: ClusterVersion): string | null {
   if (supported >= version) return null;
-  return `runs Quorate ${VERSION_NAMES[supported]}, but the cluster version is ${VERSION_NAMES[version]}: upgrade that node`;
+  const advice = supported < OLDEST_VERSION ? `to keep its data, ${MIGRATION_ADVICE}` : 'upgrade that node';
+  return `runs Quorate ${releaseOf(supported)}, but the cluster version is ${releaseOf(version)}: ${advice}`;
 }
 
 /**

@@ -13,7 +13,7 @@ import {
   neverHadMajority,
   REMOVED,
 } from '../cluster/membership.ts';
-import { LATEST_VERSION } from '../counter/version.ts';
+import { LATEST_VERSION, OLDEST_VERSION } from '../counter/version.ts';
 import { DECISION_TIMEOUT_MS } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import type { ListenAddress, Settings } from '../settings.ts';
@@ -21,7 +21,7 @@ import type { NodeStore } from '../store/store.ts';
 import { FOREIGN, type LinkRejection } from '../transport/hello.ts';
 import type { Links } from '../transport/links.ts';
 import type { Invitation, JoinStatus } from '../transport/peer-routes.ts';
-import { type Admission, hasVotes } from './admission.ts';
+import { type Admission, checkVersion, hasVotes } from './admission.ts';
 import type { LocalNode } from './members.ts';
 import { isSame, joinStatusOf, Reconfiguration, relay } from './reconfiguration.ts';
 import { identify, sameNode } from './self-discovery.ts';
@@ -38,7 +38,7 @@ interface Host {
   readonly links: Links;
   locate(): Promise<void>;
   greet(membership: Membership, addresses: readonly Address[]): Promise<unknown>;
-  replace(membership: Membership, startsAtLatest: boolean): Promise<Error | null>;
+  replace(membership: Membership): Promise<Error | null>;
 }
 
 interface BootstrapOptions {
@@ -172,23 +172,24 @@ export class Bootstrap {
     const membership = firstMembership(node.id, address, addresses);
     // If the peers remember a different store at this address, this node was wiped and must not bootstrap again.
     const others = addresses.filter((other) => other !== address);
-    const [startsAtLatest, ids] = await Promise.all([
-      supportLatest(node, others),
-      // A peer's list is already in effect, so rejecting it would only keep this node out.
-      node.links.identify(sender === 'operator' ? others : []),
+    // A peer's list is already in effect, so rejecting it would only keep this node out.
+    const checked = sender === 'operator' ? others : [];
+    const [outdated, ids] = await Promise.all([
+      outdatedNode(node, checked),
+      node.links.identify(checked),
       node.greet(membership, [...new Set([...others, ...rejectedBy])]),
     ]);
     if (node.admission.rejection !== null) return rejected(node);
     const twice = listedTwice(new Map([[address, this.#store.identity], ...ids]));
     if (twice !== null) return sameNode(twice);
-    const foreign = foreignNode(node, others);
-    if (foreign !== null) return { type: 'conflict', reason: foreign };
+    const obstacle = outdated ?? foreignNode(node, others);
+    if (obstacle !== null) return { type: 'conflict', reason: obstacle };
     if (this.#reserved !== null && performance.now() < this.#reserved.until) {
       const reason = `${this.#reserved.by} is adding this node to its cluster; nothing was changed`;
       return { type: 'conflict', reason, isTransient: true };
     }
     // Check again, because this node may have voted during the handshakes.
-    return this.#canBootstrap(addresses) ? this.#install(membership, startsAtLatest) : this.#change(request);
+    return this.#canBootstrap(addresses) ? this.#install(membership) : this.#change(request);
   }
 
   /**
@@ -237,19 +238,23 @@ export class Bootstrap {
     return { status: outcome.type === 'unavailable' ? 503 : 409, reason: outcome.reason };
   }
 
-  async #install(membership: Membership, startsAtLatest = false): Promise<ConfigResult> {
+  async #install(membership: Membership): Promise<ConfigResult> {
     const node = this.#node;
-    const error = await node.replace(membership, startsAtLatest);
+    const error = await node.replace(membership);
     if (error !== null) return unavailable(storeFailed(error));
     if (node.admission.rejection !== null) return rejected(node);
     return { type: 'configured', self: membership.address, changed: true };
   }
 }
 
-/** A node that doesn't respond may run the previous release, and one in a later epoch may have added such a node. */
-async function supportLatest({ links }: Host, addresses: readonly Address[]): Promise<boolean> {
+/** Why this node must not bootstrap: a listed node runs a release that it could never connect to. Null if none is known to. */
+async function outdatedNode({ links }: Host, addresses: readonly Address[]): Promise<string | null> {
   const statuses = await Promise.all(addresses.map((address) => joinStatusOf(links, address, null)));
-  return statuses.every((one) => one !== null && one.epoch <= 1 && one.supportedVersion >= LATEST_VERSION);
+  for (const [at, status] of statuses.entries()) {
+    const outdated = status && checkVersion(status.supportedVersion, OLDEST_VERSION);
+    if (outdated !== null) return `${addresses[at]} ${outdated}; nothing was changed`;
+  }
+  return null;
 }
 
 /** Two addresses that lead to the same node, or null. The second would be a member that never responds. */

@@ -11,7 +11,7 @@ import type { ConfigRequest, ConfigResult } from '../api/service.ts';
 import { type Address, isListedIn, type Member, type NodeChange } from '../cluster/configuration.ts';
 import { type KnownNode, type Membership, membersOf } from '../cluster/membership.ts';
 import { tryParseJson } from '../codec/configuration.ts';
-import type { ClusterVersion } from '../counter/version.ts';
+import { type ClusterVersion, LATEST_VERSION } from '../counter/version.ts';
 import { isErrorCode } from '../error-codes.ts';
 import {
   CLONE_CHECK_TIMEOUT_MS,
@@ -311,11 +311,8 @@ async function latestEpoch(
     0,
     MAX_CLONE_CHECK_PEERS,
   );
-  const query = { type: 'joinStatus', reservedBy: null } as const;
   const timeout = CLONE_CHECK_TIMEOUT_MS + QUERY_ROUND_TRIPS * links.mesh.farthest;
-  const statuses = await Promise.all(
-    queried.map((address) => queryPeer(links.requestPeer, address, query, joinStatusSchema, timeout)),
-  );
+  const statuses = await Promise.all(queried.map((address) => joinStatusOf(links, address, null, timeout)));
   return Math.max(members.membership.configuration.epoch, ...statuses.map((one) => one?.epoch ?? 0));
 }
 
@@ -374,8 +371,10 @@ export function joinStatusOf(
   { requestPeer }: Pick<Links, 'requestPeer'>,
   node: Address,
   reservedBy: Address | null,
+  timeoutMs?: number,
 ) {
-  return queryPeer(requestPeer, node, { type: 'joinStatus', reservedBy }, joinStatusSchema);
+  const query = { type: 'joinStatus', reservedBy, supportedVersion: LATEST_VERSION } as const;
+  return queryPeer(requestPeer, node, query, joinStatusSchema, timeoutMs);
 }
 
 function isRemoved(membership: Membership, id: NodeId): boolean {

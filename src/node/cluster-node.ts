@@ -295,7 +295,7 @@ export class ClusterNode {
   }
 
   /** Persists `membership` and restarts the core with it. Resolves with an error if the store fails. */
-  async replace(membership: Membership, startsAtLatest: boolean): Promise<Error | null> {
+  async replace(membership: Membership): Promise<Error | null> {
     const previous = this.#core;
     this.#core = null;
     if (previous !== null) await new Promise<void>((resolve) => previous.settle(resolve));
@@ -305,7 +305,7 @@ export class ClusterNode {
     const error = await new Promise<Error | null>((resolve) => this.#options.store.write(write, resolve));
     if (error !== null) this.#fail(error);
     // A peer may have rejected this node during the write.
-    else if (this.admission.rejection === null) this.#join(membership, startsAtLatest);
+    else if (this.admission.rejection === null) this.#join(membership);
     return error;
   }
 
@@ -359,7 +359,7 @@ export class ClusterNode {
     });
   }
 
-  #join(membership: Membership, startsAtLatest = false): void {
+  #join(membership: Membership): void {
     const { settings, store, trace } = this.#options;
     const { self } = membership;
     const nodes = membersOf(membership).voters.map(({ name }) => name);
@@ -370,7 +370,6 @@ export class ClusterNode {
     this.#connectedBy = null;
     this.#core = new Core({
       membership,
-      startsAtLatest,
       store: tracing?.store(store) ?? store,
       transport: tracing?.transport(this.links) ?? this.links,
       network: this.links.mesh,

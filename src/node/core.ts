@@ -88,9 +88,7 @@ export interface CoreOptions
   readonly isDiskFull?: (() => boolean) | undefined;
   /** Tests lower this to make operations wait for evictions. The default is MAX_RECENT_ENTRIES_BYTES. */
   readonly maxRecentBytes?: number;
-  /** Set for a new cluster whose members all support the latest version. */
-  readonly startsAtLatest?: boolean;
-  /** Tests lower this to stand in for an older release. */
+  /** Tests raise this to stand in for the next release. */
   readonly supportedVersion?: ClusterVersion;
   /** Tests lower this to make recovery race with coordinators. The default is RECOVERY_DELAY_TICKS. */
   readonly recoveryDelay?: number;
@@ -202,7 +200,7 @@ export class Core implements LocalNode {
       left: () => options.left?.(),
     });
     this.#peers = new Peers(membership.peers, (peers, when) => this.#members.rememberPeers(peers, when));
-    this.#upgrade = new Upgrade(engine, supportedVersion, this.#members, options.startsAtLatest);
+    this.#upgrade = new Upgrade(engine, supportedVersion, this.#members);
     this.#election = new Election({ ...options, engine });
     this.#follower = new Follower(engine);
     const isInUse = () => this.#environment.now - this.#usedAt <= IN_USE_TICKS;

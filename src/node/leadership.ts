@@ -47,8 +47,6 @@ export async function moveLeader(core: Core, address: Address | null): Promise<C
       return { type: 'conflict', reason: `${name} is unreachable, slow, stopping or still catching up` };
     case 'busy':
       return { type: 'conflict', isTransient: true, reason: 'the leadership is already changing' };
-    case 'unsupported':
-      return { type: 'conflict', reason: 'moving the leadership requires cluster version 1.2' };
     case 'timed out':
       return { type: 'undecided', reason: `${name} did not confirm the change in time; check GET /leader` };
   }

@@ -48,11 +48,10 @@ import { backupOf, statesUnder } from '../backup/export.ts';
 import type { ClusterTime } from '../cluster/clocks.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { membersOf } from '../cluster/membership.ts';
-import { keepsHistory } from '../counter/limits/guard.ts';
 import { type Assignment, NO_ASSIGNMENT, type Policy } from '../counter/limits/policy.ts';
 import type { BatchedOperation, Operation } from '../counter/operation.ts';
 import { hasTtl, valueIn, visibleState } from '../counter/register/state.ts';
-import { latestValue, type Value, visibleValue } from '../counter/value.ts';
+import { keepsHistory, latestValue, type Value, visibleValue } from '../counter/value.ts';
 import type { ClusterVersion } from '../counter/version.ts';
 import type { CoreReply } from '../engine/requests.ts';
 import {

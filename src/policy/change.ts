@@ -5,9 +5,8 @@
 import { isAllowance } from '../counter/accounts/account.ts';
 import { longestPeriodOf } from '../counter/limits/calendar.ts';
 import { meterFor } from '../counter/limits/meters.ts';
-import { type Policy, planAt } from '../counter/limits/policy.ts';
+import type { Policy } from '../counter/limits/policy.ts';
 import type { Assign, ChangeContext, ChangeVerdict } from '../counter/ops/assign.ts';
-import { V1_2 } from '../counter/version.ts';
 import { assignmentOf, checkedLength, checkPhase, checkUntil, defined, planFields } from './assignment.ts';
 import type { Fields } from './fields.ts';
 import {
@@ -16,7 +15,6 @@ import {
   canonicalJson,
   decodeAssignment,
   encodeAssignment,
-  hasNewMembers,
   hasSizes,
   lastingOf,
   membersOf,
@@ -110,14 +108,11 @@ function changeOf(
     try {
       const result = compute(context);
       if (result === null) return { type: 'undecided', plan: plan() };
-      const form = context.version < V1_2 ? withoutNeedlessThen(result) : result;
       const assignment = encodeAssignment({
-        ...form,
-        until: untilOf(policy, form, context),
+        ...result,
+        until: untilOf(policy, result, context),
         revision: revision === null ? undefined : (revision ?? stored),
       });
-      if (context.version < V1_2 && hasNewMembers(assignment))
-        return { type: 'undecided', plan: { ...plan(), needsUpgrade: true } };
       return { type: 'changed', assignment: checkedLength(assignment) };
     } catch (error) {
       if (error instanceof InvalidBounds) return { type: 'invalid', reason: error.message };
@@ -131,29 +126,17 @@ function changeOf(
 function untilOf(
   policy: Policy,
   { plan, overrides, until }: ParsedAssignment,
-  { value, now, version }: ChangeContext,
+  { value, now }: ChangeContext,
 ): number {
   if (until !== PERIOD_END) return until;
   const found = policy.resolve(encodeAssignment({ plan, overrides, until: Infinity }), now);
-  const calendars = planAt(found, version)
-    .bounds.limits.filter((limit) => limit.type === 'calendar')
+  const calendars = found.bounds.limits
+    .filter((limit) => limit.type === 'calendar')
     .sort((a, b) => longestPeriodOf(b.calendar) - longestPeriodOf(a.calendar));
   const limit = calendars.find((one) => isAllowance(one, found.bounds.terms?.billing)) ?? calendars[0];
   if (limit === undefined)
     throw new InvalidBounds('until: period-end requires a plan with a calendar limit, like 1000/month');
   return meterFor(value.meters, limit, now)?.ends ?? limit.ends[0];
-}
-
-/** The same assignment in a form that version 1.1 can read, if there is one. */
-function withoutNeedlessThen(parsed: ParsedAssignment): ParsedAssignment {
-  const { plan, overrides, until, next } = parsed;
-  if (next === undefined || isSamePhase(next, parsed))
-    return { plan, overrides, until: next ? Infinity : until };
-  return isSamePhase(next, lastingOf(parsed)) ? { plan, overrides, until } : parsed;
-}
-
-function isSamePhase(a: Phase, b: Phase): boolean {
-  return JSON.stringify(phaseJson(a)) === JSON.stringify(phaseJson(b));
 }
 
 function phaseJson({ plan, overrides }: Phase): AssignmentJson {
@@ -265,8 +248,7 @@ function scheduleOf(
   const before = patch.next && isNew ? newThen(stored, patch.next) : stored;
   const lasting = merged(before, patch.until === undefined ? patch : cycleIn(patch, before));
   if (patch.next) return { until, next: merged(lasting, patch.next) };
-  const scheduled = { ...first, until, next: lasting };
-  return isTemporary && current.next === undefined ? withoutNeedlessThen(scheduled) : scheduled;
+  return { until, next: lasting };
 }
 
 /** The zone and the billing day that a patch sets. If they ended with `until`, the customer would get a second allowance. */

@@ -325,9 +325,8 @@ function definitionOf(name: string, json: unknown, path: Path): Definition {
       [...path, 'default'],
       `default must be one of the policy's plans; got ${quote(defaultPlan)}`,
     );
-  const bill = billingUnit !== null && billingUnit !== units.at(-1) && { bill: billingUnit };
   const texts = plans.entries().map(([plan, fields]) => [plan, JSON.stringify(fieldsJson(fields))] as const);
-  return { name, ...matcher, mode, expiry, billingUnit, defaultPlan, plans: new Map(texts), ...bill };
+  return { name, ...matcher, mode, expiry, billingUnit, defaultPlan, plans: new Map(texts) };
 }
 
 /** The units that all plans keep history for, shortest first. With any other, a change of plan would leave a gap in the invoices. */
@@ -351,7 +350,7 @@ function billableUnits(plans: ReadonlyMap<string, Fields>, path: Path): readonly
 }
 
 function digestOf(definitions: readonly Definition[]): string {
-  const lines = definitions.flatMap(({ plans, billingUnit: _, ...policy }) =>
+  const lines = definitions.flatMap(({ plans, ...policy }) =>
     [...plans].map((plan) => JSON.stringify([policy, plan])),
   );
   return hash('sha256', lines.sort().join('\n')).slice(0, DIGEST_LENGTH);

@@ -216,8 +216,3 @@ function withinMaxLimits(plan: Fields, overrides: Fields): Fields {
   const limit = overrides.limit?.filter((one) => !excess.includes(one));
   return fieldsFrom(OVERRIDES, ({ name }) => valuesOf({ ...overrides, rate, limit }[name]));
 }
-
-/** Whether an assignment has a member that version 1.1 can't read, and would take for an unknown plan. */
-export function hasNewMembers(assignment: Assignment = NO_ASSIGNMENT): boolean {
-  return /"(overage|blocked|then|revision)"\s*:/.test(assignment);
-}

@@ -24,8 +24,6 @@ export interface Definition extends Omit<Policy, 'resolve'> {
   /** The file's `name`, if it has that instead of `prefix`. */
   readonly pattern?: Pattern | undefined;
   readonly defaultPlan: string | null;
-  /** The billing unit if it isn't the default. Only this is in the digest, which must match that of version 1.1 otherwise. */
-  readonly bill?: Policy['billingUnit'];
   /** Each plan's own and inherited fields, as JSON. Receiving thousands of parsed plans would stall the event loop. */
   readonly plans: ReadonlyMap<string, string>;
 }
@@ -64,7 +62,7 @@ export function planBounds({ mode, expiry }: Pick<Policy, 'mode' | 'expiry'>, fi
   if (mode === 'enforce') return bounds;
   if (bounds.max !== null)
     throw new InvalidBounds(`max requires the mode enforce, but the policy has ${mode}`, 'max');
-  return { ...bounds, mode };
+  return mode === 'soft' ? { ...bounds, mode } : bounds;
 }
 
 export class Policies {

@@ -331,10 +331,8 @@ function planErrorOf(action: CounterAction, { result, time, resolved }: Successf
     return overLimit(`${quote(counter)} is blocked by its plan or assignment`, resolved, result, time);
   if (type === 'plan unknown') return error(messageOf(planUnknown(counter)));
   if (type !== 'period ended') return null;
-  // A key has this result only if it was stored at cluster version 1.1, so a retry won't help.
-  const code = operationOf(action).key === undefined ? 'NOREPLICAS' : 'ERR';
   return error(
-    `${code} the nodes disagree about the period of the plan's limit; check their clocks and time zone data`,
+    `NOREPLICAS the nodes disagree about the period of the plan's limit; check their clocks and time zone data`,
   );
 }
 

@@ -33,23 +33,6 @@ export class NoStoreError extends StoreError {
   override readonly name = 'NoStoreError';
 }
 
-/** An upgrade must not skip a minor version. Version 1.1 converts the data file, and raises the cluster version. */
-export function needsVersion1_1(directory: string, reason: string): NoStoreError {
-  return new NoStoreError(
-    `${directory}: ${reason}, so it must be upgraded through Quorate 1.1, which can still open it. Run 1.1 on every member, ` +
-      'and remove any that are gone for good. Once `quorate status` shows cluster version 1.1 on each node, upgrade to this version',
-  );
-}
-
-/** The store is intact, but the node would have failed to start for another reason, which is the `cause`. */
-export class NotMigratedError extends Error {
-  override readonly name = 'NotMigratedError';
-
-  constructor(directory: string, cause: unknown) {
-    super(`${directory} was not migrated, because the node cannot start`, { cause });
-  }
-}
-
 /** A record is not what was written. */
 export class CorruptStoreError extends StoreError {
   override readonly name = 'CorruptStoreError';

@@ -18,7 +18,7 @@ import { freeListDamage } from './free-list.ts';
 import { JOURNAL_BYTES, recover } from './journal.ts';
 import { damaged } from './lmdb-format.ts';
 import { DATA_FILE } from './lmdb-store.ts';
-import { assertNotFormat7, type Identification, MANIFEST_FILE, Manifest } from './manifest.ts';
+import { type Identification, MANIFEST_FILE, Manifest } from './manifest.ts';
 import { takeSnapshot } from './snapshot.ts';
 import type { Snapshot } from './store.ts';
 
@@ -88,7 +88,6 @@ async function assertReadable(directory: string): Promise<void> {
       throw new NoStoreError(`${directory}: expected files that this user can read`, { cause });
     });
   }
-  assertNotFormat7(directory);
   if (names.includes(MANIFEST_FILE) || names.includes(DATA_FILE)) return;
   throw new NoStoreError(
     `${directory}: no node data found. If this node had data, treat its disk as lost: start the node, then run ` +

@@ -7,7 +7,6 @@ import type { Pending } from '../counter/batching/sum-batcher.ts';
 import { ID_LENGTH } from '../counter/entries/entry.ts';
 import type { EntryRow } from '../counter/entries/recent-entries.ts';
 import type { CounterTypes } from '../counter/register/state.ts';
-import { OLDEST_VERSION } from '../counter/version.ts';
 import { MAX_NAME_BYTES } from '../limits.ts';
 import { type Ballot, compareVotes, type VoteId } from '../paxos/ballot.ts';
 import { EMPTY_REGISTER, type Register } from '../paxos/message.ts';
@@ -49,7 +48,7 @@ export const INITIAL_SHARED_STATE: SharedState = {
   highest: null,
   commitPoint: null,
   purgePoint: null,
-  acks: { ...NO_ACKS, version: OLDEST_VERSION },
+  acks: NO_ACKS,
 };
 
 export interface RegisterWrite extends NamedRegister {

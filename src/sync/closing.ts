@@ -1,6 +1,5 @@
 import type { ClusterTime } from '../cluster/clocks.ts';
 import { type ClosedTime, currentOf, NOTHING_CLOSED } from '../counter/register/closed-time.ts';
-import { V1_2 } from '../counter/version.ts';
 import type { Engine } from '../engine/engine.ts';
 import { CLOSING_RETRY_TICKS } from '../limits.ts';
 import type { Snapshots } from './snapshots.ts';
@@ -27,7 +26,7 @@ export class Closing {
   close(time: number): ClosedTime['era'] {
     const { environment } = this.#engine;
     const { era } = currentOf(environment.closed);
-    if (environment.version >= V1_2) environment.raiseClosedTime({ era, time });
+    environment.raiseClosedTime({ era, time });
     return era;
   }
 

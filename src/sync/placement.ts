@@ -1,5 +1,4 @@
 import type { Heartbeat, Nominee } from '../cluster/messages.ts';
-import { V1_2 } from '../counter/version.ts';
 import type { Engine } from '../engine/engine.ts';
 import {
   DISTANCE_GAIN_MS,
@@ -19,7 +18,7 @@ export type Standing = Pick<Heartbeat, 'priority' | 'remoteness' | 'isPinned' | 
 export type Candidate = readonly [NodeId, Standing & Pick<Heartbeat, 'commitPoint'>];
 
 /** `unfit` is a node that is unreachable, slow, stopping or behind. After `timed out`, the move may still take effect. */
-export type MoveResult = 'moved' | 'unfit' | 'busy' | 'unsupported' | 'timed out';
+export type MoveResult = 'moved' | 'unfit' | 'busy' | 'timed out';
 
 interface Handover {
   readonly nominee: Nominee;
@@ -62,7 +61,6 @@ export class Placement {
 
   /** Empty while any member is too old to read it. */
   get standing(): Standing {
-    if (!this.#isSupported) return {};
     const [priority, { nominee }] = [this.#priority, this];
     const remoteness = this.#engine.environment.network.remoteness.highest;
     return {
@@ -79,8 +77,7 @@ export class Placement {
     const nominee = { node: node ?? shared.leader?.node ?? '', isPinned: node !== null };
     const current = this.#handover;
     const isRepeat = current?.nominee.node === nominee.node && current.nominee.isPinned === nominee.isPinned;
-    if (!this.#isSupported) done('unsupported');
-    else if (isRepeat && current.done !== undefined) current.done.push(done);
+    if (isRepeat && current.done !== undefined) current.done.push(done);
     else if (current !== null || this.isRetiring) done('busy');
     else if (node === null && shared.highest === null) done('moved');
     else if (nominee.node === '') done('busy');
@@ -111,7 +108,7 @@ export class Placement {
       this.#finishRetiring();
     }
     const mayMove = this.#isLeader && !this.isPinned && !this.isRetiring && this.#handover === null;
-    const better = mayMove && this.#isSupported ? this.#successors.filter((one) => this.#isBetter(one)) : [];
+    const better = mayMove ? this.#successors.filter((one) => this.#isBetter(one)) : [];
     this.#better = new Map(better.map(([node]) => [node, this.#better.get(node) ?? now]));
     const [best] = this.#better;
     if (best !== undefined) this.#nominateInTime(...best);
@@ -121,7 +118,7 @@ export class Placement {
   review(): void {
     if (this.#handover !== null) this.#reviewHandover(this.#handover);
     if (this.#retired === null || (this.#handover !== null && this.#isLeader)) return;
-    const [successor] = this.#isLeader && this.#isSupported ? this.#successors : [];
+    const [successor] = this.#isLeader ? this.#successors : [];
     if (successor === undefined) this.#finishRetiring();
     else this.#nominate(successor[0]);
   }
@@ -142,10 +139,6 @@ export class Placement {
 
   get #isLeader(): boolean {
     return this.#engine.shared.ownTerm !== null;
-  }
-
-  get #isSupported(): boolean {
-    return this.#engine.environment.version >= V1_2;
   }
 
   /** The candidates that are up to date, the best first. */

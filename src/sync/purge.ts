@@ -1,6 +1,5 @@
 import { finalFloor } from '../counter/entries/recent-entries.ts';
 import { isDead } from '../counter/register/state.ts';
-import { V1_2 } from '../counter/version.ts';
 import type { Engine } from '../engine/engine.ts';
 import {
   ABSENT_VOTER_TIMEOUT_MS,
@@ -138,17 +137,10 @@ export class Purge {
     this.#paces.entries.run(groupCommit.created.entries, this.#isInUse());
   }
 
-  /** The time by which a counter must have ended for this node to purge it now. */
-  get #endedBy(): number {
-    const { isSynchronized, time, version } = this.#engine.environment;
-    if (version >= V1_2) return this.#closing.finalizedTime;
-    return isSynchronized ? time - PURGE_DELAY_MS : 0;
-  }
-
   /** The time that this node could close now, or 0. All nodes round it alike, so that one flush serves them all. */
   get #closable(): number {
-    const { isSynchronized, time, version, nodes } = this.#engine.environment;
-    if (version < V1_2 || !isSynchronized || !this.#closing.mayFinalize) return 0;
+    const { isSynchronized, time, nodes } = this.#engine.environment;
+    if (!isSynchronized || !this.#closing.mayFinalize) return 0;
     const scale = scaleOf(nodes.length);
     const interval = Math.round(CLOSING_INTERVAL_MS * scale);
     return interval * Math.floor((time - CLOSING_DELAY_MS * scale) / interval);
@@ -156,7 +148,7 @@ export class Purge {
 
   /** Due times include PURGE_DELAY_MS, which is part of the stored format. Those of deleted counters are 0. */
   #purgeRecords(budget: number): number | null {
-    const [endedBy, closable, limit] = [this.#endedBy, this.#closable, this.#limit];
+    const [endedBy, closable, limit] = [this.#closing.finalizedTime, this.#closable, this.#limit];
     const before = this.purged;
     const due = this.#engine.store.due(Math.max(endedBy, closable) + PURGE_DELAY_MS, budget);
     for (const record of due) this.#purge(record, limit, endedBy, closable);

@@ -349,13 +349,7 @@ function withBigInts(_: string, value: unknown): unknown {
   if (typeof value === 'bigint') return `${value}n`;
   if (value === Infinity) return 'Infinity';
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
-  return Object.fromEntries(Object.entries(withTraceNames(value)).sort(([a], [b]) => (a < b ? -1 : 1)));
-}
-
-/** Traces keep two older names, so that the nodes of a rolling upgrade record the same texts and digests. */
-function withTraceNames(fields: { type?: unknown; ttl?: unknown }): object {
-  if ('meters' in fields) return { ...fields, ttl: undefined, period: fields.ttl };
-  return fields.type === 'lifetime' ? { ...fields, type: 'window' } : fields;
+  return Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
 /** Decimal below 2^53. Larger amounts are hexadecimal, which is much faster to convert. */
@@ -373,9 +367,7 @@ export function digest(state: CounterState): string {
   const origins = [...state.origins].map(
     ([origin, { number, total }]) => `${origin} ${numberText(number)} ${remainder(total)}`,
   );
-  // Without an assignment and an era, the digest is the same as in version 1.0.
-  const [assignment, era] = [state.assignment || undefined, state.era || undefined];
-  const ops = [JSON.stringify({ ...state, total: 0, origins: 0, assignment, era }, withBigInts)];
+  const ops = [JSON.stringify({ ...state, total: 0, origins: 0 }, withBigInts)];
   const text = hash([remainder(state.total), ...origins.sort(), ...ops].join('\n'));
   digests.set(state, text);
   return text;

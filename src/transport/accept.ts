@@ -62,7 +62,7 @@ export class LinkAcceptor {
   check({ headers, socket }: IncomingMessage): HelloVerdict {
     const host = this.#host();
     const theirs = decodeHello(headers[HELLO_HEADER]);
-    if ('reason' in theirs) return { ours: null, rejection: host === null ? NO_CONFIG : theirs };
+    if ('reason' in theirs) return { ours: null, rejection: theirs };
     const { admit, known } = this.#registry;
     if (host === null) return { ours: null, rejection: admit(theirs) ?? NO_CONFIG };
     const { settings } = host;

@@ -1,6 +1,5 @@
 /** Queries over the links, which save the connection that each HTTP request to a peer opens. */
 import type { LinkQuery } from '../cluster/messages.ts';
-import { V1_2 } from '../counter/version.ts';
 import { AwakeTimer } from '../net/awake-timer.ts';
 import type { Link } from './link.ts';
 
@@ -14,9 +13,9 @@ export class LinkQueries {
     this.#respond = respond;
   }
 
-  /** Resolves with null if the peer is too old for queries, if the link has a backlog or closes, or if no reply arrives in time. */
+  /** Resolves with null if the link has a backlog or closes, or if no reply arrives in time. */
   send(link: Link, query: string, timeoutMs: number): Promise<string | null> {
-    if (link.version < V1_2 || link.bufferedBytes > 0) return Promise.resolve(null);
+    if (link.bufferedBytes > 0) return Promise.resolve(null);
     const number = ++this.#lastNumber;
     return new Promise((resolve) => {
       const settle = (reply: string | null) => {

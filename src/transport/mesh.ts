@@ -11,7 +11,6 @@ import type { NetworkHealth } from '../cluster/environment.ts';
 import type { PeerMessage, Probe, ScriptMessage, Segment } from '../cluster/messages.ts';
 import { type LinkState, Suspicion, Topology } from '../cluster/topology.ts';
 import type { Acks } from '../counter/batching/acks.ts';
-import { V1_2 } from '../counter/version.ts';
 import {
   BUSY_DISK_MS,
   BUSY_UTILIZATION,
@@ -229,8 +228,7 @@ export class Mesh implements NetworkHealth {
   announceOverload(): void {
     if (this.#readClock() - this.#overload.sentAt < OVERLOAD_NOTICE_INTERVAL_MS) return;
     this.#overload.sentAt = this.#now;
-    for (const { active, hello } of this.#reachable.values())
-      if (hello !== null && hello.supportedVersion >= V1_2) active?.link.sendOverload();
+    for (const { active } of this.#reachable.values()) active?.link.sendOverload();
   }
 
   /** Whether a peer is reachable, and none has announced an overload lately. */
@@ -518,7 +516,6 @@ export class Mesh implements NetworkHealth {
     const link: Link = new Link({
       peer: route.address,
       channel,
-      version: theirs.supportedVersion,
       timings: () => (isTunnel ? atDistance(timings(), this.farthest) : this.timingsOf(route.address)),
       log: throttledLog,
       clock,

@@ -14,7 +14,7 @@ import {
   parseJson,
   tryParseJson,
 } from '../codec/configuration.ts';
-import { V1_0 } from '../counter/version.ts';
+import { OLDEST_VERSION } from '../counter/version.ts';
 import { ERROR_HEADER, PEER_REJECTED } from '../error-codes.ts';
 import { MAX_INVITATION_BODY, MAX_NODES, PEER_REQUEST_TIMEOUT_MS } from '../limits.ts';
 import { AwakeTimer } from '../net/awake-timer.ts';
@@ -37,13 +37,14 @@ import type { RequestPeer } from './peer-client.ts';
 export const HELLO_PATH = '/peer/hello';
 export const NONCE_PATH = '/peer/nonce';
 export const ID_PATH = '/peer/id';
-export const INVITATION_PATH = '/peer/configuration';
+/** Quorate 1.x has another path, so that neither version can configure a node of the other. */
+export const INVITATION_PATH = '/peer/invitation';
 const QUERY_PATH = '/peer/query';
 
 /** The cluster's state, offered to a node that lacks it. `address` is where the sender reached that node. */
 export interface Invitation extends ClusterState {
   readonly address: Address;
-  /** The sender's address. Older releases omit it. */
+  /** The sender's address. Omitted if the receiver was removed. */
   readonly from?: Address | undefined;
 }
 
@@ -57,7 +58,11 @@ const invitationSchema = z.object({
 
 export const querySchema = z.discriminatedUnion('type', [
   /** Can the receiver join a cluster? `reservedBy` is about to propose it, so it must stay available for that node. */
-  z.object({ type: z.literal('joinStatus'), reservedBy: addressSchema.nullable() }),
+  z.object({
+    type: z.literal('joinStatus'),
+    reservedBy: addressSchema.nullable(),
+    supportedVersion: z.int().min(OLDEST_VERSION),
+  }),
   /** Is the receiver linked to another process of node `id`? With `isLinked`, it must stop accepting earlier ones. */
   z.object({ type: z.literal('cloneCheck'), id: idSchema, instance: instanceSchema, isLinked: z.boolean() }),
 ]);
@@ -71,7 +76,7 @@ export const joinStatusSchema = z.object({
   isOldCopy: z.boolean(),
   /** 0 if the node is not in a cluster. */
   epoch: z.int().min(0),
-  supportedVersion: z.int().min(0).default(V1_0),
+  supportedVersion: z.int().min(0).default(0),
 });
 export type JoinStatus = z.infer<typeof joinStatusSchema>;
 

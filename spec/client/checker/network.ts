@@ -9,17 +9,14 @@ const FAULTS = [
   'stuck',
   'throttled',
   'cut off',
-  'old node',
+  'no batches',
 ] as const;
 const MAX_DELAY_MS = 500;
 
 /** Only a request with a key or a hold's ID is safe to duplicate. */
 const HAS_HOLD = /\/holds\/|hold=/;
-/** What version 1.1 responds to a batch. */
-const NOT_FOUND = {
-  status: 404,
-  headers: { 'Quorate-Error': 'not-found', 'Counter-Outcome': 'not-counted' },
-};
+/** From a proxy that doesn't allow the path of batches. */
+const NOT_FOUND = { status: 404 };
 
 const batchIn = ({ body }: RequestInit): { readonly path: string; readonly key?: string }[] =>
   JSON.parse(String(body)).requests;
@@ -70,7 +67,7 @@ export class Network {
 
     const fault = random.pick(FAULTS);
     if (fault === 'throttled') return new Response('a proxy turned the request away', { status: 429 });
-    if (fault === 'old node' && batch !== null) return new Response('no such path', NOT_FOUND);
+    if (fault === 'no batches' && batch !== null) return new Response('no such path', NOT_FOUND);
     if (fault === 'cut off' && batch !== null)
       return Promise.race([deliver().then((whole) => cutOff(whole, random)), aborted()]);
     if (fault === 'response lost') void deliver();

@@ -118,8 +118,6 @@ export class Coordinators {
       const isMismatch = result.type === 'none' && result.cause.result.type === 'hold mismatch';
       if (!(isMismatch && request.hasVariants)) request.results.add(result.type);
       request.isAnswered ||= result.type === 'all' || result.type === 'none' || result.type === 'ended';
-      if (result.type === 'unfinished' && result.isStuck)
-        throw new Violation('all or nothing', `${request.name} is stuck at ${result.name}`);
       this.#check(request);
       if (result.type === 'all' && request.holdTtl !== null && this.#random.chance(0.5))
         for (const { name } of parts) this.#clients.apply(host, name, withKey(COMMIT, request.key));

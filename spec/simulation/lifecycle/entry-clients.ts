@@ -6,7 +6,6 @@ import type { AnyOperation, EntryOperation, Operation } from '../../../src/count
 import { DELETE } from '../../../src/counter/ops/delete.ts';
 import { ERASE } from '../../../src/counter/ops/erase.ts';
 import { GET } from '../../../src/counter/ops/get.ts';
-import { V1_2 } from '../../../src/counter/version.ts';
 import { uuidAt } from '../../counter/uuids.ts';
 import type { SeededRandom } from '../../history/random.ts';
 import type { Cluster } from '../cluster.ts';
@@ -51,7 +50,7 @@ export class EntryClients {
   readonly #policies: ReadonlyMap<string, Bounds>;
   readonly #sent: Keyed[] = [];
   readonly #sequences: { readonly counter: string; readonly uuid: string; number: number }[] = [];
-  /** The IDs that holds are placed with, by their entries. Null in the runs whose holds have none, like those of 1.0. */
+  /** The IDs that holds are placed with, by their entries. Null in the runs whose holds have none, like some imported ones. */
   readonly #holdIds: Map<string, string> | null;
   #ids = 0;
 
@@ -86,14 +85,14 @@ export class EntryClients {
       else if (kind === 'several') this.#several(host);
       else if (kind === 'no key')
         this.#clients.apply(host, counter, this.#asOfNow(host, this.#operation(counter)));
-      else if (kind === 'delete') this.#clients.apply(host, counter, this.#removal(host));
+      else if (kind === 'delete') this.#clients.apply(host, counter, this.#removal());
       else if (this.#sent.length > 0) this.#attempt(host, random.pick(this.#sent));
     }
   }
 
-  /** Only an erase ends unfinished holds, once the cluster version allows it. */
-  #removal({ disk }: Host): Operation {
-    return disk.shared.acks.version >= V1_2 && this.random.chance(0.5) ? ERASE : DELETE;
+  /** Only an erase ends unfinished holds. */
+  #removal(): Operation {
+    return this.random.chance(0.5) ? ERASE : DELETE;
   }
 
   /** Describes a request that has never been answered, if there is one. */

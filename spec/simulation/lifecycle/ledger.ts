@@ -19,7 +19,6 @@ import {
 import { decodeState } from '../../../src/counter/register/state-format.ts';
 import { encodedState } from '../../../src/counter/register/vote.ts';
 import { hasTimes, visibleValue } from '../../../src/counter/value.ts';
-import { V1_2 } from '../../../src/counter/version.ts';
 import {
   compareBallots,
   compareVotes,
@@ -194,7 +193,6 @@ export class Ledger extends History {
       if (vote.state.exists && lineage.length > 0) this.count('re-created after a purge');
     }
     const name = nameOf(counter, vote);
-    proposal.model.version = vote.state.batches.at(-1)?.version ?? model.version;
     const closed = Math.max(
       0,
       ...by.closed.filter(({ era }) => era >= parent.write.era).map((one) => one.time),
@@ -385,7 +383,7 @@ export class Ledger extends History {
     if (compareBallots(promise, commitPoint?.ballot ?? null) > 0)
       throw new Violation('purged', `${what}, and forgets a promise`);
     if (!isDead(state, this.latestTime())) throw new Violation('purged', `${what}, which is not dead`);
-    if (acks.version >= V1_2 && hasTimes(state)) {
+    if (hasTimes(state)) {
       const { write } = this.#chosenUpTo(counter, chosen);
       write.purgedAfter = Math.min(write.purgedAfter, this.#purges++);
     }

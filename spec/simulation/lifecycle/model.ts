@@ -12,7 +12,6 @@ import type { PlaceHold } from '../../../src/counter/ops/hold.ts';
 import type { IfUnchanged } from '../../../src/counter/ops/if-unchanged.ts';
 import type { ResizeHold } from '../../../src/counter/ops/resize-hold.ts';
 import type { HoldReport, OperationResult } from '../../../src/counter/result.ts';
-import { LATEST_VERSION, V1_2 } from '../../../src/counter/version.ts';
 import { type Admission, Usage, visible } from './usage.ts';
 
 /** A response, as text that is equal if and only if the responses are. */
@@ -65,8 +64,6 @@ export const CALENDAR = 'hour/1/Asia/Kathmandu';
 
 export class Model {
   usage = new Usage();
-  /** The cluster version of the proposer whose operations are being applied. */
-  version = LATEST_VERSION;
   /** Includes the entries that have expired. */
   entries = new Map<string, { readonly content: Content; readonly expiresAt: number }>();
   horizon = 0;
@@ -107,9 +104,9 @@ export class Model {
       return this.#answer({ type }, now);
     }
     if (operation.type === 'if-unchanged') return this.#applyIfUnchanged(operation, now);
-    if (operation.type === 'delete' && this.version >= V1_2) {
+    if (operation.type === 'delete') {
       if (usage.delete(({ ends }) => ends >= NEVER)) this.#count('delete keeps an unfinished hold');
-    } else if (operation.type === 'delete' || operation.type === 'erase') this.usage = new Usage();
+    } else if (operation.type === 'erase') this.usage = new Usage();
     else if (operation.type === 'set' || operation.type === 'expire') {
       if (operation.type === 'set') usage.replace(operation.total);
       usage.ttl = usage.ttlAfter({ ...UNBOUNDED, expiry: operation.expiry }, now);
@@ -160,7 +157,7 @@ export class Model {
 
   /** `outcome` is the type of a result, or an answer. */
   #isTransient(outcome: string): boolean {
-    return this.version >= V1_2 && outcome.startsWith('period ended');
+    return outcome.startsWith('period ended');
   }
 
   contentOf(id: string, time: number): Content | null {
@@ -327,7 +324,9 @@ export class Model {
     if (hold.hasRejectedCommit) return { type: 'not met' };
     const { amount } = operation;
     const own = hold.bounds ?? (hold.placedBy as Bounds);
-    const [max = null] = [own.max, operation.max].filter((one) => one !== null).sort((a, b) => Number(a - b));
+    const [max = null] = [own.max, amount > 0n ? operation.max : null]
+      .filter((one) => one !== null)
+      .sort((a, b) => Number(a - b));
     const bounds = operation.expiry === null ? asOf(own, now) : { ...operation, min: own.min, max };
     const paid = hold.isPrepaid && own.limits.some(({ type }) => type === 'bucket') ? hold.amount : 0n;
     const without = this.usage.copy();

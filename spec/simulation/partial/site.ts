@@ -158,7 +158,7 @@ export class Machine {
     const respond = done as (result: Result) => void;
     this.host.run(this.host.proc, ({ core }) => {
       if (request.type !== 'all or nothing') submit(core, request as CounterRequest, REASONS, respond);
-      else allOrNothing(this.execute, request, respond, { clusterVersion: core.version, peek: () => null });
+      else allOrNothing(this.execute, request, respond);
     });
   };
 

@@ -53,8 +53,6 @@ export class Account {
   readonly resets: Attempts = { possible: 0 };
   readonly forcedCommits: Attempts = { possible: 0 };
   readonly reports: { readonly time: number; readonly periods: readonly UsagePeriod[] }[] = [];
-  /** Whether any write has followed the rules of version 1.1, which knows neither lines nor changes of zone. */
-  hasOldWrites = false;
   /** The latest reply to each batch without keys, by its origin and number. */
   readonly replies = new Map<string, { readonly result: OperationResult; readonly time: number }>();
   /** What responses have said about grants, with the IDs of their entries. */
@@ -88,14 +86,14 @@ export class Account {
     const { type, value, notices } = result;
     const terms = termsOf(this.customer, request.plan.name as Assignment);
     // The clocks have leaped over both of the periods that the origin named.
-    if (type === 'period ended' || request.plan.needsUpgrade) return;
+    if (type === 'period ended') return;
     if (typeof terms === 'string') return void this.demand(type === terms, 'limit', `${type} with ${terms}`);
     const isOver = type !== 'counted' || notices?.isOverLimit === true;
     if (terms.isBlocked) {
       const expected = mode === 'soft' && isAddition ? 'counted' : 'blocked';
       return void this.demand(isOver && type === expected, 'blocked', `a write was ${type}`);
     }
-    const room = roomIn(value, terms, request.terms !== undefined, time);
+    const room = roomIn(value, terms, time);
     // What a soft write has taken can't be told from what is left.
     const isRight = isOver ? mode === 'soft' || room < request.amount : room >= 0n;
     this.demand(
@@ -139,11 +137,6 @@ export class Account {
       if (times > 0) this.billed.add(charge);
     }
     if (clocks === 'close') for (const row of rows) this.#checkTimes(row);
-    if (this.hasOldWrites) {
-      const ends = new Set(rows.map(({ calendar, end, plan }) => `${calendar} ${end} ${plan}`));
-      const mayRestart = clocks !== 'close' || this.resets.possible > 0;
-      return void this.demand(mayRestart || ends.size === rows.length, 'limit', 'a period started over');
-    }
     for (const row of rows) this.#checkPlans(row);
     if (clocks !== 'close') return;
     const periods = [
@@ -156,8 +149,7 @@ export class Account {
   #checkFinal(last: readonly UsagePeriod[], mayAppear: boolean): void {
     for (const { time, periods } of this.reports) {
       for (const row of periods.filter(({ isFinal }) => isFinal)) {
-        // A period from version 1.1 gets its plan later.
-        const isKept = last.some((one) => rowOf(one) === rowOf({ ...row, plan: row.plan ?? one.plan }));
+        const isKept = last.some((one) => rowOf(one) === rowOf(row));
         this.demand(isKept, 'final', `${rowOf(row)} changed after the report of ${time}`);
       }
       const isBillable = ({ end }: UsagePeriod) => end <= time - FINAL_AFTER_MS;
@@ -235,20 +227,14 @@ export class Account {
   }
 }
 
-/** What fits in `value`, by the formula of docs/internals/protocol.md, "Accounts". Version 1.1 has only the allowance. */
-function roomIn(
-  { meters, holds, credits = [] }: Value,
-  terms: Terms,
-  hasTerms: boolean,
-  time: number,
-): bigint {
+/** What fits in `value`, by the formula of docs/internals/protocol.md, "Accounts". */
+function roomIn({ meters, holds, credits = [] }: Value, terms: Terms, time: number): bigint {
   const open = meters.filter(({ history }) => history?.status === 'open');
-  const period = open.find(({ id }) => id === terms.calendar) ?? (hasTerms ? open.at(-1) : undefined);
+  const period = open.find(({ id }) => id === terms.calendar) ?? open.at(-1);
   const groups = holds?.groups ?? [];
   const shares = groups.flatMap(({ metered }) => metered);
   const here = sum(shares, ({ tag, amount }) => (tag === period?.tag ? amount : 0n));
   const room = positive(terms.allowance - (period?.used ?? 0n)) - here;
-  if (!hasTerms) return room;
   const elsewhere = sum(groups, ({ up }) => up) - here;
   const unexpired = sum(credits, ({ expires, left }) => (time < expires ? left : 0n));
   return room + positive(unexpired - elsewhere) + positive(terms.overage - (period?.ledger?.over ?? 0n));

@@ -5,7 +5,7 @@ import type { AllOrNothingResult, Execute, Result, WriteRequest } from '../../..
 import { grantKey, withKey } from '../../../src/api/keys.ts';
 import { resultOf } from '../../../src/api/reasons.ts';
 import { NO_EXPIRY } from '../../../src/counter/accounts/credits.ts';
-import { HASH_LENGTH } from '../../../src/counter/entries/digest.ts';
+import { DIGEST_LENGTH } from '../../../src/counter/entries/digest.ts';
 import { ID_LENGTH, type Key, NAMESPACES } from '../../../src/counter/entries/entry.ts';
 import { UNBOUNDED } from '../../../src/counter/limits/bounds.ts';
 import type { Governed } from '../../../src/counter/limits/policy.ts';
@@ -14,7 +14,6 @@ import type { BatchedOperation, Operation } from '../../../src/counter/operation
 import { ERASE } from '../../../src/counter/ops/erase.ts';
 import { REVOKE } from '../../../src/counter/ops/revoke.ts';
 import { zero } from '../../../src/counter/register/state.ts';
-import { OLDEST_VERSION, V1_2 } from '../../../src/counter/version.ts';
 import type { CoreReply } from '../../../src/engine/requests.ts';
 import { FINAL_AFTER_MS, MAX_CLOCK_SKEW_MS, MAX_RETENTION_MS } from '../../../src/limits.ts';
 import type { NodeId } from '../../../src/paxos/ballot.ts';
@@ -69,11 +68,6 @@ export class Clients {
   /** Whether every write has a response, or was sent to a process that has since crashed. */
   get isIdle(): boolean {
     return this.#inFlight.values().every(({ host, proc }) => proc === null || proc !== host.proc);
-  }
-
-  /** Otherwise the cluster is new, and its nodes are at the oldest version only until they have met. */
-  get #isUpgrade(): boolean {
-    return this.#world.firstVersion === OLDEST_VERSION;
   }
 
   request(request: Request): void {
@@ -133,8 +127,6 @@ export class Clients {
       succeeded?.();
     };
     host.run(host.proc, ({ core }) => {
-      // Without closed times, a clock that is behind can change a final period.
-      if (core.version < V1_2) return;
       closed.era = core.closeTime(closed.time);
       if (all) readSnapshot(core, host.disk, done, true);
       else core.finalize(false, (failure) => (failure ? done(failure) : readSnapshot(core, host.disk, done)));
@@ -173,8 +165,7 @@ export class Clients {
       }
       case 'set':
       case 'delete': {
-        // Without the policy, a period from version 1.1 looks the same as one that a caller requested.
-        const marks = request.hasPolicy || this.#isUpgrade ? { policy } : ({ guard: 'audit' } as const);
+        const marks = request.hasPolicy ? { policy } : ({ guard: 'audit' } as const);
         const set = { type: 'set', total: 0n, expiry: policy.expiry, only: [] } as const;
         const operation = keyed({ ...(request.type === 'set' ? set : { type: 'delete' }), ...marks });
         return { operation, attempts: [account.resets] };
@@ -192,8 +183,7 @@ export class Clients {
         const succeeded = (reply: Applied) => {
           charge.time = reply.time;
           charge.assignment ??= assignmentIn(reply);
-          if (policy.mode === 'shadow' && reply.result.notices?.isOverLimit) charge.possible -= 1;
-          else acknowledge(charge, agenda.now);
+          acknowledge(charge, agenda.now);
         };
         return { operation: keyed({ ...ADD, amount: charge.amount, policy }), attempts: [charge], succeeded };
       }
@@ -223,7 +213,7 @@ export class Clients {
     const send = (call: Call) => this.#send(ending.node, account, call);
     if (ending.with === 'void') return void send({ operation: { type: 'void-hold', isAbort: false, key } });
     const [first, force] = [held[0] as Charge, ending.with === 'force'];
-    const hasPolicy = ending.hasPolicy && policy.mode !== 'shadow';
+    const { hasPolicy } = ending;
     const charges = [first];
     // Without a usable plan at its node, a commit falls back on the hold's.
     if (force || ending.with === 'exceed' || ending.with === 'grow')
@@ -233,12 +223,11 @@ export class Clients {
     if (ending.with === 'grow' || ending.with === 'shrink')
       send({ operation: { ...UNBOUNDED, type: 'resize-hold', amount, revision: 1, key, policy } });
     const succeeded = ({ result }: Applied) => {
-      // The commit of an expired hold is an addition of its own, which shadow mode may not charge.
+      // The commit of an expired hold is an addition of its own.
       const wasLive = this.#latestTime() + MAX_CLOCK_SKEW_MS < (result.hold?.expiresAt ?? 0);
       if (wasLive && ending.with !== 'grow' && amount > 0n)
         Object.assign(first, { time: placed.time, assignment: assignmentIn(placed) });
-      if (policy.mode !== 'shadow' || (wasLive && !placed.result.notices?.isOverLimit))
-        for (const charge of charges) acknowledge(charge, agenda.now);
+      for (const charge of charges) acknowledge(charge, agenda.now);
     };
     send({
       operation: { type: 'commit-hold', amount, force, key, ...(hasPolicy && { policy }) },
@@ -250,7 +239,7 @@ export class Clients {
   /** Runs the real coordinator. Recovery finishes the request if that dies. */
   #allOrNothing(life: number): (node: NodeId) => void {
     const { agenda, history } = this.#world;
-    const accounts = [...this.accounts.values()].filter(({ customer }) => customer.mode !== 'shadow');
+    const accounts = [...this.accounts.values()];
     const charges = new Map(accounts.map((one) => [one, one.newCharge(agenda.now, { isHeld: true })]));
     this.#wholes.push(charges);
     const parts = [...charges].map(([{ customer }, { amount }]) => ({
@@ -304,10 +293,6 @@ export class Clients {
       call.ended?.(reply);
     };
     host.run(host.proc, ({ core }) => {
-      const isOld = core.version < V1_2;
-      if (isOld && !(this.#isUpgrade && keepsBillsInOldVersion(operation, amount)))
-        return void this.#inFlight.delete(sent);
-      account.hasOldWrites ||= isOld || account.customer.mode === 'shadow';
       for (const one of attempts) one.possible += 1;
       core.apply(name, operation, done);
     });
@@ -333,7 +318,7 @@ export class Clients {
   #key(namespace: string): Key {
     this.#keys += 1;
     const id = namespace + String(this.#keys).padStart(ID_LENGTH - 1, '0');
-    return { id, digest: id.slice(-HASH_LENGTH), retention: MAX_RETENTION_MS, sequence: null };
+    return { id, digest: id.slice(-DIGEST_LENGTH), retention: MAX_RETENTION_MS, sequence: null };
   }
 }
 
@@ -349,11 +334,6 @@ function credit(
   const expires = typeof when === 'number' ? now + when : when === 'never' ? NO_EXPIRY : when;
   const grant = withKey({ type: 'grant', amount: BigInt(id) * UNIT, expires }, key);
   return { operation: { ...grant, policy: policyOf(customer) }, succeeded };
-}
-
-/** Version 1.1 has no credits, and loses usage in a reset or a refund. */
-function keepsBillsInOldVersion({ type }: BatchedOperation, amount: bigint): boolean {
-  return amount >= 0n && !['set', 'delete', 'erase', 'grant', 'revoke'].includes(type);
 }
 
 function acknowledge(charge: Charge, now: number): void {

@@ -1,5 +1,3 @@
-/** Draws runs in which plans change and periods end. The clocks leap from the end of one period to the next. */
-import { POLICY_MODES, type Policy } from '../../../src/counter/limits/policy.ts';
 import { FINAL_AFTER_MS, MAX_CLOCK_SKEW_MS } from '../../../src/limits.ts';
 import type { NodeId } from '../../../src/paxos/ballot.ts';
 import type { SeededRandom } from '../../history/random.ts';
@@ -58,8 +56,6 @@ export type PolicyStep = { readonly at: number } & (
   | Step
   | Request
   | { readonly kind: 'report'; readonly node: NodeId; readonly all: boolean }
-  /** Restarts the node with the latest release. */
-  | { readonly kind: 'upgrade'; readonly node: NodeId }
   | { readonly kind: 'leap'; readonly by: number }
   /** Leaps to `before` milliseconds before the next multiple of `every`. */
   | { readonly kind: 'period ends'; readonly every: number; readonly before: number }
@@ -69,7 +65,6 @@ export interface PolicyPlan {
   readonly seed: number;
   readonly nodes: readonly NodeId[];
   readonly customers: readonly Customer[];
-  readonly startsAtOldest: boolean;
   readonly faultRates: FaultRates;
   readonly steps: readonly PolicyStep[];
 }
@@ -84,14 +79,10 @@ export function drawPolicyPlan(seed: number): PolicyPlan {
   for (let at = WARM_UP_MS; at < FAULT_PHASE_MS; at += ROUND_MS)
     steps.push(...drawRound(random, { nodes, customers }, at));
   steps.push(...drawIntrusions(rng(seed, 'intrusions'), nodes, steps));
-  const startsAtOldest = random.chance(0.12);
-  const upgradeAt = WARM_UP_MS + random.between(100, ROUND_MS);
-  for (const node of startsAtOldest ? nodes : [])
-    steps.push({ kind: 'upgrade', at: upgradeAt + random.between(0, 200), node });
   const faultRates = random.chance(0.3)
     ? drawFaultRates(random)
     : { loss: 0, duplication: 0, delay: random.pick([2, 20]), flush: random.pick([1, 10]) };
-  return { seed, nodes, customers, startsAtOldest, faultRates, steps: steps.sort((a, b) => a.at - b.at) };
+  return { seed, nodes, customers, faultRates, steps: steps.sort((a, b) => a.at - b.at) };
 }
 
 /** Each one follows a request so closely that its node may not know that the counter is now protected. */
@@ -116,9 +107,16 @@ function drawIntrusions(
 }
 
 function drawCustomer(random: SeededRandom, name: string): Customer {
-  const mode = random.pick<Policy['mode']>(['enforce', 'enforce', 'enforce', 'enforce', ...POLICY_MODES]);
+  const mode = random.pick<Customer['mode']>([
+    'enforce',
+    'enforce',
+    'enforce',
+    'enforce',
+    'enforce',
+    'soft',
+    'soft',
+  ]);
   const customer = { name, mode, hasDefault: random.chance(0.7), expires: random.chance(0.5) };
-  if (mode === 'shadow') return { ...customer, sizes: SIZES, overages: [0], lowersBy: null, credits: null };
   return {
     ...customer,
     sizes: random.chance(0.5) ? SIZES : [random.pick(SIZES)],
@@ -247,20 +245,20 @@ function drawRequest(random: SeededRandom, { nodes, customers }: Cast, id: strin
 }
 
 function drawAction(random: SeededRandom, customer: Customer, later: Later, id: string): Action {
-  const { mode, lowersBy, credits } = customer;
+  const { lowersBy, credits } = customer;
   const hasPolicy = random.chance(0.75);
   const roll = random.next();
   if (roll < 0.17) return { type: 'assign', assignment: drawAssignment(random, customer, id) };
   if (roll < 0.41) {
     const isRefund = lowersBy === 'refund' && random.chance(0.3);
-    const ending = random.pick(isRefund || mode === 'shadow' ? ENDINGS.slice(0, 4) : ENDINGS);
+    const ending = random.pick(isRefund ? ENDINGS.slice(0, 4) : ENDINGS);
     const ttl = random.pick([1_000, FINAL_AFTER_MS, HALF_HOUR, HALF_HOUR]);
     return { type: 'hold', ttl, isRefund, ending: { ...later, with: ending, hasPolicy } };
   }
   if (roll < 0.45) return { type: 'read' };
   if (roll < 0.53 && lowersBy === 'reset') return { type: random.pick(['set', 'delete']), hasPolicy };
   if (roll < 0.53) return { type: lowersBy === 'reset' || lowersBy === null ? 'add' : lowersBy };
-  if (roll < 0.6 && mode !== 'shadow')
+  if (roll < 0.6)
     return { type: 'all or nothing', life: random.pick([Infinity, Infinity, 1 + random.below(6)]) };
   if (roll < 0.8 || credits === null) return { type: 'add' };
   if (roll < 0.86 && credits === 'revoked') return { type: 'revoke', id: 1 + random.below(4) };
@@ -268,10 +266,10 @@ function drawAction(random: SeededRandom, customer: Customer, later: Later, id: 
   return { type: 'grant', id: 1 + random.below(4), expires: credits === 'lasting' ? 'never' : expires };
 }
 
-function drawAssignment(random: SeededRandom, { mode, sizes, overages }: Customer, id: string): string {
+function drawAssignment(random: SeededRandom, { sizes, overages }: Customer, id: string): string {
   if (random.chance(0.15)) return '';
   const size = random.chance(0.1) ? 'unknown' : random.pick(sizes);
   const calendar = random.chance(0.65) ? CALENDARS[0] : CALENDARS[1];
-  const blocked = mode !== 'shadow' && random.chance(0.1) ? ' blocked' : '';
+  const blocked = random.chance(0.1) ? ' blocked' : '';
   return `${size} ${calendar} ${id} ${random.pick(overages)}${blocked}`;
 }

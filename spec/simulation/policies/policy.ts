@@ -14,8 +14,7 @@ export const SIZES = [5, 0, 0, 2, 3, 9, 9, 64];
 /** A counter and its policy. */
 export interface Customer {
   readonly name: string;
-  /** Only nodes of version 1.1 write in shadow mode, so its plans have no terms, and its periods no lines. */
-  readonly mode: Policy['mode'];
+  readonly mode: 'enforce' | 'soft';
   readonly hasDefault: boolean;
   readonly expires: boolean;
   /** The allowances of its plans. The first is the default. */
@@ -55,10 +54,7 @@ export function policyOf(customer: Customer): Policy {
     const terms = termsOf(customer, assignment);
     const { overage = 0n, isBlocked = false } = typeof terms === 'string' ? {} : terms;
     const billing = { plan: assignment, unit: 'hour', history: HISTORY, overage } as const;
-    const planned =
-      mode === 'shadow'
-        ? undefined
-        : { isBlocked, hasMax: false, billing: terms === 'no plan' ? null : billing };
+    const planned = { isBlocked, hasMax: false, billing: terms === 'no plan' ? null : billing };
     if (typeof terms === 'string') return withTerms({ ...UNBOUNDED, expiry, mode: terms }, planned);
     const { allowance: max, calendar } = terms;
     const limit = { type: 'calendar', max, calendar, ends: [0, 0], history: HISTORY } as const;

@@ -2,14 +2,13 @@
 
 import { isUnfinishedGroup } from '../../../src/counter/holds/hold-groups.ts';
 import type { CounterState } from '../../../src/counter/register/state.ts';
-import { LATEST_VERSION, OLDEST_VERSION } from '../../../src/counter/version.ts';
 import { FINAL_AFTER_MS, MAX_CLOCK_SKEW_MS, MAX_HOLD_DELAY_MS } from '../../../src/limits.ts';
 import type { NodeId, Vote } from '../../../src/paxos/ballot.ts';
 import { EventQueue } from '../agenda.ts';
 import { Cluster } from '../cluster.ts';
 import { converge, settle, waitUntil } from '../convergence.ts';
 import { History } from '../history.ts';
-import { EPOCH, type Host } from '../host.ts';
+import { EPOCH } from '../host.ts';
 import { Journal } from '../journal.ts';
 import { countByName } from '../run.ts';
 import type { Observer, Report, Simulation } from '../simulation.ts';
@@ -82,16 +81,8 @@ function isDead({ assignment, exists, ttl, meters, credits = [] }: CounterState,
   return assignment === '' && !isKept && (!exists || (ttl?.ends ?? Infinity) <= now);
 }
 
-function upgrade(host: Host): void {
-  if (host.supportedVersion === LATEST_VERSION) return;
-  const wasRunning = host.proc !== null;
-  host.crash();
-  host.supportedVersion = LATEST_VERSION;
-  if (wasRunning) host.start();
-}
-
 function run(
-  { seed, nodes, customers, startsAtOldest, faultRates, steps }: PolicyPlan,
+  { seed, nodes, customers, faultRates, steps }: PolicyPlan,
   { log, tracing }: Observer = {},
 ): Report {
   const agenda = new EventQueue();
@@ -99,7 +90,6 @@ function run(
   const history = new PolicyHistory(nodes.length, clock);
   const world: World = {
     ...{ nodes, faultRates, agenda, history, tracing },
-    firstVersion: startsAtOldest ? OLDEST_VERSION : LATEST_VERSION,
     spares: [],
     knowsOnlyAddresses: false,
     areBounded: false,
@@ -116,14 +106,12 @@ function run(
   const take = (step: PolicyStep) => {
     if (step.kind === 'request') clients.request(step);
     else if (step.kind === 'report') clients.report(step.node, step.all);
-    else if (step.kind === 'upgrade') upgrade(cluster.host(step.node));
     else if (step.kind === 'leap') clock.leap(step.by);
     else if (step.kind === 'period ends') clock.leap(step.every - ((clock.now + step.before) % step.every));
     else perform(step, cluster, world);
   };
   for (const step of steps) agenda.after(step.at, () => cluster.isHealed || take(step));
   must('no exceptions', () => agenda.runUntil(FAULT_PHASE_MS));
-  for (const host of cluster.hosts) upgrade(host);
   cluster.heal();
   must('converges', () => converge(world, cluster));
   must('settles', () => settle(world, cluster, TIMEOUT_MS));

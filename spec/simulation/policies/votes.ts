@@ -16,7 +16,7 @@ export function batchId(origin: NodeId, { incarnation, sequence }: BatchNumber):
 
 /** An origin replays its batch on a summary. If the batch is the last one of its vote, that must lead to the vote's value. */
 export function checkReplays(
-  { replies, hasOldWrites }: Account,
+  { replies }: Account,
   states: readonly CounterState[],
   unchosen: readonly CounterState[],
 ): void {
@@ -32,8 +32,7 @@ export function checkReplays(
       const reply = seen.has(id) ? undefined : replies.get(id);
       seen.add(id);
       if (reply === undefined || batch !== state.batches.at(-1) || batch.verdicts !== '') continue;
-      // Labeling lengthens the retention of closed periods that a summary lacks, and with it the TTL.
-      const view = (value: Value) => ({ ...admissionOf(value, reply.time), ttl: hasOldWrites || value.ttl });
+      const view = (value: Value) => ({ ...admissionOf(value, reply.time), ttl: value.ttl });
       must('replay', () =>
         deepStrictEqual(view(reply.result.value), view(state), `${id} replayed another value`),
       );

@@ -13,7 +13,6 @@ CONSTANTS
   MaxLag,      \* How far a proposer's clock may be behind.
   Late,        \* The counters on which a hold may be chosen long after it was placed.
   Deletable,   \* The counters that may be deleted.
-  Legacy,      \* The counters on which request 1 may leave an entry with only its 1.0 digest.
   SlowBarrier  \* Whether other steps can happen between the start of a barrier and its purge.
 
 VARIABLES
@@ -37,18 +36,18 @@ Min(y1, y2) == IF y1 < y2 THEN y1 ELSE y2
 Counters == Parts \cup OtherParts
 PartsOf(pr) == IF pr = 3 THEN OtherParts ELSE Parts
 
-\* Rule 8. A request's 1.0 digest is its number.
+\* Rule 8.
 Identity(ir) == IF ir = 3 THEN 3 ELSE 1
 
 \* The other statuses are "held", "committed", "rejected", and "open" for a hold whose vote isn't chosen yet.
-Absent == [status |-> "absent", request |-> 0, isLegacy |-> FALSE, isDeleted |-> FALSE,
+Absent == [status |-> "absent", request |-> 0, isDeleted |-> FALSE,
            placedAt |-> 0, timestamp |-> 0, expiresAt |-> 0]
 
 \* `lastHeld` is the latest placement of a held part, and `firstCommit` the earliest timestamp of a committed one.
-Idle == [phase |-> "idle", request |-> 0, isLegacy |-> FALSE, start |-> Never, replied |-> {},
+Idle == [phase |-> "idle", request |-> 0, start |-> Never, replied |-> {},
          timestamp |-> 0, lastHeld |-> 0, firstCommit |-> Never]
 
-NewAttempt(nr, nl) == [Idle EXCEPT !.phase = "first", !.request = nr, !.isLegacy = nl]
+NewAttempt(nr) == [Idle EXCEPT !.phase = "first", !.request = nr]
 
 Init ==
   /\ entry = [c \in Counters |-> Absent]
@@ -67,13 +66,10 @@ Renewed(re, rt) == [re EXCEPT !.expiresAt = Max(@, EntryTime(rt) + Retention)]
 \* Rule 5.
 IsInTime(ia, it) == EntryTime(it) < ia.start + Timeout
 
-\* Rule 9.
-Matches(me, ma) ==
-  IF ma.isLegacy THEN me.request = ma.request
-  ELSE ~me.isLegacy /\ Identity(me.request) = Identity(ma.request)
+Matches(me, ma) == Identity(me.request) = Identity(ma.request)
 
 Created(na, ns, nt) ==
-  Renewed([Absent EXCEPT !.status = ns, !.request = na.request, !.isLegacy = na.isLegacy,
+  Renewed([Absent EXCEPT !.status = ns, !.request = na.request,
                          !.placedAt = IF ns = "rejected" THEN 0 ELSE EntryTime(nt)], nt)
 
 \* Rules 1 and 6.
@@ -85,11 +81,9 @@ AfterCommit(ce, ca, ct) ==
   ELSE Renewed([ce EXCEPT !.status = "committed", !.isDeleted = FALSE, !.timestamp = ca.timestamp],
                Max(ct, ca.timestamp))
 
-IsOwn(oe, oa) == Matches(oe, oa) \/ oe.request = oa.request
-
 AfterAbort(ae, aa, at) ==
   IF ae.status = "absent" THEN Created(aa, "rejected", at)
-  ELSE IF ~IsOwn(ae, aa) THEN Renewed(ae, at)
+  ELSE IF ~Matches(ae, aa) THEN Renewed(ae, at)
   ELSE IF ae.status = "committed" THEN ae
   ELSE Renewed([ae EXCEPT !.status = "rejected", !.isDeleted = FALSE, !.placedAt = 0], at)
 
@@ -101,17 +95,16 @@ Purged(pe, ph) ==
 (* Attempts *)
 
 NextRound(xa, xp) ==
-  [Idle EXCEPT !.phase = xp, !.request = xa.request, !.isLegacy = xa.isLegacy, !.start = xa.start]
+  [Idle EXCEPT !.phase = xp, !.request = xa.request, !.start = xa.start]
 
-\* Rules 1, 5, 7 and 9: the attempt `da` after the counter `dc` has replied with the entry `de` at the time `dt`.
+\* Rules 1, 5 and 7: the attempt `da` after the counter `dc` has replied with the entry `de` at the time `dt`.
 AfterReply(da, dc, de, dt) ==
   LET seen == [da EXCEPT !.replied = @ \cup {dc},
                          !.start = Min(@, EntryTime(dt)),
                          !.timestamp = Max(@, de.placedAt),
                          !.lastHeld = IF de.status = "held" THEN Max(@, de.placedAt) ELSE @,
                          !.firstCommit = IF de.status = "committed" THEN Min(@, de.timestamp) ELSE @]
-  IN IF ~Matches(de, da) /\ ~da.isLegacy THEN [NextRound(seen, "first") EXCEPT !.isLegacy = TRUE]
-     ELSE IF ~Matches(de, da) \/ de.status = "rejected" THEN NextRound(seen, "abort")
+  IN IF ~Matches(de, da) \/ de.status = "rejected" THEN NextRound(seen, "abort")
      ELSE IF seen.lastHeld > seen.firstCommit THEN NextRound(seen, "abort")
      ELSE IF seen.replied = PartsOf(da.request) THEN [NextRound(seen, "commit") EXCEPT !.timestamp = seen.timestamp]
      ELSE seen
@@ -121,7 +114,7 @@ RequestsOf(rn) == IF Requests = Nodes THEN {rn} ELSE Requests
 
 \* This abandons the node's previous attempt, so it also stands for a crash.
 Begin(n) ==
-  /\ \E r \in RequestsOf(n) : attempt' = [attempt EXCEPT ![n] = NewAttempt(r, FALSE)]
+  /\ \E r \in RequestsOf(n) : attempt' = [attempt EXCEPT ![n] = NewAttempt(r)]
   /\ UNCHANGED <<entry, clock, horizon, barrier, commits>>
 
 \* The parts are tried in any order, and a rejection ends the round. That includes trying a full part first.
@@ -147,7 +140,7 @@ Abort(n, c, now) ==
   /\ IsInTime(attempt[n], now)
   /\ \E e \in {AfterAbort(entry[c], attempt[n], now)} :
        /\ entry' = [entry EXCEPT ![c] = e]
-       /\ attempt' = IF IsOwn(e, attempt[n]) /\ e.status = "rejected"
+       /\ attempt' = IF Matches(e, attempt[n]) /\ e.status = "rejected"
                        THEN [attempt EXCEPT ![n].replied = @ \cup {c}] ELSE attempt
   /\ UNCHANGED <<clock, horizon, barrier, commits>>
 
@@ -155,11 +148,10 @@ Abort(n, c, now) ==
 
 \* An operation of a first round whose reply has no effect: it is lost, late or a duplicate, or the node has crashed.
 Stray(c, now) ==
-  /\ \E r \in Requests, l \in BOOLEAN, s \in {"held", "rejected", "open"} :
+  /\ \E r \in Requests, s \in {"held", "rejected", "open"} :
        /\ c \in PartsOf(r)
-       /\ l => (c \in Legacy /\ r = 1)
        /\ s = "open" => c \in Late
-       /\ entry' = [entry EXCEPT ![c] = AfterFirst(entry[c], NewAttempt(r, l), s, now)]
+       /\ entry' = [entry EXCEPT ![c] = AfterFirst(entry[c], NewAttempt(r), s, now)]
   /\ UNCHANGED <<attempt, clock, horizon, barrier, commits>>
 
 Choose(c) ==
@@ -167,7 +159,7 @@ Choose(c) ==
   /\ entry' = [entry EXCEPT ![c].status = "held"]
   /\ UNCHANGED <<attempt, clock, horizon, barrier, commits>>
 
-\* An erase, or a delete before cluster version 1.2. A later delete keeps the hold, so it changes nothing here.
+\* An erase. A delete keeps the hold, so it changes nothing here.
 Delete(c) ==
   /\ entry[c].status = "held"
   /\ entry' = [entry EXCEPT ![c] = Purged([entry[c] EXCEPT !.isDeleted = TRUE], horizon)]
@@ -230,7 +222,7 @@ Decided(ua) ==
 RecoveryFinishes ==
   \A c \in Counters :
     (entry[c].status = "held" /\ \A d \in Late : entry[d].status # "open")
-      => \A a \in {Decided(NewAttempt(entry[c].request, FALSE))} :
+      => \A a \in {Decided(NewAttempt(entry[c].request))} :
            IF a.phase = "commit" THEN AfterCommit(entry[c], a, clock).status = "committed"
            ELSE AfterAbort(entry[c], a, clock).status = "rejected"
 ================================================================================================

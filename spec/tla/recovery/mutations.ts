@@ -107,12 +107,6 @@ export const recoveryMutations: readonly Mutation[] = [
     caughtBy: 'AllOrNone',
   },
   {
-    name: '6: a mismatch renews nothing',
-    replace: [['ELSE Renewed(fe, ft)', 'ELSE IF Matches(fe, fa) THEN Renewed(fe, ft) ELSE fe']],
-    model: 'recovery/upgrade-race',
-    caughtBy: 'AllOrNone',
-  },
-  {
     name: '7: a half-expired key is not detected',
     replace: [['seen.lastHeld > seen.firstCommit', 'FALSE']],
     model: 'recovery/expiry',
@@ -140,39 +134,6 @@ export const recoveryMutations: readonly Mutation[] = [
     name: '8: the digest omits the other counters',
     replace: [['IF ir = 3 THEN 3 ELSE 1', '1']],
     model: 'recovery/overlap',
-    caughtBy: 'AllOrNone',
-  },
-  {
-    name: '9: either digest matches in the first round',
-    replace: [['IF ma.isLegacy THEN', 'IF ma.isLegacy \\/ me.isLegacy THEN']],
-    model: 'recovery/upgrade',
-    caughtBy: 'AllOrNone',
-  },
-  {
-    name: '9: a mismatch aborts by the new digest',
-    replace: [
-      ['~Matches(de, da) /\\ ~da.isLegacy', '~Matches(de, da) /\\ ~da.isLegacy /\\ de.request = da.request'],
-    ],
-    model: 'recovery/upgrade',
-    caughtBy: 'AllOrNone',
-  },
-  {
-    name: '9: an abort that finds a mismatch reports a rejection',
-    replace: [['IsOwn(e, attempt[n]) /\\ e.status', '~IsOwn(e, attempt[n]) \\/ e.status']],
-    model: 'recovery/upgrade',
-    caughtBy: 'RejectionIsTrue',
-  },
-  {
-    name: '9: the repeated round has a new start time',
-    replace: [['!.isLegacy = TRUE]', '!.isLegacy = TRUE, !.start = Never]']],
-    model: 'recovery/upgrade-race',
-    caughtBy: 'AllOrNone',
-  },
-  {
-    name: '9: recovery starts with the 1.0 digest if its hold was placed with that',
-    // A stale replica still shows the hold after it has ended.
-    replace: [['NewAttempt(r, FALSE)', 'NewAttempt(r, entry[1].isLegacy /\\ entry[1].request = r)']],
-    model: 'recovery/upgrade-race',
     caughtBy: 'AllOrNone',
   },
 ];

@@ -8,7 +8,6 @@ import {
   isReadOnly,
   isResolved,
   mayBeRejected,
-  type Operation,
 } from '../../../src/counter/operation.ts';
 import {
   type AppliedBatch,
@@ -18,8 +17,6 @@ import {
   valueIn,
 } from '../../../src/counter/register/state.ts';
 import type { OperationResult } from '../../../src/counter/result.ts';
-import type { Value } from '../../../src/counter/value.ts';
-import { OLDEST_VERSION } from '../../../src/counter/version.ts';
 import type { NodeId } from '../../../src/paxos/ballot.ts';
 import { compareNumbers } from '../../../src/paxos/message.ts';
 import { holdText, numberText } from '../../../src/trace/events.ts';
@@ -96,7 +93,7 @@ export const operationRules: Rules<
         (operation.type !== 'assign' || state === null || operation.assignment === state.assignment) &&
         (isReadOnly(operation) ||
           (state?.exists !== true && createsNothing(operation, line.at)) ||
-          (state === null ? mayBeRejected(operation) : isRejectedIn(state, operation, line.at))),
+          (state === null ? mayBeRejected(operation) : isPureRejection(state, operation, line.at))),
       'an operation answered without a write changes nothing',
       () => `${line.operation} could change the counter`,
     );
@@ -162,7 +159,7 @@ function checkAnswered(seal: OperationSeal | undefined): void {
 /** The origin replays the operations without a key. For the others, the proposer has recorded a verdict. */
 function resultAt(
   { operations }: OperationBatch,
-  { before, time, version, verdicts }: AppliedBatch,
+  { before, time, verdicts }: AppliedBatch,
   position: number,
 ): OperationResult | undefined {
   if (position >= operations.length) {
@@ -171,7 +168,7 @@ function resultAt(
   }
   let result: OperationResult | undefined;
   for (const operation of operations.slice(0, position + 1))
-    result = applyOperation(result?.value ?? before, operation, time, version);
+    result = applyOperation(result?.value ?? before, operation, time);
   return result;
 }
 
@@ -231,9 +228,4 @@ export function operationsSealed(
     () => `${origin} never sealed batch ${numberText(number)}`,
   );
   return operationSeals.find(number) ?? null;
-}
-
-/** The line doesn't say which cluster version its node had. */
-function isRejectedIn(value: Value, operation: Operation, time: number): boolean {
-  return isPureRejection(value, operation, time) || isPureRejection(value, operation, time, OLDEST_VERSION);
 }

@@ -2,7 +2,6 @@
 
 import { finalFloor, NO_ENTRIES } from '../../../src/counter/entries/recent-entries.ts';
 import { isDead } from '../../../src/counter/register/state.ts';
-import { V1_2 } from '../../../src/counter/version.ts';
 import { PURGE_DELAY_MS } from '../../../src/limits.ts';
 import { compareBallots, compareVotes } from '../../../src/paxos/ballot.ts';
 import { nameOf, votedOf } from '../names.ts';
@@ -10,7 +9,7 @@ import { demand } from '../violation.ts';
 import type { NodeRules, Rules } from './rule.ts';
 
 export const purgeRules: Rules<'purged'> = {
-  purged(spec, site, line) {
+  purged(spec, site) {
     const { host } = site;
     const { promise, vote, chosen } = site.memory;
     const { commitPoint, purgePoint, acks } = host.memory;
@@ -27,8 +26,7 @@ export const purgeRules: Rules<'purged'> = {
       'an assignment is never purged',
       () => `${nameOf(chosen)} has "${state?.assignment}"`,
     );
-    const time =
-      acks.version < V1_2 ? line.at : spec.cluster.closedAtMajority(host, state?.era) + PURGE_DELAY_MS;
+    const time = spec.cluster.closedAtMajority(host, state?.era) + PURGE_DELAY_MS;
     demand(
       state === null || isDead(state, time, spec.cluster.acknowledgedAt(host), chosen),
       'a purged state is dead',

@@ -111,7 +111,7 @@ function hasShorterHistory({ ledger, history }: Meter, billing: Billing): boolea
 }
 
 /**
- * Gives a ledger to every period that has none, because it is from version 1.1 or from before `history` was turned on, and extends
+ * Gives a ledger to every period that has none, because it is imported or from before `history` was turned on, and extends
  * those with a shorter `history`. `billing` and `limits` are those of the plan that was in effect until now. Returns `value` itself
  * if nothing changes.
  */

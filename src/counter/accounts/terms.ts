@@ -16,7 +16,7 @@ export interface Billing {
   readonly overage: bigint;
 }
 
-/** Since cluster version 1.2, the bounds of every plan have these. */
+/** The bounds of every plan have these. */
 export interface Terms {
   readonly isBlocked: boolean;
   /** Whether `max` is the plan's and not the caller's, so that a later plan replaces it. */

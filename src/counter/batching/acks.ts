@@ -7,7 +7,7 @@ import { compareVotes, type NodeId, type VoteId } from '../../paxos/ballot.ts';
 import { compareNumbers } from '../../paxos/message.ts';
 import { type ClosedTime, type ClosedTimes, withClosedTime } from '../register/closed-time.ts';
 import type { BatchNumber } from '../register/state.ts';
-import { type ClusterVersion, V1_0 } from '../version.ts';
+import { type ClusterVersion, OLDEST_VERSION } from '../version.ts';
 
 export interface Ack {
   readonly origin: NodeId;
@@ -25,13 +25,12 @@ export interface Acks {
   readonly horizon: number;
   /** The highest entry floor of any record that was purged. */
   readonly floor: VoteId | null;
-  /** Empty before cluster version 1.2. */
   readonly closed: ClosedTimes;
   readonly version: ClusterVersion;
 }
 
-/** Adds nothing when it is merged, so its version is lower than any node's. */
-export const NO_ACKS: Acks = { origins: [], horizon: 0, floor: null, closed: [], version: V1_0 };
+/** Adds nothing when it is merged. */
+export const NO_ACKS: Acks = { origins: [], horizon: 0, floor: null, closed: [], version: OLDEST_VERSION };
 
 export function ackOf({ origins }: Acks, origin: NodeId): BatchNumber | null {
   for (const ack of origins) if (ack.origin === origin) return ack.number;

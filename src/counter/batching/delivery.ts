@@ -4,13 +4,11 @@ import type { Release } from '../../paxos/effects.ts';
 import { backoff, type Context, type Environment, majorityAlive } from '../../paxos/environment.ts';
 import type { ClosedTimes } from '../register/closed-time.ts';
 import type { BatchNumber, Command, CounterTypes } from '../register/state.ts';
-import type { ClusterVersion } from '../version.ts';
 
 /** What a node needs in order to accept writes from its clients. */
 export interface OriginEnvironment extends Environment, Minority {
   readonly horizon: number;
   readonly closed: ClosedTimes;
-  readonly version: ClusterVersion;
   /** Numbers a new batch. This node's ack number stays at or below that number until the batch is closed. */
   openBatch(): BatchNumber;
   /** This node no longer waits for the batch, or has recorded it as pending. */

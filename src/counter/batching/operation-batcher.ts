@@ -11,7 +11,7 @@ import type { Register } from '../../paxos/message.ts';
 import type { ReadReply, ReadRequest } from '../../paxos/reader.ts';
 import { decodeVerdicts, type KeyError } from '../entries/keys.ts';
 import { hasHistory } from '../limits/bounds.ts';
-import { guarded, isProtected, keepsHistory } from '../limits/guard.ts';
+import { guarded, isProtected } from '../limits/guard.ts';
 import { type Governed, NO_ASSIGNMENT, type Resolved } from '../limits/policy.ts';
 import {
   type AnyOperation,
@@ -20,7 +20,6 @@ import {
   boundsIn,
   changeIn,
   createsNothing,
-  downgraded,
   isPureRejection,
   isReadOnly,
   isResolved,
@@ -48,8 +47,7 @@ import {
   zero,
 } from '../register/state.ts';
 import { isTransient, type OperationResult } from '../result.ts';
-import { hasTimes, isFromFuture, latestTime, valueAt } from '../value.ts';
-import { type ClusterVersion, V1_2 } from '../version.ts';
+import { hasTimes, isFromFuture, keepsHistory, latestTime, valueAt } from '../value.ts';
 import {
   assertOwnBatch,
   type Delivery,
@@ -274,7 +272,7 @@ export class OperationBatcher {
       origin: self,
       number: environment.openBatch(),
       operations: requests.map(({ operation }) => operation),
-      keyed: keyed === NONE ? NONE : keyed.map(({ operation }) => downgraded(operation, environment.version)),
+      keyed: keyed === NONE ? NONE : keyed.map(({ operation }) => operation),
       time: keyed === NONE ? 0 : Math.min(...keyed.map(({ time }) => time)),
     };
     const isGuarded = requests.some(hasGuard) || keyed.some(hasGuard);
@@ -301,10 +299,10 @@ export class OperationBatcher {
     isGuarded: boolean,
   ): Pick<OperationsInFlight, 'command' | 'isProtected'> {
     const state = this.#replica.register.chosen?.state ?? zero;
-    const { time: now, version } = this.#context.environment;
+    const { time: now } = this.#context.environment;
     let protects = isGuarded && isProtected(state);
     const resolve = <O extends AnyOperation>(requested: O) => {
-      const operation = resolvedFor(state, requested, now, version, protects);
+      const operation = resolvedFor(state, requested, now, protects);
       // History that the batch itself starts must be safe from its later operations.
       if (isGuarded && boundsIn(operation)?.limits.some(hasHistory)) protects = true;
       return operation;
@@ -318,7 +316,7 @@ export class OperationBatcher {
       time,
       assumed: state.assignment,
     };
-    if (isGuarded && version >= V1_2) command.assumesHistory = keepsHistory(state);
+    if (isGuarded) command.assumesHistory = keepsHistory(state);
     return { command, isProtected: protects };
   }
 
@@ -393,8 +391,8 @@ export class OperationBatcher {
     // The state may have been written after the round began.
     const time = latestTime(state, read.time);
     for (const { request, operation: requested } of requests) {
-      const operation = resolvedFor(state, requested, read.time, environment.version);
-      const result = applyOperation(valueIn(state), operation, time, environment.version);
+      const operation = resolvedFor(state, requested, read.time);
+      const result = applyOperation(valueIn(state), operation, time);
       const reply = { type: 'applied', result, slot: vote, time, number: null, operation } as const;
       effects.reply(request, replyTo(operation, reply, requested.guard !== undefined && isProtected(state)));
     }
@@ -442,12 +440,12 @@ export class OperationBatcher {
     this.#close(batch);
     effects.observe({ type: 'settled', ticks: environment.now - batch.sealedAt });
     if (outcome.isSkipped) return void this.#requeue(batch);
-    const { number, time, version } = outcome;
+    const { number, time } = outcome;
     let value = outcome.before;
     for (let position = 0; position < batch.requests.length; position += 1) {
       const { request } = batch.requests[position] as QueuedOperation;
       const operation = batch.command.operations[position] as Operation;
-      const result = applyOperation(value, operation, time, version);
+      const result = applyOperation(value, operation, time);
       value = result.value;
       if (position < batch.timedOut) continue;
       const reply = { type: 'applied', result, slot: vote, time, number, position } as const;
@@ -528,11 +526,7 @@ export class OperationBatcher {
   }
 
   /** Replies to the operations that have a verdict, and queues the others again. Their keys make that safe. */
-  #settleKeyed(
-    batch: OperationsInFlight,
-    { number, verdicts: encoded, version }: AppliedBatch,
-    vote: VoteId,
-  ): void {
+  #settleKeyed(batch: OperationsInFlight, { number, verdicts: encoded }: AppliedBatch, vote: VoteId): void {
     const { environment, effects } = this.#context;
     const verdicts = decodeVerdicts(encoded);
     const unanswered: KeyedRequest[] = [];
@@ -563,7 +557,7 @@ export class OperationBatcher {
           number,
           position,
         } as const;
-        respond(!isReplay && isTransient(result, version) ? { ...reply, isUndecided: true } : reply);
+        respond(!isReplay && isTransient(result) ? { ...reply, isUndecided: true } : reply);
       }
     }
     if (unanswered.length > 0) this.#keyed = [...unanswered, ...(this.#keyed ?? NONE)];
@@ -635,7 +629,6 @@ export function resolvedFor<O extends AnyOperation>(
   state: CounterState,
   requested: O,
   now: number,
-  version: ClusterVersion,
   protects = isProtected(state),
 ): O {
   const { assignment } = state;
@@ -645,11 +638,10 @@ export function resolvedFor<O extends AnyOperation>(
       ? requested
       : (decided(requested as Assign, change, {
           assignment,
-          value: valueAt(state, now, version),
+          value: valueAt(state, now),
           now,
-          version,
         }) as AnyOperation as O);
-  return guarded(resolved(operation, assignment, now, version), state, protects, version);
+  return guarded(resolved(operation, assignment, now), state, protects);
 }
 
 function replyTo(operation: AnyOperation, reply: OperationReply, isProtected: boolean): OperationReply {
@@ -675,14 +667,14 @@ function changesNothing(
   state: CounterState,
   requested: Operation,
   time: number,
-  { version, closed }: OriginEnvironment,
+  { closed }: OriginEnvironment,
 ): boolean {
   if (closedValue(state, closed, time) !== null) return false;
   if (state.assignment !== NO_ASSIGNMENT && kindOf(requested).assigns !== null) return false;
-  const operation = resolvedFor(state, requested, time, version);
+  const operation = resolvedFor(state, requested, time);
   if (!state.exists && !hasTimes(state)) return createsNothing(operation, time);
   if (isFromFuture(state, time) || isExpiring(state, latestTime(state, time))) return false;
-  return isReadOnly(operation) || isPureRejection(state, operation, latestTime(state, time), version);
+  return isReadOnly(operation) || isPureRejection(state, operation, latestTime(state, time));
 }
 
 /** Whether the counter has expired but `state` doesn't say so yet. That has to be committed before any client sees it. */

@@ -20,7 +20,7 @@ import {
   type OperationResult,
   RESULT_TYPES,
 } from '../result.ts';
-import { decodeDigest } from './digest.ts';
+import { DIGEST_LENGTH } from './digest.ts';
 
 /** An entry's ID has one character for its namespace, and 132 bits of a SHA-256 hash in base64url. */
 export const ID_LENGTH = 23;
@@ -39,7 +39,7 @@ export interface Key {
   readonly startedAt?: number;
   /** Forbids creating the entry, as if the node were full. It is set when the client has used up its allowance of new keys. */
   readonly mustExist?: boolean;
-  /** Also forbids replacing the entry with that of a new request, which could create the counter. Since version 1.1. */
+  /** Also forbids replacing the entry with that of a new request, which could create the counter. */
   readonly mustBeRetry?: boolean;
 }
 
@@ -56,7 +56,7 @@ export interface Response {
 
 export interface Hold {
   readonly type: 'hold';
-  /** The ID that the client chose, for lists. It is stored from cluster version 1.1 on, and only while the status is `held`. */
+  /** The ID that the client chose, for lists. It is stored only while the status is `held`. */
   readonly id?: string;
   /** Null if a void or a commit arrived before the hold did. */
   readonly digest: string | null;
@@ -77,7 +77,7 @@ export interface Hold {
   readonly prepaid?: readonly { readonly tag: number; readonly overflow: bigint }[];
   /** Once a commit was rejected, a delayed duplicate of it must not count. */
   readonly hasRejectedCommit: boolean;
-  /** Its latest resize. Since cluster version 1.1. */
+  /** Its latest resize. */
   readonly resize?: Resize;
   /** When it was placed or last grew, which decides the credits that it can use. Only a hold in a period with lines has this. */
   readonly admittedAt?: number;
@@ -99,14 +99,13 @@ export interface Resize {
 export interface WholeRequest {
   /** The names of its other counters. */
   readonly others: readonly string[];
-  /** Always a pair, whereas the hold's own digest may be just the legacy hash. */
   readonly digest: string;
 }
 
 /** A part of an all-or-nothing request that is neither committed nor aborted yet (docs/internals/protocol.md, "Recovery"). */
 export type UnfinishedHold = Hold & Required<Pick<Hold, 'placedAt' | 'request'>>;
 
-/** A grant of credits. Since cluster version 1.2. */
+/** A grant of credits. */
 export interface Grant extends GrantReport {
   readonly type: 'grant';
   /** The tag of the credits that it was added to, or 0. */
@@ -215,7 +214,7 @@ export function decodeRequest(from: ByteReader): WholeRequest {
     if (name === '') throw new MalformedError('counter', 'at least 1 byte', name);
     return name;
   });
-  return { others, digest: decodeDigest(from) };
+  return { others, digest: from.characters(DIGEST_LENGTH, 'digest') };
 }
 
 /** Throws a MalformedError. */
@@ -227,7 +226,7 @@ export function readContent(from: ByteReader): Content {
   const head = from.choice(2 + HOLD_HEADS, 'entry type') - 1;
   if (head === HOLD_HEADS)
     return { type: 'grant', ...decodeGrant(from), group: from.natural('tag of credits') };
-  const digest = head < 0 || head & HAS_DIGEST ? decodeDigest(from) : null;
+  const digest = head < 0 || head & HAS_DIGEST ? from.characters(DIGEST_LENGTH, 'digest') : null;
   if (head < 0) {
     const number = from.natural('sequence number');
     const time = from.natural('time of a response');

@@ -21,7 +21,6 @@ import {
 import type { ClosedTimes } from '../register/closed-time.ts';
 import { decodeResult, encodeResult, isTransient, type OperationResult, rejected } from '../result.ts';
 import { summaryOf, TOO_LARGE, type Value } from '../value.ts';
-import type { ClusterVersion } from '../version.ts';
 import { isSameRequest } from './digest.ts';
 import {
   type Content,
@@ -41,8 +40,6 @@ export interface StoredEntries {
   /** The latest expiry of any row that was purged anywhere, as Unix time in milliseconds. */
   readonly horizon: number;
   readonly closed: ClosedTimes;
-  /** It is at least the version of every state and command that this node has received. */
-  readonly version: ClusterVersion;
   /** A majority of the voters has durably reached this commit point. */
   readonly evictionPoint: VoteId | null;
   /** Whether the node has as many rows as it may have. */
@@ -113,7 +110,7 @@ export function applyKeyed(
   if (found === undefined) return { value, entries, verdict: 'reused' };
   const content =
     found && guardedContent(found, { meters: value.meters, credits: value.credits, assignment });
-  const input = { now, keyTime: time, key, content, tag, version: stored.version };
+  const input = { now, keyTime: time, key, content, tag };
   let outcome: EntryOutcome;
   if (isEntryOperation(operation)) outcome = applyEntryOperation(value, operation, input);
   else {
@@ -169,9 +166,9 @@ function sequenceEnd({ sequence, retention }: Key): number {
 }
 
 /** The response is stored even if it is a rejection, or a delayed duplicate could count after its client has given up. */
-function firstResponse(value: Value, operation: Operation, { now, key, version }: EntryInput): EntryOutcome {
-  const result = applyOperation(value, operation, now, version);
-  if (isTransient(result, version)) return { result };
+function firstResponse(value: Value, operation: Operation, { now, key }: EntryInput): EntryOutcome {
+  const result = applyOperation(value, operation, now);
+  if (isTransient(result)) return { result };
   const number = key.sequence?.number ?? 0;
   const write = {
     type: 'response',

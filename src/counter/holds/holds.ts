@@ -1,6 +1,6 @@
 /** What the operations on holds share: finding a hold's group, moving it, and reporting its status. */
 
-import { isPair, isSameRequest } from '../entries/digest.ts';
+import { isSameRequest } from '../entries/digest.ts';
 import type { Content, Hold } from '../entries/entry.ts';
 import type { EntryOutcome } from '../kind.ts';
 import { charged, type Meter, refunded } from '../limits/meters.ts';
@@ -15,24 +15,14 @@ export function rejectedHold(digest: string | null): Hold {
   return { type: 'hold', digest, status: 'rejected', amount: 0n, committed: 0n, bounds, ...unplaced };
 }
 
-/** Whether `content` belongs to the request. A part's pair matches only a pair, so that its attempt notices an entry from 1.0. */
-export function isOwnHold(content: Content, digest: string, isPart: boolean): content is Hold {
-  if (content.type !== 'hold') return false;
-  if (content.digest === null) return true;
-  if (isPart && isPair(digest) && !isPair(content.digest)) return false;
-  return isSameRequest(content.digest, digest);
+/** Whether `content` belongs to the request with `digest`. */
+export function isOwnHold(content: Content, digest: string): content is Hold {
+  return content.type === 'hold' && (content.digest === null || isSameRequest(content.digest, digest));
 }
 
 /** The hold without what only recovery and lists need. */
 export function finished({ id: _id, request: _request, placedAt: _placedAt, ...hold }: Hold): Hold {
   return hold;
-}
-
-/** Takes a hold, or the operation that places it. */
-export function withoutId<T extends { readonly id?: string }>(hold: T): T {
-  if (hold.id === undefined) return hold;
-  const { id: _id, ...rest } = hold;
-  return rest as T;
 }
 
 /** The group of a live hold, or null if the hold isn't live. No clock decides that, because clocks go back. */

@@ -34,7 +34,6 @@ import {
   valueWith,
   withoutUnfinished,
 } from '../value.ts';
-import { type ClusterVersion, LATEST_VERSION } from '../version.ts';
 import { periodEnds, periodStart } from './calendar.ts';
 import {
   charged,
@@ -70,12 +69,11 @@ export interface Bounds {
 }
 
 /**
- * An amount over a limit is added and charged (`soft`), or only added (`shadow`). `no plan` and `plan unknown` reject every
- * amount. `restricted` limits are enforced, but can't weaken the meters of others. The limits of a `guarded` hold are
- * enforced, and become `restricted` once its counter is protected. These two modes need cluster version 1.2.
- * Only nodes of version 1.1, and the holds that they placed, still put `shadow` in an operation.
+ * In `soft` mode, an amount over a limit is still added and charged. `no plan` and `plan unknown` reject every amount.
+ * `restricted` limits are enforced, but can't weaken the meters of others. The limits of a `guarded` hold are enforced, and
+ * become `restricted` once its counter is protected.
  */
-export const MODES = ['soft', 'shadow', 'no plan', 'plan unknown', 'restricted', 'guarded'] as const;
+export const MODES = ['soft', 'no plan', 'plan unknown', 'restricted', 'guarded'] as const;
 
 /** Just the bounds of an operation or a part. */
 export function boundsOnly({ min, max, limits, expiry, mode, warn, terms }: Bounds): Bounds {
@@ -85,7 +83,7 @@ export function boundsOnly({ min, max, limits, expiry, mode, warn, terms }: Boun
     : { ...bounds, ...(mode && { mode }), ...(warn && { warn }), ...(terms && { terms }) };
 }
 
-/** `bounds` as those of a plan with `terms`, or without them as cluster version 1.1 has them. */
+/** `bounds` as those of a plan with `terms`, or without them as those of a request. */
 export function withTerms(bounds: Bounds, terms: Terms | undefined): Bounds {
   const limits = bounds.limits.map((limit): Limit => {
     if (limit.type !== 'calendar') return limit;
@@ -123,7 +121,6 @@ export interface Admitted {
   readonly others: readonly Meter[];
   /** The counter's holds, without their amounts in any meters that were dropped to make room. */
   readonly holds: Holds | null;
-  /** In shadow mode, `meters` is then empty. */
   readonly isOverLimit?: true;
 }
 
@@ -184,14 +181,13 @@ export function admit(
   amount: bigint,
   bounds: Bounds,
   now: number,
-  version: ClusterVersion,
   exemptions = NO_EXEMPTIONS,
 ): Admitted | Rejected {
-  const result = check(value, amount, bounds, now, version, exemptions);
+  const result = check(value, amount, bounds, now, exemptions);
   const settled = result.type === 'out of bounds' ? withoutUnfinished(value) : value;
   if (result.type === 'admitted' || settled === value) return result;
   // Unfinished holds may be aborted within milliseconds, so they must not make a client wait for the end of a window.
-  const without = check(settled, amount, bounds, now, version, exemptions);
+  const without = check(settled, amount, bounds, now, exemptions);
   const soon = Math.min(result.retryAt ?? Infinity, now + CONTENTION_RETRY_MS);
   return {
     ...result,
@@ -205,10 +201,9 @@ export function isContention(
   amount: bigint,
   bounds: Bounds,
   now: number,
-  version = LATEST_VERSION,
 ): boolean {
   const settled = withoutUnfinished(value);
-  const fits = (one: Value) => check(one, amount, bounds, now, version, NO_EXEMPTIONS).type === 'admitted';
+  const fits = (one: Value) => check(one, amount, bounds, now, NO_EXEMPTIONS).type === 'admitted';
   return type === 'out of bounds' && settled !== value && fits(settled) && !fits(value);
 }
 
@@ -217,7 +212,6 @@ function check(
   amount: bigint,
   bounds: Bounds,
   now: number,
-  _version: ClusterVersion,
   exemptions: Exemptions,
 ): Admitted | Rejected {
   const { expiry, mode } = bounds;
@@ -226,8 +220,7 @@ function check(
   if (mode === 'no plan' || mode === 'plan unknown') return rejected(mode, value);
   const isBlocked = bounds.terms?.isBlocked === true && amount > 0n && !force;
   const billing = bounds.terms?.billing;
-  if (isBlocked && mode !== 'shadow' && !(mode === 'soft' && exemptions.isAddition))
-    return rejected('blocked', value);
+  if (isBlocked && !(mode === 'soft' && exemptions.isAddition)) return rejected('blocked', value);
   if (!force && isTooLarge(value.total)) return rejected('too large', value);
   if (!force && !isWithinBounds(value, amount, bounds)) {
     const after = withHigherRates(afterRejection(value, amount, bounds, now), limits);
@@ -246,11 +239,6 @@ function check(
     const cost = costIn(meter, amount, exemptions);
     if (!force && cost > 0n && cost > roomUnder(bounds, value, meter, limit, now))
       retryAt = Math.max(retryAt ?? 0, roomAt(meter, limit.max, cost + heldIn(value.holds, meter.tag)));
-  }
-  if (retryAt !== null && mode === 'shadow') {
-    // Charging would run up a debt, which would lock the customer out once the policy is enforced.
-    const { meters: others, holds } = withHigherRates(value, limits);
-    return { type: 'admitted', meters: NO_METERS, others, holds, isOverLimit: true };
   }
   if (retryAt !== null && mode !== 'soft') {
     // A limit resets by itself, so it needs no `window`. But a counter that is only ever rejected must expire too.
@@ -328,10 +316,9 @@ export function addWithin(
   amount: bigint,
   bounds: Bounds,
   now: number,
-  version: ClusterVersion,
   exemptions = ADDITION,
 ): OperationResult {
-  const admitted = admit(value, amount, bounds, now, version, exemptions);
+  const admitted = admit(value, amount, bounds, now, exemptions);
   if (admitted.type !== 'admitted') return admitted;
   const { meters: own, others, holds } = admitted;
   const { meters, credits } =

@@ -4,26 +4,14 @@
  */
 
 import type { Content } from '../entries/entry.ts';
-import {
-  type AnyOperation,
-  type BatchedOperation,
-  boundsIn,
-  dependsOnPlan,
-  isEntryOperation,
-  kindOf,
-} from '../operation.ts';
+import { type AnyOperation, type BatchedOperation, boundsIn, isEntryOperation } from '../operation.ts';
 import { plainAdd } from '../ops/add.ts';
-import type { Value } from '../value.ts';
-import { type ClusterVersion, V1_2 } from '../version.ts';
+import { keepsHistory, type Value } from '../value.ts';
 import { type Bounds, UNBOUNDED } from './bounds.ts';
 import { isMeterOf, type Limit } from './meters.ts';
 import { type Assignment, type Governed, NO_ASSIGNMENT } from './policy.ts';
 
 type Stored = Pick<Value, 'meters' | 'credits'> & { readonly assignment?: Assignment };
-
-export function keepsHistory({ meters, credits }: Stored): boolean {
-  return credits !== undefined || meters.some(({ history }) => history !== undefined);
-}
 
 export function isProtected(state: Stored): boolean {
   return (state.assignment ?? NO_ASSIGNMENT) !== NO_ASSIGNMENT || keepsHistory(state);
@@ -34,27 +22,16 @@ export function guarded<O extends AnyOperation & Governed>(
   operation: O,
   state: Stored,
   protects: boolean,
-  version: ClusterVersion,
 ): O {
   const { guard } = operation;
   if (guard === 'deny' && protects) return denied(operation as BatchedOperation) as O;
   const bounds = guard === 'deny' || guard === 'restrict' ? boundsIn(operation) : null;
-  // The periods of an assigned counter may be from version 1.1, and a proposer of 1.2.0 deletes those unless it gets a plan.
-  if (bounds === null)
-    return guard !== undefined && state.assignment && version >= V1_2 ? withAnyPlan(operation) : operation;
-  if (version < V1_2) return state.assignment ? { ...operation, expiry: null } : operation;
+  if (bounds === null) return operation;
   return {
     ...operation,
     ...(isEntryOperation(operation) && { mode: 'guarded' }),
     ...restrictions(bounds, state, protects),
   };
-}
-
-const NO_KNOWN_PLAN: Bounds = { ...UNBOUNDED, mode: 'plan unknown' };
-
-function withAnyPlan<O extends AnyOperation>(operation: O): O {
-  const isDelete = !isEntryOperation(operation) && dependsOnPlan(operation) && kindOf(operation).freesSpace;
-  return isDelete ? { ...operation, currentPlan: NO_KNOWN_PLAN } : operation;
 }
 
 /** An entry's content as a counter with `state` uses it. A hold keeps its bounds, and may be older than the protection. */

@@ -83,9 +83,9 @@ export interface Meter {
   readonly tag: number;
   /** Set if a calendar window is kept after it closes. `from` is then the start of its period, and neither end ever moves. */
   readonly history?: History;
-  /** Only with `history`, under a policy. Since cluster version 1.2. */
+  /** Only with `history`, under a policy. */
   readonly ledger?: Ledger;
-  /** Set if a calendar window without `history` has been charged under a plan. Since cluster version 1.2. */
+  /** Set if a calendar window without `history` has been charged under a plan. */
   readonly isPlanned?: true;
 }
 
@@ -136,7 +136,7 @@ function isOfLimit({ type, id }: Meter, limit: Limit): boolean {
   return limit.type === 'calendar' && limit.isPlanned === true && isSameCycle(id as Calendar, limit.calendar);
 }
 
-/** The meter that `limit` has open. Before cluster version 1.2, a change of zone opened another, so the same zone goes first. */
+/** The meter that `limit` has open. Without a plan, a change of zone opens another, so the same zone goes first. */
 export function openMeter(meters: readonly Meter[], limit: Limit): Meter | undefined {
   let found: Meter | undefined;
   for (const one of meters) {
@@ -416,7 +416,7 @@ const WITH_OVERFLOW = TYPES.length;
  */
 const PERIOD = WITH_OVERFLOW + 1;
 const NEXT_PERIOD = PERIOD + PERIOD_STATUSES.length;
-/** Since cluster version 1.2: added to either form if a ledger follows, and the form of a calendar with `isPlanned`. */
+/** Added to either form if a ledger follows, and the form of a calendar with `isPlanned`. */
 const WITH_LEDGER = 2 * PERIOD_STATUSES.length;
 const PLANNED = PERIOD + 2 * WITH_LEDGER;
 

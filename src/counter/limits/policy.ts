@@ -4,8 +4,7 @@
  */
 
 import type { Expiry } from '../value.ts';
-import { type ClusterVersion, V1_2 } from '../version.ts';
-import { type Bounds, boundsOnly, withTerms } from './bounds.ts';
+import { type Bounds, boundsOnly } from './bounds.ts';
 import type { CalendarUnit } from './calendar.ts';
 
 /** A customer's plan and overrides, as an opaque canonical string of at most MAX_ASSIGNMENT_BYTES. */
@@ -36,8 +35,6 @@ export interface Plan {
   readonly bounds: Bounds;
   /** Set if the assignment has an `until` to come: that time, and the bounds that follow it, but with the current periods. */
   readonly next?: { readonly from: number; readonly bounds: Bounds };
-  /** Set if the plan is unknown only because of the cluster version. */
-  readonly needsUpgrade?: true;
 }
 
 /** Marks an operation or a part whose bounds are yet to be resolved. The marks are never encoded. */
@@ -51,22 +48,8 @@ export interface Governed {
 
 /** An operation of a kind that `takesPlan`. */
 export interface WithPlan {
-  /** The bounds of the counter's plan just before the operation. Omitted without a policy, and before cluster version 1.2. */
+  /** The bounds of the counter's plan just before the operation. Omitted without a policy. */
   readonly currentPlan?: Bounds;
-}
-
-/** Whether a plan has a field that version 1.1 doesn't know. */
-export function hasNewTerms({ terms }: Bounds): boolean {
-  return terms !== undefined && (terms.isBlocked || (terms.billing?.overage ?? 0n) > 0n);
-}
-
-/** `plan` as a cluster at `version` can apply it. If that can't enforce it, the plan is unknown. */
-export function planAt(plan: Plan, version: ClusterVersion): Plan {
-  if (version >= V1_2) return plan;
-  const bounds = withTerms(plan.bounds, undefined);
-  return hasNewTerms(plan.bounds)
-    ? { ...plan, bounds: { ...bounds, mode: 'plan unknown' }, needsUpgrade: true }
-    : { ...plan, bounds };
 }
 
 /** The bounds that a request was admitted or rejected by. `plan` is never encoded. */

@@ -6,7 +6,6 @@ import { type Split, totalOf } from '../accounts/ledger.ts';
 import { heldIn, heldOnlyIn, holdsAt } from '../holds/hold-groups.ts';
 import type { ClosedTime } from '../register/closed-time.ts';
 import { type Value, valueWith, visibleValue } from '../value.ts';
-import { type ClusterVersion, V1_2 } from '../version.ts';
 import type { Admitted } from './bounds.ts';
 import { type Calendar, longestPeriodOf, periodStart } from './calendar.ts';
 import { isClosed, isClosedPeriod, type Meter } from './meters.ts';
@@ -104,9 +103,9 @@ function isHeld({ holds }: Pick<Value, 'holds'>, { tag }: Meter): boolean {
   return heldIn(holds, tag) > 0n;
 }
 
-/** The closed periods that are exempt from MAX_CLOSED_PERIODS only for their live holds. Since cluster version 1.2. */
-function heldPeriods(value: Pick<Value, 'meters' | 'holds'>, version: ClusterVersion): Meter[] {
-  if (value.meters.length < MAX_CLOSED_PERIODS || version < V1_2) return [];
+/** The closed periods that are exempt from MAX_CLOSED_PERIODS only for their live holds. */
+function heldPeriods(value: Pick<Value, 'meters' | 'holds'>): Meter[] {
+  if (value.meters.length < MAX_CLOSED_PERIODS) return [];
   return value.meters.filter((one) => isClosedPeriod(one) && !hasLines(one) && isHeld(value, one));
 }
 
@@ -114,13 +113,8 @@ function heldPeriods(value: Pick<Value, 'meters' | 'holds'>, version: ClusterVer
  * Whether a hold must not use the admitted meters, which could become further `heldPeriods`. It takes many resets within the TTL of
  * a hold. Admission itself may have closed some of the others.
  */
-export function holdsTooManyPeriods(
-  value: Value,
-  amount: bigint,
-  { meters, others }: Admitted,
-  version: ClusterVersion,
-): boolean {
-  const isFull = heldPeriods({ meters: others, holds: value.holds }, version).length >= MAX_CLOSED_PERIODS;
+export function holdsTooManyPeriods(value: Value, amount: bigint, { meters, others }: Admitted): boolean {
+  const isFull = heldPeriods({ meters: others, holds: value.holds }).length >= MAX_CLOSED_PERIODS;
   return isFull && amount > 0n && meters.some(({ history }) => history !== undefined);
 }
 
@@ -133,10 +127,10 @@ const MAX_BILLED_PERIODS = MAX_STORED_METERS - 4 * MAX_CLOSED_PERIODS;
  * Beyond MAX_CLOSED_PERIODS, drops the oldest periods of the shortest unit, but none with lines or live holds. Returns `value` itself
  * if it drops nothing.
  */
-export function withinMaxPeriods(value: Value, version: ClusterVersion): Value {
+export function withinMaxPeriods(value: Value): Value {
   const closed = value.meters.filter(isClosedPeriod);
   if (closed.length <= MAX_CLOSED_PERIODS) return value;
-  const held = new Set(heldPeriods(value, version));
+  const held = new Set(heldPeriods(value));
   const unit = ({ id }: Meter) => longestPeriodOf(id as Calendar);
   closed.sort((a, b) => unit(a) - unit(b) || a.ends - b.ends);
   const excess = Math.max(0, closed.length - held.size - MAX_CLOSED_PERIODS);

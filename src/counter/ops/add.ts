@@ -22,8 +22,6 @@ import {
   ttlFrom,
   type Value,
 } from '../value.ts';
-import type { ClusterVersion } from '../version.ts';
-import { OLDEST_VERSION } from '../version.ts';
 
 /** Adds `amount`, which may be negative, if the result stays within the bounds and rate limits. */
 export interface Add extends Bounds {
@@ -73,7 +71,6 @@ export function plainAdd(amount: bigint): Add {
 export const add: Kind<Add> = {
   code: 0,
   right: 'add',
-  since: OLDEST_VERSION,
   isWrite: () => true,
   bounds: (operation) => operation,
   takesPlan: false,
@@ -99,12 +96,12 @@ function identity(operation: Add): Add {
   return isBare ? operation : { ...operation, ...UNBOUNDED, warn: undefined, saturates: false };
 }
 
-function apply(value: Value, operation: Add, now: number, version: ClusterVersion): OperationResult {
+function apply(value: Value, operation: Add, now: number): OperationResult {
   const { only, expiry, saturates } = operation;
   if (only.length > 0 && !meets(value, only, ttlFrom(value.ttl, expiry, now)))
     return rejected('not met', value);
   const amount = repeatedAmount(operation, value.total);
-  return addWithin(value, saturates ? saturated(value, amount, operation) : amount, operation, now, version);
+  return addWithin(value, saturates ? saturated(value, amount, operation) : amount, operation, now);
 }
 
 /**

@@ -4,7 +4,6 @@ import type { Kind } from '../kind.ts';
 import type { Assignment, Plan, WithPlan } from '../limits/policy.ts';
 import { succeeded } from '../result.ts';
 import type { Value } from '../value.ts';
-import { type ClusterVersion, OLDEST_VERSION } from '../version.ts';
 import { type Add, plainAdd } from './add.ts';
 
 /** Replaces the counter's assignment, and leaves its value alone. */
@@ -28,7 +27,6 @@ export interface ChangeContext {
   readonly assignment: Assignment;
   readonly value: Value;
   readonly now: number;
-  readonly version: ClusterVersion;
 }
 
 export type ChangeVerdict =
@@ -36,7 +34,7 @@ export type ChangeVerdict =
   /** The stored revision is higher. */
   | { readonly type: 'superseded' }
   | { readonly type: 'invalid'; readonly reason: string }
-  /** Another node may know the stored plan, or the result needs a higher cluster version. */
+  /** Another node may know the stored plan. */
   | { readonly type: 'undecided'; readonly plan: Plan };
 
 /** Marks the operation that a change has become, and its reply. For a replay, the result says what the first attempt did. */
@@ -47,7 +45,7 @@ export interface WithVerdict {
 
 /**
  * A rejected change is sent as an addition that can't succeed, so that the proposer checks its assumption, and its key stores
- * the rejection. Version 1.1 can apply these too. The results are `not met`, `out of bounds` and `plan unknown`, which no key stores.
+ * the rejection. The results are `not met`, `out of bounds` and `plan unknown`, which no key stores.
  */
 const REJECTIONS = {
   invalid: { ...plainAdd(0n), only: ['new', 'existing'] },
@@ -75,7 +73,6 @@ export function decided(
 export const assign: Kind<Assign> = {
   code: 16,
   right: 'assign',
-  since: OLDEST_VERSION,
   isWrite: () => true,
   bounds: () => null,
   takesPlan: true,

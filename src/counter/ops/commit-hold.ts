@@ -28,7 +28,6 @@ import { isClosed, type Meter, meterFor, openMeter } from '../limits/meters.ts';
 import { underLaterPlan, type WithPlan } from '../limits/policy.ts';
 import { isTransient, type OperationResult, rejected, succeeded } from '../result.ts';
 import { type Value, valueWith } from '../value.ts';
-import { OLDEST_VERSION } from '../version.ts';
 
 /**
  * Counts `amount` and releases the hold. The part that a live hold reserved is never rejected. The rest, which is all of
@@ -50,7 +49,6 @@ const [IS_FORCED, HAS_PLACEMENT] = [1, 2];
 export const commitHold: EntryKind<CommitHold> = {
   code: 8,
   right: 'add',
-  since: OLDEST_VERSION,
   isWrite: () => true,
   bounds: () => null,
   takesPlan: true,
@@ -62,7 +60,6 @@ export const commitHold: EntryKind<CommitHold> = {
   endsHold: true,
   isUrgent: true,
   holdMetric: 'commit',
-  downgraded: (operation) => operation,
   apply,
   encode(to, { amount, force, placedAt }) {
     to.optional(amount, (one) => to.integer(one));
@@ -79,11 +76,7 @@ export const commitHold: EntryKind<CommitHold> = {
   },
 };
 
-function apply(
-  value: Value,
-  operation: CommitHold,
-  { now, version, key, content: hold }: EntryInput,
-): EntryOutcome {
+function apply(value: Value, operation: CommitHold, { now, key, content: hold }: EntryInput): EntryOutcome {
   if (hold === null) return { ...noHold(value, hold), write: rejectedHold(null) };
   if (hold.type !== 'hold') return noHold(value, hold);
   const unchanged = (result: OperationResult) => ({ result: reported(result, hold) });
@@ -102,8 +95,7 @@ function apply(
   const bounds = boundsFor(hold, operation);
   let after = isLive ? withReserved(value, hold, reserved, bounds, now) : value;
   let isOverLimit = false;
-  // Only an erase, or a delete before cluster version 1.2, releases an unfinished hold. It then commits as if
-  // just before that, which leaves nothing to count.
+  // Only an erase releases an unfinished hold. It then commits as if just before that, which leaves nothing to count.
   if (amount !== reserved && hold.request === undefined) {
     const exemptions = {
       force: operation.force,
@@ -113,19 +105,10 @@ function apply(
     const rest =
       hold.hasRejectedCommit && !operation.force
         ? rejected('out of bounds', value)
-        : addWithin(
-            after,
-            amount - reserved,
-            unreservedBounds(bounds, operation, now),
-            now,
-            version,
-            exemptions,
-          );
+        : addWithin(after, amount - reserved, unreservedBounds(bounds, operation, now), now, exemptions);
     if (rest.type !== 'counted') {
       const result = reported(rejected(rest.type, value, rest.retryAt), hold);
-      return isTransient(result, version)
-        ? { result }
-        : { result, write: { ...hold, hasRejectedCommit: true } };
+      return isTransient(result) ? { result } : { result, write: { ...hold, hasRejectedCommit: true } };
     }
     after = rest.value;
     isOverLimit = rest.notices?.isOverLimit ?? false;

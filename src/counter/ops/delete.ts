@@ -6,17 +6,15 @@ import {
   type Condition,
   decodeConditions,
   encodeConditions,
-  isAccount,
+  keepsHistory,
   meets,
-  NOTHING,
   onlyUnfinished,
   valueWith,
 } from '../value.ts';
-import { OLDEST_VERSION, V1_2 } from '../version.ts';
 
 /**
- * Deletes the counter, along with its TTL, its meters and its holds. It succeeds even if the counter doesn't exist. From cluster
- * version 1.2 on, a counter with history or credits keeps what a set keeps. Any other keeps its unfinished holds: their amounts
+ * Deletes the counter, along with its TTL, its meters and its holds. It succeeds even if the counter doesn't exist.
+ * A counter with history or credits keeps what a set keeps. Any other keeps its unfinished holds: their amounts
  * are missing from the value that the delete returns, so they must count afterward.
  */
 export interface Delete extends WithPlan {
@@ -30,7 +28,6 @@ export const DELETE: Delete = { type: 'delete' };
 export const remove: Kind<Delete> = {
   code: 3,
   right: 'add',
-  since: OLDEST_VERSION,
   isWrite: () => true,
   bounds: () => null,
   takesPlan: true,
@@ -42,12 +39,9 @@ export const remove: Kind<Delete> = {
   freesSpace: true,
   assigns: null,
   optimistic: null,
-  apply(value, { only = [], currentPlan }, _now, version) {
+  apply(value, { only = [] }) {
     if (!meets(value, only, null)) return rejected('not met', value);
-    const keepsHistory = version >= V1_2 || currentPlan !== undefined;
-    const hasHistory = value.meters.some(({ history }) => history !== undefined);
-    if (!(keepsHistory && hasHistory) && !isAccount(value))
-      return succeeded(value, version < V1_2 ? NOTHING : onlyUnfinished(value));
+    if (!keepsHistory(value)) return succeeded(value, onlyUnfinished(value));
     const { meters, holds } = afterReset(value);
     return succeeded(value, valueWith(0n, false, null, meters, holds, value.credits));
   },

@@ -2,15 +2,13 @@ import type { Kind } from '../kind.ts';
 import { NO_ASSIGNMENT } from '../limits/policy.ts';
 import { succeeded } from '../result.ts';
 import { NOTHING } from '../value.ts';
-import { V1_2 } from '../version.ts';
 
-/** Like a delete, but it also removes the history, the credits, the holds and the assignment. Since cluster version 1.2. */
+/** Like a delete, but it also removes the history, the credits, the holds and the assignment. */
 export const ERASE = { type: 'erase' } as const;
 
 export const erase: Kind<typeof ERASE> = {
   code: 18,
   right: 'assign',
-  since: V1_2,
   isWrite: () => true,
   bounds: () => null,
   takesPlan: false,

@@ -12,7 +12,6 @@ import {
   ttlFrom,
   valueWith,
 } from '../value.ts';
-import { OLDEST_VERSION } from '../version.ts';
 
 /** Sets or removes the TTL. It is rejected if the counter doesn't exist. */
 export interface Expire {
@@ -24,7 +23,6 @@ export interface Expire {
 export const expire: Kind<Expire> = {
   code: 2,
   right: 'add',
-  since: OLDEST_VERSION,
   isWrite: () => true,
   bounds: () => null,
   takesPlan: false,

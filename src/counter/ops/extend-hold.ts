@@ -4,7 +4,6 @@ import { groupOf, noHold, reported, reservationOf } from '../holds/holds.ts';
 import type { EntryKind } from '../kind.ts';
 import { rejected, succeeded } from '../result.ts';
 import { valueWith } from '../value.ts';
-import { OLDEST_VERSION } from '../version.ts';
 
 /** Moves the expiry of a live hold to `ttl` milliseconds from now, if that is later. */
 export interface ExtendHold {
@@ -15,7 +14,6 @@ export interface ExtendHold {
 export const extendHold: EntryKind<ExtendHold> = {
   code: 10,
   right: 'add',
-  since: OLDEST_VERSION,
   isWrite: () => true,
   bounds: () => null,
   takesPlan: false,
@@ -26,7 +24,6 @@ export const extendHold: EntryKind<ExtendHold> = {
   endsHold: false,
   isUrgent: true,
   holdMetric: 'extend',
-  downgraded: (operation) => operation,
   apply(value, { ttl }, { now, key, content: hold, tag }) {
     if (hold?.type !== 'hold') return noHold(value, hold);
     const current = groupOf(value, hold);

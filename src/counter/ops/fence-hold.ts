@@ -1,7 +1,6 @@
 import { isOwnHold, rejectedHold, reported } from '../holds/holds.ts';
 import type { EntryKind } from '../kind.ts';
 import { rejected, succeeded } from '../result.ts';
-import { OLDEST_VERSION } from '../version.ts';
 
 /**
  * Reports and renews a counter's decision on an all-or-nothing request. If there is none, it stores a rejection, so that a
@@ -12,7 +11,6 @@ export const FENCE = { type: 'fence-hold' } as const;
 export const fenceHold: EntryKind<typeof FENCE> = {
   code: 15,
   right: 'admin',
-  since: OLDEST_VERSION,
   isWrite: () => true,
   bounds: () => null,
   takesPlan: false,
@@ -23,10 +21,9 @@ export const fenceHold: EntryKind<typeof FENCE> = {
   endsHold: false,
   isUrgent: false,
   holdMetric: null,
-  downgraded: (operation) => operation,
   apply(value, _, { key, content }) {
     const write = content ?? rejectedHold(key.digest);
-    const isOwn = isOwnHold(write, key.digest, true);
+    const isOwn = isOwnHold(write, key.digest);
     return {
       result: isOwn ? reported(succeeded(value, value), write) : rejected('hold mismatch', value),
       write,

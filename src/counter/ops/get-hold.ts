@@ -1,7 +1,6 @@
 import { noHold, reported } from '../holds/holds.ts';
 import type { EntryKind } from '../kind.ts';
 import { succeeded } from '../result.ts';
-import { OLDEST_VERSION } from '../version.ts';
 
 /** Reads a hold's status. Only a proposer can look up an entry, so this takes a vote although it changes nothing. */
 export const GET_HOLD = { type: 'get-hold' } as const;
@@ -9,7 +8,6 @@ export const GET_HOLD = { type: 'get-hold' } as const;
 export const getHold: EntryKind<typeof GET_HOLD> = {
   code: 11,
   right: 'read',
-  since: OLDEST_VERSION,
   isWrite: () => false,
   bounds: () => null,
   takesPlan: false,
@@ -20,7 +18,6 @@ export const getHold: EntryKind<typeof GET_HOLD> = {
   endsHold: false,
   isUrgent: false,
   holdMetric: null,
-  downgraded: (operation) => operation,
   apply: (value, _, { content }) =>
     content?.type === 'hold'
       ? { result: reported(succeeded(value, value), content) }

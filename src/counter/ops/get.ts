@@ -1,6 +1,5 @@
 import { type Kind, scriptEffect } from '../kind.ts';
 import { succeeded } from '../result.ts';
-import { OLDEST_VERSION } from '../version.ts';
 
 /** Reads the value in order with other operations, as a read inside a transaction must. */
 export const GET = { type: 'get' } as const;
@@ -8,7 +7,6 @@ export const GET = { type: 'get' } as const;
 export const get: Kind<typeof GET> = {
   code: 4,
   right: 'read',
-  since: OLDEST_VERSION,
   isWrite: () => false,
   bounds: () => null,
   takesPlan: false,

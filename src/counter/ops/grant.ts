@@ -8,9 +8,8 @@ import { meterFor } from '../limits/meters.ts';
 import type { WithPlan } from '../limits/policy.ts';
 import { type Rejection, rejected, succeeded, withGrant } from '../result.ts';
 import type { Value } from '../value.ts';
-import { V1_2 } from '../version.ts';
 
-/** Adds prepaid credits, once per ID (docs/internals/protocol.md, "Credits"). Since cluster version 1.2. */
+/** Adds prepaid credits, once per ID (docs/internals/protocol.md, "Credits"). */
 export interface GrantCredits extends WithPlan {
   readonly type: 'grant';
   /** At least 1. */
@@ -22,7 +21,6 @@ export interface GrantCredits extends WithPlan {
 export const grant: EntryKind<GrantCredits> = {
   code: 19,
   right: 'assign',
-  since: V1_2,
   isWrite: () => true,
   bounds: () => null,
   takesPlan: true,
@@ -34,7 +32,6 @@ export const grant: EntryKind<GrantCredits> = {
   endsHold: false,
   isUrgent: false,
   holdMetric: null,
-  downgraded: (operation) => operation,
   apply,
   encode(to, { amount, expires }) {
     to.integer(amount);

@@ -2,7 +2,7 @@ import { MAX_HOLD_TTL_MS, MAX_KEY_BYTES } from '../../limits.ts';
 import { hasLines } from '../accounts/account.ts';
 import { decodeRequest, encodeRequest, type Hold, type WholeRequest } from '../entries/entry.ts';
 import { expiryOf, groupFor, moved, unfinishedExpiry } from '../holds/hold-groups.ts';
-import { groupOf, isOwnHold, rejectedHold, reported, reservationOf, withoutId } from '../holds/holds.ts';
+import { groupOf, isOwnHold, rejectedHold, reported, reservationOf } from '../holds/holds.ts';
 import type { EntryInput, EntryKind, EntryOutcome } from '../kind.ts';
 import {
   ADDITION,
@@ -21,9 +21,8 @@ import {
 import { charged } from '../limits/meters.ts';
 import { unlessFixedTtl } from '../limits/policy.ts';
 import { holdsTooManyPeriods } from '../limits/usage.ts';
-import { isTransient, type OperationResult, type Rejected, rejected, succeeded } from '../result.ts';
+import { type OperationResult, type Rejected, rejected, succeeded } from '../result.ts';
 import { type Value, valueWith } from '../value.ts';
-import { OLDEST_VERSION, V1_1 } from '../version.ts';
 
 const SCOPES = [
   /** A hold on one counter. If it is rejected, nothing is stored, and the ID can be used again. */
@@ -40,38 +39,33 @@ export interface PlaceHold extends Bounds {
   readonly amount: bigint;
   readonly ttl: number;
   readonly scope: (typeof SCOPES)[number];
-  /** An `internal` hold has this, and then ignores `ttl`. Only a node of 1.1 whose cluster version has yet to rise omits it. */
+  /** An `internal` hold has this, and then ignores `ttl`. */
   readonly request?: WholeRequest;
   /** The ID whose hash is in the key. Digests don't cover it. */
   readonly id?: string;
 }
 
-/** Stands for the scope `internal` with `request`. */
-const WITH_REQUEST = SCOPES.length;
 /** Added to the scope if there is an `id`. */
-const WITH_ID = WITH_REQUEST + 1;
+const WITH_ID = SCOPES.length;
 
 export const hold: EntryKind<PlaceHold> = {
   code: 7,
   right: 'add',
-  since: OLDEST_VERSION,
   isWrite: () => true,
   bounds: (operation) => operation,
   takesPlan: false,
   underPolicy: ({ amount, expiry }) => unlessFixedTtl(expiry, amount < 0n ? 'needs assign' : 'allowed'),
-  identity: (operation) => ({ ...operation, ...UNBOUNDED, warn: undefined, ttl: 0 }),
+  identity: ({ id: _, ...operation }) => ({ ...operation, ...UNBOUNDED, warn: undefined, ttl: 0 }),
   mayCreateEntry: true,
   ignoresMaxKeys: false,
   endsHold: false,
   isUrgent: false,
   holdMetric: 'place',
-  downgraded: (operation, version) => (version < V1_1 ? withoutId(operation) : operation),
   apply,
   encode(to, operation) {
     to.integer(operation.amount);
     to.natural(operation.ttl);
-    const form = operation.request === undefined ? SCOPES.indexOf(operation.scope) : WITH_REQUEST;
-    to.natural(form + (operation.id === undefined ? 0 : WITH_ID));
+    to.natural(SCOPES.indexOf(operation.scope) + (operation.id === undefined ? 0 : WITH_ID));
     if (operation.id !== undefined) to.text(operation.id);
     encodeBounds(to, operation);
     if (operation.request !== undefined) encodeRequest(to, operation.request);
@@ -81,18 +75,17 @@ export const hold: EntryKind<PlaceHold> = {
     const ttl = from.choice(MAX_HOLD_TTL_MS + 1, 'hold TTL');
     const head = from.choice(2 * WITH_ID, 'hold scope');
     const id = head >= WITH_ID && { id: from.text('hold ID', MAX_KEY_BYTES) };
-    const form = head % WITH_ID;
-    const scope = SCOPES[form] ?? 'internal';
+    const scope = SCOPES[head % WITH_ID] as PlaceHold['scope'];
     const operation = { type: 'hold', amount, ttl, scope, ...decodeBounds(from), ...id } as const;
-    return form === WITH_REQUEST ? { ...operation, request: decodeRequest(from) } : operation;
+    return scope === 'internal' ? { ...operation, request: decodeRequest(from) } : operation;
   },
 };
 
 function apply(value: Value, operation: PlaceHold, input: EntryInput): EntryOutcome {
-  const { now, keyTime, version, key, content, tag } = input;
+  const { now, keyTime, key, content, tag } = input;
   const { amount, scope, expiry, request } = operation;
   if (content !== null) {
-    const result = isOwnHold(content, key.digest, scope !== 'single')
+    const result = isOwnHold(content, key.digest)
       ? retried(value, content, operation)
       : rejected('hold mismatch', value);
     const isReplay = result.type !== 'hold ended' && result.type !== 'hold mismatch';
@@ -102,18 +95,11 @@ function apply(value: Value, operation: PlaceHold, input: EntryInput): EntryOutc
   const ends = request === undefined ? expiryOf(now, operation.ttl) : unfinishedExpiry(keyTime);
   const group = groupFor(value.holds, ends, tag);
   if (group === null) return decline(rejected('too many holds', value), operation, input);
-  const admitted = admit(
-    value,
-    amount,
-    operation,
-    now,
-    version,
-    scope === 'internal' ? ADDITION : NO_EXEMPTIONS,
-  );
+  const admitted = admit(value, amount, operation, now, scope === 'internal' ? ADDITION : NO_EXEMPTIONS);
   // Unlike this, an unknown plan has to abort a part. Its coordinator avoids that wherever a retry could use the key.
-  if (admitted.type === 'period ended' && isTransient(admitted, version)) return { result: admitted };
+  if (admitted.type === 'period ended') return { result: admitted };
   if (admitted.type !== 'admitted') return decline(admitted, operation, input);
-  if (holdsTooManyPeriods(value, amount, admitted, version))
+  if (holdsTooManyPeriods(value, amount, admitted))
     return decline(rejected('too many holds', value), operation, input);
   const own = heldMeters(admitted, operation, amount, tag);
   // A bucket doesn't refill what is only reserved. An internal hold is too brief for that to matter, and its abort must be free.
@@ -142,21 +128,16 @@ function apply(value: Value, operation: PlaceHold, input: EntryInput): EntryOutc
   const exists = value.exists || expiry?.type === 'lifetime';
   const all = meters.length === 0 ? admitted.others : [...admitted.others, ...meters];
   const after = valueWith(value.total, exists, ttlAfter(value, operation, now), all, holds, value.credits);
-  const keepUntil = scope !== 'internal' ? ends + key.retention : request === undefined ? ends : 0;
+  const keepUntil = scope === 'internal' ? 0 : ends + key.retention;
   const result = succeededWithin(value, after, operation, admitted.isOverLimit);
   return { result: reported(result, placed), write: placed, keepUntil };
 }
 
-function decline(
-  result: Rejected,
-  operation: PlaceHold,
-  { key: { digest }, now, version }: EntryInput,
-): EntryOutcome {
+function decline(result: Rejected, operation: PlaceHold, { key: { digest }, now }: EntryInput): EntryOutcome {
   const { amount, scope } = operation;
   // Contention is stored like an abort, so that a retry doesn't blame a limit.
   const isAborted =
-    result.type === 'plan unknown' ||
-    (scope === 'internal' && isContention(result, amount, operation, now, version));
+    result.type === 'plan unknown' || (scope === 'internal' && isContention(result, amount, operation, now));
   const decision = isAborted
     ? rejectedHold(digest)
     : { ...rejectedHold(digest), amount, ends: result.retryAt ?? 0 };

@@ -3,7 +3,6 @@ import { held } from '../holds/hold-groups.ts';
 import type { Kind } from '../kind.ts';
 import { rejected, succeeded } from '../result.ts';
 import { type Value, valueAt, withoutUnfinished } from '../value.ts';
-import { OLDEST_VERSION } from '../version.ts';
 import { type Add, add } from './add.ts';
 import { type Delete, remove } from './delete.ts';
 import { type Expire, expire } from './expire.ts';
@@ -29,8 +28,7 @@ export function observed(value: Value): Observed {
   // Unfinished holds extend a TTL indefinitely, but clients don't see that.
   const visible = withoutUnfinished(value);
   const { ttl } = visible;
-  const kept =
-    ttl?.kind === undefined ? ttl : set.apply(visible, KEEP_TTL, ttl.from, OLDEST_VERSION).value.ttl;
+  const kept = ttl?.kind === undefined ? ttl : set.apply(visible, KEEP_TTL, ttl.from).value.ttl;
   return {
     total: exists ? total : null,
     ends: ttl?.ends ?? null,
@@ -77,7 +75,6 @@ export function writesIn<O extends { readonly type: string }>(operation: O): rea
 export const ifUnchanged: Kind<IfUnchanged> = {
   code: 14,
   right: 'add',
-  since: OLDEST_VERSION,
   isWrite: ({ writes }) => writes.length > 0,
   bounds: () => null,
   takesPlan: false,
@@ -93,11 +90,10 @@ export const ifUnchanged: Kind<IfUnchanged> = {
     isOutdated: (value, { expected }) => !isUnchanged(value, expected),
     reserves: ({ reserves }) => reserves,
   },
-  apply(before, { expected, writes }, now, version) {
+  apply(before, { expected, writes }, now) {
     if (!isUnchanged(before, expected)) return rejected('not met', before);
     let value = before;
-    for (const write of writes)
-      value = kindOf(write).apply(valueAt(value, now, version), write, now, version).value;
+    for (const write of writes) value = kindOf(write).apply(valueAt(value, now), write, now).value;
     return succeeded(before, value);
   },
   setsExpiry: ({ writes }) => writes.some((write) => kindOf(write).setsExpiry(write)),

@@ -7,7 +7,6 @@ import {
   admit,
   type Bounds,
   boundsAt,
-  boundsOnly,
   decodeBounds,
   encodeBounds,
   fitsNoWindow,
@@ -22,7 +21,6 @@ import { underLaterPlan } from '../limits/policy.ts';
 import { holdsTooManyPeriods } from '../limits/usage.ts';
 import { isTransient, type OperationResult, rejected, succeeded } from '../result.ts';
 import { type Value, valueWith } from '../value.ts';
-import { OLDEST_VERSION } from '../version.ts';
 
 /**
  * Changes the amount of a live hold, or leaves the hold as it is (docs/internals/protocol.md, "Holds", rules 7 and 8). Its bounds are
@@ -39,7 +37,6 @@ export interface ResizeHold extends Bounds {
 export const resizeHold: EntryKind<ResizeHold> = {
   code: 17,
   right: 'add',
-  since: OLDEST_VERSION,
   isWrite: () => true,
   bounds: (operation) => operation,
   takesPlan: false,
@@ -50,7 +47,6 @@ export const resizeHold: EntryKind<ResizeHold> = {
   endsHold: false,
   isUrgent: false,
   holdMetric: 'resize',
-  downgraded: (operation) => operation,
   apply,
   encode(to, operation) {
     to.integer(operation.amount);
@@ -83,7 +79,7 @@ function apply(value: Value, operation: ResizeHold, input: EntryInput): EntryOut
 
   const grows = amount > 0n ? amount > hold.amount : amount < hold.amount;
   const [result, next] = grows ? grow(value, hold, operation, input) : shrink(value, hold, amount);
-  if (isTransient(result, input.version)) return unchanged(result);
+  if (isTransient(result)) return unchanged(result);
   const retryAt = result.type === 'counted' ? null : result.retryAt;
   const write = { ...next, resize: { revision, amount, result: result.type, retryAt } };
   return { result: reported(result, write), write };
@@ -120,7 +116,7 @@ function shrink(value: Value, hold: Hold, amount: bigint): Resized {
 }
 
 /** Admits the whole amount in place of the old one. Growing in a window that has ended would bypass the current one. */
-function grow(value: Value, hold: Hold, operation: ResizeHold, { now, version, tag }: EntryInput): Resized {
+function grow(value: Value, hold: Hold, operation: ResizeHold, { now, tag }: EntryInput): Resized {
   // A larger hold could cover a delayed duplicate of that commit.
   if (hold.hasRejectedCommit) return [rejected('not met', value), hold];
   const { amount } = operation;
@@ -128,7 +124,7 @@ function grow(value: Value, hold: Hold, operation: ResizeHold, { now, version, t
   const bounds = boundsFor(hold, operation, now);
   const paid = before === undefined ? 0n : hold.amount;
   const others = adjusted(value.holds as Holds, hold.group, reservationOf(value, hold), -1);
-  const admitted = admit({ ...value, holds: others }, amount, bounds, now, version, {
+  const admitted = admit({ ...value, holds: others }, amount, bounds, now, {
     ...NO_EXEMPTIONS,
     prepaid: paid,
   });
@@ -140,7 +136,7 @@ function grow(value: Value, hold: Hold, operation: ResizeHold, { now, version, t
     // The rejection may have started the window that `retryAt` refers to.
     return [rejected(admitted.type, { ...admitted.value, holds: value.holds }, retryAt), hold];
   }
-  if (holdsTooManyPeriods(value, amount, admitted, version)) return [rejected('too many holds', value), hold];
+  if (holdsTooManyPeriods(value, amount, admitted)) return [rejected('too many holds', value), hold];
   const own = heldMeters(admitted, bounds, amount, tag);
   const buckets = own.filter(({ type }) => type === 'bucket' && amount > 0n);
   const meters = own.map((meter) => (buckets.includes(meter) ? charged(meter, amount - paid) : meter));
@@ -180,14 +176,5 @@ function grow(value: Value, hold: Hold, operation: ResizeHold, { now, version, t
 /** The hold's bounds or, under a policy, those of the current plan. The hold's `max` may be its caller's, so it still applies. */
 function boundsFor({ bounds }: Hold, plan: ResizeHold, now: number): Bounds {
   // Every policy has an expiry.
-  if (plan.expiry === null) return boundsAt(bounds, now);
-  if (plan.terms !== undefined) return underLaterPlan(bounds, plan, plan.amount);
-  const keepsLimits = plan.mode === 'shadow' && bounds.mode === undefined && bounds.limits.length > 0;
-  const max = plan.max === null || (bounds.max !== null && bounds.max < plan.max) ? bounds.max : plan.max;
-  return boundsOnly({
-    ...(keepsLimits ? boundsAt(bounds, now) : plan),
-    min: bounds.min,
-    max,
-    expiry: plan.expiry,
-  });
+  return plan.expiry === null ? boundsAt(bounds, now) : underLaterPlan(bounds, plan, plan.amount);
 }

@@ -2,7 +2,6 @@ import { MAX_TIME_MS } from '../../limits.ts';
 import { type Content, encodeContent, readContent } from '../entries/entry.ts';
 import type { EntryKind } from '../kind.ts';
 import { rejected, succeeded } from '../result.ts';
-import { OLDEST_VERSION } from '../version.ts';
 
 /**
  * Restores an entry from a backup. If the entry exists, the result is `not met`, and only `overwrite` replaces it. Give its
@@ -19,7 +18,6 @@ export interface RestoreEntry {
 export const restoreEntry: EntryKind<RestoreEntry> = {
   code: 12,
   right: 'admin',
-  since: OLDEST_VERSION,
   isWrite: () => true,
   bounds: () => null,
   takesPlan: false,
@@ -30,7 +28,6 @@ export const restoreEntry: EntryKind<RestoreEntry> = {
   endsHold: false,
   isUrgent: false,
   holdMetric: null,
-  downgraded: (operation) => operation,
   apply: (value, { content, expiresAt, overwrite }, input) => ({
     result: input.content === null ? succeeded(value, value) : rejected('not met', value),
     write: input.content === null || overwrite ? content : undefined,

@@ -3,7 +3,6 @@ import type { Kind } from '../kind.ts';
 import { type Assignment, NO_ASSIGNMENT } from '../limits/policy.ts';
 import { rejected, succeeded } from '../result.ts';
 import { decodeValue, encodeMetadata, hasTimes, type Value } from '../value.ts';
-import { OLDEST_VERSION } from '../version.ts';
 
 /** Restores a whole value from a backup. Without `overwrite`, it is rejected if the counter `hasData`. */
 export interface Restore {
@@ -25,7 +24,6 @@ const [OVERWRITES, HAS_ASSIGNMENT] = [1, 2];
 export const restore: Kind<Restore> = {
   code: 5,
   right: 'admin',
-  since: OLDEST_VERSION,
   isWrite: () => true,
   bounds: () => null,
   takesPlan: false,

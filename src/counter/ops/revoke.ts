@@ -4,11 +4,10 @@ import type { Grant } from '../entries/entry.ts';
 import type { EntryKind } from '../kind.ts';
 import { rejected, succeeded, withGrant } from '../result.ts';
 import { valueWith } from '../value.ts';
-import { V1_2 } from '../version.ts';
 
 /**
  * Takes back what is left of a grant, once (docs/internals/protocol.md, "Credits"). If there is no grant yet, it rejects the one
- * that may still arrive. Since cluster version 1.2.
+ * that may still arrive.
  */
 export const REVOKE = { type: 'revoke' } as const;
 
@@ -17,7 +16,6 @@ const NEVER_GRANTED: Grant = { type: 'grant', amount: 0n, expires: NO_EXPIRY, gr
 export const revoke: EntryKind<typeof REVOKE> = {
   code: 20,
   right: 'assign',
-  since: V1_2,
   isWrite: () => true,
   bounds: () => null,
   takesPlan: false,
@@ -29,7 +27,6 @@ export const revoke: EntryKind<typeof REVOKE> = {
   endsHold: false,
   isUrgent: false,
   holdMetric: null,
-  downgraded: (operation) => operation,
   apply(value, _, { now, content }) {
     if (content === null) {
       const result = withGrant(succeeded(value, value), NEVER_GRANTED);

@@ -14,7 +14,6 @@ import {
   ttlFrom,
   valueWith,
 } from '../value.ts';
-import { OLDEST_VERSION } from '../version.ts';
 
 /** Replaces the total and clears all meters, but keeps holds, history and credits. Creates the counter if it doesn't exist. */
 export interface SetValue extends WithPlan {
@@ -27,7 +26,6 @@ export interface SetValue extends WithPlan {
 export const set: Kind<SetValue> = {
   code: 1,
   right: 'add',
-  since: OLDEST_VERSION,
   isWrite: () => true,
   bounds: () => null,
   takesPlan: true,

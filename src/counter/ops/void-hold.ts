@@ -1,9 +1,8 @@
 import { isSameRequest } from '../entries/digest.ts';
 import type { Hold } from '../entries/entry.ts';
-import { finished, rejectedHold, released, reported, withoutId } from '../holds/holds.ts';
+import { finished, rejectedHold, released, reported } from '../holds/holds.ts';
 import type { EntryKind } from '../kind.ts';
 import { rejected, succeeded } from '../result.ts';
-import { OLDEST_VERSION } from '../version.ts';
 
 /** Releases a hold without counting it. If there is no hold yet, it rejects the one that may still arrive. */
 export interface VoidHold {
@@ -18,7 +17,6 @@ export interface VoidHold {
 export const voidHold: EntryKind<VoidHold> = {
   code: 9,
   right: 'add',
-  since: OLDEST_VERSION,
   isWrite: () => true,
   bounds: () => null,
   takesPlan: false,
@@ -29,11 +27,10 @@ export const voidHold: EntryKind<VoidHold> = {
   endsHold: true,
   isUrgent: true,
   holdMetric: 'void',
-  downgraded: (operation) => operation,
   apply(value, { isAbort }, { key, content }) {
     const hold = content ?? rejectedHold(isAbort ? key.digest : null);
     // Renewing another request's entry keeps a delayed hold of this one from being admitted when that entry expires.
-    if (hold.type !== 'hold' || (isAbort && !isSameRequest(hold.digest ?? '', key.digest)))
+    if (hold.type !== 'hold' || (isAbort && !isSameRequest(hold.digest, key.digest)))
       return { result: rejected('hold mismatch', value), write: hold };
     if (hold.status === 'committed') return { result: reported(rejected('hold ended', value), hold) };
     const ended: Hold =
@@ -41,7 +38,7 @@ export const voidHold: EntryKind<VoidHold> = {
         ? hold
         : isAbort
           ? { ...finished(hold), status: 'rejected', ends: 0 }
-          : { ...withoutId(hold), status: 'voided' };
+          : { ...finished(hold), status: 'voided' };
     return {
       result: reported(succeeded(value, released(value, hold)), ended),
       write: ended,

@@ -15,7 +15,6 @@ import type { NodeId } from '../../paxos/ballot.ts';
 import { encodeEntries, NO_ENTRIES, type RecentEntries, readEntries } from '../entries/recent-entries.ts';
 import { NO_ASSIGNMENT } from '../limits/policy.ts';
 import { decodeValue, encodeMetadata, hasTimes, NOTHING, type Value } from '../value.ts';
-import { type ClusterVersion, LATEST_VERSION } from '../version.ts';
 import { asUuid, decodeNodeText, decodeUuid, encodeUuid } from './node-id.ts';
 import {
   type AppliedBatch,
@@ -32,16 +31,14 @@ import {
 /** The head is these flags, plus ONE_RECORD times the number of batch records. */
 const [HAS_DUE_TIME, HAS_METADATA, HAS_FLOOR, HAS_RECENT, ONE_RECORD] = [1, 2, 4, 8, 16];
 
-/** A record's tag is these flags, plus ONE_VERSION times the cluster version. A sum's tag has only IS_UUID. */
-const [IS_UUID, IS_BATCH, HAS_TOTAL_BEFORE, HAS_METADATA_BEFORE, HAS_VERDICTS, ONE_VERSION] = [
-  1, 2, 4, 8, 16, 32,
-];
+/** A record's tag is these flags. A sum's tag has only IS_UUID. */
+const [IS_UUID, IS_BATCH, HAS_TOTAL_BEFORE, HAS_METADATA_BEFORE, HAS_VERDICTS] = [1, 2, 4, 8, 16];
 
 /** One sum and one batch for each node, of both the old and the new configuration. */
 const MAX_RECORDS = 4 * MAX_NODES;
 /** Added to the head. The flags left no room for it. */
 const HAS_ASSIGNMENT = ONE_RECORD * (MAX_RECORDS + 1);
-/** Added to the head, from cluster version 1.2 on. */
+/** Added to the head. */
 const HAS_ERA = 2 * HAS_ASSIGNMENT;
 /** In a tag, this has no other meaning without HAS_TOTAL_BEFORE. */
 const IS_SKIPPED = HAS_METADATA_BEFORE;
@@ -98,7 +95,7 @@ function encodeRecordStart(to: ByteWriter, flags: number, origin: NodeId, number
 
 function encodeBatch(
   to: ByteWriter,
-  { origin, number, before, time, version, verdicts, isSkipped }: AppliedBatch,
+  { origin, number, before, time, verdicts, isSkipped }: AppliedBatch,
 ): void {
   const hasTotal = !isNothing(before);
   const hasMetadata = hasTotal && !isPlain(before);
@@ -108,7 +105,7 @@ function encodeBatch(
     (hasMetadata ? HAS_METADATA_BEFORE : 0) +
     (isSkipped ? IS_SKIPPED : 0) +
     (hasVerdicts ? HAS_VERDICTS : 0);
-  encodeRecordStart(to, IS_BATCH + flags + ONE_VERSION * version, origin, number);
+  encodeRecordStart(to, IS_BATCH + flags, origin, number);
   if (hasTotal) to.integer(before.total);
   if (hasMetadata) encodeMetadata(to, before);
   to.natural(time);
@@ -183,7 +180,7 @@ function readState(from: ByteReader, builds: boolean): CounterState {
   let { batches } = zero;
   const records = Math.floor((head % HAS_ASSIGNMENT) / ONE_RECORD);
   for (let at = 0; at < records; at += 1) {
-    const tag = from.choice(ONE_VERSION * (LATEST_VERSION + 1), 'batch record tag');
+    const tag = from.choice(2 * HAS_VERDICTS, 'batch record tag');
     const origin = readOrigin(from, tag, at);
     const incarnation = from.natural('incarnation');
     const sequence = from.natural('sequence');
@@ -197,9 +194,8 @@ function readState(from: ByteReader, builds: boolean): CounterState {
       tag & HAS_TOTAL_BEFORE ? readValue(from, builds, hasMetadata, 'total before a batch') : NOTHING;
     const time = from.natural('time of a batch');
     const verdicts = tag & HAS_VERDICTS ? readVerdicts(from, builds) : '';
-    const version = Math.floor(tag / ONE_VERSION) as ClusterVersion;
     if (!builds) continue;
-    const batch = { origin, number: { incarnation, sequence }, before, time, version, verdicts };
+    const batch = { origin, number: { incarnation, sequence }, before, time, verdicts };
     const isSkipped = (tag & (HAS_TOTAL_BEFORE | IS_SKIPPED)) === IS_SKIPPED;
     batches = appended<AppliedBatch>(batches, isSkipped ? { ...batch, isSkipped } : batch);
   }

@@ -23,7 +23,6 @@ import { lacksLine } from '../accounts/account.ts';
 import { NO_EXPIRY } from '../accounts/credits.ts';
 import { applyKeyed, type KeyContext, type Keyed, masked, VerdictWriter } from '../entries/keys.ts';
 import { NO_ENTRIES, type RecentEntries } from '../entries/recent-entries.ts';
-import { keepsHistory } from '../limits/guard.ts';
 import { droppedAt, forgottenAt } from '../limits/meters.ts';
 import { type Assignment, NO_ASSIGNMENT } from '../limits/policy.ts';
 import { withinMaxPeriods, withMergedPeriods } from '../limits/usage.ts';
@@ -43,6 +42,7 @@ import {
   hasTimes,
   idleAt,
   isTooLarge,
+  keepsHistory,
   NOTHING,
   summaryOf,
   TOO_LARGE,
@@ -52,7 +52,6 @@ import {
   visibleValue,
   withEndsUntil,
 } from '../value.ts';
-import { type ClusterVersion, V1_1 } from '../version.ts';
 import { type ClosedTimes, closedFor, currentOf } from './closed-time.ts';
 
 /** Identifies a batch within its origin. One sequence covers all counters. */
@@ -78,7 +77,7 @@ export interface OperationBatch {
   readonly time: number;
   /** The assignment that the origin resolved a policy against, if it did. With any other, the batch is skipped. */
   readonly assumed?: Assignment;
-  /** With `assumed`, if an operation has a guard: whether the counter must have history. Since cluster version 1.2. */
+  /** With `assumed`, if an operation has a guard: whether the counter must have history. */
   readonly assumesHistory?: boolean;
 }
 
@@ -137,8 +136,6 @@ export interface AppliedBatch {
   readonly before: Value;
   /** The proposer's cluster time when it applied the batch. */
   readonly time: number;
-  /** The proposer's cluster version, whose rules the origin must follow too. */
-  readonly version: ClusterVersion;
   /** The encoded verdicts on the first operations with a key. The others had to wait, or their verdicts were dropped. */
   readonly verdicts: string;
   /** Set if nothing was applied, because the batch assumed another assignment or history. */
@@ -205,14 +202,14 @@ export function apply(state: CounterState, command: Command, context: KeyContext
 
 function withoutExcessPeriods(state: CounterState, { counter, stored }: KeyContext): CounterState {
   const merged = withMergedPeriods(state);
-  const value = withinMaxPeriods(merged, stored.version);
+  const value = withinMaxPeriods(merged);
   if (value === state) return state;
   if (value !== merged) stored.droppedPeriods?.(counter, merged.meters.length - value.meters.length);
   return stateOf(value, state.origins, state.entries, state.batches, state.assignment, state.era);
 }
 
 function currentValue(state: CounterState, { now, stored }: KeyContext): Value {
-  return valueAt(closedValue(state, stored.closed, now) ?? valueIn(state), now, stored.version);
+  return valueAt(closedValue(state, stored.closed, now) ?? valueIn(state), now);
 }
 
 function eraOf(value: Value, { stored }: KeyContext): number {
@@ -254,26 +251,17 @@ function applySum(
 function applyOperations(state: CounterState, batch: OperationBatch, context: KeyContext): CounterState {
   const { origin, number, operations } = batch;
   const time = context.now;
-  const { version } = context.stored;
   let { entries, assignment } = state;
   const hasOtherHistory = batch.assumesHistory !== undefined && batch.assumesHistory !== keepsHistory(state);
   if ((batch.assumed !== undefined && batch.assumed !== assignment) || hasOtherHistory) {
-    const skipped = {
-      origin,
-      number,
-      before: NOTHING,
-      time,
-      version,
-      verdicts: '',
-      isSkipped: true,
-    } as const;
+    const skipped = { origin, number, before: NOTHING, time, verdicts: '', isSkipped: true } as const;
     return stateOf(state, state.origins, entries, withBatch(state, skipped), assignment, state.era);
   }
   const initial = currentValue(state, context);
   let value = initial;
   let reportsTotal = false;
   for (const operation of operations) {
-    const result = applyOperation(value, operation, time, version);
+    const result = applyOperation(value, operation, time);
     value = result.value;
     assignment = assignmentAfter(assignment, operation, result);
     reportsTotal ||= result.type !== 'too large';
@@ -284,7 +272,7 @@ function applyOperations(state: CounterState, batch: OperationBatch, context: Ke
   reportSharedLine(value, batch, context);
   const replayed = operations.length === 0 ? NOTHING : summaryOf(initial, time);
   const before = reportsTotal || !isTooLarge(replayed.total) ? replayed : masked(replayed);
-  const applied = { origin, number, before, time, version, verdicts };
+  const applied = { origin, number, before, time, verdicts };
   return stateOf(value, state.origins, entries, withBatch(state, applied), assignment, eraOf(value, context));
 }
 
@@ -470,9 +458,7 @@ export function deadAt(state: CounterState): number | null {
   // Meters end with the TTL, but holds, history and credits outlive it.
   let ends = ttl === null ? idleAt(state) : Math.max(ttl.ends, holds?.groups.at(-1)?.ends ?? 0);
   for (const meter of state.meters) ends = Math.max(ends, droppedAt(meter));
-  // This time is part of the encoded state, so it must not change for a state from 1.0. If it is too early, `isDead` says so.
-  const keepsClosed = state.batches.some(({ version }) => version >= V1_1);
-  return Math.max(Math.max(ends, creditsEnd) + PURGE_DELAY_MS, keepsClosed ? closedUntil(state) : 0);
+  return Math.max(Math.max(ends, creditsEnd) + PURGE_DELAY_MS, closedUntil(state));
 }
 
 /** Until when an expired counter keeps its record for the sake of closed meters, or 0. A fixed TTL resets all limits. */
@@ -485,7 +471,7 @@ function closedUntil({ ttl, meters }: Value): number {
 
 /** Whether nothing has been left of the value for PURGE_DELAY_MS at `time`. */
 function hasEnded(state: CounterState, time: number): boolean {
-  return (deadAt(state) ?? Infinity) <= time && closedUntil(state) <= time;
+  return (deadAt(state) ?? Infinity) <= time;
 }
 
 /**

@@ -2,7 +2,6 @@
 
 import * as z from 'zod';
 import { CounterRecord, EntryRecord, RESTORE_OUTCOMES } from '../../backup/records.ts';
-import { VERSION_NAMES } from '../../counter/version.ts';
 import { COUNTERS_PER_IMPORT, EXPORT_SLOTS, MAX_IMPORT_BODY } from '../../limits.ts';
 import { errorResponse, headersOf, NAME, object, success, TEXT } from './parts.ts';
 
@@ -19,7 +18,7 @@ const IMPORTED_COUNTER = {
 };
 const OUTCOME = { enum: [...RESTORE_OUTCOMES] };
 
-const EXAMPLE = `{"format":"quorate-backup","version":4,"createdAt":"2026-12-26T07:00:00.000Z","consistency":"linearizable","source":"10.0.0.1","horizon":0,"size":1}
+const EXAMPLE = `{"format":"quorate-backup","version":5,"createdAt":"2026-12-26T07:00:00.000Z","consistency":"linearizable","source":"10.0.0.1","horizon":0,"size":1}
 {"name":"apples","value":"5"}
 {"counters":1,"entries":0,"sha256":"…"}
 `;
@@ -55,11 +54,6 @@ const importBody = {
           counters: { type: 'array', maxItems: COUNTERS_PER_IMPORT, items: IMPORTED_COUNTER },
           entries: { type: 'array', maxItems: COUNTERS_PER_IMPORT, items: schemaOf(EntryRecord) },
           horizon: { type: 'integer', minimum: 0, description: "The `horizon` in the backup's header." },
-          clusterVersion: {
-            enum: [...VERSION_NAMES],
-            description:
-              'Fail with 503 if the cluster version is lower. Send it first, to avoid a partial restore.',
-          },
           overwrite: {
             type: 'boolean',
             description: 'Replace existing counters and entries.',

@@ -142,7 +142,7 @@ const moveLeader = {
     200: LEADER,
     409: errorResponse(
       'config-conflict',
-      'The node cannot lead, the leadership is already changing (`change-in-progress`), or the cluster version is below 1.2. Nothing was changed.',
+      'The node cannot lead, or the leadership is already changing (`change-in-progress`). Nothing was changed.',
       '10.0.0.2 is unreachable, slow, stopping or still catching up',
     ),
     503: errorResponse('unavailable', 'This node is not ready. Nothing was changed.', 'no majority', {
@@ -168,7 +168,7 @@ const TIMES_EXAMPLE = BOUNDS.map(() => 0);
 const STATUS = {
   node: '10.0.0.1',
   version: BUILD.release,
-  clusterVersion: '1.2',
+  clusterVersion: '2.0',
   policies: null,
   policiesRejected: false,
   tokensRejected: false,

@@ -469,7 +469,7 @@ export const SCHEMAS = {
       items: object({
         id: {
           type: ['string', 'null'],
-          description: 'Null if the hold was placed before cluster version 1.1.',
+          description: 'Null if the hold was imported from a backup without its ID.',
         },
         amount: INTEGER,
         expiresAt: { type: 'string', format: 'date-time' },

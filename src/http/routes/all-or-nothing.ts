@@ -166,7 +166,7 @@ function rejectedResponse(cause: PartResult, { id }: Identity, node: NodeInfo): 
     );
   if (result.type !== 'out of bounds') return blaming(name, rejectionResponse(name, part, result, time));
   // A stored decision doesn't have its reason, so a retry explains it by the current value, if that still rejects the amount.
-  const current = admit(result.value, part.amount, part, time, node.clusterVersion);
+  const current = admit(result.value, part.amount, part, time);
   if (current.type !== 'admitted' && current.type !== 'plan unknown')
     return blaming(name, rejectionResponse(name, part, { ...result, type: current.type }, time));
   const key = id === null ? 'Idempotency-Key' : 'hold ID';
@@ -180,17 +180,18 @@ function blaming(name: string, response: HttpResponse): HttpResponse {
 }
 
 function unfinishedResponse(
-  { name, isStuck }: AllOrNothingResult & { readonly type: 'unfinished' },
+  { name }: AllOrNothingResult & { readonly type: 'unfinished' },
   { id, canRetry }: Identity,
 ): HttpResponse {
-  const cause = isStuck ? 'lost its hold, and the amount no longer fits' : 'did not confirm in time';
-  const state = id === null ? 'some amounts may be counted and others held' : 'some holds may be placed';
   const retry = `retry with the same ${id === null ? 'Idempotency-Key' : 'hold ID'}`;
-  let advice = canRetry
-    ? `${retry} to end in all or none`
-    : 'without an Idempotency-Key, the request cannot be completed';
-  if (isStuck) advice = 'a retry cannot complete the request';
-  else if (id === null)
-    advice = `the cluster will count all or none${canRetry ? `; ${retry} to learn which` : ''}`;
-  return problem('outcome-unknown', `counter ${quote(name)} ${cause}, so ${state}; ${advice}`, {}, { name });
+  const consequence =
+    id === null
+      ? `some amounts may be counted and others held; the cluster will count all or none${canRetry ? `; ${retry} to learn which` : ''}`
+      : `some holds may be placed; ${retry} to end in all or none`;
+  return problem(
+    'outcome-unknown',
+    `counter ${quote(name)} did not confirm in time, so ${consequence}`,
+    {},
+    { name },
+  );
 }

@@ -122,7 +122,6 @@ export const counterRoutes: readonly Route[] = [
   },
   ...localReads('/counter/{name}', counterDocs.read('read')),
   ...localReads('/counter/{name}/value', counterDocs.read('readValue')),
-  // Reads ignore unknown parameters, so with `?available`, a node of version 1.0 would pass off the value as available.
   ...localReads('/counter/{name}/available', counterDocs.available, 'available'),
   {
     method: 'GET',

@@ -10,7 +10,6 @@ import { applyOperation, type Operation } from '../../counter/operation.ts';
 import type { Assign, Change, WithVerdict } from '../../counter/ops/assign.ts';
 import type { SetValue } from '../../counter/ops/set.ts';
 import { type CounterState, valueIn } from '../../counter/register/state.ts';
-import { V1_2 } from '../../counter/version.ts';
 import {
   COUNTERS_PER_LIST,
   DASHBOARD_PAGE,
@@ -97,7 +96,7 @@ export const customerRoutes: readonly Route[] = [
     form: 'json',
     docs: 'unlisted',
     serve(call, done) {
-      checkReset(call, requirePolicy(call, true));
+      requirePolicy(call, true);
       serveSet(call, SET_TO_ZERO, done);
     },
   },
@@ -224,7 +223,7 @@ function least<T>(items: readonly T[], count: number, compare: (a: T, b: T) => n
   return found.sort(compare).slice(0, count);
 }
 
-/** The latest rejection of each name on this node and its peers. A node of version 1.1 has none. */
+/** The latest rejection of each name on this node and its peers. */
 async function inCluster(call: Call, path: string, own: readonly LatestRejection[]) {
   const peers: ({ readonly rejections: readonly LatestRejection[] } | null)[] = Object.values(
     await queryPeers(call, path),
@@ -366,15 +365,6 @@ function requirePolicy({ app, name }: Call, isEnforced: boolean): DefinedPolicy 
   throw new HttpProblem('no-policy', `no policy on this node limits ${quote(name)}`);
 }
 
-function requireUpgrade({ app }: Call, what: string): void {
-  if (app.service.clusterVersion < V1_2) throw invalid(`${what} must wait until every node runs version 1.2`);
-}
-
-/** Before cluster version 1.2, a set splits the open period into two rows, but the dashboard promises to leave history alone. */
-function checkReset(call: Call, { billingUnit }: DefinedPolicy): void {
-  if (billingUnit !== null) requireUpgrade(call, 'a reset under a policy with usage history');
-}
-
 async function preview(call: Call): Promise<HttpResponse> {
   const { app, client, name } = call;
   authorize(client, 'read', name);
@@ -395,22 +385,20 @@ function stateAfter(call: Call, { state, time }: Read): CounterState {
   const [patch, amount] = [args.get(PATCH), args.get(CREDITS)];
   const policy = requirePolicy(call, patch === null);
   if (amount !== null) {
-    requireUpgrade(call, 'a grant of credits');
     const grant = { tag: 0, expires: NO_EXPIRY, left: bodyInteger(amount, 'credits') };
     if (grant.left < 1n) throw invalid('the amount must be at least 1');
     return { ...state, credits: granted(state.credits, grant, time) ?? state.credits ?? [] };
   }
   if (patch === null && !args.has(RESET)) throw invalid('one of patch, credits and reset is required');
-  if (patch === null) checkReset(call, policy);
   const requested = patch === null ? SET_TO_ZERO : parsePatch(policy, patch);
   const write = governed({ type: 'operations', counter, operations: [requested] }, service);
   const planned = (write?.type === 'operations' ? write.operations[0] : requested) as Operation;
-  const operation = resolvedFor(state, planned, time, service.clusterVersion);
+  const operation = resolvedFor(state, planned, time);
   const { verdict } = operation as WithVerdict;
   if (verdict?.type === 'invalid') throw invalid(verdict.reason);
   if (verdict !== undefined && verdict.type !== 'changed')
-    throw invalid("this needs a plan that is in this node's policy file, and cluster version 1.2");
-  const { value } = applyOperation(valueIn(state), operation, time, service.clusterVersion);
+    throw invalid("this needs a plan that is in this node's policy file");
+  const { value } = applyOperation(valueIn(state), operation, time);
   return { ...state, ...value, assignment: verdict?.assignment ?? state.assignment };
 }
 

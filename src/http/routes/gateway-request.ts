@@ -91,7 +91,7 @@ const CLUSTER = choice(
   'The status if other nodes are overloaded too, so that the gateway must not retry.',
 );
 
-/** The parameters of Quorate-Overload. It is a header of its own, because version 1.1 would reject them in Quorate-Limit. */
+/** The parameters of Quorate-Overload. */
 export const OVERLOAD_OPTIONS = [NODE, CLUSTER];
 
 const parseOverload = cached((text) => {

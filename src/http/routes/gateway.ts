@@ -32,7 +32,7 @@ import { type App, type Call, perApp, type Route } from '../route.ts';
 import { type GatewayRequest, gatewayRequestOf, OPTIONS, OVERLOAD_OPTIONS } from './gateway-request.ts';
 import { replayed } from './keys.ts';
 import { addResponse } from './operations.ts';
-import { headroomOf, OVER_LIMIT } from './quotas.ts';
+import { headroomOf } from './quotas.ts';
 import { RETRY_AFTER, readResponse } from './values.ts';
 
 export const gatewayRoutes: readonly Route[] = [
@@ -101,10 +101,7 @@ function judgedResponse(
   const rejection = rejectionOf(request, decision);
   if (source.type === 'read') return rejection ?? queryResponse(service, counter, source, decision);
   const reply = source.isReplay ? { ...source, slot: null } : source;
-  let response = rejection ?? withOutcome(addResponse(counter, service, request.add, reply), 'counted');
-  // A node of version 1.1 charged a request over a soft limit, and this is its replay.
-  if (rejection !== null && source.result.type === 'counted')
-    response = withOutcome({ ...rejection, headers: { ...rejection.headers, ...OVER_LIMIT } }, 'counted');
+  const response = rejection ?? withOutcome(addResponse(counter, service, request.add, reply), 'counted');
   return source.isReplay ? replayed(response) : response;
 }
 

@@ -7,7 +7,6 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { type KeyName, parseKey } from '../../api/keys.ts';
 import { KEY_AHEAD_WITHOUT_TIME } from '../../api/reasons.ts';
 import type { KeyError } from '../../counter/entries/keys.ts';
-import { V1_2 } from '../../counter/version.ts';
 import type { ErrorCode } from '../../error-codes.ts';
 import { MAX_KEY_BYTES, MAX_RETENTION_MS, MIN_RETENTION_MS, SEQUENCE_RETENTION_MS } from '../../limits.ts';
 import { quote } from '../../observe/quote.ts';
@@ -54,10 +53,10 @@ export function keyOf(headers: IncomingHttpHeaders, node: NodeInfo): KeyName | n
 /** The unquoted Idempotency-Key, which has 1 to MAX_KEY_BYTES characters, one per byte. Null if there is none. */
 export function keyTextOf(headers: IncomingHttpHeaders): string | null {
   const standard = headers['idempotency-key'];
-  const legacy = headers['x-idempotency-key'];
-  if (standard === undefined && legacy === undefined) return null;
-  const text = unquoted(String(standard ?? legacy));
-  if (legacy !== undefined && unquoted(String(legacy)) !== text)
+  const prefixed = headers['x-idempotency-key'];
+  if (standard === undefined && prefixed === undefined) return null;
+  const text = unquoted(String(standard ?? prefixed));
+  if (prefixed !== undefined && unquoted(String(prefixed)) !== text)
     throw invalid('Idempotency-Key and X-Idempotency-Key must not differ');
   if (text.length === 0 || text.length > MAX_KEY_BYTES)
     throw invalid(`an Idempotency-Key must have 1 to ${MAX_KEY_BYTES} bytes; this one has ${text.length}`);
@@ -92,8 +91,8 @@ export function retentionOf(headers: IncomingHttpHeaders, node: NodeInfo, isSequ
   const maxRetention = spanOf(longest).replace(/^1d$/, '24h');
   const limit = isSequence ? 'the retention of a sequence' : "this node's --key-retention";
   const detail = `Idempotency-TTL must be at most ${maxRetention}, ${limit}; got ${quote(text)}; this request changed nothing`;
-  // Another node may allow more, and version 1.1 accepts any duration.
-  const dependsOnNode = node.clusterVersion < V1_2 || (!isSequence && retention <= MAX_RETENTION_MS);
+  // Another node may allow more.
+  const dependsOnNode = !isSequence && retention <= MAX_RETENTION_MS;
   throw new HttpProblem('bad-request', detail, { members: { maxRetention }, dependsOnNode });
 }
 

@@ -34,12 +34,6 @@ export function nameParameter(name: string, description: string, example: string
   return { name, parse, description, schema: { type: 'string', maxLength: MAX_NAME_BYTES }, example };
 }
 
-/** The OpenAPI document of version 1.0 typed these flags as strings, so generated clients send a value. */
-function lenientFlag(name: string, description: string): Parameter<true> {
-  const strict = flag(name, description);
-  return { ...strict, parse: (text, ...rest) => /^(true|1)$/i.test(text) || strict.parse(text, ...rest) };
-}
-
 /** The permission must cover the whole prefix, because silently skipping counters would make a sum wrong. */
 export const PREFIX = nameParameter(
   'prefix',
@@ -48,11 +42,8 @@ export const PREFIX = nameParameter(
 );
 export const AFTER = nameParameter('after', 'Starts the page after this name.', 'shop/apples');
 const LIMIT = pageLimit(COUNTERS_PER_LIST, COUNTERS_PER_LIST, 'The maximum number of counters per page.');
-const SUM = lenientFlag(
-  'sum',
-  'Responds like `GET /counters/sum` instead, but with a plain integer by default.',
-);
-const STALE = lenientFlag(
+const SUM = flag('sum', 'Responds like `GET /counters/sum` instead, but with a plain integer by default.');
+const STALE = flag(
   'stale',
   'Returns possibly stale data instead of 503 if the node has no majority or is catching up.',
 );

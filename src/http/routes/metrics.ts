@@ -3,7 +3,7 @@
 import { readdirSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
 import type { ConfigReport, NodeService, NodeStats } from '../../api/service.ts';
-import { VERSION_NAMES } from '../../counter/version.ts';
+import { releaseOf } from '../../counter/version.ts';
 import { BUILD } from '../../observe/build.ts';
 import { anonymousMemory, MEMORY } from '../../observe/memory.ts';
 import type { Histogram, Labels, Metric } from '../../observe/prometheus.ts';
@@ -187,7 +187,7 @@ function nodeMetrics(service: NodeService, metrics: Metrics): readonly Metric[] 
     ),
     ...peerMetrics(onePerAddress(nodes).filter(({ address }) => address !== service.self)),
     gauge('quorate_cluster_version_info', 'Always 1, labeled with the cluster version.', [
-      [{ version: VERSION_NAMES[service.clusterVersion] }, 1],
+      [{ version: releaseOf(service.clusterVersion) }, 1],
     ]),
     gauge('quorate_policies_info', 'Always 1, labeled with the digest of the policies in effect, or none.', [
       [{ digest: service.policies?.digest ?? 'none' }, 1],

@@ -8,7 +8,6 @@ import { type AnyOperation, applyOperation, type BatchedOperation } from '../../
 import type { Add } from '../../counter/ops/add.ts';
 import type { SetValue } from '../../counter/ops/set.ts';
 import type { Comparison } from '../../counter/value.ts';
-import { LATEST_VERSION } from '../../counter/version.ts';
 import { invalid } from '../errors.ts';
 import type { Arguments } from '../query.ts';
 import { type HttpResponse, problem } from '../response.ts';
@@ -106,7 +105,7 @@ export function addResponse(
     const isUnexplained =
       isReplay &&
       result.type === 'out of bounds' &&
-      applyOperation(result.value, boundsAt(charge, time), time, LATEST_VERSION).type !== result.type;
+      applyOperation(result.value, boundsAt(charge, time), time).type !== result.type;
     return isUnexplained ? rejectedEarlier(rejection) : rejection;
   }
   // The first attempt may have saturated, although its retry wouldn't.

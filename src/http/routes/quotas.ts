@@ -14,7 +14,7 @@ import {
 } from '../../api/quotas.ts';
 import { admit, type Bounds, boundsAt, roomBelow } from '../../counter/limits/bounds.ts';
 import { partsOf } from '../../counter/limits/calendar.ts';
-import { type Plan, type Policy, planAt, underPlan } from '../../counter/limits/policy.ts';
+import { type Plan, type Policy, underPlan } from '../../counter/limits/policy.ts';
 import type { Notices, Rejected } from '../../counter/result.ts';
 import { type Value, valueAt } from '../../counter/value.ts';
 import { spanOf } from '../../policy/syntax.ts';
@@ -84,18 +84,18 @@ export function quotaResponse(
   read: Read,
   charged: Value = read.state,
 ): HttpResponse {
-  const { self, clusterVersion: version } = node;
+  const { self } = node;
   const { time: now } = read;
   const { assignment } = read.state;
-  const plan = policy && planAt(policy.resolve(assignment, now), version);
+  const plan = policy?.resolve(assignment, now);
   const bounds = boundsAt(plan ? underPlan(requested, plan) : requested, now);
   if (bounds.mode === 'no plan') return problem('no-plan', NO_PLAN, NO_HEADERS, { name });
   if (bounds.mode === 'plan unknown') return planUnknownResponse(node, assignment);
-  const value = valueAt(charged, now, version);
+  const value = valueAt(charged, now);
   const headroom = headroomOf(bounds, value, now);
   // Admission has more rules than these, such as the lower bound.
   const admitted = (room: bigint) =>
-    room > 0n && admit(value, room, bounds, now, version).type === 'admitted' ? `${room}` : '0';
+    room > 0n && admit(value, room, bounds, now).type === 'admitted' ? `${room}` : '0';
   // Callers that predate the policy expect a number even for an unlimited plan.
   const remaining =
     headroom === null

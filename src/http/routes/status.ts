@@ -3,7 +3,7 @@
 import { performance } from 'node:perf_hooks';
 import type { NodeService, Readiness } from '../../api/service.ts';
 import type { Policy } from '../../counter/limits/policy.ts';
-import { VERSION_NAMES } from '../../counter/version.ts';
+import { releaseOf } from '../../counter/version.ts';
 import { BUILD } from '../../observe/build.ts';
 import { BOUNDS, EXPOSITION, exposition, type Histogram } from '../../observe/prometheus.ts';
 import type { Metrics, ProtocolMetrics } from '../../statistics/metrics.ts';
@@ -66,7 +66,7 @@ export function statusOf(
   return {
     node: service.self,
     version: BUILD.version,
-    clusterVersion: VERSION_NAMES[service.clusterVersion],
+    clusterVersion: releaseOf(service.clusterVersion),
     policies: service.policies?.digest ?? null,
     // The reason is only logged, because it can quote prefixes that this token may not read.
     policiesRejected: service.isPolicyFileRejected,

@@ -160,7 +160,7 @@ function csvLine(row: Readonly<Record<string, unknown>>): string {
 
 /**
  * DuckDB 2.0 ignores all quotes in a file unless its first rows have some, and would misread a later name such as `a;b`
- * (findings/duckdb-keeps-the-quotes-of-a-late-field.sh). A report of version 1.1 doesn't have this column, so its readers are unaffected.
+ * (findings/duckdb-keeps-the-quotes-of-a-late-field.sh).
  */
 const QUOTED_COLUMN = 'retained';
 

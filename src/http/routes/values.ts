@@ -19,14 +19,7 @@ export type Consistency = 'local' | 'linearizable';
 /** The responding node. */
 export type NodeInfo = Pick<
   NodeService,
-  | 'self'
-  | 'now'
-  | 'clockStatus'
-  | 'keyTime'
-  | 'keyRetention'
-  | 'clusterVersion'
-  | 'policyOf'
-  | 'policyMetrics'
+  'self' | 'now' | 'clockStatus' | 'keyTime' | 'keyRetention' | 'policyOf' | 'policyMetrics'
 >;
 
 /** Distinguishes a counter that doesn't exist from one whose value is 0. */
