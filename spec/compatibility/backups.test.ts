@@ -56,6 +56,12 @@ for (const release of readdirSync(RELEASES)) {
     for (const { name, checks } of FEATURES.filter(({ since }) => since <= versionOf(backup)))
       for (const [expected, ...request] of checks)
         t.regex(await send(url, request), expected, `${name}: ${request.join(' ')}`);
+
+    // A digest from 1.x matches any request, which must then count nothing.
+    t.regex(await send(url, ['POST /counter/orders', '9', 'order']), release < '2' ? /^200 4$/ : /^422 /);
+    const other = '{"counters":[{"name":"user","amount":2},{"name":"other","amount":3}]}';
+    t.regex(await send(url, ['POST /counters?all', other, 'both']), /^422 /);
+    t.is(await send(url, ['GET /counter/other/consistent_value']), '200 0');
   });
 }
 

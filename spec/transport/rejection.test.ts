@@ -53,17 +53,15 @@ test('a malformed hello is rejected', async (t) => {
   await node.kill();
 });
 
-test('a peer that supports only newer or only older protocols is rejected', async (t) => {
-  const { node } = await accepting();
+test('a peer that supports only newer or only older protocols gets advice, even from an unconfigured node', async (t) => {
   const [oldest, latest] = PROTOCOLS;
-  for (const protocols of [
-    [latest + 1, latest + 3],
-    [1, oldest - 1],
-  ]) {
-    const text = await rejection(t, node, '127.0.0.2', JSON.stringify({ protocols, what: 'ever' }));
-    t.regex(text, /^409 the peer supports protocols \d+ to \d+ and this node .* `quorate export`/);
+  for (const node of [(await accepting()).node, await startNode('127.0.0.5')]) {
+    t.teardown(() => node.kill());
+    const replyTo = (...protocols: number[]) =>
+      rejection(t, node, '127.0.0.2', JSON.stringify({ protocols }));
+    t.regex(await replyTo(latest + 1, latest + 3), /^409 .* one minor version at a time$/);
+    t.regex(await replyTo(1, oldest - 1), /^409 .* `quorate export` with 1\.x/);
   }
-  await node.kill();
 });
 
 test('a newer version that still supports this protocol is accepted, even with unknown fields', async (t) => {
