@@ -29,6 +29,7 @@ const LAYERS = [
   'policy',
   'counter',
   'paxos',
+  'overload',
   'net',
   'observe',
   'bytes',

@@ -8,6 +8,7 @@ import { nextTurn } from '../../src/net/turns.ts';
 const test = ava.serial;
 const REQUEST_BYTES = 1_024;
 const PER_TURN = ALL_HTTP_BYTES_PER_TURN / REQUEST_BYTES;
+const [LIGHT, BUSY] = [{}, {}];
 const HEAD = 'GET /counter/a/value HTTP/1.1\r\nHost: a\r\nX-Padding: ';
 const REQUEST = Buffer.from(`${HEAD.padEnd(REQUEST_BYTES - 4, 'x')}\r\n\r\n`);
 
@@ -22,7 +23,7 @@ function slowNode(t: ExecutionContext) {
       now += 2 * HTTP_TURN_MS;
       served.add(socket);
     },
-    isLight: (socket) => light.has(socket),
+    tokenOf: (socket) => (light.has(socket) ? LIGHT : BUSY),
     connectHttp: () => t.fail(),
     busy: () => {},
     idle: () => {},

@@ -35,6 +35,12 @@ export class Turnstile {
     return this.#queues.size === 0;
   }
 
+  /** The operations of the requests that haven't started. */
+  get waiting(): number {
+    const tickets = this.#queues.values().flatMap(({ waiting }) => waiting);
+    return tickets.reduce((sum, { queues }) => sum + queues.length, 0);
+  }
+
   /**
    * A request starts once fewer than `concurrency` are running. It waits only for its busiest counter, so that it can't starve
    * between two, or block one while it waits for another.

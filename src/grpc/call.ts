@@ -47,8 +47,6 @@ export class GrpcCall {
   readonly #deadline: number;
   #body = EMPTY;
   #length = 0;
-  #isRunning = false;
-  #afterRun: (() => void) | null = null;
 
   constructor(stream: ServerHttp2Stream, headers: IncomingHttpHeaders) {
     this.stream = stream;
@@ -78,23 +76,6 @@ export class GrpcCall {
   /** The bytes received, before decompression. */
   get length(): number {
     return this.#length;
-  }
-
-  /** Calls `done` once the stream has closed and the method has finished. A deadline closes the stream, but can't stop a write. */
-  whenEnded(done: () => void): void {
-    this.stream.once('close', () => {
-      if (this.#isRunning) this.#afterRun = done;
-      else done();
-    });
-  }
-
-  started(): void {
-    this.#isRunning = true;
-  }
-
-  finished(): void {
-    if (this.#isRunning) this.#afterRun?.();
-    this.#isRunning = false;
   }
 
   /** Copies `chunk`, because even one byte of it would keep a whole read buffer alive. */

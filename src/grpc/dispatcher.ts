@@ -103,9 +103,7 @@ export class Dispatcher {
     // The library has rejected the content type.
     if (call === undefined) return 0;
     const method = this.#methods.get(headers[':path']) as Method;
-    request.started();
     return method.serve(message, request, (failure, response) => {
-      request.finished();
       if (failure === null) call.sendMessage(response, unused);
       call.sendStatus(
         failure ? { ...failure, metadata: Metadata.fromHttp2Headers(failure.metadata ?? {}) } : OK,

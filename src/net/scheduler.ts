@@ -17,15 +17,21 @@ export interface SchedulerLimits {
   readonly maxMs?: number;
 }
 
+/** Null if it is unknown. */
+type Token = object | null;
+
 export class Scheduler {
   readonly limits: SchedulerLimits;
   /** Increases whenever time slices are refilled. */
   round = 0;
   /** Units that all connections have spent since then. */
   spent = 0;
-  readonly #queue = new Set<() => void>();
+  /** The waiting connections, and their tokens. */
+  readonly #queue = new Map<() => void, Token>();
   /** These take every other place in the queue, so that they neither wait for a long one nor starve it. */
-  readonly #urgent = new Set<() => void>();
+  readonly #urgent = new Map<() => void, Token>();
+  /** How many connections of each token are in either queue. */
+  readonly #counts = new Map<Token, number>();
   #isScheduled = false;
   /** Units that the queue spent after `maxMs`. They come out of the slice of new requests, so that turns don't get longer. */
   #overtime = 0;
@@ -34,24 +40,29 @@ export class Scheduler {
     this.limits = limits;
   }
 
-  get queued(): number {
-    return this.#queue.size;
-  }
-
   spend(units: number): void {
     this.spent += units;
     // Refill early: running out in the middle of an ordinary turn would split its requests into two consensus rounds.
     if (this.spent >= this.limits.perConnection / 2) this.#schedule();
   }
 
-  enqueue(resume: () => void, isUrgent = false): void {
-    (isUrgent ? this.#urgent : this.#queue).add(resume);
+  /** A token with less than half of an equal share of the waiting connections is urgent too. The gate can't see them yet. */
+  enqueue(resume: () => void, isUrgent = false, token: Token = null): void {
+    if (this.#queue.has(resume) || this.#urgent.has(resume)) return;
+    const count = (this.#counts.get(token) ?? 0) + 1;
+    this.#counts.set(token, count);
+    const isLight = token !== null && 2 * count * this.#counts.size < this.#queue.size;
+    (isUrgent || isLight ? this.#urgent : this.#queue).set(resume, token);
     this.#schedule();
   }
 
   cancel(resume: () => void): void {
-    this.#queue.delete(resume);
-    this.#urgent.delete(resume);
+    const queue = this.#urgent.has(resume) ? this.#urgent : this.#queue;
+    const token = queue.get(resume) ?? null;
+    if (!queue.delete(resume)) return;
+    const count = this.#counts.get(token) as number;
+    if (count === 1) this.#counts.delete(token);
+    else this.#counts.set(token, count - 1);
   }
 
   #schedule(): void {
@@ -70,11 +81,7 @@ export class Scheduler {
     this.#overtime = 0;
     const deadline = performance.now() + maxMs;
     // A connection that uses up its time slice again joins the end of the queue, and must not run twice.
-    const queues = [this.#urgent, this.#queue].map((queue) => ({
-      queue,
-      order: queue.values(),
-      left: queue.size,
-    }));
+    const queues = [this.#urgent, this.#queue].map((queue) => ({ order: queue.keys(), left: queue.size }));
     // Which queue starts alternates too, because the first connection may use up the whole turn.
     for (let at = this.round, isLate = false; ; at += 1) {
       const next = queues[at % 2]?.left ? queues[at % 2] : queues[(at + 1) % 2];
@@ -82,7 +89,7 @@ export class Scheduler {
       next.left -= 1;
       const resume = next.order.next().value;
       if (resume === undefined) continue;
-      next.queue.delete(resume);
+      this.cancel(resume);
       const before = this.spent;
       resume();
       if (isLate) this.#overtime += this.spent - before;
@@ -100,14 +107,16 @@ export class TimeSlice {
   readonly #scheduler: Scheduler;
   readonly #resume: () => void;
   readonly #isUrgent: () => boolean;
+  readonly #token: () => Token;
   #round = 0;
   #spent = 0;
   #isQueued = false;
 
-  /** `resume` is called in a later turn, after `isAvailable` has returned false. `isUrgent` is asked at that time. */
-  constructor(scheduler: Scheduler, resume: () => void, isUrgent = () => false) {
+  /** `resume` is called in a later turn, after `isAvailable` has returned false. `isUrgent` and `token` are asked at that time. */
+  constructor(scheduler: Scheduler, resume: () => void, isUrgent = () => false, token = (): Token => null) {
     this.#scheduler = scheduler;
     this.#isUrgent = isUrgent;
+    this.#token = token;
     this.#resume = () => {
       if (!this.#isQueued) return;
       this.#isQueued = false;
@@ -141,7 +150,7 @@ export class TimeSlice {
   /** Joins the queue, which runs once this turn has read all sockets. */
   enqueue(): void {
     this.#isQueued = true;
-    this.#scheduler.enqueue(this.#resume, this.#isUrgent());
+    this.#scheduler.enqueue(this.#resume, this.#isUrgent(), this.#token());
   }
 
   spend(units: number): void {

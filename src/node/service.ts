@@ -129,6 +129,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   readonly execute: Execute;
   readonly keyRetention: number;
   readonly shadow: Shadow;
+  readonly turnstile = new Turnstile();
   readonly policyMetrics: PolicyMetrics;
   policies: Policies | null = null;
   isPolicyFileRejected = false;
@@ -136,7 +137,6 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   readonly #store: ServiceOptions['store'];
   readonly #reasons: Reasons;
   readonly #periods: PeriodCheck;
-  readonly #turnstile = new Turnstile();
   readonly #watches = new Watches((counter, done) => {
     // A node without a majority receives no updates, so its watchers would wait forever.
     const isolation = this.isolation();
@@ -194,7 +194,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   }
 
   #tickTurnstile(): void {
-    const turnstile = this.#turnstile;
+    const { turnstile } = this;
     if (turnstile.isEmpty) return;
     const isolation = this.isolation();
     if (isolation !== null) turnstile.reject(0, isolated(isolation.reason));
@@ -230,7 +230,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     const respond = done as (result: Result) => void;
     if (request.type !== 'all or nothing') this.perform(request, respond);
     else if (this.node.core === null) respond(isolated(this.#unavailableReason));
-    else allOrNothing(this.#execute, request, respond, this, this.#turnstile);
+    else allOrNothing(this.#execute, request, respond, this, this.turnstile);
   };
 
   /** Every request ends up here, and so does each step of an all-or-nothing request. Tests override it to inject faults. */

@@ -3,10 +3,9 @@
  * brings about sooner or later. But a small fixed size is no better: with a backlog, requests outlive it, and collecting them
  * from the old generation takes the CPU that the node needs to catch up.
  */
-import { PerformanceObserver } from 'node:perf_hooks';
+import { constants, type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 import { YOUNG_GENERATION_STEPS } from '../limits.ts';
-import { isScavenge } from './collections.ts';
 
 /** Decides how large the young generation may get. Times are in milliseconds, and sizes are bytes of both semi-spaces. */
 export class YoungGeneration {
@@ -36,6 +35,10 @@ export class YoungGeneration {
 /** The reported size can be a few pages off. */
 function mayDouble(size: number, max: number): boolean {
   return 1.9 * size <= max;
+}
+
+function isScavenge(entry: PerformanceEntry & { readonly detail?: unknown }): boolean {
+  return (entry.detail as { kind: number }).kind === constants.NODE_PERFORMANCE_GC_MINOR;
 }
 
 /** Limits the young generation of this process to `max` bytes, and to what its load needs. */

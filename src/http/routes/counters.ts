@@ -75,6 +75,7 @@ function localReads(path: string, docs: RouteDocs, shown: Amount = 'value'): Rou
       ...shared,
       summary: 'Watch a counter',
       accepts: EVENT_STREAM,
+      cost: null,
       docs: 'unlisted',
       handle: (call, ctx) => startWatch(call, ctx, shown),
     },

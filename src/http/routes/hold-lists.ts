@@ -32,6 +32,7 @@ export const holdListRoute: Route = {
   method: 'GET',
   path: '/counter/{name}/holds',
   summary: 'List live holds',
+  cost: null,
   permission: 'read',
   parameters: [AFTER, LIMIT],
   form: 'json',

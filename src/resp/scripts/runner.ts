@@ -108,6 +108,8 @@ const DROPPED = unavailable('the connection is closed; nothing was changed');
 const NO_RESULTS: Results = [];
 
 export class ScriptRunner {
+  /** The steps of the tasks that run on the slow thread, or wait for it. */
+  slowSteps = 0;
   readonly #options: RunnerOptions;
   readonly #timing: Timing;
   /** Scripts without a counter go by the empty name, which no counter has. */
@@ -153,7 +155,7 @@ export class ScriptRunner {
 
   #enqueue(task: Task, thread: ThreadName): void {
     const { counter } = task;
-    if (thread === 'slow') task.caller.slowTasks += 1;
+    if (thread === 'slow') this.#countSlow(task, 1);
     const lane = this.#lanes[thread].get(counter ?? '');
     if (lane !== undefined) {
       lane.queue.push(task);
@@ -162,6 +164,11 @@ export class ScriptRunner {
     const created = { counter, thread, queue: [task] };
     this.#lanes[thread].set(counter ?? '', created);
     this.#startLater(created);
+  }
+
+  #countSlow({ caller, steps }: Task, change: 1 | -1): void {
+    caller.slowTasks += change;
+    this.slowSteps += change * steps.length;
   }
 
   #startLater(lane: TaskQueue): void {
@@ -188,7 +195,7 @@ export class ScriptRunner {
     const fast = this.#lanes.fast.get(lane.counter ?? '');
     const later = fast?.queue.splice(0) ?? [];
     for (const task of lane.queue.splice(0)) {
-      task.caller.slowTasks -= 1;
+      this.#countSlow(task, -1);
       this.#enqueue(task, 'fast');
     }
     for (const task of later) this.#enqueue(task, 'fast');
@@ -366,7 +373,7 @@ export class ScriptRunner {
   }
 
   #end({ thread }: TaskQueue, task: Task, outcome: ScriptOutcome): void {
-    if (thread === 'slow') task.caller.slowTasks -= 1;
+    if (thread === 'slow') this.#countSlow(task, -1);
     this.#waiting -= task.steps.length;
     task.client.release(task.steps.length);
     setResults(task, NO_RESULTS);
