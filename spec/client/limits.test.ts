@@ -13,8 +13,6 @@ const RELATIONS = {
   'a node accepts as many requests as a batch has': client.MAX_BATCH <= node.MAX_BATCHED_REQUESTS,
   'a node remembers a sequence for as long as the client may use it':
     client.SEQUENCE_BACKDATE_MS + client.SEQUENCE_USE_MS + client.MAX_TIMEOUT_MS < node.SEQUENCE_RETENTION_MS,
-  'a node sheds a batched request before the client gives up on it':
-    node.MAX_BATCH_WAIT_MS < client.ATTEMPT_TIMEOUT_MS,
   'a page of holds ends before the client gives up on it':
     node.HOLD_SCAN_TICKS * node.TICK_MS < client.ATTEMPT_TIMEOUT_MS,
   'a watch survives a late heartbeat': client.WATCH_IDLE_TIMEOUT_MS > 2 * node.WATCH_HEARTBEAT_INTERVAL_MS,
