@@ -41,8 +41,9 @@ function busyNode() {
 }
 
 test('requests are shed before they place a hold, once newer ones can take their place', (t) => {
-  const { api, results, send, tick, finish } = busyNode();
+  const { api, service, results, send, tick, finish } = busyNode();
   send(LIMIT + 10);
+  t.is(service.turnstile.waiting, 2 * 9);
   tick(COMMIT_TIMEOUT_TICKS - 2);
   send(LIMIT);
   tick(1);

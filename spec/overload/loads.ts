@@ -22,7 +22,8 @@ export function observe(world: World, load: Load) {
   });
   return (from = 0, to = END) => {
     const calls = all.filter(({ at }) => at >= from && at < to);
-    const share = (...statuses: Call['status'][]) => calls.filter(({ status }) => statuses.includes(status)).length / calls.length;
+    const share = (...statuses: Call['status'][]) =>
+      calls.filter(({ status }) => statuses.includes(status)).length / calls.length;
     const served = all.filter(({ status, at, ms }) => status === 200 && at + ms >= from && at + ms < to);
     return {
       ok: share(200),
@@ -38,14 +39,17 @@ function arrivals(world: World, rate: Rate, arrive: () => void): void {
   let due = 0;
   const next = () => {
     const perMs = CAPACITY * (typeof rate === 'number' ? rate : rate(world.now));
-    for (; due <= world.now; due -= Math.log(1 - world.random.next()) / perMs) arrive();
+    for (; due <= world.now; due += -Math.log(1 - world.random.next()) / perMs) arrive();
     if (due < END) world.after(due - world.now, next);
   };
   next();
 }
 
 /** A pool of up to `size` connections, of which `open` exist at first. It closes a connection that times out. */
-export function pool(rate: Rate, options: RequestOptions & { size?: number; open?: number; tokens?: number } = {}): Load {
+export function pool(
+  rate: Rate,
+  options: RequestOptions & { size?: number; open?: number; tokens?: number } = {},
+): Load {
   return (world, begin) => {
     const { size = 1_000, open = 64, tokens } = options;
     let [idle, busy] = [open, 0];

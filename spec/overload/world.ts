@@ -187,7 +187,8 @@ export class World {
       else this.#start(request);
     };
     this.#tokens[name] ??= { name, rank: RANKS.global };
-    if (!options.isUrgent) request.ticket = this.#gate.enter(this.#tokens[name], kind, cost, request, decided);
+    if (!options.isUrgent)
+      request.ticket = this.#gate.enter(this.#tokens[name], kind, cost, request, decided);
     if (request.ticket?.state !== 'waiting') decided();
   }
 
