@@ -5,6 +5,7 @@ import test from 'ava';
 import { createHandler } from '../../src/http/app.ts';
 import { RoundRobin } from '../../src/http/routes/round-robin.ts';
 import { COUNTERS_PER_BATCH, MAX_IMPORT_BODY, MAX_PARSING_BYTES } from '../../src/limits.ts';
+import { Gate } from '../../src/overload/gate.ts';
 import { apiOf, responding, TestService } from '../node/test-service.ts';
 import { ask, serve } from './harness.ts';
 
@@ -27,6 +28,9 @@ test('a request leaves the queue as soon as its connection closes, and the other
 /** How many of the largest batches fill the budget for parsing. */
 const FILLING = Math.ceil(MAX_PARSING_BYTES / MAX_IMPORT_BODY);
 
+/** A gate whose window has room for all batches, as on a fast node. */
+const openGate = () => Object.assign(new Gate(), { hasRoom: () => true });
+
 /** It takes many turns to parse. */
 function largest(lastLimit = '9/month'): string {
   const counters = Array.from({ length: COUNTERS_PER_BATCH }, (_, at) => ({
@@ -43,10 +47,11 @@ test('a large batch with a mistake makes room for the next one', async (t) => {
     t.is((await ask(port, 'POST', '/counters', { body: largest('many') })).status, 400);
 });
 
-test("a small batch doesn't wait for large ones to be parsed", async (t) => {
+test("past the gate, a small batch doesn't wait for large ones to be parsed", async (t) => {
   const parsing = Promise.withResolvers<void>();
   let reads = 0;
   const { port, service } = await serve(t, {
+    gate: openGate(),
     clock: {
       get now() {
         // By then, several batches are partly parsed, and none is done.
@@ -68,6 +73,7 @@ test('only a few large batches are half parsed at a time, and the others wait as
   const parsedBeforeStart = async (batches: number) => {
     let [reads, hasStarted] = [0, false];
     const { port } = await serve(t, {
+      gate: openGate(),
       clock: {
         get now() {
           if (!hasStarted) reads += 1;

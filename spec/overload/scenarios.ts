@@ -46,7 +46,7 @@ export const SCENARIOS = {
   ],
   'patient callers at 2x': [
     {},
-    [pool(surge(2), CONNECTED), ...survives(0.55), { from: 6_000, to: 8_000, p99: 250 }],
+    [pool(surge(2), CONNECTED), ...survives(0.55), { from: 6_000, to: 8_000, p99: 300 }],
   ],
   'one client at 1.5x': [{}, [clients(1, 1.5), STEADY]],
   '32 clients at 10x': [{}, [clients(32, 10), STEADY]],

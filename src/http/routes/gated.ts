@@ -21,7 +21,7 @@ export async function gated<T>(
       await promise;
       socket.off('close', decided);
     }
-    return await run(ticket.state === 'granted');
+    return await run(ticket.state === 'granted' && !socket.destroyed);
   } finally {
     app.gate.leave(ticket);
   }
