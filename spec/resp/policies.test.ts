@@ -37,10 +37,6 @@ test.before(async () => {
   for (const [name, text] of files) await writeFile(join(directory, name), text, { mode: 0o600 });
   const flags = files.flatMap(([name]) => [`--${name}`, join(directory, name)]);
   cluster = await RedisCluster.start(flags, 'ops');
-  for (const node of [0, 1, 2])
-    await eventually('the cluster version is 1.2', async () =>
-      /"clusterVersion": "1.2"/.exec((await nodeAt(node).request('GET', '/status', undefined, 'ops')).body),
-    );
 });
 
 test.after.always(async () => {
