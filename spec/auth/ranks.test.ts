@@ -7,7 +7,7 @@ import type { Request, Result } from '../../src/api/execute.ts';
 import type { Client } from '../../src/auth/access.ts';
 import { Authenticator } from '../../src/auth/authenticator.ts';
 import { MAX_CONCURRENT_LISTS, MAX_WAITING, MAX_WATCHERS } from '../../src/limits.ts';
-import { ConnectionLimits } from '../../src/net/connection-limits.ts';
+import { ConnectionLimits } from '../../src/overload/connection-limits.ts';
 import { eventually } from '../cluster/processes.ts';
 import { ask, connectRaw, get, serve } from '../http/harness.ts';
 import { apiOf, type Call, TestService } from '../node/test-service.ts';

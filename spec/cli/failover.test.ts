@@ -10,7 +10,7 @@ import type { TLSSocket } from 'node:tls';
 import test, { type ExecutionContext } from 'ava';
 import { parseTargets } from '../../src/cli/targets.ts';
 import { eventually, freePorts, type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
-import { authority, foreignAuthority, identity } from '../net/credentials.ts';
+import { authority, foreignAuthority, identity } from '../security/credentials.ts';
 import { backupOf, countersIn, fileWith } from './backups.ts';
 import { quorate } from './quorate.ts';
 

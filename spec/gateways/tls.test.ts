@@ -8,7 +8,7 @@ import test from 'ava';
 import { quorate } from '../cli/quorate.ts';
 import { ProcessCluster } from '../cluster/processes.ts';
 import { isInstalled } from '../cluster/proxies.ts';
-import { foreignAuthority, identity } from '../net/credentials.ts';
+import { foreignAuthority, identity } from '../security/credentials.ts';
 import { pickVictim } from './faults.ts';
 import { GATEWAYS, HOSTILE, type RunningGateway, startGateway } from './recipes.ts';
 

@@ -3,8 +3,8 @@
 import type { ExecutionContext } from 'ava';
 import { NO_TOKENS } from '../../src/auth/access.ts';
 import { GrpcServer, type GrpcServerOptions } from '../../src/grpc/server.ts';
-import { ConnectionLimits, UNLIMITED } from '../../src/net/connection-limits.ts';
-import { OPEN } from '../../src/net/security.ts';
+import { ConnectionLimits, UNLIMITED } from '../../src/overload/connection-limits.ts';
+import { OPEN } from '../../src/security/security.ts';
 import { ProtocolMetrics } from '../../src/statistics/metrics.ts';
 import { apiOf, TestService, type TestServiceOptions } from '../node/test-service.ts';
 import { GrpcClient } from './client.ts';

@@ -21,11 +21,11 @@ import {
   REQUEST_TIMEOUT_MS,
   SEND_TIMEOUT_MS,
 } from '../../src/limits.ts';
-import { ConnectionLimits } from '../../src/net/connection-limits.ts';
+import { ConnectionLimits } from '../../src/overload/connection-limits.ts';
 import { ALL, listOf, tokensOf } from '../auth/access.ts';
 import { eventually } from '../cluster/processes.ts';
-import { authority, foreignAuthority, identity, securityOf } from '../net/credentials.ts';
 import { delayedWrites, responding } from '../node/test-service.ts';
+import { authority, foreignAuthority, identity, securityOf } from '../security/credentials.ts';
 import { framed, GrpcClient, hit } from './client.ts';
 import { serveGrpc } from './serve.ts';
 

@@ -3,7 +3,7 @@ import { duplexPair } from 'node:stream';
 import ava, { type ExecutionContext } from 'ava';
 import { HttpConnections } from '../../src/http/wire/fast-path.ts';
 import { ALL_HTTP_BYTES_PER_TURN, HTTP_TURN_MS } from '../../src/limits.ts';
-import { nextTurn } from '../../src/net/turns.ts';
+import { nextTurn } from '../../src/overload/turns.ts';
 
 const test = ava.serial;
 const REQUEST_BYTES = 1_024;

@@ -4,9 +4,9 @@ import { Duplex } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import { connect } from 'node:tls';
 import test, { type ExecutionContext } from 'ava';
-import { ConnectionLimits } from '../../src/net/connection-limits.ts';
-import { authority, identity, securityOf } from '../net/credentials.ts';
+import { ConnectionLimits } from '../../src/overload/connection-limits.ts';
 import { delayedWrites } from '../node/test-service.ts';
+import { authority, identity, securityOf } from '../security/credentials.ts';
 import { connectRaw, get, post, rawClient, serve, TO_NODE_HTTP } from './harness.ts';
 
 const ca = authority.certificate;

@@ -7,13 +7,13 @@ import test from 'ava';
 import { problem } from '../../src/http/response.ts';
 import { rejectConnection } from '../../src/http/wire/malformed.ts';
 import { LINGER_MS, SEND_TIMEOUT_MS } from '../../src/limits.ts';
-import { ConnectionLimits, UNLIMITED } from '../../src/net/connection-limits.ts';
-import { OPEN, type Security } from '../../src/net/security.ts';
+import { ConnectionLimits, UNLIMITED } from '../../src/overload/connection-limits.ts';
 import { Output } from '../../src/resp/output.ts';
+import { OPEN, type Security } from '../../src/security/security.ts';
 import { LinkAcceptor } from '../../src/transport/accept.ts';
 import type { PeerRegistry } from '../../src/transport/hello.ts';
 import { serveResp } from '../resp/harness.ts';
-import { identity, securityOf } from './credentials.ts';
+import { identity, securityOf } from '../security/credentials.ts';
 
 const own = await identity();
 

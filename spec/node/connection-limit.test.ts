@@ -9,7 +9,7 @@ import { temporaryDirectory } from '../store/temporary.ts';
 // The budgets are fixed when their module is loaded.
 process.constrainedMemory = () => MIN_MEMORY_BYTES;
 const { startNode } = await import('../../src/node/node.ts');
-const { connectionsFor } = await import('../../src/observe/memory.ts');
+const { connectionsFor } = await import('../../src/runtime/memory.ts');
 const { defaultSettings } = await import('../../src/settings.ts');
 const { quorate } = await import('../cli/quorate.ts');
 

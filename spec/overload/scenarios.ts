@@ -1,7 +1,7 @@
 /** What the gate must achieve. Loads are multiples of the capacity, and times are in milliseconds. */
 import { MIN_MEMORY_BYTES } from '../../src/limits.ts';
-import { budgetsFor } from '../../src/observe/memory.ts';
 import type { Gate } from '../../src/overload/gate.ts';
+import { budgetsFor } from '../../src/runtime/memory.ts';
 import { burst, clients, type Load, observe, pool, workers } from './loads.ts';
 import { type Cluster, World } from './world.ts';
 

@@ -13,9 +13,9 @@ import {
   REQUEST_TIMEOUT_MS,
   sharesOf,
 } from '../../src/limits.ts';
-import { Pool } from '../../src/net/pool.ts';
-import { budgetsFor } from '../../src/observe/memory.ts';
+import { Pool } from '../../src/overload/pool.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
+import { budgetsFor } from '../../src/runtime/memory.ts';
 import { listOf, tokensOf } from '../auth/access.ts';
 import { RESPONSE } from '../cli/backups.ts';
 import { eventually } from '../cluster/processes.ts';

@@ -3,8 +3,8 @@
  * Paxos, the parsers and V8.
  */
 import { RANKS, TICK_MS } from '../../src/limits.ts';
-import type { Holder } from '../../src/net/pool.ts';
 import { type Gate, MAX_SINGLE_COST, type QueueKind, type Ticket } from '../../src/overload/gate.ts';
+import type { Holder } from '../../src/overload/pool.ts';
 import { SeededRandom } from '../history/random.ts';
 
 /** Writes per millisecond. */

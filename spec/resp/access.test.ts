@@ -1,7 +1,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { Tokens } from '../../src/auth/tokens.ts';
-import { UNLIMITED } from '../../src/net/connection-limits.ts';
-import { OPEN } from '../../src/net/security.ts';
+import { UNLIMITED } from '../../src/overload/connection-limits.ts';
+import { OPEN } from '../../src/security/security.ts';
 import { ALL, listOf, tokensOf } from '../auth/access.ts';
 import { command, incrCall, replies, serveResp } from './harness.ts';
 

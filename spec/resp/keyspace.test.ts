@@ -2,8 +2,8 @@
 import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
 import { CACHED_CURSORS, COUNTERS_PER_LIST, MAX_KEYS_LISTED } from '../../src/limits.ts';
-import { UNLIMITED } from '../../src/net/connection-limits.ts';
-import { OPEN } from '../../src/net/security.ts';
+import { UNLIMITED } from '../../src/overload/connection-limits.ts';
+import { OPEN } from '../../src/security/security.ts';
 import { tokensOf } from '../auth/access.ts';
 import type { RawClient } from '../net/raw-client.ts';
 import { plain, TestService } from '../node/test-service.ts';

@@ -12,8 +12,8 @@ import {
   WORK_PER_CONNECTION,
   WORK_PER_TURN,
 } from '../../src/limits.ts';
-import { UNLIMITED } from '../../src/net/connection-limits.ts';
-import { OPEN } from '../../src/net/security.ts';
+import { UNLIMITED } from '../../src/overload/connection-limits.ts';
+import { OPEN } from '../../src/security/security.ts';
 import { ALL, tokensOf } from '../auth/access.ts';
 import { eventually } from '../cluster/processes.ts';
 import { rawClient } from '../net/raw-client.ts';

@@ -1,9 +1,9 @@
 import { once } from 'node:events';
 import { connect } from 'node:tls';
 import test from 'ava';
-import { UNLIMITED } from '../../src/net/connection-limits.ts';
-import { authority, identity, securityOf } from '../net/credentials.ts';
+import { UNLIMITED } from '../../src/overload/connection-limits.ts';
 import { rawClient } from '../net/raw-client.ts';
+import { authority, identity, securityOf } from '../security/credentials.ts';
 import { command, replies, serveResp } from './harness.ts';
 
 const own = await identity();

@@ -6,7 +6,7 @@ import test, { type ExecutionContext } from 'ava';
 import { LOOKUP_TIMEOUT_MS, MAX_HOST_NAMES, TICK_MS } from '../../src/limits.ts';
 import { Resolver } from '../../src/net/resolver.ts';
 import { type LookupResult, SystemLookup } from '../../src/net/system-lookup.ts';
-import { authority, type Given, identity, securityOf } from '../net/credentials.ts';
+import { authority, type Given, identity, securityOf } from '../security/credentials.ts';
 import { downs, portOf, startNode, tick, until } from './nodes.ts';
 
 const at = (...addresses: string[]): LookupResult => ({ found: addresses.map((address) => ({ address })) });

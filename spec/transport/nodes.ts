@@ -10,10 +10,10 @@ import { type Configuration, firstConfiguration } from '../../src/cluster/config
 import type { Instance, RememberedInstance } from '../../src/cluster/instance.ts';
 import type { PeerMessage } from '../../src/cluster/messages.ts';
 import type { Acks } from '../../src/counter/batching/acks.ts';
-import { ConnectionLimits, UNLIMITED } from '../../src/net/connection-limits.ts';
-import { Listener } from '../../src/net/listener.ts';
-import { OPEN, type Security } from '../../src/net/security.ts';
+import { ConnectionLimits, UNLIMITED } from '../../src/overload/connection-limits.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
+import { Listener } from '../../src/security/listener.ts';
+import { OPEN, type Security } from '../../src/security/security.ts';
 import { GONE, type Hello, type LinkSettings } from '../../src/transport/hello.ts';
 import { Links } from '../../src/transport/links.ts';
 import type { Invitation, PeerHandlers } from '../../src/transport/peer-routes.ts';

@@ -4,7 +4,7 @@ import { connect, createServer, type Socket } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import { nodeEndpoint } from '../../src/cluster/addresses.ts';
 import { TICK_MS, ticks } from '../../src/limits.ts';
-import { authority, type Given, identity, securityOf } from '../net/credentials.ts';
+import { authority, type Given, identity, securityOf } from '../security/credentials.ts';
 import { downs, portOf, startNode, tick, turn } from './nodes.ts';
 
 const SECURED = { own: await identity(), ca: authority.certificate, secret: 'a'.repeat(32) };

@@ -6,7 +6,7 @@ import test, { type ExecutionContext } from 'ava';
 import { nodeEndpoint } from '../../src/cluster/addresses.ts';
 import { NO_ACKS } from '../../src/counter/batching/acks.ts';
 import { TICK_MS } from '../../src/limits.ts';
-import { OPEN, type Security } from '../../src/net/security.ts';
+import { OPEN, type Security } from '../../src/security/security.ts';
 import { createPeerClient } from '../../src/transport/peer-client.ts';
 import {
   authority,
@@ -16,7 +16,7 @@ import {
   identity,
   newCa,
   securityOf,
-} from '../net/credentials.ts';
+} from '../security/credentials.ts';
 import { numbered, portOf, received, startNode, type TestNode, until } from './nodes.ts';
 
 const secret = 'a'.repeat(32);

@@ -14,9 +14,9 @@ import {
   UNRESERVED_KEYS,
   URGENT_HEADROOM,
 } from '../limits.ts';
-import { type Holder, Pool, type Rank } from '../net/pool.ts';
-import { MEMORY } from '../observe/memory.ts';
 import { quote } from '../observe/quote.ts';
+import { type Holder, Pool, type Rank } from '../overload/pool.ts';
+import { MEMORY } from '../runtime/memory.ts';
 import { type Allowance, Charges, CreationAllowances } from './allowances.ts';
 
 export interface Permissions extends Allowance {

@@ -10,11 +10,11 @@ import {
   RANKS,
   TOKENS_RELOAD_INTERVAL_MS,
 } from '../limits.ts';
-import { FileReloader, readSmallFile } from '../net/file-reloader.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
 import { quote } from '../observe/quote.ts';
 import { throttled } from '../observe/throttle.ts';
+import { FileReloader, readSmallFile } from '../runtime/file-reloader.ts';
 import { type Access, Client, type FailedAuthentication, outermost, Pools } from './access.ts';
 
 /**

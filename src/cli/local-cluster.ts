@@ -10,7 +10,6 @@ import { Model } from '../../dashboard/model.ts';
 import { DEFAULT_PORT } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { MALLOC_SETTINGS } from '../limits.ts';
-import { nodeCommand } from '../net/node-command.ts';
 import {
   consecutivePorts,
   freePorts,
@@ -23,6 +22,7 @@ import {
   savePorts,
 } from '../node/local-ports.ts';
 import { makeNonBlocking } from '../observe/stdio.ts';
+import { nodeCommand } from '../runtime/node-command.ts';
 import { createPeerClient, type RequestPeer } from '../transport/peer-client.ts';
 import { DEMO_POLICIES, Demo } from './demo.ts';
 import { introduction } from './introduction.ts';

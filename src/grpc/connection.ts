@@ -13,9 +13,9 @@ import {
   REQUEST_TIMEOUT_MS,
   SEND_TIMEOUT_MS,
 } from '../limits.ts';
-import type { ConnectionLimits } from '../net/connection-limits.ts';
-import type { Consumer, MemoryBudget } from '../net/memory-budget.ts';
-import { type Scheduler, TimeSlice } from '../net/scheduler.ts';
+import type { ConnectionLimits } from '../overload/connection-limits.ts';
+import type { Consumer, MemoryBudget } from '../overload/memory-budget.ts';
+import { type Scheduler, TimeSlice } from '../overload/scheduler.ts';
 import { CALL_BYTES, GrpcCall, type GrpcFailure } from './call.ts';
 import { Wire } from './wire.ts';
 

@@ -4,7 +4,7 @@
  */
 import { isIP, type Socket, type TcpNetConnectOpts } from 'node:net';
 import { NEXT_ADDRESS_DELAY_MS } from '../limits.ts';
-import { PeerAuthError } from './challenge-response.ts';
+import { PeerAuthError } from './peer-auth-error.ts';
 
 /** Tries the next address as soon as one fails or is slow. `open` must reject when its signal aborts. */
 export async function openFirst(

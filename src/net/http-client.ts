@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import type { Agent, IncomingHttpHeaders } from 'node:http';
 import type { Readable } from 'node:stream';
 import got, { type Method, type PlainResponse, RequestError } from 'got';
-import { PeerAuthError } from './challenge-response.ts';
+import { PeerAuthError } from './peer-auth-error.ts';
 
 export interface HttpRequest {
   /** From `Security.agent`, which adds TLS and authentication. Node's global agent could go through a proxy. */

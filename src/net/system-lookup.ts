@@ -8,7 +8,7 @@ import { ADDRCONFIG, getDefaultResultOrder, type LookupAddress, lookup } from 'n
 import { LOOKUP_PROCESS_RETRY_MS, LOOKUP_PROCESS_START_MS, LOOKUPS_PER_PROCESS } from '../limits.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
-import { nodeCommand } from './node-command.ts';
+import { nodeCommand } from '../runtime/node-command.ts';
 
 export interface LookupResult {
   readonly found?: readonly Pick<LookupAddress, 'address'>[] | undefined;

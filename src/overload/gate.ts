@@ -5,9 +5,9 @@
  */
 import type { Socket } from 'node:net';
 import { MAX_PIPELINED, REQUEST_TIMEOUT_MS } from '../limits.ts';
-import type { Holder } from '../net/pool.ts';
-import { ACCEPTS } from '../net/turns.ts';
-import { MEMORY } from '../observe/memory.ts';
+import { MEMORY } from '../runtime/memory.ts';
+import type { Holder } from './pool.ts';
+import { ACCEPTS } from './turns.ts';
 
 /** How long the work in flight should take. With more, every pause makes clients time out. With less, batches get too small. */
 const TARGET_MS = 70;

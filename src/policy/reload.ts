@@ -9,10 +9,10 @@ import {
   POLICIES_RELOAD_INTERVAL_MS,
   POLICIES_SETTLE_MS,
 } from '../limits.ts';
-import { FileReloader, readSmallFile } from '../net/file-reloader.ts';
 import type { Log } from '../observe/log.ts';
-import { MEMORY } from '../observe/memory.ts';
 import { quote } from '../observe/quote.ts';
+import { FileReloader, readSmallFile } from '../runtime/file-reloader.ts';
+import { MEMORY } from '../runtime/memory.ts';
 import { filled } from './patterns.ts';
 import { type DefinedPolicy, isNamed, Policies, ruleOf } from './policies.ts';
 

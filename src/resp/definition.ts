@@ -2,7 +2,7 @@
 import { InvalidName } from '../api/names.ts';
 import type { Api, NodeService } from '../api/service.ts';
 import type { Access } from '../auth/access.ts';
-import type { MemoryBudget } from '../net/memory-budget.ts';
+import type { MemoryBudget } from '../overload/memory-budget.ts';
 import type { Settings } from '../settings.ts';
 import { immediate, type Prepared } from './actions.ts';
 import { CommandError, excerpt } from './arguments.ts';

@@ -6,7 +6,7 @@ import type { Listing, NodeService } from '../api/service.ts';
 import type { Client } from '../auth/access.ts';
 import { compareNames } from '../counter/name-order.ts';
 import { CACHED_CURSORS, COUNTERS_PER_LIST, LISTED_PER_TURN, MAX_KEYS_LISTED } from '../limits.ts';
-import { STRING_BYTES } from '../net/memory-budget.ts';
+import { STRING_BYTES } from '../overload/memory-budget.ts';
 import { CommandError, integerIn, OptionReader, SYNTAX } from './arguments.ts';
 import { Glob } from './glob.ts';
 import { array, bulk, integer, type Progress, type Work } from './reply.ts';

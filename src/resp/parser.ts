@@ -5,7 +5,7 @@ import {
   MAX_UNAUTHENTICATED_ARGUMENTS,
   MAX_UNAUTHENTICATED_BYTES,
 } from '../limits.ts';
-import { STRING_BYTES } from '../net/memory-budget.ts';
+import { STRING_BYTES } from '../overload/memory-budget.ts';
 import { ByteQueue } from './byte-queue.ts';
 
 /** The input can't be split into commands after this error, so the connection must be closed. */

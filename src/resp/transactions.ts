@@ -11,7 +11,7 @@ import {
   MAX_TRANSACTION_KEYS,
   OPERATIONS_PER_BATCH,
 } from '../limits.ts';
-import { OVERHEAD_BYTES, STRING_BYTES } from '../net/memory-budget.ts';
+import { OVERHEAD_BYTES, STRING_BYTES } from '../overload/memory-budget.ts';
 import {
   type Action,
   type ActionResult,

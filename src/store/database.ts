@@ -3,7 +3,7 @@
  * valid commits and damage the file. See "The version of lmdb-js" in docs/internals/decisions.md.
  */
 import { type Key, open, type RootDatabase } from 'lmdb';
-import { isAddressSpaceLimited } from '../observe/ulimit.ts';
+import { isAddressSpaceLimited } from '../runtime/ulimit.ts';
 import { DueIndex } from './due-index.ts';
 import { StoreError } from './errors.ts';
 import { assertOpenable } from './preflight.ts';

@@ -5,7 +5,7 @@
  */
 import fs from 'node:fs';
 import type { DatabaseSync } from 'node:sqlite';
-import { freeAddressSpace } from '../observe/ulimit.ts';
+import { freeAddressSpace } from '../runtime/ulimit.ts';
 import { NoStoreError } from './errors.ts';
 import { sqlite } from './manifest.ts';
 

@@ -6,8 +6,8 @@ import { canonicalHost, nodeEndpoint } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { HEARTBEAT } from '../codec/frame.ts';
 import { ERROR_HEADER, PEER_REJECTED } from '../error-codes.ts';
-import type { Security } from '../net/security.ts';
 import { endWith } from '../net/sockets.ts';
+import type { Security } from '../security/security.ts';
 import { Channel } from './channel.ts';
 import {
   checkHello,

@@ -5,9 +5,9 @@ import got, { type Request, type Response } from 'got';
 import { nodeEndpoint } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { HEARTBEAT } from '../codec/frame.ts';
-import { PeerAuthError } from '../net/challenge-response.ts';
-import type { Security } from '../net/security.ts';
+import { PeerAuthError } from '../net/peer-auth-error.ts';
 import { isLocalHost } from '../net/sockets.ts';
+import type { Security } from '../security/security.ts';
 import { Channel } from './channel.ts';
 import {
   checkHello,

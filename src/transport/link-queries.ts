@@ -1,6 +1,6 @@
 /** Queries over the links, which save the connection that each HTTP request to a peer opens. */
 import type { LinkQuery } from '../cluster/messages.ts';
-import { AwakeTimer } from '../net/awake-timer.ts';
+import { AwakeTimer } from './awake-timer.ts';
 import type { Link } from './link.ts';
 
 export class LinkQueries {

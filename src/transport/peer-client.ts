@@ -2,10 +2,10 @@
 import { hostAndPort, nodeEndpoint } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { MAX_PEER_RESPONSE_BYTES, PEER_REQUEST_TIMEOUT_MS } from '../limits.ts';
-import { AwakeTimer } from '../net/awake-timer.ts';
-import { PeerAuthError } from '../net/challenge-response.ts';
 import { httpRequest } from '../net/http-client.ts';
-import { OPEN, type Security } from '../net/security.ts';
+import { PeerAuthError } from '../net/peer-auth-error.ts';
+import { OPEN, type Security } from '../security/security.ts';
+import { AwakeTimer } from './awake-timer.ts';
 import { FORBIDDEN, HELLO_HEADER } from './hello.ts';
 
 export function peerUrl(node: Address, path: string): string {

@@ -17,10 +17,10 @@ import {
 import { OLDEST_VERSION } from '../counter/version.ts';
 import { ERROR_HEADER, PEER_REJECTED } from '../error-codes.ts';
 import { MAX_INVITATION_BODY, MAX_NODES, PEER_REQUEST_TIMEOUT_MS } from '../limits.ts';
-import { AwakeTimer } from '../net/awake-timer.ts';
-import type { Security } from '../net/security.ts';
 import type { NodeId } from '../paxos/ballot.ts';
+import type { Security } from '../security/security.ts';
 import type { LinkAcceptor } from './accept.ts';
+import { AwakeTimer } from './awake-timer.ts';
 import {
   decodeHello,
   FORBIDDEN,

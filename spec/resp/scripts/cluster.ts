@@ -1,11 +1,11 @@
 /** Three in-process nodes with real Lua. They tick only when a test says so, so a reservation that is never used hangs. */
 import type { ExecutionContext } from 'ava';
 import type { Access } from '../../../src/auth/access.ts';
-import { ConnectionLimits, UNLIMITED } from '../../../src/net/connection-limits.ts';
-import { OPEN } from '../../../src/net/security.ts';
+import { ConnectionLimits, UNLIMITED } from '../../../src/overload/connection-limits.ts';
 import type { Eviction } from '../../../src/resp/connection.ts';
 import { ScriptCache } from '../../../src/resp/scripts/cache.ts';
 import { createRespServer } from '../../../src/resp/server.ts';
+import { OPEN } from '../../../src/security/security.ts';
 import { Metrics, metered } from '../../../src/statistics/metrics.ts';
 import { TestCluster } from '../../engine/test-cluster.ts';
 import { connectRaw } from '../../net/raw-client.ts';

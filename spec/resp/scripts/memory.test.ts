@@ -1,8 +1,8 @@
 /** On a small node that is short of memory, Lua's threads and cache take their memory from the budget of Redis clients. */
 import test, { type ExecutionContext } from 'ava';
 import { SCRIPT_THREAD_BYTES } from '../../../src/limits.ts';
-import { UNLIMITED } from '../../../src/net/connection-limits.ts';
-import { OPEN } from '../../../src/net/security.ts';
+import { UNLIMITED } from '../../../src/overload/connection-limits.ts';
+import { OPEN } from '../../../src/security/security.ts';
 import { ALL, tokensOf } from '../../auth/access.ts';
 import { eventually } from '../../cluster/processes.ts';
 import type { Intercept } from '../../node/test-service.ts';

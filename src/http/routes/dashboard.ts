@@ -13,7 +13,7 @@ import {
   sharesOf,
 } from '../../limits.ts';
 import { httpRequest } from '../../net/http-client.ts';
-import { Pool } from '../../net/pool.ts';
+import { Pool } from '../../overload/pool.ts';
 import type { Top } from '../../statistics/activity.ts';
 import { mergeRankings, type Ranked } from '../../statistics/top.ts';
 import { peerUrl } from '../../transport/peer-client.ts';

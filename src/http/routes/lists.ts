@@ -13,9 +13,9 @@ import {
   UNFINISHED_LISTS_SHARE,
   UNFINISHED_LISTS_TOKENS,
 } from '../../limits.ts';
-import { OVERHEAD_BYTES } from '../../net/memory-budget.ts';
-import { Pool } from '../../net/pool.ts';
-import { MEMORY } from '../../observe/memory.ts';
+import { OVERHEAD_BYTES } from '../../overload/memory-budget.ts';
+import { Pool } from '../../overload/pool.ts';
+import { MEMORY } from '../../runtime/memory.ts';
 import { invalid } from '../errors.ts';
 import { counterDocs } from '../openapi/counters.ts';
 import { planDocs } from '../openapi/plans.ts';

@@ -5,9 +5,9 @@ import { performance } from 'node:perf_hooks';
 import type { ConfigReport, NodeService, NodeStats } from '../../api/service.ts';
 import { releaseOf } from '../../counter/version.ts';
 import { BUILD } from '../../observe/build.ts';
-import { anonymousMemory, MEMORY } from '../../observe/memory.ts';
 import type { Histogram, Labels, Metric } from '../../observe/prometheus.ts';
-import { maxDescriptors } from '../../observe/ulimit.ts';
+import { anonymousMemory, MEMORY } from '../../runtime/memory.ts';
+import { maxDescriptors } from '../../runtime/ulimit.ts';
 import type { Metrics, Outcomes, ProtocolMetrics, ScriptMetrics } from '../../statistics/metrics.ts';
 
 /** The version of the time zone data in use, such as `2026e`. */

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { nextTurn } from '../../net/turns.ts';
+import { nextTurn } from '../../overload/turns.ts';
 import { badRequest } from '../errors.ts';
 
 /** Requests for many counters take turns: one handles a page or a batch, then the node serves everything else. */

@@ -12,7 +12,7 @@ import {
   SLOT_TIMEOUT_MS,
   STALL_CHECK_INTERVAL_MS,
 } from '../../limits.ts';
-import { type Holder, Pool, type Refusal } from '../../net/pool.ts';
+import { type Holder, Pool, type Refusal } from '../../overload/pool.ts';
 import type { Headers } from '../response.ts';
 import { type KoaRoute, perApp } from '../route.ts';
 import { RoundRobin } from './round-robin.ts';

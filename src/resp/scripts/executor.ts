@@ -11,7 +11,7 @@ import {
 } from '../../limits.ts';
 import { LimitExceeded, type LuaModule } from '../../lua/machine.ts';
 import { type LuaOutcome, Sandbox } from '../../lua/sandbox.ts';
-import { MEMORY } from '../../observe/memory.ts';
+import { MEMORY } from '../../runtime/memory.ts';
 import { error } from '../reply.ts';
 import type { Budget } from './budget.ts';
 import { errorOf, ReplyWriter } from './conversions.ts';

@@ -4,7 +4,7 @@
  */
 import { NO_EFFECT, writesOf } from '../../counter/net-effect.ts';
 import { NOTHING, type Value } from '../../counter/value.ts';
-import { MEMORY } from '../../observe/memory.ts';
+import { MEMORY } from '../../runtime/memory.ts';
 import type { Executed } from './executor.ts';
 import type { Job, JobOutcome, RoundOutcome, Script, ScriptRound } from './round.ts';
 

@@ -13,7 +13,7 @@ import { type IfUnchanged, observed } from '../../counter/ops/if-unchanged.ts';
 import type { OperationResult } from '../../counter/result.ts';
 import { NOTHING, type Value } from '../../counter/value.ts';
 import { MAX_RESERVING_ROUND_MS, SCRIPT_QUEUE_TIMEOUT_MS, SCRIPTS_PER_ROUND } from '../../limits.ts';
-import { MEMORY } from '../../observe/memory.ts';
+import { MEMORY } from '../../runtime/memory.ts';
 import type { ScriptMetrics } from '../../statistics/metrics.ts';
 import { NameMap } from '../../store/name-map.ts';
 import type { Failures, Interpreter, Job, JobOutcome, RoundOutcome, ThreadName } from './round.ts';

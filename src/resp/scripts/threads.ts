@@ -1,7 +1,7 @@
 /** The main thread's side of the threads that run Lua. It loads no Lua code itself. */
 import { Worker } from 'node:worker_threads';
 import { SCRIPT_THREAD_ADDRESS_BYTES, SCRIPT_THREAD_BYTES, SCRIPT_THREAD_TIMEOUT_MS } from '../../limits.ts';
-import { freeAddressSpace } from '../../observe/ulimit.ts';
+import { freeAddressSpace } from '../../runtime/ulimit.ts';
 import {
   MessageReader,
   RequestWriter,

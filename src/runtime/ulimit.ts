@@ -1,7 +1,7 @@
 /** The resource limits of this process (`ulimit`). They are read once, because a report waits for every thread. */
 import { readFileSync } from 'node:fs';
 import * as z from 'zod';
-import type { Log } from './log.ts';
+import type { Log } from '../observe/log.ts';
 
 const report = z.object({
   userLimits: z.object({

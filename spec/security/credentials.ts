@@ -3,8 +3,8 @@ import 'reflect-metadata';
 import { createPrivateKey } from 'node:crypto';
 import * as x509 from '@peculiar/x509';
 import { certify, type KeyPair, newAuthority, newKey } from '../../src/cli/certificates.ts';
-import { checkCredentials, type LoadedFiles } from '../../src/net/credentials.ts';
-import { Security, type SecurityOptions } from '../../src/net/security.ts';
+import { checkCredentials, type LoadedFiles } from '../../src/security/credentials.ts';
+import { Security, type SecurityOptions } from '../../src/security/security.ts';
 
 export interface Logged {
   readonly level: string;

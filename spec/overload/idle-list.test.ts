@@ -1,6 +1,6 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { IdleList } from '../../src/net/idle-list.ts';
+import { IdleList } from '../../src/overload/idle-list.ts';
 
 test('the list finds the matching item that has been idle longest, unless that is too recent', (t) => {
   const step = fc.tuple(fc.constantFrom('idle', 'idle', 'busy', 'forget'), fc.nat(5), fc.nat(4));

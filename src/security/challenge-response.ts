@@ -13,17 +13,13 @@
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
+import { PeerAuthError } from '../net/peer-auth-error.ts';
 
 /** The first byte of the exchange. No HTTP request, Redis command or TLS handshake starts with it. */
 export const CHALLENGE = 0x01;
 
 /** The length of a nonce and of an HMAC, in bytes. */
 const LENGTH = 32;
-
-/** The other end failed to authenticate as a node of this cluster. */
-export class PeerAuthError extends Error {
-  override readonly name = 'PeerAuthError';
-}
 
 /** The client's side. Rejects with a PeerAuthError unless both ends have the same secret. */
 export async function authenticateAsClient(

@@ -4,13 +4,13 @@ import { mock } from 'node:test';
 import test from 'ava';
 import { Authenticator } from '../../src/auth/authenticator.ts';
 import { MAX_CONCURRENT_LISTS, MIN_IDLE_MS, RANKS, SPARE_CONNECTIONS } from '../../src/limits.ts';
-import { ConnectionLimits } from '../../src/net/connection-limits.ts';
-import { OPEN } from '../../src/net/security.ts';
+import { ConnectionLimits } from '../../src/overload/connection-limits.ts';
+import { OPEN } from '../../src/security/security.ts';
 import { ALL, tokensOf } from '../auth/access.ts';
 import { ask, post, serve, TO_NODE_HTTP } from '../http/harness.ts';
+import { connectRaw } from '../net/raw-client.ts';
 import { plain } from '../node/test-service.ts';
 import { serveResp } from '../resp/harness.ts';
-import { connectRaw } from './raw-client.ts';
 
 /** A fake clock that the tests advance. */
 let now = 0;

@@ -15,7 +15,7 @@ import {
   MIN_MEMORY_BYTES,
   POLICIES_PARSE_HEAP_MB,
 } from '../limits.ts';
-import type { Log } from './log.ts';
+import type { Log } from '../observe/log.ts';
 
 const MIB = 1_048_576;
 /** What a node needs before any budget: Node.js, the program and its heap. */

@@ -8,15 +8,15 @@ import {
   SCRIPT_CACHE_BYTES,
   SCRIPT_THREAD_BYTES,
 } from '../../src/limits.ts';
-import { unlessGiven } from '../../src/net/node-command.ts';
 import {
   anonymousMemory,
   budgetsFor,
   connectionsFor,
   memoryLimit,
   warnOfMemory,
-} from '../../src/observe/memory.ts';
-import { YoungGeneration } from '../../src/observe/young-generation.ts';
+} from '../../src/runtime/memory.ts';
+import { unlessGiven } from '../../src/runtime/node-command.ts';
+import { YoungGeneration } from '../../src/runtime/young-generation.ts';
 import { JOURNAL_BYTES } from '../../src/store/journal.ts';
 
 const MIB = 1_048_576;
@@ -121,7 +121,7 @@ test('the young generation grows with the time spent collecting it, within secon
 test('V8 keeps the young generation at the governed size (Node.js 26.10, findings/v8-semi-space-growth-factor.sh)', (t) => {
   const script = `
     import { getHeapSpaceStatistics } from 'node:v8';
-    import { governYoungGeneration } from ${JSON.stringify(import.meta.resolve('../../src/observe/young-generation.ts'))};
+    import { governYoungGeneration } from ${JSON.stringify(import.meta.resolve('../../src/runtime/young-generation.ts'))};
     const size = () => getHeapSpaceStatistics().find((space) => space.space_name === 'new_space').space_size;
     governYoungGeneration(0);
     const kept = new Array(30_000);
@@ -135,7 +135,7 @@ test('full collections do not let the young generation grow', (t) => {
   const script = `
     import v8 from 'node:v8';
     import { syncBuiltinESMExports } from 'node:module';
-    import { governYoungGeneration } from ${JSON.stringify(import.meta.resolve('../../src/observe/young-generation.ts'))};
+    import { governYoungGeneration } from ${JSON.stringify(import.meta.resolve('../../src/runtime/young-generation.ts'))};
     v8.setFlagsFromString = (flag) => console.log(flag);
     v8.getHeapSpaceStatistics = () => [{ space_name: 'new_space', space_size: 1 }];
     syncBuiltinESMExports();

@@ -2,14 +2,14 @@ import { connect, createServer } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
 import ava, { type ExecutionContext } from 'ava';
 import { ACCEPT_SLICES } from '../../src/limits.ts';
-import { ConnectionLimits } from '../../src/net/connection-limits.ts';
-import { bind } from '../../src/net/listener.ts';
-import { Scheduler, TimeSlice } from '../../src/net/scheduler.ts';
-import { ACCEPTS, acceptInBursts, nextTurn } from '../../src/net/turns.ts';
+import { ConnectionLimits } from '../../src/overload/connection-limits.ts';
+import { Scheduler, TimeSlice } from '../../src/overload/scheduler.ts';
+import { ACCEPTS, acceptInBursts, nextTurn } from '../../src/overload/turns.ts';
+import { bind } from '../../src/security/listener.ts';
 import { serveGrpc } from '../grpc/serve.ts';
 import { serve } from '../http/harness.ts';
+import { rawClient } from '../net/raw-client.ts';
 import { serveResp } from '../resp/harness.ts';
-import { rawClient } from './raw-client.ts';
 
 const test = ava.serial;
 /** Within the smallest default of net.core.somaxconn. */

@@ -6,12 +6,13 @@ import { once } from 'node:events';
 import type { AddressInfo, Server, Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { LISTEN_BACKLOG, REQUEST_TIMEOUT_MS } from '../limits.ts';
-import { authenticateAsServer, CHALLENGE, PeerAuthError, untilReadable } from './challenge-response.ts';
-import type { ConnectionLimits } from './connection-limits.ts';
+import { PeerAuthError } from '../net/peer-auth-error.ts';
+import { adopt, limitReadAhead } from '../net/sockets.ts';
+import type { ConnectionLimits } from '../overload/connection-limits.ts';
+import { acceptInBursts } from '../overload/turns.ts';
+import { authenticateAsServer, CHALLENGE, untilReadable } from './challenge-response.ts';
 import { type Tls, tlsServer } from './handshake.ts';
 import { asPeerAuthError, type Security } from './security.ts';
-import { adopt, limitReadAhead } from './sockets.ts';
-import { acceptInBursts } from './turns.ts';
 
 export interface ListenerOptions {
   readonly security: Security;

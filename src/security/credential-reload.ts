@@ -6,6 +6,7 @@ import {
 } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
 import { throttled } from '../observe/throttle.ts';
+import { FileReloader } from '../runtime/file-reloader.ts';
 import {
   type CredentialFiles,
   type Credentials,
@@ -13,7 +14,6 @@ import {
   type LoadedFiles,
   readCredentials,
 } from './credentials.ts';
-import { FileReloader } from './file-reloader.ts';
 import { clientContext, handshakeFailure } from './handshake.ts';
 import { Security, type SecurityOptions } from './security.ts';
 

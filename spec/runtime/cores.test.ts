@@ -4,7 +4,7 @@ import { availableParallelism, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { v8Flags } from '../../src/limits.ts';
-import { availableCores } from '../../src/observe/cores.ts';
+import { availableCores } from '../../src/runtime/cores.ts';
 import { SOURCE_LAUNCHER } from '../built.ts';
 
 /** The cores in a file system that has these cgroup memberships, and a quota in microseconds at `path`. */

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test from 'ava';
 import { Redis } from 'ioredis';
-import { isAddressSpaceLimited } from '../../src/observe/ulimit.ts';
+import { isAddressSpaceLimited } from '../../src/runtime/ulimit.ts';
 import { eventually, freePorts } from '../cluster/processes.ts';
 import { temporaryDirectory } from '../store/temporary.ts';
 

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import type { KeyPair } from '../../src/cli/certificates.ts';
-import { CredentialReloader } from '../../src/net/credential-reload.ts';
+import { CredentialReloader } from '../../src/security/credential-reload.ts';
 import {
   authority,
   CLIENT_AUTH,

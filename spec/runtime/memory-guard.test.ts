@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import test from 'ava';
-import { MemoryGuard } from '../../src/observe/memory-guard.ts';
+import { MemoryGuard } from '../../src/runtime/memory-guard.ts';
 
 /** The sizes at which a guard collects, if each collection leaves `live`. All are in MB. */
 function collectionsAt(limit: number, live: number, sizes: readonly number[]): number[] {
@@ -31,8 +31,8 @@ test('a node checks more often as it approaches its limit', (t) => {
 
 test('a collection returns the pages of a fragmented heap to the kernel', (t) => {
   const script = `
-    import { anonymousMemory } from ${JSON.stringify(import.meta.resolve('../../src/observe/memory.ts'))};
-    import { releaseGarbage } from ${JSON.stringify(import.meta.resolve('../../src/observe/memory-guard.ts'))};
+    import { anonymousMemory } from ${JSON.stringify(import.meta.resolve('../../src/runtime/memory.ts'))};
+    import { releaseGarbage } from ${JSON.stringify(import.meta.resolve('../../src/runtime/memory-guard.ts'))};
     const strings = Array.from({ length: 10_000 }, () => Buffer.alloc(6_000).toString('latin1'));
     releaseGarbage();
     const before = anonymousMemory();
