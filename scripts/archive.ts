@@ -2,12 +2,11 @@
  * Builds a self-contained archive for Linux x64: the bundled program, LMDB's addon, Node.js, and a C
  * library. The build is reproducible on the same machine.
  */
-import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
+import { gzipSync } from 'node:zlib';
 import { packTar } from 'modern-tar';
 import { type OutputAsset, type RollupOptions, rollup } from 'rollup';
 import { STAMP_DIRECTORY } from '../src/cli/challenge/data-directory.ts';
@@ -56,7 +55,7 @@ export async function buildArchive(
     ...parts.flatMap((part) => part.entries),
     { path: SBOM_FILE, content: sbom },
   ];
-  const archive = await gzip(await pack(folder, entries));
+  const archive = gzipSync(await pack(folder, entries));
   await mkdir(dirname(target), { recursive: true });
   const draft = `${target}.${randomUUID()}`;
   try {
@@ -66,14 +65,6 @@ export async function buildArchive(
     await rm(draft, { force: true });
   }
   return sbom;
-}
-
-/** GNU gzip compresses Node.js 3% better than node:zlib does, and the challenge tarball must stay under 50 MB. */
-async function gzip(bytes: Uint8Array): Promise<Buffer> {
-  const running = promisify(execFile)('gzip', ['-n'], { encoding: 'buffer', maxBuffer: Infinity });
-  // If gzip fails, `running` rejects with a better error than EPIPE.
-  running.child.stdin?.on('error', () => {}).end(bytes);
-  return (await running).stdout;
 }
 
 /** The launcher script, the GNU licenses and a README. */

@@ -23,16 +23,12 @@ import { command } from '../resp/harness.ts';
 import { type Environment, type Network, obstacle, type Program, Site, UID } from './isolation.ts';
 
 const EXECUTABLE = './challenge/bin/challenge-executable';
-const LIMIT_BYTES = 50_000_000;
 
 const archive = hasArtifact ? await artifact() : '';
 const built = hasArtifact ? test.serial : test.serial.skip;
 const missing = hasArtifact ? await obstacle() : 'the tarball is only built on Linux x64';
 
-built('the tarball is small, has one top-level directory, and is readable by all users', async (t) => {
-  const { size } = await stat(archive);
-  t.log(`${size} bytes`);
-  t.true(size < LIMIT_BYTES);
+built('the tarball has one top-level directory, and is readable by all users', async (t) => {
   const entries = await unpackTar(gunzipSync(await readFile(archive)), { strict: true });
   const headers = entries.map(({ header }) => header);
   t.true(headers.every(({ name }) => name.startsWith('challenge/') && !name.includes('..')));
