@@ -215,8 +215,6 @@ export default {
     // command line, which runs when it is loaded.
     manualChunks(id) {
       if (/\/src\/(?:quorate\.mjs|server\/\w+\.ts)$/.test(id)) return null;
-      // child.mjs must load without the program, to report why that failed to load.
-      if (id.endsWith('/src/limits.ts')) return 'limits';
       const isCertificateCode =
         /\/(?:src\/cli\/cert|node_modules\/(?:@peculiar|asn1js|reflect-metadata|tslib|tsyringe)\/)/;
       if (isCertificateCode.test(id)) return 'certificates';

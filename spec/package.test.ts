@@ -67,7 +67,6 @@ test('the package contains only what users need', async (t) => {
     'embedded.mjs',
     'grpc.mjs',
     'licenses.txt',
-    'limits.mjs',
     'program.mjs',
     'quorate.mjs',
     'runtime',

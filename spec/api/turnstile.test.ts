@@ -1,9 +1,10 @@
 /** More all-or-nothing requests for one counter than it can commit. */
 import test from 'ava';
+import { MAX_COORDINATED } from '../../src/api/all-or-nothing.ts';
 import type { Part, Result } from '../../src/api/execute.ts';
 import { COUNTER_OVERLOADED } from '../../src/api/reasons.ts';
 import { Turnstile } from '../../src/api/turnstile.ts';
-import { COMMIT_TIMEOUT_TICKS, MAX_COORDINATED } from '../../src/limits.ts';
+import { COMMIT_TIMEOUT_TICKS } from '../../src/limits.ts';
 import type { Call } from '../node/test-service.ts';
 import { ApiCluster, all, part } from './cluster.ts';
 

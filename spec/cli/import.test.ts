@@ -8,13 +8,17 @@ import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
 import type { Result } from '../../src/api/execute.ts';
-import { type BackupRecord, type CounterRecord, isEntry } from '../../src/backup/records.ts';
+import {
+  type BackupRecord,
+  type CounterRecord,
+  isEntry,
+  MAX_IMPORT_DIGITS,
+} from '../../src/backup/records.ts';
 import { exportCounters } from '../../src/cli/export.ts';
 import { type ImportOptions, importCounters } from '../../src/cli/import.ts';
 import { compareNames } from '../../src/counter/name-order.ts';
 import {
   COUNTERS_PER_IMPORT,
-  MAX_IMPORT_DIGITS,
   MAX_METERS,
   MAX_NAME_BYTES,
   MAX_OPERATION_DIGITS,

@@ -1,6 +1,8 @@
 /** The client is a separate package, so it repeats the limits of a node that it depends on. */
 import test from 'ava';
 import * as client from '../../client/src/limits.ts';
+import { HOLD_SCAN_TICKS } from '../../src/engine/hold-lists.ts';
+import { WATCH_HEARTBEAT_INTERVAL_MS } from '../../src/http/routes/watch.ts';
 import * as node from '../../src/limits.ts';
 
 const RELATIONS = {
@@ -14,8 +16,8 @@ const RELATIONS = {
   'a node remembers a sequence for as long as the client may use it':
     client.SEQUENCE_BACKDATE_MS + client.SEQUENCE_USE_MS + client.MAX_TIMEOUT_MS < node.SEQUENCE_RETENTION_MS,
   'a page of holds ends before the client gives up on it':
-    node.HOLD_SCAN_TICKS * node.TICK_MS < client.ATTEMPT_TIMEOUT_MS,
-  'a watch survives a late heartbeat': client.WATCH_IDLE_TIMEOUT_MS > 2 * node.WATCH_HEARTBEAT_INTERVAL_MS,
+    HOLD_SCAN_TICKS * node.TICK_MS < client.ATTEMPT_TIMEOUT_MS,
+  'a watch survives a late heartbeat': client.WATCH_IDLE_TIMEOUT_MS > 2 * WATCH_HEARTBEAT_INTERVAL_MS,
 };
 
 for (const [title, isTrue] of Object.entries(RELATIONS)) test(title, (t) => t.true(isTrue));

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import type { ConfigReport } from '../../src/api/service.ts';
-import { LOOKUPS_PER_PROCESS } from '../../src/limits.ts';
+import { LOOKUPS_PER_PROCESS } from '../../src/net/system-lookup.ts';
 import { eventually, NodeProcess, ProcessCluster } from './processes.ts';
 
 const canMount =

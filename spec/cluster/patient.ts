@@ -3,10 +3,13 @@
  * gives up on a peer, because a busy machine can pause any process for that long. A killed peer is still noticed at once.
  */
 import { registerHooks } from 'node:module';
+import type * as topology from '../../src/cluster/topology.ts';
+import type * as dashboard from '../../src/http/routes/dashboard.ts';
 import type * as limits from '../../src/limits.ts';
+import type * as clones from '../../src/membership/clone-detection.ts';
 
 const FACTOR = 10;
-const TIMEOUTS: readonly (keyof typeof limits)[] = [
+const TIMEOUTS: readonly (keyof (typeof limits & typeof clones & typeof dashboard & typeof topology))[] = [
   'HEARTBEAT_TIMEOUT_MS',
   'PEER_REQUEST_TIMEOUT_MS',
   'CLONE_CHECK_TIMEOUT_MS',
@@ -18,7 +21,7 @@ const DECLARATION = new RegExp(`const (?:${TIMEOUTS.join('|')}) = `, 'g');
 registerHooks({
   load(url, context, next) {
     const loaded = next(url, context);
-    if (!/\/(src\/limits\.ts|dist\/[^/]+\.mjs)$/.test(url)) return loaded;
+    if (!/\/(src\/.+\.ts|dist\/[^/]+\.mjs)$/.test(url)) return loaded;
     return { ...loaded, source: String(loaded.source).replace(DECLARATION, `$&${FACTOR} * `) };
   },
 });

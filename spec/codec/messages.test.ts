@@ -7,14 +7,11 @@ import type { PeerMessage } from '../../src/cluster/messages.ts';
 import { FrameDecoder, HEADER_BYTES } from '../../src/codec/frame.ts';
 import * as codec from '../../src/codec/messages.ts';
 import { byName } from '../../src/codec/node-table.ts';
+import { MAX_SLOTS_PER_RANGE } from '../../src/codec/term-messages.ts';
 import { zero } from '../../src/counter/register/state.ts';
 import { counterVote, withId } from '../../src/counter/register/vote.ts';
-import {
-  FRAME_TARGET_BYTES,
-  MAX_FRAME_BYTES,
-  MAX_NAME_BYTES,
-  MAX_SLOTS_PER_RANGE,
-} from '../../src/limits.ts';
+import { FRAME_TARGET_BYTES, MAX_NAME_BYTES } from '../../src/limits.ts';
+import { MAX_FRAME_BYTES } from '../../src/transport/channel.ts';
 import { isFull } from '../extent.ts';
 import { memberMessage } from '../transport/member-messages.ts';
 import {

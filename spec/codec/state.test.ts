@@ -5,6 +5,7 @@ import { byName } from '../../src/codec/node-table.ts';
 import { decodeRows, encodeRows } from '../../src/codec/protocol.ts';
 import { encodeContent, ID_LENGTH } from '../../src/counter/entries/entry.ts';
 import { rowsAbove } from '../../src/counter/entries/recent-entries.ts';
+import { MAX_HOLD_GROUPS } from '../../src/counter/holds/hold-groups.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
 import { apply, type CounterState, deadAt, zero } from '../../src/counter/register/state.ts';
 import { decodeState, dueTimeOf, encodeState } from '../../src/counter/register/state-format.ts';
@@ -16,13 +17,7 @@ import {
   readVote,
   withId,
 } from '../../src/counter/register/vote.ts';
-import {
-  MAX_ENTRY_BYTES,
-  MAX_HOLD_GROUPS,
-  MAX_LINES,
-  MAX_STORED_METERS,
-  MAX_TIME_MS,
-} from '../../src/limits.ts';
+import { MAX_ENTRY_BYTES, MAX_LINES, MAX_STORED_METERS, MAX_TIME_MS } from '../../src/limits.ts';
 import { EMPTY_REGISTER } from '../../src/paxos/message.ts';
 import { digest } from '../../src/trace/events.ts';
 import { at, NO_ROWS, opsBatch } from '../counter/batches.ts';

@@ -4,14 +4,15 @@ import { bytesOf, recentEntry, rowsAbove } from '../../src/counter/entries/recen
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { counterMachine } from '../../src/counter/register/machine.ts';
-import { apply, type CounterState, needsTime, zero } from '../../src/counter/register/state.ts';
 import {
+  apply,
+  type CounterState,
   KEYED_COMMAND_TIMEOUT_MS,
-  MAX_RECENT_ENTRIES_BYTES,
-  MAX_RETENTION_MS,
   MAX_VERDICTS_BYTES,
-  SEQUENCE_RETENTION_MS,
-} from '../../src/limits.ts';
+  needsTime,
+  zero,
+} from '../../src/counter/register/state.ts';
+import { MAX_RECENT_ENTRIES_BYTES, MAX_RETENTION_MS, SEQUENCE_RETENTION_MS } from '../../src/limits.ts';
 import { SeededRandom } from '../history/random.ts';
 import { ballot, id } from '../paxos/notes.ts';
 import { idWords } from '../paxos/words.ts';

@@ -1,16 +1,17 @@
 import test from 'ava';
+import { SHORT_QUEUE } from '../../src/counter/batching/operation-batcher.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { GET } from '../../src/counter/ops/get.ts';
-import { type AppliedBatch, type OperationBatch, stateOf, zero } from '../../src/counter/register/state.ts';
+import {
+  type AppliedBatch,
+  KEYED_COMMAND_TIMEOUT_MS,
+  type OperationBatch,
+  stateOf,
+  zero,
+} from '../../src/counter/register/state.ts';
 import { counterVote } from '../../src/counter/register/vote.ts';
 import { NOTHING } from '../../src/counter/value.ts';
-import {
-  KEYED_COMMAND_TIMEOUT_MS,
-  KEYS_PER_BATCH,
-  OPERATIONS_PER_BATCH,
-  SHORT_QUEUE,
-  TICK_MS,
-} from '../../src/limits.ts';
+import { KEYS_PER_BATCH, OPERATIONS_PER_BATCH, TICK_MS } from '../../src/limits.ts';
 import { EMPTY_REGISTER } from '../../src/paxos/message.ts';
 import { encodeVerdicts } from '../codec/arbitraries.ts';
 import { ballot } from '../paxos/notes.ts';

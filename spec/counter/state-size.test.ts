@@ -1,6 +1,7 @@
 /** The bounds on the size of a state, which every vote carries in full. */
 import test from 'ava';
 import { grantKey, withKey } from '../../src/api/keys.ts';
+import { MAX_IMPORT_DIGITS } from '../../src/backup/records.ts';
 import { NO_EXPIRY } from '../../src/counter/accounts/credits.ts';
 import { decodeContent } from '../../src/counter/entries/entry.ts';
 import { decodeVerdicts } from '../../src/counter/entries/keys.ts';
@@ -29,10 +30,8 @@ import {
   MAX_EXPIRING_GROUPS,
   MAX_HISTORY,
   MAX_HOLD_TTL_MS,
-  MAX_IMPORT_DIGITS,
   MAX_LINES,
   MAX_NAME_BYTES,
-  MAX_OUTBOX_BYTES,
   MAX_PLAN_NAME_BYTES,
   MAX_RECENT_ENTRIES_BYTES,
   MAX_STATE_BYTES,
@@ -41,6 +40,7 @@ import {
   MAX_WINDOW_MS,
   UNLIMITED,
 } from '../../src/limits.ts';
+import { MAX_OUTBOX_BYTES } from '../../src/transport/outbox.ts';
 import { at, FakeRows, keyed, opsBatch, resultsIn, runOn, sumBatch } from './batches.ts';
 import { add, extend, hold, onHold, resetAfter, voidHold } from './operations.ts';
 import { uuidAt } from './uuids.ts';

@@ -4,7 +4,7 @@ import { diagnose, THRESHOLDS } from '../../dashboard/health.ts';
 import { mergeHistories } from '../../dashboard/history.ts';
 import { type ClusterStatus, Model, quantile } from '../../dashboard/model.ts';
 import { statusOf } from '../../src/http/routes/status.ts';
-import { LOW_DISK_SPACE_BYTES } from '../../src/limits.ts';
+import { LOW_DISK_SPACE_BYTES } from '../../src/node/health.ts';
 import { Metrics } from '../../src/statistics/metrics.ts';
 import { TestService } from '../node/test-service.ts';
 

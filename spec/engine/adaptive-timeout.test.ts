@@ -1,5 +1,6 @@
 import test from 'ava';
-import { MIN_ADAPTIVE_TIMEOUT_TICKS, MIN_HEDGE_TICKS } from '../../src/limits.ts';
+import { MIN_HEDGE_TICKS } from '../../src/cluster/environment.ts';
+import { MIN_ADAPTIVE_TIMEOUT_TICKS } from '../../src/limits.ts';
 import { accepted, promise } from './messages.ts';
 import { TestNode } from './test-node.ts';
 

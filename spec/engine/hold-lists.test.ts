@@ -1,7 +1,7 @@
 import test from 'ava';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import type { HoldPage } from '../../src/engine/hold-lists.ts';
-import { HOLD_SCAN_ROWS_PER_TURN, HOLD_SCAN_TICKS } from '../../src/limits.ts';
+import { HOLD_SCAN_ROWS_PER_TURN, HOLD_SCAN_TICKS } from '../../src/engine/hold-lists.ts';
 import { keyed } from '../counter/batches.ts';
 import { add, commit, extend, hold, voidHold } from '../counter/operations.ts';
 import { names } from '../sync/steps.ts';

@@ -1,17 +1,17 @@
 import test from 'ava';
 import { holdKey, withKey } from '../../src/api/keys.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
-import { Engine } from '../../src/engine/engine.ts';
 import {
+  Engine,
   INPUTS_PER_TURN,
-  LONG_QUEUING_TICKS,
+  MAX_TIMEOUT_DELAY_TICKS,
+  MIN_INPUTS_PER_TURN,
+} from '../../src/engine/engine.ts';
+import { LONG_QUEUING_TICKS, MAX_INBOX, MAX_UNFLUSHED } from '../../src/engine/overload.ts';
+import {
   MAX_IN_FLIGHT,
   MAX_IN_FLIGHT_WHILE_SLOW,
-  MAX_INBOX,
-  MAX_TIMEOUT_DELAY_TICKS,
-  MAX_UNFLUSHED,
   MAX_WAITING,
-  MIN_INPUTS_PER_TURN,
   SLOW_DISK_TICKS,
   TICK_MS,
   URGENT_HEADROOM,

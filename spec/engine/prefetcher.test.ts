@@ -1,6 +1,6 @@
 import test from 'ava';
 import { int64Add } from '../../src/counter/ops/add.ts';
-import { MAX_PARKED_KEYS, PREFETCH_TIMEOUT_TICKS } from '../../src/limits.ts';
+import { MAX_PARKED_KEYS, PREFETCH_TIMEOUT_TICKS } from '../../src/engine/prefetcher.ts';
 import { PageFaults } from '../../src/store/page-faults.ts';
 import { keyed } from '../counter/batches.ts';
 import { commitPoints, names, write } from '../sync/steps.ts';

@@ -1,7 +1,6 @@
 import test from 'ava';
-import { NodeEnvironment } from '../../src/cluster/environment.ts';
+import { NodeEnvironment, SLOW_VOTER_COOLDOWN_TICKS } from '../../src/cluster/environment.ts';
 import { NO_ACKS } from '../../src/counter/batching/acks.ts';
-import { SLOW_VOTER_COOLDOWN_TICKS } from '../../src/limits.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import { synchronizedClock } from '../clock.ts';
 

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { MAX_CONCURRENT_RESUBMISSIONS } from '../../src/limits.ts';
+import { MAX_CONCURRENT_RESUBMISSIONS } from '../../src/engine/resubmission.ts';
 import { TestCluster } from './test-cluster.ts';
 import { TestNode } from './test-node.ts';
 

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { MAX_CONCURRENT_RESUBMISSIONS } from '../../src/limits.ts';
+import { MAX_CONCURRENT_RESUBMISSIONS } from '../../src/engine/resubmission.ts';
 import { instanceOn, TestNode } from './test-node.ts';
 
 const MANY = Array.from({ length: MAX_CONCURRENT_RESUBMISSIONS + 20 }, (_, i) => `counter-${i}`);

@@ -1,9 +1,6 @@
 import test from 'ava';
-import {
-  LAZY_FLUSH_TICKS,
-  MAX_ADAPTIVE_TIMEOUT_TICKS,
-  MAX_CONCURRENT_RESUBMISSIONS,
-} from '../../src/limits.ts';
+import { MAX_CONCURRENT_RESUBMISSIONS } from '../../src/engine/resubmission.ts';
+import { LAZY_FLUSH_TICKS, MAX_ADAPTIVE_TIMEOUT_TICKS } from '../../src/limits.ts';
 import type { MemoryDisk } from '../store/memory-store.ts';
 import { TestCluster, typeOf } from './test-cluster.ts';
 import { instanceOn, TestNode } from './test-node.ts';

@@ -1,8 +1,10 @@
 /** Several cores whose messages arrive and whose writes complete immediately, for tests that take many turns. */
 import { invited } from '../../src/cluster/membership.ts';
 import type { PeerMessage } from '../../src/cluster/messages.ts';
-import { ADVANCE_INTERVAL_TICKS, LAZY_FLUSH_TICKS, PROGRESS_HEARTBEAT_TICKS } from '../../src/limits.ts';
+import { LAZY_FLUSH_TICKS } from '../../src/limits.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
+import { PROGRESS_HEARTBEAT_TICKS } from '../../src/sync/election.ts';
+import { ADVANCE_INTERVAL_TICKS } from '../../src/sync/term.ts';
 import { MemoryDisk } from '../store/memory-store.ts';
 import { type Frame, instanceOn, TestNode, type TestNodeOptions } from './test-node.ts';
 

@@ -1,10 +1,10 @@
 /** docs/internals/protocol.md, "Timeouts". spec/simulation/far-nodes.test.ts checks that they are long enough. */
 import test from 'ava';
-import { NodeEnvironment, UNMEASURED } from '../../src/cluster/environment.ts';
+import { NEW_VOTERS_TICKS, NodeEnvironment, UNMEASURED } from '../../src/cluster/environment.ts';
 import { NO_ACKS } from '../../src/counter/batching/acks.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
 import { GET } from '../../src/counter/ops/get.ts';
-import { COMMIT_TIMEOUT_TICKS, NEW_VOTERS_TICKS } from '../../src/limits.ts';
+import { COMMIT_TIMEOUT_TICKS } from '../../src/limits.ts';
 import { atDistance, linkTimings } from '../../src/transport/timings.ts';
 import { synchronizedClock } from '../clock.ts';
 import { keyed } from '../counter/batches.ts';

@@ -1,7 +1,8 @@
 import test from 'ava';
 import { zero } from '../../src/counter/register/state.ts';
 import { counterVote } from '../../src/counter/register/vote.ts';
-import { ADVANCE_INTERVAL_TICKS, LAZY_FLUSH_SIZE, LAZY_FLUSH_TICKS } from '../../src/limits.ts';
+import { LAZY_FLUSH_SIZE, LAZY_FLUSH_TICKS } from '../../src/limits.ts';
+import { ADVANCE_INTERVAL_TICKS } from '../../src/sync/term.ts';
 import { ballot } from '../paxos/notes.ts';
 import { accept, chosen, learn } from './messages.ts';
 import { TestCluster, typeOf } from './test-cluster.ts';

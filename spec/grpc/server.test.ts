@@ -8,14 +8,15 @@ import ava, { type ExecutionContext } from 'ava';
 import { OVERLOADED } from '../../src/api/reasons.ts';
 import { Tokens } from '../../src/auth/tokens.ts';
 import { CALL_BYTES } from '../../src/grpc/call.ts';
-import { SHOULD_RATE_LIMIT } from '../../src/grpc/methods.ts';
 import {
   GRPC_BYTES_PER_TURN,
   GRPC_DESCRIPTORS_PER_TURN,
   GRPC_MAX_AGE_MS,
-  GRPC_SHARES_PER_TURN,
+} from '../../src/grpc/connection.ts';
+import { MAX_GRPC_HEALTH_BYTES, SHOULD_RATE_LIMIT } from '../../src/grpc/methods.ts';
+import { GRPC_SHARES_PER_TURN } from '../../src/grpc/server.ts';
+import {
   MAX_DESCRIPTORS_PER_CALL,
-  MAX_GRPC_HEALTH_BYTES,
   MAX_GRPC_MESSAGE_BYTES,
   MAX_GRPC_STREAMS,
   REQUEST_TIMEOUT_MS,

@@ -3,7 +3,7 @@ import { createServer } from 'node:http';
 import test, { type ExecutionContext } from 'ava';
 import { Client } from '../../src/auth/access.ts';
 import { Authenticator } from '../../src/auth/authenticator.ts';
-import { WATCH_POLL_INTERVAL_TICKS } from '../../src/limits.ts';
+import { WATCH_POLL_INTERVAL_TICKS } from '../../src/node/watches.ts';
 import { Metrics } from '../../src/statistics/metrics.ts';
 import { ALL, listOf, tokensOf } from '../auth/access.ts';
 import { eventually } from '../cluster/processes.ts';

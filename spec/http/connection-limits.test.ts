@@ -1,7 +1,7 @@
 import { mock } from 'node:test';
 import test from 'ava';
-import { MIN_IDLE_MS, maxClients, SPARE_CONNECTIONS } from '../../src/limits.ts';
-import { ConnectionLimits } from '../../src/overload/connection-limits.ts';
+import { MIN_IDLE_MS } from '../../src/limits.ts';
+import { ConnectionLimits, maxClients, SPARE_CONNECTIONS } from '../../src/overload/connection-limits.ts';
 import { delayedWrites } from '../node/test-service.ts';
 import { ask, connectRaw, echo, post, serve } from './harness.ts';
 

@@ -3,9 +3,10 @@ import test, { type ExecutionContext } from 'ava';
 import { verdictOf } from '../../dashboard/plan.ts';
 import { Authenticator } from '../../src/auth/authenticator.ts';
 import type { Customer, CustomerReport, Preview, SearchResults } from '../../src/http/routes/customers.ts';
-import { DASHBOARD_PAGE, REMEMBERED_REJECTIONS } from '../../src/limits.ts';
+import { DASHBOARD_PAGE } from '../../src/http/routes/customers.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
 import { Metrics, metered } from '../../src/statistics/metrics.ts';
+import { REMEMBERED_REJECTIONS } from '../../src/statistics/rejections.ts';
 import { tokensOf } from '../auth/access.ts';
 import { ask, serve } from './harness.ts';
 

@@ -3,7 +3,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { mock } from 'node:test';
 import test from 'ava';
-import { MAX_CONCURRENT_DASHBOARD_QUERIES } from '../../src/limits.ts';
+import { MAX_CONCURRENT_DASHBOARD_QUERIES } from '../../src/http/routes/dashboard.ts';
 import { eventually } from '../cluster/processes.ts';
 import { ask, serve } from './harness.ts';
 

@@ -1,8 +1,7 @@
 import type { Socket } from 'node:net';
 import { duplexPair } from 'node:stream';
 import ava, { type ExecutionContext } from 'ava';
-import { HttpConnections } from '../../src/http/wire/fast-path.ts';
-import { ALL_HTTP_BYTES_PER_TURN, HTTP_TURN_MS } from '../../src/limits.ts';
+import { ALL_HTTP_BYTES_PER_TURN, HTTP_TURN_MS, HttpConnections } from '../../src/http/wire/fast-path.ts';
 import { nextTurn } from '../../src/overload/turns.ts';
 
 const test = ava.serial;

@@ -1,12 +1,8 @@
 /** JSON request bodies. Each is another spelling of a request with query parameters and a plain body. */
 import test from 'ava';
-import {
-  BOUNDS_PER_TURN,
-  COUNTERS_PER_BATCH,
-  JSON_TOKENS_PER_COUNTER,
-  MAX_DIGITS,
-  MAX_OPERATION_DIGITS,
-} from '../../src/limits.ts';
+import { JSON_TOKENS_PER_COUNTER } from '../../src/http/json.ts';
+import { BOUNDS_PER_TURN } from '../../src/http/routes/batches.ts';
+import { COUNTERS_PER_BATCH, MAX_DIGITS, MAX_OPERATION_DIGITS } from '../../src/limits.ts';
 import { testBothPaths } from './both-paths.ts';
 import { ask, serve } from './harness.ts';
 

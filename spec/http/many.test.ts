@@ -11,8 +11,8 @@ import {
   LISTED_PER_TURN,
   MAX_CONCURRENT_LISTS,
   MAX_NAME_BYTES,
-  WATCH_POLL_INTERVAL_TICKS,
 } from '../../src/limits.ts';
+import { WATCH_POLL_INTERVAL_TICKS } from '../../src/node/watches.ts';
 import { tokensOf } from '../auth/access.ts';
 import { uuidAt } from '../counter/uuids.ts';
 import { runs } from '../extent.ts';

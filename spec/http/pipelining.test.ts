@@ -7,12 +7,8 @@ import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
 import { Authenticator } from '../../src/auth/authenticator.ts';
 import { Exchange } from '../../src/http/wire/exchange.ts';
-import {
-  ALL_HTTP_BYTES_PER_TURN,
-  HTTP_BYTES_PER_TURN,
-  MAX_HTTP_BUFFERED_BYTES,
-  MAX_PIPELINED,
-} from '../../src/limits.ts';
+import { ALL_HTTP_BYTES_PER_TURN, HTTP_BYTES_PER_TURN } from '../../src/http/wire/fast-path.ts';
+import { MAX_HTTP_BUFFERED_BYTES, MAX_PIPELINED } from '../../src/limits.ts';
 import { tokensOf } from '../auth/access.ts';
 import { runs } from '../extent.ts';
 import { type Call, delayedWrites, type TestServiceOptions } from '../node/test-service.ts';

@@ -4,8 +4,9 @@ import { type AddressInfo, Socket } from 'node:net';
 import test from 'ava';
 import { createHandler } from '../../src/http/app.ts';
 import { RoundRobin } from '../../src/http/routes/round-robin.ts';
-import { COUNTERS_PER_BATCH, MAX_IMPORT_BODY, MAX_PARSING_BYTES } from '../../src/limits.ts';
+import { COUNTERS_PER_BATCH, MAX_IMPORT_BODY } from '../../src/limits.ts';
 import { Gate } from '../../src/overload/gate.ts';
+import { MAX_PARSING_BYTES } from '../../src/runtime/memory.ts';
 import { apiOf, responding, TestService } from '../node/test-service.ts';
 import { ask, serve } from './harness.ts';
 

@@ -4,8 +4,8 @@ import { type AddressInfo, connect as connectSocket, createServer, type Socket }
 import { mock } from 'node:test';
 import test, { type ExecutionContext } from 'ava';
 import type { HttpResponse } from '../../src/http/response.ts';
-import { HttpConnections } from '../../src/http/wire/fast-path.ts';
-import { KEEP_ALIVE_GRACE_MS, KEEP_ALIVE_MS, SEND_TIMEOUT_MS } from '../../src/limits.ts';
+import { HttpConnections, KEEP_ALIVE_GRACE_MS } from '../../src/http/wire/fast-path.ts';
+import { KEEP_ALIVE_MS, SEND_TIMEOUT_MS } from '../../src/limits.ts';
 import { connectRaw, post } from './harness.ts';
 
 const HEAD_TIMEOUT_MS = 10_000;

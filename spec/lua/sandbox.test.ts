@@ -1,6 +1,6 @@
 import test from 'ava';
-import { MAX_RETAINED_SCRIPT_BYTES } from '../../src/limits.ts';
 import { LuaMachine } from '../../src/lua/machine.ts';
+import { MAX_RETAINED_SCRIPT_BYTES } from '../../src/lua/sandbox.ts';
 import { ENGINE, sandboxWith } from './engine.ts';
 
 /** Lists every key that a script can reach from its globals. */

@@ -1,7 +1,8 @@
 /** A 202 on a healthy network could be missing from the next linearizable read at another node. */
 import test, { type ExecutionContext } from 'ava';
 import type { Membership } from '../../src/cluster/membership.ts';
-import { ISOLATION_GRACE_TICKS, TICK_MS } from '../../src/limits.ts';
+import { TICK_MS } from '../../src/limits.ts';
+import { ISOLATION_GRACE_TICKS } from '../../src/node/cluster-node.ts';
 import { dials } from '../../src/transport/hello.ts';
 import { eventually } from '../cluster/processes.ts';
 import { cut, type Machine, machines } from './machines.ts';

@@ -1,6 +1,5 @@
 import test from 'ava';
-import { CLAIM_TTL_TICKS } from '../../src/limits.ts';
-import { Claims } from '../../src/membership/admission.ts';
+import { CLAIM_TTL_TICKS, Claims } from '../../src/membership/admission.ts';
 import { hello } from '../../src/transport/hello.ts';
 import { instanceOn } from '../engine/test-node.ts';
 

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { STATUS_INTERVAL_TICKS } from '../../src/limits.ts';
+import { STATUS_INTERVAL_TICKS } from '../../src/membership/members.ts';
 import { ballot } from '../engine/messages.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 

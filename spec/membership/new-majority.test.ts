@@ -1,7 +1,7 @@
 /** A change can leave every old node without a majority until the new ones have connected. That is not an outage. */
 import { once } from 'node:events';
 import test from 'ava';
-import { NEW_VOTERS_TICKS } from '../../src/limits.ts';
+import { NEW_VOTERS_TICKS } from '../../src/cluster/environment.ts';
 import { eventually } from '../cluster/processes.ts';
 import { cut, heal, type Machine, machines } from './machines.ts';
 

@@ -1,8 +1,8 @@
 import test from 'ava';
 import type { Result } from '../../src/api/execute.ts';
 import { zero } from '../../src/counter/register/state.ts';
-import { MAX_WATCHERS, WATCH_POLL_INTERVAL_TICKS } from '../../src/limits.ts';
-import { Watches } from '../../src/node/watches.ts';
+import { MAX_WATCHERS } from '../../src/limits.ts';
+import { WATCH_POLL_INTERVAL_TICKS, Watches } from '../../src/node/watches.ts';
 
 test('a watch ends after its first error, which frees its slot', (t) => {
   let outcome: Result<'local read'> = { type: 'read', state: zero, slot: null, time: 0, unresponsive: [] };

@@ -2,9 +2,10 @@
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import type { Result } from '../../src/api/execute.ts';
+import { MAX_AWAITING_TIME } from '../../src/api/period-check.ts';
 import { boundsAt } from '../../src/counter/limits/bounds.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
-import { COMMIT_TIMEOUT_TICKS, MAX_AWAITING_TIME } from '../../src/limits.ts';
+import { COMMIT_TIMEOUT_TICKS } from '../../src/limits.ts';
 import { boundsFrom } from '../../src/policy/bounds.ts';
 import { uuidAt } from '../counter/uuids.ts';
 import { TestCluster } from '../engine/test-cluster.ts';

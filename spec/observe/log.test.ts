@@ -7,7 +7,7 @@ import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
-import { MAX_STDIO_BYTES } from '../../src/limits.ts';
+import { MAX_STDIO_BYTES } from '../../src/observe/stdio.ts';
 
 const LOG = fileURLToPath(new URL('../../src/observe/log.ts', import.meta.url));
 /** Logs one line for each input on stdin, then confirms on stdout that it is still running. */

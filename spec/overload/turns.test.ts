@@ -1,10 +1,9 @@
 import { connect, createServer } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
 import ava, { type ExecutionContext } from 'ava';
-import { ACCEPT_SLICES } from '../../src/limits.ts';
 import { ConnectionLimits } from '../../src/overload/connection-limits.ts';
 import { Scheduler, TimeSlice } from '../../src/overload/scheduler.ts';
-import { ACCEPTS, acceptInBursts, nextTurn } from '../../src/overload/turns.ts';
+import { ACCEPT_SLICES, ACCEPTS, acceptInBursts, nextTurn } from '../../src/overload/turns.ts';
 import { bind } from '../../src/security/listener.ts';
 import { serveGrpc } from '../grpc/serve.ts';
 import { serve } from '../http/harness.ts';

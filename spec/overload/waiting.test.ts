@@ -7,7 +7,6 @@ import type { Tokens } from '../../src/auth/tokens.ts';
 import { SHOULD_RATE_LIMIT } from '../../src/grpc/methods.ts';
 import {
   COUNTERS_PER_IMPORT,
-  MAX_OPERATIONS_IN_FLIGHT,
   MAX_WAITING,
   MIN_MEMORY_BYTES,
   REQUEST_TIMEOUT_MS,
@@ -15,6 +14,7 @@ import {
 } from '../../src/limits.ts';
 import { Pool } from '../../src/overload/pool.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
+import { MAX_OPERATIONS_IN_FLIGHT } from '../../src/resp/connection.ts';
 import { budgetsFor } from '../../src/runtime/memory.ts';
 import { listOf, tokensOf } from '../auth/access.ts';
 import { RESPONSE } from '../cli/backups.ts';

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { MAX_BACKOFF_TICKS, MIN_BACKOFF_TICKS } from '../../src/limits.ts';
+import { MAX_BACKOFF_TICKS, MIN_BACKOFF_TICKS } from '../../src/paxos/proposer.ts';
 import { ProposerHarness } from './proposer-harness.ts';
 
 test('a nack with a higher ballot preempts the proposer in both phases', (t) => {

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { WATERMARK_POLL_INTERVAL_TICKS } from '../../src/limits.ts';
+import { WATERMARK_POLL_INTERVAL_TICKS } from '../../src/paxos/reader.ts';
 import { ballot, id, vote } from './notes.ts';
 import { ReaderHarness } from './reader-harness.ts';
 

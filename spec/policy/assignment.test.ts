@@ -1,10 +1,10 @@
 import test from 'ava';
 import type { Policy } from '../../src/counter/limits/policy.ts';
-import { MAX_CACHED_PLANS } from '../../src/limits.ts';
 import { assignmentJson, assignmentOf } from '../../src/policy/assignment.ts';
 import { boundsJson } from '../../src/policy/bounds.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
 import { parseAssignment } from '../../src/policy/parsed-assignment.ts';
+import { MAX_CACHED_PLANS } from '../../src/policy/policies.ts';
 import { InvalidBounds } from '../../src/policy/syntax.ts';
 
 const policies = parsePolicies(`policies:

@@ -1,8 +1,9 @@
 /** SCAN, KEYS and DBSIZE: permissions, order and cursors. */
 import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
-import { CACHED_CURSORS, COUNTERS_PER_LIST, MAX_KEYS_LISTED } from '../../src/limits.ts';
+import { COUNTERS_PER_LIST, MAX_KEYS_LISTED } from '../../src/limits.ts';
 import { UNLIMITED } from '../../src/overload/connection-limits.ts';
+import { CACHED_CURSORS } from '../../src/resp/keyspace.ts';
 import { OPEN } from '../../src/security/security.ts';
 import { tokensOf } from '../auth/access.ts';
 import type { RawClient } from '../net/raw-client.ts';

@@ -3,16 +3,11 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
-import {
-  LISTED_PER_TURN,
-  MAX_OPERATIONS_IN_FLIGHT,
-  MAX_OUTPUT_BYTES,
-  MAX_PATTERN_BYTES,
-  OPERATIONS_PER_SLICE,
-  WORK_PER_CONNECTION,
-  WORK_PER_TURN,
-} from '../../src/limits.ts';
+import { LISTED_PER_TURN, MAX_OUTPUT_BYTES, MAX_PATTERN_BYTES } from '../../src/limits.ts';
 import { UNLIMITED } from '../../src/overload/connection-limits.ts';
+import { OPERATIONS_PER_SLICE } from '../../src/resp/actions.ts';
+import { MAX_OPERATIONS_IN_FLIGHT } from '../../src/resp/connection.ts';
+import { WORK_PER_CONNECTION, WORK_PER_TURN } from '../../src/resp/server.ts';
 import { OPEN } from '../../src/security/security.ts';
 import { ALL, tokensOf } from '../auth/access.ts';
 import { eventually } from '../cluster/processes.ts';

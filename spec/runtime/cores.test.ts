@@ -3,8 +3,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { v8Flags } from '../../src/limits.ts';
 import { availableCores } from '../../src/runtime/cores.ts';
+import { v8Flags } from '../../src/runtime/node-command.ts';
 import { SOURCE_LAUNCHER } from '../built.ts';
 
 /** The cores in a file system that has these cgroup memberships, and a quota in microseconds at `path`. */

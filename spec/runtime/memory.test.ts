@@ -1,13 +1,10 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import test from 'ava';
-import {
-  MAX_IMPORT_BODY,
-  MAX_OPERATIONS_IN_FLIGHT,
-  MIN_MEMORY_BYTES,
-  SCRIPT_CACHE_BYTES,
-  SCRIPT_THREAD_BYTES,
-} from '../../src/limits.ts';
+import { MAX_IMPORT_BODY, MIN_MEMORY_BYTES } from '../../src/limits.ts';
+import { MAX_OPERATIONS_IN_FLIGHT } from '../../src/resp/connection.ts';
+import { SCRIPT_CACHE_BYTES } from '../../src/resp/scripts/fair-lru.ts';
+import { SCRIPT_THREAD_BYTES } from '../../src/resp/scripts/threads.ts';
 import {
   anonymousMemory,
   budgetsFor,

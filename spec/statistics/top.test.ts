@@ -5,16 +5,9 @@ import { int64Add } from '../../src/counter/ops/add.ts';
 import { GET_HOLD } from '../../src/counter/ops/get-hold.ts';
 import { observed } from '../../src/counter/ops/if-unchanged.ts';
 import { NOTHING } from '../../src/counter/value.ts';
-import {
-  HISTORY_INTERVAL_MS,
-  HISTORY_MS,
-  MAX_TOP,
-  REMEMBERED_BOUNDS,
-  TOP_INTERVAL_MS,
-  TOP_SKETCH_SIZE,
-  TOP_WINDOW_MS,
-} from '../../src/limits.ts';
-import { Activity } from '../../src/statistics/activity.ts';
+import { HISTORY_INTERVAL_MS, MAX_TOP, TOP_INTERVAL_MS, TOP_WINDOW_MS } from '../../src/limits.ts';
+import { Activity, REMEMBERED_BOUNDS, TOP_SKETCH_SIZE } from '../../src/statistics/activity.ts';
+import { HISTORY_MS } from '../../src/statistics/history.ts';
 import { Metrics, metered } from '../../src/statistics/metrics.ts';
 import { mergeRankings, type Ranking, SpaceSaving } from '../../src/statistics/top.ts';
 import { ApiCluster, all, COMMIT, onHold, part, place } from '../api/cluster.ts';

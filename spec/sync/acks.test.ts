@@ -3,7 +3,7 @@ import test from 'ava';
 import { ackOf, NO_ACKS } from '../../src/counter/batching/acks.ts';
 import { StolenIdentity } from '../../src/counter/batching/delivery.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
-import { MAX_CONCURRENT_RESUBMISSIONS, PENDING_SCAN_INTERVAL_TICKS } from '../../src/limits.ts';
+import { MAX_CONCURRENT_RESUBMISSIONS, PENDING_SCAN_INTERVAL_TICKS } from '../../src/engine/resubmission.ts';
 import { TestCluster, typeOf } from '../engine/test-cluster.ts';
 import { numberWords } from '../paxos/words.ts';
 import { holders, names, purge, remove, write } from './steps.ts';

@@ -1,12 +1,7 @@
 import test from 'ava';
 import type { PeerMessage } from '../../src/cluster/messages.ts';
-import {
-  BYTES_PER_PAGE,
-  CATCH_UP_TIMEOUT_TICKS,
-  LAZY_FLUSH_SIZE,
-  MAX_DIGITS,
-  UNPACED_PAGES,
-} from '../../src/limits.ts';
+import { BYTES_PER_PAGE, LAZY_FLUSH_SIZE, MAX_DIGITS } from '../../src/limits.ts';
+import { CATCH_UP_TIMEOUT_TICKS, UNPACED_PAGES } from '../../src/sync/catch-up.ts';
 import { keyed } from '../counter/batches.ts';
 import { add } from '../counter/operations.ts';
 import { about } from '../engine/messages.ts';

@@ -1,12 +1,12 @@
 import test from 'ava';
+import { SLOW_DISK_TICKS } from '../../src/limits.ts';
 import {
   ELECTION_STAGGER_TICKS,
   IDLE_HEARTBEAT_FACTOR,
   MIN_TERM_TICKS,
   PROGRESS_HEARTBEAT_TICKS,
-  SLOW_DISK_TICKS,
-  STUCK_TERM_TICKS,
-} from '../../src/limits.ts';
+} from '../../src/sync/election.ts';
+import { STUCK_TERM_TICKS } from '../../src/sync/term.ts';
 import { TestCluster, typeOf } from '../engine/test-cluster.ts';
 import { ballotWords } from '../paxos/words.ts';
 

@@ -1,10 +1,10 @@
 /** How entries get from a counter's state to every node's rows, and leave both again (docs/internals/protocol.md, "Entries"). */
 import test from 'ava';
 import { NO_ENTRIES, rowsAbove } from '../../src/counter/entries/recent-entries.ts';
-import { stateOf, zero } from '../../src/counter/register/state.ts';
+import { KEYED_COMMAND_TIMEOUT_MS, stateOf, zero } from '../../src/counter/register/state.ts';
 import { counterVote } from '../../src/counter/register/vote.ts';
 import { NOTHING } from '../../src/counter/value.ts';
-import { KEYED_COMMAND_TIMEOUT_MS, MAX_RETENTION_MS, PURGE_DELAY_MS } from '../../src/limits.ts';
+import { MAX_RETENTION_MS, PURGE_DELAY_MS } from '../../src/limits.ts';
 import { entryKey } from '../../src/store/store.ts';
 import { keyed } from '../counter/batches.ts';
 import { add } from '../counter/operations.ts';

@@ -1,6 +1,6 @@
 import test from 'ava';
-import { CATCH_UP_TIMEOUT_TICKS } from '../../src/limits.ts';
 import { readinessOf, stalenessOf } from '../../src/membership/report.ts';
+import { CATCH_UP_TIMEOUT_TICKS } from '../../src/sync/catch-up.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 import { names, write } from './steps.ts';
 

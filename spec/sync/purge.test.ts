@@ -2,16 +2,15 @@ import test from 'ava';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
+import { LAZY_FLUSH_TICKS, PURGE_DELAY_MS } from '../../src/limits.ts';
+import { EMPTY_REGISTER } from '../../src/paxos/message.ts';
 import {
   ABSENT_VOTER_TIMEOUT_MS,
-  LAZY_FLUSH_TICKS,
   MIN_PURGES_PER_BUSY_TICK,
   MIN_PURGES_PER_TICK,
-  PURGE_DELAY_MS,
   PURGE_PAUSE_TICKS,
   PURGES_PER_STEP,
-} from '../../src/limits.ts';
-import { EMPTY_REGISTER } from '../../src/paxos/message.ts';
+} from '../../src/sync/purge.ts';
 import { accept, prepare } from '../engine/messages.ts';
 import { TestCluster, typeOf } from '../engine/test-cluster.ts';
 import { READ_TIMEOUT } from '../engine/test-node.ts';

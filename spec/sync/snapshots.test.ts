@@ -1,7 +1,8 @@
 import test from 'ava';
 import { plainKey, withKey } from '../../src/api/keys.ts';
-import { ADVANCE_INTERVAL_TICKS, COUNTERS_PER_READ, SNAPSHOT_TIMEOUT_TICKS } from '../../src/limits.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
+import { COUNTERS_PER_READ, SNAPSHOT_TIMEOUT_TICKS } from '../../src/sync/snapshots.ts';
+import { ADVANCE_INTERVAL_TICKS } from '../../src/sync/term.ts';
 import { add } from '../counter/operations.ts';
 import { TestCluster, typeOf } from '../engine/test-cluster.ts';
 import { readSnapshot, type SnapshotResult } from '../simulation/snapshot.ts';

@@ -1,7 +1,7 @@
 /** Steps that the tests of terms, catch-up and purging share. */
 import { DELETE } from '../../src/counter/ops/delete.ts';
-import { PURGE_PAUSE_TICKS } from '../../src/limits.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
+import { PURGE_PAUSE_TICKS } from '../../src/sync/purge.ts';
 import type { TestCluster } from '../engine/test-cluster.ts';
 import { idWords } from '../paxos/words.ts';
 

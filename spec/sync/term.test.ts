@@ -1,14 +1,10 @@
 /** How a leader establishes its commit point and advances it, and how the other nodes follow. */
 import test from 'ava';
 import type { Advance } from '../../src/cluster/messages.ts';
-import {
-  ADVANCE_INTERVAL_TICKS,
-  CATCH_UP_DELAY_TICKS,
-  MAX_CONCURRENT_RECOVERIES,
-  MIN_ADAPTIVE_TIMEOUT_TICKS,
-  MIN_TERM_TICKS,
-  SLOTS_PER_ADVANCE,
-} from '../../src/limits.ts';
+import { MIN_ADAPTIVE_TIMEOUT_TICKS } from '../../src/limits.ts';
+import { CATCH_UP_DELAY_TICKS } from '../../src/sync/catch-up.ts';
+import { MIN_TERM_TICKS } from '../../src/sync/election.ts';
+import { ADVANCE_INTERVAL_TICKS, MAX_CONCURRENT_RECOVERIES, SLOTS_PER_ADVANCE } from '../../src/sync/term.ts';
 import { accept, ballot, idOf, prepare, voteOf } from '../engine/messages.ts';
 import { TestCluster, typeOf } from '../engine/test-cluster.ts';
 import { idWords } from '../paxos/words.ts';

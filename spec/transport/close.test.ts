@@ -3,7 +3,8 @@ import { createServer, type Socket } from 'node:net';
 import test from 'ava';
 import { normalizeNode } from '../../src/cluster/addresses.ts';
 import { NO_ACKS } from '../../src/counter/batching/acks.ts';
-import { GOSSIP_DELAY_MS, ticks } from '../../src/limits.ts';
+import { ticks } from '../../src/limits.ts';
+import { GOSSIP_DELAY_MS } from '../../src/transport/timings.ts';
 import { downs, link, numbered, portOf, startNode, tick, turn, until } from './nodes.ts';
 import { call, helloOf } from './raw.ts';
 

@@ -6,7 +6,7 @@ import { nodeEndpoint, normalizeNode } from '../../src/cluster/addresses.ts';
 import { HEARTBEAT } from '../../src/codec/frame.ts';
 import { encodeFrame } from '../../src/codec/messages.ts';
 import { byName } from '../../src/codec/node-table.ts';
-import { MAX_FRAME_BYTES } from '../../src/limits.ts';
+import { MAX_FRAME_BYTES } from '../../src/transport/channel.ts';
 import { fields } from '../codec/written.ts';
 import { downs, numbered, portOf, received, startNode, type TestNode, tick, until } from './nodes.ts';
 import { type Call, call, frame, helloOf, serve, welcome } from './raw.ts';

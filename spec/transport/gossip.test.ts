@@ -3,14 +3,9 @@ import { mock } from 'node:test';
 import test from 'ava';
 import { nodeEndpoint } from '../../src/cluster/addresses.ts';
 import { firstConfiguration } from '../../src/cluster/configuration.ts';
-import {
-  GOSSIP_DELAY_MS,
-  GOSSIP_INTERVAL_MS,
-  MAX_INVITATION_BODY,
-  MAX_NODES,
-  ticks,
-} from '../../src/limits.ts';
-import { linkTimings } from '../../src/transport/timings.ts';
+import { GOSSIP_INTERVAL_MS, MAX_NODES, ticks } from '../../src/limits.ts';
+import { MAX_INVITATION_BODY } from '../../src/transport/peer-routes.ts';
+import { GOSSIP_DELAY_MS, linkTimings } from '../../src/transport/timings.ts';
 import { link, startNode, tick, turn, until } from './nodes.ts';
 import { type RawServer, serve } from './raw.ts';
 

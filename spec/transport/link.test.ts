@@ -12,8 +12,8 @@ import {
 } from '../../src/counter/batching/acks.ts';
 import { zero } from '../../src/counter/register/state.ts';
 import { counterVote } from '../../src/counter/register/vote.ts';
-import { FRAME_TARGET_BYTES, MAX_FRAME_BYTES } from '../../src/limits.ts';
-import { Channel } from '../../src/transport/channel.ts';
+import { FRAME_TARGET_BYTES } from '../../src/limits.ts';
+import { Channel, MAX_FRAME_BYTES } from '../../src/transport/channel.ts';
 import { Link, type LinkOptions } from '../../src/transport/link.ts';
 import { linkTimings } from '../../src/transport/timings.ts';
 import { numbered } from './nodes.ts';

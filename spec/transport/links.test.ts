@@ -9,8 +9,9 @@ import { NO_ACKS } from '../../src/counter/batching/acks.ts';
 import { zero } from '../../src/counter/register/state.ts';
 import { counterVote } from '../../src/counter/register/vote.ts';
 import { LATEST_VERSION } from '../../src/counter/version.ts';
-import { HEARTBEAT_TIMEOUT_MS, MAX_DIAL_BACKOFF_MS, ticks, UNSCALED_NODES } from '../../src/limits.ts';
+import { HEARTBEAT_TIMEOUT_MS, ticks, UNSCALED_NODES } from '../../src/limits.ts';
 import { HELLO_HEADER, LINK_PROTOCOL } from '../../src/transport/hello.ts';
+import { MAX_DIAL_BACKOFF_MS } from '../../src/transport/timings.ts';
 import {
   downs,
   link,

@@ -1,14 +1,11 @@
 /** Relaying and the verdicts on slow nodes, in virtual time. spec/simulation/partial checks progress under random faults. */
 import test from 'ava';
 import { NO_ACKS } from '../../src/counter/batching/acks.ts';
-import {
-  IDLE_PADDING_INTERVAL_MS,
-  SLOW_COOLDOWN_MS,
-  SLOW_LINK_COOLDOWN_MS,
-  ticks,
-} from '../../src/limits.ts';
+import { SLOW_COOLDOWN_MS, ticks } from '../../src/limits.ts';
 import { GONE } from '../../src/transport/hello.ts';
 import type { Link } from '../../src/transport/link.ts';
+import { SLOW_LINK_COOLDOWN_MS } from '../../src/transport/mesh.ts';
+import { IDLE_PADDING_INTERVAL_MS } from '../../src/transport/prober.ts';
 import { CUT, starve } from '../simulation/partial/faults.ts';
 import { INTACT, type Machine, Site, type Wire } from '../simulation/partial/site.ts';
 import { numbered } from './nodes.ts';

@@ -11,10 +11,10 @@ import type {
 } from '../../src/cluster/messages.ts';
 import { decodeFrame, type FrameListener } from '../../src/codec/messages.ts';
 import type { NodeCodec } from '../../src/codec/protocol.ts';
+import { MAX_SLOTS_PER_RANGE } from '../../src/codec/term-messages.ts';
 import { encodeContent } from '../../src/counter/entries/entry.ts';
 import type { BatchNumber, CounterState } from '../../src/counter/register/state.ts';
 import { counterVote } from '../../src/counter/register/vote.ts';
-import { MAX_SLOTS_PER_RANGE } from '../../src/limits.ts';
 import type { Ballot, Vote, VoteId } from '../../src/paxos/ballot.ts';
 import type { RoundId } from '../../src/paxos/message.ts';
 import * as arbitrary from '../codec/arbitraries.ts';

@@ -1,6 +1,6 @@
 import test from 'ava';
-import { MAX_PEER_RESPONSE_BYTES, PEER_REQUEST_TIMEOUT_MS } from '../../src/limits.ts';
-import { createPeerClient } from '../../src/transport/peer-client.ts';
+import { PEER_REQUEST_TIMEOUT_MS } from '../../src/limits.ts';
+import { createPeerClient, MAX_PEER_RESPONSE_BYTES } from '../../src/transport/peer-client.ts';
 import { startNode } from './nodes.ts';
 import { serve } from './raw.ts';
 

@@ -5,8 +5,8 @@ import { connect, createServer as createNetServer, type Server as NetServer, typ
 import type { Duplex, Readable } from 'node:stream';
 import { nodeEndpoint, normalizeNode } from '../../src/cluster/addresses.ts';
 import { FrameDecoder, fillHeader, HEADER_BYTES } from '../../src/codec/frame.ts';
-import { MAX_FRAME_BYTES } from '../../src/limits.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
+import { MAX_FRAME_BYTES } from '../../src/transport/channel.ts';
 import {
   decodeHello,
   encodeHello,

@@ -3,14 +3,8 @@ import { createServer } from 'node:net';
 import test from 'ava';
 import { nodeEndpoint, normalizeNode } from '../../src/cluster/addresses.ts';
 import { NO_ACKS } from '../../src/counter/batching/acks.ts';
-import {
-  HANDSHAKE_TIMEOUT_MS,
-  HEARTBEAT_INTERVAL_MS,
-  HEARTBEAT_TIMEOUT_MS,
-  SLOW_HANDSHAKE_TIMEOUT_MS,
-  ticks,
-} from '../../src/limits.ts';
-import { linkTimings } from '../../src/transport/timings.ts';
+import { HEARTBEAT_INTERVAL_MS, HEARTBEAT_TIMEOUT_MS, ticks } from '../../src/limits.ts';
+import { HANDSHAKE_TIMEOUT_MS, linkTimings, SLOW_HANDSHAKE_TIMEOUT_MS } from '../../src/transport/timings.ts';
 import {
   downs,
   linked,

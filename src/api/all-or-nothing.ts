@@ -9,7 +9,6 @@ import { type Add, int64Add } from '../counter/ops/add.ts';
 import type { PlaceHold } from '../counter/ops/hold.ts';
 import type { Rejection } from '../counter/result.ts';
 import { isSameValue } from '../counter/value.ts';
-import { MAX_COORDINATED } from '../limits.ts';
 import { Attempt, type Send } from './attempt.ts';
 import type { AllOrNothing, AllOrNothingResult, Execute, Part, PartResult, Unavailable } from './execute.ts';
 import { digestOfParts } from './keys.ts';
@@ -17,6 +16,9 @@ import { retryTimeOf } from './quotas.ts';
 import { lacksKey, unavailable } from './reasons.ts';
 import type { NodeService } from './service.ts';
 import { Turnstile } from './turnstile.ts';
+
+/** The all-or-nothing requests that a node runs at once for one counter. They fill about two batches, which take fewer with a limit or a policy. */
+export const MAX_COORDINATED = { plain: 128, limited: 64 };
 
 /** What the coordinator's node knows without asking its peers. */
 export type LocalView = Pick<NodeService, 'peek'>;

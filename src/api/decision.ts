@@ -4,7 +4,6 @@ import { addWithin, admit, type Bounds, boundsAt, boundsOnly } from '../counter/
 import { type Governed, NO_ASSIGNMENT, underPlan } from '../counter/limits/policy.ts';
 import type { Add } from '../counter/ops/add.ts';
 import { type Value, valueAt } from '../counter/value.ts';
-import { MAX_KEY_USAGE_FOR_GATEWAYS, MAX_LOGGED_GATEWAY_PROBLEMS, MAX_SDK_WAIT_MS } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
 import { throttled } from '../observe/throttle.ts';
 import type {
@@ -22,6 +21,13 @@ import { accountRead, logUnknownPlan, planUnknown } from './policies.ts';
 import { admissionFailure, type Charge, explainRejection } from './quotas.ts';
 import { isolated, unavailable } from './reasons.ts';
 import type { Api } from './service.ts';
+
+/** The fraction of --max-keys from which gateways' request IDs are ignored. Any end user can make a gateway send them, and they must not crowd out other keys. */
+const MAX_KEY_USAGE_FOR_GATEWAYS = 0.5;
+/** The longest Retry-After that a gateway lets an SDK sleep through. OpenAI's ignores a longer one, and retries in vain. */
+const MAX_SDK_WAIT_MS = 60_000;
+/** The distinct reasons that each log of `/gateway` reports per minute. */
+const MAX_LOGGED_GATEWAY_PROBLEMS = 8;
 
 /** `execute` is that of the caller's token. */
 export interface Gateway extends Api {

@@ -14,10 +14,12 @@ import {
 } from '../counter/operation.ts';
 import type { CounterState } from '../counter/register/state.ts';
 import type { Value } from '../counter/value.ts';
-import { MAX_KEYS_ON_FULL_DISK } from '../limits.ts';
 import { countersOf, endsHold, mayStoreRecord, withExistingKey } from './creations.ts';
 import type { Result, Unavailable, WriteRequest } from './execute.ts';
 import { lacksKey } from './reasons.ts';
+
+/** The new keys that a node admits for plan changes while a disk is full, and again for credits and for sets. They take about 2 MB of its reserve. */
+const MAX_KEYS_ON_FULL_DISK = 4_096;
 
 /** What a node knows to be chosen. Lookups are synchronous, so that no write overtakes another. */
 export interface LocalRows {

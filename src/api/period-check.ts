@@ -7,11 +7,14 @@ import type { ClusterTime } from '../cluster/clocks.ts';
 import { periodEnds } from '../counter/limits/calendar.ts';
 import type { Limit } from '../counter/limits/meters.ts';
 import { boundsIn } from '../counter/operation.ts';
-import { COMMIT_TIMEOUT_TICKS, MAX_AWAITING_TIME } from '../limits.ts';
+import { COMMIT_TIMEOUT_TICKS } from '../limits.ts';
 import { isWrite } from './creations.ts';
 import type { Execute, Request, Result, Unavailable } from './execute.ts';
 import { isolated, NO_TIME, unavailable } from './reasons.ts';
 import type { NodeService } from './service.ts';
+
+/** The writes with calendar limits that may wait for a starting node to get cluster time. */
+export const MAX_AWAITING_TIME = 1_000;
 
 type Clock = Pick<ClusterTime, 'now' | 'isSet' | 'hasFailed'>;
 type Node = Pick<NodeService, 'isolation'>;

@@ -5,9 +5,16 @@
 import { unfinishedHold } from '../counter/entries/entry.ts';
 import type { EntryRow } from '../counter/entries/recent-entries.ts';
 import { FENCE } from '../counter/ops/fence-hold.ts';
-import { MAX_RECOVERING_REQUESTS, RECOVERY_DELAY_TICKS, RECOVERY_SCAN_TICKS } from '../limits.ts';
+import { ticks } from '../limits.ts';
 import type { Horizon } from '../sync/horizon.ts';
 import { Attempt, type PartReply, type Send } from './attempt.ts';
+
+/** How long a hold stays unfinished before the leader recovers its request. Other nodes wait twice as long. */
+export const RECOVERY_DELAY_TICKS = ticks(2_000);
+/** How often a node looks for such holds. */
+const RECOVERY_SCAN_TICKS = ticks(250);
+/** The all-or-nothing requests that a node recovers at the same time. */
+const MAX_RECOVERING_REQUESTS = 128;
 
 /** Makes one attempt to finish the request of the unfinished hold in `row`. `done` gets whether it succeeded. */
 export function recover(send: Send<PartReply>, row: EntryRow, done: (isFinished: boolean) => void): void {

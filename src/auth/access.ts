@@ -6,18 +6,14 @@ import { overloaded, unavailable } from '../api/reasons.ts';
 import type { Api, NodeService, Watcher } from '../api/service.ts';
 import { compareNames } from '../counter/name-order.ts';
 import { isUrgent } from '../counter/operation.ts';
-import {
-  MAX_CONCURRENT_LISTS,
-  MAX_WATCHERS,
-  RANKS,
-  sharesOf,
-  UNRESERVED_KEYS,
-  URGENT_HEADROOM,
-} from '../limits.ts';
+import { MAX_CONCURRENT_LISTS, MAX_WATCHERS, RANKS, sharesOf, URGENT_HEADROOM } from '../limits.ts';
 import { quote } from '../observe/quote.ts';
 import { type Holder, Pool, type Rank } from '../overload/pool.ts';
 import { MEMORY } from '../runtime/memory.ts';
 import { type Allowance, Charges, CreationAllowances } from './allowances.ts';
+
+/** The fraction of --max-keys beyond which only tokens that may change plans get new keys, so that they can suspend a customer. */
+const UNRESERVED_KEYS = 0.99;
 
 export interface Permissions extends Allowance {
   /** Prefixes of the counters that the client may read. The empty prefix matches all names. */

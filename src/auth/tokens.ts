@@ -1,21 +1,18 @@
 /** The token file: its format, the permissions that it grants, and reloading it. */
 import { createHash, randomBytes } from 'node:crypto';
 import * as z from 'zod';
-import {
-  MAX_LOGGED_AUTH_FAILURES,
-  MAX_NAME_BYTES,
-  MAX_PREFIXES,
-  MAX_TOKENS,
-  MAX_TOKENS_FILE_BYTES,
-  RANKS,
-  TOKENS_RELOAD_INTERVAL_MS,
-} from '../limits.ts';
+import { MAX_NAME_BYTES, MAX_PREFIXES, MAX_TOKENS, MAX_TOKENS_FILE_BYTES, RANKS } from '../limits.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
 import { quote } from '../observe/quote.ts';
 import { throttled } from '../observe/throttle.ts';
 import { FileReloader, readSmallFile } from '../runtime/file-reloader.ts';
 import { type Access, Client, type FailedAuthentication, outermost, Pools } from './access.ts';
+
+/** How often the token file is checked for changes. */
+const TOKENS_RELOAD_INTERVAL_MS = 1_000;
+/** Distinct failures to authenticate that are logged per minute. */
+const MAX_LOGGED_AUTH_FAILURES = 100;
 
 /**
  * The prefix that matches all names. The file may not use an empty prefix, which usually comes from an unset

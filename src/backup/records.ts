@@ -29,11 +29,10 @@ import { type Value, valueWith } from '../counter/value.ts';
 import {
   MAX_ASSIGNMENT_BYTES,
   MAX_CALENDAR_BYTES,
+  MAX_DIGITS,
   MAX_ENTRY_BYTES,
   MAX_EXPIRING_GROUPS,
   MAX_HISTORY,
-  MAX_IMPORT_DIGITS,
-  MAX_IMPORT_SUM_DIGITS,
   MAX_KEY_BYTES,
   MAX_LIMITS,
   MAX_LINES,
@@ -48,6 +47,11 @@ import {
   MAX_WINDOW_MS,
 } from '../limits.ts';
 import { quote } from '../observe/quote.ts';
+
+/** Decimal digits in a restored value. A total can have a few more digits than the largest increment. */
+export const MAX_IMPORT_DIGITS = MAX_DIGITS + 20;
+/** Decimal digits in a restored sum of amounts, such as a group of holds. A bucket also multiplies it by its period. */
+export const MAX_IMPORT_SUM_DIGITS = MAX_OPERATION_DIGITS + 22;
 
 const Name = z
   .string()

@@ -9,7 +9,6 @@ import { count as formatCount } from '../../dashboard/format.ts';
 import { Model } from '../../dashboard/model.ts';
 import { DEFAULT_PORT } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
-import { MALLOC_SETTINGS } from '../limits.ts';
 import {
   consecutivePorts,
   freePorts,
@@ -22,7 +21,7 @@ import {
   savePorts,
 } from '../node/local-ports.ts';
 import { makeNonBlocking } from '../observe/stdio.ts';
-import { nodeCommand } from '../runtime/node-command.ts';
+import { MALLOC_SETTINGS, nodeCommand } from '../runtime/node-command.ts';
 import { createPeerClient, type RequestPeer } from '../transport/peer-client.ts';
 import { DEMO_POLICIES, Demo } from './demo.ts';
 import { introduction } from './introduction.ts';

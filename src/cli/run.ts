@@ -5,7 +5,6 @@ import { once } from 'node:events';
 import { flushCompileCache, getCompileCacheDir } from 'node:module';
 import { setFlagsFromString } from 'node:v8';
 import { Worker } from 'node:worker_threads';
-import { SLOW_START_MS, v8Flags } from '../limits.ts';
 import type { RunningNode } from '../node/node.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
@@ -13,10 +12,13 @@ import { drainStdio } from '../observe/stdio.ts';
 import { availableCores } from '../runtime/cores.ts';
 import { MEMORY } from '../runtime/memory.ts';
 import { guardMemory } from '../runtime/memory-guard.ts';
-import { nodeCommand, unlessGiven } from '../runtime/node-command.ts';
+import { nodeCommand, unlessGiven, v8Flags } from '../runtime/node-command.ts';
 import { governYoungGeneration } from '../runtime/young-generation.ts';
 import type { Settings } from '../settings.ts';
 import { FullDiskError, isOutOfSpace, StoreError, StoreInUseError } from '../store/errors.ts';
+
+/** A node that isn't listening this long after it has loaded its code logs a warning. */
+const SLOW_START_MS = 10_000;
 
 const BUG_ADVICE =
   'This is a bug. Please report this log line and keep a copy of the data, then restart the node.';

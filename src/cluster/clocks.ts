@@ -8,15 +8,19 @@
  * The offset moves forward only as far as a majority of the wall clocks is certainly ahead of it, and back only as far as a
  * majority is certainly behind. Every majority contains a correct clock, so a minority can't pull it away from the correct time.
  */
-import {
-  CLOCK_JUMP_MS,
-  CLOCK_PROBE_INTERVAL_MS,
-  CLOCK_STEP_MS,
-  MAX_CLOCK_SKEW_MS,
-  scaleOf,
-} from '../limits.ts';
+import { MAX_CLOCK_SKEW_MS, scaleOf } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
+
+/**
+ * How often an unsynchronized node samples its peers' clocks. A synchronized node does so half as often. This is also
+ * the longest round trip that yields a sample.
+ */
+export const CLOCK_PROBE_INTERVAL_MS = 500;
+/** A jump of the wall clock against the monotonic clock counts as a step above this size. NTP slews far less. */
+const CLOCK_STEP_MS = 100;
+/** A correction of cluster time is logged above this size. */
+const CLOCK_JUMP_MS = 5_000;
 
 /** Times are whole milliseconds since the Unix epoch. */
 export type ClockMessage =

@@ -13,22 +13,14 @@ import { type ClosedTime, type ClosedTimes, currentOf } from '../counter/registe
 import type { BatchNumber } from '../counter/register/state.ts';
 import type { ClusterVersion } from '../counter/version.ts';
 import {
-  ADAPTIVE_TIMEOUT_FACTOR,
   COMMIT_TIMEOUT_TICKS,
   DISTANCE_NOISE_MS,
-  HEDGE_FACTOR,
   LINK_PROBE_INTERVAL_MS,
   MAX_ADAPTIVE_TIMEOUT_TICKS,
+  MAX_DISTANCE_MS,
   MIN_ADAPTIVE_TIMEOUT_TICKS,
-  MIN_HEDGE_TICKS,
-  MIN_RESERVATION_TICKS,
-  NEW_VOTERS_TICKS,
   READ_TIMEOUT_TICKS,
-  REQUEST_ROUND_TRIPS,
-  RESERVATION_ROUND_TRIPS,
-  RETRIES_PER_TICK,
   RETRY_ROUND_TRIPS,
-  SLOW_VOTER_COOLDOWN_TICKS,
   TICK_MS,
   ticks,
 } from '../limits.ts';
@@ -38,6 +30,29 @@ import { majority, majorityAlive, type Random } from '../paxos/environment.ts';
 import { compareNumbers } from '../paxos/message.ts';
 import type { ClusterTime } from './clocks.ts';
 import type { View } from './configuration.ts';
+
+/**
+ * By default, no request times out before this many round trips to the farthest node. A write to a hot counter takes six: its
+ * node's previous batch and its own each need a trip to the leader and two votes. The rest is for jitter, loss and reservations.
+ */
+export const REQUEST_ROUND_TRIPS = 16;
+/** How long requests wait for a majority that needs new voters. Their distance is unknown, so this assumes the longest. */
+export const NEW_VOTERS_TICKS = REQUEST_ROUND_TRIPS * ticks(MAX_DISTANCE_MS);
+/** What a reservation adds for the origin's distance: one round trip, and two for jitter and a lost packet. */
+const RESERVATION_ROUND_TRIPS = 3;
+/** The adaptive timeout, as a multiple of the average batch latency. */
+const ADAPTIVE_TIMEOUT_FACTOR = 6;
+/** When an accept also goes to nodes outside the quorum: the minimum, and a multiple of the average batch latency. */
+export const MIN_HEDGE_TICKS = ticks(20);
+const HEDGE_FACTOR = 3;
+/** A vote stays reserved for a script's retry for as long as the hedge delay, but at least this long. */
+export const MIN_RESERVATION_TICKS = ticks(100);
+/** How long proposers avoid a node whose vote was late, because it may be hung. */
+export const SLOW_VOTER_COOLDOWN_TICKS = ticks(10_000);
+/**
+ * The retry timeout is at least one tick per this many counters in flight, capping retries at about 10,000 per second.
+ */
+const RETRIES_PER_TICK = 100;
 
 /** What the transport has measured (docs/internals/protocol.md, "Partial failures"). It affects only timing and who leads. */
 export interface NetworkHealth {

@@ -3,9 +3,12 @@
  * which peer can relay around a bad link, and which nodes are slow. Every verdict is relative to the best-connected node, so
  * that nothing changes when all nodes are equally slow. Safety depends on none of it.
  */
-import { SLOW_AFTER_MS, SLOW_COOLDOWN_MS, SLOW_DELAY_FACTOR, SLOW_DELAY_MS, scaleOf } from '../limits.ts';
+import { SLOW_COOLDOWN_MS, SLOW_DELAY_FACTOR, SLOW_DELAY_MS, scaleOf } from '../limits.ts';
 import { majority } from '../paxos/environment.ts';
 import type { Address } from './configuration.ts';
+
+/** How long a node must be slow before that counts. */
+export const SLOW_AFTER_MS = 750;
 
 /** A node's direct links, and the delay of each: the milliseconds of a round trip that its distance doesn't explain. */
 export type LinkState = ReadonlyMap<Address, number>;

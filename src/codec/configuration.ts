@@ -2,7 +2,12 @@
 import * as z from 'zod';
 import { MalformedError } from '../bytes.ts';
 import { parseNode } from '../cluster/addresses.ts';
-import { MAX_EPOCH, MAX_NODE_ID_LENGTH, MAX_NODES } from '../limits.ts';
+import { MAX_NODES } from '../limits.ts';
+
+/** Configurations in a cluster's lifetime. */
+const MAX_EPOCH = 2 ** 21;
+/** The length of a node's ID in a configuration. */
+const MAX_NODE_ID_LENGTH = 64;
 
 /** A normalized address, which is the form that nodes dial and compare. */
 export const addressSchema = z.string().refine((text) => {

@@ -1,7 +1,6 @@
 /** The wire format of the messages that elect a leader and move commit points. */
 import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
 import type { SlotRange, TermMessage } from '../cluster/messages.ts';
-import { MAX_SLOTS_PER_RANGE } from '../limits.ts';
 import { decodePageEnd, decodePageStart, decodeVotes, encodePageEnd, encodeVotes } from './page-messages.ts';
 import {
   type Codecs,
@@ -18,6 +17,9 @@ import {
   encodeRows,
   encodeVoteId,
 } from './protocol.ts';
+
+/** The slots that one `advance` or `acceptedSlots` message can cover. */
+export const MAX_SLOTS_PER_RANGE = 2 ** 20;
 
 const [IS_CANDIDATE, IS_DISK_FULL, HAS_PRIORITY, HAS_REMOTENESS, IS_PINNED, HAS_NOMINEE] = [
   1, 2, 4, 8, 16, 32,

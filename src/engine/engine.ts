@@ -6,15 +6,7 @@ import type { CounterEffect, CounterReply } from '../counter/register/counter.ts
 import { counterMachine } from '../counter/register/machine.ts';
 import type { CounterState, CounterTypes } from '../counter/register/state.ts';
 import { entriesOf } from '../counter/register/vote.ts';
-import {
-  DEFAULT_MAX_ENTRIES,
-  INPUTS_PER_TURN,
-  MAX_INBOX_AGE_MS,
-  MAX_TIMEOUT_DELAY_TICKS,
-  MIN_INPUTS_PER_TURN,
-  MIN_TIMEOUT_CHECKS,
-  SLOW_TURN_MS,
-} from '../limits.ts';
+import { DEFAULT_MAX_ENTRIES, ticks } from '../limits.ts';
 import {
   type Ballot,
   compareVotes,
@@ -32,6 +24,17 @@ import { type LoadedCounter, LoadedCounters } from './loaded-counters.ts';
 import { Outgoing } from './outgoing.ts';
 import type { Requests } from './requests.ts';
 import { SharedRegisters } from './shared.ts';
+
+/** Counters whose timeouts are checked per tick. With more in flight, a timeout may fire late, by up to the maximum. */
+const MIN_TIMEOUT_CHECKS = 128;
+export const MAX_TIMEOUT_DELAY_TICKS = ticks(100);
+/** Inputs (messages and link changes) that one turn takes from the inbox, so that sockets are served in between. */
+export const INPUTS_PER_TURN = 2_048;
+/** After a turn that takes longer than this, as on a CPU-starved machine, the next ones take half as many inputs. */
+const SLOW_TURN_MS = 40;
+export const MIN_INPUTS_PER_TURN = 32;
+/** Retries wait for the messages in an inbox, but only for those of up to this age. A probe has 16 bits for it. */
+const MAX_INBOX_AGE_MS = 30_000;
 
 /** Calls `run` once, after all pending I/O events have been handled. The server uses `nextTurn`. */
 export type Schedule = (run: () => void) => void;

@@ -5,11 +5,16 @@ import { compareNames } from '../counter/name-order.ts';
 import { type CounterState, type CounterTypes, zero } from '../counter/register/state.ts';
 import { counterVote } from '../counter/register/vote.ts';
 import { type Value, visibleValue } from '../counter/value.ts';
-import { HOLD_SCAN_ROWS_PER_TURN, HOLD_SCAN_TICKS, MAX_CONCURRENT_LISTS } from '../limits.ts';
+import { MAX_CONCURRENT_LISTS, ticks } from '../limits.ts';
 import { compareVotes, higherVote, type Vote, type VoteId } from '../paxos/ballot.ts';
 import { effectiveVote } from '../paxos/learner.ts';
 import type { Engine } from './engine.ts';
 import type { CoreReply } from './requests.ts';
+
+/** Rows that all lists of holds together read in one turn. */
+export const HOLD_SCAN_ROWS_PER_TURN = 256;
+/** A page of holds ends after this long even if it isn't full, well before the client would try another node. */
+export const HOLD_SCAN_TICKS = ticks(250);
 
 /** A position is what follows the counter's name and the namespace in an `entryKey`. The first one is empty. */
 export interface HoldRange {

@@ -1,15 +1,15 @@
 import type { CounterMessage } from '../cluster/messages.ts';
 import { isUrgent } from '../counter/operation.ts';
-import {
-  LONG_QUEUING_TICKS,
-  MAX_IN_FLIGHT,
-  MAX_IN_FLIGHT_WHILE_SLOW,
-  MAX_INBOX,
-  MAX_UNFLUSHED,
-  URGENT_HEADROOM,
-} from '../limits.ts';
+import { MAX_IN_FLIGHT, MAX_IN_FLIGHT_WHILE_SLOW, ticks, URGENT_HEADROOM } from '../limits.ts';
 import { majorityAlive } from '../paxos/environment.ts';
 import type { Engine } from './engine.ts';
+
+/** The inboxes are long if they put off retries by this much. Messages then wait in one of them for at least 0.8 s. */
+export const LONG_QUEUING_TICKS = ticks(4_000);
+/** With this many counters waiting for a flush, a node stops accepting writes to other counters, even from peers. */
+export const MAX_UNFLUSHED = 16_384;
+/** With this many inputs in the inbox, counter messages from peers are dropped. Their senders retry. */
+export const MAX_INBOX = 65_536;
 
 /**
  * The last resort in an overload (docs/how-it-works.md, "Overload"). It limits how many counters have work in flight, since each one holds

@@ -3,11 +3,17 @@ import { rowsAbove } from '../counter/entries/recent-entries.ts';
 import type { BatchedOperation } from '../counter/operation.ts';
 import type { CounterState } from '../counter/register/state.ts';
 import { entriesOf, hasEntries } from '../counter/register/vote.ts';
-import { KEYS_PER_PREFETCH, MAX_PARKED_KEYS, PREFETCH_TIMEOUT_TICKS } from '../limits.ts';
+import { MAX_WAITING, ticks } from '../limits.ts';
 import type { NodeId, Vote } from '../paxos/ballot.ts';
 import { NameMap } from '../store/name-map.ts';
 import { entryKey, type Store, type StoreKeys } from '../store/store.ts';
 import type { Engine } from './engine.ts';
+
+/** Keys in one prefetch. It reads them one by one, and the first input waits for the last. */
+const KEYS_PER_PREFETCH = 32;
+/** Keys that may wait for a prefetch, and for how long. Beyond that, requests are rejected and messages are dropped. */
+export const MAX_PARKED_KEYS = MAX_WAITING;
+export const PREFETCH_TIMEOUT_TICKS = ticks(2_000);
 
 /** Continues an input, or drops it if `isReady` is false. It is called exactly once. */
 type Resume = (isReady: boolean) => void;

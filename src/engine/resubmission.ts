@@ -1,7 +1,12 @@
-import { MAX_CONCURRENT_RESUBMISSIONS, PENDING_SCAN_INTERVAL_TICKS } from '../limits.ts';
+import { ticks } from '../limits.ts';
 import { majorityAlive } from '../paxos/environment.ts';
 import type { Engine } from './engine.ts';
 import type { LoadedCounter } from './loaded-counters.ts';
+
+/** Counters that are loaded at the same time to resubmit their pending increments. */
+export const MAX_CONCURRENT_RESUBMISSIONS = 256;
+/** The time between scans of the pending increments, while there are any. */
+export const PENDING_SCAN_INTERVAL_TICKS = ticks(1_000);
 
 /**
  * Scans the stored pending increments for as long as there are any. Loading a counter resubmits them, and the lowest

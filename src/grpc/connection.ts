@@ -3,21 +3,23 @@ import type { ServerHttp2Session } from 'node:http2';
 import type { Socket } from 'node:net';
 import { status } from '@grpc/grpc-js';
 import type { Client } from '../auth/access.ts';
-import {
-  GRPC_AGE_JITTER,
-  GRPC_BYTES_PER_TURN,
-  GRPC_DESCRIPTORS_PER_TURN,
-  GRPC_DRAIN_MS,
-  GRPC_MAX_AGE_MS,
-  LINGER_MS,
-  REQUEST_TIMEOUT_MS,
-  SEND_TIMEOUT_MS,
-} from '../limits.ts';
+import { LINGER_MS, REQUEST_TIMEOUT_MS, SEND_TIMEOUT_MS } from '../limits.ts';
 import type { ConnectionLimits } from '../overload/connection-limits.ts';
 import type { Consumer, MemoryBudget } from '../overload/memory-budget.ts';
 import { type Scheduler, TimeSlice } from '../overload/scheduler.ts';
 import { CALL_BYTES, GrpcCall, type GrpcFailure } from './call.ts';
 import { Wire } from './wire.ts';
+
+/** Bytes of requests, before or after decompression, that one connection starts before it yields. */
+export const GRPC_BYTES_PER_TURN = 65_536;
+/** Descriptors that one connection starts before it yields. Six bytes are enough for one that writes. */
+export const GRPC_DESCRIPTORS_PER_TURN = 512;
+/** A connection is replaced after this long, so that a TCP load balancer can move it to a node that has come back. */
+export const GRPC_MAX_AGE_MS = 60_000;
+/** Each connection's maximum age differs by up to this fraction, so that clients don't reconnect together. */
+const GRPC_AGE_JITTER = 0.1;
+/** How long a client has to acknowledge the first GOAWAY. Calls that arrive later are refused, and are safe to retry. */
+const GRPC_DRAIN_MS = 2_000;
 
 export interface GrpcConnectionOptions {
   readonly clients: ConnectionLimits;

@@ -13,8 +13,11 @@ import {
   type ServerInterceptingCallInterface,
   status,
 } from '@grpc/grpc-js';
-import { MAX_GRPC_RESETS_PER_SECOND, MAX_GRPC_STREAMS, MAX_HEADER_BYTES } from '../limits.ts';
+import { MAX_GRPC_STREAMS, MAX_HEADER_BYTES } from '../limits.ts';
 import type { GrpcCall, GrpcFailure } from './call.ts';
+
+/** Calls that a connection may cancel per second, which is more than a node can serve. */
+const MAX_GRPC_RESETS_PER_SECOND = 100_000;
 
 export type GrpcRespond = (failure: GrpcFailure | null, response?: object) => void;
 

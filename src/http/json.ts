@@ -1,8 +1,11 @@
 /** The parser for all JSON bodies. Every function throws an `HttpProblem` with status 400 if its input is invalid. */
 
-import { JSON_TOKENS_PER_COUNTER, MAX_URL_BYTES } from '../limits.ts';
+import { MAX_URL_BYTES } from '../limits.ts';
 import { quote } from '../observe/quote.ts';
 import { invalid } from './errors.ts';
+
+/** Strings and punctuation marks in a JSON body, per counter that it may have: enough for every field. */
+export const JSON_TOKENS_PER_COUNTER = 64;
 
 export type JsonObject = Readonly<Record<string, unknown>>;
 

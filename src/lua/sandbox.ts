@@ -2,13 +2,15 @@
  * Runs untrusted Lua 5.1 in the environment that Redis scripts expect. All scripts share one machine, but can't change
  * anything in it that outlives them. The machine is reset whenever a script exceeds a limit.
  */
-import { MAX_RETAINED_SCRIPT_BYTES } from '../limits.ts';
 import { BIT } from './bit.ts';
 import { GC_COUNT, GLOBALS, type LuaState, REGISTRY, TABLE } from './c-api.ts';
 import { CJSON } from './cjson.ts';
 import { type HostFunction, LimitExceeded, type Limits, LuaMachine, type LuaModule } from './machine.ts';
 import { LuaRandom } from './random.ts';
 import { patchStandardLibrary } from './standard-library.ts';
+
+/** The Lua heap that a thread keeps between scripts. Beyond that, it starts over with an empty one. */
+export const MAX_RETAINED_SCRIPT_BYTES = 2_097_152;
 
 /** The members of a global table. Null stands for `cjson.null`. */
 export type Library = Readonly<Record<string, HostFunction | string | number | null>>;

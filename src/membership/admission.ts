@@ -14,7 +14,7 @@ import {
 } from '../cluster/membership.ts';
 import { counts, zero } from '../counter/register/state.ts';
 import { type ClusterVersion, MIGRATION_ADVICE, OLDEST_VERSION, releaseOf } from '../counter/version.ts';
-import { CLAIM_LOG_INTERVAL_TICKS, CLAIM_TTL_TICKS, COUNTERS_PER_PAGE } from '../limits.ts';
+import { COUNTERS_PER_PAGE, ticks } from '../limits.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
 import type { NodeId } from '../paxos/ballot.ts';
@@ -30,6 +30,11 @@ import {
   TOO_EARLY,
 } from '../transport/hello.ts';
 import type { CloneDetector } from './clone-detection.ts';
+
+/** How long another cluster's claim on this node is reported after its last hello. It exceeds any gossip interval. */
+export const CLAIM_TTL_TICKS = ticks(30_000);
+/** How often such a claim is logged. */
+const CLAIM_LOG_INTERVAL_TICKS = ticks(60_000);
 
 const DISK_ADVICE =
   'Check that the disk works and has free space. Follow the instructions in the "rejected" log event before restarting this node.';

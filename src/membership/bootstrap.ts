@@ -14,7 +14,6 @@ import {
   REMOVED,
 } from '../cluster/membership.ts';
 import { LATEST_VERSION, OLDEST_VERSION } from '../counter/version.ts';
-import { DECISION_TIMEOUT_MS } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import type { ListenAddress, Settings } from '../settings.ts';
 import type { NodeStore } from '../store/store.ts';
@@ -23,7 +22,7 @@ import type { Links } from '../transport/links.ts';
 import type { Invitation, JoinStatus } from '../transport/peer-routes.ts';
 import { type Admission, checkVersion, hasVotes } from './admission.ts';
 import type { LocalNode } from './members.ts';
-import { isSame, joinStatusOf, Reconfiguration, relay } from './reconfiguration.ts';
+import { DECISION_TIMEOUT_MS, isSame, joinStatusOf, Reconfiguration, relay } from './reconfiguration.ts';
 import { identify, sameNode } from './self-discovery.ts';
 
 const HAS_CONFIG: LinkRejection = { status: 200, reason: 'this node is already configured' };

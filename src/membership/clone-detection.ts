@@ -7,16 +7,16 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Address } from '../cluster/configuration.ts';
 import type { Instance, RememberedInstance } from '../cluster/instance.ts';
 import type { PeerMemory } from '../cluster/membership.ts';
-import {
-  CLONE_CHECK_TIMEOUT_MS,
-  MAX_CLONE_CHECK_PEERS,
-  PEER_REQUEST_TIMEOUT_MS,
-  QUERY_ROUND_TRIPS,
-} from '../limits.ts';
+import { PEER_REQUEST_TIMEOUT_MS, QUERY_ROUND_TRIPS } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import type { Hello } from '../transport/hello.ts';
 import type { Links } from '../transport/links.ts';
 import { type CloneReport, cloneReportSchema, NONCE_PATH, type PeerQuery } from '../transport/peer-routes.ts';
+
+/** Peers that are queried about a new process. With up to 11 nodes, they intersect every quorum of the old process. */
+export const MAX_CLONE_CHECK_PEERS = 5;
+/** A hung peer delays the links of a restarted node by this long twice: over its link, scaled like its timings, and over HTTP. */
+export const CLONE_CHECK_TIMEOUT_MS = 500;
 
 interface CloneDetectorOptions {
   readonly links: () => Pick<Links, 'alive' | 'query' | 'requestPeer' | 'drop' | 'mesh'>;

@@ -12,12 +12,15 @@ import { type GossipState, type Membership, mergeGossip, NO_GOSSIP } from '../cl
 import type { MemberMessage } from '../cluster/messages.ts';
 import type { ClusterVersion } from '../counter/version.ts';
 import type { Engine } from '../engine/engine.ts';
-import { STATUS_INTERVAL_TICKS } from '../limits.ts';
+import { ticks } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import { isCaughtUp, majority } from '../paxos/environment.ts';
 import { EMPTY_REGISTER } from '../paxos/message.ts';
 import type { Freshness } from '../sync/election.ts';
 import { NextConfiguration } from './next-configuration.ts';
+
+/** How often a node reports how far it has caught up with a new configuration. */
+export const STATUS_INTERVAL_TICKS = ticks(1_000);
 
 interface MembersOptions {
   readonly engine: Engine;

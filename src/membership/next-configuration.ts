@@ -4,13 +4,18 @@ import {
   configurationMachine,
 } from '../cluster/configuration.ts';
 import type { NextConfigurationMessage } from '../cluster/messages.ts';
-import { RECONFIGURATION_RETRY_TICKS, RECONFIGURATION_TAKEOVER_TICKS } from '../limits.ts';
+import { ticks } from '../limits.ts';
 import { compareVotes, type NodeId } from '../paxos/ballot.ts';
 import { Effects } from '../paxos/effects.ts';
 import type { Environment, Shared } from '../paxos/environment.ts';
 import { EMPTY_REGISTER, type Register } from '../paxos/message.ts';
 import type { ReadReply } from '../paxos/reader.ts';
 import { Replica } from '../paxos/replica.ts';
+
+/** The time between attempts to get the next configuration chosen. */
+const RECONFIGURATION_RETRY_TICKS = ticks(500);
+/** After this long, plus up to 50% jitter, a node completes a proposal that its coordinator abandoned. */
+const RECONFIGURATION_TAKEOVER_TICKS = ticks(2_000);
 
 interface NextConfigurationOptions {
   readonly environment: Environment;

@@ -1,7 +1,10 @@
 import type { Instance } from '../cluster/instance.ts';
 import type { Membership, PeerMemory } from '../cluster/membership.ts';
-import { PEER_MEMORY_INTERVAL_TICKS } from '../limits.ts';
+import { ticks } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
+
+/** How often a node persists the store positions that its peers have reported. */
+const PEER_MEMORY_INTERVAL_TICKS = ticks(1_000);
 
 type Persist = (peers: Membership['peers'], when: 'now' | 'later') => void;
 

@@ -14,15 +14,11 @@ import { tryParseJson } from '../codec/configuration.ts';
 import { type ClusterVersion, LATEST_VERSION } from '../counter/version.ts';
 import { isErrorCode } from '../error-codes.ts';
 import {
-  CLONE_CHECK_TIMEOUT_MS,
-  DECISION_TIMEOUT_MS,
-  FORWARDED_CHANGE_TIMEOUT_MS,
   GOSSIP_INTERVAL_MS,
-  MAX_CLONE_CHECK_PEERS,
+  LOOKUP_TIMEOUT_MS,
   MAX_DASHBOARD_RESPONSE_BYTES,
+  PEER_REQUEST_TIMEOUT_MS,
   QUERY_ROUND_TRIPS,
-  RECONFIGURATION_POLL_INTERVAL_MS,
-  TRANSFER_TIMEOUT_MS,
 } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
@@ -31,8 +27,18 @@ import type { Links } from '../transport/links.ts';
 import type { RequestPeer } from '../transport/peer-client.ts';
 import { type JoinStatus, joinStatusSchema, queryPeer } from '../transport/peer-routes.ts';
 import { checkVersion } from './admission.ts';
+import { CLONE_CHECK_TIMEOUT_MS, MAX_CLONE_CHECK_PEERS } from './clone-detection.ts';
 import type { LocalNode } from './members.ts';
 import { sameNode } from './self-discovery.ts';
+
+/** How long a membership change waits for the new configuration to be chosen, and then for the nodes to catch up. */
+export const DECISION_TIMEOUT_MS = 5_000;
+const TRANSFER_TIMEOUT_MS = 10_000;
+/** The timeout of a forwarded membership change: both timeouts above, plus the initial probes of the listed nodes. */
+const FORWARDED_CHANGE_TIMEOUT_MS =
+  DECISION_TIMEOUT_MS + TRANSFER_TIMEOUT_MS + LOOKUP_TIMEOUT_MS + 3 * PEER_REQUEST_TIMEOUT_MS;
+/** How often the progress of a membership change is checked. */
+const RECONFIGURATION_POLL_INTERVAL_MS = 20;
 
 interface ReconfigurationOptions {
   readonly links: Pick<Links, 'identify' | 'helloResults' | 'requestPeer'> & {

@@ -3,8 +3,10 @@
  * abandons each address when it tries the next, and settles for one that fails the TLS handshake.
  */
 import { isIP, type Socket, type TcpNetConnectOpts } from 'node:net';
-import { NEXT_ADDRESS_DELAY_MS } from '../limits.ts';
 import { PeerAuthError } from './peer-auth-error.ts';
+
+/** The head start of each address of a name over the next: the minimum that RFC 8305 recommends. */
+const NEXT_ADDRESS_DELAY_MS = 100;
 
 /** Tries the next address as soon as one fails or is slow. `open` must reject when its signal aborts. */
 export async function openFirst(

@@ -4,10 +4,17 @@
  */
 import { addAbortListener } from 'node:events';
 import { isIP } from 'node:net';
-import { LOOKUP_TIMEOUT_MS, MAX_HOST_NAMES, MIN_LOOKUP_INTERVAL_MS, SLOW_LOOKUP_MS } from '../limits.ts';
+import { LOOKUP_TIMEOUT_MS, MAX_NODES } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
 import { throttled } from '../observe/throttle.ts';
 import { type Lookup, type LookupResult, SystemLookup } from './system-lookup.ts';
+
+/** Each new connection also starts a lookup, unless the previous one completed less than this long ago. */
+const MIN_LOOKUP_INTERVAL_MS = 250;
+/** A lookup that takes longer is logged. */
+const SLOW_LOOKUP_MS = 500;
+/** Names whose addresses are remembered: enough to replace every node at once. */
+export const MAX_HOST_NAMES = 2 * MAX_NODES;
 
 const ADVICE =
   'The node keeps dialing the last address that worked, if any. Check the name, and the DNS servers in /etc/resolv.conf.';

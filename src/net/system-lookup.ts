@@ -5,10 +5,16 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { ADDRCONFIG, getDefaultResultOrder, type LookupAddress, lookup } from 'node:dns';
-import { LOOKUP_PROCESS_RETRY_MS, LOOKUP_PROCESS_START_MS, LOOKUPS_PER_PROCESS } from '../limits.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
 import { nodeCommand } from '../runtime/node-command.ts';
+
+/** Lookups in flight in one child process. Each costs two threads, even when it is idle. */
+export const LOOKUPS_PER_PROCESS = 32;
+/** How long lookups wait for such a process to start, which can be slow when many nodes share a machine. */
+const LOOKUP_PROCESS_START_MS = 10_000;
+/** The delay before the next attempt to start such a process, if one could not start. */
+const LOOKUP_PROCESS_RETRY_MS = 60_000;
 
 export interface LookupResult {
   readonly found?: readonly Pick<LookupAddress, 'address'>[] | undefined;

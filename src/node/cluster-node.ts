@@ -14,13 +14,7 @@ import {
   relocated,
 } from '../cluster/membership.ts';
 import type { ClusterVersion } from '../counter/version.ts';
-import {
-  EARLIEST_WALL_CLOCK_MS,
-  GROUP_COMMIT_DELAY_MS,
-  GROUP_COMMIT_SIZE,
-  ISOLATION_GRACE_TICKS,
-  ticks,
-} from '../limits.ts';
+import { ticks } from '../limits.ts';
 import { Admission, admissionWarnings, logAbandoned } from '../membership/admission.ts';
 import { Bootstrap } from '../membership/bootstrap.ts';
 import { CloneDetector } from '../membership/clone-detection.ts';
@@ -41,6 +35,18 @@ import { clusterOf, type Hello, type LinkSettings } from '../transport/hello.ts'
 import type { Links, LinksListener } from '../transport/links.ts';
 import { INVITATION_PATH } from '../transport/peer-routes.ts';
 import { Core } from './core.ts';
+
+/** 2025-01-01. A clock that shows an earlier date has not been set, as after a boot without a battery. */
+const EARLIEST_WALL_CLOCK_MS = 1_735_689_600_000;
+/** If the previous flush had this many counters, the next one waits for as many to accumulate. */
+export const GROUP_COMMIT_SIZE = 16;
+/** The longest that a flush waits for them. It is shorter than a tick, so it has its own timer. */
+export const GROUP_COMMIT_DELAY_MS = 1;
+/**
+ * A node without a majority disconnects its long-lived clients after this long, and after a start, lets increments wait for
+ * this long. A link opens or recovers much sooner.
+ */
+export const ISOLATION_GRACE_TICKS = ticks(2_000);
 
 const WRONG_CLOCK =
   'Windows and TTLs follow cluster time and are not affected. Correct this clock, for example with NTP. Stepping it is safe.';

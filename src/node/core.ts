@@ -31,13 +31,7 @@ import { Prefetcher } from '../engine/prefetcher.ts';
 import { type CoreReply, type Done, Requests } from '../engine/requests.ts';
 import { Resubmission } from '../engine/resubmission.ts';
 import { Values } from '../engine/values.ts';
-import {
-  IN_USE_TICKS,
-  OPERATIONS_PER_BATCH,
-  TICK_MS,
-  UNREADY_AFTER_TIMEOUT_TICKS,
-  URGENT_HEADROOM,
-} from '../limits.ts';
+import { OPERATIONS_PER_BATCH, TICK_MS, ticks, URGENT_HEADROOM } from '../limits.ts';
 import { type LocalNode, Members } from '../membership/members.ts';
 import { Peers } from '../membership/peers.ts';
 import { Upgrade } from '../membership/upgrade.ts';
@@ -60,6 +54,11 @@ import {
   type SurveyReply,
 } from '../sync/snapshots.ts';
 import type { TraceRecorder } from '../trace/recorder.ts';
+
+/** A degraded node is not ready for this long after one of its requests has timed out. */
+const UNREADY_AFTER_TIMEOUT_TICKS = ticks(3_000);
+/** Clients count as writing for this long after the last write. */
+const IN_USE_TICKS = ticks(300);
 
 export interface CoreOptions
   extends Pick<GroupCommitOptions, 'store' | 'delay' | 'flushGroup'>,

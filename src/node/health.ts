@@ -1,8 +1,11 @@
 import type { Readiness } from '../api/service.ts';
-import { LOW_DISK_SPACE_BYTES, ticks } from '../limits.ts';
+import { ticks } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
 import type { Metrics } from '../statistics/metrics.ts';
 import type { SpaceListener } from '../store/space-monitor.ts';
+
+/** The free space below which a node warns. */
+export const LOW_DISK_SPACE_BYTES = 268_435_456;
 
 const CHECK_INTERVAL_TICKS = ticks(1_000);
 /** Consecutive failed checks before a warning is logged. A restart or a brief partition needs no attention. */

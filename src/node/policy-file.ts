@@ -7,12 +7,14 @@ import { readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { statesUnder } from '../backup/export.ts';
 import { isProtected } from '../counter/limits/guard.ts';
-import { POLICIES_START_SEARCH_MS } from '../limits.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
 import { openVote } from '../paxos/learner.ts';
 import { billingLoss, loadPolicies, type PolicyHolder, PolicyReloader } from '../policy/reload.ts';
 import type { NodeStore } from '../store/store.ts';
+
+/** How long a starting node searches for counters that its file would leave unbilled, before it does so in the background. */
+export const POLICIES_START_SEARCH_MS = 250;
 
 const CHECKING_ADVICE =
   'The file drops the rule of a policy with history. The previous policies remain in effect until its counters have been checked.';

@@ -54,13 +54,7 @@ import { hasTtl, valueIn, visibleState } from '../counter/register/state.ts';
 import { keepsHistory, latestValue, type Value, visibleValue } from '../counter/value.ts';
 import type { ClusterVersion } from '../counter/version.ts';
 import type { CoreReply } from '../engine/requests.ts';
-import {
-  COMMIT_TIMEOUT_TICKS,
-  ISOLATION_GRACE_TICKS,
-  MAX_PENDING_SCAN,
-  READ_TIMEOUT_TICKS,
-  STATS_MAX_AGE_MS,
-} from '../limits.ts';
+import { COMMIT_TIMEOUT_TICKS, MAX_PENDING_SCAN, READ_TIMEOUT_TICKS } from '../limits.ts';
 import { stalenessOf } from '../membership/report.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
@@ -70,11 +64,14 @@ import type { Settings } from '../settings.ts';
 import { PolicyMetrics } from '../statistics/policy-metrics.ts';
 import type { NodeStore, Snapshot } from '../store/store.ts';
 import type { SnapshotReply } from '../sync/snapshots.ts';
-import { ClusterNode, type ClusterNodeOptions } from './cluster-node.ts';
+import { ClusterNode, type ClusterNodeOptions, ISOLATION_GRACE_TICKS } from './cluster-node.ts';
 import type { Core } from './core.ts';
 import { HealthLog } from './health.ts';
 import { handOver, leaderLog, moveLeader } from './leadership.ts';
 import { Watches } from './watches.ts';
+
+/** How long a node caches the number of counters that have pending increments. */
+const STATS_MAX_AGE_MS = 1_000;
 
 const UNCONFIGURED =
   'this node is not configured yet: add it to a cluster with `quorate members add` or POST /config {"actors": ["10.0.0.1", …]}';

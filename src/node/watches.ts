@@ -1,7 +1,10 @@
 import type { Result } from '../api/execute.ts';
 import { unavailable } from '../api/reasons.ts';
 import type { Watcher } from '../api/service.ts';
-import { MAX_WATCHERS, WATCH_POLL_INTERVAL_TICKS } from '../limits.ts';
+import { MAX_WATCHERS, ticks } from '../limits.ts';
+
+/** How often watched counters are checked for changes. */
+export const WATCH_POLL_INTERVAL_TICKS = ticks(100);
 
 const STOPPING = unavailable('this node is stopping');
 const FULL = unavailable(`this node reached its limit of ${MAX_WATCHERS} watchers; try another node`);

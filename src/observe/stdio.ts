@@ -5,7 +5,11 @@
  * buffer at exit. Writing from another thread is no remedy, because `process.exit()` waits for all threads.
  */
 import { writeSync } from 'node:fs';
-import { MAX_STDIO_BYTES, STDIO_EXIT_TIMEOUT_MS, STDIO_RETRY_INTERVAL_MS } from '../limits.ts';
+
+/** The output that is kept while stdout or stderr is blocked, how often it is retried, and how long it may delay an exit. */
+export const MAX_STDIO_BYTES = 1_048_576;
+const STDIO_RETRY_INTERVAL_MS = 20;
+const STDIO_EXIT_TIMEOUT_MS = 1_000;
 
 type Stdio = NodeJS.WriteStream & {
   readonly fd: number;

@@ -1,5 +1,7 @@
-import { LOG_THROTTLE_MS } from '../limits.ts';
 import type { Log } from './log.ts';
+
+/** The minimum time between similar lines of a throttled log. */
+const LOG_THROTTLE_MS = 60_000;
 
 export interface ThrottleOptions {
   /** The minimum time between two similar lines. */

@@ -7,9 +7,19 @@
  * as they do any `Pool`. An address can hold all of them, since it may be a proxy, but must give up half when others need them.
  */
 import type { Socket } from 'node:net';
-import { MIN_IDLE_MS, RANKS, SPARE_CONNECTIONS, sharesOf } from '../limits.ts';
+import { MAX_CLIENTS, MIN_IDLE_MS, RANKS, sharesOf } from '../limits.ts';
 import { IdleList } from './idle-list.ts';
 import { type Holder, Pool, type Rank } from './pool.ts';
+
+/** File descriptors reserved for about 30 files, for links and for requests to peers. */
+const RESERVED_DESCRIPTORS = 256;
+/** Connections allowed beyond the client limit, for peers, health checks and POST /config. */
+export const SPARE_CONNECTIONS = 32;
+
+/** The client connection limit for a process with this many file descriptors. */
+export function maxClients(descriptors: number): number {
+  return Math.min(MAX_CLIENTS, Math.floor(Math.max(descriptors / 2, descriptors - RESERVED_DESCRIPTORS)));
+}
 
 export interface ConnectionLimitsOptions {
   /** The maximum number of open connections. */

@@ -7,7 +7,19 @@
  * The state is global, because the event loop is.
  */
 import type { Server } from 'node:net';
-import { ACCEPT_SLICES, LISTEN_BACKLOG, STUCK_BACKLOG } from '../limits.ts';
+import { LISTEN_BACKLOG } from '../limits.ts';
+
+/**
+ * For how many milliseconds the node accepts connections before its work gets another turn. A backlog that `lastsMs` may not be a
+ * burst, and must not make the open connections time out too.
+ */
+export const ACCEPT_SLICES = { first: 50, later: 20, lastsMs: 90 } as const;
+/**
+ * Reading the requests of many open connections can use up a slice in one iteration of the event loop, which accepts one connection.
+ * So once a backlog has lasted for `ms`, a slice has at least this many `iterations`. That excludes the time until the latest drop,
+ * because in a reconnect storm, longer slices only make more clients time out.
+ */
+const STUCK_BACKLOG = { ms: 500, iterations: 32 } as const;
 
 /** The connections that wait in the kernel for one port. */
 interface Backlog {

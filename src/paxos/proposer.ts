@@ -1,4 +1,4 @@
-import { MAX_BACKOFF_TICKS, MIN_BACKOFF_TICKS } from '../limits.ts';
+import { ticks } from '../limits.ts';
 import {
   type Ballot,
   compareBallots,
@@ -11,6 +11,10 @@ import {
 } from './ballot.ts';
 import { backoff, type Context, isMajority, majorityAlive, type OwnTerm } from './environment.ts';
 import type { Message, PiggybackedRead, Register, TypeConfig, VoteOf } from './message.ts';
+
+/** A preempted proposer waits a random time up to a bound that doubles from the minimum to the maximum. */
+export const MIN_BACKOFF_TICKS = ticks(20);
+export const MAX_BACKOFF_TICKS = ticks(1_000);
 
 /** What a proposer needs from the other roles of its register on this node. */
 export interface LocalRoles<T extends TypeConfig> {

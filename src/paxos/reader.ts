@@ -1,4 +1,4 @@
-import { MAX_BACKOFF_TICKS, SLOW_DELAY_MS, ticks, WATERMARK_POLL_INTERVAL_TICKS } from '../limits.ts';
+import { SLOW_DELAY_MS, ticks } from '../limits.ts';
 import {
   compareBallots,
   compareVotes,
@@ -20,6 +20,10 @@ import {
 import { effectiveVote } from './learner.ts';
 import type { ReadReport, RoundId, SequenceNumber, TypeConfig, VoteOf } from './message.ts';
 import type { LocalRoles } from './proposer.ts';
+import { MAX_BACKOFF_TICKS } from './proposer.ts';
+
+/** How often a read rechecks whether the batches below its watermark have been applied. */
+export const WATERMARK_POLL_INTERVAL_TICKS = ticks(50);
 
 /** The result of a read. `vote` is an effective chosen vote, or null if there is none yet. */
 export type ReadReply<T extends TypeConfig> =

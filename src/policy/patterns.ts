@@ -4,9 +4,12 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { hash } from 'node:crypto';
-import { MAX_DESCRIPTOR_PART_BYTES, MAX_NAME_BYTES } from '../limits.ts';
+import { MAX_NAME_BYTES } from '../limits.ts';
 import { quote } from '../observe/quote.ts';
 import { InvalidBounds } from './syntax.ts';
+
+/** A longer domain, key or value of a descriptor appears in the counter's name as its digest. */
+const MAX_DESCRIPTOR_PART_BYTES = 128;
 
 /** A domain, key or value of a descriptor as it appears in a name. */
 export function namePart(bytes: Buffer): string {

@@ -3,7 +3,6 @@ import type { Terms } from '../counter/accounts/terms.ts';
 import { type Bounds, boundsAt, UNBOUNDED, withTerms } from '../counter/limits/bounds.ts';
 import type { Assignment, Plan, Policy } from '../counter/limits/policy.ts';
 import type { Expiry } from '../counter/value.ts';
-import { MAX_CACHED_PLANS } from '../limits.ts';
 import { boundsFrom } from './bounds.ts';
 import { type Fields, PLAN_FIELDS, parseFields } from './fields.ts';
 import {
@@ -17,6 +16,9 @@ import {
 } from './parsed-assignment.ts';
 import { fixedLength, type Pattern, PatternIndex, patternText, wildcardsIn } from './patterns.ts';
 import { InvalidBounds } from './syntax.ts';
+
+/** The distinct assignments whose bounds are cached, across all policies. */
+export const MAX_CACHED_PLANS = 16_384;
 
 export interface Definition extends Omit<Policy, 'resolve'> {
   /** The names of all its counters start with this. */

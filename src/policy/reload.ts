@@ -2,19 +2,20 @@
 import { once } from 'node:events';
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
-import {
-  LISTED_PER_TURN,
-  MAX_POLICIES_FILE_BYTES,
-  POLICIES_PARSE_TIMEOUT_MS,
-  POLICIES_RELOAD_INTERVAL_MS,
-  POLICIES_SETTLE_MS,
-} from '../limits.ts';
+import { LISTED_PER_TURN, MAX_POLICIES_FILE_BYTES } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
 import { quote } from '../observe/quote.ts';
 import { FileReloader, readSmallFile } from '../runtime/file-reloader.ts';
 import { MEMORY } from '../runtime/memory.ts';
 import { filled } from './patterns.ts';
 import { type DefinedPolicy, isNamed, Policies, ruleOf } from './policies.ts';
+
+/** How often the policy file is checked for changes. */
+const POLICIES_RELOAD_INTERVAL_MS = 500;
+/** A changed file is used once it has stayed the same for this long. */
+const POLICIES_SETTLE_MS = 1_000;
+/** How long the thread that parses the file may take. YAML aliases can make a small file expensive. */
+const POLICIES_PARSE_TIMEOUT_MS = 60_000;
 
 const WORKER = new URL('./file.worker.ts', import.meta.url);
 const ADVICE = 'The previous policies remain in effect. Fix the file, and the node reloads it.';

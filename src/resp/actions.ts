@@ -17,13 +17,15 @@ import { GET } from '../counter/ops/get.ts';
 import { type CounterState, valueIn } from '../counter/register/state.ts';
 import type { OperationResult, Rejected } from '../counter/result.ts';
 import { visibleValue } from '../counter/value.ts';
-import { OPERATIONS_PER_SLICE } from '../limits.ts';
 import { quote } from '../observe/quote.ts';
 import type { Keyspace } from './keyspace.ts';
 import { error, type Work } from './reply.ts';
 import type { ScriptCall } from './scripts/round.ts';
 import type { Submission } from './scripts/runner.ts';
 import { isThreadFailure } from './scripts/thread-failures.ts';
+
+/** Operations of a command with many keys that are submitted between checks of the limits. */
+export const OPERATIONS_PER_SLICE = 128;
 
 export type Action = CounterAction | ScriptAction;
 

@@ -1,10 +1,12 @@
 /** The CLIENT subcommands, which concern only the connection that sends them. */
 import { ownString } from '../api/names.ts';
-import { MAX_CLIENT_NAME } from '../limits.ts';
 import { CommandError, excerpt, SYNTAX } from './arguments.ts';
 import { container, type RespCommand, replying } from './definition.ts';
 import { bulk, integer, nil, OK, verbatim } from './reply.ts';
 import type { Session } from './session.ts';
+
+/** Characters in a connection name set by the client. */
+const MAX_CLIENT_NAME = 256;
 
 /** Validates a field of CLIENT INFO, which are separated by spaces. `what` is used in the error message. */
 export function clientName(name: string, what = 'Client names'): string {

@@ -1,9 +1,11 @@
 /** Runs a command in another lane than its own (order.ts), in the way that it would run in a transaction. */
 import { unavailable } from '../api/reasons.ts';
 import { GET } from '../counter/ops/get.ts';
-import { MAX_GUEST_ACTIONS } from '../limits.ts';
 import { type Action, asOperation, failureOf, isScriptable, type Prepared, replyTo } from './actions.ts';
 import type { CommandLane, Ordered } from './order.ts';
+
+/** A Redis command or transaction with more reads and writes than this always waits for its own lane. */
+const MAX_GUEST_ACTIONS = 32;
 
 const READ_TIMED_OUT = failureOf(unavailable('a concurrent write did not commit in time; retry'));
 

@@ -5,11 +5,14 @@ import { ownString } from '../api/names.ts';
 import type { Listing, NodeService } from '../api/service.ts';
 import type { Client } from '../auth/access.ts';
 import { compareNames } from '../counter/name-order.ts';
-import { CACHED_CURSORS, COUNTERS_PER_LIST, LISTED_PER_TURN, MAX_KEYS_LISTED } from '../limits.ts';
+import { COUNTERS_PER_LIST, LISTED_PER_TURN, MAX_KEYS_LISTED } from '../limits.ts';
 import { STRING_BYTES } from '../overload/memory-budget.ts';
 import { CommandError, integerIn, OptionReader, SYNTAX } from './arguments.ts';
 import { Glob } from './glob.ts';
 import { array, bulk, integer, type Progress, type Work } from './reply.ts';
+
+/** Unused SCAN cursors whose position is cached, and as many used ones. Other cursors still work, but need a search. */
+export const CACHED_CURSORS = 4_096;
 
 export interface Keyspace {
   readonly service: NodeService;

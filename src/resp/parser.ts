@@ -1,12 +1,11 @@
 /** Parses RESP commands from strings with one character per byte. */
-import {
-  MAX_ARGUMENTS,
-  MAX_COMMAND_BYTES,
-  MAX_UNAUTHENTICATED_ARGUMENTS,
-  MAX_UNAUTHENTICATED_BYTES,
-} from '../limits.ts';
+import { MAX_ARGUMENTS, MAX_COMMAND_BYTES } from '../limits.ts';
 import { STRING_BYTES } from '../overload/memory-budget.ts';
 import { ByteQueue } from './byte-queue.ts';
+
+/** The limits on a command before AUTH, as in Redis. */
+const MAX_UNAUTHENTICATED_BYTES = 16_384;
+const MAX_UNAUTHENTICATED_ARGUMENTS = 10;
 
 /** The input can't be split into commands after this error, so the connection must be closed. */
 export class ProtocolError extends Error {

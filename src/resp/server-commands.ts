@@ -1,7 +1,7 @@
 /** The commands that query the node or change the connection's state. */
 
 import type { Access } from '../auth/access.ts';
-import { COUNTERS_PER_LIST, MAX_INFO_RECORDS } from '../limits.ts';
+import { COUNTERS_PER_LIST } from '../limits.ts';
 import { CommandError, excerpt, integerIn, OptionReader, SYNTAX } from './arguments.ts';
 import { clientName } from './client-commands.ts';
 import {
@@ -23,6 +23,9 @@ import { role, wait, waitaof } from './replication-commands.ts';
 import { array, bulk, integer, map, OK, simple, verbatim, type Work } from './reply.ts';
 import { select } from './scriptable-commands.ts';
 import { DEFAULTS, type Session } from './session.ts';
+
+/** Counting the live counters reads every record, so `INFO all` doesn't count more than this many. */
+const MAX_INFO_RECORDS = 25_000;
 
 type RunSlowly = (
   args: readonly string[],

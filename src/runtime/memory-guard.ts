@@ -4,9 +4,8 @@
  */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { MEMORY_GUARD } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
-import { anonymousMemory } from './memory.ts';
+import { anonymousMemory, MEMORY_GUARD } from './memory.ts';
 
 /** Decides when to collect. All sizes are in bytes. */
 export class MemoryGuard {

@@ -2,20 +2,34 @@
 import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import {
-  CONNECTION_BYTES,
   MAX_CLIENTS,
   MAX_GRPC_BUFFERED_BYTES,
   MAX_HTTP_BUFFERED_BYTES,
-  MAX_PARSING_BYTES,
   MAX_REDIS_CLIENTS_BYTES,
   MAX_SCRIPT_HEAP_BYTES,
-  MAX_THREAD_SCRIPT_BYTES,
   MAX_WAITING,
-  MEMORY_GUARD,
   MIN_MEMORY_BYTES,
-  POLICIES_PARSE_HEAP_MB,
 } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
+
+/** The sources that a script thread keeps. Beyond that, it starts over with none. */
+export const MAX_THREAD_SCRIPT_BYTES = 4_194_304;
+/** The heap of the thread that parses the policy file. */
+const POLICIES_PARSE_HEAP_MB = 1_024;
+/** The measured memory of an idle connection: one that node:http has served, one for gRPC, and what TLS adds to either. */
+const CONNECTION_BYTES = { http: 16_384, grpc: 28_672, tls: 49_152 } as const;
+/** Once the batches that are partly parsed have this many bytes, others wait. Parsing makes them about 16 times as large. */
+export const MAX_PARSING_BYTES = 4_194_304;
+/**
+ * A node collects all garbage once it is within `headroomBytes` of its limit, which also covers the kernel's own memory, if it has
+ * grown by `minGrowthBytes` since the last time. It checks as soon as `bytesPerMs` could get it there, but at most every `intervalMs`.
+ */
+export const MEMORY_GUARD = {
+  headroomBytes: 40e6,
+  minGrowthBytes: 8e6,
+  bytesPerMs: 1e6,
+  intervalMs: 50,
+} as const;
 
 const MIB = 1_048_576;
 /** What a node needs before any budget: Node.js, the program and its heap. */
@@ -37,7 +51,7 @@ export function memoryLimit(constrained = process.constrainedMemory(), total = t
   return Math.min(constrained || Infinity, total);
 }
 
-/** Divides `limit` bytes. Each budget grows in proportion to what the base leaves, up to its maximum in limits.ts. */
+/** Divides `limit` bytes. Each budget grows in proportion to what the base leaves, up to its maximum. */
 export function budgetsFor(limit: number) {
   const spare = Math.max(limit, MIN_MEMORY_BYTES) - BASE_BYTES;
   const scaled = (max: number) => Math.floor(max * Math.min(1, spare / (AMPLE_BYTES - BASE_BYTES)));

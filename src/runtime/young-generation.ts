@@ -5,7 +5,16 @@
  */
 import { constants, type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
-import { YOUNG_GENERATION_STEPS } from '../limits.ts';
+
+/**
+ * The young generation may grow to `bytes` once its collections have paused the event loop for this share of a window.
+ * The windows are short, because a busy node can't clear a backlog until it may grow. V8 shrinks it again when the node is idle.
+ */
+const YOUNG_GENERATION_STEPS = [
+  { bytes: 16_777_216, pauseShare: 0.02, windowMs: 250 },
+  { bytes: 33_554_432, pauseShare: 0.06, windowMs: 1_000 },
+  { bytes: 67_108_864, pauseShare: 0.08, windowMs: 1_000 },
+] as const;
 
 /** Decides how large the young generation may get. Times are in milliseconds, and sizes are bytes of both semi-spaces. */
 export class YoungGeneration {

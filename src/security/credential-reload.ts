@@ -1,9 +1,4 @@
 /** Validates a node's credentials at startup, and reloads them when their files change. */
-import {
-  CREDENTIALS_RELOAD_INTERVAL_MS,
-  CREDENTIALS_WARNING_INTERVAL_MS,
-  EXPIRY_WARNING_FRACTION,
-} from '../limits.ts';
 import type { Log } from '../observe/log.ts';
 import { throttled } from '../observe/throttle.ts';
 import { FileReloader } from '../runtime/file-reloader.ts';
@@ -16,6 +11,13 @@ import {
 } from './credentials.ts';
 import { clientContext, handshakeFailure } from './handshake.ts';
 import { Security, type SecurityOptions } from './security.ts';
+
+/** How often the certificate, key and secret files are checked for changes. */
+const CREDENTIALS_RELOAD_INTERVAL_MS = 5_000;
+/** A node warns when this fraction of a certificate's lifetime remains. Renewal tools typically act at one third. */
+const EXPIRY_WARNING_FRACTION = 0.2;
+/** How often a warning about an expiring certificate or an invalid file is repeated. */
+const CREDENTIALS_WARNING_INTERVAL_MS = 86_400_000;
 
 export interface CredentialReloaderOptions extends SecurityOptions {
   readonly files: CredentialFiles;

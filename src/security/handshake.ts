@@ -10,7 +10,9 @@ import {
   type Server,
   type TLSSocket,
 } from 'node:tls';
-import { SECURE_CONNECT_TIMEOUT_MS } from '../limits.ts';
+
+/** The time to connect to a node for an HTTP request, including TLS and the challenge-response. */
+export const SECURE_CONNECT_TIMEOUT_MS = 5_000;
 
 export interface Tls {
   /** `ca` is the CA of all nodes. Without it, peers are verified against the CAs that Node.js trusts. */

@@ -4,7 +4,6 @@ import { Agent, type ClientRequestArgs } from 'node:http';
 import { isIP, Socket, type TcpNetConnectOpts } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { connect as connectTls, TLSSocket } from 'node:tls';
-import { SECURE_CONNECT_TIMEOUT_MS } from '../limits.ts';
 import { openFirst, pinned } from '../net/happy-eyeballs.ts';
 import { PeerAuthError } from '../net/peer-auth-error.ts';
 import type { Resolver } from '../net/resolver.ts';
@@ -13,6 +12,7 @@ import type { Log } from '../observe/log.ts';
 import { throttled } from '../observe/throttle.ts';
 import { authenticateAsClient } from './challenge-response.ts';
 import { type Credentials, NO_CREDENTIALS } from './credentials.ts';
+import { SECURE_CONNECT_TIMEOUT_MS } from './handshake.ts';
 
 export interface SecurityOptions {
   /** Also accepts connections without TLS, and nodes without a certificate or the secret. */

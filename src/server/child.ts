@@ -1,8 +1,10 @@
 /** The program that runs the nodes for an application that can't run them itself. parent.ts starts it. */
 import { rmSync } from 'node:fs';
-import { MAX_UNSENT_LOG_ENTRIES } from '../limits.ts';
 import { type ChildMessage, decodeArgument, encodeError, type ParentMessage } from './messages.ts';
 import type { LogEntry, Server, ServerOptions } from './types.ts';
+
+/** The log entries that this process queues for a blocked application. Further ones are dropped. */
+const MAX_UNSENT_LOG_ENTRIES = 10_000;
 
 let server: Server | undefined;
 let temporary: string | undefined;

@@ -4,7 +4,7 @@ import { realpath, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { EMBEDDED_STARTUP_TIMEOUT_MS, TICK_MS } from '../limits.ts';
+import { TICK_MS } from '../limits.ts';
 import { freePorts, LOOPBACK, loopbackAddress, requiredPorts, savePorts } from '../node/local-ports.ts';
 import { type RunningNode, startNode } from '../node/node.ts';
 import { explain } from '../observe/explain.ts';
@@ -13,6 +13,9 @@ import { defaultSettings } from '../settings.ts';
 import { memoized } from './memoized.ts';
 import { advancedTime, type Options, parseOptions } from './options.ts';
 import type { Server, ServerOptions } from './types.ts';
+
+/** How long the nodes may take to become ready. */
+const EMBEDDED_STARTUP_TIMEOUT_MS = 60_000;
 
 /** `onTemporary` receives the path of a temporary data directory as soon as it exists. */
 export async function startServer(

@@ -1,7 +1,7 @@
 /** Controls nodes in a child process. It uses no timers, because a test may have replaced them. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { rm } from 'node:fs/promises';
-import { MALLOC_SETTINGS } from '../limits.ts';
+import { MALLOC_SETTINGS } from '../runtime/node-command.ts';
 import type { Runtime } from './installation.ts';
 import { memoized } from './memoized.ts';
 import {

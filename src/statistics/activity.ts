@@ -3,9 +3,14 @@ import { randomInt } from 'node:crypto';
 import { ByteWriter } from '../bytes.ts';
 import { type Bounds, decodeBounds, encodeBounds, HIGHEST } from '../counter/limits/bounds.ts';
 import { hashName } from '../counter/name-order.ts';
-import { REMEMBERED_BOUNDS, TOP_INTERVAL_MS, TOP_SKETCH_SIZE, TOP_WINDOW_MS } from '../limits.ts';
+import { TOP_INTERVAL_MS, TOP_WINDOW_MS } from '../limits.ts';
 import { EncodedKey, Memtable } from '../store/memtable.ts';
 import { mergeRankings, type Ranking, SpaceSaving } from './top.ts';
+
+/** Each interval's sketch holds up to twice this many names, and undercounts by at most its total divided by this. */
+export const TOP_SKETCH_SIZE = 256;
+/** A node remembers the bounds of at least this many of the counters that were last written with any, and at most twice that. */
+export const REMEMBERED_BOUNDS = 2_048;
 
 export interface Top {
   /** By writes, whatever their outcome. */

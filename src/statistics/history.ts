@@ -1,5 +1,8 @@
 /** A node's recent request counts per interval, so that a chart has something to show when it is opened. */
-import { HISTORY_INTERVAL_MS, HISTORY_MS } from '../limits.ts';
+import { HISTORY_INTERVAL_MS } from '../limits.ts';
+
+/** The range of `GET /status/history`. */
+export const HISTORY_MS = 600_000;
 
 interface Counts {
   readonly counted: number;

@@ -5,9 +5,11 @@ import type { PolicyEvents } from '../api/service.ts';
 import { partsOf } from '../counter/limits/calendar.ts';
 import type { Policy } from '../counter/limits/policy.ts';
 import { isRejectedByPlan, type Threshold } from '../counter/result.ts';
-import { MAX_PLAN_METRICS } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
 import { spanOf } from '../policy/syntax.ts';
+
+/** Plans that have metrics, including those that a reload has removed. */
+const MAX_PLAN_METRICS = 20_000;
 
 /** `over-limit` is a write that only `soft` or `shadow` mode let through. It is not also `admitted`. */
 export type Decisions = Record<'admitted' | 'rejected' | 'over-limit', number> & {

@@ -8,7 +8,9 @@ import type { Plan } from '../counter/limits/policy.ts';
 import { type AnyOperation, entryKindOf } from '../counter/operation.ts';
 import type { CommitHold } from '../counter/ops/commit-hold.ts';
 import { isRejectedByPlan } from '../counter/result.ts';
-import { REMEMBERED_REJECTIONS } from '../limits.ts';
+
+/** A node remembers the latest rejection of at least this many customers, and of at most twice as many. Likewise for names without a plan. */
+export const REMEMBERED_REJECTIONS = 4_096;
 
 export interface RememberedRejection {
   /** A Unix time in milliseconds. */

@@ -4,19 +4,20 @@ import { compareNames, earliest } from '../counter/name-order.ts';
 import { zero } from '../counter/register/state.ts';
 import { counterVote, sizeOf } from '../counter/register/vote.ts';
 import type { Engine } from '../engine/engine.ts';
-import {
-  BYTES_PER_PAGE,
-  CATCH_UP_DELAY_TICKS,
-  CATCH_UP_TIMEOUT_TICKS,
-  COUNTERS_PER_PAGE,
-  COUNTERS_PER_SLOW_PAGE,
-  LAZY_FLUSH_SIZE,
-  UNPACED_PAGES,
-} from '../limits.ts';
+import { BYTES_PER_PAGE, COUNTERS_PER_PAGE, LAZY_FLUSH_SIZE, ticks } from '../limits.ts';
 import { compareBallots, compareVotes, higherVote, type NodeId, type VoteId } from '../paxos/ballot.ts';
 import { entryKey } from '../store/store.ts';
 import type { Election } from './election.ts';
 import type { Follower } from './follower.ts';
+
+/** Records in a page for a slow peer, which may keep losing its link and asking again. */
+const COUNTERS_PER_SLOW_PAGE = 512;
+/** How long a node that follows the leader waits for the missing advances before it catches up instead. */
+export const CATCH_UP_DELAY_TICKS = ticks(400);
+/** A page is requested again once a probe that was sent this much later has come back without it. */
+export const CATCH_UP_TIMEOUT_TICKS = ticks(500);
+/** A catch-up fetches this many pages back to back. After that it pauses between pages if clients are writing. */
+export const UNPACED_PAGES = 8;
 
 type CatchUpPage = CatchUpMessage & { readonly type: 'catchUpPage' };
 type EntriesPage = CatchUpMessage & { readonly type: 'entriesPage' };

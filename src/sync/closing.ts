@@ -1,8 +1,11 @@
 import type { ClusterTime } from '../cluster/clocks.ts';
 import { type ClosedTime, currentOf, NOTHING_CLOSED } from '../counter/register/closed-time.ts';
 import type { Engine } from '../engine/engine.ts';
-import { CLOSING_RETRY_TICKS } from '../limits.ts';
+import { ticks } from '../limits.ts';
 import type { Snapshots } from './snapshots.ts';
+
+/** The time between attempts to move the closed time. */
+const CLOSING_RETRY_TICKS = ticks(250);
 
 /** Raises the closed time, and starts a new era after the clocks are set back (docs/internals/protocol.md, "Closed time"). */
 export class Closing {

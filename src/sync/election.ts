@@ -3,16 +3,10 @@ import type { Heartbeat, Nominee, PeerMessage, TermMessage } from '../cluster/me
 import type { Engine } from '../engine/engine.ts';
 import {
   COUNTERS_PER_PAGE,
-  DEGRADED_LEADER_GRACE_TICKS,
-  ELECTION_STAGGER_TICKS,
   FLAPPING_LINK_MS,
-  HEALTHY_LEADER_TICKS,
+  HEARTBEAT_INTERVAL_MS,
   HEARTBEAT_TIMEOUT_MS,
-  IDLE_HEARTBEAT_FACTOR,
-  MAX_DEGRADED_LEADERS,
   MIN_ADAPTIVE_TIMEOUT_TICKS,
-  MIN_TERM_TICKS,
-  PROGRESS_HEARTBEAT_TICKS,
   scaleOf,
   ticks,
 } from '../limits.ts';
@@ -30,6 +24,20 @@ import {
 import { majority, majorityAlive } from '../paxos/environment.ts';
 import { type Candidate, Placement } from './placement.ts';
 import { Term } from './term.ts';
+
+/** After this many degraded leaders in a row, leading itself seems to be the cause, so the next one stays for a while. */
+const MAX_DEGRADED_LEADERS = 2;
+const DEGRADED_LEADER_GRACE_TICKS = ticks(30_000);
+/** A leader that is healthy for this long resets that count. */
+const HEALTHY_LEADER_TICKS = ticks(5_000);
+/** The minimum time between heartbeats that report only progress. It grows with the cluster size, like link timings. */
+export const PROGRESS_HEARTBEAT_TICKS = ticks(HEARTBEAT_INTERVAL_MS);
+/** A heartbeat is repeated after this many of those intervals even if nothing has changed, in case it was lost. */
+export const IDLE_HEARTBEAT_FACTOR = 4;
+/** A node waits this long for each better candidate to start a term before it starts one itself. */
+export const ELECTION_STAGGER_TICKS = ticks(300);
+/** The leader reclaims registers that have their own ballot by starting the next term, at most this often. */
+export const MIN_TERM_TICKS = ticks(1_000);
 
 /** Whether a node has learned what it missed while it was down or had no majority. */
 export type Freshness = 'current' | 'behind';

@@ -3,8 +3,8 @@ import { upperBound } from '../counter/name-order.ts';
 import type { CounterState } from '../counter/register/state.ts';
 import type { Engine } from '../engine/engine.ts';
 import type { LoadedCounter } from '../engine/loaded-counters.ts';
-import { MAX_OPEN_SLOTS } from '../limits.ts';
 import { type Ballot, compareBallots, compareVotes, type Vote } from '../paxos/ballot.ts';
+import { MAX_OPEN_SLOTS } from './term.ts';
 
 interface ReceivedVote {
   readonly loaded: LoadedCounter;

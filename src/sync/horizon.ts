@@ -3,9 +3,12 @@ import type { EntryRow } from '../counter/entries/recent-entries.ts';
 import { groupOf } from '../counter/holds/holds.ts';
 import { zero } from '../counter/register/state.ts';
 import type { Engine } from '../engine/engine.ts';
-import { HORIZON_RETRY_TICKS } from '../limits.ts';
+import { ticks } from '../limits.ts';
 import { compareVotes, type VoteId } from '../paxos/ballot.ts';
 import type { Snapshots, SurveyReply } from './snapshots.ts';
+
+/** The minimum time between the surveys that let a node raise the horizon. It normally needs one per minute. */
+const HORIZON_RETRY_TICKS = ticks(500);
 
 /**
  * Decides how far this node may raise the horizon (docs/internals/protocol.md, "Recovery", rule 4). Recovery needs the decisions of a

@@ -1,15 +1,16 @@
 import type { Heartbeat, Nominee } from '../cluster/messages.ts';
 import type { Engine } from '../engine/engine.ts';
-import {
-  DISTANCE_GAIN_MS,
-  HANDOVER_TIMEOUT_TICKS,
-  MAX_PLACEMENT_BACKOFF_TICKS,
-  MIN_REMOTE_WRITE_MS,
-  PLACEMENT_DELAY_TICKS,
-  SUCCESSOR_LAG_TICKS,
-  scaleOf,
-} from '../limits.ts';
+import { HANDOVER_TIMEOUT_TICKS, scaleOf, ticks } from '../limits.ts';
 import { compareVotes, highestVote, type NodeId, type VoteId } from '../paxos/ballot.ts';
+
+/** How long a node must be the better leader before it takes over. That doubles with each recent attempt, up to the maximum. */
+const PLACEMENT_DELAY_TICKS = ticks(3_000);
+const MAX_PLACEMENT_BACKOFF_TICKS = ticks(300_000);
+/** Distance moves the leader only if it costs the average write this much, and another leader would save this much of it. */
+const MIN_REMOTE_WRITE_MS = 10;
+const DISTANCE_GAIN_MS = 2;
+/** A successor has all commits that are twice this old. */
+const SUCCESSOR_LAG_TICKS = ticks(1_000);
 
 /** What a heartbeat says about its sender's claim to lead. */
 export type Standing = Pick<Heartbeat, 'priority' | 'remoteness' | 'isPinned' | 'nominee'>;

@@ -1,30 +1,39 @@
 import { finalFloor } from '../counter/entries/recent-entries.ts';
 import { isDead } from '../counter/register/state.ts';
 import type { Engine } from '../engine/engine.ts';
-import {
-  ABSENT_VOTER_TIMEOUT_MS,
-  BUSY_PURGE_PAUSE_TICKS,
-  CLOSING_DELAY_MS,
-  CLOSING_INTERVAL_MS,
-  LAZY_FLUSH_SIZE,
-  LAZY_FLUSH_TICKS,
-  MAX_PURGES_PER_TICK,
-  MIN_PURGES_PER_BUSY_TICK,
-  MIN_PURGES_PER_TICK,
-  PURGE_DELAY_MS,
-  PURGE_PAUSE_TICKS,
-  PURGE_TIME_SHARE,
-  PURGES_PER_NEW_RECORD,
-  PURGES_PER_STEP,
-  scaleOf,
-  TICK_MS,
-} from '../limits.ts';
+import { LAZY_FLUSH_SIZE, LAZY_FLUSH_TICKS, PURGE_DELAY_MS, scaleOf, TICK_MS, ticks } from '../limits.ts';
 import { compareBallots, compareVotes, higherVote, type NodeId, type VoteId } from '../paxos/ballot.ts';
 import type { Environment } from '../paxos/environment.ts';
 import type { Register, TypeConfig } from '../paxos/message.ts';
 import type { Chosen, NamedRegister } from '../store/store.ts';
 import type { Closing } from './closing.ts';
 import type { Horizon } from './horizon.ts';
+
+/**
+ * The closed time trails the clock by twice the difference between two synchronized clocks, so it holds up no proposer. A
+ * short-lived counter is still gone before a checkpoint would store it. It grows with the cluster size, like the clock probes.
+ */
+export const CLOSING_DELAY_MS = 2_000;
+/** While counters expire, the closed time moves in steps of this size. Each costs every node a round of messages. */
+const CLOSING_INTERVAL_MS = 250;
+/**
+ * Records examined for purging per tick. The first figure takes most of a slow core, so a backlog gets only the second
+ * while clients are writing.
+ */
+export const MIN_PURGES_PER_TICK = 256;
+export const MIN_PURGES_PER_BUSY_TICK = 32;
+const MAX_PURGES_PER_TICK = 4_096;
+/** Within that range, this many for each record that an average tick creates. More would purge in bursts. */
+const PURGES_PER_NEW_RECORD = 1.3;
+/** While clients are writing, a tick stops purging after this share of the time since the previous tick. */
+const PURGE_TIME_SHARE = 0.3;
+/** Records that are purged between two looks at the clock. */
+export const PURGES_PER_STEP = 32;
+/** The pause after a tick in which no record could be purged, and the same while clients are writing. */
+export const PURGE_PAUSE_TICKS = ticks(250);
+const BUSY_PURGE_PAUSE_TICKS = ticks(50);
+/** Purging waits this long for an unreachable voter. If it returns later, it needs a full resync. */
+export const ABSENT_VOTER_TIMEOUT_MS = 600_000;
 
 interface PurgeOptions {
   readonly engine: Engine;

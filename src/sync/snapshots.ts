@@ -2,12 +2,7 @@ import { FINALIZE, type PageMessage } from '../cluster/messages.ts';
 import { compareNames, earliest } from '../counter/name-order.ts';
 import type { Engine } from '../engine/engine.ts';
 import type { CoreReply, Done } from '../engine/requests.ts';
-import {
-  COUNTERS_PER_READ,
-  MAX_CONCURRENT_SURVEYS,
-  MAX_SNAPSHOT_PAUSE_TICKS,
-  SNAPSHOT_TIMEOUT_TICKS,
-} from '../limits.ts';
+import { SLOW_DISK_TICKS, ticks } from '../limits.ts';
 import {
   compareBallots,
   compareVotes,
@@ -18,6 +13,15 @@ import {
 } from '../paxos/ballot.ts';
 import { isDispensable, majority } from '../paxos/environment.ts';
 import type { Term } from './term.ts';
+
+/** Counters with pending increments that an export lists and commits at a time. */
+export const COUNTERS_PER_READ = 1_024;
+/** The surveys of one node. Exports and reports take at most one per slot, which leaves the rest to imports and purging. */
+export const MAX_CONCURRENT_SURVEYS = 32;
+/** How long an export waits for this node's commit point. That may take a new term and a catch-up. */
+export const SNAPSHOT_TIMEOUT_TICKS = ticks(10_000);
+/** The longest that a node stops handling messages while it flushes for a snapshot. */
+const MAX_SNAPSHOT_PAUSE_TICKS = SLOW_DISK_TICKS;
 
 export type SnapshotFailure = Exclude<CoreReply, { readonly type: 'read' }>;
 type PageReply = PageMessage & { readonly type: 'readPageReply' };

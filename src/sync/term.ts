@@ -4,15 +4,7 @@ import type { CounterState } from '../counter/register/state.ts';
 import { hasEntries, sizeOf } from '../counter/register/vote.ts';
 import type { Engine } from '../engine/engine.ts';
 import type { LoadedCounter } from '../engine/loaded-counters.ts';
-import {
-  ADVANCE_INTERVAL_TICKS,
-  BYTES_PER_PAGE,
-  DISTINCT_SLOTS_PER_ADVANCE,
-  MAX_CONCURRENT_RECOVERIES,
-  MAX_OPEN_SLOTS,
-  SLOTS_PER_ADVANCE,
-  STUCK_TERM_TICKS,
-} from '../limits.ts';
+import { BYTES_PER_PAGE, ticks } from '../limits.ts';
 import {
   type Ballot,
   compareVotes,
@@ -25,6 +17,19 @@ import {
 import { isCaughtUp, isMajority, type OwnTerm } from '../paxos/environment.ts';
 import { knows } from '../paxos/learner.ts';
 import type { CounterRegister } from '../store/store.ts';
+
+/** The leader starts the next term if its commit point makes no progress for this long. */
+export const STUCK_TERM_TICKS = ticks(3_000);
+/** Slots above the commit point that a node keeps in memory. A leader that reaches the limit starts the next term. */
+export const MAX_OPEN_SLOTS = 65_536;
+/** Registers that a leader recovers at the same time. */
+export const MAX_CONCURRENT_RECOVERIES = 1_024;
+/** How often advances go to the nodes that were not asked to vote. Fewer advances mean fewer states of hot counters. */
+export const ADVANCE_INTERVAL_TICKS = ticks(100);
+/** Slots in one advance. A node gets an advance sooner than usual once this many have accumulated. */
+export const SLOTS_PER_ADVANCE = 2_048;
+/** The same if they seem to be of different counters. A longer advance would save nothing, and stall its receiver. */
+const DISTINCT_SLOTS_PER_ADVANCE = 48;
 
 type PromisePage = TermMessage & { readonly type: 'promiseAll' };
 

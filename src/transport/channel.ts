@@ -1,8 +1,10 @@
 /** Sends and receives frames on one connection, and tracks how long each direction has been idle. */
 import type { Duplex } from 'node:stream';
 import { FrameDecoder, FrameError } from '../codec/frame.ts';
-import { MAX_FRAME_BYTES } from '../limits.ts';
 import { receive } from '../net/sockets.ts';
+
+/** The size of a frame. Even a state with MAX_NODES origins takes only a fraction of it. */
+export const MAX_FRAME_BYTES = 16_777_216;
 
 export interface ChannelHandler {
   frame(payload: Buffer): void;

@@ -12,17 +12,11 @@ import type { PeerMessage, Probe, ScriptMessage, Segment } from '../cluster/mess
 import { type LinkState, Suspicion, Topology } from '../cluster/topology.ts';
 import type { Acks } from '../counter/batching/acks.ts';
 import {
-  BUSY_DISK_MS,
   BUSY_UTILIZATION,
   FLAPPING_LINK_MS,
   LINK_PROBE_INTERVAL_MS,
   MAX_DISTANCE_MS,
-  OVERLOAD_NOTICE_INTERVAL_MS,
-  OVERLOAD_NOTICE_TTL_MS,
-  RELAY_DELAY_MS,
   SLOW_COOLDOWN_MS,
-  SLOW_LINK_COOLDOWN_MS,
-  STABLE_LINK_MS,
   scaleOf,
   TICK_MS,
 } from '../limits.ts';
@@ -45,6 +39,18 @@ import type { LinkQueries } from './link-queries.ts';
 import { DelayHistory, Distance, Padding, Prober } from './prober.ts';
 import { atDistance, type LinkTimings } from './timings.ts';
 import { reset, Tunnel } from './tunnel.ts';
+
+/** How often a node that sheds gateways' checks tells its peers, and how long they then consider it overloaded. */
+const OVERLOAD_NOTICE_INTERVAL_MS = 250;
+const OVERLOAD_NOTICE_TTL_MS = 1_000;
+/** A sample of a link's delay includes the time by which flushes take longer than this. */
+const BUSY_DISK_MS = 100;
+/** How long a slow link is bypassed. Only real traffic shows whether it has recovered, and that traffic suffers if not. */
+export const SLOW_LINK_COOLDOWN_MS = 60_000;
+/** How long a node waits before it opens a tunnel. The relay may lose the peer too, or the direct link may come up. */
+const RELAY_DELAY_MS = 250;
+/** A new link must last this long to replace a tunnel, and a tunnel is closed once it has been unused for as long. */
+const STABLE_LINK_MS = 3_000;
 
 /** What the mesh reports to the node. Peers are identified by ID; only hellos carry addresses. */
 export interface MeshListener extends PeerRegistry {

@@ -1,5 +1,8 @@
 /** A bounded queue of encoded messages for a congested link. When it is full, it drops the oldest. */
-import { MAX_OUTBOX_BYTES, MAX_OUTBOX_MESSAGES } from '../limits.ts';
+
+/** The capacity of one peer's outbox. Beyond it, the oldest messages are dropped, which the protocol tolerates. */
+export const MAX_OUTBOX_MESSAGES = 16_384;
+export const MAX_OUTBOX_BYTES = 8_388_608;
 
 export interface OutboxLimits {
   readonly messages: number;

@@ -1,12 +1,15 @@
 /** Short HTTP requests to peers, for anything that must work without a link. */
 import { hostAndPort, nodeEndpoint } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
-import { MAX_PEER_RESPONSE_BYTES, PEER_REQUEST_TIMEOUT_MS } from '../limits.ts';
+import { PEER_REQUEST_TIMEOUT_MS } from '../limits.ts';
 import { httpRequest } from '../net/http-client.ts';
 import { PeerAuthError } from '../net/peer-auth-error.ts';
 import { OPEN, type Security } from '../security/security.ts';
 import { AwakeTimer } from './awake-timer.ts';
 import { FORBIDDEN, HELLO_HEADER } from './hello.ts';
+
+/** The size of a peer's response. Real responses are smaller. */
+export const MAX_PEER_RESPONSE_BYTES = 65_536;
 
 export function peerUrl(node: Address, path: string): string {
   return `http://${hostAndPort(nodeEndpoint(node))}${path}`;

@@ -16,7 +16,7 @@ import {
 } from '../codec/configuration.ts';
 import { OLDEST_VERSION } from '../counter/version.ts';
 import { ERROR_HEADER, PEER_REJECTED } from '../error-codes.ts';
-import { MAX_INVITATION_BODY, MAX_NODES, PEER_REQUEST_TIMEOUT_MS } from '../limits.ts';
+import { MAX_NODES, PEER_REQUEST_TIMEOUT_MS } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import type { Security } from '../security/security.ts';
 import type { LinkAcceptor } from './accept.ts';
@@ -33,6 +33,9 @@ import {
   TOO_EARLY,
 } from './hello.ts';
 import type { RequestPeer } from './peer-client.ts';
+
+/** Bytes in a POST /peer/invitation body: enough for about 20,000 node IDs. */
+export const MAX_INVITATION_BODY = 1_048_576;
 
 export const HELLO_PATH = '/peer/hello';
 export const NONCE_PATH = '/peer/nonce';

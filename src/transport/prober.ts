@@ -1,22 +1,28 @@
 /** Measures the round trip of a link. All times are in milliseconds. */
 import { NO_PAYLOAD, type Probe } from '../cluster/messages.ts';
 import type { LinkState } from '../cluster/topology.ts';
-import {
-  DELAY_RANK,
-  DELAY_RUN,
-  DELAY_SAMPLES,
-  DISTANCE_NOISE_MS,
-  DISTANCE_RANK,
-  DISTANCE_UPPER_RANK,
-  FULL_PACKET_BYTES,
-  HEARTBEAT_TIMEOUT_MS,
-  IDLE_PADDING_INTERVAL_MS,
-  MAX_DISTANCE_MS,
-  NEW_ROUTE_MS,
-  PROBES_PER_PADDING,
-  SLOW_DELAY_FACTOR,
-  WORK_ALLOWANCE,
-} from '../limits.ts';
+import { DISTANCE_NOISE_MS, HEARTBEAT_TIMEOUT_MS, MAX_DISTANCE_MS, SLOW_DELAY_FACTOR } from '../limits.ts';
+
+/** The padding of a link's handshake, which makes it larger than an Ethernet packet. */
+export const FULL_PACKET_BYTES = 1_500;
+/** One probe in this many is padded like a handshake. An idle node pads only one probe per interval, on each link in turn. */
+const PROBES_PER_PADDING = 16;
+export const IDLE_PADDING_INTERVAL_MS = 6_000;
+/**
+ * A link's delay is the tenth highest of its last 24 samples, or the lowest of its last six if that is higher. A TCP retransmission
+ * raises up to four samples, so two of them rarely make a link slow.
+ */
+const DELAY_SAMPLES = 24;
+const DELAY_RANK = 10;
+const DELAY_RUN = 6;
+/** The upper bound of a link's distance is the sixth highest of as many round trips. */
+const DISTANCE_UPPER_RANK = 6;
+/** A link's distance is the lowest that the third lowest of those round trips has been, which one jump of a clock can't lower. */
+const DISTANCE_RANK = 3;
+/** A link whose round trips stay longer for this long has a new route. */
+const NEW_ROUTE_MS = 600_000;
+/** A sample doesn't count this multiple of the CPU time that the longest turn of the event loop took at each end. */
+const WORK_ALLOWANCE = 2;
 
 const INBOX_AGE_BYTES = 2;
 

@@ -4,14 +4,14 @@ import type { ScriptMessage } from '../../../src/cluster/messages.ts';
 import { HEADER_BYTES } from '../../../src/codec/frame.ts';
 import { decodeFrame, scriptFrame } from '../../../src/codec/messages.ts';
 import { byName } from '../../../src/codec/node-table.ts';
+import { MAX_COMMAND_BYTES } from '../../../src/limits.ts';
 import {
-  MAX_COMMAND_BYTES,
-  SCRIPT_CACHE_BYTES,
   SCRIPT_MESSAGES_PER_SECOND,
-  SCRIPT_OVERHEAD_BYTES,
   SCRIPT_SYNC_BYTES,
-} from '../../../src/limits.ts';
-import { ScriptCache, scriptOf } from '../../../src/resp/scripts/cache.ts';
+  ScriptCache,
+  scriptOf,
+} from '../../../src/resp/scripts/cache.ts';
+import { SCRIPT_CACHE_BYTES, SCRIPT_OVERHEAD_BYTES } from '../../../src/resp/scripts/fair-lru.ts';
 import { ScriptMetrics } from '../../../src/statistics/metrics.ts';
 import { IGNORING } from '../../transport/messages.ts';
 

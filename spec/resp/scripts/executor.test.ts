@@ -6,11 +6,16 @@ import { NO_EFFECT, writesOf } from '../../../src/counter/net-effect.ts';
 import { applyOperation, type Operation } from '../../../src/counter/operation.ts';
 import { int64Add } from '../../../src/counter/ops/add.ts';
 import { NOTHING, type Value, visibleValue } from '../../../src/counter/value.ts';
-import { FAST_SCRIPT_STEPS, SCRIPT_STEPS_PER_MS, SCRIPT_WALL_LIMIT_MS } from '../../../src/limits.ts';
+import { SCRIPT_WALL_LIMIT_MS } from '../../../src/limits.ts';
 import { type CounterAction, operationOf, replyTo } from '../../../src/resp/actions.ts';
 import { errorReply, type ScriptableCommand } from '../../../src/resp/definition.ts';
 import { SCRIPTABLE_COMMANDS } from '../../../src/resp/scriptable-commands.ts';
-import { FastBudget, SlowBudget } from '../../../src/resp/scripts/budget.ts';
+import {
+  FAST_SCRIPT_STEPS,
+  FastBudget,
+  SCRIPT_STEPS_PER_MS,
+  SlowBudget,
+} from '../../../src/resp/scripts/budget.ts';
 import { scriptOf } from '../../../src/resp/scripts/cache.ts';
 import { Executor } from '../../../src/resp/scripts/executor.ts';
 import type { JobOutcome, ScriptCall, ScriptRound } from '../../../src/resp/scripts/round.ts';

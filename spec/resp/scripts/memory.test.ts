@@ -1,7 +1,7 @@
 /** On a small node that is short of memory, Lua's threads and cache take their memory from the budget of Redis clients. */
 import test, { type ExecutionContext } from 'ava';
-import { SCRIPT_THREAD_BYTES } from '../../../src/limits.ts';
 import { UNLIMITED } from '../../../src/overload/connection-limits.ts';
+import { SCRIPT_THREAD_BYTES } from '../../../src/resp/scripts/threads.ts';
 import { OPEN } from '../../../src/security/security.ts';
 import { ALL, tokensOf } from '../../auth/access.ts';
 import { eventually } from '../../cluster/processes.ts';

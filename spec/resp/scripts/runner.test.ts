@@ -8,12 +8,7 @@ import { applyOperation } from '../../../src/counter/operation.ts';
 import { int64Add } from '../../../src/counter/ops/add.ts';
 import { GET } from '../../../src/counter/ops/get.ts';
 import type { IfUnchanged } from '../../../src/counter/ops/if-unchanged.ts';
-import {
-  MAX_RESERVING_ROUND_MS,
-  MAX_WAITING,
-  SCRIPT_QUEUE_TIMEOUT_MS,
-  SCRIPTS_PER_ROUND,
-} from '../../../src/limits.ts';
+import { MAX_WAITING, SCRIPT_QUEUE_TIMEOUT_MS } from '../../../src/limits.ts';
 import type {
   JobOutcome,
   RoundOutcome,
@@ -21,7 +16,12 @@ import type {
   ScriptRound,
   ThreadName,
 } from '../../../src/resp/scripts/round.ts';
-import { ScriptCaller, ScriptRunner } from '../../../src/resp/scripts/runner.ts';
+import {
+  MAX_RESERVING_ROUND_MS,
+  SCRIPTS_PER_ROUND,
+  ScriptCaller,
+  ScriptRunner,
+} from '../../../src/resp/scripts/runner.ts';
 import { metered, ProtocolMetrics, ScriptMetrics } from '../../../src/statistics/metrics.ts';
 import { type Intercept, plain, TestService } from '../../node/test-service.ts';
 

@@ -4,7 +4,7 @@ import { promisify } from 'node:util';
 import test from 'ava';
 import { int64Add } from '../../../src/counter/ops/add.ts';
 import { NOTHING, type Value } from '../../../src/counter/value.ts';
-import { MAX_THREAD_SCRIPT_BYTES, SCRIPT_QUEUE_TIMEOUT_MS, SCRIPT_SLICE_MS } from '../../../src/limits.ts';
+import { SCRIPT_QUEUE_TIMEOUT_MS } from '../../../src/limits.ts';
 import { type Action, type ActionTarget, runActions } from '../../../src/resp/actions.ts';
 import { FastBudget } from '../../../src/resp/scripts/budget.ts';
 import { scriptOf } from '../../../src/resp/scripts/cache.ts';
@@ -18,8 +18,9 @@ import {
   type ThreadRequest,
 } from '../../../src/resp/scripts/messages.ts';
 import type { Interpreter, RoundOutcome, ScriptRound, ThreadName } from '../../../src/resp/scripts/round.ts';
-import { ScriptScheduler } from '../../../src/resp/scripts/scheduler.ts';
+import { SCRIPT_SLICE_MS, ScriptScheduler } from '../../../src/resp/scripts/scheduler.ts';
 import { createInterpreter } from '../../../src/resp/scripts/threads.ts';
+import { MAX_THREAD_SCRIPT_BYTES } from '../../../src/runtime/memory.ts';
 import { ENGINE } from '../../lua/engine.ts';
 import { callOf, jobOf, roundOf } from './rounds.ts';
 

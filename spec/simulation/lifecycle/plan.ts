@@ -1,4 +1,4 @@
-import { RECOVERY_DELAY_TICKS } from '../../../src/limits.ts';
+import { RECOVERY_DELAY_TICKS } from '../../../src/api/recovery.ts';
 import type { NodeId } from '../../../src/paxos/ballot.ts';
 import type { RandomState, SeededRandom } from '../../history/random.ts';
 import { changes } from '../changes.ts';

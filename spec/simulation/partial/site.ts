@@ -2,7 +2,6 @@
 import { allOrNothing } from '../../../src/api/all-or-nothing.ts';
 import type { CounterRequest, Execute, Result } from '../../../src/api/execute.ts';
 import { HEADER_BYTES } from '../../../src/codec/frame.ts';
-import { HANDSHAKE_TIMEOUT_MS, MAX_DIAL_BACKOFF_MS } from '../../../src/limits.ts';
 import { readinessOf } from '../../../src/membership/report.ts';
 import type { Core } from '../../../src/node/core.ts';
 import { submit } from '../../../src/node/service.ts';
@@ -10,7 +9,7 @@ import type { NodeId } from '../../../src/paxos/ballot.ts';
 import type { ChannelHandler, Connection } from '../../../src/transport/channel.ts';
 import { dials, hello, type LinkSettings, type PeerRegistry } from '../../../src/transport/hello.ts';
 import { Mesh } from '../../../src/transport/mesh.ts';
-import { linkTimings } from '../../../src/transport/timings.ts';
+import { HANDSHAKE_TIMEOUT_MS, linkTimings, MAX_DIAL_BACKOFF_MS } from '../../../src/transport/timings.ts';
 import { REASONS } from '../../api/cluster.ts';
 import { EventQueue } from '../agenda.ts';
 import { History } from '../history.ts';

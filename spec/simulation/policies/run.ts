@@ -1,8 +1,9 @@
 /** Runs in which plans change while clients write and a job bills them (docs/internals/protocol.md, "Assignments" to "Credits"). */
 
 import { isUnfinishedGroup } from '../../../src/counter/holds/hold-groups.ts';
+import { MAX_HOLD_DELAY_MS } from '../../../src/counter/limits/meters.ts';
 import type { CounterState } from '../../../src/counter/register/state.ts';
-import { FINAL_AFTER_MS, MAX_CLOCK_SKEW_MS, MAX_HOLD_DELAY_MS } from '../../../src/limits.ts';
+import { FINAL_AFTER_MS, MAX_CLOCK_SKEW_MS } from '../../../src/limits.ts';
 import type { NodeId, Vote } from '../../../src/paxos/ballot.ts';
 import { EventQueue } from '../agenda.ts';
 import { Cluster } from '../cluster.ts';

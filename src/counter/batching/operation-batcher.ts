@@ -1,10 +1,4 @@
-import {
-  KEYED_COMMAND_TIMEOUT_MS,
-  KEYS_PER_BATCH,
-  OPERATIONS_PER_BATCH,
-  SHORT_QUEUE,
-  TICK_MS,
-} from '../../limits.ts';
+import { KEYS_PER_BATCH, OPERATIONS_PER_BATCH, TICK_MS } from '../../limits.ts';
 import type { Vote, VoteId } from '../../paxos/ballot.ts';
 import { earlier, majorityAlive } from '../../paxos/environment.ts';
 import type { Register } from '../../paxos/message.ts';
@@ -40,6 +34,7 @@ import {
   type CounterTypes,
   closedValue,
   dependsOnTime,
+  KEYED_COMMAND_TIMEOUT_MS,
   lastAppliedBatch,
   type OperationBatch,
   outcomeOf,
@@ -58,6 +53,12 @@ import {
   submit,
   timesOut,
 } from './delivery.ts';
+
+/**
+ * In commit timeouts: how long adds with a key may wait once their counter is overloaded. That ends when none has waited so long for
+ * `calm`, or after `longest`, because the retries of a pool of workers could keep it up forever.
+ */
+export const SHORT_QUEUE = { wait: 1 / 4, calm: 1, longest: 10 };
 
 interface AppliedOperation extends Pick<WithVerdict, 'verdict'> {
   readonly type: 'applied';

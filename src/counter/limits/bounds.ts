@@ -1,13 +1,7 @@
 /** Admission: whether an amount fits within a request's bounds and rate limits. Additions and holds share this rule. */
 
 import { type ByteReader, type ByteWriter, MalformedError } from '../../bytes.ts';
-import {
-  CONTENTION_RETRY_MS,
-  MAX_LIMITS,
-  MAX_METERS,
-  MAX_RESTRICTED_METERS,
-  MAX_THRESHOLDS,
-} from '../../limits.ts';
+import { MAX_LIMITS, MAX_METERS, MAX_RESTRICTED_METERS, MAX_THRESHOLDS } from '../../limits.ts';
 import {
   booked,
   chargedWithoutPlan,
@@ -53,6 +47,9 @@ import {
   usedIn,
   withHigherRate,
 } from './meters.ts';
+
+/** When to retry a request that was rejected only because of all-or-nothing requests in flight. */
+const CONTENTION_RETRY_MS = 1_000;
 
 export interface Bounds {
   readonly min: bigint | null;

@@ -5,11 +5,10 @@
 import type { ByteReader, ByteWriter } from '../../bytes.ts';
 import { MalformedError } from '../../bytes.ts';
 import {
-  CLOCK_SET_BACK_MS,
   FINAL_AFTER_MS,
   MAX_CALENDAR_BYTES,
   MAX_HISTORY,
-  MAX_HOLD_DELAY_MS,
+  MAX_HOLD_OVERRUN_MS,
   MAX_TIME_MS,
   MAX_WINDOW_MS,
 } from '../../limits.ts';
@@ -29,6 +28,11 @@ import {
   type PeriodEnds,
   zoneSpreadOf,
 } from './calendar.ts';
+
+/** By how much a hold can delay its period's finality. Its expiry is rounded up by at most an eighth of its TTL. */
+export const MAX_HOLD_DELAY_MS = (9 * MAX_HOLD_OVERRUN_MS) / 8;
+/** A calendar window that starts this far in the future was opened before the clocks were set back. */
+export const CLOCK_SET_BACK_MS = 60_000;
 
 export type Limit =
   /** At most `max` per window of `length` milliseconds. The first request starts a window. */

@@ -6,16 +6,7 @@
  * however often it is sent, forwarded or proposed.
  */
 
-import {
-  KEYED_COMMAND_TIMEOUT_MS,
-  MAX_BATCH_VERDICTS_BYTES,
-  MAX_CLOSED_PERIODS,
-  MAX_LIMITS,
-  MAX_LINES,
-  MAX_LONG_TOTALS_BYTES,
-  MAX_VERDICTS_BYTES,
-  PURGE_DELAY_MS,
-} from '../../limits.ts';
+import { MAX_CLOSED_PERIODS, MAX_LIMITS, MAX_LINES, PURGE_DELAY_MS } from '../../limits.ts';
 import { compareVotes, type NodeId, type VoteId } from '../../paxos/ballot.ts';
 import type { Acknowledged } from '../../paxos/environment.ts';
 import { compareNumbers, type SequenceNumber } from '../../paxos/message.ts';
@@ -53,6 +44,14 @@ import {
   withEndsUntil,
 } from '../value.ts';
 import { type ClosedTimes, closedFor, currentOf } from './closed-time.ts';
+
+/** The space that totals with more than MAX_OPERATION_DIGITS digits may take in a state. */
+const MAX_LONG_TOTALS_BYTES = 10_540;
+/** Proposers ignore an operation with a key this long after its origin received it. It must be below MIN_RETENTION_MS. */
+export const KEYED_COMMAND_TIMEOUT_MS = 60_000;
+/** The space that verdicts on operations with a key may take in a state: for one batch, and for all. */
+export const MAX_BATCH_VERDICTS_BYTES = 3_000;
+export const MAX_VERDICTS_BYTES = 8_000;
 
 /** Identifies a batch within its origin. One sequence covers all counters. */
 export type BatchNumber = SequenceNumber;

@@ -8,7 +8,7 @@ import { isReplay, promisedOutcome } from '../../api/outcome.ts';
 import { admit } from '../../counter/limits/bounds.ts';
 import { GET_HOLD } from '../../counter/ops/get-hold.ts';
 import type { Rejected } from '../../counter/result.ts';
-import { GENERATED_KEY_RETENTION_MS, MAX_ALL_OR_NOTHING } from '../../limits.ts';
+import { MAX_ALL_OR_NOTHING } from '../../limits.ts';
 import { quote } from '../../observe/quote.ts';
 import { integer } from '../../policy/syntax.ts';
 import { authorize } from '../authorization.ts';
@@ -30,6 +30,9 @@ import {
 } from './parameters.ts';
 import { annotate, headroomOf, OVER_LIMIT, rejectionResponse } from './quotas.ts';
 import { failureResponse, heldOf, type NodeInfo, operationResponse } from './values.ts';
+
+/** The retention of the key that a node generates for an all-or-nothing request that has none. */
+export const GENERATED_KEY_RETENTION_MS = 300_000;
 
 /** Validates the whole request and checks every permission before it touches any counter. */
 export async function serveAllOrNothing(

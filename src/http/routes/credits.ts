@@ -14,7 +14,7 @@ import type { GrantCredits } from '../../counter/ops/grant.ts';
 import { REVOKE } from '../../counter/ops/revoke.ts';
 import type { Rejected } from '../../counter/result.ts';
 import type { ErrorCode } from '../../error-codes.ts';
-import { MAX_CREDIT_EXPIRIES, MAX_KEY_USAGE_FOR_CREDITS } from '../../limits.ts';
+import { MAX_CREDIT_EXPIRIES } from '../../limits.ts';
 import { quote } from '../../observe/quote.ts';
 import type { Outcomes } from '../../statistics/metrics.ts';
 import { invalid } from '../errors.ts';
@@ -27,6 +27,9 @@ import { keyProblem, replayed } from './keys.ts';
 import { onlyReply, operationRequest } from './operations.ts';
 import { bodyInteger, parseTime } from './parameters.ts';
 import { byNode, failureResponse } from './values.ts';
+
+/** The multiple of --max-keys up to which grants and revocations are still stored, because money has changed hands for them. */
+const MAX_KEY_USAGE_FOR_CREDITS = 1.1;
 
 /** Later times have no form in RFC 3339. */
 const YEAR_10000 = Date.UTC(10_000, 0);

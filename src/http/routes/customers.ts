@@ -10,14 +10,7 @@ import { applyOperation, type Operation } from '../../counter/operation.ts';
 import type { Assign, Change, WithVerdict } from '../../counter/ops/assign.ts';
 import type { SetValue } from '../../counter/ops/set.ts';
 import { type CounterState, valueIn } from '../../counter/register/state.ts';
-import {
-  COUNTERS_PER_LIST,
-  DASHBOARD_PAGE,
-  DASHBOARD_TOP,
-  MAX_NAME_BYTES,
-  MAX_POLICIES_FOR_SPELLINGS,
-  SEEKS_PER_TURN,
-} from '../../limits.ts';
+import { COUNTERS_PER_LIST, MAX_NAME_BYTES } from '../../limits.ts';
 import { quote } from '../../observe/quote.ts';
 import { assignmentJson } from '../../policy/assignment.ts';
 import { boundsJson } from '../../policy/bounds.ts';
@@ -33,12 +26,18 @@ import type { HttpResponse } from '../response.ts';
 import type { App, Call, Route } from '../route.ts';
 import { anyPolicyOf, type Copy, type Details, detailsOf, readCopy } from './activity.ts';
 import { serveSet } from './counters.ts';
-import { onlyJson, queryPeers, textParameter } from './dashboard.ts';
+import { DASHBOARD_TOP, onlyJson, queryPeers, textParameter } from './dashboard.ts';
 import { AFTER, nameParameter, scanning } from './lists.ts';
 import { bodyInteger } from './parameters.ts';
 import { withBody } from './plans.ts';
 import type { RoundRobin } from './round-robin.ts';
 import { failureResponse, unavailableResponse } from './values.ts';
+
+/** The customers on one page of a search. */
+export const DASHBOARD_PAGE = 20;
+/** A search seeks once for each policy and spelling. With more policies, it tries only the text as it was typed. */
+const MAX_POLICIES_FOR_SPELLINGS = 100;
+const SEEKS_PER_TURN = 8;
 
 const SEARCH = nameParameter('search', "The start of a name, with or without its policy's prefix.", 'acme');
 const PATCH = textParameter('patch', 'A merge patch of the assignment.');

@@ -3,15 +3,7 @@
  * behalf, and the page shows the cluster from this node's point of view.
  */
 import type { Agent } from 'node:http';
-import {
-  DASHBOARD_PEER_TIMEOUT_MS,
-  DASHBOARD_TOP,
-  DEFAULT_TOP,
-  MAX_CONCURRENT_DASHBOARD_QUERIES,
-  MAX_DASHBOARD_RESPONSE_BYTES,
-  QUERY_ROUND_TRIPS,
-  sharesOf,
-} from '../../limits.ts';
+import { DEFAULT_TOP, MAX_DASHBOARD_RESPONSE_BYTES, QUERY_ROUND_TRIPS, sharesOf } from '../../limits.ts';
 import { httpRequest } from '../../net/http-client.ts';
 import { Pool } from '../../overload/pool.ts';
 import type { Top } from '../../statistics/activity.ts';
@@ -25,6 +17,13 @@ import { historyOf, type TopReport } from './activity.ts';
 import { DASHBOARD_FILES, dashboardFile } from './dashboard-files.ts';
 import { LIST_PARAMETERS, PREFIX, serveList } from './lists.ts';
 import { statusOf } from './status.ts';
+
+/** How long a dashboard query waits for a peer. */
+export const DASHBOARD_PEER_TIMEOUT_MS = 250;
+/** Dashboard queries that one node forwards to its peers at once. Each takes a connection to every peer. */
+export const MAX_CONCURRENT_DASHBOARD_QUERIES = 32;
+/** The length of the dashboard's lists of the hottest and the most rejected counters. */
+export const DASHBOARD_TOP = 5;
 
 /** The only paths that a node queries on another's behalf. Its connections are trusted with more, such as `/peer/`. */
 const RELAYED_PATH =

@@ -10,8 +10,6 @@ import {
   MAX_CONCURRENT_LISTS,
   MAX_NAME_BYTES,
   sharesOf,
-  UNFINISHED_LISTS_SHARE,
-  UNFINISHED_LISTS_TOKENS,
 } from '../../limits.ts';
 import { OVERHEAD_BYTES } from '../../overload/memory-budget.ts';
 import { Pool } from '../../overload/pool.ts';
@@ -25,6 +23,11 @@ import { type App, type Call, perApp, type Route } from '../route.ts';
 import { type PlanEntry, planEntryOf } from './plans.ts';
 import { RoundRobin } from './round-robin.ts';
 import { availableOf, stockOf, unavailableResponse } from './values.ts';
+
+/** Once the unfinished pages of lists take this share of the HTTP buffers, each token completes one at a time. */
+const UNFINISHED_LISTS_SHARE = 1 / 8;
+/** The tokens that may complete a page at the same time. */
+const UNFINISHED_LISTS_TOKENS = 4;
 
 export function nameParameter(name: string, description: string, example: string): Parameter<string> {
   const parse = (text: string) => {

@@ -4,19 +4,18 @@ import { pipeline } from 'node:stream/promises';
 import type { Context } from 'koa';
 import type { OpenSnapshot } from '../../api/execute.ts';
 import { unavailable } from '../../api/reasons.ts';
-import {
-  MAX_SNAPSHOT_AGE_MS,
-  MAX_STALLS,
-  type PoolLimits,
-  RANKS,
-  SLOT_TIMEOUT_MS,
-  STALL_CHECK_INTERVAL_MS,
-} from '../../limits.ts';
+import { MAX_SNAPSHOT_AGE_MS, type PoolLimits, RANKS } from '../../limits.ts';
 import { type Holder, Pool, type Refusal } from '../../overload/pool.ts';
 import type { Headers } from '../response.ts';
 import { type KoaRoute, perApp } from '../route.ts';
 import { RoundRobin } from './round-robin.ts';
 import { unavailableResponse } from './values.ts';
+
+/** How long a request waits for a slot that other tokens hold. */
+const SLOT_TIMEOUT_MS = 10_000;
+/** While one waits, the running ones are checked this often, and can be aborted once this many checks found their clients behind. */
+const STALL_CHECK_INTERVAL_MS = 250;
+const MAX_STALLS = 8;
 
 export const snapshotTurns = perApp(() => new RoundRobin());
 

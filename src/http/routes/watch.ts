@@ -5,9 +5,11 @@ import type { NodeService } from '../../api/service.ts';
 import { slotToken } from '../../api/slot.ts';
 import type { Client } from '../../auth/access.ts';
 import { visibleValue } from '../../counter/value.ts';
-import { WATCH_HEARTBEAT_INTERVAL_MS } from '../../limits.ts';
 import { sendResponse } from '../response.ts';
 import { type Amount, failureResponse, stockOf } from './values.ts';
+
+/** The heartbeat of an idle watch: half the proxy timeout that docs/setup.md recommends. */
+export const WATCH_HEARTBEAT_INTERVAL_MS = 5_000;
 
 export const EVENT_STREAM = 'text/event-stream';
 /** `X-Accel-Buffering` tells nginx to forward each event immediately. */

@@ -1,13 +1,16 @@
 /** Decides how long a job may run on each thread. Work is measured in steps (see lua/metering.ts). */
-import {
-  FAST_SCRIPT_STEPS,
-  FREE_SCRIPT_STEPS,
-  SCRIPT_CPU_LIMIT_MS,
-  SCRIPT_STEPS_PER_MS,
-  SCRIPT_STEPS_PER_ROUND,
-  SCRIPT_WALL_LIMIT_MS,
-} from '../../limits.ts';
+import { SCRIPT_CPU_LIMIT_MS, SCRIPT_WALL_LIMIT_MS } from '../../limits.ts';
 import { LimitExceeded } from '../../lua/machine.ts';
+
+/**
+ * The fast thread counts steps, which take a few nanoseconds each. Every script gets the free steps. It may take
+ * FAST_SCRIPT_STEPS more, but a connection earns only SCRIPT_STEPS_PER_MS of those.
+ */
+const FREE_SCRIPT_STEPS = 20_000;
+export const FAST_SCRIPT_STEPS = 400_000;
+export const SCRIPT_STEPS_PER_MS = 5_000;
+/** A round starts no further scripts after this many steps. */
+export const SCRIPT_STEPS_PER_ROUND = 1_000_000;
 
 export interface Budget {
   /** Starts a job with this many scripts. A compilation has no caller. */

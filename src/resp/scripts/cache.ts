@@ -5,18 +5,19 @@
  */
 import { hash } from 'node:crypto';
 import type { ScriptMessage } from '../../cluster/messages.ts';
-import {
-  RETRY_ROUND_TRIPS,
-  SCRIPT_BYTES_PER_MESSAGE,
-  SCRIPT_MESSAGES_PER_SECOND,
-  SCRIPT_OVERHEAD_BYTES,
-  SCRIPT_PEER_TIMEOUT_MS,
-  SCRIPT_SYNC_BYTES,
-} from '../../limits.ts';
+import { RETRY_ROUND_TRIPS } from '../../limits.ts';
 import type { NodeId } from '../../paxos/ballot.ts';
 import type { ScriptMetrics } from '../../statistics/metrics.ts';
-import { FairLru } from './fair-lru.ts';
+import { FairLru, SCRIPT_OVERHEAD_BYTES } from './fair-lru.ts';
 import type { Script } from './round.ts';
+
+/** The recently used scripts that a node sends to a peer when their link comes up, including their overhead. */
+export const SCRIPT_SYNC_BYTES = 524_288;
+/** How often a token can make a node push or fetch a script. A long script counts as several messages. */
+export const SCRIPT_MESSAGES_PER_SECOND = 100;
+const SCRIPT_BYTES_PER_MESSAGE = 4_096;
+/** How long SCRIPT LOAD, SCRIPT FLUSH and a cache miss wait for peers. */
+const SCRIPT_PEER_TIMEOUT_MS = 500;
 
 /** `source` has one character per byte. */
 export function scriptOf(source: string): Script {

@@ -2,23 +2,21 @@
 
 import type { NetEffect } from '../../counter/net-effect.ts';
 import type { OperationResult } from '../../counter/result.ts';
-import {
-  FAST_SCRIPT_HEAP_BYTES,
-  MAX_SCRIPT_REPLY_DEPTH,
-  MAX_SCRIPT_STRING_BYTES,
-  SCRIPT_CPU_LIMIT_MS,
-  SCRIPT_STEPS_PER_ROUND,
-} from '../../limits.ts';
+import { MAX_SCRIPT_REPLY_DEPTH, MAX_SCRIPT_STRING_BYTES, SCRIPT_CPU_LIMIT_MS } from '../../limits.ts';
 import { LimitExceeded, type LuaModule } from '../../lua/machine.ts';
 import { type LuaOutcome, Sandbox } from '../../lua/sandbox.ts';
 import { MEMORY } from '../../runtime/memory.ts';
 import { error } from '../reply.ts';
 import type { Budget } from './budget.ts';
+import { SCRIPT_STEPS_PER_ROUND } from './budget.ts';
 import { errorOf, ReplyWriter } from './conversions.ts';
 import { Draft } from './draft.ts';
 import { type Execution, librariesFor } from './redis-library.ts';
 import type { Failures, Job, JobOutcome, Script, ScriptCall, ScriptRound, ThreadName } from './round.ts';
 import { programOf } from './shebang.ts';
+
+/** The Lua heap of the fast thread. */
+const FAST_SCRIPT_HEAP_BYTES = 4_194_304;
 
 export interface Executed {
   readonly jobs: readonly JobOutcome[];

@@ -1,5 +1,8 @@
-import { SCRIPT_CACHE_BYTES, SCRIPT_OVERHEAD_BYTES } from '../../limits.ts';
 import type { Script } from './round.ts';
+
+/** The capacity of each of the script cache's two lists. The overhead of each script also limits them to 4,096 scripts. */
+export const SCRIPT_CACHE_BYTES = 8_388_608;
+export const SCRIPT_OVERHEAD_BYTES = 2_048;
 
 interface OwnedScripts {
   /** By SHA-1, starting with the least recently used. */

@@ -12,11 +12,16 @@ import { isWriteOperation } from '../../counter/operation.ts';
 import { type IfUnchanged, observed } from '../../counter/ops/if-unchanged.ts';
 import type { OperationResult } from '../../counter/result.ts';
 import { NOTHING, type Value } from '../../counter/value.ts';
-import { MAX_RESERVING_ROUND_MS, SCRIPT_QUEUE_TIMEOUT_MS, SCRIPTS_PER_ROUND } from '../../limits.ts';
+import { SCRIPT_QUEUE_TIMEOUT_MS } from '../../limits.ts';
 import { MEMORY } from '../../runtime/memory.ts';
 import type { ScriptMetrics } from '../../statistics/metrics.ts';
 import { NameMap } from '../../store/name-map.ts';
 import type { Failures, Interpreter, Job, JobOutcome, RoundOutcome, ThreadName } from './round.ts';
+
+/** The scripts of one counter that run and are committed together. */
+export const SCRIPTS_PER_ROUND = 256;
+/** A round on the slow thread that takes longer can't reserve its counter, because all other writers would wait for it. */
+export const MAX_RESERVING_ROUND_MS = 50;
 
 /** A connection that sends scripts. */
 export class ScriptCaller {

@@ -1,5 +1,5 @@
 /** The requests that wait for one thread. Callers take turns, so that a deep pipeline delays only its own connection. */
-import { SCRIPT_QUEUE_TIMEOUT_MS, SCRIPT_SLICE_MS } from '../../limits.ts';
+import { SCRIPT_QUEUE_TIMEOUT_MS } from '../../limits.ts';
 import type { Executor } from './executor.ts';
 import {
   MessageReader,
@@ -8,6 +8,9 @@ import {
   type ThreadRequest,
   writeOutcome,
 } from './messages.ts';
+
+/** How long a script thread works before it sends its results and looks for new requests. */
+export const SCRIPT_SLICE_MS = 2;
 
 interface WaitingRequest {
   readonly id: number;

@@ -1,6 +1,5 @@
 /** The main thread's side of the threads that run Lua. It loads no Lua code itself. */
 import { Worker } from 'node:worker_threads';
-import { SCRIPT_THREAD_ADDRESS_BYTES, SCRIPT_THREAD_BYTES, SCRIPT_THREAD_TIMEOUT_MS } from '../../limits.ts';
 import { freeAddressSpace } from '../../runtime/ulimit.ts';
 import {
   MessageReader,
@@ -11,6 +10,13 @@ import {
 } from './messages.ts';
 import type { Interpreter, Job, JobOutcome, RoundOutcome, Script, ScriptRound, ThreadName } from './round.ts';
 import { BUSY, NO_ADDRESS_SPACE, STOPPED } from './thread-failures.ts';
+
+/** A script thread that has work but sends nothing for this long is replaced. An idle slow thread exits. */
+export const SCRIPT_THREAD_TIMEOUT_MS = 15_000;
+/** The measured memory of a script thread, including FAST_SCRIPT_HEAP_BYTES of Lua values. */
+export const SCRIPT_THREAD_BYTES = 16_777_216;
+/** Under `ulimit -v`, a script thread starts only if this much address space is left. */
+const SCRIPT_THREAD_ADDRESS_BYTES = 805_306_368;
 
 const WORKER = new URL('./script.worker.ts', import.meta.url);
 
