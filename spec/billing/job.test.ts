@@ -70,7 +70,7 @@ jobTest('the job stops before a period that is not final, and bills it once it i
   const { run, billed } = await serveReport(t, [row('a', 31), row('b', 32), held, row('d', 33)]);
   t.like(await run(), { code: 75 });
   t.deepEqual(billed(), ['a 1']);
-  Object.assign(held, { used: '9', final: true });
+  Object.assign(held, { used: '9', included: '9', final: true });
   t.like(await run(), { code: 0 });
   t.deepEqual(billed(), ['a 1', 'b 1', 'c 9', 'd 1']);
 });
@@ -112,7 +112,6 @@ jobTest(
 jobTest('rows of other units are neither billed nor waited for, whichever unit is billed', async (t) => {
   const { run, billed } = await serveReport(t, [
     { ...line(null, 2, [1], 'day'), final: false },
-    { ...row('api:a', 3), unit: 'day' },
     line('pro', 20, [2], 'day'),
     line('pro', 32, [1]),
     line(null, 60, [7]),

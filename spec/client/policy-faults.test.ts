@@ -39,7 +39,7 @@ test('a dead node does not hide that the others lack the plan', async (t) => {
 });
 
 test('a report fails over before its first row, but never after it', async (t) => {
-  const row = '{"name":"a","used":"5","held":"0"}\n';
+  const row = '{"name":"a","used":"5","held":"0","included":"5","credited":"0","over":"0"}\n';
   const report =
     (text: string): Responder =>
     () =>

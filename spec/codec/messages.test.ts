@@ -10,6 +10,7 @@ import { byName } from '../../src/codec/node-table.ts';
 import { MAX_SLOTS_PER_RANGE } from '../../src/codec/term-messages.ts';
 import { zero } from '../../src/counter/register/state.ts';
 import { counterVote, withId } from '../../src/counter/register/vote.ts';
+import { OLDEST_VERSION } from '../../src/counter/version.ts';
 import { FRAME_TARGET_BYTES, MAX_NAME_BYTES } from '../../src/limits.ts';
 import { MAX_FRAME_BYTES } from '../../src/transport/channel.ts';
 import { isFull } from '../extent.ts';
@@ -138,7 +139,7 @@ const ballot = fields(1, 1, 0, 1);
 const perRegister = fields(1, 1, 1, 1);
 const id = fields(ballot, 2);
 const prepare = fields(2, c, ballot);
-const noAcks = fields(1, 0, 0, 0);
+const noAcks = fields(1, 0, OLDEST_VERSION, 0, 0, 0);
 const long = 'x'.repeat(MAX_NAME_BYTES + 1);
 const malformed: readonly [string, Buffer, RegExp][] = [
   ['an unknown code', fields(99, c, ballot), /^message code: expected a known code, found 99/],

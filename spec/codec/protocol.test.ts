@@ -7,6 +7,7 @@ import * as codec from '../../src/codec/protocol.ts';
 import { decodeNumber, encodeNumber } from '../../src/codec/protocol.ts';
 import { decodeContent, encodeContent, ID_LENGTH } from '../../src/counter/entries/entry.ts';
 import { decodeVerdicts } from '../../src/counter/entries/keys.ts';
+import { OLDEST_VERSION } from '../../src/counter/version.ts';
 import { KEYS_PER_BATCH } from '../../src/limits.ts';
 import * as arbitrary from './arbitraries.ts';
 import { fields, written } from './written.ts';
@@ -66,7 +67,7 @@ for (const [what, decode, encoded, message] of [
   [
     'a second ack number of an origin',
     codec.decodeAcks,
-    fields(0, 0, 2, 0, 'a', 1, 1, 0, 'a', 1, 2),
+    fields(0, OLDEST_VERSION, 0, 0, 2, 0, 'a', 1, 1, 0, 'a', 1, 2),
     /^ack numbers: expected each origin once, found "a"$/,
   ],
   [

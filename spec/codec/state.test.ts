@@ -159,7 +159,7 @@ test('the building blocks of the malformed states below are valid', (t) => {
 for (const [what, bytes, message] of [
   ['a truncated record', fields(ONE, 2, 0, 'a', 1), /^sequence: expected more bytes/],
   ['a missing record', fields(TWO, 2, sum), /^batch record tag: expected more bytes/],
-  ['an unknown tag', fields(ONE, 2, 96, 'a', 1, 1, 2), /^batch record tag: .* below 96/],
+  ['an unknown tag', fields(ONE, 2, 32, 'a', 1, 1, 2), /^batch record tag: .* below 32/],
   [
     'two sums of one origin',
     fields(TWO, 4, sum, sum),

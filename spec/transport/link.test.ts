@@ -136,8 +136,8 @@ test('a frame carries only the ack numbers that changed, and the receiver gets a
   );
   t.is(deliveries[2]?.acks, deliveries[1]?.acks);
   const [bare = 0, , unchanged, oneChanged] = sizes;
-  // The code, the horizon, the floor, the count, the origin and the two parts of its number take one byte each.
-  t.deepEqual([unchanged, oneChanged], [bare, bare + 7]);
+  // The code, the horizon, the version, the floor, two counts, the origin and the two parts of its number take one byte each.
+  t.deepEqual([unchanged, oneChanged], [bare, bare + 9]);
 });
 
 test('the ack numbers of a dropped message arrive with the next message that is delivered', (t) => {
