@@ -3,7 +3,7 @@
 
 import { globSync, readFileSync } from 'node:fs';
 import { createRequire, stripTypeScriptTypes } from 'node:module';
-import { basename, dirname, join, relative } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { arch, platform } from 'node:process';
 import { fileURLToPath } from 'node:url';
 import commonjs from '@rollup/plugin-commonjs';
@@ -199,28 +199,16 @@ function onwarn(warning, warn) {
   warn(warning);
 }
 
-// Only a node with `--grpc` loads this chunk.
-const GRPC_CODE = /\/(?:src\/grpc|node_modules\/(?:@grpc|@js-sdsl|@?protobufjs|lodash\.camelcase|long))\//;
-
+// Each dynamic import becomes a chunk, so a command loads only what it uses, and an old Node.js can report its version before it
+// has to parse the rest.
 export default {
   input: { quorate: 'src/quorate.mjs', embedded: 'src/server/embedded.ts', child: 'src/server/child.ts' },
   output: {
     dir: 'dist',
     format: 'es',
     entryFileNames: '[name].mjs',
-    chunkFileNames: '[name].mjs',
+    chunkFileNames: '[name].chunk.mjs',
     assetFileNames: 'assets/[name][extname]',
-    // The entry points are separate chunks so that an old Node.js, which cannot parse the rest, can still report the
-    // version error. So is certificate generation, which takes as long to load as everything else combined, and the
-    // command line, which runs when it is loaded.
-    manualChunks(id) {
-      if (/\/src\/(?:quorate\.mjs|server\/\w+\.ts)$/.test(id)) return null;
-      const isCertificateCode =
-        /\/(?:src\/cli\/cert|node_modules\/(?:@peculiar|asn1js|reflect-metadata|tslib|tsyringe)\/)/;
-      if (isCertificateCode.test(id)) return 'certificates';
-      if (GRPC_CODE.test(id)) return 'grpc';
-      return /^src\/(?:main\.ts|cli\/)/.test(relative(import.meta.dirname, id)) ? 'cli' : 'program';
-    },
   },
   plugins: [
     typescript,

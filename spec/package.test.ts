@@ -59,15 +59,11 @@ test('the package contains only what users need', async (t) => {
     'package.json',
   ]);
   const files = await readdir(join(home, 'dist'));
-  t.deepEqual(files.filter((name) => name !== 'assets').sort(), [
-    'certificates.mjs',
+  t.deepEqual(files.filter((name) => name !== 'assets' && !name.endsWith('.chunk.mjs')).sort(), [
     'child.mjs',
-    'cli.mjs',
     'client',
     'embedded.mjs',
-    'grpc.mjs',
     'licenses.txt',
-    'program.mjs',
     'quorate.mjs',
     'runtime',
     'server',
@@ -298,18 +294,20 @@ test('the package loads its gRPC code only for a node that serves gRPC', async (
   const script = `
     import { registerHooks } from 'node:module';
     const loaded = [];
-    registerHooks({ load: (url, context, next) => (loaded.push(url), next(url, context)) });
+    registerHooks({
+      load(url, context, next) {
+        const module = next(url, context);
+        loaded.push(String(module.source));
+        return module;
+      },
+    });
     const { startNode } = await import('quorate/server');
     for (const grpcPort of [undefined, 0]) {
       await using server = await startNode({ grpcPort });
-      console.log(server.grpcAddress, loaded.some((url) => url.endsWith('/grpc.mjs')));
+      console.log(server.grpcAddress, loaded.some((code) => /gRPC authors|protobuf/.test(code)));
     }`;
   const { stdout } = await execute(process.execPath, ['--eval', script], { cwd: home });
   t.regex(stdout, /^null false\n127\.0\.0\.1:\d+ true\n$/);
-  for (const name of ['quorate', 'server', 'embedded', 'cli', 'program', 'grpc']) {
-    const code = await readFile(join(home, `dist/${name}.mjs`), 'utf8');
-    t.is(/gRPC authors|protobuf|(?:from|import) '\.\/grpc\.mjs'/.test(code), name === 'grpc', name);
-  }
   t.regex(await readFile(join(home, 'dist/licenses.txt'), 'utf8'), /=== @grpc\/grpc-js.*=== protobufjs/s);
 });
 
