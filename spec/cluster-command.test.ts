@@ -73,7 +73,7 @@ test.serial('quorate cluster prints working examples and cleans up on exit', asy
   t.deepEqual(await readdir(temporaries), []);
 });
 
-test.serial('the demo rejects five customers until they are unblocked, even with a dead node', async (t) => {
+slowTest('the demo rejects five customers until they are unblocked, even with a dead node', async (t) => {
   const temporaries = await temporaryDirectory(t);
   // As under `npm start`.
   const environment = { TMPDIR: temporaries, QUORATE_POLICIES: 'examples/policies.yaml' };
@@ -139,7 +139,7 @@ test.serial('quorate cluster uses the given ports, and fails if they are in use'
   await once(child, 'exit');
 });
 
-test.serial('traffic within the cluster ignores proxy settings', async (t) => {
+slowTest('traffic within the cluster ignores proxy settings', async (t) => {
   const proxied: (string | undefined)[] = [];
   const proxy = createServer((request, response) => {
     proxied.push(request.url);
@@ -169,7 +169,7 @@ test.serial('traffic within the cluster ignores proxy settings', async (t) => {
   t.deepEqual(proxied, []);
 });
 
-test.serial('quorate cluster fails when all of its nodes have exited', async (t) => {
+slowTest('quorate cluster fails when all of its nodes have exited', async (t) => {
   const running = await startCluster(t, ['--data', await temporaryDirectory(t)]);
   const closed = once(running.child, 'close');
   for (const [, pid] of running.output.matchAll(/\(pid (\d+)\)/g)) process.kill(Number(pid), 'SIGKILL');

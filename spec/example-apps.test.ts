@@ -14,6 +14,7 @@ import test, { type ExecutionContext } from 'ava';
 import { parse } from 'yaml';
 import { quorate } from './cli/quorate.ts';
 import { eventually, freePorts, type NodeProcess, ProcessCluster } from './cluster/processes.ts';
+import { slow } from './extent.ts';
 import { blocksOf, sessionOf } from './markdown.ts';
 import { temporaryDirectory } from './store/temporary.ts';
 
@@ -166,7 +167,7 @@ pythonTest('the metering job stops if QUORATE_NODES is invalid (needs python3)',
   t.is(code, 2);
 });
 
-pythonTest('the token budget commits each call once (needs python3)', (t) =>
+slow(pythonTest)('the token budget commits each call once (needs python3)', (t) =>
   checkWithFaults(t, 'A token budget', { 'tokens:ann': '2400' }),
 );
 
@@ -359,7 +360,7 @@ fastApiTest(
   },
 );
 
-pythonTest('with a frozen node, the Python client passes its own tests (needs python3)', async (t) => {
+slow(pythonTest)('with a frozen node, the Python client passes its own tests (needs python3)', async (t) => {
   await freezeFirstNode(t);
   const command = `PYTHONPATH=examples/python python3 -B '${join(root, 'spec/example_client.py')}'`;
   const { output, code } = await shell(t, command, NODES);

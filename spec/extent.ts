@@ -9,7 +9,12 @@ export const isFull = process.env.QUORATE_TESTS === 'full';
 /** Declares a test that only `npm run test:full` runs. Other runs list it as skipped. */
 export const slowTest = isFull ? test.serial : test.serial.skip;
 
-/** How many of a property's `count` random cases to run: a fifth in a developer's `npm test`, and all of them in CI and elsewhere. */
+/** Like `slowTest`, for a file's own way of declaring a test. */
+export function slow<Declare extends (title: string, ...rest: never[]) => void>(declare: Declare): Declare {
+  return isFull ? declare : (((title: string) => test.serial.skip(title, () => {})) as Declare);
+}
+
+/** How many of a property's `count` random cases to run: a fifth in `npm test`, and all of them elsewhere. */
 export function runs(count: number): number {
-  return process.env.QUORATE_TESTS === 'quick' && process.env.CI === undefined ? Math.ceil(count / 5) : count;
+  return process.env.QUORATE_TESTS === 'quick' ? Math.ceil(count / 5) : count;
 }

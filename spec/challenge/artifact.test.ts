@@ -19,6 +19,7 @@ import { glibcVersion, isRecentGlibc } from '../../scripts/native.ts';
 import { componentsIn } from '../../scripts/sbom.ts';
 import { STAMP_DIRECTORY } from '../../src/cli/challenge/data-directory.ts';
 import { artifact, bundle, hasArtifact } from '../built.ts';
+import { slow } from '../extent.ts';
 import { command } from '../resp/harness.ts';
 import { type Environment, type Network, obstacle, type Program, Site, UID } from './isolation.ts';
 
@@ -135,7 +136,7 @@ isolated(
   },
 );
 
-isolated('a node loads gRPC only if it serves it', async (t, site) => {
+slow(isolated)('a node loads gRPC only if it serves it', async (t, site) => {
   const lib = site.path('/challenge/lib');
   const network = await site.network();
   const program = site.spawn(network, [EXECUTABLE, '1', '--grpc', '127.0.0.1:8081']);
@@ -154,27 +155,30 @@ for (const [owner, parent] of [
   [UID, '/challenge'],
   [0, '/tmp'],
 ] as const)
-  isolated(`nodes share a private compile cache in ${parent}, and survive damage to it`, async (t, site) => {
-    await site.chown('/challenge', owner);
-    const networks = [await site.network(), await site.network()] as const;
-    const [first] = await Promise.all([start(site, networks[0], '1'), start(site, networks[1], '2')]);
-    await first.stop('SIGKILL');
-    const home = dirname(dataOf(first));
-    t.is(dirname(home), parent);
-    t.is((await stat(site.path(home))).mode & 0o777, 0o700);
-    const cachedModules = async (id: string) => {
-      const program = await start(site, networks[0], id, { NODE_DEBUG_NATIVE: 'COMPILE_CACHE' });
-      await program.stop('SIGKILL');
-      return program.output.match(/cache for \S+ ?\S*\.cjs was accepted/g)?.length ?? 0;
-    };
-    const cached = await cachedModules('1');
-    t.true(cached > 0);
-    const cache = site.path(join(home, '.compile-cache'));
-    for (const entry of await readdir(cache, { recursive: true, withFileTypes: true }))
-      if (entry.isFile()) await truncate(join(entry.parentPath, entry.name), 30);
-    t.is(await cachedModules('1'), 0);
-    t.is(await cachedModules('3'), cached);
-  });
+  slow(isolated)(
+    `nodes share a private compile cache in ${parent}, and survive damage to it`,
+    async (t, site) => {
+      await site.chown('/challenge', owner);
+      const networks = [await site.network(), await site.network()] as const;
+      const [first] = await Promise.all([start(site, networks[0], '1'), start(site, networks[1], '2')]);
+      await first.stop('SIGKILL');
+      const home = dirname(dataOf(first));
+      t.is(dirname(home), parent);
+      t.is((await stat(site.path(home))).mode & 0o777, 0o700);
+      const cachedModules = async (id: string) => {
+        const program = await start(site, networks[0], id, { NODE_DEBUG_NATIVE: 'COMPILE_CACHE' });
+        await program.stop('SIGKILL');
+        return program.output.match(/cache for \S+ ?\S*\.cjs was accepted/g)?.length ?? 0;
+      };
+      const cached = await cachedModules('1');
+      t.true(cached > 0);
+      const cache = site.path(join(home, '.compile-cache'));
+      for (const entry of await readdir(cache, { recursive: true, withFileTypes: true }))
+        if (entry.isFile()) await truncate(join(entry.parentPath, entry.name), 30);
+      t.is(await cachedModules('1'), 0);
+      t.is(await cachedModules('3'), cached);
+    },
+  );
 
 isolated('the bundled C library resolves names', async (t, site) => {
   await mkdir(site.path('/etc'));
@@ -225,7 +229,7 @@ isolated(
   },
 );
 
-isolated('nodes with different IDs share a directory but no data', async (t, site) => {
+slow(isolated)('nodes with different IDs share a directory but no data', async (t, site) => {
   const networks = [await site.network(), await site.network()] as const;
   await Promise.all([start(site, networks[0], '1'), start(site, networks[1], '01')]);
   for (const network of networks) await configure(network);
@@ -233,7 +237,7 @@ isolated('nodes with different IDs share a directory but no data', async (t, sit
   t.is(await read(networks[1]), '0');
 });
 
-isolated('extracting the tarball again over an old copy starts with no data', async (t, site) => {
+slow(isolated)('extracting the tarball again over an old copy starts with no data', async (t, site) => {
   const network = await site.network();
   const program = await start(site, network, '1');
   await configure(network);
@@ -246,7 +250,7 @@ isolated('extracting the tarball again over an old copy starts with no data', as
   t.is(await read(network), '0');
 });
 
-isolated(
+slow(isolated)(
   'with a read-only directory, the node finds its data again regardless of TMPDIR',
   async (t, site) => {
     const network = await site.network();
@@ -268,7 +272,7 @@ isolated(
   },
 );
 
-isolated(
+slow(isolated)(
   'without /tmp, the node falls back to TMPDIR and HOME, or else lists the paths that it tried',
   async (t, site) => {
     await site.chown('/challenge', 0);

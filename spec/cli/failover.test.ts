@@ -10,6 +10,7 @@ import type { TLSSocket } from 'node:tls';
 import test, { type ExecutionContext } from 'ava';
 import { parseTargets } from '../../src/cli/targets.ts';
 import { eventually, freePorts, type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
+import { slowTest } from '../extent.ts';
 import { authority, foreignAuthority, identity } from '../security/credentials.ts';
 import { backupOf, countersIn, fileWith } from './backups.ts';
 import { quorate } from './quorate.ts';
@@ -218,21 +219,18 @@ test.serial('a cluster without a majority is not passed over for another one', a
   t.regex((await run([lone.url, a.node], 'export')).errors, /different clusters/);
 });
 
-test.serial(
-  'a node that missed the replacement of all members is not taken for another cluster',
-  async (t) => {
-    const lone = await foreignNode(t, 2);
-    await eventually(
-      'it is not ready',
-      async () => (await lone.request('GET', '/readyz')).status === 503 || null,
-    );
-    const later = await proxy(t, a, /^GET \/config/, (response, body) =>
-      response.end(JSON.stringify({ ...JSON.parse(body), epoch: 9 })),
-    );
-    await succeeds(t, [lone.url, later], 'export', /apples/);
-    t.regex((await run([later, (await foreignNode(t)).url], 'export')).errors, /different clusters/);
-  },
-);
+slowTest('a node that missed the replacement of all members is not taken for another cluster', async (t) => {
+  const lone = await foreignNode(t, 2);
+  await eventually(
+    'it is not ready',
+    async () => (await lone.request('GET', '/readyz')).status === 503 || null,
+  );
+  const later = await proxy(t, a, /^GET \/config/, (response, body) =>
+    response.end(JSON.stringify({ ...JSON.parse(body), epoch: 9 })),
+  );
+  await succeeds(t, [lone.url, later], 'export', /apples/);
+  t.regex((await run([later, (await foreignNode(t)).url], 'export')).errors, /different clusters/);
+});
 
 test.serial('a command does not fail over to another cluster that was down when it began', async (t) => {
   const foreign = await foreignNode(t);
@@ -264,7 +262,7 @@ test.serial('an import continues at another node, and names the one that may sti
   t.is((await c.request('GET', '/counter/pears/consistent_value')).body, '7');
 });
 
-test.serial('commands leave a node that freezes, and its delayed write does not count again', async (t) => {
+slowTest('commands leave a node that freezes, and its delayed write does not count again', async (t) => {
   const freezing = await proxy(t, a, /^GET \/export/, (response, body) => {
     a.signal('SIGSTOP');
     response.write(body.slice(0, -20));

@@ -1,6 +1,7 @@
 import test, { type ExecutionContext } from 'ava';
 import type { ConfigReport } from '../../src/api/service.ts';
 import { eventually, freePorts, type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
+import { slowTest } from '../extent.ts';
 import { quorate } from './quorate.ts';
 
 async function clusterOf(t: ExecutionContext, size: number) {
@@ -78,7 +79,7 @@ test.serial(
   },
 );
 
-test.serial('status names a node that was removed while it was down, until it is forgotten', async (t) => {
+slowTest('status names a node that was removed while it was down, until it is forgotten', async (t) => {
   const { first, last, members } = await clusterOf(t, 3);
   await last.stop('SIGKILL');
   t.like(await members('remove', last.node), { code: 0 });
@@ -158,7 +159,7 @@ for (const [from, to] of [
   [1, 2],
   [2, 1],
 ] as const)
-  test.serial(
+  slowTest(
     `the disk of node ${from} at the address of the dead node ${to} is not mistaken for it`,
     async (t) => {
       const { cluster, first, members } = await clusterOf(t, 3);
@@ -193,25 +194,22 @@ for (const [from, to] of [
     },
   );
 
-test.serial(
-  'a member that never started can be replaced after another has moved to its address',
-  async (t) => {
-    const cluster = await ProcessCluster.spawn(3);
-    t.teardown(() => cluster.dispose());
-    const [first, old, absent] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
-    await absent.stop('SIGKILL');
-    await Promise.all([first, old].map((node) => node.request('POST', '/config', cluster.config)));
-    await Promise.all([first.ready(), old.ready()]);
-    await (await moveDisk(t, cluster, old, absent, [first, old])).ready();
-    await first.ready();
-    const next = await another(t, cluster, '4');
-    const added = await quorate('members', 'add', next.node, '--node', first.node);
-    t.is([...added.output.matchAll(/ yes +100%$/gm)].length, 3, added.output + added.errors);
-    t.is((await next.request('GET', '/counter/a/consistent_value')).body, '2');
-  },
-);
+slowTest('a member that never started can be replaced after another has moved to its address', async (t) => {
+  const cluster = await ProcessCluster.spawn(3);
+  t.teardown(() => cluster.dispose());
+  const [first, old, absent] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
+  await absent.stop('SIGKILL');
+  await Promise.all([first, old].map((node) => node.request('POST', '/config', cluster.config)));
+  await Promise.all([first.ready(), old.ready()]);
+  await (await moveDisk(t, cluster, old, absent, [first, old])).ready();
+  await first.ready();
+  const next = await another(t, cluster, '4');
+  const added = await quorate('members', 'add', next.node, '--node', first.node);
+  t.is([...added.output.matchAll(/ yes +100%$/gm)].length, 3, added.output + added.errors);
+  t.is((await next.request('GET', '/counter/a/consistent_value')).body, '2');
+});
 
-test.serial('while neither member at a shared address responds, a change must remove both', async (t) => {
+slowTest('while neither member at a shared address responds, a change must remove both', async (t) => {
   const { cluster, first, last: dead, members } = await clusterOf(t, 5);
   const moved = await moveDisk(t, cluster, cluster.nodes[3] as NodeProcess, dead);
   const reaches = (count: number) =>

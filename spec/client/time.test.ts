@@ -40,6 +40,7 @@ import {
 } from '../../client/src/quorate.ts';
 import type { Reply } from '../../client/src/reply.ts';
 import { Write } from '../../client/src/write.ts';
+import { slowTest } from '../extent.ts';
 import {
   counted,
   failed,
@@ -1315,7 +1316,7 @@ const JOBS: Record<
 };
 
 for (const [what, [perLatency, job]] of Object.entries(JOBS))
-  test.serial(`of too many jobs under holds on ${what}, all that run are soon committed`, async (t) => {
+  slowTest(`of too many jobs under holds on ${what}, all that run are soon committed`, async (t) => {
     const { quorate } = distant();
     let [ran, longestMs] = [0, 0];
     const call = async (index: number) => {
@@ -1440,7 +1441,7 @@ for (const [what, perLatency, names] of [
   ['one counter, at a rate that it can place', MAX_PER_COUNTER - 16, () => ['org']],
   ['a shared counter', MAX_PER_COUNTER - 16, (index) => [`${index}`, 'org']],
 ] as const satisfies [string, number, (index: number) => string[]][])
-  test.serial(`of too many long jobs on ${what}, those that run keep their holds`, async (t) => {
+  slowTest(`of too many long jobs on ${what}, those that run keep their holds`, async (t) => {
     const { quorate, lapses } = expiring({ timeout: 8_000 });
     const end = sleep(30 * LATENCY_MS);
     let [ran, aborted] = [0, 0];
@@ -1479,7 +1480,7 @@ test.serial('new holds that wait for commits do not delay other writes to their 
   t.true((await writes) < 2 * LATENCY_MS);
 });
 
-test.serial('the commits of jobs do not count toward the limit on pending calls', async (t) => {
+slowTest('the commits of jobs do not count toward the limit on pending calls', async (t) => {
   const { quorate, world } = distant();
   world.latency = 1;
   const end = sleep(100);

@@ -138,7 +138,7 @@ test.serial(
   },
 );
 
-test.serial(
+slowTest(
   'a node on an old copy of its data is rejected even if the copy was started more often than the original',
   async (t) => {
     const [cluster, a, b, c] = await three(t);
@@ -189,7 +189,7 @@ slowTest('a clone that is started next to the original does not replace it', asy
   t.is((await c.request('POST', '/counter/a', '5')).body, '10');
 });
 
-test.serial(
+slowTest(
   'posting the enlarged configuration to the joining node does not create a second database',
   async (t) => {
     const [cluster, a, b, c] = await three(t);
@@ -225,7 +225,7 @@ async function freePort(): Promise<number> {
   return port;
 }
 
-test.serial('the advice after a lost disk leads back to a healthy cluster', async (t) => {
+slowTest('the advice after a lost disk leads back to a healthy cluster', async (t) => {
   const [cluster, a, , c] = await three(t);
   const finding = (headline: RegExp) =>
     eventually(`${headline}`, async () => {

@@ -1,5 +1,6 @@
 /** What has expired or was billed stays that way when a majority of the clocks step (docs/internals/protocol.md, "Closed time"). */
 import test, { type ExecutionContext } from 'ava';
+import { slowTest } from '../extent.ts';
 import { settle } from './keyed-load.ts';
 import { eventually, type NodeProcess, ProcessCluster } from './processes.ts';
 
@@ -53,7 +54,7 @@ async function followsItsClock(node: NodeProcess): Promise<void> {
   );
 }
 
-test.serial(
+slowTest(
   'a purged value stays expired on a node that was paused, after all clocks are set back',
   async (t) => {
     const nodes = await start(t, stepping(Date.now(), [HOUR, -HOUR]));

@@ -1,4 +1,5 @@
 import test from 'ava';
+import { slowTest } from '../extent.ts';
 import { eventually, ProcessCluster } from './processes.ts';
 
 test.serial('a node returns 503 with a reason until it is configured, and serves afterward', async (t) => {
@@ -43,7 +44,7 @@ test.serial(
   },
 );
 
-test.serial(
+slowTest(
   'posting the same list in any order is a no-op, and a different list changes the membership',
   async (t) => {
     const cluster = await ProcessCluster.start(3, [], true);
@@ -80,38 +81,35 @@ test.serial('a configuration that does not list the node is rejected and changes
   t.is((await node.request('POST', '/config', cluster.config)).status, 200);
 });
 
-test.serial(
-  '?nodes=all requires every node; without it, the read reports the unreachable ones',
-  async (t) => {
-    const cluster = await ProcessCluster.start(3, ['--read-timeout', '300ms'], true);
-    t.teardown(() => cluster.dispose());
-    const [first, , third] = cluster.nodes;
-    if (first === undefined || third === undefined) throw new RangeError('too few nodes');
-    t.is((await first.request('POST', '/counter/a', '3')).status, 200);
-    const all = await first.request('GET', '/counter/a/consistent_value?nodes=all');
-    t.is(all.body, '3');
-    t.is(all.headers.get('counter-unreachable'), null);
-    await third.stop('SIGKILL');
-    await eventually('the first node notices', async () => {
-      const { status, headers } = await first.request('GET', '/counter/a/consistent_value');
-      t.is(status, 200);
-      return headers.get('counter-unreachable') === third.node ? true : null;
-    });
-    const rejected = await first.request('GET', '/counter/a/consistent_value?nodes=all');
-    t.is(rejected.status, 503);
-    t.is(rejected.body, `this read needs every node; no response from ${third.node}\n`);
-    // Only a node without a majority sends its clients elsewhere.
-    t.not(rejected.headers.get('connection'), 'close');
-    t.truthy(rejected.headers.get('retry-after'));
-    await cluster.nodes[1]?.stop('SIGKILL');
-    await eventually(
-      'it loses its majority',
-      async () => (await first.request('GET', '/readyz')).status === 503 || null,
-    );
-    const isolated = await first.request('GET', '/counter/a/consistent_value?nodes=all');
-    t.is(isolated.headers.get('connection'), 'close');
-  },
-);
+slowTest('?nodes=all requires every node; without it, the read reports the unreachable ones', async (t) => {
+  const cluster = await ProcessCluster.start(3, ['--read-timeout', '300ms'], true);
+  t.teardown(() => cluster.dispose());
+  const [first, , third] = cluster.nodes;
+  if (first === undefined || third === undefined) throw new RangeError('too few nodes');
+  t.is((await first.request('POST', '/counter/a', '3')).status, 200);
+  const all = await first.request('GET', '/counter/a/consistent_value?nodes=all');
+  t.is(all.body, '3');
+  t.is(all.headers.get('counter-unreachable'), null);
+  await third.stop('SIGKILL');
+  await eventually('the first node notices', async () => {
+    const { status, headers } = await first.request('GET', '/counter/a/consistent_value');
+    t.is(status, 200);
+    return headers.get('counter-unreachable') === third.node ? true : null;
+  });
+  const rejected = await first.request('GET', '/counter/a/consistent_value?nodes=all');
+  t.is(rejected.status, 503);
+  t.is(rejected.body, `this read needs every node; no response from ${third.node}\n`);
+  // Only a node without a majority sends its clients elsewhere.
+  t.not(rejected.headers.get('connection'), 'close');
+  t.truthy(rejected.headers.get('retry-after'));
+  await cluster.nodes[1]?.stop('SIGKILL');
+  await eventually(
+    'it loses its majority',
+    async () => (await first.request('GET', '/readyz')).status === 503 || null,
+  );
+  const isolated = await first.request('GET', '/counter/a/consistent_value?nodes=all');
+  t.is(isolated.headers.get('connection'), 'close');
+});
 
 test.serial('a minority returns 202, or 503 if it is configured to reject writes', async (t) => {
   for (const [minority, status] of [

@@ -1,5 +1,5 @@
 import test, { type ExecutionContext } from 'ava';
-import { isFull, slowTest } from '../extent.ts';
+import { isFull, slow, slowTest } from '../extent.ts';
 import { Load } from '../history/load.ts';
 import { examine } from '../history/verdict.ts';
 import { type NodeProcess, ProcessCluster } from './processes.ts';
@@ -57,7 +57,7 @@ async function killAndRestart(
   await Promise.all(victims.map((node) => node.start()));
 }
 
-scenario(
+slow(scenario)(
   'kill -9 of one node, which restarts from its stored configuration',
   3,
   async ({ cluster, load }) => {
@@ -98,7 +98,7 @@ scenario('kill -9 of a majority, while the remaining nodes return 202', 5, async
   await killAndRestart(cluster.nodes.slice(0, 3), load, true);
 });
 
-scenario('SIGSTOP of each node in turn', 3, async ({ cluster, load }) => {
+slow(scenario)('SIGSTOP of each node in turn', 3, async ({ cluster, load }) => {
   for (const node of cluster.nodes) {
     // Requests in flight to the paused node have to wait. New ones go to the other nodes.
     load.aim(cluster.nodes.filter((one) => one !== node));
@@ -109,7 +109,7 @@ scenario('SIGSTOP of each node in turn', 3, async ({ cluster, load }) => {
   }
 });
 
-scenario('graceful rolling restart', 3, async ({ cluster, load }) => {
+slow(scenario)('graceful rolling restart', 3, async ({ cluster, load }) => {
   for (const node of cluster.nodes.slice(0, RESTARTS)) {
     await node.stop('SIGTERM');
     await load.succeeds(STRETCH);

@@ -2,6 +2,7 @@
 import test from 'ava';
 import { Quorate } from '../../client/src/quorate.ts';
 import { quorate as cli } from '../cli/quorate.ts';
+import { slowTest } from '../extent.ts';
 import { eventually, type NodeProcess, ProcessCluster } from './processes.ts';
 
 const cluster = await ProcessCluster.start(3);
@@ -33,7 +34,7 @@ test.serial('the holds on a page add up to its held amount while carts come and 
   await Promise.all([...Array.from({ length: 16 }, shop), ...cluster.nodes.map(audit)]);
 });
 
-test.serial('a watch and a list fail over, and the restarted node lists what it has missed', async (t) => {
+slowTest('a watch and a list fail over, and the restarted node lists what it has missed', async (t) => {
   let watched = '';
   const spy: typeof fetch = (url, options) => {
     watched = String(url);

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { z } from 'zod';
 import { MANIFEST_FILE } from '../../src/store/manifest.ts';
-import { slowTest } from '../extent.ts';
+import { slow, slowTest } from '../extent.ts';
 import { Load } from '../history/load.ts';
 import { examine } from '../history/verdict.ts';
 import { configOf, eventually, type NodeProcess, ProcessCluster } from './processes.ts';
@@ -114,7 +114,7 @@ scenario('grow from 1 node to 3, replace all 3, then shrink to 1', 1, async (sce
   return pick(scene, 5);
 });
 
-scenario('replace lost disks, and remove a node while it is down', 3, async (scene) => {
+slow(scenario)('replace lost disks, and remove a node while it is down', 3, async (scene) => {
   const { t, cluster, load } = scene;
   const [first, second, third] = pick(scene, 1, 2, 3) as [NodeProcess, NodeProcess, NodeProcess];
 
@@ -217,38 +217,35 @@ scenario(
   slowTest,
 );
 
-test.serial(
-  'with --removed-data archive, a removed node restarts empty and can be added again',
-  async (t) => {
-    const cluster = await ProcessCluster.start(2, ['--removed-data', 'archive']);
-    t.teardown(() => cluster.dispose());
-    const [first, second] = cluster.nodes as [NodeProcess, NodeProcess];
-    const reconfigure = async (nodes: readonly NodeProcess[]) => {
-      const { epoch } = await report(first);
-      const actors = nodes.map(({ node }) => node);
-      const { status, body } = await first.request('POST', '/config', JSON.stringify({ actors, epoch }));
-      t.true(status === 200 || status === 202, body);
-    };
-    const archive = `${cluster.home(second)}.removed`;
-    await second.request('POST', '/counter/apples', '5');
+slowTest('with --removed-data archive, a removed node restarts empty and can be added again', async (t) => {
+  const cluster = await ProcessCluster.start(2, ['--removed-data', 'archive']);
+  t.teardown(() => cluster.dispose());
+  const [first, second] = cluster.nodes as [NodeProcess, NodeProcess];
+  const reconfigure = async (nodes: readonly NodeProcess[]) => {
+    const { epoch } = await report(first);
+    const actors = nodes.map(({ node }) => node);
+    const { status, body } = await first.request('POST', '/config', JSON.stringify({ actors, epoch }));
+    t.true(status === 200 || status === 202, body);
+  };
+  const archive = `${cluster.home(second)}.removed`;
+  await second.request('POST', '/counter/apples', '5');
 
-    // A member's data stays in place when it shuts down.
-    t.is(await first.stop('SIGTERM'), 0);
-    t.true(existsSync(cluster.home(first)));
-    await first.start();
-    await first.ready();
+  // A member's data stays in place when it shuts down.
+  t.is(await first.stop('SIGTERM'), 0);
+  t.true(existsSync(cluster.home(first)));
+  await first.start();
+  await first.ready();
 
-    // An archive from an earlier removal is replaced.
-    await mkdir(join(archive, 'earlier'), { recursive: true });
-    await reconfigure([first]);
-    t.is(await second.exited(), 0);
-    t.false(existsSync(cluster.home(second)));
-    t.false(existsSync(join(archive, 'earlier')));
-    t.true(existsSync(join(archive, MANIFEST_FILE)));
+  // An archive from an earlier removal is replaced.
+  await mkdir(join(archive, 'earlier'), { recursive: true });
+  await reconfigure([first]);
+  t.is(await second.exited(), 0);
+  t.false(existsSync(cluster.home(second)));
+  t.false(existsSync(join(archive, 'earlier')));
+  t.true(existsSync(join(archive, MANIFEST_FILE)));
 
-    await second.start();
-    await reconfigure([first, second]);
-    await second.ready();
-    t.is((await second.request('GET', '/counter/apples/consistent_value')).body, '5');
-  },
-);
+  await second.start();
+  await reconfigure([first, second]);
+  await second.ready();
+  t.is((await second.request('GET', '/counter/apples/consistent_value')).body, '5');
+});

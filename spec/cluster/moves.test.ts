@@ -1,5 +1,6 @@
 /** Nodes whose addresses change, and nodes that are listed by host name. */
 import test, { type ExecutionContext } from 'ava';
+import { slowTest } from '../extent.ts';
 import { eventually, freePorts, type NodeProcess, ProcessCluster } from './processes.ts';
 
 const configOf = (nodes: readonly NodeProcess[]) => JSON.stringify({ actors: nodes.map(({ node }) => node) });
@@ -48,7 +49,7 @@ test.serial('a node that restarts with a new address rejoins automatically', asy
   t.is((await d.request('POST', '/counter/a', '5')).body, '15');
 });
 
-test.serial('if all addresses change at once, posting the new list to one node is enough', async (t) => {
+slowTest('if all addresses change at once, posting the new list to one node is enough', async (t) => {
   const cluster = await ProcessCluster.start(3);
   t.teardown(() => cluster.dispose());
   t.is((await cluster.nodes[0]?.request('POST', '/counter/a', '5'))?.body, '5');
@@ -64,7 +65,7 @@ test.serial('if all addresses change at once, posting the new list to one node i
   t.is(epoch, 1, 'the membership is unchanged');
 });
 
-test.serial('nodes can be listed by host name', async (t) => {
+slowTest('nodes can be listed by host name', async (t) => {
   const cluster = await ProcessCluster.spawn(3);
   t.teardown(() => cluster.dispose());
   const [a] = cluster.nodes;

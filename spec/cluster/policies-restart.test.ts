@@ -4,6 +4,7 @@ import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { startNode } from '../../src/server/index.ts';
+import { slowTest } from '../extent.ts';
 import { temporaryDirectory } from '../store/temporary.ts';
 import { configOf, eventually, type NodeProcess, ProcessCluster, toleratePauses } from './processes.ts';
 
@@ -86,7 +87,7 @@ test.serial('a rolling restart with a mistyped prefix keeps limiting and billing
   t.false(await isLimited(a));
 });
 
-test.serial('a wiped node with a mistyped prefix cannot rejoin until the file is fixed', async (t) => {
+slowTest('a wiped node with a mistyped prefix cannot rejoin until the file is fixed', async (t) => {
   const { cluster, nodes, write } = await clusterOf(t, 3);
   const [a, , wiped] = nodes;
   await wiped.stop('SIGKILL');
@@ -104,7 +105,7 @@ test.serial('a wiped node with a mistyped prefix cannot rejoin until the file is
   t.is(await add(wiped, 100), 409);
 });
 
-test.serial('only a node that missed the first step of a retirement rejects the second', async (t) => {
+slowTest('only a node that missed the first step of a retirement rejects the second', async (t) => {
   const { nodes, write, copyOf } = await clusterOf(t, 3);
   const [reloading, restarting, absent] = nodes;
   await absent.stop('SIGTERM');
@@ -123,7 +124,7 @@ test.serial('only a node that missed the first step of a retirement rejects the 
   t.false(await isLimited(absent));
 });
 
-test.serial('a node ignores a damaged copy, and keeps no outdated one if it cannot save', async (t) => {
+slowTest('a node ignores a damaged copy, and keeps no outdated one if it cannot save', async (t) => {
   const { nodes, write, copyOf } = await clusterOf(t, 1);
   const [node] = nodes;
   await mkdir(`${copyOf(node)}.new`);
@@ -138,7 +139,7 @@ test.serial('a node ignores a damaged copy, and keeps no outdated one if it cann
   t.false(await isLimited(node));
 });
 
-test.serial('an embedded server fails to start only if its counters would go unbilled', async (t) => {
+slowTest('an embedded server fails to start only if its counters would go unbilled', async (t) => {
   const { file, write } = await policyFile(t);
   const data = await temporaryDirectory(t);
   const run = async (policies: string | undefined, amount?: number) => {

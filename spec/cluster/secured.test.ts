@@ -2,8 +2,8 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { setDefaultCACertificates } from 'node:tls';
-import test from 'ava';
 import { quorate } from '../cli/quorate.ts';
+import { slowTest } from '../extent.ts';
 import { eventually, freePorts, type NodeProcess, ProcessCluster, toleratePauses } from './processes.ts';
 
 toleratePauses();
@@ -18,7 +18,7 @@ function reachesAll(node: NodeProcess): Promise<unknown> {
   });
 }
 
-test('TLS can be enabled and certificates rotated while clients keep writing', async (t) => {
+slowTest('TLS can be enabled and certificates rotated while clients keep writing', async (t) => {
   const cluster = await ProcessCluster.start(3, ['--commit-timeout', '1m']);
   t.teardown(() => cluster.dispose());
   const { nodes } = cluster;

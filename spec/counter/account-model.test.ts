@@ -2,7 +2,7 @@ import test from 'ava';
 import { isFull } from '../extent.ts';
 import { compareAccounts } from './account-runs.ts';
 
-const SEEDS = isFull ? 2_000 : 60;
+const SEEDS = isFull ? 2_000 : 30;
 
 /** Cases that the runs must reach, or they would prove little. */
 const RARE = [

@@ -41,6 +41,7 @@ import {
   UNLIMITED,
 } from '../../src/limits.ts';
 import { MAX_OUTBOX_BYTES } from '../../src/transport/outbox.ts';
+import { slowTest } from '../extent.ts';
 import { at, FakeRows, keyed, opsBatch, resultsIn, runOn, sumBatch } from './batches.ts';
 import { add, extend, hold, onHold, resetAfter, voidHold } from './operations.ts';
 import { uuidAt } from './uuids.ts';
@@ -172,28 +173,34 @@ test('a state stays within MAX_STATE_BYTES when 25 nodes fill every part of it a
   );
 });
 
-test('a state with an assignment, and with every group in every closed period, can be sent and written', (t) => {
-  const { stored, state } = withAllGroups((id, ttl) => [hold(id, AMOUNT, { ttl, limits: OLD_PLAN })]);
-  const meters = Array.from(
-    { length: MAX_STORED_METERS },
-    (_, at): Meter => ({
-      ...(state.meters[0] as Meter),
-      from: WORST.now - 1,
-      ends: WORST.now,
-      used: AMOUNT,
-      tag: 2 ** 52 + at,
-      history: { periods: 1, status: 'ended' },
-    }),
-  );
-  const metered = meters.map(({ tag }) => ({ tag, isPrepaid: false, amount: AMOUNT }));
-  const holds = { generation: 0, groups: state.holds?.groups.map((group) => ({ ...group, metered })) ?? [] };
-  const assignment = 'a'.repeat(MAX_ASSIGNMENT_BYTES);
-  const adversary = new Adversary({ stored, state: { ...state, meters, holds, assignment } });
-  for (const origin of ORIGINS) adversary.send(origin, LIMITED, keyed(LIMITED, origin));
-  t.log(`${adversary.largest} bytes`);
-  t.true(adversary.state.total > BigInt(ORIGINS.length) * AMOUNT);
-  t.true(adversary.largest > MAX_STATE_BYTES && adversary.largest < MAX_OUTBOX_BYTES / 16);
-});
+slowTest(
+  'a state with an assignment, and with every group in every closed period, can be sent and written',
+  (t) => {
+    const { stored, state } = withAllGroups((id, ttl) => [hold(id, AMOUNT, { ttl, limits: OLD_PLAN })]);
+    const meters = Array.from(
+      { length: MAX_STORED_METERS },
+      (_, at): Meter => ({
+        ...(state.meters[0] as Meter),
+        from: WORST.now - 1,
+        ends: WORST.now,
+        used: AMOUNT,
+        tag: 2 ** 52 + at,
+        history: { periods: 1, status: 'ended' },
+      }),
+    );
+    const metered = meters.map(({ tag }) => ({ tag, isPrepaid: false, amount: AMOUNT }));
+    const holds = {
+      generation: 0,
+      groups: state.holds?.groups.map((group) => ({ ...group, metered })) ?? [],
+    };
+    const assignment = 'a'.repeat(MAX_ASSIGNMENT_BYTES);
+    const adversary = new Adversary({ stored, state: { ...state, meters, holds, assignment } });
+    for (const origin of ORIGINS) adversary.send(origin, LIMITED, keyed(LIMITED, origin));
+    t.log(`${adversary.largest} bytes`);
+    t.true(adversary.state.total > BigInt(ORIGINS.length) * AMOUNT);
+    t.true(adversary.largest > MAX_STATE_BYTES && adversary.largest < MAX_OUTBOX_BYTES / 16);
+  },
+);
 
 /** A plan with the longest name, whose periods start on day `anchor`. */
 function planWith(number: number, anchor: number, unit: CalendarUnit = 'month'): Bounds {
@@ -293,25 +300,28 @@ test('a stored response fits in an entry when every billing cycle has an open pe
   t.true(largest <= MAX_ENTRY_BYTES);
 });
 
-test('without keys and holds, a state stays below 28 kB when 25 nodes write, delete and read the longest totals', (t) => {
-  const adversary = new Adversary({ stored: new FakeRows(), state: zero });
-  for (const total of [LONG, -LONG])
-    for (const last of [DELETE, GET, LIMITED])
-      for (const isRestored of [false, true])
-        for (const origin of ORIGINS) {
-          adversary.send(origin, DELETE, ...BOTH_PLANS);
-          if (isRestored)
-            adversary.send(origin, {
-              type: 'restore',
-              value: { ...adversary.state, total },
-              overwrite: true,
-            });
-          else adversary.apply(sumBatch(origin, 0, total));
-          adversary.send(origin, last);
-        }
-  t.log(`${adversary.largest} bytes`);
-  t.true(adversary.largest < 28_000, `${adversary.largest}`);
-});
+slowTest(
+  'without keys and holds, a state stays below 28 kB when 25 nodes write, delete and read the longest totals',
+  (t) => {
+    const adversary = new Adversary({ stored: new FakeRows(), state: zero });
+    for (const total of [LONG, -LONG])
+      for (const last of [DELETE, GET, LIMITED])
+        for (const isRestored of [false, true])
+          for (const origin of ORIGINS) {
+            adversary.send(origin, DELETE, ...BOTH_PLANS);
+            if (isRestored)
+              adversary.send(origin, {
+                type: 'restore',
+                value: { ...adversary.state, total },
+                overwrite: true,
+              });
+            else adversary.apply(sumBatch(origin, 0, total));
+            adversary.send(origin, last);
+          }
+    t.log(`${adversary.largest} bytes`);
+    t.true(adversary.largest < 28_000, `${adversary.largest}`);
+  },
+);
 
 test('a batch whose saved value was dropped has no outcome, and is not applied again', (t) => {
   const deletes = ORIGINS.map((origin) => opsBatch(origin, 1, DELETE));

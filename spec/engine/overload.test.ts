@@ -16,6 +16,7 @@ import {
   TICK_MS,
   URGENT_HEADROOM,
 } from '../../src/limits.ts';
+import { slowTest } from '../extent.ts';
 import { about, accepted, ask, prepare, promise } from './messages.ts';
 import { TestCluster } from './test-cluster.ts';
 import { instanceOn, TestNode } from './test-node.ts';
@@ -73,32 +74,35 @@ function inputsDuring(run: () => void, each = () => {}): number {
   return count;
 }
 
-test('counters still count as in flight after their 202, so a node whose peers hang sheds new ones', (t) => {
-  const node = new TestNode().connect();
-  for (const name of names(MAX_IN_FLIGHT)) {
-    node.increment(name, 1);
-    if (name.endsWith('999')) node.quiet();
-  }
-  node.tick(100 + MAX_TIMEOUT_DELAY_TICKS);
-  node.quiet();
-  t.deepEqual(replyCounts(node), { recorded: MAX_IN_FLIGHT });
-  node.increment('new', 1);
-  node.core.apply('new', int64Add(1n), ({ type }) => node.answers.push(`step: ${type}`));
-  node.core.transact('new', [int64Add(1n)], ([one]) => node.answers.push(`transaction: ${one?.type}`));
-  node.increment('c0', 1);
-  node.read('new');
-  t.deepEqual(
-    replyCounts(node),
-    { overloaded: 3 },
-    'reads and writes to a counter already in flight are not shed',
-  );
+slowTest(
+  'counters still count as in flight after their 202, so a node whose peers hang sheds new ones',
+  (t) => {
+    const node = new TestNode().connect();
+    for (const name of names(MAX_IN_FLIGHT)) {
+      node.increment(name, 1);
+      if (name.endsWith('999')) node.quiet();
+    }
+    node.tick(100 + MAX_TIMEOUT_DELAY_TICKS);
+    node.quiet();
+    t.deepEqual(replyCounts(node), { recorded: MAX_IN_FLIGHT });
+    node.increment('new', 1);
+    node.core.apply('new', int64Add(1n), ({ type }) => node.answers.push(`step: ${type}`));
+    node.core.transact('new', [int64Add(1n)], ([one]) => node.answers.push(`transaction: ${one?.type}`));
+    node.increment('c0', 1);
+    node.read('new');
+    t.deepEqual(
+      replyCounts(node),
+      { overloaded: 3 },
+      'reads and writes to a counter already in flight are not shed',
+    );
 
-  node.core.linkDown('b');
-  node.core.linkDown('c');
-  node.increment('new', 1);
-  while (node.hasWork || node.isWriting) node.quiet();
-  t.deepEqual(replyCounts(node), { recorded: 2 }, 'without a majority, increments are still accepted');
-});
+    node.core.linkDown('b');
+    node.core.linkDown('c');
+    node.increment('new', 1);
+    while (node.hasWork || node.isWriting) node.quiet();
+    t.deepEqual(replyCounts(node), { recorded: 2 }, 'without a majority, increments are still accepted');
+  },
+);
 
 test('a slow disk sheds load early, costs no CPU while it lasts, and every 202 counts exactly once', (t) => {
   const cluster = new TestCluster(['a', 'b', 'c']);

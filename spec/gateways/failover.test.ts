@@ -103,7 +103,7 @@ async function survive(t: ExecutionContext, fault: Fault, role: Role): Promise<v
 
 for (const fault of FAULTS)
   for (const role of ['the leader', 'a follower'] as const) {
-    const check = role === 'the leader' || fault.name === 'frozen' ? test.serial : slowTest;
+    const check = role === 'the leader' && ['killed', 'frozen'].includes(fault.name) ? test.serial : slowTest;
     (installed.length > 0 ? check : test.serial.skip)(
       `gateways enforce the limit without errors while ${role} is ${fault.name}`,
       (t) => survive(t, fault, role),

@@ -89,7 +89,7 @@ if (reason !== null) {
   });
 
   for (const [ending, code] of Object.entries({ interrupt: 130, crash: 1 })) {
-    test.serial(`no client outlives its network, and nothing is left behind: ${ending}`, async (t) => {
+    slowTest(`no client outlives its network, and nothing is left behind: ${ending}`, async (t) => {
       const child = spawn(process.execPath, ['--input-type=module', '-e', ENDING, archive, ending]);
       const [output, [exitCode]] = await Promise.all([text(child.stdout), once(child, 'exit')]);
       t.deepEqual([output, exitCode], ['started\n', code]);

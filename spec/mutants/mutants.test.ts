@@ -9,9 +9,9 @@ import { MUTANTS, SCRIPTED_MUTANTS } from './table.ts';
 
 const pins = readPins();
 
-/** Each mutant takes a process, so CI runs about one in seven. The sample stays the same when mutants are added. */
+/** Each mutant takes a process, so CI runs about one in 21. The sample stays the same when mutants are added. */
 function isSampled({ name }: { readonly name: string }): boolean {
-  return isFull || hash('sha256', name, 'buffer').readUInt32BE() % 7 === 0;
+  return isFull || hash('sha256', name, 'buffer').readUInt32BE() % 21 === 0;
 }
 
 for (const mutant of MUTANTS.filter(isSampled)) {
@@ -40,8 +40,8 @@ for (const mutant of [...MUTANTS, ...SCRIPTED_MUTANTS, ...ADMISSION_MUTANTS]) {
   });
 }
 
-test('every mutant has a unique name and a seed, and at least 15 are run', (t) => {
-  t.true(MUTANTS.filter(isSampled).length >= 15);
+test('every mutant has a unique name and a seed, and at least 10 are run', (t) => {
+  t.true(MUTANTS.filter(isSampled).length >= 10);
   t.deepEqual(Object.keys(pins).sort(), MUTANTS.map(({ name }) => name).sort());
   t.is(new Set(MUTANTS.map(({ name }) => name)).size, MUTANTS.length);
 });

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { deserialize } from 'node:v8';
 import test from 'ava';
+import { slowTest } from '../extent.ts';
 import { transcribe } from '../simulation/simulation.ts';
 import { SIMULATION_NAMES, SIMULATIONS, type SimulationName } from '../simulation/table.ts';
 
@@ -35,23 +36,30 @@ function sim(mutant: string, directory: string, options: readonly string[]) {
 
 // A run of --placement has no steps to remove.
 for (const name of SIMULATION_NAMES.filter((one) => one !== 'placement')) {
-  test.serial(`--${name}: a failure shrinks to a few steps, which fail only with the bug`, (t) => {
-    const directory = mkdtempSync(join(tmpdir(), 'quorate-shrinking-'));
-    t.teardown(() => rmSync(directory, { recursive: true }));
-    const { status, stderr } = sim(MUTANTS[name], directory, [`--${name}`, '--seeds=50', `--tries=${TRIES}`]);
-    const [summary, from, to, invariant] =
-      /Shrunk from (\d+) to (\d+) steps that also violate "(.+)"/.exec(stderr) ?? [];
-    t.log(summary);
-    t.is(status, 1);
-    t.true(Number(to) > 0 && Number(to) <= Math.min(10, Number(from) / 2), stderr);
+  (name === 'basic' ? test.serial : slowTest)(
+    `--${name}: a failure shrinks to a few steps, which fail only with the bug`,
+    (t) => {
+      const directory = mkdtempSync(join(tmpdir(), 'quorate-shrinking-'));
+      t.teardown(() => rmSync(directory, { recursive: true }));
+      const { status, stderr } = sim(MUTANTS[name], directory, [
+        `--${name}`,
+        '--seeds=50',
+        `--tries=${TRIES}`,
+      ]);
+      const [summary, from, to, invariant] =
+        /Shrunk from (\d+) to (\d+) steps that also violate "(.+)"/.exec(stderr) ?? [];
+      t.log(summary);
+      t.is(status, 1);
+      t.true(Number(to) > 0 && Number(to) <= Math.min(10, Number(from) / 2), stderr);
 
-    const file = /--replay (.+) --messages/.exec(stderr)?.[1] ?? '';
-    const replay = sim(MUTANTS[name], directory, ['--replay', file]);
-    t.is(replay.status, 1);
-    t.true(replay.stdout.includes(`\n${invariant}: `), replay.stdout);
-    t.true(stderr.includes(replay.stdout), 'the replay must print the same run');
-    t.notThrows(() => SIMULATIONS[name].run(deserialize(readFileSync(file)).plan));
-  });
+      const file = /--replay (.+) --messages/.exec(stderr)?.[1] ?? '';
+      const replay = sim(MUTANTS[name], directory, ['--replay', file]);
+      t.is(replay.status, 1);
+      t.true(replay.stdout.includes(`\n${invariant}: `), replay.stdout);
+      t.true(stderr.includes(replay.stdout), 'the replay must print the same run');
+      t.notThrows(() => SIMULATIONS[name].run(deserialize(readFileSync(file)).plan));
+    },
+  );
 }
 
 test('pinning a plan does not change its run', (t) => {

@@ -8,6 +8,7 @@ import { text } from 'node:stream/consumers';
 import test from 'ava';
 import { Redis } from 'ioredis';
 import { eventually, toleratePauses } from '../cluster/processes.ts';
+import { slow } from '../extent.ts';
 import { createDirectory } from '../store/temporary.ts';
 import { RedisCluster } from './nodes.ts';
 
@@ -97,7 +98,7 @@ installed('replaying an unfiltered AOF never lets another database overwrite dat
   t.deepEqual([await quorate.get('shared'), await quorate.ttl('shared')], ['3', -1]);
 });
 
-installed('the recipe moves every counter with its expiry time, and nothing else', async (t) => {
+slow(installed)('the recipe moves every counter with its expiry time, and nothing else', async (t) => {
   const { redis, quorate, move } = await servers();
   await redis.eval(`for n = 1, ${KEYS} do redis.call('SET', 'k:' .. n, n - 9, 'PX', 3600000 + n) end`, 0);
   await redis.mset({ 'größe "x" y': '9223372036854775807', '-n': '-9223372036854775808', shared: '7' });

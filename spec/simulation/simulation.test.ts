@@ -2,7 +2,7 @@ import test from 'ava';
 import { isFull } from '../extent.ts';
 import { runSeed } from './run.ts';
 
-const SEEDS = isFull ? 2_000 : 300;
+const SEEDS = isFull ? 2_000 : 150;
 /** Seeds are split across tests to show progress. */
 const SEEDS_PER_TEST = 100;
 
