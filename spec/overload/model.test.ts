@@ -34,6 +34,11 @@ const MUTANTS: Record<string, readonly [ScenarioName, from: string, to: string]>
   'callers leave unnoticed': ['a gateway at 2x', '? caller.isAbandoned', '? false'],
   'a full wait is no loss': ['patient callers at 2x', 'if (isLost)', 'if (hasLeft(caller))'],
   'short queues wait less too': ['loaders and callers that leave', 'this.#window / 2', '0'],
+  'short queues shorten the wait': [
+    'callers of another token that leave',
+    'queue, this.#waiting',
+    'queue, 0',
+  ],
   'one loss is enough': ['one caller that leaves', 'this.#waitMs / 2', '0'],
   'the wait falls to zero': ['ten callers that leave', 'Math.max(WAIT_MS.min,', 'Math.max(1,'],
   'the wait never grows': ['ten callers that leave', ': grown', ': this.#waitMs'],

@@ -90,6 +90,11 @@ export const SCENARIOS = {
     leavers(10),
     [workers(400), { from: 3_000, to: 6_000, goodput: 0.45 }, { from: 11_000, goodput: 0.85 }],
   ],
+  'callers of another token that leave': [
+    {},
+    [burst(10, 2_000, { timeout: 20, token: 'impatient' })],
+    [workers(2_000), ALL_OK],
+  ],
   'instant retries': [{}, [workers(4_000), { from: 6_000, answered: 0.99 }]],
   'a noisy token': [
     {},

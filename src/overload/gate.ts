@@ -120,7 +120,7 @@ export class Gate {
     this.#running -= cost;
     queue.running -= cost;
     this.#period.finished += cost;
-    if (queue.kind === 'single' && hasLeft(caller)) this.#lose();
+    if (queue.kind === 'single' && hasLeft(caller)) this.#lose(queue);
     this.#schedule();
   }
 
@@ -154,12 +154,14 @@ export class Gate {
   #expires({ queue, since, caller }: Ticket, now: number): boolean {
     if (queue.kind !== 'single') return now - since >= REQUEST_TIMEOUT_MS;
     const isLost = now - since >= (hasLeft(caller) ? WAIT_MS.min : WAIT_MS.max);
-    if (isLost) this.#lose();
+    if (isLost) this.#lose(queue);
     return isLost || (now - since >= this.#waitMs && this.#exceedsShare(queue, this.#window / 2));
   }
 
   /** A request has waited in vain, which is what tells an overload from a burst, a pause or a cold start. */
-  #lose(): void {
+  #lose(queue: Queue): void {
+    // The longer queues are the overload, and a token's impatience must not cost another its requests.
+    if (!this.#exceedsShare(queue, this.#waiting)) return;
     // Callers that still leave must be waiting to be accepted. Each comes back on a new connection, behind the dead ones.
     if (this.#waitMs < 2 * WAIT_MS.min) this.#options.accepts.drop(STALE_BACKLOG_MS);
     this.#failedAt = this.#options.now();
