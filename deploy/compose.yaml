@@ -42,6 +42,7 @@ services:
     volumes: ["data-3:/data", *policies]
 
   # Sends a new cluster its initial membership and exits. It never overrides a change made with `quorate members`.
+  # With QUORATE_AWAIT_RESTORE=true in the environment of `docker compose up`, it leaves that to `quorate restore`.
   configure:
     <<: *node
     depends_on: [quorate-1, quorate-2, quorate-3]
@@ -50,6 +51,7 @@ services:
     entrypoint: ["sh", "-ec"]
     command:
       - |
+        if [ "${QUORATE_AWAIT_RESTORE:-}" = true ]; then exit 0; fi
         # An empty node may just have lost its volume, so bootstrap only if no node has a membership yet.
         nodes='quorate-1 quorate-2 quorate-3'
         for node in $$nodes; do

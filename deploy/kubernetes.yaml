@@ -226,9 +226,17 @@ spec:
               name: quorate-bootstrap
               key: token
               optional: true
+        # If this is "true", the nodes stay empty until `quorate restore` creates the cluster. See docs/backup.md#restore.
+        - name: QUORATE_AWAIT_RESTORE
+          valueFrom:
+            configMapKeyRef:
+              name: quorate-bootstrap
+              key: await-restore
+              optional: true
       command: ["sh", "-ec"]
       args:
         - |
+          if [ "${QUORATE_AWAIT_RESTORE:-}" = true ]; then exit 0; fi
           # An empty node may just have lost its volume, so bootstrap only if no node has a membership yet.
           nodes='quorate-0.quorate-nodes quorate-1.quorate-nodes quorate-2.quorate-nodes'
           for node in $nodes; do

@@ -193,6 +193,8 @@ export const ERRORS = {
       'From GET /readyz: the node has no majority, is catching up, is too slow, or is shutting down.',
     'not-configured':
       'From GET /readyz: the node does not belong to a cluster yet. Send it a node list with POST /config.',
+    restoring:
+      'From GET /readyz: the cluster was created from a backup, and `quorate restore` has not finished yet.',
     'node-rejected':
       'From GET /readyz: the cluster rejects this node, usually because it lost its data. "rejectedBy" is the ' +
       'address of a member that can replace it.',

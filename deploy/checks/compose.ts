@@ -18,6 +18,7 @@ interface Service {
 }
 
 const NODES = ['quorate-1', 'quorate-2', 'quorate-3'] as const;
+const BACKUP = join(root, 'spec/compatibility/releases/1.2.0/backup.ndjson');
 type Name = (typeof NODES)[number] | 'configure';
 
 interface Project {
@@ -90,8 +91,30 @@ async function check(name: string, files: readonly string[], tls?: { readonly ca
   }
 }
 
+/** The commands of docs/backup.md, in the first node's container. */
+async function checkRestore(): Promise<void> {
+  console.log('a restore');
+  const options = [
+    '--project-name=restored',
+    `--file=${join(deploy, 'compose.yaml')}`,
+    'config',
+    '--format=json',
+  ];
+  const env = { ...process.env, QUORATE_AWAIT_RESTORE: 'true' };
+  const project: Project = JSON.parse((await execute('docker-compose', options, { env })).stdout);
+  const nodes = NODES.map((node) => runtime.run(containerOf(project, node)));
+  assert.ok(await succeeds(runtime.run(containerOf(project, 'configure'))));
+  const first = containerOf(project, NODES[0]);
+  cpSync(BACKUP, join(runtime.volume('restored-data-1'), 'backup.ndjson'));
+  const args = [`env TMPDIR=/data quorate restore - --members ${NODES.join()} < /data/backup.ndjson`];
+  assert.ok(await succeeds(runtime.run({ ...first, entrypoint: ['busybox', 'sh', '-c'], args })));
+  for (const node of NODES) await until(`${node} is healthy`, () => isHealthy(project, node));
+  for (const node of nodes) assert.ok(node.kill() && (await succeeds(node)));
+}
+
 cpSync(join(root, 'deploy'), deploy, { recursive: true, filter: (path) => !path.endsWith('/certs') });
 await check('plaintext', ['compose.yaml']);
 await runHeader('compose-tls.yaml', /^(quorate|chmod) /, directory);
 await check('tls', ['compose.yaml', 'compose-tls.yaml'], { ca: join(deploy, 'certs/ca.pem') });
+await checkRestore();
 console.log('passed');

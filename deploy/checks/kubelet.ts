@@ -33,7 +33,9 @@ export const BROKEN_IMAGE = 'quorate:broken';
 interface Variable {
   readonly name: string;
   readonly value?: string;
-  readonly valueFrom?: { readonly secretKeyRef?: { readonly name: string; readonly key: string } };
+  readonly valueFrom?: Partial<
+    Record<'secretKeyRef' | 'configMapKeyRef', { readonly name: string; readonly key: string }>
+  >;
 }
 
 interface Probe {
@@ -152,13 +154,14 @@ export async function api<T>(method: string, path: string, body?: object): Promi
   return (await fetch(`${NAMESPACE}/${path}`, { method, ...content })).json() as Promise<T>;
 }
 
-/** Supports literal values, optional Secret keys, and the pod's name as the only field reference. */
+/** Supports literal values, optional keys of Secrets and ConfigMaps, and the pod's name as the only field reference. */
 async function resolve({ value, valueFrom }: Variable, pod: string): Promise<string | undefined> {
-  const reference = valueFrom?.secretKeyRef;
+  const { secretKeyRef, configMapKeyRef } = valueFrom ?? {};
+  const reference = secretKeyRef ?? configMapKeyRef;
   if (reference === undefined) return value?.replace('$(POD_NAME)', pod) ?? pod;
-  const { data } = await api<{ data?: Record<string, string> }>('GET', `secrets/${reference.name}`);
-  const encoded = data?.[reference.key];
-  return encoded === undefined ? undefined : atob(encoded);
+  const path = `${secretKeyRef ? 'secrets' : 'configmaps'}/${reference.name}`;
+  const found = (await api<{ data?: Record<string, string> }>('GET', path)).data?.[reference.key];
+  return secretKeyRef && found !== undefined ? atob(found) : found;
 }
 
 /** Like the kubelet's own probes, these verify no certificate. A ready pod gets only its readiness probe. */

@@ -263,5 +263,19 @@ await kubectl('wait', '--for=condition=complete', '--timeout=180s', 'job/first-b
 const [backup = ''] = globSync(join(directory, '*/quorate-*.ndjson'));
 assert.match(readFileSync(backup, 'utf8'), /example\/user=/);
 
+console.log('Restore that backup into a new cluster');
+await kubectl('delete', 'statefulset/quorate');
+await deletePods('quorate-bootstrap');
+await Promise.all([0, 1, 2].map(isGone));
+await kubectl('delete', 'persistentvolumeclaims', ...[0, 1, 2].map((ordinal) => `data-quorate-${ordinal}`));
+await kubectl('create', 'configmap', 'quorate-bootstrap', '--from-literal', 'await-restore=true');
+await apply();
+await bootstrapped();
+await Promise.all([0, 1, 2].map(waitsToJoin));
+total = 0;
+await step('All pods serve after the restore', () =>
+  execute('quorate', ['restore', backup, '--members', [0, 1, 2].map(host).join()]),
+);
+
 console.log('passed');
 process.exit(0);

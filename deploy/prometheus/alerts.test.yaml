@@ -401,3 +401,14 @@ tests:
         expr: count by (instance) (ALERTS{alertname="QuorateMemoryNearLimit", alertstate="firing"})
         exp_samples:
           - { labels: '{instance="a"}', value: 1 }
+
+  - name: One node's scrub falls behind, while another's takes its usual six hours
+    interval: 1m
+    input_series:
+      - { series: 'quorate_scrub_age_seconds{instance="a"}', values: "86280+60x5" }
+      - { series: 'quorate_scrub_age_seconds{instance="b"}', values: "64500+60x5" }
+    promql_expr_test:
+      - eval_time: 4m
+        expr: count by (instance) (ALERTS{alertname="QuorateScrubOverdue", alertstate="firing"})
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }

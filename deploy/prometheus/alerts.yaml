@@ -126,6 +126,13 @@ groups:
         annotations:
           summary: "Checkpoints on {{ $labels.instance }} take {{ $value | humanizeDuration }} on average"
           description: Writes are throttled if checkpoints fall behind. Check the disk's load, and whether the data fits in memory.
+      # A node that finds damage exits, which QuorateNodeDown reports.
+      - alert: QuorateScrubOverdue
+        expr: quorate_scrub_age_seconds > 24 * 3600
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has not verified its data for {{ $value | humanizeDuration }}"
+          description: Damage could go unnoticed while other copies fail too. See "Damaged data" in docs/operations.md.
       # Purging lets a full node accept new rows for a moment, which must not resolve the alert.
       - alert: QuorateDiskFull
         expr: max_over_time(quorate_disk_full[5m]) == 1

@@ -26,19 +26,21 @@ const RECORDS: Record<string, Omit<CounterRecord, 'name' | 'value'>> = {
   },
 };
 
-// A false conflict isn't harmless: the import would restore the counter's remaining holds as expired.
+// A false conflict isn't harmless: the import would fail, and skip the counter's keys and holds.
 for (const [subject, fields] of Object.entries(RECORDS)) {
   test(`a counter with ${subject} matches its backup at a node whose clock is off`, async (t) => {
     for (const skew of [0, -SKEW, SKEW]) {
       const clock = { now: EXPORTED_AT + 1_000 };
       const proposer = new TestService({ clock });
       const record = { name: 'a', value: '2', ...fields };
-      t.like(await restoreCounter(apiOf(proposer), record, false), { outcome: 'created' });
+      t.like(await restoreCounter(apiOf(proposer), record, 'compare'), { outcome: 'created' });
 
       clock.now += 1_000;
       const skewed = apiOf(new TestService({ cluster: proposer.cluster, now: clock.now + skew }));
-      t.deepEqual(await restoreCounter(skewed, record, false), { name: 'a', outcome: 'skipped' });
-      t.like(await restoreCounter(skewed, { ...record, value: '3' }, false), { existing: { value: '2' } });
+      t.deepEqual(await restoreCounter(skewed, record, 'compare'), { name: 'a', outcome: 'skipped' });
+      t.like(await restoreCounter(skewed, { ...record, value: '3' }, 'compare'), {
+        existing: { value: '2' },
+      });
     }
   });
 }

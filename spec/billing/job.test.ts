@@ -1,14 +1,11 @@
 /** Gives the billing job the reports that a real cluster produces only by chance. */
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { DatabaseSync } from 'node:sqlite';
 import test, { type ExecutionContext } from 'ava';
 import { parsePolicies } from '../../src/policy/file.ts';
 import { ask, serve } from '../http/harness.ts';
-import { blocksOf } from '../markdown.ts';
 import { temporaryDirectory } from '../store/temporary.ts';
 import { hasPython, invoicesIn, runJob } from './job.ts';
 
@@ -39,11 +36,6 @@ const line = (
   credited: `${credited}`,
   over: `${over}`,
 });
-
-const sqlIn = (path: string) =>
-  blocksOf(readFileSync(join(import.meta.dirname, '../..', path), 'utf8').replace(/^ +/gm, ''), 'sql').join(
-    '',
-  );
 
 async function serveReport(t: ExecutionContext, rows: readonly ReturnType<typeof row>[]) {
   const report = { isTruncated: false };
@@ -147,16 +139,4 @@ jobTest('a month without a plan needs a price if nothing else bills it', async (
   t.regex((await run()).errors, /^nothing was billed: api:a needs --price none=PRICE/);
   await run(['none=1']);
   t.deepEqual(amounts(), ['none 7.00']);
-});
-
-jobTest('the SQL in docs/backup.md adds the periods that a run before an import skipped', async (t) => {
-  const rows = [line('pro', 32, [1])];
-  const [job, again] = [await serveReport(t, rows), await serveReport(t, rows)];
-  await job.run(['pro'], 70);
-  rows.splice(0, 1, line('free', 32, [1]), line('free', 60, [2]), line('pro', 60, [3]));
-  t.like(await job.run(['free', 'pro'], 80), { code: 0, output: '' });
-  await again.run(['free', 'pro'], 80);
-  using database = new DatabaseSync(job.database);
-  database.exec(sqlIn('docs/backup.md').replace('missed.db', again.database));
-  t.deepEqual(job.billed(), ['api:a 1', 'api:a 2', 'api:a 3']);
 });

@@ -1,3 +1,4 @@
+import assert from 'node:assert';
 import { execFile } from 'node:child_process';
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
@@ -30,7 +31,7 @@ import { eventually } from '../cluster/processes.ts';
 import { ask, serve } from '../http/harness.ts';
 import { type Machine, machines } from '../membership/machines.ts';
 import { responding } from '../node/test-service.ts';
-import { backupOf, fileWith, RESPONSE, recordsIn } from './backups.ts';
+import { backupOf, fileWith, HOLD, RESPONSE, recordsIn } from './backups.ts';
 
 const HOUR = 3_600_000;
 
@@ -40,12 +41,14 @@ console.log = console.error = (line: string) => void printed.push(line);
 
 async function restore(file: string, node: string, options: Partial<ImportOptions> = {}) {
   printed = [];
-  await importCounters(file, { node: [node], json: true, ...options });
-  return JSON.parse(printed.at(-1) ?? '');
+  const code = await importCounters(file, { node: [node], json: true, ...options });
+  const report = JSON.parse(printed.at(-1) ?? '');
+  assert.equal(code, report.conflicts > 0 ? 4 : 0);
+  return report;
 }
 
 const OUTCOMES = { created: 0, overwritten: 0, skipped: 0, expired: 0 };
-const NONE = { ...OUTCOMES, conflicts: 0, entries: { total: 0, ...OUTCOMES }, clientWrites: 0 };
+const NONE = { ...OUTCOMES, conflicts: 0, entries: { total: 0, ...OUTCOMES } };
 
 async function recordsOf({ address }: Machine) {
   return recordsIn(await (await fetch(`http://${address}/export`)).text());
@@ -67,7 +70,7 @@ test.serial('a restore keeps spent quota and TTLs, and never adds to an existing
     skipped: 1,
     conflicts: 1,
   });
-  t.regex(printed.join('\n'), /Warning.*\n {2}"a" is 3 in the cluster but 5 in the backup/);
+  t.regex(printed.join('\n'), / {2}"a" is 3 in the cluster but 5 in the backup\n.* skipped with their keys/);
   t.is(await fresh.ask('/counter/a/consistent_value'), '200 3');
   const locked = await fetch(`http://${fresh.address}/counter/login?max=3&window=1h`, {
     method: 'POST',
@@ -176,8 +179,8 @@ test.serial('a counter, a window or a key that expired since the backup is not r
     entries: { ...OUTCOMES, total: 1, expired: 1 },
   });
   // The horizon covers the entry that was left out.
-  t.deepEqual(service.calls.toSpliced(1, 1), ['horizon 7', `horizon ${past}`]);
-  t.regex(service.calls[1] ?? '', /^step kept .*"meters":\[\]/);
+  t.deepEqual(service.calls.toSpliced(1, 2), ['horizon 7', `horizon ${past}`]);
+  t.regex(service.calls[2] ?? '', /^step kept .*"meters":\[\]/);
 });
 
 interface Call {
@@ -263,7 +266,7 @@ test.serial(
     }
 
     const [{ acknowledged, output }] = backups as [(typeof backups)[number]];
-    t.like(await restore(output, fresh[0].address), { created: 3, conflicts: 0, clientWrites: 0 });
+    t.like(await restore(output, fresh[0].address), { created: 3, conflicts: 0 });
     t.like(await restore(output, fresh[1].address), { skipped: 3, conflicts: 0, entries: { created: 0 } });
     const retried = new Map<Call, string>();
     await Promise.all(
@@ -357,8 +360,11 @@ test.serial('a hold is live after a restore only if its counter includes it', as
 
   await b.configure([b]);
   await restore(early, b.address);
-  t.like(await restore(late, b.address), { conflicts: 1, entries: { created: 1, skipped: 1 } });
-  t.deepEqual(await statusesAt(b), ['200 held', '200 expired']);
+  t.like(await restore(late, b.address), { conflicts: 1, entries: { created: 0, skipped: 2 } });
+  t.deepEqual(
+    (await statusesAt(b)).map((status) => status.slice(0, 3)),
+    ['200', '404'],
+  );
 });
 
 /** A node with a clock that the test controls. */
@@ -424,20 +430,38 @@ test.serial(
   },
 );
 
-test.serial("a resumed import keeps holds live if only their counter's assignment differs", async (t) => {
+/** A customer in the backup, and what the cluster has instead. */
+const DIFFERENCES: Record<string, Partial<CounterRecord>> = {
+  'one call': { value: '1' },
+  'only a plan': { value: null, assignment: 'plan=free' },
+  'another plan': { value: '9', assignment: 'plan=free' },
+  'no credits': { value: '9', assignment: 'plan=pro' },
+  'credits that expire': {
+    value: '9',
+    assignment: 'plan=pro',
+    credits: [{ tag: 1, left: '5', expiresAt: RESPONSE.expiresAt }],
+  },
+};
+
+for (const [what, existing] of Object.entries(DIFFERENCES))
+  test.serial(`a counter that has ${what} fails the import, and gets nothing from the backup`, async (t) => {
+    const { address, backUp } = await nodeAt(t);
+    await restore(await fileOf(t, [{ name: 'a', value: null, ...existing }]), address);
+    const before = await backUp();
+    const customer = { name: 'a', value: '9', assignment: 'plan=pro', credits: [{ tag: 1, left: '5' }] };
+    const file = await fileOf(t, [customer, HOLD, RESPONSE]);
+    t.like(await restore(file, address), { conflicts: 1, entries: { created: 0, skipped: 2 } });
+    t.deepEqual(await backUp(), before);
+  });
+
+test.serial('repeating an import finishes it', async (t) => {
   const old = await nodeAt(t);
+  const fresh = await nodeAt(t, old.clock.now);
   await old.request('PUT', '/counter/a/holds/h?max=10&ttl=1h', '4');
-  const [counter, hold] = (await old.backUp()) as [CounterRecord, BackupRecord];
-  const file = await fileOf(t, [{ ...counter, assignment: 'plan=pro' }, hold]);
-  for (const [value, live] of [
-    [null, ['h']],
-    ['1', []],
-  ] as const) {
-    const fresh = await nodeAt(t, old.clock.now);
-    await restore(await fileOf(t, [{ ...counter, value, assignment: 'plan=free' }]), fresh.address);
-    t.like(await restore(file, fresh.address), { conflicts: 1, entries: { created: 1 } });
-    t.deepEqual(await fresh.liveHolds('a'), live);
-  }
+  const records = await old.backUp();
+  await restore(await fileOf(t, records.slice(0, 1)), fresh.address);
+  t.like(await restore(await fileOf(t, records), fresh.address), { conflicts: 0, entries: { created: 1 } });
+  t.deepEqual(await fresh.liveHolds('a'), ['h']);
 });
 
 test.serial('the warning about a skipped counter names credits as a possible difference', async (t) => {
@@ -474,7 +498,7 @@ test.serial('a hold follows its own counter, even if other counters sort between
   await restore(await fileOf(t, [differing]), fresh.address);
   t.like(await restore(await fileOf(t, records), fresh.address), {
     conflicts: 1,
-    entries: { created: names.length },
+    entries: { created: names.length - 1 },
   });
   for (const name of names) t.deepEqual(await fresh.liveHolds(name), name === differing.name ? [] : ['h']);
 });
@@ -509,25 +533,6 @@ test.serial(
     t.regex(await send(fresh[1], { method: 'POST', path: 'c', body: '1', key }), /too old/);
   },
 );
-
-test.serial('an import warns if a client writes to any node in the meantime', async (t) => {
-  const [a, b] = await machines(t, 3);
-  const server = createServer(async (request, response) => {
-    const body = await text(request);
-    if (body.includes('counters')) await b.ask('/counter/other', '1');
-    const upstream = await fetch(`http://${a.address}/import`, {
-      method: 'POST',
-      headers: { accept: 'application/json' },
-      body,
-    });
-    response.writeHead(upstream.status).end(await upstream.text());
-  });
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  t.teardown(() => server.close().closeAllConnections());
-  const file = await fileWith(t, await backupOf([{ name: 'b', value: '1' }]));
-  t.like(await restore(file, `127.0.0.1:${(server.address() as AddressInfo).port}`), { clientWrites: 1 });
-  t.regex(printed.join('\n'), /Warning: clients sent 1 write to the cluster during the restore/);
-});
 
 /** A load balancer that rotates through `nodes`, and loses the response to the first records. */
 async function balancer(t: ExecutionContext, nodes: readonly string[]): Promise<string> {
@@ -564,7 +569,7 @@ const TWO = await backupOf([
 
 test.serial('after a partial failure, only the counters without an outcome are sent again', async (t) => {
   const { port, service } = await serve(t, {
-    intercept: responding((): Result | null => (service.calls.length === 3 ? { type: 'unknown' } : null)),
+    intercept: responding((): Result | null => (service.calls.length === 5 ? { type: 'unknown' } : null)),
   });
   t.deepEqual(await restore(await fileWith(t, TWO), `127.0.0.1:${port}`), {
     ...NONE,
@@ -572,7 +577,7 @@ test.serial('after a partial failure, only the counters without an outcome are s
     created: 2,
   });
   t.deepEqual(
-    service.calls.map((call) => call.split(' ')[1]),
+    service.calls.flatMap((call) => (call.startsWith('consistentValue') ? [] : call.split(' ')[1])),
     ['0', 'a', 'b', 'b', '0'],
   );
 });
@@ -581,7 +586,7 @@ test.serial(
   'an import that fails after its first write does not claim that nothing was changed',
   async (t) => {
     const responses = [
-      [200, '{"clientWrites":0}'],
+      [200, '{}'],
       [520, '{"counters":[{"name":"a","outcome":"created"},{"name":"b","outcome":"unavailable"}]}'],
     ] as [number, string][];
     const server = createServer((_, response) => {
@@ -599,7 +604,7 @@ test.serial(
 test.serial('an import that gives up names the node that may still write', async (t) => {
   let isInDoubt = false;
   const server = createServer(async (request, response) => {
-    if (!(await text(request)).includes('counters')) response.end('{"clientWrites":0}');
+    if (!(await text(request)).includes('counters')) response.end('{}');
     else if (isInDoubt) response.writeHead(403).end('not allowed');
     else {
       isInDoubt = true;
@@ -637,7 +642,8 @@ test.serial('a truncated backup is rejected before anything is written, from a f
   t.deepEqual(service.calls, []);
 
   service.run({ type: 'sum', counter: 'b', amount: 7n });
-  t.is((await piped(TWO)).stdout, '{"name":"b","value":"2","existing":{"name":"b","value":"7"}}\n');
+  const stdout = '{"name":"b","value":"2","existing":{"name":"b","value":"7"}}\n';
+  t.like(await t.throwsAsync(piped(TWO)), { code: 4, stdout });
   const listed = service.list(null, 10);
   t.deepEqual(listed.type === 'page' && listed.values.find(([name]) => name === 'a')?.[1].total, 1n);
 });

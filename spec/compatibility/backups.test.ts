@@ -34,7 +34,7 @@ for (const release of readdirSync(RELEASES)) {
     const { port, service } = await serve(t, { clock: { now: Date.parse(headerOf(backup).createdAt) } });
     service.policies = parsePolicies(POLICIES);
     const url = `http://127.0.0.1:${port}`;
-    await importCounters(fileOf(release), { node: [`127.0.0.1:${port}`], json: true });
+    t.is(await importCounters(fileOf(release), { node: [`127.0.0.1:${port}`] }), 0);
 
     const exported = await (await fetch(`${url}/export`)).text();
     t.deepEqual(await contentsOf(exported), await contentsOf(backup));
@@ -62,6 +62,15 @@ for (const release of readdirSync(RELEASES)) {
     const other = '{"counters":[{"name":"user","amount":2},{"name":"other","amount":3}]}';
     t.regex(await send(url, ['POST /counters?all', other, 'both']), /^422 /);
     t.is(await send(url, ['GET /counter/other/consistent_value']), '200 0');
+  });
+
+  test(`the import of a backup from ${release} can be repeated at any later time`, async (t) => {
+    const clock = { now: Date.parse(headerOf(readFileSync(fileOf(release), 'utf8')).createdAt) };
+    const { port } = await serve(t, { clock });
+    for (const seconds of [7, 1, 100, 4_000, 90_000, 3e6, 4e7]) {
+      clock.now += 1_000 * seconds;
+      t.is(await importCounters(fileOf(release), { node: [`127.0.0.1:${port}`] }), 0, `after ${seconds} s`);
+    }
   });
 }
 

@@ -160,7 +160,7 @@ test("an SQLite file, another store's data file and an unrelated LMDB file are a
   const foreign = open(file, {});
   await foreign.put('a', 'b');
   await foreign.close();
-  t.regex(await message(), /quorate\.mdb: expected store [0-9a-f-]+ \(from quorate\.sqlite\), found none/);
+  t.regex(await message(), /quorate\.mdb: .*table registers is missing/);
 });
 
 /** Damages each page in its own copy of the store, and opens all copies in one child process, which must not crash. */

@@ -185,7 +185,6 @@ export const nodeMessages: Table<NodeMessage> = {
     pending: fc.array(counter, { maxLength: 5 }),
     until: nullable(counter),
     highest: nullable(id),
-    clientWrites: natural,
   }),
 };
 

@@ -114,7 +114,8 @@ export type Result<T extends Request['type'] = Request['type']> =
       export: Export;
       finalize: { readonly type: 'finalized'; readonly era: number };
       report: OpenReport;
-      horizon: HorizonStored;
+      /** A majority has stored it. */
+      horizon: { readonly type: 'horizon' };
     }[T]
   | Unavailable;
 
@@ -201,6 +202,10 @@ export interface Read {
 
 /** backup/records.ts has the format of the records. */
 export interface Backup<T extends object = object> {
+  /** The IDs of the nodes that founded the cluster, as far as the exporting node knows. That is at least a majority of them. */
+  readonly cluster: readonly string[];
+  /** The backup has every write up to this slot. */
+  readonly position: Slot;
   /** Entries that expire at or before this Unix time in milliseconds are forgotten. */
   readonly horizon: number;
   /** An upper estimate of the number of records. */
@@ -228,13 +233,6 @@ export interface OpenSnapshot {
   readonly unresponsive: readonly Address[];
   /** Releases the snapshot. Call it exactly once. */
   close(): void;
-}
-
-/** A majority has stored the horizon. */
-interface HorizonStored {
-  readonly type: 'horizon';
-  /** The number of writes that the reachable nodes have received from clients since they started. */
-  readonly clientWrites: number;
 }
 
 /** The request takes effect once or not at all, possibly later. */

@@ -13,7 +13,7 @@ import { type CounterRegister, entryKey, type Snapshot, type StoredCounter } fro
 import { FinishedRequests } from './finished-requests.ts';
 import { type BackupRecord, entryRecordOf, hasState, recordOf } from './records.ts';
 
-export interface ExportOptions {
+export interface ExportOptions extends Partial<Pick<Backup, 'cluster'>> {
   /** The snapshot's own node, if the export is local. Null if the snapshot is linearizable. */
   readonly self: NodeId | null;
   /** Unix time in milliseconds. */
@@ -27,6 +27,8 @@ export interface ExportOptions {
 
 export function backupOf(snapshot: Snapshot, options: ExportOptions): Backup<BackupRecord> {
   return {
+    cluster: options.cluster ?? [],
+    position: snapshot.shared.commitPoint,
     horizon: snapshot.shared.acks.horizon,
     size: snapshot.size,
     records: recordsOf(snapshot, options),

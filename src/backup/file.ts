@@ -5,6 +5,7 @@
 import { createHash } from 'node:crypto';
 import * as z from 'zod';
 import type { Backup } from '../api/execute.ts';
+import { slotToken } from '../api/slot.ts';
 import { compareNames } from '../counter/name-order.ts';
 import { BYTES_PER_PAGE, EXPORTED_PER_TURN, MAX_BACKUP_LINE_BYTES } from '../limits.ts';
 import { quote } from '../observe/quote.ts';
@@ -24,11 +25,18 @@ const FORMAT = 'quorate-backup';
 const VERSION = 5;
 
 const Versioned = z.looseObject({ format: z.literal(FORMAT), version: z.int() });
-const Header = z.object({ horizon: Time.default(0), size: z.int().default(0) });
+const Header = z.object({
+  consistency: z.string().default(''),
+  cluster: z.array(z.string()).default([]),
+  position: z.string().default(''),
+  horizon: Time.default(0),
+  size: z.int().default(0),
+});
 const Trailer = z.strictObject({
   counters: z.int(),
   entries: z.int().default(0),
   incomplete: z.int().default(0),
+  damaged: z.int().default(0),
   sha256: z.string(),
 });
 
@@ -36,6 +44,8 @@ export interface Provenance {
   readonly consistency: 'linearizable' | 'local';
   /** The address of a node, or a data directory. */
   readonly source: string;
+  /** How many damaged records have been skipped so far. */
+  readonly damaged?: () => number;
 }
 
 /**
@@ -43,8 +53,8 @@ export interface Provenance {
  * output never passes as complete.
  */
 export async function* writeBackup(
-  provenance: Provenance,
-  { horizon, size, records }: Backup,
+  { damaged = () => 0, ...provenance }: Provenance,
+  { cluster, position, horizon, size, records }: Backup,
   nextTurn: () => Promise<void>,
 ): AsyncGenerator<string> {
   const createdAt = new Date().toISOString();
@@ -55,6 +65,8 @@ export async function* writeBackup(
     version: VERSION,
     createdAt,
     ...provenance,
+    cluster,
+    position: slotToken(position),
     horizon,
     size,
   });
@@ -71,7 +83,8 @@ export async function* writeBackup(
     await nextTurn();
   }
   const sha256 = hash.update(piece).digest('hex');
-  yield piece + jsonLine({ ...totals, ...(next.value > 0 && { incomplete: next.value }), sha256 });
+  const gaps = { incomplete: next.value || undefined, damaged: damaged() || undefined };
+  yield piece + jsonLine({ ...totals, ...gaps, sha256 });
 }
 
 export type Defect = 'not-a-backup' | 'unsupported-version' | 'truncated' | 'corrupt';
@@ -102,8 +115,8 @@ function parseLine(bytes: Buffer): unknown {
  * its end before acting on any of them.
  */
 export class BackupParser {
-  /** What the file has so far. See `Backup` for `horizon`, `size` and `incomplete`. */
-  readonly summary = { horizon: 0, size: 0, counters: 0, entries: 0, incomplete: 0 };
+  /** What the file has so far. See `Backup` and `Provenance`. A backup of 1.x has no `cluster` and no `position`. */
+  readonly summary = { ...Header.parse({}), counters: 0, entries: 0, incomplete: 0, damaged: 0, sha256: '' };
   readonly #hash = createHash('sha256');
   #lines = 0;
   #version = VERSION;
@@ -208,7 +221,7 @@ export class BackupParser {
       if (trailer[kind] !== found)
         throw this.#corrupt(`the trailer lists ${trailer[kind]} ${kind}, but the file has ${found}`);
     }
-    this.summary.incomplete = trailer.incomplete;
+    Object.assign(this.summary, trailer);
     if (trailer.sha256 !== this.#hash.copy().digest('hex'))
       throw this.#corrupt('the checksum does not match');
     this.#isComplete = true;

@@ -790,9 +790,7 @@ export const RestoreResult = z.object({
   /** Set for an entry. */
   id: z.string().optional(),
   outcome: z.enum(RESTORE_OUTCOMES),
-  /** The current state of a skipped counter, if it differs from the record. Its holds are merged into one group. */
+  /** The current state of a skipped counter, if it differs from the record. */
   existing: z.looseObject({ name: z.string(), value: z.string().nullable() }).optional(),
-  /** Set if the rest of `existing` matches the record, so that the backup's holds can be restored as live. */
-  onlyAssignmentDiffers: z.literal(true).optional(),
 });
 export type RestoreResult = z.infer<typeof RestoreResult>;

@@ -8,7 +8,8 @@ import { isClosed } from '../counter/limits/meters.ts';
 import { type Assignment, NO_ASSIGNMENT } from '../counter/limits/policy.ts';
 import type { BatchedOperation } from '../counter/operation.ts';
 import { hasData } from '../counter/ops/restore.ts';
-import { hasTimes, summaryOf, valueAt } from '../counter/value.ts';
+import { valueIn } from '../counter/register/state.ts';
+import { hasTimes, latestTime, type Value, valueAt } from '../counter/value.ts';
 import {
   type CounterRecord,
   type EntryRecord,
@@ -24,40 +25,54 @@ type Unsettled = Pick<Restored, 'outcome' | 'reason' | 'isDiskFull'>;
 
 const LACKS_TIME: Unsettled = { outcome: 'unavailable', reason: NO_TIME };
 
-/** Without `overwrite`, a counter that exists, or has holds, history or credits, is left alone. */
-export async function restoreCounter(api: Api, record: CounterRecord, overwrite: boolean): Promise<Restored> {
+/**
+ * What to do about a counter that the cluster already has: leave it alone and `compare` it with the record, `overwrite` it, or `keep`
+ * it without a look, because only an earlier attempt can have created it.
+ */
+export type IfExists = 'compare' | 'overwrite' | 'keep';
+
+/** A counter exists if it has a value, holds, history, credits or an assignment. Two counters are never merged. */
+export async function restoreCounter(api: Api, record: CounterRecord, ifExists: IfExists): Promise<Restored> {
   const { name, assignment } = record;
   const stored = restoredValue(record);
   if (hasTimes(stored) && !api.service.clockStatus().isSynchronized) return { name, ...LACKS_TIME };
   // This also restarts the windows of a cluster whose clock was ahead, so that they lock nobody out for too long.
-  const { now } = api.service;
-  const value = valueAt(stored, now);
+  const value = valueAt(stored, api.service.now);
   const isExpired = !hasData(value) && assignment === undefined;
   // Without its closed meters, a node with other time zone data would grant their periods' quotas again.
   if (isExpired && !value.meters.some(isClosed)) return { name, outcome: 'expired' };
-  // A result doesn't have the assignment. This read affects only what is reported.
-  const previous = assignment === undefined ? NO_ASSIGNMENT : await readAssignment(api, name);
-  if (typeof previous !== 'string') return { name, ...previous };
+  // The operation sees only the value, so it can't tell whether there is an assignment.
+  const before = ifExists === 'keep' || isExpired ? null : await read(api, name);
+  if (before !== null && 'outcome' in before) return { name, ...before };
+  const exists = before !== null && (hasData(before.value) || before.assignment !== NO_ASSIGNMENT);
+  if (exists && ifExists === 'compare') return compared(record, before);
+  const overwrite = ifExists === 'overwrite' && !isExpired;
   const reply = await apply(api, name, {
     type: 'restore',
     value,
-    overwrite: overwrite && !isExpired,
+    overwrite,
     ...(assignment && { assignment }),
   });
   if ('outcome' in reply) return { name, ...reply };
   if (isExpired) return { name, outcome: 'expired' };
-  const { result, time } = reply;
-  if (result.type === 'counted') {
-    const isNew = result.before === null && previous === NO_ASSIGNMENT;
-    if (overwrite) return { name, outcome: isNew ? 'created' : 'overwritten' };
-    if (isNew || hasData(value)) return { name, outcome: 'created' };
-  }
-  const existing = recordOf(name, summaryOf(result.value, time, true), previous);
-  // Not `value`: this node's clock may be ahead of the proposer's, and `valueAt` can't go back.
-  const expected = recordOf(name, summaryOf(valueAt(stored, time), time, true), previous);
-  if (!isDeepStrictEqual(existing, expected)) return { name, outcome: 'skipped', existing };
-  if (previous === (assignment ?? NO_ASSIGNMENT)) return { name, outcome: 'skipped' };
-  return { name, outcome: 'skipped', existing, onlyAssignmentDiffers: true };
+  if (reply.result.type === 'counted') return { name, outcome: exists ? 'overwritten' : 'created' };
+  if (ifExists === 'keep') return { name, outcome: 'skipped' };
+  const after = await read(api, name);
+  return 'outcome' in after ? { name, ...after } : compared(record, after);
+}
+
+/** A counter as of `time`, a Unix time in milliseconds. */
+interface Existing {
+  readonly value: Value;
+  readonly assignment: Assignment;
+  readonly time: number;
+}
+
+function compared(record: CounterRecord, { value, assignment, time }: Existing): Restored {
+  const { name } = record;
+  const existing = recordOf(name, value, assignment);
+  const expected = recordOf(name, valueAt(restoredValue(record), time), record.assignment ?? NO_ASSIGNMENT);
+  return { name, outcome: 'skipped', ...(!isDeepStrictEqual(existing, expected) && { existing }) };
 }
 
 /** Without `overwrite`, an entry that exists is left alone. */
@@ -73,11 +88,14 @@ export async function restoreEntry(api: Api, record: EntryRecord, overwrite: boo
   return { name, id, outcome: overwrite ? 'overwritten' : 'skipped' };
 }
 
-async function readAssignment({ execute }: Api, counter: string): Promise<Assignment | Unsettled> {
+async function read({ execute }: Api, counter: string): Promise<Existing | Unsettled> {
   const request = { type: 'linearizable read', counter, all: false } as const;
-  const read = await new Promise<Result<'linearizable read'>>((done) => execute(request, done));
-  if (read.type === 'read') return read.state.assignment;
-  return { outcome: 'unavailable', ...(read.reason && { reason: read.reason }) };
+  const result = await new Promise<Result<'linearizable read'>>((done) => execute(request, done));
+  if (result.type !== 'read')
+    return { outcome: 'unavailable', ...(result.reason && { reason: result.reason }) };
+  const { state } = result;
+  const time = latestTime(state, result.time);
+  return { value: valueAt(valueIn(state), time), assignment: state.assignment, time };
 }
 
 async function apply(

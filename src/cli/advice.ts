@@ -13,7 +13,7 @@ const REWORDINGS: readonly (readonly [RegExp, string])[] = [
   [/like \??(\w+)=([\w/]+)&(\w+)=/, 'like --$1 $2 --$3 '],
   [/like \??(\w+)=/, 'like --$1 '],
   [/use \?force/, 'use --force'],
-  [/restore with overwrite/, 'restore with --overwrite'],
+  [/import with overwrite/, 'import with --overwrite'],
   [/void it with DELETE/, 'run `quorate hold void`'],
   [/Idempotency-Key/, 'idempotency key'],
   [/Idempotency-TTL/, '--retention'],

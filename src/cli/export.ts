@@ -9,6 +9,7 @@ import { setImmediate } from 'node:timers/promises';
 import { backupOf } from '../backup/export.ts';
 import { BackupParser, writeBackup } from '../backup/file.ts';
 import type { Address } from '../cluster/configuration.ts';
+import { foundersOf } from '../cluster/membership.ts';
 import type { StreamedResponse } from '../net/http-client.ts';
 import { syncDirectory } from '../store/directory.ts';
 import { failOver } from './failover.ts';
@@ -185,10 +186,18 @@ function fromNode(options: ExportFlags): Promise<Exported> {
 
 async function fromDirectory(directory: string, output: string | undefined): Promise<Exported> {
   const { withStoredSnapshot } = await import('../store/offline.ts');
-  const damaged = ({ message }: Error) => console.error(`Skipped: ${message}`);
-  return withStoredSnapshot(directory, damaged, async (snapshot, self) => {
-    const backup = backupOf(snapshot, { self, now: Date.now(), isSynchronized: false });
-    const file = writeBackup({ consistency: 'local', source: directory }, backup, () => setImmediate());
+  let damaged = 0;
+  const skip = ({ message }: Error) => {
+    damaged += 1;
+    console.error(`Skipped: ${message}`);
+  };
+  return withStoredSnapshot(directory, skip, async (snapshot, self, membership) => {
+    if (membership?.backup !== undefined && !membership.isRestored)
+      throw new Error(`${directory} has only a part of a backup, because its restore did not finish`);
+    const cluster = foundersOf(membership);
+    const backup = backupOf(snapshot, { cluster, self, now: Date.now(), isSynchronized: false });
+    const provenance = { consistency: 'local', source: directory, damaged: () => damaged } as const;
+    const file = writeBackup(provenance, backup, () => setImmediate());
     return { source: directory, summary: await save(file, output), unreachable: [] };
   });
 }

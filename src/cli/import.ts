@@ -17,12 +17,12 @@ import { tryParseJson } from '../codec/configuration.ts';
 import { COUNTERS_PER_IMPORT } from '../limits.ts';
 import { explain } from '../observe/explain.ts';
 import { quote } from '../observe/quote.ts';
-import { CommandFailure } from './exit.ts';
+import { CommandFailure, EXIT_CODES } from './exit.ts';
 import { Failover } from './failover.ts';
 import { OneCluster } from './members.ts';
 import { formatCounters, formatEntries, formatRecords, ProgressLine } from './output.ts';
 import { expectOk, isInDoubt, NoResponseError, requestNode, withRetries } from './request.ts';
-import { RestoredCounters } from './restored-counters.ts';
+import { type Fate, RestoredCounters } from './restored-counters.ts';
 import type { Target, Targets } from './targets.ts';
 
 export interface ImportOptions {
@@ -31,6 +31,8 @@ export interface ImportOptions {
   readonly listSkipped?: true;
   readonly check?: true;
   readonly json?: true;
+  /** During a restore: the SHA-256 of the backup that the cluster awaits. */
+  readonly backup?: string;
 }
 
 /** Target size of the records in one request. nginx rejects bodies above 1 MB by default. */
@@ -40,33 +42,38 @@ const CONFLICTS_SHOWN = 10;
 const CHUNK_BYTES = 65_536;
 
 /**
- * Rejects with a Failure of kind `unknown` if part of the backup may have been restored. Any other error means that
- * nothing was changed.
+ * Resolves with the exit code. Rejects with a CommandFailure of kind `unknown` if part of the backup may have been imported. Any
+ * other error means that nothing was changed.
  */
-export async function importCounters(file: string, options: ImportOptions): Promise<void> {
+export async function importCounters(file: string, options: ImportOptions): Promise<number> {
   const files = new AsyncDisposableStack();
-  await run(file, options, files).finally(() => files.disposeAsync());
+  return run(file, options, files).finally(() => files.disposeAsync());
 }
 
-async function run(file: string, options: ImportOptions, files: AsyncDisposableStack): Promise<void> {
-  const { backup, summary } = await openVerified(file, files).catch((error: unknown) => {
-    const effect = options.check ? '' : '. Nothing was changed.';
-    throw new Error(`${file === '-' ? 'stdin' : file}: ${explain(error)}${effect}`);
-  });
-  const { counters, entries } = summary;
+async function run(file: string, options: ImportOptions, files: AsyncDisposableStack): Promise<number> {
+  const backup = await openVerified(file, files);
+  const { counters, entries } = backup.summary;
   if (options.check) {
-    console.error(`The backup is intact and has ${formatRecords(summary)}.`);
+    console.error(`The backup is intact and has ${formatRecords(backup.summary)}.`);
     if (options.json) console.log(JSON.stringify({ counters, entries }));
-    return;
+    return 0;
   }
-  const read = () => new BackupParser().records(chunksOf(backup));
-  const restore = new Restorer(options, new RestoredCounters(counters, read()));
+  const report = await sendBackup(backup, options);
+  if (options.json) console.log(JSON.stringify(report));
+  return report.conflicts === 0 ? 0 : EXIT_CODES.conflict;
+}
+
+/** Sends all records to the cluster, and prints a summary. Resolves with the output of `--json`. */
+export async function sendBackup({ file, summary }: OpenBackup, options: ImportOptions) {
+  const read = () => new BackupParser().records(chunksOf(file));
+  const restore = new Restorer(options, new RestoredCounters(summary.counters, read()));
   const progress = new ProgressLine();
+  const total = summary.counters + summary.entries;
   let done = 0;
   try {
     await restore.begin(summary);
     for await (const records of requestsOf(read())) {
-      progress.show(`${done} records`, done / (counters + entries));
+      progress.show(`${done} of ${total} records`, done / total);
       await restore.send(records);
       done += records.length;
     }
@@ -74,7 +81,7 @@ async function run(file: string, options: ImportOptions, files: AsyncDisposableS
   } catch (error) {
     if (!restore.mayHaveWritten) throw error;
     const advice =
-      'Part of the backup may have been restored. It is safe to run the command again, on any node';
+      'Part of the backup may have been imported. It is safe to run the command again, on any node';
     const risk = await riskOf(restore.abandoned, options);
     throw new CommandFailure(
       `${explain(error)}. ${advice}${risk === null ? '.' : `, but ${risk}`}`,
@@ -86,9 +93,9 @@ async function run(file: string, options: ImportOptions, files: AsyncDisposableS
   console.error(restore.summary(summary));
   const risk = await riskOf(restore.abandoned, options);
   if (risk !== null && options.overwrite)
-    throw new CommandFailure(`the backup is restored, but ${risk}`, 'unknown');
-  if (risk !== null) console.error(`Warning: the backup is restored, but ${risk}`);
-  if (options.json) console.log(JSON.stringify(restore.report(summary)));
+    throw new CommandFailure(`the backup is imported, but ${risk}`, 'unknown');
+  if (risk !== null) console.error(`Warning: the backup is imported, but ${risk}`);
+  return restore.report(summary);
 }
 
 /** A node that was hung or cut off can apply its request when it recovers, after clients have resumed. A dead one can't. */
@@ -106,12 +113,27 @@ async function riskOf(nodes: Iterable<Target>, { overwrite }: ImportOptions): Pr
   return `${running.join(', ')} may still apply a part of it, which would ${effect}. Restart it before you let clients write.`;
 }
 
-/** Reads the whole backup once. A pipe cannot be read again, so it is copied to a temporary file on the way. */
-async function openVerified(path: string, files: AsyncDisposableStack) {
+export interface OpenBackup {
+  /** For messages. */
+  readonly path: string;
+  readonly file: FileHandle;
+  readonly summary: Summary;
+}
+
+/** Reads the whole backup once, and keeps it open in `files`. `-` is stdin. */
+export async function openVerified(path: string, files: AsyncDisposableStack): Promise<OpenBackup> {
+  const name = path === '-' ? 'stdin' : path;
+  const opened = await openFile(path, files).catch((error: unknown) => {
+    throw new Error(`${name}: ${explain(error)}. Nothing was changed.`);
+  });
+  return { path: name, ...opened };
+}
+
+/** A pipe cannot be read again, so it is copied to a temporary file on the way. */
+async function openFile(path: string, files: AsyncDisposableStack) {
   // Opening /dev/stdin fails if it is a socket.
   const file = path === '-' || path === '/dev/stdin' ? null : files.use(await open(path));
-  if (file !== null && (await file.stat()).isFile())
-    return { backup: file, summary: await verify(chunksOf(file)) };
+  if (file !== null && (await file.stat()).isFile()) return { file, summary: await verify(chunksOf(file)) };
   const temporary = join(tmpdir(), `quorate-import-${randomUUID()}`);
   const copy = files.use(
     await open(temporary, 'wx+', 0o600).catch((cause: unknown) => {
@@ -126,7 +148,7 @@ async function openVerified(path: string, files: AsyncDisposableStack) {
       yield chunk;
     }
   }
-  return { backup: copy, summary: await verify(copied()) };
+  return { file: copy, summary: await verify(copied()) };
 }
 
 /** Not a stream, because one that isn't read to its end keeps the file from closing. */
@@ -178,12 +200,12 @@ const Results = z.object({
   counters: z.array(RestoreResult).default([]),
   entries: z.array(RestoreResult).default([]),
 });
-const HorizonStored = z.object({ clientWrites: z.int() });
 
 /** Null if the body is not from a node, such as the error page of a proxy. */
 function resultsIn(body: string, expected: number): RestoreResult[] | null {
-  const { counters = [], entries = [] } = tryParseJson(Results, body) ?? {};
-  return counters.length + entries.length === expected ? [...counters, ...entries] : null;
+  const parsed = tryParseJson(Results, body);
+  const results = parsed && [...parsed.counters, ...parsed.entries];
+  return results?.length === expected ? results : null;
 }
 
 const TAGS = 2 ** 52;
@@ -206,15 +228,12 @@ class Restorer {
   #conflicts = 0;
   readonly #examples: string[] = [];
   readonly #restored: RestoredCounters;
-  /** The counters of the current request that have expired, or were skipped and have other values or holds. */
-  readonly #leftAlone = new Set<string>();
+  /** The counters of the current request that are not as the backup has them. */
+  readonly #fates = new Map<string, Fate>();
   #hasSkippedHolds = false;
   readonly #tagOffset = randomInt(1, 2 ** 47);
   /** The latest expiry of an entry that wasn't restored because it has expired. */
   #horizon = 0;
-  /** The writes that clients had sent to the cluster when the import began, and how many they have sent since. */
-  #writesBefore = 0;
-  #clientWrites = 0;
   /** Set if an attempt may have written records without reporting them. The retry then sees them as existing. */
   #hasLostResults = false;
 
@@ -231,7 +250,7 @@ class Restorer {
   }
 
   async begin({ horizon }: Summary): Promise<void> {
-    this.#writesBefore = await this.#raiseHorizon(horizon);
+    await this.#raiseHorizon(horizon);
   }
 
   /** Takes the file's next counters, or its next entries. */
@@ -241,13 +260,17 @@ class Restorer {
     // These never overwrite: if an entry went back in time without its counter, a retry would count again.
     const orphans: BackupRecord[] = [];
     for (const record of records) {
-      const isOrphan = isEntry(record) && isOpen(record) && !(await this.#restored.hasCounterOf(record));
-      (isOrphan ? orphans : regular).push(this.#retagged(record, !isOrphan));
+      const fate = isEntry(record) ? await this.#restored.fateOf(record) : 'restored';
+      const isOrphan = fate === 'absent' && isOpen(record as EntryRecord);
+      // A key or a grant's ID would claim that the cluster's counter includes a write that it lacks.
+      if (fate === 'conflict') this.#entries.skipped += 1;
+      else (isOrphan ? orphans : regular).push(this.#retagged(record, !isOrphan));
     }
     await this.#sendAll(regular, overwrite);
     await this.#sendAll(orphans, false);
-    for (const record of records) if (!isEntry(record)) this.#restored.add(!this.#leftAlone.has(record.name));
-    this.#leftAlone.clear();
+    for (const record of records)
+      if (!isEntry(record)) this.#restored.add(this.#fates.get(record.name) ?? 'restored');
+    this.#fates.clear();
   }
 
   async #sendAll(records: readonly BackupRecord[], overwrite: boolean): Promise<void> {
@@ -257,7 +280,7 @@ class Restorer {
   }
 
   async finish(): Promise<void> {
-    this.#clientWrites = Math.max(0, (await this.#raiseHorizon(this.#horizon)) - this.#writesBefore);
+    await this.#raiseHorizon(this.#horizon);
   }
 
   readonly #retry: Failover['run'] = (attempt) =>
@@ -270,15 +293,12 @@ class Restorer {
     this.abandoned.add(node);
   }
 
-  /** Returns the number of writes that clients have sent to the cluster. */
-  #raiseHorizon(horizon: number): Promise<number> {
-    const { overwrite = false } = this.#options;
-    const json = { horizon, overwrite };
+  #raiseHorizon(horizon: number): Promise<void> {
+    const { overwrite = false, backup } = this.#options;
+    const json = { horizon, overwrite, backup };
     return this.#retry(async (node, signal) => {
       const response = await requestNode(node, '/import', { json, accept: 'application/json', signal });
-      const stored = tryParseJson(HorizonStored, expectOk(node, response).body);
-      if (stored === null) throw unexpectedResponse(node);
-      return stored.clientWrites;
+      if (resultsIn(expectOk(node, response).body, 0) === null) throw unexpectedResponse(node);
     });
   }
 
@@ -316,7 +336,8 @@ class Restorer {
     node: Target,
     signal?: AbortSignal,
   ): Promise<BackupRecord[]> {
-    const body = { [records.some(isEntry) ? 'entries' : 'counters']: records, overwrite };
+    const { backup } = this.#options;
+    const body = { [records.some(isEntry) ? 'entries' : 'counters']: records, overwrite, backup };
     const request = { json: body, accept: 'application/json', signal };
     const response = await requestNode(node, '/import', request).catch((error: unknown) => {
       if (error instanceof NoResponseError && error.mayHaveArrived) this.#doubt(node);
@@ -337,7 +358,7 @@ class Restorer {
 
   /** Returns whether the outcome is final. */
   async #settle(record: BackupRecord, result: RestoreResult): Promise<boolean> {
-    const { outcome, existing, onlyAssignmentDiffers } = result;
+    const { outcome, existing } = result;
     if (outcome === 'unknown' || outcome === 'unavailable') return false;
     if (isEntry(record)) {
       this.#entries[outcome] += 1;
@@ -346,8 +367,7 @@ class Restorer {
       return true;
     }
     this.#counters[outcome] += 1;
-    if (outcome === 'expired' || (existing !== undefined && !onlyAssignmentDiffers))
-      this.#leftAlone.add(record.name);
+    if (outcome === 'expired') this.#fates.set(record.name, 'absent');
     if (existing !== undefined) this.#conflict(record, existing);
     if (outcome === 'skipped' && this.#options.listSkipped) await print(jsonLine({ ...record, existing }));
     return true;
@@ -355,10 +375,11 @@ class Restorer {
 
   #conflict({ name, value, assignment }: CounterRecord, found: NonNullable<RestoreResult['existing']>): void {
     const existing = found.value;
+    this.#fates.set(name, 'conflict');
     this.#conflicts += 1;
     const difference =
       found.assignment === assignment
-        ? 'has different credits, usage or holds, or a different TTL'
+        ? 'has different credits, usage, history or holds, or a different TTL'
         : 'has a different assignment';
     const how =
       existing === value
@@ -374,7 +395,6 @@ class Restorer {
       ...this.#counters,
       conflicts: this.#conflicts,
       entries: { total: entries, ...this.#entries },
-      clientWrites: this.#clientWrites,
     };
   }
 
@@ -382,7 +402,7 @@ class Restorer {
     const line = (what: string, { created, overwritten, skipped, expired }: RestoreCounts) => {
       const parts = [`${created} created`];
       if (this.#options.overwrite) parts.push(`${overwritten} overwritten`);
-      if (!this.#options.overwrite || skipped > 0) parts.push(`${skipped} skipped (already exist)`);
+      if (!this.#options.overwrite || skipped > 0) parts.push(`${skipped} skipped`);
       return `Read ${what}: ${parts.join(', ')}, ${expired} expired.`;
     };
     const { created, skipped } = this.#counters;
@@ -393,24 +413,18 @@ class Restorer {
       lines.push(
         'Some requests were retried, so records reported as existing may have been created by this import.',
       );
-    if (skipped > 0 && this.#conflicts === 0) lines.push('All skipped counters match the backup.');
-    if (this.#conflicts > 0) {
-      lines.push(
-        `Warning: the backup differs from the cluster for ${formatCounters(this.#conflicts)} that it skipped:`,
-        ...this.#examples,
-        'If clients wrote during the restore, stop them and run the import with --overwrite. Use --list-skipped for the full list.',
-      );
-    }
     // Counters are restored before holds, so resuming an interrupted import never causes this.
     if (created > 0 && this.#hasSkippedHolds && !this.#options.overwrite)
       lines.push(
         "Warning: some holds already existed, and may differ from the backup's. If their counters had been deleted, " +
           'a retried commit can count again. To replace them, run the import with --overwrite.',
       );
-    if (this.#clientWrites > 0)
+    if (skipped > 0 && this.#conflicts === 0) lines.push('All skipped counters match the backup.');
+    if (this.#conflicts > 0)
       lines.push(
-        `Warning: clients sent ${this.#clientWrites === 1 ? '1 write' : `${this.#clientWrites} writes`} to the cluster during the restore. ` +
-          'A retry that arrived before its key was restored has counted again.',
+        ...this.#examples,
+        `The backup differs from the cluster for ${formatCounters(this.#conflicts)}, which it skipped with their keys, holds and ` +
+          'grants. Use --list-skipped for the full list, or --overwrite to discard what the cluster has.',
       );
     return lines.join('\n');
   }

@@ -104,7 +104,7 @@ async function rejecterOf(node: Target, signal?: AbortSignal): Promise<Address |
 }
 
 /** In a new cluster of `actors`, a node that lost its data would serve a second database to its old cluster's clients. */
-async function expectUnclaimed(nodes: Targets, actors: readonly Address[] = []): Promise<void> {
+export async function expectUnclaimed(nodes: Targets, actors: readonly Address[] = []): Promise<void> {
   const check = async (node: Target) => {
     const member = await rejecterOf(node, AbortSignal.timeout(COMPARE_MS)).catch(() => null);
     if (member === null || actors.includes(member)) return;

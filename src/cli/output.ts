@@ -25,17 +25,27 @@ export function formatEntries(count: number): string {
   return count === 1 ? '1 key or hold' : `${count} keys and holds`;
 }
 
-/** A progress line on stderr, shown only on a terminal. */
+/** Without a terminal, progress is printed as a new line this often. */
+const PROGRESS_INTERVAL_MS = 5_000;
+
+/** A progress line on stderr. */
 export class ProgressLine {
   readonly #stream = process.stderr;
+  #printedAt = performance.now();
 
   /** `share` is the completed fraction, from 0 to 1. Without it, there is no bar. */
   show(what: string, share: number | null = null): void {
-    if (!this.#stream.isTTY) return;
+    if (!this.#stream.isTTY) return void this.#print(what, share);
     const done = Math.floor((share ?? 0) * 30);
     const bar =
       share === null ? '' : `${'█'.repeat(done)}${'░'.repeat(30 - done)} ${Math.floor(share * 100)}% `;
     this.#stream.write(`\r\x1b[K${`${bar}${what}`.slice(0, (this.#stream.columns || Infinity) - 1)}`);
+  }
+
+  #print(what: string, share: number | null): void {
+    if (share === null || performance.now() - this.#printedAt < PROGRESS_INTERVAL_MS) return;
+    this.#printedAt = performance.now();
+    console.error(`${Math.floor(share * 100)}% ${what}`);
   }
 
   /** Clears the line. */

@@ -21,6 +21,7 @@ import {
 } from '../settings.ts';
 import type { CheckOptions } from './check.ts';
 import { reportUsageError } from './exit.ts';
+import type { ImportOptions } from './import.ts';
 import type { ClusterOptions } from './local-cluster.ts';
 import type { MembersFlags } from './members.ts';
 import { PITCH } from './output.ts';
@@ -416,12 +417,8 @@ const parseNodes = (text: string, previous: Address[][] = []) => [
 
 const RECOVERY_HELP = `
 If a majority of the nodes is permanently lost: stop the clients, run \`quorate export --local\` on a survivor, stop all
-old nodes, start a new cluster on empty data directories, and run \`quorate import\`. Read the steps first:
+old nodes, start new ones on empty data directories, and run \`quorate restore\`. Read the steps first:
 docs/backup.md#recover-from-a-lost-majority`;
-
-const CLIENTS_HELP = `
-Block client traffic until the restore has finished. A retry that arrives before its idempotency key counts again. A
-counter that a client creates first is skipped, and --overwrite discards what the client wrote.`;
 
 function addLeaderCommand(program: Command): void {
   withNodeOptions(program.command('move-leader'))
@@ -502,15 +499,28 @@ function addBackupCommands(program: Command): void {
     .option('--json', 'with --output, print the result as JSON')
     .addHelpText('after', RECOVERY_HELP)
     .action(lazy(() => import('./export.ts'), 'exportCounters'));
+  withNodeOptions(program.command('restore'))
+    .description('Create a cluster from a backup. It serves no client until that is done. Safe to run again.')
+    .argument('<file...>', 'a backup, or - for stdin; of several from one cluster, the latest is restored')
+    .requiredOption(
+      '--members <addresses>',
+      'comma-separated nodes of the new cluster, started with empty data directories; also the default for --node',
+      (text) => [...new Set(text.split(',').map(parseAddress))],
+    )
+    .option(...JSON_FLAG)
+    .action(lazy(() => import('./restore.ts'), 'restoreCluster'));
   withNodeOptions(program.command('import'))
-    .description('Restore a backup. Existing counters are skipped, so it is safe to retry on any node.')
+    .description(
+      "Add a backup's counters to a live cluster. Exits with 4 if one exists and differs. Safe to run again.",
+    )
     .argument('<file>', 'a backup written by `quorate export`, or - for stdin')
     .option('--overwrite', 'replace existing counters, keys and holds instead of skipping them')
     .option('--list-skipped', 'print each skipped counter to stdout, as a line of JSON')
     .option('--check', 'only verify the file; needs no cluster')
     .option(...JSON_FLAG)
-    .addHelpText('after', CLIENTS_HELP)
-    .action(lazy(() => import('./import.ts'), 'importCounters'));
+    .action(async (file: string, options: ImportOptions) => {
+      process.exitCode = await (await import('./import.ts')).importCounters(file, options);
+    });
 }
 
 function addCertsCommand(program: Command): void {

@@ -1,8 +1,12 @@
 import { type BackupRecord, type EntryRecord, isEntry } from '../backup/records.ts';
 import { compareNames } from '../counter/name-order.ts';
 
+const FATES = ['absent', 'restored', 'conflict'] as const;
+/** An `absent` counter has expired, or isn't in the backup. A `conflict` was skipped, and differs from the backup. */
+export type Fate = (typeof FATES)[number];
+
 /**
- * Tracks which counters of a backup are now as the backup has them. A set of their names could take gigabytes, so this
+ * Tracks what became of each counter of a backup. A set of their names could take gigabytes, so this
  * keeps one byte per counter, and reads the names from the file again while the entries are restored.
  */
 export class RestoredCounters {
@@ -11,8 +15,8 @@ export class RestoredCounters {
   #added = 0;
   #read = 0;
   #next: BackupRecord | undefined;
-  /** The restored counters whose entries may still follow. Entries sort by name plus ID, so each is a prefix of the next. */
-  #names: string[] = [];
+  /** The counters whose entries may still follow. Entries sort by name plus ID, so each is a prefix of the next. */
+  #open: { readonly name: string; readonly fate: Fate }[] = [];
 
   /** @param records The backup's records from the start, of which `count` are counters. */
   constructor(count: number, records: AsyncIterator<BackupRecord>) {
@@ -21,18 +25,19 @@ export class RestoredCounters {
   }
 
   /** Call this for each counter, in the order of the file. */
-  add(isRestored: boolean): void {
-    this.#flags[this.#added++] = isRestored ? 1 : 0;
+  add(fate: Fate): void {
+    this.#flags[this.#added++] = FATES.indexOf(fate);
   }
 
-  /** Whether the entry's counter is restored. Call this in the order of the file, after all counters are added. */
-  async hasCounterOf({ name, id }: EntryRecord): Promise<boolean> {
+  /** What became of the entry's counter. Call this in the order of the file, after all counters are added. */
+  async fateOf({ name, id }: EntryRecord): Promise<Fate> {
     for (;;) {
       this.#next ??= (await this.#records.next()).value;
       const next = this.#next as BackupRecord;
-      if (isEntry(next) || compareNames(next.name, name + id) > 0) return this.#names.includes(name);
-      this.#names = this.#names.filter((earlier) => next.name.startsWith(earlier));
-      if (this.#flags[this.#read++] === 1) this.#names.push(next.name);
+      if (isEntry(next) || compareNames(next.name, name + id) > 0)
+        return this.#open.find((one) => one.name === name)?.fate ?? 'absent';
+      this.#open = this.#open.filter((earlier) => next.name.startsWith(earlier.name));
+      this.#open.push({ name: next.name, fate: FATES[this.#flags[this.#read++] as number] as Fate });
       this.#next = undefined;
     }
   }

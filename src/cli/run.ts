@@ -15,7 +15,14 @@ import { guardMemory } from '../runtime/memory-guard.ts';
 import { nodeCommand, unlessGiven, v8Flags } from '../runtime/node-command.ts';
 import { governYoungGeneration } from '../runtime/young-generation.ts';
 import type { Settings } from '../settings.ts';
-import { FullDiskError, isOutOfSpace, StoreError, StoreInUseError } from '../store/errors.ts';
+import {
+  CorruptStoreError,
+  FullDiskError,
+  isOutOfSpace,
+  StoreError,
+  StoreInUseError,
+  UnsupportedFormatError,
+} from '../store/errors.ts';
 
 /** A node that isn't listening this long after it has loaded its code logs a warning. */
 const SLOW_START_MS = 10_000;
@@ -55,20 +62,21 @@ export async function runNode(settings: Settings): Promise<Log> {
     process.exit(70);
   });
   const check = `quorate check ${settings.id} --data ${settings.data}`;
-  const diskAdvice = `Check that the disk works and has free space, then restart the node. If that fails, run: ${check}`;
   const loadMs = Math.round(performance.now());
   // It only warns, because a restart would wait for the same disk, and a large store may just need the time.
   const warn = () => log('warn', 'start is slow', { directory: settings.data, advice: SLOW_START_ADVICE });
   const slowStart = setTimeout(warn, SLOW_START_MS).unref();
   const node = await startNode(settings, log).catch((cause: unknown) => {
-    const isOther = cause instanceof StoreInUseError || cause instanceof FullDiskError;
+    const isOther = [StoreInUseError, FullDiskError, UnsupportedFormatError].some(
+      (kind) => cause instanceof kind,
+    );
     if (!(cause instanceof StoreError) || isOther) throw cause;
     throw new Error(`${explain(cause)}. For next steps, run: ${check}`);
   });
   clearTimeout(slowStart);
   // Notify `quorate cluster`, if it is still running, that this node is listening.
   if (process.connected) process.send?.({ redisPort: node.redisPort }, () => {});
-  superviseNode(node, settings, log, diskAdvice);
+  superviseNode(node, settings, log, check);
   guardMemory(MEMORY.limit, log);
   // Log this only after installing the signal handlers, because a reader of the log may send a signal right away.
   log('info', 'started', { loadMs, ...node.started });
@@ -79,7 +87,7 @@ export async function runNode(settings: Settings): Promise<Log> {
 }
 
 /** Exits the process when the node fails, leaves the cluster or receives a signal. */
-function superviseNode(node: RunningNode, settings: Settings, log: Log, diskAdvice: string): void {
+function superviseNode(node: RunningNode, settings: Settings, log: Log, check: string): void {
   let failure: unknown = null;
   let isStopping = false;
   const stop = async () => {
@@ -92,7 +100,7 @@ function superviseNode(node: RunningNode, settings: Settings, log: Log, diskAdvi
         return false;
       },
     );
-    const advice = isOutOfSpace(failure) ? FULL_DISK_ADVICE : diskAdvice;
+    const advice = adviceFor(failure, check);
     if (failure !== null) log('error', 'exiting after a failure', { reason: explain(failure), advice });
     if (hasStopped) process.exit(failure === null ? 0 : 74);
     // process.exit() would block on the hung disk.
@@ -113,6 +121,14 @@ function superviseNode(node: RunningNode, settings: Settings, log: Log, diskAdvi
   });
   // It is safe for a second Ctrl-C to kill the node, because everything it acknowledged is durable.
   onStop(stop, kill);
+}
+
+/** `check` is the command that checks this node's data. */
+function adviceFor(failure: unknown, check: string): string {
+  if (isOutOfSpace(failure)) return FULL_DISK_ADVICE;
+  if ([failure, (failure as Error | null)?.cause].some((error) => error instanceof CorruptStoreError))
+    return `This node's data is damaged, and the other nodes continue without it. For the steps to replace it, run: ${check}`;
+  return `Check that the disk works and has free space, then restart the node. If that fails, run: ${check}`;
 }
 
 /** Ends the process without waiting for its threads. */

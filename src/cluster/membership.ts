@@ -29,6 +29,8 @@ export interface Membership extends GossipState {
   readonly initialAddress: Address;
   /** The node list that the cluster was bootstrapped with. It serves as the cluster's ID. */
   readonly cluster: readonly Address[];
+  /** The SHA-256 of the backup that the cluster was created from, if any. Nodes that disagree about it never connect. */
+  readonly backup?: string | undefined;
   readonly configuration: Configuration;
   /** The register in which this epoch's voters choose the next configuration. */
   readonly next: Register<ConfigurationTypes>;
@@ -38,13 +40,23 @@ export interface Membership extends GossipState {
 }
 
 /** The membership of a node that has just been bootstrapped. */
-export function firstMembership(self: NodeId, address: Address, addresses: readonly Address[]): Membership {
-  const state = { ...NO_GOSSIP, cluster: addresses, configuration: firstConfiguration(addresses) };
+export function firstMembership(
+  self: NodeId,
+  address: Address,
+  addresses: readonly Address[],
+  backup?: string,
+): Membership {
+  const state = {
+    ...NO_GOSSIP,
+    ...(backup && { backup }),
+    cluster: addresses,
+    configuration: firstConfiguration(addresses),
+  };
   return invited(self, address, { ...state, stores: { [address]: [self] } });
 }
 
 /** What the members send to a joining node. */
-export type ClusterState = GossipState & Pick<Membership, 'cluster' | 'configuration'>;
+export type ClusterState = GossipState & Pick<Membership, 'cluster' | 'backup' | 'configuration'>;
 
 /** The membership of a node that has been invited to a cluster and has no counters yet. */
 export function invited(self: NodeId, address: Address, state: ClusterState): Membership {
@@ -128,12 +140,21 @@ export function neverHadMajority({ configuration, stores }: Membership): boolean
   return configuration.epoch === 1 && 2 * met <= configuration.voters.length;
 }
 
+/** See `Backup.cluster`. */
+export function foundersOf(membership: Membership | null): NodeId[] {
+  return Object.values(membership?.stores ?? {})
+    .flat()
+    .sort();
+}
+
 /** Facts that nodes gossip along with the configuration. They are never retracted, and remain valid across epochs. */
 export interface GossipState {
   readonly stores: Stores;
   readonly moves: Moves;
   /** Removed nodes that have reported that all their increments are committed. */
   readonly drained: readonly NodeId[];
+  /** Set once all of the cluster's `backup` is committed. */
+  readonly isRestored?: true | undefined;
 }
 
 export const NO_GOSSIP: GossipState = { stores: {}, moves: {}, drained: [] };
@@ -148,8 +169,10 @@ export function mergeGossip(known: GossipState, received: GossipState): GossipSt
     if (former === undefined || move.incarnation > former.incarnation) moves = { ...moves, [node]: move };
   }
   const drained = received.drained.filter((node) => !known.drained.includes(node));
-  if (stores === known.stores && moves === known.moves && drained.length === 0) return null;
-  return { stores, moves, drained: [...known.drained, ...drained] };
+  const isRestored = known.isRestored ?? received.isRestored;
+  const isSame = stores === known.stores && moves === known.moves && isRestored === known.isRestored;
+  if (isSame && drained.length === 0) return null;
+  return { stores, moves, drained: [...known.drained, ...drained], ...(isRestored && { isRestored }) };
 }
 
 /** The reason given to a removed node that tries to connect. */

@@ -143,8 +143,6 @@ export type PageMessage =
       readonly until: string | null;
       /** The highest of the sender's durable votes and its commit point. For FINALIZE, that commit point or the leader's last slot. */
       readonly highest: VoteId | null;
-      /** The number of writes that clients have sent to the sender since it started, not counting restores. */
-      readonly clientWrites: number;
     };
 
 /** A message about membership. */

@@ -21,6 +21,9 @@ export const idSchema = z
   .regex(/^[ -~]+$/, 'expected printable ASCII characters')
   .max(MAX_NODE_ID_LENGTH);
 
+/** Identifies a backup: the checksum in its trailer. */
+export const backupSchema = z.hash('sha256');
+
 const member = z.object({ address: addressSchema, id: idSchema.nullable() });
 
 export const configurationSchema = z.object({
@@ -36,6 +39,7 @@ export const gossipSchema = z.object({
   stores: z.record(addressSchema, z.array(idSchema)),
   moves: z.record(idSchema, z.object({ address: addressSchema, incarnation: z.int().min(0) })),
   drained: z.array(idSchema),
+  isRestored: z.literal(true).optional(),
 });
 
 const natural = z.int().min(0);

@@ -99,12 +99,11 @@ export const pageCodecs: Codecs<CatchUpMessage | PageMessage> = {
     }),
   },
   readPageReply: {
-    encode(to, { round, pending, until, highest, clientWrites }, nodes) {
+    encode(to, { round, pending, until, highest }, nodes) {
       encodeNumber(to, round);
       to.list(pending, (counter) => to.text(counter));
       encodePageEnd(to, until);
       encodeOptionalId(to, highest, nodes);
-      to.natural(clientWrites);
     },
     decode: (from, nodes) => ({
       type: 'readPageReply',
@@ -112,7 +111,6 @@ export const pageCodecs: Codecs<CatchUpMessage | PageMessage> = {
       pending: from.list('counters', () => decodeCounter(from)),
       until: decodePageEnd(from),
       highest: decodeOptionalId(from, nodes, 'highest vote'),
-      clientWrites: from.natural('client writes'),
     }),
   },
 };

@@ -17,4 +17,4 @@ export function releaseOf(version: ClusterVersion): string {
 
 /** What to do about a node or a data directory below OLDEST_VERSION. */
 export const MIGRATION_ADVICE =
-  'run `quorate export` with 1.x, then `quorate import` into a new cluster with empty data directories';
+  'run `quorate export` with 1.x, then `quorate restore` on new nodes with empty data directories';

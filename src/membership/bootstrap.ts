@@ -71,7 +71,7 @@ export class Bootstrap {
     const node = this.#node;
     const { rejection } = node.admission;
     // The relay runs outside the queue: the other node is going to invite this one, and the invitation needs the queue.
-    if (rejection !== null && outcome.type === 'conflict') {
+    if (rejection !== null && outcome.type === 'conflict' && request.backup === undefined) {
       outcome = await relay(node.links.requestPeer, rejection.by, sorted, outcome);
       // To a node that can't reach this one, the list looks unchanged, with one member down.
       if (outcome.type === 'configured' && !outcome.changed && node.admission.rejection !== null)
@@ -153,10 +153,10 @@ export class Bootstrap {
 
   async #configure(request: ConfigRequest, sender: 'operator' | 'peer'): Promise<ConfigResult> {
     const node = this.#node;
-    const { addresses } = request;
+    const { addresses, backup } = request;
     if (node.failure !== null) return unavailable(storeFailed(node.failure));
     if (this.inactiveReason !== null) return unavailable(this.inactiveReason);
-    if (!this.#canBootstrap(addresses)) return this.#change(request);
+    if (!this.#canBootstrap(request)) return this.#change(request);
     const rejectedBy = node.admission.rejection === null ? [] : [node.admission.rejection.by];
     await node.admission.begin(addresses);
     if (node.admission.rejection !== null) return rejected(node);
@@ -168,7 +168,7 @@ export class Bootstrap {
     });
     if (identified.type === 'unidentified') return identified;
     const { self: address } = identified;
-    const membership = firstMembership(node.id, address, addresses);
+    const membership = firstMembership(node.id, address, addresses, backup);
     // If the peers remember a different store at this address, this node was wiped and must not bootstrap again.
     const others = addresses.filter((other) => other !== address);
     // A peer's list is already in effect, so rejecting it would only keep this node out.
@@ -188,22 +188,25 @@ export class Bootstrap {
       return { type: 'conflict', reason, isTransient: true };
     }
     // Check again, because this node may have voted during the handshakes.
-    return this.#canBootstrap(addresses) ? this.#install(membership) : this.#change(request);
+    return this.#canBootstrap(request) ? this.#install(membership) : this.#change(request);
   }
 
   /**
    * Whether this node may bootstrap with `addresses`. It may if it is unconfigured, or if it has never voted and
    * never reached a majority of its previous list, so that nothing was committed with its help.
    */
-  #canBootstrap(addresses: readonly Address[]): boolean {
+  #canBootstrap({ addresses, backup }: ConfigRequest): boolean {
     const { core } = this.#node;
     if (core === null) return true;
     const { membership } = core.members;
+    // Its pending increments would get into the restored cluster ahead of the backup.
+    if (backup !== undefined && backup !== membership.backup) return false;
     return !isSame(membership.cluster, addresses) && neverHadMajority(membership) && !hasVotes(this.#store);
   }
 
-  #change(request: ConfigRequest): Promise<ConfigResult> {
+  async #change(request: ConfigRequest): Promise<ConfigResult> {
     const node = this.#node;
+    if (request.backup !== undefined) return repeatedRestore(node.membership as Membership, request.backup);
     const reconfiguration = new Reconfiguration({
       links: node.links,
       greet: async (addresses) => {
@@ -231,7 +234,10 @@ export class Bootstrap {
     if (epoch > 1) await node.admission.clearRejection();
     const outcome =
       epoch === 1
-        ? await this.#configure({ addresses: state.cluster, forget: [], epoch: null }, 'peer')
+        ? await this.#configure(
+            { addresses: state.cluster, forget: [], epoch: null, backup: state.backup },
+            'peer',
+          )
         : await this.#install(invited(this.#store.identity, address, state));
     if (outcome.type === 'configured') return { status: 200, reason: 'configured' };
     return { status: outcome.type === 'unavailable' ? 503 : 409, reason: outcome.reason };
@@ -254,6 +260,18 @@ async function outdatedNode({ links }: Host, addresses: readonly Address[]): Pro
     if (outdated !== null) return `${addresses[at]} ${outdated}; nothing was changed`;
   }
   return null;
+}
+
+/** The response of a configured node to a request to create its cluster from `backup`. */
+function repeatedRestore(membership: Membership, backup: string): ConfigResult {
+  const { address: self } = membership;
+  if (membership.backup === backup) return { type: 'configured', self, changed: false };
+  const which = membership.backup === undefined ? '' : ', which was created from another backup';
+  const advice = 'A restore needs nodes with empty data directories: see docs/backup.md#restore';
+  return {
+    type: 'conflict',
+    reason: `${self} already belongs to a cluster${which}; nothing was changed. ${advice}`,
+  };
 }
 
 /** Two addresses that lead to the same node, or null. The second would be a member that never responds. */

@@ -35,7 +35,16 @@ interface MembersOptions {
 
 /** The part of a running node that bootstrap, reconfiguration and status reports use. `Core` implements it. */
 export interface LocalNode {
-  readonly members: Pick<Members, 'membership' | 'carriedOver' | 'isCaughtUp' | 'stopProposing' | 'moved'>;
+  readonly members: Pick<
+    Members,
+    | 'membership'
+    | 'carriedOver'
+    | 'isCaughtUp'
+    | 'stopProposing'
+    | 'moved'
+    | 'isRestoring'
+    | 'completeRestore'
+  >;
   /** The reachable voters, including this node if it is one. */
   readonly alive: ReadonlySet<NodeId>;
   readonly hasMajority: boolean;
@@ -70,6 +79,8 @@ export class Members {
    * itself listed.
    */
   #drained: readonly NodeId[];
+  /** Like `#drained`, this changes only once it is durable. */
+  #isRestored: true | undefined;
   #isClosing = false;
   /** The value of `isCaughtUp` in the last status that was sent. */
   #wasCaughtUp = false;
@@ -80,6 +91,7 @@ export class Members {
     this.#engine = options.engine;
     this.#membership = options.membership;
     this.#drained = options.membership.drained;
+    this.#isRestored = options.membership.isRestored;
     this.#next = this.#newNextConfiguration();
   }
 
@@ -96,6 +108,18 @@ export class Members {
   get isCaughtUp(): boolean {
     const { shared, environment } = this.#engine;
     return isCaughtUp(shared.durable.commitPoint, environment.epoch);
+  }
+
+  /** Whether the cluster was created from a backup, and this node doesn't know that all of it is in. It then serves no client. */
+  get isRestoring(): boolean {
+    return this.#membership.backup !== undefined && this.#isRestored === undefined;
+  }
+
+  /** Opens the cluster to clients. `done` is called once that is durable here, and not at all if the store fails. */
+  completeRestore(done: () => void): void {
+    this.#learn({ ...NO_GOSSIP, isRestored: true });
+    this.#engine.whenDurable(done);
+    this.#engine.schedule();
   }
 
   /** How far a node is known to have caught up with this epoch, from 0 to 1. */
@@ -148,7 +172,10 @@ export class Members {
       case 'configuration':
         this.#receiveGossip(message);
         if (message.drained.includes(this.#membership.self)) this.#confirmed.add(from);
-        if (message.configuration.epoch < this.#engine.environment.epoch)
+        if (
+          message.configuration.epoch < this.#engine.environment.epoch ||
+          (this.#isRestored && !message.isRestored)
+        )
           this.#engine.send(from, this.#gossip);
         else if (message.drained.includes(from) && this.#engine.environment.isVoter)
           this.#engine.whenDurable(() => this.#engine.send(from, this.#gossip));
@@ -168,6 +195,8 @@ export class Members {
     const { environment } = this.#engine;
     if (this.#isClosing) return;
     this.#next.tick();
+    // A peer that knows better responds, so a lost message can't keep this node closed.
+    if (this.isRestoring && environment.now % STATUS_INTERVAL_TICKS === 0) this.#broadcast(this.#gossip);
     if (environment.epoch === 1) return;
     if (environment.now < this.#statusDueAt && this.isCaughtUp === this.#wasCaughtUp) return;
     this.#wasCaughtUp = this.isCaughtUp;
@@ -179,7 +208,8 @@ export class Members {
 
   get #gossip(): MemberMessage {
     const { configuration, stores, moves } = this.#membership;
-    return { type: 'configuration', configuration, stores, moves, drained: this.#drained };
+    const durable = { drained: this.#drained, ...(this.#isRestored && { isRestored: this.#isRestored }) };
+    return { type: 'configuration', configuration, stores, moves, ...durable };
   }
 
   /**
@@ -232,6 +262,7 @@ export class Members {
     }
     this.#engine.whenDurable(() => {
       this.#drained = merged.drained;
+      this.#isRestored = merged.isRestored;
       this.#broadcast(this.#gossip);
     });
   }

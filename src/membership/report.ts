@@ -1,5 +1,5 @@
 /** A node's report on its cluster: the members, which of them are reachable, and the progress of a change. */
-import { SEE_RECOVERY } from '../api/reasons.ts';
+import { RESTORING, SEE_RECOVERY } from '../api/reasons.ts';
 import type { ConfigReport, Readiness } from '../api/service.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { type Membership, membersOf } from '../cluster/membership.ts';
@@ -44,10 +44,11 @@ export function reportOf(
 ): ConfigReport {
   if (membership === null) return { actors: [], epoch: 0, nodes: [], leavers: [] };
   const { voters, leavers } = membersOf(membership);
-  const { configuration, drained } = membership;
+  const { configuration, drained, backup } = membership;
   return {
     actors: voters.map(({ address }) => address),
     epoch: configuration.epoch,
+    ...(backup && { restore: { backup, complete: membership.isRestored === true } }),
     nodes: voters.map(({ address, name: id }) => {
       const lookupError = lookupErrorOf(address);
       const via = mesh.relayOf(id);
@@ -90,6 +91,7 @@ export function readinessOf(
   // `voters` is ahead of `alive` while a new configuration is being stored.
   if (!hasMajority && !awaitsNewVoters)
     return { ready: false, reason: `no majority, ${reached}${warnings}; ${SEE_RECOVERY}` };
+  if (members.isRestoring) return { ready: false, reason: RESTORING, code: 'restoring' };
   if (impairment !== null) return { ready: false, reason: `${impairment}; ${reached}` };
   if (members.isCaughtUp || before.some(({ name }) => name === self)) {
     if (freshness === 'behind') return { ready: false, reason: CATCHING_UP };

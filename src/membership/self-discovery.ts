@@ -136,8 +136,8 @@ export function linkSettingsOf(
   instance: Instance,
   { redis }: Pick<Settings, 'redis'>,
 ): LinkSettings {
-  const { self: id, address: self, initialAddress, cluster } = membership;
-  const own = { self, id, initialAddress, nodes: addressesOf(membership), cluster, ...instance };
+  const { self: id, address: self, initialAddress, cluster, backup } = membership;
+  const own = { self, id, initialAddress, nodes: addressesOf(membership), cluster, backup, ...instance };
   if (redis === undefined || redis.port === 0) return own;
   const { host } = ALL_INTERFACES.includes(redis.host) ? nodeEndpoint(self) : redis;
   return { ...own, redis: normalizeNode({ host, port: redis.port }) };

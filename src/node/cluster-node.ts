@@ -117,8 +117,8 @@ export class ClusterNode {
     this.#instance = { identity, incarnation, boot: options.boot };
     const clusterState = () => {
       if (this.#membership === null) throw new Error('this node is not configured');
-      const { cluster, configuration, stores, moves, drained } = this.#membership;
-      return { cluster, configuration, stores, moves, drained };
+      const { cluster, backup, configuration, stores, moves, drained, isRestored } = this.#membership;
+      return { cluster, backup, configuration, stores, moves, drained, isRestored };
     };
     this.cloneDetector = new CloneDetector({
       links: () => this.links,
@@ -313,6 +313,13 @@ export class ClusterNode {
     // A peer may have rejected this node during the write.
     else if (this.admission.rejection === null) this.#join(membership);
     return error;
+  }
+
+  /** Takes this node out of service, because a reader has found damage in its store. */
+  storeDamaged(error: Error): void {
+    if (this.#failure !== null) return;
+    this.#core?.abandon(error);
+    this.#fail(error);
   }
 
   /** Fails the readiness check, so that load balancers stop sending requests. */

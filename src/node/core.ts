@@ -5,13 +5,7 @@ import type { Instance } from '../cluster/instance.ts';
 import type { Membership, PeerMemory } from '../cluster/membership.ts';
 import type { PeerMessage, Transport } from '../cluster/messages.ts';
 import { type Acks, NO_ACKS } from '../counter/batching/acks.ts';
-import {
-  type BatchedOperation,
-  isUrgent,
-  type Operation,
-  rightFor,
-  setsExpiry,
-} from '../counter/operation.ts';
+import { type BatchedOperation, isUrgent, type Operation, setsExpiry } from '../counter/operation.ts';
 import { GET } from '../counter/ops/get.ts';
 import type { ClosedTimes } from '../counter/register/closed-time.ts';
 import {
@@ -151,8 +145,6 @@ export class Core implements LocalNode {
   /** The last tick in which this node saw a write, from a client or from the leader. */
   #usedAt = -Infinity;
   #timedOutAt = -Infinity;
-  /** Lets an import notice that clients are still writing. */
-  #clientWrites = 0;
 
   constructor(options: CoreOptions) {
     this.#requests = new Requests(options.maxRequests);
@@ -219,7 +211,6 @@ export class Core implements LocalNode {
       isCaughtUp: () => this.#members.isCaughtUp,
       read: (counter, done) => this.#readRound(counter, this.#readOptions(false), done),
       term: () => this.#election.term,
-      clientWrites: () => this.#clientWrites,
     });
     this.#horizon = new Horizon(engine, this.#snapshots);
     this.#closing = new Closing(engine, this.#snapshots, options.clock);
@@ -427,7 +418,6 @@ export class Core implements LocalNode {
   increment(counter: string, amount: bigint, done: Done): void {
     const loaded = this.#admit(counter, this.#writeRejection(counter), done);
     if (loaded === null) return;
-    this.#clientWrites += 1;
     loaded.counter.increment(this.#requests.add(done), amount);
     this.#engine.stepped(loaded);
   }
@@ -436,7 +426,6 @@ export class Core implements LocalNode {
     const lacksTime = this.#options.clock.hasFailed && this.#needsTime(counter, [operation]);
     const headroom = isUrgent(operation) ? URGENT_HEADROOM : 0;
     const rejection = lacksTime ? NO_TIME : this.#writeRejection(counter, 1, headroom);
-    if (rejection === null && isClientWrite(operation)) this.#clientWrites += 1;
     this.#enqueue(counter, operation, rejection, done);
   }
 
@@ -464,7 +453,6 @@ export class Core implements LocalNode {
     const rejection = lacksTime ? NO_TIME : this.#writeRejection(counter, operations.length);
     const loaded = this.#admit(counter, rejection, (reply) => done(operations.map(() => reply)));
     if (loaded === null) return;
-    if (operations.some(isClientWrite)) this.#clientWrites += 1;
     const replies = new Array<CoreReply>(operations.length);
     let missing = operations.length;
     for (let at = 0; at < operations.length; at += 1) {
@@ -775,10 +763,4 @@ export class Core implements LocalNode {
     this.#holdLists.interrupt(error);
     this.#prefetcher.clear();
   }
-}
-
-/** Whether `operation` is a write, but not part of an import. */
-function isClientWrite(operation: BatchedOperation): boolean {
-  const right = rightFor(operation);
-  return right === 'add' || right === 'assign';
 }

@@ -23,6 +23,7 @@ import {
   isolated,
   NO_TIME,
   needsEveryNode,
+  RESTORING,
   type Reasons,
   resultOf,
   storeFailed,
@@ -47,9 +48,9 @@ import { Turnstile } from '../api/turnstile.ts';
 import { backupOf, statesUnder } from '../backup/export.ts';
 import type { ClusterTime } from '../cluster/clocks.ts';
 import type { Address } from '../cluster/configuration.ts';
-import { membersOf } from '../cluster/membership.ts';
+import { foundersOf, membersOf } from '../cluster/membership.ts';
 import { type Assignment, NO_ASSIGNMENT, type Policy } from '../counter/limits/policy.ts';
-import type { BatchedOperation, Operation } from '../counter/operation.ts';
+import { type BatchedOperation, type Operation, rightFor } from '../counter/operation.ts';
 import { hasTtl, valueIn, visibleState } from '../counter/register/state.ts';
 import { keepsHistory, latestValue, type Value, visibleValue } from '../counter/value.ts';
 import type { ClusterVersion } from '../counter/version.ts';
@@ -175,6 +176,15 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     return this.node.membership?.address ?? null;
   }
 
+  /** The core, unless clients must not use it. To them, a node that awaits a restore is like an unconfigured one. */
+  get #servingCore(): Core | null {
+    return this.#isRestoring ? null : this.node.core;
+  }
+
+  get #isRestoring(): boolean {
+    return this.node.core?.members.isRestoring === true;
+  }
+
   /** Call this every TICK_MS. */
   tick(): void {
     this.node.tick();
@@ -226,14 +236,15 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     // The compiler can't see that each branch produces the result type of its own request.
     const respond = done as (result: Result) => void;
     if (request.type !== 'all or nothing') this.perform(request, respond);
-    else if (this.node.core === null) respond(isolated(this.#unavailableReason));
+    else if (this.#servingCore === null) respond(isolated(this.#unavailableReason));
     else allOrNothing(this.#execute, request, respond, this, this.turnstile);
   };
 
   /** Every request ends up here, and so does each step of an all-or-nothing request. Tests override it to inject faults. */
   protected perform(request: CounterRequest | BackupRequest, respond: (result: Result) => void): void {
     const { core } = this.node;
-    if (request.type === 'export') this.#export(request.isLocal, respond);
+    if (this.#isRestoring && !isPartOfImport(request)) respond(isolated(RESTORING));
+    else if (request.type === 'export') this.#export(request.isLocal, respond);
     else if (core === null) respond(isolated(this.#unavailableReason));
     else if (request.type === 'report') this.#report(core, request, respond);
     else if (request.type === 'finalize') {
@@ -244,16 +255,12 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     } else if (request.type !== 'horizon') submit(core, request, this.#reasons, respond);
     else
       core.raiseHorizon(request.horizon, (reply) =>
-        respond(
-          reply.type === 'survey'
-            ? { type: 'horizon', clientWrites: reply.clientWrites }
-            : failureOf(reply, this.#reasons),
-        ),
+        respond(reply.type === 'survey' ? { type: 'horizon' } : failureOf(reply, this.#reasons)),
       );
   }
 
   peek(counter: string, now?: number): ReturnType<NodeService['peek']> {
-    const { core, clock } = this.node;
+    const [core, { clock }] = [this.#servingCore, this.node];
     const state = clock.isSynchronized && !core?.prefetcher.mayBlock(counter) ? core?.peek(counter) : null;
     if (!state) return null;
     const { value, time } = latestValue(valueIn(state), now ?? clock.now);
@@ -273,7 +280,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   }
 
   list(after: string | null, limit: number, prefix = '', allowsStale = false): Listing | Unavailable {
-    const { core } = this.node;
+    const core = this.#servingCore;
     if (core === null) return isolated(this.#unavailableReason);
     const staleness = allowsStale ? null : stalenessOf(core);
     if (staleness !== null) return core.hasMajority ? unavailable(staleness) : isolated(staleness);
@@ -305,7 +312,12 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
         const { now, isSynchronized } = this.node.clock;
         return {
           type: 'export',
-          ...backupOf(snapshot, { self: isLocal ? this.node.id : null, now, isSynchronized }),
+          ...backupOf(snapshot, {
+            cluster: foundersOf(this.node.membership),
+            self: isLocal ? this.node.id : null,
+            now,
+            isSynchronized,
+          }),
         } as const;
       });
     if (isLocal) done(open());
@@ -371,6 +383,14 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     return this.node.report;
   }
 
+  async completeRestore(): Promise<Unavailable | null> {
+    const { core, failure } = this.node;
+    if (failure !== null) return unavailable(storeFailed(failure));
+    if (core === null) return isolated(this.#unavailableReason);
+    await new Promise<void>((resolve) => core.members.completeRestore(resolve));
+    return null;
+  }
+
   leader(): ReturnType<NodeService['leader']> {
     const leader = this.node.core?.leader;
     return { node: leader ? this.node.addressOf(leader.node) : null, pinned: leader?.isPinned ?? false };
@@ -423,6 +443,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   }
 
   isolation(): Isolation | null {
+    if (this.#isRestoring) return { reason: RESTORING, isLasting: true };
     // An impaired node keeps trying until it disconnects its clients.
     if (this.#isServing || (this.node.core?.hasMajority && this.#isolatedFor < ISOLATION_GRACE_TICKS))
       return null;
@@ -434,7 +455,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   }
 
   get hasLostMajority(): boolean {
-    const { core, failure } = this.node;
+    const [core, { failure }] = [this.#servingCore, this.node];
     if (core === null || failure !== null || core.hasMajority || this.node.isConnecting) return false;
     const { membership, isCaughtUp } = core.members;
     // A node that has never met a peer may have lost its data.
@@ -504,8 +525,9 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     };
   }
 
-  /** Why this node has no core. */
+  /** Why `#servingCore` is null. */
   get #unavailableReason(): string {
+    if (this.#isRestoring) return RESTORING;
     return this.node.admission.rejection?.reason ?? this.node.bootstrap.inactiveReason ?? UNCONFIGURED;
   }
 
@@ -517,6 +539,12 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     const { core, failure } = this.node;
     if (core !== null && failure === null) await handOver(core);
   }
+}
+
+/** Only an import raises the horizon, or sends operations that need the admin permission. */
+function isPartOfImport(request: CounterRequest | BackupRequest): boolean {
+  if (request.type === 'horizon') return true;
+  return request.type === 'operations' && request.operations.every((one) => rightFor(one) === 'admin');
 }
 
 /** Passes a request to the core, and translates the reply into a result for the client. */

@@ -2,10 +2,12 @@
  * Opens the store's LMDB file. We stay on lmdb-js 2, which has LMDB's own page allocator, because that of version 3 can fail
  * valid commits and damage the file. See "The version of lmdb-js" in docs/internals/decisions.md.
  */
+import { existsSync } from 'node:fs';
 import { type Key, open, type RootDatabase } from 'lmdb';
 import { isAddressSpaceLimited } from '../runtime/ulimit.ts';
 import { DueIndex } from './due-index.ts';
 import { StoreError } from './errors.ts';
+import type { OnDamage } from './lmdb-format.ts';
 import { assertOpenable } from './preflight.ts';
 import { type Durability, MAX_ENTRY_KEY_BYTES } from './store.ts';
 import { Table } from './table.ts';
@@ -20,10 +22,19 @@ export type Database = Readonly<ReturnType<typeof openDatabase>>;
  */
 const MAP_BYTES = 2 ** 34;
 
-/**
- * @param readOnlyLink Opens the file read-only through this symlink, so that LMDB puts its lock file next to the link.
- */
-export function openDatabase(file: string, durability: Durability, readOnlyLink: string | null = null) {
+interface DatabaseOptions {
+  /** Opens the file read-only through this symlink, so that LMDB puts its lock file next to the link. */
+  readonly readOnlyLink?: string | null;
+  readonly onDamage?: OnDamage | undefined;
+}
+
+export function openDatabase(
+  file: string,
+  durability: Durability,
+  { readOnlyLink = null, onDamage }: DatabaseOptions = {},
+) {
+  // If a table's name is damaged, an empty table must not take its place.
+  const isNew = !existsSync(file);
   assertOpenable(readOnlyLink ?? file, readOnlyLink !== null);
   let root: RootDatabase<Buffer, Key> | null = null;
   try {
@@ -41,19 +52,21 @@ export function openDatabase(file: string, durability: Durability, readOnlyLink:
       ...(isAddressSpaceLimited() ? {} : { mapSize: MAP_BYTES }),
     } as const;
     root = open<Buffer, Key>(readOnlyLink ?? file, { ...options });
-    const writer = new Writer(root, file, options);
-    const registers = new Table(file, 'registers', root);
-    const entries = new Table(file, 'entries', root, MAX_ENTRY_KEY_BYTES);
+    const writer = new Writer(root, file, options, onDamage);
+    const tableOf = (name: string, maxKeyBytes?: number) =>
+      new Table({ file, name, onDamage }, root as RootDatabase, isNew, maxKeyBytes);
+    const registers = tableOf('registers');
+    const entries = tableOf('entries', MAX_ENTRY_KEY_BYTES);
     return {
       root,
       writer,
       registers,
-      dueIndex: new DueIndex(root, writer, 'due', registers),
+      dueIndex: new DueIndex(root, writer, 'due', registers, isNew),
       entries,
-      dueEntries: new DueIndex(root, writer, 'dueEntries', entries),
-      allPending: new Table(file, 'allPending', root),
+      dueEntries: new DueIndex(root, writer, 'dueEntries', entries, isNew),
+      allPending: tableOf('allPending'),
       /** A few records with fixed keys, which contents.ts defines. */
-      meta: new Table(file, 'meta', root),
+      meta: tableOf('meta'),
     };
   } catch (cause) {
     void root?.close();

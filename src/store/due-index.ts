@@ -10,10 +10,10 @@
 import type { Database, Key, RootDatabase } from 'lmdb';
 import { type Decoder, decodeDueTime, dueTimes, NEVER } from './codec.ts';
 import { StoreError } from './errors.ts';
-import { type DueKey, entryKeys } from './lmdb-format.ts';
+import { type DueKey, entryKeys, unreadable } from './lmdb-format.ts';
 import type { Memtable } from './memtable.ts';
 import { NameMap } from './name-map.ts';
-import { type Table, unreadable } from './table.ts';
+import type { Table } from './table.ts';
 import type { Timed, Writer } from './writer.ts';
 import type { Move, Writes } from './writer.worker.ts';
 
@@ -174,11 +174,11 @@ export class DueIndex {
   readonly #moves: Move[] = [];
   readonly #inFlight = new Set<Promise<unknown>>();
 
-  constructor(root: RootDatabase, writer: Writer, name: string, table: Table) {
+  constructor(root: RootDatabase, writer: Writer, name: string, table: Table, create: boolean) {
     this.#writer = writer;
     this.#name = name;
     this.#table = table;
-    const options = { name, keyEncoder: entryKeys, encoding: 'binary' } as const;
+    const options = { name, keyEncoder: entryKeys, encoding: 'binary', create } as const;
     this.#database = root.openDB(options);
     if (this.#database === undefined) throw new StoreError(`table ${name} is missing`);
     this.#current = new Unindexed(table.current);
@@ -303,7 +303,7 @@ export class DueIndex {
       const range = { start: this.#last ?? [0, ''], exclusiveStart: true };
       yield* this.#database.getKeys(range) as Iterable<DueKey>;
     } catch (cause) {
-      throw unreadable(this.#table.file, this.#name, cause);
+      throw unreadable(this.#table, this.#name, cause);
     }
   }
 

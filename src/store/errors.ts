@@ -30,7 +30,12 @@ export function withoutManifest(file: string): StoreError {
 
 /** The directory has no store that this process can read, but isn't damaged. The message says what to do. */
 export class NoStoreError extends StoreError {
-  override readonly name = 'NoStoreError';
+  override readonly name: string = 'NoStoreError';
+}
+
+/** The directory is intact, but belongs to a release with another store format. */
+export class UnsupportedFormatError extends NoStoreError {
+  override readonly name = 'UnsupportedFormatError';
 }
 
 /** A record is not what was written. */
@@ -38,11 +43,13 @@ export class CorruptStoreError extends StoreError {
   override readonly name = 'CorruptStoreError';
   readonly file: string;
   readonly key: string;
+  readonly reason: string;
 
   constructor(file: string, key: string, reason: string, options?: ErrorOptions) {
     super(`${file}: the record ${key} is damaged: ${reason}`, options);
     this.file = file;
     this.key = key;
+    this.reason = reason;
   }
 }
 

@@ -45,7 +45,11 @@ const CHECKSUM_BYTES = 4;
 export interface TableLocation {
   readonly file: string;
   readonly name: string;
+  /** Hears of all damage that is found in the table, whatever the reader then does with the error. */
+  readonly onDamage?: OnDamage | undefined;
 }
+
+export type OnDamage = (error: CorruptStoreError) => void;
 
 /** The LMDB record for the content in `bytes` from `start` to `end`. */
 export function encodeRecord(
@@ -81,8 +85,22 @@ function checksumOfKey({ name }: Pick<TableLocation, 'name'>, key: string): numb
   return crc32.str(key, last.checksum);
 }
 
-export function damaged({ file, name }: TableLocation, key: string, what: string, options?: ErrorOptions) {
-  return new CorruptStoreError(file, `${name}/${key}`, what, options);
+/** Reports the damage, and returns the error to throw. */
+export function damaged(table: TableLocation, key: string, what: string, options?: ErrorOptions) {
+  const error = new CorruptStoreError(table.file, `${table.name}/${key}`, what, options);
+  table.onDamage?.(error);
+  return error;
+}
+
+/**
+ * LMDB detects some kinds of corruption, but its errors don't name the file. Their codes are negative, unlike those that it passes on
+ * from the operating system, such as ENOMEM, which say nothing about the data.
+ */
+export function unreadable(table: TableLocation, key: string, cause: unknown): CorruptStoreError {
+  const { code } = cause as { readonly code?: unknown };
+  const isDamage = typeof code === 'number' && code < 0;
+  const location = isDamage ? table : { file: table.file, name: table.name };
+  return damaged(location, key, 'LMDB cannot read it', { cause });
 }
 
 /** One reusable buffer for each common record length. */

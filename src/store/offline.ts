@@ -57,7 +57,7 @@ async function openReadOnly(path: string, onDamage: OnDamage): Promise<ReadOnlyS
     const lockDirectory = await mkdtemp(join(parent, 'quorate-read-'));
     opened.defer(() => rm(lockDirectory, { recursive: true }));
     await symlink(file, join(lockDirectory, DATA_FILE));
-    const database = openDatabase(file, 'process', join(lockDirectory, DATA_FILE));
+    const database = openDatabase(file, 'process', { readOnlyLink: join(lockDirectory, DATA_FILE) });
     opened.defer(() => database.root.close());
     const contents = new Contents(database);
     const generation = firstGeneration(file, contents, identity);
@@ -133,6 +133,10 @@ export async function checkStore(path: string): Promise<Checked> {
     const { format, identification, contents: stored, close } = await openReadOnly(directory, onDamage);
     try {
       contents = { format, identification, ...scan(stored, onDamage) };
+      // A scan doesn't pass through the branch pages, and a failing disk may return different bytes each time.
+      const { damage } = identification;
+      if (damage !== undefined && !damages.some(({ message }) => message === damage))
+        damages.unshift(new StoreError(damage));
     } finally {
       await close();
     }
@@ -190,13 +194,15 @@ async function lastWritten(directory: string): Promise<Date | null> {
 export async function withStoredSnapshot<T>(
   directory: string,
   onDamage: OnDamage,
-  read: (snapshot: Snapshot, self: NodeId) => Promise<T>,
+  read: (snapshot: Snapshot, self: NodeId, membership: Membership | null) => Promise<T>,
 ): Promise<T> {
   const { identification, contents, close } = await openReadOnly(directory, onDamage);
   try {
     const snapshot = takeSnapshot(contents, onDamage);
-    const self = contents.node()?.membership?.self ?? identification.identity;
-    return await read(snapshot, self).finally(() => snapshot.close());
+    const membership = contents.node()?.membership ?? null;
+    return await read(snapshot, membership?.self ?? identification.identity, membership).finally(() =>
+      snapshot.close(),
+    );
   } finally {
     await close();
   }

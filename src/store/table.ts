@@ -2,15 +2,16 @@
  * A table of checksummed records, keyed by name. The memtables of the last two journal generations shadow LMDB. The
  * older one is kept even after its checkpoint, so the most recent writes are always in memory.
  */
-import type { Database, RootDatabase, Transaction } from 'lmdb';
+import type { RootDatabase, Transaction } from 'lmdb';
 import { ByteReader } from '../bytes.ts';
 import { compareNames } from '../counter/name-order.ts';
 import { type Decoder, decodeContent } from './codec.ts';
-import { CorruptStoreError, StoreError } from './errors.ts';
-import { contentOf, damaged, encodeRecord, nameKeys } from './lmdb-format.ts';
+import { type CorruptStoreError, unlessDamaged } from './errors.ts';
+import { encodeRecord, type OnDamage, type TableLocation } from './lmdb-format.ts';
 import { EncodedKey, Memtable, type RecordAt } from './memtable.ts';
 import { PageFaults } from './page-faults.ts';
 import { assertValidName } from './store.ts';
+import { type StoredRecord, VerifiedRecords } from './verified-records.ts';
 import type { Writes } from './writer.worker.ts';
 
 /** The keys that follow `after`; null starts at the first key. */
@@ -27,8 +28,8 @@ interface InMemory {
   readonly record: RecordAt;
 }
 
-/** A key with its record in a memtable, or with its raw record from LMDB. */
-type Found = InMemory | { readonly key: string; readonly value: Buffer };
+/** A key with its record in a memtable, or with its verified record from LMDB. */
+type Found = InMemory | StoredRecord;
 
 /** For each memtable, the position from which writes are wanted. */
 export interface Since {
@@ -44,19 +45,18 @@ interface TableView {
   readonly transaction?: Transaction;
 }
 
-/** Zero-copy: LMDB reuses the memory of a record for the next read. */
-const RECORDS = { encode: (record: Buffer) => record, decode: (record: Buffer) => record };
-
 export class Table {
   readonly name: string;
   readonly file: string;
+  readonly onDamage: OnDamage | undefined;
+  /** The records in LMDB, some of which the memtables shadow. */
+  readonly stored: VerifiedRecords;
   /** The writes of the current journal generation. */
   current = new Memtable();
   previous = new Memtable();
   /** The most tombstones that one range read had to skip in this generation. */
   skippedTombstones = 0;
   readonly faults = new PageFaults();
-  readonly #database: Database<Buffer, string>;
   readonly #maxKeyBytes: number | undefined;
   /** Whether the checkpoint of `previous` is postponed, so that no other thread reads it. */
   isPostponed = false;
@@ -65,14 +65,12 @@ export class Table {
   /** Whether LMDB had no records after the last checkpoint, as is usual for pending increments. */
   #wasEmpty = false;
 
-  constructor(file: string, name: string, root: RootDatabase, maxKeyBytes?: number) {
+  constructor(location: TableLocation, root: RootDatabase, create: boolean, maxKeyBytes?: number) {
     this.#maxKeyBytes = maxKeyBytes;
-    this.file = file;
-    this.name = name;
-    const options = { keyEncoder: nameKeys, encoder: RECORDS, name };
-    this.#database = root.openDB(options);
-    // A table can be missing only in a file that is opened read-only.
-    if (this.#database === undefined) throw new StoreError(`table ${name} is missing`);
+    this.file = location.file;
+    this.name = location.name;
+    this.onDamage = location.onDamage;
+    this.stored = new VerifiedRecords(location, root, create);
   }
 
   /** Starts a generation. `previous` is dropped, so it must have been checkpointed. */
@@ -104,7 +102,7 @@ export class Table {
 
   /** Writes to the main thread's current transaction. A memtable that has `key` still shadows it. */
   putDirectly(key: string, bytes: Buffer): void {
-    this.#database.putSync(key, encodeRecord(this, key, bytes, 0, bytes.length));
+    this.stored.database.putSync(key, encodeRecord(this, key, bytes, 0, bytes.length));
   }
 
   /** Call this once LMDB has everything in `previous`. */
@@ -115,7 +113,7 @@ export class Table {
   }
 
   stats(): object {
-    return this.#query(null, () => this.#database.getStats());
+    return this.stored.database.getStats();
   }
 
   read<V>(key: string, decoder: Decoder<V>): V | null {
@@ -124,13 +122,13 @@ export class Table {
   }
 
   /** Like `read`, in a view that `freeze` returned. */
-  readFrozen<V>(key: string, decoder: Decoder<V>, { current, previous, ...options }: TableView): V | null {
+  readFrozen<V>(key: string, decoder: Decoder<V>, { current, previous, transaction }: TableView): V | null {
     for (const memtable of previous === null ? [current] : [current, previous]) {
       const record = memtable.find(EncodedKey.ofText(key));
       if (record !== 0) return this.decodeRecent(key, memtable, record, decoder);
     }
-    const value = this.#query(key, () => this.#database.get(key, options));
-    return value === undefined ? null : this.#decode({ key, value }, decoder);
+    const content = this.stored.get(key, transaction);
+    return content && this.#decode({ key, content }, decoder);
   }
 
   /** Reads only the memtables. Undefined if they don't have `key`, and null if they have its tombstone. */
@@ -152,16 +150,16 @@ export class Table {
 
   /** Reads the pages of `keys` into the page cache, on a thread of libuv's pool. */
   async prefetch(keys: readonly string[]): Promise<void> {
-    await this.#database.prefetch(keys.filter((key) => !this.isRecent(key)));
+    await this.stored.database.prefetch(keys.filter((key) => !this.isRecent(key)));
   }
 
   /** Reads only LMDB, so the memtables must not have `key`. */
   readStored<V>(key: string, decoder: Decoder<V>): V | null {
     if (this.#wasEmpty) return null;
     assertValidName(key, this.#maxKeyBytes);
-    const record = this.#query(key, () => this.#database.get(key));
+    const content = this.stored.get(key);
     this.faults.read();
-    return record === undefined ? null : this.#decode({ key, value: record }, decoder);
+    return content && this.#decode({ key, content }, decoder);
   }
 
   /** Reads a range in key order and maps each record with `make`, which must not read from the store. */
@@ -209,31 +207,23 @@ export class Table {
     view = this.#view,
     after: string | null = null,
   ): Generator<[string, V], void> {
-    let previous: string | null = null;
     // Copy the records, because the caller may read others in the meantime.
-    const copies = Iterator.from(this.#stored(after, view.transaction)).map(({ key, value }) => ({
-      key,
-      value: Buffer.copyBytesFrom(value, 0, value.length),
-    }));
+    const copies = Iterator.from(this.stored.after(after, view.transaction, report)).map(
+      ({ key, content }) => ({
+        key,
+        content: Buffer.copyBytesFrom(content, 0, content.length),
+      }),
+    );
     for (const found of overlay(view, copies, after)) {
-      if (isTombstone(found)) continue;
-      const { key } = found;
-      try {
-        if (previous !== null && compareNames(previous, key) >= 0)
-          throw damaged(this, key, `it is out of order, after ${previous}`);
-        previous = key;
-        yield [key, this.#decode(found, decoder)];
-      } catch (error) {
-        if (!(error instanceof CorruptStoreError)) throw error;
-        report(error);
-      }
+      const value = isTombstone(found) ? null : unlessDamaged(() => this.#decode(found, decoder), report);
+      if (value !== null) yield [found.key, value];
     }
   }
 
   #page<T>({ after, limit, prefix = '' }: Range, make: (found: Found) => T): T[] {
     const page: T[] = [];
     let tombstones = 0;
-    for (const found of overlay(this.#view, this.#wasEmpty ? [] : this.#stored(after), after)) {
+    for (const found of overlay(this.#view, this.#wasEmpty ? [] : this.stored.after(after), after)) {
       if (!found.key.startsWith(prefix) && compareNames(found.key, prefix) > 0) break;
       if (isTombstone(found)) tombstones += 1;
       else if (!found.key.startsWith(prefix) || page.push(make(found)) >= limit) break;
@@ -242,28 +232,11 @@ export class Table {
     return page;
   }
 
-  /** Not a generator, which would cost as much as the LMDB cursor itself. */
-  #stored(after: string | null, transaction?: Transaction): IterableIterator<{ key: string; value: Buffer }> {
-    const start = {
-      ...(after !== null && { start: after, exclusiveStart: true }),
-      ...(transaction && { transaction }),
-    };
-    const cursor = this.#query(null, () => this.#database.getRange(start)[Symbol.iterator]());
-    const next = () => cursor.next();
-    return {
-      next: () => this.#query(null, next),
-      return: () => cursor.return?.() as IteratorReturnResult<undefined>,
-      [Symbol.iterator]() {
-        return this;
-      },
-    };
-  }
-
   /** `found` must not be a tombstone. */
   #decode<V>(found: Found, decoder: Decoder<V>): V {
     const { key } = found;
     if ('record' in found) return this.decodeRecent(key, found.memtable, found.record, decoder) as V;
-    const content = contentOf(this, key, found.value);
+    const { content } = found;
     return decodeContent(this, key, new ByteReader(content), content.length, decoder);
   }
 
@@ -272,19 +245,6 @@ export class Table {
     if (memtable.isTombstone(record)) return null;
     return decodeContent(this, key, memtable.read(record), memtable.lengthOf(record), decoder);
   }
-
-  #query<T>(key: string | null, read: () => T): T {
-    try {
-      return read();
-    } catch (cause) {
-      throw unreadable(this.file, key === null ? this.name : `${this.name}/${key}`, cause);
-    }
-  }
-}
-
-/** LMDB detects some kinds of corruption, but its errors don't name the file. */
-export function unreadable(file: string, label: string, cause: unknown): CorruptStoreError {
-  return new CorruptStoreError(file, label, 'LMDB cannot read it', { cause });
 }
 
 function isTombstone(found: Found): boolean {

@@ -1,7 +1,8 @@
 /** Runs LMDB's write transactions on a worker thread (writer.worker.ts), one at a time and in the order they were issued. */
 import { Worker } from 'node:worker_threads';
 import type { RootDatabase, RootDatabaseOptions } from 'lmdb';
-import { inodesOf } from './lmdb-format.ts';
+import { CorruptStoreError } from './errors.ts';
+import { inodesOf, type OnDamage } from './lmdb-format.ts';
 import type { Committed, Reply, WriterRequest, WriterTarget, Writes } from './writer.worker.ts';
 
 const WORKER = new URL('./writer.worker.ts', import.meta.url);
@@ -65,6 +66,7 @@ class WriterThread {
     const waiting = this.#waiting.shift();
     if (this.#waiting.length === 0) this.#worker.unref();
     if ('error' in reply) waiting?.reject(Object.assign(new Error(reply.error), { errno: reply.errno }));
+    else if ('damage' in reply) waiting?.reject(new CorruptStoreError(...reply.damage));
     else waiting?.resolve(reply);
   }
 
@@ -85,13 +87,15 @@ export class Writer {
   written = 0;
   readonly target: WriterTarget;
   readonly #root: RootDatabase;
+  readonly #onDamage: OnDamage | undefined;
   /** Null until it is needed, because many stores never fill a journal file. */
   #thread: Promise<WriterThread> | null = null;
   /** Resolves once the previous thread has closed the file. */
   #released = Promise.resolve();
 
   /** `root` is the main thread's handle, which was opened with `file` and `options`. */
-  constructor(root: RootDatabase, file: string, options: RootDatabaseOptions) {
+  constructor(root: RootDatabase, file: string, options: RootDatabaseOptions, onDamage?: OnDamage) {
+    this.#onDamage = onDamage;
     this.#root = root;
     this.target = { file, options, inodes: inodesOf(file) };
   }
@@ -111,7 +115,12 @@ export class Writer {
   /** Runs one atomic transaction. Resolves once it is durable, and visible to reads. */
   async commit(writes: Writes): Promise<Committed> {
     const request = { target: this.target, writes, limit: this.rowsPerCopy };
-    const committed = await this.#start().then((thread) => thread.send(request));
+    const committed = await this.#start()
+      .then((thread) => thread.send(request))
+      .catch((error: unknown) => {
+        if (error instanceof CorruptStoreError) this.#onDamage?.(error);
+        throw error;
+      });
     // lmdb-js would keep using a read transaction from before the commit.
     this.#root.resetReadTxn();
     this.written += committed.bytes;

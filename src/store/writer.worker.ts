@@ -9,9 +9,11 @@ import { dirname } from 'node:path';
 import { parentPort } from 'node:worker_threads';
 import { type Database, type Key, open, type RootDatabase, type RootDatabaseOptions } from 'lmdb';
 import { lackOfSpace } from './directory.ts';
-import { type DueKey, encodeRecord, entryKeys, inodesOf, nameKeys } from './lmdb-format.ts';
+import type { CorruptStoreError } from './errors.ts';
+import { type DueKey, encodeRecord, entryKeys, inodesOf } from './lmdb-format.ts';
 import { Memtable, type MemtableImage } from './memtable.ts';
 import { insertRow, mergeRuns } from './sorted-rows.ts';
+import { VerifiedRecords } from './verified-records.ts';
 
 export interface WriterTarget {
   readonly file: string;
@@ -49,7 +51,10 @@ export interface Committed {
   readonly bytes: number;
 }
 
-export type Reply = Committed | { readonly error: string; readonly errno: number | undefined };
+export type Reply =
+  | Committed
+  | { readonly damage: readonly [file: string, key: string, reason: string] }
+  | { readonly error: string; readonly errno: number | undefined };
 
 const NO_VALUE = Buffer.alloc(0);
 
@@ -58,7 +63,9 @@ type WriteStep = (limit: number) => boolean;
 
 class OpenFile {
   readonly root: RootDatabase<Buffer, Key>;
-  readonly #tables = new Map<string, Database<Buffer, Key>>();
+  readonly #file: string;
+  readonly #tables = new Map<string, VerifiedRecords>();
+  readonly #indexes = new Map<string, Database<Buffer, Key>>();
   #copy: WriteStep | null = null;
 
   constructor({ file, options, inodes }: WriterTarget) {
@@ -66,6 +73,7 @@ class OpenFile {
     if (inodesOf(file) !== inodes) throw new Error(`${file} or its lock file was deleted or replaced`);
     // See preflight.ts. The main thread has done the rest, and LMDB shares its map.
     closeSync(openSync(file, 'r+'));
+    this.#file = file;
     this.root = open<Buffer, Key>(file, options);
   }
 
@@ -86,9 +94,9 @@ class OpenFile {
       return copy;
     }
     const { kind, table: name } = writes;
-    const table = this.#table(name, kind === 'index' || kind === 'move' ? entryKeys : nameKeys);
-    if (kind === 'records') return copyRecords(table, name, writes.image);
-    if (kind === 'index') return copyIndex(table, writes.image, writes.times);
+    if (kind === 'records') return copyRecords(this.#table(name), name, writes.image);
+    if (kind === 'index') return copyIndex(this.#index(name), writes.image, writes.times);
+    const table = kind === 'move' ? this.#index(name) : this.#table(name).database;
     return () => {
       if (kind === 'move') move(table, writes.moves);
       else
@@ -98,23 +106,39 @@ class OpenFile {
     };
   }
 
-  #table(name: string, keyEncoder: object): Database<Buffer, Key> {
-    const options = { name, keyEncoder, encoding: 'binary' } as const;
-    const table = this.#tables.get(name) ?? this.root.openDB<Buffer, Key>(options);
+  #table(name: string): VerifiedRecords {
+    const table =
+      this.#tables.get(name) ?? new VerifiedRecords({ file: this.#file, name, onDamage }, this.root);
     this.#tables.set(name, table);
     return table;
   }
+
+  #index(name: string): Database<Buffer, Key> {
+    const options = { name, keyEncoder: entryKeys, encoding: 'binary' } as const;
+    const index = this.#indexes.get(name) ?? this.root.openDB<Buffer, Key>(options);
+    this.#indexes.set(name, index);
+    return index;
+  }
 }
 
-function copyRecords(table: Database<Buffer, Key>, name: string, image: MemtableImage): WriteStep {
+/** Set if the current request has found damage. */
+let damage: CorruptStoreError | null = null;
+
+function onDamage(error: CorruptStoreError): void {
+  damage = error;
+}
+
+function copyRecords(table: VerifiedRecords, name: string, image: MemtableImage): WriteStep {
   const memtable = new Memtable(image);
   return inSteps(memtable.from(null), [image.runs], (row) => {
     const record = memtable.recordOf(row);
     const key = memtable.keyOf(record);
     const start = memtable.startOf(record);
-    if (memtable.isTombstone(record)) table.removeSync(key);
+    // A blind write could replace a record whose name has turned into this one, or follow a damaged branch, and so hide the damage.
+    table.get(key);
+    if (memtable.isTombstone(record)) table.database.removeSync(key);
     else
-      table.putSync(
+      table.database.putSync(
         key,
         encodeRecord({ name }, key, memtable.bytes, start, start + memtable.lengthOf(record)),
       );
@@ -189,6 +213,7 @@ let opened: OpenFile | null = null;
 /** No request follows `close` before its reply, so replies are in order. */
 async function handle(request: WriterRequest): Promise<Committed> {
   if (request !== 'close') {
+    damage = null;
     opened ??= new OpenFile(request.target);
     try {
       return opened.commit(request.writes, request.limit);
@@ -208,6 +233,6 @@ const reply = (message: Reply) => parentPort?.postMessage(message);
 
 parentPort?.on('message', (request: WriterRequest) => {
   handle(request).then(reply, ({ message, errno }: NodeJS.ErrnoException) =>
-    reply({ error: message, errno }),
+    reply(damage === null ? { error: message, errno } : { damage: [damage.file, damage.key, damage.reason] }),
   );
 });

@@ -47,8 +47,6 @@ interface SnapshotsOptions {
   readonly read: (counter: string, done: Done) => void;
   /** The term that this node leads. */
   readonly term: () => Pick<Term, 'lastProposed'> | null;
-  /** The number of writes that clients have sent to this node. */
-  readonly clientWrites: () => number;
 }
 
 interface SnapshotRound {
@@ -342,7 +340,6 @@ export class Snapshots {
       pending,
       until: pending[size - 1] ?? null,
       highest: higherVote(store.highestVote(), shared.durable.commitPoint),
-      clientWrites: this.#options.clientWrites(),
     });
   }
 
@@ -361,7 +358,6 @@ export class Snapshots {
       pending: [],
       until: null,
       highest,
-      clientWrites: 0,
     });
   }
 
@@ -387,7 +383,6 @@ export class Snapshots {
       pending: names.filter((name) => until === null || compareNames(name, until) <= 0),
       until,
       highest,
-      clientWrites: answers.reduce((sum, { clientWrites }) => sum + clientWrites, 0),
       unresponsive,
     });
   }

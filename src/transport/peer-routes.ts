@@ -8,6 +8,7 @@ import type { Address } from '../cluster/configuration.ts';
 import type { ClusterState } from '../cluster/membership.ts';
 import {
   addressSchema,
+  backupSchema,
   configurationSchema,
   gossipSchema,
   idSchema,
@@ -57,6 +58,7 @@ const invitationSchema = z.object({
   configuration: configurationSchema,
   ...gossipSchema.shape,
   cluster: z.array(addressSchema).min(1).max(MAX_NODES),
+  backup: backupSchema.optional(),
 });
 
 export const querySchema = z.discriminatedUnion('type', [

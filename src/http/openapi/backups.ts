@@ -18,7 +18,7 @@ const IMPORTED_COUNTER = {
 };
 const OUTCOME = { enum: [...RESTORE_OUTCOMES] };
 
-const EXAMPLE = `{"format":"quorate-backup","version":5,"createdAt":"2026-12-26T07:00:00.000Z","consistency":"linearizable","source":"10.0.0.1","horizon":0,"size":1}
+const EXAMPLE = `{"format":"quorate-backup","version":5,"createdAt":"2026-12-26T07:00:00.000Z","consistency":"linearizable","source":"10.0.0.1","cluster":["7015d3df-cbb3-4372-bf3f-eacfa992e00e"],"position":"a1a1a0-7015d3df-a1","horizon":0,"size":1}
 {"name":"apples","value":"5"}
 {"counters":1,"entries":0,"sha256":"…"}
 `;
@@ -45,7 +45,7 @@ const exportBackup = {
 
 const importBody = {
   required: true,
-  description: `At most ${MAX_IMPORT_BODY} bytes, with at least one of \`counters\`, \`entries\` and \`horizon\`. The \`Content-Type\` is ignored.`,
+  description: `At most ${MAX_IMPORT_BODY} bytes, with at least one of \`counters\`, \`entries\`, \`horizon\` and \`complete\`. The \`Content-Type\` is ignored.`,
   content: {
     'application/json': {
       schema: object(
@@ -57,6 +57,14 @@ const importBody = {
           overwrite: {
             type: 'boolean',
             description: 'Replace existing counters and entries.',
+          },
+          backup: {
+            ...TEXT,
+            description: 'During a restore: the `backup` that the cluster was created from.',
+          },
+          complete: {
+            const: true,
+            description: 'With `backup`: all records are in, so clients may be served.',
           },
         },
       ),
@@ -75,32 +83,17 @@ const importRecords = {
     200: success(
       'The outcome for each record. A skipped counter that differs from its record has `existing`.',
       {
-        json: { counters: [{ name: 'apples', outcome: 'created' }], clientWrites: 0 },
+        json: { counters: [{ name: 'apples', outcome: 'created' }] },
         schema: object(
           {},
           {
             counters: {
               type: 'array',
-              items: object(
-                { name: NAME, outcome: OUTCOME },
-                {
-                  existing: COUNTER,
-                  onlyAssignmentDiffers: {
-                    const: true,
-                    description: 'The rest of `existing` matches the record.',
-                  },
-                },
-              ),
+              items: object({ name: NAME, outcome: OUTCOME }, { existing: COUNTER }),
             },
             entries: {
               type: 'array',
               items: object({ name: NAME, id: { type: 'string' }, outcome: OUTCOME }),
-            },
-            clientWrites: {
-              type: 'integer',
-              minimum: 0,
-              description:
-                'With `horizon`: the number of writes that the reachable nodes have received from clients since they started.',
             },
           },
         ),
@@ -110,6 +103,11 @@ const importRecords = {
       'bad-request',
       'The body is malformed. Nothing was changed.',
       'counters.1.name: "apples" is a duplicate; nothing was changed',
+    ),
+    409: errorResponse(
+      'config-conflict',
+      'The cluster does not await the records of this `backup`. Nothing was changed.',
+      'the restore has already finished; nothing was changed',
     ),
     503: errorResponse(
       'unavailable',

@@ -9,6 +9,7 @@ import {
   errorResponse,
   INTERNAL_ERROR,
   object,
+  RESTORE,
   schema,
   success,
   TEXT,
@@ -45,6 +46,11 @@ const configure = {
               ...ADDRESSES,
               maxItems: MAX_NODES,
               description: 'Removed nodes that will never return. Their pending increments are discarded.',
+            },
+            backup: {
+              ...TEXT,
+              description:
+                'The `sha256` of a backup. It creates a cluster that serves no client until `POST /import` has completed it.',
             },
           },
         ),
@@ -339,6 +345,7 @@ const status = {
           },
         },
         {
+          ...RESTORE,
           rejectedBy: { ...TEXT, description: 'The member that has rejected this node.' },
           claimedBy: { ...TEXT, description: 'A node of another cluster that lists this node as a member.' },
         },

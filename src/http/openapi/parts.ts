@@ -358,6 +358,14 @@ export const CONFIG = {
   },
 };
 
+export const RESTORE = {
+  restore: {
+    description:
+      'Present if the cluster was created from a backup. It serves no client until the restore is `complete`.',
+    ...object({ backup: TEXT, complete: { type: 'boolean' } }),
+  },
+};
+
 /** The response to a write has these if the write has `max` or a limit. */
 const HEADROOM = {
   remaining: { ...INTEGER, description: 'The largest amount that would be admitted now.' },
@@ -612,7 +620,7 @@ export const SCHEMAS = {
       'The result for one counter of a batch. Without `all`, it has `outcome`, and the fields of a `Value` or a ' +
       '`Problem`. With `all`, it is a `Value`, or with `hold`, a `Hold`.',
   },
-  Config: object(CONFIG),
+  Config: object(CONFIG, RESTORE),
 };
 
 export function schema(name: keyof typeof SCHEMAS): Json {

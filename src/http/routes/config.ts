@@ -5,6 +5,7 @@ import { tokenOf } from '../../api/audit.ts';
 import type { ConfigRequest, ConfigResult } from '../../api/service.ts';
 import { parseNode } from '../../cluster/addresses.ts';
 import type { Address } from '../../cluster/configuration.ts';
+import { backupSchema } from '../../codec/configuration.ts';
 import { MAX_CONFIG_BODY, MAX_NODES } from '../../limits.ts';
 import { quote } from '../../observe/quote.ts';
 import { invalid } from '../errors.ts';
@@ -62,6 +63,7 @@ const Config = z.object({
     .max(MAX_NODES)
     .default([]),
   epoch: z.int({ error: 'must be an integer' }).min(1).nullable().default(null),
+  backup: backupSchema.optional(),
 });
 
 function readNodes(entries: readonly unknown[], context: z.RefinementCtx): readonly Address[] {
@@ -94,8 +96,8 @@ function parseConfig(body: Buffer): ConfigRequest {
     parseObject('the body', textOf(body, expecting(EXAMPLE)), { example: EXAMPLE }),
   );
   if (result.success) {
-    const { actors: addresses, forget, epoch } = result.data;
-    return { addresses, forget: forget.map(normalized), epoch };
+    const { actors: addresses, forget, epoch, backup } = result.data;
+    return { addresses, forget: forget.map(normalized), epoch, ...(backup && { backup }) };
   }
   const faults = result.error.issues.map(({ path, message }) => `${formatPath(path)} ${message}`.trim());
   throw invalid(`${faults.join('; ')}; ${expecting(EXAMPLE)}`);

@@ -215,6 +215,11 @@ function nodeMetrics(service: NodeService, metrics: Metrics): readonly Metric[] 
       'Bytes written by checkpoints.',
       metrics.checkpointBytes,
     ),
+    gauge(
+      'quorate_scrub_age_seconds',
+      'Time since the last complete scrub of the data file began.',
+      metrics.scrubber.age / 1_000,
+    ),
     gauge('quorate_build_info', 'Always 1, labeled with the Quorate version and commit.', [
       [{ version: BUILD.release, commit: BUILD.commit ?? 'unknown' }, 1],
     ]),
