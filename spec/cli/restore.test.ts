@@ -90,6 +90,19 @@ test.serial('a finished restore is not repeated, and no other cluster is restore
   t.is(await importCounters(other, { node: [a.address] }), 0);
 });
 
+test.serial('a restore starts without a dead member, and names it', async (t) => {
+  const [a, b, c, d] = await machines(t, 0);
+  const file = await fileWith(t, BACKUP);
+  await a.stop();
+  t.regex(
+    await restore([file], [a, b, c]),
+    new RegExp(`is restored.*\nWarning: ${a.address} is unreachable`, 's'),
+  );
+  await a.start();
+  await a.says('/counter/b/consistent_value', /^200 7$/);
+  t.regex(await restore([file], [b, c, d]), /Warning: the members are .*, and not those in --members/);
+});
+
 test.serial('a restore cannot be finished with another backup', async (t) => {
   const { nodes } = await awaiting(t);
   const other = await fileWith(t, await backupOf([{ name: 'c', value: '1' }]));
@@ -117,7 +130,7 @@ test.serial('a backup beats a stale survivor that was exported later, in either 
   const [newer, survivor] = [await fileWith(t, ''), await fileWith(t, '')];
   await exportCounters({ node: [a.address], output: newer });
   await exportCounters({ node: [c.address], output: survivor, local: true });
-  await restore([survivor, newer], [d]);
+  t.regex(await restore([survivor, newer], [d]), /is not used, so the increments that only its node has/);
   await restore([newer, survivor], [e]);
   for (const node of [d, e]) t.is(await node.ask('/counter/a/consistent_value'), '200 25');
 

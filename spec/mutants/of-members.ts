@@ -127,8 +127,8 @@ export const MEMBERS_MUTANTS: readonly Mutant[] = inSimulation('changes', [
     name: 'a voter gossips that a node has drained before that is durable',
     breaks: 'Membership changes: departing nodes',
     file: 'membership/members.ts',
-    from: 'drained: this.#drained }',
-    to: 'drained: this.#membership.drained }',
+    from: 'drained: this.#drained,',
+    to: 'drained: this.#membership.drained,',
   },
   {
     name: 'a departing node exits before a majority knows that it has drained',

@@ -35,7 +35,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = inSimulation('entries', [
     breaks: 'Recovery, 2',
     file: 'counter/ops/delete.ts',
     from: 'onlyUnfinished(value)',
-    to: 'NOTHING',
+    to: 'valueWith(0n, false, null, [], null, undefined)',
   },
   {
     name: 'an erased part counts late',

@@ -3,11 +3,14 @@ import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
+import { restoredContent } from '../../src/backup/records.ts';
+import { encodeContent } from '../../src/counter/entries/entry.ts';
 import { StoreError } from '../../src/store/errors.ts';
 import { recover } from '../../src/store/journal.ts';
 import { openLmdbStore } from '../../src/store/lmdb-store.ts';
 import { checkStore, withStoredSnapshot } from '../../src/store/offline.ts';
 import { entryKey, type NodeStore, type Snapshot } from '../../src/store/store.ts';
+import { RESPONSE } from '../cli/backups.ts';
 import { isFull } from '../extent.ts';
 import { SeededRandom } from '../history/random.ts';
 import * as samples from './samples.ts';
@@ -22,7 +25,8 @@ const LATER = 2 ** 45;
 const NAMES = Array.from({ length: 400 }, (_, at) => `api:${String(at).padStart(3, '0')}`);
 /** A third of the names have no record, so that new ones go between the old ones. */
 const STORED = NAMES.filter((_, at) => at % 3 !== 0);
-const rowOf = (name: string, slot = 1) => row(name, 'key', slot, LATER);
+const content = encodeContent(restoredContent(RESPONSE));
+const rowOf = (name: string, slot = 1) => ({ ...row(name, 'key', slot, LATER), content });
 
 const open = (directory: string, journalBytes = 2 ** 20) =>
   openLmdbStore({ directory, durability: 'process', journalBytes });
@@ -190,6 +194,21 @@ for (const [offset, [where, spans]] of Object.entries(SPANS).entries())
     t.not(outcomes.damage, 0);
   });
 
+test.serial('a key in a branch page may turn into any name next to it', async (t) => {
+  const bytes = readFileSync(join(template, 'quorate.mdb'));
+  const outcomes = new Set<string>();
+  // The latest copies of the pages are at the end. In a name, the last digit decides its neighbors.
+  const ofNames = SPANS.branches.filter(({ start }) => bytes.toString('latin1', start, start + 4) === 'api:');
+  for (const { file, start } of isFull ? ofNames : ofNames.slice(-8))
+    for (const bit of [0, 1]) {
+      const directory = await flipped(t, file, start + 'api:00'.length, bit);
+      const isChecked = (await checkStore(directory)).damages.length > 0;
+      const outcome = await outcomeOf(directory);
+      if (outcome !== 'right') outcomes.add(`${outcome}, which a check ${isChecked ? 'finds' : 'misses'}`);
+    }
+  t.deepEqual([...outcomes], ['damage, which a check finds']);
+});
+
 test.serial('a checkpoint does not overwrite a record whose name has turned into another', async (t) => {
   const directory = await renamed(t, 'api:004', 'api:005');
   await checkpointAll(directory).catch(asDamage);
@@ -201,26 +220,36 @@ test.serial('a table whose name is damaged is not replaced by an empty one', asy
 });
 
 test.serial('damage is remembered, and the other records can still be exported', async (t) => {
-  const directory = await renamed(t, 'api:202', 'qpi:202');
+  const directory = await renamed(t, 'api:053', 'qpi:053');
   const reported = Promise.withResolvers<Error>();
   const store = await openLmdbStore({ directory, durability: 'process', damaged: reported.resolve });
   t.throws(() => inSnapshot((one) => [...one.counters()])(store), { instanceOf: StoreError });
-  t.regex((await reported.promise).message, /registers\/qpi:202 is damaged/);
+  t.regex((await reported.promise).message, /registers\/qpi:053 is damaged/);
   await store.close();
-  await t.throwsAsync(open(directory), { message: /registers\/qpi:202 is damaged/ });
-  const names = await withStoredSnapshot(
+  await t.throwsAsync(open(directory), { message: /registers\/qpi:053 is damaged/ });
+  const [names, owners] = await withStoredSnapshot(
     directory,
     () => {},
-    async (snapshot) => Array.from(snapshot.counters(), ([name]) => name),
+    async (snapshot) => [
+      Array.from(snapshot.counters(), ([name]) => name),
+      Array.from(snapshot.entries(), ({ counter }) => counter),
+    ],
   );
   const [all] = expected.at(-1) as [[string][]];
   t.deepEqual(
     names,
-    all.map(([name]) => name).filter((name) => name !== 'api:202'),
+    all.map(([name]) => name).filter((name) => name !== 'api:053'),
+  );
+  // Its keys would claim that writes are counted, which the counter from an older backup lacks.
+  t.deepEqual(
+    owners,
+    (expected.at(-1) as [unknown, { counter: string }[]])[1]
+      .map(({ counter }) => counter)
+      .filter((name) => name !== 'api:053'),
   );
   // The disk may return the right bytes the next time.
   cpSync(join(template, 'quorate.mdb'), join(directory, 'quorate.mdb'));
-  t.regex((await checkStore(directory)).damages.join(), /registers\/qpi:202 is damaged/);
+  t.regex((await checkStore(directory)).damages.join(), /registers\/qpi:053 is damaged/);
 });
 
 for (const [what, damage] of [

@@ -47,12 +47,12 @@ const AVAILABLE_FLAG = [
 const JSON_FLAG = ['--json', 'print the result as JSON'] as const;
 
 /** Adds the options shared by all commands that connect to a node. */
-const withNodeOptions = (command: Command) =>
+const withNodeOptions = (command: Command, defaultNodes = '127.0.0.1:7777') =>
   command
     .addOption(
       new Option('--node <nodes>', 'address or URL of a node, or a comma-separated list for failover')
         .env('QUORATE_NODE')
-        .default(DEFAULT_TARGETS, '127.0.0.1:7777')
+        .default(DEFAULT_TARGETS, defaultNodes)
         .argParser(parseNodeOption),
     )
     .addOption(tlsCaOption('CA certificate used to verify the node (enables TLS)'))
@@ -499,12 +499,12 @@ function addBackupCommands(program: Command): void {
     .option('--json', 'with --output, print the result as JSON')
     .addHelpText('after', RECOVERY_HELP)
     .action(lazy(() => import('./export.ts'), 'exportCounters'));
-  withNodeOptions(program.command('restore'))
+  withNodeOptions(program.command('restore'), 'the members')
     .description('Create a cluster from a backup. It serves no client until that is done. Safe to run again.')
     .argument('<file...>', 'a backup, or - for stdin; of several from one cluster, the latest is restored')
     .requiredOption(
       '--members <addresses>',
-      'comma-separated nodes of the new cluster, started with empty data directories; also the default for --node',
+      'comma-separated nodes of the new cluster, started with empty data directories',
       (text) => [...new Set(text.split(',').map(parseAddress))],
     )
     .option(...JSON_FLAG)

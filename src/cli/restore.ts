@@ -1,8 +1,10 @@
 /** `quorate restore`: creates a cluster from a backup. It serves no client until all of the backup is in. */
+import { setTimeout as pause } from 'node:timers/promises';
 import * as z from 'zod';
 import type { Address } from '../cluster/configuration.ts';
+import { majority } from '../paxos/environment.ts';
 import { CommandFailure } from './exit.ts';
-import { failOver } from './failover.ts';
+import { failOver, probe } from './failover.ts';
 import { type OpenBackup, openVerified, sendBackup } from './import.ts';
 import { expectUnclaimed, OneCluster } from './members.ts';
 import { formatRecords } from './output.ts';
@@ -18,11 +20,15 @@ export interface RestoreOptions {
 /** How long the command waits for the other members to open. One that takes longer hears it from its peers. */
 const OPEN_TIMEOUT_MS = 2_000;
 
+/** How long it waits for all members to connect, which a small backup leaves them no time for. */
+const CONNECT = { attempts: 25, intervalMs: 200 };
+
 const NEEDS_EMPTY_NODES =
   'Nothing was changed. A restore needs nodes with empty data directories: see docs/backup.md#restore';
 
 const Config = z.object({
   epoch: z.int(),
+  nodes: z.array(z.object({ address: z.string(), unreachableSince: z.string().optional() })),
   restore: z.object({ backup: z.string(), complete: z.boolean() }).optional(),
 });
 
@@ -48,6 +54,10 @@ async function run(
   console.error(`Restoring ${formatRecords(summary)} from ${path}${latest}.`);
   if (damaged > 0)
     console.error(`Warning: ${path} is from a damaged node, and lacks what could not be read.`);
+  for (const other of candidates.filter((one) => one !== chosen && one.summary.consistency === 'local'))
+    console.error(
+      `Warning: ${other.path} is not used, so the increments that only its node has (status 202) are lost.`,
+    );
   const wasComplete = await create(nodes, members, backup);
   if (wasComplete) console.error('This backup has already been restored, so nothing was changed.');
   else {
@@ -60,6 +70,8 @@ async function run(
       });
     console.error('The cluster is restored, and serves clients.');
   }
+  for (const warning of await warningsOf(nodes, members).catch(() => []))
+    console.error(`Warning: ${warning}`);
   if (options.json) console.log(JSON.stringify({ file: path, counters, entries, changed: !wasComplete }));
 }
 
@@ -93,7 +105,7 @@ function create(nodes: Targets, actors: readonly Address[], backup: string): Pro
   const cluster = new OneCluster(nodes);
   const attempt = async (node: Target, signal?: AbortSignal) => {
     await cluster.expect(node);
-    const { epoch, restore } = Config.parse(JSON.parse((await requestOk(node, '/config', { signal })).body));
+    const { epoch, restore } = await configOf(node, signal);
     if (restore?.complete && restore.backup === backup) return true;
     // A node of 1.x would take the request for a membership change.
     if (epoch > 0 && restore === undefined)
@@ -102,7 +114,40 @@ function create(nodes: Targets, actors: readonly Address[], backup: string): Pro
     await requestOk(node, '/config', { json: { actors, backup }, signal });
     return false;
   };
-  return withRetries(() => failOver(nodes, attempt));
+  return withRetries(async () => {
+    // Other commands never use an empty node while one is unreachable, because that one may have a cluster.
+    const probes = await Promise.all(nodes.map((node) => probe(node)));
+    const running = probes.filter(({ state }) => state !== 'unreachable').map(({ node }) => node);
+    return failOver(running.length >= majority(nodes.length) ? running : nodes, attempt);
+  });
+}
+
+async function configOf(node: Target, signal?: AbortSignal) {
+  return Config.parse(JSON.parse((await requestOk(node, '/config', { signal })).body));
+}
+
+/** A mistyped member would otherwise go unnoticed until a second node fails. */
+async function warningsOf(nodes: Targets, members: readonly Address[]): Promise<string[]> {
+  const found = await failOver(nodes, async (node, signal) => {
+    for (let attempt = 1; ; attempt += 1) {
+      const config = await configOf(node, signal);
+      if (attempt === CONNECT.attempts || config.nodes.every((one) => !one.unreachableSince))
+        return config.nodes;
+      await pause(CONNECT.intervalMs);
+    }
+  });
+  const actual = found.map(({ address }) => address);
+  const warnings = found
+    .filter(({ unreachableSince }) => unreachableSince)
+    .map(
+      ({ address }) =>
+        `${address} is unreachable. Start it, or run: quorate members replace ${address} NEW_ADDRESS`,
+    );
+  if (actual.toSorted().join() === members.toSorted().join()) return warnings;
+  return [
+    ...warnings,
+    `the members are ${actual.join(', ')}, and not those in --members. Change them with \`quorate members\`.`,
+  ];
 }
 
 /** One node would do, because it tells the others. But clients may come as soon as the command exits. */

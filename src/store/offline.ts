@@ -5,15 +5,23 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import type { Membership } from '../cluster/membership.ts';
 import { decodeContent } from '../counter/entries/entry.ts';
+import type { EntryRow } from '../counter/entries/recent-entries.ts';
 import { explain } from '../observe/explain.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import { pendingRecords } from './codec.ts';
-import { Contents } from './contents.ts';
+import { Contents, rowOf } from './contents.ts';
 import { firstGeneration, restore } from './data-directory.ts';
 import { verifyDataFile } from './data-file.ts';
 import { openDatabase } from './database.ts';
 import { assertFreeSpace } from './directory.ts';
-import { FullDiskError, NoStoreError, StoreError, StoreInUseError, withoutManifest } from './errors.ts';
+import {
+  FullDiskError,
+  NoStoreError,
+  StoreError,
+  StoreInUseError,
+  unlessDamaged,
+  withoutManifest,
+} from './errors.ts';
 import { freeListDamage } from './free-list.ts';
 import { JOURNAL_BYTES, recover } from './journal.ts';
 import { damaged } from './lmdb-format.ts';
@@ -133,7 +141,8 @@ export async function checkStore(path: string): Promise<Checked> {
     const { format, identification, contents: stored, close } = await openReadOnly(directory, onDamage);
     try {
       contents = { format, identification, ...scan(stored, onDamage) };
-      // A scan doesn't pass through the branch pages, and a failing disk may return different bytes each time.
+      if (damages.length === 0) unlessDamaged(() => lookUpAll(stored), onDamage);
+      // A failing disk may return different bytes each time.
       const { damage } = identification;
       if (damage !== undefined && !damages.some(({ message }) => message === damage))
         damages.unshift(new StoreError(damage));
@@ -183,6 +192,12 @@ function scan(contents: Contents, onDamage: OnDamage): Omit<StoreContents, 'form
   };
 }
 
+/** A scan doesn't pass through the branch pages. */
+function lookUpAll({ database: { meta, registers, entries, allPending } }: Contents): void {
+  for (const { stored } of [meta, registers, entries, allPending])
+    for (const { key } of stored.after(null)) stored.get(key);
+}
+
 async function lastWritten(directory: string): Promise<Date | null> {
   const files = ['journal-0', 'journal-1', DATA_FILE];
   const found = await Promise.all(files.map((name) => stat(join(directory, name)).catch(() => null)));
@@ -190,7 +205,26 @@ async function lastWritten(directory: string): Promise<Date | null> {
   return times.length === 0 ? null : new Date(Math.max(...times));
 }
 
-/** Runs `read` on a snapshot of the intact records. `self` is the ID of the store's node. */
+/**
+ * The keys, holds and grants of a lost counter would claim that writes are counted, which its copy in an older backup lacks. Only a
+ * lookup tells a lost counter from a deleted one, but it also fails for some intact ones near the damage, which a scan finds.
+ */
+function* entriesOfIntactCounters(contents: Contents, whole: Snapshot): Generator<EntryRow> {
+  const { registers, entries } = contents.database;
+  const ignore = () => {};
+  const lost = new Set<string>();
+  for (const [key, record] of entries.intact(contents.entryRecords, ignore)) {
+    const { counter } = rowOf(key, record);
+    unlessDamaged(
+      () => registers.read(counter, contents.registerRecords),
+      () => lost.add(counter),
+    );
+  }
+  for (const [name] of registers.intact(contents.registerRecords, ignore)) lost.delete(name);
+  for (const row of whole.entries()) if (!lost.has(row.counter)) yield row;
+}
+
+/** Runs `read` on a snapshot of the intact records. It must read the counters before the entries. `self` is the ID of the store's node. */
 export async function withStoredSnapshot<T>(
   directory: string,
   onDamage: OnDamage,
@@ -198,7 +232,15 @@ export async function withStoredSnapshot<T>(
 ): Promise<T> {
   const { identification, contents, close } = await openReadOnly(directory, onDamage);
   try {
-    const snapshot = takeSnapshot(contents, onDamage);
+    let isDamaged = false;
+    const whole = takeSnapshot(contents, (error) => {
+      isDamaged = true;
+      onDamage(error);
+    });
+    const snapshot = {
+      ...whole,
+      entries: () => (isDamaged ? entriesOfIntactCounters(contents, whole) : whole.entries()),
+    };
     const membership = contents.node()?.membership ?? null;
     return await read(snapshot, membership?.self ?? identification.identity, membership).finally(() =>
       snapshot.close(),

@@ -40,8 +40,8 @@ export class VerifiedRecords {
     try {
       const record = this.database.get(key, transaction && { transaction });
       if (record !== undefined) return contentOf(this.#table, key, record);
-      this.#verifyNeighbor(key, false, transaction);
-      this.#verifyNeighbor(key, true, transaction);
+      this.#verifyNeighbor(key, 'after', transaction);
+      this.#verifyNeighbor(key, 'before', transaction);
       return null;
     } catch (error) {
       throw this.#asDamage(key, error);
@@ -62,7 +62,7 @@ export class VerifiedRecords {
     let cursor: Iterator<{ key: string; value: Buffer }> | undefined;
     let previous: string | null = null;
     const next = (): IteratorResult<StoredRecord> => {
-      if (cursor === undefined && after !== null) this.#verifyNeighbor(after, true, transaction);
+      if (cursor === undefined && after !== null) this.#verifyNeighbor(after, 'up to', transaction);
       cursor ??= this.database.getRange(range)[Symbol.iterator]();
       for (let found = cursor.next(); found.done !== true; found = cursor.next()) {
         const { key, value } = found.value;
@@ -95,13 +95,17 @@ export class VerifiedRecords {
     };
   }
 
-  /** Verifies the first record from `key` on, or with `reverse`, the last one up to it. */
-  #verifyNeighbor(key: string, reverse: boolean, transaction: Transaction | undefined): void {
-    const range = { start: key, reverse, transaction } as { start: string };
+  /** Verifies the nearest record on one side of the place where a search for `key` ends. */
+  #verifyNeighbor(
+    key: string,
+    side: 'before' | 'up to' | 'after',
+    transaction: Transaction | undefined,
+  ): void {
+    const range = { start: key, reverse: side !== 'after', transaction } as { start: string };
     for (const found of this.database.getRange(range)) {
       contentOf(this.#table, found.key, found.value);
       const order = compareNames(found.key, key);
-      if (reverse ? order <= 0 : order > 0) return;
+      if (order === 0 ? side === 'up to' : order > 0 === (side === 'after')) return;
       throw damaged(this.#table, found.key, `a search for ${key} ends on the wrong side of it`);
     }
   }
