@@ -94,7 +94,8 @@ export function failsItsTest(mutant: AdmissionMutant): boolean {
     symlinkSync(join(root, 'node_modules'), join(copy, 'node_modules'));
     const [file, title] = mutant.test;
     const ava = [join(root, 'node_modules/.bin/ava'), `spec/${file}`, '--tap', '--match', `${title}*`];
-    const run = () => spawnSync(process.execPath, ava, { cwd: copy, encoding: 'utf8' });
+    const env = { ...process.env, QUORATE_TESTS: 'full' };
+    const run = () => spawnSync(process.execPath, ava, { cwd: copy, env, encoding: 'utf8' });
     if (run().status !== 0) throw new Error(`the test "${title}" fails without the mutation`);
     const source = join(copy, 'src', mutant.file);
     writeFileSync(source, mutate(mutant, readFileSync(source, 'utf8')));

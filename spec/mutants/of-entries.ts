@@ -177,9 +177,9 @@ const SEMANTICS: readonly Mutant[] = [
   {
     name: 'a retry with other limits is a different request',
     breaks: 'Idempotency keys, 1',
-    file: 'counter/entries/keys.ts',
-    from: '!isSameRequest(content.digest, key.digest)',
-    to: 'content.digest !== key.digest',
+    file: 'counter/ops/add.ts',
+    from: 'return isBare ?',
+    to: 'return true ?',
   },
   {
     name: 'a stored response is not marked as a replay',
