@@ -95,10 +95,11 @@ test('only a few large batches are half parsed at a time, and the others wait as
   t.true(many < 2.5 * one, `${many} reads, and ${one} for one batch`);
 });
 
-for (const [method, path, body] of [
-  ['POST', '/counters', 'a 1'],
-  ['POST', '/import', '{"counters": [{"name": "a", "value": "1"}]}'],
-  ['GET', '/export?consistency=local', ''],
+for (const [method, path, body, calls] of [
+  ['POST', '/counters', 'a 1', 1],
+  // It reads the counter, and then writes it.
+  ['POST', '/import', '{"counters": [{"name": "a", "value": "1"}]}', 2],
+  ['GET', '/export?consistency=local', '', 1],
 ] as const) {
   test(`${method} ${path} does no work for a connection that closed while it waited`, async (t) => {
     const service = new TestService();
@@ -114,6 +115,6 @@ for (const [method, path, body] of [
     const { port } = server.address() as AddressInfo;
     await t.throwsAsync(ask(port, method, path, { body, headers: { evict: '1' } }));
     t.is((await ask(port, method, path, { body })).status, 200);
-    t.is(service.calls.length, 1);
+    t.is(service.calls.length, calls);
   });
 }

@@ -22,7 +22,7 @@ import { Failover } from './failover.ts';
 import { OneCluster } from './members.ts';
 import { formatCounters, formatEntries, formatRecords, ProgressLine } from './output.ts';
 import { expectOk, isInDoubt, NoResponseError, requestNode, withRetries } from './request.ts';
-import { type Fate, RestoredCounters } from './restored-counters.ts';
+import { type CounterFate, RestoredCounters } from './restored-counters.ts';
 import type { Target, Targets } from './targets.ts';
 
 export interface ImportOptions {
@@ -229,7 +229,7 @@ class Restorer {
   readonly #examples: string[] = [];
   readonly #restored: RestoredCounters;
   /** The counters of the current request that are not as the backup has them. */
-  readonly #fates = new Map<string, Fate>();
+  readonly #fates = new Map<string, CounterFate>();
   #hasSkippedHolds = false;
   readonly #tagOffset = randomInt(1, 2 ** 47);
   /** The latest expiry of an entry that wasn't restored because it has expired. */
