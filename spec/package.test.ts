@@ -277,7 +277,8 @@ onLinux('quorate uses its own Node.js and libatomic.so.1, even when started thro
 test('quorate explains the requirements if it cannot load LMDB', async (t) => {
   const other = await copyOfDist('other');
   await writeFile(join(other, 'lmdb.node'), 'built for another platform');
-  const { status, stderr } = spawnSync(process.execPath, [join(other, 'quorate.mjs'), 'export']);
+  const check = [join(other, 'quorate.mjs'), 'check', '1', '--data', other];
+  const { status, stderr } = spawnSync(process.execPath, check);
   t.is(status, 1);
   t.regex(
     stderr.toString(),

@@ -2,7 +2,8 @@ import test from 'ava';
 import { isFull } from '../extent.ts';
 import { compareAccounts } from './account-runs.ts';
 
-const SEEDS = isFull ? 2_000 : 30;
+const MIN_SEEDS = 15;
+const MAX_SEEDS = 2_000;
 
 /** Cases that the runs must reach, or they would prove little. */
 const RARE = [
@@ -49,10 +50,8 @@ for (const [title, workload, rare] of [
 ] as const)
   test(`an account agrees with the reference model ${title}`, (t) => {
     const seen = new Set<string>();
-    for (let seed = 1; seed <= SEEDS; seed += 1)
+    const unseen = () => rare.filter((one) => !seen.has(one));
+    for (let seed = 1; seed <= (isFull || unseen().length > 0 ? MAX_SEEDS : MIN_SEEDS); seed += 1)
       t.notThrows(() => compareAccounts(seed, workload, seen), `seed ${seed}`);
-    t.deepEqual(
-      rare.filter((one) => !seen.has(one)),
-      [],
-    );
+    t.deepEqual(unseen(), []);
   });

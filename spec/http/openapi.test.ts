@@ -354,6 +354,7 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
   'POST /import': [
     { body: '{}' },
     { body: JSON.stringify({ entries: [RESPONSE] }) },
+    { body: JSON.stringify({ backup: 'a'.repeat(64), complete: true }) },
     answering(UNAVAILABLE),
     answering({ type: 'unknown' }),
   ],
