@@ -1,7 +1,7 @@
 /** A cluster beyond its capacity: what becomes of requests, and of new connections. */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Quorate } from '../../client/src/quorate.ts';
-import { LoadClient } from '../../src/cli/load-client.ts';
+import { LoadClient, type LoadResponse } from '../../src/cli/load-client.ts';
 import { closedLoop, meanwhile } from '../load/closed-loop.ts';
 import { type Code, otherCode, THIS_CODE } from '../load/code.ts';
 import { GatewayPool, Tally, TIMEOUT_MS } from '../load/gateway-pool.ts';
@@ -24,6 +24,7 @@ const ROUNDS = 5;
 /** Until every node has learned the latest writes. */
 const SETTLE_SECONDS = 1;
 const PRIMING = { seconds: 1, rate: 300 };
+const RETRIES = { attempts: 20, pauseMs: 1_000 };
 const COLD_SECONDS = 12;
 /** Microseconds. With the usual 100 ms, throttling alone would take most of a request's timeout. */
 const CPU_PERIOD = 10_000;
@@ -104,11 +105,20 @@ async function prime(running: RunningQuorate): Promise<void> {
 
 async function capacityOf(running: RunningQuorate, warmUp: number): Promise<Measured> {
   const clients = Array.from({ length: CLIENTS }, (_, at) => running.http(running.node(at)));
-  const workers = clients.map((client) => () => succeed(client.post(nextPath(), '1')));
+  const workers = clients.map((client) => () => succeed(postUntilAdmitted(client)));
   const cpu = () => cpuOf(running.pids);
   const measured = await closedLoop(workers, { seconds: CAPACITY_SECONDS, warmUp, cpu });
   for (const client of clients) client.close();
   return measured;
+}
+
+/** A throttled node that has just started can't serve all clients in time, and sheds some while it warms up. */
+async function postUntilAdmitted(client: LoadClient): Promise<LoadResponse> {
+  for (let attempt = 1; ; attempt += 1) {
+    const response = await client.post(nextPath(), '1');
+    if (response.status !== 503 || attempt === RETRIES.attempts) return response;
+    await pause(RETRIES.pauseMs);
+  }
 }
 
 async function withPool(running: RunningQuorate, use: (pool: GatewayPool) => Promise<void>): Promise<void> {
