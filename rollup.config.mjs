@@ -154,7 +154,7 @@ const lmdbAddon = (directory) => ({
           return createRequire(import.meta.url)(isBeside ? '${directory}/lmdb.node' : addonOf(platform, arch));
         } catch (error) {
           const needs = 'It needs Linux with glibc or macOS, and the optional packages of npm.';
-          const message = 'quorate cannot load LMDB on ' + platform + ' ' + arch + '. ' + needs + ' ' + error.message;
+          const message = 'cannot load LMDB on ' + platform + ' ' + arch + '. ' + needs + ' ' + error.message;
           throw Object.assign(new Error(message), { code: 'unsupported-platform' });
         }
       };`;

@@ -282,10 +282,10 @@ test('quorate explains the requirements if it cannot load LMDB', async (t) => {
   t.is(status, 1);
   t.regex(
     stderr.toString(),
-    /^quorate cannot load LMDB on \w+ \w+\. It needs Linux with glibc or macOS, and /,
+    /^quorate: cannot load LMDB on \w+ \w+\. It needs Linux with glibc or macOS, and /,
   );
   const { stdout } = await execute(process.execPath, failedStart('./server.mjs'), { cwd: other });
-  t.regex(stdout, /^unsupported-platform quorate cannot load LMDB on /);
+  t.regex(stdout, /^unsupported-platform cannot load LMDB on /);
   await t.throwsAsync(startChild(runtimeOf(home), join(other, 'child.mjs'), {}), {
     code: 'unsupported-platform',
   });
