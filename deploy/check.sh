@@ -114,6 +114,12 @@ unit() {
   systemctl kill --signal=KILL quorate
   eventually value
   expect 5 "$(value)"
+  quorate export --output /root/counters.ndjson
+  systemctl stop quorate
+  mv /var/lib/quorate/1 /var/lib/quorate/1.old
+  systemctl start quorate
+  quorate restore /root/counters.ndjson --members 127.0.0.1
+  expect 5 "$(value)"
   systemctl stop quorate
   expect success "$(systemctl show --property Result --value quorate)"
 }

@@ -79,6 +79,13 @@ export function grpcFlags(port: number): string[] {
   return ['--grpc', `${GRPC_HOST}:${port}`];
 }
 
+export const REDIS_HOST = '127.0.0.2';
+
+/** Like `grpcFlags`, for the Redis protocol. */
+export function redisFlags(port: number): string[] {
+  return ['--redis', `${REDIS_HOST}:${port}`];
+}
+
 /** The command that runs a module, or a launcher, which chooses its own Node.js and flags. */
 export function commandOf(program: string): string[] {
   const { nodeFlags } = NodeProcess;

@@ -3,11 +3,16 @@ import ava, { type ExecutionContext } from 'ava';
 import { SHOULD_RATE_LIMIT } from '../../src/grpc/methods.ts';
 import { framed, GrpcClient, hit } from '../grpc/client.ts';
 import { connectRaw } from '../net/raw-client.ts';
-import { eventually, grpcFlags, type NodeProcess, ProcessCluster } from './processes.ts';
+import {
+  eventually,
+  grpcFlags,
+  type NodeProcess,
+  ProcessCluster,
+  REDIS_HOST,
+  redisFlags,
+} from './processes.ts';
 
 const test = ava.serial;
-const REDIS_HOST = '127.0.0.2';
-const redisFlags = (port: number) => ['--redis', `${REDIS_HOST}:${port}`];
 const portOf = ({ url }: NodeProcess) => Number(new URL(url).port);
 
 /** The lower address dials, so all links of this node arrive at its HTTP port. */

@@ -14,11 +14,29 @@ import { LAUNCHER } from '../built.ts';
 import { backupOf, countersIn, fileWith } from '../cli/backups.ts';
 import { quorate } from '../cli/quorate.ts';
 import { descriptor, rateLimitClient } from '../grpc/rate-limit-client.ts';
-import { eventually, grpcFlags, type NodeProcess, ProcessCluster } from './processes.ts';
+import { connectRaw } from '../net/raw-client.ts';
+import {
+  eventually,
+  grpcFlags,
+  type NodeProcess,
+  ProcessCluster,
+  REDIS_HOST,
+  redisFlags,
+} from './processes.ts';
 
 const POLICIES = 'policies: { api: { prefix: "api:", expire: never, history: 3, limit: unlimited/month } }';
 const [CLIENTS, CUSTOMERS] = [16, 2_500];
 const RETRY_MS = 50;
+const REDIS_COMMANDS = [
+  'INCR plain',
+  'GET api:10000',
+  'MGET api:10000 plain',
+  'EXISTS api:10000',
+  'SCAN 0',
+  'DBSIZE',
+  `EVAL "return redis.call('INCR', KEYS[1])" 1 plain`,
+  `EVAL "return redis.call('GET', KEYS[1])" 1 api:10000`,
+];
 const nameOf = (customer: number) => `api:${10_000 + customer}`;
 
 /** A customer who used 9 units in a month that is long over. */
@@ -91,7 +109,12 @@ async function stallingProxy(t: ExecutionContext, node: NodeProcess) {
   'a restore loses no customer, no acknowledged write and no invoice',
   async (t) => {
     const policies = await fileWith(t, POLICIES);
-    const cluster = await ProcessCluster.start(3, (port) => ['--policies', policies, ...grpcFlags(port)]);
+    const cluster = await ProcessCluster.start(3, (port) => [
+      '--policies',
+      policies,
+      ...grpcFlags(port),
+      ...redisFlags(port),
+    ]);
     t.teardown(() => cluster.dispose());
     const { nodes } = cluster;
     const [a, , c] = nodes as [NodeProcess, NodeProcess, NodeProcess];
@@ -132,6 +155,11 @@ async function stallingProxy(t: ExecutionContext, node: NodeProcess) {
     for (const node of nodes) t.like(await node.request('POST', '/counter/plain', '1'), { status: 503 });
     const envoy = rateLimitClient(t, c.grpcAddress);
     t.like(await envoy([descriptor('user=a', 1, '5/HOUR')]), { code: 'UNAVAILABLE' });
+    for (const command of REDIS_COMMANDS) {
+      const redis = await connectRaw(t, Number(new URL(c.url).port), REDIS_HOST);
+      redis.write(`${command}\r\n`);
+      t.regex(await redis.received('\r\n'), /^-.* being restored/, command);
+    }
     t.deepEqual([load.acknowledged, invoicesIn(database)], [[], []]);
     await c.stop('SIGKILL');
     t.like(await quorate(...command), { code: 0 });
