@@ -27,7 +27,7 @@ const LACKS_TIME: Unsettled = { outcome: 'unavailable', reason: NO_TIME };
 
 /**
  * What to do about a counter that the cluster already has: leave it alone and `compare` it with the record, `overwrite` it, or `keep`
- * it without a look, because only an earlier attempt can have created it.
+ * it without reading it, because only an earlier attempt can have created it.
  */
 export type IfExists = 'compare' | 'overwrite' | 'keep';
 

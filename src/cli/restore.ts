@@ -17,10 +17,10 @@ export interface RestoreOptions {
   readonly json?: true;
 }
 
-/** How long the command waits for the other members to open. One that takes longer hears it from its peers. */
+/** How long the command waits for the other members to start serving. A slower one learns of the completion by gossip. */
 const OPEN_TIMEOUT_MS = 2_000;
 
-/** How long it waits for all members to connect, which a small backup leaves them no time for. */
+/** How long it waits for all members to connect. A small backup is restored before they have. */
 const CONNECT = { attempts: 25, intervalMs: 200 };
 
 const NEEDS_EMPTY_NODES =
@@ -107,7 +107,7 @@ function create(nodes: Targets, actors: readonly Address[], backup: string): Pro
     await cluster.expect(node);
     const { epoch, restore } = await configOf(node, signal);
     if (restore?.complete && restore.backup === backup) return true;
-    // A node of 1.x would take the request for a membership change.
+    // A node of 1.x would treat the request as a membership change.
     if (epoch > 0 && restore === undefined)
       throw new Error(`${node} already belongs to a cluster. ${NEEDS_EMPTY_NODES}`);
     if (epoch === 0) await expectUnclaimed([node, ...actors.map((actor) => peerOf(node, actor))], actors);
@@ -150,7 +150,7 @@ async function warningsOf(nodes: Targets, members: readonly Address[]): Promise<
   ];
 }
 
-/** One node would do, because it tells the others. But clients may come as soon as the command exits. */
+/** Marks the restore as complete on every member. Gossip would spread that too, but clients may connect as soon as the command exits. */
 async function open(nodes: Targets, members: readonly Address[], backup: string): Promise<void> {
   const send = (node: Target, signal?: AbortSignal) =>
     requestOk(node, '/import', { json: { backup, complete: true }, signal }).then(() => node);

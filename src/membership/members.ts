@@ -195,7 +195,7 @@ export class Members {
     const { environment } = this.#engine;
     if (this.#isClosing) return;
     this.#next.tick();
-    // A peer that knows better responds, so a lost message can't keep this node closed.
+    // A peer that has completed the restore replies, so a lost message can't keep this node out of service.
     if (this.isRestoring && environment.now % STATUS_INTERVAL_TICKS === 0) this.#broadcast(this.#gossip);
     if (environment.epoch === 1) return;
     if (environment.now < this.#statusDueAt && this.isCaughtUp === this.#wasCaughtUp) return;

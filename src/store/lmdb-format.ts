@@ -45,7 +45,7 @@ const CHECKSUM_BYTES = 4;
 export interface TableLocation {
   readonly file: string;
   readonly name: string;
-  /** Hears of all damage that is found in the table, whatever the reader then does with the error. */
+  /** Called for all damage that is found in the table, even if the reader then catches the error. */
   readonly onDamage?: OnDamage | undefined;
 }
 

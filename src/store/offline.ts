@@ -206,8 +206,8 @@ async function lastWritten(directory: string): Promise<Date | null> {
 }
 
 /**
- * The keys, holds and grants of a lost counter would claim that writes are counted, which its copy in an older backup lacks. Only a
- * lookup tells a lost counter from a deleted one, but it also fails for some intact ones near the damage, which a scan finds.
+ * Leaves out the keys, holds and grants of damaged counters. They would suppress the retries of writes that an older backup lacks.
+ * Only a lookup distinguishes a damaged counter from a deleted one. It also fails for intact counters near the damage, so a scan confirms it.
  */
 function* entriesOfIntactCounters(contents: Contents, whole: Snapshot): Generator<EntryRow> {
   const { registers, entries } = contents.database;

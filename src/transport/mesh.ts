@@ -40,7 +40,7 @@ import { DelayHistory, Distance, Padding, Prober } from './prober.ts';
 import { atDistance, type LinkTimings } from './timings.ts';
 import { reset, Tunnel } from './tunnel.ts';
 
-/** How often a node that sheds gateways' checks tells its peers, and how long they then consider it overloaded. */
+/** How often a node notifies its peers while it sheds gateway checks, and how long they then treat it as overloaded. */
 const OVERLOAD_NOTICE_INTERVAL_MS = 250;
 const OVERLOAD_NOTICE_TTL_MS = 1_000;
 /** A sample of a link's delay includes the time by which flushes take longer than this. */

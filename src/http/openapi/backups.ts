@@ -106,7 +106,7 @@ const importRecords = {
     ),
     409: errorResponse(
       'config-conflict',
-      'The cluster does not await the records of this `backup`. Nothing was changed.',
+      'No restore of this `backup` is in progress. Nothing was changed.',
       'the restore has already finished; nothing was changed',
     ),
     503: errorResponse(
