@@ -1,10 +1,11 @@
 /** Shows the effect of an action, and sends it once it is confirmed. */
 import type { Customer, CustomerReport, Preview } from '../src/http/routes/customers.ts';
-import type { Action, Change } from './actions.ts';
-import { limitsOf, periodOf, scheduledChange, statusOf } from './customer.ts';
+import { effectOf as describeOverride } from './account.ts';
+import { type Action, type Change, field } from './actions.ts';
+import { limitsOf, periodOf, scheduledChange, statusOf, termsOf } from './customer.ts';
 import { type Child, h, render } from './dom.ts';
 import { digits, escapeName } from './format.ts';
-import { sizeOf } from './plan.ts';
+import { listFields, remainingText, sizeOf } from './plan.ts';
 import { customerPath, load, send } from './request.ts';
 
 export class ActionDialog {
@@ -16,7 +17,7 @@ export class ActionDialog {
   #change: Change | null = null;
   #effect: Child = null;
   #error: string | null = null;
-  /** The idempotency key, and the ID of a grant. */
+  /** The idempotency key, and the ID of a grant or an override. */
   #id = newId();
   #isSending = false;
   /** Whether an attempt may have been applied. From then on, only the same request may be sent. */
@@ -85,12 +86,10 @@ export class ActionDialog {
     [this.#isSending, this.#error] = [true, null];
     this.#show();
     const { method, body } = change;
-    const { outcome, reason } = await send(
-      method,
-      change.path(this.#report.customer.name, this.#id),
-      this.#id,
-      body,
-    );
+    const path = change.path(this.#report.customer.name, this.#id);
+    const note = `${this.#form.get('note') ?? ''}`.trim();
+    const query = note === '' ? '' : `${path.includes('?') ? '&' : '?'}${new URLSearchParams({ note })}`;
+    const { outcome, reason } = await send(method, path + query, this.#id, body);
     this.#isSending = false;
     if (outcome === 'applied') return this.#element.close(this.#action.done);
     if (outcome !== 'not applied') this.#isUnsettled = outcome === 'unknown';
@@ -121,14 +120,19 @@ export class ActionDialog {
         {
           class: 'action',
           novalidate: true,
-          oninput: () => this.#preview(),
+          oninput: ({ target }: InputEvent) =>
+            (target as HTMLInputElement).name === 'note' || this.#preview(),
           onsubmit: (event: SubmitEvent) => this.#confirm(event),
         },
         h('h2', { id: 'dialog-title' }, `${action.label}: ${escapeName(report.customer.name)}`),
         h(
           'div',
-          { class: 'fields', hidden: fields === null, inert: this.#isSending || this.#isUnsettled },
-          fields,
+          { class: 'fields', inert: this.#isSending || this.#isUnsettled },
+          h('div', { class: 'fields', hidden: fields === null }, fields),
+          field(
+            'Note for the activity (optional)',
+            h('input', { name: 'note', maxlength: 200, autocomplete: 'off' }),
+          ),
         ),
         h('div', { role: 'group', 'aria-label': 'Effect', 'aria-live': 'polite' }, this.#effect),
         h('p', { class: 'hint' }, action.note),
@@ -148,8 +152,7 @@ const assignmentIn = ({ plan }: Customer) => JSON.stringify(plan?.assignment);
 
 /** `crypto.randomUUID` is missing over plain HTTP. */
 function newId(): string {
-  const parts = crypto.getRandomValues(new BigUint64Array(2));
-  return `dashboard-${[...parts].map((part) => part.toString(36)).join('-')}`;
+  return `dashboard-${crypto.getRandomValues(new BigUint64Array(1))[0]?.toString(36)}`;
 }
 
 /** The rows that differ, after the state. */
@@ -191,7 +194,7 @@ function summaryOf(customer: Customer, rejection: Customer['rejection']): Map<st
       ? [['Rate', `${sizeOf(policy, plan?.bounds ?? null)}`]]
       : [
           [`Limit ${periodOf(policy)}`, digits(max ?? 'unlimited')],
-          [`Remaining ${periodOf(policy)}`, digits(remaining ?? 'unlimited')],
+          [`Remaining ${periodOf(policy)}`, remainingText(remaining)],
         ],
   );
   return new Map([
@@ -200,6 +203,8 @@ function summaryOf(customer: Customer, rejection: Customer['rejection']): Map<st
     ...limits,
     ['Credits', digits(credits ?? '0')],
     ['Held', digits(held)],
+    ['Subscription terms', listFields(termsOf(customer), '') || null],
+    ['Overrides', plan?.overrides.map(describeOverride).join('; ') || null],
     ['Scheduled change', scheduledChange(customer)],
   ]);
 }

@@ -1,9 +1,10 @@
 /** What support can do for a customer. Each action turns its form into one idempotent request, and into the preview of that. */
 import type { Customer, CustomerReport } from '../src/http/routes/customers.ts';
-import { limitsOf, mainLimitOf, overridesOf, periodOf, type Status, scheduleOf } from './customer.ts';
+import { effectOf, type Grant } from './account.ts';
+import { limitsOf, periodOf, type Status, scheduledChange, subscriptionOf, termsOf } from './customer.ts';
 import { type Child, h } from './dom.ts';
-import { digits } from './format.ts';
-import { type Assignment, type Cause, instant, listFields, type PlanBounds, sizeOf } from './plan.ts';
+import { digits, escapeName } from './format.ts';
+import { listFields, type Override, type PlanBounds, sizeOf } from './plan.ts';
 import { customerPath } from './request.ts';
 
 export interface Change {
@@ -21,8 +22,8 @@ export interface Action {
   readonly done: string;
   /** The consequences that a preview can't show. */
   readonly note: string;
-  /** The causes for which it is the obvious choice. */
-  readonly remedies: readonly Cause[];
+  /** Whether it is the obvious choice for a customer in this state. */
+  isRemedy?(status: Status, customer: Customer): boolean;
   isAvailable(customer: Customer): boolean;
   /** `form` has the current values, and is empty at first. */
   fields?(report: CustomerReport, status: Status, form: FormData): Child;
@@ -30,26 +31,39 @@ export interface Action {
   change(form: FormData, customer: Customer): Change | string;
 }
 
-const DAY_MS = 86_400_000;
-const SIZES = ['limit', 'max', 'rate', 'burst', 'overage'] as const;
+const HOUR_MS = 3_600_000;
+const DAY_MS = 24 * HOUR_MS;
 const MAX_RADIO_BUTTONS = 6;
 
 const boundsOf = ({ plan }: Customer): PlanBounds => plan?.bounds ?? {};
 const hasPlan = ({ isKnown, plan, planUnknown }: Customer) => isKnown && Boolean(plan?.plan) && !planUnknown;
 const isEnforced = (customer: Customer) => hasPlan(customer) && customer.plan?.mode !== 'shadow';
 
-function patch({ plan }: Customer, body: object): Change {
+const pathOf = (name: string) => `/counter/${encodeURIComponent(name)}`;
+
+/** Whether the customer has too little of their allowance, their credits and their overage. */
+const lacksBalance = ({ cause, limit }: Status, { plan }: Customer) =>
+  cause !== null && limit !== undefined && limit === plan?.bill;
+
+function replacing({ plan }: Customer, body: object): Change {
   const query = new URLSearchParams({ expected: JSON.stringify(plan?.assignment) });
-  const preview = { patch: JSON.stringify(body) };
-  return { preview, method: 'PATCH', path: (name) => `${customerPath(name)}/plan?${query}`, body };
+  const preview = { subscription: JSON.stringify(body) };
+  return { preview, method: 'PUT', path: (name) => `${customerPath(name)}/plan?${query}`, body };
+}
+
+function overriding(body: Omit<Override, 'id'>): Change {
+  const preview = { override: JSON.stringify(body) };
+  return { preview, method: 'PUT', path: (name, id) => `${pathOf(name)}/overrides/${id}`, body };
+}
+
+function ending({ id }: Override): Change {
+  return { preview: { end: id }, method: 'DELETE', path: (name) => `${pathOf(name)}/overrides/${id}` };
 }
 
 const checkbox = (name: string, text: string, checked = false) =>
   h('label', {}, h('input', { type: 'checkbox', name, checked }), text);
 
-const timeOf = (time: string) => `${instant(Date.parse(time), 'UTC')} UTC`;
-
-const field = (label: string, control: Child) =>
+export const field = (label: string, control: Child) =>
   h('label', { class: 'field' }, h('span', { class: 'label' }, label), control);
 
 const amountField = (label: string, name: string) =>
@@ -81,51 +95,47 @@ function choice(
   return h('fieldset', {}, h('legend', {}, label), options.map(radio));
 }
 
-/** The sizes that override the plan's: those that end with the assignment, and those that stay, or take their place then. */
-function sizeOverrides(customer: Customer) {
-  const current = overridesOf(customer);
-  const next = scheduleOf(customer)?.next ?? current;
-  const of = (phase: Assignment, fields: readonly (typeof SIZES)[number][]) =>
-    Object.fromEntries(fields.flatMap((name) => (phase[name] === undefined ? [] : [[name, phase[name]]])));
-  const temporary = of(
-    current,
-    SIZES.filter((name) => `${current[name]}` !== `${next[name]}`),
-  );
-  return { temporary, lasting: of(next, SIZES) };
-}
-
 const changePlan: Action = {
   label: 'Change plan',
   done: 'The plan was changed.',
-  note: "It applies to the next request. This period's usage counts against the new limits, and is still billed under the plan that admitted it.",
-  remedies: ['No plan', 'Unknown plan', 'Allowance spent'],
+  note:
+    "It replaces the whole subscription, until your payment system replaces it again. This period's usage counts against the new " +
+    'limits, and is still billed under the plan that admitted it.',
+  isRemedy: ({ cause }) => cause === 'No plan' || cause === 'Unknown plan' || cause === 'Allowance spent',
   isAvailable: ({ plan }) => plan !== null,
   fields({ customer, plans }) {
     const current = customer.plan?.plan;
     const options = plans.map((plan) => [plan, plan === current ? `${plan} (current)` : plan] as const);
-    const { temporary, lasting } = sizeOverrides(customer);
-    const [ending, staying] = [listFields(temporary, ''), listFields(lasting, '')];
+    const { blocked, ...sizes } = termsOf(customer);
+    const [terms, scheduled] = [listFields(sizes, ''), scheduledChange(customer)];
     return [
       choice('Plan', 'plan', options),
-      // An earlier raise would otherwise cap a larger plan.
-      ending === '' ? null : checkbox('end', `End the temporary overrides: ${ending}`, true),
-      staying === '' ? null : checkbox('remove', `Remove the lasting overrides: ${staying}`),
+      terms === '' ? null : checkbox('terms', `Keep the subscription's terms: ${terms}`),
+      blocked ? checkbox('blocked', 'Keep the customer blocked', true) : null,
+      scheduled === null
+        ? null
+        : checkbox('schedule', `Keep the change that is scheduled for ${scheduled}`, true),
     ];
   },
   change(form, customer) {
-    const { temporary, lasting } = sizeOverrides(customer);
-    const plan = form.get('plan');
-    const body = Object.fromEntries([
-      // A plan applies after a scheduled change too, so the current one would make a trial last.
-      ...(plan && plan !== customer.plan?.plan ? [['plan', plan]] : []),
-      ...Object.keys(form.has('end') ? temporary : {}).map((name) => [name, lasting[name] ?? null]),
-      ...Object.keys(form.has('remove') ? lasting : {}).map((name) => [name, null]),
-    ]);
-    return Object.keys(body).length === 0 ? 'Choose another plan.' : patch(customer, body);
+    const [plan, { blocked, ...sizes }, { until, then }] = [
+      form.get('plan'),
+      termsOf(customer),
+      subscriptionOf(customer),
+    ];
+    if (!plan) return 'Choose a plan.';
+    return replacing(customer, {
+      plan,
+      ...(form.has('terms') && sizes),
+      ...(form.has('blocked') && { blocked }),
+      ...(form.has('schedule') && { until, then }),
+    });
   },
 };
 
-const raisable = (customer: Customer) => limitsOf(customer).filter(({ max }) => max !== null);
+/** More allowance is a grant. */
+const raisable = (customer: Customer) =>
+  limitsOf(customer).filter(({ max, policy }) => max !== null && policy !== customer.plan?.bill);
 
 const dayOf = (time: number) => new Date(time).toISOString().slice(0, 'YYYY-MM-DD'.length);
 
@@ -144,23 +154,19 @@ function endOf(date: string, customer: Customer, policy: string): string | null 
   return end > customer.time ? new Date(end).toISOString() : null;
 }
 
-/** An assignment has only one `until`, so a raise must share that of a trial, a downgrade or an earlier raise. */
 const raiseLimit: Action = {
   label: 'Raise a limit',
   done: 'The limit was raised.',
-  note: 'What a higher allowance admits is billed as included.',
-  remedies: ['Limit reached', 'Reserved by holds', 'Call too large', 'Rate limited'],
+  note: 'The raise is an override, so no change of plan ends it early. For a larger allowance, grant credits.',
+  isRemedy: (status, customer) => status.limit !== undefined && !lacksBalance(status, customer),
   isAvailable: (customer) => hasPlan(customer) && raisable(customer).length > 0,
   fields({ customer }, status, form) {
     const options = raisable(customer).map(({ policy, max }): [string, string] => [
       policy,
       policy === 'rate' ? `${sizeOf(policy, boundsOf(customer))}` : `${digits(`${max}`)} ${periodOf(policy)}`,
     ]);
-    const likely = [status.limit, mainLimitOf(customer)?.policy, options[0]?.[0]].find((policy) =>
-      options.some(([one]) => one === policy),
-    );
+    const likely = [status.limit, options[0]?.[0]].find((policy) => options.some(([one]) => one === policy));
     const policy = `${form.get('limit') ?? likely}`;
-    const end = scheduleOf(customer)?.until ?? null;
     const date = {
       type: 'date',
       name: 'through',
@@ -171,9 +177,7 @@ const raiseLimit: Action = {
     return [
       choice('Limit', 'limit', options, likely),
       amountField(`New limit ${per}`, 'size'),
-      end === null
-        ? field('Through (UTC)', h('input', date))
-        : h('p', {}, `It lasts until the change that is scheduled for ${timeOf(end)}.`),
+      field('Through (UTC)', h('input', date)),
     ];
   },
   change(form, customer) {
@@ -181,16 +185,12 @@ const raiseLimit: Action = {
     const { rate = '', burst } = boundsOf(customer);
     const current = BigInt(sizeOf(policy, boundsOf(customer))?.split('/')[0] ?? 0);
     if (size === null || size <= current) return `Enter a whole number above ${digits(`${current}`)}.`;
-    const until = scheduleOf(customer)?.until ?? endOf(`${form.get('through')}`, customer, policy);
+    const until = endOf(`${form.get('through')}`, customer, policy);
     if (until === null) return 'Choose today or a later date.';
-    if (policy === 'total') return patch(customer, { max: `${size}`, until });
-    if (policy === 'rate') {
-      const larger = burst !== undefined && BigInt(burst) < size && { burst: `${size}` };
-      return patch(customer, { rate: `${size}/${rate.split('/')[1]}`, ...larger, until });
-    }
-    // A list replaces the stored one.
-    const kept = [overridesOf(customer).limit ?? []].flat().filter((one) => !one.endsWith(`/${policy}`));
-    return patch(customer, { limit: [...kept, `${size}/${policy}`], until });
+    if (policy === 'total') return overriding({ raise: { max: `${size}` }, until });
+    if (policy !== 'rate') return overriding({ raise: { limit: `${size}/${policy}` }, until });
+    const larger = burst !== undefined && BigInt(burst) < size && { burst: `${size}` };
+    return overriding({ raise: { rate: `${size}/${rate.split('/')[1]}`, ...larger }, until });
   },
 };
 
@@ -198,7 +198,7 @@ const grantCredits: Action = {
   label: 'Grant credits',
   done: 'The credits were granted.',
   note: 'Credits pay for usage after the allowance, and before any overage.',
-  remedies: ['Credits spent'],
+  isRemedy: lacksBalance,
   isAvailable: (customer) => isEnforced(customer) && customer.plan?.bill !== null,
   fields: () => [
     amountField('Credits', 'amount'),
@@ -218,7 +218,7 @@ const grantCredits: Action = {
     return {
       preview: { credits: `${amount}` },
       method: 'PUT',
-      path: (name, id) => `/counter/${encodeURIComponent(name)}/credits/${id}`,
+      path: (name, id) => `${pathOf(name)}/credits/${id}`,
       body: { amount: `${amount}`, ...(expires && { expires }) },
     };
   },
@@ -227,8 +227,7 @@ const grantCredits: Action = {
 const resetQuota: Action = {
   label: 'Reset quota',
   done: 'The quota was reset.',
-  note: "All limits start over, and the counter's value becomes 0. Usage history and invoices don't change.",
-  remedies: [],
+  note: "The allowance and the other limits start over, but not the overage, and the counter's value becomes 0. Invoices don't change.",
   isAvailable: isEnforced,
   change: () => ({
     preview: { reset: '' },
@@ -237,34 +236,69 @@ const resetQuota: Action = {
   }),
 };
 
+const BLOCKS = [
+  ['', 'until I end it'],
+  [`${HOUR_MS}`, 'for an hour'],
+  [`${DAY_MS}`, 'for a day'],
+] as const;
+
 const block: Action = {
   label: 'Block',
   done: 'The customer was blocked.',
-  note: 'New calls and holds are rejected until you unblock the customer. Work that is already reserved is still billed.',
-  remedies: [],
+  note: 'New calls and holds are rejected, whatever becomes of the subscription. Work that is already reserved is still billed.',
   isAvailable: (customer) => hasPlan(customer) && !boundsOf(customer).blocked,
-  change: (_, customer) => patch(customer, { blocked: true }),
+  fields: () => choice('Duration', 'duration', BLOCKS, ''),
+  change(form, { time }) {
+    const duration = Number(form.get('duration'));
+    return overriding({
+      blocked: true,
+      ...(duration > 0 && { until: new Date(time + duration).toISOString() }),
+    });
+  },
 };
 
-/** It doesn't override a blocked plan, because that override would also defeat every later suspension. */
+const firstBlock = ({ plan }: Customer) => plan?.overrides.find(({ blocked }) => blocked);
+
+/** It lifts one block at a time. It leaves a blocked plan alone, because that would also defeat every later suspension. */
 const unblock: Action = {
   label: 'Unblock',
   done: 'The block was lifted.',
-  note: "The plan's limits apply again.",
-  remedies: ['Blocked'],
-  isAvailable: (customer) => overridesOf(customer).blocked === true,
-  // A block applies after a scheduled change too, so it hides whether that change was going to suspend the customer.
-  fields({ customer }) {
-    const { until = '', then }: Assignment = customer.plan?.assignment ?? {};
-    const isPending = then?.blocked === true && Date.parse(until) > customer.time;
-    return isPending
-      ? checkbox('again', `Block again with the change that is scheduled for ${timeOf(until)}`)
-      : null;
-  },
-  change(form, customer) {
-    const { until }: Assignment = customer.plan?.assignment ?? {};
-    return patch(customer, { blocked: null, ...(form.has('again') && { until }) });
+  note: "The plan's limits apply again, unless there is another block.",
+  isRemedy: ({ cause }) => cause === 'Blocked',
+  isAvailable: (customer) => firstBlock(customer) !== undefined || termsOf(customer).blocked === true,
+  change(_, customer) {
+    const override = firstBlock(customer);
+    if (override !== undefined) return ending(override);
+    return replacing(customer, {
+      ...subscriptionOf(customer),
+      plan: customer.plan?.plan,
+      blocked: undefined,
+    });
   },
 };
 
 export const ACTIONS: readonly Action[] = [changePlan, raiseLimit, grantCredits, resetQuota, block, unblock];
+
+export function endOverride(override: Override): Action {
+  return {
+    label: 'End an override',
+    done: 'The override was ended.',
+    note: `This ends ${override.id}: ${effectOf(override)}.`,
+    isAvailable: () => true,
+    change: () => ending(override),
+  };
+}
+
+export function revokeGrant({ id, left }: Grant): Action {
+  return {
+    label: 'Revoke a grant',
+    done: 'The grant was revoked.',
+    note: `This takes back the ${digits(`${left}`)} credits that are left of ${escapeName(`${id}`)}. No other grant changes.`,
+    isAvailable: () => true,
+    change: () => ({
+      preview: { credits: `-${left}` },
+      method: 'DELETE',
+      path: (name) => `${pathOf(name)}/credits/${encodeURIComponent(`${id}`)}`,
+    }),
+  };
+}

@@ -1,8 +1,18 @@
 /** The page of one counter. Under a policy, it is a customer's page, with the verdict first and the actions next. */
 import type { Details } from '../src/http/routes/activity.ts';
 import type { Customer, CustomerReport } from '../src/http/routes/customers.ts';
+import {
+  ACTIVITY_HEADINGS,
+  activityRow,
+  type Change,
+  GRANT_HEADINGS,
+  type Grant,
+  grantRow,
+  OVERRIDE_HEADINGS,
+  overrideRow,
+} from './account.ts';
 import { ActionDialog } from './action-dialog.ts';
-import { ACTIONS, type Action } from './actions.ts';
+import { ACTIONS, type Action, endOverride, revokeGrant } from './actions.ts';
 import { tile } from './charts.ts';
 import {
   historyChart,
@@ -16,7 +26,7 @@ import {
 import { type Child, h, render, textTable, wrappable } from './dom.ts';
 import { count, duration, escapeName, plural } from './format.ts';
 import { type FromNodes, MAX_RANGE_MS } from './model.ts';
-import { instant, LIMIT_HEADINGS } from './plan.ts';
+import { instant, LIMIT_HEADINGS, remainingText } from './plan.ts';
 import { plot } from './plot.ts';
 import { customerPath, type Loaded, load } from './request.ts';
 
@@ -47,8 +57,10 @@ interface Holds {
 const NO_MAJORITY = 'this needs a node that is ready and has a majority';
 const SHOWN_HOLDS = 20;
 const ROUTE = '#/counter/';
-/** A list of holds is a linearizable read, and may have to scan many that have ended. */
-const HOLDS_INTERVAL_MS = 5_000;
+const CHANGES_PER_PAGE = 20;
+const MAX_SHOWN_CHANGES = 1_000;
+/** A list is a linearizable read, and may have to scan many holds that have ended. */
+const LIST_INTERVAL_MS = 5_000;
 
 export const hrefOf = (name: string) => `${ROUTE}${encodeURIComponent(name)}`;
 
@@ -79,6 +91,10 @@ export class CounterPage {
   #quota: Loaded<Quota> | null = null;
   #holds: Loaded<Holds> | null = null;
   #holdsLoadedAt = -Infinity;
+  #grants: Loaded<{ readonly grants: readonly Grant[]; readonly next: string | null }> | null = null;
+  #activity: Loaded<{ readonly activity: readonly Change[]; readonly next: string | null }> | null = null;
+  #shownChanges = CHANGES_PER_PAGE;
+  #accountLoadedAt = -Infinity;
   /** The outcome of the last action, as shown to the user. */
   #outcome = '';
   #requestId = 0;
@@ -114,6 +130,7 @@ export class CounterPage {
     if (requestId !== this.#requestId) return;
     [this.#report, this.#windows, this.#quota] = [report, windows, quota];
     if (details?.holds.count) void this.#refreshHolds();
+    if (report.body?.customer.plan) void this.#refreshAccount(report.body);
     const point = { at: performance.now(), value: Number(details?.value) };
     if (Number.isFinite(point.value))
       this.#points = [...this.#points.filter(({ at }) => point.at - at <= MAX_RANGE_MS), point];
@@ -139,9 +156,22 @@ export class CounterPage {
   }
 
   async #refreshHolds(): Promise<void> {
-    if (this.#isStale || performance.now() - this.#holdsLoadedAt < HOLDS_INTERVAL_MS) return;
+    if (this.#isStale || performance.now() - this.#holdsLoadedAt < LIST_INTERVAL_MS) return;
     this.#holdsLoadedAt = performance.now();
     this.#holds = await load(`${this.#path}/holds?limit=${SHOWN_HOLDS}`);
+    this.#show();
+  }
+
+  async #refreshAccount({ mayAssign }: CustomerReport): Promise<void> {
+    if (this.#isStale || performance.now() - this.#accountLoadedAt < LIST_INTERVAL_MS) return;
+    const loadedAt = performance.now();
+    this.#accountLoadedAt = loadedAt;
+    const [grants, activity] = await Promise.all([
+      load<never>(`${this.#path}/credits`),
+      mayAssign ? load<never>(`${this.#path}/activity?limit=${this.#shownChanges}`) : null,
+    ]);
+    if (loadedAt !== this.#accountLoadedAt) return;
+    [this.#grants, this.#activity] = [grants, activity];
     this.#show();
   }
 
@@ -175,6 +205,19 @@ export class CounterPage {
       section('Limits', limits.length === 0 || !customer.isKnown ? null : metersTable(limits)),
       section('Plan and credits', customer.isKnown ? planFacts(customer) : null),
       section(
+        'Under other policies',
+        report.related.length === 0
+          ? null
+          : h(
+              'ul',
+              {},
+              report.related.map((one) => h('li', {}, linkToCounter(one))),
+            ),
+      ),
+      section('Overrides', this.#overridesTable(report)),
+      section('Grants', plan === null ? null : this.#grantsTable(report)),
+      section('Activity', plan === null || !report.mayAssign ? null : this.#activityTable()),
+      section(
         plan === null ? 'Windows and limits' : 'Windows outside the plan',
         this.#windowsTable(customer),
       ),
@@ -187,15 +230,14 @@ export class CounterPage {
 
   #actions(report: CustomerReport): Child {
     if (!report.mayAssign) return null;
-    const { cause } = statusOf(report.customer);
-    const button = (action: Action) => {
-      const onclick = (event: MouseEvent) => {
-        // The second click of a double click on Confirm may land here.
-        if (event.detail <= 1) new ActionDialog(action, report, (outcome) => this.#finish(outcome));
-      };
-      const isRemedy = cause !== null && action.remedies.includes(cause);
-      return h('button', { type: 'button', class: isRemedy ? 'main' : null, onclick }, action.label);
-    };
+    const status = statusOf(report.customer);
+    const button = (action: Action) =>
+      this.#button(
+        action,
+        report,
+        { class: action.isRemedy?.(status, report.customer) ? 'main' : null },
+        action.label,
+      );
     const available = ACTIONS.filter((action) => action.isAvailable(report.customer));
     return h(
       'div',
@@ -205,9 +247,79 @@ export class CounterPage {
     );
   }
 
+  #button(
+    action: Action,
+    report: CustomerReport,
+    attributes: Record<string, string | null>,
+    text: string,
+  ): Child {
+    const onclick = (event: MouseEvent) => {
+      // The second click of a double click on Confirm may land here.
+      if (event.detail <= 1) new ActionDialog(action, report, (outcome) => this.#finish(outcome));
+    };
+    return report.mayAssign ? h('button', { type: 'button', ...attributes, onclick }, text) : null;
+  }
+
   #finish(outcome: string): void {
-    this.#outcome = outcome;
+    [this.#outcome, this.#accountLoadedAt] = [outcome, -Infinity];
     void this.refresh();
+  }
+
+  #overridesTable(report: CustomerReport): Child {
+    const rows = (report.customer.plan?.overrides ?? []).map((one) => [
+      ...overrideRow(one),
+      this.#button(endOverride(one), report, { 'aria-label': `End ${one.id}` }, 'End'),
+    ]);
+    return rows.length === 0
+      ? null
+      : scroller('Overrides', 'prose', textTable([...OVERRIDE_HEADINGS, ''], rows));
+  }
+
+  #grantsTable(report: CustomerReport): Child {
+    const { body = null, failure = null } = this.#grants ?? {};
+    const isBilled = report.customer.plan?.bill !== null;
+    if (body === null) return isBilled ? this.#placeholder('grants', failure) : null;
+    if (body.grants.length === 0)
+      return isBilled
+        ? h('p', { class: 'empty' }, 'No grants, apart from any that expired over 35 days ago.')
+        : null;
+    const rows = body.grants.map((one) => [
+      ...grantRow(one),
+      one.id === null || one.left === '0'
+        ? null
+        : this.#button(revokeGrant(one), report, { 'aria-label': `Revoke ${one.id}` }, 'Revoke'),
+    ]);
+    return [
+      scroller('Grants', 'grants', textTable([...GRANT_HEADINGS, ''], rows)),
+      body.next ? h('small', {}, 'These are only some. To list all grants, run quorate credits show.') : null,
+    ];
+  }
+
+  #activityTable(): Child {
+    const { body = null, failure = null } = this.#activity ?? {};
+    if (body === null) return this.#placeholder('activity', failure);
+    if (body.activity.length === 0) return h('p', { class: 'empty' }, 'No changes in the last 400 days.');
+    const onclick = () => {
+      this.#shownChanges = Math.min(MAX_SHOWN_CHANGES, 5 * this.#shownChanges);
+      this.#finish(this.#outcome);
+    };
+    const more =
+      this.#shownChanges < MAX_SHOWN_CHANGES
+        ? h('button', { type: 'button', onclick }, 'Show older changes')
+        : h('small', {}, 'To list older changes, run quorate activity.');
+    return [
+      scroller('Activity', 'prose', textTable(ACTIVITY_HEADINGS, body.activity.map(activityRow))),
+      body.next ? more : null,
+    ];
+  }
+
+  #placeholder(what: string, failure: string | null): Child {
+    const reason = this.#isStale ? NO_MAJORITY : failure;
+    return h(
+      'p',
+      { class: 'empty' },
+      reason === null ? 'Loading…' : `Could not list the ${what}: ${reason}.`,
+    );
   }
 
   #windowsTable({ plan }: Customer): Child {
@@ -231,13 +343,7 @@ export class CounterPage {
 
   #holdsTable(): Child {
     const { body = null, failure = null } = this.#holds ?? {};
-    const reason = this.#isStale ? NO_MAJORITY : failure;
-    if (body === null || reason !== null)
-      return h(
-        'p',
-        { class: 'empty' },
-        reason === null ? 'Loading…' : `Could not list the holds: ${reason}.`,
-      );
+    if (body === null || this.#isStale) return this.#placeholder('holds', failure);
     const rows = body.holds.map(({ id, amount, expiresAt }) => [
       id === null ? '–' : h('span', { class: 'hold-id' }, escapeName(id)),
       wrappable(amount),
@@ -295,10 +401,27 @@ function metersTable(meters: readonly Meter[]): Child {
   const cells = ({ policy, used, held, max, remaining, resetsInMs, unlimited }: Meter) => [
     policy,
     ...[used, held].map(wrappable),
-    ...[max, remaining].map((amount) => (unlimited ? 'unlimited' : wrappable(amount))),
+    ...[max, remaining].map((amount) =>
+      unlimited || (amount !== null && remainingText(amount) === 'unlimited')
+        ? 'unlimited'
+        : wrappable(amount),
+    ),
     resetsInMs === null ? '–' : duration(resetsInMs),
   ];
   return textTable(LIMIT_HEADINGS, meters.map(cells));
+}
+
+function scroller(label: string, kind: string, table: Child): Child {
+  return h(
+    'div',
+    {
+      class: `scroller ${kind}`,
+      tabindex: 0,
+      role: 'group',
+      'aria-label': `Table of ${label.toLowerCase()}`,
+    },
+    table,
+  );
 }
 
 /** An empty section keeps its place, so that the forms after it keep their focus and their text. */

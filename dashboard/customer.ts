@@ -3,12 +3,12 @@ import type { Customer, CustomerReport } from '../src/http/routes/customers.ts';
 import { type Child, h, textTable, wrappable } from './dom.ts';
 import { digits, duration, plural } from './format.ts';
 import {
-  type Assignment,
   instant,
   listFields,
   PERIOD_HEADINGS,
   type PlanBounds,
   pastPeriodRows,
+  type Subscription,
   UNKNOWN_PLAN,
   type Verdict,
   verdictOf,
@@ -101,30 +101,28 @@ function describeRejection({ rejection, time }: Customer, silentNodes: number): 
   ];
 }
 
-/** The end of the assignment, and what follows. Null if it stays as it is. */
-export function scheduleOf({ plan, time }: Customer): { until: string; next: Assignment } | null {
-  const { until, then, revision: _, ...current }: Assignment = plan?.assignment ?? {};
-  if (until === undefined || Date.parse(until) <= time) return null;
-  const lasting = Object.entries(current).filter(([field]) => /^(plan|zone|anchor)$/.test(field));
-  const next = then ?? Object.fromEntries(lasting);
-  return listFields(next) === listFields(current) ? null : { until, next };
+/** The subscription as it applies now, without its cycle and its revision, which stay when it is replaced. */
+export function subscriptionOf({ plan, time }: Customer): Subscription {
+  const {
+    zone: _zone,
+    anchor: _anchor,
+    revision: _revision,
+    ...stored
+  }: Subscription = plan?.assignment ?? {};
+  return stored.until !== undefined && Date.parse(stored.until) <= time ? (stored.then ?? {}) : stored;
+}
+
+/** What the subscription has in place of its plan's fields. */
+export function termsOf(customer: Customer): PlanBounds {
+  const { plan: _plan, until: _until, then: _then, ...terms } = subscriptionOf(customer);
+  return terms;
 }
 
 export function scheduledChange(customer: Customer): string | null {
-  const schedule = scheduleOf(customer);
-  return (
-    schedule &&
-    `${instant(Date.parse(schedule.until), 'UTC')} UTC: ${listFields(schedule.next, 'the default plan')}`
-  );
-}
-
-/** The overrides of the assignment that are in effect. */
-export function overridesOf({ plan, time }: Customer): Assignment {
-  const stored: Assignment = plan?.assignment ?? {};
-  const hasEnded = stored.until !== undefined && Date.parse(stored.until) <= time;
-  const { limit, max, rate, burst, overage, blocked } = hasEnded ? (stored.then ?? {}) : stored;
-  const all = Object.entries({ limit, max, rate, burst, overage, blocked });
-  return Object.fromEntries(all.filter(([, value]) => value !== undefined));
+  const { until, then = null } = subscriptionOf(customer);
+  return until === undefined
+    ? null
+    : `${instant(Date.parse(until), 'UTC')} UTC: ${listFields(then, 'the default plan')}`;
 }
 
 export function facts(rows: readonly (readonly [string, Child])[]): Child {
@@ -139,12 +137,15 @@ export function planFacts(customer: Customer): Child {
   const { plan, credits, value } = customer;
   if (plan === null) return null;
   const { overage, rate }: PlanBounds = plan.bounds ?? {};
+  const { anchor, zone }: Subscription = plan.assignment ?? {};
+  const cycle = [anchor && `from ${anchor}`, zone && `in ${zone}`].filter(Boolean).join(', ');
   return facts([
     [
       'Plan',
       `${plan.plan ?? 'none'}, of the policy ${plan.policy}${plan.mode === 'enforce' ? '' : ` (${plan.mode} mode)`}`,
     ],
-    ['Overrides', listFields(overridesOf(customer), '') || null],
+    ['Subscription terms', listFields(termsOf(customer), '') || null],
+    ['Billing cycle', cycle || null],
     ['Rate', rate ?? null],
     ['Credits', plan.bill === null && credits === undefined ? null : `${digits(credits ?? '0')} left`],
     [
@@ -165,7 +166,7 @@ export function historyChart(customer: Customer): Child {
   const lines = customer.periods.filter((one) => one.plan !== null || one.unit === unit).reverse();
   if (lines.length === 0) return null;
   const payers = Object.keys(PAYERS) as Payer[];
-  // A refund can make `over` negative.
+  // A refund can make a column negative.
   const sizesOf = (line: (typeof lines)[number]) => payers.map((payer) => Math.max(0, Number(line[payer])));
   const sum = (sizes: readonly number[]) => sizes.reduce((a, b) => a + b, 0);
   const longest = Math.max(1, ...lines.map((line) => sum(sizesOf(line))));

@@ -7,6 +7,7 @@ interface Plan {
   readonly mode: keyof typeof CONSEQUENCES;
   readonly plan: string | null;
   readonly assignment: object | null;
+  readonly overrides: readonly Override[];
   readonly bounds: object | null;
   /** The billing unit. */
   readonly bill: string | null | undefined;
@@ -57,14 +58,25 @@ const CONSEQUENCES = {
 
 export const UNKNOWN_PLAN: Verdict = {
   cause: 'Unknown plan',
-  text: "Failing: the assigned plan is not in this node's policy file, or no longer combines with the overrides.",
+  text: "Failing: the assigned plan is not in this node's policy file, or no longer combines with the subscription.",
 };
 
-export interface Assignment extends PlanBounds {
+export interface Subscription extends PlanBounds {
   readonly plan?: string | undefined;
+  readonly zone?: string | undefined;
+  readonly anchor?: unknown;
   readonly until?: string | undefined;
-  readonly then?: Assignment | undefined;
+  readonly then?: Subscription | undefined;
   readonly revision?: number | undefined;
+}
+
+export interface Override {
+  readonly id: string;
+  readonly raise?: object | undefined;
+  readonly cap?: object | undefined;
+  readonly blocked?: true | undefined;
+  readonly until?: Date | string | undefined;
+  readonly ignored?: readonly string[];
 }
 
 export interface PlanBounds {
@@ -78,14 +90,13 @@ export interface PlanBounds {
 
 /** Labels and their values. `now` is a Unix time in milliseconds. */
 export function factsOf({ policy, mode, plan, assignment, bounds }: Plan, now: number): [string, string][] {
-  const { plan: first, until, then }: Assignment = assignment ?? {};
+  const { plan: first, until, then }: Subscription = assignment ?? {};
   const hasEnded = until !== undefined && Date.parse(until) <= now;
   const assigned = hasEnded && then ? then.plan : first;
-  const note = then ? ' (ended, so "then" applies)' : ' (ended, so the plan sets the sizes)';
   return [
     ['Policy', `${policy} (${mode})`],
     ['Plan', plan === null ? 'none' : `${plan}${assigned === undefined ? ' (the default)' : ''}`],
-    ['Assignment', `${listFields(assignment)}${hasEnded ? note : ''}`],
+    ['Subscription', `${listFields(assignment)}${hasEnded ? ' (ended, so "then" applies)' : ''}`],
     ['In effect', listFields(bounds)],
   ];
 }
@@ -93,7 +104,7 @@ export function factsOf({ policy, mode, plan, assignment, bounds }: Plan, now: n
 export function listFields(fields: object | null, empty = 'none'): string {
   const parts = Object.entries(fields ?? {}).map(([name, value]) =>
     name === 'then'
-      ? `then (${listFields(value, 'no assignment')})`
+      ? `then (${listFields(value, 'the default plan')})`
       : `${name} ${[value].flat().join(' and ')}`,
   );
   return parts.join(', ') || empty;
@@ -113,21 +124,29 @@ export function verdictOf(
   now = Date.now(),
   rejection: PastRejection | null = null,
 ): Verdict {
-  const { mode, assignment, bounds, bill } = plan;
+  const { mode, assignment, overrides, bounds, bill } = plan;
   if (plan.plan === null) {
     const consequence = CONSEQUENCES[mode === 'soft' ? 'enforce' : mode];
     return { cause: 'No plan', text: `${consequence}: no plan is assigned, and the policy has no default.` };
   }
   const { blocked, overage, rate }: PlanBounds = bounds ?? {};
-  const end = Date.parse((assignment as Assignment | null)?.until ?? '');
-  const until = end > now ? end : Infinity;
-  const change = until === Infinity ? '' : ` The assignment changes at ${instant(until, 'UTC')} UTC.`;
+  const end = Date.parse((assignment as Subscription | null)?.until ?? '');
+  const change = end > now ? ` The subscription changes at ${instant(end, 'UTC')} UTC.` : '';
   if (blocked) {
     const consequence =
       mode === 'soft'
         ? 'Blocked (soft mode: costs are counted, but holds and gateways reject)'
         : CONSEQUENCES[mode];
-    return { cause: 'Blocked', text: `${consequence}: the plan or the assignment has "blocked".${change}` };
+    const blocks = overrides
+      .filter((one) => one.blocked)
+      .map(
+        ({ id, until }) =>
+          `the override ${id} blocks${until ? ` until ${instant(new Date(until).getTime(), 'UTC')} UTC` : ''}`,
+      );
+    return {
+      cause: 'Blocked',
+      text: `${consequence}: ${blocks.join('; ') || 'the plan or the subscription has "blocked"'}.${change}`,
+    };
   }
   const finite = limits.filter((limit) => roomIn(limit) !== null).sort(byRoom);
   const [tightest] = finite;
@@ -151,9 +170,7 @@ export function verdictOf(
     };
   }
   const reasons = full.map((limit) =>
-    limit === allowance && limit.max === '0'
-      ? 'the plan includes no usage'
-      : whyExhausted(limit, periods, until),
+    limit === allowance && limit.max === '0' ? 'the plan includes no usage' : whyExhausted(limit, periods),
   );
   const extras =
     overage === undefined ? 'the plan has no overage' : `the overage of ${digits(overage)} is used up too`;
@@ -191,7 +208,7 @@ function causeOf(
 /** Null unless the rejected call would be rejected again, or calls are still arriving too fast. */
 function explainedBy(
   { time, amount, limits, bounds }: PastRejection,
-  { mode, bounds: current }: Plan,
+  { mode, bounds: current, bill }: Plan,
   finite: readonly LimitUsage[],
   now: number,
 ): Verdict | null {
@@ -199,10 +216,14 @@ function explainedBy(
   const mostIn = (limit: LimitUsage) => (isRate(limit) ? BigInt(`${limit.max}`) : (roomIn(limit) as bigint));
   const tooSmall = finite.find((limit) => mostIn(limit) < BigInt(amount));
   if (tooSmall !== undefined && age < RELEVANT_MS.amount) {
+    const left = digits(`${mostIn(tooSmall)}`);
+    // Credits and overage count toward what is left of the allowance.
     const room = isRate(tooSmall)
-      ? 'never admits that much'
-      : `has only ${digits(`${mostIn(tooSmall)}`)} left`;
-    const text = `${CONSEQUENCES[mode]}: the latest call needed ${digits(amount)}, but ${nameOf(tooSmall)} ${room}.`;
+      ? `${nameOf(tooSmall)} never admits that much`
+      : tooSmall.policy === bill
+        ? `the customer has only ${left} left`
+        : `${nameOf(tooSmall)} has only ${left} left`;
+    const text = `${CONSEQUENCES[mode]}: the latest call needed ${digits(amount)}, but ${room}.`;
     return { cause: 'Call too large', limit: tooSmall.policy, text };
   }
   const rate = finite.find((limit) => isRate(limit) && limits.includes(limit.policy));
@@ -230,21 +251,25 @@ function nameOf({ policy, max }: LimitUsage): string {
 /** The `remaining` of an allowance with unlimited overage. */
 const UNLIMITED_ROOM = 999_999_999_999_999n;
 
-/**
- * The part of a limit's `used` that credits and overage paid for, which leaves the limit's own room alone. Null if a reset has
- * made the period's rows differ from `used`.
- */
-function paidBeyond({ policy, used }: LimitUsage, periods: readonly Period[]) {
-  const rows = periods.filter(({ open, unit }) => open && unit === policy);
-  const sum = (of: 'used' | 'credited' | 'over') => rows.reduce((total, row) => total + BigInt(row[of]), 0n);
+/** Like `digits`, but without the number that the RateLimit headers have for no limit. */
+export function remainingText(remaining: string | null): string {
+  return remaining === null || remaining === `${UNLIMITED_ROOM}` ? 'unlimited' : digits(remaining);
+}
+
+/** The part of a limit's `used` that credits and overage paid for, which leaves the limit's own room alone. */
+function paidBeyond({ policy }: LimitUsage, periods: readonly Period[]) {
+  const open = periods.filter(({ open, unit }) => open && unit === policy);
+  // After a change of anchor, several are open, and the latest to start is the plan's.
+  const start = Math.max(...open.map((one) => new Date(one.start).getTime()));
+  const rows = open.filter((one) => new Date(one.start).getTime() === start);
+  const sum = (of: 'credited' | 'over') => rows.reduce((total, row) => total + BigInt(row[of]), 0n);
   const [credited, over] = [sum('credited'), sum('over')];
-  const isKnown = (credited === 0n && over === 0n) || sum('used') === BigInt(used);
-  return isKnown ? { credited, over, total: credited + over } : null;
+  return { credited, over, total: credited + over };
 }
 
 /** What a limit has left without credits and overage, before holds. It can be negative. */
 function ownRoom(limit: LimitUsage, periods: readonly Period[]): bigint {
-  return BigInt(`${limit.max}`) - BigInt(limit.used) + (paidBeyond(limit, periods)?.total ?? 0n);
+  return BigInt(`${limit.max}`) - BigInt(limit.used) + paidBeyond(limit, periods).total;
 }
 
 /** Explains why more remains than the allowance less what is used, if so. */
@@ -255,7 +280,6 @@ function beyondAllowance(
 ): string {
   if (!allowance?.max || !allowance.remaining || allowance.max === 'unlimited') return '';
   const paid = paidBeyond(allowance, periods);
-  if (paid === null) return '';
   const rest = ownRoom(allowance, periods) - BigInt(allowance.held);
   const own = rest > 0n ? rest : 0n;
   const extra = BigInt(allowance.remaining) - own;
@@ -265,12 +289,16 @@ function beyondAllowance(
       ? ` ${payer} paid for ${digits(`${paid.total}`)} of the ${digits(allowance.used)} used.`
       : '';
   if (extra <= 0n) return earlier;
+  if (allowance.max === '0')
+    return overage === 'unlimited'
+      ? ' The plan includes no usage, so credits pay, and then overage.'
+      : ` The plan includes no usage, so that is what ${overage === undefined ? 'credits' : 'credits and overage'} can pay for.`;
   const start = ` The limit of ${digits(allowance.max)}/${allowance.policy} has ${digits(`${own}`)} left`;
   if (overage === 'unlimited') return `${start}. After that, credits pay, and then overage.${earlier}`;
   return `${start}, and ${overage === undefined ? 'credits' : 'credits and overage'} add ${digits(`${extra}`)}.${earlier}`;
 }
 
-function whyExhausted(usage: LimitUsage, periods: readonly Period[], until: number): string {
+function whyExhausted(usage: LimitUsage, periods: readonly Period[]): string {
   const { policy, max, used, held, resetsInMs } = usage;
   const limit = nameOf(usage);
   if (max === '0') return `${limit} admits nothing`;
@@ -281,8 +309,6 @@ function whyExhausted(usage: LimitUsage, periods: readonly Period[], until: numb
   // A period's own end is exact, whatever this machine's clock says. After a change of zone or anchor, several can be open.
   const [period, other] = periods.filter((one) => one.open && one.unit === policy && `${one.used}` === used);
   const end = period && !other ? new Date(period.end).getTime() : Date.now() + resetsInMs;
-  // The node's `resetsInMs` stops at `until`, where the limit doesn't reset.
-  if (period && !other ? until < end : until !== Infinity) return `${limit} is used up`;
   return `${limit} is used up until ${instant(end, 'UTC')} UTC (in ${duration(resetsInMs)})`;
 }
 

@@ -4,13 +4,13 @@ policies:
   api: # The name appears in metrics. The prefix never does.
     prefix: "api:"
     expire: never
-    default: free # Without a default, a counter that has no assignment is rejected.
+    default: free # Without a default, a counter that has no subscription is rejected.
     history: 3 # Plan fields at this level apply to every plan.
     plans:
       free: { limit: 1000/month, rate: 5/1s, warn: 80% }
       pro: { limit: [50000/day, 1000000/month], rate: 100/1s, burst: 200 }
-      enterprise: { limit: unlimited/month } # Metered, but never rejected.
-      prepaid: { limit: 0/month } # Only credits. To suspend a customer, use `quorate plan set NAME --blocked`.
+      enterprise: { limit: 0/month, overage: unlimited } # Metered: credits pay first, and nothing is rejected.
+      prepaid: { limit: 0/month, lowBalance: 1000 } # Only credits.
 
   # Without plans, the fields form one plan, named default.
   jobs: { prefix: "jobs:", expire: 1h, max: 2 }

@@ -43,7 +43,7 @@ const LAYERS = [
 const PROTOCOLS = ['grpc', 'http', 'resp'];
 
 /** The files of the dashboard that the CLI shares, so that both describe a cluster and a plan in the same words. */
-const SHARED_WITH_CLI = /^\.\.\/dashboard\/(format|health|model|plan)\.ts$/;
+const SHARED_WITH_CLI = /^\.\.\/dashboard\/(account|format|health|model|plan)\.ts$/;
 
 /** Code that only computes, so it behaves the same in the server, the simulator and the trace checker. */
 const PURE = ['paxos', 'counter', 'cluster', 'bytes', 'limits'];
@@ -55,9 +55,9 @@ const PURE_PACKAGES = ['ipaddr.js', 'node:buffer', 'node:net', 'temporal-polyfil
 const DETERMINISTIC =
   /^(engine\/|sync\/|store\/store\.ts|node\/core\.ts|membership\/(members|next-configuration)\.ts)/;
 
-/** A quoted word, such as the durability 'process', is not a global. */
+/** A quoted word, such as the durability 'process', is not a global. A given time can be converted to a date. */
 const IMPURE =
-  /(?<!')\b(Date|Math\.random|setTimeout|setInterval|setImmediate|queueMicrotask|performance|console|process|crypto|globalThis)\b/;
+  /(?<!')\b(Date(?!\.UTC|\(\w)|Math\.random|setTimeout|setInterval|setImmediate|queueMicrotask|performance|console|process|crypto|globalThis)\b/;
 
 const ASYNC = /\b(Promise|async|await)\b/;
 

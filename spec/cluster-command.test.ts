@@ -52,7 +52,7 @@ test.serial('quorate cluster prints working examples and cleans up on exit', asy
   const urls = [...output.matchAll(/^ {2}curl .*?(http:[^\s;']+)/gm)].map(([, url]) => url);
   const [add = '', read = '', limited = '', plan = '', call = ''] = urls;
   t.is((await fetch(limited, { method: 'POST', body: '4' })).status, 409);
-  t.is((await fetch(plan, { method: 'PATCH', body: /-d '(.*?)'/.exec(output)?.[1] ?? '' })).status, 200);
+  t.is((await fetch(plan, { method: 'PUT', body: /-d '(.*?)'/.exec(output)?.[1] ?? '' })).status, 200);
   t.is(await (await fetch(call, { method: 'POST', body: '1' })).text(), '1');
   t.regex(output, /run: quorate cluster --demo/);
   t.is(await (await fetch(add, { method: 'POST', body: '5' })).text(), '5');

@@ -74,7 +74,8 @@ test.serial('no example is in a kind of code block that these tests would miss',
   t.deepEqual(['docs/recipes.md', 'docs/tutorial.md', 'docs/billing.md', 'client/README.md'].map(tags), [
     ['```console'],
     ['```yaml', '```console'],
-    ['```console'],
+    // spec/billing/stripe.test.ts runs the first two.
+    ['```yaml', '```ts', '```console'],
     ['```sh', '```js'],
   ]);
 });
@@ -113,7 +114,7 @@ shellTest(
 
     // "Change plan" in the dashboard, which spec/dashboard/support.test.ts clicks in a browser.
     await fetch(`http://127.0.0.1:${port}/counter/api:acme/plan`, {
-      method: 'PATCH',
+      method: 'PUT',
       body: '{"plan": "pro"}',
     });
     t.true(await call('acme'));

@@ -67,22 +67,19 @@ export const ERRORS = {
       'The counter has no assigned plan, and its policy has no default. A write has no effect. Assign a plan with ' +
       'PUT /counter/NAME/plan, and retry with a new Idempotency-Key if there was one.',
     blocked:
-      'The counter\'s plan or assignment has "blocked". Nothing was changed. After it is unblocked, retry with a new ' +
+      'The counter\'s plan, its subscription or an override has "blocked". Nothing was changed. After it is unblocked, retry with a new ' +
       'Idempotency-Key if there was one. A commit can still count what its hold reserves, or use "force".',
     'no-history':
       'Only a counter under an enforced or soft policy with "history" can have credits. This request changed nothing. Add ' +
       'history to the policy, and retry with the same ID.',
-    'grant-revoked':
-      'The ID was revoked before its grant arrived, as when a refund overtakes its payment. Nothing was changed, and ' +
-      'nothing will be granted under this ID.',
     'grant-expired':
       'The expiry of a new grant has already passed. Nothing was changed. Retry with a later expiry, or with none.',
-    'too-many-expiries':
-      "The counter's credits already have the maximum number of different expiries. Nothing was changed. Retry with an " +
-      'expiry that GET /counter/NAME/credits lists, and round expiries to the end of a month.',
-    'ttl-conflict':
-      'The request has "history", but the counter has a fixed TTL, which would erase the history. Nothing was ' +
-      'changed. Add "expire" to replace the TTL.',
+    'too-many-grants':
+      'The counter already has the maximum number of grants with something left. Nothing was changed. Retry with the ' +
+      'same ID once one is spent, has expired or is revoked.',
+    'too-many-overrides':
+      'The counter already has the maximum number of live overrides. Nothing was changed. End or replace one of them, and ' +
+      'retry with a new Idempotency-Key if there was one.',
     'hold-too-long':
       'The extended hold would end more than a day after its period, whose usage must become final for billing. ' +
       'The hold was not changed. Commit it, and place a new one.',
@@ -113,11 +110,11 @@ export const ERRORS = {
       'The hold has a higher revision, so this request changed nothing, but an earlier attempt may have been applied. ' +
       'The response has the current amount and revision.',
     'plan-superseded':
-      "The counter's assignment has a higher revision, so this change is out of date. Nothing was changed, and there " +
+      "The counter's subscription has a higher revision, so this change is out of date. Nothing was changed, and there " +
       'is no need to retry. The response has the stored "revision".',
     'too-many-holds':
-      "The counter's holds have too many different expiry times, because clocks were set back, or are spread " +
-      'over too many closed periods, because the counter was reset again and again. Nothing was changed. Retry when some of the holds have ended.',
+      "The counter's holds have too many different expiry times, because clocks were set back. Nothing was changed. " +
+      'Retry when some of the holds have ended.',
     'period-ended':
       'A calendar limit could not be applied, because its current and next periods had both ended by then. ' +
       "Nothing was changed. Check the nodes' clocks. " +
@@ -176,7 +173,7 @@ export const ERRORS = {
       'The node cannot serve the request now, for example because it has no majority or is overloaded. This ' +
       'attempt of a write has no effect. Retry at any node, with the same Idempotency-Key if there was one.',
     'plan-unknown':
-      "The counter's assigned plan is not in this node's policy file, or no longer combines with its overrides. This " +
+      "The counter's assigned plan is not in this node's policy file, or no longer combines with its subscription. This " +
       'attempt of a write has no effect. Retry at another node, and fix the file or the assignment.',
     'too-many-keys':
       'The cluster stores as many idempotency keys and holds as --max-keys allows. This request changed nothing. ' +

@@ -65,7 +65,7 @@ export class Accounts {
   }
 
   async begin(client: FailoverClient): Promise<void> {
-    for (const account of this.#accounts) await this.#patch(client, account, { plan: 'basic' });
+    for (const account of this.#accounts) await this.#subscribe(client, account, 'basic');
   }
 
   /** Sends a random request for an idle customer. Throws unless the model explains the response. */
@@ -78,8 +78,8 @@ export class Accounts {
     else if (percentile < 74) await this.#grant(client, account);
     else if (percentile < 76) await this.#revoke(client, account);
     else if (percentile < 82) await this.#reset(client, account);
-    else if (percentile < 90) await this.#patch(client, account, { plan: this.#random.pick(PLAN_NAMES) });
-    else if (percentile < 94) await this.#patch(client, account, { blocked: this.#random.chance(0.15) });
+    else if (percentile < 90) await this.#subscribe(client, account, this.#random.pick(PLAN_NAMES));
+    else if (percentile < 94) await this.#block(client, account, this.#random.chance(0.15));
     else await this.#audit(client, account);
     this.#idle.push(account);
   }
@@ -160,7 +160,7 @@ export class Accounts {
     await client.retry((to) => to.delete(`${path}/credits/${grant.id}`));
     this.totals.revocations += 1;
     account.grant = null;
-    for (const ledger of account.ledgers) ledger.revoke(grant);
+    for (const ledger of account.ledgers) ledger.revoke(grant.id);
   }
 
   async #reset(client: FailoverClient, account: Account): Promise<void> {
@@ -170,13 +170,16 @@ export class Accounts {
     for (const ledger of account.ledgers) ledger.reset();
   }
 
-  async #patch(client: FailoverClient, account: Account, patch: { plan?: Plan; blocked?: boolean }) {
+  async #subscribe(client: FailoverClient, account: Account, plan: Plan): Promise<void> {
     const key = newKey();
-    await client.retry((to) => to.patch(`${account.path}/plan`, JSON.stringify(patch), key));
-    for (const ledger of account.ledgers) {
-      ledger.plan = patch.plan ?? ledger.plan;
-      ledger.isBlocked = patch.blocked ?? ledger.isBlocked;
-    }
+    await client.retry((to) => to.put(`${account.path}/plan`, JSON.stringify({ plan }), key));
+    for (const ledger of account.ledgers) ledger.plan = plan;
+  }
+
+  async #block(client: FailoverClient, account: Account, isBlocked: boolean): Promise<void> {
+    const [key, path] = [newKey(), `${account.path}/overrides/block`];
+    await client.retry((to) => (isBlocked ? to.put(path, '{"blocked":true}', key) : to.delete(path, key)));
+    for (const ledger of account.ledgers) ledger.isBlocked = isBlocked;
   }
 
   async #audit(client: FailoverClient, account: Account): Promise<void> {

@@ -18,6 +18,9 @@ export interface Grant {
   readonly expires: boolean;
 }
 
+/** By the ID of a grant. */
+type Left = Record<string, number>;
+
 /** Names a period, so that later ones sort after it. */
 export function periodOf(time: number, unit: Unit): string {
   return new Date(time).toISOString().slice(0, unit === 'hour' ? 13 : 7);
@@ -31,14 +34,17 @@ export class Ledger {
   /** The period of the latest charge or grant. `open` is about this one. */
   period = '';
   private open = newPeriod();
-  private lasting = 0;
+  /** What is left of the grants that never expire, oldest first. */
+  private lasting: Left = {};
 
   copy(): Ledger {
     return Object.assign(new Ledger(), structuredClone(this));
   }
 
   credits(period: string): number {
-    return this.#at(period).expiring + this.lasting;
+    return [this.#at(period).expiring, this.lasting]
+      .flatMap(Object.values)
+      .reduce((sum, left) => sum + left, 0);
   }
 
   /** The largest amount that is admitted. */
@@ -51,12 +57,16 @@ export class Ledger {
     const open = this.#enter(period);
     const included = Math.min(amount, Math.max(0, PLANS[this.plan].allowance - open.included));
     const credited = Math.min(amount - included, this.credits(period));
-    const expiring = Math.min(credited, open.expiring);
     const over = amount - included - credited;
     open.included += included;
     open.over += over;
-    open.expiring -= expiring;
-    this.lasting -= credited - expiring;
+    let owed = credited;
+    for (const grants of [open.expiring, this.lasting])
+      for (const [id, left] of Object.entries(grants)) {
+        if (left > owed) grants[id] = left - owed;
+        else delete grants[id];
+        owed = Math.max(0, owed - left);
+      }
     this.value += amount;
     const key = `${period} ${this.plan}`;
     const line = this.lines[key] ?? { included: 0, credited: 0, over: 0 };
@@ -69,20 +79,17 @@ export class Ledger {
 
   grant(period: string, { id, amount, expires }: Grant): void {
     const open = this.#enter(period);
-    open.latestGrant = id;
-    if (expires) open.expiring += amount;
-    else this.lasting += amount;
+    (expires ? open.expiring : this.lasting)[id] = amount;
   }
 
-  /** Takes back the latest grant. */
-  revoke({ id, amount, expires }: Grant): void {
-    if (!expires) this.lasting -= Math.min(amount, this.lasting);
-    else if (this.open.latestGrant === id) this.open.expiring -= Math.min(amount, this.open.expiring);
+  revoke(id: string): void {
+    delete this.open.expiring[id];
+    delete this.lasting[id];
   }
 
   reset(): void {
     this.value = 0;
-    Object.assign(this.open, { included: 0, over: 0 });
+    this.open.included = 0;
   }
 
   linesBefore(period: string): Lines {
@@ -101,4 +108,4 @@ export class Ledger {
 }
 
 /** What counts against the allowance and the overage, and the credits that expire with the period. */
-const newPeriod = () => ({ included: 0, over: 0, expiring: 0, latestGrant: '' });
+const newPeriod = () => ({ included: 0, over: 0, expiring: {} as Left });

@@ -40,12 +40,10 @@ export interface Bounds<S extends string = string> {
   readonly limits?: readonly Limit<S>[] | undefined;
   /** The IANA time zone of the calendar limits, such as `Europe/Berlin`. Defaults to UTC. */
   readonly zone?: string | undefined;
-  /** The day of the month (1 to 31) on which a `month` starts, the day on which a `week` starts, or one of each. */
-  readonly anchor?: number | Weekday | readonly (number | Weekday)[] | undefined;
+  /** The day of the month (1 to 31) on which a `month` starts, the day on which a `week` starts, one of each, or a time from which both count. */
+  readonly anchor?: Date | number | Weekday | readonly (number | Weekday)[] | undefined;
   /** A token bucket, from which the write takes its amount. */
   readonly rate?: Rate<S> | undefined;
-  /** How many closed periods the calendar limits keep, from 1 to 36. */
-  readonly history?: number | undefined;
   /** Up to four percentages, such as `80` or `'80%'`. The write that takes a limit's usage across one has it in `thresholds`. */
   readonly warn?: number | string | readonly (number | string)[] | undefined;
 }
@@ -71,13 +69,18 @@ export interface AddOptions<S extends string = string> extends Bounds<S>, KeyOpt
   readonly saturate?: boolean | undefined;
 }
 
-export interface SetOptions<S extends string = string> extends KeyOptions<S> {
+export interface NoteOptions {
+  /** Why the change is made, for the customer's activity. At most 200 bytes in UTF-8. */
+  readonly note?: string | undefined;
+}
+
+export interface SetOptions<S extends string = string> extends KeyOptions<S>, NoteOptions {
   /** The counter expires after this duration. Without it, the counter never expires, even if it had a TTL. */
   readonly ttl?: Duration<S> | undefined;
 }
 
-export interface DeleteOptions<S extends string = string> extends KeyOptions<S> {
-  /** Also removes the usage history, the credits, the holds and the assignment, for good. It takes the `assign` permission. */
+export interface DeleteOptions<S extends string = string> extends KeyOptions<S>, NoteOptions {
+  /** Also removes the usage history, the credits, the holds, the subscription and the overrides, for good. It takes the `assign` permission. */
   readonly erase?: boolean | undefined;
 }
 
@@ -87,18 +90,7 @@ export interface Charge<S extends string = string> extends Bounds<S> {
   readonly amount: Integer;
 }
 
-export const BOUNDS = [
-  'min',
-  'max',
-  'window',
-  'expire',
-  'limits',
-  'zone',
-  'anchor',
-  'rate',
-  'history',
-  'warn',
-] as const;
+export const BOUNDS = ['min', 'max', 'window', 'expire', 'limits', 'zone', 'anchor', 'rate', 'warn'] as const;
 export const KEY_OPTIONS = ['key', 'retention'] as const;
 
 /** Request parameters by name. One that is undefined is left out, and a list repeats the parameter. */
@@ -106,7 +98,7 @@ type Parameters = Readonly<Record<string, string | readonly string[] | undefined
 
 /** The node validates the values. */
 export function parametersOf(bounds: Bounds): Parameters {
-  const { min, max, window, expire, limits, zone, anchor, rate, history, warn = [] } = bounds;
+  const { min, max, window, expire, limits, zone, anchor, rate, warn = [] } = bounds;
   const percentages = (Array.isArray(warn) ? warn : [warn]).map((one) =>
     typeof one === 'string' ? one : `${one}%`,
   );
@@ -122,10 +114,13 @@ export function parametersOf(bounds: Bounds): Parameters {
     expire: durationOf(expire),
     limit: limits?.length ? limits.map(limitOf) : undefined,
     zone,
-    anchor: Array.isArray(anchor) ? anchor.map(String) : anchor === undefined ? undefined : `${anchor}`,
+    anchor: Array.isArray(anchor)
+      ? anchor.map(String)
+      : typeof anchor === 'object'
+        ? instantOf('anchor', anchor as Date)
+        : anchor?.toString(),
     rate: rate && `${integerOf("a rate's count", rate.count)}/${durationOf(rate.period)}`,
     burst: integer("a rate's burst", rate?.burst),
-    history: integer('history', history),
     warn: percentages.length > 0 ? percentages : undefined,
   };
 }
@@ -173,7 +168,16 @@ export function bodyOf(charges: readonly Charge[]): string {
 }
 
 /** A string such as "false" must not turn one of these options on. */
-const FLAGS = ['erase', 'force', 'replace', 'saturate'];
+const FLAGS = ['erase', 'force', 'saturate'];
+
+/** What replaces the options of version 1 that are gone. */
+const REMOVED = new Map([
+  ['history', 'history was removed; put it in a policy for the counter'],
+  [
+    'replace',
+    'replace was removed, because setPlan always replaces; for a raise or a block, use setOverride',
+  ],
+]);
 
 /** Ignoring a misspelled option would silently drop a bound, a TTL or a key. */
 export function checkOptions(options: object, known: readonly string[], what = 'options'): void {
@@ -182,7 +186,9 @@ export function checkOptions(options: object, known: readonly string[], what = '
     throw invalid(`${what} must be an object; got ${show(options)}`);
   for (const [name, value] of Object.entries(options)) {
     if (!known.includes(name))
-      throw invalid(`unknown option ${show(name)}; valid options are ${known.join(', ')}`);
+      throw invalid(
+        REMOVED.get(name) ?? `unknown option ${show(name)}; valid options are ${known.join(', ')}`,
+      );
     if (FLAGS.includes(name) && value !== undefined && typeof value !== 'boolean')
       throw invalid(`${name} must be true or false; got ${show(value)}`);
   }
@@ -223,6 +229,10 @@ export function holdPathOf(name: string, id: string): string {
 
 export function grantPathOf(name: string, id: string): string {
   return `${pathOf(name)}/credits/${segmentOf("a grant's ID", id, MAX_KEY_BYTES)}`;
+}
+
+export function overridePathOf(name: string, id: string): string {
+  return `${pathOf(name)}/overrides/${segmentOf("an override's ID", id, MAX_KEY_BYTES)}`;
 }
 
 function segmentOf(what: string, text: string, maxBytes: number): string {

@@ -14,19 +14,25 @@ export interface Notices {
   readonly overLimit: boolean;
   /** The percentages of `warn` that this write took a limit's usage across. */
   readonly thresholds: readonly Threshold[];
+  /** Whether this write took the allowance plus the credits below the plan's `lowBalance`. */
+  readonly lowBalance: boolean;
 }
 
-export function noticesOf({ plan, overLimit, thresholds }: Reply['json']): Notices {
+export function noticesOf({ plan, overLimit, thresholds, lowBalance }: Reply['json']): Notices {
   return {
     plan: typeof plan === 'string' ? plan : null,
     overLimit: overLimit === true,
     thresholds: Array.isArray(thresholds) ? thresholds : [],
+    lowBalance: lowBalance === true,
   };
 }
 
 /** The notices of one `amount` in a request that added `sum`, of which `later` came after it. */
 export function noticesOfShare(json: Reply['json'], amount: bigint, later: bigint, sum: bigint): Notices {
-  const notices = noticesOf(json);
+  // Exactly one of the calls gets this notice: the last, after which it is true.
+  const notices = noticesOf(
+    json.lowBalance && !(later === 0n && amount > 0n) ? { ...json, lowBalance: false } : json,
+  );
   if (amount === sum || !Array.isArray(json.limits)) return notices;
   const limits = json.limits.map(({ policy, max, used, held }) => ({
     policy,
@@ -41,7 +47,7 @@ export function noticesOfShare(json: Reply['json'], amount: bigint, later: bigin
       return limit.policy === policy && 100n * (after - amount) < share && share <= 100n * after;
     });
   return {
-    plan: notices.plan,
+    ...notices,
     overLimit: notices.overLimit && amount > 0n && isExceeded,
     thresholds: notices.thresholds.filter(isCrossed),
   };

@@ -18,6 +18,8 @@ import {
   KEY_OPTIONS,
   type KeyOptions,
   keyHeaders,
+  type NoteOptions,
+  overridePathOf,
   parametersOf,
   pathOf,
   queryOf,
@@ -25,7 +27,15 @@ import {
   show,
 } from './arguments.ts';
 import { brand } from './brand.ts';
-import { type Credits, creditsOf, type Grant, type GrantOptions, grantOf, grantTarget } from './credits.ts';
+import {
+  type Change,
+  type Credits,
+  type Grant,
+  type GrantOptions,
+  grantOf,
+  grantTarget,
+  type RevokeOptions,
+} from './credits.ts';
 import type { Duration } from './durations.ts';
 import { QuorateError } from './errors.ts';
 import { Gateway } from './gateway.ts';
@@ -45,7 +55,14 @@ import { Middleware } from './middleware.ts';
 import { Nodes } from './nodes.ts';
 import { type Notices, noticesOf, noticesOfShare } from './notices.ts';
 import { Orphans } from './orphans.ts';
-import { type Assignment, type AssignmentPatch, assignmentBody, type Plan, planOf } from './plans.ts';
+import {
+  type Override,
+  overrideBody,
+  type Plan,
+  planOf,
+  type Subscription,
+  subscriptionBody,
+} from './plans.ts';
 import {
   type Counter,
   type Entry,
@@ -79,11 +96,12 @@ export type {
   Integer,
   KeyOptions,
   Limit,
+  NoteOptions,
   Rate,
   SetOptions,
   Weekday,
 } from './arguments.ts';
-export type { Credits, Grant, GrantOptions } from './credits.ts';
+export type { Change, Credits, Grant, GrantBalance, GrantOptions, RevokeOptions } from './credits.ts';
 export type { Duration } from './durations.ts';
 export {
   Blocked,
@@ -100,7 +118,7 @@ export type { CommitOptions, Hold, HoldOptions, HoldRef, ResizeOptions } from '.
 export { jsonReplacer } from './json.ts';
 export type { Middleware, MiddlewareOptions } from './middleware.ts';
 export type { Notices, Threshold } from './notices.ts';
-export type { Assignment, AssignmentPatch, Plan, PlanBounds, PlanFields } from './plans.ts';
+export type { LiveOverride, Override, Phase, Plan, PlanBounds, Sizes, Subscription } from './plans.ts';
 export type { Counter, Entry, LimitQuota, ListOptions, LiveHold, Quota, Stock } from './reads.ts';
 export type { Period, Usage, UsageReportOptions, UsageRow } from './usage.ts';
 export type { State } from './watch.ts';
@@ -276,8 +294,13 @@ export class Quorate {
     value: Integer,
     options: SetOptions<S> = {},
   ): Promise<Entry & Replayable> {
-    checkOptions(options, ['ttl', ...KEY_OPTIONS]);
-    const target = targetOf(name, 'PUT', queryOf({ ttl: durationOf(options.ttl) }), options);
+    checkOptions(options, ['ttl', 'note', ...KEY_OPTIONS]);
+    const target = targetOf(
+      name,
+      'PUT',
+      queryOf({ ttl: durationOf(options.ttl), note: options.note }),
+      options,
+    );
     const reply = await this.#writes.one(target, `${integerOf('the value', value)}`);
     return serializable({
       value: integerIn(reply.json.value, reply),
@@ -324,8 +347,10 @@ export class Quorate {
   }
 
   #delete(name: string, options: DeleteOptions): Promise<Reply> {
-    checkOptions(options, ['erase', ...KEY_OPTIONS]);
-    return this.#writes.one(targetOf(name, 'DELETE', queryOf({}, { erase: options.erase }), options));
+    checkOptions(options, ['erase', 'note', ...KEY_OPTIONS]);
+    return this.#writes.one(
+      targetOf(name, 'DELETE', queryOf({ note: options.note }, { erase: options.erase }), options),
+    );
   }
 
   /**
@@ -442,39 +467,73 @@ export class Quorate {
   }
 
   /**
-   * Atomically merges `fields` into a counter's assignment, or with `replace`, replaces it. Null removes a field. With `until`,
-   * the change is temporary, except for `zone` and `anchor`. Every write that starts afterward uses it, on any node. A retry
-   * never overwrites a later change.
+   * Replaces a customer's whole subscription. Their usage, credits and overrides stay. Every write that starts afterward uses it, on
+   * any node. A retry never overwrites a later change.
    *
    * Throws `NotCounted` if nothing was changed, with the code `plan-superseded` if the stored revision is higher, and
    * `Unknown` if the outcome could not be determined.
    */
   async setPlan<L extends string = string, R extends string = string, S extends string = string>(
     name: string,
-    fields: AssignmentPatch<L, R>,
-    options: KeyOptions<S> & { readonly replace?: boolean | undefined } = {},
+    subscription: Subscription<L, R>,
+    options: KeyOptions<S> & NoteOptions = {},
   ): Promise<Plan> {
-    checkOptions(options, [...KEY_OPTIONS, 'replace']);
-    const { key, retention } = options;
-    const body = assignmentBody(fields, options.replace);
-    const target = targetOf(name, options.replace ? 'PUT' : 'PATCH', '/plan', { key, retention });
-    const type = options.replace ? 'application/json' : 'application/merge-patch+json';
-    const headers = { ...target.headers, 'Content-Type': type };
-    return planOf(await this.#writes.one({ ...target, headers }, body));
+    return this.#assign(name, `${pathOf(name)}/plan`, options, subscriptionBody(subscription));
   }
 
-  /** Removes a counter's assignment, so that its policy's default applies. The usage and the revision stay. Throws like `setPlan`. */
+  /** Returns a customer to the policy's default plan. The cycle and the revision stay too. Throws like `setPlan`. */
   async clearPlan<S extends string = string>(
     name: string,
-    options: KeyOptions<S> & Pick<Assignment, 'revision'> = {},
+    options: KeyOptions<S> & NoteOptions & Pick<Subscription, 'revision'> = {},
   ): Promise<Plan> {
-    checkOptions(options, [...KEY_OPTIONS, 'revision']);
-    const query =
-      options.revision === undefined ? '' : `?revision=${integerOf('revision', options.revision)}`;
-    return planOf(await this.#writes.one(targetOf(name, 'DELETE', `/plan${query}`, options)));
+    checkOptions(options, [...KEY_OPTIONS, 'note', 'revision']);
+    const { revision, ...rest } = options;
+    const parameters = {
+      revision: revision === undefined ? undefined : `${integerOf('revision', revision)}`,
+    };
+    return this.#assign(name, `${pathOf(name)}/plan`, rest, undefined, parameters);
   }
 
-  /** A counter's policy, assignment and effective bounds (linearizable read). Without a policy, the error is `no-policy`. */
+  /**
+   * Raises or caps a customer's sizes, or blocks them, whatever becomes of their subscription. It replaces the override with the
+   * same `id`. Throws like `setPlan`, with the code `too-many-overrides` if eight others are live.
+   */
+  async setOverride<L extends string = string, R extends string = string, S extends string = string>(
+    name: string,
+    id: string,
+    override: Override<L, R>,
+    options: KeyOptions<S> & NoteOptions = {},
+  ): Promise<Plan> {
+    return this.#assign(name, overridePathOf(name, id), options, overrideBody(override));
+  }
+
+  /** Ends an override, if there is one with this `id`. Throws like `setPlan`. */
+  async endOverride<S extends string = string>(
+    name: string,
+    id: string,
+    options: KeyOptions<S> & NoteOptions = {},
+  ): Promise<Plan> {
+    return this.#assign(name, overridePathOf(name, id), options);
+  }
+
+  async #assign(
+    name: string,
+    path: string,
+    options: KeyOptions & NoteOptions,
+    body?: string,
+    parameters = {},
+  ): Promise<Plan> {
+    checkOptions(options, [...KEY_OPTIONS, 'note']);
+    const target = {
+      ...targetOf(name, body === undefined ? 'DELETE' : 'PUT', '', options),
+      path: `${path}${queryOf({ ...parameters, note: options.note })}`,
+      isBatchable: false,
+      isUrgent: true,
+    };
+    return planOf(await this.#writes.one(target, body));
+  }
+
+  /** A customer's subscription, overrides and effective bounds (linearizable read). Without a policy, the error is `no-policy`. */
   async getPlan(name: string): Promise<Plan> {
     return planOf(await this.#reads.get(name, `${pathOf(name)}/plan`));
   }
@@ -484,26 +543,39 @@ export class Quorate {
    * UTF-8. All calls with one ID grant the credits once, and the first one decides when they expire.
    *
    * Throws `Mismatch` if the ID was used for another amount, and `NotCounted` if nothing was granted, such as with the code
-   * `grant-revoked`, `grant-expired` or `too-many-expiries`. After `Unknown`, call it again with the same ID.
+   * `grant-expired` or `too-many-grants`. After `Unknown`, call it again with the same ID.
    */
   async grantCredits(name: string, id: string, amount: Integer, options: GrantOptions = {}): Promise<Grant> {
-    checkOptions(options, ['expires']);
+    checkOptions(options, ['expires', 'note']);
     const expires = options.expires === undefined ? undefined : instantOf('expires', options.expires);
-    const target = { ...grantTarget(name, id, 'PUT', queryOf({ expires })), forgetsRejection: true };
+    const target = {
+      ...grantTarget(name, id, 'PUT', queryOf({ expires, note: options.note })),
+      forgetsRejection: true,
+    };
     return grantOf(await this.#writes.one(target, `${integerOf('the amount', amount)}`));
   }
 
   /**
-   * Takes back at most a grant's amount from the credits that are left with its expiry. It is safe to repeat. If the ID is
-   * unknown, it can no longer be granted. After `Unknown`, call it again.
+   * Takes back what is left of a grant, or with `amount`, up to that total. It never touches another grant, and is safe to repeat and
+   * to reorder. If the grant arrives later, it is reduced then. After `Unknown`, call it again.
    */
-  async revokeCredits(name: string, id: string): Promise<Grant> {
-    return grantOf(await this.#writes.one(grantTarget(name, id, 'DELETE')));
+  async revokeCredits(name: string, id: string, options: RevokeOptions = {}): Promise<Grant> {
+    checkOptions(options, ['amount', 'note']);
+    const amount = options.amount === undefined ? undefined : `${integerOf('amount', options.amount)}`;
+    return grantOf(
+      await this.#writes.one(grantTarget(name, id, 'DELETE', queryOf({ amount, note: options.note }))),
+    );
   }
 
-  /** A counter's unexpired credits (linearizable read). */
+  /** A customer's unexpired credits, and what became of each grant (linearizable read). */
   async credits(name: string): Promise<Credits> {
-    return creditsOf(await this.#reads.get(name, `${pathOf(name)}/credits`));
+    return this.#reads.credits(name, `${pathOf(name)}/credits`);
+  }
+
+  /** Iterates over the changes to a customer's account in the last 400 days, newest first. It takes the `assign` permission. */
+  async *activity(name: string, options: Pick<ListOptions, 'limit'> = {}): AsyncGenerator<Change> {
+    checkOptions(options, ['limit']);
+    yield* this.#reads.activity(name, `${pathOf(name)}/activity`, options);
   }
 
   /** A counter's open and closed calendar periods (linearizable read). */
@@ -558,7 +630,7 @@ function addedOf(
   { remaining, limits }: Allowance,
 ): Added {
   const { json, headers } = reply;
-  const { plan, overLimit, thresholds } = notices;
+  const { plan, overLimit, thresholds, lowBalance } = notices;
   return serializable({
     value,
     applied,
@@ -570,12 +642,12 @@ function addedOf(
     plan,
     overLimit,
     thresholds,
+    lowBalance,
   });
 }
 
 function targetOf(name: string, method: Target['method'], suffix: string, options: KeyOptions): Target {
   const key = options.key === null && NEEDS_KEYS ? undefined : options.key;
-  const isPlan = suffix.startsWith('/plan');
   return {
     name,
     method,
@@ -583,8 +655,8 @@ function targetOf(name: string, method: Target['method'], suffix: string, option
     headers: keyHeaders(options),
     key,
     mayRepeat: typeof key === 'string',
-    isBatchable: !isPlan,
-    isUrgent: isPlan,
+    isBatchable: true,
+    isUrgent: false,
   };
 }
 

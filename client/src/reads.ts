@@ -1,4 +1,5 @@
 /** Sends reads, retrying each across the nodes until one responds. */
+import { type Change, type Credits, type GrantBalance, itemOf } from './credits.ts';
 import { QuorateError } from './errors.ts';
 import { SEND_ALONE, type Sender } from './exchange.ts';
 import { isInteger, serializable } from './json.ts';
@@ -147,13 +148,29 @@ export class Reads {
     }));
   }
 
+  async credits(name: string, path: string): Promise<Credits> {
+    const grants: GrantBalance[] = [];
+    let left = 0n;
+    const onPage = (reply: Reply) => {
+      left = integerIn(reply.json.left, reply);
+    };
+    for await (const grant of this.#paged(name, path, {}, 'grants', itemOf<GrantBalance>, onPage))
+      grants.push(grant);
+    return serializable({ name, left, grants: grants.sort((a, b) => Number(b.time) - Number(a.time)) });
+  }
+
+  activity(name: string, path: string, options: Pick<ListOptions, 'limit'>): AsyncGenerator<Change> {
+    return this.#paged(name, path, options, 'activity', itemOf<Change>);
+  }
+
   /** Reads pages as JSON, and their cursors from the body, so that nothing that a proxy cuts off goes unnoticed. */
   async *#paged<T extends object>(
     name: string,
     path: string,
     { prefix, after, limit = Number.POSITIVE_INFINITY }: ListOptions,
     field: string,
-    itemOf: (json: Reply['json'], reply: Reply) => T,
+    parse: (json: Reply['json'], reply: Reply) => T,
+    onPage?: (reply: Reply) => void,
   ): AsyncGenerator<T> {
     if (!(limit >= 1)) throw new QuorateError('invalid-argument', `limit must be at least 1; got ${limit}`);
     if ([prefix, after].some((text) => text !== undefined && typeof text !== 'string'))
@@ -168,8 +185,9 @@ export class Reads {
       next = reply.json.next;
       if (!Array.isArray(items) || next === undefined)
         throw new QuorateError('bad-response', `expected a whole page, but ${reply.reason}`);
+      onPage?.(reply);
       for (const item of items) {
-        yield serializable(itemOf(item, reply));
+        yield serializable(parse(item, reply));
         left -= 1;
         if (left <= 0) return;
       }

@@ -3,7 +3,7 @@ import { QuorateError } from './errors.ts';
 import { isInteger } from './json.ts';
 
 export interface Request {
-  readonly method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
+  readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE';
   /** The path, including the query string. */
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;

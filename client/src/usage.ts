@@ -31,8 +31,6 @@ export interface Period {
   readonly credited: bigint;
   /** The overage. A refund can make it negative. */
   readonly over: bigint;
-  /** Whether the period is kept after it ends. */
-  readonly retained: boolean;
 }
 
 export interface Usage {

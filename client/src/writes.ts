@@ -305,7 +305,7 @@ function requestOf({ method, path, headers, key }: Target, body: string, sequenc
 
 const MISMATCHES = ['key-reused', 'hold-mismatch', 'grant-mismatch', 'resize-superseded'];
 /** Rejections that no bound or limit has caused. */
-const NOT_BOUNDS = ['hold-not-found', 'too-many-holds', 'request-aborted', 'ttl-conflict', 'hold-too-long'];
+const NOT_BOUNDS = ['hold-not-found', 'too-many-holds', 'request-aborted', 'hold-too-long'];
 
 /**
  * Returns the response if the write succeeded, an error if the cluster rejected it, or null if neither is certain.

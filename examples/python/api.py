@@ -143,15 +143,10 @@ class Payment(BaseModel):
 async def on_payment(payment: Payment):
     """A payment counts once, however often it is delivered. After a 503, the provider delivers it again."""
     name = f"org:{payment.org}"
-    try:
-        if payment.refunded:
-            await quorate.revoke_credits(name, payment.id)
-        else:
-            await quorate.grant_credits(name, payment.id, payment.cents * 10_000)
-    except Rejected as error:
-        # The refund has overtaken its payment.
-        if error.code != "grant-revoked":
-            raise
+    if payment.refunded:
+        await quorate.revoke_credits(name, payment.id)
+    else:
+        await quorate.grant_credits(name, payment.id, payment.cents * 10_000)
     return {"received": True}
 
 

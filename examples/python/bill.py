@@ -55,7 +55,7 @@ def billable_rows(database, prefix, report):
     other_units = "SELECT 1 FROM invoices WHERE unit != 'month' AND instr(name, ?) = 1"
     if any(row["unit"] != "month" for row in rows) or database.execute(other_units, [prefix]).fetchone():
         return [row for row in rows if row["plan"]]
-    # Nothing else bills these months, as for counters without a policy. Skipping them could lose money, so they need a price.
+    # Nothing else bills these months, as after an import from version 1. Skipping them could lose money, so they need a price.
     return [{**row, "plan": row["plan"] or "none"} for row in rows]
 
 
@@ -64,7 +64,7 @@ def final_usage(rows):
     usage, unfinished = defaultdict(Counter), set()
     for row in rows:
         start, end = timestamp(row["start"]), timestamp(row["end"])
-        # Without a policy, setting a counter splits its period into several rows.
+        # A fixed TTL can split a period into several rows.
         usage[row["name"], row["plan"], start, end, row["unit"]].update({part: row[part] for part in PARTS})
         if not row["final"]:
             unfinished.add(end)

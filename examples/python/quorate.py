@@ -146,36 +146,63 @@ class Quorate:
         return list(self._json("GET", _path(name, "usage"))["periods"])
 
     def plan(self, name: str) -> Json:
-        """Returns the `plan` and the `bounds` in effect, and the stored `assignment`."""
+        """Returns the `plan` and the `bounds` in effect, the subscription as `assignment`, and the `overrides`."""
         return self._json("GET", _path(name, "plan"))
 
-    def set_plan(self, /, name: str, *, key: str | None = None, **fields: Any) -> Json:
-        """Merges fields such as plan="pro", limit="500/month" or until="period-end" into an assignment. None unsets.
+    def set_plan(self, /, name: str, plan: str, *, key: str | None = None, **fields: Any) -> Json:
+        """Replaces the whole subscription. Of fields such as anchor, until, then and note, only the cycle and revision stay.
 
-        From a webhook, pass the event's time as `revision`. An older event then gets `Rejected` with `plan-superseded`.
+        A change with a lower `revision` than the stored one gets `Rejected` with `plan-superseded`.
         """
-        patch = json.dumps(fields, default=datetime.isoformat, allow_nan=False)
+        return self._assign("PUT", _path(name, "plan"), {"plan": plan, **fields}, key)
+
+    def set_override(self, /, name: str, override_id: str, *, key: str | None = None, **fields: Any) -> Json:
+        """Takes `raise_` or `cap` with sizes like {"rate": "500/1s"}, or blocked=True. A raise also needs `until`."""
+        body = {field.rstrip("_"): one for field, one in fields.items()}
+        return self._assign("PUT", _path(name, "overrides", override_id), body, key)
+
+    def end_override(self, name: str, override_id: str, *, key: str | None = None, note: str | None = None) -> Json:
+        """Ends an override, if there is one with this ID."""
+        return self._assign("DELETE", _path(name, "overrides", override_id), {"note": note}, key)
+
+    def _assign(self, method: str, path: str, fields: Json, key: str | None) -> Json:
+        # None removes an anchor or a zone. Anywhere else, it is the same as leaving the field out.
+        fields = {name: one for name, one in fields.items() if one is not None or name in ("anchor", "zone")}
+        body = json.dumps(fields, default=datetime.isoformat, allow_nan=False)
         # The key keeps a late attempt from undoing a later change.
-        return self._json("PATCH", _path(name, "plan"), None, patch, _key(key or str(uuid.uuid4())))
+        return self._json(method, path, None, body, _key(key or str(uuid.uuid4())))
 
     def credits(self, name: str) -> Json:
-        """Returns the unexpired credits: all that are `left`, and `credits` by expiry."""
-        return self._json("GET", _path(name, "credits"))
+        """Returns the credits that are `left`, and `grants`, each with what is `used`, `expired`, `revoked` and `left`."""
+        pages = self._pages(_path(name, "credits"))
+        return {"left": pages[-1]["left"], "grants": [grant for page in pages for grant in page["grants"]]}
 
-    def grant_credits(self, name: str, grant_id: str, amount: int, expires: datetime | str | None = None) -> Json:
+    def activity(self, name: str) -> list[Json]:
+        """Returns who changed the subscription, the overrides and the credits in the last 400 days, newest first."""
+        return [change for page in self._pages(_path(name, "activity")) for change in page["activity"]]
+
+    def _pages(self, path: str) -> list[Json]:
+        pages = [self._json("GET", path)]
+        while pages[-1]["next"] is not None:
+            pages.append(self._json("GET", path, {"after": pages[-1]["next"]}))
+        return pages
+
+    def grant_credits(
+        self, name: str, grant_id: str, amount: int, expires: datetime | str | None = None, note: str | None = None
+    ) -> Json:
         """Grants credits once per ID, such as a payment's. `expires` is a time with a zone, or "period-end"."""
-        query = {"expires": expires.isoformat() if isinstance(expires, datetime) else expires}
+        query = {"expires": expires.isoformat() if isinstance(expires, datetime) else expires, "note": note}
         try:
             return self._json("PUT", _path(name, "credits", grant_id), query, _digits(amount))
         except Rejected as error:
-            # Other rejections of a grant aren't stored, so a delayed attempt could still succeed.
-            if error.in_doubt and error.status == 409 and error.code != "grant-revoked":
+            # A grant's rejection isn't stored, so a delayed attempt could still succeed.
+            if error.in_doubt and error.status == 409:
                 raise Unknown(f"the credits may be granted, and a retry got {error}") from error
             raise
 
-    def revoke_credits(self, name: str, grant_id: str) -> Json:
-        """Takes back what is left of a grant, once. If it comes first, the grant is rejected with `grant-revoked`."""
-        return self._json("DELETE", _path(name, "credits", grant_id))
+    def revoke_credits(self, name: str, grant_id: str, amount: int | None = None, note: str | None = None) -> Json:
+        """Takes back what is left of a grant, or up to the total `amount`. It is safe to repeat, and may come first."""
+        return self._json("DELETE", _path(name, "credits", grant_id), {"amount": amount, "note": note})
 
     def holding(self, name: str, amount: int, ttl: str = "60s", **bounds: Any) -> Hold:
         """Reserves the most that a `with` block can cost, and then counts what it did cost. See `Hold`."""
@@ -499,6 +526,9 @@ class AsyncQuorate:
     usage_report = _in_thread(Quorate.usage_report)
     plan = _in_thread(Quorate.plan)
     set_plan = _in_thread(Quorate.set_plan)
+    set_override = _in_thread(Quorate.set_override)
+    end_override = _in_thread(Quorate.end_override)
+    activity = _in_thread(Quorate.activity)
     credits = _in_thread(Quorate.credits)
     grant_credits = _in_thread(Quorate.grant_credits)
     revoke_credits = _in_thread(Quorate.revoke_credits)
@@ -638,12 +668,14 @@ def _object(text: str, _: Message) -> Json:
     return result
 
 
-_AMOUNTS = {"value", "amount", "max", "used", "held", "remaining", "left", "revoked", "included", "credited", "over"}
+_AMOUNTS = {"value", "amount", "max", "used", "held", "remaining", "included", "credited", "over"}
+_AMOUNTS |= {"left", "expired", "revoked", "total", "previous"}
 
 
 def _with_integers(fields: Json) -> Json:
     """A node sends amounts as strings, because most JSON parsers would round them."""
-    return {name: int(one) if name in _AMOUNTS and isinstance(one, str) else one for name, one in fields.items()}
+    amounts = {name: one for name, one in fields.items() if name in _AMOUNTS and isinstance(one, str)}
+    return {**fields, **{name: int(one) for name, one in amounts.items() if one != "unlimited"}}
 
 
 def _verified_rows(text: str, _: Message) -> Iterator[Json]:

@@ -8,4 +8,4 @@ policies:
       free: { limit: 100/month }
       trial: { limit: 5000/month }
       pro: { limit: 10000/month, overage: 5000 }
-      enterprise: { limit: unlimited/month }
+      enterprise: { limit: 0/month, overage: unlimited }

@@ -57,7 +57,8 @@ async function start(t: ExecutionContext, options: TestServiceOptions = {}, acce
     usePolicies,
     gateway: (entry: string, limit = 'status=429') =>
       ask(http.port, 'GET', `/gateway/${name(entry)}`, { headers: { 'Quorate-Limit': limit } }),
-    assign: (entry: string, fields: object) => send('PUT', `/counter/${name(entry)}/plan`, fields),
+    assign: (entry: string, fields: object) =>
+      send('PUT', `/counter/${name(entry)}/plan`, { plan: 'free', ...fields }),
     grant: (entry: string, amount: number) => send('PUT', `/counter/${name(entry)}/credits/a`, { amount }),
     billed: (...entries: string[]) => Promise.all(entries.map(billedTo)),
   };

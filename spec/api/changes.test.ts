@@ -1,13 +1,13 @@
-/** Changes of assignment from several nodes. spec/http/plans.test.ts has the rules of a merge. */
+/** Changes of assignment from several nodes. spec/http/plans.test.ts has their rules. */
 import test from 'ava';
 import type { Result } from '../../src/api/execute.ts';
 import { digestOf } from '../../src/api/keys.ts';
 import { withPolicies } from '../../src/api/policies.ts';
-import type { Policy } from '../../src/counter/limits/policy.ts';
 import type { Operation } from '../../src/counter/operation.ts';
 import { ERASE } from '../../src/counter/ops/erase.ts';
-import { clearing, patching, replacing } from '../../src/policy/change.ts';
+import { overriding, replacing, subscribing } from '../../src/policy/change.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
+import type { DefinedPolicy } from '../../src/policy/policies.ts';
 import type { TestService } from '../node/test-service.ts';
 import { ApiCluster, keyed, keyOf } from './cluster.ts';
 
@@ -15,7 +15,7 @@ const POLICIES = parsePolicies(`policies:
   api: { prefix: "api:", expire: never, default: free, plans: { free: { limit: 1/month }, pro: { limit: 9/month } } }
   shadow: { prefix: "shadow:", expire: never, mode: shadow, plans: { pro: { limit: 9/month } }, default: pro }
 `);
-const API = POLICIES.match('api:') as Policy;
+const API = POLICIES.match('api:') as DefinedPolicy;
 
 function textOf(result: Result): string {
   const reply = result.type === 'applied' ? result.replies[0] : undefined;
@@ -53,34 +53,25 @@ function setUp(counter = 'api:a') {
   };
 }
 
+const CAP = { cap: { max: '1' } };
+
 for (const counter of ['api:a', 'shadow:a'])
-  test(`concurrent patches of ${counter} all take effect, with and without keys`, (t) => {
+  test(`concurrent changes of ${counter} all take effect, with and without keys`, (t) => {
     const { nodes, race, stored } = setUp(counter);
-    const policy = POLICIES.match(counter) ?? (POLICIES.matchShadow(counter) as Policy);
-    const fields = {
-      plan: 'pro',
-      limit: '5/day',
-      zone: 'Asia/Tokyo',
-      anchor: 3,
-      rate: '1/1s',
-      blocked: true,
-    };
-    const requests = Object.entries(fields).map(
-      ([name, value], at) =>
-        [
-          nodes[at % 3] as TestService,
-          patching(policy, { [name]: value }),
-          at < 3 ? name : undefined,
-        ] as const,
+    const policy = POLICIES.match(counter) ?? (POLICIES.matchShadow(counter) as DefinedPolicy);
+    const ids = ['a', 'b', 'c', 'd', 'e'];
+    const changes = [subscribing(policy, { plan: 'pro' }), ...ids.map((id) => overriding(policy, id, CAP))];
+    const requests = changes.map(
+      (change, at) => [nodes[at % 3] as TestService, change, at < 3 ? `${at}` : undefined] as const,
     );
     t.deepEqual(race(...requests), new Array(6).fill('counted'));
-    t.deepEqual(stored(), fields);
+    t.deepEqual(stored(), { plan: 'pro', overrides: ids.map((id) => ({ id, ...CAP })) });
   });
 
-test('a patch that races an erase does not bring the assignment back', (t) => {
+test('an override that races an erase does not bring the subscription back', (t) => {
   const { a, send, race, stored } = setUp();
-  send(replacing(API, { plan: 'pro' }));
-  t.deepEqual(race([a, ERASE], [a, patching(API, { max: 1 }), 'k']), ['counted', 'counted']);
+  send(subscribing(API, { plan: 'pro' }));
+  t.deepEqual(race([a, ERASE], [a, overriding(API, 'a', CAP), 'k']), ['counted', 'counted']);
   t.is(stored()?.plan, undefined);
 });
 
@@ -91,35 +82,37 @@ test('a node with an outdated assignment neither admits nor rejects a change by 
     send(operation);
     api.cluster.isLost = () => false;
   };
-  behindC(replacing(API, { plan: 'pro', revision: 5 }));
-  t.is(send(patching(API, { max: 1, revision: 4 }), undefined, c), 'out of bounds');
-  behindC(patching(API, { revision: null, rate: '1/1s' }));
-  t.is(send(patching(API, { burst: 2, revision: 4 }), undefined, c), 'counted');
-  t.deepEqual(stored(), { plan: 'pro', rate: '1/1s', burst: '2', revision: 4 });
+  behindC(subscribing(API, { plan: 'pro', revision: 5 }));
+  t.is(send(subscribing(API, { plan: 'free', revision: 4 }), undefined, c), 'out of bounds');
+  behindC(ERASE);
+  t.is(send(subscribing(API, { plan: 'free', revision: 4 }), undefined, c), 'counted');
+  t.deepEqual(stored(), { plan: 'free', revision: 4 });
 });
 
-test('a patch is not a retry of a replacement', (t) => {
-  t.not(digestOf(patching(API, { plan: 'pro' })), digestOf(replacing(API, { plan: 'pro' })));
+test('the change of one override is not a retry of that of another', (t) => {
+  t.not(digestOf(overriding(API, 'a', CAP)), digestOf(overriding(API, 'b', CAP)));
 });
 
 test('the audit trail has the resulting assignment, and no rejected change', (t) => {
   const { api, a, requestOf } = setUp();
   const events: unknown[] = [];
   const logged = withPolicies(api.executeAt('a'), a, (_, event, fields) =>
-    events.push([event, fields?.outcome, fields?.assignment, fields?.patch]),
+    events.push([event, fields?.outcome, fields?.assignment, fields?.request]),
   );
+  const block = overriding(API, 'a', { blocked: true });
   for (const request of [
-    requestOf(replacing(API, { plan: 'pro', revision: 2 })),
-    requestOf(patching(API, { max: 1 }), 'k'),
-    requestOf(patching(API, { max: 1 }), 'k'),
-    requestOf(clearing(API, 1)),
-    requestOf(clearing(API, undefined)),
+    requestOf(subscribing(API, { plan: 'pro', revision: 2 })),
+    requestOf(block, 'k'),
+    requestOf(block, 'k'),
+    requestOf(replacing(API, { revision: 1 })),
+    requestOf(replacing(API, {})),
   ])
     a.run(request, logged);
+  const [overrides, request] = ['"overrides":[{"id":"a","blocked":true}]', '{"override":"a","blocked":true}'];
   t.deepEqual(events, [
-    ['plan assigned', 'applied', '{"plan":"pro","revision":2}', undefined],
-    ['plan assigned', 'applied', '{"plan":"pro","max":"1","revision":2}', '{"max":"1"}'],
-    ['plan assigned', 'replayed', undefined, '{"max":"1"}'],
-    ['plan cleared', 'applied', '{"revision":2}', undefined],
+    ['plan assigned', 'applied', '{"plan":"pro","revision":2}', '{"plan":"pro","revision":2}'],
+    ['plan assigned', 'applied', `{"plan":"pro","revision":2,${overrides}}`, request],
+    ['plan assigned', 'replayed', undefined, request],
+    ['plan assigned', 'applied', `{"revision":2,${overrides}}`, '{}'],
   ]);
 });

@@ -9,7 +9,7 @@ import { int64Add } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { ERASE } from '../../src/counter/ops/erase.ts';
 import { GET_HOLD } from '../../src/counter/ops/get-hold.ts';
-import { REVOKE } from '../../src/counter/ops/revoke.ts';
+import { UNLIMITED } from '../../src/limits.ts';
 import { ApiCluster, all, COMMIT, EXTEND, keyed, keyOf, onHold, part, place, VOID } from './cluster.ts';
 
 /** Runs `earlier` while there is space. `send` then uses a follower with a full disk. */
@@ -119,7 +119,8 @@ const onGrant = (counter: string, id: string, operation: AnyOperation): Request 
   counter,
   operations: [withKey(operation, grantKey(id))],
 });
-const GRANT = { type: 'grant', amount: 5n, expires: NO_EXPIRY } as const;
+const GRANT = { type: 'grant', id: 'any', amount: 5n, expires: NO_EXPIRY } as const;
+const REVOKE = { type: 'revoke', id: 'any', total: UNLIMITED } as const;
 
 test('grants have a share of their own, even on a new counter, and their retries and revocations need none', (t) => {
   const { send, spare } = setUp();

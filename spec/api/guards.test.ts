@@ -11,9 +11,9 @@ import { plainAdd } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { observed, type Write } from '../../src/counter/ops/if-unchanged.ts';
 import { valueIn, zero } from '../../src/counter/register/state.ts';
-import { assignmentOf } from '../../src/policy/assignment.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
 import type { Intercept } from '../node/test-service.ts';
+import { assignmentOf } from '../policy/assigned.ts';
 import { ApiCluster, all, COMMIT, keyed, keyOf, onHold, part, place } from './cluster.ts';
 
 const FILE = `policies:
@@ -31,7 +31,7 @@ const write = (counter: string, ...operations: Operation[]) =>
 const assign = (counter: string, plan?: string) =>
   write(counter, {
     type: 'assign',
-    assignment: plan ? assignmentOf(POLICIES.match(counter) as Policy, { plan }) : '',
+    assignment: plan ? assignmentOf(POLICIES.match(counter), { plan }) : '',
   });
 
 function textOf(result: Result): string {
@@ -143,7 +143,7 @@ test('a node without the policy audits the changes to a protected counter, and t
   t.deepEqual(events, ['counter deleted', 'counter set', 'TTL changed', 'counter deleted']);
 });
 
-test("without assign, the parameters of a write don't weaken the limits or history of an assigned counter", (t) => {
+test("without assign, the parameters of a write don't weaken the limits of an assigned counter", (t) => {
   const { a, atC, behindC, stateOf } = setUp();
   const name = 'billed:a';
   behindC(assign(name, 'default'), write(name, plainAdd(5n)));
@@ -152,9 +152,7 @@ test("without assign, the parameters of a write don't weaken the limits or histo
   const add = (...limits: Limit[]) =>
     atC(write(name, { ...plainAdd(0n), limits, expiry: { type: 'idle', time: 1 } }), ADD_ONLY);
   const { limits } = (POLICIES.match(name) as Policy).resolve('', a.now).bounds;
-  const weaker = limits.map((one) =>
-    one.type === 'bucket' ? { ...one, count: 999n } : { ...one, history: 1 },
-  );
+  const weaker = limits.map((one) => (one.type === 'bucket' ? { ...one, count: 999n } : one));
   t.is(add(...weaker), 'counted');
   t.deepEqual([limitsOf(), stateOf(name).ttl], [before, null]);
   const outcomes = [1, 2, 3, 1].map((years) => add({ type: 'window', max: 1n, length: years * 3e10 }));
@@ -167,7 +165,6 @@ test('without assign, new windows push out neither the usage nor the history of 
   behindC(write(name, plainAdd(5n)));
   const add = (...limits: Limit[]) => atC(write(name, { ...plainAdd(0n), limits }), ADD_ONLY);
   const { limits } = (POLICIES.match(name) as Policy).resolve('', a.now).bounds;
-  add(...limits.map((one) => (one.type === 'bucket' ? one : { ...one, history: 1 })));
   for (let years = 1; years <= 8; years += 1) add({ type: 'window', max: 1n, length: years * 3e10 });
   const month = stateOf(name).meters.find(({ type }) => type === 'calendar');
   t.like(month, { used: 5n, history: { periods: 3, status: 'open' } });

@@ -6,16 +6,15 @@ import type { Execute, Request, Result, WriteRequest } from '../../src/api/execu
 import { withPolicies } from '../../src/api/policies.ts';
 import { Client, type Permissions } from '../../src/auth/access.ts';
 import { NO_EXPIRY } from '../../src/counter/accounts/credits.ts';
-import type { Policy } from '../../src/counter/limits/policy.ts';
 import type { Operation } from '../../src/counter/operation.ts';
 import { int64Add, plainAdd } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { NOTHING } from '../../src/counter/value.ts';
-import { assignmentOf } from '../../src/policy/assignment.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
 import { type Caller, Increments } from '../../src/resp/increments.ts';
 import { metered, ProtocolMetrics } from '../../src/statistics/metrics.ts';
 import { apiOf, type TestServiceOptions } from '../node/test-service.ts';
+import { assignmentOf } from '../policy/assigned.ts';
 import { writesOf } from '../resp/in-process.ts';
 import { ApiCluster, all, COMMIT, keyed, keyOf, onHold, part, place } from './cluster.ts';
 
@@ -28,7 +27,7 @@ const POLICIES = parsePolicies(FILE);
 const WITHOUT_PRO = parsePolicies(FILE.replace('pro:', 'team:'));
 const PRO = {
   type: 'assign',
-  assignment: assignmentOf(POLICIES.match('paid:') as Policy, { plan: 'pro' }),
+  assignment: assignmentOf(POLICIES.match('paid:'), { plan: 'pro' }),
 } as const;
 const SET = { type: 'set', total: 3n, expiry: null, only: [] } as const;
 /** A limit that the policy replaces, although it would reject everything. */
@@ -51,8 +50,8 @@ function setUp(options: TestServiceOptions = {}) {
   service.policies = POLICIES;
   const metrics = new ProtocolMetrics();
   const thresholds: string[] = [];
-  const execute = metered(service.execute, metrics, (counter, { percent }) =>
-    thresholds.push(`${counter} ${percent}`),
+  const execute = metered(service.execute, metrics, (counter, notice) =>
+    thresholds.push(`${counter} ${notice === 'lowBalance' ? notice : notice.percent}`),
   );
   const send = (request: Request, through = execute) => {
     const text = textOf(api.run(request, through));
@@ -180,7 +179,8 @@ test('an assignment counts as a new counter, but its first write and a made-up n
 
 test('a customer who has only credits is not a new counter', (t) => {
   const { send, token } = setUp();
-  const value = { ...NOTHING, credits: [{ tag: 1, expires: NO_EXPIRY, left: 5n }] };
+  const grants = [{ tag: 1, expires: NO_EXPIRY, amount: 5n, used: 0n, revoked: 0n, taken: 0n }];
+  const value = { ...NOTHING, account: { grants, runs: [], forgottenUntil: 0 } };
   t.is(send(write('api:buyer', { type: 'restore', value, overwrite: false })), 'counted');
   t.is(send(sum('api:buyer', 1n), token({ newCounters: 0 })), 'counted');
 });
@@ -190,7 +190,7 @@ test('on a full disk, only a counter that already has an assignment can be creat
   send(
     write('api:a', {
       type: 'assign',
-      assignment: assignmentOf(POLICIES.match('api:') as Policy, { plan: 'default' }),
+      assignment: assignmentOf(POLICIES.match('api:'), { plan: 'default' }),
     }),
   );
   const disk = { address: 'b', rows: api.cluster.testNode('b').core, now: 0, spare: spareKeys() };

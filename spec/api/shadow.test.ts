@@ -90,7 +90,7 @@ const QUERIES = [
     'expire=30s',
     'expire=never',
   ],
-  ...['limit=6/day', 'limit=4/1m&warn=50', 'rate=2/1h&burst=5', 'limit=30/month&history=1'],
+  ...['limit=6/day', 'limit=4/1m&warn=50', 'rate=2/1h&burst=5', 'limit=30/month'],
   // Together, these fill the counter's eight meters.
   ...['limit=9/1h&limit=9/2h&limit=9/3h&limit=9/4h', 'limit=9/5h&limit=9/6h&limit=9/7h&limit=9/8h'],
 ];

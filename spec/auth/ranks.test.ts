@@ -40,7 +40,11 @@ const sending =
 
 for (const [what, total, use] of [
   ['waiting requests', MAX_WAITING, sending({ type: 'linearizable read', counter: 'a', all: true })],
-  ['lists of holds', MAX_CONCURRENT_LISTS, sending({ type: 'holds', counter: 'a', after: '', limit: 1 })],
+  [
+    'lists of holds',
+    MAX_CONCURRENT_LISTS,
+    sending({ type: 'entries', namespace: 'hold', counter: 'a', after: '', limit: 1 }),
+  ],
   ['watches', MAX_WATCHERS, ((client, service, done) => client.watch(service, 'a', done)) as Use],
 ] as const) {
   test(`each rank leaves ${what} to the one above it`, (t) => {

@@ -37,7 +37,7 @@ import {
   MAX_METERS,
   MAX_NAME_BYTES,
   MAX_PLAN_NAME_BYTES,
-  MAX_STORED_EXPIRIES,
+  MAX_STORED_GRANTS,
   MAX_STORED_METERS,
   MAX_TIME_MS,
 } from '../../src/limits.ts';
@@ -288,18 +288,18 @@ for (const [periods, plans] of [
       startedAt: 2 ** 41,
       resetsAt: 2 ** 42,
       history: { periods: MAX_HISTORY, status: 'ended' },
-      ledger: { credited: sum, over: sum, allowance: sum, waived: sum, lines },
+      ledger: { overage: sum, allowance: sum, waived: sum, lines },
     };
-    const credits = Array.from({ length: MAX_STORED_EXPIRIES }, (_, at) => ({
+    const grants = Array.from({ length: MAX_STORED_GRANTS }, (_, at) => ({
       tag: 2 ** 52 + at,
       expiresAt: 2 ** 42 + at,
-      left: sum,
+      ...{ amount: sum, used: sum, revoked: sum, taken: sum },
     }));
     const counter = CounterRecord.parse({
       name: 'a',
       value: sum,
       limits: Array(periods).fill(period),
-      credits,
+      account: { grants, runs: [] },
     });
     t.true(jsonLine(counter).length < MAX_BACKUP_LINE_BYTES);
   });
@@ -312,7 +312,7 @@ test('a response with too many open periods for an entry is rejected, because pe
       startedAt: 1,
       resetsAt: 2,
       history: { periods: 1, status: 'open' },
-      ledger: { credited: '0', over: '0', allowance: '0', waived: '0', lines: [] },
+      ledger: { allowance: '0', waived: '0', lines: [] },
     }));
     return EntryRecord.safeParse({
       ...RESPONSE,

@@ -111,8 +111,8 @@ test.serial(
     t.deepEqual(await Promise.all(['acme', 'globex', 'idle'].map(january)), [dollars(3), 0n, 0n]);
     t.is(await bill('globex', dollars(20), 2025, 2), 0n);
     const expires = new Date('2026-02-01');
-    t.like((await quorate.credits('org:globex')).credits, [{ left: dollars(5), expires }]);
-    t.like((await quorate.credits('org:idle')).credits, [{ left: dollars(20), expires }]);
+    t.like((await quorate.credits('org:globex')).grants, [{ left: dollars(5), expires }]);
+    t.like((await quorate.credits('org:idle')).grants, [{ left: dollars(20), expires }]);
     t.deepEqual([await creditsOf('acme'), await creditsOf('globex')], [0n, dollars(5)]);
   },
 );

@@ -9,10 +9,17 @@ import { eventually } from '../cluster/processes.ts';
 import { GrpcClient, hit } from '../grpc/client.ts';
 import type { SeededRandom } from '../history/random.ts';
 import type { Site, SiteNode } from './site.ts';
-import { type Customer, LIMITS, type PlanName, type Write } from './verdict.ts';
+import { type Customer, LIMITS, type Listed, type PlanName, type Write } from './verdict.ts';
 
 export const INTERFACES = ['plain', 'keyed', 'batch', 'hold', 'all', 'gateway', 'incr', 'grpc'] as const;
-const CALENDARS = [{}, {}, { zone: 'Asia/Tokyo' }, { zone: 'America/New_York' }, { anchor: 15 }];
+const CALENDARS = [
+  {},
+  { zone: null, anchor: null },
+  { zone: 'Asia/Tokyo' },
+  { zone: 'America/New_York' },
+  { anchor: 15 },
+  { anchor: '2029-12-31T23:59:58Z' },
+];
 const DAY = 86_400_000;
 /** Envoy's code for OK. */
 const ADMITTED = 1;
@@ -113,51 +120,63 @@ export class Client {
     return pause(this.#random.below(maxMs));
   }
 
-  async changePlan({ name, plans, changes }: Customer, to?: PlanName): Promise<void> {
+  async changePlan({ name, plans, changes, notes }: Customer, to?: PlanName): Promise<void> {
     const others = plans.filter((plan) => plan !== changes.at(-1)?.plan);
     const plan = to ?? this.#random.pick(others.length > 0 ? others : plans);
     // The check of the limits goes by months in UTC, so the customers that reach theirs keep that calendar.
-    const body = JSON.stringify({ plan, ...(plans.includes('pro') ? this.#random.pick(CALENDARS) : {}) });
-    const start = this.#site.now;
-    await this.#succeed('PUT', `${pathOf(name)}/plan`, body, { 'idempotency-key': `key-${ids++}` });
+    const [calendar, note] = [plans.includes('pro') ? this.#random.pick(CALENDARS) : {}, `key-${ids++}`];
+    const [start, body] = [this.#site.now, JSON.stringify({ plan, ...calendar, note })];
+    await this.#succeed('PUT', `${pathOf(name)}/plan`, body, { 'idempotency-key': note });
+    notes.set(note, plan !== changes.at(-1)?.plan);
     changes.push({ plan, start, end: this.#site.now });
   }
 
   /** Does one of the things that support does to this customer. */
-  async support({ name, actions, grants, totals }: Customer): Promise<void> {
+  async support({ name, actions, grants, totals, notes, writes }: Customer): Promise<void> {
     const [random, path, id] = [this.#random, pathOf(name), `id-${ids++}`];
     const [action, amount, key] = [random.pick(actions), 1 + random.below(12), { 'idempotency-key': id }];
     if (action === 'reset') {
-      await (random.chance(0.5)
-        ? this.#succeed('DELETE', path, '', key)
-        : this.#succeed('PUT', path, 0, key));
+      const [hasHistory, method] = [
+        writes.some(({ counted }) => counted > 0),
+        random.pick(['DELETE', 'PUT']),
+      ];
+      await this.#succeed(method, `${path}?note=${id}`, method === 'PUT' ? 0 : '', key);
+      notes.set(id, hasHistory);
       totals.resets += 1;
     } else if (action === 'refund') {
       await this.#succeed('POST', `${path}?min=-1000000`, -amount, key);
       totals.refunded += amount;
     } else if (action === 'grant') {
-      // They expire while the clocks skip to the next month's end, when the test can tell how many were left.
-      const expires = random.chance(0.5)
-        ? ''
-        : `?expires=${new Date(this.#site.now + DAY).toISOString().slice(0, 8)}10`;
-      for (const _ of [1, 2]) await this.#succeed('PUT', `${path}/credits/${id}${expires}`, amount);
-      grants.push(id);
-      totals.granted += amount;
-    } else if (grants.length > 0) {
-      const [revoked] = grants.splice(random.below(grants.length), 1);
-      totals.revoked += Number(
-        JSON.parse(await this.#succeed('DELETE', `${path}/credits/${revoked}`, '')).revoked,
-      );
+      const expires = `${new Date(this.#site.now + DAY).toISOString().slice(0, 8)}10`;
+      const body = JSON.stringify({ amount, note: id, ...(random.chance(0.5) && { expires }) });
+      for (const _ of [1, 2]) await this.#succeed('PUT', `${path}/credits/${id}`, body);
+      grants.set(id, { amount, revoked: 0 });
+      notes.set(id, true);
+    } else if (grants.size > 0) {
+      const [target, grant] = random.pick([...grants].slice(-4));
+      await this.#succeed('DELETE', `${path}/credits/${target}?amount=${amount}&note=${id}`, '');
+      notes.set(id, Math.min(amount, grant.amount) > grant.revoked);
+      grant.revoked = Math.max(grant.revoked, amount);
     }
   }
 
-  /** Records the credits that are left at the end of a round. Those with an expiry are gone before the next one. */
-  async countCredits({ name, totals, grants }: Customer): Promise<void> {
-    const { credits } = JSON.parse(await this.#succeed('GET', `${pathOf(name)}/credits`, ''));
-    totals.left = 0;
-    for (const { left, expires } of credits) totals[expires === null ? 'left' : 'expired'] += Number(left);
-    // A revocation could still take expired credits that are kept for a hold.
-    grants.length = 0;
+  /** Reads the grants and the activity. Call it at the end of each round, because a grant isn't listed for long after its expiry. */
+  async readAccount(customer: Customer): Promise<void> {
+    for (const { id, ...listed } of await this.#list<Listed & { id: string }>(customer, 'credits', 'grants'))
+      customer.listed.set(id, listed);
+    customer.activity = await this.#list(customer, 'activity', 'activity');
+  }
+
+  async #list<T>({ name }: Customer, resource: string, member: string): Promise<T[]> {
+    const items: T[] = [];
+    for (let after = ''; after !== null; ) {
+      const page = JSON.parse(
+        await this.#succeed('GET', `${pathOf(name)}/${resource}?limit=50&after=${after}`, ''),
+      );
+      items.push(...page[member]);
+      after = page.next;
+    }
+    return items;
   }
 
   /** Returns the outcome for the first name of the request. */

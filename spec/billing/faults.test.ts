@@ -16,7 +16,9 @@ import { hasPython, type Invoice, invoicesIn, runJob } from './job.ts';
 import { FAULTS, Site, type SiteNode } from './site.ts';
 import {
   accountErrors,
+  activityErrors,
   type Customer,
+  grantErrors,
   LIMITS,
   type Line,
   limitsExceeded,
@@ -93,8 +95,9 @@ async function run(t: ExecutionContext, months: number) {
     new Client(site, site.nodes[index % site.nodes.length] as SiteNode, fork());
   const clients = Array.from({ length: CLIENTS }, (_, index) => clientAt(index));
   const customers = CUSTOMERS.map((one, index): Customer => {
-    const totals = { granted: 0, revoked: 0, expired: 0, left: 0, refunded: 0, resets: 0 };
-    return { ...one, name: nameOf(index), changes: [], writes: [], grants: [], totals };
+    const totals = { refunded: 0, resets: 0 };
+    const account = { grants: new Map(), listed: new Map(), notes: new Map(), activity: [] };
+    return { ...one, ...account, name: nameOf(index), changes: [], writes: [], totals };
   });
   const writers = clients.map((client) => () => client.write(customers).then(() => client.think(200)));
   const changers = customers.map((customer, index) => {
@@ -135,7 +138,7 @@ async function run(t: ExecutionContext, months: number) {
       await tryEveryInterface(clientAt(month), clients[month + 1] as Client, customers.slice(0, 2));
       await eventually('the job gets a report while holds are open', bill);
       await Promise.all(clients.map((client) => client.finish()));
-      await Promise.all(customers.map((customer) => clientAt(0).countCredits(customer)));
+      await Promise.all(customers.map((customer) => clientAt(0).readAccount(customer)));
     }
     await site.travelTo(endOf(months + 1));
   });
@@ -186,14 +189,16 @@ function judge(t: ExecutionContext, customers: readonly Customer[], invoices: re
   const all = (kind: keyof Customer['totals']) => sum(customers.map((one) => one.totals[kind]));
   const credited = sum(invoices.map((line) => Number(line.credited)));
   t.log(
-    `${credited} credits used,`,
-    ...(['granted', 'expired', 'revoked', 'left', 'refunded', 'resets'] as const).map(
-      (kind) => `${all(kind)} ${kind}`,
-    ),
+    `${sum(customers.map(({ grants }) => grants.size))} grants, ${credited} credits used,`,
+    ...(['refunded', 'resets'] as const).map((kind) => `${all(kind)} ${kind}`),
   );
 
   t.deepEqual(
-    customers.flatMap((customer) => accountErrors(customer, invoices)),
+    customers.flatMap((one) => [
+      ...accountErrors(one, invoices),
+      ...grantErrors(one, invoices),
+      ...activityErrors(one),
+    ]),
     [],
   );
   t.true(credited > 0 && all('resets') > 0, 'credits and resets were tested');

@@ -116,11 +116,11 @@ jobTest('each write is billed once while the billing unit changes back and forth
   const clock = { now: Date.parse(day(10)) };
   const { port, service } = await serve(t, { clock });
   const database = join(await temporaryDirectory(t), 'invoices.db');
-  const limit = '[unlimited/day, unlimited/month]';
   // Each amount is another digit of the total.
   const dates = [10, 10.5, 11, 40, 70, 70.5, 71, 100];
   for (const [at, date] of dates.entries()) {
     const bill = date > 10 && date <= 70 ? 'day' : 'month';
+    const limit = bill === 'day' ? 'unlimited/day' : '[unlimited/day, unlimited/month]';
     clock.now = Date.parse(day(0)) + date * 86_400_000 + 3_600_000;
     const policy = `{ prefix: "api:", expire: never, history: 36, limit: ${limit}, bill: ${bill} }`;
     service.policies = parsePolicies(`policies: { api: ${policy} }`);

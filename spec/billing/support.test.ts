@@ -1,24 +1,22 @@
 /** What support does to customers during two months, and what that leaves on their invoices. */
-import { writeFile } from 'node:fs/promises';
 import test from 'ava';
 import { quorate } from '../cli/quorate.ts';
-import { eventually, type NodeProcess } from '../cluster/processes.ts';
+import type { NodeProcess } from '../cluster/processes.ts';
 import { descriptor, rateLimitClient } from '../grpc/rate-limit-client.ts';
 import { CalendarCluster } from './calendar-cluster.ts';
 
-const policies = (lateHistory: string) => `policies:
+const POLICIES = `policies:
   api: { prefix: "api:", expire: never, history: 3, default: free, plans: { free: { limit: 100/month },
     basic: { limit: 1000/month }, trial: { limit: 10000/month }, pro: { limit: 10000/month }, enterprise: { limit: unlimited/month } } }
   soft: { prefix: "soft:", expire: never, history: 3, mode: soft, limit: 10/month }
   daily: { prefix: "daily:", expire: never, history: 1, limit: 1000/day }
-  late: { prefix: "late:", expire: 1h, ${lateHistory} limit: 10000/month }
   key: { name: "edge/key=*", expire: never, history: 3, limit: 100/month }
   address: { name: "edge/address=*", expire: 1h, limit: 20/1h }`;
 
 let cluster: CalendarCluster;
 const first = () => cluster.nodes[0] as NodeProcess;
 const add = (name: string, amount: number) => cluster.succeed(`POST /counter/${name}`, amount);
-const patch = (name: string, json: object) => cluster.succeed(`PATCH /counter/${name}/plan`, json);
+const subscribe = (name: string, json: object) => cluster.succeed(`PUT /counter/${name}/plan`, json);
 const left = (name: string) => cluster.succeed(`GET /counter/${name}/quota`);
 
 async function run(...command: string[]): Promise<void> {
@@ -34,22 +32,22 @@ async function lines(name: string): Promise<string[]> {
 
 test.before(async (t) => {
   t.timeout(900_000);
-  cluster = await CalendarCluster.create(policies(''), '2030-01-15T00:00:00Z');
+  cluster = await CalendarCluster.create(POLICIES, '2030-01-15T00:00:00Z');
   await cluster.start();
 });
 
 test.after.always(() => cluster.dispose());
 
-test.serial('an override keeps the billing day', async (t) => {
-  await patch('api:anchored', { anchor: 10 });
+test.serial('a contract keeps the billing day', async (t) => {
+  await subscribe('api:anchored', { plan: 'free', anchor: 10 });
   await add('api:anchored', 100);
-  await run('plan', 'set', 'api:anchored', '--limit', '150/month');
+  await run('plan', 'set', 'api:anchored', 'free', '--limit', '150/month');
   t.is(await left('api:anchored'), '50');
 });
 
 test.serial('changes of zone grant no fresh quota', async (t) => {
   for (const zone of ['Asia/Tokyo', 'Europe/Berlin', 'America/New_York', 'Asia/Kolkata', 'UTC']) {
-    await patch('api:nomad', { zone });
+    await subscribe('api:nomad', { plan: 'free', zone });
     await cluster.send('POST /counter/api:nomad', 100);
   }
   t.deepEqual(await lines('api:nomad'), ['free 100']);
@@ -65,7 +63,12 @@ test.serial('a gateway bills only what it serves', async (t) => {
 
 test.serial("a throttle's Retry-After is no later than its end", async (t) => {
   await add('api:throttled', 50);
-  await patch('api:throttled', { limit: '10/month', until: '2030-01-15T01:00:00Z' });
+  await subscribe('api:throttled', {
+    plan: 'free',
+    limit: '10/month',
+    until: '2030-01-15T01:00:00Z',
+    then: {},
+  });
   const wait = Number((await cluster.send('POST /counter/api:throttled', 1)).headers.get('Retry-After'));
   t.true(wait > 0 && wait <= 3_600, `${wait}`);
 });
@@ -77,26 +80,22 @@ test.serial('an older webhook is rejected', async (t) => {
 });
 
 test.serial('a top-up extends the allowance', async (t) => {
-  await patch('api:buyer', { plan: 'basic' });
+  await subscribe('api:buyer', { plan: 'basic' });
   await add('api:buyer', 900);
   await run('credits', 'grant', 'api:buyer', 'pi_1', '5000');
   t.deepEqual([await left('api:buyer'), await lines('api:buyer')], ['5100', ['basic 900']]);
 });
 
-test.serial('a trial, a temporary raise and a hold end', async (t) => {
-  await patch('api:trial', { plan: 'trial', until: '2030-01-16T00:00:00Z', then: { plan: 'pro' } });
+test.serial('a trial and a hold end', async (t) => {
+  await subscribe('api:trial', { plan: 'trial', until: '2030-01-16T00:00:00Z', then: { plan: 'pro' } });
   await add('api:trial', 9_000);
-  await patch('api:contract', { plan: 'pro', limit: '50000/month' });
-  await add('api:contract', 20_000);
-  await patch('api:contract', { limit: '100000/month', until: '2030-01-16T00:00:00Z' });
-  await patch('api:suspended', { plan: 'enterprise' });
+  await subscribe('api:suspended', { plan: 'enterprise' });
   await cluster.travelTo('2030-01-16T12:00:00Z');
   await cluster.succeed('PUT /counter/api:suspended/holds/small?ttl=1h', 1);
   await cluster.travelTo('2030-01-16T23:58:00Z');
   await add('api:trial', 100);
   t.deepEqual(await lines('api:trial'), ['trial 9000', 'pro 100']);
-  t.is(await left('api:contract'), '30000');
-  await patch('api:suspended', { blocked: true });
+  await run('override', 'set', 'api:suspended', 'abuse', '--blocked');
   t.like(await cluster.send('POST /counter/api:suspended/holds/small/commit', 1_000_000), { status: 409 });
 });
 
@@ -108,19 +107,12 @@ test.serial('a day that a hold has kept open is still there when it is final', a
 });
 
 test.serial('nothing that happens on February 1 changes January', async (t) => {
-  await add('late:idle', 5_000);
-  await writeFile(cluster.policies, policies('history: 3,'));
-  for (const node of cluster.nodes)
-    await eventually('the policies are reloaded', async () =>
-      /"history":3/.exec((await node.request('GET', '/counter/late:idle/plan')).body),
-    );
-  await run('usage', '--prefix', 'late:', '--retain');
   for (const [name, plan, amount] of [
     ['reset', 'pro', 9_000],
     ['downgraded', 'enterprise', 250_000],
     ['refunded', 'basic', 1_000],
   ] as const) {
-    await patch(`api:${name}`, { plan });
+    await subscribe(`api:${name}`, { plan });
     await add(`api:${name}`, amount);
   }
   await cluster.travelTo('2030-02-01T12:00:00Z');
@@ -131,5 +123,4 @@ test.serial('nothing that happens on February 1 changes January', async (t) => {
   t.deepEqual(await lines('api:reset'), ['pro 9000']);
   t.deepEqual(await lines('api:downgraded'), ['enterprise 250000']);
   t.deepEqual(await lines('api:refunded'), ['basic 1000', 'basic 100']);
-  t.like(await cluster.report('late:', '2030-02-01'), [{ used: '5000', final: true }]);
 });

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { Quorate } from '../../client/src/quorate.ts';
 import { usage } from '../../src/cli/usage.ts';
+import { parsePolicies } from '../../src/policy/file.ts';
 import { ask, serve } from '../http/harness.ts';
 import { temporaryDirectory } from '../store/temporary.ts';
 import { hasPython, invoicesIn, runJob } from './job.ts';
@@ -24,9 +25,11 @@ interface Front {
 /** Serves three customers' usage, and frames every response anew, as a proxy does. */
 async function start(t: ExecutionContext, { damage = (lines) => lines }: Front) {
   const clock = { now: FEBRUARY - 1 };
-  const { port } = await serve(t, { clock });
-  for (const name of NAMES)
-    await ask(port, 'POST', `/counter/${encodeURIComponent(name)}?limit=9/month&history=1`, { body: '5' });
+  const { port, service } = await serve(t, { clock });
+  service.policies = parsePolicies(
+    'policies: { api: { prefix: "api:", expire: never, limit: 9/month, history: 1 } }',
+  );
+  for (const name of NAMES) await ask(port, 'POST', `/counter/${encodeURIComponent(name)}`, { body: '5' });
   clock.now += 3_600_000;
   const front = createServer(async (request, response) => {
     const [url = '', accept = '*/*'] = [request.url, request.headers.accept];
@@ -60,7 +63,7 @@ async function customersSeen(t: ExecutionContext, url: string, isWhole: boolean)
     ).length;
   const job = async () => {
     const database = join(await temporaryDirectory(t), 'invoices.db');
-    const { code } = await runJob({ database, url, plans: ['none'], until: FEBRUARY });
+    const { code } = await runJob({ database, url, plans: ['default'], until: FEBRUARY });
     return code === 75 && invoicesIn(database).length === 0 ? null : invoicesIn(database).length;
   };
   const runs = [cli('csv'), cli('ndjson'), client(), ...(hasPython ? [job()] : [])];

@@ -21,6 +21,8 @@ export const OTHER_FIELDS: Partial<Record<PlanName, string>> = {
 /** A row of the last report. */
 export type Line = Readonly<Record<'name' | 'plan' | 'start' | 'end' | 'used' | 'credited' | 'over', string>>;
 
+export type Listed = Readonly<Record<'amount' | 'used' | 'expired' | 'revoked' | 'left', string>>;
+
 export interface Span {
   readonly start: number;
   readonly end: number;
@@ -51,9 +53,14 @@ export interface Customer {
   readonly writes: Write[];
   /** What else support does to it. */
   readonly actions: readonly ('reset' | 'refund' | 'grant' | 'revoke')[];
-  /** The IDs of its grants, and the totals of what became of its credits and of its refunds. */
-  readonly grants: string[];
-  readonly totals: Record<'granted' | 'revoked' | 'expired' | 'left' | 'refunded' | 'resets', number>;
+  /** By ID: what was granted, and the highest total that was revoked. */
+  readonly grants: Map<string, { readonly amount: number; revoked: number }>;
+  /** By ID: how each grant was last listed. */
+  readonly listed: Map<string, Listed>;
+  /** The note of each acknowledged request, and whether it has certainly changed something. */
+  readonly notes: Map<string, boolean>;
+  activity: readonly { readonly note: string }[];
+  readonly totals: Record<'refunded' | 'resets', number>;
 }
 
 export const sum = (numbers: readonly number[]) => numbers.reduce((a, b) => a + b, 0);
@@ -103,14 +110,35 @@ export function limitsExceeded(customer: Customer, invoices: readonly Line[]): s
   return violations;
 }
 
-/** Checks that credits are conserved, that nothing is over its cap, and that a plan's lines have what was surely written under it. */
+/** Checks that each grant adds up, and that together they have paid for what the lines call credited. */
+export function grantErrors({ name, grants, listed }: Customer, all: readonly Line[]): string[] {
+  const errors = [...grants].flatMap(([id, { amount, revoked }]) => {
+    const one = listed.get(id);
+    const parts = one ? [one.used, one.expired, one.revoked, one.left].map(Number) : [];
+    const isRight = sum(parts) === amount && Math.min(...parts) >= 0 && Number(one?.revoked) <= revoked;
+    return isRight ? [] : `${name} lists ${id} of ${amount}, less ${revoked}, as ${JSON.stringify(one)}`;
+  });
+  const credited = sum(all.filter((line) => line.name === name).map((line) => Number(line.credited)));
+  const used = sum([...listed.values()].map((one) => Number(one.used)));
+  return used === credited ? errors : [...errors, `${name}'s grants have paid ${used} of ${credited}`];
+}
+
+/** Checks that each acknowledged change is in the activity once, and that nothing else is. */
+export function activityErrors({ name, notes, activity }: Customer): string[] {
+  const found = Map.groupBy(activity, ({ note }) => note);
+  return [...new Set([...notes.keys(), ...found.keys()])].flatMap((note) => {
+    const times = found.get(note)?.length ?? 0;
+    const isRight = Number(notes.get(note) ?? false) <= times && times <= Number(notes.has(note));
+    return isRight ? [] : `${name} has the change ${note} ${times} times`;
+  });
+}
+
+/** Checks that nothing is over its cap, and that a plan's lines have what was surely written under it. */
 export function accountErrors(customer: Customer, all: readonly Line[]): string[] {
   const { name, plans, writes, totals, actions } = customer;
   const lines = all.filter((line) => line.name === name);
-  const credited = sum(lines.map((line) => Number(line.credited)));
-  const isConserved = totals.granted === credited + totals.left + totals.expired + totals.revoked;
-  const errors = isConserved ? [] : [`${name} used ${credited} credits: ${JSON.stringify(totals)}`];
-  // A reset frees the overage, and a revocation or a downgrade can leave a live hold with nothing else.
+  const errors: string[] = [];
+  // A revocation or a downgrade can leave a live hold with nothing else.
   const cap = plans.length > 1 || actions.length > 1 ? Infinity : plans.includes('metered') ? OVERAGE : 0;
   for (const line of lines) if (Number(line.over) > cap) errors.push(`over its cap: ${JSON.stringify(line)}`);
   for (const plan of plans) {

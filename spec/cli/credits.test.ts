@@ -1,4 +1,4 @@
-/** `quorate credits`, `reset --erase` and `usage --retain`. */
+/** `quorate credits` and `reset --erase`. */
 import test, { type ExecutionContext } from 'ava';
 import { parsePolicies } from '../../src/policy/file.ts';
 import { ask, serve } from '../http/harness.ts';
@@ -38,51 +38,13 @@ test('quorate credits grants, shows and revokes, and only reset --erase removes 
   await send('PUT /counter/api:a/credits/pi_2', '7');
   await send('POST /counter/api:a', '30');
   await send('DELETE /counter/api:a');
-  t.is(
-    await output('credits show api:a'),
-    'Credits left: 37\nLEFT  EXPIRES\n30    2027-02-01T00:00:00.000Z\n7     never',
-  );
+  const shown = await output('credits show api:a');
+  for (const line of [/^Credits left: 37$/m, /^pi_1 .* 50 +20 +0 +0 +30 +2027-02-01/m, /^pi_2 .* 7 +never$/m])
+    t.regex(shown, line);
+  t.is(await output('credits revoke api:a pi_1 --amount 10'), 'revoked 10 of 50 (credits left: 27)');
   t.is(await output('credits revoke api:a pi_1'), 'revoked 30 of 50 (credits left: 7)');
   await output('reset api:a --erase');
   t.like(JSON.parse(await send('GET /counter/api:a/credits')), { left: '0' });
-});
-
-test('quorate usage --retain keeps the open periods of idle, blocked and over-limit customers', async (t) => {
-  const { clock, service, send, run } = await start(t);
-  service.policies = parsePolicies(FILE.replaceAll('history: 3, ', ''));
-  const plans = { idle: {}, blocked: { blocked: true }, over: { limit: '1/month' }, above: { max: 1 } };
-  for (const [name, assignment] of Object.entries(plans)) {
-    await send(`POST /counter/api:${name}`, '5');
-    await send(`PUT /counter/api:${name}/plan`, JSON.stringify(assignment));
-  }
-  await send('POST /counter/daily:a', '1');
-  await send('POST /counter/other?limit=9/day', '1');
-  service.policies = parsePolicies(FILE);
-  t.regex((await run('usage --prefix api:')).errors, /keep it with: quorate usage --prefix api: --retain\n$/);
-  t.like(await run('usage --retain'), {
-    code: 0,
-    output:
-      'Retained the open periods of 4 counters. Skipped 2 counters without a policy that has history.\n',
-  });
-  t.like(await run('usage --prefix api: --retain --json'), {
-    output: '{"retained":0,"skipped":0,"left":0}\n',
-  });
-  t.is((await run('usage --prefix api:')).errors, '');
-  clock.now = Date.parse('2027-02-02');
-  const report = await send('GET /usage?ended=2027-01-01..2027-02-01&format=csv');
-  t.is(report.match(/^api:\w+,free,month,.*Z,5,0,false,true,5,0,0,true$/gm)?.length, 4, report);
-});
-
-test('quorate usage --retain names the counter that it cannot mend, and fails', async (t) => {
-  const { service, send, run } = await start(t);
-  service.policies = null;
-  await send('POST /counter/paid:a?limit=9/month', '5');
-  service.policies = parsePolicies(FILE);
-  const { code, errors } = await run('usage --prefix paid: --retain');
-  t.regex(
-    `${code} ${errors}`,
-    /^3 quorate: paid:a: .*no assigned plan.*\n.*1 counter may still lose a period/,
-  );
 });
 
 test('after quorate import --overwrite, revoking a later grant takes none of the restored credits', async (t) => {

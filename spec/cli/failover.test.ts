@@ -30,7 +30,7 @@ test.before(async () => {
   const write = { method: 'POST', body: '5', headers: { 'Idempotency-Key': 'apples' } };
   await eventually(
     'the first write is counted',
-    async () => (await fetch(`${a.url}/counter/apples?limit=100/month&history=1`, write)).ok || null,
+    async () => (await fetch(`${a.url}/counter/apples?limit=100/month`, write)).ok || null,
   );
 });
 test.after.always(() => cluster.dispose());

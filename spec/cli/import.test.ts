@@ -430,6 +430,13 @@ test.serial(
   },
 );
 
+function accountWith(amount: string, expiresAt?: number) {
+  return {
+    grants: [{ tag: 1, amount, used: '0', revoked: '0', taken: '0', ...(expiresAt && { expiresAt }) }],
+    runs: [],
+  };
+}
+
 /** A customer in the backup, and what the cluster has instead. */
 const DIFFERENCES: Record<string, Partial<CounterRecord>> = {
   'one call': { value: '1' },
@@ -439,7 +446,7 @@ const DIFFERENCES: Record<string, Partial<CounterRecord>> = {
   'credits that expire': {
     value: '9',
     assignment: 'plan=pro',
-    credits: [{ tag: 1, left: '5', expiresAt: RESPONSE.expiresAt }],
+    account: accountWith('5', RESPONSE.expiresAt),
   },
 };
 
@@ -448,7 +455,7 @@ for (const [what, existing] of Object.entries(DIFFERENCES))
     const { address, backUp } = await nodeAt(t);
     await restore(await fileOf(t, [{ name: 'a', value: null, ...existing }]), address);
     const before = await backUp();
-    const customer = { name: 'a', value: '9', assignment: 'plan=pro', credits: [{ tag: 1, left: '5' }] };
+    const customer = { name: 'a', value: '9', assignment: 'plan=pro', account: accountWith('5') };
     const file = await fileOf(t, [customer, HOLD, RESPONSE]);
     t.like(await restore(file, address), { conflicts: 1, entries: { created: 0, skipped: 2 } });
     t.deepEqual(await backUp(), before);
@@ -467,7 +474,7 @@ test.serial('repeating an import finishes it', async (t) => {
 test.serial('the warning about a skipped counter names credits as a possible difference', async (t) => {
   const { address } = await nodeAt(t);
   for (const left of ['107', '100'])
-    await restore(await fileOf(t, [{ name: 'a', value: '1', credits: [{ tag: 1, left }] }]), address);
+    await restore(await fileOf(t, [{ name: 'a', value: '1', account: accountWith(left) }]), address);
   t.regex(printed.join('\n'), /"a" has different credits/);
 });
 

@@ -44,9 +44,9 @@ for (const [what, call, message] of [
   ],
   ['a string as saturate', (q) => q.add('a', 1, { saturate: 'false' as never }), /^saturate must be true or/],
   [
-    'a string as replace',
-    (q) => q.setPlan('a', {}, { replace: 'false' as never }),
-    /^replace must be true or/,
+    'the option replace',
+    (q) => q.setPlan('a', { plan: 'pro' }, { replace: true } as never),
+    /^replace was removed/,
   ],
   [
     'a string as force',

@@ -41,9 +41,9 @@ export function rejectsMistypedLiterals(quorate: Quorate, hold: Hold, text: stri
   // @ts-expect-error
   void quorate.withHolds([{ name: 'a', amount: 1, window: 'monht' }], {}, () => 1);
   // @ts-expect-error
-  void quorate.setPlan('a', { limit: ['1/day', '5/monht'] });
+  void quorate.setPlan('a', { plan: 'pro', limit: ['1/day', '5/monht'] });
   // @ts-expect-error
-  void quorate.setPlan('a', { rate: '5/s' });
+  void quorate.setPlan('a', { plan: 'pro', rate: '5/s' });
   // @ts-expect-error
   void quorate.hold('a', 1, { window: text, ttl: '1mn' });
   // @ts-expect-error
@@ -55,7 +55,7 @@ export function rejectsMistypedLiterals(quorate: Quorate, hold: Hold, text: stri
 export function acceptsValidLiterals(quorate: Quorate): void {
   void quorate.add('a', 1, { limits: [{ max: 1, window: 'month' }], expire: 'never', retention: '10m' });
   void quorate.hold('a', 1, { window: '500ms', ttl: 5_000, rate: { count: 1, period: '1d' } });
-  void quorate.setPlan('a', { limit: ['unlimited/day', '5/60s'], rate: '5/1s' });
+  void quorate.setPlan('a', { plan: 'pro', limit: ['unlimited/day', '5/60s'], rate: '5/1s' });
 }
 
 /** A `string` that isn't a literal is checked at run time. */
@@ -72,7 +72,7 @@ export function acceptsStrings<O extends AddOptions, D extends Duration>(
   void quorate.hold('a', 1, { limits: [{ max: 1, window: 'month' }], expire: 'never', ttl: text });
   void quorate.hold('a', 1, { limits: [{ max: 1, window: text ? 'month' : '1h' }], ttl: generic });
   void quorate.add('a', 1, { limits: [{ max: 1, window: 'month' }], expire: annotated.expire });
-  void quorate.setPlan('a', { limit: '5/month', rate: text }, { key: 'k', retention: text });
+  void quorate.setPlan('a', { plan: 'pro', limit: '5/month', rate: text }, { key: 'k', retention: text });
   void quorate.add('a', 1, annotated);
   void quorate.add('a', 1, options);
   void quorate.add('a', 1, { window: generic });

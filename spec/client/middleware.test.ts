@@ -224,7 +224,8 @@ test.serial(
   'a blocked customer and one without a plan get 429 without Retry-After, and pay nothing',
   async (t) => {
     const app = await appOf(t, 'Fetch', clientOf());
-    for (const name of ['api:blocked', 'soft:blocked']) await admin.setPlan(name, { blocked: true });
+    for (const name of ['api:blocked', 'soft:blocked'])
+      await admin.setOverride(name, 'abuse', { blocked: true });
     for (const name of ['api:blocked', 'soft:blocked', 'paid:stranger']) {
       const { status, headers } = await app.send(name);
       t.deepEqual(
@@ -326,7 +327,7 @@ test.serial('more checks than the client can send to a healthy cluster do not fa
 
 test.serial('checks that time out because the application is busy do not fail open', async (t) => {
   const timeout = 300;
-  await admin.setPlan('api:busy', { blocked: true });
+  await admin.setOverride('api:busy', 'abuse', { blocked: true });
   const app = await appOf(t, 'Fetch', clientOf({ timeout, attemptTimeout: 60_000 }));
   // The event loop stalls once the first checks are on their way.
   setImmediate(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2 * timeout));
@@ -492,7 +493,7 @@ test.serial(
     const names = await admitsExactly(t, victim, 'SIGSTOP');
     // With more room, the checks that waited at the frozen node would count again if they had no ID.
     const others = clientOf({ nodes: urls.filter((url) => url !== victim.url), token: 'admin' });
-    for (const name of names) await others.setPlan(name, { limit: '1000/year' });
+    for (const name of names) await others.setPlan(name, { plan: 'free', limit: '1000/year' });
     victim.signal('SIGCONT');
     await victim.ready();
     const thawed = clientOf({ nodes: [victim.url], token: 'admin' });

@@ -43,7 +43,7 @@ const run = (line: string) => cli(...line.split(' '), '--node', outdated.node, '
 
 test.serial('a plan is set, read and cleared, and binds the next write', async (t) => {
   const until = new Date('2100-01-01T00:00:00Z');
-  const plan = await quorate.setPlan('api:a', { limit: '20/year', max: 15n, until });
+  const plan = await quorate.setPlan('api:a', { plan: 'free', limit: '20/year', max: 15n, until, then: {} });
   t.like(plan, {
     name: 'api:a',
     policy: 'api',
@@ -52,7 +52,7 @@ test.serial('a plan is set, read and cleared, and binds the next write', async (
     bounds: { limit: ['20/year'] },
   });
   t.deepEqual(await quorate.getPlan('api:a'), plan);
-  t.deepEqual(await quorate.setPlan('api:a', { ...plan.assignment }), plan);
+  t.deepEqual(await quorate.setPlan('api:a', { ...plan.assignment, plan: 'free' }), plan);
   t.like(await quorate.add('api:a', 12), { plan: 'free', remaining: 3n, overLimit: false });
   t.like(await quorate.quota('api:a'), { plan: 'free', remaining: 3n, limits: [{ max: 20n, used: 12n }] });
   t.like(await quorate.clearPlan('api:a'), { assignment: null });
@@ -65,61 +65,56 @@ test.serial('a plan is set, read and cleared, and binds the next write', async (
 test.serial(
   'concurrent changes from several nodes all take effect, and an older revision none',
   async (t) => {
-    const fields = {
-      plan: 'metered',
-      zone: 'Asia/Tokyo',
-      limit: '9/day',
-      max: '7',
-      rate: '5/1s',
-      warn: '50%',
-      overage: '3',
-      blocked: false,
-    };
-    await Promise.all(
-      Object.entries(fields).map(([field, value], at) =>
-        clientOf([at % 2 ? updated : outdated]).setPlan(
+    const ids = ['a', 'b', 'c', 'd'];
+    await Promise.all([
+      quorate.setPlan('api:m', { plan: 'metered', revision: 5 }),
+      ...ids.map((id, at) =>
+        clientOf([at % 2 ? updated : outdated]).setOverride(
           'api:m',
-          { [field]: value, revision: 5 },
-          { key: at % 4 < 2 ? null : undefined },
+          id,
+          { cap: { overage: 3n } },
+          { key: at < 2 ? null : undefined },
         ),
       ),
-    );
-    t.deepEqual((await quorate.getPlan('api:m')).assignment, { ...fields, revision: 5 });
+    ]);
+    t.like(await quorate.getPlan('api:m'), { plan: 'metered', overrides: ids.map((id) => ({ id })) });
     const superseded = { instanceOf: NotCounted, code: 'plan-superseded' };
     await t.throwsAsync(quorate.setPlan('api:m', { plan: 'free', revision: 4 }), superseded);
     await t.throwsAsync(quorate.clearPlan('api:m', { revision: 4 }), superseded);
-    await t.throwsAsync(quorate.setPlan('api:m', { max: Number.NaN }), { code: 'invalid-argument' });
-    t.deepEqual((await quorate.setPlan('api:m', { max: 1 }, { replace: true })).assignment, {
-      max: '1',
-      revision: 5,
+    await t.throwsAsync(quorate.setPlan('api:m', { plan: 'free', max: Number.NaN }), {
+      code: 'invalid-argument',
     });
+    t.is((await quorate.endOverride('api:m', 'a')).overrides.length, 3);
+    t.is((await Array.fromAsync(quorate.activity('api:m'))).length, 6);
   },
 );
 
-test.serial('quorate plan set merges, and plan show explains a block', async (t) => {
-  const set = async (options: string) =>
-    JSON.parse((await run(`plan set api:cli ${options} --json`)).output).assignment;
-  await quorate.setPlan('api:cli', { zone: 'Asia/Tokyo', max: 5 });
-  const until = '2100-01-01T00:00:00Z';
-  t.deepEqual(
-    await set(`--blocked --overage unlimited --unset max --revision 3 --until ${until} --then metered`),
-    {
-      zone: 'Asia/Tokyo',
-      overage: 'unlimited',
-      blocked: true,
-      until,
-      then: { plan: 'metered', zone: 'Asia/Tokyo' },
-      revision: 3,
-    },
-  );
-  const { output } = await run('plan show api:cli');
-  t.regex(output, /^Blocked: the plan or the assignment has "blocked". The assignment changes at 2100-01-01/);
-  t.regex(
-    output,
-    /^Plan +free \(the default\)\nAssignment .*then \(plan metered, zone Asia\/Tokyo\), revision 3$/m,
-  );
-  t.deepEqual(await set('metered --replace'), { plan: 'metered', revision: 3 });
-});
+test.serial(
+  'quorate plan set replaces, override set blocks, and plan show and activity explain it',
+  async (t) => {
+    const set = async (options: string) =>
+      JSON.parse((await run(`plan set api:cli ${options} --json`)).output).assignment;
+    await quorate.setPlan('api:cli', { plan: 'free', zone: 'Asia/Tokyo', max: 5 });
+    const [until, zone] = ['2100-01-01T00:00:00Z', 'Asia/Tokyo'];
+    t.deepEqual(await set(`free --overage unlimited --revision 3 --until ${until} --then metered`), {
+      ...{ plan: 'free', overage: 'unlimited', zone },
+      ...{ until, then: { plan: 'metered' }, revision: 3 },
+    });
+    t.like(await run('override set api:cli abuse --blocked --note scraping'), { code: 0 });
+    const { output } = await run('plan show api:cli');
+    t.regex(output, /^Blocked: .*abuse/);
+    t.regex(output, /then \(plan metered\), revision 3$/m);
+    t.like(await run('override end api:cli abuse'), { code: 0 });
+    t.regex((await run('activity api:cli')).output, /abuse.*\n.*abuse.*scraping\n.*metered/);
+    t.deepEqual(await set('metered --zone default'), { plan: 'metered', revision: 3 });
+    for (const [removed, advice] of [
+      ['plan set api:cli free --replace', /always replaces/],
+      ['plan set api:cli free --unset max', /replaces/],
+      ['usage --retain', /--retain/],
+    ] as const)
+      t.regex((await run(removed)).errors, advice);
+  },
+);
 
 test.serial('concurrent plain adds get exactly the limit, and only one of them a threshold', async (t) => {
   const results = await Promise.allSettled(burst('api:b', 15));
@@ -178,7 +173,7 @@ test.serial('holds, all-or-nothing adds and requests with their own limits repor
     { max: 10, window: 'year' },
     { max: 'unlimited', window: 'month' },
   ] as const;
-  const own = { limits, history: 2, warn: 80 };
+  const own = { limits, warn: 80 };
   t.like(await quorate.add('own/a', 8, own), { thresholds, plan: null });
   const counters = [
     { name: 'api:e', amount: 8 },
@@ -200,7 +195,7 @@ test.serial('what a policy rules out is known not to be counted', async (t) => {
   await t.throwsAsync(patient.set('api:x', 1, { ttl: '1s' }), { instanceOf, code: 'policy-conflict' });
   await t.throwsAsync(patient.setPlan('api:x', { plan: 'gold' }), { instanceOf, code: 'bad-request' });
   await t.throwsAsync(patient.clearPlan('x'), { instanceOf, code: 'no-policy' });
-  await t.throwsAsync(patient.setPlan('api:x', { until: new Date('') }), {
+  await t.throwsAsync(patient.setPlan('api:x', { plan: 'free', until: new Date(''), then: {} }), {
     instanceOf,
     code: 'invalid-argument',
   });
@@ -323,12 +318,12 @@ test.serial('the CLI lists the customers of a plan, and says whom a file would b
   t.true(output.includes(`ignored:\n  api:z:idle: zone\n\n${summary}\n`));
   t.regex(output, /\n {2}api:z:0: no-plan/);
   t.regex(output, /api:z:new: plan-unknown, because the policy z has no plan new\n/);
-  await client.setPlan('api:y:a', { until: 'period-end', then: { plan: 'metered' } });
+  await client.setPlan('api:y:a', { plan: 'free', until: 'period-end', then: { plan: 'metered' } });
   const rest = 'expire: never, history: 2, limit: 9/month';
   await writeFile(file, `policies: { y: { prefix: "api:y:", ${rest} }, soft: { prefix: "soft:", ${rest} } }`);
   await client.add('soft:y');
   const warned = (await cli('policies', 'check', file, ...node)).output;
   t.regex(warned, /Warning: The policy y changes the billing unit from year to month/);
-  t.regex(warned, /Warning: The policy soft turns on history.*`quorate usage --prefix soft: --retain`/);
+  t.regex(warned, /Warning: The policy soft turns on history/);
   t.regex(warned, /api:y:a: plan-unknown, because the policy y has no plan metered/);
 });

@@ -56,14 +56,3 @@ test('a report fails over before its first row, but never after it', async (t) =
     '1970-01-01T00:00:00.000Z..1970-02-01T00:00:00+01:00',
   );
 });
-
-test('a replacement leaves out the fields that are null, which a node allows only in a patch', async (t) => {
-  const { quorate, sent } = scripted(() =>
-    Response.json({ policy: 'api', assignment: null }, { headers: { 'Counter-Outcome': 'counted' } }),
-  );
-  for (const replace of [true, false]) await quorate.setPlan('a', { plan: 'pro', limit: null }, { replace });
-  t.deepEqual(
-    sent.map(({ body }) => body),
-    ['{"plan":"pro"}', '{"plan":"pro","limit":null}'],
-  );
-});

@@ -1949,7 +1949,7 @@ test.serial(
       () => quorate.addAll(both, key),
       () => quorate.hold('a', 1, bounds),
       () => quorate.holdAll(both, key),
-      () => quorate.setPlan('a', lent({ warn: ['80%'] }), key),
+      () => quorate.setPlan('a', lent({ plan: 'pro', warn: ['80%'] }), key),
       () => quorate.commit(hold),
       () => quorate.void(hold),
       () => quorate.extend(hold),

@@ -1,6 +1,9 @@
 /** What has expired or was billed stays that way when a majority of the clocks step (docs/internals/protocol.md, "Closed time"). */
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { slowTest } from '../extent.ts';
+import { temporaryDirectory } from '../store/temporary.ts';
 import { settle } from './keyed-load.ts';
 import { eventually, type NodeProcess, ProcessCluster } from './processes.ts';
 
@@ -12,8 +15,12 @@ function stepping(start: number, steps: readonly number[]): string {
   return `export NODE_OPTIONS='--import=data:text/javascript,${encodeURIComponent(code)}'`;
 }
 
-async function start(t: ExecutionContext, clock: string): Promise<NodeProcess[]> {
-  const cluster = await ProcessCluster.spawn(3);
+async function start(
+  t: ExecutionContext,
+  clock: string,
+  flags: readonly string[] = [],
+): Promise<NodeProcess[]> {
+  const cluster = await ProcessCluster.spawn(3, flags);
   t.teardown(() => cluster.dispose());
   const restart = async (node: NodeProcess) => {
     await node.stop('SIGTERM');
@@ -94,10 +101,11 @@ slowTest(
 
 test.serial('a final row stays the same after all clocks are set back into its period', async (t) => {
   const end = Math.ceil(Date.now() / HOUR) * HOUR;
-  const nodes = await start(t, stepping(end - HOUR / 2, [HOUR, -HOUR]));
+  const policies = join(await temporaryDirectory(t), 'policies.yaml');
+  await writeFile(policies, 'policies: { x: { prefix: x, expire: never, limit: 100/hour, history: 5 } }');
+  const nodes = await start(t, stepping(end - HOUR / 2, [HOUR, -HOUR]), ['--policies', policies]);
   const [first, second] = nodes as [NodeProcess, NodeProcess];
-  const add = (amount: string) =>
-    settle([first], ['POST /counter/x?limit=100/hour&history=5', amount, amount]);
+  const add = (amount: string) => settle([first], ['POST /counter/x', amount, amount]);
   const periods = async () => JSON.parse(await definite(second, 'GET', '/counter/x/usage')).periods;
   await add('31');
   for (const node of nodes) node.signal('SIGUSR1');

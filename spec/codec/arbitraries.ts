@@ -1,8 +1,8 @@
 /** Generators for the protocol's types, including values that never occur in practice. */
 
 import fc from 'fast-check';
-import { type CreditGroup, NO_EXPIRY } from '../../src/counter/accounts/credits.ts';
-import type { Ledger } from '../../src/counter/accounts/ledger.ts';
+import { type Account, NO_EXPIRY, type Run } from '../../src/counter/accounts/credits.ts';
+import { type Ledger, PAYERS } from '../../src/counter/accounts/ledger.ts';
 import type { Terms } from '../../src/counter/accounts/terms.ts';
 import type { Acks } from '../../src/counter/batching/acks.ts';
 import { DIGEST_LENGTH } from '../../src/counter/entries/digest.ts';
@@ -26,7 +26,6 @@ import { FENCE } from '../../src/counter/ops/fence-hold.ts';
 import { GET } from '../../src/counter/ops/get.ts';
 import { GET_HOLD } from '../../src/counter/ops/get-hold.ts';
 import type { Write } from '../../src/counter/ops/if-unchanged.ts';
-import { REVOKE } from '../../src/counter/ops/revoke.ts';
 import {
   type AppliedBatch,
   type BatchNumber,
@@ -42,8 +41,8 @@ import {
   RESULT_TYPES,
   rejected,
   succeeded,
-  withGrant,
   withHold,
+  withReport,
 } from '../../src/counter/result.ts';
 import { COMPARISONS, CONDITIONS, NOTHING, type Ttl, type Value } from '../../src/counter/value.ts';
 import { LATEST_VERSION } from '../../src/counter/version.ts';
@@ -99,38 +98,58 @@ const periods = fc.integer({ min: 1, max: 36 });
 const plan = fc.constantFrom('free', 'pro', 'größer', '');
 const orZero = (some: fc.Arbitrary<bigint>) => fc.oneof(fc.constant(0n), some);
 const orUnlimited = fc.oneof(fc.constant(UNLIMITED), orZero(positive));
-const ledger: fc.Arbitrary<Ledger> = fc.record(
-  {
-    credited: orZero(positive),
-    over: orZero(amount),
+const ledger: fc.Arbitrary<Ledger> = fc
+  .record({
     allowance: orUnlimited,
-    overage: orUnlimited,
+    overage: fc.option(orUnlimited, { nil: undefined }),
     waived: orZero(positive),
-    lines: fc.array(fc.record({ plan, included: amount, credited: orZero(positive), over: orZero(amount) }), {
+    lines: fc.array(fc.record({ plan, included: amount, credited: orZero(amount), over: orZero(amount) }), {
       maxLength: 3,
     }),
-  },
-  { requiredKeys: ['credited', 'over', 'allowance', 'waived', 'lines'] },
-);
+  })
+  .map((one) => (one.lines.length === 0 ? { ...one, allowance: 0n } : one));
 
-/** Adds a line with the amounts of admission, which has a shorter encoding. */
+/** Adds a line with just the meter's usage, which has a shorter encoding. */
 function withUsualLine(one: Ledger, included: bigint): Ledger {
-  return { ...one, lines: [...one.lines, { plan: 'pro', included, credited: one.credited, over: one.over }] };
+  return { ...one, lines: [...one.lines, { plan: 'pro', included, credited: 0n, over: 0n }] };
 }
 
-const credits: fc.Arbitrary<CreditGroup[]> = fc
-  .uniqueArray(fc.record({ tag, expires: fc.oneof(length, fc.constant(NO_EXPIRY)), left: positive }), {
-    minLength: 1,
-    maxLength: 4,
-    selector: ({ expires }) => expires,
-  })
-  .map((all) => all.toSorted((a, b) => a.expires - b.expires));
-const grant = { amount: orZero(positive), expires: time, revoked: fc.option(orZero(positive)) };
+const usage = orZero(positive);
+const grants = fc.uniqueArray(
+  fc.record({
+    tag,
+    expires: fc.oneof(length, fc.constant(NO_EXPIRY)),
+    ...{ amount: usage, used: usage, revoked: usage, taken: fc.option(usage) },
+  }),
+  { minLength: 1, maxLength: 4, selector: (one) => one.tag },
+);
+const runs = fc.array(fc.record({ plan, payer: fc.constantFrom(...PAYERS), amount: positive }), {
+  maxLength: 4,
+});
+const account: fc.Arbitrary<Account> = fc.tuple(grants, runs, time).map(([all, its, forgottenUntil]) => ({
+  grants: all.toSorted((a, b) => a.expires - b.expires),
+  runs: its.map(
+    (run, at): Run => ({
+      ...run,
+      grant: run.payer === 'credited' ? (all[at % all.length]?.tag as number) : 0,
+    }),
+  ),
+  forgottenUntil,
+}));
+const grant = { amount: usage, expires: time, taken: fc.option(usage) };
+const text = fc.string({ unit: 'binary', minLength: 1 });
+const author = { token: fc.option(text), note: fc.option(text) };
 const terms: fc.Arbitrary<Terms> = fc.record({
   isBlocked: fc.boolean(),
   hasMax: fc.boolean(),
   billing: fc.option(
-    fc.record({ plan, unit: fc.constantFrom(...CALENDAR_UNITS), history: periods, overage: orUnlimited }),
+    fc.record({
+      plan,
+      unit: fc.constantFrom(...CALENDAR_UNITS),
+      history: periods,
+      overage: orUnlimited,
+      lowBalance: usage,
+    }),
   ),
 });
 
@@ -166,7 +185,8 @@ const meter: fc.Arbitrary<Meter> = fc
       tag: isTagged ? itsTag : 0,
       ...(type === 'calendar' && history && { history }),
       ...(type === 'calendar' &&
-        itsLedger && { ledger: ms % 2 ? itsLedger : withUsualLine(itsLedger, used), isPlanned: true }),
+        itsLedger &&
+        (history ? { ledger: ms % 2 ? itsLedger : withUsualLine(itsLedger, used) } : { isPlanned: true })),
     }),
   );
 /** `amounts` has what the group holds in each meter, by the meter's position. */
@@ -206,7 +226,7 @@ function valueWithTotal(total: fc.Arbitrary<bigint>): fc.Arbitrary<Value> {
     });
   return fc.oneof(
     full,
-    fc.tuple(full, credits).map(([one, itsCredits]) => ({ ...one, credits: itsCredits })),
+    fc.tuple(full, account).map(([one, its]) => ({ ...one, account: its })),
     total.map((one) => ({ ...NOTHING, total: one, exists: true })),
     fc.constant(NOTHING),
   );
@@ -222,7 +242,7 @@ const REJECTIONS = [
   'hold ended',
   'too many holds',
   'blocked',
-  'too many expiries',
+  'too many grants',
 ] as const;
 const existing = shortValue.map((one) => ({ ...one, exists: true }));
 const plainResult: fc.Arbitrary<OperationResult> = fc.oneof(
@@ -239,7 +259,7 @@ const others = fc.array(fc.string({ minLength: 1 }), { maxLength: 3 });
 const result = fc.oneof(
   plainResult,
   fc.tuple(plainResult, report).map((parts) => withHold(...parts)),
-  fc.tuple(plainResult, fc.record(grant)).map((parts) => withGrant(...parts)),
+  fc.tuple(plainResult, fc.record(grant)).map((parts) => withReport(...parts)),
 );
 export const verdicts: fc.Arbitrary<KeyVerdict[]> = fc.array(
   fc.oneof(fc.constantFrom(...KEY_ERRORS), fc.record({ result, time, isReplay: fc.boolean() })),
@@ -319,6 +339,13 @@ function planned<O extends object>(all: fc.Arbitrary<O>, as: 'bounds' | 'current
   return fc.oneof(all, withPlan);
 }
 
+function authored<O extends object>(all: fc.Arbitrary<O>): fc.Arbitrary<O> {
+  return fc.oneof(
+    all,
+    fc.tuple(all, fc.record(author)).map(([one, its]) => ({ ...one, author: its })),
+  );
+}
+
 /** A string of this many characters of base64url. */
 const hashOf = (size: number) =>
   fc
@@ -335,7 +362,8 @@ const resize = fc.record({
 });
 export const content: fc.Arbitrary<Content> = fc.oneof(
   fc.record({ type: fc.constant('response'), digest, number: natural, time, result }),
-  fc.record({ type: fc.constant('grant'), ...grant, group: tag }),
+  fc.record({ type: fc.constant('grant'), ...grant, id: fc.option(text), time, tag, revoked: orUnlimited }),
+  fc.record({ type: fc.constant('activity'), time, sequence: natural, ...author, change: text }),
   fc
     .record({
       type: fc.constant('hold'),
@@ -406,11 +434,13 @@ const writes: Generators<Write> = {
 export const operations: Generators<Operation> = {
   ...writes,
   add: planned(writes.add, 'bounds'),
-  set: planned(writes.set, 'currentPlan'),
-  delete: planned(writes.delete, 'currentPlan'),
-  assign: planned(
-    fc.string().map((assignment) => ({ type: 'assign', assignment }) as const),
-    'currentPlan',
+  set: authored(writes.set),
+  delete: authored(writes.delete),
+  assign: authored(
+    fc.record(
+      { type: fc.constant('assign'), assignment: fc.string(), change: text },
+      { requiredKeys: ['type', 'assignment'] },
+    ),
   ),
   'if-unchanged': fc.record({
     type: fc.constant('if-unchanged'),
@@ -480,15 +510,18 @@ export const entryOperations: Generators<EntryOperation> = {
     'bounds',
   ),
   'fence-hold': fc.constant(FENCE),
-  grant: planned(
-    fc.record({
-      type: fc.constant('grant'),
-      amount: fc.bigInt(1n, 10n ** 30n),
-      expires: fc.oneof(time, fc.constant('period-end')),
-    }),
-    'currentPlan',
+  grant: authored(
+    planned(
+      fc.record({
+        type: fc.constant('grant'),
+        id: text,
+        amount: fc.bigInt(1n, 10n ** 30n),
+        expires: fc.oneof(time, fc.constant('period-end')),
+      }),
+      'currentPlan',
+    ),
   ),
-  revoke: fc.constant(REVOKE),
+  revoke: authored(fc.record({ type: fc.constant('revoke'), id: text, total: orUnlimited })),
   'get-hold': fc.constant(GET_HOLD),
   'restore-entry': fc.record({
     type: fc.constant('restore-entry'),
@@ -523,7 +556,10 @@ export const command: fc.Arbitrary<Command> = fc.oneof(
       keyed: fc.array(keyed, { maxLength: 3 }),
       time: natural,
       assumption: fc.option(
-        fc.record({ assumed: fc.string(), assumesHistory: fc.boolean() }, { requiredKeys: ['assumed'] }),
+        fc.record(
+          { assumed: fc.string(), assumesHistory: fc.boolean(), valid: fc.tuple(time, length) },
+          { requiredKeys: ['assumed'] },
+        ),
       ),
     })
     .map(({ assumption, ...batch }) => ({ ...batch, ...assumption }))

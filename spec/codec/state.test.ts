@@ -139,7 +139,7 @@ const [sum, batch] = [fields(0, 'a', 1, 1, 2), fields(2, 'a', 1, 1, 0)];
 const [tagged, untagged] = [fields(2, 0, 19, 1, 7, 9, 0, 0, 0), fields(2, 0, 19, 0, 9, 0, 0, 0)];
 const groupOf = (after: number, count: number) => fields(1, after, count, 2, 0, 1, 0, 2);
 /** A state with one period, up to its ledger, and one with only credits, up to those. */
-const [withLedger, withCredits] = [fields(2, 0, 17, 20, 'day/1/UTC', 0, 0, 9, 0), fields(2, 0, 65_537)];
+const [withLedger, withCredits] = [fields(2, 0, 17, 12, 'day/1/UTC', 0, 0, 9, 0), fields(2, 0, 65_537)];
 /** A state with recent entries, up to the number of their stamps. */
 const recent = fields(8, 0, 0);
 const stamp = fields(3, 'a', 1, 1, 0, 5);
@@ -178,18 +178,15 @@ for (const [what, bytes, message] of [
   ['one meter too many', fields(2, 0, (MAX_STORED_METERS + 1) * 16), /^meters: expected at most 2048/],
   [
     'flags of a period that are out of range',
-    fields(withLedger, 2 * (MAX_LINES + 1) * 16),
+    fields(withLedger, (MAX_LINES + 1) * 4),
     /^flags of a period: expected an integer below/,
   ],
+  ['a line whose plan was never named', fields(withLedger, 4, 0, 0, 1), /^plan: expected an integer below 1/],
+  ['a run that no grant has paid', fields(withCredits, 0, 0, 1, 3), /^payer of a run: expected/],
+  ['a run without an amount', fields(withCredits, 0, 0, 1, 0, 0, 'a', 0), /^run: expected a payment/],
   [
-    'a line whose plan was never named',
-    fields(withLedger, 16, 0, 2),
-    /^plan of a line: expected an integer below 2/,
-  ],
-  ['a group without credits', fields(withCredits, 0, 1, 5, 0), /^credits: expected at least 1/],
-  [
-    'credits after the lasting ones',
-    fields(withCredits, 1, 1, 0, 2, 1, 0, 2),
+    'a grant after the lasting ones',
+    fields(withCredits, 0, 2, 1, 0, 2, 0, 0, 0, 2, 1),
     /^expiry of credits: expected/,
   ],
   [

@@ -71,7 +71,7 @@ async function takeBackup(root: string, directory: string): Promise<Record<strin
       );
     await awaitProbe('January');
     const { version } = JSON.parse(exported().split('\n')[0] as string);
-    const features = FEATURES.filter(({ since }) => since <= version);
+    const features = FEATURES.filter(({ since, until = Infinity }) => since <= version && version <= until);
     await sendAll(
       node,
       features.flatMap(({ earlier = [] }) => earlier),

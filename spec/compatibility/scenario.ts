@@ -7,6 +7,8 @@ export interface Feature {
   readonly name: string;
   /** The first backup version that has it. */
   readonly since: number;
+  /** The last one, if later releases don't accept its requests. */
+  readonly until?: number;
   /** Sent in January, so that their period is closed in the backup. */
   readonly earlier?: readonly Request[];
   /** Sent on the day of the backup. */
@@ -139,6 +141,7 @@ export const FEATURES: readonly Feature[] = [
   {
     name: 'assignments and history',
     since: 3,
+    until: 4,
     earlier: [
       ['PUT /counter/api:acme/plan', '{"plan":"pro","zone":"Europe/Berlin"}'],
       ['POST /counter/api:acme', '70'],
@@ -166,6 +169,7 @@ export const FEATURES: readonly Feature[] = [
   {
     name: 'lines, credits and schedules',
     since: 4,
+    until: 4,
     earlier: [
       ['POST /counter/api:hooli', '10'],
       ['PATCH /counter/api:hooli/plan', '{"plan":"pro","overage":50}'],
@@ -187,10 +191,10 @@ export const FEATURES: readonly Feature[] = [
       ],
       [/^200 .*"left":"30"/, 'PUT /counter/api:hooli/credits/bought', '{"amount":30}'],
       [/^200 .*"revoked":"7","left":"30"/, 'PUT /counter/api:hooli/credits/refunded', '{"amount":7}'],
-      [/^409 /, 'PUT /counter/api:hooli/credits/late', '{"amount":1}'],
+      [/^200 .*"revoked":"1","left":"30"/, 'PUT /counter/api:hooli/credits/late', '{"amount":1}'],
       [/^200 180$/, 'GET /counter/api:hooli/quota'],
       [/"then":\{"plan":"free"/, 'GET /counter/api:hooli/plan'],
-      [/^409 /, 'PATCH /counter/api:hooli/plan', '{"plan":"free","revision":4}'],
+      [/^409 /, 'PUT /counter/api:hooli/plan', '{"plan":"free","revision":4}'],
       [/^409 .*blocks it/, 'POST /counter/api:fraud', '1'],
     ],
   },
@@ -222,6 +226,7 @@ export const FEATURES: readonly Feature[] = [
   {
     name: 'spent, expired and revoked grants',
     since: 4,
+    until: 4,
     earlier: [
       ['PUT /counter/org:prepaid/credits/expired', '{"amount":300,"expires":"period-end"}'],
       ['POST /counter/org:prepaid', '100'],
@@ -249,6 +254,7 @@ export const FEATURES: readonly Feature[] = [
   {
     name: 'pending changes, resets and refunds',
     since: 4,
+    until: 4,
     earlier: [
       ['PUT /counter/org:team/plan', '{"plan":"team","limit":"1000/month","overage":500}'],
       ['POST /counter/org:team', '1200'],

@@ -9,13 +9,16 @@ const MAX_SEEDS = 2_000;
 const RARE = [
   'a commit beyond its hold',
   'a commit to a closed period',
+  'a grant that is partly used and partly revoked',
+  'a low balance',
   'a period was dropped',
+  'a refund of credits',
+  'a refund of earlier overage',
   'commit-hold: blocked',
   'commit-hold: out of bounds',
   'erase: counted',
   'grant: grant expired',
   'grant: grant mismatch',
-  'grant: grant revoked',
   'resize-hold: counted',
   'resize-hold: out of bounds',
 ];
@@ -30,7 +33,6 @@ const RARE_WITH_CHANGES = [
 
 const RARE_WITH_CAPS = [
   'a commit after history was turned on',
-  'a commit after history was turned on again',
   'a commit to a closed cap',
   'saturating while blocked: blocked',
   'saturating while blocked: counted',

@@ -1,30 +1,35 @@
 /** Runs one customer's random requests through the real state machine and its encoding, and compares it with the reference model. */
 import { deepStrictEqual, equal, ok } from 'node:assert/strict';
 import { grantKey, withKey } from '../../src/api/keys.ts';
-import { creditsLeft, NO_EXPIRY } from '../../src/counter/accounts/credits.ts';
+import { NO_EXPIRY } from '../../src/counter/accounts/credits.ts';
+import { decodeContent } from '../../src/counter/entries/entry.ts';
+import { rowsAbove } from '../../src/counter/entries/recent-entries.ts';
 import { boundsAt, UNBOUNDED, withTerms } from '../../src/counter/limits/bounds.ts';
+import { partsOf } from '../../src/counter/limits/calendar.ts';
 import type { Limit } from '../../src/counter/limits/meters.ts';
 import type { Policy } from '../../src/counter/limits/policy.ts';
 import { usageOf } from '../../src/counter/limits/usage.ts';
 import { applyOperation, type BatchedOperation, resolved } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { ERASE } from '../../src/counter/ops/erase.ts';
-import { REVOKE } from '../../src/counter/ops/revoke.ts';
 import { isDead, valueIn, zero } from '../../src/counter/register/state.ts';
 import { decodeState, encodeState } from '../../src/counter/register/state-format.ts';
 import type { OperationResult } from '../../src/counter/result.ts';
 import { type Expiry, visibleValue } from '../../src/counter/value.ts';
+import { creditsJson } from '../../src/http/routes/entry-lists.ts';
+import { UNLIMITED } from '../../src/limits.ts';
 import { SeededRandom } from '../history/random.ts';
 import {
   AccountModel,
   type Cycle,
+  columnOf,
   cycleOfCap,
   HOUR,
   type Hold,
-  hasTerms,
   LENGTHS,
   type Period,
   type Plan,
+  unusedIn,
 } from '../simulation/lifecycle/account-model.ts';
 import { admissionOf } from '../simulation/policies/votes.ts';
 import { must } from '../simulation/violation.ts';
@@ -32,6 +37,8 @@ import { FakeRows, runOn } from './batches.ts';
 import { add, commit, hold, resize, voidHold } from './operations.ts';
 
 const STEPS = 150;
+/** The first two give the same weeks. */
+const INSTANTS = [0, 400 * LENGTHS.week, 50 * HOUR].map((offset) => 480_000.5 * HOUR + offset);
 const PLANS = [
   { name: 'prepaid', allowance: 0, overage: 0 },
   { name: 'metered', allowance: 0, overage: 50 },
@@ -48,24 +55,31 @@ const PLANS = [
 export type Workload = 'accounts' | 'history' | 'caps' | 'switches';
 
 function limitOf({ unit, anchor, zone }: Cycle, max: number, history: number): Limit {
-  const calendar = `${unit}/${anchor}/${zone === 0 ? 'UTC' : `Etc/GMT${zone > 0 ? '-' : '+'}${Math.abs(zone)}`}`;
+  const name = zone === 0 ? 'UTC' : `Etc/GMT${zone > 0 ? '-' : '+'}${Math.abs(zone)}`;
+  const calendar = anchor > 7 ? `${unit}/@${anchor}/UTC` : `${unit}/${anchor}/${name}`;
   return { type: 'calendar', max: BigInt(max), calendar, ends: [0, 0], ...(history > 0 && { history }) };
 }
 
 function policyOf(plan: Plan, expiry: Expiry, isSoft: boolean): Policy {
-  const { name, allowance, cap, overage, isBlocked, unit, history, isBilled } = plan;
+  const { name, allowance, cap, overage, isBlocked, unit, history, lowBalance } = plan;
   const limits = [limitOf(plan, allowance, history)];
   if (cap !== undefined) limits.splice(unit === 'day' ? 1 : 0, 0, limitOf(cycleOfCap(plan), cap, history));
   const bounds = { ...UNBOUNDED, limits, expiry, mode: isSoft ? ('soft' as const) : undefined };
   const terms = {
     isBlocked,
     hasMax: false,
-    billing: isBilled ? { plan: name, unit, history, overage: BigInt(overage) } : null,
+    billing:
+      history > 0
+        ? { plan: name, unit, history, overage: BigInt(overage), lowBalance: BigInt(lowBalance) }
+        : null,
   };
   const resolve = (_: string, now: number) => ({
     policy: 'api',
     name,
-    bounds: withTerms(boundsAt(bounds, now), hasTerms(plan) ? terms : undefined),
+    bounds: withTerms(boundsAt(bounds, now), terms),
+    since: 0,
+    until: Infinity,
+    later: () => [],
   });
   return { name: 'api', mode: 'enforce', expiry, billingUnit: unit, resolve };
 }
@@ -94,6 +108,8 @@ class Run {
   readonly #caps = new Map<string, number>();
   #state = zero;
   #step = 0;
+  /** The contents of all entries. */
+  readonly #entries = new Map<string, string>();
 
   constructor(seed: number, seen: Set<string>, workload: Workload) {
     const random = new SeededRandom(seed);
@@ -109,7 +125,7 @@ class Run {
       anchor: 1,
       zone: 0,
       history: random.pick([1, 3]),
-      isBilled: true,
+      lowBalance: random.pick([0, 30, 150]),
     });
     const expiry = random.pick<Expiry>([{ type: 'never' }, { type: 'idle', time: 1_000 }]);
     this.#expiry = changesHistory ? { type: 'never' } : expiry;
@@ -135,22 +151,22 @@ class Run {
     const { period, plan } = model;
     this.#excuseChanges();
     this.#caps.set(nameOf(period), Math.max(this.#caps.get(nameOf(period)) ?? 0, plan.overage));
-    if (!hasTerms(plan)) this.#excuse();
+    model.begin();
     const dice = random.below(this.#changesHistory ? 118 : 100);
     if (this.#isSwitching && dice % 2 === 0) this.#switch();
     else if (dice < 22) this.#add();
     else if (dice < 44) this.#hold();
     else if (dice < 69) this.#useHold();
-    else if (dice < 82 && plan.isBilled) this.#credit();
+    else if (dice < 82 && plan.history > 0) this.#credit();
     else if (this.#isSwitching) this.#hold();
     else if (dice < 82) this.#lower();
     else if (dice < 94) this.#changePlan();
     else if (dice < 100) this.#lower();
     else if (dice < 108) this.#changeHistory();
     else if (dice < 110) this.#expire();
-    else if (plan.isBilled && (this.#hasCaps || !plan.isBlocked)) this.#saturate();
+    else if (plan.history > 0 && (this.#hasCaps || !plan.isBlocked)) this.#saturate();
     must('lines', () => this.#compareLines());
-    must('credits', () => equal(Number(creditsLeft(this.#state.credits, model.now)), model.credits));
+    must('credits', () => this.#compareGrants());
     if (this.#expiry.type === 'never')
       must('total', () => equal(Number(visibleValue(this.#state, model.now).total), model.total));
   }
@@ -164,7 +180,13 @@ class Run {
   #add(): void {
     const [amount, isSoft] = [this.#amount(), !this.#isStrict && this.#random.chance(0.1)];
     if (isSoft) this.#excuse();
-    this.#send(add(BigInt(amount)), this.#model.add(amount, isSoft), { isSoft });
+    const model = this.#model;
+    const [before, { lowBalance, history }] = [model.balance, model.plan];
+    const { notices } = this.#send(add(BigInt(amount)), model.add(amount, isSoft), { isSoft });
+    const isLow = history > 0 && model.balance < lowBalance && lowBalance <= before;
+    must('low balance', () => equal(notices?.isLowBalance === true, isLow));
+    if (isLow) this.#seen.add('a low balance');
+    if (this.#random.chance(0.1) && !this.#isSwitching) this.#refund(amount);
   }
 
   /** The total is often beyond a bound already. */
@@ -208,9 +230,9 @@ class Run {
   }
 
   #commit(id: string, hold: Hold, amount: number, isForced: boolean): boolean {
-    const { period, capped, hadLines, plan, ends, amount: held } = hold;
+    const { period, capped, plan, ends, amount: held } = hold;
     const model = this.#model;
-    const most = Math.max(period.over, this.#caps.get(nameOf(period)) ?? 0);
+    const most = Math.max(columnOf(period, 'over'), this.#caps.get(nameOf(period)) ?? 0);
     if (isForced || this.#excused.has(id)) this.#excuse();
     const verdict = model.commit(id, amount, isForced);
     this.#send(commit(id, BigInt(amount), isForced), verdict);
@@ -221,9 +243,11 @@ class Run {
       this.#seen.add('a commit after the billing unit changed');
     if (amount > held) this.#seen.add('a commit beyond its hold');
     if (model.now < ends && capped && model.now >= capped.end) this.#seen.add('a commit to a closed cap');
-    if (model.now < ends && !plan.isBilled && model.plan.isBilled)
-      this.#seen.add(`a commit after history was turned on${hadLines ? ' again' : ''}`);
-    must('overage', () => ok(period.over <= most || this.#excused.has(id), `hold ${id} exceeds the overage`));
+    if (model.now < ends && plan.history === 0 && model.plan.history > 0)
+      this.#seen.add('a commit after history was turned on');
+    must('overage', () =>
+      ok(columnOf(period, 'over') <= most || this.#excused.has(id), `hold ${id} exceeds the overage`),
+    );
     return true;
   }
 
@@ -233,13 +257,43 @@ class Run {
     const id = `${this.#step >> 3} ${Math.floor(model.now / LENGTHS.week)} ${random.below(2)}`;
     if (!this.#isStrict && random.chance(0.3)) {
       this.#excuse();
-      model.revoke(id);
-      return void this.#send(withKey(REVOKE, grantKey(id)), 'counted');
+      const known = [...model.grants.keys()].slice(-4);
+      const [target, total] = [
+        random.pick([id, ...known]),
+        random.pick([Infinity, random.below(60), random.below(60)]),
+      ];
+      model.revoke(target, total);
+      const revocation = {
+        type: 'revoke',
+        id: target,
+        total: total === Infinity ? UNLIMITED : BigInt(total),
+      } as const;
+      return void this.#send(withKey(revocation, grantKey(target)), 'counted');
     }
-    const amount = random.pick([40, 40, 40, 90]);
+    // One charge can then have more runs than an account keeps otherwise.
+    if (random.chance(0.04))
+      for (let at = 0; at < 20; at += 1) this.#grant(`${this.#step}.${at}`, 1, NO_EXPIRY);
     const expires = random.pick([NO_EXPIRY, 'period-end', model.now + HOUR * random.below(30)] as const);
-    const verdict = model.grant(id, amount, expires === 'period-end' ? model.period.end : expires);
-    this.#send(withKey({ type: 'grant', amount: BigInt(amount), expires }, grantKey(id)), verdict);
+    this.#grant(id, random.pick([40, 40, 40, 90]), expires);
+  }
+
+  #grant(id: string, amount: number, expires: number | 'period-end'): void {
+    const verdict = this.#model.grant(
+      id,
+      amount,
+      expires === 'period-end' ? this.#model.period.end : expires,
+    );
+    this.#send(withKey({ type: 'grant', id, amount: BigInt(amount), expires }, grantKey(id)), verdict);
+  }
+
+  #refund(amount: number): void {
+    const model = this.#model;
+    const credits = model.credits;
+    model.begin();
+    model.refund(amount);
+    this.#send(add(BigInt(-amount)), 'counted');
+    if (model.credits > credits) this.#seen.add('a refund of credits');
+    if (columnOf(model.period, 'over') < 0) this.#seen.add('a refund of earlier overage');
   }
 
   #changePlan(): void {
@@ -247,14 +301,13 @@ class Run {
     const { plan } = model;
     const dice = random.below(12);
     if (dice < 6)
-      model.plan = { ...plan, ...random.pick(PLANS), isBlocked: random.chance(0.1) && plan.isBilled };
+      model.plan = { ...plan, ...random.pick(PLANS), isBlocked: random.chance(0.1) && plan.history > 0 };
     // UTC has no leeway, which could hide a period that starts in the future.
     else if (dice < 10 && this.#changesZone)
       model.plan = { ...plan, zone: this.#hasCaps && random.chance(0.4) ? 0 : random.below(27) - 12 };
-    else if (dice < 11 && plan.unit === 'week') model.plan = { ...plan, anchor: 1 + random.below(3) };
-    // Labeling needs the starts of the other unit's periods, which the model doesn't know after a change of zone.
-    else if (!this.#changesZone || !this.#changesHistory)
-      model.plan = { ...plan, unit: random.pick(['day', 'week']), anchor: 1 };
+    else if (dice < 11 && plan.unit === 'week')
+      model.plan = { ...plan, anchor: random.pick([1, 2, 3, ...INSTANTS]) };
+    else model.plan = { ...plan, unit: random.pick(['day', 'week']), anchor: 1 };
     if (this.#hasCaps && dice < 8)
       model.plan = { ...model.plan, cap: random.pick([0, 80, 200, 600]) || undefined };
     if (model.plan.allowance < plan.allowance) this.#excuse();
@@ -264,7 +317,7 @@ class Run {
     const [random, model] = [this.#random, this.#model];
     const { plan } = model;
     const dice = random.below(10);
-    if (dice < 2) model.plan = { ...plan, isBilled: !plan.isBilled, history: plan.isBilled ? 0 : 1 };
+    if (dice < 2) model.plan = { ...plan, history: plan.history > 0 ? 0 : 1 };
     else if (dice < 4)
       model.plan = {
         ...plan,
@@ -276,15 +329,8 @@ class Run {
     else if (model.room > 0) this.#send(add(BigInt(model.room)), model.add(model.room, false));
   }
 
-  /** Raises or lowers it, turns it off, or leaves it to the requests. */
   #changeHistory(): void {
-    const [random, model] = [this.#random, this.#model];
-    const isBilled = random.chance(0.6);
-    // Without a ledger, a hold can outlast a history of one day.
-    // Requests that bring their own history start a new window in each zone.
-    const history = random.pick(isBilled ? [1, 3] : this.#changesZone ? [0] : [0, 2]);
-    if (!this.#hasCaps) for (const [id, { plan }] of model.holds) if (!plan.isBilled) this.#void(id);
-    model.plan = { ...model.plan, history, isBilled, isBlocked: false };
+    this.#model.plan = { ...this.#model.plan, history: this.#random.pick([0, 0, 1, 1, 3]), isBlocked: false };
   }
 
   /** Only a node without the policy accepts a fixed TTL. */
@@ -299,26 +345,25 @@ class Run {
   #lower(): void {
     const [random, model] = [this.#random, this.#model];
     const [dice, amount] = [random.below(20), 1 + random.below(90)];
-    if (dice < 12) {
-      model.refund(amount);
-      this.#send(add(BigInt(-amount)), 'counted');
-    } else if (dice < 19) {
+    if (dice < 12) this.#refund(amount);
+    else if (dice < 19) {
       const set = { type: 'set', total: 0n, expiry: this.#expiry, only: [] } as const;
       const [operation, hasPolicy] = [random.pick([DELETE, set]), random.chance(0.5)];
-      if (hasPolicy) model.label();
       model.reset(operation === DELETE);
       this.#send(operation, 'counted', { hasPolicy });
     } else {
       model.erase();
-      this.#send(ERASE, 'counted');
+      this.#send({ ...ERASE, author: { token: null, note: null } }, 'counted');
+      // A listing can't tell which came first within one millisecond.
+      model.now += HOUR;
     }
   }
 
   /** A commit can't tell that `history` or the billing unit was changed back, or that its hold shared its room with one from before a change. */
   #excuseChanges(): void {
     const { holds, plan, now } = this.#model;
-    const billed = [...holds].filter(([, one]) => one.plan.isBilled && now < one.ends);
-    const isCurrent = (one: Hold) => plan.isBilled && one.plan.unit === plan.unit;
+    const billed = [...holds].filter(([, one]) => one.plan.history > 0 && now < one.ends);
+    const isCurrent = (one: Hold) => plan.history > 0 && one.plan.unit === plan.unit;
     const isMixed = new Set(billed.map(([, one]) => one.plan.unit)).size > 1;
     for (const [id, one] of billed)
       if (!isCurrent(one)) this.#outdated.add(id);
@@ -329,7 +374,11 @@ class Run {
     for (const id of this.#model.holds.keys()) this.#excused.add(id);
   }
 
-  #send(requested: BatchedOperation, expected: string, { isSoft = false, hasPolicy = true } = {}): void {
+  #send(
+    requested: BatchedOperation,
+    expected: string,
+    { isSoft = false, hasPolicy = true } = {},
+  ): OperationResult {
     const { now, plan } = this.#model;
     const policy = hasPolicy ? policyOf(plan, this.#expiry, isSoft) : undefined;
     const operation = resolved({ ...requested, policy }, '', now);
@@ -347,6 +396,35 @@ class Run {
     }
     this.#state = decodeState(encodeState(state));
     must('encoding', () => deepStrictEqual(this.#state, state));
+    for (const { id, content } of rowsAbove(state.entries, '', null)) this.#entries.set(id, content);
+    return result;
+  }
+
+  #compareGrants(): void {
+    const { now, grants, credits } = this.#model;
+    const entries = [...this.#entries.values()].map(decodeContent);
+    const erase = entries.find((one) => one.type === 'activity');
+    const value = visibleValue(this.#state, now);
+    const listed = creditsJson({
+      type: 'entries',
+      entries,
+      value,
+      time: now,
+      next: null,
+      erase,
+      isFirst: true,
+    });
+    equal(Number(listed.left), credits);
+    const actual = listed.grants
+      .filter(({ expires }) => expires === null || now < Date.parse(expires) + 35 * LENGTHS.day)
+      .map(({ id, used, expired, revoked, left }) => `${id}: ${used}/${expired}/${revoked}/${left}`);
+    const expected = [...grants].map(([id, one]) => {
+      const [unused, taken] = [unusedIn(one), one.amount - one.used - unusedIn(one)];
+      if (one.used > 0 && 0 < taken && unused > 0)
+        this.#seen.add('a grant that is partly used and partly revoked');
+      return `${id}: ${one.used}/${now < one.expires ? `0/${taken}/${unused}` : `${unused}/${taken}/0`}`;
+    });
+    deepStrictEqual(actual.sort(), expected.sort());
   }
 
   /** A period that was cut shares its name with the next one. */
@@ -354,13 +432,12 @@ class Run {
     const model = this.#model;
     const actual = usageOf(this.#state, model.now).map((row) => {
       const { calendar, end, plan, included, credited, over, held } = row;
-      return `${calendar.split('/', 2).join('/')} ${end}: ${plan} ${included}/${credited}/${over}, ${held} held`;
+      const { unit, anchor, isInstant } = partsOf(calendar);
+      return `${unit}/${isInstant ? anchor % LENGTHS.week : anchor} ${end}: ${plan} ${included}/${credited}/${over}, ${held} held`;
     });
     const expected = model.periods.flatMap((period) => {
-      // A report bills a row whose plan is undefined under the current plan.
-      const plan = period.hasLedger || model.linesAlongside(period).length > 0 ? null : undefined;
-      const total = { included: period.included + period.waived, credited: 0, over: 0 };
-      const lines = period.lines.size > 0 ? [...period.lines] : [[plan, total] as const];
+      const total = { included: period.total, credited: 0, over: 0 };
+      const lines = period.lines.size > 0 ? [...period.lines] : [[null, total] as const];
       return lines.map(([plan, { included, credited, over }], at) => {
         const held = at === lines.length - 1 ? model.heldIn(period) : 0;
         return `${nameOf(period)}: ${plan} ${included}/${credited}/${over}, ${held} held`;

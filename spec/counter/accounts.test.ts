@@ -11,12 +11,11 @@ import { type BatchedOperation, resolved } from '../../src/counter/operation.ts'
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { ERASE } from '../../src/counter/ops/erase.ts';
 import type { GrantCredits } from '../../src/counter/ops/grant.ts';
-import { REVOKE } from '../../src/counter/ops/revoke.ts';
 import { deadAt, valueIn, zero } from '../../src/counter/register/state.ts';
 import { decodeState, encodeState } from '../../src/counter/register/state-format.ts';
 import type { OperationResult } from '../../src/counter/result.ts';
 import { valueAt } from '../../src/counter/value.ts';
-import { MAX_CREDIT_EXPIRIES, MAX_LINES } from '../../src/limits.ts';
+import { MAX_GRANTS, MAX_LINES, REFUNDABLE_RUNS, UNLIMITED } from '../../src/limits.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
 import { FakeRows, keyed, runOn } from './batches.ts';
 import { add, commit, hold, resize } from './operations.ts';
@@ -64,11 +63,11 @@ class Customer {
   }
 
   grant(id: string, amount: number, expires: GrantCredits['expires'] = NO_EXPIRY): OperationResult {
-    return this.send(withKey({ type: 'grant', amount: BigInt(amount), expires }, grantKey(id)));
+    return this.send(withKey({ type: 'grant', id, amount: BigInt(amount), expires }, grantKey(id)));
   }
 
-  revoke(id: string) {
-    return this.send(withKey(REVOKE, grantKey(id))).grant?.revoked;
+  revoke(id: string, total = UNLIMITED) {
+    return this.send(withKey({ type: 'revoke', id, total }, grantKey(id))).grant?.taken;
   }
 
   /** Each line as `plan included/credited/over`. */
@@ -143,7 +142,7 @@ test('a refund in the next period is on its line', (t) => {
   customer.add(1_000);
   customer.at('2030-02-01T01:00Z').add(-400);
   customer.add(500);
-  t.deepEqual(customer.lines, ['basic 1000/0/0', 'basic 500/0/-400']);
+  t.deepEqual(customer.lines, ['basic 1000/0/0', 'basic 100/0/0']);
 });
 
 test('a negative hold is committed to the open period', (t) => {
@@ -151,22 +150,22 @@ test('a negative hold is committed to the open period', (t) => {
   customer.add(50);
   customer.send(hold('h', -20n));
   customer.at('2030-02-01T00:00:10Z').send(commit('h'));
-  t.deepEqual(customer.lines, ['free 50/0/0', 'free 0/0/-20']);
+  t.deepEqual(customer.lines, ['free 50/0/0', 'free -20/0/0']);
 });
 
 for (const [steps, line, left] of [
   [[800, 'reset', -300], 'pro 500/0/0', 1_350],
-  [[800, 'reset', -900], 'pro 0/0/-100', 1_950],
-  [[1_030, 'reset', -40], 'pro 990/0/0', 1_090],
-  [[1_020, 'reset', 300, -20], 'pro 1300/0/0', 770],
-  [[1_020, 'reset', 1_010, 'reset', -40], 'pro 1990/0/0', 1_090],
-  // Using what a refund has freed undoes it.
-  [[800, 'reset', -300, 1_350], 'pro 1800/0/50', 0],
-  [[800, 'reset', -900, 1_050, 'reset', 1_900], 'pro 2800/0/50', 0],
-  [[1_050, 'reset', -20, 1_070], 'pro 2000/0/100', 0],
+  [[800, -900], 'pro -100/0/0', 1_150],
+  [[1_030, -40], 'pro 990/0/0', 60],
+  [[1_020, 'reset', 300, -20], 'pro 1280/0/20', 750],
+  // A reset doesn't free the overage.
+  [[1_050, 'reset'], 'pro 1000/0/50', 1_000],
+  [[1_050, 'reset', 'reset', 1_000], 'pro 2000/0/50', 0],
+  // Nor does it take away what a refund has freed.
+  [[800, 'reset', -300, 'reset', 1_350], 'pro 1800/0/50', 0],
 ] as const)
   for (const refund of ['an addition', 'a hold'])
-    test(`a refund by ${refund} follows the lines: ${steps.join(', ')}`, (t) => {
+    test(`a refund by ${refund} undoes the latest charges: ${steps.join(', ')}`, (t) => {
       const customer = new Customer();
       customer.assign({ plan: 'pro' });
       for (const step of steps)
@@ -203,26 +202,25 @@ test('a refund after a reset puts nothing over on a plan without overage', (t) =
   t.deepEqual([customer.lines, customer.left], [['free 200/5/0'], 0]);
 });
 
-test('a refund that names no plan follows the lines after a reset', (t) => {
-  const limit = 'expire: never, limit: 1000/month';
-  const customer = new Customer(`${limit}, history: 3`);
-  customer.add(800);
-  customer.send(DELETE);
-  customer.policy = policyWith(limit);
-  customer.add(-300);
-  t.deepEqual(customer.lines, ['default 500/0/0']);
-  customer.send(hold('h', -600n));
-  customer.send(commit('h'));
-  t.deepEqual([customer.lines, customer.left], [['default 0/0/-100'], 1_000]);
+test('a refund goes back to the plan, the column and the grant that paid', (t) => {
+  const customer = new Customer();
+  customer.grant('soon', 30, customer.now + DAY);
+  customer.grant('late', 30);
+  customer.add(110);
+  customer.assign({ plan: 'prepaid' });
+  customer.add(40);
+  customer.add(-55);
+  t.deepEqual(customer.lines, ['free 95/0/0', 'prepaid 0/0/0']);
+  t.is(customer.at('2030-01-20').left, 30);
 });
 
-test('a refund pays nothing for usage from before its period had lines', (t) => {
-  const limits = 'expire: never, history: 3, limit: [100/day, 1000/month]';
-  const customer = new Customer(`${limits}, bill: day`);
-  customer.add(30);
-  customer.policy = policyWith(limits);
-  customer.add(-20);
-  t.is(customer.lines.at(-1), 'default -20/0/0');
+test('a refund undoes all of the latest charge, however many grants paid for it', (t) => {
+  const customer = new Customer('expire: never, history: 3, limit: 0/month');
+  const grants = 2 * REFUNDABLE_RUNS;
+  for (let at = 0; at < grants; at += 1) customer.grant(`${at}`, 1);
+  customer.add(grants);
+  customer.add(-grants);
+  t.deepEqual([customer.lines, customer.left], [['default 0/0/0'], grants]);
 });
 
 for (const history of ['history: 3,', ''])
@@ -268,18 +266,44 @@ test("a grant's ID counts once, and its revocation too", (t) => {
   t.like(customer.at('2030-12-01').grant('a', 10, customer.now + DAY), { grant: { expires: NO_EXPIRY } });
   t.is(customer.grant('a', 11).type, 'grant mismatch');
   t.deepEqual([customer.revoke('a'), customer.revoke('a'), customer.revoke('c')], [10n, 10n, 0n]);
-  t.is(customer.grant('c', 10).type, 'grant revoked');
+  t.like(customer.grant('c', 10), { type: 'counted', grant: { taken: 10n } });
   t.is(customer.grant('d', 10, customer.now).type, 'grant expired');
   t.is(customer.left, 110);
 });
 
-test('one expiry too many is rejected', (t) => {
-  const customer = new Customer();
-  for (let day = 1; day <= MAX_CREDIT_EXPIRIES; day += 1)
-    customer.grant(`${day}`, 1, customer.now + day * DAY);
-  t.is(customer.grant('new', 1).type, 'too many expiries');
-  t.is(customer.grant('same', 1, customer.now + DAY).type, 'counted');
-  t.is(customer.at('2030-01-16').grant('new', 1).type, 'counted');
+test('a revocation is a total, and takes only what is left of its own grant', (t) => {
+  const customer = new Customer('expire: never, history: 3, limit: 0/month');
+  customer.grant('a', 1_000);
+  customer.grant('b', 5_000);
+  t.deepEqual(
+    [300n, 100n, 300n, 400n].map((total) => customer.revoke('a', total)),
+    [300n, 300n, 300n, 400n],
+  );
+  customer.add(599);
+  t.deepEqual([customer.revoke('a'), customer.left], [401n, 5_000]);
+  customer.add(-599);
+  t.is(customer.left, 5_000, 'a refund brings back nothing that was revoked');
+  t.is(customer.revoke('a'), 1_000n);
+});
+
+test('a revocation can be repeated after an import has undone it', (t) => {
+  const customer = new Customer('expire: never, history: 3, limit: 0/month');
+  customer.grant('a', 1_000);
+  customer.add(100);
+  const value = valueIn(customer.state);
+  customer.revoke('a');
+  customer.send({ type: 'restore', value, overwrite: true });
+  t.deepEqual([customer.left, customer.revoke('a'), customer.left], [900, 900n, 0]);
+});
+
+test('one grant too many is rejected, until another is spent or has expired', (t) => {
+  const customer = new Customer('expire: never, history: 3, limit: 0/month');
+  for (let day = 1; day <= MAX_GRANTS; day += 1) customer.grant(`${day}`, 1, customer.now + day * DAY);
+  t.is(customer.grant('x', 1).type, 'too many grants');
+  t.is(customer.at('2030-01-16').grant('x', 1).type, 'counted');
+  t.is(customer.grant('y', 1).type, 'too many grants');
+  customer.add(1);
+  t.is(customer.grant('y', 1).type, 'counted');
 });
 
 test('a hold can use credits that expire while it is live, and nothing else can', (t) => {
@@ -292,8 +316,7 @@ test('a hold can use credits that expire while it is live, and nothing else can'
   customer.add(0);
   customer.send(commit('h'));
   t.deepEqual(customer.lines, ['prepaid 0/30/0']);
-  customer.add(0);
-  t.is(customer.state.credits, undefined);
+  t.is(customer.left, 0);
 });
 
 test('a write in the next period leaves the credits that a hold needs to stay within the overage', (t) => {
@@ -353,12 +376,12 @@ test('neither a TTL nor a purge removes credits', (t) => {
 });
 
 test('the cap on closed periods drops none with lines', (t) => {
-  const customer = new Customer('expire: never, history: 36, bill: hour, limit: [10/hour, 1000/day]');
-  for (let hour = 0; hour < 5 * 24; hour += 1, customer.now += HOUR) {
+  const customer = new Customer('expire: never, history: 36, limit: [10/hour, 1000/day]');
+  for (let hour = 0; hour < 30 * 24; hour += 3, customer.now += 3 * HOUR) {
     customer.send(hold(`${hour}`, 1n));
     customer.send(commit(`${hour}`));
   }
-  t.true(customer.lines.filter((line) => line.startsWith('default')).length >= 63);
+  t.is(customer.lines.filter((line) => line.startsWith('default')).length, 30);
 });
 
 test('plans beyond MAX_LINES share the last line, which is reported', (t) => {
@@ -378,28 +401,43 @@ function withoutLedgers(state: Customer['state']): Customer['state'] {
   return { ...state, meters: state.meters.map(({ ledger: _, ...meter }) => meter) };
 }
 
-for (const change of ['assignment', 'delete', 'commit'])
-  test(`imported periods without lines get the plan that was in effect before the next ${change}`, (t) => {
-    const customer = new Customer();
-    customer.assign({ plan: 'basic' });
-    customer.add(700);
-    customer.at('2030-01-31T23:59:30Z').send(hold('h', 5n));
-    customer.state = withoutLedgers(customer.state);
-    t.deepEqual(customer.lines, ['undefined 700/0/0']);
-    customer.at('2030-02-01T00:00:10Z');
-    if (change === 'assignment') customer.assign({ plan: 'free' });
-    if (change === 'delete') customer.send(DELETE);
-    customer.send(commit('h'));
-    t.deepEqual(customer.lines, ['basic 705/0/0']);
-  });
-
-test('once history is turned on, adding 0 keeps the open period', (t) => {
+test('usage from before history counts against the allowance, and is on no line', (t) => {
   const customer = new Customer(`expire: 1s, ${WITHOUT_OVERAGE}`);
   customer.add(50);
-  t.like(usageOf(customer.state, customer.now), [{ isRetained: false }]);
+  customer.send(hold('h', 20n));
   customer.policy = policyWith(`expire: 1s, history: 3, ${PLANS}`);
-  customer.add(0);
-  t.deepEqual([customer.at('2030-02-02').lines, customer.periods], [['free 50/0/0'], ['01-01T00..02-01T00']]);
+  customer.add(5);
+  customer.send(commit('h'));
+  t.is(customer.left, 25);
+  t.deepEqual([customer.at('2030-02-02').lines, customer.periods], [['free 5/0/0'], ['01-01T00..02-01T00']]);
+});
+
+test('usage after history is turned off is on no line either', (t) => {
+  const customer = new Customer();
+  customer.add(10);
+  customer.policy = policyWith(`expire: never, ${WITHOUT_OVERAGE}`);
+  customer.add(30);
+  t.deepEqual([customer.lines, customer.left], [['free 10/0/0'], 60]);
+});
+
+test('an anchor that gives the same end continues the open period, and any other starts one', (t) => {
+  const customer = new Customer().at('2030-01-15T18:30Z');
+  for (const [anchor, verdict] of [
+    ['2030-01-15T18:30:00Z', 'counted'],
+    ['2029-11-15T18:30:00Z', 'out of bounds'],
+    ['2031-03-15T18:30:00Z', 'out of bounds'],
+    ['2030-01-15T18:00:00Z', 'counted'],
+  ]) {
+    customer.assign({ anchor });
+    t.is(customer.add(100), verdict as string, anchor);
+  }
+});
+
+test('months count from the anchor itself, in UTC', (t) => {
+  const customer = new Customer();
+  customer.assign({ anchor: '2030-01-31T18:30:00Z', zone: 'Asia/Tokyo' });
+  for (const time of ['2030-02-01', '2030-03-01', '2030-04-01']) customer.at(time).add(1);
+  t.deepEqual(customer.periods, ['01-31T18..02-28T18', '02-28T18..03-31T18', '03-31T18..04-30T18']);
 });
 
 test('a backup has lines and credits', (t) => {
@@ -424,46 +462,6 @@ test('a line costs at most 16 bytes per period, and its label is stored once', (
   t.true(after - before <= 16 * 30 + 'enterprise'.length);
 });
 
-test('a write that names no plan is on one line, even if a change of the billing unit has left two open', (t) => {
-  const limits = 'expire: never, limit: [100/day, 1000/month]';
-  const customer = new Customer(`${limits}, history: 3`);
-  customer.add(30);
-  customer.policy = policyWith(`${limits}, history: 3, bill: day`);
-  customer.add(5);
-  customer.policy = policyWith(limits);
-  customer.add(7);
-  t.deepEqual(customer.lines, ['default 12/0/0', 'default 30/0/0']);
-  t.is(customer.left, 58);
-  customer.send(hold('refund', -3n));
-  customer.send(commit('refund'));
-  t.deepEqual(customer.lines, ['default 9/0/0', 'default 30/0/0']);
-});
-
-test('turning history on again with another billing unit bills nothing twice', (t) => {
-  const limits = 'expire: never, limit: [100/day, 1000/month]';
-  const customer = new Customer(`${limits}, history: 3`);
-  customer.add(10);
-  customer.at('2030-01-16').policy = policyWith(limits);
-  customer.add(20);
-  const expected = ['null 10/0/0', 'null 20/0/0', 'default 30/0/0'];
-  t.deepEqual(customer.lines, expected, "a report must not give the day today's plan");
-  customer.policy = policyWith(`${limits}, history: 3, bill: day`);
-  customer.add(1);
-  t.deepEqual(customer.lines, expected.with(1, 'default 1/0/0'));
-  t.is(customer.left, 79);
-});
-
-test('turning history on again bills the usage that is on no line yet', (t) => {
-  const limits = 'expire: never, limit: [100/day, 1000/month]';
-  const customer = new Customer(`${limits}, history: 3`);
-  customer.add(10);
-  customer.at('2030-02-01').policy = policyWith(limits);
-  customer.add(20);
-  customer.policy = policyWith(`${limits}, history: 3, bill: day`);
-  customer.add(1);
-  t.deepEqual(customer.lines, ['default 10/0/0', 'default 21/0/0', 'null 21/0/0']);
-});
-
 test('a write under a longer history extends the closed periods, and one under a shorter history leaves them', (t) => {
   const withHistory = (periods: number) => policyWith(`expire: never, history: ${periods}, ${PLANS}`);
   const customer = new Customer();
@@ -475,43 +473,6 @@ test('a write under a longer history extends the closed periods, and one under a
   customer.add(0);
   t.deepEqual(customer.at('2030-12-31').lines, ['free 10/0/0']);
   t.deepEqual(customer.at('2031-03-01').lines, []);
-});
-
-test("turning history on again leaves out no more than the old unit's lines have", (t) => {
-  const limits = 'expire: never, limit: [900/week, 9000/month]';
-  const customer = new Customer(`${limits}, history: 12, bill: week`).at('2030-01-29');
-  customer.add(1);
-  customer.at('2030-02-02').policy = policyWith(limits);
-  customer.add(100);
-  customer.at('2030-02-15').add(700);
-  customer.policy = policyWith(`${limits}, history: 12`);
-  customer.add(1);
-  // Nothing records how much of the week's 101 was in February.
-  t.deepEqual(customer.lines, ['null 1/0/0', 'default 101/0/0', 'null 701/0/0', 'default 700/0/0']);
-});
-
-test("a commit beyond its hold bills nothing twice after the hold's policy is removed", (t) => {
-  const limits = 'expire: never, history: 3, limit: [100/day, 1000/month]';
-  const customer = new Customer(limits).at('2030-01-15T23:00Z');
-  customer.add(10);
-  customer.policy = policyWith(`${limits}, bill: day`);
-  customer.send(hold('job', 1n, { ttl: DAY }));
-  customer.at('2030-01-16').policy = policyWith('expire: never, limit: [1000/month, 100/day]');
-  customer.add(20);
-  customer.policy = undefined;
-  customer.send(commit('job', 3n));
-  t.deepEqual(customer.lines, ['default 1/0/0', 'default 2/0/0', 'default 30/0/0']);
-});
-
-test('turning history on again bills all usage of a new cycle of the same unit', (t) => {
-  const limits = 'expire: never, limit: 1000/month';
-  const customer = new Customer(`${limits}, history: 3`);
-  customer.add(10);
-  customer.policy = policyWith(`${limits}, anchor: 10`);
-  customer.add(20);
-  customer.policy = policyWith(`${limits}, anchor: 10, history: 3`);
-  customer.add(1);
-  t.deepEqual(customer.lines, ['default 10/0/0', 'default 21/0/0']);
 });
 
 test("a final row that overlaps another unit's lines gets no plan later", (t) => {
@@ -538,17 +499,6 @@ test('a hold that outlives a fixed TTL can still use the credits that it was pla
   Object.assign(customer, { policy, now: now + 2 * HOUR });
   t.like(customer.send(commit('job')), { type: 'counted', value: { total: 130n } });
   t.deepEqual(customer.lines, ['free 100/30/0']);
-});
-
-test('after history is turned off, a hold goes to the last line, like an addition', (t) => {
-  const customer = new Customer();
-  customer.add(10);
-  customer.assign({ plan: 'pro' });
-  customer.add(20);
-  customer.policy = policyWith(`expire: never, ${WITHOUT_OVERAGE}`);
-  customer.send(hold('job', 500n));
-  customer.send(commit('job'));
-  t.deepEqual(customer.lines, ['free 10/0/0', 'pro 520/0/0']);
 });
 
 test('a hold that outlives a fixed TTL still reserves its credits', (t) => {
@@ -597,7 +547,7 @@ test('a hold from before the policy reserves its credits after a fixed TTL, alth
 });
 
 test('after a fixed TTL, a stored response leaves out the credits that a hold reserves', (t) => {
-  const customer = new Customer('expire: never, history: 3, bill: day, limit: [0/day, 1000/month]');
+  const customer = new Customer('expire: never, history: 3, limit: 0/day');
   customer.add(0);
   customer.grant('gift', 80);
   customer.send(hold('job', 50n, { ttl: DAY }));
@@ -607,36 +557,11 @@ test('after a fixed TTL, a stored response leaves out the credits that a hold re
   t.is(remainingIn(quotasOf(bounds, value, customer.now)[0] as Quota), 30n);
 });
 
-test('after a fixed TTL, a hold in the periods of two billing units reserves its credits once', (t) => {
-  const customer = new Customer('expire: never, history: 3, bill: day, limit: [0/day, 1000/month]');
-  customer.add(0);
-  customer.grant('gift', 81);
-  customer.send(hold('before', 1n, { ttl: DAY }));
-  expireWithoutPolicy(customer);
-  customer.send(hold('after', 10n));
-  customer.policy = policyWith('expire: never, history: 3, bill: month, limit: [1000/day, 0/month]');
-  t.deepEqual([customer.add(71), customer.add(70)], ['out of bounds', 'counted']);
-});
-
-test('a hold that grows into a period with lines goes to the last one, even if it names no plan', (t) => {
-  const withoutHistory = `expire: never, ${WITHOUT_OVERAGE}`;
-  const customer = new Customer(withoutHistory);
-  customer.send(hold('job', 5n));
-  customer.policy = policyWith(`expire: never, history: 3, ${PLANS}`);
-  customer.add(10);
-  customer.assign({ plan: 'pro' });
-  customer.add(20);
-  customer.policy = policyWith(withoutHistory);
-  customer.send(resize('job', 50n, 1));
-  customer.send(commit('job'));
-  t.deepEqual(customer.lines, ['free 10/0/0', 'pro 70/0/0']);
-});
-
 test('a hold in the periods of two billing units reserves its credits once', (t) => {
-  const customer = new Customer('expire: never, history: 3, bill: day, limit: [0/day, 1000/month]');
+  const customer = new Customer('expire: never, history: 3, limit: [1000/day, 0/month]');
   customer.grant('gift', 80);
   customer.send(hold('job', 10n));
-  customer.policy = policyWith('expire: never, history: 3, bill: month, limit: [1000/day, 0/month]');
+  customer.policy = policyWith('expire: never, history: 3, limit: 0/day');
   t.deepEqual([customer.add(71), customer.add(70)], ['out of bounds', 'counted']);
 });
 
@@ -651,61 +576,13 @@ test("a higher overage in the next period doesn't cost an earlier hold its credi
   t.deepEqual(customer.lines, ['default 0/60/0', 'default 0/20/50']);
 });
 
-test('a hold from before history is included, even if its window has ended and the next one is full', (t) => {
-  const customer = new Customer('expire: never, limit: 100/month').at('2030-01-31T23:00Z');
-  customer.send(hold('job', 60n, { ttl: DAY }));
-  customer.policy = policyWith('expire: never, history: 3, limit: 100/month, overage: 50');
-  customer.at('2030-02-01T01:00Z').add(90);
-  customer.send(commit('job', 65n));
-  t.deepEqual([customer.lines, customer.left], [['default 155/0/0'], 55]);
-});
-
-test('a hold from before history is never over, even if the credits that later writes left it have expired', (t) => {
-  const customer = new Customer('expire: never, limit: 100/month');
-  customer.send(hold('job', 60n, { ttl: DAY }));
-  customer.policy = policyWith('expire: never, history: 3, limit: 100/month');
-  customer.grant('brief', 40, customer.now + HOUR);
-  customer.grant('lasting', 20);
-  t.is(customer.add(100), 'counted');
-  customer.now += 2 * HOUR;
-  customer.send(commit('job'));
-  t.deepEqual(customer.lines, ['default 140/20/0']);
-});
-
-test("a hold from before history is never over, and leaves a later period's hold its credits", (t) => {
-  const customer = new Customer('expire: never, limit: 100/month').at('2030-01-31T23:00Z');
-  customer.send(hold('january', 60n, { ttl: DAY }));
-  customer.policy = policyWith('expire: never, history: 3, limit: 100/month');
-  for (const id of ['kept', 'refunded']) customer.grant(id, 40);
-  customer.add(100);
-  customer.at('2030-02-01T01:00Z').add(100);
-  customer.send(hold('february', 20n));
-  customer.revoke('refunded');
-  for (const id of ['january', 'february']) customer.send(commit(id));
-  t.deepEqual(customer.lines, ['default 140/20/0', 'default 100/20/0']);
-});
-
-test('a hold stays within its overage after a write in another billing unit has used its credits', (t) => {
-  const customer = new Customer(
-    'expire: never, history: 3, bill: day, limit: [0/day, 100/month], overage: 10',
-  );
-  customer.grant('gift', 40);
-  customer.send(hold('job', 50n));
-  customer.policy = policyWith(
-    'expire: never, history: 3, bill: month, limit: [1000/day, 100/month], overage: 50',
-  );
-  t.is(customer.add(140), 'counted');
-  customer.send(commit('job'));
-  t.deepEqual(customer.lines.toSorted(), ['default 100/40/0', 'default 40/0/10']);
-});
-
 test('a hold stays within its overage after history is turned off and the limit is raised', (t) => {
   const customer = new Customer('expire: never, history: 3, limit: 100/month');
   customer.send(hold('job', 60n));
   customer.policy = policyWith('expire: never, limit: 1000/month');
   customer.add(500);
   customer.send(commit('job'));
-  t.deepEqual(customer.lines, ['default 560/0/0']);
+  t.deepEqual(customer.lines, ['default 60/0/0']);
 });
 
 test('a hold from after a change of the billing unit is never free', (t) => {
@@ -719,19 +596,6 @@ test('a hold from after a change of the billing unit is never free', (t) => {
   t.deepEqual(customer.lines.toSorted(), ['default 0/0/100', 'default 1/0/0']);
 });
 
-test('an earlier billing unit sets no credits aside, even if it is never without holds', (t) => {
-  const customer = new Customer('expire: never, history: 3, limit: 100/year').at('2030-01-31T22:00Z');
-  customer.send(hold('old', 1n));
-  customer.policy = policyWith('expire: never, history: 3, bill: month, limit: [100/month, 1000/year]');
-  customer.add(100);
-  customer.grant('gift', 101);
-  customer.send(hold('january', 100n, { ttl: DAY }));
-  customer.send(commit('old'));
-  customer.at('2030-02-01T01:00Z').send(hold('february', 80n));
-  for (const id of ['january', 'february']) customer.send(commit(id));
-  t.deepEqual(customer.lines.toSorted(), ['default 0/1/0', 'default 100/100/0', 'default 80/0/0']);
-});
-
 test("a negative hold after a downgrade doesn't cost an earlier hold its credits", (t) => {
   const prepaid = 'expire: never, history: 3, limit: 0/month';
   const customer = new Customer(prepaid).at('2030-01-31T23:00Z');
@@ -743,14 +607,6 @@ test("a negative hold after a downgrade doesn't cost an earlier hold its credits
   t.is(customer.send(hold('refund', -1n)).type, 'counted');
   for (const id of ['january', 'february']) customer.send(commit(id));
   t.deepEqual(customer.lines, ['default 0/60/0', 'default 0/20/50']);
-});
-
-test('a hold that only soft mode admitted is over, even across a change of history', (t) => {
-  const customer = new Customer('expire: never, mode: soft, limit: 100/month');
-  customer.send(hold('job', 130n));
-  customer.policy = policyWith('expire: never, mode: soft, history: 3, limit: 100/month');
-  customer.send(commit('job'));
-  t.deepEqual(customer.lines, ['default 100/0/30']);
 });
 
 for (const [when, early] of [
@@ -768,19 +624,27 @@ for (const [when, early] of [
     customer.policy = policyWith(`expire: never, history: 3, ${PLANS}`);
     const verdicts = [customer.add(100 - early), customer.add(1), customer.at('2030-02-02').add(1)];
     t.deepEqual(verdicts, ['counted', 'out of bounds', 'out of bounds']);
-    t.deepEqual(customer.lines, ['free 100/0/0']);
+    t.deepEqual(customer.lines, [`free ${100 - early}/0/0`]);
     t.deepEqual(customer.periods, [`01-31T${early > 0 ? 16 : 15}..03-01T00`]);
   });
 
 test('a period that is no longer of the billing unit sets no credits aside for new holds', (t) => {
-  const customer = new Customer('expire: never, history: 3, limit: 0/month, overage: 10');
+  const customer = new Customer('expire: never, history: 3, limit: 0/day, overage: 10').at(
+    '2030-01-31T23:00Z',
+  );
   customer.send(hold('first', 10n));
   customer.send(commit('first'));
-  customer.policy = policyWith(
-    'expire: never, history: 3, bill: day, limit: [0/day, 900/month], overage: 50',
-  );
+  customer.policy = policyWith('expire: never, history: 3, limit: [900/day, 0/month], overage: 50');
   customer.grant('gift', 40);
-  customer.at('2030-01-15T23:00Z').send(hold('job', 40n, { ttl: DAY }));
-  customer.at('2030-01-16T01:00Z').add(30);
-  t.deepEqual(customer.lines, ['default 0/0/0', 'default 0/30/0', 'default 0/0/10']);
+  customer.send(hold('job', 40n, { ttl: DAY }));
+  customer.at('2030-02-01T01:00Z').add(30);
+  t.is(customer.lines.at(-1), 'default 0/30/0');
+});
+
+test('a hold that only soft mode admitted is over, even after history is turned off', (t) => {
+  const customer = new Customer('expire: never, mode: soft, history: 3, limit: 100/month');
+  customer.send(hold('job', 130n));
+  customer.policy = policyWith('expire: never, mode: soft, limit: 100/month');
+  customer.send(commit('job'));
+  t.deepEqual(customer.lines, ['default 100/0/30']);
 });

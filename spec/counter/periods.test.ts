@@ -64,7 +64,7 @@ test('a period closes without a write, becomes final, and is dropped with its ab
   const customer = new Customer();
   customer.run(JAN + DAY, { ...charge(7n, JAN), expiry: { type: 'idle', time: 1_000 } });
   t.like(usageOf(customer.state, FEB), [{ start: JAN, end: FEB, used: 7n, isOpen: false, isFinal: false }]);
-  const dropped = FEB + 12 * 31 * DAY;
+  const dropped = FEB + FINAL_AFTER_MS + 12 * 31 * DAY;
   t.like(usageOf(customer.state, dropped - 1), [{ used: 7n, isFinal: true }]);
   t.deepEqual(customer.rows(dropped), []);
   t.is(deadAt(customer.state), dropped + PURGE_DELAY_MS);
@@ -98,15 +98,14 @@ test("a proposer whose clock is behind doesn't reopen a period", (t) => {
   ]);
 });
 
-test('a set and a fixed TTL close the period early, and only an erase removes it', (t) => {
+test("a fixed TTL closes the period early, but a set doesn't, and only an erase removes it", (t) => {
   const customer = new Customer();
   customer.run(JAN, charge(100n, JAN), RESET, charge(3n, JAN));
   customer.run(JAN, expireIn(HOUR));
-  t.like(customer.add(JAN, 1n), [{ type: 'fixed ttl' }]);
-  t.true((deadAt(customer.state) as number) > MAR);
+  customer.add(JAN + 2 * HOUR, 1n);
   t.deepEqual(customer.rows(MAR), [
-    [JAN, FEB, 100n],
-    [JAN, FEB, 3n],
+    [JAN, FEB, 103n],
+    [JAN, FEB, 1n],
   ]);
   customer.run(MAR, DELETE);
   t.is(customer.rows(MAR).length, 2);
@@ -143,52 +142,17 @@ test('many sets in one period lose no usage, and push out no earlier period', (t
     [JAN, FEB, MAR].map((from) => customer.billed(from, MAR)),
     [99n, 145n, 70n],
   );
-  t.is(customer.rows(MAR).length, MAX_CLOSED_PERIODS);
+  t.is(customer.rows(MAR).length, 3);
 });
 
-test('sets that each leave a live hold push out no period, and one hold too many is rejected', (t) => {
-  const customer = new Customer();
-  const bounds = { limits: charge(0n, FEB).limits, ttl: HOUR };
-  const ids = Array.from({ length: MAX_CLOSED_PERIODS }, (_, id) => `${id}`);
-  customer.add(JAN, 99n);
-  for (const id of ids)
-    for (const write of [charge(1n, FEB), hold(id, 2n, bounds), RESET]) customer.run(FEB, write);
-  t.is(customer.billed(JAN, FEB), 99n);
-  t.like(customer.run(FEB, hold('new', 2n, bounds), resize('0', 3n, 1), hold('unmetered', 2n)), [
-    { type: 'too many holds' },
-    { type: 'too many holds', hold: { amount: 2n } },
-    { type: 'counted' },
-  ]);
-  t.like(customer.run(FEB, commit('0'), hold('new', 2n, bounds)), [{ type: 'counted' }, { type: 'counted' }]);
-  for (const id of [...ids.slice(1), 'new']) customer.run(FEB, commit(id));
-  t.deepEqual([customer.billed(JAN, MAR), customer.billed(FEB, MAR)], [99n, 64n + 65n * 2n]);
-  t.true(customer.rows(FEB).length <= MAX_CLOSED_PERIODS + 1);
-});
-
-test('the periods that a hold closes for lack of room count toward those with holds', (t) => {
-  const customer = new Customer();
-  const daily = charge(1n, FEB, 'day/1/UTC');
-  for (let id = 1; id < MAX_CLOSED_PERIODS; id += 1)
-    for (const write of [daily, hold(`${id}`, 1n, { limits: daily.limits }), RESET]) customer.run(FEB, write);
-  const results = [2, 6, 10].flatMap((first) => {
-    const limits = [0, 1, 2, 3].flatMap((at) => charge(0n, FEB, `month/${first + at}/UTC`).limits);
-    return customer.run(FEB, hold(`from ${first}`, 1n, { limits }));
-  });
-  customer.run(FEB, RESET);
-  t.is(customer.billed(FEB, FEB), 63n);
-  t.like(results, [{ type: 'counted' }, { type: 'counted' }, { type: 'too many holds' }]);
-  const refund = hold('refund', -1n, { limits: daily.limits });
-  t.like(customer.run(FEB, refund), [{ type: 'counted' }], 'a negative hold reserves nothing in a period');
-});
-
-test('after a fixed TTL ends, a commit still counts in the period of its hold, but not in the value', (t) => {
+test('after a fixed TTL ends, a commit still counts in the period of its hold', (t) => {
   const customer = new Customer();
   const bounds = { limits: charge(0n, JAN).limits, ttl: DAY };
   for (const write of [charge(1n, JAN), hold('job', 5n, bounds), expireIn(1_000)])
     customer.run(FEB - HOUR, write);
   const now = FEB + HOUR;
   t.like(usageOf(customer.state, now), [{ used: 1n, held: 5n, isFinal: false }]);
-  t.like(customer.run(now, commit('job')), [{ type: 'counted', value: { total: 0n, exists: false } }]);
+  t.like(customer.run(now, commit('job')), [{ type: 'counted', value: { total: 5n } }]);
   t.like(usageOf(customer.state, now), [{ used: 6n, held: 0n, isFinal: true }]);
 });
 

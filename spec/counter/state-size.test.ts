@@ -35,9 +35,10 @@ import {
   MAX_PLAN_NAME_BYTES,
   MAX_RECENT_ENTRIES_BYTES,
   MAX_STATE_BYTES,
-  MAX_STORED_EXPIRIES,
+  MAX_STORED_GRANTS,
   MAX_STORED_METERS,
   MAX_WINDOW_MS,
+  REFUNDABLE_RUNS,
   UNLIMITED,
 } from '../../src/limits.ts';
 import { MAX_OUTBOX_BYTES } from '../../src/transport/outbox.ts';
@@ -211,6 +212,7 @@ function planWith(number: number, anchor: number, unit: CalendarUnit = 'month'):
     unit,
     history: MAX_HISTORY,
     overage: UNLIMITED,
+    lowBalance: AMOUNT,
   };
   return withTerms(
     { ...UNBOUNDED, limits: [limit], expiry: { type: 'never' } },
@@ -218,7 +220,7 @@ function planWith(number: number, anchor: number, unit: CalendarUnit = 'month'):
   );
 }
 
-/** Each period of the retention has all lines, and each expiry has credits. No two lines have the same plan. */
+/** Each period of the retention has all lines, and the account has all grants. No two lines have the same plan. */
 function largestAccount(stored: FakeRows): CounterState {
   const line = (number: number) => ({
     plan: `${number}`.padEnd(MAX_PLAN_NAME_BYTES, 'x'),
@@ -234,7 +236,7 @@ function largestAccount(stored: FakeRows): CounterState {
   const meters = Array.from({ length: MAX_HISTORY + 1 }, (_, age): Meter => {
     const lines = Array.from({ length: MAX_LINES }, (_, at) => line(age * MAX_LINES + at));
     const shift = age * 28 * 86_400_000;
-    const ledger = { credited: AMOUNT, over: AMOUNT, allowance: AMOUNT, waived: 0n, lines };
+    const ledger = { overage: AMOUNT, allowance: AMOUNT, waived: 0n, lines };
     const history = { periods: MAX_HISTORY, status: age === 0 ? 'open' : 'ended' } as const;
     return {
       ...last,
@@ -244,15 +246,21 @@ function largestAccount(stored: FakeRows): CounterState {
       ledger,
     };
   });
-  const credits = Array.from({ length: MAX_STORED_EXPIRIES }, (_, at) => ({
+  const grants = Array.from({ length: MAX_STORED_GRANTS }, (_, at) => ({
     tag: 2 ** 52 + at,
     expires: last.ends + at * 86_400_000,
-    left: AMOUNT,
+    ...{ amount: AMOUNT, used: AMOUNT / 4n, revoked: AMOUNT / 4n, taken: AMOUNT / 4n },
   }));
-  return { ...open, meters: meters.toReversed(), credits, batches: [] };
+  const runs = grants.slice(0, REFUNDABLE_RUNS).map(({ tag: grant, used: amount }, at) => ({
+    plan: line(at).plan,
+    payer: 'credited' as const,
+    grant,
+    amount,
+  }));
+  return { ...open, meters: meters.toReversed(), account: { grants, runs, forgottenUntil: 0 }, batches: [] };
 }
 
-test('the largest lines and credits take less than 75 kB, and no summary or stored response has them', (t) => {
+test('the largest lines and grants take less than 150 kB, and no summary or stored response has them', (t) => {
   const stored = new FakeRows();
   const state = largestAccount(stored);
   const size = encodeState(state).length;
@@ -273,8 +281,11 @@ test('the largest lines and credits take less than 75 kB, and no summary or stor
   t.is(meters.filter(({ ledger }) => ledger?.lines.length === MAX_LINES).length, MAX_HISTORY + 1);
   t.true(copies.length > 2 * ORIGINS.length);
   for (const copy of copies)
-    t.deepEqual([copy.meters.flatMap(({ ledger }) => ledger?.lines), copy.credits?.length], [[], 1]);
-  t.true(size < 75_000 && adversary.largest < size + 30_000);
+    t.true(
+      copy.meters.every(({ ledger }) => (ledger?.lines.length ?? 0) <= 1) &&
+        copy.account?.grants.length === 1,
+    );
+  t.true(size < 150_000 && adversary.largest < size + 30_000);
 });
 
 test('a stored response fits in an entry when every billing cycle has an open period with holds', (t) => {
@@ -284,7 +295,7 @@ test('a stored response fits in an entry when every billing cycle has an open pe
   for (const unit of CALENDAR_UNITS)
     for (let anchor = 1; anchor <= lastAnchorOf(unit); anchor += 1) {
       const [id, bounds] = [`${unit} ${anchor}`, boundsAt(planWith(0, anchor, unit), WORST.now)];
-      const grant = withKey({ type: 'grant', amount: AMOUNT, expires: NO_EXPIRY }, grantKey(id));
+      const grant = withKey({ type: 'grant', id, amount: AMOUNT, expires: NO_EXPIRY }, grantKey(id));
       const part = hold(`part ${id}`, AMOUNT, { ...bounds, scope: 'internal', request });
       for (const operation of [
         grant,

@@ -1,8 +1,10 @@
 /** Support unblocks customers in a real browser, with nothing but the dashboard of one of three nodes. */
+import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import type { Browser, Locator, Page } from 'playwright-core';
 import { CalendarCluster } from '../billing/calendar-cluster.ts';
-import { eventually, type NodeProcess, TIMEOUT_MS } from '../cluster/processes.ts';
+import { quorate } from '../cli/quorate.ts';
+import { type NodeProcess, TIMEOUT_MS } from '../cluster/processes.ts';
 import { hasBrowser, launchBrowser, PHONE } from './browser.ts';
 
 const POLICIES = `policies:
@@ -17,7 +19,7 @@ let browser: Browser;
 let invoices: unknown;
 
 const nodeAt = (at: number) => cluster.nodes[at] as NodeProcess;
-const patch = (name: string, json: object) => cluster.succeed(`PATCH /counter/${name}/plan`, json);
+const subscribe = (name: string, json: object) => cluster.succeed(`PUT /counter/${name}/plan`, json);
 const read = async (path: string) => JSON.parse(await cluster.succeed(`GET /counter/${path}`));
 /** The application uses another node than support. */
 const call = async (name: string, amount: number) =>
@@ -28,10 +30,10 @@ test.before(async (t) => {
   t.timeout(900_000);
   cluster = await CalendarCluster.create(POLICIES, '2030-01-15T00:00:00Z');
   [browser] = await Promise.all([launchBrowser(), cluster.start()]);
-  await patch('api:globex', { plan: 'prepaid' });
+  await subscribe('api:globex', { plan: 'prepaid' });
   await cluster.succeed('PUT /counter/api:globex/credits/pi_1', 50);
-  await patch('api:initech', { plan: 'pro' });
-  await patch('api:hooli', { plan: 'slow' });
+  await subscribe('api:initech', { plan: 'pro' });
+  await subscribe('api:hooli', { plan: 'slow' });
   for (const name of ['acme', 'globex', 'initech', 'hooli'])
     await cluster.succeed(`POST /counter/api:${name}`, 2);
   await cluster.travelTo(NOW);
@@ -68,7 +70,7 @@ async function isOnFirstScreen(page: Page, locator: Locator): Promise<boolean> {
 const CASES = [
   { name: 'api:acme', amount: 1, cause: 'Allowance spent', action: 'Change plan', choose: 'pro' },
   { name: 'api:globex', amount: 1, cause: 'Credits spent', action: 'Grant credits', type: '5,000' },
-  { name: 'api:initech', amount: 120_000, cause: 'Call too large', action: 'Raise a limit', type: '2000000' },
+  { name: 'api:initech', amount: 120_000, cause: 'Call too large', action: 'Grant credits', type: '1000000' },
   { name: 'api:hooli', amount: 1, cause: 'Rate limited', action: 'Raise a limit', type: '100' },
   { name: 'partner:umbrella', amount: 7, cause: 'No plan', action: 'Change plan', choose: 'standard' },
 ];
@@ -110,36 +112,40 @@ check('a double click grants once, even if the response is lost', async (t) => {
   await button(page, 'Retry').dblclick();
   await page.getByText('The credits were granted.').waitFor();
   t.is((await read('api:acme/credits')).left, '700');
-  const events = nodeAt(0)
-    .log.split('\n')
-    .filter((line) => /"credits granted".*"api:acme"/.test(line));
-  t.deepEqual(
-    events.map((line) => JSON.parse(line).outcome),
-    ['applied', 'replayed'],
+  await page.getByRole('button', { name: /^Revoke / }).waitFor();
+  t.is(
+    await page
+      .getByRole('group', { name: 'Table of activity' })
+      .getByRole('row', { name: /Granted/ })
+      .count(),
+    1,
   );
-  // The audit trail is the only record of the ID, which it takes to revoke the grant.
-  const { id, grant } = JSON.parse(events[0] as string);
-  t.is(id, nodeAt(0).id);
-  t.is(JSON.parse(await cluster.succeed(`DELETE /counter/api:acme/credits/${grant}`)).revoked, '700');
 });
 
-check('a raise neither moves a scheduled downgrade nor drops another override', async (t) => {
-  const assignment = { plan: 'pro', limit: '50/day', until: 'period-end' };
-  await patch('api:stark', { ...assignment, then: { plan: 'free' } });
-  await eventually(
-    'the node has the plan',
-    async () =>
-      (await nodeAt(0).request('GET', '/counter/api:stark/details')).body.includes('"until"') || null,
-  );
-  const page = await open(t, '#/counter/api:stark');
-  await button(page, 'Raise a limit').click();
-  await page.getByText('It lasts until the change that is scheduled for 2030-03-01').waitFor();
-  await page.keyboard.type('3000000');
-  await effect(page, /^Limit per month 1,000,000 3,000,000$/).waitFor();
-  await page.keyboard.press('Enter');
-  await page.getByText('The limit was raised.').waitFor();
-  const { limit, until, then } = (await read('api:stark/plan')).assignment;
-  t.deepEqual([limit, until, then], [['50/day', '3000000/month'], '2030-03-01T00:00:00Z', { plan: 'free' }]);
+check('a mistyped grant is undone in two clicks', async (t) => {
+  const page = await open(t, '#/counter/api:acme');
+  await page.getByRole('button', { name: /^Revoke / }).click();
+  await confirm(page, /^Credits 700 0$/, 'The grant was revoked.');
+  t.like(await read('api:acme/credits'), { left: '0', grants: [{ revoked: '700' }] });
+});
+
+check('a raise leaves a scheduled downgrade alone, and can be ended early', async (t) => {
+  const subscription = {
+    plan: 'pro',
+    limit: '50/day',
+    until: '2030-03-01T00:00:00Z',
+    then: { plan: 'free' },
+  };
+  await subscribe('api:stark', subscription);
+  const page = await begin(t, 'api:stark', 'pro, of the policy', 'Raise a limit');
+  await page.keyboard.type('3000');
+  await confirm(page, /^Limit per day 50 3,000$/, 'The limit was raised.');
+  t.like(await read('api:stark/plan'), {
+    assignment: subscription,
+    overrides: [{ raise: { limit: '3000/day' } }],
+  });
+  await page.getByRole('button', { name: /^End / }).click();
+  await confirm(page, /^Limit per day 3,000 50$/, 'The override was ended.');
 });
 
 /** Opens an action's dialog once the page shows `text`. */
@@ -157,21 +163,22 @@ async function confirm(page: Page, row: RegExp, outcome: string): Promise<void> 
 }
 
 check('a plan that changes after the preview is not overwritten', async (t) => {
-  await patch('api:raced', { plan: 'pro' });
-  const page = await begin(t, 'api:raced', 'pro, of the policy', 'Raise a limit');
-  await page.keyboard.type('2000000');
-  await effect(page, /^Scheduled change – 2030-03-01 00:00:00 UTC/).waitFor();
-  const contract = await patch('api:raced', { limit: '5000000/month' });
-  await confirm(page, /^Limit per month/, 'Not applied: the plan was changed in the meantime');
+  await subscribe('api:raced', { plan: 'pro' });
+  const page = await begin(t, 'api:raced', 'pro, of the policy', 'Change plan');
+  await page.getByRole('radio', { name: 'slow' }).click();
+  await effect(page, /^Plan pro slow$/).waitFor();
+  const contract = await subscribe('api:raced', { plan: 'pro', limit: '5000000/month' });
+  await confirm(page, /^Plan/, 'Not applied: the plan was changed in the meantime');
   t.deepEqual(await read('api:raced/plan'), JSON.parse(contract));
 });
 
 check('a retry that finds the plan changed settles an unknown outcome', async (t) => {
-  await patch('api:overtaken', { plan: 'pro' });
-  const page = await begin(t, 'api:overtaken', 'pro, of the policy', 'Block');
+  await subscribe('api:overtaken', { plan: 'pro' });
+  const page = await begin(t, 'api:overtaken', 'pro, of the policy', 'Change plan');
+  await page.getByRole('radio', { name: 'free' }).click();
   await page.route('**/plan?*', (route) => route.abort(), { times: 1 });
-  await confirm(page, /^State Active Blocked$/, 'It is not known whether this was applied');
-  await patch('api:overtaken', { plan: 'slow' });
+  await confirm(page, /^Plan pro free$/, 'It is not known whether this was applied');
+  await subscribe('api:overtaken', { plan: 'slow' });
   await button(page, 'Retry').click();
   const alert = page.getByRole('alert').filter({ hasText: 'the plan was changed in the meantime' });
   t.regex(`${await alert.textContent()}`, /^Not applied: /);
@@ -180,11 +187,11 @@ check('a retry that finds the plan changed settles an unknown outcome', async (t
   t.is(await page.getByText('may have been applied').count(), 0);
 });
 
-check('a raise on a trial ends early without making the trial last, and caps no later plan', async (t) => {
+check("a change of plan ends a contract's sizes, but keeps the end of a trial", async (t) => {
   const until = '2030-02-20T00:00:00Z';
   for (const plan of ['slow (current)', 'pro']) {
     const name = `api:trial-${plan.slice(0, 3)}`;
-    await patch(name, { plan: 'slow', limit: '2000/month', until });
+    await subscribe(name, { plan: 'slow', limit: '2000/month', until, then: {} });
     const page = await begin(t, name, 'limit 2000/month', 'Change plan');
     await page.getByRole('radio', { name: plan }).click();
     await confirm(
@@ -219,7 +226,7 @@ check('with a node dead, the keyboard alone finds, blocks, unblocks and resets a
   for (const [action, row, outcome, status] of [
     ['Block', /^State Active Blocked$/, 'The customer was blocked.', 409],
     ['Unblock', /^State Blocked Active$/, 'The block was lifted.', 200],
-    ['Reset quota', /^Remaining per month 883,999 2,000,000$/, 'The quota was reset.', 200],
+    ['Reset quota', /^Remaining per month 883,999 1,883,999$/, 'The quota was reset.', 200],
   ] as const) {
     await press(action);
     await effect(page, row).waitFor();
@@ -236,3 +243,36 @@ check('past invoices are unchanged', async (t) => {
   t.is((invoices as unknown[]).length, 4);
   t.deepEqual(await cluster.report('api:', '2030-02-02'), invoices);
 });
+
+check(
+  "a customer's page says where the credits went and who changed the plan, also after a restore",
+  async (t) => {
+    const path = '/counter/api:wayne';
+    await subscribe('api:wayne', { plan: 'prepaid', note: 'evt_1' });
+    await subscribe('partner:wayne', { plan: 'standard' });
+    await cluster.succeed(`PUT ${path}/credits/promotion`, { amount: 100, expires: '2030-02-11' });
+    await cluster.succeed(`POST ${path}`, 60);
+    await cluster.succeed(`PUT ${path}/credits/pi_1`, 1_000);
+    await cluster.succeed(`DELETE ${path}/credits/pi_1?amount=300&note=partial+refund`);
+    await cluster.succeed(`PUT ${path}/overrides/budget`, { cap: { overage: 0 } });
+    await cluster.travelTo('2030-02-12T00:00:00Z');
+    const backup = join(cluster.directory, 'backup.ndjson');
+    for (const isRestored of [false, true]) {
+      if (isRestored) await cluster.start();
+      const command = isRestored ? ['import', backup] : ['export', '--output', backup];
+      t.like(await quorate(...command, '--node', nodeAt(0).node), { code: 0 });
+      const page = await open(t, '#/counter/api:wayne');
+      for (const [table, name] of [
+        ['grants', /^promotion .* 100 60 40 0 0/],
+        ['grants', /^pi_1 .* 1,000 0 0 300 700/],
+        ['activity', /pi_1.*partial refund/],
+        ['activity', /plan prepaid.*evt_1/],
+      ] as const)
+        await page
+          .getByRole('group', { name: `Table of ${table}` })
+          .getByRole('row', { name })
+          .waitFor();
+      await page.getByRole('link', { name: 'partner:wayne' }).waitFor();
+    }
+  },
+);

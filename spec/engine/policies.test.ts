@@ -18,6 +18,8 @@ const policy: Policy = {
     policy: 'api',
     name: 'free',
     bounds: { ...UNBOUNDED, max: now < UNTIL ? 100n : 1n },
+    // Even a proposer that checks nothing must not get the old bounds.
+    ...{ since: 0, until: Infinity, later: () => [] },
   }),
 };
 

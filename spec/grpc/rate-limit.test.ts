@@ -1,13 +1,12 @@
 import { once } from 'node:events';
 import test, { type ExecutionContext } from 'ava';
-import type { Policy } from '../../src/counter/limits/policy.ts';
 import { usageOf } from '../../src/counter/limits/usage.ts';
 import { visibleValue } from '../../src/counter/value.ts';
 import { SHOULD_RATE_LIMIT } from '../../src/grpc/methods.ts';
-import { assignmentOf } from '../../src/policy/assignment.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
 import { tokensOf } from '../auth/access.ts';
 import { delayedWrites, responding, type TestServiceOptions } from '../node/test-service.ts';
+import { assignmentOf } from '../policy/assigned.ts';
 import { framed } from './client.ts';
 import { descriptor, rateLimitClient } from './rate-limit-client.ts';
 import { serveGrpc } from './serve.ts';
@@ -60,7 +59,7 @@ async function start(
     },
     assign(entry: string, fields: object) {
       const counter = `edge/${entry}`;
-      const assignment = assignmentOf(service.policyOf(counter) as Policy, fields);
+      const assignment = assignmentOf(service.policyOf(counter), fields);
       service.run({ type: 'operations', counter, operations: [{ type: 'assign', assignment }] });
     },
   };
@@ -93,7 +92,7 @@ test('a policy limits a descriptor, in place of its own limit', async (t) => {
 test('a throttle or a block with until reports no later reset', async (t) => {
   const { call, assign } = await start(t);
   for (const throttle of [{ limit: '0/day' }, { limit: '0/1s' }, { max: 0 }, { blocked: true }]) {
-    assign('paid=a', { plan: 'gold', ...throttle, until: '2027-11-01T22:30:40Z' });
+    assign('paid=a', { plan: 'gold', ...throttle, until: '2027-11-01T22:30:40Z', then: { plan: 'gold' } });
     const { statuses, headers } = await call([descriptor('paid=a')]);
     t.regex(`${statuses[0]}`, /^OVER_LIMIT 0 of .* 40s$/);
     t.like(headers, { 'Retry-After': '40', 'X-Should-Retry': undefined });

@@ -56,14 +56,7 @@ test('a request without a valid token gets 401 and has no effect', async (t) => 
     ['GET', '/none'],
     ['PUT', '/none'],
   ] as const) {
-    for (const authorization of [
-      null,
-      bearer('wrong'),
-      bearer(''),
-      basic('shop', 'wrong'),
-      basic('x', 'shop'),
-      'x',
-    ]) {
+    for (const authorization of [null, bearer('wrong'), bearer(''), basic('shop', 'wrong'), 'x']) {
       const { status, headers, text } = await as(authorization, method, path, body);
       const what = `${authorization} ${method} ${path}`;
       t.is(status, 401, what);

@@ -126,7 +126,6 @@ test('details report the TTL, the holds and the usage of each limit', async (t) 
         included: '5',
         credited: '0',
         over: '0',
-        retained: false,
         start: '2026-12-01T00:00:00.000Z',
         end: '2026-12-02T00:00:00.000Z',
         ...usage,

@@ -1,10 +1,10 @@
-/** Credits, blocks and erases through HTTP, Redis and the client. spec/counter/accounts.test.ts has the rules themselves. */
+/** Credits, activity, blocks and erases through HTTP, Redis and the client. spec/counter/accounts.test.ts has the rules themselves. */
 import test, { type ExecutionContext } from 'ava';
 import { Blocked, Mismatch, NotCounted, Quorate, Unknown } from '../../client/src/quorate.ts';
 import { verdictOf } from '../../dashboard/plan.ts';
 import { Authenticator } from '../../src/auth/authenticator.ts';
 import { isEntry } from '../../src/backup/records.ts';
-import { MAX_CREDIT_EXPIRIES } from '../../src/limits.ts';
+import { MAX_GRANTS } from '../../src/limits.ts';
 import type { Log } from '../../src/observe/log.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
 import { Metrics } from '../../src/statistics/metrics.ts';
@@ -25,7 +25,7 @@ const FILE = `policies:
     plans:
       free: { limit: 10/month }
       pro: { limit: 100/month, overage: unlimited }
-      prepaid: { limit: 0/month }
+      prepaid: { limit: 0/month, lowBalance: 3 }
       suspended: { limit: 10/month, blocked: true }
   paid: { prefix: "paid:", expire: never, history: 3, plans: { pro: { limit: 1/month } } }
   daily: { prefix: "daily:", expire: never, limit: 1/day }
@@ -78,26 +78,32 @@ testBothPaths('a grant counts once, pays after the allowance, and is revoked onc
   await json('PUT /counter/api:a/credits/pi_2', '7');
   t.like((await json('POST /counter/api:a', '30')).json, { remaining: '37' });
   t.regex((await json('POST /counter/api:a', '38')).json.detail, /30 of 10 .* credits and overage leave 37/);
-  t.deepEqual((await json('GET /counter/api:a/credits')).json, {
-    name: 'api:a',
-    left: '37',
-    credits: [
-      { left: '30', expires: FEBRUARY },
-      { left: '7', expires: null },
-    ],
-  });
+  const { left, grants } = (await json('GET /counter/api:a/credits')).json;
+  const unused = { time: new Date(START).toISOString(), used: '0', expired: '0', revoked: '0' };
+  t.is(left, '37');
+  t.deepEqual(
+    new Set(grants),
+    new Set([
+      { ...unused, id: 'pi/1', amount: '50', used: '20', left: '30', expires: FEBRUARY },
+      { ...unused, id: 'pi_2', amount: '7', left: '7', expires: null },
+    ]),
+  );
+  t.like((await json(`DELETE ${path}?amount=10`)).json, { revoked: '10', left: '27' });
   const revoked = { ...granted, revoked: '30', left: '7' };
   t.deepEqual((await json(`DELETE ${path}`)).json, revoked);
   t.deepEqual((await json(`DELETE ${path}`)).json, { ...revoked, replayed: true });
   t.deepEqual((await json(`PUT ${path}`, '50')).json, { ...revoked, replayed: true });
 });
 
-test('expired credits are not listed, and their grant is still a replay', async (t) => {
+test('an expired grant says so, and is still a replay', async (t) => {
   const { clock, send } = await start(t);
   const grant = () => send('PUT /counter/api:a/credits/g', { amount: 5, expires: new Date(START + DAY) });
   await grant();
   clock.now += DAY;
-  t.deepEqual((await send('GET /counter/api:a/credits')).json, { name: 'api:a', left: '0', credits: [] });
+  t.like((await send('GET /counter/api:a/credits')).json, {
+    left: '0',
+    grants: [{ expired: '5', left: '0' }],
+  });
   t.like((await grant()).json, { replayed: true, left: '0' });
 });
 
@@ -141,24 +147,22 @@ test('an invalid grant gets a 400, and reaches no counter', async (t) => {
     t.is(await summary(`PUT /counter/api:a/credits/${id}`, '5'), '400 bad-request not-counted', id);
     t.is(await summary(`DELETE /counter/api:a/credits/${id}`), '400 bad-request not-counted', id);
   }
+  t.is(await summary('DELETE /counter/api:a/credits/g?amount=-1'), '400 bad-request not-counted');
   t.is(await summary('DELETE /counter/api:a?erase=false'), '400 bad-request not-counted');
   t.deepEqual(service.calls, []);
 });
 
 test('each rejection of a grant has its own code, and changes nothing', async (t) => {
-  const { send, summary, left } = await start(t);
+  const { summary, left } = await start(t);
   const grant = (path: string, expires?: Date | string, amount = 1) =>
     summary(`PUT /counter/${path}`, { amount, expires });
   const inDays = (days: number) => new Date(START + days * DAY);
-  for (let day = 1; day <= MAX_CREDIT_EXPIRIES; day += 1) await grant(`api:a/credits/${day}`, inDays(day));
-  t.like((await send('DELETE /counter/api:a/credits/early')).json, { amount: '0', revoked: '0' });
-  t.is(await grant('api:a/credits/early', inDays(1)), '409 grant-revoked refused');
+  for (let day = 1; day <= MAX_GRANTS; day += 1) await grant(`api:a/credits/${day}`, inDays(day));
   t.is(await grant('api:a/credits/1', inDays(1), 2), '422 grant-mismatch unknown');
   for (const past of [inDays(0), '1969-01-01'])
     t.is(await grant('api:a/credits/new', past), '409 grant-expired refused');
-  t.is(await grant('api:a/credits/new'), '409 too-many-expiries refused');
-  t.is(await left(), `${MAX_CREDIT_EXPIRIES}`);
-  t.is(await grant('api:a/credits/new', inDays(1)), '200 counted');
+  t.is(await grant('api:a/credits/new'), '409 too-many-grants refused');
+  t.is(await left(), `${MAX_GRANTS}`);
 
   for (const expires of [undefined, 'period-end']) {
     t.is(await grant('apples/credits/g', expires), '404 no-policy refused');
@@ -233,13 +237,14 @@ test("grants count toward a token's allowance of keys, but their retries and rev
 });
 
 test('grants are stored for a tenth beyond --max-keys', async (t) => {
-  const cluster = new TestCluster(['10.0.0.1'], { clock: { now: START }, maxEntries: 10 });
-  const { summary } = await start(t, { cluster, maxKeys: 10 });
+  const cluster = new TestCluster(['10.0.0.1'], { clock: { now: START }, maxEntries: 20 });
+  const { summary } = await start(t, { cluster, maxKeys: 20 });
   const put = async (path: string) => {
     const result = await summary(`PUT /counter/api:a/${path}`, '1');
     cluster.settle();
     return result;
   };
+  // Each has a row for its activity too.
   for (let id = 0; id < 10; id += 1) await put(`credits/${id}`);
   t.is(await put('holds/h'), '503 too-many-keys unknown');
   t.is(await put('credits/paid'), '200 counted');
@@ -310,7 +315,7 @@ test('Redis increments use credits, and get OVERLIMIT from a blocked customer', 
   await send('PUT /counter/api:a/credits/g', '5');
   t.regex(await redis('INCRBY api:a 15', 'INCR api:a'), /^:15 -OVERLIMIT \d+ seconds/);
   await send('PUT /counter/api:b/plan', { plan: 'suspended' });
-  const blocked = `-OVERLIMIT -1 "api:b" is blocked by its plan or assignment, and waiting won't help`;
+  const blocked = `-OVERLIMIT -1 "api:b" is blocked by its plan, its subscription or an override, and waiting won't help`;
   t.is(await redis('INCR api:b', 'INCR api:b', 'INCREX api:b BYINT 1'), `${blocked} ${blocked} ${blocked}`);
   t.is(await redis('MULTI', 'INCR api:b', 'GET api:b', 'EXEC'), `+OK +QUEUED +QUEUED *2 ${blocked} $-1`);
 });
@@ -343,12 +348,12 @@ test("the dashboard's verdict takes credits, overage and blocks into account", a
   for (const plan of ['free', 'prepaid'])
     t.regex(await verdict(plan), /^4 4 Not blocked: the plan has room for 4 more now/);
   t.regex(await verdict('pro'), /Not blocked: the plan has unlimited overage/);
-  t.regex(await verdict('suspended'), /^4 0 Blocked: the plan or the assignment has "blocked"/);
+  t.regex(await verdict('suspended'), /^4 0 Blocked: the plan or the subscription has "blocked"/);
   await send('DELETE /counter/api:a/credits/g');
   t.regex(await verdict('prepaid'), /^undefined 0 Blocked: .* No credits are available/);
 });
 
-test("a backup restores lines, credits, grants' IDs and the plans of holds", async (t) => {
+test('a backup restores lines, grants, activity and the plans of holds', async (t) => {
   const [old, fresh] = [await start(t), await start(t)];
   await old.send('PUT /counter/api:a/credits/spent', { amount: 20, expires: 'period-end' });
   await old.send('PUT /counter/api:a/credits/lasting', '7');
@@ -363,8 +368,13 @@ test("a backup restores lines, credits, grants' IDs and the plans of holds", asy
   const [counters, entries] = [records.filter((one) => !isEntry(one)), records.filter(isEntry)];
   await fresh.send('POST /import', { counters, entries });
   t.deepEqual(await recordsIn((await fresh.send('GET /export')).text), records);
+  for (const list of ['activity', 'credits'])
+    t.is(
+      (await fresh.send(`GET /counter/api:a/${list}`)).text,
+      (await old.send(`GET /counter/api:a/${list}`)).text,
+    );
   t.like((await fresh.send('PUT /counter/api:a/credits/spent', '20')).json, { replayed: true, left: '24' });
-  t.is(await fresh.summary('PUT /counter/api:a/credits/refunded', '5'), '409 grant-revoked refused');
+  t.like((await fresh.send('PUT /counter/api:a/credits/refunded', '5')).json, { revoked: '5', left: '24' });
   await fresh.send('POST /counter/api:a/holds/job/commit');
   t.like((await fresh.send('DELETE /counter/api:a/credits/spent')).json, { revoked: '14', left: '7' });
   t.like((await fresh.send('GET /counter/api:a/usage')).json.periods, [
@@ -388,8 +398,13 @@ test('the client returns typed results and errors', async (t) => {
   };
   t.deepEqual(await quorate.grantCredits('api:a', 'pi/1', 50, { expires }), grant);
   const credits = await quorate.credits('api:a');
-  t.deepEqual(credits, { name: 'api:a', left: 50n, credits: [{ left: 50n, expires }] });
-  t.like(JSON.parse(JSON.stringify(credits)), { credits: [{ left: '50' }] });
+  t.like(credits, { name: 'api:a', left: 50n, grants: [{ id: 'pi/1', used: 0n, left: 50n, expires }] });
+  t.like(JSON.parse(JSON.stringify(credits)), { grants: [{ left: '50' }] });
+  t.like(await quorate.revokeCredits('api:a', 'pi/1', { amount: 20, note: 'refund' }), { left: 30n });
+  t.like(await Array.fromAsync(quorate.activity('api:a')), [
+    { type: 'revocation', id: 'pi/1', total: 20n, revoked: 20n, note: 'refund', time: new Date(START) },
+    { type: 'grant', amount: 50n, expires },
+  ]);
   t.deepEqual(await quorate.revokeCredits('api:a', 'pi/1'), { ...grant, revoked: 50n, left: 0n });
   await t.throwsAsync(quorate.grantCredits('api:a', 'pi/1', 51), {
     instanceOf: Mismatch,
@@ -432,8 +447,93 @@ test('the client does not take the rejection of a retry for the outcome of a gra
 
 test('the client reports when a temporary block ends', async (t) => {
   const { quorate } = await start(t);
-  await quorate.setPlan('api:a', { blocked: true, until: new Date(START + DAY) });
+  await quorate.setOverride('api:a', 'abuse', { blocked: true, until: new Date(START + DAY) });
   t.like(await t.throwsAsync(quorate.add('api:a'), { instanceOf: Blocked }), { retryAfter: 86_400 });
-  await quorate.setPlan('api:b', { blocked: true });
+  await quorate.setOverride('api:b', 'abuse', { blocked: true });
   t.like(await t.throwsAsync(quorate.add('api:b'), { instanceOf: Blocked }), { retryAfter: null });
+});
+
+test('the activity has each change once, with its token and note, and needs assign', async (t) => {
+  const { send, summary } = await start(t, { authenticator: new Authenticator(tokensOf(TOKENS)) });
+  const path = '/counter/api:a';
+  for (const [request, body, token = 'billing'] of [
+    [`PUT ${path}/plan`, { plan: 'pro', revision: 1, note: 'evt_1' }],
+    [`PUT ${path}/plan`, { plan: 'pro', revision: 2 }],
+    [`PUT ${path}/credits/g?note=paid`, '50'],
+    [`PUT ${path}/credits/g`, '50'],
+    [`POST ${path}`, '120', 'shop'],
+    [`POST ${path}?min=0`, '-5', 'support'],
+    [`DELETE ${path}/credits/g`, ''],
+    [`DELETE ${path}/credits/g`, ''],
+    [`PUT ${path}/overrides/abuse`, { blocked: true }, 'support'],
+    [`DELETE ${path}/overrides/abuse`, '', 'support'],
+    [`DELETE ${path}/overrides/abuse`, '', 'support'],
+    [`DELETE ${path}?note=goodwill`, '', 'support'],
+  ] as const)
+    t.is(await summary(request, body, token), '200 counted', request);
+  const by = (token: string, note: string | null = null) => ({
+    time: new Date(START).toISOString(),
+    token,
+    note,
+  });
+  t.deepEqual((await send(`GET ${path}/activity`, '', 'billing')).json.activity, [
+    { ...by('support', 'goodwill'), type: 'reset', previous: '115', value: '0' },
+    { ...by('support'), type: 'override', id: 'abuse', override: null },
+    { ...by('support'), type: 'override', id: 'abuse', override: { blocked: true } },
+    { ...by('billing'), type: 'revocation', id: 'g', total: null, revoked: '35' },
+    { ...by('billing', 'paid'), type: 'grant', id: 'g', amount: '50', expires: null, revoked: '0' },
+    { ...by('billing', 'evt_1'), type: 'subscription', subscription: { plan: 'pro' } },
+  ]);
+  t.is(await summary(`GET ${path}/activity`, '', 'shop'), '403 not-allowed');
+});
+
+test('pages of activity stop at an erase, and skip other counters and what is 400 days old', async (t) => {
+  const { send, clock } = await start(t);
+  const grant = async (id: string, name = 'api:a') => {
+    await send(`PUT /counter/${name}/credits/${id}`, '1');
+    clock.now += DAY;
+  };
+  const listed = async () => {
+    const all: string[] = [];
+    for (let after = ''; after !== null; ) {
+      const { json } = await send(`GET /counter/api:a/activity?limit=2&after=${after}`);
+      all.push(...json.activity.map(({ id, type }: Record<string, string>) => id ?? type));
+      after = json.next;
+    }
+    return all;
+  };
+  await grant('old');
+  await send('DELETE /counter/api:a?erase');
+  for (const name of ['api:aa--', 'api:ag--']) await grant('other', name);
+  for (const id of ['1', '2', '3']) await grant(id);
+  t.deepEqual(await listed(), ['3', '2', '1', 'erase']);
+  clock.now += 398 * DAY;
+  t.deepEqual(await listed(), ['3', 'erase']);
+  t.like((await send('GET /counter/api:a/credits')).json, { left: '3', grants: { length: 3 } });
+  t.like(
+    (await send('PUT /counter/api:a/credits/1', '1')).json,
+    { replayed: true },
+    'its ID is kept for good',
+  );
+});
+
+test('--max-keys stops neither a block nor its activity', async (t) => {
+  const cluster = new TestCluster(['10.0.0.1'], { clock: { now: START }, maxEntries: 1 });
+  const { send, summary } = await start(t, { cluster, maxKeys: 1 });
+  await send('PUT /counter/api:a/holds/h', '1');
+  cluster.settle();
+  t.is(await summary('PUT /counter/api:a/overrides/abuse', { blocked: true }), '200 counted');
+  t.like((await send('GET /counter/api:a/activity')).json.activity, [{ id: 'abuse' }]);
+});
+
+test('only the write that takes the balance below lowBalance says so', async (t) => {
+  const { send, quorate } = await start(t);
+  await send('PUT /counter/api:a/plan', { plan: 'prepaid' });
+  await send('PUT /counter/api:a/credits/g', '4');
+  const marks = [];
+  for (const _ of [1, 2, 3])
+    marks.push((await send('POST /counter/api:a', '1')).headers['counter-low-balance']);
+  t.deepEqual(marks, [undefined, 'true', undefined]);
+  await send('PUT /counter/api:a/credits/more', '4');
+  t.like(await quorate.commit(await quorate.hold('api:a', 3)), { lowBalance: true });
 });

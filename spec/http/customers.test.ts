@@ -50,7 +50,7 @@ test('a search tries the text under every prefix, and finds a customer that has 
   const { send, names } = await start(t);
   for (const name of ['api:acme', 'api:globex', 'partner:globex', 'globex', 'api:not-globex'])
     await send(`POST /counter/${name}`, 1);
-  await send('PATCH /counter/api:glob/plan', '{"plan": "pro"}');
+  await send('PUT /counter/api:glob/plan', '{"plan": "pro"}');
   t.deepEqual(await names('search=globex'), ['api:globex', 'partner:globex']);
   t.deepEqual(await names('search=GLOB'), ['api:glob', 'api:globex', 'partner:globex']);
   t.deepEqual(await names('search=api:a'), ['api:acme']);
@@ -99,14 +99,14 @@ test('a rejection explains the verdict for as long as the same call would fail',
   t.deepEqual(verdict(await customer('api:a')), {
     cause: 'Call too large',
     limit: 'month',
-    text: 'Blocked: the latest call needed 70, but the limit of 100/month has only 40 left.',
+    text: 'Blocked: the latest call needed 70, but the customer has only 40 left.',
   });
-  await send('PATCH /counter/api:a/plan', '{"plan": "paced"}');
+  await send('PUT /counter/api:a/plan', '{"plan": "paced"}');
   t.regex(verdict(await customer('api:a')).text, /the burst of 5 never admits that much/);
   for (const amount of [5, 1]) await send('POST /counter/api:a', amount);
   clock.now += 60_000;
   t.is(verdict(await customer('api:a')).cause, 'Rate limited');
-  await send('PATCH /counter/api:a/plan', '{"rate": "50/1s"}');
+  await send('PUT /counter/api:a/plan', '{"plan": "paced", "rate": "50/1s"}');
   t.is(verdict(await customer('api:a')).cause, null);
 });
 
@@ -139,13 +139,20 @@ test('a preview changes nothing, and shows what its request then does', async (t
   const { send, get, customer } = await start(t);
   await send('POST /counter/api:a', 90);
   await send('PUT /counter/api:a/holds/job?ttl=1m', 5);
-  const patch = (json: string) => [`patch=${encodeURIComponent(json)}`, 'PATCH /counter/api:a/plan', json];
+  const change = (kind: string, path: string, json: string) => [
+    `${kind}=${encodeURIComponent(json)}`,
+    `PUT /counter/api:a/${path}`,
+    json,
+  ];
+  const subscribe = (json: string) => change('subscription', 'plan', json);
   for (const [query, request = '', body] of [
     ['credits=70', 'PUT /counter/api:a/credits/gift', '70'],
-    patch('{"limit": "150/month", "until": "2030-01-20T00:00:00Z"}'),
-    patch('{"plan": "pro"}'),
+    ['credits=-30', 'DELETE /counter/api:a/credits/gift?amount=30'],
+    subscribe('{"plan": "free", "limit": "150/month", "until": "2030-01-20T00:00:00Z", "then": {}}'),
+    subscribe('{"plan": "pro"}'),
     ['reset', 'POST /dashboard/customers/api:a/reset'],
-    patch('{"blocked": true}'),
+    change('override', 'overrides/dashboard-preview', '{"blocked": true}'),
+    ['end=dashboard-preview', 'DELETE /counter/api:a/overrides/dashboard-preview'],
   ]) {
     const { before, after } = await get<Preview>(`/api:a/preview?${query}`, 'support');
     t.deepEqual(await customer('api:a'), before, query);
@@ -153,7 +160,7 @@ test('a preview changes nothing, and shows what its request then does', async (t
     t.deepEqual(await customer('api:a'), after, query);
     t.notDeepEqual(after, before, query);
   }
-  for (const query of ['', 'credits=0', 'credits=x', 'patch=1', ...patch('{"plan": "none"}').slice(0, 1)])
+  for (const query of ['', 'credits=x', 'subscription=1', ...subscribe('{"plan": "none"}').slice(0, 1)])
     t.is((await send(`GET /dashboard/customers/api:a/preview?${query}`)).status, 400, query);
   t.is((await send('POST /dashboard/customers/plain/reset')).status, 404);
 });
@@ -163,9 +170,14 @@ test("a browser's login may do only what needs assign, and only from the dashboa
   const status = async (token: string, request: string, headers: object) => {
     const [method, path] = request.split(' ') as [string, string];
     const Authorization = `Basic ${btoa(`:${token}`)}`;
-    return (await ask(port, method, path, { body: '{}', headers: { Authorization, ...headers } })).status;
+    return (
+      await ask(port, method, path, {
+        body: method === 'PUT' ? '{"plan": "pro"}' : '',
+        headers: { Authorization, ...headers },
+      })
+    ).status;
   };
-  for (const request of ['PATCH /counter/api:g/plan', 'POST /dashboard/customers/api:g/reset']) {
+  for (const request of ['PUT /counter/api:g/plan', 'POST /dashboard/customers/api:g/reset']) {
     t.is(await status('support', request, DASHBOARD), 200, request);
     t.is(await status('tenant', request, DASHBOARD), 403, request);
     t.is(await status('support', request, {}), 403, request);
@@ -180,7 +192,7 @@ test('a change applies only to the assignment that was previewed, and its retry 
   const change = async (plan: string, key: string) => {
     const headers = { Authorization: 'Bearer support', 'Idempotency-Key': key };
     const body = JSON.stringify({ plan });
-    return (await ask(port, 'PATCH', '/dashboard/customers/api:a/plan?expected=null', { body, headers }))
+    return (await ask(port, 'PUT', '/dashboard/customers/api:a/plan?expected=null', { body, headers }))
       .status;
   };
   t.deepEqual(
@@ -194,8 +206,8 @@ test('a change that is confirmed after its end is rejected, but an earlier one s
   const { port, clock, customer } = await start(t);
   const until = '2030-01-16T00:00:00Z';
   const raise = (name: string) =>
-    ask(port, 'PATCH', `/dashboard/customers/${name}/plan?expected=null`, {
-      body: JSON.stringify({ limit: '900/month', until }),
+    ask(port, 'PUT', `/counter/${name}/overrides/raise`, {
+      body: JSON.stringify({ raise: { rate: '900/1s' }, until }),
       headers: { Authorization: 'Bearer support', 'Idempotency-Key': 'raise' },
     });
   clock.now = Date.parse(until) - 1_000;
@@ -203,7 +215,20 @@ test('a change that is confirmed after its end is rejected, but an earlier one s
   clock.now = Date.parse(until);
   const late = await raise('api:late');
   t.is(late.status, 400);
-  t.regex(late.text, /was to last until 2030-01-16T00:00:00Z, which has passed/);
-  t.is((await customer('api:late')).plan?.assignment, null);
+  t.regex(late.text, /until must be after the cluster's time/);
+  t.deepEqual((await customer('api:late')).plan?.overrides, []);
   t.is((await raise('api:early')).status, 200);
+});
+
+test('a customer has links to the same name under the other policies that the token may read', async (t) => {
+  const { send, get } = await start(t);
+  await send('PUT /counter/partner:a/plan', '{"plan": "standard"}');
+  t.deepEqual((await get<CustomerReport>('/api:a')).related, ['partner:a']);
+  t.deepEqual((await get<CustomerReport>('/api:a', 'support')).related, []);
+});
+
+test("a browser's login may have any user name", async (t) => {
+  const { port } = await start(t);
+  const headers = { Authorization: `Basic ${btoa('ann:support')}` };
+  t.is((await ask(port, 'GET', '/dashboard/customers/api:a', { headers })).status, 200);
 });

@@ -185,6 +185,9 @@ const PLAN: Sent = { path: '/counter/api:acme/plan' };
 const PLAN_ERRORS = [{ path: '/counter/apples/plan' }, answering(UNAVAILABLE)];
 const PLAN_WRITES = [...PLAN_ERRORS, keyed('reused'), ...LOST_KEYS, answering({ type: 'unknown' })];
 
+const OVERRIDE: Sent = { path: '/counter/api:acme/overrides/launch' };
+const OVERRIDE_WRITES = [{ path: '/counter/apples/overrides/launch' }, ...PLAN_WRITES.slice(1)];
+
 const GRANT = '/counter/api:acme/credits/pi_123';
 const GRANTED: Sent = { after: [['PUT', GRANT, '5']] };
 const GRANT_WRITES = [
@@ -205,7 +208,9 @@ function underPolicies(path: string, sent: Sent = {}): Sent[] {
 
 /** What a route's example needs besides its required parameters. */
 const EXAMPLES: Readonly<Record<string, Sent>> = {
-  'PATCH /counter/{name}/plan': PLAN,
+  'PUT /counter/{name}/overrides/{id}': OVERRIDE,
+  'DELETE /counter/{name}/overrides/{id}': OVERRIDE,
+  'GET /counter/{name}/activity': { path: '/counter/api:acme/activity' },
   'PUT /counter/{name}/plan': PLAN,
   'GET /counter/{name}/plan': PLAN,
   'DELETE /counter/{name}/plan': PLAN,
@@ -233,7 +238,9 @@ function rejecting(type: Rejection): Result {
 /** Requests to send in addition to the document's examples and the `DAMAGED` ones. */
 const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
   'POST /counters/batch': [{ headers: { Origin: 'https://other.example' } }],
-  'PATCH /counter/{name}/plan': PLAN_WRITES,
+  'PUT /counter/{name}/overrides/{id}': OVERRIDE_WRITES,
+  'DELETE /counter/{name}/overrides/{id}': [...OVERRIDE_WRITES, ...NO_BODY],
+  'GET /counter/{name}/activity': [GRANTED, answering(UNAVAILABLE)],
   'PUT /counter/{name}/plan': PLAN_WRITES,
   'GET /counter/{name}/plan': PLAN_ERRORS,
   'DELETE /counter/{name}/plan': [...PLAN_WRITES, ...NO_BODY],

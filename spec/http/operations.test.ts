@@ -4,6 +4,8 @@ import { operationsText } from '../../src/trace/events.ts';
 import { responding } from '../node/test-service.ts';
 import { ask, serve } from './harness.ts';
 
+const author = { token: null, note: null };
+
 test('an increment within bounds returns 200, and one beyond them returns 409 and changes nothing', async (t) => {
   const { port } = await serve(t);
   const first = await ask(port, 'POST', '/counter/seats?max=10', { body: '8' });
@@ -91,7 +93,7 @@ test('DELETE resets a counter to 0 and returns its previous value', async (t) =>
   t.like(await ask(port, 'DELETE', '/counter/c'), { status: 200, text: '0' });
   t.deepEqual(
     service.calls.slice(1),
-    Array(2).fill(`step c ${operationsText([{ ...DELETE, guard: 'audit' }])}`),
+    Array(2).fill(`step c ${operationsText([{ ...DELETE, guard: 'audit', author }])}`),
   );
 });
 
@@ -167,7 +169,7 @@ for (const [query, body, says] of [
   [
     'maximum=1',
     '1',
-    /^unknown query parameter "maximum"; expected min, max, window, expire, limit, zone, anchor, rate, burst, history, warn, saturate/,
+    /^unknown query parameter "maximum"; expected min, max, window, expire, limit, zone, anchor, rate, burst, warn, saturate/,
   ],
   ['window=1m&expire=1m', '1', /^window and expire cannot be combined/],
   ['window=1m&expire=never', '1', /^window and expire cannot be combined/],
@@ -191,7 +193,7 @@ test('PUT sets the value and the TTL in one operation', async (t) => {
   t.is(headers['counter-outcome'], 'counted');
   const expiry = { type: 'in', time: 3_600_000, keepsFirst: false } as const;
   t.deepEqual(service.calls.slice(1), [
-    `step c ${operationsText([{ type: 'set', total: -3n, expiry, only: [], guard: 'audit' }])}`,
+    `step c ${operationsText([{ type: 'set', total: -3n, expiry, only: [], guard: 'audit', author }])}`,
   ]);
 });
 

@@ -14,7 +14,7 @@ test('a page from an allowed origin may send keys and tokens, and read responses
     asked.headers['access-control-allow-headers'],
     'Authorization, Content-Type, Idempotency-Key, Idempotency-TTL',
   );
-  t.is(asked.headers['access-control-allow-methods'], 'GET, POST, PUT, PATCH, DELETE');
+  t.is(asked.headers['access-control-allow-methods'], 'GET, POST, PUT, DELETE');
   for (const body of ['1', '1', 'x']) {
     const answer = await ask(port, 'POST', '/counter/a?max=1', { body, headers });
     t.like(answer.headers, { [ALLOWED]: SHOP, 'access-control-expose-headers': '*' });

@@ -14,6 +14,7 @@ const POLICIES = parsePolicies(`policies:
       metered: { limit: unlimited/month }
   staff: { prefix: "api:staff:", expire: never, limit: unlimited/month }
   paid: { prefix: "paid:", expire: never, plans: { pro: { limit: 1/1m } } }
+  daily: { prefix: "daily:", expire: never, history: 3, limit: 9/day }
   jobs: { prefix: "jobs:", expire: never, max: 2 }
   seats:
     prefix: "seats:"
@@ -41,18 +42,14 @@ test('a plain increment gets the same response as one with the limit in its quer
   }
 });
 
-test('an assignment outlives its counter, and its overrides end on time', async (t, {
-  send,
-  json,
-  clock,
-}) => {
+test('a subscription outlives its counter, and ends on time', async (t, { send, json, clock }) => {
   const path = '/counter/api:a/plan';
   const free = { name: 'api:a', policy: 'api', mode: 'enforce', plan: 'free', assignment: null };
   t.like(JSON.parse((await send(`GET ${path}`)).text), free);
   const until = new Date(START + 1_000);
   const set = await json(
     `PUT ${path}`,
-    JSON.stringify({ limit: '20/month', zone: 'Asia/Tokyo', anchor: 3, until }),
+    JSON.stringify({ plan: 'free', limit: '20/month', zone: 'Asia/Tokyo', until, then: {} }),
   );
   t.like(set, { headers: { 'counter-outcome': 'counted' }, json: { bounds: { limit: ['20/month'] } } });
   await send('PUT /counter/api:a', '1');
@@ -61,8 +58,8 @@ test('an assignment outlives its counter, and its overrides end on time', async 
   t.deepEqual((await json(`PUT ${path}`, JSON.stringify(set.json.assignment))).json, set.json);
   clock.now += 1_000;
   t.like((await json(`GET ${path}`)).json.bounds, { limit: ['10/month'], zone: 'Asia/Tokyo' });
-  t.like((await json(`DELETE ${path}`)).json, free);
-  t.like((await json(`GET ${path}`)).json, free);
+  for (const method of ['DELETE', 'GET'])
+    t.deepEqual((await json(`${method} ${path}`)).json.assignment, { zone: 'Asia/Tokyo' });
 });
 
 test('the retry of an assignment does not undo a later one', async (t, { json }) => {
@@ -70,7 +67,7 @@ test('the retry of an assignment does not undo a later one', async (t, { json })
     json('PUT /counter/api:a/plan', JSON.stringify({ plan }), { 'Idempotency-Key': 'k' });
   await put('metered');
   await json('DELETE /counter/api:a/plan');
-  t.like((await put('metered')).json, { plan: 'metered', replayed: true });
+  t.like((await put('metered')).json, { plan: 'free', replayed: true });
   t.is((await json('GET /counter/api:a/plan')).json.plan, 'free');
   t.is((await put('free')).status, 422);
   t.like(await put('removed'), { status: 400, headers: { 'counter-outcome': 'unknown' } });
@@ -146,12 +143,10 @@ test("saturate clamps to the plan's max", async (t, { json }) => {
   t.like((await json('POST /counter/jobs:a', '1')).json, { code: 'out-of-bounds', max: '2' });
 });
 
-test('history rejects a fixed TTL, and a hold that would delay its period', async (t, { json, clock }) => {
-  await json('PUT /counter/a?ttl=1h', '0');
-  t.is((await json('POST /counter/a?limit=9/day&history=2', '1')).json.code, 'ttl-conflict');
-  await json('PUT /counter/b/holds/h?limit=9/day&history=3&ttl=24h', '1');
+test('history rejects a hold that would delay its period', async (t, { json, clock }) => {
+  await json('PUT /counter/daily:b/holds/h?ttl=24h', '1');
   clock.now += 20 * 3_600_000;
-  t.like((await json('POST /counter/b/holds/h/extend?ttl=24h')).json, {
+  t.like((await json('POST /counter/daily:b/holds/h/extend?ttl=24h')).json, {
     code: 'hold-too-long',
     holdStatus: 'held',
   });
@@ -261,7 +256,10 @@ test('a rejection of saturate is about the amount that it would have added', asy
   t.is(await reason('', '950'), 'the value is 100: adding 950 would exceed max=10');
   t.is(await reason('&min=200', '-1'), 'the value is 100: adding -1 would go below min=200');
   const until = new Date(START + 5_000);
-  await send('PATCH /counter/seats:a/plan', JSON.stringify({ until, then: { max: 101 } }));
+  await send(
+    'PUT /counter/seats:a/plan',
+    JSON.stringify({ plan: 'small', until, then: { plan: 'small', max: 101 } }),
+  );
   t.is((await add('', '50')).headers['retry-after'], '5');
 });
 

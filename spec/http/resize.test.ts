@@ -48,10 +48,12 @@ testBothPaths(
   'a growing hold must fit in the current period, and leaves the closed one',
   async (t, session) => {
     const [{ send, json, clock }, resize] = [session, resizer(session)];
-    const limit = 'limit=10/hour&history=2';
-    await send(`PUT ${HOLD}?${limit}&ttl=3h`, '5');
+    session.service.policies = parsePolicies(
+      'policies: { c: { name: c, expire: never, limit: 10/hour, history: 2 } }',
+    );
+    await send(`PUT ${HOLD}?ttl=3h`, '5');
     clock.now += 5_400_000;
-    await send(`POST /counter/c?${limit}`, '6');
+    await send('POST /counter/c', '6');
     t.like(await send(`POST ${HOLD}/resize?revision=1`, '6'), {
       status: 409,
       headers: { 'retry-after': '1800' },

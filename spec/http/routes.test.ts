@@ -52,7 +52,7 @@ testBothPaths(
         isRejected(t, reply, says, request, isWrite(route));
         t.is(
           reply.headers['counter-outcome'],
-          ['add', 'assign'].includes(route.permission) && isCounterPath(route.path)
+          ['add', 'assign'].includes(route.permission) && route.method !== 'GET' && isCounterPath(route.path)
             ? 'not-counted'
             : undefined,
           request,

@@ -1,16 +1,15 @@
 import test, { type ExecutionContext } from 'ava';
 import { Authenticator } from '../../src/auth/authenticator.ts';
 import { isEntry } from '../../src/backup/records.ts';
-import type { Policy } from '../../src/counter/limits/policy.ts';
 import { zero } from '../../src/counter/register/state.ts';
 import { EXPORTED_PER_TURN, FINAL_AFTER_MS } from '../../src/limits.ts';
-import { assignmentOf } from '../../src/policy/assignment.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
 import { ALL, tokensOf } from '../auth/access.ts';
 import { recordsIn } from '../cli/backups.ts';
 import { quorate } from '../cli/quorate.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 import { responding } from '../node/test-service.ts';
+import { assignmentOf } from '../policy/assigned.ts';
 import { ask, serve } from './harness.ts';
 
 const MIDNIGHT = Date.UTC(2027, 1, 1);
@@ -54,7 +53,7 @@ async function start(t: ExecutionContext, options: Parameters<typeof serve>[1] =
         .slice(0, -1)
         .map((line) => JSON.parse(line)),
     assign(counter: string, fields: object) {
-      const assignment = assignmentOf(service.policyOf(counter) as Policy, fields);
+      const assignment = assignmentOf(service.policyOf(counter), fields);
       service.run({ type: 'operations', counter, operations: [{ type: 'assign', assignment }] });
     },
   };
@@ -73,7 +72,6 @@ const CLOSED = {
   included: '3',
   credited: '0',
   over: '0',
-  retained: true,
 };
 
 test('a report selects periods by prefix, unit, instant and end', async (t) => {
@@ -184,11 +182,11 @@ test('CSV quotes names, and keeps a spreadsheet from running them', async (t) =>
   for (const name of ["'=1", '=1', '@a,"b"', 'c\nd'])
     await add(`${encodeURIComponent(name)}?limit=9/month`, 1);
   const lines = ["''=1", "'=1", `"'@a,""b"""`, '"c\nd"'].map(
-    (name) => `${name},,month,UTC,${CLOSED.start},${CLOSED.end},1,0,true,false,1,0,0,false\n`,
+    (name) => `${name},,month,UTC,${CLOSED.start},${CLOSED.end},1,0,true,false,1,0,0\n`,
   );
   t.is(
     await send('GET', '/usage?format=csv'),
-    `name,plan,unit,zone,start,end,used,held,open,final,included,credited,over,"retained"\n${lines.join('')}`,
+    `name,plan,unit,zone,start,end,used,held,open,final,included,credited,"over"\n${lines.join('')}`,
   );
 });
 
@@ -204,7 +202,7 @@ test('a refund is a negative number in CSV, unlike a name that looks like one', 
   await add('api:a?min=-9', -4);
   const [, name, refund] = (await send('GET', '/usage?format=csv')).split('\n');
   t.regex(`${name}`, /^'-1,,month,/);
-  t.regex(`${refund}`, /^api:a,free,month,.*Z,-4,0,true,false,0,0,-4,true$/);
+  t.regex(`${refund}`, /^api:a,free,month,.*Z,-4,0,true,false,-4,0,0$/);
 });
 
 test("a period has a row per plan, and neither today's assignment nor today's file changes them", async (t) => {
@@ -236,19 +234,6 @@ test("a period has a row per plan, and neither today's assignment nor today's fi
     );
   }
   t.like(await rows('/usage?unit=day&at=2027-01-31'), [{ plan: null, used: '5' }]);
-});
-
-test('a period from before history was turned on has the current plan, and is not retained until a write', async (t) => {
-  const { service, add, assign, rows } = await start(t);
-  service.policies = parsePolicies(POLICIES.replace('history: 3', ''));
-  assign('api:a', { plan: 'pro' });
-  await add('api:a', 3);
-  service.policies = parsePolicies(POLICIES);
-  const found = async () =>
-    (await rows('/usage')).map((row) => `${row.unit} ${row.plan} ${row.included} ${row.retained}`).sort();
-  t.deepEqual(await found(), ['day null 3 false', 'month pro 3 false']);
-  await add('api:a', 0);
-  t.deepEqual(await found(), ['day null 3 true', 'month pro 3 true']);
 });
 
 test('the Accept header selects the format of a report, unless the query does', async (t) => {
@@ -296,10 +281,7 @@ test('quorate usage prints a table for a counter, and a report for a prefix', as
   clock.now = MIDNIGHT + FINAL_AFTER_MS;
   const usage = async (...args: string[]) =>
     (await quorate('usage', '--node', `127.0.0.1:${port}`, ...args)).output;
-  t.regex(
-    await usage('api:a'),
-    /^Plan: free\nPLAN +UNIT .*\nfree +month +UTC .* 3 +0 +3 +0 +0 +true +final\n$/,
-  );
+  t.regex(await usage('api:a'), /^Plan: free\nPLAN +UNIT .*\nfree +month +UTC .* 3 +0 +3 +0 +0 +final\n$/);
   t.is(
     await usage('--prefix', 'api:', '--ended', '2027-01-01..2027-02-01'),
     await send('GET', `${JANUARY}&format=csv`),
@@ -365,7 +347,7 @@ test('a counter with only an assignment or history is not purged, and reaches a 
 
 test('a backup restores the refunds that holds and all-or-nothing requests make under a policy', async (t) => {
   const [old, fresh] = [await start(t), await start(t)];
-  old.assign('api:a', { rate: '100/1d' });
+  old.assign('api:a', { plan: 'free', rate: '100/1d' });
   await old.add('api:a', 9);
   await old.send('PUT', '/counter/api:a/holds/refund?min=0', '-2');
   await old.send('POST', '/counters?all', '{"counters": [{"name": "api:a", "amount": -3, "min": 0}]}');
@@ -385,34 +367,3 @@ for (const path of ['/usage', '/counter/api:acme/usage']) {
     t.deepEqual(service.node.core?.closed, [{ era: 0, time: MIDNIGHT }]);
   });
 }
-
-test('a delete keeps the history that comes from requests too, and an erase removes it', async (t) => {
-  const { clock, send, rows } = await start(t);
-  const add = (amount: string) => send('POST', '/counter/own?limit=10/month&history=3', amount);
-  const used = async () =>
-    (await rows('/usage?prefix=own&ended=2027-01-01..2027-03-01')).map((row) => row.used).sort();
-  await add('7');
-  clock.now = MIDNIGHT + 1_000;
-  await add('8');
-  await send('DELETE', '/counter/own');
-  t.like(JSON.parse(await add('9')), { value: '9' });
-  clock.now = Date.UTC(2027, 2, 2);
-  t.deepEqual(await used(), ['7', '8', '9']);
-  await send('DELETE', '/counter/own?erase');
-  t.deepEqual(await used(), []);
-});
-
-test('a policy without history gives no plan to the periods that requests have kept', async (t) => {
-  const { service, clock, send, rows } = await start(t);
-  service.policies = null;
-  await send('POST', '/counter/api:a?limit=10/day&limit=10/month&history=3', '3');
-  clock.now = MIDNIGHT + FINAL_AFTER_MS;
-  const report = () => rows('/usage?prefix=api:&ended=2027-01-01..2027-02-01');
-  const before = await report();
-  t.like(before, [
-    { plan: null, final: true },
-    { plan: null, final: true },
-  ]);
-  service.policies = parsePolicies(POLICIES.replace('history: 3', ''));
-  t.deepEqual(await report(), before);
-});

@@ -132,8 +132,8 @@ const MECHANISM: readonly Mutant[] = [
     name: 'recent entries have no size limit',
     breaks: 'Entries, 8',
     file: 'counter/entries/keys.ts',
-    from: 'if (bytesOf(entries) >=',
-    to: 'if (false && bytesOf(entries) >=',
+    from: 'if (isFull(entries, stored))',
+    to: 'if (false)',
   },
   {
     name: 'entries are never evicted',
@@ -220,7 +220,7 @@ const SEMANTICS: readonly Mutant[] = [
     name: 'an idle TTL ends before a hold after a clock goes back',
     breaks: 'Limits, 4',
     file: 'counter/value.ts',
-    from: 'valueWith(value.total, value.exists, ttl, meters, holds, credits);',
+    from: 'valueWith(value.total, value.exists, ttl, meters, holds, account);',
     to: '{ ...value, ttl, meters, holds };',
   },
   {

@@ -230,8 +230,8 @@ function describe(request: Call['request']): string {
       return `value ${request.counter}`;
     case 'linearizable read':
       return `consistentValue ${request.counter}${request.all ? ' all' : ''}`;
-    case 'holds':
-      return `holds ${request.counter}`;
+    case 'entries':
+      return `${request.namespace}s ${request.counter}`;
     case 'export':
       return request.isLocal ? 'export local' : 'export';
     case 'finalize':

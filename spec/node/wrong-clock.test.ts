@@ -53,7 +53,6 @@ for (const [name, wall] of [
     const all = JSON.stringify({ counters: [{ name: 'k', amount: 1, limit: '5/month' }] });
     for (const [method, path, body] of [
       ['POST', '/counter/k?limit=5/month', '1'],
-      ['POST', '/counter/k?limit=5/month&history=2', '1'],
       ['PUT', '/counter/k/holds/h?limit=5/month', '1'],
       ['POST', '/counters?all', all],
     ] as const)

@@ -1,11 +1,10 @@
 import test from 'ava';
-import type { Policy } from '../../src/counter/limits/policy.ts';
-import { assignmentJson, assignmentOf } from '../../src/policy/assignment.ts';
+import { subscriptionIn } from '../../src/policy/assignment.ts';
 import { boundsJson } from '../../src/policy/bounds.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
-import { parseAssignment } from '../../src/policy/parsed-assignment.ts';
-import { MAX_CACHED_PLANS } from '../../src/policy/policies.ts';
+import { type DefinedPolicy, MAX_CACHED_PLANS } from '../../src/policy/policies.ts';
 import { InvalidBounds } from '../../src/policy/syntax.ts';
+import { assignmentOf } from './assigned.ts';
 
 const policies = parsePolicies(`policies:
   api:
@@ -15,12 +14,12 @@ const policies = parsePolicies(`policies:
       pro: { limit: [5/day, 100/month], rate: 1/1s }
       steady: { rate: 1/1s }
   soft: { prefix: soft, expire: never, mode: soft, limit: 1/day }`);
-const [api, soft] = [policies.match('api') as Policy, policies.match('soft') as Policy];
+const [api, soft] = [policies.match('api') as DefinedPolicy, policies.match('soft') as DefinedPolicy];
 const until = '2027-02-01T12:00:00Z';
 const UNTIL = Date.parse(until);
 const boundsAt = (json: unknown, now: number) => boundsJson(api.resolve(assignmentOf(api, json), now).bounds);
 
-test('after until, the sizes revert while the plan, the zone and the anchor stay', (t) => {
+test('after until, then applies whole, with the same cycle', (t) => {
   const json = {
     plan: 'pro',
     zone: 'Europe/Berlin',
@@ -28,13 +27,14 @@ test('after until, the sizes revert while the plan, the zone and the anchor stay
     limit: ['unlimited/month', '3/1m'],
     burst: 9,
     until,
+    then: { plan: 'pro' },
   };
   const lasting = { zone: 'Europe/Berlin', anchor: ['15'], rate: '1/1s', expire: 'never' };
   const before = { ...lasting, limit: ['5/day', 'unlimited/month', '3/1m'], burst: '9' };
   t.deepEqual(boundsAt(json, UNTIL - 1), before);
   t.deepEqual(boundsAt(json, UNTIL), { ...lasting, limit: ['5/day', '100/month'] });
   t.deepEqual(boundsAt(json, UNTIL - 1), before);
-  t.deepEqual(boundsAt({ ...json, plan: 'steady' }, UNTIL), { rate: '1/1s', expire: 'never' });
+  t.deepEqual(boundsAt({ ...json, then: { plan: 'steady' } }, UNTIL), { rate: '1/1s', expire: 'never' });
 });
 
 test('equal terms have the same assignment, which converts back to JSON', (t) => {
@@ -46,9 +46,11 @@ test('equal terms have the same assignment, which converts back to JSON', (t) =>
     anchor: 5,
     warn: '80%',
     until,
+    then: { plan: 'steady' },
   };
   const other = {
     until: '2027-02-01T13:00:00.000+01:00',
+    then: { plan: 'steady' },
     warn: [80],
     anchor: ['05'],
     zone: 'asia/tokyo',
@@ -57,16 +59,31 @@ test('equal terms have the same assignment, which converts back to JSON', (t) =>
     plan: 'pro',
   };
   t.is(assignmentOf(api, other), assignmentOf(api, json));
-  t.deepEqual(assignmentJson(assignmentOf(api, other)), json);
-  t.is(assignmentJson(assignmentOf(soft, {})), null);
+  t.deepEqual(subscriptionIn(assignmentOf(api, other)), json);
+  t.is(subscriptionIn(assignmentOf(soft, {})), null);
 });
 
-test('until is valid with any override that it ends, even in the past', (t) => {
-  const plain = boundsAt({ plan: 'pro' }, UNTIL);
-  for (const override of [{ max: 0 }, { limit: '1/day' }, { rate: '2/1s' }, { burst: 2 }, { warn: 50 }])
-    t.deepEqual(boundsAt({ plan: 'pro', ...override, until: '2001-01-01T00:00:00Z' }, UNTIL), plain);
-  // An edited backup must not block the customer.
-  t.deepEqual(boundsJson(api.resolve(JSON.stringify({ plan: 'pro', until }), UNTIL).bounds), plain);
+test('a size in effect is the largest of its own and the raises, and then the smallest of that and the caps', (t) => {
+  const daily = (...overrides: object[]) => {
+    const assignment = JSON.stringify({
+      plan: 'pro',
+      overrides: overrides.map((one, id) => ({ id, ...one })),
+    });
+    return [UNTIL - 1, UNTIL].map((now) => api.resolve(assignment, now).bounds.limits[0]?.max);
+  };
+  const raise = (size: number) => ({ raise: { limit: `${size}/day` }, until });
+  t.deepEqual(daily(raise(9), raise(7)), [9n, 5n]);
+  t.deepEqual(daily(raise(2)), [5n, 5n]);
+  t.deepEqual(daily({ cap: { limit: '7/day' } }, raise(9), { cap: { limit: '8/day' } }), [7n, 5n]);
+  t.deepEqual(daily({ raise: { limit: '9/1d' }, until }), [5n, 5n], 'another period');
+});
+
+test('a plan is valid from the previous until to the next', (t) => {
+  const overrides = [{ id: 'a', blocked: true, until: new Date(UNTIL + 5).toISOString() }];
+  const assignment = JSON.stringify({ plan: 'pro', until, then: { plan: 'steady' }, overrides });
+  t.like(api.resolve(assignment, UNTIL - 1), { name: 'pro', since: 0, until: UNTIL });
+  t.like(api.resolve(assignment, UNTIL), { name: 'steady', since: UNTIL, until: UNTIL + 5 });
+  t.like(api.resolve(assignment, UNTIL + 5), { since: UNTIL + 5, until: Infinity });
 });
 
 test('the aliases of UTC share its window, in a file and in an assignment', (t) => {
@@ -84,26 +101,26 @@ test('the aliases of UTC share its window, in a file and in an assignment', (t) 
 test('an invalid assignment is rejected with the reason', (t) => {
   for (const [policy, json, message] of [
     [api, [], /must be a JSON object/],
-    [api, {}, /^plan is required/],
+    [api, {}, /must name its plan/],
     [api, { plan: 'gold' }, /^unknown plan "gold"; the policy api has pro, steady$/],
-    [api, { plan: 'steady', anchor: 2 }, /requires a limit like 1000\/month/],
     [api, { plan: 'pro', limit: ['1/1s', '1/2s'] }, /at most 4 times together/],
     [soft, { limit: ['1/day', '2/day'] }, /different window/],
     [soft, { max: 1 }, /^max requires the mode enforce/],
-    [soft, { history: 1 }, /cannot override history/],
+    [soft, { history: 1 }, /cannot contain history/],
     [soft, { expire: '1s' }, /^unknown field "expire"/],
-    [api, { plan: 'pro', until }, /^until requires an override/],
-    [api, { plan: 'pro', zone: 'Asia/Tokyo', anchor: 2, until }, /^until requires an override/],
-    [soft, { limit: [], until }, /^until requires an override|^limit /],
+    [api, { plan: 'pro', until }, /^until requires then/],
+    [api, { plan: 'pro', until, then: { max: 1 } }, /^then must name its plan/],
+    [soft, { until, then: { zone: 'UTC' } }, /^then cannot contain zone/],
+    [soft, { until: 'period-end', then: {} }, /has no history/],
     [soft, { then: {} }, /^then requires until/],
     [soft, { until, then: { until } }, /^then cannot contain until/],
     [soft, { until, then: 'free' }, /^then must be a JSON object/],
     [api, { plan: 'pro', until, then: { plan: 'gold' } }, /^unknown plan "gold"/],
     [soft, { revision: 0 }, /^revision must be/],
     [soft, { revision: '9007199254740992' }, /^revision must be/],
-    [soft, { until: '2027-02-30T00:00:00Z' }, /^until must be/],
-    [soft, { until: '2027-02-01T00:00:00' }, /^until must be/],
-    [soft, { until: '9999-12-31T23:00:00-05:00' }, /^until must be/],
+    [soft, { until: '2027-02-30T00:00:00Z', then: {} }, /^until must be/],
+    [soft, { until: '2027-02-01T00:00:00', then: {} }, /^until must be/],
+    [soft, { until: '9999-12-31T23:00:00-05:00', then: {} }, /^until must be/],
   ] as const)
     t.throws(() => assignmentOf(policy, json), { instanceOf: InvalidBounds, message });
 });
@@ -119,21 +136,16 @@ test("an assignment that this node can't use never falls back to the default", (
     'null',
   ])
     t.is(soft.resolve(assignment, 0).bounds.mode, 'plan unknown', assignment);
-  t.is(assignmentJson('{'), null);
+  t.is(subscriptionIn('{'), null);
   t.like(api.resolve('', 0), { name: null, bounds: { mode: 'no plan' } });
 });
 
-test('an override that has nothing to apply to is ignored, and the others stay', (t) => {
+test('a field of a subscription that has nothing to apply to is ignored, and the others stay', (t) => {
   const weekly = { limit: ['250/week'], anchor: ['wed'] };
-  for (const [plan, overrides, bounds, ignored] of [
-    ['limit: 250/week, anchor: wed', { anchor: 15 }, weekly, ['anchor']],
-    [
-      'limit: 250/week',
-      { anchor: [15, 'wed'], zone: 'Asia/Tokyo' },
-      { ...weekly, zone: 'Asia/Tokyo' },
-      ['anchor'],
-    ],
-    ['limit: 9/1h', { zone: 'Asia/Tokyo', burst: 5 }, { limit: ['9/1h'] }, ['zone', 'burst']],
+  for (const [plan, subscription, bounds, ignored] of [
+    ['limit: 250/week, anchor: wed', { anchor: 15 }, weekly, []],
+    ['limit: 250/week', { anchor: [15, 'wed'], zone: 'Asia/Tokyo' }, { ...weekly, zone: 'Asia/Tokyo' }, []],
+    ['limit: 9/1h', { zone: 'Asia/Tokyo', burst: 5 }, { limit: ['9/1h'] }, ['burst']],
     ['rate: 9/1s', { warn: 80, burst: 5 }, { rate: '9/1s', burst: '5' }, ['warn']],
     ['limit: 9/1h, mode: soft', { max: 5 }, { limit: ['9/1h'] }, ['max']],
     ['limit: 9/1h', { overage: 5 }, { limit: ['9/1h'] }, ['overage']],
@@ -141,7 +153,7 @@ test('an override that has nothing to apply to is ignored, and the others stay',
       'limit: [1/1s, 2/1m, 3/1h]',
       { limit: ['7/1m', '8/week', '9/month'], anchor: 'wed' },
       { limit: ['1/1s', '7/1m', '3/1h', '9/month'] },
-      ['limit', 'anchor'],
+      ['limit'],
     ],
     [
       'limit: [1/1s, 2/1m, 3/1h, 4/1d]',
@@ -152,9 +164,9 @@ test('an override that has nothing to apply to is ignored, and the others stay',
     ['rate: 9/1s', { limit: '5/month', anchor: 2 }, { limit: ['5/month'], anchor: ['2'], rate: '9/1s' }, []],
   ] as const) {
     const policy = parsePolicies(`policies: { a: { prefix: a, expire: never, ${plan} } }`).match('a');
-    const resolved = policy?.resolve(JSON.stringify(overrides), 0).bounds;
+    const resolved = policy?.resolve(JSON.stringify(subscription), 0).bounds;
     t.deepEqual<unknown, unknown>(resolved && boundsJson(resolved), { ...bounds, expire: 'never' }, plan);
-    t.like(policy?.explain(parseAssignment(overrides), 0), { ignored }, plan);
+    t.like(policy?.effectOf({ subscription, overrides: [] }, 0), { ignored }, plan);
   }
 });
 

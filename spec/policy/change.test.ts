@@ -1,17 +1,14 @@
 /** Random sequences of changes to one assignment. A change is decided in the engine's loop, where an exception stops the node. */
+import { deepStrictEqual } from 'node:assert/strict';
 import test from 'ava';
 import fc from 'fast-check';
-import { NO_ASSIGNMENT, type Policy } from '../../src/counter/limits/policy.ts';
-import type { Assign, ChangeVerdict } from '../../src/counter/ops/assign.ts';
+import { NO_ASSIGNMENT } from '../../src/counter/limits/policy.ts';
+import type { Assign } from '../../src/counter/ops/assign.ts';
 import { NOTHING } from '../../src/counter/value.ts';
-import { patching, replacing } from '../../src/policy/change.ts';
+import { type Assigned, decodeAssignment, overridesAt } from '../../src/policy/assignment.ts';
+import { overriding, subscribing } from '../../src/policy/change.ts';
 import { parsePolicies } from '../../src/policy/file.ts';
-import {
-  canonicalJson,
-  decodeAssignment,
-  type ParsedAssignment,
-  phaseAt,
-} from '../../src/policy/parsed-assignment.ts';
+import type { DefinedPolicy } from '../../src/policy/policies.ts';
 import { InvalidBounds } from '../../src/policy/syntax.ts';
 
 const policies = parsePolicies(`policies:
@@ -30,100 +27,88 @@ const DAY = 86_400_000;
 const START = Date.UTC(2027, 0, 10);
 const DAYS = [-1, 1, 2, 3, 40].map((day) => START + day * DAY);
 
-type Json = Readonly<Record<string, unknown>>;
-
-const VALUES = {
-  plan: ['free', 'pro', 'closed'],
-  blocked: [true, false],
-  limit: ['500/month', '7/week', ['unlimited/month', '3/1m']],
-  max: [9],
-  rate: ['2/1s'],
+const SIZES = {
+  limit: ['500/month', '7/week', '70/day', ['unlimited/day', '3/1m']],
+  max: [9, 'unlimited'],
+  rate: ['2/1s', '20/1s'],
   burst: [20],
   overage: [5, 'unlimited'],
-  anchor: [15, 'wed'],
-  zone: ['Asia/Tokyo'],
 };
-const members = Object.entries(VALUES).flatMap(([name, values]) =>
-  [...values, null].map((value) => [name, value] as const),
+const CYCLES = { anchor: [15, 'wed', '2027-01-31T18:30:00Z', null], zone: ['Asia/Tokyo', null] };
+
+function some(values: Record<string, readonly unknown[]>) {
+  const members = Object.entries(values).flatMap(([name, all]) => all.map((one) => [name, one] as const));
+  return fc.array(fc.constantFrom(...members), { maxLength: 2 }).map((all) => Object.fromEntries(all));
+}
+
+const merged = (...parts: fc.Arbitrary<object>[]) =>
+  fc.tuple(...parts).map((all) => Object.assign({}, ...all));
+const until = fc.constantFrom(...DAYS.map((time) => new Date(time).toISOString()), 'period-end');
+const plan = fc.record({ plan: fc.constantFrom('free', 'pro', 'closed') });
+const phase = merged(plan, some({ ...SIZES, blocked: [true, false] }));
+const subscription = merged(
+  phase,
+  some(CYCLES),
+  fc.oneof(fc.constant({}), fc.record({ until, then: phase })),
 );
-const phase = fc.array(fc.constantFrom(...members), { maxLength: 2 }).map((all) => Object.fromEntries(all));
-const schedule = fc.record(
-  {
-    until: fc.constantFrom(...DAYS.map((time) => new Date(time).toISOString()), 'period-end', null),
-    then: fc.option(phase),
-  },
+const override = fc.record(
+  { raise: some(SIZES), cap: some(SIZES), blocked: fc.constant(true), until },
   { requiredKeys: [] },
 );
-const steps = fc.array(
-  fc.record({
-    json: fc.tuple(phase, schedule).map(([first, rest]): Json => ({ ...first, ...rest })),
-    isPatch: fc.constantFrom(true, true, true, false),
-    waits: fc.constantFrom(0, 0, 0, DAY),
-  }),
-  { maxLength: 12, size: 'max' },
+
+/** Without an ID, `json` is a subscription. */
+interface Request {
+  readonly id?: string;
+  readonly json: object | null;
+}
+
+const request: fc.Arbitrary<Request> = fc.oneof(
+  fc.record({ json: subscription }),
+  fc.record({ id: fc.constantFrom('a', 'b', 'c'), json: fc.option(override) }),
 );
+const policy = fc.constantFrom('api', 'paid').map((name) => policies.match(name) as DefinedPolicy);
 
-interface Step {
-  readonly json: Json;
-  readonly isPatch: boolean;
-  readonly now: number;
-  readonly before: ParsedAssignment;
-  readonly after: ParsedAssignment;
-}
-
-/** Calls `check` for each change that is accepted. */
-function forAllChanges(check: (step: Step) => void): void {
-  const property = fc.property(fc.constantFrom('api', 'paid'), steps, (name, all) => {
-    const policy = policies.match(name) as Policy;
-    let [assignment, now] = [NO_ASSIGNMENT, START];
-    for (const { json, isPatch, waits } of all) {
-      now += waits;
-      const change = isPatch ? patching : replacing;
-      const context = { assignment, now, value: NOTHING };
-      const verdict: ChangeVerdict | undefined = parsed(() => change(policy, json))?.change?.decide(context);
-      if (verdict?.type !== 'changed') continue;
-      const [before, after] = [decodeAssignment(assignment), decodeAssignment(verdict.assignment)];
-      if (before === null || after === null) throw new Error(`can't read ${verdict.assignment}`);
-      check({ json, isPatch, now, before, after });
-      assignment = verdict.assignment;
-      for (const time of DAYS) policy.resolve(assignment, time);
-    }
-  });
-  fc.assert(property, { numRuns: 1_000 });
-}
-
-function parsed(parse: () => Assign): Assign | null {
+/** Returns `assignment` itself if the request is rejected. */
+function after(policy: DefinedPolicy, assignment: string, { id, json }: Request, now: number): string {
+  let operation: Assign;
   try {
-    return parse();
+    operation = id === undefined ? subscribing(policy, json) : overriding(policy, id, json);
   } catch (error) {
-    if (error instanceof InvalidBounds) return null;
+    if (error instanceof InvalidBounds) return assignment;
     throw error;
   }
+  const verdict = operation.decide?.({ assignment, now, value: NOTHING });
+  return verdict?.type === 'changed' ? verdict.assignment : assignment;
 }
 
-function fieldAt(assignment: ParsedAssignment, field: string, time: number): string | undefined {
-  const { plan, overrides } = phaseAt(assignment, time);
-  return JSON.stringify(canonicalJson({ plan, overrides, until: Infinity })[field]);
-}
-
-test('every change gets a verdict, and leaves an assignment that can be read', (t) => {
-  t.notThrows(() => forAllChanges(() => {}));
+test('a change leaves the other owners their part, and an assignment that can be read at any time', (t) => {
+  const steps = fc.array(fc.tuple(request, fc.constantFrom(0, 0, 0, DAY)), { maxLength: 12, size: 'max' });
+  const property = fc.property(policy, steps, (policy, all) => {
+    let [assignment, now] = [NO_ASSIGNMENT, START];
+    for (const [one, waits] of all) {
+      now += waits;
+      const others = () => {
+        const assigned = decodeAssignment(assignment) as Assigned;
+        const overrides = overridesAt(assigned, now).filter(({ id }) => id !== one.id);
+        return [overrides, one.id !== undefined && assigned.subscription];
+      };
+      const before = others();
+      assignment = after(policy, assignment, one, now);
+      deepStrictEqual(others(), before);
+      for (const time of DAYS)
+        deepStrictEqual(policy.resolve(assignment, time).bounds.mode === 'plan unknown', false);
+    }
+  });
+  t.notThrows(() => fc.assert(property, { numRuns: 500 }));
 });
 
-test('a patch of other fields changes neither the plan nor a block at any time, nor a lasting size', (t) => {
-  const check = ({ json, isPatch, now, before, after }: Step) => {
-    const { until, then, ...first } = json;
-    const next = then as Json | null | undefined;
-    const isOnlySchedule = until === null || next === null || (!next && Object.keys(first).length === 0);
-    if (!isPatch || isOnlySchedule) return;
-    const choosesPlan = next !== undefined && ('plan' in next || Object.keys(next).length === 0);
-    for (const field of Object.keys(VALUES)) {
-      if (field in first || field in (next ?? {}) || (choosesPlan && field !== 'blocked')) continue;
-      const times = field === 'plan' || field === 'blocked' ? [now, ...DAYS] : [START + 99 * DAY];
-      for (const time of times.filter((one) => one >= now))
-        if (fieldAt(before, field, time) !== fieldAt(after, field, time))
-          throw new Error(`${JSON.stringify(json)} changed ${field} at ${new Date(time).toISOString()}`);
-    }
-  };
-  t.notThrows(() => forAllChanges(check));
+test("the order of different owners' changes doesn't matter", (t) => {
+  const timed = (one: Request) => !JSON.stringify(one.json).includes('period-end');
+  const requests = fc.uniqueArray(request.filter(timed), { selector: ({ id }) => id, minLength: 2 });
+  const property = fc.property(policy, requests, (policy, all) => {
+    const inOrder = (some: Request[]) =>
+      some.reduce((assignment, one) => after(policy, assignment, one, START), NO_ASSIGNMENT);
+    deepStrictEqual(inOrder(all), inOrder(all.toReversed()));
+  });
+  t.notThrows(() => fc.assert(property, { numRuns: 300 }));
 });

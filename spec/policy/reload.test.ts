@@ -73,7 +73,7 @@ test('a node says what to do when a reload turns on history, or changes the bill
     await reloader.reload();
     return warnings.splice(0).join('\n');
   };
-  t.regex(await after('5/month'), /^history turned on: .*`quorate usage --prefix a --retain`[^\n]*$/);
+  t.regex(await after('5/month'), /^history turned on: .*is on no line[^\n]*$/);
   t.is(await after('6/month'), '');
   t.regex(await after('6/week'), /^billing unit changed: .*from month to week/);
   t.regex(await after('6/week', ''), /^history turned off: .*credits/);

@@ -178,17 +178,16 @@ test.serial(
     });
     t.is(await send(['AUTH ops guess']), 'WRONGPASS');
     t.like(await logged('authentication failed', 'redis'), { from: '127.0.0.1', token: 'ops' });
-    // Without a policy, a period has no lines, and a set closes it.
-    for (const zone of ['UTC', 'Asia/Tokyo', 'Europe/Berlin'])
-      for (let anchor = 1; anchor <= 25; anchor += 1) {
-        await nodeAt(0).request(
-          'POST',
-          `/counter/own?limit=9/month&history=3&zone=${zone}&anchor=${anchor}`,
-          '1',
-          'ops',
-        );
-        await nodeAt(0).request('PUT', '/counter/own', '0', 'ops');
-      }
+    const [history, ledger] = [
+      { periods: 36, status: 'ended' },
+      { allowance: '0', waived: '0', lines: [] },
+    ];
+    const limits = Array.from({ length: 70 }, (_, at) => {
+      const [calendar, resetsAt] = [`month/${1 + (at % 28)}/UTC`, Date.now() - 3_600_000 * (70 - at)];
+      return { calendar, used: '1', startedAt: resetsAt - 1_000, resetsAt, history, ledger };
+    });
+    const counters = [{ name: 'own', value: '70', limits }];
+    await nodeAt(0).request('POST', '/import', JSON.stringify({ counters }), 'ops');
     await eventually(
       'the drop is logged',
       async () => cluster.nodes.find(({ process }) => process.log.includes('closed periods dropped')) ?? null,

@@ -30,7 +30,12 @@ for (const [nodes, year] of [
     const quorate = new Quorate({ nodes: server.urls });
     const rejects = (amount: number) =>
       t.throwsAsync(quorate.add('api:a', amount), { code: 'quota-exceeded' });
-    await quorate.setPlan('api:a', { limit: '20/month', until: `${year}-01-17T00:00:00Z` });
+    await quorate.setPlan('api:a', {
+      plan: 'default',
+      limit: '20/month',
+      until: `${year}-01-17T00:00:00Z`,
+      then: {},
+    });
     await quorate.add('api:a', 15);
     await server.advanceTime('7d');
     await rejects(1);

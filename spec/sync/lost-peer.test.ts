@@ -20,8 +20,8 @@ const REQUESTS: Record<string, readonly [string, Start]> = {
   ],
   'a read': ['read', ({ core }, done) => core.read('hits', false, done)],
   'a list of holds': [
-    'holds',
-    ({ core }, done) => core.listHolds({ counter: 'hits', after: '', limit: 9 }, done),
+    'entries',
+    ({ core }, done) => core.listEntries({ counter: 'hits', namespace: 'hold', after: '', limit: 9 }, done),
   ],
   'a snapshot': ['snapshot', ({ core, disk }, done) => readSnapshot(core, disk, done)],
   'raising the horizon': ['survey', ({ core }, done) => core.raiseHorizon(1, done)],

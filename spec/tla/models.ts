@@ -98,7 +98,7 @@ export const models = {
   'time/crashes': large(160_664, 2_471_037, 20),
   'time/ballots': large(261_770, 3_873_024, 20),
   'shortcuts/rejections': small(757, 1_722, 8),
-  'policies/plans': small(448, 1_065, 13),
+  'policies/plans': small(4_916, 12_137, 18),
   'policies/plans-large': large(315_361, 1_265_646, 30),
   'policies/periods': small(369, 1_521, 12),
   'policies/periods-large': large(8_307, 50_404, 25),

@@ -136,6 +136,9 @@ const COUNTER_FORMS: Forms<
     at: natural,
     assumed: (value) => value === undefined || typeof value === 'string',
     assumesHistory: (value) => value === undefined || typeof value === 'boolean',
+    valid: (value) =>
+      value === undefined ||
+      (Array.isArray(value) && value.length === 2 && value.every(Number.isSafeInteger)),
   },
   'operations submitted': { to: node, origin: node, batch: number },
   'read begun': { round: number, asked: number, reads: positive },

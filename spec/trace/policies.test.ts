@@ -1,7 +1,8 @@
 import test from 'ava';
+import { EMPTY_ACCOUNT } from '../../src/counter/accounts/credits.ts';
 import { EMPTY_LEDGER } from '../../src/counter/accounts/ledger.ts';
-import { UNBOUNDED } from '../../src/counter/limits/bounds.ts';
 import type { Meter } from '../../src/counter/limits/meters.ts';
+import { plainAdd } from '../../src/counter/ops/add.ts';
 import { type CounterState, type OperationBatch, zero } from '../../src/counter/register/state.ts';
 import { operationsText } from '../../src/trace/events.ts';
 import { check, describe } from './check.ts';
@@ -24,9 +25,9 @@ test('a plan can have a name that looks like a number', (t) => {
     const terms = {
       isBlocked: false,
       hasMax: false,
-      billing: { plan, unit: 'hour', history: 1, overage: 5n },
+      billing: { plan, unit: 'hour', history: 1, overage: 5n, lowBalance: 0n },
     } as const;
-    const operation = { type: 'delete', currentPlan: { ...UNBOUNDED, terms } } as const;
+    const operation = { ...plainAdd(1n), terms };
     t.deepEqual(operationsOf(operationsText([operation])), [operation]);
   }
 });
@@ -98,11 +99,20 @@ const period: Meter = {
   ledger: { ...EMPTY_LEDGER, lines: [line] },
 };
 const relabeled = { ...period, ledger: { ...EMPTY_LEDGER, lines: [{ ...line, plan: 'free' }] } };
+const grant = { tag: 1, expires: 2 * HOUR, amount: 1n, used: 0n, revoked: 0n, taken: 0n };
 const before: CounterState = { ...zero, assignment: 'pro', meters: [period] };
 const id = { origin: 'a', number: { incarnation: 1, sequence: 1 }, time: HOUR };
 const batches = [{ ...id, before: zero, verdicts: '', isSkipped: true } as const];
 
-const transitions: readonly (readonly [string, assumed: string, Partial<CounterState>, RegExp])[] = [
+const transitions: readonly (readonly [
+  string,
+  assumed: string,
+  Partial<CounterState>,
+  RegExp,
+  valid?: [number, number],
+])[] = [
+  ['applies a batch after its plan has ended', 'pro', {}, /are skipped/, [0, HOUR]],
+  ['applies a batch before its plan has begun', 'pro', {}, /are skipped/, [HOUR + 1, 2 * HOUR]],
   ['applies a stale batch', 'free', {}, /are skipped/],
   ['skips a current batch', 'pro', { batches }, /are skipped/],
   ['counts a skipped batch', 'free', { batches, total: 1n }, /are skipped/],
@@ -111,12 +121,19 @@ const transitions: readonly (readonly [string, assumed: string, Partial<CounterS
   ['moves the end of a period', 'pro', { meters: [{ ...period, ends: HOUR + 1 }] }, /until it is dropped/],
   ['charges a closed period', 'pro', { meters: [{ ...period, used: 6n }] }, /changes a closed period/],
   ['changes a closed line', 'pro', { meters: [relabeled] }, /changes a closed period/],
-  ['invents credits', 'pro', { credits: [{ tag: 1, expires: 2 * HOUR, left: 1n }] }, /only a grant/],
+  ['invents credits', 'pro', { account: { ...EMPTY_ACCOUNT, grants: [grant] } }, /only a grant/],
 ];
 
-for (const [title, assumed, changes, guard] of transitions) {
+for (const [title, assumed, changes, guard, valid] of transitions) {
   test(`rejected: the state machine ${title}`, (t) => {
-    const batch: OperationBatch = { ...id, type: 'ops', operations: [], keyed: [], assumed };
+    const batch: OperationBatch = {
+      ...id,
+      type: 'ops',
+      operations: [],
+      keyed: [],
+      assumed,
+      ...(valid && { valid }),
+    };
     const apply = () => checkTransition(before, batch, { ...before, ...changes }, HOUR);
     t.regex(t.throws(apply, { instanceOf: RuleViolation }).guard, guard);
   });

@@ -245,7 +245,9 @@ function withFallback(part: Part, earlier: Plan | undefined): Part {
   if (policy === undefined || earlier === undefined) return part;
   const resolve: Policy['resolve'] = (assignment, now) => {
     const plan = policy.resolve(assignment, now);
-    return plan.bounds.mode === 'plan unknown' ? { ...earlier, bounds: boundsAt(earlier.bounds, now) } : plan;
+    return plan.bounds.mode === 'plan unknown'
+      ? { ...plan, name: earlier.name, bounds: boundsAt(earlier.bounds, now) }
+      : plan;
   };
   const { name, mode, expiry, billingUnit } = policy;
   return { ...part, policy: { name, mode, expiry, billingUnit, resolve } };
@@ -277,7 +279,7 @@ function committed(decisions: readonly PartResult[], results: readonly PartResul
 /** A part is resolved and admitted in the first round, and crosses thresholds in the second. */
 function withPlacement(commit: PartResult, placement: PartResult | undefined): PartResult {
   if (placement?.resolved === undefined) return commit;
-  const notices = { isOverLimit: true, thresholds: commit.result.notices?.thresholds ?? [] };
+  const notices = { thresholds: [], ...commit.result.notices, isOverLimit: true };
   const result = placement.result.notices?.isOverLimit ? { ...commit.result, notices } : commit.result;
   return { ...commit, resolved: placement.resolved, result };
 }

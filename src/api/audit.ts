@@ -1,11 +1,9 @@
 /** The part of the audit trail that covers counters with a policy, an assignment or history (docs/security.md, "Audit trail"). */
 
-import { NO_ASSIGNMENT } from '../counter/limits/policy.ts';
 import {
   type AnyOperation,
   type BatchedOperation,
   boundsIn,
-  changeIn,
   effectInScript,
   isEntryOperation,
   isErase,
@@ -16,7 +14,6 @@ import {
 } from '../counter/operation.ts';
 import { writesIn } from '../counter/ops/if-unchanged.ts';
 import type { Log } from '../observe/log.ts';
-import { isCleared } from '../policy/parsed-assignment.ts';
 import type { CounterWrite, Principal, Result } from './execute.ts';
 
 /** Refunds need `assign` too, but there can be one for every request. */
@@ -47,14 +44,10 @@ export function auditWrites(
       const { assigns, freesSpace } = kindOf(operation);
       if (isErase(operation)) log('info', 'counter erased', { ...fields, previous });
       else if (assigns !== null) {
-        const patch = changeIn(operation)?.patch ?? undefined;
-        // What a patch has resulted in is known only to the attempt that applied it.
+        // What a request has resulted in is known only to the attempt that applied it.
         const verdict = outcome === 'applied' ? applied?.verdict : undefined;
-        const requested = patch === undefined ? assigns.after(operation, NO_ASSIGNMENT) : undefined;
-        const assignment = verdict?.type === 'changed' ? verdict.assignment : requested;
-        const change = { ...fields, ...(assignment && { assignment }), ...(patch && { patch }) };
-        if (assignment !== undefined && isCleared(assignment)) log('info', 'plan cleared', change);
-        else log('info', 'plan assigned', change);
+        const assignment = verdict?.type === 'changed' ? verdict.assignment : undefined;
+        log('info', 'plan assigned', { ...fields, request: assigns.after(operation, ''), assignment });
       } else if (freesSpace) log('info', 'counter deleted', { ...fields, previous });
       else if (effectInScript(operation)?.total === 'kept') log('info', 'TTL changed', fields);
       else log('info', 'counter set', { ...fields, previous, value: totalIn(operation)?.toString() });

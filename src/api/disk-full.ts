@@ -85,8 +85,8 @@ function takesSpace(state: CounterState | null): boolean {
   return state === null || state.assignment !== NO_ASSIGNMENT || hasValue(state);
 }
 
-function hasValue({ exists, holds, meters, credits }: Value): boolean {
-  return exists || holds !== null || meters.length > 0 || credits !== undefined;
+function hasValue({ exists, holds, meters, account }: Value): boolean {
+  return exists || holds !== null || meters.length > 0 || account !== undefined;
 }
 
 /** A delete may store a new key, because clients that send one with every write must be able to free space too. One that leaves history or credits frees nothing. */

@@ -9,7 +9,7 @@ import type { Governed, Resolved } from '../counter/limits/policy.ts';
 import type { BatchedOperation } from '../counter/operation.ts';
 import type { CounterState } from '../counter/register/state.ts';
 import type { Notices, OperationResult } from '../counter/result.ts';
-import type { HoldPage, HoldRange } from '../engine/hold-lists.ts';
+import type { EntryList, EntryRange } from '../engine/entry-lists.ts';
 import type { KeyName } from './keys.ts';
 import type { Slot } from './slot.ts';
 
@@ -30,8 +30,8 @@ export type Request = CounterRequest | AllOrNothingRequest | BackupRequest;
 
 export type CounterRequest =
   | CounterWrite
-  /** Returns one linearizable page of the counter's live holds. */
-  | ({ readonly type: 'holds' } & HoldRange)
+  /** Returns one linearizable page of the counter's live holds, its grants or its activity. */
+  | ({ readonly type: 'entries' } & EntryRange)
   /** Returns the latest value that this node knows to be chosen, without contacting other nodes. */
   | { readonly type: 'local read'; readonly counter: string }
   | LinearizableRead;
@@ -110,7 +110,7 @@ export type Result<T extends Request['type'] = Request['type']> =
       'local read': Read | Unknown;
       'linearizable read': Read | Unknown;
       'all or nothing': AllOrNothingResult;
-      holds: HoldPage;
+      entries: EntryList;
       export: Export;
       finalize: { readonly type: 'finalized'; readonly era: number };
       report: OpenReport;

@@ -13,7 +13,8 @@ import { cached } from './cache.ts';
 export type KeyName = Omit<Key, 'digest'>;
 
 function idOf(namespace: keyof typeof NAMESPACES, text: string): string {
-  return NAMESPACES[namespace] + hash('sha256', text, 'base64url').slice(0, ID_LENGTH - 1);
+  const prefix = NAMESPACES[namespace];
+  return prefix + hash('sha256', text, 'base64url').slice(0, ID_LENGTH - prefix.length);
 }
 
 const SEQUENCE = /^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}\/[1-9][0-9]{0,14}$/i;

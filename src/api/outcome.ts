@@ -41,7 +41,7 @@ export function outcomeOf(result: Result): Outcome {
       return 'unknown';
     case 'too many keys':
     case 'read':
-    case 'holds':
+    case 'entries':
     case 'export':
     case 'report':
     case 'finalized':

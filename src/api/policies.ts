@@ -5,6 +5,7 @@ import {
   type BatchedOperation,
   boundsIn,
   dependsOnPlan,
+  hasActivity,
   isEntryOperation,
   isErase,
   kindOf,
@@ -17,7 +18,7 @@ import { MAX_OPERATION_DIGITS } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
 import { quote } from '../observe/quote.ts';
 import { throttled } from '../observe/throttle.ts';
-import { auditWrites } from './audit.ts';
+import { auditWrites, tokenOf } from './audit.ts';
 import { isWrite } from './creations.ts';
 import type {
   AppliedReply,
@@ -57,7 +58,7 @@ export function withPolicies(
     if (write === null) return execute(request, done);
     const rejection = rewritten && rejectionOf(request, node, principal);
     if (rejection !== null) return done(rejection);
-    execute(write, (result) => {
+    execute(withAuthors(write, principal), (result) => {
       const denied = deniedCounter(write, result);
       if (denied !== null) return done(forbidden(principal as Principal, LOWERING, denied));
       if (write.type === 'operations' && (rewritten !== null || wasProtected(write.counter, result, node)))
@@ -67,6 +68,17 @@ export function withPolicies(
       );
     });
   };
+}
+
+/** Names the token in each operation that can belong in the activity. Its route may have added a note. */
+function withAuthors(write: GovernedWrite, principal?: Principal): GovernedWrite {
+  if (write.type !== 'operations' || !write.operations.some(hasActivity)) return write;
+  const operations = write.operations.map((one) =>
+    hasActivity(one)
+      ? { ...one, author: { token: tokenOf(principal), note: one.author?.note ?? null } }
+      : one,
+  );
+  return { ...write, operations };
 }
 
 /** A read of a counter's limits, usage, plan or credits. No write under a policy gets a 202, so a majority knows them all. */
@@ -154,7 +166,7 @@ export function policyConflict(counter: string, what: string): Unavailable {
 }
 
 export function planUnknown(counter: string): Unavailable {
-  const reason = `the plan assigned to ${quote(counter)} is not in this node's policy file, or no longer combines with its overrides`;
+  const reason = `the plan assigned to ${quote(counter)} is not in this node's policy file, or no longer combines with its subscription`;
   return { type: 'unavailable', reason, policyError: 'plan-unknown' };
 }
 

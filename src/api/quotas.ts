@@ -1,6 +1,7 @@
 /** How much of a request's limits is left, and why it was rejected. HTTP and gRPC both report it in the RateLimit headers. */
 
 import { isAllowance } from '../counter/accounts/account.ts';
+import { paidBy } from '../counter/accounts/ledger.ts';
 import { held, heldIn, prepaidIn } from '../counter/holds/hold-groups.ts';
 import {
   admit,
@@ -59,10 +60,7 @@ export function hasSize({ max }: Limit): boolean {
 export function quotasOf(bounds: PlannedBounds, value: Value, now: number): Quota[] {
   const { max, expiry, limits } = boundsAt(bounds, now);
   const quotas = limits.filter(hasSize).map((limit) => quotaOf(limit, value, now, bounds));
-  if (bounds.terms?.isBlocked) {
-    const end = bounds.plan?.next?.from;
-    return quotas.map((one) => ({ ...one, room: 0n, growsAt: end ?? one.growsAt }));
-  }
+  if (bounds.terms?.isBlocked) return quotas.map((one) => ({ ...one, room: 0n }));
   // A quota is never negative.
   if (expiry?.type !== 'lifetime' || max === null || max < 0n) return quotas;
   const ends = expiresAt(value, now);
@@ -70,16 +68,8 @@ export function quotasOf(bounds: PlannedBounds, value: Value, now: number): Quot
   return [{ policy: spanOf(expiry.time), max, length: expiry.time, ...usage }, ...quotas];
 }
 
-/** Pass the `bounds` of a plan's limit, which may be its allowance. No time is later than the `until` of its assignment. */
-export function quotaOf(limit: Limit, value: Value, now: number, bounds?: PlannedBounds): Quota {
-  const quota = usageOf(limit, value, now, bounds);
-  const until = bounds?.plan?.next?.from;
-  if (until === undefined) return quota;
-  const capped = (time: number | null) => time && Math.min(time, Math.max(until, now));
-  return { ...quota, resetsAt: capped(quota.resetsAt), growsAt: capped(quota.growsAt) };
-}
-
-function usageOf(limit: Limit, value: Value, now: number, bounds?: Bounds): Quota {
+/** Pass the `bounds` of a plan's limit, which may be its allowance. */
+export function quotaOf(limit: Limit, value: Value, now: number, bounds?: Bounds): Quota {
   const { meters, holds } = value;
   const { max } = limit;
   // A calendar period runs whether or not a request has opened its meter.
@@ -103,7 +93,7 @@ function usageOf(limit: Limit, value: Value, now: number, bounds?: Bounds): Quot
     const length = CALENDAR_MS[unit];
     if (meter === null || bounds === undefined || !isAllowance(limit, bounds.terms?.billing))
       return { policy: unit, max, length, used, held, resetsAt: ends, growsAt: ends };
-    const total = meter.ledger === undefined ? used : used + meter.ledger.credited + meter.ledger.over;
+    const total = used + paidBy('credited', meter.ledger) + paidBy('over', meter.ledger);
     const room = roomUnder(bounds, value, meter, limit, now);
     return {
       policy: unit,
@@ -183,7 +173,7 @@ export function retryTimeOf(charge: Charge, result: Rejected, now: number): numb
   const amount = amountOf(charge, value);
   // A replay can have a later value, in which the remaining holds are no longer in the way.
   const isFull = () => type === 'out of bounds' && admit(value, amount, charge, now).type === type;
-  const mayFit = (retryAt !== null || isFull()) && !fitsNoWindow(amount, charge, value);
+  const mayFit = (retryAt !== null || isFull()) && !fitsNoWindow(amount, charge, value, now);
   const earliest = mayFit ? Math.min(retryAt ?? Infinity, releasedAt(amount, charge, value, now)) : Infinity;
   return byUntil(earliest === Infinity ? null : earliest, charge, result, now);
 }
@@ -191,7 +181,7 @@ export function retryTimeOf(charge: Charge, result: Rejected, now: number): numb
 /** Whether a reset or a change of plan ends the rejection. A bound that never resets is not a quota, even if holds fill it. */
 function isQuotaExceeded(charge: Charge, result: Rejected, now: number): boolean {
   const { value, retryAt } = result;
-  const resetsAt = fitsNoWindow(amountOf(charge, value), charge, value) ? null : retryAt;
+  const resetsAt = fitsNoWindow(amountOf(charge, value), charge, value, now) ? null : retryAt;
   return byUntil(resetsAt, charge, result, now) !== null;
 }
 
@@ -206,7 +196,7 @@ function releasedAt(amount: bigint, bounds: Bounds, value: Value, now: number): 
   return without.type === 'admitted' ? ends : Math.max(ends, without.retryAt ?? Infinity);
 }
 
-/** `retryAt`, or the `until` of the assignment if that is earlier. Without `retryAt`, what follows must be able to admit the charge. */
+/** `retryAt`, or the assignment's next `until` if that is earlier. Without `retryAt`, something that follows must be able to admit the charge. */
 export function byUntil(
   retryAt: number | null,
   charge: Charge,
@@ -214,15 +204,16 @@ export function byUntil(
   now: number,
 ): number | null {
   const { plan, min, max } = charge;
-  if (plan?.next === undefined) return retryAt;
-  const { from, bounds } = plan.next;
-  if (retryAt !== null) return Math.min(retryAt, from);
+  if (plan === undefined || plan.until === Infinity) return retryAt;
+  if (retryAt !== null) return Math.min(retryAt, plan.until);
   if (type !== 'out of bounds' && type !== 'blocked' && type !== 'no plan') return null;
-  const later = { ...bounds, min, max: max === plan.bounds.max ? bounds.max : max };
-  const amount = amountOf(charge, value, later);
-  const next = admit(value, amount, later, now);
-  const helps = next.type === 'admitted' || (next.retryAt !== null && !fitsNoWindow(amount, later, value));
-  return helps ? from : null;
+  const helps = (bounds: Bounds) => {
+    const later = { ...bounds, min, max: max === plan.bounds.max ? bounds.max : max };
+    const amount = amountOf(charge, value, later);
+    const next = admit(value, amount, later, now);
+    return next.type === 'admitted' || (next.retryAt !== null && !fitsNoWindow(amount, later, value, now));
+  };
+  return plan.later(now).some(helps) ? plan.until : null;
 }
 
 /**
@@ -249,7 +240,7 @@ export function explainRejection(charge: Charge, result: Rejected, now: number) 
 
 export const NO_PLAN = 'this counter has no assigned plan, and its policy has no default';
 
-export const BLOCKED = "this counter's plan or assignment blocks it";
+export const BLOCKED = "this counter's plan, its subscription or an override blocks it";
 
 const CONTENTION = [
   'contention',
@@ -282,19 +273,11 @@ export function admissionFailure({ type, value }: Rejected): readonly [ErrorCode
         `this counter has ${value.meters.length} active limits with other windows, and this request may not add any beyond ${MAX_RESTRICTED_METERS}`,
       ];
     case 'too many holds':
-      return [
-        'too-many-holds',
-        "this counter's holds are spread over too many expiry times or closed periods",
-      ];
+      return ['too-many-holds', "this counter's holds are spread over too many expiry times"];
     case 'no plan':
       return ['no-plan', NO_PLAN];
     case 'blocked':
       return ['blocked', BLOCKED];
-    case 'fixed ttl':
-      return [
-        'ttl-conflict',
-        'this counter has a fixed TTL, which would erase its history: replace it with expire',
-      ];
     case 'hold too long':
       return [
         'hold-too-long',

@@ -6,7 +6,6 @@
 import { isAllowance } from '../counter/accounts/account.ts';
 import { admit, type Bounds, UNBOUNDED } from '../counter/limits/bounds.ts';
 import type { Limit } from '../counter/limits/meters.ts';
-import type { Policy } from '../counter/limits/policy.ts';
 import {
   type AnyOperation,
   boundsIn,
@@ -22,6 +21,7 @@ import { type Add, plainAdd } from '../counter/ops/add.ts';
 import { DELETE } from '../counter/ops/delete.ts';
 import type { Notices, OperationResult } from '../counter/result.ts';
 import { isTooLarge } from '../counter/value.ts';
+import type { DefinedPolicy } from '../policy/policies.ts';
 import { PROBE } from './all-or-nothing.ts';
 import { countersOf, isWrite } from './creations.ts';
 import type { AppliedReply, Execute, Principal, Result, Unavailable, WriteRequest } from './execute.ts';
@@ -52,7 +52,7 @@ interface ShadowStep {
  * What a response says about each reply or part, by its position. It names no plan, or clients would stop combining their
  * additions, and use up their tokens' allowances of keys.
  */
-type Findings = Map<number, Omit<Notices, 'thresholds'>>;
+type Findings = Map<number, Pick<Notices, 'isOverLimit'>>;
 
 type ShadowHost = Pick<NodeService, 'policyOf' | 'shadowOf' | 'isolation' | 'policyMetrics'>;
 
@@ -276,8 +276,8 @@ function withFindings(result: Result, findings: Findings): Result {
 
 /** The policy that a counter's assignment belongs to: the enforced one if there is one. */
 export function assignablePolicy(
-  node: Pick<ShadowHost, 'policyOf' | 'shadowOf'>,
+  { policies }: Pick<NodeService, 'policies'>,
   counter: string,
-): Policy | null {
-  return node.policyOf(counter) ?? node.shadowOf(counter);
+): DefinedPolicy | null {
+  return policies?.match(counter) ?? policies?.matchShadow(counter) ?? null;
 }

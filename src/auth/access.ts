@@ -32,7 +32,10 @@ export class Pools {
   /** For urgent operations that don't fit in `requests`. */
   readonly urgent = new Pool('urgent requests', sharesOf(URGENT_HEADROOM * MEMORY.requests));
   readonly watches = new Pool('event streams', sharesOf(MAX_WATCHERS));
-  readonly holdLists = new Pool('concurrent lists of holds', sharesOf(MAX_CONCURRENT_LISTS));
+  readonly entryLists = new Pool(
+    'concurrent lists of holds, grants and activity',
+    sharesOf(MAX_CONCURRENT_LISTS),
+  );
 }
 
 /** All callers that use the same token, or all callers if the node has no tokens. */
@@ -102,7 +105,7 @@ export class Client implements Holder {
     return (request, done) => {
       if (request.type === 'local read') return execute(request, done);
       const count = operationsIn(request);
-      let pool = request.type === 'holds' ? this.#pools.holdLists : this.#pools.requests;
+      let pool = request.type === 'entries' ? this.#pools.entryLists : this.#pools.requests;
       const rejection = this.take(pool, count);
       if (rejection !== null) {
         pool = this.#pools.urgent;

@@ -72,8 +72,9 @@ export class Authenticator {
   #known(authorization: string): KnownCredentials | null {
     const cache = this.#cache.get(authorization);
     if (cache !== undefined && cache.client.permissions !== null) return cache;
-    const { secret, name, isBasic } = credentialsIn(authorization);
-    const client = this.#access.authenticate(secret, name);
+    const { secret, isBasic } = credentialsIn(authorization);
+    // A browser asks for a user name too, and people enter their own. Only the token says who they are.
+    const client = this.#access.authenticate(secret, null);
     if (client === null) return null;
     if (this.#cache.size >= MAX_CACHED) this.#cache.clear();
     const known = { client, isBasic };

@@ -114,9 +114,9 @@ function batchesOf(pending: StoredCounter['pending']) {
 
 /** An increment of an expired counter starts a new one. Only the local clock can decide that here. */
 function incremented(value: Value, amount: bigint, now: number): Value {
-  const { total, ttl, meters, holds, credits } =
+  const { total, ttl, meters, holds, account } =
     now >= (value.ttl?.ends ?? Infinity) ? valueAt(value, now) : value;
-  return { total: total + amount, exists: true, ttl: ttlFrom(ttl, null, now), meters, holds, credits };
+  return { total: total + amount, exists: true, ttl: ttlFrom(ttl, null, now), meters, holds, account };
 }
 
 function compareRows(a: EntryRow, b: EntryRow): number {

@@ -9,7 +9,7 @@ import { slotToken } from '../api/slot.ts';
 import { compareNames } from '../counter/name-order.ts';
 import { BYTES_PER_PAGE, EXPORTED_PER_TURN, MAX_BACKUP_LINE_BYTES } from '../limits.ts';
 import { quote } from '../observe/quote.ts';
-import { converted } from './convert.ts';
+import { converted, type OnInvalid } from './convert.ts';
 import {
   type BackupRecord,
   CounterRecord,
@@ -26,6 +26,7 @@ const VERSION = 5;
 
 const Versioned = z.looseObject({ format: z.literal(FORMAT), version: z.int() });
 const Header = z.object({
+  createdAt: z.string().default(''),
   consistency: z.string().default(''),
   cluster: z.array(z.string()).default([]),
   position: z.string().default(''),
@@ -118,6 +119,7 @@ export class BackupParser {
   /** What the file has so far. See `Backup` and `Provenance`. A backup of 1.x has no `cluster` and no `position`. */
   readonly summary = { ...Header.parse({}), counters: 0, entries: 0, incomplete: 0, damaged: 0, sha256: '' };
   readonly #hash = createHash('sha256');
+  readonly #onInvalid: OnInvalid | undefined;
   #lines = 0;
   #version = VERSION;
   /** The last counter's name, or the last entry's name and ID. */
@@ -125,6 +127,10 @@ export class BackupParser {
   #isComplete = false;
   /** The bytes after the last newline. */
   #rest: Buffer = Buffer.alloc(0);
+
+  constructor(onInvalid?: OnInvalid) {
+    this.#onInvalid = onInvalid;
+  }
 
   /** Yields the records of a whole file. */
   async *records(chunks: AsyncIterable<Buffer> | Iterable<Buffer>): AsyncGenerator<BackupRecord> {
@@ -185,8 +191,13 @@ export class BackupParser {
     throw new InvalidBackup('truncated', `the backup is truncated: ${where}`);
   }
 
+  #converted(json: object): object {
+    const time = Date.parse(this.summary.createdAt) || 0;
+    return converted(json, { version: this.#version, time, onInvalid: this.#onInvalid });
+  }
+
   #counter(json: object): CounterRecord {
-    const record = this.#parse(CounterRecord, converted(json, this.#version));
+    const record = this.#parse(CounterRecord, this.#converted(json));
     if (this.summary.entries > 0) throw this.#corrupt('expected all counters before the first entry');
     this.#checkOrder(record.name, quote(record.name));
     this.summary.counters += 1;
@@ -194,9 +205,10 @@ export class BackupParser {
   }
 
   #entry(json: object): EntryRecord {
-    const record = this.#parse(EntryRecord, converted(json, this.#version));
+    const record = this.#parse(EntryRecord, this.#converted(json));
     if (this.summary.entries === 0) this.#lastKey = '';
-    this.#checkOrder(record.name + record.id, `the entry ${record.id}`);
+    // Converting a record can change its ID.
+    this.#checkOrder(record.name + (json as EntryRecord).id, `the entry ${record.id}`);
     this.summary.entries += 1;
     return record;
   }

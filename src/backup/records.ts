@@ -4,10 +4,12 @@
  */
 
 import * as z from 'zod';
-import { holdKey } from '../api/keys.ts';
-import { NO_EXPIRY } from '../counter/accounts/credits.ts';
-import type { Ledger } from '../counter/accounts/ledger.ts';
+import { grantKey, holdKey } from '../api/keys.ts';
+import { type Account, MAX_STORED_RUNS, NO_EXPIRY } from '../counter/accounts/credits.ts';
+import { type Ledger, PAYERS } from '../counter/accounts/ledger.ts';
 import type { Terms } from '../counter/accounts/terms.ts';
+import { isActivityId } from '../counter/entries/activity.ts';
+import { CHANGE_TYPES } from '../counter/entries/change.ts';
 import { DIGEST_LENGTH } from '../counter/entries/digest.ts';
 import {
   type Content,
@@ -15,6 +17,7 @@ import {
   encodeContent,
   type Hold,
   ID_LENGTH,
+  NAMESPACES,
   type Response,
   STORED_STATUSES,
 } from '../counter/entries/entry.ts';
@@ -38,15 +41,17 @@ import {
   MAX_LINES,
   MAX_METERS,
   MAX_NAME_BYTES,
+  MAX_NOTE_BYTES,
   MAX_OPERATION_DIGITS,
   MAX_PLAN_NAME_BYTES,
-  MAX_STORED_EXPIRIES,
+  MAX_STORED_GRANTS,
   MAX_STORED_METERS,
   MAX_THRESHOLDS,
   MAX_TIME_MS,
   MAX_WINDOW_MS,
 } from '../limits.ts';
 import { quote } from '../observe/quote.ts';
+import { YEAR_10000 } from '../policy/syntax.ts';
 
 /** Decimal digits in a restored value. A total can have a few more digits than the largest increment. */
 export const MAX_IMPORT_DIGITS = MAX_DIGITS + 20;
@@ -84,25 +89,23 @@ const Calendar = z
   .string()
   .max(MAX_CALENDAR_BYTES)
   .regex(
-    new RegExp(`^(${CALENDAR_UNITS.join('|')})/[0-9]{1,2}/[A-Za-z0-9_+/-]+$`),
+    new RegExp(`^(${CALENDAR_UNITS.join('|')})/([0-9]{1,2}/[A-Za-z0-9_+/-]+|@[0-9]{1,15}/UTC)$`),
     'expected a calendar like month/1/Europe/Berlin',
   );
 const Periods = z.int().min(1).max(MAX_HISTORY);
 const Percent = z.int().min(1);
+const textOfAtMost = (bytes: number, what: string) =>
+  z
+    .string()
+    .refine(
+      (text) => text !== '' && Buffer.byteLength(text) <= bytes && text.isWellFormed(),
+      `expected ${what} of 1 to ${bytes} bytes`,
+    );
 /** It isn't checked against the policies, which may differ from those of the cluster that wrote the backup. */
-const Assignment = z
-  .string()
-  .refine(
-    (text) =>
-      text !== NO_ASSIGNMENT && Buffer.byteLength(text) <= MAX_ASSIGNMENT_BYTES && text.isWellFormed(),
-    `expected an assignment of 1 to ${MAX_ASSIGNMENT_BYTES} bytes`,
-  );
-const HoldId = z
-  .string()
-  .refine(
-    (id) => id !== '' && Buffer.byteLength(id) <= MAX_KEY_BYTES && id.isWellFormed(),
-    `expected a hold ID of 1 to ${MAX_KEY_BYTES} bytes`,
-  );
+const Assignment = textOfAtMost(MAX_ASSIGNMENT_BYTES, 'an assignment');
+const HoldId = textOfAtMost(MAX_KEY_BYTES, 'a hold ID');
+/** A listing shows these in RFC 3339. */
+const ShownTime = Time.lt(YEAR_10000);
 const PlanName = z
   .string()
   .regex(new RegExp(`^[\\w.-]{1,${MAX_PLAN_NAME_BYTES}}$`), 'expected the name of a plan');
@@ -123,24 +126,62 @@ function areDistinct(values: readonly unknown[]): boolean {
 }
 
 const LedgerRecord = z.strictObject({
-  credited: Sum,
-  over: SignedSum,
   allowance: Sum,
   overage: Sum.optional(),
   waived: Sum,
   lines: arrayOfAtMost(
     MAX_LINES,
-    z.strictObject({ plan: PlanName, included: SignedSum, credited: Sum, over: SignedSum }),
+    z.strictObject({ plan: PlanName, included: SignedSum, credited: SignedSum, over: SignedSum }),
   ).refine((lines) => areDistinct(lines.map(({ plan }) => plan)), 'expected no duplicate plans'),
 });
 
-/** `expiresAt` is omitted if they never expire. */
-const CreditsRecord = z.strictObject({
-  /** 0 only in a response, which merges the groups. */
-  tag: z.int().min(0),
-  expiresAt: Time.min(1).lt(NO_EXPIRY).optional(),
-  left: positive(MAX_IMPORT_SUM_DIGITS),
-});
+const AccountRecord = z
+  .strictObject({
+    grants: arrayOfAtMost(
+      MAX_STORED_GRANTS,
+      z.strictObject({
+        /** 0 only in a response, which merges the grants. */
+        tag: z.int().min(0),
+        /** Omitted if it never expires. */
+        expiresAt: ShownTime.optional(),
+        amount: Sum,
+        used: Sum,
+        revoked: Sum,
+        taken: Sum.nullable(),
+      }),
+    )
+      .refine((grants) => areDistinct(grants.map(({ tag }) => tag)), 'expected no duplicate tags')
+      .refine(
+        (grants) =>
+          grants.every(
+            (one, at) => at === 0 || (one.expiresAt ?? NO_EXPIRY) >= (grants[at - 1]?.expiresAt ?? NO_EXPIRY),
+          ),
+        'expected grants in order of expiry',
+      ),
+    runs: arrayOfAtMost(
+      MAX_STORED_RUNS,
+      z.strictObject({
+        plan: PlanName,
+        payer: z.enum(PAYERS),
+        grant: Tag.optional(),
+        amount: positive(MAX_IMPORT_SUM_DIGITS),
+      }),
+    ),
+    forgottenUntil: Time.optional(),
+  })
+  .refine(
+    ({ grants, runs }) => {
+      const unpaid = new Map(grants.map(({ tag, used }) => [tag, BigInt(used)]));
+      for (const { payer, grant = -1, amount } of runs)
+        if (payer === 'credited' || grant > 0)
+          unpaid.set(grant, payer === 'credited' ? (unpaid.get(grant) ?? 0n) - BigInt(amount) : -1n);
+      return unpaid.values().every((left) => left >= 0n) && grants.length + runs.length > 0;
+    },
+    {
+      error: 'expected grants or runs, and no more credited runs than their grants have used',
+      when: ({ issues }) => issues.length === 0,
+    },
+  );
 
 const MeterRecord = z.union([
   z
@@ -149,17 +190,19 @@ const MeterRecord = z.union([
   z
     .strictObject({
       calendar: Calendar,
-      used: Sum,
+      used: SignedSum,
       startedAt: Time,
       resetsAt: Time,
       tag: Tag.optional(),
       history: z.strictObject({ periods: Periods, status: z.enum(PERIOD_STATUSES) }).optional(),
       ledger: LedgerRecord.optional(),
       planned: z.literal(true).optional(),
+      /** See `labeled` in convert.ts. */
+      unlabeled: z.literal(true).optional(),
     })
     .refine(
-      ({ history, ledger, planned }) => (history === undefined ? ledger : planned) === undefined,
-      'expected a ledger only with history, and planned only without it',
+      ({ history, ledger, planned, used }) => (history === undefined ? !ledger && used[0] !== '-' : !planned),
+      'expected a ledger or a negative usage only with history, and planned only without it',
     )
     .refine(
       ({ startedAt, resetsAt }) => startedAt <= resetsAt,
@@ -180,6 +223,7 @@ const MeterRecord = z.union([
   }),
 ]);
 type MeterRecord = z.infer<typeof MeterRecord>;
+export type PeriodRecord = Extract<MeterRecord, { calendar: string }>;
 
 /** Whether the meter is kept even if its counter doesn't exist: it has history, or marks the end of a period. */
 function outlivesValue(one: MeterRecord): boolean {
@@ -190,8 +234,8 @@ function withoutClosedPeriods(limits: readonly MeterRecord[]): MeterRecord[] {
   return limits.filter((one) => !('calendar' in one) || (one.history?.status ?? 'open') === 'open');
 }
 
-function hasLedger(one: MeterRecord): boolean {
-  return 'ledger' in one;
+function hasHistory(one: MeterRecord): boolean {
+  return 'history' in one;
 }
 
 function identityOf(one: MeterRecord): string {
@@ -233,8 +277,8 @@ const VALUE_FIELDS = {
   extension: Time.optional(),
   limits: arrayOfAtMost(MAX_STORED_METERS, MeterRecord)
     .refine(
-      (limits) => withoutClosedPeriods(limits).filter((one) => !hasLedger(one)).length <= MAX_METERS,
-      `expected an array of up to ${MAX_METERS} elements, besides closed periods`,
+      (limits) => limits.filter((one) => !hasHistory(one)).length <= MAX_METERS,
+      `expected an array of up to ${MAX_METERS} elements, besides periods with history`,
     )
     .refine(
       (limits) => areDistinct(withoutClosedPeriods(limits).map(identityOf)),
@@ -254,16 +298,7 @@ const VALUE_FIELDS = {
         .refine((groups) => areDistinct(groups.map(({ tag }) => tag)), 'expected no duplicate tags'),
     })
     .optional(),
-  credits: arrayOfAtMost(MAX_STORED_EXPIRIES, CreditsRecord)
-    .refine((groups) => groups.length > 0, 'expected at least one group')
-    .refine(
-      (groups) =>
-        groups.every(
-          (one, at) => at === 0 || (one.expiresAt ?? NO_EXPIRY) > (groups[at - 1]?.expiresAt ?? NO_EXPIRY),
-        ),
-      'expected groups in ascending order of expiry',
-    )
-    .optional(),
+  account: AccountRecord.optional(),
 };
 type ValueRecord = z.infer<z.ZodObject<typeof VALUE_FIELDS>>;
 
@@ -283,11 +318,11 @@ function checkValue(record: ValueRecord, context: z.RefinementCtx): void {
 export function hasState({
   value,
   holds,
-  credits,
+  account,
   assignment,
   limits = [],
 }: ValueRecord & { assignment?: string | undefined }): boolean {
-  return value !== null || (holds ?? credits ?? assignment) !== undefined || limits.some(outlivesValue);
+  return value !== null || (holds ?? account ?? assignment) !== undefined || limits.some(outlivesValue);
 }
 
 /** Strict, because ignoring a field from a later version would silently lose state. */
@@ -296,8 +331,9 @@ export const CounterRecord = z
   .superRefine(checkValue)
   .refine(hasState, 'expected a value or holds')
   .refine(
-    ({ holds, credits = [] }) => [...(holds?.groups ?? []), ...credits].every(({ tag }) => tag > 0),
-    'expected positive group tags',
+    ({ holds, account }) =>
+      [...(holds?.groups ?? []), ...(account?.grants ?? [])].every(({ tag }) => tag > 0),
+    'expected positive tags',
   );
 export type CounterRecord = z.infer<typeof CounterRecord>;
 
@@ -320,6 +356,7 @@ const ResponseRecord = z.strictObject({
   notices: z
     .strictObject({
       isOverLimit: z.boolean(),
+      isLowBalance: z.literal(true).exactOptional(),
       thresholds: arrayOfAtMost(
         MAX_LIMITS * MAX_THRESHOLDS,
         z.strictObject({ window: z.union([Length, Calendar]), percent: Percent }),
@@ -386,7 +423,13 @@ const HoldRecord = z
         isBlocked: z.boolean(),
         hasMax: z.boolean(),
         billing: z
-          .strictObject({ plan: PlanName, unit: z.enum(CALENDAR_UNITS), history: Periods, overage: Sum })
+          .strictObject({
+            plan: PlanName,
+            unit: z.enum(CALENDAR_UNITS),
+            history: Periods,
+            overage: Sum,
+            lowBalance: Sum,
+          })
           .nullable(),
       })
       .optional(),
@@ -400,36 +443,64 @@ const HoldRecord = z
   );
 
 const GrantRecord = z.strictObject({
-  /** 0 if a revocation arrived before the grant did. */
+  /** Null if it was imported from version 1. */
+  id: textOfAtMost(MAX_KEY_BYTES, "a grant's ID").nullable(),
+  time: ShownTime,
+  /** 0 if a revocation has arrived, but the grant has not. */
   amount: digits('', MAX_OPERATION_DIGITS),
   /** Omitted if its credits never expire. */
-  expiresAt: Time.lt(NO_EXPIRY).optional(),
-  /** The tag of the counter's credits that it was added to, or 0. */
-  group: z.int().min(0),
-  revoked: digits('', MAX_OPERATION_DIGITS).nullable(),
+  expiresAt: ShownTime.optional(),
+  /** That of its grant in the counter's account, or 0. */
+  tag: z.int().min(0),
+  revoked: Sum,
+  taken: Sum.nullable(),
 });
+
+const ActivityRecord = z.strictObject({
+  time: ShownTime,
+  sequence: z.int().min(0),
+  token: textOfAtMost(MAX_NOTE_BYTES, "a token's name").nullable(),
+  note: textOfAtMost(MAX_NOTE_BYTES, 'a note').nullable(),
+  change: z
+    .looseObject({ type: z.enum(CHANGE_TYPES) })
+    .refine(
+      (change) => Buffer.byteLength(JSON.stringify(change)) <= MAX_ASSIGNMENT_BYTES,
+      'expected a shorter change',
+    ),
+});
+
+const ENTRY_ID = new RegExp(`^(?=[\\w-]{${ID_LENGTH}}$)(${Object.values(NAMESPACES).join('|')})`);
 
 export const EntryRecord = z
   .strictObject({
     name: Name,
-    id: z.string().regex(new RegExp(`^[ghks][A-Za-z0-9_-]{${ID_LENGTH - 1}}$`), "expected an entry's ID"),
+    id: z.string().regex(ENTRY_ID, "expected an entry's ID"),
     expiresAt: Time,
     response: ResponseRecord.optional(),
     hold: HoldRecord.optional(),
     grant: GrantRecord.optional(),
+    activity: ActivityRecord.optional(),
   })
   .refine(
-    ({ response, hold, grant }) => [response, hold, grant].filter(Boolean).length === 1,
-    'expected either a response or a hold, or else a grant',
+    ({ response, hold, grant, activity }) => [response, hold, grant, activity].filter(Boolean).length === 1,
+    'expected exactly one of response, hold, grant and activity',
   )
   .refine(
     ({ id, hold }) => hold?.id === undefined || holdKey(hold.id, 0).id === id,
     "expected a hold ID whose hash is the entry's ID",
   )
-  // Only its periods with a ledger can make a response too long, because MAX_METERS doesn't apply to them.
+  .refine(
+    ({ id, grant }) => !grant?.id || grantKey(grant.id).id === id,
+    "expected a grant's ID whose hash is the entry's ID",
+  )
+  .refine(
+    ({ id, activity }) => !activity || isActivityId(id, activity),
+    "expected an activity whose position is the entry's ID",
+  )
+  // Only its periods with history can make a response too long, because MAX_METERS doesn't apply to them.
   .refine(
     ({ response }) =>
-      !response?.after.limits?.some(hasLedger) ||
+      !response?.after.limits?.some(hasHistory) ||
       encodeContent(restoredResponse(response)).length <= MAX_ENTRY_BYTES,
     {
       error: `expected a response of up to ${MAX_ENTRY_BYTES} bytes`,
@@ -476,18 +547,13 @@ function timeOf(time: number): number {
   return Math.min(time, MAX_TIME_MS - 1);
 }
 
-function valueRecordOf({ total, exists, ttl, meters, holds, credits }: Value): ValueRecord {
+function valueRecordOf({ total, exists, ttl, meters, holds, account }: Value): ValueRecord {
   const record: ValueRecord = { value: exists ? `${total}` : null };
   if (ttl !== null) record.expiresAt = timeOf(ttl.ends);
   if (ttl?.kind !== undefined) record.expiry = ttl.kind;
   if (ttl?.extension !== undefined) record.extension = ttl.extension;
   if (meters.length > 0) record.limits = meters.toSorted(compareMeters).map(meterRecordOf);
-  if (credits !== undefined)
-    record.credits = credits.map(({ tag, expires, left }) => ({
-      tag,
-      ...expiryRecordOf(expires),
-      left: `${left}`,
-    }));
+  if (account !== undefined) record.account = accountRecordOf(account);
   if (holds === null) return record;
   record.holds = { generation: holds.generation, groups: holds.groups.map(groupRecordOf) };
   return record;
@@ -497,17 +563,43 @@ function expiryRecordOf(expires: number): { expiresAt?: number } {
   return expires === NO_EXPIRY ? {} : { expiresAt: expires };
 }
 
-function ledgerRecordOf({
-  credited,
-  over,
-  allowance,
-  overage,
-  waived,
-  lines,
-}: Ledger): z.infer<typeof LedgerRecord> {
+function accountRecordOf({ grants, runs, forgottenUntil }: Account): z.infer<typeof AccountRecord> {
   return {
-    credited: `${credited}`,
-    over: `${over}`,
+    grants: grants.map(({ tag, expires, amount, used, revoked, taken }) => ({
+      tag,
+      ...expiryRecordOf(expires),
+      amount: `${amount}`,
+      used: `${used}`,
+      revoked: `${revoked}`,
+      taken: textOf(taken),
+    })),
+    runs: runs.map(({ plan, payer, grant, amount }) => ({
+      plan,
+      payer,
+      ...(grant > 0 && { grant }),
+      amount: `${amount}`,
+    })),
+    ...(forgottenUntil > 0 && { forgottenUntil }),
+  };
+}
+
+function accountIn({ grants, runs, forgottenUntil = 0 }: z.infer<typeof AccountRecord>): Account {
+  return {
+    grants: grants.map(({ tag, expiresAt = NO_EXPIRY, amount, used, revoked, taken }) => ({
+      tag,
+      expires: expiresAt,
+      amount: BigInt(amount),
+      used: BigInt(used),
+      revoked: BigInt(revoked),
+      taken: integerOf(taken),
+    })),
+    runs: runs.map(({ plan, payer, grant = 0, amount }) => ({ plan, payer, grant, amount: BigInt(amount) })),
+    forgottenUntil,
+  };
+}
+
+function ledgerRecordOf({ allowance, overage, waived, lines }: Ledger): z.infer<typeof LedgerRecord> {
+  return {
     allowance: `${allowance}`,
     ...(overage !== undefined && { overage: `${overage}` }),
     waived: `${waived}`,
@@ -520,19 +612,10 @@ function ledgerRecordOf({
   };
 }
 
-function ledgerIn({
-  credited,
-  over,
-  allowance,
-  overage,
-  waived,
-  lines,
-}: z.infer<typeof LedgerRecord>): Ledger {
+function ledgerIn({ allowance, overage, waived, lines }: z.infer<typeof LedgerRecord>): Ledger {
   return {
-    credited: BigInt(credited),
-    over: BigInt(over),
-    allowance: BigInt(allowance),
-    ...(overage !== undefined && { overage: BigInt(overage) }),
+    allowance: lines.length === 0 ? 0n : BigInt(allowance),
+    overage: overage === undefined ? undefined : BigInt(overage),
     waived: BigInt(waived),
     lines: lines.map((one) => ({
       plan: one.plan,
@@ -582,12 +665,8 @@ function meterRecordOf(one: Meter): MeterRecord {
 export function restoredValue(record: ValueRecord): Value {
   const { value, expiresAt: ends, expiry: kind, extension = 0, limits = [], holds } = record;
   const period = ends === undefined ? null : { from: 0, ends, ...(kind && { kind, extension }) };
-  const credits = record.credits?.map(({ tag, expiresAt = NO_EXPIRY, left }) => ({
-    tag,
-    expires: expiresAt,
-    left: BigInt(left),
-  }));
-  return valueWith(BigInt(value ?? 0), value !== null, period, limits.map(meterOf), holdsIn(holds), credits);
+  const account = record.account && accountIn(record.account);
+  return valueWith(BigInt(value ?? 0), value !== null, period, limits.map(meterOf), holdsIn(holds), account);
 }
 
 function holdsIn(record: ValueRecord['holds']): Holds | null {
@@ -646,13 +725,13 @@ export function entryRecordOf({
 }: Omit<EntryRow, 'stamp'>): EntryRecord {
   const decoded = decodeContent(content);
   if (decoded.type === 'grant') {
-    const { amount, expires, group, revoked } = decoded;
-    return {
-      name,
-      id,
-      expiresAt,
-      grant: { amount: `${amount}`, ...expiryRecordOf(expires), group, revoked: textOf(revoked) },
-    };
+    const { type: _, amount, expires, revoked, taken, ...rest } = decoded;
+    const amounts = { amount: `${amount}`, revoked: `${revoked}`, taken: textOf(taken) };
+    return { name, id, expiresAt, grant: { ...rest, ...expiryRecordOf(expires), ...amounts } };
+  }
+  if (decoded.type === 'activity') {
+    const { type: _, change, ...rest } = decoded;
+    return { name, id, expiresAt, activity: { ...rest, change: JSON.parse(change) } };
   }
   return decoded.type === 'response'
     ? { name, id, expiresAt, response: responseRecordOf(decoded) }
@@ -703,7 +782,11 @@ function holdRecordOf(hold: Hold): z.infer<typeof HoldRecord> {
     ...(terms && {
       terms: {
         ...terms,
-        billing: terms.billing && { ...terms.billing, overage: `${terms.billing.overage}` },
+        billing: terms.billing && {
+          ...terms.billing,
+          overage: `${terms.billing.overage}`,
+          lowBalance: `${terms.billing.lowBalance}`,
+        },
       },
     }),
     ...(hold.admittedAt !== undefined && { admittedAt: hold.admittedAt }),
@@ -717,10 +800,19 @@ function limitRecordOf(limit: Limit): z.infer<typeof LimitRecord> {
   return limit.type === 'bucket' ? { ...limit, max, count: `${limit.count}` } : { ...limit, max };
 }
 
-export function restoredContent({ response, hold, grant }: EntryRecord): Content {
+export function restoredContent({ response, hold, grant, activity }: EntryRecord): Content {
+  if (activity !== undefined)
+    return { type: 'activity', ...activity, change: JSON.stringify(activity.change) };
   if (grant !== undefined) {
-    const { amount, expiresAt: expires = NO_EXPIRY, group, revoked } = grant;
-    return { type: 'grant', amount: BigInt(amount), expires, group, revoked: integerOf(revoked) };
+    const { amount, expiresAt: expires = NO_EXPIRY, revoked, taken, ...rest } = grant;
+    return {
+      type: 'grant',
+      ...rest,
+      expires,
+      amount: BigInt(amount),
+      revoked: BigInt(revoked),
+      taken: integerOf(taken),
+    };
   }
   return hold === undefined
     ? restoredResponse(response as z.infer<typeof ResponseRecord>)
@@ -749,7 +841,11 @@ function restoredHold(record: z.infer<typeof HoldRecord>): Hold {
   const billing = record.terms?.billing ?? null;
   const terms: Terms | undefined = record.terms && {
     ...record.terms,
-    billing: billing && { ...billing, overage: BigInt(billing.overage) },
+    billing: billing && {
+      ...billing,
+      overage: BigInt(billing.overage),
+      lowBalance: BigInt(billing.lowBalance),
+    },
   };
   const bounds = withTerms({ min, max, limits, expiry, mode: record.mode, warn: record.warn }, terms);
   const [amount, committed] = [BigInt(record.amount), BigInt(record.committed)];

@@ -10,6 +10,7 @@ import type { BatchedOperation } from '../counter/operation.ts';
 import { hasData } from '../counter/ops/restore.ts';
 import { valueIn } from '../counter/register/state.ts';
 import { hasTimes, latestTime, type Value, valueAt } from '../counter/value.ts';
+import { labeled, labeledHold, lacksTerms } from './convert.ts';
 import {
   type CounterRecord,
   type EntryRecord,
@@ -32,8 +33,9 @@ const LACKS_TIME: Unsettled = { outcome: 'unavailable', reason: NO_TIME };
 export type IfExists = 'compare' | 'overwrite' | 'keep';
 
 /** A counter exists if it has a value, holds, history, credits or an assignment. Two counters are never merged. */
-export async function restoreCounter(api: Api, record: CounterRecord, ifExists: IfExists): Promise<Restored> {
-  const { name, assignment } = record;
+export async function restoreCounter(api: Api, given: CounterRecord, ifExists: IfExists): Promise<Restored> {
+  const { name, assignment } = given;
+  const record = labeled(given, api.service.policies?.match(name) ?? null);
   const stored = restoredValue(record);
   if (hasTimes(stored) && !api.service.clockStatus().isSynchronized) return { name, ...LACKS_TIME };
   // This also restarts the windows of a cluster whose clock was ahead, so that they lock nobody out for too long.
@@ -81,7 +83,12 @@ export async function restoreEntry(api: Api, record: EntryRecord, overwrite: boo
   if (!api.service.clockStatus().isSynchronized) return { name, id, ...LACKS_TIME };
   if (expiresAt <= api.service.now) return { name, id, outcome: 'expired' };
   const key = { id, digest: ANY_REQUEST, retention: 0, sequence: null };
-  const content = restoredContent(record);
+  const counter = lacksTerms(record) ? await read(api, name) : null;
+  if (counter !== null && 'outcome' in counter) return { name, id, ...counter };
+  const policy = api.service.policies?.match(name) ?? null;
+  const content = restoredContent(
+    counter === null ? record : labeledHold(record, policy, counter.assignment),
+  );
   const reply = await apply(api, name, { type: 'restore-entry', content, expiresAt, overwrite, key });
   if ('outcome' in reply) return { name, id, ...reply };
   if (reply.result.type === 'counted') return { name, id, outcome: 'created' };

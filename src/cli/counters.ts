@@ -32,6 +32,7 @@ export interface RequestOptions {
 export interface WriteOptions extends RequestOptions {
   readonly key?: string;
   readonly retention?: string;
+  readonly note?: string;
 }
 
 export interface BoundOptions extends Bounds {
@@ -49,11 +50,13 @@ export function boundsOf(options: BoundOptions): Bounds {
 }
 
 /** Warns on stderr, so that stdout has only the result. Returns the notices that apply, as JSON fields. */
-export function reportNotices({ plan, overLimit, thresholds }: Notices): Partial<Notices> {
+export function reportNotices({ plan, overLimit, thresholds, lowBalance }: Notices): Partial<Notices> {
   if (overLimit) console.error('quorate: the amount is over a limit that the policy does not enforce');
   for (const { policy, percent } of thresholds)
     console.error(`quorate: the usage has reached ${percent}% of the limit per ${policy}`);
+  if (lowBalance) console.error("quorate: the balance has fallen below the plan's lowBalance");
   return {
+    ...(lowBalance && { lowBalance }),
     ...(plan !== null && { plan }),
     ...(overLimit && { overLimit }),
     ...(thresholds.length > 0 && { thresholds }),
@@ -95,8 +98,8 @@ export function add(name: string, amount: bigint, options: AddOptions): Promise<
 
 export function set(name: string, value: bigint, options: SetOptions): Promise<void> {
   return withClient(options, async (quorate, print) => {
-    const { ttl, key, retention } = options;
-    const { replayed } = await quorate.set(name, value, { ttl, key, retention });
+    const { ttl, key, retention, note } = options;
+    const { replayed } = await quorate.set(name, value, { ttl, key, retention, note });
     print(`${value}`, { name, value, ...(replayed && { replayed }) });
   });
 }
@@ -114,8 +117,8 @@ export function get(name: string, options: ReadOptions & { readonly local?: true
 
 export function reset(name: string, options: WriteOptions & { readonly erase?: true }): Promise<void> {
   return withClient(options, async (quorate, print) => {
-    const { erase, key, retention } = options;
-    const value = await quorate.reset(name, { erase, key, retention });
+    const { erase, key, retention, note } = options;
+    const value = await quorate.reset(name, { erase, key, retention, note });
     print(`${value}`, { name, value });
   });
 }

@@ -28,13 +28,17 @@ export async function list(
   { node, prefix = '', json }: { readonly node: Targets; readonly prefix?: string; readonly json?: true },
 ): Promise<void> {
   for await (const customer of customersOf(node, prefix)) {
-    const { name, plan, assignment } = customer;
+    const { name, plan, assignment, overrides } = customer;
     if (plan === null || plan !== (wanted ?? plan)) continue;
-    const overrides = Object.entries(assignment ?? {}).flatMap(([field, value]) =>
+    const fields = Object.entries(assignment ?? {}).flatMap(([field, value]) =>
       field === 'plan'
         ? []
         : [value].flat().map((one) => `${field}=${typeof one === 'object' ? JSON.stringify(one) : one}`),
     );
-    console.log(json ? JSON.stringify(customer) : [printable(name), plan, ...overrides].join(' '));
+    console.log(
+      json
+        ? JSON.stringify(customer)
+        : [printable(name), plan, ...fields, ...overrides.map(({ id }) => `override=${id}`)].join(' '),
+    );
   }
 }

@@ -1,6 +1,6 @@
 /** `quorate cluster --demo`: sample customers and their traffic. It uses only the public API, as an application would. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { type Assignment, type Hold, Quorate } from '../../client/src/quorate.ts';
+import { type Hold, Quorate, type Subscription } from '../../client/src/quorate.ts';
 import type { CounterRecord } from '../backup/records.ts';
 import { fetchNode, requestOk } from './request.ts';
 
@@ -27,7 +27,7 @@ policies:
       prepaid: { limit: 0/month }
       starter: { limit: 5000000/month }
       team: { limit: 1000000000/month, warn: 80% }
-      enterprise: { limit: unlimited/month }
+      enterprise: { limit: 0/month, overage: unlimited }
 `;
 
 /** A month's usage under one plan, by what paid for it. */
@@ -35,7 +35,7 @@ type UsageLine = readonly [plan: string, included: number, credited?: number, ov
 
 interface SampleCustomer {
   readonly name: string;
-  readonly assignment?: Assignment;
+  readonly subscription?: Subscription;
   /** The last one is the current month. */
   readonly months: readonly (readonly UsageLine[])[];
   readonly credits?: number;
@@ -56,14 +56,14 @@ const CUSTOMERS: readonly SampleCustomer[] = [
   // Rejected, because the credits are spent.
   {
     name: 'llm:hooli',
-    assignment: { plan: 'prepaid' },
+    subscription: { plan: 'prepaid' },
     months: prepaidMonths(1_200_000, 3_100_000, 5_700_000),
     amount: 800,
   },
   // Rejected, because a call is larger than what is left.
   {
     name: 'llm:umbrella',
-    assignment: { plan: 'starter' },
+    subscription: { plan: 'starter' },
     months: monthsOn('starter', 2_280_000, 3_720_000, 4_560_000, 4_996_000),
     amount: 120_000,
     seconds: 5,
@@ -71,7 +71,7 @@ const CUSTOMERS: readonly SampleCustomer[] = [
   // Mostly rejected, because it calls faster than its rate.
   {
     name: 'api:initech',
-    assignment: { plan: 'basic' },
+    subscription: { plan: 'basic' },
     months: monthsOn('basic', 48_200, 61_900, 95_400, 72_300),
     amount: 1,
     seconds: 0.25,
@@ -80,7 +80,7 @@ const CUSTOMERS: readonly SampleCustomer[] = [
   { name: 'llm:wonka', months: [...monthsOn('starter', 1_900_000, 850_000), []], amount: 1_500 },
   {
     name: 'api:acme',
-    assignment: { plan: 'pro' },
+    subscription: { plan: 'pro' },
     months: [
       [['free', 870]],
       [
@@ -97,20 +97,20 @@ const CUSTOMERS: readonly SampleCustomer[] = [
   },
   {
     name: 'llm:acme',
-    assignment: { plan: 'enterprise' },
-    months: monthsOn('enterprise', 820_000_000, 1_340_000_000, 610_000_000),
+    subscription: { plan: 'enterprise' },
+    months: [820_000_000, 1_340_000_000, 610_000_000].map((over) => [['enterprise', 0, 0, over]]),
     amount: 2_400,
   },
   {
     name: 'llm:stark',
-    assignment: { plan: 'prepaid' },
+    subscription: { plan: 'prepaid' },
     months: prepaidMonths(64_000_000, 118_000_000, 41_000_000),
     credits: 250_000_000,
     amount: 600,
   },
   {
     name: 'api:wayne',
-    assignment: { plan: 'business' },
+    subscription: { plan: 'business' },
     months: [
       ...monthsOn('business', 7_400_000, 9_100_000),
       [['business', 10_000_000, 0, 2_300_000]],
@@ -120,7 +120,7 @@ const CUSTOMERS: readonly SampleCustomer[] = [
   },
   {
     name: 'llm:cyberdyne',
-    assignment: { plan: 'team' },
+    subscription: { plan: 'team' },
     months: monthsOn('team', 410_000_000, 570_000_000, 230_000_000),
     amount: 32_000,
     seconds: 20,
@@ -128,7 +128,7 @@ const CUSTOMERS: readonly SampleCustomer[] = [
   },
   {
     name: 'api:soylent',
-    assignment: { plan: 'business', until: 'period-end', then: { plan: 'pro' } },
+    subscription: { plan: 'business', until: 'period-end', then: { plan: 'pro' } },
     months: monthsOn('business', 6_200_000, 3_900_000, 1_700_000, 580_000),
     amount: 1,
   },
@@ -146,7 +146,7 @@ function recordOf({ name, months }: SampleCustomer, now: Date): CounterRecord {
   });
   const limits = months.flatMap((lines, at) => {
     if (lines.length === 0) return [];
-    const { included, credited, over } = split(lines);
+    const { included } = split(lines);
     return {
       calendar: 'month/1/UTC',
       used: included,
@@ -154,8 +154,6 @@ function recordOf({ name, months }: SampleCustomer, now: Date): CounterRecord {
       resetsAt: startOf(at + 1),
       history: { periods: HISTORY, status: at === months.length - 1 ? 'open' : 'ended' } as const,
       ledger: {
-        credited,
-        over,
         allowance: included,
         waived: '0',
         lines: lines.map((line) => ({ plan: line[0], ...split([line]) })),
@@ -199,8 +197,8 @@ export class Demo {
     }
   }
 
-  async #signUp({ name, assignment, credits }: SampleCustomer): Promise<void> {
-    if (assignment !== undefined) await this.#quorate.setPlan(name, assignment, { replace: true });
+  async #signUp({ name, subscription, credits }: SampleCustomer): Promise<void> {
+    if (subscription !== undefined) await this.#quorate.setPlan(name, subscription);
     if (credits !== undefined) await this.#quorate.grantCredits(name, 'first-top-up', credits);
   }
 

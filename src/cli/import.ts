@@ -4,6 +4,7 @@ import { type FileHandle, open, unlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import * as z from 'zod';
+import { checkSubscription, type OnInvalid } from '../backup/convert.ts';
 import { BackupParser } from '../backup/file.ts';
 import {
   type BackupRecord,
@@ -17,6 +18,7 @@ import { tryParseJson } from '../codec/configuration.ts';
 import { COUNTERS_PER_IMPORT } from '../limits.ts';
 import { explain } from '../observe/explain.ts';
 import { quote } from '../observe/quote.ts';
+import { loadPolicies } from '../policy/reload.ts';
 import { CommandFailure, EXIT_CODES } from './exit.ts';
 import { Failover } from './failover.ts';
 import { OneCluster } from './members.ts';
@@ -30,6 +32,8 @@ export interface ImportOptions {
   readonly overwrite?: true;
   readonly listSkipped?: true;
   readonly check?: true;
+  /** With `check`: the policy file to check the subscriptions against. */
+  readonly policies?: string;
   readonly json?: true;
   /** During a restore: the SHA-256 of the backup that the cluster awaits. */
   readonly backup?: string;
@@ -52,27 +56,43 @@ export async function importCounters(file: string, options: ImportOptions): Prom
 
 async function run(file: string, options: ImportOptions, files: AsyncDisposableStack): Promise<number> {
   const backup = await openVerified(file, files);
-  const { counters, entries } = backup.summary;
-  if (options.check) {
-    console.error(`The backup is intact and has ${formatRecords(backup.summary)}.`);
-    if (options.json) console.log(JSON.stringify({ counters, entries }));
-    return 0;
-  }
+  if (options.check) return check(backup, options);
   const report = await sendBackup(backup, options);
   if (options.json) console.log(JSON.stringify(report));
   return report.conflicts === 0 ? 0 : EXIT_CODES.conflict;
 }
 
+async function check({ file, summary }: OpenBackup, options: ImportOptions): Promise<number> {
+  const policies = options.policies === undefined ? null : (await loadPolicies(options.policies)).policies;
+  let invalid = 0;
+  const onInvalid: OnInvalid = (name, reason) => {
+    invalid += 1;
+    warnOfInvalid(name, reason);
+  };
+  for await (const record of new BackupParser(onInvalid).records(chunksOf(file))) {
+    if (isEntry(record)) break;
+    const policy = policies?.match(record.name);
+    if (policy) checkSubscription(record, policy, onInvalid);
+  }
+  console.error(`The backup is intact and has ${formatRecords(summary)}.`);
+  if (options.json)
+    console.log(JSON.stringify({ counters: summary.counters, entries: summary.entries, invalid }));
+  return 0;
+}
+
+const warnOfInvalid: OnInvalid = (name, reason) =>
+  console.error(`Warning: the subscription of ${quote(name)} is no longer valid: ${reason}.`);
+
 /** Sends all records to the cluster, and prints a summary. Resolves with the output of `--json`. */
 export async function sendBackup({ file, summary }: OpenBackup, options: ImportOptions) {
-  const read = () => new BackupParser().records(chunksOf(file));
+  const read = (onInvalid?: OnInvalid) => new BackupParser(onInvalid).records(chunksOf(file));
   const restore = new Restorer(options, new RestoredCounters(summary.counters, read()));
   const progress = new ProgressLine();
   const total = summary.counters + summary.entries;
   let done = 0;
   try {
     await restore.begin(summary);
-    for await (const records of requestsOf(read())) {
+    for await (const records of requestsOf(read(warnOfInvalid))) {
       progress.show(`${done} of ${total} records`, done / total);
       await restore.send(records);
       done += records.length;
@@ -305,7 +325,7 @@ class Restorer {
   /**
    * A hold is live if its counter has a group with its tag, so it must not find a group that doesn't include it. An
    * overwritten counter gets new tags, which the cluster's other holds don't have. A hold whose counter
-   * wasn't restored gets no group. Grants refer to their credits in the same way.
+   * wasn't restored gets no group. The entries of grants refer to the account in the same way.
    */
   #retagged(record: BackupRecord, hasCounter = true): BackupRecord {
     const { overwrite } = this.#options;
@@ -313,11 +333,11 @@ class Restorer {
       overwrite && tag > 0 ? 1 + (((tag % TAGS) + this.#tagOffset) % TAGS) : tag;
     if (isEntry(record)) {
       const { hold, grant } = record;
-      if (grant !== undefined) return { ...record, grant: { ...grant, group: tagOf(grant.group) } };
+      if (grant !== undefined) return { ...record, grant: { ...grant, tag: tagOf(grant.tag) } };
       if (hold?.status !== 'held') return record;
       return { ...record, hold: { ...hold, group: hasCounter ? tagOf(hold.group) : 0 } };
     }
-    const { holds, credits } = record;
+    const { holds, account } = record;
     const retag = <Group extends { readonly tag: number }>(group: Group) => ({
       ...group,
       tag: tagOf(group.tag),
@@ -325,7 +345,15 @@ class Restorer {
     return {
       ...record,
       ...(holds && { holds: { ...holds, groups: holds.groups.map(retag) } }),
-      ...(credits && { credits: credits.map(retag) }),
+      ...(account && {
+        account: {
+          ...account,
+          grants: account.grants.map(retag),
+          runs: account.runs.map((run) =>
+            run.grant === undefined ? run : { ...run, grant: tagOf(run.grant) },
+          ),
+        },
+      }),
     };
   }
 

@@ -64,7 +64,7 @@ export async function introduction(members: readonly ReadyMember[], setup: Clust
 function demoExamples(first: string, second: string): Example[] {
   return [
     [`curl -d 1 ${first}/counter/api:globex`, 'rejected: the free plan is used up'],
-    [`curl -X PATCH -d '{"plan": "pro"}' ${second}/counter/api:globex/plan`, 'upgrade Globex'],
+    [`curl -X PUT -d '{"plan": "pro"}' ${second}/counter/api:globex/plan`, 'upgrade Globex'],
     [`curl -X PUT -d 5000000 ${first}/counter/llm:hooli/credits/pi_1; echo`, 'grant Hooli credits'],
   ];
 }
@@ -80,7 +80,7 @@ async function planExamples(url: string, file: string | undefined): Promise<Exam
   const plan = [...policy.plans.keys()].find((name) => name !== policy.defaultPlan);
   const customer = `${url}/counter/${policy.prefix}acme`;
   return [
-    [`curl -X PATCH -d '{"plan": "${plan}"}' ${customer}/plan`, 'give a customer a plan'],
+    [`curl -X PUT -d '{"plan": "${plan}"}' ${customer}/plan`, 'give a customer a plan'],
     [`curl -d 1 ${customer}; echo`, 'count a call against that plan'],
   ];
 }

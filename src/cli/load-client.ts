@@ -50,10 +50,6 @@ export class LoadClient {
     return this.#write('PUT', path, body, headers);
   }
 
-  patch(path: string, body: string, headers = ''): Promise<LoadResponse> {
-    return this.#write('PATCH', path, body, headers);
-  }
-
   delete(path: string, headers = ''): Promise<LoadResponse> {
     return this.#write('DELETE', path, '', headers);
   }

@@ -1,14 +1,15 @@
-/** `quorate plan set`, `show` and `clear`. */
+/** `quorate plan set`, `show` and `clear`, and `quorate override set` and `end`. */
 
 import {
-  type Assignment,
   type Period,
   type Plan,
   QuorateError,
   type Quota,
+  type Subscription,
   type Usage,
 } from '../../client/src/quorate.ts';
 import { PLAN_UNKNOWN } from '../../client/src/reply.ts';
+import { OVERRIDE_HEADINGS, overrideRow } from '../../dashboard/account.ts';
 import { digits, duration } from '../../dashboard/format.ts';
 import {
   factsOf,
@@ -18,11 +19,12 @@ import {
   PERIOD_HEADINGS,
   pastPeriodRows,
   periodRows,
+  remainingText,
   UNKNOWN_PLAN,
   verdictOf,
 } from '../../dashboard/plan.ts';
 import type { CustomerReport } from '../http/routes/customers.ts';
-import { PHASE_MEMBERS, SCHEDULE_MEMBERS } from '../policy/parsed-assignment.ts';
+import { SUBSCRIPTION_MEMBERS } from '../policy/requests.ts';
 import { HINTS, type Print, type RequestOptions, type WriteOptions, withClient } from './counters.ts';
 import { table } from './output.ts';
 import { requestOk } from './request.ts';
@@ -30,30 +32,24 @@ import type { Targets } from './targets.ts';
 
 const REJECTION_TIMEOUT_MS = 2_000;
 
-interface SetOptions extends WriteOptions, Omit<Assignment, 'then'> {
+interface SetOptions extends WriteOptions {
   readonly then?: string;
-  readonly unset?: readonly string[];
-  readonly replace?: true;
+  readonly anchor?: readonly string[];
+  readonly zone?: string;
 }
 
-export function set(name: string, given: string | undefined, options: SetOptions): Promise<void> {
+export function set(name: string, plan: string, options: SetOptions): Promise<void> {
   return withClient(options, async (quorate, print) => {
-    const { plan = given, unset = [], key, retention, replace } = options;
-    if (given !== undefined && given !== plan) throw new Error('name the plan only once');
-    const all: Record<string, unknown> = { ...options, plan, then: parseThen(options.then) };
-    const members = [...PHASE_MEMBERS, ...SCHEDULE_MEMBERS];
-    const fields = Object.fromEntries(
-      members.filter((one) => all[one] !== undefined).map((one) => [one, all[one]]),
-    );
-    for (const field of unset) {
-      if (!members.includes(field)) throw new Error(`--unset takes one of ${members.join(', ')}`);
-      if (all[field] !== undefined) throw new Error(`${field} cannot be both set and unset`);
-      fields[field] = null;
-    }
-    if (Object.keys(fields).length === 0)
-      throw new Error('name a plan or an override; to remove the assignment, use `quorate plan clear`');
-    const result = await quorate.setPlan(name, fields, { key, retention, replace });
-    print(table(factsOf(result, Date.now())), result);
+    const { key, retention, note, then, anchor, zone } = options;
+    const all: Record<string, unknown> = {
+      ...options,
+      plan,
+      then: parseThen(then),
+      anchor: `${anchor}` === 'default' ? null : anchor,
+      zone: zone === 'default' ? null : zone,
+    };
+    const given = SUBSCRIPTION_MEMBERS.filter((one) => all[one] !== undefined).map((one) => [one, all[one]]);
+    printPlan(await quorate.setPlan(name, Object.fromEntries(given), { key, retention, note }), print);
   });
 }
 
@@ -62,16 +58,57 @@ function parseThen(text: string | undefined): unknown {
   try {
     return JSON.parse(text);
   } catch {
-    throw new Error('--then must be the name of a plan, or JSON such as {"limit": "500/month"}');
+    throw new Error('--then must be the name of a plan, or JSON such as {"plan": "pro", "blocked": true}');
   }
 }
 
-export function clear(name: string, options: WriteOptions & Pick<Assignment, 'revision'>): Promise<void> {
+export function clear(name: string, options: WriteOptions & Pick<Subscription, 'revision'>): Promise<void> {
   return withClient(options, async (quorate, print) => {
-    const { key, retention, revision } = options;
-    const result = await quorate.clearPlan(name, { key, retention, revision });
-    print(table(factsOf(result, Date.now())), result);
+    const { key, retention, note, revision } = options;
+    printPlan(await quorate.clearPlan(name, { key, retention, note, revision }), print);
   });
+}
+
+interface OverrideOptions extends WriteOptions {
+  /** Each is like `rate=500/1s`. */
+  readonly raise?: readonly string[];
+  readonly cap?: readonly string[];
+  readonly blocked?: true;
+  readonly until?: string;
+}
+
+export function setOverride(name: string, id: string, options: OverrideOptions): Promise<void> {
+  return withClient(options, async (quorate, print) => {
+    const { raise, cap, blocked, until, key, retention, note } = options;
+    const override = { raise: raise && sizesOf(raise), cap: cap && sizesOf(cap), blocked, until };
+    printPlan(await quorate.setOverride(name, id, override, { key, retention, note }), print);
+  });
+}
+
+function sizesOf(texts: readonly string[]): object {
+  const bySize = Map.groupBy(texts, (text) => text.split('=')[0] as string);
+  const members = [...bySize].map(([size, all]) => {
+    const values = all.map((text) => text.slice(size.length + 1));
+    if (values.includes(''))
+      throw new Error('--raise and --cap take a size and its value, such as rate=500/1s');
+    return [size, values.length === 1 ? values[0] : values];
+  });
+  return Object.fromEntries(members);
+}
+
+export function endOverride(name: string, id: string, options: WriteOptions): Promise<void> {
+  return withClient(options, async (quorate, print) => {
+    const { key, retention, note } = options;
+    printPlan(await quorate.endOverride(name, id, { key, retention, note }), print);
+  });
+}
+
+function tablesOf(plan: Plan): string[][][] {
+  return [factsOf(plan, Date.now()), [OVERRIDE_HEADINGS, ...plan.overrides.map(overrideRow)]];
+}
+
+function printPlan(plan: Plan, print: Print): void {
+  print(withTables('', tablesOf(plan)).trimStart(), plan);
 }
 
 /** Answers "why was this customer blocked?" */
@@ -90,11 +127,12 @@ export function show(name: string, options: RequestOptions): Promise<void> {
     const exhausted = verdictOf(plan, limits, periods).cause !== null;
     const rows = limits.map(({ policy, used, held, max, remaining, resetsInMs }) => [
       policy,
-      ...[used, held, max, remaining].map((amount) => digits(`${amount}`)),
+      ...[used, held, max].map((amount) => digits(`${amount}`)),
+      remainingText(remaining),
       resetsInMs === null ? '–' : duration(resetsInMs),
     ]);
     const tables = [
-      factsOf(plan, Date.now()),
+      ...tablesOf(plan),
       [LIMIT_HEADINGS, ...rows],
       [PERIOD_HEADINGS, ...pastPeriodRows(periods)],
     ];

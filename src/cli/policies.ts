@@ -1,7 +1,7 @@
 /** `quorate policies check`, which reads the file as a node would. It contacts one only with `--node`. */
 import type { Command } from 'commander';
+import { type Assigned, endOf } from '../policy/assignment.ts';
 import { boundsJson } from '../policy/bounds.ts';
-import { type ParsedAssignment, type Phase, parseAssignment, phaseAt } from '../policy/parsed-assignment.ts';
 import { type DefinedPolicy, type Policies, planBounds, ruleOf } from '../policy/policies.ts';
 import { billingWarning, loadPolicies, removalWarning } from '../policy/reload.ts';
 import { customersOf, printable } from './customers.ts';
@@ -39,7 +39,7 @@ interface Impact {
   /** How many counters the file would govern, or would leave unbilled without a policy. */
   checked: number;
   readonly broken: { name: string; code: 'plan-unknown' | 'no-plan' | 'no-policy'; reason: string }[];
-  readonly ignored: { name: string; overrides: readonly string[] }[];
+  readonly ignored: { name: string; fields: readonly string[] }[];
   readonly warnings: string[];
 }
 
@@ -50,7 +50,7 @@ async function impactOf(policies: Policies, nodes: Targets): Promise<Impact> {
     if (warning !== null && !impact.warnings.includes(warning)) impact.warnings.push(warning);
   };
   for await (const customer of readableCustomers(policies, nodes, warn)) {
-    const { name, mode, plan, assignment, bill } = customer;
+    const { name, mode, plan, assignment, overrides, bill } = customer;
     // A shadow policy never rejects a write, so it can't break a counter.
     const policy = policies.match(name);
     const unit = mode === 'shadow' ? null : bill;
@@ -62,13 +62,13 @@ async function impactOf(policies: Policies, nodes: Targets): Promise<Impact> {
     }
     if (policy === null) continue;
     impact.checked += 1;
-    const found = worstOf(policy, parseAssignment(assignment ?? {}), Date.now());
+    const found = worstOf(policy, { subscription: assignment ?? {}, overrides }, Date.now());
     const isRejectedAlready = plan === null && mode !== null && mode !== 'shadow';
-    if ('ignored' in found) {
-      if (found.ignored.length > 0) impact.ignored.push({ name, overrides: found.ignored });
-    } else if (found.mode === 'plan unknown')
-      impact.broken.push({ name, code: 'plan-unknown', reason: found.reason });
-    else if (!isRejectedAlready) impact.broken.push({ name, code: 'no-plan', reason: found.reason });
+    const { bounds, reason = '', ignored } = found;
+    if (ignored.length > 0) impact.ignored.push({ name, fields: ignored });
+    if (bounds.mode === 'plan unknown') impact.broken.push({ name, code: 'plan-unknown', reason });
+    else if (bounds.mode === 'no plan' && !isRejectedAlready)
+      impact.broken.push({ name, code: 'no-plan', reason });
   }
   return impact;
 }
@@ -88,19 +88,22 @@ async function* readableCustomers(policies: Policies, nodes: Targets, warn: (war
 }
 
 /** What an assignment gets now, unless the plan of its `then` would be unknown. */
-function worstOf(policy: DefinedPolicy, parsed: ParsedAssignment, now: number) {
-  const [current, last] = [now, parsed.until].map((time) => phaseAt(parsed, time)) as [Phase, Phase];
-  const later = policy.explain(last, now);
-  return 'mode' in later && later.mode === 'plan unknown' ? later : policy.explain(current, now);
+function worstOf(policy: DefinedPolicy, assigned: Assigned, now: number) {
+  const later = policy.effectOf(assigned, endOf(assigned.subscription));
+  return later.bounds.mode === 'plan unknown' ? later : policy.effectOf(assigned, now);
 }
 
 function formatImpact({ checked, broken, ignored, warnings }: Impact): string[] {
-  const unused = ignored.map(({ name, overrides }) => `  ${printable(name)}: ${overrides.join(', ')}`);
+  const unused = ignored.map(({ name, fields }) => `  ${printable(name)}: ${fields.join(', ')}`);
   const failing = broken.map(({ name, code, reason }) => `  ${printable(name)}: ${code}, because ${reason}`);
   return [
     ...warnings.map((warning) => `Warning: ${warning}`),
     ...(unused.length > 0
-      ? [['These overrides would have nothing to apply to, and be ignored:', ...unused].join('\n')]
+      ? [
+          ['These fields of subscriptions would have nothing to apply to, and be ignored:', ...unused].join(
+            '\n',
+          ),
+        ]
       : []),
     [
       `It would break ${broken.length || 'none'} of ${formatCounters(checked)}${broken.length > 0 ? ':' : '.'}`,
@@ -143,7 +146,7 @@ function formatMatch(match: ReturnType<typeof matchOf>): string {
   return [
     `${match.name} has the policy ${match.policy} (${rule}, mode ${match.mode})`,
     table(rows),
-    ...(match.default === null ? ['  There is no default, so it needs an assignment.'] : []),
+    ...(match.default === null ? ['  There is no default, so it needs a subscription.'] : []),
     ...(match.shadow === undefined ? [] : [`  The shadow policy ${match.shadow} runs beside it.`]),
   ].join('\n');
 }

@@ -4,9 +4,9 @@
  */
 import { Argument, Command, InvalidArgumentError, Option } from 'commander';
 import type { Address } from '../cluster/configuration.ts';
-import { DEFAULT_TOP, MAX_HISTORY, MAX_NODES, MAX_TOP } from '../limits.ts';
+import { DEFAULT_TOP, MAX_NODES, MAX_TOP } from '../limits.ts';
 import { BUILD } from '../observe/build.ts';
-import { type NamedField, OVERRIDES, QUERY_FIELDS } from '../policy/fields.ts';
+import { type NamedField, QUERY_FIELDS, SUBSCRIPTION_FIELDS } from '../policy/fields.ts';
 import {
   idArgument,
   isOpen,
@@ -142,7 +142,10 @@ const amountArgument = (description: string) =>
 
 /** The node validates the value. */
 function fieldOption({ name, placeholder, type, maxItems, format }: NamedField, help: string): Option {
-  const option = new Option(`--${name} ${type === 'boolean' ? '[boolean]' : placeholder}`, help);
+  const option = new Option(
+    `--${name.replace(/[A-Z]/, (letter) => `-${letter.toLowerCase()}`)} ${type === 'boolean' ? '[boolean]' : placeholder}`,
+    help,
+  );
   if (maxItems !== undefined) return option.argParser(collect);
   // A field with its own format has other values too, such as `unlimited`.
   return type === 'bigint' && format === undefined ? option.argParser(parseInteger) : option;
@@ -150,6 +153,7 @@ function fieldOption({ name, placeholder, type, maxItems, format }: NamedField, 
 
 /** The bounds that the client doesn't take as text. */
 const BOUND_PARSERS: Readonly<Record<string, (text: string, previous?: object[]) => unknown>> = {
+  max: parseInteger,
   limit(text, previous = []) {
     const [max, window] = /^unlimited\/\w+$/.test(text) ? text.split('/') : parseAmountPer(text);
     return [...previous, { max, window }];
@@ -158,7 +162,6 @@ const BOUND_PARSERS: Readonly<Record<string, (text: string, previous?: object[])
     const [count, period] = parseAmountPer(text);
     return { count, period };
   },
-  history: parseCount(MAX_HISTORY),
 };
 
 function withBoundOptions(command: Command): Command {
@@ -166,8 +169,17 @@ function withBoundOptions(command: Command): Command {
     const [option, parser] = [fieldOption(field, field.query.help), BOUND_PARSERS[field.name]];
     command.addOption(parser === undefined ? option : option.argParser(parser as never));
   }
-  return command;
+  return withoutOption(command, 'history', 'put history in a policy for the counter');
 }
+
+/** Makes an option of version 1 say what replaces it. */
+function withoutOption(command: Command, name: string, advice: string): Command {
+  return command
+    .addOption(new Option(`--${name} [value]`).hideHelp())
+    .on(`option:${name}`, () => command.error(`error: --${name} was removed; ${advice}`));
+}
+
+const NOTE_OPTION = ['--note <text>', "why you are making this change, for the customer's activity"] as const;
 
 function parseAmountPer(text: string): readonly [amount: bigint, period: string] {
   const [, amount, period] = /^(\d{1,30})\/(\w+)$/.exec(text) ?? [];
@@ -201,6 +213,7 @@ function addCounterCommands(program: Command): void {
     .argument('<name>', NAME)
     .argument('<value>', 'an integer, which may be negative', parseInteger)
     .option('--ttl <duration>', 'expire the counter after this duration, such as 60s (default: never)')
+    .option(...NOTE_OPTION)
     .action(lazy(() => import('./counters.ts'), 'set'));
   withRetryOptions(program.command('get'))
     .description("Print a counter's value (linearizable read).")
@@ -212,6 +225,7 @@ function addCounterCommands(program: Command): void {
     .description('Reset a counter to 0 and print its previous value. Billed usage and credits stay.')
     .argument('<name>', NAME)
     .option('--erase', 'also remove the usage history, the credits, the holds and the plan, for good')
+    .option(...NOTE_OPTION)
     .action(lazy(() => import('./counters.ts'), 'reset'));
   withRetryOptions(withBoundOptions(program.command('quota')))
     .description(
@@ -287,30 +301,32 @@ function addHoldCommands(program: Command): void {
 }
 
 function addPlanCommands(program: Command): void {
-  const plan = program.command('plan').description("Show or change a customer's plan and overrides.");
+  const plan = program.command('plan').description("Show or replace a customer's subscription.");
   const command = (name: string) =>
     plan.command(name).argument('<name>', 'name of a counter under a policy, such as api:acme');
   const set = command('set')
-    .description('Change the plan or some overrides, and keep the rest. The next write uses the change.')
-    .argument('[plan]', 'short for --plan')
-    .option('--plan <plan>', "one of the policy's plans");
+    .description(
+      'Replace the whole subscription. Only its anchor, its zone and its revision stay if you omit them.',
+    )
+    .argument('<plan>', "one of the policy's plans; a policy without plans has one, named default");
   const rank = ({ name }: NamedField) => ['limit', 'anchor', 'zone'].indexOf(name);
-  for (const field of OVERRIDES.toSorted((a, b) => rank(b) - rank(a)))
-    set.addOption(fieldOption(field, field.override.help));
+  for (const field of SUBSCRIPTION_FIELDS.toSorted((a, b) => rank(b) - rank(a)))
+    set.addOption(
+      fieldOption(field, `${field.subscription.help}${field.subscription.isCycle ? ", or 'default'" : ''}`),
+    );
   const revision = [
     '--revision <number>',
     'reject the change if the stored revision is higher',
     parseCount(Number.MAX_SAFE_INTEGER),
   ] as const;
   set
-    .option(
-      '--until <time>',
-      "undo the change at this time, such as 2027-02-01T00:00:00Z or 'period-end'; --zone and --anchor are not undone",
-    )
-    .option('--then <plan>', 'what follows --until instead: a plan, or JSON such as {"limit": "500/month"}')
+    .option('--until <time>', "when --then takes over, such as 2027-02-01T00:00:00Z or 'period-end'")
+    .option('--then <plan>', 'what follows --until: a plan, or JSON such as {"plan": "pro", "blocked": true}')
     .option(...revision)
-    .option('--unset <field>', 'remove a field, such as limit or until (repeatable)', collect)
-    .addOption(new Option('--replace', 'replace the whole assignment instead of merging').conflicts('unset'));
+    .option(...NOTE_OPTION);
+  withoutOption(set, 'plan', 'name the plan after the counter');
+  withoutOption(set, 'replace', 'plan set always replaces');
+  withoutOption(set, 'unset', 'set the plan again without the field, or use `quorate override end`');
   withKeyOptions(set).action(lazy(() => import('./plans.ts'), 'set'));
   withRetryOptions(command('show'))
     .description('Explain whether a customer is blocked: the plan, its limits, the usage and past periods.')
@@ -322,9 +338,35 @@ function addPlanCommands(program: Command): void {
     .option('--json', 'print one JSON object per customer')
     .action(lazy(() => import('./customers.ts'), 'list'));
   withKeyOptions(command('clear'))
-    .description("Remove the assignment, so that the policy's default applies. The usage stays.")
+    .description("Return to the policy's default plan. The usage, the cycle and the overrides stay.")
     .option(...revision)
+    .option(...NOTE_OPTION)
     .action(lazy(() => import('./plans.ts'), 'clear'));
+}
+
+function addOverrideCommands(program: Command): void {
+  const override = program
+    .command('override')
+    .description('Raise, cap or block a customer, whatever their subscription is.');
+  const command = (name: string) =>
+    withKeyOptions(override.command(name))
+      .argument('<name>', 'name of a counter under a policy, such as api:acme')
+      .argument('<id>', 'ID of the override, such as launch')
+      .option(...NOTE_OPTION);
+  command('set')
+    .description('Add an override, or replace the one with this ID.')
+    .option(
+      '--raise <size=value>',
+      'raise a size, such as rate=500/1s or limit=9000/day; requires --until (repeatable)',
+      collect,
+    )
+    .option('--cap <size=value>', 'cap a size, such as overage=1000 (repeatable)', collect)
+    .option('--blocked', 'reject all new usage')
+    .option('--until <time>', "when it ends, such as 2027-02-01T00:00:00Z or 'period-end' (default: never)")
+    .action(lazy(() => import('./plans.ts'), 'setOverride'));
+  command('end')
+    .description('End an override now.')
+    .action(lazy(() => import('./plans.ts'), 'endOverride'));
 }
 
 function addCreditCommands(program: Command): void {
@@ -341,14 +383,26 @@ function addCreditCommands(program: Command): void {
     .argument(...id)
     .argument('<amount>', 'a positive integer', parseInteger)
     .option('--expires <time>', 'a time such as 2027-06-01T00:00:00Z, or period-end (default: never)')
+    .option(...NOTE_OPTION)
     .action(lazy(() => import('./credits.ts'), 'grant'));
   withRetryOptions(command('revoke'))
-    .description('Take back what is left of a grant. An unknown ID can no longer be granted.')
+    .description('Take back what is left of a grant, or a part. It also applies to one that arrives later.')
     .argument(...id)
+    .option(
+      '--amount <total>',
+      'the total to revoke, including earlier revocations (default: all)',
+      parseInteger,
+    )
+    .option(...NOTE_OPTION)
     .action(lazy(() => import('./credits.ts'), 'revoke'));
   withRetryOptions(command('show'))
-    .description('Print the credits that are left, by expiry (linearizable read).')
+    .description('Print what became of each grant (linearizable read).')
     .action(lazy(() => import('./credits.ts'), 'show'));
+  withRetryOptions(program.command('activity'))
+    .description("Print who changed a customer's subscription, overrides and credits, newest first.")
+    .argument('<name>', 'name of a counter under a policy, such as api:acme')
+    .option('--limit <count>', 'print at most this many changes', parseCount(Number.MAX_SAFE_INTEGER), 100)
+    .action(lazy(() => import('./credits.ts'), 'activity'));
 }
 
 function addInspectionCommands(program: Command): void {
@@ -471,7 +525,11 @@ function addMemberCommands(program: Command): void {
 }
 
 function addUsageCommand(program: Command): void {
-  withNodeOptions(program.command('usage'))
+  withoutOption(
+    withNodeOptions(program.command('usage')),
+    'retain',
+    'only usage that is admitted under history gets a line',
+  )
     .description("Show a counter's usage by period, or report that of many counters for invoices.")
     .argument('[name]', 'the counter; omit it for a report')
     .option('--prefix <prefix>', 'report only the counters whose names start with this')
@@ -480,12 +538,6 @@ function addUsageCommand(program: Command): void {
     .option('--ended <from..to>', 'report the periods that ended in this range; needs every node')
     .option('--format <format>', 'csv or ndjson (default: csv, or ndjson with --json)')
     .option('--output <file>', 'replace this file once the report is complete (default: stdout)')
-    .addOption(
-      new Option(
-        '--retain',
-        'instead of a report, keep the open periods that began before their policy had history',
-      ).conflicts(['unit', 'at', 'ended', 'format', 'output']),
-    )
     .option(...JSON_FLAG)
     .action(lazy(() => import('./usage.ts'), 'usage'));
 }
@@ -517,6 +569,7 @@ function addBackupCommands(program: Command): void {
     .option('--overwrite', 'replace existing counters, keys and holds instead of skipping them')
     .option('--list-skipped', 'print each skipped counter to stdout, as a line of JSON')
     .option('--check', 'only verify the file; needs no cluster')
+    .option('--policies <file>', 'with --check, name the subscriptions that are invalid under these policies')
     .option(...JSON_FLAG)
     .action(async (file: string, options: ImportOptions) => {
       process.exitCode = await (await import('./import.ts')).importCounters(file, options);
@@ -638,6 +691,7 @@ export const program = new Command('quorate')
 
 program.commandsGroup('Customers and plans:');
 addPlanCommands(program);
+addOverrideCommands(program);
 addCreditCommands(program);
 addUsageCommand(program);
 addPoliciesCommand(program);

@@ -8,7 +8,6 @@ import { download, writeOutput } from './export.ts';
 import { failOver } from './failover.ts';
 import { table } from './output.ts';
 import { requestOk, streamFrom, UnavailableError } from './request.ts';
-import { retain } from './retain.ts';
 import type { Target, Targets } from './targets.ts';
 
 const PARAMETERS = ['prefix', 'unit', 'at', 'ended', 'format'] as const;
@@ -16,15 +15,12 @@ const PARAMETERS = ['prefix', 'unit', 'at', 'ended', 'format'] as const;
 export interface UsageOptions extends Partial<Record<(typeof PARAMETERS)[number], string>> {
   readonly node: Targets;
   readonly output?: string;
-  readonly retain?: true;
   readonly json?: true;
 }
 
 export async function usage(name: string | undefined, options: UsageOptions): Promise<void> {
-  if (name === undefined) return options.retain ? retain(options.prefix, options) : report(options);
-  const misplaced = ([...PARAMETERS, 'output', 'retain'] as const).find(
-    (option) => options[option] !== undefined,
-  );
+  if (name === undefined) return report(options);
+  const misplaced = ([...PARAMETERS, 'output'] as const).find((option) => options[option] !== undefined);
   if (misplaced !== undefined)
     throw new Error(`--${misplaced} is for a report, so use --prefix instead of a counter's name`);
   const { node, json } = options;
@@ -33,7 +29,6 @@ export async function usage(name: string | undefined, options: UsageOptions): Pr
     requestOk(one, path, { accept: 'application/json', signal }),
   );
   const found: { plan: string | null; periods: Record<string, unknown>[] } = JSON.parse(body);
-  if (found.periods.some(({ plan, retained }) => plan && retained === false)) suggestRetaining(name);
   if (json) return console.log(JSON.stringify(found));
   if (found.plan !== null) console.log(`Plan: ${found.plan}`);
   // The columns are the node's, which may be of another version.
@@ -48,44 +43,21 @@ export async function usage(name: string | undefined, options: UsageOptions): Pr
   );
 }
 
-function suggestRetaining(prefix = ''): void {
-  const command = `quorate usage ${prefix === '' ? '' : `--prefix ${shellWord(prefix)} `}--retain`;
-  console.error(
-    `quorate: a period with retained=false is gone once it ends. If its policy has history, keep it with: ${command}`,
-  );
-}
-
-/** End users can choose names, and operators copy commands. */
-function shellWord(text: string): string {
-  return /^[\w:/=.@-]+$/.test(text) ? text : 'PREFIX';
-}
-
-/** Matches a row that isn't retained, in NDJSON or in CSV. */
-const NOT_RETAINED = /"retained":false\}$|[0-9],false$/m;
-
 async function report(options: UsageOptions): Promise<void> {
   const { output, json } = options;
   const query = new URLSearchParams({ format: json ? 'ndjson' : 'csv' });
   for (const name of PARAMETERS) if (options[name] !== undefined) query.set(name, options[name]);
-  let lacksHistory = false;
-  const inspect = (lines: Buffer) => {
-    lacksHistory ||= NOT_RETAINED.test(lines.toString('latin1'));
-  };
   const open = (node: Target, signal?: AbortSignal) => streamFrom(node, `/usage?${query}&trailer`, signal);
   await download(options, { what: 'report', open }, (body, node, headers) => {
     // Don't print a proxy's sign-in page.
     if (!/csv|ndjson/.test(headers['content-type'] ?? ''))
       throw new UnavailableError(`${node} did not return a report; is it a Quorate node?`);
-    return writeOutput(verified(body, inspect), output);
+    return writeOutput(verified(body), output);
   });
-  if (lacksHistory) suggestRetaining(options.prefix);
 }
 
 /** Passes a report through, except for its last line. Throws unless that is the trailer of the rest. */
-async function* verified(
-  body: AsyncIterable<Buffer | string>,
-  inspect: (lines: Buffer) => void,
-): AsyncGenerator<Buffer> {
+async function* verified(body: AsyncIterable<Buffer | string>): AsyncGenerator<Buffer> {
   const hash = createHash('sha256');
   let last = Buffer.alloc(0);
   for await (const chunk of body) {
@@ -94,7 +66,6 @@ async function* verified(
     last = bytes.subarray(lines.length);
     if (last.length > MAX_BACKUP_LINE_BYTES) break;
     hash.update(lines);
-    inspect(lines);
     yield lines;
   }
   if (parseObject(last.toString()).sha256 !== hash.digest('hex'))

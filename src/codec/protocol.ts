@@ -224,10 +224,12 @@ export function decodeCommand(from: ByteReader, nodes: NodeCodec): Command {
   };
   if (form === OPERATIONS) return batch;
   Object.assign(batch, { assumed: from.text('assignment', MAX_ASSIGNMENT_BYTES) });
+  const until = from.choice(MAX_TIME_MS, 'end of a plan');
+  if (until > 0) Object.assign(batch, { valid: [from.choice(MAX_TIME_MS, 'start of a plan'), until] });
   return form === WITH_ASSUMPTION ? batch : Object.assign(batch, { assumesHistory: form === WITH_HISTORY });
 }
 
-function encodeOperations(to: ByteWriter, { operations, keyed, time, assumed }: OperationBatch): void {
+function encodeOperations(to: ByteWriter, { operations, keyed, time, assumed, valid }: OperationBatch): void {
   to.natural(operations.length);
   for (const operation of operations) encodeOperation(to, operation);
   to.natural(keyed.length);
@@ -236,7 +238,10 @@ function encodeOperations(to: ByteWriter, { operations, keyed, time, assumed }: 
     encodeKey(to, operation.key);
   }
   if (keyed.length > 0) to.natural(time);
-  if (assumed !== undefined) to.text(assumed);
+  if (assumed === undefined) return;
+  to.text(assumed);
+  to.natural(valid?.[1] ?? 0);
+  if (valid !== undefined) to.natural(valid[0]);
 }
 
 const [HAS_SEQUENCE, MUST_EXIST, MUST_BE_RETRY] = [1, 2, 4];

@@ -3,6 +3,7 @@
  * has a default, so the compiler demands each of them from a new kind.
  */
 import type { ByteReader, ByteWriter } from '../bytes.ts';
+import type { Change } from './entries/change.ts';
 import type { Content, Key } from './entries/entry.ts';
 import type { Bounds } from './limits/bounds.ts';
 import type { Assignment, PolicyRule } from './limits/policy.ts';
@@ -59,6 +60,8 @@ export interface Kind<O extends { readonly type: string }> extends AnyKind<O> {
   readonly optimistic: Optimistic<O> | null;
   /** The counter's assignment after a success. Null if the kind never changes it. */
   readonly assigns: { after(operation: O, current: Assignment): Assignment } | null;
+  /** What a success on `before` adds to the activity, if the operation has an author. Null if the kind never adds anything. */
+  readonly activity: { changeOf(operation: O, before: Value): Change | null } | null;
 }
 
 /**
@@ -118,4 +121,6 @@ export interface EntryOutcome {
   readonly keepUntil?: number | undefined;
   /** Whether an earlier attempt had already done what the operation asks for, or been rejected for good. */
   readonly isReplay?: boolean;
+  /** What it adds to the activity, if the operation has an author. */
+  readonly change?: Change | null | undefined;
 }

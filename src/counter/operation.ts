@@ -3,7 +3,8 @@
  * total stays at or below 300". Each kind has one file in ops/, and CONTRIBUTING.md describes how to add another.
  */
 import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
-import { labeled } from './accounts/account.ts';
+import { withinRefundableRuns, withLongerHistory } from './accounts/account.ts';
+import { type Authored, type Change, decodeAuthor, encodeAuthor } from './entries/change.ts';
 import type { Key } from './entries/entry.ts';
 import type { AnyKind, EntryInput, EntryKind, EntryOutcome, Kind, ScriptEffect } from './kind.ts';
 import { type Bounds, decodeBounds, encodeBounds } from './limits/bounds.ts';
@@ -17,7 +18,7 @@ import {
   type WithPlan,
 } from './limits/policy.ts';
 import { add } from './ops/add.ts';
-import { type Assign, assign, type Change } from './ops/assign.ts';
+import { type Assign, assign, type Decide } from './ops/assign.ts';
 import { commitHold } from './ops/commit-hold.ts';
 import { remove } from './ops/delete.ts';
 import { erase } from './ops/erase.ts';
@@ -69,7 +70,9 @@ export type AnyOperation = Operation | EntryOperation;
 
 export type KeyedOperation = AnyOperation & { readonly key: Key };
 /** An operation as a client requests it. */
-export type BatchedOperation = ((Operation & { readonly key?: undefined }) | KeyedOperation) & Governed;
+export type BatchedOperation = ((Operation & { readonly key?: undefined }) | KeyedOperation) &
+  Governed &
+  Authored;
 
 /** The annotations make the compiler check that each kind is registered under its own `type`. */
 const byType: { readonly [T in Operation['type']]: Kind<Operation & { readonly type: T }> } = KINDS;
@@ -108,18 +111,50 @@ export function applyEntryOperation(
   input: EntryInput,
 ): EntryOutcome {
   const kind: EntryKind<EntryOperation> = entryKindsByType[operation.type];
-  return kind.apply(valueFor(operation, valueAt(value, input.now)), operation, input);
+  const before = valueFor(operation, valueAt(value, input.now));
+  const outcome = kind.apply(before, operation, input);
+  const result = withinRuns(before, outcome.result);
+  return result === outcome.result ? outcome : { ...outcome, result };
 }
 
 /** Applies `operation` to `value` as of the Unix time `now`, in milliseconds. */
 export function applyOperation(value: Value, operation: Operation, now: number): OperationResult {
-  return kindOf(operation).apply(valueFor(operation, valueAt(value, now)), operation, now);
+  const before = valueFor(operation, valueAt(value, now));
+  return withinRuns(before, kindOf(operation).apply(before, operation, now));
 }
 
-/** The current value as `operation` finds it. Any operation that knows the plan labels the periods that have none. */
+/** It comes last, because a commit can consist of two charges. */
+function withinRuns(before: Value, result: OperationResult): OperationResult {
+  const value = withinRefundableRuns(before, result.value);
+  return value === result.value ? result : { ...result, value };
+}
+
+/** Whether a success of `operation` can belong in the activity. Its origin must then give it an `author`. */
+export function hasActivity(operation: AnyOperation): boolean {
+  return isEntryOperation(operation) ? rightFor(operation) === 'assign' : kindOf(operation).activity !== null;
+}
+
+/** What `operation` adds to the activity if it had `result` on `before` at `now`. */
+export function changeBy(
+  operation: Operation & Authored,
+  before: Value,
+  { type }: OperationResult,
+  now: number,
+): Change | null {
+  if (operation.author === undefined || type !== 'counted') return null;
+  return kindOf(operation).activity?.changeOf(operation, valueAt(before, now)) ?? null;
+}
+
+/** Whether `operation` can undo charges, so that its result depends on who paid for them. */
+export function isRefund(operation: Operation): boolean {
+  const charge = ALL_KINDS[operation.type].bounds(operation);
+  return charge !== null && charge.amount < 0n && Boolean(charge.terms?.billing);
+}
+
+/** The current value as `operation` finds it. Any operation that knows the plan applies a longer `history`. */
 function valueFor(operation: AnyOperation, current: Value): Value {
   const bounds = (operation as WithPlan).currentPlan ?? (operation as Bounds);
-  return bounds.terms?.billing ? labeled(current, bounds.terms.billing, bounds.limits) : current;
+  return bounds.terms?.billing ? withLongerHistory(current, bounds.terms.billing) : current;
 }
 
 /** Whether a policy decides anything about `operation` that depends on the counter's assignment. */
@@ -162,9 +197,9 @@ export function resolved<O extends AnyOperation & Governed>(
     : (underPlan(charge, plan) as AnyOperation as O);
 }
 
-/** The change of assignment that the origin has yet to decide for `operation`, if any. */
-export function changeIn(operation: AnyOperation): Change | undefined {
-  return (operation as Assign).change;
+/** Set if `operation` is a change of assignment that its origin has yet to decide. */
+export function deciderOf(operation: AnyOperation): Decide | undefined {
+  return (operation as Assign).decide;
 }
 
 /** The total that `operation` replaces the counter's with, if it is a set. */
@@ -195,7 +230,8 @@ export function assignmentAfter(
 }
 
 export function identityOf(operation: AnyOperation): AnyOperation {
-  return ALL_KINDS[operation.type].identity(operation);
+  const own = (operation as Authored).author === undefined ? operation : { ...operation, author: undefined };
+  return ALL_KINDS[operation.type].identity(own as AnyOperation);
 }
 
 /** Null if scripts can't run `operation`. They commit with the `add` permission, so they can't do what needs `admin`. */
@@ -242,8 +278,8 @@ export function isPureRejection(value: Value, operation: Operation, now: number)
 export function createsNothing(operation: Operation, now: number): boolean {
   const result = applyOperation(NOTHING, operation, now);
   if (assignmentAfter(NO_ASSIGNMENT, operation, result) !== NO_ASSIGNMENT) return false;
-  const { exists, holds, meters, credits } = valueAt(result.value, now);
-  return !exists && holds === null && meters.length === 0 && credits === undefined;
+  const { exists, holds, meters, account } = valueAt(result.value, now);
+  return !exists && holds === null && meters.length === 0 && account === undefined;
 }
 
 /**
@@ -256,22 +292,30 @@ export function setsExpiry(operation: BatchedOperation): boolean {
   return kindOf(operation).setsExpiry(operation);
 }
 
-/** Added to a kind's code if `currentPlan` follows the operation. */
-const WITH_PLAN = 64;
+/** Added to a kind's code if `currentPlan` or `author` follows the operation. */
+const [WITH_PLAN, WITH_AUTHOR] = [64, 128];
 
 export function encodeOperation(to: ByteWriter, operation: AnyOperation): void {
   const kind = ALL_KINDS[operation.type];
-  const { currentPlan } = operation as WithPlan;
-  to.natural(kind.code + (currentPlan === undefined ? 0 : WITH_PLAN));
+  const { currentPlan, author } = operation as WithPlan & Authored;
+  to.natural(
+    kind.code + (currentPlan === undefined ? 0 : WITH_PLAN) + (author === undefined ? 0 : WITH_AUTHOR),
+  );
   kind.encode(to, operation);
   if (currentPlan !== undefined) encodeBounds(to, currentPlan);
+  if (author !== undefined) encodeAuthor(to, author);
 }
 
 export function decodeOperation(from: ByteReader): AnyOperation {
   const code = from.natural('operation code');
-  const kind = byCode.get(code < WITH_PLAN ? code : code - WITH_PLAN);
-  if (kind === undefined || (code >= WITH_PLAN && !kind.takesPlan))
+  const kind = code < 2 * WITH_AUTHOR ? byCode.get(code % WITH_PLAN) : undefined;
+  if (kind === undefined || (code & WITH_PLAN && !kind.takesPlan))
     throw new MalformedError('operation code', 'a known code', code);
   const operation = kind.decode(from);
-  return code < WITH_PLAN ? operation : Object.assign({ currentPlan: decodeBounds(from) }, operation);
+  if (code < WITH_PLAN) return operation;
+  const currentPlan = code & WITH_PLAN ? { currentPlan: decodeBounds(from) } : null;
+  return Object.assign(
+    { ...currentPlan, ...(code & WITH_AUTHOR ? { author: decodeAuthor(from) } : null) },
+    operation,
+  );
 }

@@ -25,28 +25,24 @@ export const RESULT_TYPES = [
   'hold ended',
   /** The hold was placed by another request, or committed or resized with another amount, or the amount has the wrong sign. */
   'hold mismatch',
-  /** The counter has MAX_HOLD_GROUPS groups, because a clock was set back, or holds in MAX_CLOSED_PERIODS closed periods. */
+  /** The counter has MAX_HOLD_GROUPS groups, because a clock was set back. */
   'too many holds',
   /** The counter's policy has no default plan, and none is assigned. */
   'no plan',
   /** The origin's policies lack the assigned plan. */
   'plan unknown',
-  /** A limit has `history`, but the counter has a fixed TTL. */
-  'fixed ttl',
   /** The extension would end more than MAX_HOLD_OVERRUN_MS after a period with history. */
   'hold too long',
   /** The hold has a higher revision, so it is no longer known whether this resize was applied. */
   'resize superseded',
-  /** The plan or the assignment blocks the customer. */
+  /** The plan, the subscription or an override blocks the customer. */
   'blocked',
   /** The ID belongs to a grant of another amount. */
   'grant mismatch',
-  /** The ID was revoked before its grant arrived. */
-  'grant revoked',
   /** A new grant's expiry has passed. */
   'grant expired',
-  /** The counter's credits have MAX_CREDIT_EXPIRIES other expiries. */
-  'too many expiries',
+  /** MAX_GRANTS other grants have something left. */
+  'too many grants',
 ] as const;
 
 export type Rejection = Exclude<(typeof RESULT_TYPES)[number], 'counted'>;
@@ -84,6 +80,8 @@ export interface Notices {
   /** Whether it was admitted only because the mode is `soft` or `shadow`. */
   readonly isOverLimit: boolean;
   readonly thresholds: readonly Threshold[];
+  /** Set if it took the allowance plus the credits below the plan's `lowBalance`. */
+  readonly isLowBalance?: true;
 }
 
 export type OperationResult = {
@@ -129,9 +127,11 @@ const GRANT = HAS_RETRY + HAS_HOLD;
 /** A report starts with the index of its status, plus these flags times the number of statuses. */
 const [HAS_PLACEMENT, HAS_REVISION] = [1, 2];
 
-function encodeNotices(to: ByteWriter, { isOverLimit, thresholds }: Notices): void {
+const [IS_OVER_LIMIT, IS_LOW_BALANCE] = [1, 2];
+
+function encodeNotices(to: ByteWriter, { isOverLimit, thresholds, isLowBalance }: Notices): void {
   to.natural(NOTICES);
-  to.natural(Number(isOverLimit));
+  to.natural((isOverLimit ? IS_OVER_LIMIT : 0) + (isLowBalance ? IS_LOW_BALANCE : 0));
   to.list(thresholds, ({ window, percent }) => {
     to.natural(typeof window === 'number' ? window : 0);
     if (typeof window === 'string') to.text(window);
@@ -140,8 +140,10 @@ function encodeNotices(to: ByteWriter, { isOverLimit, thresholds }: Notices): vo
 }
 
 function decodeNotices(from: ByteReader): Notices {
+  const flags = from.choice(2 * IS_LOW_BALANCE, 'notices');
   return {
-    isOverLimit: from.choice(2, 'over-limit flag') === 1,
+    isOverLimit: (flags & IS_OVER_LIMIT) !== 0,
+    ...((flags & IS_LOW_BALANCE) !== 0 && { isLowBalance: true }),
     thresholds: from.list('thresholds', () => ({
       window: from.natural('window') || from.text('calendar', MAX_CALENDAR_BYTES),
       percent: from.natural('percentage'),
@@ -216,11 +218,11 @@ function readResult(from: ByteReader, head: number): OperationResult {
   });
 }
 
-export function withGrant(
+export function withReport(
   result: OperationResult,
-  { amount, expires, revoked }: GrantReport,
+  { amount, expires, taken }: GrantReport,
 ): OperationResult {
-  return { ...result, grant: { amount, expires, revoked } };
+  return { ...result, grant: { amount, expires, taken } };
 }
 
 /** Spelled out, because a spread is several times slower. */

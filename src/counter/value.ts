@@ -1,5 +1,5 @@
 /**
- * The user-visible value of a counter: its total, its TTL, the usage of its rate limits, its holds, and its credits.
+ * The user-visible value of a counter: its total, its TTL, the usage of its rate limits, its holds, and its account.
  *
  * All times are Unix times in milliseconds, taken from the cluster time of the proposer that applies an operation.
  */
@@ -7,11 +7,12 @@
 import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
 import { MAX_CLOCK_SKEW_MS, MAX_OPERATION_DIGITS, MAX_STORED_METERS, MAX_TIME_MS } from '../limits.ts';
 import {
-  type Credits,
-  creditsAt,
-  decodeCredits,
-  encodeCredits,
-  summarizedCredits,
+  type Account,
+  accountAt,
+  accountOf,
+  decodeAccount,
+  encodeAccount,
+  summedAccount,
 } from './accounts/credits.ts';
 import {
   decodeHolds,
@@ -38,8 +39,8 @@ import {
   type Meter,
   meterAt,
   periodAt,
-  withoutLines,
   withStatus,
+  withSummedLines,
 } from './limits/meters.ts';
 
 /** A counter's TTL: the half-open interval [from, ends). */
@@ -62,11 +63,11 @@ export interface Value {
   readonly exists: boolean;
   /** The counter expires when it ends. Null if there is none. */
   readonly ttl: Ttl | null;
-  /** At most MAX_METERS, plus the closed periods and those with a ledger. */
+  /** At most MAX_METERS, plus the periods with history. */
   readonly meters: readonly Meter[];
   readonly holds: Holds | null;
-  /** Only an erase removes them before they expire. */
-  readonly credits?: Credits;
+  /** Its grants and its latest charges. It outlives a set, a delete and the TTL. */
+  readonly account?: Account | undefined;
 }
 
 /** A value without its total. */
@@ -82,23 +83,19 @@ export function isTooLarge(total: bigint): boolean {
   return total >= TOO_LARGE || total <= TOO_SMALL;
 }
 
-/** Whether the counter has a TTL, a meter, a hold or credits. */
-export function hasTimes({ ttl, meters, holds, credits }: Metadata): boolean {
-  return ttl !== null || meters.length > 0 || holds !== null || credits !== undefined;
-}
-
-export function keepsHistory({ meters, credits }: Pick<Value, 'meters' | 'credits'>): boolean {
-  return credits !== undefined || meters.some(({ history }) => history !== undefined);
+/** Whether the counter has a TTL, a meter, a hold or an account. */
+export function hasTimes({ ttl, meters, holds, account }: Metadata): boolean {
+  return ttl !== null || meters.length > 0 || holds !== null || account !== undefined;
 }
 
 /** Whether the stored value shows that its counter has been under a policy with history. */
-function isAccount({ meters, credits }: Pick<Value, 'meters' | 'credits'>): boolean {
-  return credits !== undefined || meters.some(({ ledger }) => ledger !== undefined);
+export function keepsHistory({ meters, account }: Pick<Value, 'meters' | 'account'>): boolean {
+  return account !== undefined || meters.some(({ history }) => history !== undefined);
 }
 
 /**
  * The value at `now`, as it is stored and charged: without the windows, full buckets and holds that have ended. An expired
- * counter keeps only holds, closed meters and credits.
+ * counter keeps only holds, closed meters and its account.
  */
 export function valueAt(value: Value, now: number): Value {
   return advancedTo(value, now, true);
@@ -130,35 +127,39 @@ function advancedTo(value: Value, now: number, keepsClosed: boolean): Value {
   }
   const holds = open === value.meters.length ? live : heldOnlyIn(live, meters);
   // After a clock went back, a TTL, meters and holds move by different amounts, so an `idle` or `bucket` TTL is computed again.
-  const credits = value.credits && usableCredits(value.credits, meters, holds, now);
-  const current = valueWith(value.total, value.exists, ttl, meters, holds, credits);
+  const account = value.account && currentAccount(value.account, meters, holds, now);
+  const current = valueWith(value.total, value.exists, ttl, meters, holds, account);
   if (current.ttl === null || now < current.ttl.ends) return current;
-  return expired(meters, null, credits);
+  return expired(meters, null, account);
 }
 
-function expired(meters: readonly Meter[], holds: Holds | null, credits: Credits): Value {
-  const isEmpty = meters.length === 0 && holds === null && credits === undefined;
-  return isEmpty ? NOTHING : valueWith(0n, false, null, meters, holds, credits);
+function expired(meters: readonly Meter[], holds: Holds | null, account: Account | undefined): Value {
+  const isEmpty = meters.length === 0 && holds === null && account === undefined;
+  return isEmpty ? NOTHING : valueWith(0n, false, null, meters, holds, account);
 }
 
 /** Like `periodAt`. The holds of an all-or-nothing request never expire, so they can outlast any retention. */
 function retained(period: Meter, holds: Holds | null, now: number): Meter | null {
-  const isHeld = () => period.ledger !== undefined && heldIn(holds, period.tag) > 0n;
+  const isHeld = () => heldIn(holds, period.tag) > 0n;
   return periodAt(period, now) ?? (isHeld() ? withStatus(period, 'ended') : null);
 }
 
-/** A hold can use the credits that were there when it was placed, which was after the start of its period. */
-function usableCredits(
-  credits: Credits,
+/** Runs last as long as any period does. A hold can use the credits that were there when it was placed, which was after the start of its period. */
+function currentAccount(
+  account: Account,
   meters: readonly Meter[],
   holds: Holds | null,
   now: number,
-): Credits {
-  if (creditsAt(credits, now) === credits) return credits;
-  const starts = meters
-    .filter(({ ledger, tag }) => ledger && heldIn(holds, tag) > 0n)
-    .map(({ from }) => from);
-  return creditsAt(credits, Math.min(now, ...starts));
+): Account | undefined {
+  const { grants, runs, forgottenUntil } = account;
+  const hasRuns = runs.length === 0 || meters.some(({ history }) => history !== undefined);
+  const kept = hasRuns ? account : accountOf(grants, [], forgottenUntil);
+  if (kept === undefined || grants.length === 0) return kept;
+  let heldSince = now;
+  if (holds !== null)
+    for (const { ledger, tag, from } of meters)
+      if (ledger !== undefined && heldIn(holds, tag) > 0n) heldSince = Math.min(heldSince, from);
+  return accountAt(kept, now, heldSince);
 }
 
 /**
@@ -171,19 +172,19 @@ export function withEndsUntil(value: Value, time: number): Value {
     history !== undefined && history.status !== 'ended' && ends <= time;
   if (holds === value.holds && !value.meters.some(ends)) return value;
   const meters = value.meters.map((one) => (ends(one) ? withStatus(one, 'ended') : one));
-  return valueWith(value.total, value.exists, value.ttl, meters, holds, value.credits);
+  return valueWith(value.total, value.exists, value.ttl, meters, holds, value.account);
 }
 
 /**
- * The history outlives the counter, so holds can still be committed to its periods. Those of an
- * account stay in its total too, as after a delete, because that is how they reserve credits.
+ * The history outlives the counter, so holds can still be committed to its periods. They stay in its
+ * total too, as after a delete, because that is how they reserve credits.
  */
-function afterFixedTtl({ meters: before, credits }: Value, live: Holds | null, now: number): Value {
+function afterFixedTtl({ meters: before, account }: Value, live: Holds | null, now: number): Value {
   const meters =
     before.length === 0 ? before : closedEarly(before).flatMap((one) => retained(one, live, now) ?? []);
   const kept = heldOnlyIn(live, meters);
-  const holds = isAccount({ meters, credits }) ? kept : nextGeneration(kept);
-  return expired(meters, holds, credits && usableCredits(credits, meters, holds, now));
+  const holds = keepsHistory({ meters, account }) ? kept : nextGeneration(kept);
+  return expired(meters, holds, account && currentAccount(account, meters, holds, now));
 }
 
 /** The meter as of `now`. A prepaid hold affects a bucket's overflow only until it expires. */
@@ -230,7 +231,7 @@ export function isSameValue(before: Value, after: Value): boolean {
     before.total === after.total &&
     before.exists === after.exists &&
     before.holds === after.holds &&
-    before.credits === after.credits &&
+    before.account === after.account &&
     hasSameFields(before.ttl, after.ttl) &&
     before.meters.length === after.meters.length &&
     before.meters.every((meter) => after.meters.some((other) => hasSameFields(meter, other)))
@@ -264,12 +265,12 @@ export function valueWith(
   ttl: Ttl | null,
   meters: readonly Meter[],
   holds: Holds | null,
-  credits: Credits,
+  account: Account | undefined,
 ): Value {
   const next = ttl?.kind === undefined ? ttl : extended(ttl, ttl.kind, idleAt({ meters, holds }));
-  return credits === undefined
+  return account === undefined
     ? { total, exists, ttl: next, meters, holds }
-    : { total, exists, ttl: next, meters, holds, credits };
+    : { total, exists, ttl: next, meters, holds, account };
 }
 
 function extended({ from, ends, extension = 0 }: Ttl, kind: 'idle' | 'bucket', until: number): Ttl {
@@ -280,10 +281,10 @@ function extended({ from, ends, extension = 0 }: Ttl, kind: 'idle' | 'bucket', u
 
 /** The value as if all its unfinished holds were aborted. Returns `value` itself if it has none. */
 export function withoutUnfinished(value: Value): Value {
-  const { total, exists, ttl, meters, holds, credits } = value;
+  const { total, exists, ttl, meters, holds, account } = value;
   const at = holds?.groups.findIndex(isUnfinishedGroup) ?? -1;
   if (holds === null || at < 0) return value;
-  return valueWith(total, exists, ttl, meters, holdsOf(holds.generation, holds.groups.slice(0, at)), credits);
+  return valueWith(total, exists, ttl, meters, holdsOf(holds.generation, holds.groups.slice(0, at)), account);
 }
 
 /** A missing counter with the unfinished holds of `value`. A pure token bucket stays one, or it would never expire again. */
@@ -300,28 +301,30 @@ export function expiresAt(value: Value, now: number): number | null {
 }
 
 /**
- * A much smaller value, on which an operation at `now` has the same result. It has no lines, only the totals of the holds and
- * the credits, and only the closed periods that determine the TTL or, unless it `isFinal`, the next write.
+ * A much smaller value, on which an operation at `now` has the same result. It has only the sums of the lines, the holds and
+ * the credits, and only the closed periods that determine the TTL or, unless it `isFinal`, the next write. A refund also needs the whole account.
  *
  * @param isFinal Whether it is for a response, so that no operation will be applied to it.
  */
 export function summaryOf(value: Value, now: number, isFinal = false): Value {
-  if (value.meters.length === 0 && value.holds === null && value.credits === undefined) return value;
+  if (value.meters.length === 0 && value.holds === null && value.account === undefined) return value;
   const { total, exists, ttl } = value;
   let { meters } = value;
   let holds = summarized(value.holds);
   if (meters.some(isClosedPeriod)) {
     const last = meters.filter(isClosedPeriod).reduce((a, b) => (droppedAt(b) > droppedAt(a) ? b : a));
     // The holds of a closed period may need credits.
-    const isHeld = ({ tag }: Meter) => value.credits !== undefined && heldIn(holds, tag) > 0n;
+    const isHeld = ({ tag }: Meter) => value.account !== undefined && heldIn(holds, tag) > 0n;
     const decidesNext = (one: Meter) => !isFinal && (blockedUntil(one, now) > now || isHeld(one));
     meters = meters.filter((one) => !isClosedPeriod(one) || one === last || decidesNext(one));
     holds = heldOnlyIn(holds, meters);
   }
-  if (meters.some(({ ledger }) => ledger?.lines.length)) meters = meters.map(withoutLines);
-  const credits = summarizedCredits(value.credits, now);
-  if (credits !== undefined) return { total, exists, ttl, meters, holds, credits };
-  const isSame = holds === value.holds && meters === value.meters && value.credits === undefined;
+  if (meters.some(({ ledger }) => ledger !== undefined && ledger.lines.length > 1))
+    meters = meters.map(withSummedLines);
+  // Without periods, an account that has nothing left is all that shows the counter's history.
+  const account = summedAccount(value.account, now) ?? (keepsHistory({ meters }) ? undefined : value.account);
+  if (account !== undefined) return { total, exists, ttl, meters, holds, account };
+  const isSame = holds === value.holds && meters === value.meters && value.account === undefined;
   return isSame ? value : { total, exists, ttl, meters, holds };
 }
 
@@ -441,16 +444,16 @@ const TTL_KINDS = [null, 'fixed', 'idle', 'bucket'] as const;
 const [EXISTS, HAS_HOLDS, ONE_TTL_KIND, ONE_METER] = [1, 2, 4, 16];
 
 /** Added to that. */
-const HAS_CREDITS = 2 * ONE_METER * MAX_STORED_METERS;
+const HAS_ACCOUNT = 2 * ONE_METER * MAX_STORED_METERS;
 
-export function encodeMetadata(to: ByteWriter, { exists, ttl, meters, holds, credits }: Metadata): void {
+export function encodeMetadata(to: ByteWriter, { exists, ttl, meters, holds, account }: Metadata): void {
   const kind = ttl === null ? 0 : TTL_KINDS.indexOf(ttl.kind ?? 'fixed');
   to.natural(
     (exists ? EXISTS : 0) +
       (holds === null ? 0 : HAS_HOLDS) +
       ONE_TTL_KIND * kind +
       ONE_METER * meters.length +
-      (credits === undefined ? 0 : HAS_CREDITS),
+      (account === undefined ? 0 : HAS_ACCOUNT),
   );
   if (ttl !== null) {
     to.natural(ttl.from);
@@ -464,26 +467,26 @@ export function encodeMetadata(to: ByteWriter, { exists, ttl, meters, holds, cre
     previous = meter;
   }
   if (holds !== null) encodeHolds(to, holds, meters);
-  if (credits !== undefined) encodeCredits(to, credits);
+  if (account !== undefined) encodeAccount(to, account, labels);
 }
 
 /** Reads the metadata of a value whose total is already known. */
 export function decodeValue(from: ByteReader, total: bigint): Value {
-  const head = from.choice(2 * HAS_CREDITS, 'flags of a value');
+  const head = from.choice(2 * HAS_ACCOUNT, 'flags of a value');
   const kind = TTL_KINDS[(head % ONE_METER) >> 2] ?? null;
   const ttl = kind === null ? null : decodeTtl(from, kind);
-  const length = Math.floor((head % HAS_CREDITS) / ONE_METER);
+  const length = Math.floor((head % HAS_ACCOUNT) / ONE_METER);
   if (length > MAX_STORED_METERS) throw new MalformedError('meters', `at most ${MAX_STORED_METERS}`, length);
-  const meters = length === 0 ? NOTHING.meters : decodeMeters(from, length);
+  const labels: string[] = [];
+  const meters = length === 0 ? NOTHING.meters : decodeMeters(from, length, labels);
   const holds = head & HAS_HOLDS ? decodeHolds(from, meters) : null;
   const exists = (head & EXISTS) !== 0;
-  if (head < HAS_CREDITS) return { total, exists, ttl, meters, holds };
-  return { total, exists, ttl, meters, holds, credits: decodeCredits(from) };
+  if (head < HAS_ACCOUNT) return { total, exists, ttl, meters, holds };
+  return { total, exists, ttl, meters, holds, account: decodeAccount(from, labels) };
 }
 
-function decodeMeters(from: ByteReader, length: number): Meter[] {
+function decodeMeters(from: ByteReader, length: number, labels: string[]): Meter[] {
   const meters = new Array<Meter>(length);
-  const labels: string[] = [];
   for (let at = 0; at < length; at += 1)
     meters[at] = decodeMeter(from, at === 0 ? undefined : meters[at - 1], labels);
   return meters;

@@ -71,7 +71,7 @@ export function overLimit(
     // A bucket's next token may not be enough, so its `growsAt` can be earlier.
     full.find(isBucket) ??
     tightest(all);
-  const endsWithAssignment = retryAt === bounds.plan?.next?.from;
+  const endsWithAssignment = retryAt === bounds.plan?.until;
   const waiting =
     quota && retryAt !== null && (isBucket(quota) || endsWithAssignment)
       ? { ...quota, growsAt: retryAt }

@@ -130,7 +130,7 @@ function hostNameOf(url: string): string {
  * allowed.
  */
 const PREFLIGHT = {
-  'Access-Control-Allow-Methods': 'GET, POST, PUT, PATCH, DELETE',
+  'Access-Control-Allow-Methods': 'GET, POST, PUT, DELETE',
   'Access-Control-Allow-Headers': 'Authorization, Content-Type, Idempotency-Key, Idempotency-TTL',
   'Access-Control-Max-Age': '600',
 };

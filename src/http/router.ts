@@ -89,7 +89,7 @@ function notFound(path: string): HttpProblem {
     const members = { detail: `${what}; see /docs for the available routes` };
     return new HttpProblem('not-found', `${what}\nAvailable routes:\n${AVAILABLE}`, { members });
   }
-  const id = similar.template.includes('/credits/') ? "the grant's ID" : "the hold's ID";
+  const id = 'the ID';
   const part = segments[0].includes('/') ? "the counter's name" : id;
   // The suggestion is not truncated, so that it can be copied. `escape` encodes one character per byte.
   const fixed = similar.template.replace(PLACEHOLDER, () =>
@@ -97,6 +97,9 @@ function notFound(path: string): HttpProblem {
   );
   return new HttpProblem('not-found', `${what}; if ${part} contains "/", encode it as %2F: "${fixed}"`);
 }
+
+const PATCH_REMOVED =
+  '. Nothing is merged anymore: PUT the whole subscription, or for a raise, a cap or a block, PUT /counter/NAME/overrides/ID';
 
 /** Returns the response to OPTIONS, or throws a 404 or a 405. `others` are the path's methods outside the table. */
 export function unrouted(method: string, path: string, others: readonly string[]): HttpResponse {
@@ -106,7 +109,10 @@ export function unrouted(method: string, path: string, others: readonly string[]
   const allow = methods.join(', ');
   const headers = { Allow: allow };
   if (method === 'OPTIONS') return { status: 200, headers, text: `${allow}\n`, json: { allow: methods } };
-  throw new HttpProblem('method-not-allowed', `${method} is not allowed on this path, only ${allow}`, {
-    headers,
-  });
+  const advice = method === 'PATCH' && resourceOf(path) === 'plan' ? PATCH_REMOVED : '';
+  throw new HttpProblem(
+    'method-not-allowed',
+    `${method} is not allowed on this path, only ${allow}${advice}`,
+    { headers },
+  );
 }

@@ -1,8 +1,6 @@
 /** The columns of a row of usage, which its JSON, the report's CSV, `quorate usage` and the OpenAPI document all follow. */
 import { CALENDAR_UNITS, type CalendarParts, partsOf } from '../counter/limits/calendar.ts';
-import type { Assignment } from '../counter/limits/policy.ts';
 import type { UsagePeriod } from '../counter/limits/usage.ts';
-import type { DefinedPolicy } from '../policy/policies.ts';
 import { schema, TEXT } from './openapi/parts.ts';
 
 type Getter<T> = (period: UsagePeriod, parts: CalendarParts) => T;
@@ -18,9 +16,10 @@ export const COLUMNS = [
     'plan',
     {
       type: ['string', 'null'],
-      description: 'The plan under which the usage was admitted. Null outside the billing unit of a policy.',
+      description:
+        'The plan under which the usage was admitted. Null outside the billing unit of a policy with history.',
     },
-    ({ plan = null }) => plan,
+    ({ plan }) => plan,
   ),
   column('unit', { enum: [...CALENDAR_UNITS] }, (_, { unit }) => unit),
   column('zone', TEXT, (_, { zone }) => zone),
@@ -37,25 +36,7 @@ export const COLUMNS = [
   column('included', amount("What the plan's allowance paid for."), ({ included }) => `${included}`),
   column('credited', amount('What credits paid for.'), ({ credited }) => `${credited}`),
   column('over', amount('The overage. A refund can make it negative.'), ({ over }) => `${over}`),
-  column('retained', flag('Whether the period is kept after it ends.'), ({ isRetained }) => isRetained),
 ];
-
-/**
- * Gives the current plan to a period that has no ledger, because it is imported or from before `history` was turned
- * on. Those are the rows that the counter's next write labels in the same way.
- */
-export function withPlan(
-  period: UsagePeriod,
-  policy: DefinedPolicy | null,
-  assignment: Assignment,
-  now: number,
-): UsagePeriod {
-  if (period.plan !== undefined || policy === null) return period;
-  const { billingUnit } = policy;
-  // Without a billing unit, a job would bill the same usage once for each unit that is retained.
-  const isBilled = billingUnit === null ? !period.isRetained : period.calendar.startsWith(billingUnit);
-  return isBilled ? { ...period, plan: policy.planName(assignment, now) } : period;
-}
 
 /** Adds the columns to `row`, and returns it. */
 export function periodJson(period: UsagePeriod, row: Record<string, unknown> = {}) {

@@ -17,8 +17,8 @@ import {
 } from '../counter/register/state.ts';
 import { type ClusterVersion, LATEST_VERSION } from '../counter/version.ts';
 import { Engine, type Schedule } from '../engine/engine.ts';
+import { EntryLists, type EntryRange, type PageDone } from '../engine/entry-lists.ts';
 import type { GroupCommitOptions } from '../engine/group-commit.ts';
-import { HoldLists, type HoldRange, type PageDone } from '../engine/hold-lists.ts';
 import type { LoadedCounter, LoadedCounters } from '../engine/loaded-counters.ts';
 import { Overload } from '../engine/overload.ts';
 import { Prefetcher } from '../engine/prefetcher.ts';
@@ -136,7 +136,7 @@ export class Core implements LocalNode {
   readonly #purge: Purge;
   readonly #resubmission: Resubmission;
   readonly #values: Values;
-  readonly #holdLists: HoldLists;
+  readonly #entryLists: EntryLists;
   readonly #snapshots: Snapshots;
   readonly #horizon: Horizon;
   readonly #closing: Closing;
@@ -171,7 +171,7 @@ export class Core implements LocalNode {
         turn: () => {
           this.#election.turn();
           this.#snapshots.review();
-          this.#holdLists.turn();
+          this.#entryLists.turn();
         },
       },
       requests: this.#requests,
@@ -204,7 +204,7 @@ export class Core implements LocalNode {
     });
     engine.shared.passedTarget = (name) => this.#catchUp.passedTarget(name);
     this.#values = new Values(engine, options.clock, (counter, done) => this.read(counter, false, done));
-    this.#holdLists = new HoldLists(engine);
+    this.#entryLists = new EntryLists(engine);
     this.#snapshots = new Snapshots({
       ...options,
       engine,
@@ -484,10 +484,10 @@ export class Core implements LocalNode {
     return { all, isEager: false, deadline: this.#environment.now + this.#environment.readTimeout };
   }
 
-  /** Reads one linearizable page of a counter's live holds. */
-  listHolds(range: HoldRange, done: PageDone): void {
-    this.read(range.counter, false, (reply) =>
-      reply.type === 'read' ? this.#holdLists.begin(range, reply, done) : done(reply),
+  /** Reads one linearizable page of a counter's entries. */
+  listEntries(range: EntryRange, done: PageDone): void {
+    this.readEagerly(range.counter, (reply) =>
+      reply.type === 'read' ? this.#entryLists.begin(range, reply, done) : done(reply),
     );
   }
 
@@ -760,7 +760,7 @@ export class Core implements LocalNode {
 
   #interrupt(error: Error): void {
     this.#snapshots.interrupt(error);
-    this.#holdLists.interrupt(error);
+    this.#entryLists.interrupt(error);
     this.#prefetcher.clear();
   }
 }

@@ -597,8 +597,10 @@ function dispatch(
       else if (request.isEager) core.readEagerly(counter, respond);
       else core.read(counter, false, respond);
       break;
-    case 'holds':
-      core.listHolds(request, (reply) => done(reply.type === 'holds' ? reply : failureOf(reply, reasons)));
+    case 'entries':
+      core.listEntries(request, (reply) =>
+        done(reply.type === 'entries' ? reply : failureOf(reply, reasons)),
+      );
       break;
     default:
       request satisfies never;

@@ -1,82 +1,93 @@
-/** Converts between an assignment and its JSON in the API. */
-import { type Assignment, NO_ASSIGNMENT, type Policy } from '../counter/limits/policy.ts';
-import { MAX_ASSIGNMENT_BYTES } from '../limits.ts';
-import { quote } from '../observe/quote.ts';
-import type { Fields } from './fields.ts';
-import {
-  type AssignmentJson,
-  canonicalJson,
-  decodeAssignment,
-  encodeAssignment,
-  fieldsUnder,
-  hasSizes,
-  overridden,
-  type Phase,
-  parseAssignment,
-  SIZES,
-} from './parsed-assignment.ts';
-import { DefinedPolicy, planBounds } from './policies.ts';
-import { InvalidBounds } from './syntax.ts';
-
-const MAX_PLANS_LISTED = 10;
-
 /**
- * The canonical form of `json`, which is NO_ASSIGNMENT for an empty object. Throws an InvalidBounds if it is malformed, or
- * doesn't combine with its plan, as do the other checks. An `until` of `period-end` is left for src/policy/change.ts to resolve.
+ * An assignment as it is stored: the JSON of a customer's subscription, with their overrides as one more member. change.ts validates
+ * what goes into it. Times are RFC 3339 in the JSON, and Unix times in milliseconds elsewhere.
  */
-export function assignmentOf(policy: Policy, json: unknown): Assignment {
-  const parsed = parseAssignment(json, true);
-  const { until, next } = parsed;
-  if (until !== Infinity && next === undefined) checkUntil(parsed);
-  checkPhase(defined(policy), parsed, parsed.overrides);
-  // A trial may end in no plan at all.
-  if (next !== undefined && (next.plan !== undefined || Object.keys(next.overrides).length > 0))
-    checkPhase(defined(policy), next, next.overrides);
-  return checkedLength(encodeAssignment(parsed));
+import { type Assignment, NO_ASSIGNMENT } from '../counter/limits/policy.ts';
+
+export type Json = Readonly<Record<string, unknown>>;
+
+/** What applies before `until`, or after it: a plan and the fields that replace its own. Without a plan, the policy's default applies. */
+export interface Phase extends Json {
+  readonly plan?: string;
 }
 
-export function defined(policy: Policy): DefinedPolicy {
-  if (policy instanceof DefinedPolicy) return policy;
-  throw new TypeError('expected a policy from a file');
+/** The cycle, which is `zone` and `anchor`, and the `revision` hold before and after `until`. */
+export interface Subscription extends Phase {
+  readonly until?: string;
+  readonly then?: Phase;
+  readonly revision?: number;
 }
 
-/** Checks that an `until` without `then` has something to end. */
-export function checkUntil(phase: Phase): void {
-  if (hasSizes(phase)) return;
-  throw new InvalidBounds(
-    `until requires an override to end (${SIZES.join(', ')}), or then; alone, it does not revert plan, zone or anchor`,
-  );
+export interface Override {
+  readonly id: string;
+  readonly raise?: Json;
+  readonly cap?: Json;
+  readonly blocked?: true;
+  readonly until?: string;
 }
 
-/** Checks that `given`, which are among the overrides of `phase`, combine with its plan and with the others that apply. */
-export function checkPhase(policy: DefinedPolicy, phase: Phase, given: Fields): void {
-  const plan = planFields(policy, phase.plan ?? policy.defaultPlan);
-  const { kept } = fieldsUnder(plan, policy.mode, phase.overrides);
-  planBounds(policy, overridden(plan, { ...kept, ...given }));
+export interface Assigned {
+  readonly subscription: Subscription;
+  /** In order of their IDs. Those that have ended stay until the next change. */
+  readonly overrides: readonly Override[];
 }
 
-export function planFields(policy: DefinedPolicy, name: string | null): Fields {
-  const plan = name === null ? undefined : policy.fieldsOf(name);
-  if (plan !== undefined) return plan;
-  const problem =
-    name === null ? 'plan is required, because there is no default' : `unknown plan ${quote(name)}`;
-  const listed = [...policy.plans.keys().take(MAX_PLANS_LISTED)].join(', ');
-  const more = policy.plans.size - MAX_PLANS_LISTED;
-  throw new InvalidBounds(
-    `${problem}; the policy ${policy.name} has ${listed}${more > 0 ? ` and ${more} more` : ''}`,
-  );
+export const NOT_ASSIGNED: Assigned = { subscription: {}, overrides: [] };
+
+/** The name of a policy, a plan or an override, which needs no escaping in a metric, a header or a CSV file. */
+export const NAME = /^[a-z0-9][\w.-]{0,63}$/i;
+
+export function isObject(json: unknown): json is Json {
+  return typeof json === 'object' && json !== null && !Array.isArray(json);
 }
 
-export function checkedLength(assignment: Assignment): Assignment {
-  // It is all ASCII.
-  if (assignment.length <= MAX_ASSIGNMENT_BYTES) return assignment;
-  throw new InvalidBounds(
-    `an assignment may have at most ${MAX_ASSIGNMENT_BYTES} bytes; this one has ${assignment.length}`,
-  );
+export function encodeAssignment({ subscription, overrides }: Assigned): Assignment {
+  const text = JSON.stringify(overrides.length === 0 ? subscription : { ...subscription, overrides });
+  return text === '{}' ? NO_ASSIGNMENT : text;
 }
 
-/** What `assignmentOf` turns into this assignment. Null if there is none, or if this node can't read it. */
-export function assignmentJson(assignment: Assignment): AssignmentJson | null {
-  const parsed = assignment === NO_ASSIGNMENT ? null : decodeAssignment(assignment);
-  return parsed && canonicalJson(parsed);
+/** Null if it doesn't have the right shape, as after a backup was edited. Its fields are parsed only when they take effect. */
+export function decodeAssignment(assignment: Assignment): Assigned | null {
+  if (assignment === NO_ASSIGNMENT) return NOT_ASSIGNED;
+  try {
+    const json = JSON.parse(assignment);
+    const { overrides = [], ...subscription } = json;
+    const parts = [json, subscription.then ?? {}, ...overrides];
+    const isValid = (one: unknown) =>
+      isObject(one) && !Number.isNaN(endOf(one)) && typeof (one.plan ?? '') === 'string';
+    return Array.isArray(overrides) && parts.every(isValid) ? { subscription, overrides } : null;
+  } catch {
+    return null;
+  }
+}
+
+/** The subscription in the API. Null if there is none, or if this node can't read it. */
+export function subscriptionIn(assignment: Assignment): Subscription | null {
+  const { subscription } = decodeAssignment(assignment) ?? NOT_ASSIGNED;
+  return Object.keys(subscription).length === 0 ? null : subscription;
+}
+
+export function endOf({ until }: { readonly until?: string }): number {
+  return until === undefined ? Infinity : Date.parse(until);
+}
+
+/** Every `until`, earliest first. */
+export function scheduleOf({ subscription, overrides }: Assigned): number[] {
+  const ends = [subscription, ...overrides].map(endOf).filter((end) => end < Infinity);
+  return ends.sort((a, b) => a - b);
+}
+
+/** The phase at `time`, with the cycle. */
+export function phaseAt(subscription: Subscription, time: number): Phase {
+  const { until: _until, then, revision: _revision, ...first } = subscription;
+  return time < endOf(subscription) ? first : { ...then, zone: first.zone, anchor: first.anchor };
+}
+
+export function overridesAt({ overrides }: Assigned, time: number): Override[] {
+  return overrides.filter((one) => time < endOf(one));
+}
+
+/** The plan that an assignment names for `time`. */
+export function planIn(assignment: Assignment, time: number): string | undefined {
+  return phaseAt((decodeAssignment(assignment) ?? NOT_ASSIGNED).subscription, time).plan;
 }

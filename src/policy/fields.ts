@@ -1,5 +1,5 @@
 /**
- * The fields of requests, plans and assignments, with one record each. The query string, the policy file, assignments, the
+ * The fields of requests, plans, subscriptions and overrides, with one record each. The query string, the policy file, the
  * CLI's options and the OpenAPI document all follow from `FIELDS`. bounds.ts turns the fields into what a counter enforces.
  */
 import type { Bounds } from '../counter/limits/bounds.ts';
@@ -24,14 +24,16 @@ import {
   INTEGER_SCHEMA,
   InvalidBounds,
   integer,
+  parseInstant,
   type Syntax,
   spanOf,
+  timeJson,
 } from './syntax.ts';
 
 type Scalar = string | number | boolean;
 type Schema = Readonly<Record<string, unknown>>;
 
-/** `T` is one parsed value. `query`, `plan` and `override` each allow the field in one more place. */
+/** `T` is one parsed value. `query`, `plan` and `subscription` each allow the field in one more place. */
 export interface Field<T = unknown> extends Omit<Syntax<T>, 'name'> {
   /** The JSON type of a formatted value, by default `string`. A `bigint` is a string of digits. */
   readonly type?: 'bigint' | 'integer' | 'boolean';
@@ -46,23 +48,25 @@ export interface Field<T = unknown> extends Omit<Syntax<T>, 'name'> {
   };
   /** A plan in the policy file can have it. Returns what is in effect in `bounds`, or nothing if that is the default. */
   plan?(bounds: Bounds): T | readonly T[] | undefined;
-  /** An assignment can override the plan's. */
-  readonly override?: {
+  /** A subscription can replace the plan's. */
+  readonly subscription?: {
     readonly help: string;
-    /** For the OpenAPI document. `schema` is that of one value, if an assignment accepts more than `type` says. */
+    /** For the OpenAPI document. `schema` is that of one value, if a subscription accepts more than `type` says. */
     readonly description?: string;
     readonly schema?: Schema;
-    /** `until` doesn't end it. */
-    readonly isLasting?: true;
+    /** It stays when it is omitted, and holds before and after `until`. */
+    readonly isCycle?: true;
+    /** An override can raise or cap it. */
+    readonly isSize?: true;
     /** A value that has nothing to apply to is ignored. */
-    appliesTo?(plan: OverriddenPlan, value: T): boolean;
+    appliesTo?(plan: TargetPlan, value: T): boolean;
     /** These two define the stored form, which must never change: the order of a list, and a replacement for `format`. */
     compare?(a: T, b: T): number;
     format?(value: T): Scalar;
   };
 }
 
-interface OverriddenPlan {
+interface TargetPlan {
   readonly mode: Policy['mode'];
   /** Those of its limits. */
   readonly periods: readonly ParsedLimit['period'][];
@@ -76,10 +80,8 @@ interface ParsedLimit {
   readonly period: CalendarUnit | number;
 }
 
-interface Anchor {
-  readonly unit: CalendarUnit;
-  readonly day: number;
-}
+/** The first day of one unit, or the Unix time in milliseconds from which weeks, months and years count. */
+type Anchor = { readonly unit: CalendarUnit; readonly day: number } | number;
 
 interface Rate {
   readonly count: bigint;
@@ -88,6 +90,8 @@ interface Rate {
 
 const AMOUNT_PER_PERIOD = /^([0-9]+|unlimited)\/([^/]*)$/;
 const WEEKDAYS = ['mon', 'tue', 'wed', 'thu', 'fri', 'sat', 'sun'];
+const ANCHOR_HELP =
+  'start of the billing cycle: a time such as 2027-03-15T18:30:00Z, a day of the month (1 to 31), or a weekday (mon to sun)';
 const WARN_HELP = 'report the write that reaches this share of a limit, such as 80% (repeatable)';
 
 /** Stored assignments and the digest of a policy file have their fields in this order, so don't change it. */
@@ -104,8 +108,9 @@ export const FIELDS = {
     },
   }),
   max: field('<value>', {
-    parse: integer,
+    parse: (text, name) => (text === 'unlimited' ? UNLIMITED : integer(text, name)),
     type: 'bigint',
+    format: formatSize,
     query: {
       help: 'highest value that the counter may reach',
       description: 'Rejects the request if the result would be above this value.',
@@ -113,8 +118,10 @@ export const FIELDS = {
       example: '300',
     },
     plan: ({ max }) => max ?? undefined,
-    override: {
-      help: 'override the highest value that the counter may reach',
+    subscription: {
+      help: "highest value that the counter may reach, or 'unlimited'",
+      description: 'The highest value that the counter may reach, or `unlimited`.',
+      isSize: true,
       appliesTo: ({ mode }) => mode === 'enforce',
     },
   }),
@@ -177,8 +184,9 @@ export const FIELDS = {
           max: one.max,
           period: one.type === 'window' ? one.length : partsOf(one.calendar).unit,
         })),
-    override: {
-      help: 'override or add a limit, such as 5000/month or unlimited/month (repeatable)',
+    subscription: {
+      help: 'replace or add a limit, such as 5000/month or unlimited/month (repeatable)',
+      isSize: true,
       description: "Replaces the plan's limit with the same period, or adds one.",
       compare: (a, b) => lengthOf(a) - lengthOf(b) || (typeof a.period === 'number' ? -1 : 1),
     },
@@ -192,40 +200,48 @@ export const FIELDS = {
       example: 'Europe/Berlin',
     },
     plan: (bounds) => calendarsIn(bounds).find(({ zone }) => zone !== 'UTC')?.zone,
-    override: {
+    subscription: {
       help: 'time zone of calendar limits, such as Europe/Berlin',
-      isLasting: true,
+      isCycle: true,
       appliesTo: ({ periods }) => periods.some((period) => typeof period === 'string'),
     },
   }),
-  anchor: list('<day>', 2, {
+  anchor: list('<day or time>', 2, {
     // A number is the anchor of the monthly limit, and a weekday that of the weekly one.
     parse(text): Anchor {
       const unit = /^[0-9]{1,2}$/.test(text) ? 'month' : 'week';
       const day = unit === 'month' ? Number(text) : WEEKDAYS.indexOf(text.toLowerCase()) + 1;
       if (day >= 1 && day <= lastAnchorOf(unit)) return { unit, day };
-      throw new InvalidBounds(
-        `anchor must be a day of the month from 1 to 31, or one of ${WEEKDAYS.join(', ')}; got ${quote(text)}`,
+      // A query decodes the plus sign of an offset as a space.
+      return parseInstant(
+        text.replace(' ', '+'),
+        'anchor',
+        `a day of the month from 1 to 31, one of ${WEEKDAYS.join(', ')}`,
       );
     },
-    format: (anchor) => `${dayOf(anchor)}`,
+    format: (anchor) => `${anchorJson(anchor)}`,
     query: {
-      help: 'first day of a month (1 to 31) or of a week (mon to sun)',
+      help: ANCHOR_HELP,
       description:
         'The day on which a period starts: 1 to 31 for a monthly limit, where a shorter month uses its last day, and ' +
-        '`mon` to `sun` for a weekly limit. The defaults are 1 and `mon`.',
-      schema: { type: 'string', pattern: `^(0?[1-9]|[12][0-9]|3[01]|${WEEKDAYS.join('|')})$` },
+        '`mon` to `sun` for a weekly limit. The defaults are 1 and `mon`. With an RFC 3339 time instead, weeks, months and years count from it, in UTC.',
+      schema: { type: 'string', pattern: `^(0?[1-9]|[12][0-9]|3[01]|${WEEKDAYS.join('|')}|[0-9]{4}-.+)$` },
       example: ['sun'],
     },
-    plan: (bounds) =>
-      calendarsIn(bounds).flatMap(({ unit, anchor }) => (anchor > 1 ? { unit, day: anchor } : [])),
-    override: {
-      help: 'billing day: the first day of a month (1 to 31) or of a week (mon to sun)',
+    plan: (bounds) => [
+      ...new Set(
+        calendarsIn(bounds).flatMap(({ unit, anchor, isInstant }): Anchor[] =>
+          isInstant ? [anchor] : anchor > 1 ? [{ unit, day: anchor }] : [],
+        ),
+      ),
+    ],
+    subscription: {
+      help: ANCHOR_HELP,
       schema: { type: ['integer', 'string'] },
-      isLasting: true,
-      appliesTo: ({ periods }, { unit }) => periods.includes(unit),
-      compare: (a, b) => (a.unit < b.unit ? -1 : 1),
-      format: dayOf,
+      isCycle: true,
+      appliesTo: ({ periods }, anchor) => typeof anchor === 'number' || periods.includes(anchor.unit),
+      compare: (a) => (typeof a === 'object' && a.unit === 'month' ? -1 : 1),
+      format: anchorJson,
     },
   }),
   rate: field('<amount/period>', {
@@ -247,7 +263,7 @@ export const FIELDS = {
       example: '10/1s',
     },
     plan: ({ limits }) => limits.find((one) => one.type === 'bucket'),
-    override: { help: 'override the refill rate of the token bucket, such as 10/1s' },
+    subscription: { help: 'refill rate of the token bucket, such as 10/1s', isSize: true },
   }),
   burst: field('<amount>', {
     parse(text, name): bigint {
@@ -264,7 +280,7 @@ export const FIELDS = {
       example: '20',
     },
     plan: ({ limits }) => limits.find((one) => one.type === 'bucket' && one.max !== one.count)?.max,
-    override: { help: 'override the size of the token bucket', appliesTo: ({ hasRate }) => hasRate },
+    subscription: { help: 'size of the token bucket', isSize: true, appliesTo: ({ hasRate }) => hasRate },
   }),
   history: field('<count>', {
     parse(text): number {
@@ -274,12 +290,6 @@ export const FIELDS = {
       );
     },
     type: 'integer',
-    query: {
-      help: 'number of closed periods that calendar limits keep',
-      description:
-        'Keeps the usage of each closed period of the calendar limits for this many periods. Cannot be combined with `window`.',
-      schema: { type: 'integer', minimum: 1, maximum: MAX_HISTORY },
-    },
     plan: ({ limits }) => limits.find((one) => one.type === 'calendar')?.history,
   }),
   warn: list('<percentage>', MAX_THRESHOLDS, {
@@ -300,7 +310,11 @@ export const FIELDS = {
       schema: { type: 'string', pattern: '^([1-9][0-9]?|100)%?$' },
     },
     plan: ({ warn }) => warn,
-    override: { help: WARN_HELP, appliesTo: ({ periods }) => periods.length > 0, compare: (a, b) => a - b },
+    subscription: {
+      help: WARN_HELP,
+      appliesTo: ({ periods }) => periods.length > 0,
+      compare: (a, b) => a - b,
+    },
   }),
   overage: field('<amount>', {
     parse(text, name): bigint {
@@ -309,11 +323,26 @@ export const FIELDS = {
       throw new InvalidBounds(`overage must be an amount of at least 0, or unlimited; got ${quote(text)}`);
     },
     type: 'bigint',
-    format: (amount) => (amount === UNLIMITED ? 'unlimited' : `${amount}`),
+    format: formatSize,
     plan: ({ terms }) => terms?.billing?.overage || undefined,
-    override: {
-      help: "override what a period may use after its allowance and credits: an amount, or 'unlimited'",
+    subscription: {
+      isSize: true,
+      help: "what a period may use after its allowance and credits: an amount, or 'unlimited'",
       description: 'What a period may use after its allowance and credits: an amount, or `unlimited`.',
+      appliesTo: ({ hasHistory }) => hasHistory,
+    },
+  }),
+  lowBalance: field('<amount>', {
+    parse(text, name): bigint {
+      if (/^0*[1-9][0-9]*$/.test(text)) return integer(text, name);
+      throw new InvalidBounds(`lowBalance must be an amount of at least 1; got ${quote(text)}`);
+    },
+    type: 'bigint',
+    plan: ({ terms }) => terms?.billing?.lowBalance || undefined,
+    subscription: {
+      help: 'report the write that takes the allowance plus the credits below this amount',
+      description:
+        'Marks the write that takes the allowance plus the credits below this amount, with `Counter-Low-Balance`.',
       appliesTo: ({ hasHistory }) => hasHistory,
     },
   }),
@@ -325,7 +354,7 @@ export const FIELDS = {
     type: 'boolean',
     shape: 'true or false',
     plan: ({ terms }) => terms?.isBlocked || undefined,
-    override: {
+    subscription: {
       help: 'reject all new usage (true), or lift the block of the plan (false)',
       description: 'Rejects all new usage, whatever is left of the limits and credits.',
     },
@@ -353,7 +382,14 @@ const having = <Part extends keyof Field>(part: Part) =>
 
 export const QUERY_FIELDS = having('query');
 export const PLAN_FIELDS = having('plan');
-export const OVERRIDES = having('override');
+export const SUBSCRIPTION_FIELDS = having('subscription');
+export const CYCLE = SUBSCRIPTION_FIELDS.filter(({ subscription }) => subscription.isCycle);
+export const PHASE_FIELDS = SUBSCRIPTION_FIELDS.filter((one) => !CYCLE.includes(one));
+export const SIZES = SUBSCRIPTION_FIELDS.filter(({ subscription }) => subscription.isSize);
+
+function formatSize(amount: bigint): string {
+  return amount === UNLIMITED ? 'unlimited' : `${amount}`;
+}
 
 function calendarsIn({ limits }: Bounds) {
   return limits.flatMap((one) => (one.type === 'calendar' ? partsOf(one.calendar) : []));
@@ -364,8 +400,9 @@ export function lengthOf({ period }: ParsedLimit): number {
   return typeof period === 'number' ? period : CALENDAR_MS[period];
 }
 
-export function dayOf({ unit, day }: Anchor): string | number {
-  return unit === 'week' ? (WEEKDAYS[day - 1] as string) : day;
+export function anchorJson(anchor: Anchor): string | number {
+  if (typeof anchor === 'number') return timeJson(anchor);
+  return anchor.unit === 'week' ? (WEEKDAYS[anchor.day - 1] as string) : anchor.day;
 }
 
 /** Looking up a time zone takes longer than the rest of a request. There are about 600, but each has many spellings. */

@@ -17,8 +17,9 @@ import { POLICY_MODES } from '../counter/limits/policy.ts';
 import { MAX_NAME_BYTES, MAX_PLANS, MAX_POLICIES } from '../limits.ts';
 import { explain } from '../observe/explain.ts';
 import { quote } from '../observe/quote.ts';
-import { FIELDS, type Fields, fieldsJson, OVERRIDES, PLAN_FIELDS, parseFields } from './fields.ts';
-import { NAME, overridden } from './parsed-assignment.ts';
+import { NAME } from './assignment.ts';
+import { checkLongestLimit, HOW_TO_SELL_A_YEAR } from './bounds.ts';
+import { FIELDS, type Fields, fieldsJson, PLAN_FIELDS, parseFields, SUBSCRIPTION_FIELDS } from './fields.ts';
 import { ambiguity, filled, parsePattern, patternText, shapeOf, valuesIn } from './patterns.ts';
 import {
   type DefinedPolicy,
@@ -30,6 +31,7 @@ import {
   ruleOf,
   type WithPattern,
 } from './policies.ts';
+import { replaced } from './sizes.ts';
 import { InvalidBounds } from './syntax.ts';
 
 type Path = readonly PropertyKey[];
@@ -58,7 +60,7 @@ const byName = (field: string) =>
   z.record(z.string(), z.unknown(), expecting(field, `a mapping from names to ${field}`));
 
 /** In the order in which errors list them. */
-const IN_PLAN = [...new Set([...OVERRIDES, ...PLAN_FIELDS])];
+const IN_PLAN = [...new Set([...SUBSCRIPTION_FIELDS, ...PLAN_FIELDS])];
 /** Their values are left to the parser of the query parameters. */
 const planFields = Object.fromEntries(IN_PLAN.map(({ name }) => [name, z.unknown().optional()]));
 
@@ -300,11 +302,12 @@ function definitionOf(name: string, json: unknown, path: Path): Definition {
   const expiry = within([...path, 'expire'], () => FIELDS.expire.parse(written.expire, 'expire'));
   const shared = within(path, () => parseFields(written, IN_PLAN));
   const plans = new Map<string, Fields>();
+  const pathOf = (plan: string) => (written.plans === undefined ? path : [...path, 'plans', plan]);
   for (const [plan, own] of Object.entries(written.plans ?? { [ONLY_PLAN]: {} })) {
-    const at = written.plans === undefined ? path : [...path, 'plans', plan];
+    const at = pathOf(plan);
     checkName(plan, at);
     within(at, () => {
-      const fields = overridden(shared, parseFields(checked(PLAN, own, at), IN_PLAN));
+      const fields = replaced(shared, parseFields(checked(PLAN, own, at), IN_PLAN));
       planBounds({ mode, expiry }, fields);
       plans.set(plan, fields);
     });
@@ -319,6 +322,7 @@ function definitionOf(name: string, json: unknown, path: Path): Definition {
         : `a limit per ${billingUnit} in every plan, like unlimited/${billingUnit}`;
     throw new Mistake([...path, 'bill'], `bill: ${billingUnit} requires ${needed}`);
   }
+  for (const [plan, fields] of plans) within(pathOf(plan), () => checkLongestLimit(fields, billingUnit));
   const defaultPlan = written.default ?? (written.plans === undefined ? ONLY_PLAN : null);
   if (defaultPlan !== null && !plans.has(defaultPlan))
     throw new Mistake(
@@ -338,10 +342,11 @@ function billableUnits(plans: ReadonlyMap<string, Fields>, path: Path): readonly
       throw new Mistake([...path, name, 'history'], 'all plans of a policy must have the same history');
     const common = units.filter((unit) => limit.some(({ period }) => period === unit));
     if (history !== undefined && common.length === 0) {
-      const advice = `add a limit like unlimited/${units.at(-1)}`;
+      const hasYear = [...units, ...limit.map(({ period }) => period)].includes('year');
+      const advice = hasYear ? `. ${HOW_TO_SELL_A_YEAR}` : `; add a limit like unlimited/${units.at(-1)}`;
       throw new Mistake(
         [...path, name, 'limit'],
-        `with history, all plans must share a calendar unit to bill by; ${advice}`,
+        `with history, all plans must share a calendar unit to bill by${advice}`,
       );
     }
     units = common;

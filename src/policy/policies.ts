@@ -3,18 +3,21 @@ import type { Terms } from '../counter/accounts/terms.ts';
 import { type Bounds, boundsAt, UNBOUNDED, withTerms } from '../counter/limits/bounds.ts';
 import type { Assignment, Plan, Policy } from '../counter/limits/policy.ts';
 import type { Expiry } from '../counter/value.ts';
-import { boundsFrom } from './bounds.ts';
-import { type Fields, PLAN_FIELDS, parseFields } from './fields.ts';
+import { UNLIMITED } from '../limits.ts';
 import {
+  type Assigned,
   decodeAssignment,
-  fieldsUnder,
-  NAME,
-  type ParsedAssignment,
+  type Override,
+  overridesAt,
   type Phase,
   phaseAt,
   planIn,
-} from './parsed-assignment.ts';
+  scheduleOf,
+} from './assignment.ts';
+import { anchoredAt, boundsFrom } from './bounds.ts';
+import { type Fields, PLAN_FIELDS, parseFields, SUBSCRIPTION_FIELDS } from './fields.ts';
 import { fixedLength, type Pattern, PatternIndex, patternText, wildcardsIn } from './patterns.ts';
+import { fieldsUnder, overridden } from './sizes.ts';
 import { InvalidBounds } from './syntax.ts';
 
 /** The distinct assignments whose bounds are cached, across all policies. */
@@ -58,6 +61,11 @@ const UTC_ALIAS = /^(Etc\/)?(UTC|UCT|Universal|Zulu|Greenwich|GMT([+-]?0)?)$/i;
 export function planBounds({ mode, expiry }: Pick<Policy, 'mode' | 'expiry'>, fields: Fields): Bounds {
   if (fields.overage !== undefined && fields.history === undefined)
     throw new InvalidBounds('overage requires history, which records it for the invoice', 'overage');
+  if (fields.lowBalance !== undefined && fields.history === undefined)
+    throw new InvalidBounds(
+      'lowBalance requires history, without which there is no allowance; use warn',
+      'lowBalance',
+    );
   // Another name would start another window, and so grant a fresh quota.
   const zone = fields.zone?.replace(UTC_ALIAS, 'UTC');
   const bounds = { ...boundsFrom({ ...fields, zone }), expiry };
@@ -167,6 +175,20 @@ function branchOf(policies: readonly DefinedPolicy[], from: number): Branch {
   };
 }
 
+/** What an assignment gets at one time. Its calendar limits have no periods yet. */
+export interface Entitlement {
+  /** That of the plan, or null if there is none. */
+  readonly name: string | null;
+  readonly bounds: Bounds;
+  /** Why the bounds have the mode `no plan` or `plan unknown`. */
+  readonly reason?: string;
+  /** The subscription's fields that have nothing to apply to, and for each live override, its sizes that have no effect. */
+  readonly ignored: readonly string[];
+  readonly ignoredSizes: readonly (readonly string[])[];
+}
+
+const UNREADABLE = 'the assignment cannot be read';
+
 export class DefinedPolicy implements Policy, Definition {
   readonly name: string;
   readonly prefix: string;
@@ -180,11 +202,13 @@ export class DefinedPolicy implements Policy, Definition {
   readonly billingUnit: Policy['billingUnit'];
   readonly defaultPlan: string | null;
   readonly plans: Definition['plans'];
-  /** Each plan is valid until its overrides end, or one of its periods or those of the next plan. */
+  /** Each plan is valid until the assignment's next `until`, or the end of one of its periods. */
   readonly #cache = new Map<
     Assignment,
     { readonly plan: Plan; readonly from: number; readonly to: number }
   >();
+  /** By what is in effect, without the times, IDs and revisions that make most assignments unique. */
+  readonly #effects = new Map<string, Entitlement>();
   readonly #parsed = new Map<string, Fields>();
   readonly #makeRoom: () => void;
 
@@ -206,14 +230,20 @@ export class DefinedPolicy implements Policy, Definition {
   resolve(assignment: Assignment, now: number): Plan {
     const cached = this.#cache.get(assignment);
     if (cached !== undefined && cached.from <= now && now < cached.to) return cached.plan;
-    const parsed = decodeAssignment(assignment);
-    const plan =
-      parsed === null
-        ? this.#unusable(this.planName(assignment, now), 'plan unknown')
-        : this.#scheduled(parsed, now);
-    let to = plan.next?.from ?? Infinity;
-    for (const limit of [...plan.bounds.limits, ...(plan.next?.bounds.limits ?? [])])
-      if (limit.type === 'calendar') to = Math.min(to, limit.ends[0]);
+    const assigned = decodeAssignment(assignment);
+    const schedule = assigned === null ? [] : scheduleOf(assigned);
+    const upcoming = schedule.filter((end) => end > now);
+    const { name, bounds } = this.effectOf(assigned, now);
+    const plan: Plan = {
+      policy: this.name,
+      name,
+      bounds: boundsAt(bounds, now),
+      since: schedule.findLast((end) => end <= now) ?? 0,
+      until: upcoming[0] ?? Infinity,
+      later: (time) => upcoming.map((end) => boundsAt(this.effectOf(assigned, end).bounds, time)),
+    };
+    let to = plan.until;
+    for (const limit of plan.bounds.limits) if (limit.type === 'calendar') to = Math.min(to, limit.ends[0]);
     if (cached === undefined) this.#makeRoom();
     this.#cache.set(assignment, { plan, from: now, to });
     return plan;
@@ -222,6 +252,11 @@ export class DefinedPolicy implements Policy, Definition {
   /** The `name` that `resolve` returns. A report needs it for every customer, which would flush the cache. */
   planName(assignment: Assignment, now: number): string | null {
     return planIn(assignment, now) ?? this.defaultPlan;
+  }
+
+  /** That of all its plans. */
+  get history(): number | undefined {
+    return this.fieldsOf(this.plans.keys().next().value as string)?.history;
   }
 
   fieldsOf(plan: string): Fields | undefined {
@@ -233,61 +268,71 @@ export class DefinedPolicy implements Policy, Definition {
 
   clearCache(): void {
     this.#cache.clear();
+    this.#effects.clear();
   }
 
-  /** The bounds that a phase of an assignment gets at `now` and the overrides that they ignore, or else why it gets none. */
-  explain(
-    phase: Phase,
-    now: number,
-  ):
-    | { readonly bounds: Bounds; readonly ignored: readonly string[] }
-    | { readonly mode: 'no plan' | 'plan unknown'; readonly reason: string } {
-    const name = phase.plan ?? this.defaultPlan;
-    if (name === null) return { mode: 'no plan', reason: `the policy ${this.name} has no default` };
-    const plan = this.fieldsOf(name);
-    if (plan === undefined)
-      return { mode: 'plan unknown', reason: `the policy ${this.name} has no plan ${name}` };
-    const { fields, ignored } = fieldsUnder(plan, this.mode, phase.overrides);
+  /** `assigned` is null if it can't be read. */
+  effectOf(assigned: Assigned | null, time: number): Entitlement {
+    if (assigned === null) return this.#unusable(null, 'plan unknown', UNREADABLE, false);
+    const { anchor, ...rest } = phaseAt(assigned.subscription, time);
+    const instant = typeof anchor === 'string' && anchor.includes('T') ? Date.parse(anchor) : Number.NaN;
+    const phase = instant >= 0 ? rest : { ...rest, anchor };
+    const overrides = overridesAt(assigned, time).map(({ id: _id, until: _until, ...override }) => override);
+    const key = JSON.stringify([phase, overrides]);
+    let effect = this.#effects.get(key);
+    if (effect === undefined) {
+      effect = this.#combined(phase, overrides);
+      this.#makeRoom();
+      this.#effects.set(key, effect);
+    }
+    const { bounds } = effect;
+    return instant >= 0
+      ? { ...effect, bounds: { ...bounds, limits: anchoredAt(bounds.limits, instant) } }
+      : effect;
+  }
+
+  #combined({ plan, ...members }: Phase, overrides: readonly Omit<Override, 'id'>[]): Entitlement {
+    const name = plan ?? this.defaultPlan;
+    const isBlocked = [members, ...overrides].some(({ blocked }) => blocked === true);
+    const unknown = (reason: string) => this.#unusable(name, 'plan unknown', reason, isBlocked);
+    if (name === null)
+      return this.#unusable(name, 'no plan', `the policy ${this.name} has no default`, isBlocked);
+    const planned = this.fieldsOf(name);
+    if (planned === undefined) return unknown(`the policy ${this.name} has no plan ${name}`);
+    if (Object.keys(members).some((member) => SUBSCRIPTION_FIELDS.every((one) => one.name !== member)))
+      return unknown(UNREADABLE);
     try {
-      return {
-        bounds: withTerms(boundsAt(planBounds(this, fields), now), this.#termsOf(name, fields)),
-        ignored,
-      };
+      const own = fieldsUnder(planned, this.mode, parseFields(members, SUBSCRIPTION_FIELDS));
+      const { fields, ignored } = overridden(own.fields, overrides, this.billingUnit);
+      const bounds = withTerms(planBounds(this, fields), this.#termsOf(name, fields));
+      return { name, bounds, ignored: own.ignored, ignoredSizes: ignored };
     } catch (error) {
-      if (error instanceof InvalidBounds) return { mode: 'plan unknown', reason: error.message };
+      if (error instanceof InvalidBounds) return unknown(error.message);
       throw error;
     }
   }
 
-  #scheduled(parsed: ParsedAssignment, now: number): Plan {
-    const { until } = parsed;
-    const plan = this.#planOf(phaseAt(parsed, now), now);
-    if (until <= now || until === Infinity) return plan;
-    return { ...plan, next: { from: until, bounds: this.#planOf(phaseAt(parsed, until), now).bounds } };
+  #unusable(
+    name: string | null,
+    mode: 'no plan' | 'plan unknown',
+    reason: string,
+    isBlocked: boolean,
+  ): Entitlement {
+    const bounds = {
+      ...UNBOUNDED,
+      expiry: this.expiry,
+      mode,
+      terms: { isBlocked, hasMax: false, billing: null },
+    };
+    return { name, bounds, reason, ignored: [], ignoredSizes: [] };
   }
 
-  #planOf(phase: Phase, now: number): Plan {
-    const name = phase.plan ?? this.defaultPlan;
-    const found = this.explain(phase, now);
-    return 'bounds' in found
-      ? { policy: this.name, name, bounds: found.bounds }
-      : this.#unusable(name, found.mode, phase.overrides.blocked);
-  }
-
-  #unusable(name: string | null, mode: 'no plan' | 'plan unknown', blocked?: boolean): Plan {
-    // All plans have the same history. The name of an unknown plan can still label the periods that it was in effect for.
-    const { history } = this.fieldsOf(this.plans.keys().next().value as string) as Fields;
-    const terms = this.#termsOf(name, { history, blocked });
-    return { policy: this.name, name, bounds: { ...UNBOUNDED, expiry: this.expiry, mode, terms } };
-  }
-
-  #termsOf(plan: string | null, { max, history, overage = 0n, blocked = false }: Fields): Terms {
+  #termsOf(plan: string, { max, history, overage = 0n, lowBalance = 0n, blocked = false }: Fields): Terms {
     const unit = this.billingUnit;
-    const isBilled = plan !== null && NAME.test(plan) && unit !== null && history !== undefined;
     return {
       isBlocked: blocked,
-      hasMax: max !== undefined,
-      billing: isBilled ? { plan, unit, history, overage } : null,
+      hasMax: (max ?? UNLIMITED) !== UNLIMITED,
+      billing: unit === null || history === undefined ? null : { plan, unit, history, overage, lowBalance },
     };
   }
 }

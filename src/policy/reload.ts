@@ -76,17 +76,13 @@ async function parseInThread(text: string, heapMib: number, ...signals: AbortSig
 
 /** What an operator must know if counters that were billed by the unit `before` come under `policy`. Null if nothing. */
 export function billingWarning(before: DefinedPolicy['billingUnit'], policy: DefinedPolicy): string | null {
-  const { name, prefix, billingUnit } = policy;
+  const { name, billingUnit } = policy;
   if (billingUnit === before) return null;
   if (billingUnit === null)
     return `The policy ${name} turns off history. New periods get no lines to bill, and its customers' credits no longer pay for anything.`;
   if (before !== null)
     return `The policy ${name} changes the billing unit from ${before} to ${billingUnit}. That starts a new cycle, and the old lines stay.`;
-  const quoted = /^[\w:./=-]+$/.test(prefix) ? prefix : `'${prefix.replaceAll("'", "'\\''")}'`;
-  return (
-    `The policy ${name} turns on history, which a counter gets only with its next write. Once every node has the file, and ` +
-    `before the period ends, run \`quorate usage --prefix ${quoted} --retain\` to keep the usage of idle counters.`
-  );
+  return `The policy ${name} turns on history. Usage from before now is on no line, but counts against the allowance.`;
 }
 
 /** Like `billingWarning`, if counters of the policy `name` are left without one, or with one in shadow mode. */

@@ -1,4 +1,5 @@
-/** The syntax of integers and durations, which query parameters, the policy file and assignments share. */
+/** The syntax of integers, durations and times, which query parameters, the policy file and assignments share. */
+import * as z from 'zod';
 import { MAX_OPERATION_DIGITS, MAX_WINDOW_MS } from '../limits.ts';
 import { quote } from '../observe/quote.ts';
 
@@ -61,6 +62,24 @@ const LARGEST_UNIT_FIRST = Object.entries(MS).toReversed();
 export function spanOf(milliseconds: number): string {
   const [unit, size] = LARGEST_UNIT_FIRST.find(([, one]) => milliseconds % one === 0) ?? ['ms', 1];
   return `${milliseconds / size}${unit}`;
+}
+
+const TIME = z.iso.datetime({ offset: true });
+/** Later times have no form in RFC 3339. */
+export const YEAR_10000 = Date.UTC(10_000, 0);
+
+/** An RFC 3339 time, as Unix time in milliseconds. `others` names the other forms that the field has. */
+export function parseInstant(given: unknown, what: string, others: string): number {
+  const time = Date.parse(TIME.safeParse(given).data ?? '');
+  if (time >= 0 && time < YEAR_10000) return time;
+  const got = typeof given === 'string' ? `; got ${quote(given)}` : '';
+  throw new InvalidBounds(
+    `${what} must be ${others}, or a time with an offset like 2027-02-01T00:00:00Z${got}`,
+  );
+}
+
+export function timeJson(time: number): string {
+  return new Date(time).toISOString().replace('.000', '');
 }
 
 /** How to read a named value. */

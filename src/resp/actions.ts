@@ -330,7 +330,12 @@ function planErrorOf(action: CounterAction, { result, time, resolved }: Successf
   if (type === 'no plan')
     return error(`ERR ${quote(counter)} has no plan, and its policy has no default; nothing was changed`);
   if (result.type === 'blocked')
-    return overLimit(`${quote(counter)} is blocked by its plan or assignment`, resolved, result, time);
+    return overLimit(
+      `${quote(counter)} is blocked by its plan, its subscription or an override`,
+      resolved,
+      result,
+      time,
+    );
   if (type === 'plan unknown') return error(messageOf(planUnknown(counter)));
   if (type !== 'period ended') return null;
   return error(

@@ -144,6 +144,7 @@ export function metered(execute: Execute, metrics: ProtocolMetrics, onThreshold?
     metrics.rejections.record(counter, reply, operation);
     if (reply.result.notices === undefined) return;
     for (const threshold of reply.result.notices.thresholds) onThreshold?.(counter, threshold, reply);
+    if (reply.result.notices.isLowBalance) onThreshold?.(counter, 'lowBalance', reply);
   };
   return (request, done, principal) => {
     if (!('counter' in request || 'parts' in request)) return execute(request, done);
@@ -163,7 +164,7 @@ export function metered(execute: Execute, metrics: ProtocolMetrics, onThreshold?
       const readCount = readsIn(request);
       const writeCount = count - readCount;
       if (readCount > 0) {
-        const isAnswered = result.type === 'read' || result.type === 'applied' || result.type === 'holds';
+        const isAnswered = result.type === 'read' || result.type === 'applied' || result.type === 'entries';
         reads.linearizable[isAnswered ? 'answered' : 'failed'] += readCount;
         readTimes.add(seconds, readCount);
       }
@@ -218,7 +219,7 @@ function commandsIn(request: Request): number {
 /** How many of those commands are linearizable reads. A transaction can have both reads and writes. */
 function readsIn(request: Request): number {
   if (request.type !== 'operations')
-    return request.type === 'linearizable read' || request.type === 'holds' ? 1 : 0;
+    return request.type === 'linearizable read' || request.type === 'entries' ? 1 : 0;
   let reads = 0;
   for (const operation of request.operations) if (!isWriteOperation(operation)) reads += 1;
   return reads * (request.merged ?? 1);

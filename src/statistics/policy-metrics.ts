@@ -70,8 +70,8 @@ export class PolicyMetrics implements PolicyEvents {
   }
 }
 
-/** Called once for each threshold that a write crosses. */
-export type OnThreshold = (counter: string, threshold: Threshold, reply: Decided) => void;
+/** Called once for each threshold that a write crosses: a percentage of `warn`, or `lowBalance`. */
+export type OnThreshold = (counter: string, threshold: Threshold | 'lowBalance', reply: Decided) => void;
 
 /** Counts and logs thresholds. The log is not throttled, because each line may be a customer's only notice. */
 export function thresholdReporter(
@@ -79,10 +79,13 @@ export function thresholdReporter(
   metrics: PolicyMetrics,
   log: Log,
 ): OnThreshold {
-  return (counter, { window, percent }, { resolved }) => {
+  return (counter, threshold, { resolved }) => {
     // A commit doesn't report a plan, because its parts may belong to different ones.
     const policy = resolved?.plan.policy ?? service.policyOf(counter)?.name;
     metrics.countThreshold(policy ?? '');
+    if (threshold === 'lowBalance')
+      return log('info', 'low balance', { counter, policy, plan: resolved?.plan.name });
+    const { window, percent } = threshold;
     const period = typeof window === 'number' ? spanOf(window) : partsOf(window).unit;
     log('info', 'threshold crossed', { counter, policy, plan: resolved?.plan.name, period, percent });
   };

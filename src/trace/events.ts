@@ -186,6 +186,8 @@ export type CounterEvent =
       /** The assignment that the origin resolved a policy against. Omitted without a policy or a guard. */
       readonly assumed?: string;
       readonly assumesHistory?: boolean;
+      /** The times between which the assignment's plan applies. Omitted if it has no `until`. */
+      readonly valid?: readonly [since: number, until: number];
     }
   | {
       readonly event: 'operations submitted';
@@ -337,7 +339,6 @@ export function operationsText(operations: readonly BatchedOperation[]): string 
   const recorded = operations.map((one) => ({
     ...one,
     policy: undefined,
-    change: undefined,
     verdict: undefined,
     plan: isResolved(one) ? one.plan.name : undefined,
   }));

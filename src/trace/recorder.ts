@@ -326,7 +326,7 @@ export class TraceRecorder implements EngineTracer {
       const batch = numberText(command.number);
       if (isSealed) {
         const operations = operationsText([...command.operations, ...command.keyed]);
-        const { time: at, assumed, assumesHistory } = command;
+        const { time: at, assumed, assumesHistory, valid } = command;
         note({
           event: 'operations sealed',
           batch,
@@ -334,6 +334,7 @@ export class TraceRecorder implements EngineTracer {
           at,
           ...(assumed !== undefined && { assumed }),
           ...(assumesHistory !== undefined && { assumesHistory }),
+          ...(valid !== undefined && { valid }),
         });
       }
       if (to !== this.#self) note({ event: 'operations submitted', to, origin, batch });

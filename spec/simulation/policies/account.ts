@@ -6,7 +6,16 @@ import type { OperationResult } from '../../../src/counter/result.ts';
 import type { Value } from '../../../src/counter/value.ts';
 import { FINAL_AFTER_MS, MAX_CLOCK_SKEW_MS } from '../../../src/limits.ts';
 import { Violation } from '../violation.ts';
-import { type Customer, HALF_HOUR, type Terms, termsOf, UNIT } from './policy.ts';
+import {
+  assignmentOf,
+  type Customer,
+  HALF_HOUR,
+  isLater,
+  type Terms,
+  termsOf,
+  UNIT,
+  untilOf,
+} from './policy.ts';
 
 /** A request, over all its attempts. */
 export interface Attempts {
@@ -32,15 +41,15 @@ export interface Charge extends Attempts, Span {
   /** Whether it is counted by the commit of a hold. */
   readonly isHeld: boolean;
   mustBeBilled: boolean;
-  /** The assignment that admitted it, and the proposer's time, if a reply has revealed them. */
-  assignment?: Assignment | undefined;
+  /** The plan that admitted it, and the proposer's time, if a reply has revealed them. */
+  plan?: string | undefined;
   time?: number | undefined;
 }
 
 /** A clock that is far behind can start a period over, or write to the next one. A billed one gets another row only once all are set back. */
 export type Clocks = 'close' | 'far apart' | 'set back';
 
-/** A row of the last report, and the writes that it adds up. */
+/** A row of the last report, and the writes that it adds up. A refund can span lines, so the first row of its period has all writes. */
 interface Row extends UsagePeriod {
   readonly charges: readonly Charge[];
 }
@@ -84,7 +93,7 @@ export class Account {
   checkDecision(request: Resolved, isAddition: boolean, result: OperationResult, time: number): void {
     const { mode } = this.customer;
     const { type, value, notices } = result;
-    const terms = termsOf(this.customer, request.plan.name as Assignment);
+    const terms = termsOf(this.customer, request.plan.name as string);
     // The clocks have leaped over both of the periods that the origin named.
     if (type === 'period ended') return;
     if (typeof terms === 'string') return void this.demand(type === terms, 'limit', `${type} with ${terms}`);
@@ -129,7 +138,10 @@ export class Account {
     for (const period of last) this.demand(period.isFinal, 'final', `${rowOf(period)} is never final`);
     if (this.customer.lowersBy === 'erase') return;
     this.#checkFinal(last, clocks === 'set back');
-    const rows = last.map((period) => ({ ...period, charges: this.#chargesIn(period) }));
+    const periods = [
+      ...Map.groupBy(last, ({ calendar, start, end }) => `${calendar} ${start} ${end}`).values(),
+    ].map((lines) => this.#rowsOf(lines));
+    const rows = periods.flat();
     for (const charge of this.charges) {
       const times = rows.filter(({ charges }) => charges.includes(charge)).length;
       const isRight = Number(charge.mustBeBilled) <= times && times <= Math.min(charge.possible, 1);
@@ -137,11 +149,8 @@ export class Account {
       if (times > 0) this.billed.add(charge);
     }
     if (clocks === 'close') for (const row of rows) this.#checkTimes(row);
-    for (const row of rows) this.#checkPlans(row);
+    for (const row of rows) if (!hasRefund(row.charges)) this.#checkPlans(row);
     if (clocks !== 'close') return;
-    const periods = [
-      ...Map.groupBy(rows, ({ calendar, start, end }) => `${calendar} ${start} ${end}`).values(),
-    ];
     this.#checkSequence(rows, periods);
     if (this.resets.possible === 0) for (const lines of periods) this.#checkLimits(lines, rows);
   }
@@ -158,15 +167,28 @@ export class Account {
     }
   }
 
+  #rowsOf(lines: readonly UsagePeriod[]): Row[] {
+    const all = this.#chargesIn(lines);
+    const isShared = hasRefund(all);
+    return lines.map((line, at) => ({
+      ...line,
+      charges: !isShared ? this.#chargesIn([line]) : at > 0 ? [] : all,
+    }));
+  }
+
   /** The lowest bit of a sum belongs to the first of its writes. */
-  #chargesIn(period: UsagePeriod): Charge[] {
-    let rest = period.used;
+  #chargesIn(lines: readonly UsagePeriod[]): Charge[] {
+    let rest = sum(lines, ({ used }) => used);
     const charges = this.charges.filter(({ bit, amount }) => {
       if ((rest & bit) === 0n) return false;
       rest -= amount;
       return true;
     });
-    this.demand(rest === 0n, 'adds up', `${rowOf(period)} is not a sum of whole writes, each counted once`);
+    this.demand(
+      rest === 0n,
+      'adds up',
+      `${lines.map(rowOf)} is not a sum of whole writes, each counted once`,
+    );
     return charges;
   }
 
@@ -179,11 +201,12 @@ export class Account {
 
   /** `checkAssignments` then checks the plans that no reply has revealed. */
   #checkPlans(row: Row): void {
-    const { plan } = row;
-    for (const { bit, start, end, assignment = plan } of row.charges) {
-      const isRight = typeof plan === 'string' && assignment === plan;
-      this.demand(isRight, 'right plan', `write ${hex(bit)} of "${assignment}" is in ${rowOf(row)}`);
-      this.uses.push({ assignment: plan as Assignment, start, end });
+    for (const { bit, start, end, isHeld, plan = row.plan } of row.charges) {
+      // Without a usable plan at its node, the commit of an expired hold falls back on the hold's.
+      const isInTime = isHeld || isLater(`${plan}`) || row.start < untilOf(`${plan}`);
+      const isRight = typeof plan === 'string' && plan === row.plan && isInTime;
+      this.demand(isRight, 'right plan', `write ${hex(bit)} of "${plan}" is in ${rowOf(row)}`);
+      this.uses.push({ assignment: assignmentOf(plan as string), start, end });
     }
   }
 
@@ -228,7 +251,7 @@ export class Account {
 }
 
 /** What fits in `value`, by the formula of docs/internals/protocol.md, "Accounts". */
-function roomIn({ meters, holds, credits = [] }: Value, terms: Terms, time: number): bigint {
+function roomIn({ meters, holds, account }: Value, terms: Terms, time: number): bigint {
   const open = meters.filter(({ history }) => history?.status === 'open');
   const period = open.find(({ id }) => id === terms.calendar) ?? open.at(-1);
   const groups = holds?.groups ?? [];
@@ -236,8 +259,15 @@ function roomIn({ meters, holds, credits = [] }: Value, terms: Terms, time: numb
   const here = sum(shares, ({ tag, amount }) => (tag === period?.tag ? amount : 0n));
   const room = positive(terms.allowance - (period?.used ?? 0n)) - here;
   const elsewhere = sum(groups, ({ up }) => up) - here;
-  const unexpired = sum(credits, ({ expires, left }) => (time < expires ? left : 0n));
-  return room + positive(unexpired - elsewhere) + positive(terms.overage - (period?.ledger?.over ?? 0n));
+  const unexpired = sum(account?.grants ?? [], ({ expires, amount, revoked, used }) =>
+    time < expires ? positive(amount - revoked - used) : 0n,
+  );
+  const over = sum(period?.ledger?.lines ?? [], (line) => line.over);
+  return room + positive(unexpired - elsewhere) + positive(terms.overage - positive(over));
+}
+
+function hasRefund(charges: readonly Charge[]): boolean {
+  return charges.some(({ amount }) => amount < 0n);
 }
 
 function positive(amount: bigint): bigint {

@@ -5,6 +5,7 @@ import type { AllOrNothingResult, Execute, Result, WriteRequest } from '../../..
 import { grantKey, withKey } from '../../../src/api/keys.ts';
 import { resultOf } from '../../../src/api/reasons.ts';
 import { NO_EXPIRY } from '../../../src/counter/accounts/credits.ts';
+import { changeOf } from '../../../src/counter/entries/change.ts';
 import { DIGEST_LENGTH } from '../../../src/counter/entries/digest.ts';
 import { ID_LENGTH, type Key, NAMESPACES } from '../../../src/counter/entries/entry.ts';
 import { UNBOUNDED } from '../../../src/counter/limits/bounds.ts';
@@ -12,10 +13,9 @@ import type { Governed } from '../../../src/counter/limits/policy.ts';
 import { usageOf } from '../../../src/counter/limits/usage.ts';
 import type { BatchedOperation, Operation } from '../../../src/counter/operation.ts';
 import { ERASE } from '../../../src/counter/ops/erase.ts';
-import { REVOKE } from '../../../src/counter/ops/revoke.ts';
 import { zero } from '../../../src/counter/register/state.ts';
 import type { CoreReply } from '../../../src/engine/requests.ts';
-import { FINAL_AFTER_MS, MAX_CLOCK_SKEW_MS, MAX_RETENTION_MS } from '../../../src/limits.ts';
+import { FINAL_AFTER_MS, MAX_CLOCK_SKEW_MS, MAX_RETENTION_MS, UNLIMITED } from '../../../src/limits.ts';
 import type { NodeId } from '../../../src/paxos/ballot.ts';
 import { REASONS, viewOf } from '../../api/cluster.ts';
 import type { Cluster } from '../cluster.ts';
@@ -25,7 +25,7 @@ import { Violation } from '../violation.ts';
 import type { World } from '../world.ts';
 import { Account, type Attempts, type Charge, hex, rowOf, sum } from './account.ts';
 import type { Ending, Request } from './plan.ts';
-import { type Customer, HALF_HOUR, policyOf, UNIT } from './policy.ts';
+import { assignmentOf, type Customer, HALF_HOUR, isLater, policyOf, UNIT, untilOf } from './policy.ts';
 import { batchId } from './votes.ts';
 
 type Applied = CoreReply & { readonly type: 'applied' };
@@ -78,7 +78,10 @@ export class Clients {
     if (request.type === 'read') return void this.read(node, account);
     const attempt = this.#attemptOf(account, request, this.#cluster.host(node).time);
     attempt(node);
-    if (retry !== null) this.#world.agenda.after(retry.after, () => attempt(retry.node));
+    // A key protects a retry only while it is kept.
+    const deadline = this.#latestTime() + MAX_RETENTION_MS / 2;
+    if (retry !== null)
+      this.#world.agenda.after(retry.after, () => this.#latestTime() < deadline && attempt(retry.node));
   }
 
   /** Call this after the bills were checked. */
@@ -141,11 +144,11 @@ export class Clients {
         ? this.#hold(account, request)
         : request.type === 'grant' || request.type === 'revoke'
           ? credit(account, request, time)
-          : this.#write(account, request);
+          : this.#write(account, request, time);
     return (node) => this.#send(node, account, call);
   }
 
-  #write(account: Account, request: Request): Call {
+  #write(account: Account, request: Request, time: number): Call {
     const { agenda } = this.#world;
     const [policy, start] = [policyOf(account.customer), agenda.now];
     const keyed = (operation: Operation & Governed): BatchedOperation =>
@@ -153,14 +156,17 @@ export class Clients {
     switch (request.type) {
       case 'assign':
       case 'erase': {
-        const assignment = request.type === 'assign' ? request.assignment : '';
+        const assignment = request.type === 'assign' ? assignmentAt(request, account.customer, time) : '';
+        const author = { token: null, note: `${account.changes.length}` };
         const change = { assignment, start, end: Infinity, possible: 0 };
         account.changes.push(change);
         const succeeded = () => {
           change.end = Math.min(change.end, agenda.now);
         };
         const operation =
-          request.type === 'assign' ? ({ type: 'assign', assignment, policy } as const) : ERASE;
+          request.type === 'assign'
+            ? ({ type: 'assign', assignment, policy, change: changeOf('subscription'), author } as const)
+            : { ...ERASE, author };
         return { operation: keyed(operation), attempts: [change], succeeded };
       }
       case 'set':
@@ -182,7 +188,7 @@ export class Clients {
         const charge = account.newCharge(start, { isHeld: false, isRefund: request.type === 'refund' });
         const succeeded = (reply: Applied) => {
           charge.time = reply.time;
-          charge.assignment ??= assignmentIn(reply);
+          charge.plan ??= planIn(reply);
           acknowledge(charge, agenda.now);
         };
         return { operation: keyed({ ...ADD, amount: charge.amount, policy }), attempts: [charge], succeeded };
@@ -226,7 +232,7 @@ export class Clients {
       // The commit of an expired hold is an addition of its own.
       const wasLive = this.#latestTime() + MAX_CLOCK_SKEW_MS < (result.hold?.expiresAt ?? 0);
       if (wasLive && ending.with !== 'grow' && amount > 0n)
-        Object.assign(first, { time: placed.time, assignment: assignmentIn(placed) });
+        Object.assign(first, { time: placed.time, plan: planIn(placed) });
       for (const charge of charges) acknowledge(charge, agenda.now);
     };
     send({
@@ -303,9 +309,15 @@ export class Clients {
     const { result, resolved, number, time } = reply;
     if (result.type === 'counted') succeeded?.(reply);
     if (number !== null && operation.key === undefined) account.replies.set(batchId(node, number), reply);
-    const assignment = assignmentIn(reply);
-    if (assignment === undefined || result.type === 'hold ended') return;
-    account.uses.push({ assignment, start, end: this.#world.agenda.now });
+    const plan = planIn(reply);
+    if (plan === undefined || result.type === 'hold ended') return;
+    account.uses.push({ assignment: assignmentOf(plan), start, end: this.#world.agenda.now });
+    if (result.type === 'counted') {
+      // The proposer's clock may be behind one that has already ended the period.
+      const ended = result.value.meters.map(({ ends, history }) => (history?.status === 'ended' ? ends : 0));
+      const isCurrent = isLater(plan) ? untilOf(plan) <= Math.max(time, ...ended) : time < untilOf(plan);
+      account.demand(isCurrent, 'current plan', `"${plan}" was applied at ${time}`);
+    }
     if (resolved === undefined || resolved.amount <= 0n || operation.type === 'resize-hold') return;
     account.checkDecision(
       resolved,
@@ -329,11 +341,25 @@ function credit(
 ): Call {
   const key = grantKey(`${request.id}`);
   const succeeded = ({ result: { grant } }: Applied) => grant && grants.push({ ...grant, id: key.id });
-  if (request.type === 'revoke') return { operation: withKey(REVOKE, key), succeeded };
+  const named = { id: `${request.id}`, author: { token: null, note: null } };
+  if (request.type === 'revoke') {
+    const total = request.total === null ? UNLIMITED : BigInt(request.total) * UNIT;
+    return { operation: withKey({ type: 'revoke', ...named, total }, key), succeeded };
+  }
   const { id, expires: when } = request;
   const expires = typeof when === 'number' ? now + when : when === 'never' ? NO_EXPIRY : when;
-  const grant = withKey({ type: 'grant', amount: BigInt(id) * UNIT, expires }, key);
+  const grant = withKey({ type: 'grant', ...named, amount: BigInt(id) * UNIT, expires }, key);
   return { operation: { ...grant, policy: policyOf(customer) }, succeeded };
+}
+
+function assignmentAt(
+  { assignment, later }: Request & { readonly type: 'assign' },
+  { cycle: { step } }: Customer,
+  now: number,
+): string {
+  if (later === undefined) return assignment;
+  const until = later.until === 'period-end' ? Math.ceil(now / step) * step : now + later.until;
+  return `${assignment}>${until}>${later.size}`;
 }
 
 function acknowledge(charge: Charge, now: number): void {
@@ -345,7 +371,7 @@ function amountOf(charges: readonly Charge[]): bigint {
   return sum(charges, ({ amount }) => amount);
 }
 
-/** The assignment that decided the result. A replay doesn't reveal it. */
-function assignmentIn({ isReplay, resolved }: Applied): string | undefined {
+/** The plan that decided the result. A replay doesn't reveal it. */
+function planIn({ isReplay, resolved }: Applied): string | undefined {
   return isReplay ? undefined : (resolved?.plan.name ?? undefined);
 }

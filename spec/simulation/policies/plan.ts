@@ -4,7 +4,7 @@ import type { SeededRandom } from '../../history/random.ts';
 import type { Step } from '../steps.ts';
 import { drawFaultRates, FAULTS, named } from '../swarm.ts';
 import { type FaultRates, rng } from '../world.ts';
-import { CALENDARS, type Customer, HALF_HOUR, SIZES } from './policy.ts';
+import { type Customer, type Cycle, HALF_HOUR, HOURLY, SIZES, WEEKLY } from './policy.ts';
 
 /** Virtual milliseconds. In each round, clients write while a period ends, and then the billing job runs. */
 const [WARM_UP_MS, WRITING_MS, ROUND_MS] = [200, 800, 1_400];
@@ -32,10 +32,16 @@ type Action =
   | { readonly type: 'all or nothing'; readonly life: number }
   /** The ID is also the amount, in units. A time is in milliseconds from now. */
   | { readonly type: 'grant'; readonly id: number; readonly expires: number | 'period-end' | 'never' }
-  | { readonly type: 'revoke'; readonly id: number }
+  /** The total is in units. Null revokes everything. */
+  | { readonly type: 'revoke'; readonly id: number; readonly total: number | null }
   /** A delete by a token without `assign`, at a node without the policy. */
   | { readonly type: 'intrude' }
-  | { readonly type: 'assign'; readonly assignment: string }
+  /** `until` is in milliseconds from now, or the next time at which a period can end. After it, the allowance is `size`. */
+  | {
+      readonly type: 'assign';
+      readonly assignment: string;
+      readonly later?: { readonly until: number | 'period-end'; readonly size: number };
+    }
   | {
       readonly type: 'hold';
       readonly ttl: number;
@@ -74,7 +80,10 @@ type Cast = Pick<PolicyPlan, 'nodes' | 'customers'>;
 export function drawPolicyPlan(seed: number): PolicyPlan {
   const random = rng(seed, 'policies');
   const nodes = named(random.pick([3, 3, 3, 3, 4, 5]), 'node');
-  const customers = named(random.pick([1, 1, 2]), 'customer').map((name) => drawCustomer(random, name));
+  const cycle = random.chance(0.8) ? HOURLY : WEEKLY;
+  const customers = named(random.pick([1, 1, 2]), 'customer').map((name) =>
+    drawCustomer(random, name, cycle),
+  );
   const steps: PolicyStep[] = [];
   for (let at = WARM_UP_MS; at < FAULT_PHASE_MS; at += ROUND_MS)
     steps.push(...drawRound(random, { nodes, customers }, at));
@@ -106,7 +115,7 @@ function drawIntrusions(
   });
 }
 
-function drawCustomer(random: SeededRandom, name: string): Customer {
+function drawCustomer(random: SeededRandom, name: string, cycle: Cycle): Customer {
   const mode = random.pick<Customer['mode']>([
     'enforce',
     'enforce',
@@ -119,6 +128,7 @@ function drawCustomer(random: SeededRandom, name: string): Customer {
   const customer = { name, mode, hasDefault: random.chance(0.7), expires: random.chance(0.5) };
   return {
     ...customer,
+    cycle,
     sizes: random.chance(0.5) ? SIZES : [random.pick(SIZES)],
     overages: random.pick([[0], [0, 2, 4]]),
     lowersBy: random.pick([null, null, null, 'reset', 'reset', 'refund', 'refund', 'erase'] as const),
@@ -133,6 +143,7 @@ function* drawRound(random: SeededRandom, cast: Cast, start: number): Generator<
     null,
     null,
     signUp,
+    planEnds,
     lateVote,
     lateVote,
     clocksStepBack,
@@ -143,7 +154,8 @@ function* drawRound(random: SeededRandom, cast: Cast, start: number): Generator<
     scene === lateVote || scene === lateClock || scene === clocksReturn
       ? WRITING_MS
       : random.pick([450, 600, WRITING_MS]);
-  yield { kind: 'period ends', at: start, every: random.pick([1, 2, 2]) * HALF_HOUR, before };
+  const { step, length } = (customers[0] as Customer).cycle;
+  yield { kind: 'period ends', at: start, every: random.pick([step, length, length]), before };
   yield { kind: 'leap', at: start + WRITING_MS, by: FINAL_AFTER_MS + random.pick([-300, 0, 5_000, 5_000]) };
   for (const after of [before + random.between(0, 100), WRITING_MS + random.pick([1, 30, 400])])
     yield { kind: 'report', at: start + after, node: random.pick(nodes), all: random.chance(0.5) };
@@ -185,10 +197,19 @@ function* signUp({ random, nodes, request, start }: Scene): Generator<PolicyStep
   const node = random.pick(nodes);
   const others = nodes.filter((other) => other !== node);
   yield { kind: 'slow link', at: start, for: 100, ways: others.map((other) => [other, node]), takes: 150 };
-  const assignment = `8 ${CALENDARS[0]} ${start}`;
+  const assignment = `8 0 ${start}`;
   yield { ...request, at: start + 1, node: random.pick(others), type: 'assign', assignment };
   const action = random.pick<Action>([{ type: 'add' }, { type: 'assign', assignment: '' }]);
   yield { ...request, ...action, at: start + 100, node };
+}
+
+/** A plan ends with the period, while writes under it are on their way to a leader whose clock may differ from their origin's. */
+function* planEnds({ random, nodes, request, end }: Scene): Generator<PolicyStep> {
+  const later = { until: 'period-end', size: random.pick(SIZES) } as const;
+  yield { ...request, at: end - 340, type: 'assign', assignment: `8 0 ${end}`, later };
+  if (random.chance(0.5)) yield { kind: 'leader fails', at: end - 60, for: 120, with: 'pause' };
+  for (const after of [-50, -10, -1, 1, 10])
+    yield { ...request, at: end + after, node: random.pick(nodes), type: 'add' };
 }
 
 /** The period's last vote is still undecided when the billing job runs. */
@@ -212,7 +233,7 @@ function* clocksStepBack({ random, nodes, request, start, end }: Scene): Generat
   const by = MAX_CLOCK_SKEW_MS / 2;
   for (const node of nodes) yield { kind: 'wall clock', at: end - by, for: 100, node, by };
   if (random.chance(0.5)) yield { kind: 'report', at: end - by + 1, node: random.pick(nodes), all: true };
-  else yield { ...request, at: end - by + 10, type: 'assign', assignment: `8 ${CALENDARS[0]} ${start}` };
+  else yield { ...request, at: end - by + 10, type: 'assign', assignment: `8 0 ${start}` };
   yield { ...request, at: end - by + 110, type: 'add' };
 }
 
@@ -248,7 +269,7 @@ function drawAction(random: SeededRandom, customer: Customer, later: Later, id: 
   const { lowersBy, credits } = customer;
   const hasPolicy = random.chance(0.75);
   const roll = random.next();
-  if (roll < 0.17) return { type: 'assign', assignment: drawAssignment(random, customer, id) };
+  if (roll < 0.17) return drawAssignment(random, customer, id);
   if (roll < 0.41) {
     const isRefund = lowersBy === 'refund' && random.chance(0.3);
     const ending = random.pick(isRefund ? ENDINGS.slice(0, 4) : ENDINGS);
@@ -261,15 +282,18 @@ function drawAction(random: SeededRandom, customer: Customer, later: Later, id: 
   if (roll < 0.6)
     return { type: 'all or nothing', life: random.pick([Infinity, Infinity, 1 + random.below(6)]) };
   if (roll < 0.8 || credits === null) return { type: 'add' };
-  if (roll < 0.86 && credits === 'revoked') return { type: 'revoke', id: 1 + random.below(4) };
+  if (roll < 0.86 && credits === 'revoked')
+    return { type: 'revoke', id: 1 + random.below(4), total: random.pick([null, 1, 2]) };
   const expires = random.pick(['never', 'period-end', 'period-end', 300, HALF_HOUR] as const);
   return { type: 'grant', id: 1 + random.below(4), expires: credits === 'lasting' ? 'never' : expires };
 }
 
-function drawAssignment(random: SeededRandom, { sizes, overages }: Customer, id: string): string {
-  if (random.chance(0.15)) return '';
+function drawAssignment(random: SeededRandom, { sizes, overages, cycle }: Customer, id: string): Action {
+  if (random.chance(0.15)) return { type: 'assign', assignment: '' };
   const size = random.chance(0.1) ? 'unknown' : random.pick(sizes);
-  const calendar = random.chance(0.65) ? CALENDARS[0] : CALENDARS[1];
-  const blocked = random.chance(0.1) ? ' blocked' : '';
-  return `${size} ${calendar} ${id} ${random.pick(overages)}${blocked}`;
+  const blocked = random.chance(0.2) ? ' blocked' : '';
+  const assignment = `${size} ${random.below(cycle.calendars.length)} ${id} ${random.pick(overages)}${blocked}`;
+  if (random.chance(0.6)) return { type: 'assign', assignment };
+  const later = { until: random.pick([40, 250, 'period-end'] as const), size: random.pick(sizes) };
+  return { type: 'assign', assignment, later };
 }

@@ -1,6 +1,8 @@
 /** Runs in which plans change while clients write and a job bills them (docs/internals/protocol.md, "Assignments" to "Credits"). */
 
+import { keptUntil } from '../../../src/counter/accounts/credits.ts';
 import { isUnfinishedGroup } from '../../../src/counter/holds/hold-groups.ts';
+import { longestPeriodOf } from '../../../src/counter/limits/calendar.ts';
 import { MAX_HOLD_DELAY_MS } from '../../../src/counter/limits/meters.ts';
 import type { CounterState } from '../../../src/counter/register/state.ts';
 import { FINAL_AFTER_MS, MAX_CLOCK_SKEW_MS } from '../../../src/limits.ts';
@@ -18,12 +20,11 @@ import { must, Violation } from '../violation.ts';
 import { calmer, rng, type World } from '../world.ts';
 import { Clients } from './clients.ts';
 import { drawPolicyPlan, FAULT_PHASE_MS, type PolicyPlan, type PolicyStep } from './plan.ts';
-import { HALF_HOUR, HISTORY } from './policy.ts';
-import { checkCredits, checkReplays } from './votes.ts';
+import { type Customer, HISTORY } from './policy.ts';
+import { checkActivity, checkCredits, checkReplays } from './votes.ts';
 
 export const POLICIES: Simulation<PolicyPlan> = { draw: drawPolicyPlan, run, simplify: calmer };
 
-const HOUR = 2 * HALF_HOUR;
 /** The virtual milliseconds that a healed cluster may take to respond. */
 const TIMEOUT_MS = 8_000;
 /** Short, so that recovery races with coordinators. */
@@ -76,9 +77,10 @@ class PolicyHistory extends History {
   }
 }
 
-function isDead({ assignment, exists, ttl, meters, credits = [] }: CounterState, now: number): boolean {
+function isDead({ assignment, exists, ttl, meters, account }: CounterState, now: number): boolean {
   const isKept =
-    credits.some(({ expires }) => now < expires) || meters.some(({ ends }) => now < ends + HISTORY * HOUR);
+    (account !== undefined && now < keptUntil(account)) ||
+    meters.some(({ id, ends }) => now < ends + HISTORY * longestPeriodOf(id as string));
   return assignment === '' && !isKept && (!exists || (ttl?.ends ?? Infinity) <= now);
 }
 
@@ -117,7 +119,7 @@ function run(
   must('converges', () => converge(world, cluster));
   must('settles', () => settle(world, cluster, TIMEOUT_MS));
   const convergedIn = Math.round(agenda.now - FAULT_PHASE_MS);
-  must('no exceptions', () => closeBooks(world, cluster, clients, clock, steps));
+  must('no exceptions', () => closeBooks(world, cluster, clients, clock, { steps, customers }));
   for (const [counter, account] of clients.accounts) {
     const states = history.chosen.get(counter)?.map(({ state }) => state) ?? [];
     checkReplays(
@@ -125,7 +127,9 @@ function run(
       states,
       history.proposals.filter((state) => !history.times.has(state)),
     );
-    if (account.customer.lowersBy !== 'erase') checkCredits(account, states, history.times);
+    if (account.customer.lowersBy === 'erase') continue;
+    checkCredits(account, states, history.times);
+    checkActivity(account, states);
   }
   const counts = {
     ...Object.fromEntries(history.eventCounts),
@@ -134,14 +138,15 @@ function run(
   return { seed, nodes: nodes.length, events: agenda.events, counts, convergedIn, virtualMs: agenda.now };
 }
 
-/** Bills all periods, and then lets them expire. Only the assignments and the lasting credits must remain. */
+/** Bills all periods, and then lets them expire. Only the assignments and the unspent grants must remain. */
 function closeBooks(
   world: World,
   cluster: Cluster,
   clients: Clients,
   clock: Clock,
-  steps: readonly PolicyStep[],
+  { steps, customers }: Pick<PolicyPlan, 'steps' | 'customers'>,
 ): void {
+  const { length } = (customers[0] as Customer).cycle;
   const eventually = (invariant: string, isTrue: () => boolean) => {
     if (!waitUntil(world, TIMEOUT_MS, isTrue)) throw new Violation(invariant, 'not after the faults stopped');
   };
@@ -151,7 +156,7 @@ function closeBooks(
   const isFinished = (counter: string) => !stateOf(counter)?.holds?.groups.some(isUnfinishedGroup);
   eventually('recovers', () => clients.accounts.keys().every(isFinished));
   let isBilled = false;
-  clock.leap(2 * HOUR);
+  clock.leap(2 * length);
   clients.report(world.nodes[0] as NodeId, true, () => {
     isBilled = true;
   });
@@ -163,7 +168,7 @@ function closeBooks(
     account.checkBills(stepsBack('leap') ? 'set back' : stepsBack('wall clock') ? 'far apart' : 'close');
   }
   clients.checkAllOrNothing();
-  clock.leap(HISTORY * HOUR + MAX_HOLD_DELAY_MS);
+  clock.leap(HISTORY * length + MAX_HOLD_DELAY_MS);
   for (const [counter, account] of clients.accounts) {
     const { customer, uses } = account;
     const state = stateOf(counter);

@@ -1,12 +1,21 @@
 /** Checks what the clients of one customer have seen against its chosen states, which are passed in order. */
 import { deepStrictEqual } from 'node:assert/strict';
-import { creditsLeft, type GrantReport } from '../../../src/counter/accounts/credits.ts';
-import { decodeContent, NAMESPACES } from '../../../src/counter/entries/entry.ts';
+import { grantKey } from '../../../src/api/keys.ts';
+import { creditsLeft } from '../../../src/counter/accounts/credits.ts';
+import { paidBy } from '../../../src/counter/accounts/ledger.ts';
+import {
+  type ActivityEntry,
+  type Content,
+  decodeContent,
+  type GrantEntry,
+  NAMESPACES,
+} from '../../../src/counter/entries/entry.ts';
 import { rowsAbove } from '../../../src/counter/entries/recent-entries.ts';
 import { held, heldIn } from '../../../src/counter/holds/hold-groups.ts';
-import { type BatchNumber, type CounterState, zero } from '../../../src/counter/register/state.ts';
+import type { BatchNumber, CounterState } from '../../../src/counter/register/state.ts';
 import type { Value } from '../../../src/counter/value.ts';
 import type { NodeId } from '../../../src/paxos/ballot.ts';
+import { EPOCH } from '../host.ts';
 import { must } from '../violation.ts';
 import { type Account, hex, sum } from './account.ts';
 
@@ -40,7 +49,7 @@ export function checkReplays(
 }
 
 /** All that a response reports about an account. */
-export function admissionOf({ total, exists, meters, holds, credits }: Value, time: number) {
+export function admissionOf({ total, exists, meters, holds, account }: Value, time: number) {
   const periods = meters
     .filter(({ history }) => history?.status === 'open')
     .map(({ id, ends, used, tag, ledger }) => [
@@ -48,44 +57,79 @@ export function admissionOf({ total, exists, meters, holds, credits }: Value, ti
       ends,
       used,
       heldIn(holds, tag),
-      ledger?.credited,
-      ledger?.over,
+      paidBy('credited', ledger),
+      paidBy('over', ledger),
     ]);
-  return { total, exists, periods, held: held(holds, 'up'), credits: creditsLeft(credits, time) };
+  return { total, exists, periods, held: held(holds, 'up'), credits: creditsLeft(account, time) };
+}
+
+/** The contents of the entries in a state whose IDs start with `namespace`, by ID. */
+function contentsIn<C extends Content>({ entries }: CounterState, namespace: string): [string, C][] {
+  const rows = rowsAbove(entries, '', null).filter(({ id }) => id.startsWith(namespace));
+  return rows.map(({ id, content }) => [id, decodeContent(content) as C]);
 }
 
 /**
- * In every state, the credits that were granted equal those that are used, left, expired and revoked. `times` has an upper bound of
- * the time of each state.
+ * In every state, each grant is what its entry says, and has paid for no more than its amount. Together, they have paid what the lines
+ * call credited. None disappears with something left. `times` has an upper bound of the time of each state.
  */
 export function checkCredits(
   account: Account,
   states: readonly CounterState[],
   times: ReadonlyMap<CounterState, number>,
 ): void {
-  const grants = new Map<string, GrantReport>();
-  let [previous, used, expired] = [zero, 0n, 0n];
+  const demand = (holds: boolean, problem: string) => account.demand(holds, 'credits add up', problem);
+  const entries = new Map<string, GrantEntry>();
   for (const state of states) {
     const time = times.get(state) as number;
-    let mayExpire = creditsLeft(previous.credits, 0) - creditsLeft(previous.credits, time);
-    for (const { id, content } of rowsAbove(state.entries, '', null)) {
-      const grant = id[0] === NAMESPACES.grant ? decodeContent(content) : null;
-      if (grant?.type !== 'grant') continue;
-      if (!grants.has(id) && grant.expires <= time) mayExpire += grant.amount;
-      grants.set(id, grant);
-    }
-    // Lines are dropped after their retention.
-    const credited = sum(state.meters, ({ ledger }) => sum(ledger?.lines ?? [], (line) => line.credited));
-    if (credited > used) used = credited;
-    const unrevoked = sum([...grants.values()], ({ amount, revoked }) => amount - (revoked ?? 0n));
-    const gone = unrevoked - used - creditsLeft(state.credits, 0) - expired;
-    account.demand(0n <= gone && gone <= mayExpire, 'credits add up', `${hex(gone)} have vanished`);
-    [previous, expired] = [state, expired + gone];
+    // After the last report, lines and grants reach the end of their retention.
+    if (time > EPOCH + 4.5 * account.customer.cycle.length) break;
+    for (const [id, entry] of contentsIn<GrantEntry>(state, NAMESPACES.grant)) entries.set(id, entry);
+    const used = sum([...entries.values()], ({ id, tag, amount, expires, revoked, taken }) => {
+      const grant = state.account?.grants.find((one) => one.tag === tag);
+      if (grant === undefined) return amount === 0n ? 0n : amount - (taken ?? 0n);
+      const isSame = grant.amount === amount && (grant.revoked === revoked || expires <= time);
+      demand(isSame && 0n <= grant.used && grant.used <= amount, `grant ${id} has paid ${hex(grant.used)}`);
+      return grant.used;
+    });
+    const credited = sum(state.meters, ({ ledger }) => paidBy('credited', ledger));
+    demand(used === credited, `the grants have paid ${hex(used)}, but the lines have ${hex(credited)}`);
   }
-  for (const { id, amount, expires, revoked } of account.grants) {
-    const last = grants.get(id);
-    const isSame =
-      last?.amount === amount && last.expires === expires && (revoked ?? last.revoked) === last.revoked;
-    account.demand(isSame, 'credits add up', `a response about the grant ${id} is no longer true`);
+  for (const { id, amount, expires, taken } of account.grants) {
+    const last = entries.get(id) as GrantEntry;
+    const isSame = amount === 0n || (last.amount === amount && last.expires === expires);
+    demand(
+      isSame && (taken ?? 0n) <= (last.taken ?? 0n),
+      `a response about the grant ${id} is no longer true`,
+    );
+  }
+}
+
+/** Each acknowledged change is in the activity once, and stays there. No other is there more often than it may have been applied. */
+export function checkActivity(account: Account, states: readonly CounterState[]): void {
+  const byId = new Map<string, ActivityEntry>();
+  for (const [id, entry] of states.flatMap((state) =>
+    contentsIn<ActivityEntry>(state, NAMESPACES.activity),
+  )) {
+    must('activity', () => deepStrictEqual(entry, byId.get(id) ?? entry, `${id} was overwritten`));
+    byId.set(id, entry);
+  }
+  const demand = (counts: (one: ActivityEntry) => boolean, least: boolean, most: boolean, what: string) => {
+    const times = [...byId.values()].filter(counts).length;
+    account.demand(
+      Number(least) <= times && times <= Number(most),
+      'activity',
+      `${what} is there ${times} times`,
+    );
+  };
+  // Clearing may have changed nothing.
+  for (const [at, { assignment, end, possible }] of account.changes.entries())
+    demand(({ note }) => note === `${at}`, assignment !== '' && end < Infinity, possible > 0, `change ${at}`);
+  for (const { id, amount } of account.grants) {
+    const isGrant = ({ change }: ActivityEntry) => {
+      const fields = JSON.parse(change);
+      return fields.type === 'grant' && grantKey(fields.id).id === id;
+    };
+    demand(isGrant, amount > 0n, true, `the grant ${id}`);
   }
 }

@@ -14,6 +14,18 @@ export const policyMutations: readonly Mutation[] = [
     caughtBy: 'CurrentPlan',
   },
   {
+    name: 'the proposer does not check the time',
+    replace: [['PlanOf(assigned, b.late) # PlanOf(assigned, late)', 'FALSE']],
+    model: 'policies/plans',
+    caughtBy: 'CurrentPlan',
+  },
+  {
+    name: "a retry goes by the origin's time again",
+    replace: [['late = {records[n].late}', 'late = {TRUE, FALSE}']],
+    model: 'policies/plans',
+    caughtBy: 'RetriesAreBounded',
+  },
+  {
     name: 'a skipped batch can be applied later',
     replace: [
       [

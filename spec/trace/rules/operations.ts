@@ -57,7 +57,7 @@ export const operationRules: Rules<
     const all = operationsOf(line.operations);
     const operations = all.filter((one) => one.key === undefined);
     const keyed = all.filter((one) => one.key !== undefined);
-    const { at: time, assumed, assumesHistory } = line;
+    const { at: time, assumed, assumesHistory, valid } = line;
     demand(
       assumed !== undefined || !all.some(isResolved),
       'a batch with a plan names the assignment that it assumed',
@@ -72,6 +72,7 @@ export const operationRules: Rules<
       time,
       ...(assumed !== undefined && { assumed }),
       ...(assumesHistory !== undefined && { assumesHistory }),
+      ...(valid !== undefined && { valid }),
     };
     seals.add(number, { text: line.operations, batch, verdicts: '', decided: 0, answered: new Set() });
   },

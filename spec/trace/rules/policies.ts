@@ -22,15 +22,28 @@ export function checkTransition(
   const operations = command.type === 'ops' ? [...command.operations, ...command.keyed] : [];
   if (command.type === 'ops') {
     const hasHistory =
-      before.credits !== undefined || before.meters.some(({ history }) => history !== undefined);
-    const { assumed = before.assignment, assumesHistory = hasHistory } = command;
-    const isStale = assumed !== before.assignment || assumesHistory !== hasHistory;
+      before.account !== undefined || before.meters.some(({ history }) => history !== undefined);
+    const {
+      assumed = before.assignment,
+      assumesHistory = hasHistory,
+      valid: [since, until] = [0, Infinity],
+    } = command;
+    const isStale = assumed !== before.assignment || assumesHistory !== hasHistory || until <= now;
+    // The plan of the next period applies once a period has ended, which a clock that is behind doesn't show.
+    const ends = before.meters.map((one) => one.ends);
+    const mayBeEarly = now < since;
+    const mustSkip = isStale || (mayBeEarly && ends.every((end) => end < since));
+    const maySkip =
+      mustSkip ||
+      mayBeEarly ||
+      ends.some((end) => until <= end) ||
+      command.operations.some((one) => one.author);
     const isSkipped = lastAppliedBatch(after, command.origin)?.isSkipped === true;
     demand(
-      isSkipped === isStale &&
-        (!isSkipped || isDeepStrictEqual({ ...after, batches: before.batches }, before)),
-      'exactly the batches that assumed another assignment are skipped',
-      () => `it assumed "${command.assumed}", and the counter has "${before.assignment}"`,
+      isSkipped ? maySkip && isDeepStrictEqual({ ...after, batches: before.batches }, before) : !mustSkip,
+      'exactly the batches that assumed another assignment or time are skipped',
+      () =>
+        `it assumed "${command.assumed}" from ${since} to ${until}, and the counter has "${before.assignment}" at ${now}`,
     );
     if (isSkipped) return;
   }
@@ -42,15 +55,21 @@ export function checkTransition(
     () => `"${before.assignment}" became "${after.assignment}"`,
   );
   if (operations.some(({ type }) => type === 'restore' || type === 'erase')) return;
+  const [had, has] = [creditsLeft(before.account, 0), creditsLeft(after.account, 0)];
   demand(
-    creditsLeft(after.credits, 0) <= creditsLeft(before.credits, 0) ||
-      operations.some(({ type }) => type === 'grant'),
-    'only a grant adds credits',
-    () => `${creditsLeft(before.credits, 0)} became ${creditsLeft(after.credits, 0)}`,
+    has <= had || operations.some((one) => one.type === 'grant' || refunds(one)),
+    'only a grant or a refund adds credits',
+    () => `${had} became ${has}`,
   );
   const mayLoseTotals = after.meters.length >= MAX_CLOSED_PERIODS || operations.some(deletes);
   for (const meter of before.meters)
     if (meter.ledger?.lines.length || !mayLoseTotals) checkPeriod(meter, after, operations, now);
+}
+
+function refunds(operation: AnyOperation): boolean {
+  if (operation.type === 'if-unchanged') return operation.writes.some(refunds);
+  // A commit may be that of a negative hold, whatever its own amount is.
+  return operation.type === 'commit-hold' || (operation.type === 'add' && operation.amount < 0n);
 }
 
 function deletes(operation: AnyOperation): boolean {

@@ -1,40 +1,29 @@
 /**
- * The rules of a counter under a policy with history: what fits, who pays, and what a reset leaves (docs/internals/protocol.md,
- * "Accounts"). Times are Unix times in milliseconds.
+ * The rules of a counter under a policy with history: what fits, who pays, and what a refund or a reset undoes
+ * (docs/internals/protocol.md, "Accounts"). Times are Unix times in milliseconds.
  */
 
-import { MAX_LINES } from '../../limits.ts';
+import { MAX_LINES, REFUNDABLE_RUNS } from '../../limits.ts';
+import { type Change, changeOf } from '../entries/change.ts';
 import { held, heldIn, heldOnlyIn } from '../holds/hold-groups.ts';
-import { type Calendar, unitIn } from '../limits/calendar.ts';
+import { unitIn } from '../limits/calendar.ts';
+import { type History, isClosed, type Limit, type Meter } from '../limits/meters.ts';
+import { keepsHistory, type Value, valueWith } from '../value.ts';
 import {
-  charged,
-  closedEarly,
-  type History,
-  isClosed,
-  type Limit,
-  type Meter,
-  withHistory,
-} from '../limits/meters.ts';
-import { type Value, valueWith } from '../value.ts';
-import { type Credits, creditsLeft, spent } from './credits.ts';
-import {
-  between,
-  EMPTY_LEDGER,
-  type Ledger,
-  type Split,
-  splitOf,
-  totalOf,
-  withLine,
-  withOverage,
-} from './ledger.ts';
+  type Account,
+  accountOf,
+  creditsLeft,
+  EMPTY_ACCOUNT,
+  type Grant,
+  type Run,
+  unusedIn,
+  withUse,
+} from './credits.ts';
+import { atLeastZero, between, EMPTY_LEDGER, type Ledger, type Payer, paidBy, withLine } from './ledger.ts';
 import type { Billing } from './terms.ts';
 
 export function isAllowance(limit: Limit, billing: Billing | null | undefined): billing is Billing {
   return !!billing && limit.type === 'calendar' && unitIn(limit.calendar) === billing.unit;
-}
-
-export function isOfUnit({ id }: Meter, { unit }: Billing): boolean {
-  return typeof id === 'string' && unitIn(id) === unit;
 }
 
 export function hasLines({ ledger }: Meter): boolean {
@@ -48,8 +37,9 @@ export function lacksLine(meters: readonly Meter[], { plan }: Billing): boolean 
   return meters.some((one) => !isClosed(one) && one.ledger !== undefined && isFull(one.ledger));
 }
 
-function atLeastZero(amount: bigint): bigint {
-  return amount > 0n ? amount : 0n;
+/** What a period has left of its allowance and its overage. A refund of earlier overage doesn't raise the cap. */
+function ownRoom({ used, ledger }: Meter, allowance: bigint, overage: bigint): bigint {
+  return atLeastZero(allowance - used) + atLeastZero(overage - atLeastZero(paidBy('over', ledger)));
 }
 
 /**
@@ -57,176 +47,46 @@ function atLeastZero(amount: bigint): bigint {
  * using credits.
  */
 export function roomInAccount(
-  { holds, credits }: Value,
-  { used, tag, ledger = EMPTY_LEDGER }: Meter,
+  { holds, account }: Value,
+  period: Meter,
   allowance: bigint,
   { overage }: Billing,
   now: number,
 ): bigint {
-  const here = heldIn(holds, tag);
-  const room = atLeastZero(allowance - used) + atLeastZero(overage - ledger.over) - here;
-  if (credits === undefined) return room;
-  return room + atLeastZero(creditsLeft(credits, now) - atLeastZero(held(holds, 'up') - here));
-}
-
-/**
- * `period` with a ledger. If it is of the billing unit, whatever it has counted so far becomes a line of this plan, less all that
- * the lines of `meters` may already have.
- *
- * @param from When it started counting.
- */
-export function withLedger(
-  period: Meter,
-  billing: Billing,
-  meters: readonly Meter[],
-  from = period.from,
-): Meter {
-  if (period.ledger !== undefined || period.history === undefined) return period;
-  if (!isOfUnit(period, billing)) return { ...period, ledger: EMPTY_LEDGER };
-  const others = billedAlongside({ ...period, from }, meters).flatMap(({ ledger }) => ledger?.lines ?? []);
-  const included = others.reduce((left, line) => left - atLeastZero(totalOf(line)), period.used);
-  // A closed period's row may already be final, without a plan.
-  if (others.length > 0 && (included <= 0n || isClosed(period))) return { ...period, ledger: EMPTY_LEDGER };
-  const lines = [{ plan: billing.plan, included, credited: 0n, over: 0n }];
-  return { ...period, ledger: { ...EMPTY_LEDGER, lines } };
-}
-
-function lacksLedger(one: Meter): boolean {
-  return one.ledger === undefined && one.type === 'calendar' && one.from !== one.ends;
-}
-
-/**
- * The periods of other units whose lines may already have the usage of a period without a ledger. After `history` is turned off,
- * writes still go to the lines of the open period.
- */
-export function billedAlongside({ id, from, ends }: Meter, meters: readonly Meter[]): Meter[] {
-  const unit = unitIn(id as Calendar);
-  return meters.filter(
-    (one) => hasLines(one) && unitIn(one.id as Calendar) !== unit && one.from < ends && from < one.ends,
-  );
-}
-
-function hasShorterHistory({ ledger, history }: Meter, billing: Billing): boolean {
-  return ledger !== undefined && (history as History).periods < billing.history;
-}
-
-/**
- * Gives a ledger to every period that has none, because it is imported or from before `history` was turned on, and extends
- * those with a shorter `history`. `billing` and `limits` are those of the plan that was in effect until now. Returns `value` itself
- * if nothing changes.
- */
-export function labeled(value: Value, billing: Billing, limits: readonly Limit[]): Value {
-  if (!value.meters.some((one) => lacksLedger(one) || hasShorterHistory(one, billing))) return value;
-  const meters = value.meters.map((one) => {
-    const period = lacksLedger(one) ? withFirstLedger(one, value.meters, billing, limits) : one;
-    if (!hasShorterHistory(period, billing)) return period;
-    return { ...period, history: { ...(period.history as History), periods: billing.history } };
-  });
-  return valueWith(value.total, value.exists, value.ttl, meters, value.holds, value.credits);
-}
-
-function withFirstLedger(
-  one: Meter,
-  meters: readonly Meter[],
-  billing: Billing,
-  limits: readonly Limit[],
-): Meter {
-  const limit = limits.find((limit) => limit.type === 'calendar' && limit.calendar === one.id);
-  const opened = limit
-    ? withHistory(one, limit)
-    : { ...one, history: { periods: billing.history, status: 'open' as const } };
-  const { isPlanned: _, ...period } = one.history === undefined ? opened : one;
-  return withLedger(period, billing, meters, one.from);
+  const here = heldIn(holds, period.tag);
+  const credits = atLeastZero(creditsLeft(account, now) - atLeastZero(held(holds, 'up') - here));
+  return ownRoom(period, allowance, overage) + credits - here;
 }
 
 /**
  * The credits that a charge to `period` must leave, because holds in other periods would exceed their overage without them.
  * Admission has set aside all that those holds reserve.
  */
-export function creditsSetAside({ meters, holds, credits }: Value, period: Meter): bigint {
-  if (credits === undefined || holds === null) return 0n;
+function creditsSetAside({ meters, holds }: Value, period: Meter): bigint {
+  if (holds === null) return 0n;
   let needed = 0n;
-  for (const { used, tag, ledger } of meters) {
-    if (ledger?.overage === undefined || tag === period.tag) continue;
-    const room = atLeastZero(ledger.allowance - used) + atLeastZero(ledger.overage - ledger.over);
-    needed += atLeastZero(heldIn(holds, tag) - room);
+  for (const one of meters) {
+    if (one.ledger?.overage === undefined || one.tag === period.tag) continue;
+    needed += atLeastZero(heldIn(holds, one.tag) - ownRoom(one, one.ledger.allowance, one.ledger.overage));
   }
   return between(0n, needed, held(holds, 'up') - heldIn(holds, period.tag));
 }
 
-/** The plan's overage if it is above the one in the ledger. An addition under it may leave the period's holds nothing else. */
-export function raisedOverage({ ledger }: Meter, { overage }: Billing): bigint | undefined {
-  return ledger?.overage !== undefined && overage > ledger.overage ? overage : undefined;
+/**
+ * `period` after it has admitted an amount under a plan. A hold leaves the plan's overage there, for
+ * `creditsSetAside`. An addition can only raise it, because its admission may have left the holds nothing else.
+ */
+export function admittedTo(period: Meter, allowance: bigint, billing: Billing, isHold: boolean): Meter {
+  const { ledger = EMPTY_LEDGER } = period;
+  const overage = isHold || (ledger.overage ?? Infinity) < billing.overage ? billing.overage : ledger.overage;
+  const isSame = allowance === ledger.allowance && overage === ledger.overage;
+  return isSame ? period : withUsage(period, period.used, { ...ledger, allowance, overage });
 }
 
 /** For a period that is no longer of the billing unit. Its new holds are billed elsewhere, so it must not set credits aside for them too. */
 export function withoutOverage(period: Meter): Meter {
-  if (period.ledger?.overage === undefined) return period;
-  const { overage: _, ...ledger } = period.ledger;
-  return withUsage(period, period.used, ledger);
-}
-
-/** How to charge an amount to a billing period. */
-export interface Booking {
-  readonly plan: string;
-  readonly allowance: bigint;
-  /** Whether the period admits the amount just now, and not earlier as a hold. */
-  readonly isAdmission: boolean;
-  /** The credits that have not expired at this time can pay. */
-  readonly time: number;
-  /** What the period's holds may rely on from now on, if that changes. */
-  readonly overage?: bigint | undefined;
-}
-
-/**
- * Adds `amount`, which may be negative or 0, to a line of `period`. It never fails: what nothing else pays for is over.
- *
- * @param setAside See `creditsSetAside`.
- */
-export function booked(
-  period: Meter,
-  credits: Credits,
-  amount: bigint,
-  { plan, allowance, isAdmission, time, overage }: Booking,
-  setAside = 0n,
-): { readonly period: Meter; readonly credits: Credits } {
-  const before = period.ledger ?? EMPTY_LEDGER;
-  const split = splitOf(amount, period.used, before.over, allowance, creditsLeft(credits, time) - setAside);
-  const ledger: Ledger = {
-    credited: before.credited + split.credited,
-    over: before.over + split.over,
-    allowance: isAdmission && amount >= 0n ? allowance : before.allowance,
-    waived: before.waived,
-    lines: withLine(before.lines, plan, invoiced(period, amount, split)),
-  };
-  return {
-    period: withUsage(period, period.used + split.included, withOverage(ledger, overage ?? before.overage)),
-    credits: spent(credits, split.credited, time),
-  };
-}
-
-/**
- * What a line gets of `amount`, given its `split` for admission. They differ only after a reset, which must not decide what a refund
- * is worth. Admission can't follow the lines too, because an origin recomputes it from a summary, which has none.
- */
-function invoiced(period: Meter, amount: bigint, split: Split): Split {
-  const freed = -(period.ledger?.over ?? 0n);
-  if (amount >= 0n && freed <= 0n) return split;
-  const { included, over } = refundable(period);
-  if (amount < 0n) return splitOf(amount, included, over, 0n, 0n);
-  // Admission's `over` is also negative for a refund that lowered the lines' `included`. Using that again must stay free.
-  const restored = over > 0n ? 0n : atLeastZero(between(0n, split.over, freed) + over);
-  return { included: split.included + restored, credited: split.credited, over: split.over - restored };
-}
-
-/** The sums of the lines, or the totals for admission if they are higher, as in a period that got its lines late. */
-function refundable({ used, ledger = EMPTY_LEDGER }: Meter): Omit<Split, 'credited'> {
-  let [included, over] = [0n, 0n];
-  for (const line of ledger.lines) {
-    included += line.included;
-    over += line.over;
-  }
-  return { included: included > used ? included : used, over: over > ledger.over ? over : ledger.over };
+  const { used, ledger } = period;
+  return ledger?.overage === undefined ? period : withUsage(period, used, { ...ledger, overage: undefined });
 }
 
 /** Spelled out, because a spread is several times slower. */
@@ -235,33 +95,129 @@ function withUsage(period: Meter, used: bigint, ledger: Ledger): Meter {
   return { type, id, from, ends, used, count, overflow, tag, history, ledger };
 }
 
-/** Adds `included` to the line of `plan`, but not to the totals for admission. */
-export function withIncluded(period: Meter, plan: string, included: bigint): Meter {
-  if (included === 0n) return period;
-  const { used, ledger = EMPTY_LEDGER } = period;
-  const lines = withLine(ledger.lines, plan, { included, credited: 0n, over: 0n });
-  return withUsage(period, used, { ...ledger, lines });
+/** A billing period and its account, while a charge or a refund changes them. */
+class Books {
+  period: Meter;
+  #grants: readonly Grant[];
+  #runs: readonly Run[];
+  readonly #forgottenUntil: number;
+
+  constructor(period: Meter, { grants, runs, forgottenUntil }: Account = EMPTY_ACCOUNT) {
+    [this.period, this.#grants, this.#runs, this.#forgottenUntil] = [period, grants, runs, forgottenUntil];
+  }
+
+  get account(): Account | undefined {
+    return accountOf(this.#grants, this.#runs, this.#forgottenUntil);
+  }
+
+  /** The only way in which a line or a grant's usage changes, so that they always agree. */
+  book(plan: string, payer: Payer, grant: number, amount: bigint): void {
+    const { used, ledger: { allowance, overage, lines } = EMPTY_LEDGER } = this.period;
+    const ledger = { allowance, overage, waived: 0n, lines: withLine(lines, plan, payer, amount) };
+    this.period = withUsage(this.period, payer === 'included' ? used + amount : used, ledger);
+    if (payer === 'credited')
+      this.#grants = this.#grants.map((one) => (one.tag === grant ? withUse(one, amount) : one));
+  }
+
+  /** Books as much of `owed` as `most` allows, remembers it for refunds, and returns it. */
+  pay(plan: string, payer: Payer, grant: number, owed: bigint, most: bigint): bigint {
+    const amount = between(0n, owed, most);
+    if (amount === 0n) return 0n;
+    this.book(plan, payer, grant, amount);
+    const last = this.#runs.at(-1);
+    this.#runs =
+      last?.plan === plan && last.payer === payer && last.grant === grant
+        ? this.#runs.with(-1, { plan, payer, grant, amount: last.amount + amount })
+        : [...this.#runs, { plan, payer, grant, amount }];
+    return amount;
+  }
+
+  /** Takes back up to `most` of the latest run, and returns that. It is 0 if there is none. */
+  undo(most: bigint): bigint {
+    const last = this.#runs.at(-1);
+    if (last === undefined) return 0n;
+    const part = between(0n, most, last.amount);
+    this.book(last.plan, last.payer, last.grant, -part);
+    const rest = last.amount - part;
+    this.#runs = rest === 0n ? this.#runs.slice(0, -1) : this.#runs.with(-1, { ...last, amount: rest });
+    return part;
+  }
 }
 
-/** Like `charged`, for a write that names no plan, as at a node without the policy file. It goes to the period's last line. */
-export function chargedWithoutPlan(one: Meter, amount: bigint): Meter {
-  const after = charged(one, amount);
-  const last = one.ledger?.lines.at(-1);
-  if (one.ledger === undefined || last === undefined || after === one) return after;
-  const included = amount < 0n ? -between(0n, -amount, refundable(one).included) : amount;
-  const lines = withLine(one.ledger.lines, last.plan, { included, credited: 0n, over: amount - included });
-  return withUsage(one, after.used, { ...one.ledger, lines });
+/** How to charge an amount to a billing period. */
+export interface Booking {
+  readonly plan: string;
+  readonly allowance: bigint;
+  /** The credits that have not expired at this time can pay. */
+  readonly time: number;
+  /** If set, whatever would take the period's `over` beyond this is included instead. */
+  readonly mostOver?: bigint | undefined;
 }
 
-/** The meters and holds after a set or a delete. It frees the limits, but changes no line, and leaves a ledger's period open. */
+/**
+ * Puts `amount` on the lines of `period`, which is one of the meters of `value` or a new one. It never fails: what nothing else pays
+ * for is over. A negative amount undoes the latest charges, newest first.
+ */
+export function booked(
+  value: Value,
+  period: Meter,
+  amount: bigint,
+  { plan, allowance, time, mostOver }: Booking,
+): { readonly period: Meter; readonly account: Account | undefined } {
+  const books = new Books(period, value.account);
+  if (amount <= 0n) {
+    let rest = -amount;
+    for (let part = 1n; rest > 0n && part > 0n; rest -= part) part = books.undo(rest);
+    if (rest > 0n || amount === 0n) books.book(plan, 'included', 0, -rest);
+    return books;
+  }
+  let owed = amount - books.pay(plan, 'included', 0, amount, allowance - period.used);
+  if (owed === 0n) return books;
+  const spare = creditsLeft(value.account, time) - creditsSetAside(value, period);
+  let credited = between(0n, owed, spare);
+  owed -= credited;
+  for (const grant of value.account?.grants ?? [])
+    if (credited > 0n && time < grant.expires)
+      credited -= books.pay(plan, 'credited', grant.tag, credited, unusedIn(grant));
+  const most = mostOver === undefined ? owed : mostOver - paidBy('over', period.ledger);
+  owed -= books.pay(plan, 'over', 0, owed, most);
+  books.pay(plan, 'included', 0, owed, owed);
+  return books;
+}
+
+/** `after` with its latest REFUNDABLE_RUNS runs, and all of those that the operation which turned `before` into it has charged. */
+export function withinRefundableRuns(before: Value, after: Value): Value {
+  const { account } = after;
+  if (account === undefined || account.runs.length <= REFUNDABLE_RUNS || after.total <= before.total)
+    return after;
+  const { runs } = account;
+  const first = runs.findIndex((run, at) => run !== before.account?.runs[at]);
+  const from = Math.min(first, runs.length - REFUNDABLE_RUNS);
+  return from <= 0 ? after : { ...after, account: { ...account, runs: runs.slice(from) } };
+}
+
+/** Extends the periods that have a shorter `history` than the plan. Returns `value` itself if there are none. */
+export function withLongerHistory(value: Value, { history: periods }: Billing): Value {
+  const isShorter = ({ history }: Meter) => history !== undefined && history.periods < periods;
+  if (!value.meters.some(isShorter)) return value;
+  const meters = value.meters.map((one) =>
+    isShorter(one) ? { ...one, history: { ...(one.history as History), periods } } : one,
+  );
+  return valueWith(value.total, value.exists, value.ttl, meters, value.holds, value.account);
+}
+
+/** The meters and holds after a set or a delete. It frees the limits, but changes no line, and so doesn't free the overage. */
 export function afterReset(value: Value): Pick<Value, 'meters' | 'holds'> {
   const meters = value.meters.flatMap((one) => {
     const { used, ledger } = one;
-    if (ledger === undefined) return closedEarly([one]);
-    if (isClosed(one)) return one;
-    const over = ledger.over > 0n ? 0n : ledger.over;
-    const waived = hasLines(one) ? ledger.waived : ledger.waived + used;
-    return withUsage(one, 0n, { ...ledger, credited: 0n, over, waived });
+    if (ledger === undefined) return [];
+    if (isClosed(one) || used <= 0n) return one;
+    return withUsage(one, 0n, hasLines(one) ? ledger : { ...ledger, waived: ledger.waived + used });
   });
   return { meters, holds: heldOnlyIn(value.holds, meters) };
+}
+
+/** What replacing the total of `before` with `total` adds to the activity. Null if the counter has no history. */
+export function resetOf(before: Value, total: bigint): Change | null {
+  return keepsHistory(before) ? changeOf('reset', { previous: `${before.total}`, value: `${total}` }) : null;
 }

@@ -1,8 +1,8 @@
 /** The parts of a plan, besides its limits, that the state machine needs. Only origins read the policy file, so operations carry it. */
 import type { ByteReader, ByteWriter } from '../../bytes.ts';
-import { MAX_HISTORY, MAX_PLAN_NAME_BYTES, UNLIMITED } from '../../limits.ts';
+import { MAX_HISTORY, MAX_PLAN_NAME_BYTES } from '../../limits.ts';
 import { CALENDAR_UNITS, type CalendarUnit } from '../limits/calendar.ts';
-import { decodeUsage } from './ledger.ts';
+import { decodeSize, decodeUsage, encodeSize } from './ledger.ts';
 
 /** How a policy with history records usage. */
 export interface Billing {
@@ -14,6 +14,8 @@ export interface Billing {
   readonly history: number;
   /** What a period may use after the allowance and the credits. It may be UNLIMITED. */
   readonly overage: bigint;
+  /** A result reports the write that takes the allowance plus the credits below this. It is 0 if the plan doesn't ask for that. */
+  readonly lowBalance: bigint;
 }
 
 /** The bounds of every plan have these. */
@@ -26,18 +28,16 @@ export interface Terms {
 }
 
 /** Terms start with these flags, plus ONE_UNIT times the position of the billing unit, counted from 1. */
-const [IS_BLOCKED, HAS_MAX, IS_UNLIMITED, ONE_UNIT] = [1, 2, 4, 8];
+const [IS_BLOCKED, HAS_MAX, ONE_UNIT] = [1, 2, 4];
 
 export function encodeTerms(to: ByteWriter, { isBlocked, hasMax, billing }: Terms): void {
   const flags = (isBlocked ? IS_BLOCKED : 0) + (hasMax ? HAS_MAX : 0);
   if (billing === null) return void to.natural(flags);
-  const isUnlimited = billing.overage === UNLIMITED;
-  to.natural(
-    flags + (isUnlimited ? IS_UNLIMITED : 0) + ONE_UNIT * (1 + CALENDAR_UNITS.indexOf(billing.unit)),
-  );
+  to.natural(flags + ONE_UNIT * (1 + CALENDAR_UNITS.indexOf(billing.unit)));
   to.text(billing.plan);
   to.natural(billing.history - 1);
-  if (!isUnlimited) to.integer(billing.overage);
+  encodeSize(to, billing.overage);
+  to.integer(billing.lowBalance);
 }
 
 export function decodeTerms(from: ByteReader): Terms {
@@ -47,7 +47,8 @@ export function decodeTerms(from: ByteReader): Terms {
     plan: from.label('plan', MAX_PLAN_NAME_BYTES),
     unit,
     history: 1 + from.choice(MAX_HISTORY, 'history'),
-    overage: head & IS_UNLIMITED ? UNLIMITED : decodeUsage(from),
+    overage: decodeSize(from),
+    lowBalance: decodeUsage(from),
   };
   return { isBlocked: (head & IS_BLOCKED) !== 0, hasMax: (head & HAS_MAX) !== 0, billing };
 }

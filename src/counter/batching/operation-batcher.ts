@@ -1,19 +1,22 @@
-import { KEYS_PER_BATCH, OPERATIONS_PER_BATCH, TICK_MS } from '../../limits.ts';
+import { KEYS_PER_BATCH, MAX_TIME_MS, OPERATIONS_PER_BATCH, TICK_MS } from '../../limits.ts';
 import type { Vote, VoteId } from '../../paxos/ballot.ts';
 import { earlier, majorityAlive } from '../../paxos/environment.ts';
 import type { Register } from '../../paxos/message.ts';
 import type { ReadReply, ReadRequest } from '../../paxos/reader.ts';
+import type { Authored } from '../entries/change.ts';
 import { decodeVerdicts, type KeyError } from '../entries/keys.ts';
 import { hasHistory } from '../limits/bounds.ts';
 import { guarded, isProtected } from '../limits/guard.ts';
+import { CLOCK_SET_BACK_MS } from '../limits/meters.ts';
 import { type Governed, NO_ASSIGNMENT, type Resolved } from '../limits/policy.ts';
 import {
   type AnyOperation,
   applyOperation,
   type BatchedOperation,
   boundsIn,
-  changeIn,
   createsNothing,
+  deciderOf,
+  isErase,
   isPureRejection,
   isReadOnly,
   isResolved,
@@ -174,6 +177,8 @@ export class OperationBatcher {
   #reservedUntil = 0;
   #inFlight: OperationsInFlight | null = null;
   #isReading = false;
+  /** The proposer's time, if it has just skipped a batch for that. The retry is resolved for it, however the two clocks differ. */
+  #skippedAt: number | null = null;
   /** The tick at which the previous batch was sealed, and how many it took to commit. */
   #lastSealedAt = 0;
   #lastTicks = 0;
@@ -259,7 +264,7 @@ export class OperationBatcher {
       return;
     }
     if (this.#inFlight !== null || this.#isReading || this.#reservedUntil > 0) return;
-    // The proposer checks the assignment, but not the time, which decides whether an override has ended.
+    // The time decides the calendar periods.
     if ((queue?.some(hasPolicy) || this.#keyed?.some(hasPolicy)) && !environment.isSynchronized) return;
     const { self, now } = environment;
     const keyed = this.#keyed === null || this.#keysWait(this.#keyed) ? NONE : this.#takeKeyed(this.#keyed);
@@ -300,7 +305,10 @@ export class OperationBatcher {
     isGuarded: boolean,
   ): Pick<OperationsInFlight, 'command' | 'isProtected'> {
     const state = this.#replica.register.chosen?.state ?? zero;
-    const { time: now } = this.#context.environment;
+    const own = this.#context.environment.time;
+    const now =
+      Math.abs((this.#skippedAt ?? Infinity) - own) <= CLOCK_SET_BACK_MS ? (this.#skippedAt as number) : own;
+    this.#skippedAt = null;
     let protects = isGuarded && isProtected(state);
     const resolve = <O extends AnyOperation>(requested: O) => {
       const operation = resolvedFor(state, requested, now, protects);
@@ -318,6 +326,9 @@ export class OperationBatcher {
       assumed: state.assignment,
     };
     if (isGuarded) command.assumesHistory = keepsHistory(state);
+    const governed = (operations.find(isGoverned) ?? keyed.find(isGoverned)) as Governed | undefined;
+    const { since = 0, until = Infinity } = governed?.policy?.resolve(state.assignment, now) ?? {};
+    if (since > 0 || until < Infinity) command.valid = [since, Math.min(until, MAX_TIME_MS - 1)];
     return { command, isProtected: protects };
   }
 
@@ -440,7 +451,7 @@ export class OperationBatcher {
     if (outcome === null) return;
     this.#close(batch);
     effects.observe({ type: 'settled', ticks: environment.now - batch.sealedAt });
-    if (outcome.isSkipped) return void this.#requeue(batch);
+    if (outcome.isSkipped) return void this.#requeue(batch, outcome.time);
     const { number, time } = outcome;
     let value = outcome.before;
     for (let position = 0; position < batch.requests.length; position += 1) {
@@ -521,7 +532,9 @@ export class OperationBatcher {
   }
 
   /** The retry uses the current assignment, which is in the vote that skipped the batch. */
-  #requeue({ requests, timedOut, keyed, keyedTimedOut }: OperationsInFlight): void {
+  #requeue({ command, requests, timedOut, keyed, keyedTimedOut }: OperationsInFlight, time: number): void {
+    const [since, until] = command.valid ?? [0, Infinity];
+    if (time < since || until <= time) this.#skippedAt = time;
     if (timedOut < requests.length) this.#queue = [...requests.slice(timedOut), ...(this.#queue ?? NONE)];
     if (keyedTimedOut < keyed.length) this.#keyed = [...keyed.slice(keyedTimedOut), ...(this.#keyed ?? NONE)];
   }
@@ -613,8 +626,12 @@ function keyedTimeoutOf(commitTimeout: number): number {
   return Math.min(commitTimeout, KEYED_COMMAND_TIMEOUT_MS / TICK_MS);
 }
 
+function isGoverned(operation: AnyOperation & Governed): boolean {
+  return operation.policy !== undefined;
+}
+
 function hasPolicy({ operation }: QueuedOperation | KeyedRequest): boolean {
-  return operation.policy !== undefined || changeIn(operation) !== undefined;
+  return operation.policy !== undefined || deciderOf(operation) !== undefined;
 }
 
 function assigns({ operation }: QueuedOperation | KeyedRequest): boolean {
@@ -633,11 +650,11 @@ export function resolvedFor<O extends AnyOperation>(
   protects = isProtected(state),
 ): O {
   const { assignment } = state;
-  const change = changeIn(requested);
+  const decide = deciderOf(requested);
   const operation =
-    change === undefined
+    decide === undefined
       ? requested
-      : (decided(requested as Assign, change, {
+      : (decided(requested as Assign, decide, {
           assignment,
           value: valueAt(state, now),
           now,
@@ -673,6 +690,8 @@ function changesNothing(
   if (closedValue(state, closed, time) !== null) return false;
   if (state.assignment !== NO_ASSIGNMENT && kindOf(requested).assigns !== null) return false;
   const operation = resolvedFor(state, requested, time);
+  // The counter may still have activity and spent grants.
+  if ((operation as Authored).author !== undefined && isErase(operation)) return false;
   if (!state.exists && !hasTimes(state)) return createsNothing(operation, time);
   if (isFromFuture(state, time) || isExpiring(state, latestTime(state, time))) return false;
   return isReadOnly(operation) || isPureRejection(state, operation, latestTime(state, time));

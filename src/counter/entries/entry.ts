@@ -1,17 +1,19 @@
 /**
- * An entry is a small record that belongs to a counter: the response to a request with an idempotency key, a hold, or a grant
- * (docs/internals/protocol.md, "Entries"). This module defines what an entry contains. recent-entries.ts defines how it is replicated.
+ * An entry is a small record that belongs to a counter: the response to a request with an idempotency key, a hold, a grant,
+ * or a change in its activity (docs/internals/protocol.md, "Entries"). This module defines what an entry contains. recent-entries.ts defines how it is replicated.
  */
 
 import { ByteReader, ByteWriter, MalformedError } from '../../bytes.ts';
 import {
   MAX_ALL_OR_NOTHING,
+  MAX_ASSIGNMENT_BYTES,
   MAX_KEY_BYTES,
   MAX_NAME_BYTES,
   MAX_RETENTION_MS,
   MAX_TIME_MS,
 } from '../../limits.ts';
 import { decodeGrant, encodeGrant, type GrantReport } from '../accounts/credits.ts';
+import { decodeSize, encodeSize } from '../accounts/ledger.ts';
 import { type Bounds, decodeBounds, encodeBounds } from '../limits/bounds.ts';
 import {
   decodeResult,
@@ -20,11 +22,20 @@ import {
   type OperationResult,
   RESULT_TYPES,
 } from '../result.ts';
+import { type Author, type Change, decodeAuthor, encodeAuthor } from './change.ts';
 import { DIGEST_LENGTH } from './digest.ts';
 
-/** An entry's ID has one character for its namespace, and 132 bits of a SHA-256 hash in base64url. */
+/** An entry's ID has its namespace, and then at least 120 bits of a SHA-256 hash in base64url, or the position of an activity. */
 export const ID_LENGTH = 23;
-export const NAMESPACES = { key: 'k', sequence: 's', hold: 'h', grant: 'g' } as const;
+/** A row's key is its counter's name and its ID. The hyphens keep the rows of `acmegroup` out of a listing of the grants of `acme`. */
+export const NAMESPACES = {
+  key: 'k',
+  sequence: 's',
+  hold: 'h',
+  grant: 'g--',
+  activity: 'a--',
+  erase: 'e--',
+} as const;
 
 /** Names the entry that an operation reads and writes. The origin computes it (src/api/keys.ts). */
 export interface Key {
@@ -79,7 +90,7 @@ export interface Hold {
   readonly hasRejectedCommit: boolean;
   /** Its latest resize. */
   readonly resize?: Resize;
-  /** When it was placed or last grew, which decides the credits that it can use. Only a hold in a period with lines has this. */
+  /** When it was placed or last grew, which decides the credits that it can use. Only a hold under a policy with history has this. */
   readonly admittedAt?: number;
   /** When an unfinished hold was placed. Once it is committed: when the last hold of its request was. */
   readonly placedAt?: number;
@@ -105,21 +116,36 @@ export interface WholeRequest {
 /** A part of an all-or-nothing request that is neither committed nor aborted yet (docs/internals/protocol.md, "Recovery"). */
 export type UnfinishedHold = Hold & Required<Pick<Hold, 'placedAt' | 'request'>>;
 
-/** A grant of credits. */
-export interface Grant extends GrantReport {
+/** A grant of credits, or a revocation that waits for one. */
+export interface GrantEntry extends GrantReport {
   readonly type: 'grant';
-  /** The tag of the credits that it was added to, or 0. */
-  readonly group: number;
+  /** The ID that the client chose. Null if it was imported from version 1, where grants with the same expiry shared a tag. */
+  readonly id: string | null;
+  /** When it was granted, as Unix time in milliseconds. */
+  readonly time: number;
+  /** That of its `Grant` in the value, or 0. */
+  readonly tag: number;
+  /** The highest total that a revocation has asked for. Once there is a grant, it is at most `amount`. */
+  readonly revoked: bigint;
 }
 
-export type Content = Response | Hold | Grant;
+export interface ActivityEntry extends Author {
+  readonly type: 'activity';
+  /** Unix time in milliseconds. */
+  readonly time: number;
+  /** Orders the changes with the same time, starting at 0. */
+  readonly sequence: number;
+  readonly change: Change;
+}
+
+export type Content = Response | Hold | GrantEntry | ActivityEntry;
 
 export const STORED_STATUSES = ['held', 'committed', 'voided', 'rejected'] as const;
 
 /** A hold starts with 1, plus these flags, plus ONE_STATUS times the index of its status. A response starts with 0. */
 const [HAS_DIGEST, HAS_REJECTED_COMMIT, ONE_STATUS, HAS_PREPAID] = [1, 2, 4, 16];
 const [HAS_PLACEMENT, HAS_REQUEST, HAS_ID, HAS_RESIZE, HAS_ADMISSION] = [32, 64, 128, 256, 512];
-/** A grant starts with the number after those of holds. */
+/** A grant starts with the number after those of holds, and an activity with the next. */
 const HOLD_HEADS = 2 * HAS_ADMISSION;
 
 const writer = new ByteWriter();
@@ -138,9 +164,24 @@ export function encodeContent(content: Content): string {
   if (content.type === 'grant') {
     to.natural(1 + HOLD_HEADS);
     encodeGrant(to, content);
-    to.natural(content.group);
+    to.optional(content.id, (id) => to.text(id));
+    to.natural(content.time);
+    to.natural(content.tag);
+    encodeSize(to, content.revoked);
     return to.toString();
   }
+  if (content.type === 'activity') {
+    to.natural(2 + HOLD_HEADS);
+    to.natural(content.time);
+    to.natural(content.sequence);
+    encodeAuthor(to, content);
+    to.text(content.change);
+    return to.toString();
+  }
+  return encodeHold(to, content);
+}
+
+function encodeHold(to: ByteWriter, content: Hold): string {
   const { digest, status, hasRejectedCommit, prepaid, placedAt, request, admittedAt } = content;
   const flags =
     (content.id === undefined ? 0 : HAS_ID) +
@@ -223,9 +264,8 @@ export function decodeContent(encoded: string): Content {
 }
 
 export function readContent(from: ByteReader): Content {
-  const head = from.choice(2 + HOLD_HEADS, 'entry type') - 1;
-  if (head === HOLD_HEADS)
-    return { type: 'grant', ...decodeGrant(from), group: from.natural('tag of credits') };
+  const head = from.choice(3 + HOLD_HEADS, 'entry type') - 1;
+  if (head >= HOLD_HEADS) return head === HOLD_HEADS ? readGrant(from) : readActivity(from);
   const digest = head < 0 || head & HAS_DIGEST ? from.characters(DIGEST_LENGTH, 'digest') : null;
   if (head < 0) {
     const number = from.natural('sequence number');
@@ -257,6 +297,31 @@ export function readContent(from: ByteReader): Content {
     ...((head & HAS_REQUEST) !== 0 && {
       request: { ...decodeRequest(from), retention: from.choice(MAX_RETENTION_MS + 1, 'retention') },
     }),
+  };
+}
+
+function readGrant(from: ByteReader): GrantEntry {
+  return {
+    type: 'grant',
+    ...decodeGrant(from),
+    id: from.optional('grant ID', () => from.text('grant ID', MAX_KEY_BYTES)),
+    time: from.choice(MAX_TIME_MS, 'time of a grant'),
+    tag: from.natural('tag of a grant'),
+    revoked: decodeSize(from),
+  };
+}
+
+function readActivity(from: ByteReader): ActivityEntry {
+  const [time, sequence] = [
+    from.choice(MAX_TIME_MS, 'time of a change'),
+    from.natural('sequence of a change'),
+  ];
+  return {
+    type: 'activity',
+    time,
+    sequence,
+    ...decodeAuthor(from),
+    change: from.text('change', MAX_ASSIGNMENT_BYTES),
   };
 }
 

@@ -13,6 +13,7 @@ import { type Assignment, NO_ASSIGNMENT } from '../limits/policy.ts';
 import {
   applyEntryOperation,
   applyOperation,
+  changeBy,
   ignoresMaxKeys,
   isEntryOperation,
   type KeyedOperation,
@@ -21,6 +22,8 @@ import {
 import type { ClosedTimes } from '../register/closed-time.ts';
 import { decodeResult, encodeResult, isTransient, type OperationResult, rejected } from '../result.ts';
 import { summaryOf, TOO_LARGE, type Value } from '../value.ts';
+import { withActivity } from './activity.ts';
+import type { Author, Authored, Change } from './change.ts';
 import { isSameRequest } from './digest.ts';
 import {
   type Content,
@@ -95,21 +98,21 @@ export interface KeyContext {
  */
 export function applyKeyed(
   { value, entries, assignment = NO_ASSIGNMENT }: Keyed & { readonly assignment?: Assignment },
-  operation: KeyedOperation,
+  operation: KeyedOperation & Authored,
   tag: number,
-  { counter, stored, now }: KeyContext,
+  context: KeyContext,
 ): (Keyed & { readonly verdict: KeyVerdict }) | null {
+  const { counter, stored, now } = context;
   const { key } = operation;
   const recent = recentEntry(entries, key.id);
-  if (recent === null && compareVotes(higherVote(entries.floor, stored.floor), stored.commitPoint) > 0)
-    return null;
+  if (recent === null && !hasAllRows(entries, stored)) return null;
   const entry = recent ?? stored.get(counter, key.id);
   // Some node may have purged every row that expires up to the horizon, so all proposers must treat those as expired.
   const time = Math.max(now, stored.horizon);
   const found = entry && contentOf(entry, value, time, stored);
   if (found === undefined) return { value, entries, verdict: 'reused' };
   const content =
-    found && guardedContent(found, { meters: value.meters, credits: value.credits, assignment });
+    found && guardedContent(found, { meters: value.meters, account: value.account, assignment });
   const input = { now, keyTime: time, key, content, tag };
   let outcome: EntryOutcome;
   if (isEntryOperation(operation)) outcome = applyEntryOperation(value, operation, input);
@@ -118,18 +121,41 @@ export function applyKeyed(
     if (verdict !== null) return { value, entries, verdict };
     outcome = firstResponse(value, operation, input);
   }
-  const { result, write, keepUntil = 0, isReplay = false } = outcome;
+  const { result, write, keepUntil = 0, isReplay = false, change } = outcome;
   const verdict = { result: compact(result, now), time: now, isReplay };
   if (write === undefined) return { value: result.value, entries, verdict };
   if (entry === null && (key.mustExist || (stored.isFull && !ignoresMaxKeys(operation))))
     return { value, entries, verdict: 'too many keys' };
-  if (key.mustBeRetry && (content === null || !isEntryOperation(operation)))
+  if (key.mustBeRetry && (content === null || !isEntryOperation(operation) || change))
     return { value, entries, verdict: 'too many keys' };
   // Even replacing a recent entry has to wait, because the new content may be much longer.
-  if (bytesOf(entries) >= (stored.maxRecentBytes ?? MAX_RECENT_ENTRIES_BYTES)) return null;
+  if (isFull(entries, stored)) return null;
+  const { author } = operation;
+  const logged = author && change ? recorded(entries, author, change, context) : entries;
+  if (logged === null) return null;
   const expiresAt = Math.max(entry?.expiresAt ?? 0, time + key.retention, keepUntil);
   const written = { id: key.id, expiresAt, content: encodeContent(write) };
-  return { value: result.value, entries: withEntry(entries, written, recent !== null), verdict };
+  return { value: result.value, entries: withEntry(logged, written, recent !== null), verdict };
+}
+
+function hasAllRows(entries: RecentEntries, stored: StoredEntries): boolean {
+  return compareVotes(higherVote(entries.floor, stored.floor), stored.commitPoint) <= 0;
+}
+
+/** Whether the recent entries take `factor` times their space. */
+export function isFull(entries: RecentEntries, stored: StoredEntries, factor = 1): boolean {
+  return bytesOf(entries) >= factor * (stored.maxRecentBytes ?? MAX_RECENT_ENTRIES_BYTES);
+}
+
+/** Adds `change` to the activity, however many rows the node has. Null if that has to wait for a commit point. */
+export function recorded(
+  entries: RecentEntries,
+  author: Author,
+  change: Change,
+  { counter, stored, now }: KeyContext,
+): RecentEntries | null {
+  if (!hasAllRows(entries, stored)) return null;
+  return withActivity(entries, author, change, now, (id) => stored.get(counter, id) !== null);
 }
 
 /** What `entry` contains, or null if it has expired. Undefined if it is malformed. */
@@ -177,10 +203,10 @@ function firstResponse(value: Value, operation: Operation, { now, key }: EntryIn
     time: now,
     result: compact(result, now),
   } as const;
-  return { result, write, keepUntil: sequenceEnd(key) };
+  return { result, write, keepUntil: sequenceEnd(key), change: changeBy(operation, value, result, now) };
 }
 
-/** The result without what no response needs: lines, the groups of holds and credits, and a total that is too large to report. */
+/** The result without what no response needs: single lines, groups of holds, grants and runs, and a total that is too large to report. */
 function compact(result: OperationResult, now: number): OperationResult {
   const value = summaryOf(result.value, now, true);
   if (result.type === 'too large') return { ...result, ...rejected(result.type, masked(value)) };

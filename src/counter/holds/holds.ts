@@ -47,7 +47,7 @@ export function released(value: Value, hold: Hold, used = 0n): Value {
   if (group === null) return value;
   const holds = moved(value.holds, group, reservationOf(value, hold), -1);
   const meters = value.meters.map((meter) => settled(meter, hold, used));
-  return valueWith(value.total, value.exists, value.ttl, meters, holds, value.credits);
+  return valueWith(value.total, value.exists, value.ttl, meters, holds, value.account);
 }
 
 /** The meter after `used` of the hold is counted, and the rest is returned. */

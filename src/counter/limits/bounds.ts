@@ -2,18 +2,9 @@
 
 import { type ByteReader, type ByteWriter, MalformedError } from '../../bytes.ts';
 import { MAX_LIMITS, MAX_METERS, MAX_RESTRICTED_METERS, MAX_THRESHOLDS } from '../../limits.ts';
-import {
-  booked,
-  chargedWithoutPlan,
-  creditsSetAside,
-  hasLines,
-  isAllowance,
-  raisedOverage,
-  roomInAccount,
-  withLedger,
-  withoutOverage,
-} from '../accounts/account.ts';
-import { type Credits, creditsLeft } from '../accounts/credits.ts';
+import { admittedTo, booked, isAllowance, roomInAccount, withoutOverage } from '../accounts/account.ts';
+import { creditsLeft } from '../accounts/credits.ts';
+import { atLeastZero } from '../accounts/ledger.ts';
 import { decodeTerms, encodeTerms, type Terms } from '../accounts/terms.ts';
 import { type Holds, held, heldIn, heldOnlyIn } from '../holds/hold-groups.ts';
 import { type OperationResult, type Rejected, rejected, succeeded, type Threshold } from '../result.ts';
@@ -22,6 +13,7 @@ import {
   type Expiry,
   encodeExpiry,
   isTooLarge,
+  NOTHING,
   type Ttl,
   ttlFrom,
   type Value,
@@ -31,7 +23,6 @@ import {
 import { periodEnds, periodStart } from './calendar.ts';
 import {
   charged,
-  closedEarly,
   decodeLimit,
   encodeLimit,
   isClosed,
@@ -216,7 +207,6 @@ function check(
   const { force } = exemptions;
   if (mode === 'no plan' || mode === 'plan unknown') return rejected(mode, value);
   const isBlocked = bounds.terms?.isBlocked === true && amount > 0n && !force;
-  const billing = bounds.terms?.billing;
   if (isBlocked && !(mode === 'soft' && exemptions.isAddition)) return rejected('blocked', value);
   if (!force && isTooLarge(value.total)) return rejected('too large', value);
   if (!force && !isWithinBounds(value, amount, bounds)) {
@@ -225,14 +215,12 @@ function check(
   }
   if (limits.length === 0 && !isBlocked)
     return { type: 'admitted', meters: NO_METERS, others: value.meters, holds: value.holds };
-  const keepsFixedTtl = expiry === null && value.ttl !== null && value.ttl.kind === undefined;
-  if (keepsFixedTtl && !force && limits.some(hasHistory)) return rejected('fixed ttl', value);
   const meters: Meter[] = [];
   let retryAt = isBlocked ? now : null;
   for (const limit of limits) {
     const meter = meterFor(value.meters, limit, now);
     if (meter === null) return rejected('period ended', value);
-    meters.push(billing ? withLedger(meter, billing, value.meters) : meter);
+    meters.push(meter);
     const cost = costIn(meter, amount, exemptions);
     if (!force && cost > 0n && cost > roomUnder(bounds, value, meter, limit, now))
       retryAt = Math.max(retryAt ?? 0, roomAt(meter, limit.max, cost + heldIn(value.holds, meter.tag)));
@@ -266,19 +254,15 @@ function leavesRoomForPlan(meters: readonly Meter[], limits: readonly Limit[]): 
   return added === 0 || added + meters.filter((one) => !isClosedPeriod(one)).length <= MAX_RESTRICTED_METERS;
 }
 
-/** Makes room for the request's meters, by dropping those of the others that end first. A period with a ledger stays open. */
+/** Makes room for the request's meters, by dropping those of the others that end first. A period with history stays open. */
 function withinMaxMeters(admitted: Admitted): Admitted {
   const { meters, holds } = admitted;
   if (admitted.others.length + meters.length <= MAX_METERS) return admitted;
-  const stays = (one: Meter) => isClosedPeriod(one) || one.ledger !== undefined;
+  const stays = ({ history }: Meter) => history !== undefined;
   const windows = admitted.others.filter((one) => !stays(one)).sort((a, b) => a.ends - b.ends);
   const excess = windows.length + meters.length - MAX_METERS;
   if (excess <= 0) return admitted;
-  const others = [
-    ...admitted.others.filter(stays),
-    ...closedEarly(windows.slice(0, excess)),
-    ...windows.slice(excess),
-  ];
+  const others = [...admitted.others.filter(stays), ...windows.slice(excess)];
   return { type: 'admitted', meters, others, holds: heldOnlyIn(holds, [...others, ...meters]) };
 }
 
@@ -289,19 +273,20 @@ function withinMaxMeters(admitted: Admitted): Admitted {
 function withHigherRates(value: Value, limits: readonly Limit[]): Value {
   if (!limits.some(({ type }) => type === 'bucket')) return value;
   const meters = value.meters.map((meter) => withHigherRate(meter, limits));
-  return valueWith(value.total, value.exists, value.ttl, meters, value.holds, value.credits);
+  return valueWith(value.total, value.exists, value.ttl, meters, value.holds, value.account);
 }
 
 /** Whether even a fresh window would reject `amount`, in which case retrying is pointless. */
 export function fitsNoWindow(
   amount: bigint,
   { min, max, limits, terms }: Bounds,
-  { total, credits }: Value,
+  { total, account }: Value,
+  now: number,
 ): boolean {
   const isOutside = (sum: bigint) => (max !== null && sum > max) || (min !== null && sum < min);
   const billing = terms?.billing;
   const sizeOf = (limit: Limit) =>
-    limit.max + (isAllowance(limit, billing) ? billing.overage + creditsLeft(credits, 0) : 0n);
+    limit.max + (isAllowance(limit, billing) ? billing.overage + creditsLeft(account, now) : 0n);
   return (isOutside(amount) && isOutside(total + amount)) || limits.some((limit) => amount > sizeOf(limit));
 }
 
@@ -318,15 +303,15 @@ export function addWithin(
   const admitted = admit(value, amount, bounds, now, exemptions);
   if (admitted.type !== 'admitted') return admitted;
   const { meters: own, others, holds } = admitted;
-  const { meters, credits } =
+  const { meters, account } =
     own.length === 0
-      ? { meters: others, credits: value.credits }
+      ? { meters: others, account: value.account }
       : chargedTo(admitted, value, amount, bounds, now, exemptions);
-  const after = valueWith(value.total + amount, true, ttlAfter(value, bounds, now), meters, holds, credits);
-  return succeededWithin(value, after, bounds, admitted.isOverLimit);
+  const after = valueWith(value.total + amount, true, ttlAfter(value, bounds, now), meters, holds, account);
+  return succeededWithin(value, after, bounds, now, admitted.isOverLimit);
 }
 
-/** All meters and the credits, after `amount` is charged. */
+/** All meters and the account, after `amount` is charged. */
 function chargedTo(
   { meters: own, others }: Admitted,
   value: Value,
@@ -334,28 +319,24 @@ function chargedTo(
   { limits, terms }: Bounds,
   time: number,
   exemptions: Exemptions,
-): { readonly meters: readonly Meter[]; readonly credits: Credits } {
+): Pick<Value, 'meters' | 'account'> {
   const billing = terms?.billing;
   const meters = [...others];
-  // After a change of the billing unit, several periods have lines, but only one may bill the amount.
-  const unplanned = billing ? undefined : own.find(hasLines);
-  let { credits } = value;
+  let { account } = value;
   for (let at = 0; at < own.length; at += 1) {
     const meter = own[at] as Meter;
     const limit = limits[at] as Limit;
     if (isAllowance(limit, billing)) {
-      const overage = raisedOverage(meter, billing);
-      const booking = { plan: billing.plan, allowance: limit.max, isAdmission: true, time, overage };
-      const after = booked(meter, credits, amount, booking, creditsSetAside(value, meter));
+      const period = amount < 0n ? meter : admittedTo(meter, limit.max, billing, false);
+      const after = booked(value, period, amount, { plan: billing.plan, allowance: limit.max, time });
       meters.push(after.period);
-      credits = after.credits;
-    } else if (meter === unplanned) meters.push(chargedWithoutPlan(meter, amount));
-    else meters.push(charged(meter, costIn(meter, amount, exemptions)));
+      account = after.account;
+    } else meters.push(charged(meter, costIn(meter, amount, exemptions)));
   }
-  return { meters, credits };
+  return { meters, account };
 }
 
-/** The meters of a hold that was admitted under `bounds`, with tags from `tag` on. Its period gets the plan's line and allowance. */
+/** The meters of a hold that was admitted under `bounds`, with tags from `tag` on. Its billing period gets the plan's line. */
 export function heldMeters(
   { meters }: Admitted,
   { limits, terms }: Bounds,
@@ -366,14 +347,8 @@ export function heldMeters(
   return meters.map((one, at) => {
     const [meter, limit] = [tagged(one, tag + at), limits[at] as Limit];
     if (!isAllowance(limit, billing)) return billing ? withoutOverage(meter) : meter;
-    const booking = {
-      plan: billing.plan,
-      allowance: limit.max,
-      isAdmission: amount > 0n,
-      time: 0,
-      overage: amount > 0n ? billing.overage : undefined,
-    };
-    return booked(meter, undefined, 0n, booking).period;
+    const period = amount > 0n ? admittedTo(meter, limit.max, billing, true) : meter;
+    return booked(NOTHING, period, 0n, { plan: billing.plan, allowance: limit.max, time: 0 }).period;
   });
 }
 
@@ -381,11 +356,15 @@ export function heldMeters(
 export function succeededWithin(
   before: Value,
   after: Value,
-  { limits, warn }: Bounds,
+  bounds: Bounds,
+  now: number,
   isOverLimit = false,
 ): OperationResult {
   const result = succeeded(before, after);
-  if (warn === undefined && !isOverLimit) return result;
+  const { limits, warn, terms } = bounds;
+  const low = terms?.billing?.lowBalance;
+  const isLowBalance = !!low && balanceIn(after, bounds, now) < low && low <= balanceIn(before, bounds, now);
+  if (warn === undefined && !isOverLimit && !isLowBalance) return result;
   const thresholds: Threshold[] = [];
   for (const limit of limits) {
     const meter = openMeter(after.meters, limit);
@@ -396,7 +375,15 @@ export function succeededWithin(
       if (100n * used < share && share <= 100n * meter.used) thresholds.push({ window: meter.id, percent });
     }
   }
-  return isOverLimit || thresholds.length > 0 ? { ...result, notices: { isOverLimit, thresholds } } : result;
+  if (!isOverLimit && !isLowBalance && thresholds.length === 0) return result;
+  return { ...result, notices: { isOverLimit, thresholds, ...(isLowBalance && { isLowBalance }) } };
+}
+
+/** What is left of the allowance, plus the credits. */
+function balanceIn({ meters, account }: Value, { limits, terms }: Bounds, now: number): bigint {
+  const allowance = limits.find((limit) => isAllowance(limit, terms?.billing));
+  const own = allowance ? atLeastZero(allowance.max - (openMeter(meters, allowance)?.used ?? 0n)) : 0n;
+  return own + creditsLeft(account, now);
 }
 
 /** The TTL after a request with these bounds is admitted. Pass it to `valueWith`, which sets the end of a `bucket` TTL. */
@@ -426,7 +413,7 @@ function afterRejection(value: Value, amount: bigint, bounds: Bounds, now: numbe
     (min === null || amount >= min) &&
     limits.every((limit) => amount <= limit.max);
   if (!lacksTtl || !fitsEmptyCounter()) return value;
-  return valueWith(value.total, true, ttlFrom(null, expiry, now), value.meters, value.holds, value.credits);
+  return valueWith(value.total, true, ttlFrom(null, expiry, now), value.meters, value.holds, value.account);
 }
 
 /** Added to the number of limits if `mode`, `warn` and `terms` follow. */

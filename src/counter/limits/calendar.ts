@@ -8,14 +8,16 @@ export interface CalendarParts {
   readonly unit: CalendarUnit;
   /**
    * The day on which a period starts: 1 (Monday) to 7 for a week, and 1 to 31 for a month, where a shorter month uses
-   * its last day. It is 1 for all other units.
+   * its last day. It is 1 for all other units. With `isInstant`, it is a Unix time in milliseconds instead.
    */
   readonly anchor: number;
+  /** Set if the periods count from one point in time, in UTC. */
+  readonly isInstant?: boolean;
   /** An IANA time zone, such as Europe/Berlin. */
   readonly zone: string;
 }
 
-/** Identifies a series of periods, such as `month/31/Europe/Berlin`. */
+/** Identifies a series of periods, such as `month/31/Europe/Berlin`, or `month/@1805135400000/UTC` with an instant. */
 export type Calendar = string;
 
 /** When the current period and the next one end, as Unix times in milliseconds. */
@@ -23,6 +25,7 @@ export type PeriodEnds = readonly [current: number, next: number];
 
 const ZONE = /^[a-z][\w+-]*(\/[\w+-]+){0,2}$/i;
 const HOUR_MS = 3_600_000;
+const MEAN_MONTH_MS = 2_629_746_000;
 
 /** The longest period of each unit in milliseconds, apart from daylight saving time. */
 export const CALENDAR_MS: Readonly<Record<CalendarUnit, number>> = {
@@ -64,9 +67,38 @@ export function calendarOf({ unit, anchor, zone }: CalendarParts): Calendar | nu
   }
 }
 
+/** The calendar that counts from `instant`, a Unix time in milliseconds. Null for days and hours, which follow their zone. */
+export function anchoredCalendar(unit: CalendarUnit, instant: number): Calendar | null {
+  return unit === 'day' || unit === 'hour' ? null : [unit, `@${instant}`, 'UTC'].join('/');
+}
+
 export function partsOf(calendar: Calendar): CalendarParts {
-  const [unit, anchor, ...zone] = calendar.split('/');
-  return { unit: unit as CalendarUnit, anchor: Number(anchor), zone: zone.join('/') };
+  const [unit, anchor = '', ...zone] = calendar.split('/');
+  const parts = { unit: unit as CalendarUnit, anchor: Number(anchor), zone: zone.join('/') };
+  return anchor[0] === '@' ? { ...parts, anchor: Number(anchor.slice(1)), isInstant: true } : parts;
+}
+
+/**
+ * The start of the period that contains `now`, and the next two, or null unless the calendar has an instant. Each is counted from the
+ * anchor itself, like Stripe's billing cycles, so January 31 gives February 28 and then March 31. Every customer can have an anchor of
+ * their own, so this is plain arithmetic, without a cache.
+ */
+function anchoredStarts(calendar: Calendar, now: number): readonly [number, number, number] | null {
+  const at = calendar.indexOf('@');
+  if (at < 0) return null;
+  const [unit, anchor] = [unitIn(calendar), Number.parseInt(calendar.slice(at + 1), 10)];
+  const date = new Date(anchor);
+  const [year, month, day] = [date.getUTCFullYear(), date.getUTCMonth(), date.getUTCDate()];
+  const months = unit === 'year' ? 12 : 1;
+  const startOf = (periods: number) => {
+    if (unit === 'week') return anchor + periods * CALENDAR_MS.week;
+    const target = month + periods * months;
+    return Math.min(Date.UTC(year, target, day), Date.UTC(year, target + 1, 0)) + (anchor % CALENDAR_MS.day);
+  };
+  let periods = Math.floor((now - anchor) / (unit === 'week' ? CALENDAR_MS.week : months * MEAN_MONTH_MS));
+  while (startOf(periods) > now) periods -= 1;
+  while (startOf(periods + 1) <= now) periods += 1;
+  return [Math.max(0, startOf(periods)), startOf(periods + 1), startOf(periods + 2)];
 }
 
 /**
@@ -101,6 +133,8 @@ const MAX_CACHED = 16_384;
 
 /** The ends of the period that contains `now` and of the next one. Null if this process doesn't know the zone. */
 export function periodEnds(calendar: Calendar, now: number): PeriodEnds | null {
+  const starts = anchoredStarts(calendar, now);
+  if (starts !== null) return [starts[1], starts[2]];
   const cached = cache.get(calendar);
   if (cached !== undefined && cached.from <= now && now < cached.ends[0]) return cached.ends;
   const parts = partsOf(calendar);
@@ -114,6 +148,8 @@ export function periodEnds(calendar: Calendar, now: number): PeriodEnds | null {
 
 /** The start of the period that contains `now`. Null if this process doesn't know the zone. */
 export function periodStart(calendar: Calendar, now: number): number | null {
+  const starts = anchoredStarts(calendar, now);
+  if (starts !== null) return starts[0];
   const cached = periodEnds(calendar, now) && cache.get(calendar);
   if (!cached) return null;
   if (cached.start === undefined) {

@@ -11,7 +11,7 @@ import { type Bounds, UNBOUNDED } from './bounds.ts';
 import { isMeterOf, type Limit } from './meters.ts';
 import { type Assignment, type Governed, NO_ASSIGNMENT } from './policy.ts';
 
-type Stored = Pick<Value, 'meters' | 'credits'> & { readonly assignment?: Assignment };
+type Stored = Pick<Value, 'meters' | 'account'> & { readonly assignment?: Assignment };
 
 export function isProtected(state: Stored): boolean {
   return (state.assignment ?? NO_ASSIGNMENT) !== NO_ASSIGNMENT || keepsHistory(state);
@@ -25,6 +25,8 @@ export function guarded<O extends AnyOperation & Governed>(
 ): O {
   const { guard } = operation;
   if (guard === 'deny' && protects) return denied(operation as BatchedOperation) as O;
+  // An ordinary counter has no activity.
+  if (guard === 'audit' && !protects) return { ...operation, author: undefined };
   const bounds = guard === 'deny' || guard === 'restrict' ? boundsIn(operation) : null;
   if (bounds === null) return operation;
   return {
@@ -54,11 +56,7 @@ function restrictions({ limits, expiry }: Bounds, state: Stored, protects: boole
     return { expiry: null, mode: 'restricted' };
   if (!protects) return null;
   // Without an assignment, the limits may be the caller's own, so it can still raise their rates.
-  const isHarmless = (limit: Limit) => {
-    const meter = state.meters.find((one) => isMeterOf(one, limit));
-    const periods = (limit.type === 'calendar' && limit.history) || Infinity;
-    return meter !== undefined && periods >= (meter.history?.periods ?? 0);
-  };
+  const isHarmless = (limit: Limit) => state.meters.some((one) => isMeterOf(one, limit));
   return limits.every(isHarmless) ? null : { mode: 'restricted' };
 }
 

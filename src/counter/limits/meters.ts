@@ -13,12 +13,13 @@ import {
   MAX_WINDOW_MS,
 } from '../../limits.ts';
 import {
+  atLeastZero,
   decodeLedger,
   decodeUsage,
   EMPTY_LEDGER,
   encodeLedger,
   type Ledger,
-  withOverage,
+  summedLedger,
 } from '../accounts/ledger.ts';
 import {
   type Calendar,
@@ -26,6 +27,7 @@ import {
   leewayOf,
   longestPeriodOf,
   type PeriodEnds,
+  unitIn,
   zoneSpreadOf,
 } from './calendar.ts';
 
@@ -47,7 +49,7 @@ export type Limit =
       readonly history?: number;
       /** With `history`: the start of the current period. */
       readonly start?: number;
-      /** Set if its bounds have `terms`. It then continues an open period from another zone. */
+      /** Set if its bounds have `terms`. It then continues an open period from another zone, or one with the same end. */
       readonly isPlanned?: true;
     }
   /** A token bucket that holds `max` tokens, and gains `count` of them per `length` milliseconds. */
@@ -72,7 +74,7 @@ export interface Meter {
   /** When the window ends, or when the bucket is full again. */
   readonly ends: number;
   /**
-   * The amount that was added in the window. For a bucket it is the debt of GCRA (ITU-T I.371, annex A), scaled to
+   * The amount that was added in the window, which only a period with lines can have below 0. For a bucket it is the debt of GCRA (ITU-T I.371, annex A), scaled to
    * integers: a token adds the bucket's length, and a millisecond subtracts `count`.
    */
   readonly used: bigint;
@@ -87,7 +89,7 @@ export interface Meter {
   readonly tag: number;
   /** Set if a calendar window is kept after it closes. `from` is then the start of its period, and neither end ever moves. */
   readonly history?: History;
-  /** Only with `history`, under a policy. */
+  /** Set along with `history`. */
   readonly ledger?: Ledger;
   /** Set if a calendar window without `history` has been charged under a plan. */
   readonly isPlanned?: true;
@@ -100,11 +102,8 @@ function meter(
   used: bigint,
   overflow = one.overflow,
 ): Meter {
-  const { type, id, count, tag, history, ledger, isPlanned } = one;
-  if (history !== undefined)
-    return ledger === undefined
-      ? { type, id, from, ends, used, count, overflow, tag, history }
-      : { type, id, from, ends, used, count, overflow, tag, history, ledger };
+  const { type, id, count, tag, history, ledger = EMPTY_LEDGER, isPlanned } = one;
+  if (history !== undefined) return { type, id, from, ends, used, count, overflow, tag, history, ledger };
   if (isPlanned) return { type, id, from, ends, used, count, overflow, tag, isPlanned };
   return {
     type,
@@ -134,10 +133,12 @@ export function isMeterOf(one: Meter, limit: Limit): boolean {
   return !isClosedPeriod(one) && isOfLimit(one, limit);
 }
 
-function isOfLimit({ type, id }: Meter, limit: Limit): boolean {
+function isOfLimit({ type, id, ends }: Meter, limit: Limit): boolean {
   if (type !== limit.type) return false;
   if (id === idOf(limit)) return true;
-  return limit.type === 'calendar' && limit.isPlanned === true && isSameCycle(id as Calendar, limit.calendar);
+  if (limit.type !== 'calendar' || !limit.isPlanned || unitIn(id as Calendar) !== unitIn(limit.calendar))
+    return false;
+  return ends === limit.ends[0] || isSameCycle(id as Calendar, limit.calendar);
 }
 
 /** The meter that `limit` has open. Without a plan, a change of zone opens another, so the same zone goes first. */
@@ -179,7 +180,7 @@ function nextEndsAfter(one: Meter, now: number): number {
   return isClosedPeriod(one) ? blockedUntil(one, now) : forgottenAt(one);
 }
 
-/** A request without `history` leaves it on, and one without a plan leaves `isPlanned`. */
+/** A limit without `history` leaves it on, and one without a plan leaves `isPlanned`. */
 export function withHistory(one: Meter, limit: Limit): Meter {
   if (limit.type !== 'calendar' || (limit.history ?? one.history?.periods) === one.history?.periods) {
     const isNew = limit.type === 'calendar' && limit.isPlanned && !one.isPlanned && one.history === undefined;
@@ -213,11 +214,11 @@ export function isClosedPeriod({ history }: Meter): boolean {
   return history !== undefined && history.status !== 'open';
 }
 
-/** When a meter with history is dropped. It is 0 for any other. With a ledger, its retention starts once it must be final. */
-export function droppedAt({ id, ends, tag, history, ledger }: Meter): number {
+/** When a meter with history is dropped. Its retention starts once it must be final. It is 0 for any other meter. */
+export function droppedAt({ id, ends, tag, history }: Meter): number {
   if (history === undefined) return 0;
-  const delay = ledger === undefined ? 0 : FINAL_AFTER_MS + (tag === 0 ? 0 : MAX_HOLD_DELAY_MS);
-  return ends + delay + history.periods * longestPeriodOf(id as Calendar);
+  const finalAt = ends + FINAL_AFTER_MS + (tag === 0 ? 0 : MAX_HOLD_DELAY_MS);
+  return finalAt + history.periods * longestPeriodOf(id as Calendar);
 }
 
 /** A meter with history as of `now`, or null if it is dropped. */
@@ -227,7 +228,7 @@ export function periodAt(one: Meter, now: number): Meter | null {
   return !isClosedPeriod(one) && isPremature(one, now) ? withStatus(one, 'cut') : one;
 }
 
-/** What is left of `meters` when their usage is reset: those with history, all closed. */
+/** What is left of `meters` when a fixed TTL ends: those with history, all closed. */
 export function closedEarly(meters: readonly Meter[]): Meter[] {
   return meters
     .filter(({ history }) => history !== undefined)
@@ -239,12 +240,8 @@ export function withStatus(one: Meter, status: History['status']): Meter {
   return history.status === status ? one : { ...one, history: { periods: history.periods, status } };
 }
 
-export function withoutLines(one: Meter): Meter {
-  if (one.ledger === undefined) return one;
-  const { type, id, from, ends, used, count, overflow, tag, history } = one as Required<Meter>;
-  const { credited, over, allowance, overage, waived } = one.ledger;
-  const ledger = withOverage({ credited, over, allowance, waived, lines: EMPTY_LEDGER.lines }, overage);
-  return { type, id, from, ends, used, count, overflow, tag, history, ledger };
+export function withSummedLines(one: Meter): Meter {
+  return one.ledger === undefined ? one : { ...one, ledger: summedLedger(one.ledger) };
 }
 
 function withCount(one: Meter, count: bigint): Meter {
@@ -257,13 +254,13 @@ export function withHigherRate(one: Meter, limits: readonly Limit[]): Meter {
   return limit?.type === 'bucket' && limit.count > one.count ? withCount(one, limit.count) : one;
 }
 
-/** `limits`, except that they neither refill one of `meters` faster nor keep its history for less time. */
+/** `limits`, except that they refill none of `meters` faster. */
 export function noWeakerThan(meters: readonly Meter[], limits: readonly Limit[]): Limit[] {
   return limits.map((limit) => {
-    const { count, history } = meters.find((one) => isMeterOf(one, limit)) ?? {};
-    if (limit.type === 'bucket' && count !== undefined && count < limit.count) return { ...limit, count };
-    const isShorter = limit.type === 'calendar' && history && history.periods > (limit.history ?? Infinity);
-    return isShorter ? { ...limit, history: history.periods } : limit;
+    const { count } = meters.find((one) => isMeterOf(one, limit)) ?? {};
+    return limit.type === 'bucket' && count !== undefined && count < limit.count
+      ? { ...limit, count }
+      : limit;
   });
 }
 
@@ -319,7 +316,8 @@ export function meterAt(one: Meter, now: number, prepaid: bigint): Meter {
 /** Adds `amount`. A negative one is subtracted from an open window, down to 0, but a bucket has no refunds. */
 export function charged(one: Meter, amount: bigint): Meter {
   if (amount < 0n && (one.type === 'bucket' || isClosed(one))) return one;
-  return meter(one, one.from, one.ends, atLeastZero(one.used + amount * unitOf(one)));
+  const used = one.used + amount * unitOf(one);
+  return meter(one, one.from, one.ends, amount < 0n ? atLeastZero(used) : used);
 }
 
 /**
@@ -350,10 +348,6 @@ export function overflowAfterResize(
 ): bigint {
   const refundable = overflow === null ? 0n : refundOf(one, before, overflow);
   return one.overflow - atLeastZero((after < before ? after : before) * unitOf(one) - refundable);
-}
-
-function atLeastZero(amount: bigint): bigint {
-  return amount > 0n ? amount : 0n;
 }
 
 export function tagged(one: Meter, tag: number): Meter {
@@ -420,16 +414,15 @@ const WITH_OVERFLOW = TYPES.length;
  */
 const PERIOD = WITH_OVERFLOW + 1;
 const NEXT_PERIOD = PERIOD + PERIOD_STATUSES.length;
-/** Added to either form if a ledger follows, and the form of a calendar with `isPlanned`. */
-const WITH_LEDGER = 2 * PERIOD_STATUSES.length;
-const PLANNED = PERIOD + 2 * WITH_LEDGER;
+/** The form of a calendar with `isPlanned`. */
+const PLANNED = NEXT_PERIOD + PERIOD_STATUSES.length;
 
-/** `labels` is described at `encodeLedger`. */
+/** `labels` is described at `encodePlan`. */
 export function encodeMeter(to: ByteWriter, one: Meter, previous: Meter | undefined, labels: string[]): void {
-  const { type, id, from, ends, used, count, overflow, tag, history, ledger } = one;
+  const { type, id, from, ends, used, count, overflow, tag, history, ledger = EMPTY_LEDGER } = one;
   if (history !== undefined) {
     encodePeriod(to, one, history, previous);
-    if (ledger !== undefined) encodeLedger(to, ledger, used, labels);
+    encodeLedger(to, ledger, used, labels);
     return;
   }
   const form = one.isPlanned ? PLANNED : overflow === 0n ? TYPES.indexOf(type) : WITH_OVERFLOW;
@@ -446,12 +439,12 @@ export function encodeMeter(to: ByteWriter, one: Meter, previous: Meter | undefi
 
 function encodePeriod(
   to: ByteWriter,
-  { id, from, ends, used, tag, ledger }: Meter,
+  { id, from, ends, used, tag }: Meter,
   { periods, status }: History,
   previous?: Meter,
 ): void {
   const isNext = previous?.ends === from && previous.id === id && previous.history?.periods === periods;
-  const form = (isNext ? NEXT_PERIOD : PERIOD) + PERIOD_STATUSES.indexOf(status) + (ledger ? WITH_LEDGER : 0);
+  const form = (isNext ? NEXT_PERIOD : PERIOD) + PERIOD_STATUSES.indexOf(status);
   to.natural(2 * form + (tag === 0 ? 0 : 1));
   if (tag !== 0) to.natural(tag);
   if (!isNext) {
@@ -465,12 +458,11 @@ function encodePeriod(
 
 function decodePeriod(
   reader: ByteReader,
-  code: number,
+  form: number,
   tag: number,
   previous: Meter | undefined,
   labels: string[],
 ): Meter {
-  const form = code < PERIOD + WITH_LEDGER ? code : code - WITH_LEDGER;
   if (form >= NEXT_PERIOD && previous?.history === undefined)
     throw new MalformedError('meter type', 'an earlier period', form);
   const before = form >= NEXT_PERIOD ? previous : undefined;
@@ -481,8 +473,7 @@ function decodePeriod(
   const history = HISTORIES[
     (periods - 1) * PERIOD_STATUSES.length + ((form - PERIOD) % PERIOD_STATUSES.length)
   ] as History;
-  const used = decodeUsage(reader);
-  if (code === form) return { type: 'calendar', id, from, ends, used, count: 0n, overflow: 0n, tag, history };
+  const used = reader.integer('usage of a period');
   const ledger = decodeLedger(reader, used, labels);
   return { type: 'calendar', id, from, ends, used, count: 0n, overflow: 0n, tag, history, ledger };
 }

@@ -7,7 +7,7 @@ import type { Expiry } from '../value.ts';
 import { type Bounds, boundsOnly } from './bounds.ts';
 import type { CalendarUnit } from './calendar.ts';
 
-/** A customer's plan and overrides, as an opaque canonical string of at most MAX_ASSIGNMENT_BYTES. */
+/** A customer's subscription and overrides, as an opaque canonical string of at most MAX_ASSIGNMENT_BYTES. */
 export type Assignment = string;
 
 export const NO_ASSIGNMENT: Assignment = '';
@@ -33,8 +33,11 @@ export interface Plan {
   readonly name: string | null;
   /** They have the policy's expiry and the current calendar periods. Their `mode` says if the plan is missing or unknown. */
   readonly bounds: Bounds;
-  /** Set if the assignment has an `until` to come: that time, and the bounds that follow it, but with the current periods. */
-  readonly next?: { readonly from: number; readonly bounds: Bounds };
+  /** The assignment's previous `until`, or 0, and its next one, or Infinity. Only a write in between may use these bounds. */
+  readonly since: number;
+  readonly until: number;
+  /** The bounds that follow each `until` to come, but with the periods of `now`. */
+  later(now: number): readonly Bounds[];
 }
 
 /** Marks an operation or a part whose bounds are yet to be resolved. The marks are never encoded. */

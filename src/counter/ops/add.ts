@@ -82,6 +82,7 @@ export const add: Kind<Add> = {
     operation.saturates ? 'saturates' : formOf(operation) === INT64 ? null : 'rejects',
   inScript: ({ limits, expiry }) => (limits.length > 0 ? null : scriptEffect('added', expiry)),
   freesSpace: false,
+  activity: null,
   assigns: null,
   optimistic: null,
   apply,

@@ -1,26 +1,27 @@
 import { MAX_ASSIGNMENT_BYTES } from '../../limits.ts';
+import type { Authored, Change } from '../entries/change.ts';
 import type { Key } from '../entries/entry.ts';
 import type { Kind } from '../kind.ts';
-import type { Assignment, Plan, WithPlan } from '../limits/policy.ts';
+import type { Assignment, Plan } from '../limits/policy.ts';
 import { succeeded } from '../result.ts';
 import type { Value } from '../value.ts';
 import { type Add, plainAdd } from './add.ts';
 
 /** Replaces the counter's assignment, and leaves its value alone. */
-export interface Assign extends WithPlan {
+export interface Assign extends Authored {
   readonly type: 'assign';
-  /** While there is a `change`, this is only the request, which is what a key's digest must cover. */
+  /** While there is a `decide`, this is only the request, which is what a key's digest must cover. */
   readonly assignment: Assignment;
-  /** Never encoded: the origin turns it into an assignment with `decided`, and the proposer checks what that assumed. */
+  /**
+   * Never encoded: the origin computes the assignment with it, and the proposer checks what that assumed. It must be pure,
+   * because it runs again whenever the assumption was wrong.
+   */
+  readonly decide?: Decide | undefined;
+  /** For the activity. Omitted if it changes nothing but the revision. */
   readonly change?: Change | undefined;
 }
 
-export interface Change {
-  /** The JSON merge patch. Null if the request replaces the assignment. */
-  readonly patch: string | null;
-  /** Must be pure, because it runs again whenever the assumption was wrong. */
-  decide(context: ChangeContext): ChangeVerdict;
-}
+export type Decide = (context: ChangeContext) => ChangeVerdict;
 
 /** The counter as its origin knows it at `now`, a Unix time in milliseconds. */
 export interface ChangeContext {
@@ -30,16 +31,15 @@ export interface ChangeContext {
 }
 
 export type ChangeVerdict =
-  | { readonly type: 'changed'; readonly assignment: Assignment }
+  | ({ readonly type: 'changed' } & Pick<Assign, 'assignment' | 'change'>)
   /** The stored revision is higher. */
   | { readonly type: 'superseded' }
-  | { readonly type: 'invalid'; readonly reason: string }
+  | { readonly type: 'invalid'; readonly reason: string; readonly code?: 'too-many-overrides' }
   /** Another node may know the stored plan. */
   | { readonly type: 'undecided'; readonly plan: Plan };
 
-/** Marks the operation that a change has become, and its reply. For a replay, the result says what the first attempt did. */
+/** Marks the operation that a request has become, and its reply. For a replay, the result says what the first attempt did. */
 export interface WithVerdict {
-  readonly change?: undefined;
   readonly verdict?: ChangeVerdict & { readonly before: Assignment };
 }
 
@@ -53,15 +53,21 @@ const REJECTIONS = {
   undecided: { ...plainAdd(0n), mode: 'plan unknown' },
 } satisfies Record<string, Add>;
 
-/** What is sent for `operation`, whose change is `change`. */
+/** What is sent for `operation`, which has `decide`. */
 export function decided(
   operation: Assign & { readonly key?: Key | undefined },
-  change: Change,
+  decide: Decide,
   context: ChangeContext,
 ): (Assign | Add) & WithVerdict {
-  const verdict = { ...change.decide(context), before: context.assignment };
+  const verdict = { ...decide(context), before: context.assignment };
   if (verdict.type === 'changed')
-    return { ...operation, assignment: verdict.assignment, change: undefined, verdict };
+    return {
+      ...operation,
+      assignment: verdict.assignment,
+      change: verdict.change,
+      decide: undefined,
+      verdict,
+    };
   return {
     ...REJECTIONS[verdict.type],
     ...(operation.key && { key: operation.key }),
@@ -75,7 +81,7 @@ export const assign: Kind<Assign> = {
   right: 'assign',
   isWrite: () => true,
   bounds: () => null,
-  takesPlan: true,
+  takesPlan: false,
   withPolicyExpiry: (operation) => operation,
   underPolicy: () => 'needs assign',
   identity: (operation) => operation,
@@ -84,9 +90,17 @@ export const assign: Kind<Assign> = {
   freesSpace: false,
   optimistic: null,
   assigns: { after: ({ assignment }) => assignment },
+  activity: { changeOf: ({ change }) => change ?? null },
   apply: (value) => succeeded(value, value),
-  // The time decides whether the stored assignment has elapsed.
-  setsExpiry: ({ change }) => change !== undefined,
-  encode: (to, { assignment }) => to.text(assignment),
-  decode: (from) => ({ type: 'assign', assignment: from.text('assignment', MAX_ASSIGNMENT_BYTES) }),
+  // The time decides which overrides have ended.
+  setsExpiry: ({ decide }) => decide !== undefined,
+  encode(to, { assignment, change = '' }) {
+    to.text(assignment);
+    to.text(change);
+  },
+  decode(from) {
+    const assignment = from.text('assignment', MAX_ASSIGNMENT_BYTES);
+    const change = from.text('change', MAX_ASSIGNMENT_BYTES);
+    return change === '' ? { type: 'assign', assignment } : { type: 'assign', assignment, change };
+  },
 };

@@ -1,17 +1,5 @@
 import { MAX_TIME_MS } from '../../limits.ts';
-import {
-  type Booking,
-  booked,
-  chargedWithoutPlan,
-  creditsSetAside,
-  hasLines,
-  isAllowance,
-  isOfUnit,
-  withIncluded,
-  withLedger,
-} from '../accounts/account.ts';
-import { creditsLeft } from '../accounts/credits.ts';
-import { between, splitOf } from '../accounts/ledger.ts';
+import { type Booking, booked, isAllowance } from '../accounts/account.ts';
 import type { Hold } from '../entries/entry.ts';
 import {
   finished,
@@ -24,7 +12,7 @@ import {
 } from '../holds/holds.ts';
 import type { EntryInput, EntryKind, EntryOutcome } from '../kind.ts';
 import { addWithin, type Bounds, boundsAt, succeededWithin, ttlAfter } from '../limits/bounds.ts';
-import { isClosed, type Meter, meterFor, openMeter } from '../limits/meters.ts';
+import { type Meter, meterFor, openMeter } from '../limits/meters.ts';
 import { underLaterPlan, type WithPlan } from '../limits/policy.ts';
 import { isTransient, type OperationResult, rejected, succeeded } from '../result.ts';
 import { type Value, valueWith } from '../value.ts';
@@ -121,7 +109,7 @@ function apply(value: Value, operation: CommitHold, { now, key, content: hold }:
     ...(placedAt !== undefined && { placedAt }),
   };
   const keepUntil = placedAt === undefined ? 0 : placedAt + key.retention;
-  const result = succeededWithin(value, after, bounds, isOverLimit);
+  const result = succeededWithin(value, after, bounds, now, isOverLimit);
   return { result: reported(result, committed), write: committed, keepUntil };
 }
 
@@ -144,13 +132,13 @@ function withReserved(value: Value, hold: Hold, amount: bigint, bounds: Bounds, 
   const { affectsTotal } = reservationOf(value, hold);
   const after = released(value, hold, amount);
   const { holds } = after;
-  const { meters, credits } = billed(value, after, hold, amount, bounds, now);
-  if (!affectsTotal) return valueWith(value.total, value.exists, value.ttl, meters, holds, credits);
+  const { meters, account } = billed(value, after, hold, amount, bounds, now);
+  if (!affectsTotal) return valueWith(value.total, value.exists, value.ttl, meters, holds, account);
   // A commit renews an idle TTL, but doesn't remove a TTL. It starts a window only if it recreates a deleted counter.
   const { expiry } = bounds;
   const renews = expiry === null || expiry.type === 'idle' || (expiry.type === 'lifetime' && !value.exists);
   const ttl = renews ? ttlAfter(value, bounds, now) : value.ttl;
-  return valueWith(value.total + amount, true, ttl, meters, holds, credits);
+  return valueWith(value.total + amount, true, ttl, meters, holds, account);
 }
 
 /**
@@ -165,94 +153,49 @@ function billed(
   amount: bigint,
   bounds: Bounds,
   now: number,
-): Pick<Value, 'meters' | 'credits'> {
-  const { meters, credits } = value;
-  const charged = after.meters;
-  if (amount === 0n) return { meters: charged, credits };
+): Pick<Value, 'meters' | 'account'> {
   const target =
-    (amount > 0n && ownPeriod(meters, hold, now)) || openPeriod(meters, boundsAt(bounds, now), now);
-  if (target === null) {
-    // This is a refund that names no plan, or the counter has no lines at all.
-    const at = meters.findIndex((one) => hasLines(one) && !isClosed(one) && hold.meters.includes(one.tag));
-    const own = meters[at];
-    return {
-      meters: own === undefined ? charged : charged.with(at, chargedWithoutPlan(own, amount)),
-      credits,
-    };
-  }
-  const setAside = creditsSetAside(after, target.period);
-  const free = amount > 0n ? freePart(value, hold, amount, bounds, target, setAside) : 0n;
-  const { period: paid, credits: left } = booked(target.period, credits, amount - free, target, setAside);
-  const period = withIncluded(paid, target.plan, free);
-  return { meters: target.at < 0 ? [...charged, period] : charged.with(target.at, period), credits: left };
-}
-
-/**
- * What of a reserved `amount` is included without using the allowance. A change of `history` or `bill` can take away what backed a
- * hold, and the customer must not pay for that.
- */
-function freePart(
-  { credits }: Value,
-  hold: Hold,
-  amount: bigint,
-  current: Bounds,
-  { period, allowance, time }: Target,
-  setAside: bigint,
-): bigint {
-  const { terms, mode } = hold.bounds;
-  // Nothing has promised that the amount fits.
-  if (terms === undefined || mode === 'soft') return 0n;
-  const { billing } = terms;
-  // An addition in its place would be on no line.
-  if (billing === null && !hold.meters.includes(period.tag)) return amount;
-  if (billing !== null && billing.unit === current.terms?.billing?.unit) return 0n;
-  const before = period.ledger?.over ?? 0n;
-  const { over } = splitOf(amount, period.used, before, allowance, creditsLeft(credits, time) - setAside);
-  return between(0n, before + over - (billing?.overage ?? 0n), over);
+    amount > 0n
+      ? ownPeriod(value.meters, hold, bounds, now)
+      : amount < 0n && openPeriod(value.meters, boundsAt(bounds, now), now);
+  if (!target) return after;
+  const { period, account } = booked(after, target.period, amount, target);
+  return {
+    meters: target.at < 0 ? [...after.meters, period] : after.meters.with(target.at, period),
+    account,
+  };
 }
 
 /** A period to charge, and its position among the meters, or -1 if it is new. */
 type Target = Booking & { readonly period: Meter; readonly at: number };
 
-/**
- * The billing period in which the hold was placed. A hold from before its period had lines belongs to the first one. Any other
- * that names no plan goes to the last one, like an addition.
- */
-function ownPeriod(meters: readonly Meter[], hold: Hold, now: number): Target | null {
-  const billing = hold.bounds.terms?.billing;
-  const canBill = (one: Meter) => hasLines(one) && (!billing || isOfUnit(one, billing));
-  // After a change of the billing unit, several may have lines. An addition also goes by the order of its limits.
-  const tag = hold.meters.find((tag) => meters.some((one) => one.tag === tag && canBill(one)));
-  const at = meters.findIndex((one) => one.tag === tag);
+/** The billing period in which the hold was placed. Null if it was admitted without history, which puts it on no line. */
+function ownPeriod(meters: readonly Meter[], hold: Hold, current: Bounds, now: number): Target | null {
+  const { limits, terms, mode } = hold.bounds;
+  const billing = terms?.billing;
+  const index = limits.findIndex((limit) => isAllowance(limit, billing));
+  const at = meters.findIndex(({ tag }) => tag === hold.meters[index]);
   const period = meters[at];
-  if (period?.ledger === undefined) return null;
-  const { lines, allowance: latest } = period.ledger;
-  const own = hold.bounds.limits[hold.meters.indexOf(period.tag)]?.max ?? 0n;
-  const plan = billing?.plan ?? lines.at(hold.admittedAt === undefined ? 0 : -1)?.plan ?? '';
+  if (!billing || period?.ledger === undefined) return null;
+  const [own, latest] = [limits[index]?.max ?? 0n, period.ledger.allowance];
+  // A change of `history` or `bill` can take away what backed a hold, and the customer must not pay for that.
+  const isOutdated = mode !== 'soft' && billing.unit !== current.terms?.billing?.unit;
   return {
     period,
     at,
-    plan,
+    plan: billing.plan,
     allowance: own > latest ? own : latest,
-    isAdmission: false,
     time: hold.admittedAt ?? now,
+    mostOver: isOutdated ? billing.overage : undefined,
   };
 }
 
-/** For a refund, which must not change a closed period, and for a hold that was placed without the policy. */
+/** For a refund, which must not change a closed period. */
 function openPeriod(meters: readonly Meter[], { limits, terms }: Bounds, now: number): Target | null {
   const billing = terms?.billing;
   const limit = limits.find((one) => isAllowance(one, billing));
-  const meter = limit && meterFor(meters, limit, now);
-  if (!billing || !meter) return null;
-  const open = openMeter(meters, limit);
-  const at = open === undefined ? -1 : meters.indexOf(open);
-  return {
-    period: withLedger(meter, billing, meters),
-    at,
-    plan: billing.plan,
-    allowance: limit.max,
-    isAdmission: false,
-    time: now,
-  };
+  const period = limit && meterFor(meters, limit, now);
+  if (!billing || !period) return null;
+  const at = meters.indexOf(openMeter(meters, limit) as Meter);
+  return { period, at, plan: billing.plan, allowance: limit.max, time: now };
 }

@@ -1,6 +1,6 @@
-import { afterReset } from '../accounts/account.ts';
+import { afterReset, resetOf } from '../accounts/account.ts';
+import type { Authored } from '../entries/change.ts';
 import { type Kind, scriptEffect } from '../kind.ts';
-import type { WithPlan } from '../limits/policy.ts';
 import { rejected, succeeded } from '../result.ts';
 import {
   type Condition,
@@ -17,7 +17,7 @@ import {
  * A counter with history or credits keeps what a set keeps. Any other keeps its unfinished holds: their amounts
  * are missing from the value that the delete returns, so they must count afterward.
  */
-export interface Delete extends WithPlan {
+export interface Delete extends Authored {
   readonly type: 'delete';
   /** Omitted if there are no conditions. */
   readonly only?: readonly Condition[];
@@ -30,7 +30,7 @@ export const remove: Kind<Delete> = {
   right: 'add',
   isWrite: () => true,
   bounds: () => null,
-  takesPlan: true,
+  takesPlan: false,
   withPolicyExpiry: (operation) => operation,
   underPolicy: () => 'needs assign',
   identity: (operation) => operation,
@@ -38,12 +38,13 @@ export const remove: Kind<Delete> = {
   inScript: () => scriptEffect('deleted', null),
   freesSpace: true,
   assigns: null,
+  activity: { changeOf: (_, before) => resetOf(before, 0n) },
   optimistic: null,
   apply(value, { only = [] }) {
     if (!meets(value, only, null)) return rejected('not met', value);
     if (!keepsHistory(value)) return succeeded(value, onlyUnfinished(value));
     const { meters, holds } = afterReset(value);
-    return succeeded(value, valueWith(0n, false, null, meters, holds, value.credits));
+    return succeeded(value, valueWith(0n, false, null, meters, holds, value.account));
   },
   setsExpiry: () => false,
   encode: (to, { only = [] }) => encodeConditions(to, only),

@@ -1,3 +1,4 @@
+import { ERASURE } from '../entries/change.ts';
 import type { Kind } from '../kind.ts';
 import { NO_ASSIGNMENT } from '../limits/policy.ts';
 import { succeeded } from '../result.ts';
@@ -18,6 +19,7 @@ export const erase: Kind<typeof ERASE> = {
   whenBlocked: () => null,
   inScript: () => null,
   freesSpace: true,
+  activity: { changeOf: () => ERASURE },
   assigns: { after: () => NO_ASSIGNMENT },
   optimistic: null,
   apply: (value) => succeeded(value, NOTHING),

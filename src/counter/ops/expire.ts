@@ -32,12 +32,13 @@ export const expire: Kind<Expire> = {
   whenBlocked: ({ only }) => (only.length > 0 ? 'rejects' : null),
   inScript: ({ expiry }) => expiry && scriptEffect('kept', expiry),
   freesSpace: false,
+  activity: null,
   assigns: null,
   optimistic: null,
   apply(value, { expiry, only }, now) {
     const ttl = ttlFrom(value.ttl, expiry, now);
     if (!value.exists || !meets(value, only, ttl)) return rejected('not met', value);
-    return succeeded(value, valueWith(value.total, true, ttl, value.meters, value.holds, value.credits));
+    return succeeded(value, valueWith(value.total, true, ttl, value.meters, value.holds, value.account));
   },
   setsExpiry: ({ expiry }) => setsTtl(expiry),
   encode(to, { expiry, only }) {

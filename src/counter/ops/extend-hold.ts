@@ -40,7 +40,7 @@ export const extendHold: EntryKind<ExtendHold> = {
     // The hold joins its new group first. Without any group, the generation would be forgotten.
     const reservation = reservationOf(value, hold);
     const holds = moved(moved(value.holds, group, reservation, 1), current, reservation, -1);
-    const after = valueWith(value.total, value.exists, value.ttl, value.meters, holds, value.credits);
+    const after = valueWith(value.total, value.exists, value.ttl, value.meters, holds, value.account);
     const extended = { ...hold, ends, group: group.tag };
     return {
       result: reported(succeeded(value, after), extended),

@@ -16,6 +16,7 @@ export const get: Kind<typeof GET> = {
   whenBlocked: () => null,
   inScript: () => scriptEffect('kept', null),
   freesSpace: false,
+  activity: null,
   assigns: null,
   optimistic: null,
   apply: (value) => succeeded(value, value),

@@ -1,5 +1,4 @@
 import { MAX_HOLD_TTL_MS, MAX_KEY_BYTES } from '../../limits.ts';
-import { hasLines } from '../accounts/account.ts';
 import { decodeRequest, encodeRequest, type Hold, type WholeRequest } from '../entries/entry.ts';
 import { expiryOf, groupFor, moved, unfinishedExpiry } from '../holds/hold-groups.ts';
 import { groupOf, isOwnHold, rejectedHold, reported, reservationOf } from '../holds/holds.ts';
@@ -20,7 +19,6 @@ import {
 } from '../limits/bounds.ts';
 import { charged } from '../limits/meters.ts';
 import { unlessFixedTtl } from '../limits/policy.ts';
-import { holdsTooManyPeriods } from '../limits/usage.ts';
 import { type OperationResult, type Rejected, rejected, succeeded } from '../result.ts';
 import { type Value, valueWith } from '../value.ts';
 
@@ -99,8 +97,6 @@ function apply(value: Value, operation: PlaceHold, input: EntryInput): EntryOutc
   // Unlike this, an unknown plan has to abort a part. Its coordinator avoids that wherever a retry could use the key.
   if (admitted.type === 'period ended') return { result: admitted };
   if (admitted.type !== 'admitted') return decline(admitted, operation, input);
-  if (holdsTooManyPeriods(value, amount, admitted))
-    return decline(rejected('too many holds', value), operation, input);
   const own = heldMeters(admitted, operation, amount, tag);
   // A bucket doesn't refill what is only reserved. An internal hold is too brief for that to matter, and its abort must be free.
   const buckets = scope !== 'internal' && amount > 0n ? own.filter(({ type }) => type === 'bucket') : [];
@@ -119,7 +115,7 @@ function apply(value: Value, operation: PlaceHold, input: EntryInput): EntryOutc
     hasRejectedCommit: false,
     ...(operation.id !== undefined && { id: operation.id }),
     ...(buckets.length > 0 && { prepaid: buckets.map(({ tag, overflow }) => ({ tag, overflow })) }),
-    ...((operation.terms?.billing || meters.some(hasLines)) && { admittedAt: now }),
+    ...(operation.terms?.billing && { admittedAt: now }),
     ...(request && { placedAt: keyTime, request: { ...request, retention: key.retention } }),
   };
   // Admission may have released some of the group's amounts.
@@ -127,9 +123,9 @@ function apply(value: Value, operation: PlaceHold, input: EntryInput): EntryOutc
   const holds = moved(admitted.holds, current, reservationOf({ holds: value.holds, meters }, placed), 1);
   const exists = value.exists || expiry?.type === 'lifetime';
   const all = meters.length === 0 ? admitted.others : [...admitted.others, ...meters];
-  const after = valueWith(value.total, exists, ttlAfter(value, operation, now), all, holds, value.credits);
+  const after = valueWith(value.total, exists, ttlAfter(value, operation, now), all, holds, value.account);
   const keepUntil = scope === 'internal' ? 0 : ends + key.retention;
-  const result = succeededWithin(value, after, operation, admitted.isOverLimit);
+  const result = succeededWithin(value, after, operation, now, admitted.isOverLimit);
   return { result: reported(result, placed), write: placed, keepUntil };
 }
 

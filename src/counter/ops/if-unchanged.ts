@@ -85,6 +85,7 @@ export const ifUnchanged: Kind<IfUnchanged> = {
   whenBlocked: () => null,
   inScript: () => null,
   freesSpace: false,
+  activity: null,
   assigns: null,
   optimistic: {
     isOutdated: (value, { expected }) => !isUnchanged(value, expected),

@@ -1,4 +1,3 @@
-import { hasLines } from '../accounts/account.ts';
 import type { Hold, Resize } from '../entries/entry.ts';
 import { adjusted, type Holds } from '../holds/hold-groups.ts';
 import { groupOf, noHold, rejectedHold, reported, reservationOf, settled } from '../holds/holds.ts';
@@ -18,7 +17,6 @@ import {
 } from '../limits/bounds.ts';
 import { charged, type Meter, overflowAfterResize } from '../limits/meters.ts';
 import { underLaterPlan } from '../limits/policy.ts';
-import { holdsTooManyPeriods } from '../limits/usage.ts';
 import { isTransient, type OperationResult, rejected, succeeded } from '../result.ts';
 import { type Value, valueWith } from '../value.ts';
 
@@ -111,7 +109,7 @@ function shrink(value: Value, hold: Hold, amount: bigint): Resized {
     const meter = meters.find((one) => one.tag === tag);
     return { tag, overflow: meter ? overflowAfterResize(meter, overflow, hold.amount, amount) : overflow };
   });
-  const after = valueWith(value.total, value.exists, value.ttl, meters, holds, value.credits);
+  const after = valueWith(value.total, value.exists, value.ttl, meters, holds, value.account);
   return [succeeded(value, after), { ...hold, amount, ...(prepaid && { prepaid }) }];
 }
 
@@ -132,11 +130,10 @@ function grow(value: Value, hold: Hold, operation: ResizeHold, { now, tag }: Ent
     const limits = bounds.limits.map((one) =>
       one.type === 'bucket' ? { ...one, max: one.max + paid } : one,
     );
-    const retryAt = fitsNoWindow(amount, { ...bounds, limits }, value) ? null : admitted.retryAt;
+    const retryAt = fitsNoWindow(amount, { ...bounds, limits }, value, now) ? null : admitted.retryAt;
     // The rejection may have started the window that `retryAt` refers to.
     return [rejected(admitted.type, { ...admitted.value, holds: value.holds }, retryAt), hold];
   }
-  if (holdsTooManyPeriods(value, amount, admitted)) return [rejected('too many holds', value), hold];
   const own = heldMeters(admitted, bounds, amount, tag);
   const buckets = own.filter(({ type }) => type === 'bucket' && amount > 0n);
   const meters = own.map((meter) => (buckets.includes(meter) ? charged(meter, amount - paid) : meter));
@@ -151,7 +148,7 @@ function grow(value: Value, hold: Hold, operation: ResizeHold, { now, tag }: Ent
     generation: others.generation,
     meters: meters.map((meter) => meter.tag),
     ...(prepaid.length > 0 && { prepaid }),
-    ...((bounds.terms?.billing || meters.some(hasLines)) && { admittedAt: now }),
+    ...(bounds.terms?.billing && { admittedAt: now }),
   };
   const holds = adjusted(
     admitted.holds as Holds,
@@ -168,9 +165,9 @@ function grow(value: Value, hold: Hold, operation: ResizeHold, { now, tag }: Ent
     ttlAfter(value, bounds, now),
     [...unused, ...meters],
     holds,
-    value.credits,
+    value.account,
   );
-  return [succeededWithin(value, after, bounds, admitted.isOverLimit), grown];
+  return [succeededWithin(value, after, bounds, now, admitted.isOverLimit), grown];
 }
 
 /** The hold's bounds or, under a policy, those of the current plan. The hold's `max` may be its caller's, so it still applies. */

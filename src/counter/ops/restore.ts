@@ -13,9 +13,9 @@ export interface Restore {
   readonly assignment?: Assignment;
 }
 
-export function hasData({ exists, holds, meters, credits }: Value): boolean {
+export function hasData({ exists, holds, meters, account }: Value): boolean {
   return (
-    exists || holds !== null || credits !== undefined || meters.some(({ history }) => history !== undefined)
+    exists || holds !== null || account !== undefined || meters.some(({ history }) => history !== undefined)
   );
 }
 
@@ -33,6 +33,7 @@ export const restore: Kind<Restore> = {
   whenBlocked: () => null,
   inScript: () => null,
   freesSpace: false,
+  activity: null,
   assigns: {
     after: ({ assignment = NO_ASSIGNMENT, overwrite }, current) =>
       overwrite || current === NO_ASSIGNMENT ? assignment : current,

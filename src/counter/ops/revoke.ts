@@ -1,19 +1,35 @@
-import { LASTING_GRANT_RETENTION_MS } from '../../limits.ts';
-import { NO_EXPIRY, revoked } from '../accounts/credits.ts';
-import type { Grant } from '../entries/entry.ts';
-import type { EntryKind } from '../kind.ts';
-import { rejected, succeeded, withGrant } from '../result.ts';
-import { valueWith } from '../value.ts';
+import { ACTIVITY_RETENTION_MS, MAX_KEY_BYTES, UNLIMITED } from '../../limits.ts';
+import { NO_EXPIRY, takenFrom, withRevocation } from '../accounts/credits.ts';
+import { between, decodeSize, encodeSize } from '../accounts/ledger.ts';
+import { type Authored, changeOf } from '../entries/change.ts';
+import type { GrantEntry } from '../entries/entry.ts';
+import type { EntryInput, EntryKind, EntryOutcome } from '../kind.ts';
+import { rejected, succeeded, withReport } from '../result.ts';
+import { type Value, valueWith } from '../value.ts';
 
 /**
- * Takes back what is left of a grant, once (docs/internals/protocol.md, "Credits"). If there is no grant yet, it rejects the one
- * that may still arrive.
+ * Raises the revoked part of a grant to `total`, so repeats and reordering are harmless (docs/internals/protocol.md, "Credits"). If
+ * there is no grant yet, it applies to the one that may still arrive.
  */
-export const REVOKE = { type: 'revoke' } as const;
+export interface Revoke extends Authored {
+  readonly type: 'revoke';
+  /** The ID whose hash is in the key. */
+  readonly id: string;
+  /** UNLIMITED revokes everything. */
+  readonly total: bigint;
+}
 
-const NEVER_GRANTED: Grant = { type: 'grant', amount: 0n, expires: NO_EXPIRY, group: 0, revoked: 0n };
+const NOT_GRANTED = {
+  type: 'grant',
+  time: 0,
+  tag: 0,
+  amount: 0n,
+  expires: NO_EXPIRY,
+  revoked: 0n,
+  taken: null,
+} as const;
 
-export const revoke: EntryKind<typeof REVOKE> = {
+export const revoke: EntryKind<Revoke> = {
   code: 20,
   right: 'assign',
   isWrite: () => true,
@@ -27,19 +43,40 @@ export const revoke: EntryKind<typeof REVOKE> = {
   endsHold: false,
   isUrgent: false,
   holdMetric: null,
-  apply(value, _, { now, content }) {
-    if (content === null) {
-      const result = withGrant(succeeded(value, value), NEVER_GRANTED);
-      return { result, write: NEVER_GRANTED, keepUntil: now + LASTING_GRANT_RETENTION_MS };
-    }
-    if (content.type !== 'grant') return { result: rejected('grant mismatch', value) };
-    if (content.revoked !== null)
-      return { result: withGrant(succeeded(value, value), content), isReplay: true };
-    const { credits, taken } = revoked(value.credits, content.group, content.amount);
-    const after = valueWith(value.total, value.exists, value.ttl, value.meters, value.holds, credits);
-    const write = { ...content, revoked: taken };
-    return { result: withGrant(succeeded(value, after), write), write };
+  apply,
+  encode(to, { id, total }) {
+    to.text(id);
+    encodeSize(to, total);
   },
-  encode() {},
-  decode: () => REVOKE,
+  decode: (from) => ({ type: 'revoke', id: from.text('grant ID', MAX_KEY_BYTES), total: decodeSize(from) }),
 };
+
+function apply(value: Value, { id, total }: Revoke, { now, content }: EntryInput): EntryOutcome {
+  const before = content ?? { ...NOT_GRANTED, id };
+  if (before.type !== 'grant') return { result: rejected('grant mismatch', value) };
+  const isGranted = before.amount > 0n;
+  const revoked = between(before.revoked, total, isGranted ? before.amount : UNLIMITED);
+  const { account, taken } = withRevocation(value.account, before, revoked, now);
+  const own = account?.grants.find((one) => one.tag === before.tag && one.taken !== null);
+  const write: GrantEntry = {
+    ...before,
+    revoked,
+    taken: own ? takenFrom(own) : (before.taken ?? 0n) + taken,
+  };
+  if (revoked === before.revoked && account === value.account)
+    return {
+      result: withReport(succeeded(value, value), before.taken === null ? before : write),
+      isReplay: true,
+    };
+  const after = valueWith(value.total, value.exists, value.ttl, value.meters, value.holds, account);
+  return {
+    result: withReport(succeeded(value, after), write),
+    write,
+    keepUntil: isGranted ? 0 : now + ACTIVITY_RETENTION_MS,
+    change: changeOf('revocation', {
+      id,
+      total: total === UNLIMITED ? null : `${total}`,
+      revoked: `${taken}`,
+    }),
+  };
+}

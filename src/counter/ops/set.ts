@@ -1,6 +1,7 @@
-import { afterReset } from '../accounts/account.ts';
+import { afterReset, resetOf } from '../accounts/account.ts';
+import type { Authored } from '../entries/change.ts';
 import { type Kind, scriptEffect } from '../kind.ts';
-import { unlessFixedTtl, type WithPlan } from '../limits/policy.ts';
+import { unlessFixedTtl } from '../limits/policy.ts';
 import { rejected, succeeded } from '../result.ts';
 import {
   type Condition,
@@ -16,7 +17,7 @@ import {
 } from '../value.ts';
 
 /** Replaces the total and clears all meters, but keeps holds, history and credits. Creates the counter if it doesn't exist. */
-export interface SetValue extends WithPlan {
+export interface SetValue extends Authored {
   readonly type: 'set';
   readonly total: bigint;
   readonly expiry: Expiry | null;
@@ -28,7 +29,7 @@ export const set: Kind<SetValue> = {
   right: 'add',
   isWrite: () => true,
   bounds: () => null,
-  takesPlan: true,
+  takesPlan: false,
   withPolicyExpiry: (operation, expiry) => ({ ...operation, expiry }),
   underPolicy: ({ expiry }) => unlessFixedTtl(expiry, 'needs assign'),
   identity: (operation) => ({ ...operation, expiry: { type: 'never' } }),
@@ -36,12 +37,13 @@ export const set: Kind<SetValue> = {
   inScript: ({ expiry }) => scriptEffect('replaced', expiry),
   freesSpace: false,
   assigns: null,
+  activity: { changeOf: ({ total }, before) => resetOf(before, total) },
   optimistic: null,
   apply(value, { total, expiry, only }, now) {
     const ttl = ttlFrom(value.ttl, expiry, now);
     if (!meets(value, only, ttl)) return rejected('not met', value);
     const { meters, holds } = afterReset(value);
-    return succeeded(value, valueWith(total, true, ttl, meters, holds, value.credits));
+    return succeeded(value, valueWith(total, true, ttl, meters, holds, value.account));
   },
   setsExpiry: ({ expiry }) => setsTtl(expiry),
   encode(to, { total, expiry, only }) {

@@ -11,18 +11,29 @@ import { compareVotes, type NodeId, type VoteId } from '../../paxos/ballot.ts';
 import type { Acknowledged } from '../../paxos/environment.ts';
 import { compareNumbers, type SequenceNumber } from '../../paxos/message.ts';
 import { lacksLine } from '../accounts/account.ts';
-import { NO_EXPIRY } from '../accounts/credits.ts';
-import { applyKeyed, type KeyContext, type Keyed, masked, VerdictWriter } from '../entries/keys.ts';
+import { keptUntil, NO_EXPIRY } from '../accounts/credits.ts';
+import type { Authored } from '../entries/change.ts';
+import {
+  applyKeyed,
+  isFull,
+  type KeyContext,
+  type Keyed,
+  masked,
+  recorded,
+  VerdictWriter,
+} from '../entries/keys.ts';
 import { NO_ENTRIES, type RecentEntries } from '../entries/recent-entries.ts';
-import { droppedAt, forgottenAt } from '../limits/meters.ts';
+import { blockedUntil, droppedAt, forgottenAt } from '../limits/meters.ts';
 import { type Assignment, NO_ASSIGNMENT } from '../limits/policy.ts';
-import { withinMaxPeriods, withMergedPeriods } from '../limits/usage.ts';
+import { withinMaxPeriods } from '../limits/usage.ts';
 import { hashName } from '../name-order.ts';
 import {
   applyOperation,
   assignmentAfter,
   boundsIn,
+  changeBy,
   isEntryOperation,
+  isRefund,
   type KeyedOperation,
   kindOf,
   mayAssign,
@@ -69,7 +80,7 @@ export interface OperationBatch {
   readonly type: 'ops';
   readonly origin: NodeId;
   readonly number: BatchNumber;
-  readonly operations: readonly Operation[];
+  readonly operations: readonly (Operation & Authored)[];
   /** At most KEYS_PER_BATCH. A proposer applies as many as it can, and the origin submits the rest again. */
   readonly keyed: readonly KeyedOperation[];
   /** The origin's time when it received the first of `keyed`, or an earlier `Key.startedAt`, or 0 if there are none. */
@@ -78,6 +89,8 @@ export interface OperationBatch {
   readonly assumed?: Assignment;
   /** With `assumed`, if an operation has a guard: whether the counter must have history. */
   readonly assumesHistory?: boolean;
+  /** With `assumed`, if that has an `until`: the `since` and the `until` of the plan. At any other time, the batch is skipped. */
+  readonly valid?: readonly [since: number, until: number];
 }
 
 export type Command = SumBatch | OperationBatch;
@@ -133,11 +146,11 @@ export interface AppliedBatch {
   readonly number: BatchNumber;
   /** The value just before the batch, from which the origin recomputes the results of the operations without a key. */
   readonly before: Value;
-  /** The proposer's cluster time when it applied the batch. */
+  /** The proposer's cluster time when it applied the batch. For one that is skipped, it is its `planTime`. */
   readonly time: number;
   /** The encoded verdicts on the first operations with a key. The others had to wait, or their verdicts were dropped. */
   readonly verdicts: string;
-  /** Set if nothing was applied, because the batch assumed another assignment or history. */
+  /** Set if nothing was applied, because the batch assumed another assignment, history or time, or its activity has to wait. */
   readonly isSkipped?: true;
 }
 
@@ -157,14 +170,14 @@ export const NO_ORIGINS = new Origins();
 
 /** Builds every state, so that they all have the same hidden class in V8. */
 export function stateOf(
-  { total, exists, ttl, meters, holds, credits }: Value,
+  { total, exists, ttl, meters, holds, account }: Value,
   origins: Origins,
   entries: RecentEntries,
   batches: readonly AppliedBatch[],
   assignment = NO_ASSIGNMENT,
   era = 0,
 ): CounterState {
-  return { total, exists, ttl, meters, holds, credits, origins, entries, batches, assignment, era };
+  return { total, exists, ttl, meters, holds, account, origins, entries, batches, assignment, era };
 }
 
 /** The state of a counter that was never written, or that was purged. */
@@ -200,10 +213,10 @@ export function apply(state: CounterState, command: Command, context: KeyContext
 }
 
 function withoutExcessPeriods(state: CounterState, { counter, stored }: KeyContext): CounterState {
-  const merged = withMergedPeriods(state);
-  const value = withinMaxPeriods(merged);
+  const value = withinMaxPeriods(state);
   if (value === state) return state;
-  if (value !== merged) stored.droppedPeriods?.(counter, merged.meters.length - value.meters.length);
+  const dropped = state.meters.length - value.meters.length;
+  if (dropped > 0) stored.droppedPeriods?.(counter, dropped);
   return stateOf(value, state.origins, state.entries, state.batches, state.assignment, state.era);
 }
 
@@ -234,9 +247,9 @@ function applySum(
   context: KeyContext,
 ): CounterState {
   const time = context.now;
-  const { total: before, ttl, meters, holds, credits } = currentValue(state, context);
+  const { total: before, ttl, meters, holds, account } = currentValue(state, context);
   const total = before + amount;
-  const value = { total, exists: true, ttl: ttlFrom(ttl, null, time), meters, holds, credits };
+  const value = { total, exists: true, ttl: ttlFrom(ttl, null, time), meters, holds, account };
   return stateOf(
     value,
     state.origins.with(origin, { number, total }),
@@ -247,20 +260,47 @@ function applySum(
   );
 }
 
+/** The time that decides which plan applies. A write goes to the period after one that has ended, even if the proposer's clock is behind. */
+function planTime({ meters }: Value, now: number): number {
+  let time = now;
+  for (const one of meters) if (one.ends > time && blockedUntil(one, now) > 0) time = one.ends;
+  return time;
+}
+
+function isOutdated(batch: OperationBatch, state: CounterState, value: Value, now: number): boolean {
+  const { assumed = state.assignment, assumesHistory, valid } = batch;
+  if (
+    assumed !== state.assignment ||
+    (assumesHistory !== undefined && assumesHistory !== keepsHistory(state))
+  )
+    return true;
+  return valid !== undefined && !(valid[0] <= planTime(value, now) && planTime(value, now) < valid[1]);
+}
+
+function skipped(state: CounterState, { origin, number }: OperationBatch, time: number): CounterState {
+  const record = { origin, number, before: NOTHING, time, verdicts: '', isSkipped: true } as const;
+  return stateOf(state, state.origins, state.entries, withBatch(state, record), state.assignment, state.era);
+}
+
 function applyOperations(state: CounterState, batch: OperationBatch, context: KeyContext): CounterState {
   const { origin, number, operations } = batch;
   const time = context.now;
   let { entries, assignment } = state;
-  const hasOtherHistory = batch.assumesHistory !== undefined && batch.assumesHistory !== keepsHistory(state);
-  if ((batch.assumed !== undefined && batch.assumed !== assignment) || hasOtherHistory) {
-    const skipped = { origin, number, before: NOTHING, time, verdicts: '', isSkipped: true } as const;
-    return stateOf(state, state.origins, entries, withBatch(state, skipped), assignment, state.era);
-  }
   const initial = currentValue(state, context);
+  if (isOutdated(batch, state, initial, time)) return skipped(state, batch, planTime(initial, time));
   let value = initial;
   let reportsTotal = false;
   for (const operation of operations) {
     const result = applyOperation(value, operation, time);
+    const change = changeBy(operation, value, result, time);
+    if (operation.author !== undefined && change !== null) {
+      // Without a key, it can't wait on its own. It gets more space, so that a flood of keys can't hold off a block.
+      const logged = isFull(state.entries, context.stored, 2)
+        ? null
+        : recorded(entries, operation.author, change, context);
+      if (logged === null) return skipped(state, batch, planTime(initial, time));
+      entries = logged;
+    }
     value = result.value;
     assignment = assignmentAfter(assignment, operation, result);
     reportsTotal ||= result.type !== 'too large';
@@ -269,7 +309,9 @@ function applyOperations(state: CounterState, batch: OperationBatch, context: Ke
   if (batch.keyed.length > 0)
     ({ value, entries, assignment, verdicts } = applyKeys({ value, entries, assignment }, batch, context));
   reportSharedLine(value, batch, context);
-  const replayed = operations.length === 0 ? NOTHING : summaryOf(initial, time);
+  const summary = operations.length === 0 ? NOTHING : summaryOf(initial, time);
+  const replayed =
+    initial.account && operations.some(isRefund) ? { ...summary, account: initial.account } : summary;
   const before = reportsTotal || !isTooLarge(replayed.total) ? replayed : masked(replayed);
   const applied = { origin, number, before, time, verdicts };
   return stateOf(value, state.origins, entries, withBatch(state, applied), assignment, eraOf(value, context));
@@ -418,10 +460,10 @@ export function conflicts(state: CounterState, command: Command, time: number): 
 }
 
 /** A copy of the state's value, which can be kept without keeping the whole state in memory. */
-export function valueIn({ total, exists, ttl, meters, holds, credits }: CounterState): Value {
-  return credits === undefined
+export function valueIn({ total, exists, ttl, meters, holds, account }: CounterState): Value {
+  return account === undefined
     ? { total, exists, ttl, meters, holds }
-    : { total, exists, ttl, meters, holds, credits };
+    : { total, exists, ttl, meters, holds, account };
 }
 
 /** Empties a state that has ended by the closed time, for a local read. Its record may already be purged on other nodes. */
@@ -452,8 +494,8 @@ export function deadAt(state: CounterState): number | null {
   if (state.assignment !== NO_ASSIGNMENT) return null;
   if (exists && ttl === null) return null;
   if (!hasTimes(state)) return 0;
-  const creditsEnd = state.credits?.at(-1)?.expires ?? 0;
-  if (creditsEnd === NO_EXPIRY) return null;
+  const creditsEnd = state.account === undefined ? 0 : keptUntil(state.account);
+  if (creditsEnd >= NO_EXPIRY) return null;
   // Meters end with the TTL, but holds, history and credits outlive it.
   let ends = ttl === null ? idleAt(state) : Math.max(ttl.ends, holds?.groups.at(-1)?.ends ?? 0);
   for (const meter of state.meters) ends = Math.max(ends, droppedAt(meter));

@@ -24,7 +24,7 @@ export const BATCH_DOCS = {
   description:
     'Serves independent requests for single counters as if each had been sent alone with the same token, in no particular ' +
     'order. Each has its own idempotency key, permission check and response. Watches, lists, details, usage and the ' +
-    '`PUT` or `PATCH` of a plan cannot be in a batch.',
+    '`PUT` of a plan or an override cannot be in a batch.',
   requestBody: {
     description: `1 to ${MAX_BATCHED_REQUESTS} requests in up to ${MAX_BATCHED_REQUESTS_BODY} bytes.`,
     content: {

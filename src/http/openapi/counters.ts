@@ -73,7 +73,11 @@ const LOCAL: readonly Header[] = [
   ...STATE,
 ];
 export const LIMITS: readonly Header[] = ['RateLimit-Policy?', 'RateLimit?'];
-export const NOTICES: readonly Header[] = ['Counter-Over-Limit?', 'Counter-Threshold?'];
+export const NOTICES: readonly Header[] = [
+  'Counter-Over-Limit?',
+  'Counter-Threshold?',
+  'Counter-Low-Balance?',
+];
 
 const KEY_FIELDS = { time: '2026-01-31T12:00:00.000Z' };
 

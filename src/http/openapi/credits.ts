@@ -1,7 +1,8 @@
-/** The OpenAPI descriptions of the routes for credits. */
-import { MAX_CREDIT_EXPIRIES, MAX_KEY_BYTES } from '../../limits.ts';
+/** The OpenAPI descriptions of the routes for credits and activity. */
+import { CHANGE_TYPES } from '../../counter/entries/change.ts';
+import { MAX_GRANTS, MAX_KEY_BYTES } from '../../limits.ts';
 import { noMajority, WRITE_ERRORS } from './counters.ts';
-import { errorResponse, NAME, object, REPLAYED, schema, success, TEXT } from './parts.ts';
+import { errorResponse, NAME, NEXT, object, REPLAYED, schema, success, TEXT } from './parts.ts';
 
 const ID = {
   name: 'id',
@@ -36,11 +37,11 @@ const GRANT = {
     {
       name: NAME,
       id: TEXT,
-      amount: { ...schema('Integer'), description: 'What was granted. 0 if the revocation came first.' },
+      amount: { ...schema('Integer'), description: 'What was granted. 0 if it has not arrived yet.' },
       expires: EXPIRES,
       revoked: {
         oneOf: [schema('Integer'), { type: 'null' }],
-        description: 'What the revocation took back. Null if there was none.',
+        description: 'What revocations have taken back. Null if there was none.',
       },
       left: LEFT,
     },
@@ -67,11 +68,10 @@ const grant = {
       REJECTION,
     ),
     409: errorResponse(
-      'grant-revoked',
-      'The ID was revoked first (`grant-revoked`), the expiry has passed (`grant-expired`), the credits have ' +
-        `${MAX_CREDIT_EXPIRIES} other expiries (\`too-many-expiries\`), the policy keeps no history (\`no-history\`), or ` +
-        '`period-end` has no plan to refer to (`no-plan`).',
-      'the grant "pi_123" was revoked before it arrived; this request changed nothing',
+      'too-many-grants',
+      `The expiry has passed (\`grant-expired\`), ${MAX_GRANTS} other grants have something left (\`too-many-grants\`), the ` +
+        'policy keeps no history (`no-history`), or `period-end` has no plan to refer to (`no-plan`).',
+      `this counter already has ${MAX_GRANTS} grants with something left; this request changed nothing`,
       REJECTION,
     ),
     422: errorResponse(
@@ -86,8 +86,8 @@ const grant = {
 const revoke = {
   operationId: 'revokeCredits',
   description:
-    "Takes at most the grant's amount from the credits that are left with its expiry, once. An unknown ID can no longer " +
-    'be granted. Requires the `assign` permission.',
+    'Raises the revoked part of one grant to `amount`, so repeats and reordering are harmless. What is used or has expired stays so. ' +
+    'If the grant arrives later, it is reduced then. Requires the `assign` permission.',
   parameters: [ID],
   responses: {
     ...ERRORS,
@@ -98,21 +98,94 @@ const revoke = {
   },
 };
 
+const PAGE = ['Counter-Consistency', 'Counter-Node', 'Link?'] as const;
+const amount = (description: string) => ({ ...schema('Integer'), description });
+const OPTIONAL_TEXT = { type: ['string', 'null'] };
+const MARCH = '2027-03-15T18:30:00.000Z';
+
+const LISTED_GRANT = object({
+  id: { ...OPTIONAL_TEXT, description: 'Null for the credits with one expiry in a backup of version 1.' },
+  time: { ...OPTIONAL_TEXT, format: 'date-time', description: 'When it was granted. Null along with `id`.' },
+  amount: amount('The sum of the next four.'),
+  used: amount('What it has paid for, less refunds.'),
+  expired: amount('What was left at its expiry.'),
+  revoked: amount('What revocations have taken back.'),
+  left: amount('What it can still pay for.'),
+  expires: EXPIRES,
+});
+
 const read = {
   operationId: 'readCredits',
-  description: 'A linearizable read.',
+  description:
+    'A linearizable read. A grant is listed until 35 days after it expires. Each page has its newest first, but the pages have no order.',
   responses: {
-    200: success('The unexpired credits by expiry, in the order in which they are used.', {
-      headers: ['Counter-Node'],
-      json: { name: 'api:acme', left: '4200', credits: [{ left: '4200', expires: JUNE }] },
-      schema: object({
-        name: NAME,
-        left: LEFT,
-        credits: { type: 'array', items: object({ left: schema('Integer'), expires: EXPIRES }) },
-      }),
+    200: success('The credits that are left, and a page of grants.', {
+      headers: PAGE,
+      json: {
+        name: 'api:acme',
+        left: '400',
+        grants: [
+          {
+            id: 'pi_123',
+            time: MARCH,
+            amount: '1000',
+            used: '300',
+            expired: '0',
+            revoked: '300',
+            left: '400',
+            expires: JUNE,
+          },
+        ],
+        next: null,
+      },
+      schema: object({ name: NAME, left: LEFT, grants: { type: 'array', items: LISTED_GRANT }, next: NEXT }),
     }),
     503: noMajority(['Counter-Node?', 'Retry-After']),
   },
 };
 
-export const creditDocs = { grant, revoke, read };
+const CHANGE = object(
+  {
+    time: { ...TEXT, format: 'date-time' },
+    token: {
+      ...OPTIONAL_TEXT,
+      description: 'The name of the token that made the change. Null without tokens.',
+    },
+    note: OPTIONAL_TEXT,
+    type: { enum: [...CHANGE_TYPES] },
+  },
+  {
+    subscription: schema('Subscription'),
+    id: { ...TEXT, description: 'That of the override or the grant.' },
+    override: { oneOf: [schema('Override'), { type: 'null' }], description: 'Null if it was ended.' },
+    previous: amount("The counter's value before a reset."),
+    value: amount('Its value afterward.'),
+    amount: amount('What was granted.'),
+    expires: EXPIRES,
+    total: { ...OPTIONAL_TEXT, description: 'The `amount` of a revocation. Null for all of the grant.' },
+    revoked: amount('What this revocation took back, or for a grant, one that came first.'),
+  },
+);
+
+const activity = {
+  operationId: 'listActivity',
+  description:
+    'A linearizable read of the changes of the last 400 days, or since an erase. Usage and refunds are not among them. Requires the ' +
+    '`assign` permission, because notes are internal.',
+  responses: {
+    200: success('A page of changes, newest first.', {
+      headers: PAGE,
+      json: {
+        name: 'api:acme',
+        activity: [
+          { time: MARCH, token: 'billing', note: null, type: 'subscription', subscription: { plan: 'pro' } },
+        ],
+        next: null,
+      },
+      schema: object({ name: NAME, activity: { type: 'array', items: CHANGE }, next: NEXT }),
+    }),
+    503: noMajority(['Counter-Node?', 'Retry-After']),
+  },
+};
+
+export const creditDocs = { grant, revoke, read, activity };

@@ -40,8 +40,7 @@ and a 408 for late headers are also always plain text.`,
       browser: {
         type: 'http',
         scheme: 'basic',
-        description:
-          "For reads and the dashboard. The password is the token, and the user name is the token's name or empty.",
+        description: 'For reads and the dashboard. The password is the token, and the user name is ignored.',
       },
     },
   },

@@ -10,8 +10,7 @@ import {
   MAX_URL_BYTES,
   REQUEST_TIMEOUT_MS,
 } from '../../limits.ts';
-import { type NamedField, OVERRIDES, PLAN_FIELDS } from '../../policy/fields.ts';
-import { SIZES } from '../../policy/parsed-assignment.ts';
+import { CYCLE, type NamedField, PHASE_FIELDS, PLAN_FIELDS, SIZES } from '../../policy/fields.ts';
 import type { Parameter } from '../query.ts';
 import { problem } from '../response.ts';
 
@@ -86,6 +85,11 @@ const HEADERS = {
     'The `warn` percentages that this write has reached, each with the name of its limit.',
     TEXT,
     '"month";percent=80',
+  ),
+  'Counter-Low-Balance': header(
+    "This write has taken the allowance plus the credits below the plan's `lowBalance`.",
+    { const: 'true' },
+    'true',
   ),
   'Counter-Held': header(
     "The sum of the counter's live holds. Except on the routes of a hold, it is absent if there are none.",
@@ -398,6 +402,7 @@ const ADMISSION = {
   ...HEADROOM,
   ...PLAN,
   overLimit: { type: 'boolean', description: 'True as in `Counter-Over-Limit`. Otherwise absent.' },
+  lowBalance: { type: 'boolean', description: 'True as in `Counter-Low-Balance`. Otherwise absent.' },
   thresholds: {
     type: 'array',
     items: object({ policy: TEXT, percent: { type: 'integer' } }),
@@ -411,16 +416,21 @@ function planField({ type, maxItems }: NamedField, bigint: Json, own?: Json): Js
   return maxItems === undefined ? one : { type: 'array', items: one };
 }
 
-const IN_EFFECT = Object.fromEntries(PLAN_FIELDS.map((field) => [field.name, planField(field, INTEGER)]));
-const OVERRIDDEN = Object.fromEntries(
-  OVERRIDES.map((field) => {
-    const { schema, description } = field.override;
-    return [
-      field.name,
-      { ...fieldOf(planField(field, DIGITS, schema)), ...(description && { description }) },
-    ];
-  }),
+const IN_EFFECT = Object.fromEntries(
+  PLAN_FIELDS.map((field) => [field.name, planField(field, field.format ? TEXT : INTEGER)]),
 );
+
+function membersOf(fields: typeof PHASE_FIELDS): Record<string, Json> {
+  return Object.fromEntries(
+    fields.map((field) => {
+      const { schema, description } = field.subscription;
+      return [
+        field.name,
+        { ...fieldOf(planField(field, DIGITS, schema)), ...(description && { description }) },
+      ];
+    }),
+  );
+}
 
 export const BILL = {
   enum: [...CALENDAR_UNITS, null],
@@ -428,14 +438,19 @@ export const BILL = {
 };
 
 const PHASE = {
-  plan: { ...TEXT, description: "One of the policy's plans. Defaults to its `default`." },
-  ...OVERRIDDEN,
+  plan: { ...TEXT, description: "One of the policy's plans. Required, unless it has only one." },
+  ...membersOf(PHASE_FIELDS),
 };
-const UNTIL = {
-  ...TEXT,
-  description: `When \`then\` takes over: an RFC 3339 time, which may be in the past, or \`period-end\`, which is stored as a time. Without \`then\`, only \`${SIZES.slice(0, -1).join('`, `')}\` and \`${SIZES.at(-1)}\` end, and one of them is required.`,
+const UNTIL = 'an RFC 3339 time, or under a policy with history, `period-end`, which is stored as a time';
+const OVERRIDE = {
+  raise: {
+    ...closed(membersOf(SIZES)),
+    description: "The largest of the raises and the subscription's size applies.",
+  },
+  cap: { ...closed(membersOf(SIZES)), description: 'The smallest of the caps and the raised size applies.' },
+  blocked: { const: true, description: 'Rejects all new usage.' },
+  until: { ...TEXT, description: `When it ends: ${UNTIL}. A raise requires it.` },
 };
-const THEN = 'The plan and overrides that follow `until`.';
 const PLAN_REVISION = {
   type: 'integer',
   minimum: 1,
@@ -522,27 +537,35 @@ export const SCHEMAS = {
     },
     PLAN,
   ),
-  Assignment: {
+  Subscription: {
     ...closed({
       ...PHASE,
-      // A response always has a time. Generated clients get a date type, and can send `period-end` in a patch.
-      until: { ...UNTIL, format: 'date-time' },
-      then: { ...closed(PHASE), description: THEN },
+      ...removable(membersOf(CYCLE)),
+      until: { ...TEXT, description: `When \`then\` takes over: ${UNTIL}.` },
+      then: {
+        ...closed(PHASE),
+        description: "What follows `until`, in full. With `{}`, that is the policy's default.",
+      },
       revision: PLAN_REVISION,
     }),
-    description: "A customer's plan, and overrides in the syntax of an increment's parameters.",
-  },
-  AssignmentPatch: {
-    ...closed(
-      removable({
-        ...PHASE,
-        until: UNTIL,
-        then: { ...closed(removable(PHASE)), description: THEN },
-        revision: PLAN_REVISION,
-      }),
-    ),
     description:
-      'A JSON merge patch (RFC 7396) of an assignment. Null removes a field, and a list replaces the stored one.',
+      'A plan, and the fields that replace its own. `zone`, `anchor` and `revision` stay if they are omitted, and hold before and ' +
+      'after `until`. Null removes a `zone` or an `anchor`.',
+  },
+  Override: {
+    ...closed(OVERRIDE),
+    description: 'Sizes compare only within one period. No override adds a limit, or changes the allowance.',
+  },
+  Overrides: {
+    type: 'array',
+    items: object(
+      { id: TEXT },
+      {
+        ...OVERRIDE,
+        ignored: { type: 'array', items: TEXT, description: 'Its sizes that have no effect at present.' },
+      },
+    ),
+    description: 'Those that are live, in order of their IDs.',
   },
   Plan: object(
     {
@@ -550,7 +573,8 @@ export const SCHEMAS = {
       policy: TEXT,
       mode: { enum: [...POLICY_MODES] },
       ...PLAN,
-      assignment: { oneOf: [{ $ref: '#/components/schemas/Assignment' }, { type: 'null' }] },
+      assignment: { oneOf: [{ $ref: '#/components/schemas/Subscription' }, { type: 'null' }] },
+      overrides: { $ref: '#/components/schemas/Overrides' },
       bounds: {
         ...object({}, { ...IN_EFFECT, expire: TEXT }),
         description: "The bounds that are in effect, in the syntax of an increment's parameters.",
@@ -567,7 +591,7 @@ export const SCHEMAS = {
       holdStatus: HOLD_STATUS,
       revision: {
         ...REVISION,
-        description: `${REVISION.description} With \`plan-superseded\`, that of the assignment.`,
+        description: `${REVISION.description} With \`plan-superseded\`, that of the subscription.`,
       },
       amount: INTEGER,
       min: INTEGER,

@@ -1,6 +1,7 @@
 import { POLICY_MODES } from '../../counter/limits/policy.ts';
+import { MAX_OVERRIDES } from '../../limits.ts';
 import { counterDocs, idempotency, KEY_LOST, WRITE_ERRORS } from './counters.ts';
-import { BILL, errorResponse, type Header, NAME, NEXT, object, schema, success } from './parts.ts';
+import { BILL, errorResponse, type Header, NAME, NEXT, object, schema, success, TEXT } from './parts.ts';
 
 const PLAN = {
   schema: schema('Plan'),
@@ -10,6 +11,7 @@ const PLAN = {
     mode: 'enforce',
     plan: 'pro',
     assignment: { plan: 'pro' },
+    overrides: [],
     bounds: { limit: ['1000000/month'], expire: 'never' },
     bill: null,
   },
@@ -31,31 +33,23 @@ const WRITE = {
     404: noPolicy(['Counter-Outcome']),
     409: {
       ...KEY_LOST,
-      description: `The assignment has a higher revision (\`plan-superseded\`), and nothing was changed. Otherwise: ${KEY_LOST.description}`,
+      description: `The subscription has a higher revision (\`plan-superseded\`), or the counter has ${MAX_OVERRIDES} other overrides (\`too-many-overrides\`), and nothing was changed. Otherwise: ${KEY_LOST.description}`,
     },
   },
-};
-
-const PATCH = { schema: schema('AssignmentPatch'), example: { plan: 'pro' } };
-
-const update = {
-  ...WRITE,
-  operationId: 'updatePlan',
-  description:
-    "Atomically merges the fields into the counter's assignment. With `until`, the change is temporary, and the previous " +
-    'assignment is kept as `then`, but a new `zone` or `anchor` lasts. Without it, the change applies both before and after a ' +
-    'stored `until`. While a change of `plan` or `blocked` is pending, a patch with other fields and a different `until` gets ' +
-    '400, unless it or its `then` has that field. Requires the `assign` permission.',
-  requestBody: { content: { 'application/merge-patch+json': PATCH, 'application/json': PATCH } },
 };
 
 const set = {
   ...WRITE,
   operationId: 'setPlan',
   description:
-    "Replaces the counter's whole assignment, and keeps its usage and its revision. Requires the `assign` permission.",
+    "Replaces the whole subscription. The counter's usage, its credits and its overrides stay. Requires the `assign` permission.",
   requestBody: {
-    content: { 'application/json': { schema: schema('Assignment'), example: { plan: 'pro', anchor: 15 } } },
+    content: {
+      'application/json': {
+        schema: schema('Subscription'),
+        example: { plan: 'pro', anchor: '2027-03-15T18:30:00Z' },
+      },
+    },
   },
 };
 
@@ -63,18 +57,48 @@ const clear = {
   ...WRITE,
   operationId: 'clearPlan',
   description:
-    "Returns the counter to its policy's default plan, if there is one, and keeps its revision. Requires the `assign` permission.",
+    "Returns the counter to its policy's default plan, if there is one. Its `zone`, its `anchor`, its `revision` and its overrides " +
+    'stay. Requires the `assign` permission.',
+};
+
+const ID = {
+  name: 'id',
+  in: 'path',
+  required: true,
+  description:
+    "The override's ID, which the client chooses: up to 64 letters, digits, dots, hyphens and underscores.",
+  schema: { ...TEXT, minLength: 1, maxLength: 64 },
+  example: 'abuse',
+};
+
+const override = {
+  ...WRITE,
+  operationId: 'setOverride',
+  description:
+    'Adds an override, or replaces the one with this ID. No change of subscription affects it. Requires the `assign` permission.',
+  parameters: [ID, ...idempotency],
+  requestBody: {
+    content: { 'application/json': { schema: schema('Override'), example: { cap: { rate: '1/1s' } } } },
+  },
+};
+
+const endOverride = {
+  ...WRITE,
+  operationId: 'endOverride',
+  description: 'Succeeds even if there is no such override. Requires the `assign` permission.',
+  parameters: [ID, ...idempotency],
 };
 
 const read = {
   operationId: 'readPlan',
-  description: 'Returns the assignment and the bounds that are in effect. The read is linearizable.',
+  description:
+    'Returns the subscription as `assignment`, the live overrides, and the bounds that are in effect. The read is linearizable.',
   responses: {
     200: success("The counter's plan.", { ...PLAN, headers: ['Counter-Node'] }),
     404: noPolicy([]),
     503: errorResponse(
       'unavailable',
-      "Too few nodes replied in time, or this node's policies cannot resolve the assignment (`plan-unknown`).",
+      "Too few nodes replied in time, or this node's policies cannot resolve the subscription (`plan-unknown`).",
       'too few nodes responded in time; no response from 10.0.0.2, 10.0.0.3',
       { headers: ['Counter-Node?', 'Retry-After'] },
     ),
@@ -88,7 +112,8 @@ const CUSTOMER = object({
   policy: OPTIONAL_TEXT,
   mode: { enum: [...POLICY_MODES, null] },
   plan: OPTIONAL_TEXT,
-  assignment: { oneOf: [schema('Assignment'), { type: 'null' }] },
+  assignment: { oneOf: [schema('Subscription'), { type: 'null' }] },
+  overrides: schema('Overrides'),
   bill: BILL,
 });
 
@@ -108,4 +133,4 @@ const list = {
   },
 };
 
-export const planDocs = { update, set, read, clear, list };
+export const planDocs = { set, read, clear, override, endOverride, list };

@@ -14,7 +14,6 @@ const DECEMBER = periodJson({
   credited: 0n,
   over: 0n,
   used: 812n,
-  isRetained: true,
   held: 0n,
   isOpen: false,
   isFinal: true,
@@ -23,7 +22,7 @@ const ROW = { name: CUSTOMER.name, ...DECEMBER };
 
 const usage = {
   operationId: 'getUsage',
-  description: 'A linearizable read. Only a limit with `history` keeps its closed periods.',
+  description: 'A linearizable read. Only a policy with `history` keeps closed periods.',
   responses: {
     200: success('The current plan, and one row per calendar period and plan, in the order of their ends.', {
       json: { ...CUSTOMER, periods: [DECEMBER] },

@@ -3,7 +3,7 @@
 import type { Read, Result, Unavailable, Unknown } from '../../api/execute.ts';
 import { shadowName } from '../../api/names.ts';
 import { type PlannedBounds, type QuotaUsage, quotaOf, remainingIn } from '../../api/quotas.ts';
-import type { NodeService } from '../../api/service.ts';
+import { assignablePolicy } from '../../api/shadow.ts';
 import type { Address } from '../../cluster/configuration.ts';
 import { creditsLeft } from '../../counter/accounts/credits.ts';
 import { held } from '../../counter/holds/hold-groups.ts';
@@ -19,7 +19,7 @@ import { activityDocs } from '../openapi/activity.ts';
 import { pageLimit } from '../query.ts';
 import { jsonResponse } from '../response.ts';
 import type { App, Route } from '../route.ts';
-import { periodJson, withPlan } from '../usage-columns.ts';
+import { periodJson } from '../usage-columns.ts';
 import { planJson } from './plans.ts';
 import { failureResponse, heldOf, localReadResponse } from './values.ts';
 
@@ -84,11 +84,6 @@ function topReport(node: Address | null, { hottest, rejected }: Top, prefixes: r
 /** The response of `GET /top`. */
 export type TopReport = ReturnType<typeof topReport>;
 
-/** The policy that a counter's plan comes from, which may be in shadow mode. */
-export function anyPolicyOf({ policies }: NodeService, name: string): DefinedPolicy | null {
-  return policies?.match(name) ?? policies?.matchShadow(name) ?? null;
-}
-
 /** This node's copy of a counter. `charged` is the counter that has the meters of `policy`. */
 export interface Copy {
   readonly type: 'copy';
@@ -105,7 +100,7 @@ export async function readCopy(
     new Promise<Result<'local read'>>((done) => execute({ type: 'local read', counter }, done));
   const own = await read(name);
   if (own.type !== 'read') return own;
-  const policy = anyPolicyOf(service, name);
+  const policy = assignablePolicy(service, name);
   const charged = policy?.mode === 'shadow' ? await read(shadowName(name)) : own;
   return charged.type === 'read' ? { type: 'copy', own, charged, policy } : charged;
 }
@@ -116,7 +111,7 @@ export function detailsOf({ metrics }: App, name: string, { own: { state, time }
   const { assignment } = state;
   const plan = policy?.resolve(assignment, time);
   const planned = plan && { ...plan.bounds, plan };
-  const credits = creditsLeft(value.credits, time);
+  const credits = creditsLeft(value.account, time);
   const enforced = policy?.mode === 'shadow' ? undefined : planned;
   return {
     name,
@@ -132,9 +127,7 @@ export function detailsOf({ metrics }: App, name: string, { own: { state, time }
     plan: policy && planJson(name, policy, assignment, time),
     ...(planned?.mode === 'plan unknown' && { planUnknown: true }),
     ...(credits > 0n && { credits: `${credits}` }),
-    periods: usageOf(state, time).map((period) =>
-      periodJson(withPlan(period, enforced ? policy : null, assignment, time)),
-    ),
+    periods: usageOf(state, time).map((period) => periodJson(period)),
   };
 }
 

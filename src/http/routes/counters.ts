@@ -29,7 +29,7 @@ import {
   sumResponse,
   writeResponse,
 } from './operations.ts';
-import { ADD_PARAMETERS, bodyInteger, parseAmount } from './parameters.ts';
+import { ADD_PARAMETERS, bodyInteger, NOTE, noted, parseAmount } from './parameters.ts';
 import { quotaResponse } from './quotas.ts';
 import { type Amount, failureResponse, localReadResponse, readResponse } from './values.ts';
 import { EVENT_STREAM, watch } from './watch.ts';
@@ -53,7 +53,7 @@ const IF_EQUAL: Parameter<bigint> = {
 
 const ERASES = flag(
   'erase',
-  'Also removes the usage history, the credits, the holds and the assignment, for good. Requires the `assign` permission too.',
+  'Also removes the usage history, the credits, the holds, the subscription and the overrides, for good. Requires the `assign` permission too.',
 );
 
 const NODES = choice(
@@ -106,7 +106,7 @@ export const counterRoutes: readonly Route[] = [
     path: '/counter/{name}',
     summary: 'Set a counter',
     permission: 'add',
-    parameters: [TTL, IF_EQUAL],
+    parameters: [TTL, IF_EQUAL, NOTE],
     integer: { field: 'value' },
     lane: () => 'operation',
     docs: counterDocs.set,
@@ -117,9 +117,10 @@ export const counterRoutes: readonly Route[] = [
     path: '/counter/{name}',
     summary: 'Delete a counter',
     permission: 'add',
-    parameters: [ERASES],
+    parameters: [ERASES, NOTE],
     docs: counterDocs.reset,
-    serve: (call, done) => write(call, call.args.has(ERASES) ? ERASE : DELETE, deleteResponse, done),
+    serve: (call, done) =>
+      write(call, noted(call.args.has(ERASES) ? ERASE : DELETE, call.args), deleteResponse, done),
   },
   ...localReads('/counter/{name}', counterDocs.read('read')),
   ...localReads('/counter/{name}/value', counterDocs.read('readValue')),
@@ -173,7 +174,7 @@ function setOperationOf({ args, body, field }: Call): SetValue {
 }
 
 export function serveSet(call: Call, operation: SetValue, done: Respond): void {
-  write(call, operation, setResponse, done);
+  write(call, noted(operation, call.args), setResponse, done);
 }
 
 function write<O extends Operation>(

@@ -4,18 +4,18 @@ import { tokenOf } from '../../api/audit.ts';
 import type { AppliedReply, SuccessfulReply, Unavailable, Unknown } from '../../api/execute.ts';
 import { grantKey } from '../../api/keys.ts';
 import { outcomeOf, promisedOutcome } from '../../api/outcome.ts';
-import { accountRead } from '../../api/policies.ts';
 import { admissionFailure } from '../../api/quotas.ts';
 import { lacksKey } from '../../api/reasons.ts';
 import type { NodeService } from '../../api/service.ts';
 import { assignablePolicy } from '../../api/shadow.ts';
-import { creditsAt, creditsLeft, type GrantReport, NO_EXPIRY } from '../../counter/accounts/credits.ts';
-import type { GrantCredits } from '../../counter/ops/grant.ts';
-import { REVOKE } from '../../counter/ops/revoke.ts';
+import { creditsLeft, type GrantReport, NO_EXPIRY } from '../../counter/accounts/credits.ts';
+import { expiryJson, type GrantCredits } from '../../counter/ops/grant.ts';
+import type { Revoke } from '../../counter/ops/revoke.ts';
 import type { Rejected } from '../../counter/result.ts';
 import type { ErrorCode } from '../../error-codes.ts';
-import { MAX_CREDIT_EXPIRIES } from '../../limits.ts';
+import { MAX_GRANTS, UNLIMITED } from '../../limits.ts';
 import { quote } from '../../observe/quote.ts';
+import { INTEGER_SCHEMA, integer, YEAR_10000 } from '../../policy/syntax.ts';
 import type { Outcomes } from '../../statistics/metrics.ts';
 import { invalid } from '../errors.ts';
 import { creditDocs } from '../openapi/credits.ts';
@@ -23,16 +23,14 @@ import type { Parameter } from '../query.ts';
 import { type HttpResponse, jsonResponse, problem, type Respond, withOutcome } from '../response.ts';
 import type { Call, Route } from '../route.ts';
 import { decodeId } from '../target.ts';
+import { activityListRoute, grantListRoute } from './entry-lists.ts';
 import { keyProblem, replayed } from './keys.ts';
 import { onlyReply, operationRequest } from './operations.ts';
-import { bodyInteger, parseTime } from './parameters.ts';
+import { bodyInteger, NOTE, noted, parseTime } from './parameters.ts';
 import { byNode, failureResponse } from './values.ts';
 
 /** The multiple of --max-keys up to which grants and revocations are still stored, because money has changed hands for them. */
 const MAX_KEY_USAGE_FOR_CREDITS = 1.1;
-
-/** Later times have no form in RFC 3339. */
-const YEAR_10000 = Date.UTC(10_000, 0);
 
 const EXPIRES: Parameter<GrantCredits['expires']> = {
   name: 'expires',
@@ -48,6 +46,19 @@ const EXPIRES: Parameter<GrantCredits['expires']> = {
   schema: { type: 'string' },
 };
 
+const REVOKED: Parameter<bigint> = {
+  name: 'amount',
+  parse(text, name) {
+    const amount = integer(text, name);
+    if (amount >= 0n) return amount;
+    throw invalid(`amount must not be negative; got ${amount}`);
+  },
+  description:
+    "The total that is revoked of this grant, including earlier revocations, like a payment's refunded amount. By default, all of it.",
+  schema: INTEGER_SCHEMA,
+  example: '300',
+};
+
 const GRANT = {
   path: '/counter/{name}/credits/{id}',
   permission: 'assign',
@@ -60,38 +71,34 @@ export const creditRoutes: readonly Route[] = [
     ...GRANT,
     method: 'PUT',
     summary: 'Grant credits',
-    parameters: [EXPIRES],
+    parameters: [EXPIRES, NOTE],
     integer: { field: 'amount' },
     docs: creditDocs.grant,
-    serve: (call, done) => serveGrant(call, idOf(call), grantOf(call), done),
+    serve: (call, done) => serveGrant(call, grantOf(call), done),
   },
   {
     ...GRANT,
     method: 'DELETE',
-    summary: 'Revoke what is left of a grant',
+    summary: 'Revoke a grant, or a part of it',
+    parameters: [REVOKED, NOTE],
     docs: creditDocs.revoke,
-    serve: (call, done) => serveGrant(call, idOf(call), REVOKE, done),
+    serve: (call, done) =>
+      serveGrant(call, { type: 'revoke', id: idOf(call), total: call.args.get(REVOKED) ?? UNLIMITED }, done),
   },
-  {
-    method: 'GET',
-    path: '/counter/{name}/credits',
-    summary: "Read a counter's credits",
-    permission: 'read',
-    form: 'json',
-    docs: creditDocs.read,
-    serve: readCredits,
-  },
+  grantListRoute,
+  activityListRoute,
 ];
 
 function idOf({ raw }: Call): string {
   return decodeId(raw.segments[1] ?? '', 'grant');
 }
 
-function grantOf({ args, body, field }: Call): GrantCredits {
+function grantOf(call: Call): GrantCredits {
+  const { args, body, field } = call;
   const amount = bodyInteger(body, field);
   if (amount < 1n)
     throw invalid(`the amount must be at least 1; to take credits back, revoke their grant; got ${amount}`);
-  return { type: 'grant', amount, expires: args.get(EXPIRES) ?? NO_EXPIRY };
+  return { type: 'grant', id: idOf(call), amount, expires: args.get(EXPIRES) ?? NO_EXPIRY };
 }
 
 /** The response to a new grant whose credits nothing would ever spend, or null. */
@@ -112,19 +119,22 @@ function historyProblem(service: NodeService, name: string, id: string): HttpRes
   );
 }
 
-type GrantOperation = GrantCredits | typeof REVOKE;
+type GrantOperation = GrantCredits | Revoke;
 
 /**
  * A grant's ID makes its requests idempotent, so they ignore an Idempotency-Key. One that this node won't store still goes to
  * the counter, because it may be the retry of one that another node has stored.
  */
-function serveGrant(call: Call, id: string, operation: GrantOperation, done: Respond): void {
-  const { app, client, name } = call;
-  const { service } = app;
+function serveGrant(call: Call, operation: GrantOperation, done: Respond): void {
+  const { app, client, name, args } = call;
+  const [{ service }, { id }] = [app, operation];
   const obstacle = operation.type === 'grant' ? historyProblem(service, name, id) : null;
   const mayStore = obstacle === null && service.keyUsage < MAX_KEY_USAGE_FOR_CREDITS;
-  const key = mayStore ? grantKey(id) : { ...grantKey(id), mustExist: true as const };
-  client.limit(app)(operationRequest(name, operation, key), (result) => {
+  // The entry may be that of a revocation, which a grant must not replace here either.
+  const key = mayStore
+    ? grantKey(id)
+    : { ...grantKey(id), mustExist: true as const, mustBeRetry: obstacle !== null };
+  client.limit(app)(operationRequest(name, noted(operation, args), key), (result) => {
     const reply = result.type === 'applied' ? onlyReply(result.replies) : result;
     const isNew = lacksKey(result) || (reply.type === 'applied' && reply.result.grant === undefined);
     const isRuledOut = obstacle !== null && isNew;
@@ -132,7 +142,7 @@ function serveGrant(call: Call, id: string, operation: GrantOperation, done: Res
       isRuledOut ? 'refused' : (outcomeOf(result) as keyof Outcomes)
     ] += 1;
     if (isRuledOut) return done(withOutcome(obstacle, 'refused'));
-    audit(call, id, operation, reply);
+    audit(call, operation, reply);
     const response =
       reply.type === 'applied'
         ? grantResponse(name, id, service, reply)
@@ -143,20 +153,19 @@ function serveGrant(call: Call, id: string, operation: GrantOperation, done: Res
   });
 }
 
-/** Like `auditWrites`, which sees only the hash of the ID. */
+/** Like `auditWrites`, for the operations on entries. */
 function audit(
   { app: { log }, client, name }: Call,
-  id: string,
   operation: GrantOperation,
   reply: AppliedReply | Unavailable | Unknown,
 ): void {
   const applied = reply.type === 'applied' && reply.result.type === 'counted' ? reply : null;
   if (applied === null && reply.type !== 'unknown') return;
   const outcome = applied === null ? 'unknown' : applied.isReplay ? 'replayed' : 'applied';
-  const fields = { counter: name, token: tokenOf(client), outcome, grant: id };
+  const fields = { counter: name, token: tokenOf(client), outcome, grant: operation.id };
   const grant = applied?.result.grant;
   if (operation.type === 'revoke')
-    log('info', 'credits revoked', { ...fields, amount: grant?.revoked?.toString() });
+    log('info', 'credits revoked', { ...fields, amount: grant?.taken?.toString() });
   else {
     const { amount, expires } = grant ?? operation;
     const time = expires === 'period-end' ? expires : expiryJson(expires);
@@ -176,44 +185,26 @@ function grantResponse(
     const first = code === 'grant-mismatch' && result.grant && { amount: `${result.grant.amount}` };
     return problem(code, `${reason}; this request changed nothing`, byNode(self), { name, id, ...first });
   }
-  const { amount, expires, revoked } = result.grant as GrantReport;
+  const { amount, expires, taken } = result.grant as GrantReport;
   const json = {
     name,
     id,
     amount: `${amount}`,
     expires: expiryJson(expires),
-    revoked: revoked === null ? null : `${revoked}`,
-    left: `${creditsLeft(result.value.credits, time)}`,
+    revoked: taken === null ? null : `${taken}`,
+    left: `${creditsLeft(result.value.account, time)}`,
   };
   const response = jsonResponse(json, byNode(self));
   return isReplay ? replayed(response) : response;
 }
 
 function grantFailure(id: string, { type, grant }: Rejected, now: number): readonly [ErrorCode, string] {
-  if (type === 'grant revoked') return ['grant-revoked', `the grant ${id} was revoked before it arrived`];
   if (type === 'grant expired')
     return ['grant-expired', `expires must be after the cluster's time, ${new Date(now).toISOString()}`];
-  if (type === 'too many expiries')
-    return ['too-many-expiries', `this counter's credits already have ${MAX_CREDIT_EXPIRIES} other expiries`];
+  if (type === 'too many grants')
+    return ['too-many-grants', `this counter already has ${MAX_GRANTS} grants with something left`];
   return [
     'grant-mismatch',
     `the ID ${id} was already used for a grant of ${grant?.amount ?? 'another amount'}`,
   ];
-}
-
-function expiryJson(expires: number): string | null {
-  return expires === NO_EXPIRY ? null : new Date(expires).toISOString();
-}
-
-function readCredits({ app, client, name }: Call, done: Respond): void {
-  client.limit(app)(accountRead(name, app.service), (result) => {
-    const { self } = app.service;
-    if (result.type !== 'read') return done(failureResponse(self, result));
-    const { state, time } = result;
-    const credits = (creditsAt(state.credits, time) ?? []).map(({ left, expires }) => ({
-      left: `${left}`,
-      expires: expiryJson(expires),
-    }));
-    done(jsonResponse({ name, left: `${creditsLeft(state.credits, time)}`, credits }, byNode(self)));
-  });
 }

@@ -1,22 +1,21 @@
 /** The dashboard's view of customers, which are the counters under a policy (docs/dashboard.md). */
 import type { Read } from '../../api/execute.ts';
 import { isShadowName } from '../../api/names.ts';
-import { governed } from '../../api/policies.ts';
+import { assignablePolicy } from '../../api/shadow.ts';
 import { outermost } from '../../auth/access.ts';
-import { granted, NO_EXPIRY } from '../../counter/accounts/credits.ts';
-import { resolvedFor } from '../../counter/batching/operation-batcher.ts';
+import { creditsLeft, EMPTY_ACCOUNT, NO_EXPIRY } from '../../counter/accounts/credits.ts';
 import { compareNames } from '../../counter/name-order.ts';
-import { applyOperation, type Operation } from '../../counter/operation.ts';
-import type { Assign, Change, WithVerdict } from '../../counter/ops/assign.ts';
+import { applyOperation } from '../../counter/operation.ts';
+import type { Assign, Decide } from '../../counter/ops/assign.ts';
 import type { SetValue } from '../../counter/ops/set.ts';
 import { type CounterState, valueIn } from '../../counter/register/state.ts';
+import { valueAt } from '../../counter/value.ts';
 import { COUNTERS_PER_LIST, MAX_NAME_BYTES } from '../../limits.ts';
 import { quote } from '../../observe/quote.ts';
-import { assignmentJson } from '../../policy/assignment.ts';
+import { subscriptionIn } from '../../policy/assignment.ts';
 import { boundsJson } from '../../policy/bounds.ts';
-import { patching } from '../../policy/change.ts';
+import { overriding, subscribing } from '../../policy/change.ts';
 import type { DefinedPolicy } from '../../policy/policies.ts';
-import { InvalidBounds } from '../../policy/syntax.ts';
 import type { RememberedRejection } from '../../statistics/rejections.ts';
 import { authorize } from '../authorization.ts';
 import { HttpProblem, invalid } from '../errors.ts';
@@ -24,11 +23,11 @@ import { parseObject, writeFormat } from '../json.ts';
 import { flag } from '../query.ts';
 import type { HttpResponse } from '../response.ts';
 import type { App, Call, Route } from '../route.ts';
-import { anyPolicyOf, type Copy, type Details, detailsOf, readCopy } from './activity.ts';
+import { type Copy, type Details, detailsOf, readCopy } from './activity.ts';
 import { serveSet } from './counters.ts';
 import { DASHBOARD_TOP, onlyJson, queryPeers, textParameter } from './dashboard.ts';
 import { AFTER, nameParameter, scanning } from './lists.ts';
-import { bodyInteger } from './parameters.ts';
+import { bodyInteger, NOTE } from './parameters.ts';
 import { withBody } from './plans.ts';
 import type { RoundRobin } from './round-robin.ts';
 import { failureResponse, unavailableResponse } from './values.ts';
@@ -40,12 +39,14 @@ const MAX_POLICIES_FOR_SPELLINGS = 100;
 const SEEKS_PER_TURN = 8;
 
 const SEARCH = nameParameter('search', "The start of a name, with or without its policy's prefix.", 'acme');
-const PATCH = textParameter('patch', 'A merge patch of the assignment.');
+const SUBSCRIPTION = textParameter('subscription', 'The JSON of a new subscription.');
+const OVERRIDE = textParameter('override', 'The JSON of a new override.');
+const END = textParameter('end', 'The ID of an override to end.');
 const EXPECTED = textParameter(
   'expected',
-  'The JSON of the assignment that the patch was previewed against.',
+  'The JSON of the subscription that the change was previewed against.',
 );
-const CREDITS = textParameter('credits', 'An amount of credits to grant.');
+const CREDITS = textParameter('credits', 'An amount of credits to grant or, if it is negative, to revoke.');
 const RESET = flag('reset', 'Resets the quota.');
 
 /** Unlike a delete, it keeps the customer in the list. */
@@ -74,16 +75,20 @@ export const customerRoutes: readonly Route[] = [
     path: '/dashboard/customers/{name}/preview',
     summary: "Read a customer's details before and after a change, without making it",
     permission: 'assign',
-    parameters: [PATCH, CREDITS, RESET],
+    parameters: [SUBSCRIPTION, OVERRIDE, END, CREDITS, RESET],
     docs: 'unlisted',
     handle: preview,
   },
   {
-    ...withBody((policy, json, { args }) => ifUnchanged(patching(policy, json), args.get(EXPECTED))),
-    method: 'PATCH',
+    ...withBody('{"plan": "pro"}', (policy, json, { args }) =>
+      ifUnchanged(subscribing(policy, json), args.get(EXPECTED)),
+    ),
+    method: 'PUT',
     path: '/dashboard/customers/{name}/plan',
-    summary: "Change a customer's plan or overrides, unless someone else has in the meantime",
-    parameters: [EXPECTED],
+    summary: "Replace a customer's subscription, unless someone else has in the meantime",
+    permission: 'assign',
+    form: 'json',
+    parameters: [EXPECTED, NOTE],
     docs: 'unlisted',
   },
   // A set needs `add`, with which support could also charge the customer.
@@ -93,6 +98,7 @@ export const customerRoutes: readonly Route[] = [
     summary: "Reset a customer's quota",
     permission: 'assign',
     form: 'json',
+    parameters: [NOTE],
     docs: 'unlisted',
     serve(call, done) {
       requirePolicy(call, true);
@@ -120,17 +126,11 @@ export const customerRoutes: readonly Route[] = [
 
 /** The proposer checks the assignment that a change was decided against, so this condition is atomic. */
 function ifUnchanged(operation: Assign, expected: string | null): Assign {
-  const { patch, decide } = operation.change as Change;
-  const { until = '' }: { until?: string } = JSON.parse(patch ?? '{}');
-  const outdated = (why: string) => ({ type: 'invalid', reason: `${why}, so start again` }) as const;
-  const checked: Change['decide'] = (context) => {
-    if (JSON.stringify(assignmentJson(context.assignment)) !== expected)
-      return outdated('the plan was changed in the meantime');
-    // If the dialog was left open for that long, the change would succeed without any effect.
-    if (Date.parse(until) <= context.now) return outdated(`it was to last until ${until}, which has passed`);
-    return decide(context);
-  };
-  return { ...operation, change: { patch, decide: checked } };
+  const decide: Decide = (context) =>
+    JSON.stringify(subscriptionIn(context.assignment)) === expected
+      ? (operation.decide as Decide)(context)
+      : { type: 'invalid', reason: 'the plan was changed in the meantime, so start again' };
+  return { ...operation, decide };
 }
 
 function rejectionJson({ service }: App, name: string, { time, amount, plan, limits }: RememberedRejection) {
@@ -162,6 +162,8 @@ export interface CustomerReport {
   /** Those of its policy. */
   readonly plans: readonly string[];
   readonly mayAssign: boolean;
+  /** The counters with the same name after the prefix of another policy. */
+  readonly related: readonly string[];
   /** The nodes whose rejections are unknown. */
   readonly silentNodes: number;
 }
@@ -191,7 +193,7 @@ function rejectionsFor({ app, args }: Call, prefixes: readonly string[]): Latest
   const [isSearch, after] = [Boolean(args.get(SEARCH)), args.get(AFTER) ?? ''];
   const hasPrefix = prefixTest(prefixes);
   const matching = [...app.metrics.rejections].filter(
-    ([name]) => hasPrefix(name) && anyPolicyOf(app.service, name) !== null,
+    ([name]) => hasPrefix(name) && assignablePolicy(app.service, name) !== null,
   );
   const listed = matching.filter(
     ([name, { plan }]) => (isSearch || plan?.name !== null) && compareNames(name, after) > 0,
@@ -251,8 +253,10 @@ function namesFor({ app, client, args }: Call): string[] {
   const text = args.get(SEARCH) ?? '';
   const policies = app.service.policies?.all ?? [];
   const names =
-    anyPolicyOf(app.service, text) === null ? policies.map(({ prefix }) => prefix + text) : [text];
-  const usable = names.filter((name) => client.may('read', name) && anyPolicyOf(app.service, name) !== null);
+    assignablePolicy(app.service, text) === null ? policies.map(({ prefix }) => prefix + text) : [text];
+  const usable = names.filter(
+    (name) => client.may('read', name) && assignablePolicy(app.service, name) !== null,
+  );
   return [...new Set(usable)].slice(0, DASHBOARD_TOP);
 }
 
@@ -315,7 +319,7 @@ async function storedNames({ service }: App, turns: RoundRobin, prefixes: readon
       const page = service.list(last, DASHBOARD_PAGE + 1, prefix, true);
       if (page.type === 'unavailable') return page;
       names.push(
-        ...page.records.filter((name) => !isShadowName(name) && anyPolicyOf(service, name) !== null),
+        ...page.records.filter((name) => !isShadowName(name) && assignablePolicy(service, name) !== null),
       );
       scanned += page.records.length;
       if (names.length > DASHBOARD_PAGE || scanned >= COUNTERS_PER_LIST)
@@ -337,15 +341,17 @@ async function rowOf(app: App, name: string, rejection: LatestRejection | null):
 
 function customerOf(app: App, name: string, copy: Copy, rejection: LatestRejection | null = null): Customer {
   const details = detailsOf(app, name, copy);
-  const { exists, holds, plan, credits, periods } = details;
+  const { exists, holds, plan, periods } = details;
   const isKnown =
-    exists || holds.count + periods.length > 0 || Boolean(plan?.assignment || credits || rejection);
+    exists ||
+    holds.count + periods.length > 0 ||
+    Boolean(plan?.assignment || plan?.overrides.length || copy.own.state.account || rejection);
   return { ...details, isKnown, rejection, time: copy.own.time };
 }
 
 async function show(call: Call): Promise<HttpResponse> {
   const { app, client, name } = call;
-  const policy = anyPolicyOf(app.service, name);
+  const policy = assignablePolicy(app.service, name);
   const path = `/dashboard/rejections/${encodeURIComponent(name)}`;
   const found = policy && (await inCluster(call, path, rejectionOf(call)));
   const copy = await readCopy(app, name);
@@ -354,12 +360,22 @@ async function show(call: Call): Promise<HttpResponse> {
     customer: customerOf(app, name, copy, found?.latest.get(name)),
     plans: [...(policy?.plans.keys() ?? [])],
     mayAssign: client.may('assign', name),
+    related: policy === null ? [] : await relatedTo(call, policy),
     silentNodes: found?.silentNodes ?? 0,
   } satisfies CustomerReport);
 }
 
+async function relatedTo({ app, client, name }: Call, own: DefinedPolicy): Promise<string[]> {
+  const policies = app.service.policies?.all.slice(0, MAX_POLICIES_FOR_SPELLINGS) ?? [];
+  const names = [...new Set(policies.map(({ prefix }) => prefix + name.slice(own.prefix.length)))].filter(
+    (one) => one !== name && Buffer.byteLength(one) <= MAX_NAME_BYTES && client.may('read', one),
+  );
+  const rows = await Promise.all(names.map((one) => rowOf(app, one, null)));
+  return rows.flatMap((row) => row?.name ?? []);
+}
+
 function requirePolicy({ app, name }: Call, isEnforced: boolean): DefinedPolicy {
-  const policy = anyPolicyOf(app.service, name);
+  const policy = assignablePolicy(app.service, name);
   if (policy !== null && !(isEnforced && policy.mode === 'shadow')) return policy;
   throw new HttpProblem('no-policy', `no policy on this node limits ${quote(name)}`);
 }
@@ -379,32 +395,28 @@ async function preview(call: Call): Promise<HttpResponse> {
 
 /** Applies the change to this node's copy of the counter, with the code that would commit it. */
 function stateAfter(call: Call, { state, time }: Read): CounterState {
-  const { app, args, name: counter } = call;
-  const { service } = app;
-  const [patch, amount] = [args.get(PATCH), args.get(CREDITS)];
-  const policy = requirePolicy(call, patch === null);
+  const { args } = call;
+  const amount = args.get(CREDITS);
+  const policy = requirePolicy(call, amount !== null || args.has(RESET));
   if (amount !== null) {
-    const grant = { tag: 0, expires: NO_EXPIRY, left: bodyInteger(amount, 'credits') };
-    if (grant.left < 1n) throw invalid('the amount must be at least 1');
-    return { ...state, credits: granted(state.credits, grant, time) ?? state.credits ?? [] };
+    const left = creditsLeft(state.account, time) + bodyInteger(amount, 'credits');
+    const grants = [{ tag: 0, expires: NO_EXPIRY, amount: left, used: 0n, revoked: 0n, taken: null }];
+    return { ...state, account: { ...EMPTY_ACCOUNT, grants } };
   }
-  if (patch === null && !args.has(RESET)) throw invalid('one of patch, credits and reset is required');
-  const requested = patch === null ? SET_TO_ZERO : parsePatch(policy, patch);
-  const write = governed({ type: 'operations', counter, operations: [requested] }, service);
-  const planned = (write?.type === 'operations' ? write.operations[0] : requested) as Operation;
-  const operation = resolvedFor(state, planned, time);
-  const { verdict } = operation as WithVerdict;
-  if (verdict?.type === 'invalid') throw invalid(verdict.reason);
-  if (verdict !== undefined && verdict.type !== 'changed')
-    throw invalid("this needs a plan that is in this node's policy file");
-  const { value } = applyOperation(valueIn(state), operation, time);
-  return { ...state, ...value, assignment: verdict?.assignment ?? state.assignment };
+  if (args.has(RESET)) return { ...state, ...applyOperation(valueIn(state), SET_TO_ZERO, time).value };
+  const decide = changeIn(call, policy).decide as Decide;
+  const verdict = decide({ assignment: state.assignment, value: valueAt(state, time), now: time });
+  if (verdict.type === 'changed') return { ...state, assignment: verdict.assignment };
+  throw invalid(
+    verdict.type === 'invalid' ? verdict.reason : "this needs a plan that is in this node's policy file",
+  );
 }
 
-function parsePatch(policy: DefinedPolicy, text: string) {
-  try {
-    return patching(policy, parseObject('patch', text, writeFormat('{"plan": "pro"}')));
-  } catch (error) {
-    throw error instanceof InvalidBounds ? invalid(error.message) : error;
-  }
+function changeIn({ args }: Call, policy: DefinedPolicy): Assign {
+  const [subscription, override, ended] = [args.get(SUBSCRIPTION), args.get(OVERRIDE), args.get(END)];
+  const json = (text: string) => parseObject('the change', text, writeFormat('{"plan": "pro"}'));
+  if (subscription !== null) return subscribing(policy, json(subscription));
+  if (override !== null) return overriding(policy, 'dashboard-preview', json(override));
+  if (ended !== null) return overriding(policy, ended, null);
+  throw invalid('one of subscription, override, end, credits and reset is required');
 }

@@ -7,6 +7,7 @@ const FILES: ReadonlyMap<string, URL> = new Map([
   ['style.css', new URL('../../../dashboard/style.css', import.meta.url)],
   ['icon.svg', new URL('../../../dashboard/icon.svg', import.meta.url)],
   ['main.ts', new URL('../../../dashboard/main.ts', import.meta.url)],
+  ['account.ts', new URL('../../../dashboard/account.ts', import.meta.url)],
   ['actions.ts', new URL('../../../dashboard/actions.ts', import.meta.url)],
   ['action-dialog.ts', new URL('../../../dashboard/action-dialog.ts', import.meta.url)],
   ['charts.ts', new URL('../../../dashboard/charts.ts', import.meta.url)],

@@ -20,7 +20,7 @@ import { flag } from '../query.ts';
 import { type HttpResponse, problem, type Respond, withOutcome } from '../response.ts';
 import { type Call, isWrite, type Route } from '../route.ts';
 import { decodeId } from '../target.ts';
-import { holdListRoute } from './hold-lists.ts';
+import { holdListRoute } from './entry-lists.ts';
 import { keyProblem, replayed, retentionOf } from './keys.ts';
 import { onlyReply } from './operations.ts';
 import {

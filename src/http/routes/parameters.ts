@@ -4,12 +4,14 @@
  */
 
 import { Temporal } from 'temporal-polyfill';
+import type { Authored } from '../../counter/entries/change.ts';
 import { type Bounds, boundsAt } from '../../counter/limits/bounds.ts';
 import {
   DEFAULT_HOLD_TTL_MS,
   MAX_DIGITS,
   MAX_HOLD_TTL_MS,
   MAX_KEY_BYTES,
+  MAX_NOTE_BYTES,
   MIN_HOLD_TTL_MS,
 } from '../../limits.ts';
 import { quote } from '../../observe/quote.ts';
@@ -102,6 +104,23 @@ export const REVISION: Parameter<number> = {
   schema: { type: 'integer', minimum: 1, maximum: Number.MAX_SAFE_INTEGER },
   example: 1,
 };
+
+export const NOTE: Parameter<string> = {
+  name: 'note',
+  parse(text) {
+    const bytes = Buffer.byteLength(text);
+    if (bytes <= MAX_NOTE_BYTES && text.isWellFormed()) return text;
+    throw invalid(`note may have at most ${MAX_NOTE_BYTES} bytes of UTF-8; this one has ${bytes}`);
+  },
+  description: `Why the change was made, for the customer's activity. At most ${MAX_NOTE_BYTES} bytes.`,
+  schema: { type: 'string', maxLength: MAX_NOTE_BYTES },
+};
+
+/** `operation` with the request's NOTE. `withPolicies` adds the token. */
+export function noted<O extends object>(operation: O, args: Arguments): O & Authored {
+  const note = args.get(NOTE);
+  return note ? { ...operation, author: { token: null, note } } : operation;
+}
 
 export const ALL = flag('all', 'Makes the request all or nothing, with a JSON body.');
 

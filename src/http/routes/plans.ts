@@ -1,18 +1,25 @@
-/** The routes of a counter's assignment: its plan and overrides under a policy. See docs/policies.md. */
+/** The routes of a customer's subscription and overrides. See docs/policies.md. */
 
 import type { SuccessfulReply } from '../../api/execute.ts';
 import { promisedOutcome } from '../../api/outcome.ts';
 import { accountRead } from '../../api/policies.ts';
 import type { NodeService } from '../../api/service.ts';
 import { assignablePolicy } from '../../api/shadow.ts';
-import type { Assignment, Policy } from '../../counter/limits/policy.ts';
+import type { Assignment } from '../../counter/limits/policy.ts';
 import type { Assign } from '../../counter/ops/assign.ts';
 import { MAX_INCREMENT_BODY } from '../../limits.ts';
 import { quote } from '../../observe/quote.ts';
-import { assignmentJson } from '../../policy/assignment.ts';
+import {
+  decodeAssignment,
+  type Json,
+  NOT_ASSIGNED,
+  overridesAt,
+  planIn,
+  subscriptionIn,
+} from '../../policy/assignment.ts';
 import { boundsJson } from '../../policy/bounds.ts';
-import { clearing, patching, replacing } from '../../policy/change.ts';
-import { planIn, revisionIn } from '../../policy/parsed-assignment.ts';
+import { overriding, replacing, subscribing } from '../../policy/change.ts';
+import type { DefinedPolicy } from '../../policy/policies.ts';
 import { InvalidBounds } from '../../policy/syntax.ts';
 import { invalid } from '../errors.ts';
 import { expecting, parseObject, writeFormat } from '../json.ts';
@@ -20,75 +27,107 @@ import { planDocs } from '../openapi/plans.ts';
 import type { Parameter } from '../query.ts';
 import { type HttpResponse, jsonResponse, problem, type Respond, withOutcome } from '../response.ts';
 import type { Call, KoaRoute, Route } from '../route.ts';
+import { percentDecoded } from '../target.ts';
 import { textOf } from '../wire/body.ts';
 import { keyOf } from './keys.ts';
 import { operationRequest, writeResponse } from './operations.ts';
-import { REVISION } from './parameters.ts';
+import { NOTE, noted, REVISION } from './parameters.ts';
 import { byNode, failureResponse, planUnknownResponse } from './values.ts';
 
-const EXAMPLE = '{"plan": "pro", "anchor": 15}';
-const SHARED = { path: '/counter/{name}/plan', form: 'json' } as const;
+const PLAN = { path: '/counter/{name}/plan', permission: 'assign', form: 'json' } as const;
+const OVERRIDE = { ...PLAN, path: '/counter/{name}/overrides/{id}', parameters: [NOTE] } as const;
 
 const PLAN_REVISION: Parameter<number> = {
   ...REVISION,
-  description: 'Rejects the request if the assignment has a higher `revision`, and otherwise replaces that.',
+  description:
+    'Rejects the request if the subscription has a higher `revision`, and otherwise replaces that.',
 };
 
-/** A route whose body is JSON, whatever its Content-Type says. */
-export function withBody(change: (policy: Policy, json: unknown, call: Call) => Assign) {
+/** The handler of a route whose body is JSON like `example`, whatever its Content-Type says. */
+export function withBody(example: string, change: (policy: DefinedPolicy, json: Json, call: Call) => Assign) {
   const handle: KoaRoute['handle'] = (call, _, body) => {
-    const json = parseObject('the body', textOf(body, expecting(EXAMPLE)), writeFormat(EXAMPLE));
-    return new Promise((done) => assign(call, (policy) => change(policy, json, call), done));
+    const { note, ...json } = parseObject('the body', textOf(body, expecting(example)), writeFormat(example));
+    const args = note === undefined ? call.args : call.args.withFields({ note }, [NOTE], []);
+    return new Promise((done) => assign({ ...call, args }, (policy) => change(policy, json, call), done));
   };
-  return { ...SHARED, permission: 'assign', maxBody: () => MAX_INCREMENT_BODY, handle } as const;
+  return { maxBody: () => MAX_INCREMENT_BODY, handle };
 }
 
+const idOf = ({ raw: { segments } }: Call) => percentDecoded(segments[1] ?? '') ?? '';
+
 export const planRoutes: readonly Route[] = [
-  { ...withBody(patching), method: 'PATCH', summary: 'Change a plan or overrides', docs: planDocs.update },
-  { ...withBody(replacing), method: 'PUT', summary: 'Replace a plan and overrides', docs: planDocs.set },
   {
-    ...SHARED,
+    ...PLAN,
+    method: 'PUT',
+    summary: "Replace a customer's subscription",
+    parameters: [NOTE],
+    docs: planDocs.set,
+    ...withBody('{"plan": "pro"}', subscribing),
+  },
+  {
+    ...PLAN,
     method: 'GET',
-    summary: "Read a counter's plan",
+    summary: "Read a customer's subscription and overrides",
     permission: 'read',
     docs: planDocs.read,
     serve: readPlan,
   },
   {
-    ...SHARED,
+    ...PLAN,
     method: 'DELETE',
-    summary: "Clear a counter's assignment",
-    permission: 'assign',
-    parameters: [PLAN_REVISION],
+    summary: "Clear a customer's subscription",
+    parameters: [PLAN_REVISION, NOTE],
     docs: planDocs.clear,
-    serve: (call, done) =>
-      assign(call, (policy) => clearing(policy, call.args.get(PLAN_REVISION) ?? undefined), done),
+    serve(call, done) {
+      const revision = call.args.get(PLAN_REVISION);
+      assign(call, (policy) => replacing(policy, revision === null ? {} : { revision }), done);
+    },
+  },
+  {
+    ...OVERRIDE,
+    method: 'PUT',
+    summary: 'Raise, cap or block',
+    docs: planDocs.override,
+    ...withBody('{"blocked": true}', (policy, json, call) => overriding(policy, idOf(call), json)),
+  },
+  {
+    ...OVERRIDE,
+    method: 'DELETE',
+    summary: 'End an override',
+    docs: planDocs.endOverride,
+    serve: (call, done) => assign(call, (policy) => overriding(policy, idOf(call), null), done),
   },
 ];
 
 /** What applies to the counter `name` at `now`, a Unix time in milliseconds. */
-export function planJson(name: string, policy: Policy, assignment: Assignment, now: number) {
-  const plan = policy.resolve(assignment, now);
+export function planJson(name: string, policy: DefinedPolicy, assignment: Assignment, now: number) {
+  const assigned = decodeAssignment(assignment);
+  const effect = policy.effectOf(assigned, now);
   return {
     name,
     policy: policy.name,
     mode: policy.mode,
-    plan: plan.name,
-    assignment: assignmentJson(assignment),
-    bounds: boundsJson(plan.bounds),
+    plan: effect.name,
+    assignment: subscriptionIn(assignment),
+    overrides: overridesAt(assigned ?? NOT_ASSIGNED, now).map((one, at) => ({
+      ...one,
+      ignored: effect.ignoredSizes[at] ?? [],
+    })),
+    bounds: boundsJson(effect.bounds),
     bill: policy.billingUnit,
   };
 }
 
 /** An item of `GET /plans`. It doesn't resolve the bounds, which would flush the cache of plans. */
-export function planEntryOf({ policies, now }: NodeService, name: string, assignment: Assignment) {
-  const policy = policies?.match(name) ?? policies?.matchShadow(name);
+export function planEntryOf(service: NodeService, name: string, assignment: Assignment) {
+  const [policy, { now }] = [assignablePolicy(service, name), service];
   return {
     name,
     policy: policy?.name ?? null,
     mode: policy?.mode ?? null,
-    plan: policy?.planName(assignment, now) ?? planIn(assignment, now) ?? null,
-    assignment: assignmentJson(assignment),
+    plan: planIn(assignment, now) ?? policy?.defaultPlan ?? null,
+    assignment: subscriptionIn(assignment),
+    overrides: overridesAt(decodeAssignment(assignment) ?? NOT_ASSIGNED, now),
     bill: policy?.billingUnit ?? null,
   };
 }
@@ -115,7 +154,8 @@ function readPlan({ app, client, name }: Call, done: Respond): void {
   });
 }
 
-function assign({ app, client, raw, name }: Call, change: (policy: Policy) => Assign, done: Respond): void {
+function assign(call: Call, change: (policy: DefinedPolicy) => Assign, done: Respond): void {
+  const { app, client, raw, name, args } = call;
   const { service } = app;
   const key = keyOf(raw.fields.headers, service);
   // An earlier attempt with the key may have succeeded under other policies.
@@ -124,14 +164,14 @@ function assign({ app, client, raw, name }: Call, change: (policy: Policy) => As
   if (policy === null) return void reject(noPolicy(name));
   let operation: Assign;
   try {
-    operation = change(policy);
+    operation = noted(change(policy), args);
   } catch (error) {
     if (!(error instanceof InvalidBounds)) throw error;
     return void reject(invalid(error.message).response);
   }
   client.limit(app)(operationRequest(name, operation, key), (result) => {
     const response = writeResponse(name, service, operation, result, (_name, _node, _operation, reply) =>
-      changeResponse(name, service, policy, operation, reply),
+      changeResponse(name, service, policy, reply),
     );
     done(withOutcome(response, promisedOutcome(result, key !== null)));
   });
@@ -141,25 +181,21 @@ function assign({ app, client, raw, name }: Call, change: (policy: Policy) => As
 function changeResponse(
   name: string,
   { self, now }: NodeService,
-  policy: Policy,
-  { change }: Assign,
+  policy: DefinedPolicy,
   { result, verdict, isReplay }: SuccessfulReply,
 ): HttpResponse {
   if (verdict === undefined) throw new TypeError('the reply to a change of assignment must have a verdict');
   if (result.type === 'counted') {
-    // Keys don't store assignments, so the replay of a patch shows the current one.
-    const isKnown = verdict.type === 'changed' && !(isReplay && change?.patch);
-    return jsonResponse(
-      planJson(name, policy, isKnown ? verdict.assignment : verdict.before, now),
-      byNode(self),
-    );
+    // Keys don't store assignments, so a replay shows the current one.
+    const assignment = verdict.type === 'changed' && !isReplay ? verdict.assignment : verdict.before;
+    return jsonResponse(planJson(name, policy, assignment, now), byNode(self));
   }
   if (result.type === 'not met') {
-    const reason =
-      verdict.type === 'invalid' ? verdict.reason : 'the first attempt with this key was invalid';
-    return problem('bad-request', `${reason}; nothing was changed`);
+    const { reason = 'the first attempt with this key was invalid', code = 'bad-request' } =
+      verdict.type === 'invalid' ? verdict : {};
+    return problem(code, `${reason}; nothing was changed`);
   }
-  const revision = revisionIn(verdict.before);
-  const detail = `the assignment has a higher revision${revision ? `, ${revision}` : ''}; nothing was changed`;
+  const revision = subscriptionIn(verdict.before)?.revision;
+  const detail = `the subscription has a higher revision${revision ? `, ${revision}` : ''}; nothing was changed`;
   return problem('plan-superseded', detail, {}, { name, revision });
 }

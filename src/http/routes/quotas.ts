@@ -66,6 +66,10 @@ export function annotate(
     Object.assign(headers, OVER_LIMIT);
     fields.overLimit = true;
   }
+  if (notices.isLowBalance) {
+    headers['Counter-Low-Balance'] = 'true';
+    fields.lowBalance = true;
+  }
   if (notices.thresholds.length === 0) return;
   const thresholds = notices.thresholds.map(({ window, percent }) => ({
     policy: typeof window === 'number' ? spanOf(window) : partsOf(window).unit,

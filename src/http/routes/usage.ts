@@ -16,7 +16,7 @@ import { usageDocs } from '../openapi/usage.ts';
 import { type Arguments, choice, flag, type Parameter } from '../query.ts';
 import { type HttpResponse, jsonResponse, MAX_ACCEPT } from '../response.ts';
 import { type App, type Call, perApp, type Route } from '../route.ts';
-import { COLUMNS, periodJson, withPlan } from '../usage-columns.ts';
+import { COLUMNS, periodJson } from '../usage-columns.ts';
 import { PREFIX } from './lists.ts';
 import { parseTime } from './parameters.ts';
 import { inSlot, snapshotTurns, streamSnapshot } from './snapshots.ts';
@@ -132,7 +132,7 @@ async function serveUsage(call: Call): Promise<HttpResponse> {
   const read = await readUsage(call);
   if (read.type !== 'read') return failureResponse(app.service.self, read);
   const [policy, { assignment }] = [app.service.policies?.match(name) ?? null, read.state];
-  const periods = read.periods.map((period) => periodJson(withPlan(period, policy, assignment, read.time)));
+  const periods = read.periods.map((period) => periodJson(period));
   return jsonResponse({ name, plan: policy?.planName(assignment, read.time) ?? null, periods });
 }
 
@@ -162,7 +162,7 @@ function csvLine(row: Readonly<Record<string, unknown>>): string {
  * DuckDB 2.0 ignores all quotes in a file unless its first rows have some, and would misread a later name such as `a;b`
  * (findings/duckdb-keeps-the-quotes-of-a-late-field.sh).
  */
-const QUOTED_COLUMN = 'retained';
+const QUOTED_COLUMN = 'over';
 
 const FORMATS = {
   ndjson: { type: 'application/x-ndjson', header: '', line: jsonLine },
@@ -208,9 +208,7 @@ async function serveReport(call: Call, ctx: Context): Promise<HttpResponse | nul
     let [piece, work, rows] = [format.header, 0, 0];
     for (const [name, state] of counters) {
       const periods = usageOf(state, now, { era, time }).filter(isSelected);
-      const policy = periods.length === 0 ? null : (app.service.policies?.match(name) ?? null);
-      for (const period of periods)
-        piece += format.line(periodJson(withPlan(period, policy, state.assignment, now), { name }));
+      for (const period of periods) piece += format.line(periodJson(period, { name }));
       rows += periods.length;
       work += Math.max(1, periods.length);
       if (work < EXPORTED_PER_TURN && piece.length < BYTES_PER_PAGE) continue;

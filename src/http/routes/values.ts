@@ -7,7 +7,7 @@ import type { Address } from '../../cluster/configuration.ts';
 import { held } from '../../counter/holds/hold-groups.ts';
 import type { Assignment } from '../../counter/limits/policy.ts';
 import { expiresAt, type Value, visibleValue } from '../../counter/value.ts';
-import { assignmentJson } from '../../policy/assignment.ts';
+import { subscriptionIn } from '../../policy/assignment.ts';
 import { rejection } from '../errors.ts';
 import { type Headers, type HttpResponse, problem } from '../response.ts';
 
@@ -172,7 +172,7 @@ export function unavailableResponse(
 /** Counts and builds the response to a read that needs the counter's bounds, if this node can't resolve its assignment. */
 export function planUnknownResponse({ self, policyMetrics }: NodeInfo, assignment: Assignment): HttpResponse {
   policyMetrics.unknownPlans += 1;
-  const reason = `this node's policies have no plan that fits the assignment ${JSON.stringify(assignmentJson(assignment))}`;
+  const reason = `this node's policies have no plan that fits the subscription ${JSON.stringify(subscriptionIn(assignment))}`;
   return failureResponse(self, { type: 'unavailable', reason, policyError: 'plan-unknown' });
 }
 

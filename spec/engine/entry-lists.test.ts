@@ -1,7 +1,7 @@
 import test from 'ava';
+import type { Hold } from '../../src/counter/entries/entry.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
-import type { HoldPage } from '../../src/engine/hold-lists.ts';
-import { HOLD_SCAN_ROWS_PER_TURN, HOLD_SCAN_TICKS } from '../../src/engine/hold-lists.ts';
+import { SCAN_ROWS_PER_TURN, SCAN_TICKS } from '../../src/engine/entry-lists.ts';
 import { keyed } from '../counter/batches.ts';
 import { add, commit, extend, hold, voidHold } from '../counter/operations.ts';
 import { names } from '../sync/steps.ts';
@@ -19,11 +19,11 @@ function send(cluster: TestCluster, operations: readonly BatchedOperation[], cou
 
 /** The reply fills the result when it arrives. */
 function list(cluster: TestCluster, node: string, after = '', limit = 1_000) {
-  const result: { type?: string; ids?: unknown[]; next?: HoldPage['next'] } = {};
-  cluster.testNode(node).core.listHolds({ counter: 'x', after, limit }, (reply) => {
+  const result: { type?: string; ids?: unknown[]; next?: string | null } = {};
+  cluster.testNode(node).core.listEntries({ counter: 'x', namespace: 'hold', after, limit }, (reply) => {
     result.type = reply.type;
-    if (reply.type !== 'holds') return;
-    result.ids = reply.holds.map(({ id }) => id).sort();
+    if (reply.type !== 'entries') return;
+    result.ids = reply.entries.map((one) => (one as Hold).id).sort();
     result.next = reply.next;
   });
   cluster.quiet();
@@ -110,8 +110,8 @@ test("a slow scan ends its page early, and gets past another counter's rows", (t
   );
   cluster.settle();
   onScan(cluster, 'a', (limit) => {
-    t.is(limit, HOLD_SCAN_ROWS_PER_TURN);
-    for (let tick = 0; tick < HOLD_SCAN_TICKS; tick += 1) cluster.testNode('a').core.tick();
+    t.is(limit, SCAN_ROWS_PER_TURN);
+    for (let tick = 0; tick < SCAN_TICKS; tick += 1) cluster.testNode('a').core.tick();
   });
   const pages = [list(cluster, 'a')];
   for (const { next } of pages) if (next) pages.push(list(cluster, 'a', next));

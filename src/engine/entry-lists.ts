@@ -1,4 +1,4 @@
-import { decodeContent, type Hold, NAMESPACES, unlessMalformed } from '../counter/entries/entry.ts';
+import { type Content, decodeContent, NAMESPACES, unlessMalformed } from '../counter/entries/entry.ts';
 import { type EntryRow, rowsAbove } from '../counter/entries/recent-entries.ts';
 import { groupOf } from '../counter/holds/holds.ts';
 import { compareNames } from '../counter/name-order.ts';
@@ -11,38 +11,41 @@ import { effectiveVote } from '../paxos/learner.ts';
 import type { Engine } from './engine.ts';
 import type { CoreReply } from './requests.ts';
 
-/** Rows that all lists of holds together read in one turn. */
-export const HOLD_SCAN_ROWS_PER_TURN = 256;
-/** A page of holds ends after this long even if it isn't full, well before the client would try another node. */
-export const HOLD_SCAN_TICKS = ticks(250);
+/** Rows that all lists together read in one turn. */
+export const SCAN_ROWS_PER_TURN = 256;
+/** A page ends after this long even if it isn't full, well before the client would try another node. */
+export const SCAN_TICKS = ticks(250);
 
 /** A position is what follows the counter's name and the namespace in an `entryKey`. The first one is empty. */
-export interface HoldRange {
+export interface EntryRange {
   readonly counter: string;
+  readonly namespace: 'hold' | 'grant' | 'activity' | 'erase';
   readonly after: string;
   readonly limit: number;
 }
 
-/** The holds in a range of positions that are live in `value`. */
-export interface HoldPage {
-  readonly type: 'holds';
-  readonly holds: readonly Hold[];
+/** The entries in a range of positions that have not expired. Of holds, it has only those that are live in `value`. */
+export interface EntryList {
+  readonly type: 'entries';
+  readonly entries: readonly Content[];
   readonly value: Value;
+  /** That of `value`, as Unix time in milliseconds. */
+  readonly time: number;
   /** The `after` of the next page, or null if this is the last one. Even an empty page can have one. */
   readonly next: string | null;
 }
 
-export type PageDone = (reply: HoldPage | CoreReply) => void;
+export type PageDone = (reply: EntryList | CoreReply) => void;
 type CoreRead = Extract<CoreReply, { readonly type: 'read' }>;
 type Chosen = Vote<CounterState> | null;
 
 /**
- * Lists live holds, a linearizable page at a time (docs/internals/protocol.md, "Listing holds").
+ * Lists entries, a linearizable page at a time (docs/internals/protocol.md, "Listing entries").
  *
  * The rows of live holds lie among those of a day's ended ones, so a scan takes many turns. It follows the changes to the
- * rows meanwhile, and so ends with the holds of a single chosen vote, without pausing writes or pinning a snapshot.
+ * rows meanwhile, and so ends with the entries of a single chosen vote, without pausing writes or pinning a snapshot.
  */
-export class HoldLists {
+export class EntryLists {
   readonly #engine: Engine;
   /** In the order of their next turns. */
   readonly #scans = new Map<Scan, PageDone>();
@@ -52,10 +55,11 @@ export class HoldLists {
   }
 
   /** `read` is a linearizable read of the counter, which the page must not be older than. */
-  begin(range: HoldRange, read: CoreRead, done: PageDone): void {
+  begin(range: EntryRange, read: CoreRead, done: PageDone): void {
     const { failure } = this.#engine;
     const value = visibleValue(read.vote?.state ?? zero, read.time);
-    if (value.holds === null) done({ type: 'holds', holds: [], value, next: null });
+    if (range.namespace === 'hold' && value.holds === null)
+      done({ type: 'entries', entries: [], value, time: read.time, next: null });
     else if (failure !== null) done({ type: 'failed', error: failure });
     else if (this.#scans.size >= MAX_CONCURRENT_LISTS) done({ type: 'overloaded' });
     else {
@@ -74,7 +78,7 @@ export class HoldLists {
         this.#scans.set(scan, done);
       } else {
         const page = scan.page();
-        if (page === null && scan.age < HOLD_SCAN_TICKS + this.#engine.environment.readTimeout) continue;
+        if (page === null && scan.age < SCAN_TICKS + this.#engine.environment.readTimeout) continue;
         this.#end(scan, page ?? { type: 'no majority', unresponsive: [], began: null });
       }
       this.#engine.schedule();
@@ -87,7 +91,7 @@ export class HoldLists {
     for (const scan of this.#scans.keys()) this.#end(scan, { type: 'failed', error });
   }
 
-  #end(scan: Scan, reply: HoldPage | CoreReply): void {
+  #end(scan: Scan, reply: EntryList | CoreReply): void {
     const done = this.#scans.get(scan);
     this.#scans.delete(scan);
     scan.unfollow();
@@ -98,18 +102,18 @@ export class HoldLists {
 class Scan {
   readonly unfollow: () => void;
   readonly #engine: Engine;
-  readonly #range: HoldRange;
+  readonly #range: EntryRange;
   readonly #read: CoreRead;
   readonly #value: Value;
   readonly #began: number;
-  /** The holds that may be live, by position. */
-  readonly #found = new Map<string, Hold>();
-  /** How far the rows have been read, and where the page ends. Null is past the counter's last hold. */
+  /** The entries that may be listed, by position. */
+  readonly #found = new Map<string, Content>();
+  /** How far the rows have been read, and where the page ends. Null is past the counter's last entry. */
   #position: string | null;
   #until: string | null = null;
   #highestStamp: VoteId | null = null;
 
-  constructor(engine: Engine, range: HoldRange, read: CoreRead, value: Value) {
+  constructor(engine: Engine, range: EntryRange, read: CoreRead, value: Value) {
     this.#engine = engine;
     this.#range = range;
     this.#read = read;
@@ -129,17 +133,17 @@ class Scan {
   }
 
   step(): void {
-    const prefix = this.#range.counter + NAMESPACES.hold;
-    const { rows, until } = this.#engine.entries.page(prefix + this.#position, HOLD_SCAN_ROWS_PER_TURN);
+    const prefix = this.#range.counter + NAMESPACES[this.#range.namespace];
+    const { rows, until } = this.#engine.entries.page(prefix + this.#position, SCAN_ROWS_PER_TURN);
     for (const row of rows) this.#observe(row);
     this.#position = until?.startsWith(prefix) ? until.slice(prefix.length) : null;
     // With one more than fits, a full page can tell whether it is the last.
     this.#trim(this.#range.limit + 1);
-    if (this.isReading && this.age >= HOLD_SCAN_TICKS) this.#until = this.#position;
+    if (this.isReading && this.age >= SCAN_TICKS) this.#until = this.#position;
   }
 
   /** Null while this node's rows are older or newer than the latest chosen vote that it knows. */
-  page(): HoldPage | null {
+  page(): EntryList | null {
     const { counter, limit } = this.#range;
     const vote = this.#latestVote();
     const state = vote?.state ?? zero;
@@ -147,11 +151,12 @@ class Scan {
     if (compareVotes(this.#highestStamp, vote) > 0) return null;
     for (const row of rowsAbove(state.entries, counter, null)) this.#observe(row);
     const value = visibleValue(state, this.#read.time);
-    for (const [position, hold] of this.#found)
-      if (!this.#covers(position) || groupOf(value, hold) === null) this.#found.delete(position);
+    for (const [position, content] of this.#found)
+      if (!this.#covers(position) || (content.type === 'hold' && groupOf(value, content) === null))
+        this.#found.delete(position);
     this.#trim(limit);
-    const holds = [...this.#found.keys()].sort().map((position) => this.#found.get(position) as Hold);
-    return { type: 'holds', holds, value, next: this.#until };
+    const entries = [...this.#found.keys()].sort().map((position) => this.#found.get(position) as Content);
+    return { type: 'entries', entries, value, time: this.#read.time, next: this.#until };
   }
 
   #latestVote(): Chosen {
@@ -165,23 +170,25 @@ class Scan {
     return position > this.#range.after && (this.#until === null || position <= this.#until);
   }
 
-  #observe({ counter, id, stamp, content }: EntryRow): void {
+  #observe({ counter, id, stamp, content: encoded, expiresAt }: EntryRow): void {
+    const namespace = NAMESPACES[this.#range.namespace];
     // Keys have no separator, so the rows of `cash` lie among the holds of `cas`.
-    if (counter !== this.#range.counter || id[0] !== NAMESPACES.hold) return;
-    const position = id.slice(1);
+    if (counter !== this.#range.counter || !id.startsWith(namespace)) return;
+    const position = id.slice(namespace.length);
     if (!this.#covers(position)) return;
     this.#highestStamp = higherVote(this.#highestStamp, stamp);
-    const hold = unlessMalformed(decodeContent, content);
-    const mayBeLive =
-      hold?.type === 'hold' &&
-      hold.status === 'held' &&
-      (compareVotes(stamp, this.#read.vote) > 0 || groupOf(this.#value, hold) !== null);
-    if (mayBeLive) this.#found.set(position, hold);
+    const content = unlessMalformed(decodeContent, encoded);
+    const mayBeListed =
+      content?.type === 'hold'
+        ? content.status === 'held' &&
+          (compareVotes(stamp, this.#read.vote) > 0 || groupOf(this.#value, content) !== null)
+        : expiresAt > this.#read.time;
+    if (content !== undefined && mayBeListed) this.#found.set(position, content);
     else this.#found.delete(position);
     if (this.#found.size > 2 * this.#range.limit) this.#trim(this.#range.limit + 1);
   }
 
-  /** Ends the page early enough for it to have at most `count` holds. */
+  /** Ends the page early enough for it to have at most `count` entries. */
   #trim(count: number): void {
     if (this.#found.size <= count) return;
     const positions = [...this.#found.keys()].sort();

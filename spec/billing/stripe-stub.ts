@@ -1,0 +1,101 @@
+/** The five calls of Stripe's API that examples/stripe makes, on loopback, for the real `stripe` package. */
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { text } from 'node:stream/consumers';
+import Stripe from 'stripe';
+
+export const WEBHOOK_SECRET = 'whsec_test';
+
+export type SignedEvent = readonly [body: string, signature: string];
+
+interface Invoice {
+  readonly id: string;
+  readonly customer: string | null;
+  readonly metadata: { readonly overage: string | null };
+  readonly lines: { readonly data: { readonly amount: number }[] };
+  status: 'draft' | 'open';
+}
+
+export class StripeStub {
+  /** Newest first. */
+  readonly subscriptions: { readonly customer: string }[] = [];
+  readonly invoices: Invoice[] = [];
+  /** The responses by idempotency key, which Stripe keeps for a day. */
+  readonly keys = new Map<string, string>();
+  /** Called after a response is computed, and before it is sent. If it throws, the response is an error. */
+  beforeResponse: (path: string) => Promise<void> | void = () => {};
+  client!: Stripe;
+  #events = 0;
+
+  readonly #server = createServer(async (request, response) => {
+    const { pathname, search } = new URL(`http://stripe${request.url}`);
+    const parameters = new URLSearchParams(search || (await text(request)));
+    const key = request.headers['idempotency-key'] as string | undefined;
+    const body =
+      this.keys.get(`${key}`) ?? JSON.stringify(this.#serve(`${request.method} ${pathname}`, parameters));
+    if (key !== undefined) this.keys.set(key, body);
+    try {
+      await this.beforeResponse(pathname);
+      response.end(body);
+    } catch {
+      response.writeHead(500).end('{"error": {"type": "api_error"}}');
+    }
+  });
+
+  async start(): Promise<this> {
+    await once(this.#server.listen(0, '127.0.0.1'), 'listening');
+    const { port } = this.#server.address() as AddressInfo;
+    this.client = new Stripe('sk_test_stub', {
+      host: '127.0.0.1',
+      port,
+      protocol: 'http',
+      maxNetworkRetries: 0,
+    });
+    return this;
+  }
+
+  close(): void {
+    this.#server.close().closeAllConnections();
+  }
+
+  /** All events have the same time, because Stripe's are whole seconds (stripe 23.4, `Event.created`). */
+  event(type: Stripe.Event.Type, object: object): SignedEvent {
+    const payload = JSON.stringify({
+      id: `evt_${this.#events++}`,
+      object: 'event',
+      type,
+      created: 1,
+      data: { object },
+    });
+    return [payload, this.client.webhooks.generateTestHeaderString({ payload, secret: WEBHOOK_SECRET })];
+  }
+
+  #serve(request: string, parameters: URLSearchParams): object | undefined {
+    const customer = parameters.get('customer');
+    const listOf = (all: readonly { readonly customer: string | null }[]) => ({
+      object: 'list',
+      has_more: false,
+      data: all.filter((one) => one.customer === customer),
+    });
+    if (request === 'GET /v1/subscriptions') return listOf(this.subscriptions);
+    if (request === 'GET /v1/invoices') return listOf(this.invoices);
+    if (request === 'POST /v1/invoices') {
+      const metadata = { overage: parameters.get('metadata[overage]') };
+      this.invoices.push({
+        id: `in_${this.invoices.length}`,
+        customer,
+        metadata,
+        status: 'draft',
+        lines: { data: [] },
+      });
+      return this.invoices.at(-1);
+    }
+    const id = parameters.get('invoice') ?? /(\w+)\/finalize$/.exec(request)?.[1];
+    const invoice = this.invoices.find((one) => one.id === id) as Invoice;
+    if (request === 'POST /v1/invoiceitems')
+      invoice.lines.data.push({ amount: Number(parameters.get('amount')) });
+    else invoice.status = 'open';
+    return invoice;
+  }
+}
