@@ -109,7 +109,7 @@ test.serial(
     t.deepEqual(await set('metered --zone default'), { plan: 'metered', revision: 3 });
     for (const [removed, advice] of [
       ['plan set api:cli free --replace', /always replaces/],
-      ['plan set api:cli free --unset max', /replaces/],
+      ['plan set api:cli free --unset max', /--unset was removed/],
       ['usage --retain', /--retain/],
     ] as const)
       t.regex((await run(removed)).errors, advice);
@@ -277,10 +277,10 @@ test.serial('quorate plan explains a rejection, and lifts it', async (t) => {
   });
   t.like(await run('add api:r/1 3'), { code: 2 });
   t.regex((await run('plan show api:r/1')).output, /^Blocked: the latest call needed 3, /);
-  t.regex((await run('plan clear api:r/1')).output, /^Assignment +none$/m);
+  t.regex((await run('plan clear api:r/1')).output, /^Subscription +none$/m);
   t.regex((await run('plan show paid:x')).output, /^Blocked: no plan/);
   t.like(await run('add paid:x'), { code: 2 });
-  t.like(await run('add own/c 9 --limit 10/year --limit unlimited/day --history 2 --warn 80%'), {
+  t.like(await run('add own/c 9 --limit 10/year --limit unlimited/day --warn 80%'), {
     output: '9\n',
     errors: 'quorate: the usage has reached 80% of the limit per year\n',
   });
@@ -300,11 +300,11 @@ test.serial('the CLI lists the customers of a plan, and says whom a file would b
   const client = clientOf([updated]);
   // They fill more than a page, and sort before the others.
   await Promise.all(Array.from({ length: 1_100 }, (_, at) => client.add(`api:z:${at}`)));
-  await client.setPlan('api:z:idle', { plan: 'metered', zone: 'Asia/Tokyo' });
+  await client.setPlan('api:z:idle', { plan: 'metered', overage: 5 });
   await client.setPlan('api:z:new', { plan: 'new' });
   const node = ['--node', updated.url];
   const listed = await cli('plan', 'ls', 'metered', '--prefix', 'api:z:', ...node);
-  t.like(listed, { code: 0, output: 'api:z:idle metered zone=Asia/Tokyo\n' });
+  t.like(listed, { code: 0, output: 'api:z:idle metered overage=5\n' });
   const file = join(directory, 'edited.yaml');
   await writeFile(
     file,
@@ -315,7 +315,7 @@ test.serial('the CLI lists the customers of a plan, and says whom a file would b
   // The file also leaves the billed counters of the earlier tests without a policy.
   const unbilled = output.match(/: no-policy, /g)?.length ?? 0;
   const summary = `It would break ${1101 + unbilled} of ${1102 + unbilled} counters:`;
-  t.true(output.includes(`ignored:\n  api:z:idle: zone\n\n${summary}\n`));
+  t.true(output.includes(`ignored:\n  api:z:idle: overage\n\n${summary}\n`));
   t.regex(output, /\n {2}api:z:0: no-plan/);
   t.regex(output, /api:z:new: plan-unknown, because the policy z has no plan new\n/);
   await client.setPlan('api:y:a', { plan: 'free', until: 'period-end', then: { plan: 'metered' } });

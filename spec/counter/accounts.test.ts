@@ -433,6 +433,14 @@ test('an anchor that gives the same end continues the open period, and any other
   }
 });
 
+test('an anchor that gives the same period continues it, even at a node whose clock is still in the previous one', (t) => {
+  const customer = new Customer().at('2030-02-01T00:00:00.100Z');
+  customer.assign({ anchor: '2030-01-01T00:00:00Z' });
+  t.is(customer.add(100), 'counted');
+  customer.assign({});
+  t.is(customer.at('2030-01-31T23:59:59.900Z').add(1), 'out of bounds');
+});
+
 test('months count from the anchor itself, in UTC', (t) => {
   const customer = new Customer();
   customer.assign({ anchor: '2030-01-31T18:30:00Z', zone: 'Asia/Tokyo' });

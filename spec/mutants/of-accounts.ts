@@ -14,7 +14,7 @@ export const ACCOUNTS_MUTANTS: readonly Mutant[] = inSimulation('accounts', [
     name: 'an anchor with the same end starts a new period',
     breaks: 'Accounts, 7',
     file: 'counter/limits/meters.ts',
-    from: 'ends === limit.ends[0] || isSameCycle(',
+    from: 'ends === (from < current ? current : next) || isSameCycle(',
     to: 'isSameCycle(',
     simulation: 'policies',
   },

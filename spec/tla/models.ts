@@ -99,7 +99,7 @@ export const models = {
   'time/ballots': large(261_770, 3_873_024, 20),
   'shortcuts/rejections': small(757, 1_722, 8),
   'policies/plans': small(4_916, 12_137, 18),
-  'policies/plans-large': large(315_361, 1_265_646, 30),
+  'policies/plans-large': large(25_691_530, 101_402_574, 39),
   'policies/periods': small(369, 1_521, 12),
   'policies/periods-large': large(8_307, 50_404, 25),
 } as const satisfies Record<string, Model>;

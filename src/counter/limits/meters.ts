@@ -133,12 +133,14 @@ export function isMeterOf(one: Meter, limit: Limit): boolean {
   return !isClosedPeriod(one) && isOfLimit(one, limit);
 }
 
-function isOfLimit({ type, id, ends }: Meter, limit: Limit): boolean {
+function isOfLimit({ type, id, from, ends }: Meter, limit: Limit): boolean {
   if (type !== limit.type) return false;
   if (id === idOf(limit)) return true;
   if (limit.type !== 'calendar' || !limit.isPlanned || unitIn(id as Calendar) !== unitIn(limit.calendar))
     return false;
-  return ends === limit.ends[0] || isSameCycle(id as Calendar, limit.calendar);
+  // If the origin's clock is behind, the period may be its next one.
+  const [current = 0, next] = limit.ends;
+  return ends === (from < current ? current : next) || isSameCycle(id as Calendar, limit.calendar);
 }
 
 /** The meter that `limit` has open. Without a plan, a change of zone opens another, so the same zone goes first. */

@@ -2,7 +2,17 @@
 import { CHANGE_TYPES } from '../../counter/entries/change.ts';
 import { MAX_GRANTS, MAX_KEY_BYTES } from '../../limits.ts';
 import { noMajority, WRITE_ERRORS } from './counters.ts';
-import { errorResponse, NAME, NEXT, object, REPLAYED, schema, success, TEXT } from './parts.ts';
+import {
+  errorResponse,
+  INTERNAL_ERROR,
+  NAME,
+  NEXT,
+  object,
+  REPLAYED,
+  schema,
+  success,
+  TEXT,
+} from './parts.ts';
 
 const ID = {
   name: 'id',
@@ -184,6 +194,7 @@ const activity = {
       },
       schema: object({ name: NAME, activity: { type: 'array', items: CHANGE }, next: NEXT }),
     }),
+    ...INTERNAL_ERROR,
     503: noMajority(['Counter-Node?', 'Retry-After']),
   },
 };
